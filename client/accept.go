@@ -13,7 +13,7 @@ import (
 
 const requireCert = tls.RequireAndVerifyClientCert
 
-// Serve handles a client's socket until it ends, on the caller's goroutine.
+// Serve serves a client connection on the caller's goroutine until the connection closes.
 func (s *Server) Serve(nc net.Conn) {
 	if s.handshakes.exceeds(s.Settings().TLSRate) {
 		s.Refuse(nc, protocol.ErrThrottled)
@@ -36,11 +36,12 @@ func (s *Server) Serve(nc net.Conn) {
 	c.conn.Serve()
 }
 
-// Refuse sends INFO and an error and closes the socket, for example when the server is full. With
-// handshake_first nothing can be sent before closing.
+// Refuse sends INFO and the error e to a new client and closes the socket, for example when the server is full. With
+// handshake_first, the socket is closed without sending anything, because the client expects TLS.
 func (s *Server) Refuse(nc net.Conn, e *protocol.Error) {
 	c := s.newConn(nc)
-	_ = c.readProxyHeader(refusedHeaderTimeout) // it is refused in any case
+	// An error does not matter, because the connection is refused in any case.
+	_ = c.readProxyHeader(refusedHeaderTimeout)
 	if set := s.Settings(); set.TLS == nil || !set.HandshakeFirst {
 		info := c.newInfo()
 		defer info.free()
@@ -53,7 +54,7 @@ func (s *Server) Refuse(nc net.Conn, e *protocol.Error) {
 // handshakeError is an error of the TLS handshake.
 type handshakeError struct{ error }
 
-// Unwrap returns what went wrong.
+// Unwrap returns the underlying error.
 func (e handshakeError) Unwrap() error { return e.error }
 
 // startTransport sends INFO and does the TLS handshake, in the configured order.
@@ -80,7 +81,8 @@ func (c *Conn) startTransport(nc net.Conn) error {
 	if err := c.sendInfo(nc); err != nil {
 		return err
 	}
-	// INFO goes first, because a client without a header waits for it.
+	// The PROXY header is read only after INFO has been sent, because a client that connects without a proxy sends
+	// nothing until it has received INFO.
 	if err := c.readProxyHeader(proxyHeaderTimeout); err != nil || s.TLS == nil {
 		return err
 	}
@@ -88,7 +90,8 @@ func (c *Conn) startTransport(nc net.Conn) error {
 		peeked, isTLS, err := netx.PeekTLS(nc, s.TLSTimeout)
 		switch {
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			return nil // TLS would have begun by now
+			// A TLS client would have started its handshake by now, so continue without TLS.
+			return nil
 		case err != nil:
 			return err
 		}
@@ -102,9 +105,9 @@ func (c *Conn) startTransport(nc net.Conn) error {
 	return err
 }
 
-// waitForTLS returns the socket to start TLS on, or nil when nothing came within
-// the fallback time and INFO is to be sent in clear. Without a fallback there is
-// nothing to wait for.
+// waitForTLS waits up to fallback for the client to start a TLS handshake, and returns the connection on which to run
+// the handshake. It returns nil if the client sends nothing in that time or sends plain text; INFO must then be sent
+// unencrypted. If no fallback is configured, it returns nc immediately.
 func (c *Conn) waitForTLS(nc net.Conn, fallback time.Duration) (net.Conn, error) {
 	if fallback <= 0 {
 		return nc, nil
@@ -122,7 +125,8 @@ func (c *Conn) waitForTLS(nc net.Conn, fallback time.Duration) (net.Conn, error)
 	return nil, nil
 }
 
-// handshake upgrades the socket. The peer gets the TLS timeout for it.
+// handshake runs the server side of the TLS handshake on nc, within the configured TLS timeout, and makes the TLS
+// connection the transport.
 func (c *Conn) handshake(nc net.Conn, s *Settings) (net.Conn, error) {
 	tc := tls.Server(nc, s.TLS)
 	if err := netx.Handshake(tc, s.TLSTimeout); err != nil {
@@ -132,7 +136,8 @@ func (c *Conn) handshake(nc net.Conn, s *Settings) (net.Conn, error) {
 	return tc, nil
 }
 
-// sendInfo writes INFO directly: the connection is not served yet, so nothing is queued before it.
+// sendInfo writes INFO directly to nc. It can bypass the outbound queue, because nothing is queued before the
+// connection is served.
 func (c *Conn) sendInfo(nc net.Conn) error {
 	info := c.newInfo()
 	defer info.free()

@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Conn is the client protocol's half of a connection.
+// Conn implements the client protocol for one connection. It is the core.Peer of a core.Conn.
 type Conn struct {
 	// Immutable after construction.
 	conn   *core.Conn
@@ -27,13 +27,13 @@ type Conn struct {
 	connected    bool // CONNECT was accepted
 	scratch      []byte
 
-	// Read anywhere.
+	// Safe to read from any goroutine.
 	proxy     *netx.ProxyConn // the socket, if it may begin with a PROXY protocol header
-	ponged    atomic.Bool     // its first PING was answered
+	ponged    atomic.Bool     // whether the client's first PING after CONNECT has been answered
 	authTimer atomic.Pointer[time.Timer]
 }
 
-// nonceBytes of randomness become the 15 characters of a nonce. [P-22]
+// nonceBytes is the number of random bytes in a nonce. They encode to 15 characters. [P-22]
 const nonceBytes = 11
 
 func (s *Server) newConn(nc net.Conn) *Conn {
@@ -69,7 +69,7 @@ func (c *Conn) applyLimits(s *Settings) {
 	c.conn.StartPing(s.PingInterval, s.PingMax, false)
 }
 
-// smaller returns the lower of two limits of which zero and below mean none.
+// smaller returns the stricter of two limits, where zero or a negative value means unlimited.
 func smaller[T int | int64](a, b T) T {
 	switch {
 	case b <= 0:
@@ -80,8 +80,7 @@ func smaller[T int | int64](a, b T) T {
 	return a
 }
 
-// HandleOp processes one operation. Without authentication any operation may
-// come first.
+// HandleOp processes one operation. If the server requires no credentials, the first operation need not be CONNECT.
 func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	if c.conn.Grant() == nil && op != protocol.OpConnect {
 		if err := c.admitDefault(); err != nil {
@@ -106,15 +105,16 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 		return c.handleConnect(p.Arg)
 	case protocol.OpErr:
 		return protocol.ErrClientError
-	case protocol.OpInfo: // ignored, but it must parse
+	// INFO from a client is ignored, but it must be well formed.
+	case protocol.OpInfo:
 		_, err := protocol.ParseInfo(p.Arg)
 		return err
 	}
 	return nil // +OK from a client is ignored
 }
 
-// handlePing responds to PING. After the first one a client of protocol 1 also gets an INFO with its account.
-// [P-6]
+// handlePing responds to PING. After the first PONG, a client with protocol version 1 is also sent an INFO that names
+// its account. [P-6]
 func (c *Conn) handlePing() {
 	c.conn.AnswerPing()
 	c.conn.LogSent("PONG")
@@ -131,13 +131,13 @@ func (c *Conn) handlePing() {
 	c.conn.Reply(info.text())
 }
 
-// Closed implements core.Peer: it stops the auth timer and forgets the client.
+// Closed implements core.Peer. It stops the authentication timer and removes the client from the server's list.
 func (c *Conn) Closed(protocol.CloseReason) {
 	stopTimer(&c.authTimer)
 	c.server.conns.Delete(c.conn.ID())
 }
 
-// stopTimer ends a timer, if there is one.
+// stopTimer stops and clears the timer in t, if there is one.
 func stopTimer(t *atomic.Pointer[time.Timer]) {
 	if timer := t.Swap(nil); timer != nil {
 		timer.Stop()

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// expectConnect begins the wait for credentials, if the server asks for any.
-// [P-21]
+// expectConnect starts the authentication timeout if the server requires authentication. It also makes CONNECT
+// mandatory as the first operation, unless clients without credentials are admitted. [P-21]
 func (c *Conn) expectConnect() {
 	s := c.server.Settings()
 	if !s.AuthRequired {
@@ -32,7 +32,7 @@ func (c *Conn) admitDefault() error {
 	return nil
 }
 
-// admit authenticates and binds.
+// admit authenticates the client with the CONNECT options o, binds it to its account, and applies its limits.
 func (c *Conn) admit(o *protocol.Connect) error {
 	g, err := c.server.auth.Authenticate(c.conn, o)
 	if err != nil {
@@ -62,10 +62,12 @@ func describe(o *protocol.Connect) string {
 	return ""
 }
 
-// handleConnect processes CONNECT; a second one starts over. [P-28]
+// handleConnect processes CONNECT. A repeated CONNECT authenticates the client again and drops its subscriptions.
+// [P-28]
 func (c *Conn) handleConnect(arg []byte) error {
 	o, err := c.parseConnect(arg)
-	if err != nil { // what was sent may hold a password
+	// The argument is not logged, because it may contain a password.
+	if err != nil {
 		c.server.broker.Log().Errorf("%s - CONNECT is not valid JSON, or has a value of the wrong type", c.conn)
 		return err
 	}
@@ -101,9 +103,8 @@ func (c *Conn) handleConnect(arg []byte) error {
 	return nil
 }
 
-// parseConnect parses CONNECT on a separate goroutine. encoding/json grows the stack to 8 KiB,
-// twice what the read loop otherwise needs, and the goroutines of mostly idle clients would keep
-// it.
+// parseConnect parses CONNECT on a separate goroutine. encoding/json grows a goroutine's stack to 8 KiB, twice what
+// the read loop otherwise needs, and the read loops of mostly idle clients would keep that larger stack.
 func (c *Conn) parseConnect(arg []byte) (o *protocol.Connect, err error) {
 	done := make(chan struct{})
 	c.server.broker.Go("connect", func() {

@@ -10,14 +10,14 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// jsonMember matches a key and its value, unless that is an object or array.
+// jsonMember matches a JSON key and its value, unless the value is an object or an array.
 var jsonMember = sync.OnceValue(func() *regexp.Regexp {
 	const text = `"(?:[^"\\]|\\.)*"`
 	return regexp.MustCompile(`(` + text + `)(\s*:\s*)(` + text + `|[\w.+-]+)`)
 })
 
-// redactConnect returns the argument of CONNECT without its credentials. Nothing is shown of an
-// invalid one, in which they cannot be told from the rest. [C-23]
+// redactConnect returns the argument of CONNECT with its credentials hidden. An invalid argument is hidden
+// completely, because the credentials in it cannot be located. [C-23]
 func redactConnect(arg []byte) string {
 	o, err := protocol.ParseConnect(arg, nil)
 	if err != nil {
@@ -35,11 +35,13 @@ func redactConnect(arg []byte) string {
 
 // isCredential reports whether the value of a key of CONNECT is secret.
 func isCredential(key string, o *protocol.Connect) bool {
-	switch key = strings.ToLower(strings.ToUpper(key)); key { // as encoding/json folds keys
+	// Fold the key's case as encoding/json does when it matches keys to fields.
+	switch key = strings.ToLower(strings.ToUpper(key)); key {
 	case "jwt", "sig", "proxy_sig":
 		return true
 	case "nkey", "headers":
-		return false // a public key, and a flag
+		// These names look secret to redact.SecretName, but nkey is a public key and headers is a flag.
+		return false
 	case "user":
 		return o.User != o.ShownUser()
 	}

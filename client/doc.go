@@ -1,9 +1,9 @@
-// Package client is the client protocol on top of core: INFO and CONNECT, publishing, subscribing, verbose and
-// pedantic responses, and where a client's message begins to be traced.
+// Package client implements the NATS client protocol on top of core: INFO and CONNECT, publishing, subscribing, the
+// verbose and pedantic modes, and the start of tracing for a client's messages.
 //
 // It is a part of the server, and its names may change: programs embed package server.
 //
-// A [Server] makes a [Conn] of each accepted socket and serves it on the
-// caller's goroutine. Everything a Conn does with operations happens on that
-// read loop; other goroutines only send INFO, or look at what it announced.
+// A [Server] creates a [Conn] for each accepted socket and serves it on the caller's goroutine. All operations of a
+// Conn are processed on that read loop. Other goroutines only send INFO to the client, or read the options from its
+// CONNECT.
 package client

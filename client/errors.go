@@ -6,8 +6,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// logRefused logs input that the parser refused. The client does not always get the error, and the
-// close reason does not include it. [C-14]
+// logRefused logs why the parser refused a client's input. The log is needed because the error is not always sent to
+// the client, and the close reason does not include it. [C-14]
 func (c *Conn) logRefused(err error, p *protocol.Parser) {
 	log := c.server.broker.Log()
 	switch {

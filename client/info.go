@@ -6,8 +6,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// infoLine is an INFO and the buffer for its line. It is pooled: each client is sent two on
-// connecting, and thousands may connect at once.
+// infoLine is an INFO message with a buffer for its encoded line. Values are pooled, because each client is sent two
+// INFOs when it connects, and thousands of clients may connect at once.
 type infoLine struct {
 	protocol.Info
 	line []byte
@@ -24,7 +24,8 @@ func (c *Conn) newInfo() *infoLine {
 	i.Headers = !s.NoHeaders
 	i.MaxPayload = c.conn.MaxPayload()
 	i.ClientID = c.conn.ID()
-	if i.ClientIP = ""; c.proxy == nil || c.proxy.Decided() { // [V-20]
+	// Behind a proxy, the client's IP address is not known until the PROXY header has been read. [V-20]
+	if i.ClientIP = ""; c.proxy == nil || c.proxy.Decided() {
 		i.ClientIP, _ = c.conn.RemoteHost()
 	}
 	i.Nonce = c.conn.Nonce()
@@ -37,7 +38,7 @@ func (c *Conn) newInfo() *infoLine {
 	return i
 }
 
-// text returns the line to send, which is valid until free.
+// text returns the encoded INFO line, which is valid until free is called.
 func (i *infoLine) text() []byte {
 	i.line = i.Append(i.line[:0])
 	return i.line

@@ -31,7 +31,7 @@ func (c *Conn) logOperation(t *core.ProtocolLog, op protocol.Op, p *protocol.Par
 	}
 }
 
-// joined puts words together, leaving out what is absent.
+// joined joins verb and the non-empty words with spaces.
 func joined(verb string, words ...[]byte) string {
 	all := [][]byte{[]byte(verb)}
 	for _, w := range words {

@@ -3,12 +3,13 @@ package client
 import "time"
 
 const (
-	// proxyHeaderTimeout is how long a connection may take for its PROXY protocol header, or for its first
-	// bytes if it has none. nats-server waits as long. [V-21]
+	// proxyHeaderTimeout is how long the server waits for a connection's PROXY protocol header, or for its first
+	// bytes if it has no header. nats-server uses the same timeout. [V-21]
 	proxyHeaderTimeout = 5 * time.Second
 
-	// refusedHeaderTimeout is the same for a connection that is refused. Closing a socket with an
-	// unread header resets it, and the load balancer may then drop the error message.
+	// refusedHeaderTimeout replaces proxyHeaderTimeout for a connection that is being refused. The header is still
+	// read, because closing a socket with unread data resets the connection, and the load balancer may then drop the
+	// error message.
 	refusedHeaderTimeout = 100 * time.Millisecond
 )
 

@@ -10,9 +10,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// publish processes PUB and HPUB. A pedantic client first gets an error for an invalid subject, as
-// sent. [P-10] Tracing is decided before all other checks: a refused publish is traced, and one
-// with a forbidden trace destination is not even counted. [T-53]
+// publish processes PUB and HPUB. A pedantic client is first sent an error if the subject, before any mapping, is
+// invalid. [P-10] Tracing starts before all other checks, so that a refused publish is traced too. A publish with a
+// forbidden trace destination is discarded without being counted as received. [T-53]
 func (c *Conn) publish(op protocol.Op, p *protocol.Parser) error {
 	if c.pedantic && !subject.ValidLiteral(p.Subject) {
 		c.conn.ReplyErr(protocol.ErrInvalidPublishSubject)
@@ -37,7 +37,7 @@ func (c *Conn) publish(op protocol.Op, p *protocol.Parser) error {
 	return err
 }
 
-// publishMsg maps, checks and delivers the message of the top frame.
+// publishMsg applies the account's mappings to m, checks the client's permissions, and delivers m.
 func (c *Conn) publishMsg(pub *core.Publisher, m *core.Msg) error {
 	pub.CountReceived(m.Account, m.Size())
 	if maps := m.Account.Mappings(); maps != nil {
@@ -58,8 +58,8 @@ func (c *Conn) publishMsg(pub *core.Publisher, m *core.Msg) error {
 	return nil
 }
 
-// applyMappings applies the account's mappings and reports whether they discard the message, and why.
-// [A-15] [T-24]
+// applyMappings applies the account's mappings to the subject of m. If the message has to be discarded, it returns
+// the drop reason and true. [A-15] [T-24]
 func (c *Conn) applyMappings(maps *subject.Mappings, m *core.Msg) (why drops.Reason, lost bool) {
 	to, matched, lost := maps.Map(c.scratch[:0], m.Subject)
 	if !matched {
@@ -78,8 +78,8 @@ func (c *Conn) applyMappings(maps *subject.Mappings, m *core.Msg) (why drops.Rea
 	return drops.Mapping, lost
 }
 
-// checkPublish returns the error for a message that the client may not publish. The
-// trace of such a message ends with it. [T-22]
+// checkPublish returns an error if the client may not publish m, because of its subject or its reply subject. If m is
+// traced, the error is recorded in the trace, which ends there. [T-22]
 func (c *Conn) checkPublish(pub *core.Publisher, m *core.Msg) *protocol.Error {
 	if c.reservedSubject(m.Subject) || !pub.MayPublish(m.Subject) {
 		if m.Trace != nil {
@@ -98,8 +98,8 @@ func (c *Conn) checkPublish(pub *core.Publisher, m *core.Msg) *protocol.Error {
 	return nil
 }
 
-// reservedSubject reports whether no client may publish to a subject, with a fast path for nearly all
-// subjects. [P-20] [P-32]
+// reservedSubject reports whether s is a reserved subject, to which the client may not publish regardless of its
+// permissions. Nearly all subjects are ruled out by their first bytes. [P-20] [P-32]
 func (c *Conn) reservedSubject(s []byte) bool {
 	if len(s) < 5 || s[0] != '_' && s[0] != '$' || s[1] == 'I' {
 		return false

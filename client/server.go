@@ -8,19 +8,19 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Server is what all clients of a listener have in common.
+// Server is the state that all clients of a listener share.
 type Server struct {
 	broker     *core.Broker
 	auth       core.Authenticator
 	info       func(*protocol.Info) // fills in this server's INFO, without the per-client fields
 	settings   atomic.Pointer[Settings]
-	system     func() *core.Account // nil without a system account
+	system     func() *core.Account // returns the system account, or nil if there is none
 	handshakes handshakeThrottle
-	conns      sync.Map // the open clients, as *Conn by their connection's number
+	conns      sync.Map // connection id -> *Conn, for each open client
 }
 
-// NewServer makes the client side of a server. info fills in the current INFO; system returns the
-// account whose users may publish to $NRG subjects.
+// NewServer returns a Server for the clients of one listener. The function info fills in the server's current INFO.
+// The function system returns the system account, whose users may publish to $NRG subjects.
 func NewServer(b *core.Broker, auth core.Authenticator, info func(*protocol.Info), system func() *core.Account, s *Settings) *Server {
 	srv := &Server{broker: b, auth: auth, info: info, system: system}
 	srv.settings.Store(s)
@@ -28,20 +28,20 @@ func NewServer(b *core.Broker, auth core.Authenticator, info func(*protocol.Info
 	return srv
 }
 
-// Settings returns the settings in force.
+// Settings returns the current settings.
 func (s *Server) Settings() *Settings { return s.settings.Load() }
 
-// Apply installs new settings. Limits and pings change at once for every client, the rest only for
-// new ones. [C-18]
+// Apply installs new settings. Limits and ping settings apply at once to all clients; the other settings apply only
+// to new clients. [C-18]
 func (s *Server) Apply(next *Settings) {
 	s.settings.Store(next)
 	s.broker.SetProtocolLog(next.ProtocolLog)
 	s.eachConn(func(c *Conn) { c.applyLimits(next) })
 }
 
-// SendInfo sends the current INFO to every client that accepts asynchronous ones, after the URLs
-// changed or lame duck mode began. Clients that are still connecting expect only PONG, and get the
-// INFO after it. [P-27]
+// SendInfo sends the current INFO to every client that supports asynchronous INFO. It is called when the server URLs
+// change or lame duck mode begins. Clients that are still connecting are skipped, because they expect a PONG next;
+// they get an INFO after that PONG. [P-27]
 func (s *Server) SendInfo() {
 	s.eachConn(func(c *Conn) {
 		if o := c.conn.Connect(); o != nil && o.Protocol >= 1 && c.ponged.Load() {
@@ -52,8 +52,8 @@ func (s *Server) SendInfo() {
 	})
 }
 
-// SendLameDuck asks one client to reconnect elsewhere, and reports whether it is connected here.
-// [M-14]
+// SendLameDuck asks the client with the given connection id to reconnect to another server, and reports whether that
+// client was found. [M-14]
 func (s *Server) SendLameDuck(id uint64) bool {
 	found, ok := s.conns.Load(id)
 	if !ok {

@@ -7,21 +7,21 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// Settings are what the server's configuration says about clients. Immutable:
-// a reload swaps them whole.
+// Settings is the part of the server's configuration that applies to clients. It is immutable: a reload replaces the
+// whole value.
 type Settings struct {
 	MaxPayload     int64 // bytes of header block and payload; negative for unlimited
 	MaxControlLine int   // bytes
-	MaxPending     int64 // bytes that may wait for one client
-	MaxSubs        int   // subscriptions of one connection; 0 for any number
-	MaxSubTokens   int   // tokens of one subscription's subject; 0 for any number
+	MaxPending     int64 // maximum number of bytes queued for one client
+	MaxSubs        int   // maximum subscriptions per connection; 0 means unlimited
+	MaxSubTokens   int   // maximum tokens in a subscription's subject; 0 means unlimited
 	WriteDeadline  time.Duration
 	RetryWrites    bool // keep a client whose writes time out but make progress
 	PingInterval   time.Duration
-	PingMax        int  // unanswered PINGs
-	NoEarlyPing    bool // leave out the short first ping
+	PingMax        int  // maximum number of unanswered PINGs
+	NoEarlyPing    bool // wait a full PingInterval before the first PING
 	NoHeaders      bool // headers are not supported at all
-	AuthRequired   bool // CONNECT must bring credentials
+	AuthRequired   bool // CONNECT must carry credentials
 	DefaultUser    bool // there is a no_auth_user
 	Open           bool // clients without credentials are admitted, although INFO asks for them
 	AuthTimeout    time.Duration
@@ -29,10 +29,10 @@ type Settings struct {
 	TLS            *tls.Config
 	TLSTimeout     time.Duration
 	AllowNonTLS    bool // TLS is offered, not required
-	// HandshakeFirst is whether TLS starts before INFO; with a fallback the server waits that long for it and
-	// then sends INFO in clear. [P-25]
+	// HandshakeFirst makes the TLS handshake precede INFO. If TLSFallback is set, the server waits only that long for
+	// the handshake to begin, and then sends INFO unencrypted. [P-25]
 	HandshakeFirst bool
 	TLSFallback    time.Duration
-	TLSRate        int64             // handshakes in a second; 0 for any number
-	ProtocolLog    *core.ProtocolLog // how operations are logged; nil for not at all
+	TLSRate        int64             // maximum TLS handshakes per second; 0 means unlimited
+	ProtocolLog    *core.ProtocolLog // how operations are logged; nil disables the protocol log
 }

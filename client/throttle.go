@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// handshakeThrottle counts the TLS handshakes of a second: each costs more than a thousand
+// handshakeThrottle limits the number of TLS handshakes per second, because one handshake costs more than a thousand
 // messages. [client.md 11]
 type handshakeThrottle struct {
 	mu     sync.Mutex
@@ -13,7 +13,8 @@ type handshakeThrottle struct {
 	begun  int64
 }
 
-// exceeds counts one more and reports whether it is too many; 0 is no limit.
+// exceeds counts a handshake and reports whether the count for the current second exceeds limit. A limit of 0 means
+// unlimited.
 func (t *handshakeThrottle) exceeds(limit int64) bool {
 	if limit <= 0 {
 		return false

@@ -15,8 +15,8 @@ func (c *Conn) startTrace(m *core.Msg) (process bool) {
 	return c.conn.StartTrace(m, core.TraceRules{Sampled: sampled, MayTrace: c.mayTrace})
 }
 
-// mayTrace reports whether the client could itself publish to a destination, and sends
-// it an error if not: tracing is no way around permissions. [T-14] [T-15]
+// mayTrace reports whether the client may itself publish to the trace destination dest, and sends the client an error
+// if not. The check keeps clients from using traces to bypass their permissions. [T-14] [T-15]
 func (c *Conn) mayTrace(dest string) bool {
 	if c.reservedSubject([]byte(dest)) || !c.conn.Publisher().MayPublishTraces([]byte(dest)) {
 		c.conn.ReplyErr(protocol.PublishViolation(dest))
@@ -60,7 +60,8 @@ func (c *Conn) Refused(err error, p *protocol.Parser) {
 	c.conn.Publisher().FinishTrace(r)
 }
 
-// sampled decides at random whether a traceparent is followed, at a rate in percent.
+// sampled decides at random, with the given probability in percent, whether a message with a traceparent header is
+// traced.
 func sampled(percent int) bool {
 	return trace.Sampled(percent, func() int { return rand.IntN(100) })
 }

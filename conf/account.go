@@ -40,14 +40,14 @@ type JetStreamLimits struct {
 	ClusterTraffic       string
 }
 
-// Mapping sends messages for one subject to others. [A-15]
+// Mapping redirects messages published on the Source subject to one of several destination subjects. [A-15]
 type Mapping struct {
 	Source       string
 	Destinations []MapDest
 	Pos          Pos
 }
 
-// MapDest is one destination of a mapping. Cluster is empty for all clusters.
+// MapDest is one destination of a mapping. An empty Cluster means that the destination applies in all clusters.
 type MapDest struct {
 	Subject string
 	Weight  uint8 // percent
@@ -56,9 +56,9 @@ type MapDest struct {
 
 // Export is a stream or service that other accounts may import.
 type Export struct {
-	Stream, Service   string // one of them is set
+	Stream, Service   string // the exported subject; only one of the two is set
 	Accounts          []string
-	TokenPosition     int // 0 means none
+	TokenPosition     int // position of the token that must equal the importer's name; 0 if there is none
 	ResponseType      string
 	ResponseThreshold time.Duration
 	Latency           *Latency
@@ -68,14 +68,14 @@ type Export struct {
 
 // Latency configures the latency measurements of a service.
 type Latency struct {
-	Sampling int // percent; 0 means by header
+	Sampling int // percent; 0 means that the request's tracing headers decide
 	Subject  string
 }
 
 // Import is a stream or service that an account imports from another.
 type Import struct {
-	Stream, Service string // the exporter's subject; one of them is set
-	Account         string // the exporter
+	Stream, Service string // the subject in the exporting account; only one of the two is set
+	Account         string // name of the exporting account
 	To              string
 	Prefix          string
 	Share           bool
@@ -85,34 +85,37 @@ type Import struct {
 
 // User is a user with a name and a password.
 type User struct {
-	Username               string
-	Password               string
-	Account                *Account // nil for the global one
-	AccountName            string   // of a leafnode's user; its account may be missing
+	Username string
+	Password string
+	Account  *Account // nil means the global account
+	// AccountName names the account of a user in the leafnodes block. That account may be absent from the
+	// configuration, in which case Account is nil.
+	AccountName            string
 	Permissions            *Permissions
 	AllowedConnectionTypes []string
 	ProxyRequired          bool
 	Pos                    Pos
 }
 
-// NkeyUser is a user with a key.
+// NkeyUser is a user that authenticates with an nkey.
 type NkeyUser struct {
 	Nkey                   string
-	Account                *Account // nil for the global one
+	Account                *Account // nil means the global account
 	Permissions            *Permissions
 	AllowedConnectionTypes []string
 	ProxyRequired          bool
 	Pos                    Pos
 }
 
-// Permissions are what a user may publish and subscribe to. [A-3]
+// Permissions restrict the subjects that a user may publish and subscribe to. [A-3]
 type Permissions struct {
 	Publish   *SubjectPermission
 	Subscribe *SubjectPermission
 	Response  *ResponsePermission
 }
 
-// SubjectPermission lists subjects; for subscriptions a queue name may follow a subject.
+// SubjectPermission lists allowed and denied subjects. In subscribe permissions, an entry may have the form "subject
+// queue" to refer to a queue group.
 type SubjectPermission struct {
 	Allow []string
 	Deny  []string
@@ -120,8 +123,9 @@ type SubjectPermission struct {
 	AllowPos, DenyPos Pos
 }
 
-// ResponsePermission allows responses to received messages. 0 means the default; negative numbers mean that
-// responses are unlimited, and that the permission never expires.
+// ResponsePermission allows a user to publish to the reply subjects of the messages that it receives. A zero field
+// selects the default. A negative MaxMsgs allows any number of responses, and a negative Expires means that the
+// permission never expires.
 type ResponsePermission struct {
 	MaxMsgs int
 	Expires time.Duration

@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// changes returns the log lines of a reload, in the same order as nats-server. [C-20]
+// changes returns the log lines that describe a reload from old to next, in the order in which nats-server logs them.
+// [C-20]
 func changes(old, next *Options) *Changes {
 	c := new(Changes)
 	c.compareLog(old, next)
@@ -17,10 +18,10 @@ func changes(old, next *Options) *Changes {
 	return c
 }
 
-// differ reports whether two options configure different things.
+// differ reports whether the option values a and b differ, ignoring their positions in the configuration file.
 func differ[T any](a, b T) bool { return !same(reflect.ValueOf(&a).Elem(), reflect.ValueOf(&b).Elem()) }
 
-// addIf adds a line for an option if it changed, with its value if one is given.
+// addIf adds a log line for the named option if changed is true. If a value is given, the line includes it.
 func (c *Changes) addIf(changed bool, name string, value ...any) {
 	if !changed {
 		return
@@ -44,7 +45,7 @@ func (c *Changes) compareLog(old, next *Options) {
 func (c *Changes) compareUsers(old, next *Options) {
 	c.addIf(old.MaxConn != next.MaxConn, "max_connections", next.MaxConn)
 	c.addIf(differ(old.Nkeys, next.Nkeys), "authorization nkey users")
-	// nats-server logs these two with every reload.
+	// nats-server logs these two lines on every reload, whether or not anything changed.
 	c.addIf(true, "authorization users")
 	c.addIf(true, "accounts")
 	c.addIf(old.Username != next.Username, "authorization username")
@@ -92,15 +93,16 @@ func (c *Changes) compareOther(old, next *Options) {
 	c.addIf(old.MaxTracedMsgLen != next.MaxTracedMsgLen, "max_traced_msg_len", next.MaxTracedMsgLen)
 	c.addIf(old.ConnectErrorReports != next.ConnectErrorReports, "connect_error_reports", next.ConnectErrorReports)
 	c.addIf(old.ReconnectErrorReports != next.ReconnectErrorReports, "reconnect_error_reports", next.ReconnectErrorReports)
-	c.addIf(differ(old.OTLP, next.OTLP), "otlp") // no values: headers are secret
+	// The new OTLP settings are not logged, because their headers are secret.
+	c.addIf(differ(old.OTLP, next.OTLP), "otlp")
 	c.addIf(old.ProxyProtocol != next.ProxyProtocol || !slices.Equal(old.ProxyProtocolTrusted, next.ProxyProtocolTrusted), "proxy_protocol", next.ProxyProtocol)
 	c.addIf(old.DefaultSentinel != next.DefaultSentinel, "default_sentinel")
 	c.addIf(differ(old.Tags, next.Tags), "tags")
 	c.addIf(differ(old.Metadata, next.Metadata), "metadata")
 }
 
-// tlsChanged reports whether the client listener's TLS changes, apart from its timeout, which has a line of
-// its own.
+// tlsChanged reports whether the TLS settings of the client listener changed. It ignores the TLS timeout, which is
+// logged separately.
 func tlsChanged(old, next *Options) bool {
 	if differ(old.TLSConfig, next.TLSConfig) {
 		return true

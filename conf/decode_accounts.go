@@ -2,7 +2,7 @@ package conf
 
 import "github.com/midge-nats/midge/internal/pubsub/subject"
 
-// accountEntry is one account while it is decoded, with its users.
+// accountEntry holds an account that is being decoded, together with its users.
 type accountEntry struct {
 	*Account
 	users   []*User
@@ -39,10 +39,12 @@ func init() {
 	accountFields.alias("msg_trace", "trace_dest")
 }
 
-// GlobalAccount is the default account, which a configuration may not define.
+// GlobalAccount is the name of the default account. The name is reserved: a configuration must not define an account
+// with it.
 const GlobalAccount = "$G"
 
-// decodeAccounts decodes a list of names, or a map of accounts.
+// decodeAccounts decodes the accounts option, which is either a list of account names or a map from names to account
+// settings.
 func decodeAccounts(d *decoder, o *Options, f *field) {
 	d.accounts = f.Pos
 	before := len(d.problems)
@@ -114,7 +116,7 @@ func init() {
 	limitFields.alias("max_leafnodes", "max_leafs")
 }
 
-// accountLimits decodes limits; what is not set is unlimited.
+// accountLimits decodes an account's limits block. Limits that the block omits are unlimited.
 func (d *decoder) accountLimits(f *field) *AccountLimits {
 	t, ok := f.Node.Value.(*tree)
 	if !ok {
@@ -126,7 +128,7 @@ func (d *decoder) accountLimits(f *field) *AccountLimits {
 	return l
 }
 
-// traceSampling is the default percentage, and the highest one.
+// traceSampling is both the default and the maximum sampling percentage for an account's message traces.
 const traceSampling = 100
 
 // msgTrace decodes an account's trace destination and sampling. [T-12]
@@ -187,14 +189,14 @@ func (d *decoder) traceSampling(f *field) int {
 		return 0
 	}
 	if n <= 0 || n > traceSampling {
-		// The spelling is nats-server's.
+		// The typo "Ttrace" is deliberate: it matches nats-server's error text.
 		d.fail(f.Pos, "Ttrace destination sampling value %d is invalid, needs to be [1..100]", n)
 		return 0
 	}
 	return int(n)
 }
 
-// accountJetStream decodes an account's JetStream limits, nil if it is disabled.
+// accountJetStream decodes an account's JetStream limits. It returns nil if JetStream is disabled for the account.
 func (d *decoder) accountJetStream(f *field) *JetStreamLimits {
 	l := &JetStreamLimits{MaxMemory: -1, MaxStore: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1, MemoryMaxStreamBytes: -1, StoreMaxStreamBytes: -1}
 	switch v := f.Node.Value.(type) {

@@ -2,27 +2,27 @@ package conf
 
 import "slices"
 
-// authBlock is an authorization map while it is decoded.
+// authBlock holds the values of an authorization block that is being decoded.
 type authBlock struct {
 	user, password, token string
 	timeout               float64
 	users                 []*User
 	nkeys                 []*NkeyUser
 	hasUsers              bool
-	proxied               bool // has to connect through a trusted proxy
+	proxied               bool // the user must connect through a trusted proxy
 	defaults              *Permissions
 	callout               *AuthCallout
 	account, nkey         string   // leafnodes only
-	passwords             []string // routes and gateways only, as is the next
+	passwords             []string // passwords and others are used only for routes and gateways
 	others                []LinkUser
 }
 
-// The authorization blocks: each listener has its own fields.
+// The decoders for authorization blocks. Each kind of listener accepts a different set of options.
 var (
-	authFields     block[authBlock] // of clients
-	linkAuthFields block[authBlock] // of routes and gateways
+	authFields     block[authBlock] // for clients
+	linkAuthFields block[authBlock] // for routes and gateways
 	leafAuthFields block[authBlock]
-	webAuthFields  block[authBlock] // of websocket and mqtt
+	webAuthFields  block[authBlock] // for WebSocket and MQTT
 )
 
 func init() {
@@ -54,7 +54,7 @@ func init() {
 	leafAuthFields["users"] = func(d *decoder, a *A, f *field) { a.hasUsers, a.users = true, d.leafUsers(f) }
 }
 
-// longAuthTimeout is the time in seconds above which a timeout causes a warning.
+// longAuthTimeout is the authentication timeout, in seconds, above which the decoder warns that the timeout is high.
 const longAuthTimeout = 60
 
 func decodeAuthTimeout(d *decoder, a *authBlock, f *field) {
@@ -64,8 +64,8 @@ func decodeAuthTimeout(d *decoder, a *authBlock, f *field) {
 	}
 }
 
-// authorization decodes an authorization map with the fields given, nil if the value is
-// no map.
+// authorization decodes an authorization block, accepting the options in fields. It reports an error and returns nil
+// if the value is not a map.
 func (d *decoder) authorization(f *field, fields block[authBlock]) *authBlock {
 	t, ok := f.Node.Value.(*tree)
 	if !ok {
@@ -77,8 +77,8 @@ func (d *decoder) authorization(f *field, fields block[authBlock]) *authBlock {
 	return a
 }
 
-// linkAuthorization decodes the users of other servers; who is Cluster or Gateway,
-// for messages.
+// linkAuthorization decodes the authorization block inside a cluster or gateway block. The last argument is "Cluster"
+// or "Gateway" and is used in error messages.
 func (d *decoder) linkAuthorization(f *field, who string) *authBlock {
 	a := d.authorization(f, linkAuthFields)
 	if a == nil {
@@ -94,7 +94,7 @@ func (d *decoder) linkAuthorization(f *field, who string) *authBlock {
 	return a
 }
 
-// applyDefaults sets the default permissions for users without their own.
+// applyDefaults assigns the default permissions p to each user that has no permissions of its own.
 func applyDefaults(users []*User, nkeys []*NkeyUser, p *Permissions) {
 	for _, u := range users {
 		if u.Permissions == nil {
@@ -130,7 +130,8 @@ func decodeAuthorization(d *decoder, o *Options, f *field) {
 	d.refuseDuplicates(f.Pos, a.users, a.nkeys)
 }
 
-// refuseDuplicates refuses users that are defined twice, even in different accounts.
+// refuseDuplicates reports an error for each user name or nkey that is already defined, even if in a different
+// account.
 func (d *decoder) refuseDuplicates(at place, users []*User, nkeys []*NkeyUser) {
 	if d.users == nil {
 		d.users, d.nkeys = make(map[string]bool), make(map[string]bool)
@@ -182,7 +183,8 @@ func init() {
 	calloutFields.alias("xkey", "key")
 }
 
-// finish makes the checks for which everything has to be decoded.
+// finish runs the checks that are possible only after the whole file has been decoded, and links leafnode users to
+// their accounts.
 func (d *decoder) finish() {
 	o := d.o
 	if !d.brokenAccounts {

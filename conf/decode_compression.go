@@ -5,9 +5,8 @@ import (
 	"time"
 )
 
-// compressionModes maps the names of compression modes, in lower case, to the mode.
-// "on" and the like are missing: they mean different modes for routes and leafnodes.
-// [leafnode.md 3]
+// compressionModes maps each accepted spelling of a compression mode, in lower case, to the canonical name. "on" and
+// its synonyms are not listed, because they select different modes for routes and for leafnodes. [leafnode.md 3]
 var compressionModes = map[string]string{
 	"not supported": "not supported", "not_supported": "not supported",
 	"off": "off", "disabled": "off", "false": "off",
@@ -18,12 +17,12 @@ var compressionModes = map[string]string{
 	"best": "s2_best", "s2_best": "s2_best",
 }
 
-// rttThresholds is the number of thresholds between the levels of s2_auto: uncompressed,
-// fast, better, best.
+// rttThresholds is the number of round-trip time thresholds that separate the four compression levels of s2_auto:
+// uncompressed, fast, better and best.
 const rttThresholds = 3
 
-// compression makes the decoder of a compression mode: a word, a boolean, or a map.
-// yes is the mode for "on".
+// compression returns a decoder for a compression option, whose value is a mode name, a boolean or a map. The last
+// argument is the mode that true or "on" selects.
 func compression[T any](parts func(*T) (mode *string, rtt *[]time.Duration), yes string) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		mode, rtt := parts(to)
@@ -59,7 +58,8 @@ func (d *decoder) compressionMode(f *field, mode *string, yes string) {
 	}
 }
 
-// thresholds decodes round trip times, which must grow. A zero skips a level.
+// thresholds decodes rtt_thresholds, the round-trip times at which s2_auto moves to the next compression level. The
+// times must increase, except that a zero skips a level.
 func (d *decoder) thresholds(f *field) (list []time.Duration) {
 	last := time.Duration(0)
 	for _, w := range d.words(f) {
@@ -81,15 +81,16 @@ func (d *decoder) thresholds(f *field) (list []time.Duration) {
 	return list
 }
 
-// The values of write_timeout: what happens to a connection that takes only a part of a
-// write in time. By default clients are closed, links are not.
+// The values of write_timeout, which decides what happens to a connection when only part of a write completes before
+// the write deadline. By default, client connections are closed and connections to other servers stay open.
 const (
 	WriteDefault = "default"
 	WriteClose   = "close"
 	WriteRetry   = "retry"
 )
 
-// linkWriteTimeout is writeTimeout for links.
+// linkWriteTimeout returns the decoder of write_timeout for routes, gateways and leafnodes. The value "close" has no
+// effect on these connections, so the decoder adds a note for it.
 func linkWriteTimeout[T any](target func(*T) *string) decodeField[T] {
 	decode := writeTimeout(target)
 	return func(d *decoder, to *T, f *field) {
@@ -100,7 +101,7 @@ func linkWriteTimeout[T any](target func(*T) *string) decodeField[T] {
 	}
 }
 
-// writeTimeout makes the decoder of write_timeout.
+// writeTimeout returns a decoder for the write_timeout option.
 func writeTimeout[T any](target func(*T) *string) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		v, ok := typed[string](d, f)

@@ -7,10 +7,10 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// exportEntry is one export while it is decoded.
+// exportEntry holds the state of an export that is being decoded.
 type exportEntry struct {
 	Export
-	response, threshold, latency, trace place // of keys that only services may have
+	response, threshold, latency, trace place // positions of the keys that are valid only for service exports
 }
 
 var exportFields block[exportEntry]
@@ -134,7 +134,7 @@ func (d *decoder) latencySampling(f *field) int {
 	return int(n)
 }
 
-// exports decodes what an account lets others import.
+// exports decodes an account's list of exports.
 func (d *decoder) exports(f *field) []*Export {
 	var list []*Export
 	for _, n := range d.maps(f, "Exports should", "export entry") {
@@ -149,8 +149,8 @@ func (d *decoder) exports(f *field) []*Export {
 	return list
 }
 
-// checkExport refuses streams with keys for services, and latency measurements that are
-// not possible.
+// checkExport reports an error if a stream export uses keys that are valid only for services, or if a service export
+// has invalid latency tracking settings.
 func (d *decoder) checkExport(e *exportEntry) {
 	if e.Stream != "" {
 		for _, only := range []struct {

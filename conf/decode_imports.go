@@ -6,10 +6,10 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// source is the exporter's side of an import.
+// source identifies what an import refers to: the exporting account and the subject in that account.
 type source struct{ account, subject string }
 
-// importEntry is one import while it is decoded.
+// importEntry holds the state of an import that is being decoded.
 type importEntry struct {
 	Import
 	prefix, to, trace place
@@ -52,7 +52,7 @@ func init() {
 // title returns a word with its first letter in upper case.
 func title(word string) string { return strings.ToUpper(word[:1]) + strings.ToLower(word[1:]) }
 
-// source decodes {account, subject}.
+// source decodes the stream or service key of an import, whose value is a map with an account and a subject.
 func (d *decoder) source(f *field) (s source) {
 	t, ok := f.Node.Value.(*tree)
 	if !ok {
@@ -91,8 +91,9 @@ func (d *decoder) imports(f *field) []*Import {
 	return list
 }
 
-// checkImport refuses invalid imports; services has those before this one. at is the entry's end, where
-// nats-server reports problems of a whole entry.
+// checkImport reports an error if the import i is invalid. The map services contains the account's earlier service
+// imports and is used to detect duplicates. The position at is the end of the entry, where nats-server reports
+// problems with an entry as a whole.
 func (d *decoder) checkImport(i *importEntry, at place, services map[string]*Import) {
 	if i.Service == "" {
 		if i.Prefix != "" && i.To != "" {
@@ -103,7 +104,8 @@ func (d *decoder) checkImport(i *importEntry, at place, services map[string]*Imp
 	if i.trace.Line > 0 {
 		d.fail(i.trace, "Detected allow_trace directive on a non-stream")
 	}
-	i.Prefix = "" // means nothing for a service
+	// A prefix has no meaning for a service import.
+	i.Prefix = ""
 	local := i.LocalSubject()
 	key := i.Account + " " + local
 	if old := services[key]; old != nil {
@@ -112,7 +114,7 @@ func (d *decoder) checkImport(i *importEntry, at place, services map[string]*Imp
 	services[key] = &i.Import
 }
 
-// laterPos returns the place that comes later in a file.
+// laterPos returns whichever of a and b comes later in the file.
 func laterPos(a, b place) place {
 	if b.Line > a.Line || b.Line == a.Line && b.Col > a.Col {
 		return b

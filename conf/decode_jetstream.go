@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/conf/internal/conflang"
 )
 
-// jetStreamEntry is the jetstream block while it is decoded.
+// jetStreamEntry is the target into which the jetstream block is decoded.
 type jetStreamEntry struct{ *Options }
 
 var jetStreamFields block[jetStreamEntry]
@@ -26,7 +26,8 @@ func init() {
 		"unique_tag":       text(func(j *J) *string { return &j.JetStreamUniqueTag }),
 		"key": func(d *decoder, j *J, f *field) {
 			if v, ok := typed[string](d, f); ok {
-				if j.JetStreamKey = v; v == "" { // for example from an unset variable
+				// The key can be empty by accident, for example if it comes from an unset variable.
+				if j.JetStreamKey = v; v == "" {
 					d.fail(f.Pos, "%q is empty: streams would be stored unencrypted; set a key, or remove the option", f.Key)
 				}
 			}
@@ -57,7 +58,7 @@ func init() {
 	}
 }
 
-// decodeJetStream decodes a switch or a map.
+// decodeJetStream decodes the jetstream option: a boolean, the string "enabled" or "disabled", or a map of settings.
 func decodeJetStream(d *decoder, o *Options, f *field) {
 	switch v := f.Node.Value.(type) {
 	case bool:
@@ -121,8 +122,8 @@ func decodeStoreDir(d *decoder, o *Options, f *field) {
 	text(func(o *Options) *string { return &o.StoreDir })(d, o, f)
 }
 
-// size makes the decoder of a number of bytes: an integer, or a text like "1G" or "1GB".
-// In texts 1K is 1024; in numbers without quotes it is 1000.
+// size returns a decoder for a number of bytes, written as an integer or as a string such as "1G" or "1GB". The
+// quoted string "1K" means 1024, whereas 1K without quotes means 1000.
 func size[T any](target func(*T) *int64) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		switch v := f.Node.Value.(type) {

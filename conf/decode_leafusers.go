@@ -2,7 +2,8 @@ package conf
 
 import "strings"
 
-// leafUserFields are the fields of a user in the leafnodes block, which names its account.
+// leafUserFields holds the decoders for a user entry in the leafnodes block. Unlike other users, such an entry names
+// its own account.
 var leafUserFields block[User]
 
 func init() {
@@ -73,7 +74,7 @@ func decodeLeafAuth(d *decoder, l *LeafNodeOpts, f *field) {
 	l.ProxyRequired = a.proxied
 }
 
-// oldestLeaf is the lowest value that min_version may have.
+// oldestLeaf is the lowest version that the leafnode option min_version accepts, encoded with ten bits per component.
 const oldestLeaf = 2<<20 | 8<<10 // 2.8.0
 
 // decodeLeafVersion decodes min_version, the oldest release that may connect as a leafnode.
@@ -92,7 +93,7 @@ func decodeLeafVersion(d *decoder, l *LeafNodeOpts, f *field) {
 	l.MinVersion = v
 }
 
-// version converts major.minor.patch into one number, for comparisons.
+// version parses a version of the form major.minor.patch into a single integer, so that versions can be compared.
 func version(s string) (number int, ok bool) {
 	s, _, _ = strings.Cut(strings.TrimPrefix(s, "v"), "-")
 	s, _, _ = strings.Cut(s, "+")

@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/redact"
 )
 
-// The link blocks: what may appear in cluster, gateway and leafnodes.
+// The decoders for the options in the cluster, gateway and leafnodes blocks, and in the blocks nested in them.
 var (
 	clusterBlock        block[ClusterOpts]
 	gatewayBlock        block[GatewayOpts]
@@ -27,7 +27,8 @@ type tlsParts struct {
 	block   **TLS
 }
 
-// tlsSection makes the decoder of a tls block.
+// tlsSection returns a decoder for a tls block. The decoder stores its results in the fields that the function parts
+// selects.
 func tlsSection[T any](parts func(*T) tlsParts, fields *block[tlsEntry]) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		if t, cfg := d.tlsBlock(f, *fields); t != nil {
@@ -37,7 +38,7 @@ func tlsSection[T any](parts func(*T) tlsParts, fields *block[tlsEntry]) decodeF
 	}
 }
 
-// urls makes the decoder of one URL or a list of them. Duplicates are left out.
+// urls returns a decoder for a URL or a list of URLs. Duplicate URLs are skipped with a warning.
 func urls[T any](target func(*T) *[]*url.URL, what string) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		seen := make(map[string]bool)
@@ -56,7 +57,7 @@ func urls[T any](target func(*T) *[]*url.URL, what string) decodeField[T] {
 	}
 }
 
-// subjects makes the decoder of a list of subjects.
+// subjects returns a decoder for a list of subjects.
 func subjects[T any](target func(*T) *[]string) decodeField[T] {
 	return func(d *decoder, to *T, f *field) { *target(to) = d.subjectList(f, false) }
 }
@@ -74,7 +75,9 @@ func init() {
 		"authorization": func(d *decoder, c *C, f *field) {
 			if a := d.linkAuthorization(f, "Cluster"); a != nil {
 				c.Username, c.Password, c.OtherUsers, c.AuthTimeout = a.user, a.password, a.others, a.timeout
-				c.Permissions = cmp.Or(c.Permissions, a.defaults) // the deprecated place
+				// Permissions inside the authorization block are deprecated. The cluster's own permissions option
+				// takes precedence.
+				c.Permissions = cmp.Or(c.Permissions, a.defaults)
 			}
 		},
 		"permissions":     func(d *decoder, c *C, f *field) { c.Permissions = d.permissions(f) },
@@ -210,7 +213,7 @@ func initLeafs() {
 	}
 }
 
-// decodeProxyURL decodes the address of a proxy, which may have a user and password.
+// decodeProxyURL decodes the URL of an HTTP proxy. The URL may contain a user name and password.
 func decodeProxyURL(d *decoder, p *ProxyOpts, f *field) {
 	v, ok := typed[string](d, f)
 	if !ok {

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// percent reads a percentage with or without its sign.
+// percent parses a percentage such as "50" or "50%".
 func percent(s string) (int, error) {
 	return strconv.Atoi(strings.TrimSuffix(strings.TrimSpace(s), "%"))
 }
@@ -52,7 +52,7 @@ func (d *decoder) mappings(f *field) []*Mapping {
 	return list
 }
 
-// mapDest decodes a destination written as a map, which must have a weight.
+// mapDest decodes a mapping destination that is written as a map, and adds it to m. The map must include a weight.
 func (d *decoder) mapDest(m *Mapping, t *tree, e *field) {
 	dest, weighted := MapDest{}, false
 	decodeBlock(d, block[MapDest]{
@@ -75,7 +75,8 @@ func (d *decoder) mapDest(m *Mapping, t *tree, e *field) {
 	m.Destinations = append(m.Destinations, dest)
 }
 
-// weight reads a percentage; the error is only the invalid value.
+// weight parses the weight of a mapping destination, a percentage from 0 to 100. The error text consists only of the
+// invalid value or its type, for the caller to insert into a message.
 func weight(v any) (uint8, error) {
 	var n int64
 	switch v := v.(type) {
@@ -96,7 +97,7 @@ func weight(v any) (uint8, error) {
 	return uint8(n), nil
 }
 
-// checkMapping refuses invalid destinations, with the checks in nats-server's order.
+// checkMapping reports the first invalid destination of m. It runs its checks in the same order as nats-server.
 func (d *decoder) checkMapping(m *Mapping, at place) {
 	fail := func(err string) {
 		to := ""

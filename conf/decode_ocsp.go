@@ -2,14 +2,15 @@ package conf
 
 import "strings"
 
-// The errors for unknown keys, which begin as nats-server's do.
+// Error formats for unknown keys in the OCSP blocks. They begin with the same text as nats-server's errors.
 const (
 	unknownOCSP      unknownFormat = "error parsing ocsp config: unsupported field %q"
 	unknownOCSPPeer  unknownFormat = "error parsing tls peer config, unknown field [%q]"
 	unknownOCSPCache unknownFormat = "error parsing OCSP peer cache config, unknown field [%q]"
 )
 
-// switchOrMap decodes an option that is a boolean or a map. set gets the boolean.
+// switchOrMap decodes an option whose value is a boolean or a map. A boolean is passed to the function set, and a map
+// is decoded with the decoders in fields.
 func switchOrMap[T any](d *decoder, f *field, to *T, set func(bool), fields block[T], unknown unknownFormat) {
 	switch v := f.Node.Value.(type) {
 	case bool:
@@ -21,7 +22,8 @@ func switchOrMap[T any](d *decoder, f *field, to *T, set func(bool), fields bloc
 	}
 }
 
-// decodeOCSPPeer decodes ocsp_peer. As in nats-server, a negative time means the default. [V-1]
+// decodeOCSPPeer decodes the ocsp_peer option of a tls block. As in nats-server, a negative duration selects the
+// default. [V-1]
 func decodeOCSPPeer(d *decoder, t *tlsEntry, f *field) {
 	type P = OCSPPeer
 	p := &P{ClockSkew: DefaultOCSPClockSkew}
@@ -75,7 +77,7 @@ func decodeOCSPCache(d *decoder, o *Options, f *field) {
 	o.OCSPCacheConfig = c
 }
 
-// decodeOCSP decodes ocsp. [V-10]
+// decodeOCSP decodes the ocsp option, which configures OCSP stapling. [V-10]
 func decodeOCSP(d *decoder, o *Options, f *field) {
 	c := new(OCSPConfig)
 	set := func(on bool) {

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// decodeOTLP decodes the export of spans: true or false, or a map, which switches it on.
-// [O-11]
+// decodeOTLP decodes the otlp option, which configures the export of spans. The value is a boolean or a map of
+// settings; a map also enables the export. [O-11]
 func decodeOTLP(d *decoder, o *Options, f *field) {
 	to := new(OTLP)
 	switch v := f.Node.Value.(type) {
@@ -28,7 +28,7 @@ func decodeOTLP(d *decoder, o *Options, f *field) {
 	o.OTLP = to
 }
 
-// otlpFields are the members of the otlp block. [otel.md 3]
+// otlpFields holds the decoders for the options in the otlp block. [otel.md 3]
 var otlpFields = block[OTLP]{
 	"url":         text(func(o *OTLP) *string { return &o.URL }),
 	"headers":     func(d *decoder, o *OTLP, f *field) { o.Headers = d.metadata(f) },
@@ -57,8 +57,8 @@ var otlpTLSFields = block[OTLP]{
 	"key_file":  text(func(o *OTLP) *string { return &o.KeyFile }),
 }
 
-// decodeOTLPLimit decodes a limit, where zero means none. In OTLP.Limit zero means the
-// default, so it becomes -1.
+// decodeOTLPLimit decodes the limit option of the otlp block. In the file 0 means unlimited, but in OTLP.Limit 0
+// selects the default, so a 0 is stored as -1.
 func decodeOTLPLimit(d *decoder, o *OTLP, f *field) {
 	number(func(o *OTLP) *int { return &o.Limit })(d, o, f)
 	switch {

@@ -33,7 +33,8 @@ func (d *decoder) permissions(f *field) *Permissions {
 	return p
 }
 
-// subjects decodes a subject, a list of them, or a map of allowed and denied ones.
+// subjects decodes a publish or subscribe permission. The value is a subject, a list of subjects, or a map with allow
+// and deny lists. If queues is true, a subject may be followed by a queue group name.
 func (d *decoder) subjects(f *field, queues bool) *SubjectPermission {
 	t, ok := f.Node.Value.(*tree)
 	if !ok {

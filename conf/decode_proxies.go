@@ -1,7 +1,7 @@
 package conf
 
-// decodeProxies decodes the public keys of trusted proxies, which sign for the clients that
-// connect through them.
+// decodeProxies decodes the proxies block, which lists the public keys of trusted proxies. A trusted proxy signs for
+// the clients that connect through it.
 func decodeProxies(d *decoder, o *Options, f *field) {
 	type proxies struct{ trusted []string }
 	type proxy struct{ key string }

@@ -2,8 +2,8 @@ package conf
 
 import "net/netip"
 
-// decodeProxyProtocol decodes a switch, or a map with the networks whose headers are
-// trusted. [V-20] [V-21]
+// decodeProxyProtocol decodes proxy_protocol. The value is a boolean, or a map that lists the networks from which
+// PROXY protocol headers are trusted. [V-20] [V-21]
 func decodeProxyProtocol(d *decoder, o *Options, f *field) {
 	switch v := f.Node.Value.(type) {
 	case bool:
@@ -19,7 +19,8 @@ func decodeProxyProtocol(d *decoder, o *Options, f *field) {
 	}
 }
 
-// decodeTrustedNetworks decodes networks and single addresses.
+// decodeTrustedNetworks decodes the trusted list of proxy_protocol. Each entry is a CIDR network or a single IP
+// address.
 func decodeTrustedNetworks(d *decoder, o *Options, f *field) {
 	if list, ok := f.Node.Value.([]*node); ok && len(list) == 0 {
 		d.fail(f.Pos, `"trusted" is empty: list the load balancers' networks, or write proxy_protocol: true to trust every address`)

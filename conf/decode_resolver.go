@@ -132,12 +132,13 @@ func checkJWT(token string) error {
 	return json.Unmarshal(claims, new(map[string]any))
 }
 
-// jwtLines matches the lines around a JWT in a file.
+// jwtLines matches the BEGIN and END lines that surround a JWT in a file, and captures the text between them.
 var jwtLines = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?s)-{3,}[^\n]*BEGIN[^\n]*-{3,}\r?\n(.+?)-{3,}[^\n]*END`)
 })
 
-// decodeOperators decodes JWTs of operators, or the names of files with them. [A-21]
+// decodeOperators decodes the operator option. Each value is an operator JWT or the name of a file that contains one.
+// [A-21]
 func decodeOperators(d *decoder, o *Options, f *field) {
 	for _, w := range d.words(f) {
 		token := strings.TrimSpace(w.text)
@@ -162,8 +163,8 @@ func decodeOperators(d *decoder, o *Options, f *field) {
 	}
 }
 
-// showOperator adds an operator of the file to TrustedOperators. The server reports an
-// invalid token later.
+// showOperator decodes an operator JWT from the configuration file and adds its claims to TrustedOperators. An
+// invalid JWT is skipped here; the server reports it later.
 func (o *Options) showOperator(token string) {
 	defer func() { _ = recover() }() // the JWT library panics on some malformed tokens
 	if c, err := jwt.DecodeOperatorClaims(token); err == nil {
@@ -172,7 +173,8 @@ func (o *Options) showOperator(token string) {
 	}
 }
 
-// GivenOperators returns the TrustedOperators that a program has set itself.
+// GivenOperators returns the TrustedOperators that an embedding program set, without those that were added from the
+// configuration file.
 func (o *Options) GivenOperators() []*jwt.OperatorClaims {
 	return slices.DeleteFunc(slices.Clone(o.TrustedOperators), func(c *jwt.OperatorClaims) bool {
 		return c != nil && slices.Contains(o.shown, c.ID)

@@ -15,7 +15,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/textfile"
 )
 
-// tlsEntry is a tls block while it is decoded.
+// tlsEntry holds the values of a tls block that is being decoded.
 type tlsEntry struct {
 	TLS
 	min    uint16
@@ -24,11 +24,11 @@ type tlsEntry struct {
 	certs  []certFiles
 }
 
-// certFiles are the files of one certificate.
+// certFiles holds the paths of a certificate file and its key file.
 type certFiles struct{ cert, key string }
 
-// The tls blocks: only those of routes and gateways may have
-// verify_cert_and_check_known_urls.
+// The decoders for the options in a tls block. linkTLSFields is for routes and gateways, the only connections that
+// support verify_cert_and_check_known_urls.
 var tlsFields, linkTLSFields block[tlsEntry]
 
 func init() {
@@ -73,7 +73,8 @@ func init() {
 	}
 }
 
-// tlsBlock decodes a tls map and loads its files, nil if it cannot be used.
+// tlsBlock decodes a tls block and loads the certificate files that it names. On failure it reports the problem and
+// returns nil for both results.
 func (d *decoder) tlsBlock(f *field, fields block[tlsEntry]) (*TLS, *tls.Config) {
 	m, ok := f.Node.Value.(*tree)
 	if !ok {
@@ -132,9 +133,9 @@ func (t *tlsEntry) config() (*tls.Config, error) {
 	return cfg, nil
 }
 
-// onlyPinned returns a check, besides all other verification, that the peer's
-// certificate has one of the public keys given: as the SHA-256 of their DER form, in
-// hexadecimal.
+// onlyPinned returns a function for tls.Config.VerifyConnection that requires the peer's certificate to have one of
+// the pinned public keys. Each element of keys is the hexadecimal SHA-256 hash of a DER-encoded public key. The check
+// is made in addition to the normal certificate verification.
 func onlyPinned(keys []string) func(tls.ConnectionState) error {
 	return func(s tls.ConnectionState) error {
 		if len(s.PeerCertificates) == 0 {
@@ -161,7 +162,8 @@ func (d *decoder) certificates(f *field) []certFiles {
 	return list
 }
 
-// autoFallback is how long the server waits for the handshake with "auto". [P-25]
+// autoFallback is how long a server with handshake_first: "auto" waits for the client to begin the TLS handshake
+// before it falls back to sending INFO first. [P-25]
 const autoFallback = 50 * time.Millisecond
 
 func decodeHandshakeFirst(d *decoder, t *tlsEntry, f *field) {
@@ -221,7 +223,8 @@ func decodeCurves(d *decoder, t *tlsEntry, f *field) {
 	t.curves = append(t.curves, named(d, f, known, "curve preference")...)
 }
 
-// named decodes a list of names, and returns their ids in package tls.
+// named decodes a list of cipher suite or curve names, and returns the crypto/tls identifiers that the map known
+// gives for them.
 func named[T any](d *decoder, f *field, known map[string]T, what string) (ids []T) {
 	list := d.words(f)
 	if len(list) == 0 {
@@ -237,7 +240,7 @@ func named[T any](d *decoder, f *field, known map[string]T, what string) (ids []
 	return ids
 }
 
-// decodePinned decodes pinned_certs; see onlyPinned.
+// decodePinned decodes pinned_certs, a list of hexadecimal SHA-256 hashes of public keys. See onlyPinned.
 func decodePinned(d *decoder, t *tlsEntry, f *field) {
 	for _, w := range d.words(f) {
 		if sum, err := hex.DecodeString(w.text); err != nil || len(sum) != sha256.Size {

@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// The reasons for options that are accepted and not used.
+// Explanations for the notes about options that are accepted but have no effect.
 const (
 	whyInternal = "it tunes something that midge does not have"
 )
 
-// topLevel has the fields at the top of a configuration file.
+// topLevel holds the decoders for the top-level options of a configuration file.
 var topLevel block[Options]
 
 func init() { //nolint:funlen // a table
@@ -144,7 +144,7 @@ func (d *decoder) listen(f *field, host *string, port *int) {
 	}
 }
 
-// name decodes a name without spaces. [C-22]
+// name decodes a server, cluster or gateway name, which must not contain spaces. [C-22]
 func (d *decoder) name(f *field, to *string, what string) {
 	v, ok := typed[string](d, f)
 	switch {
@@ -205,7 +205,7 @@ func (d *decoder) flags(f *field) map[string]bool {
 	return m
 }
 
-// implyTrace decodes a flag that also switches the protocol log on.
+// implyTrace decodes a boolean option that, if true, also enables protocol logging (Options.Trace).
 func (d *decoder) implyTrace(o *Options, f *field, to *bool) {
 	if v, ok := typed[bool](d, f); ok {
 		*to = v

@@ -1,7 +1,7 @@
 package conf
 
-// decodeTrace decodes a boolean that switches the protocol log, or a map that configures
-// the tracing of messages.
+// decodeTrace decodes the trace option. A boolean enables or disables protocol logging, whereas a map configures
+// message tracing.
 func decodeTrace(d *decoder, o *Options, f *field) {
 	m, ok := f.Node.Value.(*tree)
 	if !ok {
@@ -11,7 +11,7 @@ func decodeTrace(d *decoder, o *Options, f *field) {
 	decodeBlock(d, traceFields, o, m, unknownTop)
 }
 
-// traceFields are the members of the trace block.
+// traceFields holds the decoders for the options in the trace block.
 var traceFields = block[Options]{
 	"otlp": decodeOTLP,
 	"jetstream": func(d *decoder, o *Options, f *field) {

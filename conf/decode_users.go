@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// userEntry is one entry of a users list while it is decoded.
+// userEntry holds the values of an entry in a users list that is being decoded.
 type userEntry struct {
 	user, password, nkey string
 	permissions          *Permissions
@@ -15,8 +15,8 @@ type userEntry struct {
 	nkeyAt               place
 }
 
-// entryPos returns the position at which errors about a whole map are reported: its last field, or the end of
-// an empty one.
+// entryPos returns the position at which to report an error about the map t as a whole: the position of its last
+// field, or the end of the map if it is empty.
 func entryPos(n *node, t *tree) place {
 	if len(t.Fields) == 0 {
 		return n.End
@@ -45,7 +45,8 @@ func init() {
 	userFields.alias("allowed_connection_types", "connection_types", "clients")
 }
 
-// userList decodes users with names and with keys, of an account or nil.
+// userList decodes a users list and returns the password users and the nkey users separately. acc is the account that
+// contains the list, or nil for the top-level authorization block.
 func (d *decoder) userList(f *field, acc *Account) (users []*User, nkeys []*NkeyUser) {
 	list, ok := f.Node.Value.([]*node)
 	if !ok {

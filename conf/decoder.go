@@ -10,24 +10,25 @@ import (
 	"github.com/midge-nats/midge/conf/internal/conflang"
 )
 
-// The configuration as it is written: a tree of fields, each with a node for its value.
+// Short names for the types of a parsed configuration file: a tree consists of fields, and each field has a node for
+// its value.
 type (
 	tree  = conflang.Tree
 	field = conflang.Field
 	node  = conflang.Node
-	place = conflang.Pos // programs see it as Pos
+	place = conflang.Pos // converted to Pos in the exported API
 )
 
-// decoder turns a tree into options and gathers what is wrong.
+// decoder converts a parsed configuration file into Options and collects the problems that it finds.
 type decoder struct {
 	o        *Options
 	report   *Report
 	problems []Problem
 
-	accounts       place           // of the accounts block, for errors between accounts
+	accounts       place           // position of the accounts block, where import and export errors are reported
 	brokenAccounts bool            // the accounts block has errors already
-	accountUsers   place           // of the first users in an account; zero without any
-	names          map[string]bool // of accounts
+	accountUsers   place           // position of the first users list inside an account; zero if there is none
+	names          map[string]bool // account names seen so far
 	users          map[string]bool
 	nkeys          map[string]bool
 }
@@ -35,17 +36,17 @@ type decoder struct {
 // decodeField decodes one field into an options struct.
 type decodeField[T any] func(d *decoder, to *T, f *field)
 
-// block has the decoders of a map's fields by their names in lower case.
+// block maps the lower-case keys of a configuration block to the functions that decode their values.
 type block[T any] map[string]decodeField[T]
 
-// alias adds names for an option.
+// alias registers others as alternative keys for the option name.
 func (b block[T]) alias(name string, others ...string) {
 	for _, o := range others {
 		b[o] = b[name]
 	}
 }
 
-// only returns a block with some of the fields.
+// only returns a copy of b that contains only the named options.
 func (b block[T]) only(names ...string) block[T] {
 	part := make(block[T], len(names))
 	for _, name := range names {
@@ -54,7 +55,7 @@ func (b block[T]) only(names ...string) block[T] {
 	return part
 }
 
-// unknownFormat is the error text for an unknown key.
+// unknownFormat is the format string of the error for an unknown key. Its only argument is the key.
 type unknownFormat string
 
 const (
@@ -66,8 +67,8 @@ const (
 	unknownSubj   unknownFormat = "Unknown field name %q parsing subject permissions, only 'allow' or 'deny' are permitted"
 )
 
-// maxHints is how many problems get a hint, which takes a search: a file that is no
-// configuration may have an unknown key in each line.
+// maxHints is the number of problems after which the decoder stops suggesting a spelling for unknown keys. Each
+// suggestion requires a search, and a file that is not a configuration at all may have an unknown key on every line.
 const maxHints = 100
 
 // decodeBlock decodes the fields of a map. Unknown fields are allowed if they are used
@@ -94,7 +95,7 @@ func (d *decoder) warn(at place, format string, v ...any) {
 	d.report.Warnings = append(d.report.Warnings, Problem{Pos: Pos(at), Text: fmt.Sprintf(format, v...)})
 }
 
-// typed returns a field's value if it has the type.
+// typed returns the value of f if it has type V. Otherwise it reports a type error and returns false.
 func typed[V any](d *decoder, f *field) (v V, ok bool) {
 	v, ok = f.Node.Value.(V)
 	if !ok {
@@ -103,7 +104,7 @@ func typed[V any](d *decoder, f *field) (v V, ok bool) {
 	return v, ok
 }
 
-// text makes the decoder of a string.
+// text returns a decoder that stores a string option in the field selected by target.
 func text[T any](target func(*T) *string) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		if v, ok := typed[string](d, f); ok {
@@ -112,7 +113,7 @@ func text[T any](target func(*T) *string) decodeField[T] {
 	}
 }
 
-// flag makes the decoder of a boolean.
+// flag returns a decoder that stores a boolean option in the field selected by target.
 func flag[T any](target func(*T) *bool) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		if v, ok := typed[bool](d, f); ok {
@@ -121,7 +122,8 @@ func flag[T any](target func(*T) *bool) decodeField[T] {
 	}
 }
 
-// number makes the decoder of an integer, which has to fit the field's type.
+// number returns a decoder that stores an integer option in the field selected by target. A value that does not fit
+// the field's type is an error.
 func number[T any, N int | int32 | int64 | uint8](target func(*T) *N) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		v, ok := typed[int64](d, f)
@@ -139,7 +141,7 @@ func number[T any, N int | int32 | int64 | uint8](target func(*T) *N) decodeFiel
 	}
 }
 
-// port makes the decoder of a port; -1 means a free one. [config.md 1.6]
+// port returns a decoder for a port number, where -1 means any free port. [config.md 1.6]
 func port[T any](target func(*T) *int) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		if v, ok := typed[int64](d, f); ok {
@@ -156,11 +158,11 @@ func (d *decoder) port(at place, v int64, to *int) {
 	*to = int(v)
 }
 
-// duration makes the decoder of a time: text in Go's form, or whole seconds, which
-// cause a warning. [C-6]
+// duration returns a decoder for a duration option. The value is a string in the format of time.ParseDuration, or an
+// integer number of seconds. The integer form causes a warning. [C-6]
 func duration[T any](target func(*T) *time.Duration) decodeField[T] { return timeField(target, false) }
 
-// quietDuration is duration without the warning.
+// quietDuration returns a decoder for a duration option that accepts an integer number of seconds without a warning.
 func quietDuration[T any](target func(*T) *time.Duration) decodeField[T] {
 	return timeField(target, true)
 }
@@ -187,10 +189,11 @@ func timeField[T any](target func(*T) *time.Duration, quiet bool) decodeField[T]
 	}
 }
 
-// longest is the longest time.Duration, in seconds.
+// longest is the largest number of seconds that a time.Duration can represent.
 const longest = (1<<63 - 1) / time.Second
 
-// seconds makes the decoder of a timeout: seconds as a number, or a duration.
+// seconds returns a decoder for a timeout that is stored in seconds. The value is a number of seconds or a duration
+// string such as "2s".
 func seconds[T any](target func(*T) *float64) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		switch v := f.Node.Value.(type) {
@@ -208,7 +211,8 @@ func seconds[T any](target func(*T) *float64) decodeField[T] {
 	}
 }
 
-// time reads a time with its unit. If only the unit is missing, the error says so.
+// time parses a duration such as "30s", and reports a problem if the text is invalid. A number without a unit gets an
+// error message that says that the unit is missing.
 func (d *decoder) time(at place, key, text string) (time.Duration, bool) {
 	t, err := time.ParseDuration(text)
 	if err == nil {
@@ -222,7 +226,7 @@ func (d *decoder) time(at place, key, text string) (time.Duration, bool) {
 	return 0, false
 }
 
-// texts makes the decoder of a list of strings, or of a single one.
+// texts returns a decoder for an option whose value is a list of strings or a single string.
 func texts[T any](target func(*T) *[]string) decodeField[T] {
 	return func(d *decoder, to *T, f *field) { *target(to) = d.strings(f) }
 }
@@ -236,13 +240,14 @@ func (d *decoder) strings(f *field) []string {
 	return texts
 }
 
-// word is a string and its place in the file.
+// word is a string value together with its position in the file.
 type word struct {
 	text string
 	pos  place
 }
 
-// words returns the strings of a list, or a single one, with their places.
+// words returns the strings in the value of f, with their positions. The value may be a list of strings or a single
+// string.
 func (d *decoder) words(f *field) []word {
 	switch v := f.Node.Value.(type) {
 	case string:
@@ -263,8 +268,8 @@ func (d *decoder) words(f *field) []word {
 	}
 }
 
-// maps returns the entries of a list of maps. field and entry are the names of the list
-// and of an entry in messages.
+// maps returns the elements of f, whose value must be a list of maps. The parameters field and entry describe the
+// list and one of its elements in error messages.
 func (d *decoder) maps(f *field, field, entry string) []*node {
 	list, ok := f.Node.Value.([]*node)
 	if !ok {
@@ -282,7 +287,8 @@ func (d *decoder) maps(f *field, field, entry string) []*node {
 	return entries
 }
 
-// section makes the decoder of a nested map. b points to a block that may be set later.
+// section returns a decoder for a nested configuration block. The parameter b is a pointer because the table of
+// decoders may not have been initialized yet when this function is called.
 func section[T, S any](b *block[S], target func(*T) *S, unknown unknownFormat) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		t, ok := f.Node.Value.(*tree)

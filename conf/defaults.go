@@ -2,7 +2,7 @@ package conf
 
 import "time"
 
-// The defaults. [C-9]
+// Default values of the options. [C-9]
 const (
 	DefaultPort                = 4222
 	DefaultHost                = "0.0.0.0"
@@ -21,17 +21,19 @@ const (
 	DefaultSystemAccount       = "$SYS"
 	DefaultPoolSize            = 3 // connections between two servers of a cluster
 
-	DefaultConnectErrorReports   = 3600 // one of this many failed attempts is logged
+	DefaultConnectErrorReports   = 3600 // one in this many failed connection attempts is logged
 	DefaultReconnectErrorReports = 1
 )
 
-// defaultResolverInterval is how often a full resolver compares its tokens with other servers'.
+// defaultResolverInterval is how often, by default, a resolver of type "full" compares its account JWTs with those of
+// other servers.
 const defaultResolverInterval = time.Minute
 
-// SetDefaults replaces zeros by the defaults.
+// SetDefaults sets the options that are zero to their default values.
 func (o *Options) SetDefaults() {
 	if o.JetStream && !o.hasOperators() {
-		o.NoSystemAccount = false // JetStream serves its API in it
+		// JetStream needs the system account, because it serves its API there.
+		o.NoSystemAccount = false
 	}
 	def(&o.Host, DefaultHost)
 	def(&o.Port, DefaultPort)
@@ -59,8 +61,8 @@ func (o *Options) SetDefaults() {
 	def(&o.ReconnectErrorReports, DefaultReconnectErrorReports)
 }
 
-// setLinkDefaults does the same for the listeners for other servers that are configured:
-// /varz shows them.
+// setLinkDefaults sets the defaults of the route, gateway and leafnode listeners. Listeners that are not configured
+// are left at zero, because /varz displays these options.
 func (o *Options) setLinkDefaults() {
 	if o.Cluster.Port != 0 {
 		def(&o.Cluster.PoolSize, DefaultPoolSize)
@@ -71,8 +73,8 @@ func (o *Options) setLinkDefaults() {
 	defListener(l.Port, &l.Host, &l.AuthTimeout, &l.TLSTimeout, l.TLSConfig != nil)
 }
 
-// defListener sets the defaults of a listener for other servers, if there is one. With
-// TLS there is one second more for authentication.
+// defListener sets the default host and timeouts of a route, gateway or leafnode listener, unless its port is 0. With
+// TLS, the default authentication timeout is the TLS timeout plus one second.
 func defListener(port int, host *string, authTimeout, tlsTimeout *float64, secure bool) {
 	if port == 0 {
 		return
@@ -85,7 +87,7 @@ func defListener(port int, host *string, authTimeout, tlsTimeout *float64, secur
 	def(authTimeout, DefaultAuthTimeout)
 }
 
-// def sets a field that is zero.
+// def sets *field to value if *field is zero.
 func def[T comparable](field *T, value T) {
 	var zero T
 	if *field == zero {
@@ -93,5 +95,5 @@ func def[T comparable](field *T, value T) {
 	}
 }
 
-// MinLameDuckDuration is the lowest lame_duck_duration.
+// MinLameDuckDuration is the minimum value of lame_duck_duration.
 const MinLameDuckDuration = 30 * time.Second

@@ -11,11 +11,10 @@ import (
 	"github.com/midge-nats/midge/internal/base/redact"
 )
 
-// Changes has the log lines for the changes of a reload. [C-20]
+// Changes holds the log lines that describe what a reload changed. [C-20]
 type Changes struct{ Lines []string }
 
-// fixed are the options that a running server cannot change, as error messages name
-// them. [C-19]
+// fixed lists the fields of Options that a reload cannot change. Error messages use the same names. [C-19]
 var fixed = []string{
 	"Port", "Host", "ServerName", "HTTPHost", "HTTPPort", "HTTPSPort", "HTTPBasePath", "UI", "MaxSubs", "MaxSubTokens", "MaxPending",
 	"MaxClosedClients", "SystemAccount", "NoSystemAccount", "LameDuckDuration", "LameDuckGracePeriod", "AllowNonTLS",
@@ -23,14 +22,13 @@ var fixed = []string{
 	"NoSublistCache", "AlwaysEnableNonce", "DontListen", "JsAccDefaultDomain",
 }
 
-// fixedStreams are the options that cannot change while JetStream is on.
+// fixedStreams lists the fields of Options that a reload cannot change while JetStream is enabled.
 var fixedStreams = []string{
 	"JetStreamDomain", "JetStreamStrict", "JetStreamLimits", "JetStreamClusterSize", "JetStreamUniqueTag", "JetStreamKey", "JetStreamOldKey", "JetStreamCipher", "JetStreamLifecycle",
 	"SyncInterval", "SyncAlways", "JetStreamRequestQueueLimit", "JetStreamInfoQueueLimit", "StreamMaxBufferedMsgs", "StreamMaxBufferedSize",
 }
 
-// fixedBlocks are the blocks that a running server cannot change, except for
-// the fields named.
+// fixedBlocks lists, for each of these configuration blocks, the only fields that a reload may change.
 var fixedBlocks = map[string][]string{
 	"Gateway": {"TLSConfig", "TLSTimeout", "TLSBlock", "AuthTimeout", "Gateways", "Username", "Password", "OtherUsers"},
 	"LeafNode": {"TLSConfig", "TLSTimeout", "TLSBlock", "AuthTimeout", "Compression", "CompressionRTT", "Remotes",
@@ -40,11 +38,11 @@ var fixedBlocks = map[string][]string{
 		"APITimeout", "RejectQoS2Publish", "DowngradeQoS2Subs"},
 }
 
-// secrets are the fields whose values are not shown in messages.
+// secrets lists the fields whose values are redacted in error messages.
 var secrets = []string{"Password", "Token", "Nkey", "JetStreamKey", "JetStreamOldKey", "Headers"}
 
-// Diff returns what changes between two sets of options, or why a running server cannot
-// change from one to the other. Both have their defaults.
+// Diff compares the options before and after a reload. It returns the changes, or an error if a running server cannot
+// apply one of them. SetDefaults must have been called on both old and next.
 func Diff(old, next *Options) (*Changes, error) {
 	was, is := reflect.ValueOf(old).Elem(), reflect.ValueOf(next).Elem()
 	if err := refuseChange(was, is, fixed); err != nil {
@@ -59,7 +57,8 @@ func Diff(old, next *Options) (*Changes, error) {
 	if err := keepResolver(old, next); err != nil {
 		return nil, err
 	}
-	if old.JetStream != next.JetStream && next.hasOperators() { // accounts would have to be claimed again
+	// In operator mode, switching JetStream on or off would require applying every account's claims again.
+	if old.JetStream != next.JetStream && next.hasOperators() {
 		return nil, refusal("JetStream", old.JetStream, next.JetStream)
 	}
 	if old.JetStream && next.JetStream {
@@ -78,7 +77,7 @@ func refusal(name string, old, next any) error {
 	return fmt.Errorf("config reload not supported for %s: old=%v, new=%v", name, old, next)
 }
 
-// refuseChange returns an error if one of the options named changes.
+// refuseChange returns an error if any of the named fields differs between the old and the new options.
 func refuseChange(was, is reflect.Value, names []string) error {
 	for _, name := range names {
 		a, b := was.FieldByName(name), is.FieldByName(name)
@@ -93,8 +92,8 @@ func refuseChange(was, is reflect.Value, names []string) error {
 	return nil
 }
 
-// keepNoAuthUser refuses a change of no_auth_user, unless it is removed together with the
-// user.
+// keepNoAuthUser returns an error if a reload changes no_auth_user. The only change allowed is to remove the option
+// together with the user that it names.
 func (o *Options) keepNoAuthUser(next *Options) error {
 	if o.NoAuthUser == next.NoAuthUser || next.NoAuthUser == "" && !next.hasUser(o.NoAuthUser) {
 		return nil
@@ -107,8 +106,8 @@ func (o *Options) hasUser(name string) bool {
 		slices.ContainsFunc(o.Nkeys, func(u *NkeyUser) bool { return u.Nkey == name })
 }
 
-// keepResolver refuses any change of the resolver but its preloaded tokens. Its error shows no
-// values: a URL may hold a password.
+// keepResolver returns an error if a reload changes any resolver setting other than the preloaded JWTs. The error
+// omits the values, because a resolver URL may contain a password.
 func keepResolver(old, next *Options) error {
 	if old.Resolver == nil || next.Resolver == nil || !next.hasOperators() {
 		return nil
@@ -121,7 +120,8 @@ func keepResolver(old, next *Options) error {
 	return nil
 }
 
-// keepLinks refuses changes in the blocks of links that are not possible.
+// keepLinks returns an error if a reload makes an unsupported change to the cluster, gateway, leafnodes, websocket or
+// mqtt block, or if it adds or removes the account resolver.
 func keepLinks(old, next *Options) error {
 	a, b := &old.Cluster, &next.Cluster
 	switch {
@@ -142,8 +142,8 @@ func keepLinks(old, next *Options) error {
 	return nil
 }
 
-// keepBlock refuses a change of a block. Its error shows only the fields that differ, unlike nats-server's,
-// which shows the whole block with its passwords.
+// keepBlock returns an error if a reload changes a field of the named block that is not reloadable. The error shows
+// only the fields that differ, whereas nats-server prints the whole block, including its passwords.
 func keepBlock(name string, was, is reflect.Value) error {
 	a, b := was.FieldByName(name), is.FieldByName(name)
 	fields := changed(a, b)
@@ -166,7 +166,8 @@ func describeFields(v reflect.Value, fields []string) string {
 		case slices.Contains(secrets, name):
 			parts[i] = name + ":[REDACTED]"
 		case f.Kind() == reflect.Slice && f.Type().Elem().Kind() == reflect.Pointer:
-			parts[i] = fmt.Sprintf("%s:%d", name, f.Len()) // users, which have passwords
+			// Show only the length: the slice may be a list of users, which contain passwords.
+			parts[i] = fmt.Sprintf("%s:%d", name, f.Len())
 		default:
 			parts[i] = fmt.Sprintf("%s:%v", name, f)
 		}
@@ -174,7 +175,7 @@ func describeFields(v reflect.Value, fields []string) string {
 	return "{" + strings.Join(parts, " ") + "}"
 }
 
-// describeGateways returns the other clusters and their addresses, without passwords.
+// describeGateways returns the names and URLs of the remote gateways in v, a GatewayOpts, as text without passwords.
 func describeGateways(v reflect.Value) string {
 	var list []string
 	for _, g := range v.FieldByName("Gateways").Interface().([]*RemoteGatewayOpts) {
@@ -187,7 +188,7 @@ func describeGateways(v reflect.Value) string {
 	return fmt.Sprintf("{Gateways:%v}", list)
 }
 
-// sameGateways reports whether the other clusters are the same except for TLS and credentials.
+// sameGateways reports whether two GatewayOpts list the same remote gateways, ignoring TLS settings and credentials.
 func sameGateways(a, b reflect.Value) bool {
 	x, y := a.FieldByName("Gateways").Interface().([]*RemoteGatewayOpts), b.FieldByName("Gateways").Interface().([]*RemoteGatewayOpts)
 	return slices.EqualFunc(x, y, func(x, y *RemoteGatewayOpts) bool {
@@ -202,8 +203,8 @@ func sameAddress(a, b *url.URL) bool {
 	return sameURL(&x, &y)
 }
 
-// keepStore refuses another store directory and lower limits while JetStream is on. Limits that are not set
-// are computed at the start; a reload can neither set nor unset them.
+// keepStore returns an error if a reload changes the JetStream store directory or lowers the memory or file storage
+// limit. A limit that is not configured is computed at startup, so a reload cannot add or remove a limit either.
 func keepStore(old, next *Options) error {
 	const not = "config reload not supported for "
 	switch {

@@ -1,8 +1,8 @@
-// Package conf is the configuration: the options that a file or a program sets, their
-// validation, and what a reload may change.
+// Package conf defines a server's configuration: the options that a file or an embedding program sets, their
+// validation, and the rules for which options a reload may change.
 //
-// It is plain data: nothing here opens a socket or knows another part of the server. A
-// file becomes a tree of values with their places (conf/internal/conflang), the tree becomes
-// [Options] (decode_*.go, one block each), and whatever is wrong is reported with file,
-// line and column, all of it at once.
+// The package deals in plain data: it opens no sockets and does not depend on the running parts of the server.
+// Package conf/internal/conflang parses a file into a tree of values with their positions, and the decode_*.go files,
+// one per configuration block, turn that tree into [Options]. All problems in a file are reported together, each with
+// its file, line and column.
 package conf

@@ -6,32 +6,33 @@ import (
 	"slices"
 )
 
-// findings are the options that would not take effect because of other options: see
-// unsupported.go for the verdicts. They are looked for in the final options, since flags
-// and programs can cause and cure them.
+// findings collects errors and warnings about options that would not take effect because of other options.
+// unsupported.go explains which cases are errors and which are warnings. The checks run on the final options rather
+// than on the file, because flags and embedding programs can both cause and resolve such conflicts.
 type findings struct {
 	places            places
 	refused, warnings []Problem
 }
 
-// refuse refuses the option at path if when is true.
+// refuse records an error for the option at path if the given condition is true.
 func (f *findings) refuse(when bool, path, why string) {
 	if when {
 		f.refused = append(f.refused, Problem{Pos: f.places[path], Text: fmt.Sprintf("%q would be ignored: %s", path, why)})
 	}
 }
 
-// warn adds a warning about the option at path if when is true.
+// warn records a warning for the option at path if the given condition is true.
 func (f *findings) warn(when bool, path, why string) {
 	if when {
 		f.warnings = append(f.warnings, Problem{Pos: f.places[path], Text: fmt.Sprintf("%q is not used: %s", path, why)})
 	}
 }
 
-// Unused returns the warnings about options that a server starts with but does not use. [C-9]
+// Unused returns warnings about options that have no effect but do not prevent the server from starting. [C-9]
 func (o *Options) Unused() []Problem { return o.ineffective().warnings }
 
-// checkEffective refuses options that protect something and would be ignored.
+// checkEffective returns an error if an option that protects the server, such as a password or certificate check,
+// would be ignored.
 func (o *Options) checkEffective() error {
 	if refused := o.ineffective().refused; len(refused) > 0 {
 		return &Errors{refused}
@@ -61,7 +62,7 @@ const (
 	eachUser  = "it applies to a single user or token only; set it for each user, or in the users' JWTs"
 )
 
-// clientUsers checks the authorization block.
+// clientUsers looks for options in the top-level authorization block that would not take effect.
 func (f *findings) clientUsers(o *Options) {
 	listed := len(o.Users)+len(o.Nkeys) > 0
 	_, inBlock := o.places["authorization.users"]
@@ -86,7 +87,8 @@ func (f *findings) clientUsers(o *Options) {
 	f.warn(o.Authorization != "" && len(o.Users) > 0, "authorization.token", "the list of users takes its place")
 }
 
-// operators checks options that need operators, and those that operators replace.
+// operators looks for options that have no effect without a trusted operator, and for options that have no effect
+// when an operator is trusted.
 func (f *findings) operators(o *Options) {
 	const replaced = "with an operator, clients authenticate by JWTs"
 	trusted := o.hasOperators()
@@ -98,7 +100,8 @@ func (f *findings) operators(o *Options) {
 	f.warn(trusted && len(o.Users)+len(o.Nkeys) > 0, "authorization.users", replaced)
 }
 
-// otherUsers checks the authorization blocks of the other listeners.
+// otherUsers looks for options that would not take effect in the authorization blocks of the cluster, gateway,
+// WebSocket and leafnode listeners.
 func (f *findings) otherUsers(o *Options) {
 	const shared = "WebSocket clients authenticate as the configured users; remove it, and limit users with allowed_connection_types"
 	w, l := &o.Websocket, &o.LeafNode
@@ -123,12 +126,13 @@ func (f *findings) otherUsers(o *Options) {
 	f.warn(single && len(l.Users) > 0, "leafnodes.authorization.users", "the single user or nkey takes their place")
 }
 
-// clientTLS checks the TLS options of the client listener. Only TLSConfig secures it: a program has to make
-// that from the others.
+// clientTLS looks for TLS options of the client listener that would not take effect. The listener is secured only by
+// TLSConfig, so an embedding program that sets fields such as TLSCert must also build TLSConfig from them.
 func (f *findings) clientTLS(o *Options) {
 	const remedy = "set TLSConfig, for example with GenTLSConfig"
 	if o.TLSConfig == nil {
-		// Programs written for nats-server set these three alone and connect in plain text. [embedded.md]
+		// TLS, TLSCert and TLSKey only cause warnings, because programs written for nats-server set these three
+		// fields without TLSConfig and then connect in plain text. [embedded.md]
 		f.warn(o.TLS, "TLS", remedy)
 		f.warn(o.TLSCert != "" || o.TLSKey != "", "TLSCert", remedy)
 		f.refuse(o.TLSCaCert != "", "TLSCaCert", remedy)
@@ -145,20 +149,21 @@ func asksForCertificate(c *tls.Config) bool {
 	return c != nil && (c.ClientAuth != tls.NoClientCert || c.GetConfigForClient != nil)
 }
 
-// pins refuses pinned certificates that a program has put into a block, but that its
-// tls.Config does not check.
+// pins records an error if the tls block b lists pinned certificates but the tls.Config c does not verify them, which
+// can happen when an embedding program fills in both.
 func (f *findings) pins(path string, b *TLS, c *tls.Config) {
 	f.refuse(b != nil && len(b.Pinned) > 0 && (c == nil || c.VerifyConnection == nil), path+".pinned_certs",
 		"TLSConfig has no VerifyConnection that checks them")
 }
 
-// otherTLS checks the tls blocks of the other listeners and of remotes.
+// otherTLS looks for options that would not take effect in the tls blocks of the cluster, gateway, leafnode and
+// WebSocket listeners, and of leafnode and gateway remotes.
 func (f *findings) otherTLS(o *Options) {
 	for _, l := range []struct {
 		path   string
 		block  *TLS
 		config *tls.Config
-		peers  bool // routes or gateways
+		peers  bool // true for the route and gateway listeners
 	}{
 		{"cluster.tls", o.Cluster.TLSBlock, o.Cluster.TLSConfig, true}, {"gateway.tls", o.Gateway.TLSBlock, o.Gateway.TLSConfig, true},
 		{"leafnodes.tls", o.LeafNode.TLSBlock, o.LeafNode.TLSConfig, false}, {"websocket.tls", o.Websocket.TLSBlock, o.Websocket.TLSConfig, false},
@@ -174,7 +179,9 @@ func (f *findings) otherTLS(o *Options) {
 	l := &o.LeafNode
 	if l.TLSBlock != nil && l.TLSBlock.Map && len(l.Users) == 0 && l.Username == "" {
 		const remedy = `list the certificates' users in leafnodes.authorization.users, or write "verify"`
-		byPassword := len(o.Users) > 0 || o.Username != "" // any certificate could be any of these users
+		// If client users are configured, ignoring verify_and_map would let the holder of any certificate log in as
+		// any of those users, so it is an error rather than a warning.
+		byPassword := len(o.Users) > 0 || o.Username != ""
 		f.refuse(byPassword, "leafnodes.tls.verify_and_map", remedy)
 		f.warn(!byPassword, "leafnodes.tls.verify_and_map", remedy)
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/conf/internal/conflang"
 )
 
-// ProcessConfigFile applies a configuration file on top of these options, as each reload
-// does again. If the file is invalid, they stay as they are. It ignores warnings.
+// ProcessConfigFile applies a configuration file on top of o. Each later reload applies the file again on top of the
+// original values of o. If the file is invalid, o is left unchanged. Warnings are ignored.
 func (o *Options) ProcessConfigFile(file string) error {
 	next := &Options{ConfigFile: file, base: o.Clone()}
 	next, _, err := next.Reread()
@@ -19,7 +19,8 @@ func (o *Options) ProcessConfigFile(file string) error {
 	return nil
 }
 
-// Reread reads the options' file again, on top of what a program had set before the file.
+// Reread reads o.ConfigFile again and returns the resulting options. The file is applied on top of any options that
+// an embedding program had set before it called ProcessConfigFile.
 func (o *Options) Reread() (*Options, *Report, error) {
 	if o.base == nil {
 		return Load(o.ConfigFile)
@@ -33,8 +34,8 @@ func (o *Options) Reread() (*Options, *Report, error) {
 	return decodeOver(next, t, o.ConfigFile)
 }
 
-// Clone returns a copy that can be changed without changing these options: its lists,
-// accounts and TLS settings are its own. Functions, resolvers and the network are shared.
+// Clone returns a deep copy of o, including its slices, accounts and TLS settings. Functions, the AccountResolver and
+// the Network are shared with o.
 func (o *Options) Clone() *Options {
 	if o == nil {
 		return nil
@@ -43,12 +44,12 @@ func (o *Options) Clone() *Options {
 	return c.clone(reflect.ValueOf(o)).Interface().(*Options)
 }
 
-// cloner copies values with all that they point to. Pointers to the same value, such as
-// the account of two users, stay equal in the copy.
+// cloner makes deep copies of values. It maps each pointer that it has visited to its copy, so that pointers to the
+// same value, such as two users' pointers to one account, are also equal in the copy.
 type cloner map[pointer]reflect.Value
 
-// pointer is a copied pointer; its type distinguishes a struct from its first field, which has the same
-// address.
+// pointer identifies a pointer that the cloner has already copied. It includes the type because a struct and its
+// first field have the same address.
 type pointer struct {
 	typ  reflect.Type
 	addr uintptr

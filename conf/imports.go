@@ -8,9 +8,9 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// CheckImports returns the problems between accounts: exports to unknown accounts,
-// imports without an export for this account, with impossible mappings or twice, and
-// cycles.
+// CheckImports checks the imports and exports of all accounts against each other and returns the problems. It finds
+// exports to unknown accounts, imports that no export authorizes, imports with an invalid subject mapping, duplicate
+// imports, and import cycles.
 func CheckImports(accounts []*Account) []Problem {
 	c := importCheck{byName: make(map[string]*Account), checked: make(map[string][]*Import)}
 	for _, a := range accounts {
@@ -33,7 +33,7 @@ func CheckImports(accounts []*Account) []Problem {
 // importCheck is the state of CheckImports.
 type importCheck struct {
 	byName   map[string]*Account
-	checked  map[string][]*Import // by the importing account
+	checked  map[string][]*Import // imports that passed the checks, by name of the importing account
 	problems []Problem
 }
 
@@ -41,7 +41,8 @@ func (c *importCheck) addProblem(format string, v ...any) {
 	c.problems = append(c.problems, Problem{Text: fmt.Sprintf(format, v...)})
 }
 
-// kind returns "stream" or "service", and the subject.
+// kind takes the Stream and Service fields of an import or export. It returns "stream" or "service", depending on
+// which field is set, and the subject in that field.
 func kind(stream, service string) (word, subj string) {
 	if stream != "" {
 		return "stream", stream
@@ -61,7 +62,7 @@ func (c *importCheck) checkExport(e *Export) {
 	}
 }
 
-// tokenAt returns the n-th token of a subject, from 1; "" if it has fewer.
+// tokenAt returns the n-th token of subj, counting from 1, or "" if subj has fewer than n tokens.
 func tokenAt(subj string, n int) string {
 	for token := range subject.Tokens(subj) {
 		if n--; n == 0 {
@@ -71,7 +72,8 @@ func tokenAt(subj string, n int) string {
 	return ""
 }
 
-// checkImport checks one import; seen has the streams imported before it.
+// checkImport checks the import im of account a. The set seen contains the account's earlier stream imports and is
+// used to detect duplicates.
 func (c *importCheck) checkImport(a *Account, im *Import, seen map[string]bool) {
 	word, subj := kind(im.Stream, im.Service)
 	from := c.byName[im.Account]
@@ -97,8 +99,8 @@ func (c *importCheck) checkImport(a *Account, im *Import, seen map[string]bool) 
 	}
 }
 
-// checkLocalSubject returns why an import cannot have the local subject it asks for, or
-// "" if it can.
+// checkLocalSubject checks the import's Prefix or To field, which determine its subject in the importing account. It
+// returns a description of the problem, or "" if there is none.
 func (im *Import) checkLocalSubject() string {
 	word, subj := kind(im.Stream, im.Service)
 	if im.Stream != "" && im.Prefix != "" {
@@ -123,10 +125,12 @@ func (im *Import) checkLocalSubject() string {
 	return fmt.Sprintf("failed to create mapping transform for %s import subject from %q to %q: %v", word, im.To, subj, err)
 }
 
-// ExportOf returns the export that allows another account an import, nil if there is
-// none. Of several that cover its subject only the narrowest counts: a private service
-// stays private beside a public pattern. If the same subject is exported twice, the
-// accounts of both lists may import it.
+// ExportOf returns the export of a that authorizes the account named importer to make the import im, or nil if there
+// is none.
+//
+// If several exports cover the imported subject, only the most specific subject is considered, so a private service
+// stays private even if a public wildcard export also covers it. If the same subject is exported twice with different
+// account lists, the accounts on either list may import it.
 func (a *Account) ExportOf(importer string, im *Import) (found *Export) {
 	word, subj := kind(im.Stream, im.Service)
 	narrowest, private := "", false
@@ -151,7 +155,7 @@ func (a *Account) ExportOf(importer string, im *Import) (found *Export) {
 	return found
 }
 
-// admits reports whether an account may import a subject that this export covers.
+// admits reports whether the account named importer may import subj, which must be covered by the export's subject.
 func (e *Export) admits(importer, subj string) bool {
 	if e.Accounts != nil && !slices.Contains(e.Accounts, importer) {
 		return false
@@ -159,13 +163,14 @@ func (e *Export) admits(importer, subj string) bool {
 	return e.TokenPosition == 0 || tokenAt(subj, e.TokenPosition) == importer
 }
 
-// maxImportDepth bounds the search for cycles.
+// maxImportDepth is the length of the longest chain of imports that the search for cycles follows.
 const maxImportDepth = 1024
 
-// findCycle follows the messages of an import through the imports that were checked
-// before it. It returns the imports by which they come back under the same subject, nil
-// if they do not. An account may import from itself, which only adds another name for
-// the subject.
+// findCycle checks whether the import first of the account start forms a cycle with the imports that were already
+// checked. A cycle is a chain of imports that leads back to start on an overlapping subject. findCycle returns a
+// description of each import in the cycle, or nil if there is no cycle.
+//
+// An import from the account itself is not a cycle: it only adds an alias for the subject.
 func (c *importCheck) findCycle(start *Account, first *Import) []string {
 	type place struct{ account, subj string }
 	seen := make(map[place]bool)
@@ -195,7 +200,7 @@ func (c *importCheck) findCycle(start *Account, first *Import) []string {
 	return visit(start.Name, first, 0)
 }
 
-// LocalSubject returns the pattern under which the importing account knows an import.
+// LocalSubject returns the subject, possibly with wildcards, under which the import appears in the importing account.
 func (im *Import) LocalSubject() string {
 	_, subj := kind(im.Stream, im.Service)
 	switch {

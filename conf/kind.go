@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/conf/internal/conflang"
 )
 
-// The kinds of values, in the words of people who write configurations.
+// Names for the kinds of configuration values, as they appear in error messages.
 const (
 	kindText   = "text"
 	kindNumber = "a number"
@@ -18,7 +18,7 @@ const (
 	kindTime   = "a date"
 )
 
-// kindOf names the kind of a value.
+// kindOf returns the name of v's kind, such as "a number", for use in error messages.
 func kindOf(v any) string {
 	switch v.(type) {
 	case int64, float64:
@@ -35,7 +35,8 @@ func kindOf(v any) string {
 	return kindText
 }
 
-// mistyped refuses a value of the wrong kind, with a hint if only the quotes are wrong.
+// mistyped reports that the value n of the option key is not of the kind want. If adding or removing quotes would fix
+// the value, the error says so.
 func (d *decoder) mistyped(at place, key string, n *node, want string) {
 	text, isText := n.Value.(string)
 	switch have := kindOf(n.Value); {
@@ -43,14 +44,15 @@ func (d *decoder) mistyped(at place, key string, n *node, want string) {
 		d.fail(at, "%s has to be %s, and quotes make it text: write %s: %s", key, want, key, text)
 	case want == kindText && (have == kindNumber || have == kindFlag || have == kindTime):
 		d.fail(at, "%s has to be text, not %s: put it in quotes", key, have)
-	case want == kindNumber && have == kindNumber: // with a fraction
+	// The value is a floating-point number, but an integer is required.
+	case want == kindNumber && have == kindNumber:
 		d.fail(at, "%s has to be a whole number, not %v", key, n.Value)
 	default:
 		d.fail(at, "%s has to be %s, not %s", key, want, have)
 	}
 }
 
-// kindWithoutQuotes names the kind that a quoted text would be without its quotes.
+// kindWithoutQuotes returns the kind of value that a quoted string would be parsed as if its quotes were removed.
 func kindWithoutQuotes(text string) string {
 	if _, _, ok := conflang.Integer(text); ok {
 		return kindNumber
@@ -62,7 +64,7 @@ func kindWithoutQuotes(text string) string {
 	return kindText
 }
 
-// typeName returns the name of a value's type in nats-server's messages.
+// typeName returns the Go type name that nats-server's error messages use for the value v.
 func typeName(v any) string {
 	switch v.(type) {
 	case *tree:

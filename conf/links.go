@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TLS is a tls block as written. [C-24]
+// TLS holds the settings of a tls block as they are written in the configuration file. [C-24]
 type TLS struct {
 	CertFile, KeyFile, CaFile string
 	Verify, Map               bool
@@ -17,14 +17,14 @@ type TLS struct {
 	RateLimit                 int64
 	HandshakeFirst            bool
 	Fallback                  time.Duration
-	OCSPPeer                  *OCSPPeer // nil without ocsp_peer
+	OCSPPeer                  *OCSPPeer // nil if the block has no ocsp_peer option
 	Pos                       Pos
 }
 
 // CheckPinned returns an error unless the peer's certificate has one of the pinned keys.
 func (t *TLS) CheckPinned(s tls.ConnectionState) error { return onlyPinned(t.Pinned)(s) }
 
-// ClusterOpts are the cluster block.
+// ClusterOpts holds the options of the cluster block, which configures routes.
 type ClusterOpts struct {
 	Name           string
 	ListenStr      string // host and port as a URL, used if Port is 0
@@ -32,7 +32,7 @@ type ClusterOpts struct {
 	Port           int
 	Username       string
 	Password       string
-	OtherUsers     []LinkUser // accepted besides Username, as while a password is rotated
+	OtherUsers     []LinkUser // accepted in addition to Username, for example during a password rotation
 	AuthTimeout    float64
 	TLSConfig      *tls.Config
 	TLSTimeout     float64
@@ -43,7 +43,7 @@ type ClusterOpts struct {
 	PoolSize       int
 	PinnedAccounts []string
 	Compression    string          // off, accept, s2_auto, s2_fast, s2_better, s2_best or not supported; empty for the default
-	CompressionRTT []time.Duration // where s2_auto changes its level
+	CompressionRTT []time.Duration // round-trip times at which s2_auto changes the compression level
 	PingInterval   time.Duration
 	MaxPingsOut    int
 	WriteDeadline  time.Duration
@@ -52,14 +52,14 @@ type ClusterOpts struct {
 	Permissions    *Permissions
 }
 
-// GatewayOpts are the gateway block.
+// GatewayOpts holds the options of the gateway block.
 type GatewayOpts struct {
 	Name           string
 	Host           string
 	Port           int
 	Username       string
 	Password       string
-	OtherUsers     []LinkUser // accepted besides Username, as while a password is rotated
+	OtherUsers     []LinkUser // accepted in addition to Username, for example during a password rotation
 	AuthTimeout    float64
 	TLSConfig      *tls.Config
 	TLSTimeout     float64
@@ -73,7 +73,7 @@ type GatewayOpts struct {
 	Gateways       []*RemoteGatewayOpts
 }
 
-// RemoteGatewayOpts is one other cluster.
+// RemoteGatewayOpts configures the gateway connection to one remote cluster.
 type RemoteGatewayOpts struct {
 	Name       string
 	TLSConfig  *tls.Config
@@ -82,7 +82,7 @@ type RemoteGatewayOpts struct {
 	URLs       []*url.URL
 }
 
-// LeafNodeOpts are the leafnodes block.
+// LeafNodeOpts holds the options of the leafnodes block.
 type LeafNodeOpts struct {
 	Host              string
 	Port              int
@@ -97,7 +97,7 @@ type LeafNodeOpts struct {
 	Advertise         string
 	NoAdvertise       bool
 	Nkey              string
-	ProxyRequired     bool // of Username and Nkey
+	ProxyRequired     bool // the user in Username or Nkey must connect through a trusted proxy
 	ReconnectInterval time.Duration
 	DialTimeout       time.Duration
 	WriteDeadline     time.Duration
@@ -105,11 +105,11 @@ type LeafNodeOpts struct {
 	Isolate           bool
 	MinVersion        string
 	Compression       string          // off, accept, s2_auto, s2_fast, s2_better, s2_best or not supported; empty for the default
-	CompressionRTT    []time.Duration // where s2_auto changes its level
+	CompressionRTT    []time.Duration // round-trip times at which s2_auto changes the compression level
 	Remotes           []*RemoteLeafOpts
 }
 
-// RemoteLeafOpts is one hub to connect to.
+// RemoteLeafOpts configures an outgoing leafnode connection to one hub.
 type RemoteLeafOpts struct {
 	LocalAccount   string
 	URLs           []*url.URL
@@ -123,7 +123,7 @@ type RemoteLeafOpts struct {
 	DenyExports    []string
 	NoRandomize    bool
 	Compression    string          // off, accept, s2_auto, s2_fast, s2_better, s2_best or not supported; empty for the default
-	CompressionRTT []time.Duration // where s2_auto changes its level
+	CompressionRTT []time.Duration // round-trip times at which s2_auto changes the compression level
 	Disabled       bool
 
 	FirstInfoTimeout time.Duration
@@ -133,7 +133,7 @@ type RemoteLeafOpts struct {
 	IgnoreDiscovered bool
 	WSCompression    bool
 	WSNoMasking      bool
-	Proxy            *ProxyOpts // nil for none
+	Proxy            *ProxyOpts // nil if the hub is dialed directly
 }
 
 // ProxyOpts configures the HTTP proxy through which a hub is reached.
@@ -144,8 +144,8 @@ type ProxyOpts struct {
 	Timeout  time.Duration
 }
 
-// Same reports whether two remotes configure the same connection. Different certificates
-// do not matter: the next connection uses them.
+// Same reports whether r and o configure the same leafnode connection. If both use TLS, differences in their TLS
+// settings are ignored: new certificates simply take effect on the next connect.
 func (r *RemoteLeafOpts) Same(o *RemoteLeafOpts) bool {
 	a, b := *r, *o
 	if (a.TLSConfig == nil) != (b.TLSConfig == nil) {
@@ -156,7 +156,7 @@ func (r *RemoteLeafOpts) Same(o *RemoteLeafOpts) bool {
 	return !differ(a, b)
 }
 
-// WebsocketOpts are the websocket block.
+// WebsocketOpts holds the options of the websocket block.
 type WebsocketOpts struct {
 	Host             string
 	Port             int
@@ -182,8 +182,8 @@ type WebsocketOpts struct {
 	Compression      bool
 }
 
-// MQTTOpts are the mqtt block. It is read and checked as nats-server does, though midge does not support MQTT.
-// [C-9]
+// MQTTOpts holds the options of the mqtt block. midge does not support MQTT, but parses and validates the block as
+// nats-server does. [C-9]
 type MQTTOpts struct {
 	Host              string
 	Port              int
@@ -206,17 +206,17 @@ type MQTTOpts struct {
 	DowngradeQoS2Subs bool
 }
 
-// JSLimitOpts are the limits of streams and consumers, whatever their account.
-// Zero means the default.
+// JSLimitOpts holds the server-wide limits on streams and consumers, which apply in every account. A zero field
+// selects the default.
 type JSLimitOpts struct {
 	MaxAckPending             int
 	MaxHAAssets               int
-	MaxRequestBatch           int // messages that one pull may ask for
+	MaxRequestBatch           int // maximum number of messages per pull request
 	Duplicates                time.Duration
-	DefaultMaxConsumers       int // of a stream without a limit of its own
+	DefaultMaxConsumers       int // consumer limit for streams that do not set their own
 	MaxBatchInflightPerStream int
 	MaxBatchInflightTotal     int
-	MaxBatchSize              int // messages of one batch
+	MaxBatchSize              int // maximum number of messages per batch
 	MaxBatchTimeout           time.Duration
 }
 
@@ -229,7 +229,7 @@ type AuthCallout struct {
 	AllowedAccounts []string
 }
 
-// Resolver is where account JWTs come from.
+// Resolver configures the account resolver, from which the server gets account JWTs.
 type Resolver struct {
 	Type        string // memory, url, full or cache
 	URL         string

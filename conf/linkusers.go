@@ -7,15 +7,17 @@ import (
 	"slices"
 )
 
-// LinkUser is a user and password with which other servers open routes or gateways.
+// LinkUser is a user name and password with which another server authenticates a route or gateway connection.
 type LinkUser struct{ Username, Password string }
 
-// Users returns the credentials that routes are accepted with, none if any server is accepted.
-// This server presents the first to servers that it learns of by gossip.
+// Users returns the credentials that this server accepts on incoming routes. An empty result means that no
+// credentials are required. The server presents the first entry when it dials a server that it discovered through
+// gossip.
 func (c *ClusterOpts) Users() []LinkUser { return linkUsers(c.Username, c.Password, c.OtherUsers) }
 
-// Users returns the credentials that gateways are accepted with, none if any server is accepted.
-// This server presents the first to clusters for which no URL has credentials.
+// Users returns the credentials that this server accepts on incoming gateway connections. An empty result means that
+// no credentials are required. The server presents the first entry when it dials a cluster none of whose URLs
+// contains credentials.
 func (g *GatewayOpts) Users() []LinkUser { return linkUsers(g.Username, g.Password, g.OtherUsers) }
 
 func linkUsers(name, password string, others []LinkUser) []LinkUser {
@@ -25,10 +27,12 @@ func linkUsers(name, password string, others []LinkUser) []LinkUser {
 	return append([]LinkUser{{name, password}}, others...)
 }
 
-// maxLinkUsers bounds the passwords that one CONNECT is compared with: each may be a bcrypt hash.
+// maxLinkUsers is the maximum number of passwords for routes or for gateways. It is limited because a CONNECT may be
+// compared with every password, and each may be a bcrypt hash, which is slow to check.
 const maxLinkUsers = 16
 
-// decodeLinkPassword decodes one password, or a list of passwords that are accepted together.
+// decodeLinkPassword decodes the password for routes or gateways. The value is one password, or a list of passwords
+// that are all accepted.
 func decodeLinkPassword(d *decoder, a *authBlock, f *field) {
 	list, ok := f.Node.Value.([]*node)
 	switch {
@@ -82,8 +86,9 @@ func decodeLinkUsers(d *decoder, a *authBlock, f *field) {
 	}
 }
 
-// collectLinkUsers puts the first accepted credentials into a.user and a.password, and the rest
-// into a.others, whichever form the block has.
+// collectLinkUsers normalizes the credentials of a route or gateway authorization block, which may be written as a
+// single password, a list of passwords or a list of users. It stores the first pair in a.user and a.password, and the
+// remaining pairs in a.others.
 func (d *decoder) collectLinkUsers(a *authBlock, at place, who string) {
 	switch {
 	case a.hasUsers && (a.user != "" || a.password != "" || a.passwords != nil):
@@ -111,8 +116,9 @@ func hasCredentials(urls []*url.URL) bool {
 	return slices.ContainsFunc(urls, func(u *url.URL) bool { return u != nil && u.User != nil })
 }
 
-// linkPasswords checks the passwords of routes and gateways. A hash cannot be presented to another server, but
-// hashes alone are an ordinary set-up as long as the URLs have the credentials.
+// linkPasswords checks the passwords of routes and gateways. It rejects an empty password in a list, and warns if the
+// server may have to present a bcrypt hash as its own password, which other servers would reject. A configuration
+// with only hashes is normal as long as the URLs contain the credentials.
 func (f *findings) linkPasswords(o *Options) {
 	judge := func(path string, users []LinkUser, inURLs, needed bool) {
 		if len(users) > 1 && slices.ContainsFunc(users, func(u LinkUser) bool { return u.Password == "" }) {
@@ -131,7 +137,8 @@ func (f *findings) linkPasswords(o *Options) {
 	judge("cluster.authorization", o.Cluster.Users(), hasCredentials(o.Routes), false)
 	var inURLs, needed bool
 	for _, r := range o.Gateway.Gateways {
-		if r != nil && r.Name != o.Gateway.Name { // a shared list names this cluster too
+		// Skip this server's own cluster, which is listed if all clusters share one list of gateways.
+		if r != nil && r.Name != o.Gateway.Name {
 			has := hasCredentials(r.URLs)
 			inURLs, needed = inURLs || has, needed || !has
 		}

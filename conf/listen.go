@@ -9,21 +9,22 @@ import (
 	"strings"
 )
 
-// Listen sets the address to listen on for routes, and the user that these need, from a
-// URL such as nats://user:password@0.0.0.0:6222.
+// Listen sets the address of the route listener, and the credentials that routes must present, from a URL such as
+// nats://user:password@0.0.0.0:6222.
 func (c *ClusterOpts) Listen(s string) error {
 	if !strings.Contains(s, "://") {
 		s = "nats://" + s
 	}
 	u, err := url.Parse(s)
-	if err != nil && strings.HasSuffix(s, ":-1") { // a free port, which url.Parse refuses
+	// Port -1 asks for a free port, but url.Parse rejects it. Parse the URL with port 0, then restore the -1.
+	if err != nil && strings.HasSuffix(s, ":-1") {
 		u, err = url.Parse(strings.TrimSuffix(s, "-1") + "0")
 		if err == nil {
 			u.Host = strings.TrimSuffix(u.Host, "0") + "-1"
 		}
 	}
 	if err != nil {
-		// The error of url.Parse may quote the password.
+		// Do not wrap the error from url.Parse, because it may contain the password.
 		return errors.New("invalid cluster url: it looks like nats://user:password@host:6222, with the password percent-encoded")
 	}
 	host, port, err := net.SplitHostPort(u.Host)

@@ -17,7 +17,7 @@ func Load(name string) (*Options, *Report, error) {
 	return decode(t, name)
 }
 
-// Parse reads a configuration from a string; name stands for the file in messages.
+// Parse reads a configuration from a string. Error messages use name as the file name.
 func Parse(text, name string) (*Options, *Report, error) {
 	t, err := conflang.ParseText(text, name)
 	if err != nil {
@@ -30,7 +30,8 @@ func decode(t *tree, name string) (*Options, *Report, error) {
 	return decodeOver(&Options{Logtime: true, JetStreamStrict: true}, t, name)
 }
 
-// decodeOver decodes a file on top of the options in o.
+// decodeOver decodes the parsed file t into o. Options that the file does not set keep the values that they have in
+// o.
 func decodeOver(o *Options, t *tree, name string) (*Options, *Report, error) {
 	digest, err := t.Digest()
 	if err != nil {

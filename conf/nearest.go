@@ -2,8 +2,7 @@ package conf
 
 import "strings"
 
-// nearestWord returns the known word that is most similar to an unknown one, "" if none
-// is similar.
+// nearestWord returns the element of known that is most similar to word, or "" if none is similar enough.
 func nearestWord(word string, known []string) string {
 	word = strings.ToLower(word)
 	best, bestCost := "", max(len(word)/2, 1)+1
@@ -15,8 +14,9 @@ func nearestWord(word string, known []string) string {
 	return best
 }
 
-// Distance returns the number of letters to insert, remove or replace to turn one word
-// into the other, or limit if it is at least that.
+// Distance returns the edit distance between a and b: the number of bytes that must be inserted, removed or replaced
+// to turn a into b. If the lengths of a and b differ by limit or more, it returns limit without computing the
+// distance.
 func Distance(a, b string, limit int) int {
 	if len(a)-len(b) >= limit || len(b)-len(a) >= limit {
 		return limit

@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 )
 
-// The prefix bytes of public keys, and the length of what they encode: prefix,
-// key and checksum.
+// The prefix bytes that identify the type of a public nkey, and the length of a decoded nkey, which consists of a
+// prefix, the key and a checksum.
 const (
 	prefixUser     = 20 << 3
 	prefixAccount  = 0
@@ -14,13 +14,13 @@ const (
 	keyBytes       = 1 + 32 + 2
 )
 
-// validUserKey reports whether a text has the form of a user's public key, U...
+// validUserKey reports whether key is a well-formed public user nkey, which begins with U.
 func validUserKey(key string) bool { return validKey(key, prefixUser) }
 
-// validAccountKey reports whether key has the form of an account's public key, A...
+// validAccountKey reports whether key is a well-formed public account nkey, which begins with A.
 func validAccountKey(key string) bool { return validKey(key, prefixAccount) }
 
-// validOperatorKey reports whether key has the form of an operator's public key, O...
+// validOperatorKey reports whether key is a well-formed public operator nkey, which begins with O.
 func validOperatorKey(key string) bool { return validKey(key, prefixOperator) }
 
 func validKey(key string, prefix byte) bool {
@@ -32,7 +32,7 @@ func validKey(key string, prefix byte) bool {
 	return crc16(body) == binary.LittleEndian.Uint16(sum)
 }
 
-// crc16 returns the checksum of keys: CRC-16 with polynomial 0x1021, from zero.
+// crc16 returns the checksum that nkeys use: CRC-16 with polynomial 0x1021 and initial value 0.
 func crc16(b []byte) uint16 {
 	var crc uint16
 	for _, c := range b {

@@ -20,34 +20,34 @@ const (
 type OCSPPeer struct {
 	Verify                 bool
 	Timeout                float64 // ca_timeout; 0 for the default
-	ClockSkew              float64 // 0 for none; a file without it gets the default
+	ClockSkew              float64 // 0 allows no skew; the decoder sets the default if the file omits the option
 	TTLUnsetNextUpdate     float64 // 0 for the default
 	WarnOnly               bool
 	UnknownIsGood          bool
 	AllowWhenCAUnreachable bool
 }
 
-// VerifiesOCSP reports whether a block, which may be nil, has ocsp_peer switched on.
+// VerifiesOCSP reports whether the tls block enables ocsp_peer verification. t may be nil.
 func (t *TLS) VerifiesOCSP() bool { return t != nil && t.OCSPPeer != nil && t.OCSPPeer.Verify }
 
-// OCSPMode selects which of the server's certificates get a staple. [V-10]
+// OCSPMode selects the server certificates to which an OCSP response is stapled. [V-10]
 type OCSPMode uint8
 
-// The modes of stapling.
+// The OCSP stapling modes.
 const (
-	OCSPModeAuto   OCSPMode = iota // Must-Staple certificates
-	OCSPModeAlways                 // all; the server stops if one is revoked
-	OCSPModeNever                  // none
-	OCSPModeMust                   // Must-Staple certificates; the server stops if one is revoked
+	OCSPModeAuto   OCSPMode = iota // staple only Must-Staple certificates
+	OCSPModeAlways                 // staple all certificates; the server stops if one is revoked
+	OCSPModeNever                  // never staple
+	OCSPModeMust                   // staple only Must-Staple certificates; the server stops if one is revoked
 )
 
 // OCSPConfig is the ocsp option. [V-10]
 type OCSPConfig struct {
 	Mode         OCSPMode
-	OverrideURLs []string // in place of the certificates' responders
+	OverrideURLs []string // OCSP responders to use instead of those named in the certificates
 }
 
-// The types of the cache of responses.
+// The types of OCSP response cache, for OCSPResponseCacheConfig.Type.
 const (
 	OCSPCacheLocal = "local"
 	OCSPCacheNone  = "none"
@@ -61,7 +61,7 @@ type OCSPResponseCacheConfig struct {
 	SaveInterval    float64 // seconds
 }
 
-// checkOCSP refuses OCSP options that could not be enforced.
+// checkOCSP returns an error if the OCSP options are invalid or could not be enforced.
 func (o *Options) checkOCSP() error {
 	if c := o.OCSPConfig; c != nil {
 		if c.Mode > OCSPModeMust {
@@ -83,7 +83,8 @@ func (o *Options) checkOCSP() error {
 	errs := []error{
 		checkOCSPListener(o.TLSBlock, o.TLSConfig), checkOCSPListener(o.Websocket.TLSBlock, web),
 		checkOCSPListener(o.LeafNode.TLSBlock, o.LeafNode.TLSConfig), checkOCSPListener(o.MQTT.TLSBlock, o.MQTT.TLSConfig),
-		// Routes and gateways always require a certificate of those who connect.
+		// Route and gateway listeners always require a client certificate, so only their dialing side needs to be
+		// checked.
 		checkOCSPDialer(o.Cluster.TLSBlock, o.Cluster.TLSConfig), checkOCSPDialer(o.Gateway.TLSBlock, o.Gateway.TLSConfig),
 	}
 	for _, r := range o.Gateway.Gateways {
@@ -102,7 +103,7 @@ func checkResponderURL(text string) error {
 	return nil
 }
 
-// checkOCSPListener refuses ocsp_peer where no client presents a verified certificate.
+// checkOCSPListener returns an error if a listener enables ocsp_peer but does not verify client certificates.
 func checkOCSPListener(block *TLS, cfg *tls.Config) error {
 	switch {
 	case !block.VerifiesOCSP():
@@ -115,7 +116,8 @@ func checkOCSPListener(block *TLS, cfg *tls.Config) error {
 	return nil
 }
 
-// checkOCSPDialer refuses ocsp_peer where the other server's chain is not verified.
+// checkOCSPDialer returns an error if an outgoing connection enables ocsp_peer but does not verify the remote
+// server's certificate chain.
 func checkOCSPDialer(block *TLS, cfg *tls.Config) error {
 	if block.VerifiesOCSP() && (cfg == nil || cfg.InsecureSkipVerify) {
 		return block.problem("ocsp_peer needs a verified certificate: remove insecure, or remove ocsp_peer")
@@ -123,5 +125,5 @@ func checkOCSPDialer(block *TLS, cfg *tls.Config) error {
 	return nil
 }
 
-// problem returns an error with the place of the block.
+// problem returns an error with the given text, prefixed with the position of the tls block.
 func (t *TLS) problem(text string) error { return errors.New(Problem{Pos: t.Pos, Text: text}.String()) }

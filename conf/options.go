@@ -10,32 +10,32 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// Options are all settings of a server: from its configuration file, from flags and environment, or from a
-// program that embeds it. Zero means the default, which SetDefaults fills in. Field names are those of
-// nats-server's Options, where both have them.
+// Options holds all settings of a server, whether they come from its configuration file, from flags and environment
+// variables, or from a program that embeds the server. A zero field selects the default, which SetDefaults fills in.
+// Fields that also exist in nats-server's Options have the same names.
 type Options struct {
-	ConfigFile  string    // the file that was loaded, for reloads
+	ConfigFile  string    // path of the loaded file, which a reload reads again
 	CheckConfig bool      // only check the file
-	Digest      string    // of the file; empty without one
+	Digest      string    // hash of the configuration file; empty if there is no file
 	Notes       []Problem // tuning options in the file that have no effect; see also Unused
-	places      places    // of the options in the file
-	base        *Options  // what a program had set before the file was read, nil for nothing
+	places      places    // positions of the options in the file
+	base        *Options  // options that an embedding program set before the file was read, or nil
 	shown       []string  // ids of the TrustedOperators that come from the file
-	// Override applies flags and environment over the file again, at each reload; nil
-	// for nothing.
+	// Override, if not nil, is called on each reload to apply the flags and environment variables again, on top of
+	// the options from the file.
 	Override func(*Options) error
 
 	// Clients.
 	Host                  string
-	Port                  int // 0 means 4222, -1 a free one
+	Port                  int // 0 means 4222; -1 picks a free port
 	DontListen            bool
 	ClientAdvertise       string
 	ServerName            string
 	Tags                  []string
 	Metadata              map[string]string
 	FeatureFlags          map[string]bool
-	MaxConn               int // connections; negative for any number
-	MaxSubs               int // subscriptions of one connection; 0 for any number
+	MaxConn               int // maximum number of connections; negative means unlimited
+	MaxSubs               int // maximum number of subscriptions per connection; 0 means unlimited
 	MaxSubTokens          uint8
 	MaxControlLine        int32 // bytes
 	MaxPayload            int32 // bytes
@@ -55,36 +55,37 @@ type Options struct {
 	ConnectErrorReports   int
 	ReconnectErrorReports int
 
-	// ProxyProtocol lets clients begin with a PROXY protocol header, whose source address is
-	// then theirs. If ProxyProtocolTrusted is not empty, only its networks may send one. [V-20] [V-21]
+	// ProxyProtocol allows a client connection to begin with a PROXY protocol header. The source address in the
+	// header is then used as the client's address. If ProxyProtocolTrusted is not empty, only connections from those
+	// networks may send the header. [V-20] [V-21]
 	ProxyProtocol        bool
 	ProxyProtocolTrusted []netip.Prefix
 
 	// Accounts and users.
 	Username           string
 	Password           string
-	Authorization      string   // token
+	Authorization      string   // authentication token
 	AuthTimeout        float64  // seconds
-	AuthorizationBlock bool     // the file has one: clients need credentials
-	ProxyRequired      bool     // of Username and Authorization
-	TrustedProxies     []string // public keys of proxies, which sign for their clients
+	AuthorizationBlock bool     // the file has an authorization block, so clients need credentials
+	ProxyRequired      bool     // clients that use Username or Authorization must connect through a trusted proxy
+	TrustedProxies     []string // public keys of the proxies that may sign for the clients behind them
 	Users              []*User
 	Nkeys              []*NkeyUser
 	DefaultPermissions *Permissions
 	NoAuthUser         string
 	Accounts           []*Account
-	Mappings           []*Mapping // of the global account
+	Mappings           []*Mapping // subject mappings of the global account
 	SystemAccount      string
 	NoSystemAccount    bool
 	AuthCallout        *AuthCallout
 	TrustedKeys        []string
 	Operators          []string // operator JWTs
 	Resolver           *Resolver
-	// For programs that embed the server, in place of Operators and Resolver. After a file
-	// was read, TrustedOperators also shows the operators in that file.
+	// Programs that embed the server can set TrustedOperators and AccountResolver instead of Operators and Resolver.
+	// Reading a configuration file also adds the file's operators to TrustedOperators.
 	TrustedOperators []*jwt.OperatorClaims
 	AccountResolver  AccountResolver
-	ResolverTLS      *tls.Config // towards a URL resolver
+	ResolverTLS      *tls.Config // for connections to a URL resolver
 	DefaultSentinel  string
 	PinnedAccounts   []string
 
@@ -98,12 +99,13 @@ type Options struct {
 	TLSTimeout                float64 // seconds
 	TLSConfig                 *tls.Config
 	TLSBlock                  *TLS
-	TLSRateLimit              int64 // handshakes in a second; 0 for any number
+	TLSRateLimit              int64 // handshakes per second; 0 means unlimited
 	TLSHandshakeFirst         bool
 	TLSHandshakeFirstFallback time.Duration
 	AllowNonTLS               bool
 
-	// OCSP, for all tls blocks; nil for the defaults. ocsp_peer is in each block.
+	// OCSP settings that apply to all tls blocks; nil selects the defaults. Peer verification (ocsp_peer) is
+	// configured separately in each tls block.
 	OCSPConfig      *OCSPConfig
 	OCSPCacheConfig *OCSPResponseCacheConfig
 
@@ -120,7 +122,7 @@ type Options struct {
 	LogFile         string
 	LogSizeLimit    int64
 	LogMaxFiles     int64
-	MaxTracedMsgLen int // bytes; 0 for all
+	MaxTracedMsgLen int // in bytes; 0 means unlimited
 	Syslog          bool
 	RemoteSyslog    string
 	PidFile         string
@@ -128,22 +130,22 @@ type Options struct {
 	ProfPort        int
 	ProfBlockRate   int
 
-	// OTLP configures the export of traced messages as spans, nil if the file does not.
+	// OTLP configures the export of traced messages as OpenTelemetry spans. It is nil if the file has no otlp option.
 	OTLP *OTLP
 
 	// Monitoring.
 	HTTPHost     string
-	HTTPPort     int // 0 means off, -1 a free one
+	HTTPPort     int // 0 disables the listener; -1 picks a free port
 	HTTPBasePath string
 	HTTPSPort    int
-	UI           bool // the live page, beside the monitoring pages
+	UI           bool // serve the live web page in addition to the monitoring endpoints
 
-	// Network is what links listen and dial with, nil for the sockets of the
-	// machine. Programs that embed servers can set it: tests simulate network
-	// failures with it.
+	// Network is used to listen for and dial route, gateway and leafnode connections. If it is nil, the server uses
+	// the operating system's sockets. Programs that embed servers can set it, for example to simulate network
+	// failures in tests.
 	Network Network
 
-	// Links, streams and other protocols.
+	// Connections to other servers, JetStream, WebSocket and MQTT.
 	Cluster            ClusterOpts
 	Routes             []*url.URL
 	RoutesStr          string
@@ -163,12 +165,13 @@ type Options struct {
 	JetStreamKey         string
 	JetStreamOldKey      string
 	JetStreamCipher      string
-	JetStreamLifecycle   bool // traces follow stored messages through their stream
+	JetStreamLifecycle   bool // keep tracing a message after it is stored in a stream
 	// DisableJetStreamBanner has no effect: there is no banner.
 	DisableJetStreamBanner bool
 
-	// Limits on queued API requests (all of them, and those for information only), and on the messages queued
-	// for one stream (their number, and their size in bytes). 0 means the default.
+	// JetStreamRequestQueueLimit limits the number of queued API requests, and JetStreamInfoQueueLimit the number of
+	// queued requests that only read information. StreamMaxBufferedMsgs and StreamMaxBufferedSize limit the number of
+	// messages queued for one stream and their size in bytes. 0 selects the default.
 	JetStreamRequestQueueLimit, JetStreamInfoQueueLimit int64
 	StreamMaxBufferedMsgs                               int
 	StreamMaxBufferedSize                               int64
@@ -180,8 +183,8 @@ type Options struct {
 	MQTT         MQTTOpts
 }
 
-// Network is where routes, gateways and leafnodes listen and dial. The addresses
-// of its listeners and connections are *net.TCPAddr.
+// Network provides the listeners and outgoing connections for routes, gateways and leafnodes. The addresses of its
+// listeners and connections must be of type *net.TCPAddr.
 type Network interface {
 	Listen(addr string) (net.Listener, error)
 	Dial(addr string, timeout time.Duration) (net.Conn, error)

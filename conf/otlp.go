@@ -8,34 +8,34 @@ import (
 	"time"
 )
 
-// OTLP configures the export of traced messages as spans to an OpenTelemetry collector.
-// For fields that are zero the environment counts, then the default. [O-10]
+// OTLP configures the export of traced messages as spans to an OpenTelemetry collector. A field that is zero takes
+// its value from the environment or, if the environment does not set it, from the default. [O-10]
 type OTLP struct {
-	// Off is set by "otlp: false", which the environment cannot switch on. [O-11]
+	// Off is set by "otlp: false". It disables the export even if environment variables would enable it. [O-11]
 	Off bool
 
 	URL         string
 	Headers     map[string]string
 	Compression string        // gzip or none
-	Timeout     time.Duration // of one request
+	Timeout     time.Duration // timeout for each export request
 
-	// PEM files: the authority of the collector's certificate, and the client certificate.
+	// Paths of PEM files: the CA that issued the collector's certificate, and the client certificate with its key.
 	CAFile, CertFile, KeyFile string
 
-	Service    string            // service.name
-	Attributes map[string]string // added to the resource
+	Service    string            // value of the service.name resource attribute
+	Attributes map[string]string // additional resource attributes
 
-	// Accounts are those whose messages are exported, all but the system account if
-	// empty.
+	// Accounts lists the accounts whose traced messages are exported. If it is empty, all accounts except the system
+	// account are exported.
 	Accounts []string
 
 	// Limit is how many messages per second are exported, for each account. Negative
 	// means unlimited.
 	Limit int
 
-	Interval time.Duration // longest wait of a span
-	Queue    int           // spans waiting
-	Batch    int           // spans in a request
+	Interval time.Duration // maximum time that a span waits before it is sent
+	Queue    int           // maximum number of spans waiting to be sent
+	Batch    int           // maximum number of spans per request
 
 	RedactSubjects bool
 	RedactNames    bool
@@ -43,7 +43,7 @@ type OTLP struct {
 	Collector      bool
 }
 
-// Compressions of OTLP.
+// The values of OTLP.Compression.
 const (
 	OTLPGzip          = "gzip"
 	OTLPNoCompression = "none"
@@ -52,11 +52,11 @@ const (
 // tracesPath is the path to which spans are posted. [O-10]
 const tracesPath = "/v1/traces"
 
-// errOTLPURL does not show the address: it may have a password in it. [O-13]
+// errOTLPURL is the error for an invalid collector URL. It omits the URL, which may contain a password. [O-13]
 var errOTLPURL = errors.New("url has to be that of a collector, such as http://127.0.0.1:4318")
 
-// ParseOTLPURL reads the address of a collector, and appends the path for spans unless
-// it is there already.
+// ParseOTLPURL parses the base URL of a collector and appends the path /v1/traces, unless the URL already ends with
+// that path.
 func ParseOTLPURL(address string) (*url.URL, error) {
 	u, err := ParseOTLPEndpoint(address)
 	if err != nil {
@@ -64,14 +64,16 @@ func ParseOTLPURL(address string) (*url.URL, error) {
 	}
 	if !strings.HasSuffix(u.Path, tracesPath) {
 		if u.Path == "" {
-			u.Path = "/" // or the result would be relative
+			// Without a leading slash, JoinPath would produce a relative path.
+			u.Path = "/"
 		}
 		u = u.JoinPath(tracesPath)
 	}
 	return u, nil
 }
 
-// ParseOTLPEndpoint reads the full address to which spans are posted.
+// ParseOTLPEndpoint parses the complete URL to which spans are posted. Unlike ParseOTLPURL, it does not append a
+// path.
 func ParseOTLPEndpoint(address string) (*url.URL, error) {
 	u, err := url.Parse(address)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
@@ -80,7 +82,7 @@ func ParseOTLPEndpoint(address string) (*url.URL, error) {
 	return u, nil
 }
 
-// Check returns an error for invalid fields. It does not show values that may be secret.
+// Check returns an error if a field is invalid. The error never includes values that may be secret.
 func (o *OTLP) Check() error {
 	if o.URL != "" {
 		if _, err := ParseOTLPURL(o.URL); err != nil {
@@ -89,7 +91,8 @@ func (o *OTLP) Check() error {
 	}
 	for name, value := range o.Headers {
 		if !isHeaderName(name) {
-			// The name is not shown: it is the whole header if a colon stands for the equals sign.
+			// The error omits the name: if the user wrote "name: value" instead of "name=value", the name contains
+			// the secret value.
 			return errors.New("headers: a key is not the name of an HTTP header: give name and value apart, without blanks or a colon in the name")
 		}
 		if strings.ContainsFunc(value, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }) {

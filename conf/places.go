@@ -5,22 +5,23 @@ import (
 	"strings"
 )
 
-// places has the positions of options in the file by their paths, such as
-// "cluster.tls.verify", for the checks that run after flags and programs have changed
-// the options.
+// places maps the path of an option, such as "cluster.tls.verify", to its position in the configuration file. It lets
+// the checks that run on the final options, after flags and embedding programs have changed them, still report
+// positions.
 type places map[string]Pos
 
-// usualNames has the name in a path for the other names of an option.
+// usualNames maps the aliases of options to the canonical names that option paths use.
 var usualNames = map[string]string{
 	"ws": "websocket", "leaf": "leafnodes", "pass": "password", "username": "user", "first": "handshake_first", "immediate": "handshake_first",
 	"account_resolver": "resolver", "accounts_resolver": "resolver", "auth_hook": "auth_callout",
 	"permissions": "default_permissions", "default_permission": "default_permissions",
 }
 
-// placesDepth is the number of names in the longest path that is looked up.
+// placesDepth is the number of components in the longest option path whose position is ever looked up.
 const placesDepth = 3
 
-// add adds the fields of t, whose paths begin with prefix, and those below them.
+// add records the positions of the fields of t, and of nested fields up to depth levels. prefix is the path of t,
+// including the trailing dot.
 func (p places) add(prefix string, t *tree, depth int) {
 	for _, f := range t.Last() {
 		key := strings.ToLower(f.Key)

@@ -5,15 +5,15 @@ import (
 	"strings"
 )
 
-// Pos is a place in a configuration file. Line counts from 1; the column, as in nats-server's messages, counts
-// from 0 in the first line and from 1 in the others.
+// Pos is a position in a configuration file. Lines are numbered from 1. To match nats-server's error messages,
+// columns are numbered from 0 on the first line and from 1 on all other lines.
 type Pos struct {
 	File string
 	Line int
 	Col  int
 }
 
-// String returns file:line:col, "" for no place.
+// String returns the position as file:line:col, or "" if the position is not set.
 func (p Pos) String() string {
 	if p.Line == 0 {
 		return ""
@@ -21,7 +21,7 @@ func (p Pos) String() string {
 	return fmt.Sprintf("%s:%d:%d", p.File, p.Line, p.Col)
 }
 
-// Problem is something wrong, or odd, in a configuration file.
+// Problem is an error, a warning or a note about a configuration file.
 type Problem struct {
 	Pos  Pos
 	Text string
@@ -29,7 +29,7 @@ type Problem struct {
 	More string // details, on a line of their own
 }
 
-// String returns the problem as a line: where, and what.
+// String returns the problem's position, if it has one, followed by its text and details.
 func (p Problem) String() string {
 	text := p.Text
 	if p.More != "" {
@@ -41,10 +41,10 @@ func (p Problem) String() string {
 	return text
 }
 
-// Errors are the problems for which a configuration is refused. [C-5]
+// Errors is the error for an invalid configuration. It lists all problems that were found. [C-5]
 type Errors struct{ Problems []Problem }
 
-// Error lists them, one a line.
+// Error returns the problems, one per line.
 func (e *Errors) Error() string {
 	lines := make([]string, len(e.Problems))
 	for i, p := range e.Problems {
@@ -53,9 +53,9 @@ func (e *Errors) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// Report is what loading found besides the options.
+// Report holds the warnings, the notes and the digest that result from loading a configuration file.
 type Report struct {
-	Warnings []Problem // for which a check fails and a server starts [C-6]
+	Warnings []Problem // problems that fail a configuration check but do not prevent startup [C-6]
 	Notes    []Problem // options that are accepted but not used: Options.Notes, then Options.Unused [C-9]
 	Digest   string
 }

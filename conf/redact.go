@@ -2,8 +2,8 @@ package conf
 
 import "github.com/midge-nats/midge/internal/base/redact"
 
-// shown returns a misplaced value for a message, if it may be shown. A text may be a URL with a
-// password, and a map or list may hold any secret.
+// shown returns the value of n in a form that is safe to include in an error message. A string is redacted in case it
+// is a URL with a password. A map or list may contain any secret, so only its kind is returned.
 func shown(n *node) any {
 	switch v := n.Value.(type) {
 	case string:
@@ -14,7 +14,8 @@ func shown(n *node) any {
 	return n.Value
 }
 
-// shownUser is shown for a value among users, where any text may be a password.
+// shownUser returns an invalid value from a users list in a form that is safe to include in an error message. Any
+// string there may be a password, so for a string it returns only the kind.
 func shownUser(n *node) any {
 	if _, ok := n.Value.(string); ok {
 		return kindText
@@ -22,8 +23,9 @@ func shownUser(n *node) any {
 	return shown(n)
 }
 
-// redactProblems removes anything that looks like a secret from problems, whichever option it was given for: a
-// seed in place of a public key, or a key in place of its file's name. [C-23]
+// redactProblems removes anything that looks like a secret from the texts of the problems. It applies to all options,
+// because users put secrets in the wrong place by mistake: a seed instead of a public key, or a private key instead
+// of the name of its file. [C-23]
 func redactProblems(lists ...[]Problem) {
 	for _, list := range lists {
 		for i := range list {

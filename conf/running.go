@@ -2,33 +2,34 @@ package conf
 
 import "errors"
 
-// AccountResolver is where a program that embeds a server keeps the tokens of its
-// operators' accounts, by their public keys. Load returns an error for one that is
-// unknown.
+// AccountResolver stores account JWTs by the accounts' public keys. A program that embeds a server in operator mode
+// can provide one. Load returns an error if the key is unknown.
 type AccountResolver interface {
 	Load(key string) (token string, err error)
 	Store(key, token string) error
 }
 
-// RunningAccount changes an account of a running server.
+// RunningAccount applies changes to an account of a running server.
 type RunningAccount interface {
-	// EnableJetStream enables JetStream for the account, without limits if they are nil.
+	// EnableJetStream enables JetStream for the account. If limits is nil, the account is unlimited.
 	EnableJetStream(limits *JetStreamLimits) error
 	// Share adds an export or an import, whichever is not nil.
 	Share(e *Export, im *Import) error
 }
 
-// Bind connects the account with a running server, to which its methods then apply.
+// Bind attaches a to the corresponding account of a running server. Afterwards, methods such as AddStreamExport and
+// EnableJetStream take effect on that server.
 func (a *Account) Bind(r RunningAccount) { a.running = r }
 
-// defaultTier is the name of limits for streams with any number of replicas.
+// defaultTier is the name of the JetStream limits tier that applies to all streams, regardless of their replica
+// count.
 const defaultTier = ""
 
 var errNotRunning = errors.New("the account belongs to no running server: get it from one with LookupAccount")
 
-// EnableJetStream enables JetStream for an account that was returned by a running server's
-// LookupAccount. limits are by tier, "" for all streams; nil means unlimited. The channel is
-// not used.
+// EnableJetStream enables JetStream for an account that was returned by a running server's LookupAccount. The map
+// limits is keyed by tier, and only the tier "", which covers all streams, is supported. A nil map means unlimited.
+// The channel is not used.
 func (a *Account) EnableJetStream(limits map[string]JetStreamLimits, _ chan<- func()) error {
 	if a.running == nil {
 		return errNotRunning

@@ -8,7 +8,7 @@ import (
 	"slices"
 )
 
-// The types that same compares in their own way.
+// Types that need special handling when option values are compared.
 var (
 	typeTLSConfig = reflect.TypeFor[*tls.Config]()
 	typeURL       = reflect.TypeFor[*url.URL]()
@@ -16,17 +16,19 @@ var (
 	typeAccount   = reflect.TypeFor[*Account]()
 )
 
-// same reports whether two values of one type configure the same; places in the file
-// are ignored. It is not reflect.DeepEqual because of TLS: a pool of certificates holds
-// functions, which are never equal, and a tls.Config in use changes internally, which
-// must not be read without its lock.
+// same reports whether a and b, two option values of one type, are equivalent. Positions in the configuration file
+// are ignored.
+//
+// reflect.DeepEqual cannot be used because of TLS. A certificate pool contains functions, which never compare equal,
+// and a tls.Config that is in use changes its internal fields, which must not be read without its lock.
 func same(a, b reflect.Value) bool {
 	switch a.Type() {
 	case typePos:
 		return true
 	case typeTLSConfig:
 		return sameTLS(a.Interface().(*tls.Config), b.Interface().(*tls.Config))
-	case typeAccount: // of a user: only its name matters
+	// The account that a user points to is compared by name only.
+	case typeAccount:
 		return sameAccount(a.Interface().(*Account), b.Interface().(*Account))
 	case typeURL:
 		return sameURL(a.Interface().(*url.URL), b.Interface().(*url.URL))
@@ -49,7 +51,7 @@ func same(a, b reflect.Value) bool {
 	return a.Equal(b)
 }
 
-// changed returns the fields in which two structs of one type are not the same.
+// changed returns the names of the fields that differ between a and b, two structs of the same type.
 func changed(a, b reflect.Value) (names []string) {
 	for i := range a.NumField() {
 		if !same(a.Field(i), b.Field(i)) {
@@ -97,8 +99,8 @@ func sameURL(a, b *url.URL) bool {
 	return a.String() == b.String()
 }
 
-// sameTLS compares what a tls block can set, and the certificates themselves, which
-// may be new in files of the same name.
+// sameTLS reports whether a and b agree in the settings that a tls block can configure. It also compares the contents
+// of the certificates, because a certificate file may have been replaced under the same name.
 func sameTLS(a, b *tls.Config) bool {
 	if a == nil || b == nil || a == b {
 		return a == b

@@ -2,23 +2,23 @@ package conf
 
 import "errors"
 
-// Programs may add exports and imports to accounts, before or after the server is made.
-// A reload replaces them by those of the file or options.
+// An embedding program may add exports and imports to accounts, before or after it creates the server. A reload
+// discards these additions and uses the exports and imports of the reloaded file or options.
 
 var errNoAccount = errors.New("account missing")
 
-// AddStreamExport lets other accounts import a stream: those in the list, or all if it is nil.
+// AddStreamExport exports the stream subject to the given accounts, or to all accounts if the list is nil.
 func (a *Account) AddStreamExport(subject string, accounts []*Account) error {
 	return a.share(&Export{Stream: subject, Accounts: names(accounts)}, nil)
 }
 
-// AddServiceExport lets other accounts import a service: those in the list, or all if it is nil.
+// AddServiceExport exports the service subject to the given accounts, or to all accounts if the list is nil.
 func (a *Account) AddServiceExport(subject string, accounts []*Account) error {
 	return a.share(&Export{Service: subject, Accounts: names(accounts)}, nil)
 }
 
-// AddStreamImport imports a stream from another account. A prefix, if any, is put before its
-// subjects.
+// AddStreamImport imports a stream from another account. If prefix is not empty, it is prepended to the subjects of
+// the imported messages.
 func (a *Account) AddStreamImport(from *Account, subject, prefix string) error {
 	if from == nil {
 		return errNoAccount
@@ -26,8 +26,8 @@ func (a *Account) AddStreamImport(from *Account, subject, prefix string) error {
 	return a.share(nil, &Import{Account: from.Name, Stream: subject, Prefix: prefix})
 }
 
-// AddServiceImport sends requests for local to another account's service; an empty subject
-// means the same as local.
+// AddServiceImport imports a service from another account: requests published on the subject local are forwarded to
+// the given subject in that account. If subject is empty, local is used in both accounts.
 func (a *Account) AddServiceImport(to *Account, local, subject string) error {
 	if to == nil {
 		return errNoAccount
@@ -39,7 +39,8 @@ func (a *Account) AddServiceImport(to *Account, local, subject string) error {
 	return a.share(nil, im)
 }
 
-// names lists accounts, nil for nil: that means all.
+// names returns the names of the accounts. It returns nil for a nil list, because in an export nil means all
+// accounts.
 func names(accounts []*Account) []string {
 	if accounts == nil {
 		return nil
@@ -51,7 +52,8 @@ func names(accounts []*Account) []string {
 	return list
 }
 
-// share adds an export or an import, also to the running account if there is one.
+// share adds an export or an import to a. If a is bound to a running server, the change is also applied to that
+// server.
 func (a *Account) share(e *Export, im *Import) error {
 	if a.running != nil {
 		if err := a.running.Share(e, im); err != nil {
@@ -62,8 +64,8 @@ func (a *Account) share(e *Export, im *Import) error {
 	return nil
 }
 
-// Add adds an export, an import, or both. It copies the lists first, since copies of the
-// account may share them.
+// Add appends the export e and the import im to the account; either may be nil. It copies each slice before
+// appending, because copies of the Account may share the underlying array.
 func (a *Account) Add(e *Export, im *Import) {
 	if e != nil {
 		a.Exports = append(a.Exports[:len(a.Exports):len(a.Exports)], e)

@@ -5,5 +5,6 @@ import (
 	"path/filepath"
 )
 
-// DefaultStoreDir returns the directory for streams if no store_dir is configured, the same as nats-server's.
+// DefaultStoreDir returns the directory in which streams are stored if store_dir is not configured. nats-server has
+// the same default.
 func DefaultStoreDir() string { return filepath.Join(os.TempDir(), "nats") }

@@ -5,17 +5,17 @@ import (
 	"strings"
 )
 
-// An option that midge does not apply gets one of three verdicts. [C-9]
+// A nats-server option that midge does not apply is handled in one of three ways. [C-9]
 //
-//   - It is refused if it protects something, or if clients depend on it.
-//   - It causes a warning, for which "midge check" fails, if the configuration asks for
-//     something that it does not get, and nobody gains access by that.
-//   - It gets a note if it only tunes something.
+//   - It is an error if the option protects something, or if clients depend on it.
+//   - It is a warning, which makes "midge check" fail, if the option requests behavior that the
+//     server will not provide, but ignoring it gives nobody additional access.
+//   - It is a note if the option only tunes something.
 //
-// This file has the decoders of options whose verdict follows from their own value. effective.go checks those
-// that depend on other options.
+// This file contains the decoders for options that can be classified by their own value. effective.go checks the
+// options whose classification depends on other options.
 
-// The remedies of refused options.
+// Advice that is included in the error messages for unsupported options.
 const (
 	remedyTPM       = `streams would be stored unencrypted; use "key" instead, for example from an environment variable`
 	remedyCertStore = `midge does not read the Windows certificate store; export the certificates, and use "cert_file", "key_file" and "ca_file"`
@@ -23,8 +23,8 @@ const (
 		`"nats stream cluster step-down" when that happens`
 )
 
-// refused makes the decoder of an option that midge does not support and must not ignore. It
-// accepts a value that asks for nothing.
+// refused returns a decoder for an option that midge does not support and must not silently ignore. The decoder
+// reports an error with the advice in remedy, unless the value is false or empty.
 func refused[T any](remedy string) decodeField[T] {
 	return func(d *decoder, _ *T, f *field) {
 		if !isOff(f.Node) {
@@ -48,12 +48,13 @@ func isOff(n *node) bool {
 	return false
 }
 
-// ignored makes the decoder of a tuning option without meaning here: it adds a note.
+// ignored returns a decoder for a tuning option that does not apply to midge. The decoder discards the value and adds
+// a note to the report.
 func ignored[T any](why string) decodeField[T] {
 	return func(d *decoder, _ *T, f *field) { d.unused(f, why) }
 }
 
-// withoutEffect adds a note to a decoder that the option has no effect.
+// withoutEffect wraps decode so that it also adds a note to the report, saying that the option has no effect.
 func withoutEffect[T any](decode decodeField[T], why string) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		decode(d, to, f)
@@ -61,13 +62,14 @@ func withoutEffect[T any](decode decodeField[T], why string) decodeField[T] {
 	}
 }
 
-// unused adds a note that a tuning option has no effect.
+// unused adds a note to the report, saying that the option f has no effect and why.
 func (d *decoder) unused(f *field, why string) {
 	d.report.Notes = append(d.report.Notes, Problem{Pos: Pos(f.Pos), Text: fmt.Sprintf("%q has no effect: %s", f.Key, why)})
 }
 
-// decodeFeatureFlags decodes feature_flags. Only the form of acknowledgement subjects can be switched; the
-// other flags change the protocol between servers.
+// decodeFeatureFlags decodes feature_flags. The only flag that midge applies is js_ack_fc_v2, which selects the
+// format of acknowledgement subjects. The other flags change nats-server's protocol between servers, and are noted as
+// having no effect.
 func decodeFeatureFlags(d *decoder, o *Options, f *field) {
 	o.FeatureFlags = d.flags(f)
 	if t, ok := f.Node.Value.(*tree); ok {
@@ -79,8 +81,8 @@ func decodeFeatureFlags(d *decoder, o *Options, f *field) {
 	}
 }
 
-// decodeExtensionHint decodes extension_hint, whose value will_extend makes a leafnode share
-// its hub's streams.
+// decodeExtensionHint decodes extension_hint. The value will_extend, which asks a leafnode to join the JetStream
+// cluster of its hub, is not supported and is an error. Any other value is noted as having no effect.
 func decodeExtensionHint(d *decoder, _ *jetStreamEntry, f *field) {
 	if hint, _ := f.Node.Value.(string); strings.EqualFold(hint, "will_extend") {
 		refused[jetStreamEntry](`a leafnode never joins the JetStream cluster of its hub; give it its own "domain", `+

@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// Validate checks options against each other. A start makes these checks, -t does not. The texts are
-// nats-server's. [C-8] [C-22]
+// Validate checks that the options are consistent with each other. Load does not run these checks; the server runs
+// them when it is created and on each reload. The error texts match nats-server's. [C-8] [C-22]
 func (o *Options) Validate() error {
 	for _, check := range []func() error{
 		o.checkLimits, o.checkMonitoring, o.checkAccounts, o.checkOperators, o.checkNoAuthUsers,
@@ -42,8 +42,8 @@ func (o *Options) checkLimits() error {
 	return nil
 }
 
-// checkMonitoring is CheckMonitoring for files. A program that embeds the server gets the error at the start,
-// as with nats-server.
+// checkMonitoring calls CheckMonitoring if the options come from a configuration file. A program that embeds the
+// server without a file gets the error later, when the server starts, as it would with nats-server.
 func (o *Options) checkMonitoring() error {
 	if o.ConfigFile == "" {
 		return nil
@@ -51,7 +51,8 @@ func (o *Options) checkMonitoring() error {
 	return o.CheckMonitoring()
 }
 
-// CheckMonitoring returns why the monitoring port cannot be opened as configured.
+// CheckMonitoring returns an error if the HTTPS monitoring port is configured together with the HTTP port, or without
+// TLS.
 func (o *Options) CheckMonitoring() error {
 	switch {
 	case o.HTTPSPort == 0:
@@ -95,7 +96,8 @@ func (o *Options) checkAccounts() error {
 // ErrNoSystemAccount is the error for a system_account that names no configured account.
 var ErrNoSystemAccount = errors.New("error resolving system account: account missing")
 
-// checkOperators refuses options that conflict with operators.
+// checkOperators returns an error if a resolver lacks the operator that it needs, or if the options conflict with
+// operator mode.
 func (o *Options) checkOperators() error {
 	if !o.hasOperators() && o.Resolver != nil && (o.Resolver.Type == "full" || o.Resolver.Type == "cache") {
 		return errors.New("Could not start resolver: no operator key found")
@@ -118,7 +120,7 @@ func (o *Options) checkOperators() error {
 	return nil
 }
 
-// hasOperators reports whether accounts and users come from operators.
+// hasOperators reports whether the server runs in operator mode, in which accounts and users are defined by JWTs.
 func (o *Options) hasOperators() bool {
 	return len(o.Operators) > 0 || len(o.TrustedOperators) > 0 || len(o.TrustedKeys) > 0
 }
@@ -132,12 +134,14 @@ func (o *Options) account(name string) *Account {
 	return nil
 }
 
-// hasAccount reports whether an account that a leafnode names exists, or may.
+// hasAccount reports whether the leafnode configuration may refer to the named account. In operator mode every name
+// is accepted, because accounts are resolved at run time.
 func (o *Options) hasAccount(name string) bool {
 	return name == "" || name == GlobalAccount || name == o.SystemAccount || o.hasOperators() || o.account(name) != nil
 }
 
-// checkNoAuthUsers refuses a no_auth_user that does not exist.
+// checkNoAuthUsers returns an error if the no_auth_user of the client, WebSocket or MQTT listener is not a configured
+// user.
 func (o *Options) checkNoAuthUsers() error {
 	if err := o.checkNoAuthUser(o.NoAuthUser); err != nil {
 		return err
@@ -168,7 +172,8 @@ func (o *Options) checkNoAuthUser(user string) error {
 	return fmt.Errorf("no_auth_user: %q not present as user or nkey in authorization block or account configuration", user)
 }
 
-// reservedCluster is the origin, on routes, of leafnodes without a cluster. [route.md 5]
+// reservedCluster cannot be used as a cluster name, because the route protocol sends it as the origin cluster of
+// leafnodes that belong to no cluster. [route.md 5]
 const reservedCluster = "_"
 
 func (o *Options) checkCluster() error {
@@ -179,7 +184,8 @@ func (o *Options) checkCluster() error {
 		return fmt.Errorf("cluster name %q is reserved", reservedCluster)
 	case o.Gateway.Name != "" && o.Cluster.Name != "" && o.Gateway.Name != o.Cluster.Name:
 		return errors.New("cluster name conflicts between cluster and gateway definitions")
-	case len(o.Routes) > 0 && o.Cluster.Port == 0 && o.ConfigFile != "": // a program may set what it does not use [E-6]
+	// Only a file is rejected for this: an embedding program may set Routes without a cluster port. [E-6]
+	case len(o.Routes) > 0 && o.Cluster.Port == 0 && o.ConfigFile != "":
 		return errors.New("solicited routes require cluster capabilities, e.g. --cluster")
 	}
 	return nil
@@ -208,7 +214,8 @@ func (o *Options) checkGateway() error {
 	return nil
 }
 
-// checkLeafs refuses leafnodes of unknown accounts, and duplicate remotes. [L-33]
+// checkLeafs validates the leafnode options. In particular, it rejects references to unknown accounts and duplicate
+// remotes. [L-33]
 func (o *Options) checkLeafs() error {
 	l := &o.LeafNode
 	for _, name := range append([]string{l.Account}, accountNames(l.Users)...) {
@@ -243,8 +250,8 @@ func (o *Options) checkLeafs() error {
 	return nil
 }
 
-// hasSystem reports whether a system account is configured explicitly: leafnodes with
-// gateways need that.
+// hasSystem reports whether a system account is configured explicitly, which is required if the server has both
+// leafnodes and gateways.
 func (o *Options) hasSystem() bool {
 	return !o.NoSystemAccount && (o.SystemAccount != DefaultSystemAccount && o.SystemAccount != "" || o.account(DefaultSystemAccount) != nil)
 }
@@ -257,8 +264,8 @@ func accountNames(users []*User) []string {
 	return names
 }
 
-// urls returns a remote's URLs without their passwords, for messages. Mixed schemes are an
-// error.
+// urls returns the remote's URLs with their passwords redacted, for use in error messages. It returns an error if the
+// remote mixes WebSocket URLs with other URLs.
 func (r *RemoteLeafOpts) urls() ([]string, error) {
 	websockets := 0
 	list := make([]string, len(r.URLs))

@@ -19,24 +19,26 @@ import (
 // Account is one isolated subject space.
 type Account struct {
 	// Immutable after construction.
-	name       string
-	wire       []byte // the name, for control lines of links
-	broker     *Broker
-	subs       *sublist.Sublist[*Subscription]
-	replyToken token.Token // in the reply subjects by which responses of its services reach this server
+	name   string
+	wire   []byte // the name as bytes, for the control lines sent to other servers
+	broker *Broker
+	subs   *sublist.Sublist[*Subscription]
+	// replyToken is a part of the reply subjects that this server generates for requests to the account's services.
+	// It makes the responses return to this server.
+	replyToken token.Token
 
 	system        atomic.Bool
-	display       atomic.Pointer[string] // nil if the name itself is shown
+	display       atomic.Pointer[string] // display name; nil if name is displayed
 	mappings      atomic.Pointer[subject.Mappings]
 	tracing       atomic.Pointer[Tracing]
 	traffic       flow
 	links         [linkGroups]flow             // the part of traffic that went over links
 	slowConsumers atomic.Int64                 // connections closed as slow consumers
-	drops         atomic.Pointer[drops.Ledger] // nil while no message was discarded
+	drops         atomic.Pointer[drops.Ledger] // nil until the first message is dropped
 
 	exports       atomic.Pointer[[]*Export]
 	streamImports atomic.Pointer[[]*StreamImport]
-	responses     atomic.Pointer[responseTable] // made with the first request to a service
+	responses     atomic.Pointer[responseTable] // created on the first request to an exported service
 
 	importMu       sync.Mutex // guards the field below; taken before interestMu
 	serviceImports []*ServiceImport
@@ -44,20 +46,22 @@ type Account struct {
 	handlersMu        sync.Mutex // guards the field below; taken before any interestMu
 	importingHandlers map[*Subscription]struct{}
 
-	remoteMembers      atomic.Int64   // queue subscriptions that links hold
-	singleResponseSubs atomic.Int64   // subscriptions that match individual responses
-	measuredReplies    latencyReplies // its users' requests that are measured
+	remoteMembers      atomic.Int64   // number of queue group members on other servers
+	singleResponseSubs atomic.Int64   // number of subscriptions for which matchesSingleResponses is true
+	measuredReplies    latencyReplies // pending requests of the account's users whose latency is measured
 
 	// interestMu makes a change of interest and its announcement to links one atomic step.
-	interestMu     sync.Mutex
-	mappingSources []*Subscription // announce the sources of mappings; not in subs
+	interestMu sync.Mutex
+	// mappingSources has one subscription for the source subject of each mapping. These subscriptions only announce
+	// interest, and are not in subs.
+	mappingSources []*Subscription
 
 	connMu    sync.Mutex // guards the fields below
 	conns     map[*Conn]struct{}
 	leafnodes map[*Conn]struct{}
 	limits    AccountLimits
-	// remoteConns and remoteLeafnodes are the account's connections on other servers,
-	// as those last reported them.
+	// remoteConns and remoteLeafnodes count the account's clients and leafnodes on other servers, as last reported by
+	// those servers.
 	remoteConns     int
 	remoteLeafnodes int
 }
@@ -71,11 +75,11 @@ type AccountLimits struct {
 	PayloadBytes  int64 // per message
 }
 
-// Unlimited limits nothing.
+// Unlimited is the AccountLimits value that imposes no limits.
 var Unlimited = AccountLimits{-1, -1, -1, -1}
 
-// Tracing is the trace destination for messages that have a sampled traceparent and no destination
-// of their own. [T-10]
+// Tracing is an account's configuration for tracing messages that have a sampled traceparent header but name no trace
+// destination. [T-10]
 type Tracing struct {
 	Dest     string
 	Sampling int // percent
@@ -88,13 +92,13 @@ func newAccount(b *Broker, name string) *Account {
 	}
 }
 
-// Name returns the account's name; in operator mode its public key.
+// Name returns the account's name. In operator mode the name is the account's public key.
 func (a *Account) Name() string { return a.name }
 
-// SetDisplayName sets the name to show for an account whose own name is a key.
+// SetDisplayName sets a human-readable name for an account whose real name is a public key.
 func (a *Account) SetDisplayName(name string) { a.display.Store(&name) }
 
-// DisplayName returns the name to show to people.
+// DisplayName returns the account's human-readable name, or Name if none was set.
 func (a *Account) DisplayName() string {
 	if d := a.display.Load(); d != nil && *d != "" {
 		return *d
@@ -102,8 +106,8 @@ func (a *Account) DisplayName() string {
 	return a.name
 }
 
-// SetMappings replaces the account's subject mappings; nil for none. Their sources are
-// announced to leafnodes as interest, so that these send what is mapped here. [L-24]
+// SetMappings replaces the account's subject mappings; nil removes them. The source subjects of the mappings are
+// announced to leafnodes as interest, so that the leafnodes forward the messages that this server has to map. [L-24]
 func (a *Account) SetMappings(m *subject.Mappings) {
 	a.interestMu.Lock()
 	defer a.interestMu.Unlock()
@@ -121,14 +125,14 @@ func (a *Account) SetMappings(m *subject.Mappings) {
 	}
 }
 
-// Mappings returns the account's subject mappings, nil for none.
+// Mappings returns the account's subject mappings, or nil if there are none.
 func (a *Account) Mappings() *subject.Mappings { return a.mappings.Load() }
 
-// SetTracing sets the trace destination for sampled traceparent headers; nil
-// for none.
+// SetTracing sets how messages with a sampled traceparent header are traced; nil removes the setting.
 func (a *Account) SetTracing(t *Tracing) { a.tracing.Store(t) }
 
-// Tracing returns what SetTracing set, else the tracing that exporting spans needs.
+// Tracing returns the configuration set by SetTracing. If there is none, it returns an empty configuration while the
+// server exports spans, and nil otherwise.
 func (a *Account) Tracing() *Tracing {
 	if t := a.tracing.Load(); t != nil {
 		return t
@@ -136,8 +140,8 @@ func (a *Account) Tracing() *Tracing {
 	return a.broker.exportTracing()
 }
 
-// SetLimits replaces the account's limits. Connections over a lowered one are
-// closed, the newest first.
+// SetLimits replaces the account's limits. If the account has more connections than the new limit allows, the newest
+// connections are closed.
 func (a *Account) SetLimits(l AccountLimits) {
 	a.connMu.Lock()
 	changed := a.limits != l
@@ -149,8 +153,8 @@ func (a *Account) SetLimits(l AccountLimits) {
 	}
 }
 
-// CloseExcessConns closes the newest connections over the account's limit. elsewhere is the number
-// of connections on other servers, which count against it too.
+// CloseExcessConns closes the newest connections until the account is within its connection limit. The parameter
+// remoteConns is the number of the account's connections on other servers, which also count against the limit.
 func (a *Account) CloseExcessConns(elsewhere int) {
 	a.connMu.Lock()
 	var over []*Conn
@@ -184,7 +188,7 @@ func (a *Account) Limits() AccountLimits {
 	return a.limits
 }
 
-// newestConns returns the n connections of set that were made last.
+// newestConns returns the n most recently created connections in set.
 func newestConns(set map[*Conn]struct{}, n int) []*Conn {
 	if n <= 0 {
 		return nil
@@ -228,14 +232,14 @@ func (a *Account) removeConn(c *Conn) {
 	delete(a.leafnodes, c)
 }
 
-// Leafnodes lists the account's leafnodes in no order.
+// Leafnodes returns the account's leafnode connections, in no particular order.
 func (a *Account) Leafnodes() []*Conn {
 	a.connMu.Lock()
 	defer a.connMu.Unlock()
 	return slices.Collect(maps.Keys(a.leafnodes))
 }
 
-// Conns lists the account's connections, leafnodes included, in no order.
+// Conns returns the account's connections, including leafnodes, in no particular order.
 func (a *Account) Conns() []*Conn {
 	a.connMu.Lock()
 	defer a.connMu.Unlock()
@@ -253,17 +257,18 @@ func (a *Account) ConnCount() (clients, leafnodes int) {
 // slow.
 func (a *Account) SlowConsumers() int64 { return a.slowConsumers.Load() }
 
-// Traffic returns what the account's publishers sent and its subscribers got.
+// Traffic returns the messages and bytes received from the account's publishers (in) and sent to its subscribers
+// (out).
 func (a *Account) Traffic() (in, out Traffic) { return a.traffic.in.load(), a.traffic.out.load() }
 
-// LinkTraffic returns the part of the account's traffic that came from, and went to,
-// other servers by a kind of link.
+// LinkTraffic returns the part of the account's traffic that was received from and sent to other servers over links
+// of the given kind.
 func (a *Account) LinkTraffic(kind Kind) (in, out Traffic) {
 	f := &a.links[kind.linkGroup()]
 	return f.in.load(), f.out.load()
 }
 
-// Subscriptions lists the account's interest in no order.
+// Subscriptions iterates over the account's subscriptions, in no particular order.
 func (a *Account) Subscriptions() iter.Seq[*Subscription] {
 	return func(yield func(*Subscription) bool) {
 		for _, s := range a.subs.All() {
@@ -280,8 +285,8 @@ func (a *Account) SubscriptionCount() int { return a.subs.Len() }
 // Index returns the account's subject index.
 func (a *Account) Index() *sublist.Sublist[*Subscription] { return a.subs }
 
-// HasInterest reports whether anybody subscribes to a subject, here or in another
-// cluster. A reply mapped by another cluster always has a subscriber there.
+// HasInterest reports whether subject has a subscriber, in this cluster or in another one. A gateway reply subject is
+// always assumed to have a subscriber in the cluster that it names.
 func (a *Account) HasInterest(subject []byte) bool {
 	if a.subs.HasInterest(subject) || IsGatewayReply(subject) {
 		return true
@@ -290,8 +295,8 @@ func (a *Account) HasInterest(subject []byte) bool {
 	return g != nil && g.HasInterest(a, subject)
 }
 
-// HasSubscription reports whether there is a subscription to exactly this subject, here
-// or in another cluster: in the queue group, or a plain one if queue is empty.
+// HasSubscription reports whether this cluster or another one has a subscription to exactly this subject in the given
+// queue group. If queue is empty, it looks for a plain subscription.
 func (a *Account) HasSubscription(subject []byte, queue string) bool {
 	g := a.broker.gateways
 	return a.subs.HasSubscription(subject, queue) || g != nil && g.HasSubscription(a, subject, queue)

@@ -4,13 +4,13 @@ package core
 
 import "github.com/midge-nats/midge/internal/pubsub/sublist"
 
-// accountState is what a publisher keeps for one account: its match cache, and the
-// counts of this batch. Requests to another account's service alternate between two.
+// accountState is a publisher's state for one account: its match cache and the statistics of the current batch. A
+// publisher that sends requests to another account's service alternates between two of these states.
 type accountState struct {
 	acc    *Account
 	cache  sublist.Cache[*Subscription]
 	stats  batchStats
-	active bool // in Publisher.active
+	active bool // whether this state is listed in Publisher.active
 
 	gatewayCache any // see Publisher.GatewayCache
 }
@@ -23,7 +23,7 @@ func (p *Publisher) state(acc *Account) *accountState {
 	return p.switchAccount(acc)
 }
 
-// switchAccount makes another account the current one.
+// switchAccount makes acc the publisher's current account and returns its state, creating the state if necessary.
 func (p *Publisher) switchAccount(acc *Account) *accountState {
 	l := p.previous
 	if l == nil || l.acc != acc {
@@ -56,7 +56,7 @@ func (p *Publisher) match(acc *Account, subject []byte) *sublist.Result[*Subscri
 // for this publisher.
 func (p *Publisher) GatewayCache(acc *Account) *any { return &p.state(acc).gatewayCache }
 
-// commitStats adds the batch's counts to the totals.
+// commitStats adds the statistics of the current batch to the server, account and connection totals.
 func (p *Publisher) commitStats() {
 	for i, l := range p.active {
 		p.active[i] = nil

@@ -1,6 +1,6 @@
 package core
 
-// kindSet is a set of kinds, one bit each.
+// kindSet is a set of Kind values, with one bit for each.
 type kindSet uint16
 
 func setOf(kinds ...Kind) kindSet {
@@ -11,19 +11,18 @@ func setOf(kinds ...Kind) kindSet {
 	return s
 }
 
-// allKinds includes the connection a message came from: echo is a client's
-// own choice and decided at delivery.
+// allKinds is the set of all kinds. It does not exclude the connection that sent a message: each client chooses
+// whether it receives its own messages (echo), and that is checked at delivery.
 const allKinds kindSet = 1<<kindCount - 1
 
 // localKinds are the kinds that receive messages on this server itself.
 var localKinds = setOf(KindClient, KindSystem, KindJetStream, KindAccount)
 
-// audience lists the kinds that a message may go to, by where it came from.
+// audience lists the kinds of connection that may receive a message, indexed by the kind of its sender.
 //
-// A message from a route is never sent to another route: every server of a
-// cluster is one hop away. A message from a gateway stays in this cluster and
-// its leafnodes. A message from a leafnode's hub is not sent on to routes: each
-// server of the spoke's cluster has its own connection to the hub.
+// A message from a route is never sent to another route, because every server of a cluster is one hop away. A message
+// from a gateway stays in this cluster and its leafnodes. A message that a spoke receives from its hub is not
+// forwarded to routes, because each server of the spoke's cluster has its own connection to the hub.
 var audience = [kindCount]kindSet{
 	KindClient:    allKinds,
 	KindSystem:    allKinds,
@@ -35,42 +34,44 @@ var audience = [kindCount]kindSet{
 	KindLeafSpoke: allKinds &^ setOf(KindRoute),
 }
 
-// queueRedirects lists the kinds that get a queue group's message when it has found no
-// member on this server, by where it came from. [route.md 12.2]
+// queueRedirects lists the kinds of connection to which a queue group's message may be redirected when the group has
+// no member on this server. It is indexed by the kind of the message's sender. [route.md 12.2]
 var queueRedirects = [kindCount]kindSet{
 	KindRoute: setOf(KindRoute),
 }
 
-// mayRedirect reports whether a message from a publisher of kind from may be passed on to a holder
-// of kind to when no local queue member takes it.
+// mayRedirect reports whether a queue group's message that no local member accepts may be redirected, given the kinds
+// of its sender (from) and of the new receiver (to).
 func mayRedirect(from, to Kind) bool { return queueRedirects[from]&(1<<to) != 0 }
 
-// offeredToGateways lists the kinds whose messages are offered to other clusters.
+// offeredToGateways lists the kinds of sender whose messages may be forwarded to other clusters.
 var offeredToGateways = setOf(KindClient, KindSystem, KindJetStream, KindAccount, KindLeafHub, KindLeafSpoke)
 
-// leafnodeKinds are the links whose queue members are chosen last.
+// leafnodeKinds are the two kinds of leafnode connection. Queue group members behind them are chosen only as a last
+// resort.
 var leafnodeKinds = setOf(KindLeafHub, KindLeafSpoke)
 
-// advertisedToRoutes are the links whose interest is sent to the cluster. [L-12]
+// advertisedToRoutes lists the kinds of link whose subscriptions this server announces to its routes. [L-12]
 var advertisedToRoutes = setOf(KindLeafHub)
 
-// alwaysGetReplies are the links that get replies to their service requests, whatever the reply's
-// origin. [L-11]
+// alwaysGetReplies lists the kinds of link that receive the responses to their service requests even if the audience
+// table excludes the sender of the response. [L-11]
 var alwaysGetReplies = setOf(KindLeafSpoke)
 
-// advertisedToLeafnodes lists the kinds whose interest is sent to a leafnode. A hub sends all
-// interest; a spoke sends its own and that of its own leafnodes. [leafnode.md 7.1]
+// advertisedToLeafnodes lists the kinds of subscriber whose interest is announced over a leafnode connection, indexed
+// by this server's side of that connection. A hub announces all interest. A spoke announces its local interest and
+// the interest of the leafnodes whose hub it is. [leafnode.md 7.1]
 var advertisedToLeafnodes = [kindCount]kindSet{
 	KindLeafHub:   localKinds | setOf(KindRoute, KindLeafHub, KindLeafSpoke),
 	KindLeafSpoke: localKinds | setOf(KindLeafHub),
 }
 
-// AdvertisedToRoutes reports whether the cluster gets what a link of kind k is
-// interested in. [L-12]
+// AdvertisedToRoutes reports whether the subscriptions of a link of kind k are announced to this server's routes.
+// [L-12]
 func (k Kind) AdvertisedToRoutes() bool { return advertisedToRoutes&(1<<k) != 0 }
 
-// HearsOf reports whether a leafnode of kind k gets the interest of a holder of another
-// kind.
+// HearsOf reports whether the interest of a subscriber of the given kind is announced over a leafnode connection of
+// kind k.
 func (k Kind) HearsOf(holder Kind) bool { return advertisedToLeafnodes[k]&(1<<holder) != 0 }
 
 // IsSpoke reports whether this server is the spoke of a connection of kind k.
@@ -79,6 +80,5 @@ func (k Kind) IsSpoke() bool { return k == KindLeafSpoke }
 // IsLeafnode reports whether k is a leafnode connection.
 func (k Kind) IsLeafnode() bool { return leafnodeKinds&(1<<k) != 0 }
 
-// mayReach reports whether a message from a publisher of kind from may go to a
-// holder of kind to.
+// mayReach reports whether a message may be delivered, given the kinds of its sender (from) and its receiver (to).
 func mayReach(from, to Kind) bool { return audience[from]&(1<<to) != 0 }

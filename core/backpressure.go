@@ -7,25 +7,25 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// A client that publishes faster than a consumer reads is held back a little
-// at a time, so that a short burst does not cost the consumer its connection.
-// [client.md 8]
+// A client that publishes faster than a subscriber reads is stalled briefly on each delivery, so that a short spike
+// of traffic does not get the subscriber disconnected as a slow consumer. [client.md 8]
 const (
-	stallShort  = 2 * time.Millisecond  // per delivery to a consumer over 75 % of max_pending
-	stallLong   = 5 * time.Millisecond  // per delivery to one at max_pending
-	stallBudget = 10 * time.Millisecond // per read batch, all consumers together
+	stallShort  = 2 * time.Millisecond  // stall per delivery to a subscriber above 75 % of max_pending
+	stallLong   = 5 * time.Millisecond  // stall per delivery to a subscriber at max_pending
+	stallBudget = 10 * time.Millisecond // maximum total stall per read batch, for all subscribers
 )
 
-// A link serves many clients, and closing it loses everything queued, so a slow link has until its
-// write deadline. Meanwhile publishing clients are stalled, and other senders' messages are queued.
+// A link serves many clients, and closing it loses everything in its queue. So a link that reaches max_pending is not
+// closed at once, but is given until its write deadline to catch up. Meanwhile clients that publish to it are
+// stalled, and the messages of other senders are queued.
 const (
-	stallLink         = time.Second // per read batch while a link is at max_pending
-	linkPendingFactor = 8           // times max_pending, above which a link is closed
+	stallLink         = time.Second // maximum stall per read batch while a link is at max_pending
+	linkPendingFactor = 8           // a link is closed when its backlog exceeds this multiple of max_pending
 )
 
-// holdBackLocked stalls the publisher briefly for a slow consumer, if it is a client with stall
-// budget left. It returns a reason if the message must not be queued. The lock is released while
-// waiting.
+// holdBackLocked stalls the publisher briefly because the receiver c is slow. Only a client that has stall budget
+// left is stalled. The result is a trace.NotDelivered reason if the message must not be queued, and "" otherwise.
+// c.outbound.mu is released during the wait.
 func (p *Publisher) holdBackLocked(c *Conn) string {
 	o := &c.outbound
 	if o.flags&outClosed != 0 {
@@ -54,7 +54,8 @@ func (p *Publisher) holdBackLocked(c *Conn) string {
 	relief := o.relief
 	o.stalls++
 	o.mu.Unlock()
-	p.flush() // receivers that keep up must not wait too
+	// Flush first, so that the stall does not delay the receivers that are keeping up.
+	p.flush()
 	p.stalled += waitFor(relief, min(wait, left))
 	p.broker.stalls.Add(1)
 	o.mu.Lock()
@@ -64,16 +65,16 @@ func (p *Publisher) holdBackLocked(c *Conn) string {
 	return ""
 }
 
-// When more than maxBacklog bytes wait for the only receiver of a batch, the publisher waits too, for
-// at most maxPace. A longer backlog falls out of the CPU caches, and fetching it again costs more than
-// the wait.
+// When a batch has a single receiver and more than maxBacklog bytes are queued for that receiver, the publisher
+// pauses for at most maxPace. A longer backlog falls out of the CPU caches, and fetching it again costs more than the
+// pause.
 const (
 	maxBacklog = 1 << 20
 	maxPace    = 2 * time.Millisecond
 )
 
-// keepPace waits until half of the backlog is written. It does not wait for a connection that has
-// read nothing since the last call.
+// keepPace pauses a publishing client until the backlog of c has shrunk to half of maxBacklog, but for at most
+// maxPace. It does not pause if no message was written to c since the previous pause.
 func (p *Publisher) keepPace(c *Conn) {
 	o := &c.outbound
 	o.mu.Lock()
@@ -91,7 +92,7 @@ func (p *Publisher) keepPace(c *Conn) {
 	waitFor(relief, maxPace)
 }
 
-// waitFor waits until c is closed, at most limit, and returns the time it took.
+// waitFor waits until c is closed or limit has elapsed, and returns how long it waited.
 func waitFor(c <-chan struct{}, limit time.Duration) time.Duration {
 	began := time.Now()
 	timer := time.NewTimer(limit)
@@ -103,8 +104,9 @@ func waitFor(c <-chan struct{}, limit time.Duration) time.Duration {
 	return time.Since(began)
 }
 
-// checkPending marks a connection as slow, or closes it if it is over its limit. It is called
-// without the lock, after a message or a protocol reply was queued above the stall threshold.
+// checkPending marks the connection as slow if its backlog is above the stall threshold, and closes it if the backlog
+// exceeds its limit. It is called without c.outbound.mu, after a message or a protocol response has taken the backlog
+// above the stall threshold.
 func (c *Conn) checkPending() {
 	o := &c.outbound
 	o.mu.Lock()
@@ -122,9 +124,9 @@ func (c *Conn) checkPending() {
 	}
 }
 
-// closeSlowConsumer closes the connection without an error message, and discards
-// what is queued: the peer does not read it anyway. Several producers may find
-// it slow at once; it counts once. [P-24]
+// closeSlowConsumer closes the connection without sending an error, and discards its outbound queue, which the peer
+// is not reading anyway. If several publishers call it at once, the connection is counted as a slow consumer only
+// once. [P-24]
 func (c *Conn) closeSlowConsumer(reason protocol.CloseReason) {
 	if !c.setCloseReason(reason) {
 		return

@@ -11,8 +11,7 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Broker is one server's Core NATS: its accounts, its connections and its
-// totals.
+// Broker is the Core NATS state of one server: its accounts, connections and statistics.
 type Broker struct {
 	// Set before the first connection and immutable from then on.
 	log                   Logger
@@ -22,39 +21,39 @@ type Broker struct {
 	requesterInfo         func(c *Conn, service string) []byte
 	latencies             Latencies
 	limitsChanged         func(acc *Account)
-	measuredReplySuffix   []byte // of the reply subjects of requests that are measured; see SetLatencies
+	measuredReplySuffix   []byte // appended to the reply subjects of measured requests; see SetLatencies
 
 	goroutines *group.Group
 	processors int
 	nextID     atomic.Uint64
 	conns      sync.Map      // uint64 -> *Conn
-	routes     sync.Map      // *Conn -> nil: the routes that may be pinged
-	closing    atomic.Uint32 // close reason + 1 for every connection; 0 while open
+	routes     sync.Map      // set of the *Conn that AwaitRoutes pings
+	closing    atomic.Uint32 // close reason + 1 after CloseAll; 0 before
 
-	mu       sync.Mutex // guards accounts against changes; reading needs no lock
+	mu       sync.Mutex // serializes writes to accounts; reads need no lock
 	accounts sync.Map   // string -> *Account
 
-	traffic, clients       flow // all connections; clients only
+	traffic, clients       flow // traffic of all connections, and of clients only
 	subscriptions          atomic.Int64
 	slowConsumers          [kindCount]atomic.Int64
-	openConns              [kindCount]atomic.Int64 // connections
+	openConns              [kindCount]atomic.Int64 // number of open connections, by kind
 	staleConns             [kindCount]atomic.Int64
 	stalls                 atomic.Int64
-	drops                  *drops.Ledger // of messages of no account; immutable
+	drops                  *drops.Ledger // dropped messages that belong to no account; the pointer never changes
 	dropExamples           drops.Examples
 	noStall                atomic.Bool
 	maxPayload, maxSubject atomic.Int64                // bytes; see SetSizeLimits
 	protocolLog            atomic.Pointer[ProtocolLog] // nil: deliveries are not logged
 	streams                atomic.Pointer[Streams]     // nil unless JetStream is clustered
 
-	// server describes this server in what it publishes itself; nil without
-	// a system account, and then nothing is traced. [T-21]
+	// server identifies this server in the events and traces that it publishes. It is nil if there is no system
+	// account, and then no traces are published. [T-21]
 	server    atomic.Pointer[trace.Server]
-	seq       atomic.Uint64             // of everything stamped with the server block
+	seq       atomic.Uint64             // last sequence number returned by NextSeq
 	exporting atomic.Pointer[exporting] // nil unless spans are exported
 }
 
-// New makes a broker with the global account. Its goroutines belong to g.
+// New returns a broker that has only the global account. The broker starts its goroutines in g.
 func New(g *group.Group, log Logger) *Broker {
 	b := &Broker{goroutines: g, log: log, processors: runtime.GOMAXPROCS(0)}
 	b.drops = drops.NewLedger("", &b.dropExamples)
@@ -63,25 +62,26 @@ func New(g *group.Group, log Logger) *Broker {
 	return b
 }
 
-// SetEvents sets the observer of connections. Call it before the first connection.
+// SetEvents sets the observer that is notified when connections open and close. Call it before the first connection
+// is created.
 func (b *Broker) SetEvents(e Events) { b.events = e }
 
-// SetGateways sets what carries messages to other clusters. Call it before the first
-// connection.
+// SetGateways sets the component that forwards messages to other clusters. Call it before the first connection is
+// created.
 func (b *Broker) SetGateways(g Gateways) { b.gateways = g }
 
-// SetRequesterInfo sets the function that describes a requester as JSON, for service
-// imports with "share"; service is the account that passes a request on, "" for none.
-// Call it before the first connection.
+// SetRequesterInfo sets the function that describes a requester in JSON, for service imports that have "share" set.
+// In a chain of imports, the function's service argument names the account that forwards the request; otherwise it is
+// empty. Call SetRequesterInfo before the first connection is created.
 func (b *Broker) SetRequesterInfo(fn func(c *Conn, service string) []byte) { b.requesterInfo = fn }
 
-// SetLimitsChanged sets the function that is called with accounts whose limits have
-// changed. Call it before the first connection.
+// SetLimitsChanged sets a function that is called whenever the limits of an account change. Call SetLimitsChanged
+// before the first connection is created.
 func (b *Broker) SetLimitsChanged(fn func(acc *Account)) { b.limitsChanged = fn }
 
-// SetLatencies sets the receiver of service latencies, and this server's name in the
-// reply subjects of measured requests: letters and digits. Call it before the first
-// connection.
+// SetLatencies sets the receiver of service latency measurements. The name identifies this server in the reply
+// subjects of measured requests, and must consist of letters and digits. Call SetLatencies before the first
+// connection is created.
 func (b *Broker) SetLatencies(l Latencies, name string) {
 	b.latencies, b.measuredReplySuffix = l, []byte("."+name+latencyMark)
 }
@@ -91,18 +91,17 @@ func (b *Broker) AddSubscriptionObserver(o SubscriptionObserver) {
 	b.subscriptionObservers = append(b.subscriptionObservers, o)
 }
 
-// SetNoStall sets whether messages for a slow consumer are dropped instead of
-// holding the producer back.
+// SetNoStall sets whether messages for a slow consumer are dropped instead of stalling their publisher.
 func (b *Broker) SetNoStall(on bool) { b.noStall.Store(on) }
 
-// SetServer sets the block that describes this server in trace messages; nil
-// switches their publication off.
+// SetServer sets the description of this server that trace messages carry. If s is nil, no trace messages are
+// published.
 func (b *Broker) SetServer(s *trace.Server) { b.server.Store(s) }
 
-// Server returns the block that SetServer set, nil if none.
+// Server returns the server description set by SetServer, or nil if there is none.
 func (b *Broker) Server() *trace.Server { return b.server.Load() }
 
-// NextSeq returns the next sequence number for the server block of events and traces. [T-21]
+// NextSeq returns the next sequence number for the "server" field of events and trace messages. [T-21]
 func (b *Broker) NextSeq() uint64 { return b.seq.Add(1) }
 
 // NextID returns the next connection id. All kinds of connections share one counter.
@@ -114,7 +113,7 @@ func (b *Broker) Go(name string, fn func()) { b.goroutines.Go(name, fn) }
 // Log returns the server's log.
 func (b *Broker) Log() Logger { return b.log }
 
-// Conn returns the open connection of an id, nil if there is none.
+// Conn returns the open connection with the given id, or nil if there is none.
 func (b *Broker) Conn(id uint64) *Conn {
 	if c, ok := b.conns.Load(id); ok {
 		return c.(*Conn)
@@ -125,12 +124,12 @@ func (b *Broker) Conn(id uint64) *Conn {
 // ConnCount returns the number of open connections of a kind.
 func (b *Broker) ConnCount(k Kind) int { return int(b.openConns[k].Load()) }
 
-// Conns calls fn for each open connection until it returns false.
+// Conns calls fn for each open connection, and stops when fn returns false.
 func (b *Broker) Conns(fn func(c *Conn) bool) {
 	b.conns.Range(func(_, c any) bool { return fn(c.(*Conn)) })
 }
 
-// CloseAll closes every connection, and from then on each new one at once.
+// CloseAll closes every connection. Connections that are created afterwards are closed immediately.
 func (b *Broker) CloseAll(reason protocol.CloseReason) {
 	b.closing.Store(uint32(reason) + 1)
 	b.Conns(func(c *Conn) bool {
@@ -154,7 +153,7 @@ type Totals struct {
 	Stalls              int64
 }
 
-// Totals returns the statistics of all connections since the start.
+// Totals returns the statistics of all connections since the server started.
 func (b *Broker) Totals() Totals {
 	t := Totals{
 		In: b.traffic.in.load(), Out: b.traffic.out.load(),

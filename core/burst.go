@@ -10,49 +10,49 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// burst is a run of messages to one subject within one read from a client or another
-// server. Permissions and receivers are looked up for the first message only. The rest
-// are collected and then delivered to one receiver after the other: that takes one lock
-// per receiver instead of one per message, and keeps the receiver's block in the CPU cache.
+// burst is a run of messages to one subject within one read from a client or another server. Permissions and
+// receivers are looked up once for the whole burst. The messages after the first are buffered and then delivered to
+// one receiver at a time. That takes one lock per receiver instead of one per message, and keeps the receiver's
+// outbound block in the CPU cache.
 //
-// The burst is delivered before the next operation is handled, so the order of messages
-// stays the same.
+// The burst is delivered before the next operation is handled, so the order of messages is preserved.
 type burst struct {
-	lead    []byte // start that all messages share, in the read buffer; nil without a burst
-	subject []byte // in the read buffer as well
-	origin  []byte // leafnode cluster that they come from
+	lead    []byte // control line prefix that all messages share, in the read buffer; nil if no burst is active
+	subject []byte // points into the read buffer
+	origin  []byte // leafnode cluster that the messages come from
 	headers bool   // the messages have headers
 	plain   bool   // the sender excludes queue groups
 	account *accountState
-	repeats uint64 // messages after the first
+	repeats uint64 // number of messages after the first
 
-	// The receivers, looked up with the second message: clients here, and links, which
-	// are in Publisher.links.
+	// The receivers are looked up when the second message arrives. result has the matching subscriptions, and
+	// clientCount is how many of them belong to local clients. The links that receive the burst are in
+	// Publisher.links.
 	result  *sublist.Result[*Subscription]
 	clients int
 
-	waiting *[maxBurst][]byte // each message after its lead; nil if none is buffered
-	count   int               // messages in waiting
-	bytes   int               // total length of waiting
-	size    int               // header blocks and payloads in it
+	waiting *[maxBurst][]byte // the buffered messages, each without the shared prefix; nil if there are none
+	count   int               // number of buffered messages
+	bytes   int               // total length of the buffered messages
+	size    int               // total length of their header blocks and payloads
 }
 
-// maxBurst is the number of messages that a burst buffers: a full read, unless they are very small.
-// With fewer, the rest of the read would need another write. One receiver's share fits into one
-// block.
+// maxBurst is the maximum number of messages that a burst buffers. It covers a full read unless the messages are very
+// small; with a lower limit, the rest of the read would need another write. A burst is also delivered early enough
+// that the bytes for one receiver fit into one outbound block.
 const maxBurst = 1024
 
-// maxLinePrefix is the part of a delivery's control line before the sizes, without the
-// subject, in bytes. A long sid needs more, and then perhaps another block.
+// maxLinePrefix is the space, in bytes, that is assumed for a delivery's control line apart from the subject and the
+// sizes. A long sid exceeds it, and the delivery may then need another outbound block.
 const maxLinePrefix = 32
 
 // burstBuffers pools the arrays for burst.waiting, which a connection needs only briefly.
 var burstBuffers = sync.Pool{New: func() any { return new([maxBurst][]byte) }}
 
-// StartBurst begins a burst with m, which was just published: messages that start with
-// lead may follow. Both are in the read buffer; lead is nil if the sender expects a
-// response to each message. A mapping may send each message elsewhere, and members of
-// queue groups take turns, so those have no burst.
+// StartBurst begins a burst with m, which has just been published. Later messages join the burst if their control
+// line begins with the prefix lead. Both m and lead point into the read buffer. No burst begins if lead is nil, which
+// means that the sender expects a response to each message. Nor does one begin if the account has mappings or m names
+// queue groups, since each message may then go to different receivers.
 func (p *Publisher) StartBurst(m *Msg, lead []byte) {
 	if lead == nil || len(m.Queues) > 0 || m.Account.Mappings() != nil {
 		return
@@ -62,8 +62,9 @@ func (p *Publisher) StartBurst(m *Msg, lead []byte) {
 	b.headers, b.plain = m.HdrLen > 0, m.QueuesOnly
 }
 
-// extendBurst adds the messages at the front of buf that continue the burst, and returns their length.
-// Messages with a reply subject are published singly: the sender may need a "no responders" response.
+// extendBurst adds to the burst the messages at the front of buf that continue it, and returns the number of bytes
+// consumed. Messages with a reply subject never join a burst, because the sender may need a "no responders" response
+// for each.
 func (p *Publisher) extendBurst(msg *protocol.Parser, buf []byte) (used int) {
 	if p.publishState == nil || p.burst.lead == nil {
 		return 0
@@ -83,14 +84,15 @@ func (p *Publisher) extendBurst(msg *protocol.Parser, buf []byte) (used int) {
 	}
 }
 
-// needsInspection reports whether a message's headers have to be looked at: they ask for
-// tracing, or a leafnode describes the requester in them.
+// needsInspection reports whether a message has to be processed individually because of its headers: they ask for
+// tracing, or the message comes from a leafnode and has a request info header.
 func (p *Publisher) needsInspection(header []byte) bool {
 	return trace.Wanted(header, p.burst.account.acc.Tracing() != nil) ||
 		p.kind.IsLeafnode() && protocol.HasIdentity(header, requestInfo)
 }
 
-// addToBurst collects a message for delivery with those that follow.
+// addToBurst buffers the message that was just parsed. If the buffer is full, the buffered messages are delivered
+// first.
 func (p *Publisher) addToBurst(msg *protocol.Parser) {
 	b := &p.burst
 	if b.count == maxBurst || b.bytes+len(msg.Rest)+(b.count+1)*(maxLinePrefix+len(b.subject)) > blockBytes {

@@ -55,13 +55,14 @@ func (p *Publisher) deliverTogether(sub *Subscription) bool {
 	return true
 }
 
-// sendTogether is like deliverTogether for a link.
+// sendTogether is like deliverTogether, but queues the buffered messages for a link.
 func (p *Publisher) sendTogether(t *linkTarget) bool {
 	b, c := &p.burst, t.conn
 	if b.headers && c.remoteAccount != "" || c.sendDenied(b.subject, "") != "" {
 		return false
 	}
-	// The line is written without the sizes: they come with each message.
+	// The control line is formatted once and its sizes are cut off, because each buffered message begins with its own
+	// sizes.
 	line, sizes := &p.line, len(crlf)
 	*line = protocol.LinkMsg{Origin: b.origin, Account: b.account.acc.wire, Subject: b.subject, Queues: t.queues}
 	if b.headers {
@@ -78,9 +79,10 @@ func (p *Publisher) sendTogether(t *linkTarget) bool {
 	return true
 }
 
-// fitsPayloadLimit reports whether the other server of a link surely accepts the size of each buffered
-// message. Mostly it would accept all of them in one. Otherwise each is measured together with the few bytes
-// that frame it, so one that is just below the limit is left to the exact check of a single delivery.
+// fitsPayloadLimit reports whether each buffered message is certain to be within the max_payload of the link c.
+// Usually even their total size is within the limit. Otherwise the size of each message is overestimated by the few
+// bytes of protocol around it. For a message just below the limit the result is therefore false, and the caller falls
+// back to individual deliveries, which check the exact size.
 func (b *burst) fitsPayloadLimit(c *Conn) bool {
 	if c.acceptsPayload(b.size) {
 		return true
@@ -93,15 +95,15 @@ func (b *burst) fitsPayloadLimit(c *Conn) bool {
 	return true
 }
 
-// maxSizesBytes bounds the two sizes of a control line.
+// maxSizesBytes is the maximum length of the header size and total size fields of a control line.
 const maxSizesBytes = len("999999999 999999999")
 
-// placeholderSize makes the link's style write a control line with headers.
+// placeholderSize is a dummy header size. It makes a LinkStyle format the control line of a message with headers.
 var placeholderSize = []byte("0")
 
-// queueBurst queues the buffered messages for a connection, with line before each, and flushes at
-// earlyFlushBytes. counted is their subscription, nil for a link. It returns false, having done
-// nothing, if they have to be delivered one by one.
+// queueBurst queues the buffered messages for c, each preceded by line, and flushes c if its backlog reaches
+// earlyFlushBytes. The parameter counted is the subscription whose delivery count is increased, or nil if c is a
+// link. queueBurst returns false, having done nothing, if the messages have to be delivered one by one.
 func (p *Publisher) queueBurst(c *Conn, line []byte, counted *Subscription) bool {
 	b, o := &p.burst, &c.outbound
 	total := b.bytes + b.count*len(line)
@@ -124,7 +126,8 @@ func (p *Publisher) queueBurst(c *Conn, line []byte, counted *Subscription) bool
 	for i, rest := range b.waiting[:b.count] {
 		if len(line)+len(rest) > cap(to)-len(to) {
 			o.tail = to
-			o.sent.Msgs = before + int64(i) // those in the block that is full
+			// growLocked records sent.Msgs with the full block, so count only the messages queued so far.
+			o.sent.Msgs = before + int64(i)
 			to = o.growLocked(len(line) + len(rest))
 		}
 		to = append(append(to, line...), rest...)
@@ -153,8 +156,8 @@ func (p *Publisher) queueBurst(c *Conn, line []byte, counted *Subscription) bool
 // instead of at the end of the batch.
 const earlyFlushBytes = blockBytes / 2
 
-// deliverSingly delivers the buffered messages one by one. send returns why a message was refused,
-// as deliver does.
+// deliverSingly delivers the buffered messages one by one, by calling send for each. Like deliver, send returns "" or
+// the reason why the message was refused.
 func (p *Publisher) deliverSingly(to *Conn, send func(*Msg) string) {
 	b := &p.burst
 	for _, rest := range b.waiting[:b.count] {

@@ -31,16 +31,16 @@ func (p *Publisher) findReceivers() bool {
 	return true
 }
 
-// The classes of receivers, kept in a result's Note.
+// The classes of a match result's receivers. classifyReceivers caches the class in the result's Note field.
 const (
-	onlyClients uint32 = iota + 1 // clients of this server, each of them once
-	hasLinks                      // the same, and links
+	onlyClients uint32 = iota + 1 // only local clients, each with one matching subscription
+	hasLinks                      // like onlyClients, but there are links too
 	notUniform                    // messages have to be delivered one by one
 )
 
-// classifyReceivers returns the class of a result's receivers, and keeps it there. A
-// client with two subscriptions gets each message for both before the next one, so its
-// messages cannot be delivered together.
+// classifyReceivers returns the class of the receivers in r, and caches it in r.Note. A client with two matching
+// subscriptions must get each message for both before it gets the next message, so such a client rules out delivering
+// a burst together.
 func classifyReceivers(r *sublist.Result[*Subscription]) uint32 {
 	if note := r.Note.Load(); note != 0 {
 		return note
@@ -62,7 +62,7 @@ func classifyReceivers(r *sublist.Result[*Subscription]) uint32 {
 	return note
 }
 
-// findLinks adds the links that the burst goes to.
+// findLinks adds the links that receive the burst to p.links.
 func (p *Publisher) findLinks() {
 	b := &p.burst
 	m := p.pushBurstFrame()
@@ -78,7 +78,7 @@ func (p *Publisher) findLinks() {
 	p.Pop()
 }
 
-// pushBurstFrame pushes a frame with what the messages of the burst have in common.
+// pushBurstFrame pushes a frame and fills in the fields that all messages of the burst share.
 func (p *Publisher) pushBurstFrame() *Msg {
 	b, m := &p.burst, p.Push()
 	m.Account, m.Subject, m.Origin, m.QueuesOnly = b.account.acc, b.subject, b.origin, b.plain

@@ -7,17 +7,17 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Close closes the connection for a reason, from any goroutine. Only the first call counts, and it
-// does not wait. Queued data is still written if the reason allows it; then the socket is closed,
-// and the read loop ends and cleans up.
+// Close closes the connection with the given reason. It may be called from any goroutine and does not block; only the
+// first call has an effect. Queued data is still written if the reason allows it. Then the socket is closed, and the
+// read loop ends and cleans up.
 func (c *Conn) Close(reason protocol.CloseReason) {
 	if c.setCloseReason(reason) {
 		c.broker.Go("close", func() { c.flushAndClose(reason) })
 	}
 }
 
-// setCloseReason sets why the connection ends, and reports whether this was the first
-// reason: then the caller has to close the connection.
+// setCloseReason records why the connection is closing, unless a reason is recorded already. It returns true for the
+// first caller, which must then close the connection.
 func (c *Conn) setCloseReason(reason protocol.CloseReason) bool {
 	return c.reason.CompareAndSwap(0, uint32(reason)+1)
 }
@@ -63,7 +63,7 @@ func (c *Conn) closeSocket(reason protocol.CloseReason) {
 	}
 }
 
-// reasonCloser is a transport that can tell the peer why it closes: WebSocket.
+// reasonCloser is implemented by transports that can send the close reason to the peer, as WebSocket can.
 type reasonCloser interface {
 	CloseWithReason(reason protocol.CloseReason) error
 }
@@ -75,7 +75,8 @@ func closeTransport(nc net.Conn, reason protocol.CloseReason) error {
 	return nc.Close()
 }
 
-// flushesBeforeClose reports whether the peer may still read what is queued.
+// flushesBeforeClose reports whether queued data is still written to a connection that closes for this reason. It is
+// not written if the peer cannot be expected to read it.
 func flushesBeforeClose(reason protocol.CloseReason) bool {
 	switch reason {
 	case protocol.SlowConsumerPendingBytes, protocol.SlowConsumerWriteDeadline,
@@ -94,15 +95,15 @@ func (c *Conn) Closed() (protocol.CloseReason, bool) {
 	return protocol.CloseReason(r - 1), true
 }
 
-// Discard ends a connection that was never served: its handshake failed. It
-// runs on the goroutine that would have served it.
+// Discard closes and cleans up a connection whose handshake failed. Call it instead of Serve, on the goroutine that
+// would have called Serve.
 func (c *Conn) Discard(reason protocol.CloseReason) {
 	c.closeInline(reason)
 	c.teardown()
 }
 
-// teardown removes what a closed connection held. It runs once, on the goroutine
-// that served it.
+// teardown removes a closed connection and its subscriptions from its account and from the broker. It runs once, on
+// the goroutine that served the connection.
 func (c *Conn) teardown() {
 	reason, _ := c.Closed()
 	c.mu.Lock()

@@ -11,24 +11,24 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Conn is one network peer: client, route, gateway or leafnode. What a read
-// loop owns and what every other goroutine touches are different parts of it.
+// Conn is a connection to a client, route, gateway or leafnode. The fields that its read loop owns are kept apart
+// from the fields that other goroutines access.
 type Conn struct {
 	// Immutable after construction.
 	id            uint64
-	peer          Peer // protocol half
+	peer          Peer // the protocol-specific half of the connection
 	broker        *Broker
 	start         time.Time
-	style         LinkStyle // of control lines; nil for clients
-	format        Format    // of messages for clients
-	ownFormat     bool      // the format is not that of NATS
-	nonce         string    // for the peer to sign; empty for none
+	style         LinkStyle // formats the control lines of a link; nil for clients
+	format        Format    // formats the messages for a client
+	ownFormat     bool      // whether SetFormat has replaced the NATS format
+	nonce         string    // the nonce that the peer has to sign; empty if there is none
 	tlsFirst      bool      // TLS began before INFO
 	remoteAccount string    // the other server's name for the account, if it differs; see SetRemoteAccount
 	startWriter   func()    // writeLoop as a bound method, so that starting it allocates no closure
 
-	// Set before Serve, and later only by WrapTransport. Read by the read loop, by the flushing
-	// goroutine, and by others under mu.
+	// The transport is set before Serve, and changed later only by WrapTransport. The read loop and the flushing
+	// goroutine read it without a lock; other goroutines must hold mu.
 	nc  net.Conn
 	try netx.TryWriter // nil where only blocking writes are possible
 
@@ -36,22 +36,22 @@ type Conn struct {
 	publisher    Publisher
 	closedInline bool // teardown has to close the socket
 
-	// Read anywhere.
+	// Safe to read from any goroutine.
 	kind            atomic.Uint32 // a Kind; see BecomeSpoke
 	reason          atomic.Uint32 // close reason + 1; 0 while open
 	grant           atomic.Pointer[Grant]
 	writeDeadline   atomic.Int64                       // nanoseconds; 0 means none
 	retriesWrites   atomic.Bool                        // see RetryWrites
-	drainBy         atomic.Int64                       // unix nanoseconds, the write deadline of a closing connection; 0 before
+	drainBy         atomic.Int64                       // deadline for the last writes, in Unix nanoseconds; 0 until closing
 	maxPayload      atomic.Int64                       // bytes; negative for unlimited
 	maxControlLine  atomic.Int64                       // bytes
 	lastRead        atomic.Int64                       // unix nanoseconds
-	lastActivity    atomic.Int64                       // unix nanoseconds: messages and subscriptions, not pings
+	lastActivity    atomic.Int64                       // last message or subscription (not ping), in Unix nanoseconds
 	rtt             atomic.Int64                       // nanoseconds; 0 while not measured
-	sendPermissions atomic.Pointer[access.Permissions] // what may be sent over a link; nil for anything
+	sendPermissions atomic.Pointer[access.Permissions] // subjects that may be sent over a link; nil allows all
 	tracksReplies   atomic.Bool                        // permissions have allow_responses
-	remoteTraces    atomic.Bool                        // the other server of a link traces messages
-	remoteIntents   atomic.Bool                        // the other server of a link reads the marks of intents
+	remoteTraces    atomic.Bool                        // whether the other server of a link supports tracing
+	remoteIntents   atomic.Bool                        // whether the other server of a link understands intent marks
 	relaysAPI       atomic.Bool                        // see SetRelaysAPI
 	receivedTraffic atomicTraffic
 	name            atomic.Pointer[string]
@@ -59,28 +59,29 @@ type Conn struct {
 	logPrefix       atomic.Pointer[string]           // prefix of log lines
 
 	peerLimits  linkLimits
-	lastLeftOut atomic.Int64 // unix nanoseconds; see warnLeftOut
+	lastLeftOut atomic.Int64 // time of the last warning by warnLeftOut, in Unix nanoseconds
 
 	outbound Outbound
 
 	ping pinger
 
-	mappedReplies gatewayReplies                   // of other clusters
-	requestTimes  atomic.Pointer[requestTimes]     // nil until another server measures a request
+	mappedReplies gatewayReplies                   // gateway reply subjects of requests delivered to this client
+	requestTimes  atomic.Pointer[requestTimes]     // nil until the client gets a request that another server measures
 	written       atomic.Pointer[writtenPositions] // nil until a write to a stream is acknowledged
 
-	// replies are guarded by outbound.mu and recorded before the message can leave, so
-	// that no response arrives before its permission.
+	// replies records the reply subjects that allow_responses lets the peer publish to. It is guarded by outbound.mu.
+	// A subject is recorded before its request can be written, so that a response never arrives before its permission
+	// exists.
 	replies access.Replies
 
 	mu      sync.Mutex // guards the fields below
 	subs    map[string]*Subscription
 	maxSubs int         // 0 means unlimited
-	expiry  *time.Timer // ends the connection with its grant; nil for never
+	expiry  *time.Timer // closes the connection when its grant expires; nil if it never does
 }
 
-// NewConn makes a connection on nc, which is not read before Serve. peer speaks the
-// protocol.
+// NewConn returns a connection on nc whose protocol is implemented by peer. Nothing is read from nc until Serve is
+// called.
 func (b *Broker) NewConn(nc net.Conn, kind Kind, peer Peer) *Conn {
 	c := &Conn{id: b.NextID(), peer: peer, broker: b, start: time.Now()}
 	c.kind.Store(uint32(kind))
@@ -101,11 +102,11 @@ func (b *Broker) NewConn(nc net.Conn, kind Kind, peer Peer) *Conn {
 	return c
 }
 
-// defaultMaxPending is the outbound limit until the owner sets another. [C-9]
+// defaultMaxPending is the limit of the outbound queue, in bytes, until SetLimits is called. [C-9]
 const defaultMaxPending = 64 << 20
 
-// SetTransport replaces the socket, as the TLS handshake does. Call it before Serve;
-// afterwards there is WrapTransport.
+// SetTransport replaces the socket, for example after the TLS handshake. Call it before Serve; after Serve, use
+// WrapTransport.
 func (c *Conn) SetTransport(nc net.Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -127,16 +128,16 @@ func (c *Conn) Transport() net.Conn {
 // ID returns the connection's number, unique among all kinds in this process.
 func (c *Conn) ID() uint64 { return c.id }
 
-// Kind returns what the peer is.
+// Kind returns the kind of the connection.
 func (c *Conn) Kind() Kind { return Kind(c.kind.Load()) }
 
-// Peer returns the protocol's half of the connection.
+// Peer returns the protocol-specific half of the connection.
 func (c *Conn) Peer() Peer { return c.peer }
 
 // Broker returns the server that the connection belongs to.
 func (c *Conn) Broker() *Broker { return c.broker }
 
-// Publisher returns the producing half. It belongs to the read loop.
+// Publisher returns the publisher for the messages that the connection receives. Only the read loop may use it.
 func (c *Conn) Publisher() *Publisher { return &c.publisher }
 
 // Start returns when the connection was made.
@@ -145,9 +146,8 @@ func (c *Conn) Start() time.Time { return c.start }
 // String returns the prefix of the connection's log lines. [C-14]
 func (c *Conn) String() string { return *c.logPrefix.Load() }
 
-// SetLimits sets the limits of bytes that wait for the socket, of the time for one
-// write, and of subscriptions (0 for none). A connection that has more subscriptions
-// already is closed.
+// SetLimits sets the maximum size of the outbound queue in bytes, the timeout of one write, and the maximum number of
+// subscriptions (0 means unlimited). If the connection already has more than maxSubs subscriptions, it is closed.
 func (c *Conn) SetLimits(maxPending int64, writeDeadline time.Duration, maxSubs int) {
 	c.outbound.setLimit(maxPending)
 	c.writeDeadline.Store(int64(writeDeadline))
@@ -160,9 +160,8 @@ func (c *Conn) SetLimits(maxPending int64, writeDeadline time.Duration, maxSubs 
 	}
 }
 
-// RetryWrites sets whether a write that made progress continues after its deadline, so that only a
-// peer that reads nothing is closed. The default is true for links, false for clients.
-// [client.md 8]
+// RetryWrites sets whether a write that times out is retried if it wrote at least one byte. With retries, a timeout
+// closes only a peer that reads nothing. The default is true for links and false for clients. [client.md 8]
 func (c *Conn) RetryWrites(on bool) { c.retriesWrites.Store(on) }
 
 // SetDelivery sets whether the client gets headers, and whether it gets its own messages.
@@ -179,8 +178,8 @@ func (c *Conn) SetDelivery(headers, echo bool) {
 	}
 }
 
-// Reply queues bytes on the connection's own read loop; they leave at the end
-// of the batch, in order with the messages before them. [P-15]
+// Reply queues bytes for the peer. It must be called on the connection's own read loop. The bytes are written at the
+// end of the batch, after any messages that were queued before them. [P-15]
 func (c *Conn) Reply(bytes []byte) {
 	o := &c.outbound
 	o.mu.Lock()
@@ -226,8 +225,8 @@ func (c *Conn) Send(bytes []byte) {
 	}
 }
 
-// Fail sends the peer an error from any goroutine, and closes the connection if the
-// error says so. A connection that is being closed already gets no second error.
+// Fail sends the error e to the peer, and closes the connection if e.Close is set. It may be called from any
+// goroutine. A connection that is already closing is not sent a second fatal error.
 func (c *Conn) Fail(e *protocol.Error) {
 	if e.Close && c.reason.Load() != 0 {
 		return
@@ -240,10 +239,10 @@ func (c *Conn) Fail(e *protocol.Error) {
 	}
 }
 
-// SetNonce sets what the peer was given to sign. Call it before Serve.
+// SetNonce records the nonce that the peer has to sign. Call it before Serve.
 func (c *Conn) SetNonce(nonce string) { c.nonce = nonce }
 
-// Nonce returns what the peer was given to sign, empty for nothing. [P-22]
+// Nonce returns the nonce that the peer has to sign, or "" if there is none. [P-22]
 func (c *Conn) Nonce() string { return c.nonce }
 
 // SetTLSFirst records that the TLS handshake came before INFO. Call it before Serve.
@@ -252,11 +251,11 @@ func (c *Conn) SetTLSFirst() { c.tlsFirst = true }
 // TLSFirst reports whether the TLS handshake came before INFO.
 func (c *Conn) TLSFirst() bool { return c.tlsFirst }
 
-// SetConnect sets the peer's CONNECT.
+// SetConnect records the options that the peer sent in CONNECT.
 func (c *Conn) SetConnect(o *protocol.Connect) { c.connect.Store(o) }
 
-// Connect returns the peer's CONNECT, nil before it came and for servers that this one
-// dialed.
+// Connect returns the options that the peer sent in CONNECT. It returns nil before CONNECT has arrived, and for
+// connections that this server dialed.
 func (c *Conn) Connect() *protocol.Connect { return c.connect.Load() }
 
 // SetName sets the peer's name, which also appears in its log lines from now on.
@@ -267,7 +266,7 @@ func (c *Conn) SetName(name string) {
 	c.setLogPrefix()
 }
 
-// Name returns what SetName set.
+// Name returns the peer's name, or "" if SetName has not been called.
 func (c *Conn) Name() string {
 	if n := c.name.Load(); n != nil {
 		return *n
@@ -278,8 +277,8 @@ func (c *Conn) Name() string {
 // ConnStats are the statistics of a connection.
 type ConnStats struct {
 	In, Out      Traffic
-	Pending      int64     // bytes that wait for the socket
-	Stalls       int64     // producers held back for it
+	Pending      int64     // bytes queued but not yet written to the socket
+	Stalls       int64     // how often a publisher was stalled because this connection was slow
 	LastActivity time.Time // last message or subscription; pings do not count
 }
 
@@ -295,13 +294,12 @@ func (c *Conn) Stats() ConnStats {
 // noteActivity records that the peer is active. It is called on the read loop.
 func (c *Conn) noteActivity() { c.lastActivity.Store(c.lastRead.Load()) }
 
-// SetInputLimits sets what the read loop accepts: bytes of one message's header
-// block and payload (negative for unlimited) and of one control line. It applies
-// from the next batch on.
+// SetInputLimits sets the maximum sizes, in bytes, that the read loop accepts for a message (header block plus
+// payload; negative means unlimited) and for a control line. The limits apply from the next batch on.
 func (c *Conn) SetInputLimits(maxPayload int64, maxControlLine int) {
 	c.maxPayload.Store(maxPayload)
 	c.maxControlLine.Store(int64(maxControlLine))
 }
 
-// MaxPayload returns the limit that SetInputLimits set.
+// MaxPayload returns the maximum message size set by SetInputLimits.
 func (c *Conn) MaxPayload() int64 { return c.maxPayload.Load() }

@@ -8,9 +8,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Publish delivers m to all matching subscriptions that its sender may reach, and
-// reports whether any took it. Plain subscriptions come first, then one member of
-// each queue group, then one copy for each link, then other clusters. [P-15] [T-18]
+// Publish delivers m to all matching subscriptions that its sender may reach, and reports whether any accepted it.
+// The order is: plain subscriptions, one member of each queue group, one copy for each link, and other clusters.
+// [P-15] [T-18]
 func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	if c := p.conn; c != nil && m.From == p.kind {
 		if t := c.requestTimes.Load(); t != nil {
@@ -19,12 +19,14 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	}
 	reserved := mayBeReserved(m.Subject)
 	if reserved && !p.admitReserved(m) {
-		return m.intent != intentPeer // or a consumer would retry for ever
+		// Report this server's own messages as delivered, because a consumer would otherwise retry forever.
+		return m.intent != intentPeer
 	}
 	dropped := p.dropped
 	if done, delivered := p.forwardReply(m); done {
 		if !delivered && p.dropped == dropped {
-			p.Drop(m, drops.LinkDown, nil) // to the cluster that asked
+			// The response could not be forwarded to the cluster that the request came from.
+			p.Drop(m, drops.LinkDown, nil)
 		}
 		return delivered
 	}
@@ -61,8 +63,8 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	return delivered
 }
 
-// offerPlain delivers m to one plain subscription, or adds the link that holds it to
-// the message's links, which begin at first.
+// offerPlain delivers m to one plain subscription and reports whether it was accepted. If the subscription belongs to
+// a link, offerPlain only adds the link to the message's targets, p.links[first:].
 func (p *Publisher) offerPlain(sub *Subscription, m *Msg, first int) bool {
 	c := sub.conn
 	if c == nil {
@@ -136,7 +138,8 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	}
 	if o.flags&(outSlow|outClosed) != 0 {
 		reason := p.holdBackLocked(c)
-		if reason == "" && counted.exhaustedLocked() { // by another publisher that waited too
+		// Another publisher may have exhausted the subscription while the lock was released.
+		if reason == "" && counted.exhaustedLocked() {
 			reason = trace.NotDeliveredAutoUnsubscribe
 		}
 		if reason != "" {
@@ -173,8 +176,9 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	return ""
 }
 
-// deliverySubject returns the subject under which a subscriber gets m: for a message from
-// a stream its stored subject, else the subject after imports.
+// deliverySubject returns the subject that the subscriber sees on m. For a message from a JetStream consumer, that is
+// the subject under which it was stored. Otherwise it is m.Subject, as renamed by the subscription's stream import,
+// if any.
 func (p *Publisher) deliverySubject(sub *Subscription, m *Msg) []byte {
 	if len(m.Deliver) > 0 {
 		return m.Deliver
@@ -204,7 +208,7 @@ func appendMsgLocked(c *Conn, subject []byte, sid string, reply []byte, m *Msg) 
 	return size
 }
 
-// removeExhausted removes the subscriptions that have reached their maximum.
+// removeExhausted removes the subscriptions that have reached their auto-unsubscribe maximum.
 func (p *Publisher) removeExhausted() {
 	for i, sub := range p.exhausted {
 		p.exhausted[i] = nil

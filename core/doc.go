@@ -1,29 +1,29 @@
-// Package core is Core NATS and nothing else: accounts, subscriptions,
-// interest, delivery and the bytes that wait for a socket.
+// Package core implements Core NATS: accounts, subscriptions, interest, message delivery and the outbound queue of
+// each connection.
 //
 // It is a part of the server, and its names may change: programs embed package server.
 //
-// It knows no wire protocol's handshake, no configuration, no JSON and no
-// HTTP. Each protocol (client, route, gateway, leafnode) is a package on top
-// that implements [Peer]; what core needs of others is declared in seams.go.
+// It contains no protocol handshake, configuration, JSON or HTTP. Each protocol (client, route, gateway, leafnode) is
+// a package that imports core and implements [Peer]. The interfaces that core needs other packages to implement are
+// declared in seams.go.
 //
-// # Words
+// # Terms
 //
 //	account       an isolated subject space
-//	interest      the subscriptions of an account, and what links announce of it
-//	publisher     whoever produces messages: a read loop, a stream, the system
-//	frame         one message on a publisher's stack; an import pushes a second
-//	batch         what one read from a socket yields; flushed once at its end
-//	grant         what authentication gave a connection: account, permissions, limits
-//	audience      which kinds of connection a message may go to, by its origin
+//	interest      the subscriptions of an account, including those that links announce
+//	link          a connection to another server: a route, gateway or leafnode
+//	publisher     a producer of messages: a read loop, a stream, the system client
+//	frame         one message on a publisher's stack; an import pushes a second one
+//	batch         the operations of one read from a socket; their output is flushed together
+//	grant         the result of authentication: a connection's account, permissions and limits
+//	audience      the kinds of connection that may receive a message, given the kind that sent it
 //
 // # Ownership
 //
-// A [Publisher] belongs to exactly one goroutine and has no lock. An [Outbound]
-// is shared by everybody who delivers to its connection and has a mutex of its
-// own, under which nothing else is acquired and no I/O is done. A [Msg] lives
-// in its publisher's frame; its slices point into the read buffer and are valid
-// until the frame is popped, so whoever keeps one copies it.
+// A [Publisher] belongs to exactly one goroutine and has no lock. An [Outbound] is shared by all publishers that
+// deliver to its connection and has its own mutex, under which no other lock is acquired and no I/O is done. A [Msg]
+// lives in its publisher's frame. Its slices point into the read buffer and are valid until the frame is popped, so
+// code that keeps a message must copy it.
 //
 // # Lock order
 //
@@ -31,6 +31,6 @@
 //	Conn.mu   -> Account.interestMu
 //	Outbound.mu is a leaf.
 //
-// No two interestMu and no two Conn.mu at once; no Conn.mu under interestMu.
-// Methods that need a lock held end in Locked.
+// A goroutine never holds two interestMu or two Conn.mu at once, and never takes a Conn.mu while it holds an
+// interestMu. Methods that must be called with a lock held have names that end in Locked.
 package core

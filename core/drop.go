@@ -13,17 +13,18 @@ import (
 // Drops returns the ledger of the account's discarded messages, nil if there are none.
 func (a *Account) Drops() *drops.Ledger { return a.drops.Load() }
 
-// Drops returns the ledger of messages discarded without a known account, such as those
-// queued for a link.
+// Drops returns the ledger of dropped messages whose account is not known, such as messages that were queued for a
+// link when it closed.
 func (b *Broker) Drops() *drops.Ledger { return b.drops }
 
-// DropExamples returns examples of discarded messages by account, "" for none, and reason.
+// DropExamples returns examples of dropped messages, by account name and then by reason. Messages without an account
+// are listed under "".
 func (b *Broker) DropExamples() map[string]map[string][]drops.Example {
 	return b.dropExamples.ByAccount()
 }
 
-// Drop counts n discarded messages of the account where there is no publisher. example
-// returns one of them; it is only called if an example is due.
+// Drop counts n dropped messages of the account, for callers that have no Publisher. The function example describes
+// one of the messages. It is called only if the ledger wants a new example.
 func (a *Account) Drop(r drops.Reason, n int64, example func() drops.Example) {
 	l := a.ledger()
 	l.Add(r, n)
@@ -34,8 +35,8 @@ func (a *Account) Drop(r drops.Reason, n int64, example func() drops.Example) {
 	}
 }
 
-// ledger returns the account's ledger, created with the first discarded message: most
-// accounts of a large server need none.
+// ledger returns the account's ledger of dropped messages. The ledger is created on first use, because most accounts
+// of a large server never need one.
 func (a *Account) ledger() *drops.Ledger {
 	if l := a.drops.Load(); l != nil {
 		return l
@@ -44,9 +45,9 @@ func (a *Account) ledger() *drops.Ledger {
 	return a.drops.Load()
 }
 
-// Drop counts a discarded message, in its account if it has one. to is the intended
-// receiver, nil for none in particular. A trace-only message is not meant to arrive: it
-// counts only if its trace ends here.
+// Drop counts m as dropped, in the ledger of its account if it has one. The parameter to is the intended receiver, or
+// nil if there is no particular one. A trace-only message is not meant to be delivered, so it is counted only if it
+// cannot be forwarded because the next server does not support tracing.
 func (p *Publisher) Drop(m *Msg, r drops.Reason, to *Conn) {
 	if m.Trace != nil && m.Trace.Only() && r != drops.NoTraceSupport {
 		return
@@ -60,8 +61,8 @@ func (p *Publisher) Drop(m *Msg, r drops.Reason, to *Conn) {
 	p.keepDropExample(l, m.Subject, r, to)
 }
 
-// DropTooLarge counts a message that is larger than its sender may send, of which only the
-// control line was read.
+// DropTooLarge counts as dropped a message that exceeds its sender's max_payload. It takes a subject instead of a Msg
+// because only the control line of such a message is read.
 func (p *Publisher) DropTooLarge(acc *Account, subject []byte) {
 	m := p.Push()
 	m.Account, m.Subject = acc, subject
@@ -69,14 +70,14 @@ func (p *Publisher) DropTooLarge(acc *Account, subject []byte) {
 	p.Pop()
 }
 
-// keepDropExample keeps a discarded message as an example if one is wanted.
+// keepDropExample records a dropped message as an example in l, if l wants a new example for this reason.
 func (p *Publisher) keepDropExample(l *drops.Ledger, subject []byte, r drops.Reason, to *Conn) {
 	if now := p.batchStart(); l.WantsExample(r, now) {
 		l.Keep(r, &drops.Example{Time: time.Unix(0, now).UTC(), Subject: string(subject), From: p.conn.party(), To: to.party()})
 	}
 }
 
-// party describes the connection, nil for none, in an example.
+// party describes c as the sender or receiver in an example of a dropped message. It returns nil if c is nil.
 func (c *Conn) party() *drops.Party {
 	if c == nil {
 		return nil
@@ -101,8 +102,8 @@ func (p *Publisher) dropRefused(m *Msg, why string, to *Conn) {
 	p.Drop(m, r, to)
 }
 
-// dropUnwanted counts a message without any receiver, when no other reason has been counted.
-// The server's own messages, such as events, do not count.
+// dropUnwanted counts a message that has no receiver. It is called only if the message was not counted as dropped for
+// another reason. The server's own messages, such as events, are not counted.
 func (p *Publisher) dropUnwanted(m *Msg) {
 	if !m.From.IsClient() && !m.From.IsLink() || p.dropLeaderless(m) || m.Trace != nil && m.Trace.Only() {
 		return
@@ -114,8 +115,8 @@ func (p *Publisher) dropUnwanted(m *Msg) {
 	}
 }
 
-// countUnsent counts the messages that were queued for a connection and not written when it
-// ended. If a block was partly written, all its messages count.
+// countUnsent counts as dropped the messages that were still queued when the connection closed. All messages of a
+// partly written block are counted.
 func (c *Conn) countUnsent(reason protocol.CloseReason) {
 	o := &c.outbound
 	o.mu.Lock()

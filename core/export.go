@@ -23,24 +23,25 @@ func (t ResponseType) String() string {
 	return "Singleton"
 }
 
-// Export is what an account lets others import. Immutable.
+// Export is a stream or service that an account allows other accounts to import. It is immutable.
 type Export struct {
 	Subject  string
-	Service  bool     // else a stream
-	Approved []string // the only accounts that may import it; nil for all
+	Service  bool     // true for a service export, false for a stream export
+	Approved []string // the only accounts that may import it; nil allows all
 	Response ResponseType
 	// Threshold is the time within which a response is expected; 0 means two minutes.
 	Threshold time.Duration
 	// AllowTrace lets a trace continue into this service. [T-44]
 	AllowTrace bool
-	// Latency enables latency tracking, nil for none.
+	// Latency configures latency tracking; nil disables it.
 	Latency *Latency
 }
 
-// defaultThreshold is how long a request's reply subject is kept.
+// defaultThreshold is how long the server waits for a service's response if Export.Threshold is not set.
 const defaultThreshold = 2 * time.Minute
 
-// threshold returns how long a request's reply subject is kept.
+// threshold returns how long the server waits for the service's response before it forgets the request's reply
+// subject.
 func (e *Export) threshold() time.Duration {
 	if e.Threshold > 0 {
 		return e.Threshold
@@ -48,10 +49,10 @@ func (e *Export) threshold() time.Duration {
 	return defaultThreshold
 }
 
-// SetExports replaces what the account exports.
+// SetExports replaces the account's exports.
 func (a *Account) SetExports(list []*Export) { a.exports.Store(&list) }
 
-// Exports returns what the account exports.
+// Exports returns the account's exports.
 func (a *Account) Exports() []*Export {
 	if l := a.exports.Load(); l != nil {
 		return *l

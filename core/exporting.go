@@ -10,28 +10,30 @@ import (
 // Exporter exports traced messages as spans. It is called on the goroutines of publishers
 // and must not block. [O-32]
 type Exporter interface {
-	// Admit reports whether a message of an account may be exported, which is decided before any copy of it
-	// leaves. announced means that another server of this system has admitted it already. [O-6]
+	// Admit reports whether spans may be exported for a message of the account. It is called before the message is
+	// delivered or forwarded. The parameter announced is true if a server behind a route or gateway has already
+	// admitted the message. [O-6]
 	Admit(account string, announced bool) bool
-	// Adhoc reports whether messages without a trace context begin a trace. [O-5]
+	// Adhoc reports whether spans are also exported for traced messages that have no trace context, by starting a new
+	// trace for each. [O-5]
 	Adhoc() bool
-	// Export takes the trace of a message that was admitted, and the server that has
-	// recorded it. Both may be kept, and are not to be changed.
+	// Export exports the trace r of an admitted message; server describes the server that recorded it. The exporter
+	// may keep both arguments, but must not modify them.
 	Export(r *trace.Recorder, server *trace.Server)
-	// ExportLife takes the record of a stored message's life in its stream.
+	// ExportLife exports a lifecycle event of a message that a stream has stored.
 	ExportLife(server *trace.Server, l *trace.Life)
 }
 
-// exporting is the current exporter with what it needs.
+// exporting is the current span exporter, with the defaults that apply while spans are exported.
 type exporting struct {
 	Exporter
-	server  *trace.Server // for a server without a system account
-	tracing *Tracing      // of accounts that have no trace destination
+	server  *trace.Server // describes this server if it has no system account
+	tracing *Tracing      // used by accounts that have no trace destination
 }
 
-// SetExporter sets the exporter of traced messages, nil for none. With one, a sampled
-// traceparent activates tracing in all accounts. server describes this server if
-// SetServer did not. [O-2]
+// SetExporter sets the exporter of traced messages; nil disables the export. While there is an exporter, a sampled
+// traceparent header activates tracing in all accounts. The parameter server describes this server in spans if
+// SetServer has set no description. [O-2]
 func (b *Broker) SetExporter(e Exporter, server *trace.Server) {
 	if e == nil {
 		b.exporting.Store(nil)
@@ -40,7 +42,8 @@ func (b *Broker) SetExporter(e Exporter, server *trace.Server) {
 	b.exporting.Store(&exporting{Exporter: e, server: server, tracing: new(Tracing)})
 }
 
-// exportTracing returns how accounts without a trace destination are traced.
+// exportTracing returns the tracing configuration for accounts that have none of their own, or nil if spans are not
+// exported.
 func (b *Broker) exportTracing() *Tracing {
 	if x := b.exporting.Load(); x != nil {
 		return x.tracing
@@ -62,12 +65,12 @@ func (c *Conn) AdmitExport(acc *Account, reply []byte, h *trace.Headers) *trace.
 	return &e
 }
 
-// isOwnServer reports whether the connection is to a server of this system. Anybody with a user's
-// credentials can run a leafnode.
+// isOwnServer reports whether c is a route or a gateway, and so leads to a trusted server. Leafnodes are not trusted,
+// because anybody with a user's credentials can run one.
 func (c *Conn) isOwnServer() bool { return c.Kind().IsRoute() || c.Kind().IsGateway() }
 
-// dropAnnouncement removes the announcement from a client's or leafnode's message that this server has not
-// admitted: the servers downstream would take it as admitted. [O-6]
+// dropAnnouncement removes trace.ParentHeader from a client's or leafnode's message that this server has not admitted
+// for span export. Servers downstream would take that header as proof that the message was admitted. [O-6]
 func (c *Conn) dropAnnouncement(m *Msg) {
 	if c.broker.exporting.Load() == nil || c.isOwnServer() || isFromStream(m.Reply) || !bytes.Contains(m.Header(), []byte(trace.ParentHeader)) {
 		return
@@ -75,22 +78,22 @@ func (c *Conn) dropAnnouncement(m *Msg) {
 	m.ReplaceHeader(protocol.AppendWithoutHeader(nil, m.Header(), trace.ParentHeader))
 }
 
-// ExportLife passes the record of a stored message's life to the exporter, if there is one.
+// ExportLife passes a lifecycle event of a stored message to the span exporter, if there is one.
 func (b *Broker) ExportLife(l *trace.Life) {
 	if x := b.exporting.Load(); x != nil {
 		x.ExportLife(x.server, l)
 	}
 }
 
-// isFromStream reports whether a reply subject shows that a stream sent the message, whose
-// traceparent is then that of its publication, maybe long ago. [O-3]
+// isFromStream reports whether reply is a JetStream ack subject, which shows that the message was delivered from a
+// stream. The traceparent of such a message dates from its original publish, which may be long ago. [O-3]
 func isFromStream(reply []byte) bool {
 	return bytes.HasPrefix(PlainReply(reply), []byte(ackPrefix))
 }
 
-// pushHop pushes a copy of a traced message for one link: with the number of its hop,
-// and with this server's span if it makes one. It is nil when the stack is full. [T-28]
-// [O-15]
+// pushHop pushes a copy of the traced message m for sending over one link. The copy has a header with the hop number
+// and, if this server exports a span for the message, a header that identifies that span. pushHop returns nil if the
+// frame stack is full. [T-28] [O-15]
 func (p *Publisher) pushHop(m *Msg, hop string) *Msg {
 	e := m.Trace.Export()
 	if e == nil {
@@ -106,8 +109,8 @@ func (p *Publisher) pushHop(m *Msg, hop string) *Msg {
 	return n
 }
 
-// endTraceHeader returns a header block for where a trace ends: servers downstream neither trace the message
-// nor export spans for it. [T-43] [O-8]
+// endTraceHeader returns a copy of the header block hdr that disables tracing, so that servers downstream neither
+// trace the message nor export spans for it. [T-43] [O-8]
 func endTraceHeader(hdr []byte) []byte {
 	if bytes.Contains(hdr, []byte(trace.ParentHeader)) {
 		hdr = protocol.AppendWithoutHeader(nil, hdr, trace.ParentHeader)
@@ -115,8 +118,8 @@ func endTraceHeader(hdr []byte) []byte {
 	return protocol.AppendWithHeader(nil, hdr, trace.DestHeader, trace.DestDisabled)
 }
 
-// exportTrace passes the trace of a message that was admitted to the exporter, and reports whether it did.
-// server is nil without a system account.
+// exportTrace passes the trace r to the span exporter if its message was admitted for export, and reports whether it
+// did. The parameter server is nil if there is no system account.
 func (p *Publisher) exportTrace(server *trace.Server, r *trace.Recorder) bool {
 	x := p.broker.exporting.Load()
 	if r.Export() == nil || x == nil {

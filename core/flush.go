@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// flush sends what the batch queued.
+// flush flushes the connections for which the current batch has queued data.
 func (p *Publisher) flush() {
 	switch len(p.toFlush) {
 	case 0:
@@ -31,9 +31,9 @@ func (p *Publisher) flush() {
 	}
 }
 
-// flushShared writes what is queued for one of several receivers. The publisher writes itself, which
-// costs less than waking another goroutine and slows it down to the pace of its receivers; other
-// processors help if there is enough to write.
+// flushShared flushes c, which is one of several receivers of the batch. The publisher's own goroutine does the
+// writing, which costs less than waking another goroutine and slows the publisher down to the pace of its receivers.
+// Helper goroutines join in if there is enough to write.
 func (p *Publisher) flushShared(c *Conn) {
 	if p.writes == nil {
 		helper := func(fn func()) { p.broker.Go("writer", fn) }
@@ -50,12 +50,12 @@ func (p *Publisher) batchStart() int64 {
 	return time.Now().UnixNano()
 }
 
-// flush writes what is queued, or starts a goroutine that does. With inline it tries the
-// socket first, without ever waiting for it, and leaves the rest to that goroutine.
+// flush writes the queued data, or starts a writer goroutine that does. If inline is set, flush first tries a
+// non-blocking write itself and leaves only the remainder to the writer goroutine. If another goroutine is already
+// writing, there is nothing to do, because that goroutine continues until the queue is empty.
 //
-// If another goroutine is writing already, it continues until nothing is queued, so there is nothing to do.
-// now is the approximate time, for the connection's last activity. flush reports whether more than maxBacklog
-// is left to write.
+// The parameter now is the approximate time, which is recorded as the connection's last activity. The result behind
+// reports whether another goroutine is writing and more than maxBacklog bytes are still queued.
 func (c *Conn) flush(inline bool, now int64) (behind bool) {
 	o := &c.outbound
 	o.mu.Lock()
@@ -80,7 +80,8 @@ func (c *Conn) flush(inline bool, now int64) (behind bool) {
 	return false
 }
 
-// endFlushLocked gives up this goroutine's right to write, and wakes those waiting for it.
+// endFlushLocked clears outFlushing, so that another goroutine may write, and wakes the goroutines that are waiting
+// for the flush to end.
 func (o *Outbound) endFlushLocked() {
 	o.flags &^= outFlushing
 	if o.drained != nil {
@@ -89,13 +90,12 @@ func (o *Outbound) endFlushLocked() {
 	}
 }
 
-// defaultDrainTimeout is how long the last writes may take where there is no write
-// deadline.
+// defaultDrainTimeout limits the final writes to a closing connection that has no write deadline configured.
 const defaultDrainTimeout = 10 * time.Second
 
-// drain waits until what is queued is written or cannot be, at most one write deadline for all of it: a peer
-// must not keep its connection from ending by reading slowly. Nothing more is queued from now on.
-// [client.md 8]
+// drain closes the outbound queue to new data, and waits until the queued data is written or a write fails. All
+// remaining writes share a single write deadline, so that a peer cannot keep a closing connection open by reading
+// slowly. [client.md 8]
 func (c *Conn) drain(nc net.Conn) {
 	most := time.Duration(c.writeDeadline.Load())
 	if most <= 0 {
@@ -103,7 +103,8 @@ func (c *Conn) drain(nc net.Conn) {
 	}
 	by := time.Now().Add(most)
 	c.drainBy.Store(by.UnixNano())
-	if err := nc.SetWriteDeadline(by); err != nil { // for a write in progress
+	// Apply the deadline to a write that is already in progress, too.
+	if err := nc.SetWriteDeadline(by); err != nil {
 		c.broker.log.Debugf("%s - Write deadline: %v", c, err)
 	}
 	o := &c.outbound
@@ -139,12 +140,14 @@ func (c *Conn) tryWriteLocked() bool {
 		n, err := c.try.TryWrite(b)
 		all := err == nil && n == len(b)
 		if !all {
-			b = b[:copy(b, b[n:])] // not b[n:], which the pool would not take back
+			// Move the unwritten bytes to the front. Reslicing to b[n:] would reduce the capacity, and the pool would
+			// then not take the block back.
+			b = b[:copy(b, b[n:])]
 		}
 		o.mu.Lock()
 		o.wroteLocked(n)
 		if !all {
-			// The writer goroutine gets the same error and handles it.
+			// If the write failed, the writer goroutine will get the same error and handle it.
 			o.putBackLocked(b)
 			return false
 		}
@@ -152,9 +155,8 @@ func (c *Conn) tryWriteLocked() bool {
 	}
 }
 
-// writeLoop writes blocks, waiting for the socket up to the write deadline at
-// a time, until nothing is queued. It runs only while there is something to
-// write: an idle connection has no writer.
+// writeLoop writes blocks until the queue is empty. Each write may block until the write deadline. It runs only while
+// there is something to write, so an idle connection has no writer goroutine.
 func (c *Conn) writeLoop() {
 	o := &c.outbound
 	o.mu.Lock()
@@ -195,9 +197,9 @@ func (c *Conn) writeAllLocked() error {
 	}
 }
 
-// WrapTransport sends last and then replaces the socket by what wrap returns for it:
-// last is the end of the plain stream, and all that follows in both directions goes
-// through the wrapper. Call it on the read loop, while the peer waits for last.
+// WrapTransport writes the queued data followed by the bytes in last, and then replaces the socket with wrap(socket).
+// All later data, in both directions, passes through the wrapper. Call it on the read loop, while the peer is waiting
+// to receive last.
 func (c *Conn) WrapTransport(last []byte, wrap func(net.Conn) net.Conn) {
 	o := &c.outbound
 	o.mu.Lock()
@@ -215,7 +217,8 @@ func (c *Conn) WrapTransport(last []byte, wrap func(net.Conn) net.Conn) {
 		<-done
 		o.mu.Lock()
 	}
-	o.flags |= outFlushing // nobody else reads the transport
+	// Claim the right to write, so that no flushing goroutine uses the transport while it is replaced.
+	o.flags |= outFlushing
 	err := c.writeAllLocked()
 	o.mu.Unlock()
 	if err == nil {

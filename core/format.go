@@ -4,22 +4,24 @@ package core
 
 import "github.com/midge-nats/midge/protocol"
 
-// Format writes a message as a client gets it for one of its subscriptions: it appends
-// to dst what comes before the message, and returns the part of the message that
-// follows. size counts header block and payload in that part.
+// Format encodes a message for delivery to one of a client's subscriptions. It appends the control line to dst and
+// returns the result as line. The result rest is the part of m.Wire that is sent after the control line, and size is
+// the number of header and payload bytes in rest.
 //
-// What it appends is at most [maxFormatBytes] longer than subject, sid, reply and the
-// sizes of the message together.
+// The control line may be at most [maxFormatBytes] longer than subject, sid, reply and the message's size fields
+// together.
 type Format func(dst, subject []byte, sid string, reply []byte, m *Msg, headers bool) (line, rest []byte, size int)
 
-// maxFormatBytes bounds what a format writes besides the texts that it is given.
+// maxFormatBytes is the maximum number of bytes that a Format may add to the subject, sid, reply and size fields of a
+// control line.
 const maxFormatBytes = 16
 
-// SetFormat replaces the format of MSG and HMSG, for clients of another protocol. Call it before anything is
-// subscribed.
+// SetFormat replaces the MSG and HMSG encoding of delivered messages, for clients that speak another protocol. Call
+// it before the connection's first subscription.
 func (c *Conn) SetFormat(f Format) { c.format, c.ownFormat = f, true }
 
-// formatMsg writes MSG and HMSG. A client without headers gets the payload only. [P-11]
+// formatMsg is the Format of the NATS protocol: MSG and HMSG. A client that does not support headers gets only the
+// payload. [P-11]
 func formatMsg(dst, subject []byte, sid string, reply []byte, m *Msg, headers bool) (line, rest []byte, size int) {
 	switch {
 	case m.HdrLen == 0:

@@ -2,12 +2,12 @@ package core
 
 // Hot path.
 
-// maxFrames bounds chains of imports: each pushes a frame. A deeper chain is a
-// refused delivery, not a stack overflow.
+// maxFrames is the capacity of a publisher's frame stack. It limits the length of a chain of imports, each of which
+// pushes a frame. A longer chain causes a refused delivery, not a stack overflow.
 const maxFrames = 8
 
-// Push returns the publisher's next frame, nil when the stack is full. It clears
-// only the optional fields; the caller sets all others.
+// Push pushes a frame on the publisher's stack and returns it, or returns nil if the stack is full. Only the frame's
+// optional fields are cleared; the caller must set all others.
 func (p *Publisher) Push() *Msg {
 	if p.depth == maxFrames {
 		return nil
@@ -24,8 +24,8 @@ func (p *Publisher) Push() *Msg {
 	return m
 }
 
-// PushCopy pushes a copy of the message of another frame, for a caller that delivers it
-// with something changed. It returns nil when the stack is full.
+// PushCopy pushes a frame with a copy of m, which the caller can modify and deliver. It returns nil if the stack is
+// full.
 func (p *Publisher) PushCopy(m *Msg) *Msg {
 	n := p.Push()
 	if n == nil {
@@ -37,8 +37,8 @@ func (p *Publisher) PushCopy(m *Msg) *Msg {
 	return n
 }
 
-// Pop ends the message of the top frame. A traced message's event is
-// complete unless a stream still holds it.
+// Pop removes the top frame. If that was the last frame and its message is traced, the trace is queued for
+// publication, unless a stream still has a reference to the trace.
 func (p *Publisher) Pop() {
 	p.depth--
 	m := &p.frames[p.depth]

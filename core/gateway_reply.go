@@ -10,32 +10,33 @@ import (
 
 // Hot path.
 
-// gatewayReplyPrefix begins the reply subjects that come from other clusters: "_GR_.CCCCCC.SSSSSS." precedes
-// the requester's own reply subject, and names the cluster and the server that the response goes to.
-// [gateway.md 8.2]
+// gatewayReplyPrefix begins the reply subject of a request from another cluster. The full prefix,
+// "_GR_.CCCCCC.SSSSSS.", precedes the requester's own reply subject, and identifies the cluster and the server to
+// which the response must be sent. [gateway.md 8.2]
 const (
 	gatewayReplyPrefix      = protocol.GatewayReplyPrefix
 	gatewayReplyPrefixBytes = len(gatewayReplyPrefix + "CCCCCC.SSSSSS.")
 )
 
-// GatewayReplyLifetime is how long the prefix of a mapped reply is remembered for the response. [G-26] [G-32]
+// GatewayReplyLifetime is how long the server remembers the gateway prefix of a reply subject, in order to restore it
+// on the response. [G-26] [G-32]
 const GatewayReplyLifetime = 2 * time.Second
 
-// IsGatewayReply reports whether a subject is the mapped reply of another cluster.
+// IsGatewayReply reports whether s is a reply subject with a gateway prefix, "_GR_.CCCCCC.SSSSSS.".
 func IsGatewayReply(s []byte) bool {
 	return len(s) > gatewayReplyPrefixBytes && s[0] == '_' && string(s[:len(gatewayReplyPrefix)]) == gatewayReplyPrefix &&
 		s[len(gatewayReplyPrefix)+6] == '.' && s[gatewayReplyPrefixBytes-1] == '.'
 }
 
-// SplitGatewayReply returns the hashes of cluster and server of a mapped reply, and the requester's
-// own subject.
+// SplitGatewayReply splits a gateway reply subject into the cluster hash, the server hash and the requester's own
+// reply subject.
 func SplitGatewayReply(s []byte) (cluster, server, plain []byte) {
 	n := len(gatewayReplyPrefix)
 	return s[n : n+6], s[n+7 : n+13], s[gatewayReplyPrefixBytes:]
 }
 
-// PlainReply returns a subject without the gateway reply prefix. That is what users see, and what permissions
-// apply to.
+// PlainReply returns subject without its gateway reply prefix, if it has one. Users see only the subject without the
+// prefix, and permissions apply to that form.
 func PlainReply(subject []byte) []byte {
 	if IsGatewayReply(subject) {
 		return subject[gatewayReplyPrefixBytes:]
@@ -43,9 +44,10 @@ func PlainReply(subject []byte) []byte {
 	return subject
 }
 
-// gatewayReplies holds the mapped replies that were delivered to a client without their prefix.
+// gatewayReplies remembers the gateway reply subjects that were delivered to a client with their prefix removed, so
+// that the prefix can be restored when the client responds.
 type gatewayReplies struct {
-	any   atomic.Bool // checked before each publish
+	any   atomic.Bool // whether the table may have entries; checked before each publish
 	mu    sync.Mutex  // guards the fields below
 	full  map[string]mappedReply
 	swept time.Time
@@ -59,8 +61,8 @@ type mappedReply struct {
 // Any reports whether the table may have an entry.
 func (a *gatewayReplies) Any() bool { return a.any.Load() }
 
-// Remember strips the prefix from a reply subject and keeps it for the response. For equal subjects the latest
-// wins. [G-27]
+// Remember records a gateway reply subject and returns it without its prefix. If two reply subjects differ only in
+// their prefix, the later one replaces the earlier. [G-27]
 func (a *gatewayReplies) Remember(reply []byte) (plain []byte) {
 	_, _, plain = SplitGatewayReply(reply)
 	full := string(reply)
@@ -76,7 +78,8 @@ func (a *gatewayReplies) Remember(reply []byte) (plain []byte) {
 	return plain
 }
 
-// Find returns the mapped reply that a subject stands for, "" if none does.
+// Find returns the full gateway reply subject that was recorded for subject, or "" if there is none or it has
+// expired.
 func (a *gatewayReplies) Find(subject []byte) string {
 	now := time.Now()
 	a.mu.Lock()
@@ -89,7 +92,7 @@ func (a *gatewayReplies) Find(subject []byte) string {
 	return r.subject
 }
 
-// sweepLocked occasionally removes expired entries.
+// sweepLocked removes expired entries, at most once per GatewayReplyLifetime.
 func (a *gatewayReplies) sweepLocked(now time.Time) {
 	if now.Sub(a.swept) < GatewayReplyLifetime {
 		return
@@ -105,8 +108,9 @@ func (a *gatewayReplies) sweepLocked(now time.Time) {
 	}
 }
 
-// forwardReply sends a reply to a request from another cluster to that cluster only; done reports whether m
-// was such a reply. A server without gateways sends it to its hubs. [gateway.md 8.3]
+// forwardReply checks whether m is a response to a request from another cluster, and if so sends it to that cluster
+// only. A server without gateways sends such a response to its leafnode hubs. The result done reports whether m was
+// handled as such a response. [gateway.md 8.3]
 func (p *Publisher) forwardReply(m *Msg) (done, delivered bool) {
 	switch c := p.conn; {
 	case IsGatewayReply(m.Subject):
@@ -131,7 +135,8 @@ func (p *Publisher) forwardReply(m *Msg) (done, delivered bool) {
 	return false, false
 }
 
-// forwardMapped sends a message whose subject is a mapped reply on its way back.
+// forwardMapped forwards m, whose subject is a gateway reply subject, toward the requester: through the gateways and,
+// unless m arrived over a link, to this server's leafnode hubs.
 func (p *Publisher) forwardMapped(m *Msg) (delivered bool) {
 	if g := p.broker.gateways; g != nil {
 		delivered = g.ForwardReply(p, m)
@@ -147,15 +152,17 @@ func (p *Publisher) forwardMapped(m *Msg) (delivered bool) {
 	return delivered
 }
 
-// ForwardTo sends m to one link, with another reply than its own unless that is nil.
+// ForwardTo sends m over the link c and reports whether the link accepted it. If reply is not nil, it replaces the
+// message's reply subject.
 func (p *Publisher) ForwardTo(c *Conn, m *Msg, reply []byte) bool {
 	first := len(p.links)
 	p.AddTarget(c, reply, nil)
 	return p.sendToLinks(first, m)
 }
 
-// HasRecentSubscription reports whether a client or leafnode of this server has subscribed to a subject within
-// the time given: other clusters may not know of that subscription yet when they respond. [G-26]
+// HasRecentSubscription reports whether a client or leafnode of this server has a subscription that matches subject
+// and is younger than the given duration. Other clusters may not have learned of such a subscription by the time they
+// respond. [G-26]
 func (p *Publisher) HasRecentSubscription(acc *Account, subject []byte, within time.Duration) bool {
 	r := p.match(acc, subject)
 	since := time.Now().Add(-within).UnixNano()

@@ -7,23 +7,21 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Grant is what authentication gave a connection. It is immutable and swapped
-// whole: a reload that changes a user's permissions gives its connections new
-// grants.
+// Grant is the result of authenticating a connection. It is immutable: when a reload changes a user's permissions,
+// the user's connections get new grants.
 type Grant struct {
 	Account     *Account
 	User        string              // shown in monitoring and events; empty without authentication
 	Permissions *access.Permissions // nil allows everything
 	Limits      UserLimits
-	Expires     time.Time // zero for never
-	// UserName is what people call the user, where User is a key.
+	Expires     time.Time // zero if the grant never expires
+	// UserName is the user's human-readable name, for cases where User is a public key.
 	UserName string
 	// Token is the user's JWT, nil for a user from the configuration.
 	Token *UserToken
-	// Source is for the authenticator, which needs it to check the connection
-	// again later.
+	// Source is private data of the authenticator, which uses it to check the connection again later.
 	Source any
-	// Configured is false for the user of a server without any authentication.
+	// Configured is false if the connection was admitted without authentication, rather than as a known user.
 	Configured bool
 	// ProxyRequired is set if the user may connect through a trusted proxy only.
 	ProxyRequired bool
@@ -31,19 +29,18 @@ type Grant struct {
 
 // UserToken is the part of a user's JWT that monitoring shows.
 type UserToken struct {
-	JWT    string // empty for a bearer token, and where an authorization service made the user
+	JWT    string // empty for a bearer token, or if an auth callout service issued the user
 	Issuer string // the account's public key, or one of its signing keys
 	Tags   []string
 }
 
-// UserLimits are what one connection may have. A negative number, and 0 for
-// payload and subscriptions, means unlimited.
+// UserLimits are a user's limits for each connection. Zero or a negative number means unlimited.
 type UserLimits struct {
 	Subscriptions int
 	PayloadBytes  int64
 }
 
-// Grant returns what authentication gave, nil before it.
+// Grant returns the connection's grant, or nil before authentication.
 func (c *Conn) Grant() *Grant { return c.grant.Load() }
 
 // Account returns the account that the connection is bound to, nil before
@@ -55,9 +52,8 @@ func (c *Conn) Account() *Account {
 	return nil
 }
 
-// Admit binds the connection to what it was granted, on its read loop. The
-// connection leaves the account it was in, and drops its subscriptions if it
-// had any. [P-28]
+// Admit binds the connection to the grant g and adds it to g's account. Call it on the read loop. A connection that
+// already had a grant loses its subscriptions and leaves its previous account. [P-28]
 func (c *Conn) Admit(g *Grant) error {
 	old := c.grant.Load()
 	if old != nil {
@@ -69,7 +65,8 @@ func (c *Conn) Admit(g *Grant) error {
 			}
 		}
 	}
-	c.setGrant(g) // even if the account is full: monitoring shows whose connection it was
+	// Set the grant even if the account is full, so that monitoring can show which user was refused.
+	c.setGrant(g)
 	if !g.Account.addConn(c) {
 		return protocol.ErrMaxAccountConnections
 	}
@@ -77,8 +74,7 @@ func (c *Conn) Admit(g *Grant) error {
 	return nil
 }
 
-// Opened notifies the observers that the connection is in use with its grant. Admit
-// calls it for clients.
+// Opened notifies the Events observer that the connection has its grant and is in use. For clients, Admit calls it.
 func (c *Conn) Opened() {
 	if e := c.broker.events; e != nil {
 		e.Opened(c)
@@ -98,7 +94,7 @@ func (c *Conn) setGrant(g *Grant) {
 	}
 }
 
-// stopExpiryLocked stops the timer of the grant's expiry.
+// stopExpiryLocked stops the timer that closes the connection when its grant expires.
 func (c *Conn) stopExpiryLocked() {
 	if c.expiry != nil {
 		c.expiry.Stop()
@@ -121,7 +117,8 @@ func (c *Conn) Regrant(g *Grant) {
 	}
 }
 
-// refilter applies permissions to a subscription and its shadows.
+// refilter recomputes, for the permissions p, whether the messages for s need a permission check each. It also
+// updates the shadow subscriptions that stream imports have created for s.
 func (c *Conn) refilter(s *Subscription, p *access.Permissions) {
 	filtered := p.NeedsFilter(s.subject, s.queue)
 	c.mu.Lock()

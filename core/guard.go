@@ -6,9 +6,9 @@ import (
 	"runtime/debug"
 )
 
-// A panic is a defect of midge, but one request that finds it must not end the server for everybody.
-// Code that runs under a guard releases its locks with defer, unless it only reads or sets fields
-// while it holds them.
+// A panic is a bug in midge, but a request that triggers one must not crash the server for everybody, so Guard
+// recovers from it. Code that runs under Guard must therefore release its locks with defer, unless it only reads or
+// sets fields while it holds them.
 
 // ErrInternal is the error that a requester gets after a panic. The details are in the log only.
 var ErrInternal = errors.New("internal error, see the server's log")
@@ -16,8 +16,9 @@ var ErrInternal = errors.New("internal error, see the server's log")
 // PanicPrefix begins the line that a recovered panic is logged with.
 const PanicPrefix = "Panic in "
 
-// LogPanic logs a recovered panic with its stack. Call it from the deferred function. what names
-// the work, and subject what was asked for.
+// LogPanic logs a recovered panic with its stack trace. Call it from the deferred function that recovered. The first
+// two arguments say where the panic happened: the kind of work, such as "JetStream API request", and the subject or
+// name that the work concerned.
 func (b *Broker) LogPanic(what, subject string, value any) {
 	b.log.Errorf("%s%s %.256q: %.1024q\n%s", PanicPrefix, what, subject, fmt.Sprint(value), debug.Stack())
 }
@@ -30,7 +31,7 @@ func (p *Publisher) Guard(what, subject string, f func()) (err error) {
 	return nil
 }
 
-// guarded wraps h so that a panic is recovered, and the message counts as not taken. Hot path.
+// guarded wraps the handler h so that a panic is recovered and the message is reported as not delivered. Hot path.
 func guarded(h MsgHandler) MsgHandler {
 	return func(p *Publisher, s *Subscription, m *Msg) bool {
 		var err error
@@ -49,7 +50,8 @@ func (p *Publisher) position() stackPosition {
 	return stackPosition{p.depth, len(p.links), len(p.servedQueues)}
 }
 
-// recoverTo recovers from a panic, and unwinds the publisher's stacks. It must be deferred itself.
+// recoverTo recovers from a panic, logs it, sets *err, and unwinds the publisher's stacks to the given position. It
+// calls recover, so it must be deferred directly.
 func (p *Publisher) recoverTo(at stackPosition, what, subject string, err *error) {
 	value := recover()
 	if value == nil {

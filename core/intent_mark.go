@@ -4,25 +4,26 @@ import "github.com/midge-nats/midge/internal/pubsub/subject"
 
 // Hot path.
 
-// A message from a leafnode passes the mappings and imports of the server that receives it, which
-// may turn an ordinary subject into one of the API. So a message's intent travels with it, as the
-// name of a queue group that nobody is in. A header would show in subscribers' messages. A peer
-// can only lose rights by a mark, so marks need no trust. [P-31]
+// A server applies its mappings and imports to the messages that it receives from a leafnode, and they may turn an
+// ordinary subject into an API subject. The receiving server therefore needs the message's Intent. The intent is sent
+// as a mark: the name of a queue group that has no members. (A header would be visible to subscribers.) A mark can
+// only restrict where a message goes, so it is safe to accept one from any peer. [P-31]
 
-// intentMarks are the queue names, for the intents that are limited.
+// intentMarks maps each restricted intent to the queue group name that represents it on links.
 var intentMarks = [IntentServer + 1]string{
 	IntentOutput: "$_O", IntentAPIResponse: "$_A", IntentFlowControl: "$_F", IntentSourcing: "$_S", intentRemoteEvent: "$_E",
 }
 
-// unmarked are the prefixes of most output, which nobody maps to an API: inboxes, the responses of
-// imports, and deliveries to mirrors and sources. API responses are marked all the same, since
-// their mark also limits who receives them.
+// unmarked lists the subject prefixes for which no intent mark is sent: inboxes, responses to service imports, and
+// deliveries to mirrors and sources. They cover most of the server's own messages, and nobody maps them to an API
+// subject. API responses are marked even on these subjects, because their mark also limits who receives them.
 var unmarked = [...]string{"_INBOX.", replyPrefix, "$JS.M.", "$JS.S."}
 
-// SetRemoteIntents sets whether the other server of a link reads the marks of intents.
+// SetRemoteIntents sets whether the server at the other end of the link understands intent marks.
 func (c *Conn) SetRemoteIntents(reads bool) { c.remoteIntents.Store(reads) }
 
-// markIntent adds the mark of m's intent to the target's queue groups, if it needs one.
+// markIntent adds the queue group name that represents m's intent to the target's queue groups, if m needs such a
+// mark.
 func (t *linkTarget) markIntent(m *Msg) {
 	if m.intent == intentPeer || m.intent == IntentServer {
 		return
@@ -35,8 +36,8 @@ func (t *linkTarget) markIntent(m *Msg) {
 	t.addQueue(intentMarks[m.intent])
 }
 
-// SetQueues sets the queue groups that another server has named for a message, and the intent and
-// position that the names may mark. The message has its account and subject.
+// SetQueues sets the queue group names that another server sent with m. If any of the names is an intent mark or a
+// position mark, it also sets m's intent or stream position. m.Account and m.Subject must already be set.
 func (p *Publisher) SetQueues(m *Msg, names [][]byte) {
 	m.Queues, m.QueuesOnly = names, true
 	if len(names) > 0 {

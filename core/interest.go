@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// NoOrigin is the origin of leafnodes that name no cluster. [route.md 11]
+// NoOrigin is the placeholder for the origin cluster of a leafnode that has no cluster name. [route.md 11]
 const NoOrigin = "_"
 
 // insertSubscription adds a subscription to the account's index.
@@ -25,7 +25,8 @@ func (a *Account) insertSubscription(s *Subscription) error {
 	return nil
 }
 
-// removeSubscription removes it again.
+// removeSubscription removes s from the account's index. If s matched the reply subject of a pending measured
+// request, the measurements of requests that have lost their requester are ended in the background.
 func (a *Account) removeSubscription(s *Subscription) {
 	a.removeFromIndex(s)
 	if a.measuredReplies.Any() && a.measuredReplies.Matches(s.subject) {
@@ -54,7 +55,8 @@ func (a *Account) setWeight(s *Subscription, weight int32) {
 	}
 }
 
-// reportInterestLocked notifies the observers that a subscription's member count has changed by by.
+// reportInterestLocked notifies the subscription observers that the number of subscribers that s represents has
+// changed. The last argument is the difference.
 func (a *Account) reportInterestLocked(s *Subscription, by int32) {
 	if s.queue != "" && s.conn != nil && s.conn.Kind().IsLink() {
 		a.remoteMembers.Add(int64(by))
@@ -64,15 +66,16 @@ func (a *Account) reportInterestLocked(s *Subscription, by int32) {
 	}
 }
 
-// HoldInterest calls fn while no interest in the account can change.
+// HoldInterest calls fn with the account's interest lock held, so that no subscription can be added or removed
+// meanwhile.
 func (a *Account) HoldInterest(fn func()) {
 	a.interestMu.Lock()
 	defer a.interestMu.Unlock()
 	fn()
 }
 
-// WithSubscriptions calls fn with all subscriptions of the account, including those for
-// the sources of mappings, while none of them can change.
+// WithSubscriptions calls fn with an iterator over the account's subscriptions, including those that announce the
+// source subjects of mappings. The subscriptions cannot change while fn runs.
 func (a *Account) WithSubscriptions(fn func(all iter.Seq[*Subscription])) {
 	a.interestMu.Lock()
 	defer a.interestMu.Unlock()
@@ -86,8 +89,8 @@ func (a *Account) WithSubscriptions(fn func(all iter.Seq[*Subscription])) {
 	})
 }
 
-// Handle subscribes a handler of this server's own; queue may be empty. It
-// takes part like any other subscription.
+// Handle creates an internal subscription whose messages are passed to h; queue may be empty. It is matched and
+// announced to other servers like a client's subscription.
 func (a *Account) Handle(subject, queue string, h MsgHandler) (*Subscription, error) {
 	s := newSubscription(a, nil, []byte(subject), []byte(queue), nil, time.Now().UnixNano())
 	s.handler = guarded(h)
@@ -107,24 +110,25 @@ func (a *Account) HandlePrivate(subject string, h MsgHandler) (*Subscription, er
 	return s, nil
 }
 
-// AddLoopProbe subscribes to this server's own subject for finding loops of leafnodes. No other
-// subscription here to such a subject is announced. [L-8]
+// AddLoopProbe subscribes to the subject with which this server detects leafnode loops. It is the only local
+// subscription to a loop detection subject that is announced to other servers; see newSubscription. [L-8]
 func (a *Account) AddLoopProbe(subject string) error {
 	s := newSubscription(a, nil, []byte(subject), nil, nil, time.Now().UnixNano())
 	s.handler, s.private = func(*Publisher, *Subscription, *Msg) bool { return false }, false
 	return a.insertSubscription(s)
 }
 
-// Unhandle removes a handler. A message that is being delivered meanwhile may
-// still arrive.
+// Unhandle removes a subscription that Handle created. A message whose delivery is in progress may still reach the
+// handler.
 func (a *Account) Unhandle(s *Subscription) {
 	s.closed.Store(true)
 	a.removeSubscription(s)
 	a.removeHandlerShadows(s)
 }
 
-// Subscribe adds a subscription of the connection. A sid that is in use keeps its first
-// subscription. It checks permissions first, then the limit, then the subject. [P-13]
+// Subscribe adds a subscription for the connection. If sid is already in use, the existing subscription is kept and
+// no new one is added. Permissions are checked first, then the subscription limit, then the validity of the subject.
+// [P-13]
 func (c *Conn) Subscribe(subject, queue, sid []byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -174,15 +178,16 @@ func (c *Conn) unsubscribeLocked(s *Subscription) {
 	s.remove()
 }
 
-// remove takes the subscription out of its account, once.
+// remove marks s as closed and removes it, with its shadow subscriptions, from the account indexes. Call it only
+// once.
 func (s *Subscription) remove() {
 	s.removeShadows()
 	s.closed.Store(true)
 	s.acc.removeSubscription(s)
 }
 
-// endSubscriptions ends the subscriptions of a connection that has closed. It still
-// lists them: monitoring shows what it had. [M-4]
+// endSubscriptions removes the subscriptions of a closed connection from their accounts. They stay in c.subs, so that
+// monitoring can show which subscriptions the connection had. [M-4]
 func (c *Conn) endSubscriptions() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -193,8 +198,8 @@ func (c *Conn) endSubscriptions() {
 	}
 }
 
-// UnsubscribeSID removes the subscription of a sid now, or after max deliveries
-// counted from its beginning; an unknown sid is ignored. [P-14]
+// UnsubscribeSID removes the subscription with the given sid. If max is not 0, the removal happens once the
+// subscription has received max messages in total. An unknown sid is ignored. [P-14]
 func (c *Conn) UnsubscribeSID(sid []byte, max uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -214,7 +219,7 @@ func (c *Conn) UnsubscribeAll() {
 	c.subs = nil
 }
 
-// Subscriptions lists the connection's subscriptions in no order.
+// Subscriptions returns the connection's subscriptions, in no particular order.
 func (c *Conn) Subscriptions() []*Subscription {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -2,12 +2,11 @@ package core
 
 import "github.com/midge-nats/midge/trace"
 
-// Kind is the type of a publisher or of a subscription's holder. Kinds are compared only here and
-// in audience.go; elsewhere behaviour is data.
+// Kind is the type of a publisher or subscriber: a client, a link, or a part of this server. Kind values are compared
+// only in this file and in audience.go; other code uses the tables and predicates defined in these two files.
 type Kind uint8
 
-// The kinds. A leafnode connection is a hub's or a spoke's by the side this
-// server has in it.
+// The kinds. A leafnode connection has one of two kinds, depending on whether this server is its hub or its spoke.
 const (
 	KindClient    Kind = iota
 	KindRoute          // another server of this cluster
@@ -16,15 +15,15 @@ const (
 	KindLeafSpoke      // a leafnode connection in which this server is the spoke
 	KindSystem         // the server's own events and services
 	KindJetStream      // a stream or consumer
-	KindAccount        // the account itself: trace messages [T-35]
+	KindAccount        // messages published by the account itself, such as traces [T-35]
 	kindCount
 )
 
-// kindInfo is what differs between kinds besides their audience.
+// kindInfo lists the properties of each kind. The rules for forwarding between kinds are in audience.go.
 var kindInfo = [kindCount]struct {
 	name   string
-	prefix string // of the connection id in log lines
-	web    string // the same, over WebSocket
+	prefix string // label of the connection id in log lines
+	web    string // replaces prefix for WebSocket connections
 	wire   trace.Kind
 	link   bool // messages are forwarded once per connection, not once per subscription
 }{
@@ -41,25 +40,25 @@ var kindInfo = [kindCount]struct {
 // String returns the name used in log lines and monitoring.
 func (k Kind) String() string { return kindInfo[k].name }
 
-// Wire returns the number that trace events carry. [T-19]
+// Wire returns the number that represents k in trace events. [T-19]
 func (k Kind) Wire() trace.Kind { return kindInfo[k].wire }
 
-// IsLink reports whether a message goes at most once to such a connection,
-// whatever number of subscriptions the other server holds.
+// IsLink reports whether k is a connection to another server. A message is sent over a link at most once, however
+// many matching subscriptions the other server has.
 func (k Kind) IsLink() bool { return kindInfo[k].link }
 
-// IsClient reports whether k is a client: the one kind whose publishes are sampled, refused with -ERR and that
-// gets no-responders.
+// IsClient reports whether k is a client connection. Only the publishes of clients are sampled for tracing, refused
+// with -ERR, or given a "no responders" response.
 func (k Kind) IsClient() bool { return k == KindClient }
 
-// IsRoute reports whether the peer is another server of the cluster: a response for another cluster that came
-// by a route is not sent to another route. [gateway.md 8.3]
+// IsRoute reports whether the peer is another server of this cluster. A response for another cluster that arrived
+// over a route is not forwarded to another route. [gateway.md 8.3]
 func (k Kind) IsRoute() bool { return k == KindRoute }
 
 // IsGateway reports whether the peer is a server of another cluster.
 func (k Kind) IsGateway() bool { return k == KindGateway }
 
-// Links are counted in these groups; hubs and spokes share one.
+// The groups in which link traffic is counted. Both kinds of leafnode connection share one group.
 const (
 	routeLinks = iota
 	gatewayLinks

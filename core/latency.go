@@ -10,14 +10,14 @@ import (
 
 // Latency configures the latency measurements of a service. Immutable.
 type Latency struct {
-	Subject  string // where they go, in the exporting account
-	Sampling int    // percent of the requests; 0 means those whose headers ask
+	Subject  string // subject on which the measurements are published, in the exporting account
+	Sampling int    // percentage of requests to measure; 0 measures those whose headers ask for it
 }
 
 // LatencyStatus is how a measured request ended.
 type LatencyStatus int
 
-// The statuses, with the numbers of [ADR-3].
+// The statuses. Their numeric values are defined by [ADR-3].
 const (
 	LatencyOK             LatencyStatus = 200
 	LatencyNoReply        LatencyStatus = 400
@@ -26,27 +26,26 @@ const (
 	LatencyServiceTimeout LatencyStatus = 504
 )
 
-// Measurement is what is known of one request to a service when it has ended.
-// [ADR-3]
+// Measurement is the latency record of one completed request to a service. [ADR-3]
 type Measurement struct {
 	Export        *Export
 	Exporter      *Account
-	Requester     string          // JSON, as sent to the service
+	Requester     string          // the requester's description in JSON, as sent to the service
 	RequesterRTT  time.Duration   // 0 when it is not known
 	Header        []SampledHeader // the headers by which the request asked to be measured
 	Start         time.Time       // when the requester sent the request
 	Status        LatencyStatus
-	Responder     *Conn         // nil unless a client of this server answered
-	RemoteRequest string        // the reply subject under which the responder's server knows the request
-	ServiceTime   time.Duration // with the responder's round trip
+	Responder     *Conn         // nil unless a client of this server responded
+	RemoteRequest string        // reply subject that identifies the request on the responder's server, if that is remote
+	ServiceTime   time.Duration // from forwarding the request to receiving the response, including the responder's RTT
 	Total         time.Duration // since Start; 0 without a response
 
 	sent          time.Time // when the service was sent the request
-	replyInterest bool      // somebody subscribed to the reply subject
+	replyInterest bool      // whether the reply subject had a subscriber when the request was sent
 }
 
-// measure starts the measurement of request n, the imported form of m. It returns nil if the
-// request is not sampled.
+// measure starts a latency measurement for the request m, whose copy in the exporting account is n. It returns nil if
+// the request is not sampled.
 func (im *ServiceImport) measure(p *Publisher, n, m *Msg) *Measurement {
 	l := im.Export.Latency
 	if l == nil || p.broker.latencies == nil || m.Trace != nil && m.Trace.Only() {
@@ -73,13 +72,14 @@ func (im *ServiceImport) measure(p *Publisher, n, m *Msg) *Measurement {
 	return ms
 }
 
-// finish completes a measurement without a response and reports it.
+// finish sets the measurement's status and passes the measurement to the broker's Latencies.
 func (ms *Measurement) finish(b *Broker, status LatencyStatus) {
 	ms.Status = status
 	b.latencies.Measured(ms)
 }
 
-// finishWithResponse completes the measurement with a response; delivered is whether the requester got it.
+// finishWithResponse completes the measurement when the response m has arrived. The parameter delivered is whether
+// the response reached the requester.
 func (ms *Measurement) finishWithResponse(p *Publisher, m *Msg, delivered bool) {
 	if ms.replyInterest && !delivered {
 		ms.finish(p.broker, LatencyRequesterGone)
@@ -97,7 +97,8 @@ func (ms *Measurement) finishWithResponse(p *Publisher, m *Msg, delivered bool) 
 	ms.finish(p.broker, LatencyOK)
 }
 
-// endAbandonedMeasurements ends the measurements of requests whose requesters have left.
+// endAbandonedMeasurements ends, with LatencyRequesterGone, the measurements of the account's pending requests whose
+// reply subject has lost all subscribers.
 func (a *Account) endAbandonedMeasurements() {
 	seen := make(map[*responseTable]bool)
 	for _, im := range a.ServiceImports() {
@@ -117,18 +118,18 @@ func (a *Account) endAbandonedMeasurements() {
 	}
 }
 
-// latencyReplies counts the measured requests of an account's users that have no response yet, by reply
-// subject: when a requester leaves, the service is notified at once.
+// latencyReplies counts, by reply subject, the pending requests of an account's users whose latency is measured. With
+// these counts the server notices when a requester unsubscribes, and can report that to the service at once.
 type latencyReplies struct {
-	any     atomic.Bool // checked whenever a subscription ends
+	any     atomic.Bool // whether replies has entries; checked on every unsubscribe
 	mu      sync.Mutex  // guards the field below
 	replies map[string]int
 }
 
-// Any reports whether any request is counted.
+// Any reports whether any measured request is pending.
 func (a *latencyReplies) Any() bool { return a.any.Load() }
 
-// Add counts a request that waits for a response.
+// Add records a pending request with the given reply subject.
 func (a *latencyReplies) Add(reply []byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -139,7 +140,7 @@ func (a *latencyReplies) Add(reply []byte) {
 	a.any.Store(true)
 }
 
-// Remove ends the count of a request.
+// Remove removes one pending request with the given reply subject.
 func (a *latencyReplies) Remove(reply []byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -149,7 +150,7 @@ func (a *latencyReplies) Remove(reply []byte) {
 	a.any.Store(len(a.replies) > 0)
 }
 
-// Matches reports whether a pattern matches the reply subject of a counted request.
+// Matches reports whether pattern matches the reply subject of a pending request.
 func (a *latencyReplies) Matches(pattern string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

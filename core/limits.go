@@ -13,11 +13,11 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// A server closes a link over one line or payload that is too long, and all users of the link would suffer for
-// one user's message. So nothing is written to a link that the other server is known to refuse: the message or
-// subscription is left out instead. [P-2] [P-9]
+// A server closes a link when it receives a control line or payload that is too long, so one user's message could
+// disrupt all users of the link. To prevent that, this server does not send a message or subscription that the other
+// server is known to refuse; it drops the message or subscription instead. [P-2] [P-9]
 
-// defaultMaxPayload is max_payload until the owner sets another, in bytes. [C-9]
+// defaultMaxPayload is the server's max_payload, in bytes, unless SetSizeLimits sets another value. [C-9]
 const defaultMaxPayload = 1 << 20
 
 // SetSizeLimits sets this server's max_payload and max_control_line, in bytes.
@@ -26,12 +26,12 @@ func (b *Broker) SetSizeLimits(maxPayload int64, maxControlLine int) {
 	b.maxSubject.Store(int64(max(maxControlLine, protocol.DefaultControlLine)))
 }
 
-// MaxSubject returns the length in bytes of the longest subject that a user may name where no
-// control line limits it, or make by a mapping: max_control_line, but no less than its default.
+// MaxSubject returns the maximum length, in bytes, of a subject that does not arrive in a control line, such as a
+// trace destination or the result of a mapping. It is max_control_line, but at least the default of that option.
 func (b *Broker) MaxSubject() int { return int(b.maxSubject.Load()) }
 
-// Outgrows reports whether a mapping or transform has made a subject longer than the limit.
-// Chains of them would multiply its length otherwise.
+// Outgrows reports whether a mapping or transform has lengthened a subject beyond MaxSubject; from is its input and
+// to is its result. Without this check, a chain of mappings could multiply a subject's length at every step.
 func (b *Broker) Outgrows(from, to []byte) bool {
 	return len(to) > len(from) && len(to) > b.MaxSubject()
 }
@@ -39,16 +39,18 @@ func (b *Broker) Outgrows(from, to []byte) bool {
 // Broker returns the server that the account belongs to.
 func (a *Account) Broker() *Broker { return a.broker }
 
-// linkLimits are what the other server of a link accepts.
+// linkLimits are the size limits of the server at the other end of a link.
 type linkLimits struct {
-	lineBytes    atomic.Int64 // of the arguments of a control line
-	payloadBytes atomic.Int64 // of header block and payload; 0 for no limit
+	lineBytes    atomic.Int64 // maximum length of a control line's arguments
+	payloadBytes atomic.Int64 // maximum size of header block plus payload; 0 means unlimited
 }
 
-// SetPeerLimits sets the other server's max_payload, 0 if it does not apply to this link, and its
-// max_control_line, 0 if it has announced none. Call it after SetLink.
+// SetPeerLimits records the limits of the server at the other end of the link. maxPayload is 0 if that server's
+// max_payload does not apply to this link, and maxControlLine is 0 if it has announced no max_control_line. Call
+// SetPeerLimits after SetLink.
 func (c *Conn) SetPeerLimits(maxPayload int64, maxControlLine int) {
-	if maxControlLine <= 0 { // it has the default, or is configured like this server
+	// If the peer announces no limit, assume the lower of the default and this server's own limit.
+	if maxControlLine <= 0 {
 		maxControlLine = min(cmp.Or(int(c.maxControlLine.Load()), protocol.DefaultControlLine), protocol.DefaultControlLine)
 	}
 	c.peerLimits.lineBytes.Store(int64(protocol.LinkControlLine(maxControlLine)))
@@ -79,9 +81,9 @@ func (c *Conn) checkLinkMsg(l *protocol.LinkMsg, size int) string {
 	return ""
 }
 
-// fitQueues removes the queue groups with the longest names from a control line until it fits, and
-// reports whether it removed any. Sending the rest with a second copy would deliver the message
-// twice to plain subscriptions.
+// fitQueues removes queue groups from the control line l, longest name first, until l fits the link's limit or only
+// one group is left. It reports whether it removed any. The removed groups miss the message: sending them a second
+// copy would deliver it twice to plain subscriptions.
 func (c *Conn) fitQueues(l *protocol.LinkMsg) (cut bool) {
 	if len(l.Queues) < 2 {
 		return false
@@ -99,8 +101,8 @@ func (c *Conn) fitQueues(l *protocol.LinkMsg) (cut bool) {
 	return true
 }
 
-// MayAnnounce reports whether an interest can be written to a link. One that cannot is counted in
-// its account when it begins.
+// MayAnnounce reports whether the interest update i is well formed and short enough to be sent over the link. If it
+// is not, and it adds interest, MayAnnounce counts a drop in acc and logs a warning.
 func (c *Conn) MayAnnounce(acc *Account, i *protocol.Interest) bool {
 	if i.WellFormed() && i.ArgBytes() <= c.maxLine() {
 		return true
@@ -112,7 +114,7 @@ func (c *Conn) MayAnnounce(acc *Account, i *protocol.Interest) bool {
 	return false
 }
 
-// leftOutInterval is the least time between two warnings about one link.
+// leftOutInterval is the minimum time between two warnings of warnLeftOut for the same link.
 const leftOutInterval = 10 * time.Second
 
 // warnLeftOut logs that a message or subscription was not sent over a link.
@@ -123,8 +125,8 @@ func (c *Conn) warnLeftOut(acc *Account, what, subject, why string) {
 	}
 }
 
-// maxTraceBytes returns how large a trace message to a subject may be: it has to pass this server's
-// max_payload, which other servers are likely to share, and that of the leafnodes that wait for it.
+// maxTraceBytes returns the maximum size of a trace message to dest. The message must fit this server's max_payload,
+// which other servers are likely to share, and the max_payload of each leafnode that subscribes to dest.
 func (p *Publisher) maxTraceBytes(acc *Account, dest []byte) int {
 	most := p.broker.maxPayload.Load()
 	lower := func(subs []*Subscription) {
@@ -142,14 +144,16 @@ func (p *Publisher) maxTraceBytes(acc *Account, dest []byte) int {
 	return int(most)
 }
 
-// smallTraceBytes is the size up to which a trace message is not worth cutting: server and ingress
-// take about as much.
+// smallTraceBytes is the size up to which a trace message is never truncated, because its "server" and "ingress"
+// fields alone take about that much.
 const smallTraceBytes = 512
 
-// maxTraceHeadroom is what a cut trace message leaves for headers that it gets on its way, in bytes.
+// maxTraceHeadroom is the maximum number of bytes that a truncated trace message leaves free for headers that are
+// added on its way.
 const maxTraceHeadroom = 1024
 
-// encodeTrace returns a trace message for the subject in destScratch, cut if it is too large. [T-59]
+// encodeTrace encodes r as a trace message for the subject in p.destScratch, and truncates it if it is too large.
+// [T-59]
 func (p *Publisher) encodeTrace(r *trace.Recorder, server *trace.Server, acc *Account, now time.Time) (header, body []byte) {
 	seq := p.broker.NextSeq()
 	p.traceScratch = r.Append(p.traceScratch[:0], server, seq, now)
@@ -166,6 +170,7 @@ func (p *Publisher) encodeTrace(r *trace.Recorder, server *trace.Server, acc *Ac
 	if !ok {
 		return header, body
 	}
-	p.traceScratch = cut // the whole one may be many megabytes
+	// Release the buffer of the untruncated trace, which may be many megabytes.
+	p.traceScratch = cut
 	return r.Encode(cut)
 }

@@ -28,17 +28,17 @@ func (c *Conn) BecomeSpoke() {
 	c.broker.openConns[KindLeafSpoke].Add(1)
 }
 
-// SetRemoteAccount sets the name that the other server has for the connection's account.
-// It is called before anything is subscribed.
+// SetRemoteAccount sets the name that the other server uses for the connection's account. Call it before the
+// connection's first subscription.
 func (c *Conn) SetRemoteAccount(account string) {
 	if acc := c.Account(); acc != nil && account != "" && account != acc.name {
 		c.remoteAccount = strconv.Quote(account)
 	}
 }
 
-// AddInterest adds a subscription of another server: a plain one, or weight members
-// of a queue group. key identifies it for RemoveInterest; a known key only changes
-// the weight.
+// AddInterest adds a subscription that the other server of a link has announced. For a queue group, weight is the
+// number of members. The key identifies the subscription for RemoveInterest; if the key is already in use, only the
+// weight is updated.
 func (c *Conn) AddInterest(acc *Account, subject, queue, origin, key []byte, weight int) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -78,12 +78,13 @@ func (c *Conn) Bind(g *Grant) error {
 // Rebind replaces a leafnode's grant by another one for the same account.
 func (c *Conn) Rebind(g *Grant) { c.setGrant(g) }
 
-// SetSendPermissions limits what is sent over a link to the subjects that p allows to
-// publish; nil for no limit. [leafnode.md 8]
+// SetSendPermissions restricts the messages sent over a link to the subjects on which p allows publishing; nil
+// removes the restriction. [leafnode.md 8]
 func (c *Conn) SetSendPermissions(p *access.Permissions) { c.sendPermissions.Store(p) }
 
-// sendDenied returns why a message of a subject is not sent to the other server of a
-// link, or to a member of a queue group there if one is named; "" if it is sent. [T-31]
+// sendDenied checks whether the link's permissions allow sending a message on subject. If queue is not empty, the
+// check is for a member of that queue group. It returns "" if the message may be sent, and a trace.NotDelivered
+// reason otherwise. [T-31]
 func (c *Conn) sendDenied(subject []byte, queue string) string {
 	subject = PlainReply(subject)
 	switch p := c.sendPermissions.Load(); {
@@ -91,17 +92,18 @@ func (c *Conn) sendDenied(subject []byte, queue string) string {
 		return trace.NotDeliveredSubscriptionDenied
 	case p == nil || p.MayPublish(subject):
 		return ""
-	case c.Kind().IsRoute(): // a cluster's permissions count as those of subscriptions
+	// For a route, a denial by the cluster's permissions is reported as a denied subscription.
+	case c.Kind().IsRoute():
 		return trace.NotDeliveredSubscriptionDenied
 	}
 	return trace.NotDeliveredPublishDenied
 }
 
-// MaySend reports whether the permissions of a link let this server send it a subject.
+// MaySend reports whether the link's permissions allow this server to send a message on subject.
 func (c *Conn) MaySend(subject []byte) bool { return c.sendDenied(subject, "") == "" }
 
-// MayAnswer reports whether the other server of a link may publish to a subject because
-// it was sent a request with that reply subject, and uses up that permission.
+// MayAnswer reports whether allow_responses lets the other server of a link publish to subject, because that server
+// was sent a request with this reply subject. If so, it uses up one permitted response.
 func (c *Conn) MayAnswer(subject []byte) bool {
 	return c.tracksReplies.Load() && c.useReply(PlainReply(subject))
 }

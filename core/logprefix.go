@@ -29,7 +29,8 @@ func (c *Conn) setLogPrefix() {
 	c.logPrefix.Store(&prefix)
 }
 
-// software returns what a client runs: its version, language and name.
+// software returns the client's version, language and name from CONNECT, joined by colons. It returns "" for a link,
+// and before CONNECT.
 func (c *Conn) software() string {
 	o := c.connect.Load()
 	if o == nil || !c.Kind().IsClient() {
@@ -47,7 +48,7 @@ func (c *Conn) software() string {
 	return strings.Join(words, ":")
 }
 
-// ClientType returns the kind of transport, in the words of monitoring and events.
+// ClientType returns the connection's transport as monitoring and events report it: "websocket" or "nats".
 func (c *Conn) ClientType() string {
 	if netx.WebSocket(c.Transport()) {
 		return "websocket"

@@ -12,11 +12,11 @@ type Msg struct {
 	Account *Account
 	Subject []byte
 	Reply   []byte
-	// Deliver is the subject shown to clients where it differs from Subject:
-	// a stream's push delivery is matched and routed by the consumer's deliver
-	// subject and shows the stored one. Empty means Subject.
+	// Deliver is the subject that clients see, if it differs from Subject; otherwise it is empty. A JetStream push
+	// delivery is matched and routed by the consumer's deliver subject, but clients see the subject under which the
+	// message was stored.
 	Deliver []byte
-	// Wire is header block, payload and CRLF, contiguous, ready to queue.
+	// Wire is the header block, the payload and the trailing CRLF in one slice, ready to be queued.
 	Wire []byte
 	// HdrLen counts the bytes of the header block at the front of Wire; 0
 	// means none.
@@ -25,15 +25,15 @@ type Msg struct {
 	// received: sizes are echoed verbatim. [P-3]
 	SizeText []byte
 	HdrText  []byte
-	// With QueuesOnly, members are chosen from the groups in Queues only; a link's
-	// list may be empty. [P-17]
+	// If QueuesOnly is set, only the queue groups named in Queues receive the message. A link may send an empty list,
+	// which excludes all queue groups. [P-17]
 	Queues     [][]byte
 	QueuesOnly bool
-	// Origin is the leafnode cluster that a message came from, empty for none.
+	// Origin is the leafnode cluster that the message came from, or empty if there is none.
 	Origin []byte
-	// From is the kind of the message's sender; it picks the audience.
+	// From is the kind of the message's sender, which determines the message's audience.
 	From Kind
-	// ToGateways offers the message to other clusters whoever sent it.
+	// ToGateways allows the message to be forwarded to other clusters, regardless of From.
 	ToGateways bool
 	// Trace is nil unless this message is traced.
 	Trace *trace.Recorder
@@ -41,9 +41,10 @@ type Msg struct {
 	marks
 	position Position // valid if role is set
 
-	// Set by imports: the import that pushed the frame, the first one of a chain
-	// with the original message, the trace destination if it is not the recorder's,
-	// and whether the message is imported already: stream imports skip it then.
+	// These fields are set by imports. importedBy is the service import that pushed this frame. In a chain of
+	// imports, firstImport is the first import and request is the original message. traceDest, if set, overrides the
+	// destination in Trace. imported is true if the message has already crossed an account boundary, in which case
+	// stream imports skip it.
 	importedBy, firstImport *ServiceImport
 	request                 *Msg
 	traceDest               string
@@ -52,7 +53,8 @@ type Msg struct {
 	frameMemory
 }
 
-// marks are the metadata that other servers get along with a message. Most messages have none.
+// marks is the metadata that is sent to other servers along with a message, encoded as queue group names. Most
+// messages have none.
 type marks struct {
 	intent Intent // limits the reserved subjects that the message reaches
 	role   positionRole
@@ -78,19 +80,20 @@ func (m *Msg) Payload() []byte { return m.Wire[m.HdrLen : len(m.Wire)-len(crlf)]
 
 const crlf = "\r\n"
 
-// ReplaceHeader puts another header block before the payload. The message is copied to memory of its frame:
-// the read buffer has no space for it.
+// ReplaceHeader replaces the message's header block with hdr. The message is copied to the frame's own buffer,
+// because the read buffer has no space for a different header block.
 func (m *Msg) ReplaceHeader(hdr []byte) { m.setWire(hdr, m.Payload()) }
 
-// SetRequestInfo replaces the value of the header that describes the requester.
+// SetRequestInfo sets the value of the request info header, which describes the requester.
 func (m *Msg) SetRequestInfo(value string) {
 	payload := m.Payload()
 	m.header = protocol.AppendWithIdentity(m.header[:0], m.Header(), requestInfo, value)
-	m.header, m.wire = m.wire, m.header // the payload may be in what was wire
+	// Swap the buffers instead of overwriting m.wire, because payload may point into it.
+	m.header, m.wire = m.wire, m.header
 	m.appendPayload(payload)
 }
 
-// setWire sets the message to a header block and a payload.
+// setWire copies hdr and payload to the frame's buffer and makes them the message's content.
 func (m *Msg) setWire(hdr, payload []byte) {
 	m.wire = append(m.wire[:0], hdr...)
 	m.appendPayload(payload)
@@ -106,6 +109,7 @@ func (m *Msg) appendPayload(payload []byte) {
 	m.sizes = appendInt(m.sizes, m.Size())
 	m.HdrText, m.SizeText = m.sizes[:n:n], m.sizes[n:]
 	if m.HdrLen == 0 {
-		m.HdrText = nil // or links would send HMSG
+		// HdrText must be nil for a message without headers, or links would send it as HMSG.
+		m.HdrText = nil
 	}
 }

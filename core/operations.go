@@ -10,24 +10,23 @@ import (
 
 // OpHandler handles the operations that a NATS peer sends.
 type OpHandler interface {
-	// HandleOp processes one operation on the connection's read loop. What
-	// the parser's fields point to is valid until it returns. An error that
-	// is a *protocol.Error is sent and closes as it says; any other closes.
+	// HandleOp processes one operation on the connection's read loop. The data that the parser's fields point to is
+	// valid only until HandleOp returns. A returned *protocol.Error is sent to the peer, and closes the connection if
+	// its Close field is set. Any other error closes the connection.
 	HandleOp(op protocol.Op, p *protocol.Parser) error
-	// Refused is called with input that the parser refused with an error that closes,
-	// before the peer gets the error.
+	// Refused is called when the parser rejects input with a fatal error, before the error is sent to the peer.
 	Refused(err error, p *protocol.Parser)
 }
 
-// Operations reads the operations of the NATS protocol: what clients, routes,
-// gateways and leafnodes have in common as a [Peer]. It belongs to the read loop.
+// Operations parses and dispatches the operations of the NATS protocol. It is the part of a [Peer] that clients,
+// routes, gateways and leafnodes share. Only the read loop may use it.
 type Operations struct {
 	Parser  protocol.Parser
 	conn    *Conn
 	handler OpHandler
 }
 
-// NewOperations returns the reader of a connection's operations in one dialect of the protocol.
+// NewOperations returns an Operations that parses the input of c in dialect d and passes each operation to h.
 func NewOperations(c *Conn, d protocol.Dialect, h OpHandler) Operations {
 	return Operations{Parser: protocol.Parser{Dialect: d}, conn: c, handler: h}
 }

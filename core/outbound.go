@@ -9,57 +9,58 @@ import (
 	"github.com/midge-nats/midge/internal/base/queue"
 )
 
-// blockBytes is the size of a full outbound block, and so the most that one
-// write hands to the socket: a full read and the longer control lines that its
-// messages leave with. A system call costs more than copying a few kilobytes.
+// blockBytes is the size of a full outbound block, and thus the maximum size of one socket write. A block is large
+// enough for the messages of a full read, including their longer outgoing control lines, because an extra system call
+// costs more than copying a few kilobytes.
 const blockBytes = bufpool.Full
 
 // The flags of an Outbound.
 const (
-	outDirty    uint8 = 1 << iota // some publisher has promised to flush
+	outDirty    uint8 = 1 << iota // a publisher has queued data and will flush it
 	outFlushing                   // a goroutine is writing; no other may
-	outSlow                       // above the stall threshold
+	outSlow                       // the backlog is above the stall threshold, slowAt
 	outPaced                      // a publisher waits for the backlog to shrink
-	outClosed                     // nothing is queued any more
-	outHeaders                    // the client takes HMSG
+	outClosed                     // no more data may be queued
+	outHeaders                    // the peer supports headers
 	outNoEcho                     // the client does not want its own messages
 )
 
-// Outbound is the consuming half of a connection: bytes that wait for one
-// socket. Its mutex is a leaf lock: nothing is acquired and no I/O is done
-// under it.
+// Outbound is a connection's queue of bytes that have yet to be written to the socket. Its mutex is a leaf lock: no
+// other lock is acquired and no I/O is done under it.
 type Outbound struct {
 	mu    sync.Mutex
 	flags uint8
 
-	// blocks are full and wait in order; tail is being filled after them. All are pooled.
+	// The queue consists of the full blocks, in order, followed by tail, which is still being filled. All buffers
+	// come from bufpool.
 	blocks queue.Deque[block]
 	tail   []byte
-	// lastSent is the length of the block sent last.
+	// lastSent is the length of the last tail that was taken for writing.
 	lastSent int
 
-	pending    int64 // bytes queued and not yet taken by the socket
-	maxPending int64 // above it the connection is a slow consumer
-	slowAt     int64 // above it producers are held back
+	pending    int64 // bytes queued but not yet written to the socket
+	maxPending int64 // if pending exceeds this, the connection is a slow consumer
+	slowAt     int64 // if pending exceeds this, publishers are stalled
 
-	sent Traffic // delivered messages
-	// takenMsgs counts the messages up to the end of the block last taken for writing, writtenMsgs
-	// those up to the end of the block last written.
+	sent Traffic // total of the messages queued so far
+	// takenMsgs is the total number of messages in all blocks that have been taken for writing. writtenMsgs is the
+	// total number in all blocks that have been written completely.
 	takenMsgs, writtenMsgs int64
-	notedMsgs              int64         // sent.Msgs when the last activity was recorded
-	stalls                 int64         // times that a producer was held back
+	notedMsgs              int64         // value of sent.Msgs when Conn.lastActivity was last updated by a flush
+	stalls                 int64         // how often a publisher was stalled
 	relief                 chan struct{} // closed when pending falls below slowAt; nil when nobody waits
-	drained                chan struct{} // closed by the flusher when it ends; nil when nobody waits
+	drained                chan struct{} // closed when the current flush ends; nil when nobody waits
 }
 
-// block is a full buffer, with the number of messages delivered up to its end.
+// block is a full outbound buffer. Its field msgs is the total number of messages queued for the connection up to the
+// end of this block.
 type block struct {
 	bytes []byte
 	msgs  int64
 }
 
-// setLimit sets the slow-consumer limit. Producers are held back from 75 % of
-// it on. [P-24]
+// setLimit sets the backlog, in bytes, above which the connection is a slow consumer. Publishers are stalled above 75
+// % of that limit. [P-24]
 func (o *Outbound) setLimit(maxPending int64) {
 	o.mu.Lock()
 	o.maxPending = maxPending
@@ -67,8 +68,8 @@ func (o *Outbound) setLimit(maxPending int64) {
 	o.mu.Unlock()
 }
 
-// reserveLocked returns the tail with space for need more bytes, at most one block; commitLocked continues in
-// further blocks.
+// reserveLocked returns the tail buffer with space for need more bytes, as far as one block allows. commitLocked puts
+// any excess into further blocks.
 func (o *Outbound) reserveLocked(need int) []byte {
 	if free := cap(o.tail) - len(o.tail); need <= free {
 		return o.tail
@@ -76,9 +77,9 @@ func (o *Outbound) reserveLocked(need int) []byte {
 	return o.growLocked(need)
 }
 
-// growLocked makes space at the end of the queue: a small tail becomes a larger one, a full one is followed by
-// an empty one. A new tail starts as large as the last one that was sent, so a busy connection does not grow
-// it each time.
+// growLocked makes space at the end of the queue and returns the new tail. A tail that is smaller than a full block
+// is moved to a larger buffer; a full-sized tail is queued and replaced by an empty one. If there is no tail, the new
+// one starts at the size of the last tail written, so that a busy connection does not have to grow it each time.
 func (o *Outbound) growLocked(need int) []byte {
 	switch {
 	case o.tail == nil:
@@ -95,11 +96,12 @@ func (o *Outbound) growLocked(need int) []byte {
 	return o.tail
 }
 
-// commitLocked makes b the tail and queues wire after it. b is the old tail, of length before, with
-// a control line appended.
+// commitLocked makes b the tail and queues wire after it. b must be the buffer that reserveLocked returned, with a
+// control line appended. The parameter before is the length that b had without that control line.
 func (o *Outbound) commitLocked(b []byte, before int, wire []byte) {
 	o.pending += int64(len(b) - before + len(wire))
-	for len(b)+len(wire) > cap(b) { // a message larger than a block
+	// A message that is larger than a block is split across several blocks.
+	for len(b)+len(wire) > cap(b) {
 		n := cap(b) - len(b)
 		b = append(b, wire[:n]...)
 		wire = wire[n:]
@@ -131,7 +133,7 @@ func (o *Outbound) takeLocked() []byte {
 	return b
 }
 
-// putBackLocked puts the unwritten rest of a block in front again.
+// putBackLocked returns the unwritten remainder of a block to the front of the queue.
 func (o *Outbound) putBackLocked(rest []byte) { o.blocks.PushFront(block{rest, o.takenMsgs}) }
 
 // releaseLocked frees the block taken last, after all of it was written.
@@ -140,8 +142,8 @@ func (o *Outbound) releaseLocked(b []byte) {
 	bufpool.Put(b)
 }
 
-// wroteLocked accounts for n bytes that the socket took, and lets producers continue when the connection has
-// caught up. pending is 0 already if the queue was discarded during the write.
+// wroteLocked subtracts n written bytes from the backlog, and wakes the waiting publishers if the connection has
+// caught up. If the queue was discarded during the write, pending is already 0 and stays 0.
 func (o *Outbound) wroteLocked(n int) {
 	o.pending = max(o.pending-int64(n), 0)
 	if o.flags&outSlow != 0 && o.pending <= o.slowAt {
@@ -154,7 +156,7 @@ func (o *Outbound) wroteLocked(n int) {
 	}
 }
 
-// relieveLocked wakes the producers that wait.
+// relieveLocked wakes the publishers that are waiting for the backlog to shrink.
 func (o *Outbound) relieveLocked() {
 	if o.relief != nil {
 		close(o.relief)
@@ -162,9 +164,10 @@ func (o *Outbound) relieveLocked() {
 	}
 }
 
-// discardLocked forgets what is queued.
+// discardLocked discards all queued data.
 func (o *Outbound) discardLocked() {
-	taken := o.takenMsgs // of a block that is being written
+	// takeLocked changes takenMsgs, but a write in progress still needs the current value.
+	taken := o.takenMsgs
 	for b := o.takeLocked(); b != nil; b = o.takeLocked() {
 		bufpool.Put(b)
 	}

@@ -8,8 +8,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// firstPing is the longest wait for a new connection's first PING, plus up to 20 % of jitter: the
-// round trip is known early, and clients are not all pinged at once after a restart. [P-23]
+// firstPing is the maximum delay of a new connection's first PING, before up to 20 % of jitter is added. The short
+// delay gets the round-trip time measured early, and the jitter keeps clients from all being pinged at once after a
+// restart. [P-23]
 const firstPing = 2 * time.Second
 
 // rttMaxAge is the age at which the round trip is measured again even if the peer
@@ -21,19 +22,20 @@ type pinger struct {
 	mu         sync.Mutex
 	timer      *time.Timer // nil before the first ping is due and after stop
 	interval   time.Duration
-	max        int // unanswered PINGs before the peer counts as stale
-	unanswered int // unanswered PINGs
+	max        int // maximum number of unanswered PINGs before the connection is stale
+	unanswered int // number of PINGs sent since the last PONG
 	sent       time.Time
-	measured   time.Time // when the round trip was last known
+	measured   time.Time // when the round-trip time was last measured
 	heard      time.Time // when the peer last sent a PING
 	stopped    bool
-	// awaited has an element for each PING without a PONG, oldest first: a channel to close, or nil.
+	// awaited has one element for each PING whose PONG has not arrived, oldest first. The element is a channel that
+	// the PONG closes, or nil if nobody waits for that PONG.
 	awaited []chan struct{}
 }
 
-// StartPing begins to ping every interval; more than max unanswered PINGs
-// close the connection as stale. With early the first one comes soon. It may
-// be called again with other values; an interval of zero or less ends the pinging.
+// StartPing starts pinging the peer at the given interval. The connection is closed as stale when more than max PINGs
+// would be unanswered. If early is set, the first PING is sent after about firstPing, unless the interval is shorter.
+// StartPing may be called again with other values; an interval of zero or less stops the pinging.
 func (c *Conn) StartPing(interval time.Duration, max int, early bool) {
 	p := &c.ping
 	p.mu.Lock()
@@ -75,7 +77,8 @@ func (p *pinger) stop() {
 	}
 }
 
-// endOldestLocked ends the wait for the oldest PING without a PONG.
+// endOldestLocked removes the oldest PING from p.pongWaiters and wakes the goroutine that is waiting for its PONG, if
+// any.
 func (p *pinger) endOldestLocked() {
 	if done := p.awaited[0]; done != nil {
 		close(done)
@@ -83,8 +86,8 @@ func (p *pinger) endOldestLocked() {
 	p.awaited = p.awaited[1:]
 }
 
-// pingDue sends a PING unless the peer was active within the interval, or closes
-// the connection as stale.
+// pingDue runs when the ping timer fires. It sends a PING if the peer was quiet for a whole interval or the
+// round-trip time has to be measured. If too many PINGs are unanswered, it closes the connection as stale instead.
 func (c *Conn) pingDue() {
 	p := &c.ping
 	p.mu.Lock()
@@ -123,11 +126,11 @@ func (c *Conn) CloseStale() {
 	c.Fail(protocol.ErrStale)
 }
 
-// LastRead returns when the peer has last sent anything.
+// LastRead returns when data was last received from the peer.
 func (c *Conn) LastRead() time.Time { return time.Unix(0, c.lastRead.Load()) }
 
-// MeasureRTT sends a PING ahead of its time if the round trip is not known yet:
-// monitoring wants to show it.
+// MeasureRTT sends a PING right away if the round-trip time has not been measured yet, so that monitoring can show
+// it.
 func (c *Conn) MeasureRTT() {
 	p := &c.ping
 	p.mu.Lock()
@@ -142,8 +145,8 @@ func (c *Conn) MeasureRTT() {
 	}
 }
 
-// Probe sends a PING and returns a channel that its PONG closes: the peer has then processed all that
-// was sent before. The end of the connection closes it too.
+// Probe sends a PING and returns a channel that is closed when the PONG arrives. By then the peer has processed
+// everything that was sent before the PING. The channel is also closed when the connection closes.
 func (c *Conn) Probe() <-chan struct{} {
 	done := make(chan struct{})
 	c.ping.mu.Lock()
@@ -155,8 +158,8 @@ func (c *Conn) Probe() <-chan struct{} {
 	return done
 }
 
-// EstimateRTT is called when the peer has responded to INFO: the time that took serves as the round trip until
-// a PING has measured it.
+// EstimateRTT sets the round-trip time to the age of the connection, as an estimate until a PING measures it. Call it
+// when the peer has responded to INFO.
 func (c *Conn) EstimateRTT() {
 	c.rtt.CompareAndSwap(0, max(int64(time.Since(c.start)), 1))
 }
@@ -166,7 +169,8 @@ func (c *Conn) NotePong() {
 	p := &c.ping
 	p.mu.Lock()
 	p.unanswered = 0
-	probed := len(p.awaited) > 0 && p.awaited[0] != nil // so the PONG is not for the PING of p.sent
+	// A PONG for a PING from Probe must not be timed, because p.sentAt belongs to a different PING.
+	probed := len(p.awaited) > 0 && p.awaited[0] != nil
 	if len(p.awaited) > 0 {
 		p.endOldestLocked()
 	}
@@ -188,14 +192,16 @@ func (c *Conn) AnswerPing() {
 	c.Reply([]byte(protocol.PongLine))
 }
 
-// RTT returns the round trip measured last, 0 when none was.
+// RTT returns the most recent round-trip time, or 0 if it is not known.
 func (c *Conn) RTT() time.Duration { return time.Duration(c.rtt.Load()) }
 
-// AwaitRoutes waits, up to timeout, for a round trip on every route. After it the other servers know of all
-// earlier subscriptions here, and what they had sent before has been published here. [JC-40]
+// AwaitRoutes waits, up to timeout, for a PING round trip on every route. Afterwards the other servers have received
+// all earlier subscriptions of this server, and this server has published all messages that they sent before their
+// PONG. [JC-40]
 func (b *Broker) AwaitRoutes(timeout time.Duration) { b.AwaitRoutesTo("", timeout) }
 
-// AwaitRoutesTo is AwaitRoutes for the routes to the server with a name, "" for all.
+// AwaitRoutesTo is like AwaitRoutes, but waits only for the routes to the named server. If server is empty, it waits
+// for all routes.
 func (b *Broker) AwaitRoutesTo(server string, timeout time.Duration) {
 	var probes []<-chan struct{}
 	for key := range b.routes.Range {

@@ -13,46 +13,49 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// A direct get may be served by any replica, and must not miss what was acknowledged to its connection. So the
-// acknowledgement of a write carries the stream's position, the server of the connection remembers it, and the
-// connection's direct gets carry it to the replica. [JC-83]
+// Any replica may serve a direct get, but the result must include every write that was acknowledged to the requesting
+// connection. So the acknowledgement of a write carries the stream's position, the connection's server remembers that
+// position, and the connection's direct gets carry it to the replica. [JC-83]
 //
-// Noting writes as they are published would need no mark on acknowledgements. But that costs every request a
-// lookup, and cannot tell when a write that is in progress has ended.
+// The alternative is to record each write when it is published, which would need no position on acknowledgements. But
+// that would cost a lookup for every request, and the server could not tell when a write in progress has completed.
 
-// Position is a point in the history of a stream. The zero value is none.
+// Position is a point in the history of a stream. The zero value means no position.
 type Position struct {
 	Stream  uint64 `json:"stream"`  // see StreamKey
-	Created int64  `json:"created"` // Unix nanoseconds; higher for each new stream of the name
-	Index   uint64 `json:"index"`   // of an entry in the stream's log
+	Created int64  `json:"created"` // the stream's creation time in Unix nanoseconds; higher for a recreated stream
+	Index   uint64 `json:"index"`   // index of an entry in the stream's Raft log
 }
 
-// Latest is a Position's Created or Index that no replica has: only a leader knows what it stands for.
+// Latest is a value for Position.Created or Position.Index that stands for the newest state. No replica ever reaches
+// the value itself; only a leader can resolve it.
 const Latest = math.MaxInt64
 
-// Before reports whether a is earlier than b in the history of one stream name.
+// Before reports whether a is earlier than b. Both must refer to the same stream name.
 func (a Position) Before(b Position) bool {
 	return a.Created < b.Created || a.Created == b.Created && a.Index < b.Index
 }
 
-// StreamKey returns the key for a stream's name in a Position. The hash is a strong one because a connection
-// may use the streams of several accounts, which choose their names.
+// StreamKey returns the value of Position.Stream for a stream of an account. It uses a cryptographic hash because one
+// connection may use the streams of several accounts, and an account could otherwise choose a name that collides with
+// another account's stream.
 func StreamKey(account string, stream []byte) uint64 {
 	var buf [128]byte
 	sum := sha256.Sum256(append(append(append(buf[:0], stream...), '.'), account...))
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// positionRole is what a message's position means.
+// positionRole says why a message carries a stream position.
 type positionRole byte
 
 const (
 	noPosition      positionRole = 0
-	positionWritten positionRole = 'W' // the message acknowledges the writes up to there
-	positionNeeded  positionRole = 'N' // the message is a direct get that must see them
+	positionWritten positionRole = 'W' // the message acknowledges the writes up to the position
+	positionNeeded  positionRole = 'N' // the message is a direct get that must see the writes up to the position
 )
 
-// NeededPosition returns the position that a direct get must not miss, zero for none.
+// NeededPosition returns the stream position that a replica must have reached to serve the direct get m, or the zero
+// Position if any replica may serve it.
 func (m *Msg) NeededPosition() Position {
 	if m.role != positionNeeded {
 		return Position{}
@@ -60,8 +63,8 @@ func (m *Msg) NeededPosition() Position {
 	return m.position
 }
 
-// PublishAck is PublishFor for the acknowledgement of a write. Its receivers' later direct gets see at least
-// the position at, unless that is zero.
+// PublishAck is like PublishFor, but publishes the acknowledgement of a write at the given stream position. Later
+// direct gets by the receivers of the acknowledgement see at least that position. A zero position is ignored.
 func (p *Publisher) PublishAck(intent Intent, at Position, acc *Account, subject, header, payload []byte) bool {
 	m := p.Push()
 	if m == nil {
@@ -79,9 +82,9 @@ func (p *Publisher) PublishAck(intent Intent, at Position, acc *Account, subject
 	return delivered
 }
 
-// NoteWritten makes the clients and leafnodes that m is about to reach remember its position, if it
-// acknowledges a write. Call it before Publish whenever such a message has a new subject: a check in deliver
-// would cost every message.
+// NoteWritten records the stream position of m, if m acknowledges a write, in each client and leafnode connection
+// that subscribes to m's subject. Call it before Publish, and again whenever such a message gets a new subject. This
+// is not done in deliver, because a check there would slow down every message.
 func (p *Publisher) NoteWritten(m *Msg) {
 	if m.role != positionWritten || m.Account == nil || IsGatewayReply(m.Subject) {
 		return
@@ -108,7 +111,8 @@ func noteWritten(subs []*Subscription, at Position) {
 
 const directPrefix = apiPrefix + "DIRECT.GET."
 
-// markRead gives a direct get the position up to which its connection has written to the stream.
+// markRead checks whether m is a direct get, and if so attaches the position of the last write to that stream that
+// was acknowledged to the requesting connection.
 func (p *Publisher) markRead(m *Msg) {
 	if p.conn == nil || m.From != p.kind {
 		return
@@ -125,10 +129,10 @@ func (p *Publisher) markRead(m *Msg) {
 	}
 }
 
-// maxWrittenStreams is the number of streams whose position one connection remembers.
+// maxWrittenStreams is the maximum number of streams whose position one connection remembers.
 const maxWrittenStreams = 1024
 
-// writtenPositions are the latest positions that were acknowledged to a connection.
+// writtenPositions records, for each stream, the position of the latest write that was acknowledged to a connection.
 type writtenPositions struct {
 	mu         sync.Mutex // guards the fields below
 	byStream   map[uint64]Position
@@ -146,7 +150,8 @@ func (w *writtenPositions) note(at Position) {
 	}
 }
 
-// find returns what a direct get of a stream must not miss, and false if any replica will do.
+// find returns the position that a replica must have reached to serve the connection's direct get from the stream. It
+// returns false if any replica may serve the get.
 func (w *writtenPositions) find(stream uint64) (Position, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -156,9 +161,9 @@ func (w *writtenPositions) find(stream uint64) (Position, bool) {
 	return Position{Stream: stream, Created: Latest, Index: Latest}, w.overflowed
 }
 
-// On routes and gateways a position travels as the name of a queue group, like an intent. No
-// subscription may have such a name, so nobody can make a server send one. The numbers are big endian,
-// in base64.
+// On routes and gateways a position is sent as the name of a queue group, as an intent is. No subscription may use
+// such a name, so a user cannot make a server send a forged position. The three numbers are big endian and encoded in
+// base64.
 //
 //	0     3      4                                      36
 //	+-----+------+------------+------------+------------+
@@ -170,13 +175,13 @@ const (
 	positionMarkBytes = len(positionPrefix) + 1 + positionBytes/3*4
 )
 
-// isPositionMark reports whether the name of a queue group has the form of a position.
+// isPositionMark reports whether a queue group name has the form of an encoded stream position.
 func isPositionMark(name []byte) bool {
 	return len(name) == positionMarkBytes && subject.HasPrefix(name, positionPrefix)
 }
 
-// markPosition adds m's position, if it has one, to the target's queue groups. A leafnode has other
-// streams under the same names, and gets none.
+// markPosition encodes m's stream position, if it has one, as a queue group name and adds it to the target. Positions
+// are not sent to leafnodes, where the same stream name may refer to a different stream.
 func (t *linkTarget) markPosition(m *Msg) {
 	if m.role == noPosition || t.conn.Kind().IsLeafnode() {
 		return
@@ -190,7 +195,7 @@ func (t *linkTarget) markPosition(m *Msg) {
 	*name = base64.RawURLEncoding.AppendEncode(append(*name, byte(m.role)), b[:])
 }
 
-// readPosition sets m's position from a mark that another server has sent.
+// readPosition decodes m's stream position from a queue group name that another server has sent.
 func (p *Publisher) readPosition(m *Msg, mark []byte) {
 	var b [positionBytes]byte
 	n, err := base64.RawURLEncoding.Decode(b[:], mark[len(positionPrefix)+1:])

@@ -9,14 +9,14 @@ import (
 // ProtocolLog configures how operations and deliveries are logged. [C-14]
 type ProtocolLog struct {
 	HeadersOnly bool
-	MaxBytes    int  // of a payload; 0 for all
-	Internal    bool // what the server itself publishes, too
+	MaxBytes    int  // maximum number of payload bytes to log; 0 logs all
+	Internal    bool // also log the messages that the server itself publishes
 }
 
-// SetProtocolLog sets how each delivery is logged; nil for not at all.
+// SetProtocolLog sets how deliveries are logged; nil disables the protocol log.
 func (b *Broker) SetProtocolLog(t *ProtocolLog) { b.protocolLog.Store(t) }
 
-// ProtocolLog returns what SetProtocolLog set.
+// ProtocolLog returns the configuration of the protocol log, or nil if it is disabled.
 func (b *Broker) ProtocolLog() *ProtocolLog { return b.protocolLog.Load() }
 
 // logDelivery logs a message as it was queued for a client.
@@ -40,7 +40,9 @@ func (p *Publisher) logInternal(m *Msg) {
 		return
 	}
 	kind := p.kind
-	if p.conn != nil { // a trace message is the account's, whoever's read loop sends it
+	// An internal message on a connection's read loop is a trace message. Log it as sent by the account, not by that
+	// connection.
+	if p.conn != nil {
 		kind = KindAccount
 	}
 	who := strings.ToUpper(kind.String())
@@ -52,9 +54,9 @@ func (p *Publisher) logInternal(m *Msg) {
 	t.LogPayload(p.broker.log, who, "<<-", m.Wire[:m.Size()], m.HdrLen)
 }
 
-// LogPayload logs what a message carries, in a direction: all of it, its beginning,
-// or only its header block. JWTs are left out: a request to an authorization service is one, and has
-// the client's password in it. [C-23]
+// LogPayload logs the body of a message: all of it, its first MaxBytes, or only its header block, as t specifies.
+// JWTs are redacted, because the request to an auth callout service is a JWT that contains the client's password.
+// [C-23]
 func (t *ProtocolLog) LogPayload(log Logger, who any, direction string, body []byte, hdrLen int) {
 	if t.HeadersOnly {
 		if body = body[:hdrLen]; len(body) == 0 {
@@ -68,7 +70,7 @@ func (t *ProtocolLog) LogPayload(log Logger, who any, direction string, body []b
 	log.Tracef("%s - %s MSG_PAYLOAD: [%q]", who, direction, text)
 }
 
-// LogSent logs a line that was sent to the connection, if lines are logged.
+// LogSent logs a protocol line that was sent to the peer, if the protocol log is enabled.
 func (c *Conn) LogSent(line string) {
 	if c.broker.protocolLog.Load() != nil {
 		c.broker.log.Tracef("%s - ->> [%s]", c, line)

@@ -10,67 +10,66 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Publisher is the producing half of anything that publishes: a connection's
-// read loop, a stream's goroutine, the system client. Exactly one goroutine
-// uses it at a time, so it has no lock.
+// Publisher is the state with which one producer publishes messages: a connection's read loop, a stream's goroutine
+// or the system client. Exactly one goroutine uses it at a time, so it has no lock.
 type Publisher struct {
 	// Immutable after construction.
 	broker *Broker
-	conn   *Conn // nil for this server's own
+	conn   *Conn // nil for an internal publisher
 	kind   Kind
 
 	*publishState        // nil until something is published
-	depth         int    // of the message stack
-	dropped       uint64 // messages that were discarded, for comparison
+	depth         int    // number of frames in use
+	dropped       uint64 // running count of drops; an increase shows that a delivery has counted one
 
-	current  *accountState // of the last message, nil when a batch begins
-	previous *accountState // of the account before that one
+	current  *accountState // state for the last message's account; nil when a batch begins
+	previous *accountState // state for the account that was used before current
 	accounts map[*Account]*accountState
-	active   []*accountState // used in this batch
+	active   []*accountState // the states used in this batch
 
 	toFlush []*Conn            // destinations that this publisher will flush
-	writes  *sharedWork[*Conn] // to them; nil until there are several at once
-	traces  []*trace.Recorder  // complete, to be published at the end of the batch
-	stalled time.Duration      // how long this batch was held back
-	paced   int64              // the only receiver's writtenMsgs when keepPace last waited for it
-	allowed access.Cache       // of the connection's permissions
+	writes  *sharedWork[*Conn] // flushes several destinations in parallel; nil until first needed
+	traces  []*trace.Recorder  // completed traces, to be published at the end of the batch
+	stalled time.Duration      // total time that the publisher was stalled in this batch
+	paced   int64              // the receiver's Outbound.writtenMsgs at the last pause in keepPace
+	allowed access.Cache       // caches checks of the connection's publish permissions
 }
 
-// publishState is what publishing needs: most connections of a large server only
-// listen, and have none.
+// publishState is the part of a Publisher that is allocated on the first publish. Most connections of a large server
+// only subscribe, and never need it.
 type publishState struct {
-	frames [maxFrames]Msg // message stack: publish, then one per import
+	frames [maxFrames]Msg // frame stack: the published message, then one frame per import
 
-	links          []linkTarget     // targets of the messages on the stack
+	links          []linkTarget     // links to which the messages on the frame stack will be sent
 	line           protocol.LinkMsg // the current control line
-	servedQueues   []string         // queue groups that got the messages on the stack
-	refusal        refusal          // of the current queue group
-	exhausted      []*Subscription  // reached their auto-unsubscribe maximum
+	servedQueues   []string         // queue groups that have received the messages on the frame stack
+	refusal        refusal          // last refusal by a member of the queue group being served
+	exhausted      []*Subscription  // subscriptions that reached their auto-unsubscribe maximum
 	burst          burst            // buffered messages to one subject
 	random         rand.PCG
-	batchTime      time.Time // when now was first called in this batch; zero if it was not
+	batchTime      time.Time // cached result of Publisher.now; zero until its first call in a batch
 	info           infoCache
 	subjectScratch []byte   // scratch for the subject of an imported message
 	traceScratch   []byte   // scratch for a trace message
-	destScratch    []byte   // scratch for the subject that it goes to
+	destScratch    []byte   // scratch for the destination subject of a trace message
 	textScratch    []byte   // scratch for the control line of one delivery
-	replyScratch   []byte   // scratch for a reply with a stored subject; see replyWithDeliver
+	replyScratch   []byte   // scratch for the result of replyWithDeliver
 	deferredWork   []Worker // to run at the end of the batch
 
-	throttles []Throttle // to wait for before the next read
+	throttles []Throttle // throttles that the read loop waits for before its next read
 }
 
-// init makes p ready.
+// init initializes a zero Publisher. c is nil for an internal publisher.
 func (p *Publisher) init(b *Broker, c *Conn, k Kind) { p.broker, p.conn, p.kind = b, c, k }
 
-// initPublishState allocates what the publisher needs to publish.
+// initPublishState allocates p.publishState and seeds its random number generator.
 func (p *Publisher) initPublishState() {
 	p.publishState = new(publishState)
 	p.random.Seed(rand.Uint64(), rand.Uint64())
 }
 
-// now returns the time when it was first called in this batch, which is exact enough for
-// limits of seconds.
+// now returns the current time, read only once per batch. That is precise enough for timeouts that are measured in
+// seconds.
 func (p *Publisher) now() time.Time {
 	if p.batchTime.IsZero() {
 		p.batchTime = time.Now()
@@ -86,7 +85,7 @@ func (b *Broker) NewPublisher(k Kind) *Publisher {
 	return p
 }
 
-// Conn returns the connection whose read loop publishes, nil for this server's own.
+// Conn returns the connection whose read loop owns p, or nil if p is an internal publisher.
 func (p *Publisher) Conn() *Conn { return p.conn }
 
 // EndBatch sends everything that the batch queued and runs its deferred work.
@@ -102,11 +101,11 @@ func (p *Publisher) EndBatch() {
 	}
 }
 
-// maxBatchTraces is how many traces a batch collects before they are published:
-// those of a full read would be out of the processor's caches by then.
+// maxBatchTraces is the number of completed traces at which they are published without waiting for the end of the
+// batch. The traces of a full read would have left the CPU caches by the end of the batch.
 const maxBatchTraces = 64
 
-// flushTraces publishes the traces so far when they are many.
+// flushTraces flushes the batch early if maxBatchTraces completed traces are waiting to be published.
 func (p *Publisher) flushTraces() {
 	if len(p.traces) >= maxBatchTraces {
 		p.flushBatch()
@@ -133,17 +132,18 @@ func (p *Publisher) Release() {
 	p.publishState = nil
 }
 
-// maxDeferredWork is how much work one batch may leave.
+// maxDeferredWork is the maximum number of Workers that one batch may defer.
 const maxDeferredWork = 8
 
-// DeferClientWork arranges one call of w at the end of this batch, and reports whether it did. Only
-// clients run the work that their messages cause, which is cheaper than waking a goroutine. A link
-// carries the messages of many clients, which must not wait for one another.
+// DeferClientWork schedules one call of w.Work at the end of the batch if the publisher is a client, and reports
+// whether it did. Running the work on the client's read loop is cheaper than waking a goroutine. Links do not run
+// such work, because a link carries the messages of many clients, which must not wait for one another.
 func (p *Publisher) DeferClientWork(w Worker) bool {
 	return p.kind.IsClient() && p.DeferWork(w)
 }
 
-// DeferWork is DeferClientWork for short work, which links may do too.
+// DeferWork is like DeferClientWork, but also accepts work if the publisher is a link. Use it only for work that
+// finishes quickly.
 func (p *Publisher) DeferWork(w Worker) bool {
 	if p.conn == nil {
 		return false

@@ -8,9 +8,9 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 
-// publishQueues offers m to one member of each queue group and reports whether one on
-// this server took it; for members elsewhere sendToLinks does. Subscriptions with the
-// same queue name are one group, whatever their patterns. [P-17]
+// publishQueues offers m to one member of each queue group, and reports whether any member on this server accepted
+// it. If the chosen member is on another server, its link is added to p.links, for sendToLinks to send the message.
+// Subscriptions with the same queue name form one group, even if their subjects differ. [P-17]
 func (p *Publisher) publishQueues(groups []sublist.Group[*Subscription], m *Msg, first int) (delivered bool) {
 	remote := m.Account.remoteMembers.Load() > 0
 	for i := range groups {
@@ -39,15 +39,16 @@ func (p *Publisher) publishQueues(groups []sublist.Group[*Subscription], m *Msg,
 	return delivered
 }
 
-// refusal is why a member of a queue group did not take a message, which counts as a drop
-// only if no other member takes it.
+// refusal records why a queue group member did not accept a message. The message is counted as dropped only if no
+// other member accepts it.
 type refusal struct {
 	why string // a trace.NotDelivered reason
 	by  *Conn
 }
 
-// offerGroup tries the members from a random one on until one takes m: each gets its share, and one that is
-// closed, denied or its own publisher is skipped. All of them are this server's own. [P-16]
+// offerGroup offers m to the members of a queue group, which must all be local, until one accepts it. It starts at a
+// random member to spread the load evenly. A member is skipped if it is closed, may not receive the message, or is
+// the sender and has echo disabled. [P-16]
 func (p *Publisher) offerGroup(members []*Subscription, m *Msg) bool {
 	n := len(members)
 	at := 0
@@ -70,7 +71,7 @@ func (p *Publisher) randomBelow(n int) int {
 	return int(uint64(uint32(p.random.Uint64())) * uint64(n) >> 32)
 }
 
-// offerMember delivers m to a member on this server and reports whether it took it.
+// offerMember delivers m to a local queue group member and reports whether the member accepted it.
 func (p *Publisher) offerMember(sub *Subscription, m *Msg) bool {
 	if sub.conn == nil {
 		return sub.handler(p, sub, m)
@@ -85,10 +86,10 @@ func (p *Publisher) offerMember(sub *Subscription, m *Msg) bool {
 	return refused == ""
 }
 
-// offerWeighted chooses among members here and on other servers, each subscription
-// with its weight, the number of members that it stands for: local members are not
-// preferred, and those behind leafnodes are a last resort. It reports whether the
-// group is served, and whether by a member here. [P-18]
+// offerWeighted offers m to one member of a queue group that may have members on other servers. Each subscription is
+// chosen in proportion to its weight, the number of members that it represents. Local members are not preferred, and
+// members behind leafnodes are a last resort. The result served reports whether a member was found, and the result
+// here reports whether that member is on this server. [P-18]
 func (p *Publisher) offerWeighted(g *sublist.Group[*Subscription], m *Msg, first int) (served, here bool) {
 	total := 0
 	for _, sub := range g.Members {
@@ -113,9 +114,9 @@ func (p *Publisher) offerWeighted(g *sublist.Group[*Subscription], m *Msg, first
 	return total == 0 && p.conn != nil && p.redirectQueueMessage(g, m, first), false
 }
 
-// redirectQueueMessage sends a message from a route on to a member on another server of the cluster:
-// the member here has left since the message was sent. It cannot go in circles, since servers
-// announce that they have no member before they redirect. [R-33] [route.md 12.2]
+// redirectQueueMessage forwards a queue group's message that arrived over a route to a member on another server of
+// the cluster. This is needed when the local member has unsubscribed since the message was sent. The message cannot
+// loop, because a server announces that it has no members before it redirects. [R-33] [route.md 12.2]
 func (p *Publisher) redirectQueueMessage(g *sublist.Group[*Subscription], m *Msg, first int) bool {
 	var chosen *Subscription
 	total := 0
@@ -124,7 +125,8 @@ func (p *Publisher) redirectQueueMessage(g *sublist.Group[*Subscription], m *Msg
 			continue
 		}
 		if chosen != nil && chosen.behindLeafnode() && !sub.behindLeafnode() {
-			total = 0 // a leafnode's member is not needed
+			// Restart the weighted choice: members behind leafnodes count only if there are no others.
+			total = 0
 		}
 		n := int(sub.weight.Load())
 		if total += n; p.randomBelow(total) < n {
@@ -138,8 +140,8 @@ func (p *Publisher) redirectQueueMessage(g *sublist.Group[*Subscription], m *Msg
 	return true
 }
 
-// mayRedirectTo reports whether m may be redirected to a member: it is on a third server,
-// which has not already been sent the message for plain subscriptions.
+// mayRedirectTo reports whether m may be redirected to the queue group member sub. The member must not be on the
+// server that sent m, nor on a server that has already been sent m for its plain subscriptions.
 func (p *Publisher) mayRedirectTo(sub *Subscription, m *Msg) bool {
 	c := sub.conn
 	if c == nil || !mayRedirect(m.From, c.Kind()) || p.isSender(c, m) || c.Name() == p.conn.Name() || len(m.Origin) > 0 && sub.origin == string(m.Origin) {
@@ -148,8 +150,9 @@ func (p *Publisher) mayRedirectTo(sub *Subscription, m *Msg) bool {
 	return !slices.ContainsFunc(p.match(m.Account, m.Subject).Plain, func(o *Subscription) bool { return o.conn == c })
 }
 
-// offerFrom begins at the member that a random draw selects and continues until one takes m. Its results are
-// those of offerWeighted.
+// offerFrom offers m to the eligible members of g in turn until one accepts it. It starts at the member selected by
+// draw, a random number below the members' total weight. If leafs is set, it considers only members behind leafnodes;
+// otherwise it considers only the other members. The results are as for offerWeighted.
 func (p *Publisher) offerFrom(g *sublist.Group[*Subscription], m *Msg, first, draw int, leafs bool) (served, here bool) {
 	start := 0
 	for i, sub := range g.Members {
@@ -177,8 +180,8 @@ func (p *Publisher) offerFrom(g *sublist.Group[*Subscription], m *Msg, first, dr
 	return false, false
 }
 
-// eligible reports whether a member may get m at all, so that no other member loses the
-// message to one that cannot be sent it.
+// eligible reports whether m may be sent to the queue group member sub. This is checked before a member is chosen, so
+// that the group does not lose the message by choosing a member that cannot receive it.
 func (p *Publisher) eligible(sub *Subscription, m *Msg) bool {
 	if c := sub.conn; c != nil && c.Kind().IsLink() {
 		return !(m.imported && sub.imported != nil) && p.mayForward(sub, m) && c.sendDenied(p.localSubject(sub.imported, m.Subject), sub.queue) == ""
@@ -186,7 +189,7 @@ func (p *Publisher) eligible(sub *Subscription, m *Msg) bool {
 	return sub.conn == nil || mayReach(m.From, sub.conn.Kind())
 }
 
-// HasName reports whether a list has a queue group's name.
+// HasName reports whether queues contains name.
 func HasName(queues [][]byte, name string) bool {
 	for _, q := range queues {
 		if string(q) == name {

@@ -22,8 +22,8 @@ const (
 	shrinkAfter = 8
 )
 
-// Serve reads and processes what the peer sends until the connection ends, and cleans up after it. It runs on
-// the caller's goroutine.
+// Serve reads and processes the peer's input until the connection closes, and then cleans up. It runs on the caller's
+// goroutine.
 func (c *Conn) Serve() {
 	c.readLoop()
 	c.teardown()
@@ -60,7 +60,8 @@ func (c *Conn) readLoop() {
 	}
 }
 
-// shrinkCount counts reads in a row that used less than half of the buffer.
+// shrinkCount returns the updated number of consecutive reads that used less than half of the buffer, given the
+// previous number, smallReads.
 func shrinkCount(small, have, size int) int {
 	if have < size/2 {
 		return small + 1
@@ -68,13 +69,14 @@ func shrinkCount(small, have, size int) int {
 	return 0
 }
 
-// nextReadSize returns how large the buffer should be. have bytes stay in it, the last read gave n, and the
-// operation in progress needs need more.
+// nextReadSize returns the size of the read buffer for the next read. The buffer has the given size, and buffered is
+// the number of unprocessed bytes in it. The last read returned n bytes, need is the number of bytes missing from the
+// incomplete operation, and smallReads is the count from shrinkCount.
 func nextReadSize(size, have, n, need, small int) int {
 	switch {
 	case have+need > size:
-		// Grow in steps: the announced bytes may never come. Grow at least twofold: the length of an
-		// incomplete line is unknown.
+		// Grow in limited steps, because the peer may never send the bytes that it has announced. But at least double
+		// the size, because the length of an incomplete control line is unknown.
 		return min(max(have+need, 2*size), 2*max(size, maxRead))
 	case size > maxRead && have == 0 && small > 0:
 		return maxRead
@@ -86,8 +88,8 @@ func nextReadSize(size, have, n, need, small int) int {
 	return size
 }
 
-// resize moves the first have bytes of buf to a buffer of want bytes, or of the pooled block's whole capacity,
-// up to maxRead.
+// resize replaces buf with a pooled buffer of at least want bytes, and copies buf[:buffered] to it. The new buffer
+// uses any extra capacity of the pooled block, up to maxRead.
 func resize(buf []byte, have, want int) []byte {
 	next := bufpool.Get(want)
 	next = next[:max(want, min(cap(next), maxRead))]

@@ -2,10 +2,10 @@ package core
 
 import "iter"
 
-// GlobalAccount is the account of clients that have no other.
+// GlobalAccount is the name of the account that clients belong to unless they are assigned to another.
 const GlobalAccount = "$G"
 
-// Account returns the account of a name and makes it if need be.
+// Account returns the named account, creating it if it does not exist.
 func (b *Broker) Account(name string) *Account {
 	if a := b.LookupAccount(name); a != nil {
 		return a
@@ -20,7 +20,7 @@ func (b *Broker) Account(name string) *Account {
 	return a
 }
 
-// LookupAccount returns the account of a name, nil if there is none.
+// LookupAccount returns the named account, or nil if there is none.
 func (b *Broker) LookupAccount(name string) *Account {
 	if a, ok := b.accounts.Load(name); ok {
 		return a.(*Account)
@@ -28,7 +28,7 @@ func (b *Broker) LookupAccount(name string) *Account {
 	return nil
 }
 
-// Accounts lists the accounts in no order.
+// Accounts iterates over all accounts, in no particular order.
 func (b *Broker) Accounts() iter.Seq[*Account] {
 	return func(yield func(*Account) bool) {
 		b.accounts.Range(func(_, a any) bool { return yield(a.(*Account)) })

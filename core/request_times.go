@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// latencyMark ends the reply subjects of requests that are measured. The name of the measuring server precedes
-// it: "_R_.XXXXXX.YYYYYY.NNNNNNNN.T".
+// latencyMark is the suffix of the reply subject of a request whose latency is measured. The token before it is the
+// name of the measuring server: "_R_.XXXXXX.YYYYYY.NNNNNNNN.T".
 const latencyMark = ".T"
 
 const latencyReplyPrefix = protocol.ServiceReplyPrefix
@@ -19,7 +19,8 @@ func isLatencyReply(reply []byte) bool {
 	return len(reply) > len(latencyReplyPrefix)+len(latencyMark) && string(reply[len(reply)-len(latencyMark):]) == latencyMark && string(reply[:len(latencyReplyPrefix)]) == latencyReplyPrefix
 }
 
-// requestTimes records when a client was sent the requests that other servers measure, until it responds.
+// requestTimes records the delivery times of the requests to one client whose latency another server measures. An
+// entry is removed when the client responds.
 type requestTimes struct {
 	mu      sync.Mutex
 	started map[string]time.Time // by reply subject
@@ -65,15 +66,14 @@ func (t *requestTimes) End(reply []byte) (began time.Time, found bool) {
 // measures.
 type TimedAnswer struct {
 	Account   *Account
-	Request   string // its reply subject
+	Request   string // the request's reply subject
 	Measurer  string // the name of the measuring server, a token of Request
 	Responder *Conn
 	Start     time.Time // when the responder was sent the request
 	Total     time.Duration
 }
 
-// noteRequestTime records when the client is sent a request that another server
-// measures.
+// noteRequestTime records the current time as the delivery time of a request whose latency another server measures.
 func (c *Conn) noteRequestTime(reply []byte) {
 	t := c.requestTimes.Load()
 	if t == nil {
@@ -83,7 +83,8 @@ func (c *Conn) noteRequestTime(reply []byte) {
 	t.Begin(reply)
 }
 
-// reportResponseTime reports how long the client took, if m is the response to a timed request.
+// reportResponseTime reports the client's response time to the broker's Latencies, if m is the response to a request
+// recorded in t.
 func (c *Conn) reportResponseTime(t *requestTimes, m *Msg) {
 	if !isLatencyReply(m.Subject) {
 		return

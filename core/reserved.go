@@ -13,50 +13,54 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// This file alone decides which messages reach the subjects on which servers take requests.
+// This file is the only place that decides which messages may reach the reserved subjects, on which servers accept
+// requests.
 //
-// Permissions are checked where a client or leafnode publishes. The server's own messages have
-// none, and users choose many of their subjects: replies, deliver subjects, republish and trace
-// destinations. The server that creates such a message stops it, and again after each import; see
-// intent_mark.go for imports on other servers. [P-31] [P-32]
+// Permissions are checked when a client or leafnode publishes. No permissions apply to the server's own messages,
+// although users choose many of their subjects: reply subjects, deliver subjects, and republish and trace
+// destinations. So the server that creates such a message checks its subject against its Intent, and checks again
+// after each import. See intent_mark.go for imports on other servers. [P-31] [P-32]
 
 // Intent is why a message is published. It limits the reserved subjects that the message reaches.
 type Intent uint8
 
 // The intents.
 const (
-	// intentPeer is for what a client or another server has sent.
+	// intentPeer is for messages received from a client or another server.
 	intentPeer Intent = iota
 	// IntentOutput is for this server's messages to a subject that a user may have chosen.
 	IntentOutput
-	// IntentAPIResponse is IntentOutput for the JetStream API's responses to accounts other than the
-	// system account. They travel in the system account, but only to leafnodes that relay the API.
+	// IntentAPIResponse is like IntentOutput, for the JetStream API's responses to accounts other than the system
+	// account. These responses are published in the system account, and a leafnode receives them only if it relays
+	// the API; see SetRelaysAPI.
 	IntentAPIResponse
 	// IntentFlowControl is for the response to a flow control request.
 	IntentFlowControl
 	// IntentSourcing is for the requests by which a mirror or source manages its consumer.
 	IntentSourcing
-	// intentRemoteEvent is for the events of a server that cannot get this server's API requests.
+	// intentRemoteEvent is for events from a server that this server cannot send API requests to; see
+	// MarkRemoteEvent.
 	intentRemoteEvent
 	// IntentServer is for requests and events whose subject the server itself has chosen.
 	IntentServer
 )
 
-// subjectClass is what servers use a subject for.
+// subjectClass classifies a subject by the purpose for which servers reserve it.
 type subjectClass uint8
 
-// The classes. From classServerEvent on, no client may publish.
+// The subject classes. Clients may not publish to classServerEvent or to any class after it.
 const (
 	classOrdinary       subjectClass = iota
 	classRequest                     // JetStream API requests, acknowledgements and system requests
 	classSourcing                    // the API requests that mirrors and sources need
 	classFlowControl                 // responses to the flow control of consumers and snapshots
 	classServerEvent                 // events that servers send each other, and that system users may read
-	classServerResponse              // the connection counts that a server has asked the others for
+	classServerResponse              // responses to a server's request for the other servers' connection counts
 	classReplication                 // Raft messages and requests between servers
 )
 
-// ownReach lists the classes that this server's own messages reach, one bit each.
+// ownReach maps each intent of the server's own messages to the subject classes that such a message may be published
+// to, as a bit set.
 var ownReach = [...]uint8{
 	IntentOutput:      1<<classOrdinary | 1<<classServerResponse,
 	IntentAPIResponse: 1 << classOrdinary,
@@ -71,19 +75,20 @@ const ReplicationPrefix = "$SYS._STREAMS."
 
 const apiPrefix = protocol.StreamPrefix + "API."
 
-// MarkSystem makes a the system account.
+// MarkSystem marks the account as the system account.
 func (a *Account) MarkSystem() { a.system.Store(true) }
 
 // IsSystem reports whether a is the system account.
 func (a *Account) IsSystem() bool { return a.system.Load() }
 
-// mayBeReserved is a quick test that nearly all subjects fail, inboxes included.
+// mayBeReserved is a quick check of whether s could be a reserved subject. It returns false for nearly all subjects,
+// including inboxes.
 func mayBeReserved(s []byte) bool {
 	return len(s) > len(replyPrefix) && (s[0] == '$' || s[0] == '_' && s[1] != 'I')
 }
 
-// FinalSubject returns a subject without the reply prefixes of gateways. The server that such a
-// prefix names publishes the message without it, so every check applies to what follows.
+// FinalSubject returns s with all gateway reply prefixes removed. The server that such a prefix names publishes the
+// message without the prefix, so subject checks must be applied to the remainder.
 func FinalSubject(s []byte) []byte {
 	for IsGatewayReply(s) {
 		s = PlainReply(s)
@@ -109,13 +114,13 @@ func (a *Account) classify(s []byte) subjectClass {
 		return classServerEvent
 	case subject.HasPrefix(rest, "_INBOX.") && bytes.HasSuffix(rest, []byte(".CONNS")):
 		return classServerResponse
-	case subject.HasPrefix(rest, "ACCOUNT."), subject.HasPrefix(rest, "DEBUG."): // claims updates, and counts of subscribers
+	case subject.HasPrefix(rest, "ACCOUNT."), subject.HasPrefix(rest, "DEBUG."): // claims updates and requests for subscriber counts
 		return classRequest
 	}
 	return classOrdinary
 }
 
-// classifyJetStream returns the class of a subject by what follows "$JS.".
+// classifyJetStream returns the class of a JetStream subject; s is the part after "$JS.".
 func classifyJetStream(s []byte) subjectClass {
 	switch {
 	case subject.HasPrefix(s, "FC."), subject.HasPrefix(s, "SNAPSHOT.ACK."):
@@ -124,7 +129,8 @@ func classifyJetStream(s []byte) subjectClass {
 		return classRequest
 	}
 	request, ok := cutAPI(s)
-	if !ok || subject.HasPrefix(request, "$KV.") || subject.HasPrefix(request, "$OBJ.") { // writes to another domain's buckets
+	// $KV and $OBJ subjects under an API prefix are ordinary writes to another domain's buckets.
+	if !ok || subject.HasPrefix(request, "$KV.") || subject.HasPrefix(request, "$OBJ.") {
 		return classOrdinary
 	}
 	for _, prefix := range sourcingRequests {
@@ -135,7 +141,8 @@ func classifyJetStream(s []byte) subjectClass {
 	return classRequest
 }
 
-// cutAPI cuts "API." or "<domain>.API." from what follows "$JS.".
+// cutAPI removes the prefix "API." or "<domain>.API." from s, which is the part of a subject after "$JS.". It reports
+// whether s had such a prefix.
 func cutAPI(s []byte) (request []byte, ok bool) {
 	if request, ok = cutPrefix(s, "API."); ok {
 		return request, true
@@ -143,8 +150,8 @@ func cutAPI(s []byte) (request []byte, ok bool) {
 	return cutPrefix(s[bytes.IndexByte(s, '.')+1:], "API.")
 }
 
-// IsSystemAPI reports whether a is the system account and a subject belongs to the JetStream API of
-// any domain. The request info of such a message selects the account that the request acts on.
+// IsSystemAPI reports whether a is the system account and s is a JetStream API subject of any domain. For such a
+// request, the request info header selects the account that the request acts on.
 func (a *Account) IsSystemAPI(s []byte) bool {
 	if !a.system.Load() {
 		return false
@@ -156,8 +163,8 @@ func (a *Account) IsSystemAPI(s []byte) bool {
 	return ok
 }
 
-// importsSystemAPI reports whether a stream import would give m to a leafnode's subscription as an
-// API request of the system account, with whatever request info its publisher chose.
+// importsSystemAPI reports whether a stream import would deliver m to a leafnode's subscription as a JetStream API
+// request in the system account. That must be prevented, because the publisher could forge the request info header.
 func (p *Publisher) importsSystemAPI(sub *Subscription, m *Msg) bool {
 	acc := sub.original.acc
 	return acc.system.Load() && acc.IsSystemAPI(p.localSubject(sub.imported, m.Subject))
@@ -172,12 +179,14 @@ func (a *Account) ForServersOnly(subject []byte) bool {
 	return a.classify(subject) >= classServerEvent
 }
 
-// mayReachClass reports whether m may be published to a subject of a class.
+// mayReachClass reports whether m may be published to a subject of the given class.
 func (m *Msg) mayReachClass(class subjectClass) bool {
 	switch {
 	case m.intent != intentPeer:
 		return ownReach[m.intent]&(1<<class) != 0
-	case class == classReplication: // an origin means that an older server forwards it for a leafnode
+	// Only routes and gateways carry replication. A message with an Origin was forwarded from a leafnode by an older
+	// server.
+	case class == classReplication:
 		return (m.From.IsRoute() || m.From.IsGateway()) && len(m.Origin) == 0
 	case class >= classServerEvent:
 		return !m.From.IsClient()
@@ -195,15 +204,17 @@ func (p *Publisher) admitReserved(m *Msg) bool {
 		p.Drop(m, drops.PublishDenied, nil)
 		return false
 	}
-	// Behind a link, a system user's claim to ask for another account would look like an import's.
+	// A system account user could forge a request info header that names another account, and other servers could not
+	// tell it from a header set by an import. So overwrite the header with the user's own account.
 	if m.From.IsClient() && m.importedBy == nil && acc.IsSystemAPI(m.Subject) && protocol.HasIdentity(m.Header(), requestInfo) {
 		m.SetRequestInfo(`{"acc":` + strconv.Quote(acc.name) + "}")
 	}
 	return true
 }
 
-// privatePrefix returns the prefix that makes a subject private to servers, "" if none does.
-// Besides replication, the system account carries all accounts' API requests and their responses.
+// privatePrefix returns the prefix of s if s is a subject whose messages only servers may receive, and "" otherwise.
+// Replication subjects are private in every account. In the system account, JetStream API requests and their
+// responses are private too, because that account carries them on behalf of all accounts.
 func (a *Account) privatePrefix(s []byte) string {
 	switch {
 	case subject.HasPrefix(s, ReplicationPrefix):
@@ -219,9 +230,9 @@ func (a *Account) privatePrefix(s []byte) string {
 	return ""
 }
 
-// publishPrivate delivers m to this server's handlers and to other servers, but to no client and no importing
-// account. Interest that does not name the prefix stands for some client's wildcard, and is skipped too: the
-// server that has this client may be an older one.
+// publishPrivate delivers m to this server's handlers and to other servers, but not to clients or importing accounts.
+// It also skips another server's interest if its subject does not begin with prefix. Such interest comes from a
+// client's wildcard subscription, and the client's server may be an older version that would deliver the message.
 func (p *Publisher) publishPrivate(m *Msg, prefix string) (delivered bool) {
 	dropped, first := p.dropped, len(p.links)
 	for _, sub := range p.match(m.Account, m.Subject).Plain {
@@ -243,9 +254,10 @@ func (p *Publisher) publishPrivate(m *Msg, prefix string) (delivered bool) {
 	return delivered
 }
 
-// leafnodeMayHear reports whether a leafnode gets the private messages that it has subscribed to.
-// One that extends the JetStream domain serves the API, and any gets the responses to its own
-// imports, whose subjects have its token. None takes part in replication.
+// leafnodeMayHear reports whether a leafnode's subscription to pattern may receive private messages. API requests are
+// allowed, because a leafnode that extends the JetStream domain serves the API. Service responses are allowed only if
+// the pattern spells out the reply token, as a leafnode's subscription for the responses to its own imports does.
+// Replication messages are never allowed.
 func leafnodeMayHear(pattern string) bool {
 	if rest, ok := strings.CutPrefix(pattern, replyPrefix); ok {
 		return rest[0] != '*' && rest[0] != '>'
@@ -256,24 +268,26 @@ func leafnodeMayHear(pattern string) bool {
 // SetRelaysAPI sets whether a leafnode link carries the JetStream API's responses to other accounts.
 func (c *Conn) SetRelaysAPI(relays bool) { c.relaysAPI.Store(relays) }
 
-// MarkRemoteEvent records that m, if it is a server's event, came by a link that does not carry
-// this server's API requests. The mark travels on with the message.
+// MarkRemoteEvent marks m, if it is a server event, as having arrived over a link that does not carry this server's
+// API requests. The mark is forwarded to other servers with the message.
 func (m *Msg) MarkRemoteEvent() {
 	if m.intent == intentPeer && m.Account.classify(m.Subject) == classServerEvent {
 		m.intent = intentRemoteEvent
 	}
 }
 
-// IsRemoteEvent reports whether this server or one before it has called MarkRemoteEvent on m.
+// IsRemoteEvent reports whether m was marked by MarkRemoteEvent, on this server or on a server that forwarded m.
 func (m *Msg) IsRemoteEvent() bool { return m.intent == intentRemoteEvent }
 
-// withholds reports whether m is kept from a link whatever its interest. Reply prefixes are
-// announced to every leafnode of the system account, so any of them can subscribe to a server's.
+// withholds reports whether m must not be sent over the link c even though c has matching interest. That applies to
+// API responses and leafnodes that do not relay the API. Interest alone proves nothing, because a server's reply
+// prefix is announced to every leafnode of the system account, and any of them could subscribe to it.
 func (c *Conn) withholds(m *Msg) bool {
 	return m.intent == IntentAPIResponse && c.Kind().IsLeafnode() && !c.relaysAPI.Load()
 }
 
-// isPlain reports whether messages of clients and links on a subject need none of these checks.
+// isPlain reports whether s is neither reserved nor private, so that messages from clients and links on s need none
+// of the checks in this file.
 func (a *Account) isPlain(s []byte) bool {
 	return !mayBeReserved(s) || a.classify(s) == classOrdinary && a.privatePrefix(s) == ""
 }

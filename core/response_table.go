@@ -11,44 +11,45 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// responseTable holds the responses that an exporting account is waiting for. The token that identifies a
-// response also gives its index: its number modulo the size of the table. The rest of the token is random, so
-// that nobody can guess one from others. When the table doubles, each entry moves to one of two indexes that
-// no other can have.
+// responseTable is an exporting account's table of the service requests that are awaiting a response. Each entry is
+// identified by a token, and its index in the table is the token modulo the table's size. The other bits of the token
+// are random, so that nobody can guess one token from others. When the table doubles, each entry moves to one of two
+// indexes that no other entry can have.
 //
-// A map took twice the time: a request and its response are mostly handled by different processors, so what
-// matters is how much memory both touch. Places are used in sequence, so that the next one is near.
+// A map was measured to be twice as slow. A request and its response are usually handled by different processors, so
+// the cost depends on how much memory both touch. Slots are used in sequence, so that consecutive entries are close
+// together in memory.
 type responseTable struct {
 	// Immutable after construction.
 	account       *Account
 	prefix        []byte // "_R_.XXXXXX."
-	lookupSubject []byte // stands for all responses when their receivers are looked up
+	lookupSubject []byte // the subject used for all responses in subscription lookups; see responseLookupSubject
 	began         time.Time
 
 	mu        sync.Mutex // guards the fields below
-	places    []response // 0, or a power of two
-	nextPlace int        // the place to try first
+	places    []response // the slots; their number is 0 or a power of two
+	nextPlace int        // index at which the search for a free slot starts
 	pending   int
 	timer     *time.Timer
-	timerDue  time.Duration // since began; 0 when the timer is not set
+	timerDue  time.Duration // when the timer fires, relative to the table's creation; 0 if it is not set
 }
 
-// response is one entry: it waits for the responses to a request, or for the traces of the servers behind an
-// import. It takes two cache lines.
+// response is an entry of a responseTable. It awaits either the responses to a request, or the trace messages of the
+// servers that a traced request reaches after the import. It occupies two cache lines.
 type response struct {
-	id      token.Token     // 0 for a free place
-	expires time.Duration   // since the table began
-	im      *ServiceImport  // by which the request came
-	extras  *responseExtras // nil for nearly all
+	id      token.Token     // 0 if the slot is free
+	expires time.Duration   // relative to the table's creation
+	im      *ServiceImport  // the import through which the request arrived
+	extras  *responseExtras // nil for nearly all entries
 	length  uint8
 	reply   [95]byte // the requester's reply subject
 }
 
-// responseExtras is what only few responses need.
+// responseExtras has the fields that few entries of a responseTable need.
 type responseExtras struct {
-	reply       []byte         // a subject too long for response.reply
+	reply       []byte         // the reply subject, if it is too long for response.reply
 	measurement *Measurement   // nil unless the request is measured
-	returns     *trace.Returns // counts the traces that come back; nil if it waits for responses
+	returns     *trace.Returns // counts the returning trace messages; nil if the entry awaits responses
 }
 
 // subject returns the requester's reply subject.
@@ -59,11 +60,11 @@ func (r *response) subject() []byte {
 	return r.reply[:r.length]
 }
 
-// minPlaces is the size of the smallest table.
+// minPlaces is the minimum number of slots in a responseTable.
 const minPlaces = 16
 
-// expect adds an entry for responses that go to a reply subject in the importing account, and returns their
-// token. more may be nil.
+// expect adds an entry whose responses will be forwarded to reply in the importing account, and returns the entry's
+// token. The last argument may be nil.
 func (t *responseTable) expect(p *Publisher, im *ServiceImport, reply []byte, more *responseExtras) token.Token {
 	now := p.now().Sub(t.began)
 	expires := now + im.Export.threshold()
@@ -113,7 +114,7 @@ func (t *responseTable) growLocked() {
 	}
 }
 
-// findLocked returns the response of a token, nil if there is none.
+// findLocked returns the entry with the given token, or nil if there is none.
 func (t *responseTable) findLocked(id token.Token) *response {
 	if id == 0 || len(t.places) == 0 {
 		return nil
@@ -150,8 +151,8 @@ func (t *responseTable) remove(id token.Token) (measured *Measurement) {
 	return measured
 }
 
-// measuredFor returns the reply subjects of an account's measured requests that had a
-// subscriber.
+// measuredFor returns, by token, the reply subjects of the pending measured requests from the given account. It
+// includes only requests whose reply subject had a subscriber when they were sent.
 func (t *responseTable) measuredFor(requester *Account) map[token.Token][]byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -165,9 +166,10 @@ func (t *responseTable) measuredFor(requester *Account) map[token.Token][]byte {
 	return found
 }
 
-// lookup returns the import that a request came through, and the requester's reply subject appended to dst. It
-// removes the entry after the last response: the only one, or an empty message without headers at the end of a
-// stream.
+// lookup finds the entry for the response m. It returns the import through which the request arrived, or nil if there
+// is no entry, and the requester's reply subject appended to dst. The entry is removed if m is the last response: the
+// single response of an ordinary service, or the empty message without headers that ends a streamed or chunked
+// response.
 func (t *responseTable) lookup(p *Publisher, id token.Token, m *Msg, dst []byte) (im *ServiceImport, reply []byte, more *responseExtras) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -189,8 +191,9 @@ func (t *responseTable) lookup(p *Publisher, id token.Token, m *Msg, dst []byte)
 	return im, reply, more
 }
 
-// armLocked sets the timer to when an entry expires. Nearly every response arrives long before that, so it is
-// cheaper to let the timer find nothing than to reset it for each.
+// armLocked sets the expiry timer to fire at the time expires. The timer is not reset when an entry is removed:
+// nearly every response arrives long before its expiry, and letting the timer fire in vain is cheaper than resetting
+// it for each response.
 func (t *responseTable) armLocked(now, expires time.Duration) {
 	if t.timer == nil {
 		t.timer = time.AfterFunc(expires-now, t.expire)
@@ -210,8 +213,8 @@ func (t *responseTable) stop() {
 	}
 }
 
-// sweepPausePerPlace is the least time between two sweeps, for each place of the table: about
-// a hundred times as long as it takes to check the place.
+// sweepPausePerPlace, multiplied by the number of slots, is the minimum time between two sweeps for expired entries.
+// It is about a hundred times as long as checking one slot takes.
 const sweepPausePerPlace = 200 * time.Nanosecond
 
 // expire removes expired entries and reports their measurements.

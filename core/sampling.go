@@ -11,8 +11,8 @@ import (
 // SampledHeader is one line of a header block.
 type SampledHeader struct{ Name, Value string }
 
-// samplingHeaders are the headers by which tracing systems mark a request as sampled, in the order in which
-// they are checked. group has the prefixes of the headers that are reported along with one. [ADR-3]
+// samplingHeaders are the headers by which tracing systems mark a request as sampled, in the order in which they are
+// checked. When one matches, the latency report includes all headers whose name begins with its group field. [ADR-3]
 var samplingHeaders = []struct {
 	name  string
 	says  func(value string) bool
@@ -24,9 +24,9 @@ var samplingHeaders = []struct {
 	{"Traceparent", func(v string) bool { return trace.SampledTraceparent([]byte(v)) }, "Trace"},
 }
 
-// MatchSampling returns the headers by which a request asks to be measured, nil
-// if it does not. Names are compared without regard to case: clients in many
-// languages write them.
+// MatchSampling returns the tracing headers in hdr that mark a request as sampled for latency measurement, or nil if
+// the request is not sampled. Header names are compared case-insensitively, because clients in different languages
+// capitalize them differently.
 func MatchSampling(hdr []byte) []SampledHeader {
 	fields := headerFields(hdr)
 	for _, s := range samplingHeaders {
@@ -50,10 +50,10 @@ func MatchSampling(hdr []byte) []SampledHeader {
 	return nil
 }
 
-// maxSamplingFields bounds how many lines of a header block are looked at.
+// maxSamplingFields is the maximum number of headers that MatchSampling examines.
 const maxSamplingFields = 64
 
-// headerFields copies the lines of a header block.
+// headerFields parses a header block and returns copies of its first maxSamplingFields headers.
 func headerFields(hdr []byte) (list []SampledHeader) {
 	_, rest, _ := bytes.Cut(hdr, []byte("\r\n"))
 	for len(list) < maxSamplingFields {
@@ -78,8 +78,8 @@ func findHeader(fields []SampledHeader, name string) (value string, found bool) 
 	return "", false
 }
 
-// sampledByJaeger reads "trace:span:parent:flags", where the lowest bit of the hexadecimal flags means
-// sampled.
+// sampledByJaeger reports whether a Jaeger header value, "trace:span:parent:flags", marks a request as sampled. It
+// does if the lowest bit of the hexadecimal flags is set.
 func sampledByJaeger(v string) bool {
 	parts := strings.Split(v, ":")
 	if len(parts) != 4 {
@@ -89,8 +89,9 @@ func sampledByJaeger(v string) bool {
 	return err == nil && flags&1 == 1
 }
 
-// sampledByB3 reads "trace-span-state-parent", of which only the first two are required, or a state alone; the
-// state 0 means not sampled.
+// sampledByB3 reports whether a B3 header value marks a request as sampled. The value is either
+// "trace-span-state-parent", where the last two parts are optional, or a state alone. The request is sampled unless
+// the state is 0.
 func sampledByB3(v string) bool {
 	parts := strings.Split(v, "-")
 	if len(parts) < 3 {

@@ -2,8 +2,8 @@ package core
 
 import "github.com/midge-nats/midge/protocol"
 
-// Peer is the protocol's half of a connection. It brings the parser, and may replace the
-// format of messages with [Conn.SetFormat]; peers that speak NATS use [Operations].
+// Peer is the protocol-specific half of a connection. It parses the input, and may change the encoding of delivered
+// messages with [Conn.SetFormat]. Peers that speak the NATS protocol use [Operations].
 type Peer interface {
 	// Process handles all complete input in buf, on the connection's read loop. It returns the number
 	// of bytes used and how many more it needs; buf is valid only during the call. An error closes the
@@ -11,42 +11,41 @@ type Peer interface {
 	Process(buf []byte) (used, need int, err error)
 	// Regrant replaces the user's permissions and limits, in the same account.
 	Regrant(g *Grant)
-	// Closed is called once, after the connection's subscriptions are gone.
+	// Closed is called once, after the connection has closed and its subscriptions have been removed.
 	Closed(reason protocol.CloseReason)
 }
 
-// SubscriptionObserver is notified of every subscription, including those that links hold:
-// leafnodes are sent some of them.
+// SubscriptionObserver is notified of changes to all subscriptions. That includes the subscriptions of links, because
+// some of those are announced to leafnodes.
 type SubscriptionObserver interface {
-	// SubscriptionChanged is called when the member count of s changes by by: by its whole weight when
-	// it begins or ends. It is called under the account's interest lock, so implementations queue
-	// bytes and return.
+	// SubscriptionChanged is called when the number of subscribers that s represents changes. The last argument is
+	// the difference, which is the whole weight of s when s is added or removed. The account's interest lock is held
+	// during the call, so implementations should only queue bytes and return.
 	SubscriptionChanged(s *Subscription, by int32)
 }
 
-// LinkStyle writes the control line of a message for one link.
+// LinkStyle appends the control line for m to dst, in the syntax of a link's protocol.
 type LinkStyle func(dst []byte, m *protocol.LinkMsg) []byte
 
-// Gateways carries messages to other clusters. Nil when none are configured.
+// Gateways forwards messages to other clusters. A broker has none if no gateways are configured.
 type Gateways interface {
-	// AddTargets calls p.AddTarget for each other cluster with interest in m, except
-	// for the queue groups already served here.
+	// AddTargets calls p.AddTarget for each other cluster that has interest in m. It ignores the queue groups named
+	// in served, which have already received m in this cluster.
 	AddTargets(p *Publisher, m *Msg, served []string)
-	// ForwardReply sends m, whose subject is a mapped reply, on its way back, or
-	// delivers it if this is where it was going. [gateway.md 8.3]
+	// ForwardReply forwards m, whose subject is a gateway reply subject, toward the requester's server. If that is
+	// this server, it delivers m locally. [gateway.md 8.3]
 	ForwardReply(p *Publisher, m *Msg) bool
-	// HasInterest reports whether anybody in another cluster listens to a subject.
+	// HasInterest reports whether another cluster has a subscriber for subject.
 	HasInterest(acc *Account, subject []byte) bool
-	// HasSubscription reports whether another cluster has a subscription to exactly
-	// this subject: in the queue group, or a plain one if queue is empty.
+	// HasSubscription reports whether another cluster has a subscription to exactly this subject in the given queue
+	// group. If queue is empty, it looks for a plain subscription.
 	HasSubscription(acc *Account, subject []byte, queue string) bool
 }
 
 // Authenticator turns a CONNECT into a Grant.
 type Authenticator interface {
-	// Authenticate runs on the connection's read loop and may block on it.
-	// An error that is a *protocol.Error is sent to the peer; for any other it
-	// gets an authorization violation. [P-21]
+	// Authenticate is called on the connection's read loop and may block. If it returns a *protocol.Error, that error
+	// is sent to the peer. For any other error the peer is sent an authorization violation. [P-21]
 	Authenticate(c *Conn, req *protocol.Connect) (*Grant, error)
 }
 
@@ -61,8 +60,8 @@ type Events interface {
 	Closed(c *Conn, reason protocol.CloseReason)
 }
 
-// Latencies receives the latencies of services whose exports ask for them. It is called
-// on a publisher's goroutine, or on one of its own without any lock, and must not block.
+// Latencies receives the latency measurements of service exports that have latency tracking enabled. Its methods are
+// called either on a publisher's goroutine, or on a background goroutine with no lock held, and must not block.
 //
 type Latencies interface {
 	// Measured is called when a request that this server measures has ended.
@@ -71,9 +70,9 @@ type Latencies interface {
 	Timed(a *TimedAnswer)
 }
 
-// MsgHandler receives messages for an internal subscription, inline, on the
-// publisher's goroutine. It must copy what it keeps and must not block. It
-// reports whether it took the message.
+// MsgHandler receives the messages of an internal subscription. It is called synchronously on the publisher's
+// goroutine, so it must not block, and it must copy any part of m that it keeps. It reports whether it accepted the
+// message.
 type MsgHandler func(p *Publisher, sub *Subscription, m *Msg) (delivered bool)
 
 // Worker is work that a publisher defers to the end of its batch.
@@ -83,7 +82,7 @@ type Worker interface {
 	Work()
 }
 
-// Logger is the part of a log that core needs.
+// Logger is the logging interface that core needs.
 type Logger interface {
 	Noticef(format string, v ...any)
 	Warnf(format string, v ...any)

@@ -21,20 +21,20 @@ const requestInfo = protocol.RequestInfoHeader
 // ServiceImport lets the users of one account send requests to a service of another. Immutable except for its
 // subscription.
 type ServiceImport struct {
-	From    *Account // in the exporting account
-	Subject string   // there
-	Local   string   // pattern in the importing account
-	Share   bool     // the service gets all details about this account's users
-	Export  *Export  // the export that it imports
+	From    *Account // the exporting account
+	Subject string   // the service's subject in the exporting account
+	Local   string   // the service's subject in the importing account
+	Share   bool     // whether the service is sent full details of the requesting user
+	Export  *Export  // the export that is imported
 
 	importer *Account
 	toRemote *subject.Transform // nil when both subjects are the same
-	literal  []byte             // the service's subject if all requests have it
+	literal  []byte             // Subject as bytes; nil if Subject has wildcards
 	sub      *Subscription
 }
 
-// NewServiceImport makes the import of a service under a local subject; an
-// empty one means the service's own.
+// NewServiceImport returns an import of the service that the account from exports on subj. The service is available
+// on the subject local in the importing account, or on subj if local is empty.
 func NewServiceImport(from *Account, subj, local string, share bool, export *Export) (*ServiceImport, error) {
 	im := &ServiceImport{From: from, Subject: subj, Local: subj, Share: share, Export: export}
 	if !subject.HasWildcard(subj) {
@@ -54,19 +54,20 @@ func NewServiceImport(from *Account, subj, local string, share bool, export *Exp
 	return im, nil
 }
 
-// equal reports whether two imports do the same.
+// equal reports whether two imports have the same configuration.
 func (im *ServiceImport) equal(other *ServiceImport) bool {
 	return im.From == other.From && im.Subject == other.Subject && im.Local == other.Local &&
 		im.Share == other.Share && reflect.DeepEqual(im.Export, other.Export)
 }
 
-// SetServiceImports replaces what the account imports. Imports that stay are not touched: there is no moment
-// in which their requests are lost.
+// SetServiceImports replaces the account's service imports. Unchanged imports keep their subscriptions, so none of
+// their requests is lost during the update.
 func (a *Account) SetServiceImports(list []*ServiceImport) error {
 	for _, im := range list {
 		if im.Export.AllowTrace {
-			// Behind a gateway the interest in traces would come later than the first
-			// message to be traced, and its traces would be lost there.
+			// Create the response table now, which subscribes to the subjects on which traces return. If that waited
+			// for the first traced request, the subscription would reach other clusters after the request, and they
+			// would drop its traces.
 			im.From.responseTable()
 		}
 	}
@@ -105,19 +106,18 @@ func (a *Account) SetServiceImports(list []*ServiceImport) error {
 	return nil
 }
 
-// ServiceImports returns what the account imports.
+// ServiceImports returns the account's service imports.
 func (a *Account) ServiceImports() []*ServiceImport {
 	a.importMu.Lock()
 	defer a.importMu.Unlock()
 	return a.serviceImports
 }
 
-// deliver publishes a request in the exporting account, from a second frame with the
-// service's subject, a reply subject that leads back here, and the requester's account
-// in a header.
+// deliver publishes the request m in the exporting account. It pushes a second frame that has the service's subject,
+// a reply subject that routes the response back to this server, and a header that names the requester's account.
 //
-// The server where a request entered does that: one that came by a route or gateway has
-// been through the import already, unless it was addressed to this server as a reply.
+// Only the server that first received a request applies the import. A request from a route or gateway has been
+// through the import already, unless it was sent to a gateway reply subject of this server; see isGatewayAck.
 func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (delivered bool) {
 	if offeredToGateways&(1<<m.From) == 0 && !m.isGatewayAck() || p.passedThrough(im) {
 		return false
@@ -143,14 +143,14 @@ func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (deliver
 	return delivered
 }
 
-// isGatewayAck reports whether m is an acknowledgement or a flow control response that another
-// cluster has sent to a mapped reply, as it does while a consumer is new. [G-35]
+// isGatewayAck reports whether m is a JetStream acknowledgement or flow control response that another cluster has
+// sent to a gateway reply subject. That happens while a consumer is new. [G-35]
 func (m *Msg) isGatewayAck() bool {
 	return m.ToGateways && (subject.HasPrefix(m.Subject, ackPrefix) || m.Account.classify(m.Subject) == classFlowControl)
 }
 
-// traceRequest records the import in the message's trace, if it has one, and reports whether the message
-// continues. [T-43]
+// traceRequest records the import in the trace of m, if m is traced, and reports whether the request is to be
+// published in the exporting account. A trace-only request stops here unless the export allows tracing. [T-43]
 func (im *ServiceImport) traceRequest(n, m *Msg) bool {
 	r := m.Trace
 	if r == nil {
@@ -160,7 +160,8 @@ func (im *ServiceImport) traceRequest(n, m *Msg) bool {
 	return !r.Only() || im.Export.AllowTrace
 }
 
-// sendRequest sends the request n on behalf of m and waits for the responses.
+// sendRequest publishes n, the copy of the request m in the exporting account, and adds the response table entries
+// that route its responses and traces back.
 func (im *ServiceImport) sendRequest(p *Publisher, n, m *Msg) (delivered bool) {
 	measurement := im.measure(p, n, m)
 	response := im.setReply(p, n, m, measurement)
@@ -183,20 +184,22 @@ func (im *ServiceImport) sendRequest(p *Publisher, n, m *Msg) (delivered bool) {
 	if returns != nil {
 		m.Trace.Forwarded(events, returns.Expect)
 		if returns.Seal() {
-			im.From.responseTable().remove(traced) // no trace will come back any more [T-46]
+			// No more trace messages are expected, so their entry can be removed. [T-46]
+			im.From.responseTable().remove(traced)
 		}
 	}
 	return delivered
 }
 
-// popImport pops an import's frame, without its trace: that belongs to the frame below.
+// popImport pops the frame n that an import pushed. It clears n.Trace first, because the trace belongs to the frame
+// below.
 func (p *Publisher) popImport(n *Msg) {
 	n.Trace, n.importedBy, n.imported = nil, nil, false
 	p.Pop()
 }
 
-// passedThrough reports whether the current message came through the same service
-// already: while imports are being changed, they may form a cycle for a moment.
+// passedThrough reports whether the current message has already passed through im or an equivalent import. That can
+// happen while imports are being updated, when they may briefly form a cycle.
 func (p *Publisher) passedThrough(im *ServiceImport) bool {
 	for i := range p.depth {
 		if via := p.frames[i].importedBy; via != nil && (via == im || via.Export == im.Export && via.From == im.From && via.importer == im.importer) {
@@ -206,8 +209,8 @@ func (p *Publisher) passedThrough(im *ServiceImport) bool {
 	return false
 }
 
-// setSubject sets the service's subject, mapped by the exporter, and reports whether
-// the message goes anywhere.
+// setSubject sets n.Subject to the service's subject for the request m, and applies the exporting account's mappings
+// to it. It returns false if a mapping discards the request.
 func (im *ServiceImport) setSubject(n, m *Msg) bool {
 	switch {
 	case im.literal != nil:
@@ -219,13 +222,15 @@ func (im *ServiceImport) setSubject(n, m *Msg) bool {
 		n.Subject = m.Subject
 	}
 	if im.From.broker.Outgrows(m.Subject, n.Subject) {
-		return true // the caller drops it, before a mapping multiplies it again
+		// Skip the mappings, which could make the subject longer still. The caller drops the message.
+		return true
 	}
 	return n.applyMappings()
 }
 
-// setReply gives the request n a reply subject in the exporting account, from which responses are sent back to
-// the requester. Replies that acknowledge a stream's messages stay.
+// setReply gives the request n a generated reply subject in the exporting account, whose responses are forwarded to
+// the requester, and returns the subject's token. A JetStream ack subject is kept unchanged. The result is 0 in that
+// case, and if the request has no reply subject.
 func (im *ServiceImport) setReply(p *Publisher, n, m *Msg, ms *Measurement) (id token.Token) {
 	switch {
 	case len(m.Reply) == 0:
@@ -248,9 +253,10 @@ func (im *ServiceImport) setReply(p *Publisher, n, m *Msg, ms *Measurement) (id 
 	return id
 }
 
-// setHeader adds the requester's account to the header block. For a traced message it also disables
-// tracing or, if the export allows it, sets a destination through which other servers' traces come
-// back; it then returns that entry's token and trace counter. [T-43] [T-44]
+// setHeader gives n the headers and payload of m, plus a header that names the requester's account. If m is traced
+// and the export does not allow tracing, it disables tracing in n. If the export allows tracing, it sets a trace
+// destination from which other servers' traces are forwarded to the original destination, and returns the token and
+// trace counter of that response table entry. [T-43] [T-44]
 func (im *ServiceImport) setHeader(p *Publisher, n, m *Msg) (id token.Token, returns *trace.Returns) {
 	info := im.requesterInfo(p, n)
 	hdr := info.block
@@ -263,7 +269,8 @@ func (im *ServiceImport) setHeader(p *Publisher, n, m *Msg) (id token.Token, ret
 	} else if m.Trace != nil {
 		n.Trace = m.Trace
 		dest := cmp.Or(m.traceDest, m.Trace.Dest())
-		if dest != "" { // traces are published, not only exported [O-2]
+		// There is no destination if the trace is only exported as spans. [O-2]
+		if dest != "" {
 			t := im.From.responseTable()
 			returns = trace.NewReturns()
 			id = t.expect(p, im, []byte(dest), &responseExtras{returns: returns})
@@ -275,11 +282,11 @@ func (im *ServiceImport) setHeader(p *Publisher, n, m *Msg) (id token.Token, ret
 	return id, returns
 }
 
-// requesterInfo returns the value of the header: the requester, its round trip, and in a
-// chain of imports the account before. n is the request in the exporting account.
+// requesterInfo returns the request info header for n, the request in the exporting account. The header describes the
+// requester and its round-trip time. In a chain of imports it also names the account that forwarded the request.
 //
-// Only the requester's own account decides whether its users are shown, by the first
-// import of a chain. The server's own messages, such as traces, have no requester.
+// Only the requester's own account decides whether details of its users are shared, so the Share field of the first
+// import in a chain applies. The server's own messages, such as traces, have no requesting connection.
 func (im *ServiceImport) requesterInfo(p *Publisher, n *Msg) *infoCache {
 	k := infoKey{im: im, first: n.firstImport, account: n.request.Account}
 	if p.conn != nil && n.request.From == p.kind {
@@ -294,18 +301,19 @@ func (im *ServiceImport) requesterInfo(p *Publisher, n *Msg) *infoCache {
 	return c
 }
 
-// infoCache keeps a publisher's last header value: the next request mostly needs the same.
+// infoCache caches the request info header that a publisher built last, because its next request usually needs the
+// same one.
 type infoCache struct {
 	infoKey
 	text  string
-	block []byte // for a message that has no headers
+	block []byte // complete header block, for requests that have no other headers
 }
 
-// infoKey is what the value depends on.
+// infoKey is the set of inputs that determine a request info header.
 type infoKey struct {
 	im, first *ServiceImport
-	account   *Account // the requester's
-	conn      *Conn    // nil for a message of the server's own
+	account   *Account // the requester's account
+	conn      *Conn    // the requester; nil if the server itself sent the message
 	rtt       time.Duration
 }
 

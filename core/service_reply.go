@@ -14,12 +14,12 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// replyPrefix begins the reply subjects that a server generates for requests to services:
-// a token for the account on this server follows, and one for the request.
+// replyPrefix begins the reply subjects that a server generates for service requests. Two tokens follow it: the first
+// identifies the exporting account on this server, and the second identifies the request.
 const replyPrefix = protocol.ServiceReplyPrefix
 
-// responseTable returns the account's table of pending responses. The first call creates it, with one
-// subscription for all of them.
+// responseTable returns the account's table of pending responses. The first call creates the table and the wildcard
+// subscription that receives all responses.
 func (a *Account) responseTable() *responseTable {
 	if t := a.responses.Load(); t != nil {
 		return t
@@ -31,7 +31,8 @@ func (a *Account) responseTable() *responseTable {
 	}
 	prefix := append(a.replyToken.Append([]byte(replyPrefix)), '.')
 	t := &responseTable{account: a, prefix: prefix, lookupSubject: append(slices.Clone(prefix), '-'), began: time.Now()}
-	if _, err := a.Handle(string(t.prefix)+">", "", t.deliver); err != nil { // the subject is made here and valid
+	// The subject is generated and always valid, so an error is not expected.
+	if _, err := a.Handle(string(t.prefix)+">", "", t.deliver); err != nil {
 		a.broker.log.Errorf("Account %q: %v", a.name, err)
 	}
 	a.responses.Store(t)
@@ -49,8 +50,8 @@ func (a *Account) PendingResponses() int {
 	return t.pending
 }
 
-// AwaitsResponse reports whether reply is a subject that an import into the account has generated on
-// this server, and the request has been neither answered nor given up.
+// AwaitsResponse reports whether reply is a reply subject that this server generated for a request to one of the
+// account's services, and that request is still awaiting a response.
 func (a *Account) AwaitsResponse(reply []byte) bool {
 	t := a.responses.Load()
 	if t == nil || !bytes.HasPrefix(reply, t.prefix) {
@@ -75,9 +76,11 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 	id := t.tokenOf(m.Subject)
 	im, reply, more := t.lookup(p, id, m, n.subject[:0])
 	if im != nil {
-		// As a new message of the account it may go to any kind of connection.
+		// The response is published as the importing account's own message (KindAccount), so it may be sent to any
+		// kind of connection.
 		n.Account, n.From, n.imported = im.importer, KindAccount, true
-		// The requester chose the reply subject. Only a consumer's can be one of flow control.
+		// The requester chose the reply subject, so restrict the subjects that the response may reach. Flow control
+		// subjects are allowed for a response to a consumer, but not for the server's own output.
 		if n.intent = IntentFlowControl; m.intent == IntentOutput || m.intent == IntentAPIResponse {
 			n.intent = IntentOutput
 		}
@@ -100,10 +103,12 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 		more.measurement.finishWithResponse(p, m, delivered)
 	case more != nil && more.returns != nil:
 		if more.returns.Returned(m.Payload()) {
-			t.remove(id) // the last one [T-46]
+			// That was the last expected trace message. [T-46]
+			t.remove(id)
 		}
 	case !delivered && im.Export.Response != ResponseSingle:
-		t.remove(id) // nobody waits for the rest
+		// The requester is not receiving, so stop forwarding the remaining responses.
+		t.remove(id)
 	}
 	return delivered
 }
@@ -122,8 +127,8 @@ func (m *Msg) applyMappings() bool {
 	return !lost
 }
 
-// copyResponse sets n to the header and payload of a response m. Its trace ends here; a message that is only
-// traced ends too, and copyResponse returns false. [T-48]
+// copyResponse gives n the headers and payload of the response m. If m is traced, the trace ends at the import and n
+// has tracing disabled. copyResponse returns false if m is trace-only, in which case n must not be published. [T-48]
 func copyResponse(n, m *Msg) bool {
 	r := m.Trace
 	if r == nil {
@@ -135,10 +140,11 @@ func copyResponse(n, m *Msg) bool {
 	return !r.Only()
 }
 
-// responseLookupSubject returns the subject by which a response's receivers are looked up. Each response has its
-// own subject, but all have the same receivers, the response table and wildcard subscriptions, so one subject
-// for all of them means one entry in the match cache. That does not work while anybody subscribes to
-// individual responses, as some servers behind leafnodes do.
+// responseLookupSubject returns the subject with which to look up the subscribers of a message. For a service
+// response that is one fixed subject; any other subject is returned unchanged. Each response has its own subject, but
+// all have the same subscribers (the response table and wildcard subscriptions), so they can share one entry in the
+// match cache. The fixed subject is not used while anybody subscribes to individual responses, as some servers behind
+// leafnodes do.
 func (a *Account) responseLookupSubject(subject []byte) []byte {
 	t := a.responses.Load()
 	if t == nil || len(subject) != len(t.prefix)+token.Bytes || !bytes.HasPrefix(subject, t.prefix) || a.singleResponseSubs.Load() > 0 {
@@ -147,8 +153,8 @@ func (a *Account) responseLookupSubject(subject []byte) []byte {
 	return t.lookupSubject
 }
 
-// matchesSingleResponses reports whether a pattern names the token of a response, and so matches only some
-// responses of the account's services.
+// matchesSingleResponses reports whether pattern has a literal request token, and so matches an individual response
+// of the account's services rather than all of them.
 func (a *Account) matchesSingleResponses(pattern string) bool {
 	if pattern[0] != replyPrefix[0] && pattern[0] != '*' {
 		return false

@@ -7,13 +7,14 @@ import (
 	"time"
 )
 
-// alonePerHelper, divided by the number of possible helpers, is how long the owner works alone before another
-// helper starts. The more processors there are, the likelier one is idle; with two, the other one mostly runs
-// the receivers. Short work costs less than waking a goroutine for it.
+// alonePerHelper, divided by the number of other processors, is how long the owner of a sharedWork works before it
+// allows more helper goroutines. Short work costs less than waking a goroutine for it. The delay shrinks with more
+// processors because one of them is more likely to be idle; with only two, the other one is usually busy running the
+// receivers.
 const alonePerHelper = time.Millisecond
 
-// waitingPerHelper is how many items may be queued per helper. If no processor is idle, the owner processes
-// them itself at the end.
+// waitingPerHelper is the maximum number of queued items per helper. If no processor is idle to run the helpers, the
+// owner processes the queued items itself in Finish.
 const waitingPerHelper = 4
 
 // sharedWork is a batch of items that may be processed in any order. One goroutine, the owner, processes them,
@@ -21,11 +22,11 @@ const waitingPerHelper = 4
 type sharedWork[T any] struct {
 	do         func(T)
 	start      func(fn func())
-	help       func() // helpOut, bound once
+	help       func() // helpOut as a bound method, so that starting a helper allocates no closure
 	processors int
 
-	alone time.Time // when the owner last started a helper, or began the batch; zero before the first item
-	most  int       // the maximum number of helpers
+	alone time.Time // when the batch began or the helper limit was last raised; zero before the first item
+	most  int       // current limit on the number of helpers
 
 	// Guarded by mu, a leaf lock.
 	mu      sync.Mutex
@@ -33,8 +34,8 @@ type sharedWork[T any] struct {
 	helpers int
 }
 
-// newSharedWork returns a sharedWork that calls do for each item. start starts a helper goroutine; there are
-// fewer helpers than processors.
+// newSharedWork returns a sharedWork that calls do for each item, and calls start to start a helper goroutine. It
+// uses at most processors-1 helpers.
 func newSharedWork[T any](processors int, start func(fn func()), do func(T)) *sharedWork[T] {
 	w := &sharedWork[T]{do: do, start: start, processors: processors}
 	w.help = w.helpOut
@@ -91,7 +92,8 @@ func (w *sharedWork[T]) Finish() {
 	w.alone, w.most = time.Time{}, 0
 }
 
-// take returns a queued item. If there is none, it subtracts leaving from the number of running helpers.
+// take removes and returns a queued item. If there is none, it subtracts leaving from the number of running helpers:
+// a helper passes 1, because it then exits, and the owner passes 0.
 func (w *sharedWork[T]) take(leaving int) (item T, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

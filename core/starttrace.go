@@ -13,11 +13,11 @@ import (
 type TraceRules struct {
 	// Account is the message's account as the sender named it, for the log.
 	Account string
-	// Sampled decides at random whether an external traceparent is followed, at a rate
-	// in percent. Nil if the server where the message entered has decided. [T-11]
+	// Sampled decides at random, with the given probability in percent, whether a message with an external
+	// traceparent is traced. It is nil if the server that first received the message has already decided. [T-11]
 	Sampled func(percent int) bool
-	// MayTrace reports whether the sender could itself publish to a destination;
-	// nil for a sender that may publish anything. [T-14]
+	// MayTrace reports whether the sender itself may publish to the trace destination. It is nil if the sender may
+	// publish to any subject. [T-14]
 	MayTrace func(dest string) bool
 }
 
@@ -48,12 +48,14 @@ func (c *Conn) StartTrace(m *Msg, rules TraceRules) (process bool) {
 		}
 		h.Dest = t.Dest
 	}
-	if h.Dest != "" || !h.External { // else nothing is published [O-2]
+	// Check the destination, unless the trace is only exported as spans and so has none. [O-2]
+	if h.Dest != "" || !h.External {
 		if most := c.broker.MaxSubject(); len(h.Dest) > most || !subject.ValidLiteral(h.Dest) {
 			log.Errorf("%s - %s", c, trace.LogInvalidDest(h.Dest[:min(len(h.Dest), most)]))
 			return !h.Only
 		}
-		// A trace must not go to another cluster as a reply: a client could forge a response that way. [T-15]
+		// The destination must not be a gateway reply subject, because a client could use that to forge a response in
+		// another cluster. [T-15]
 		if rules.MayTrace != nil && !rules.MayTrace(h.Dest) || protocol.ForGateways(h.Dest) {
 			log.Errorf("%s - %s", c, trace.LogPublishViolation(h.Dest))
 			if !h.Only {
@@ -80,8 +82,8 @@ func (c *Conn) NewRecorder(h trace.Headers, acc *Account, subj []byte, size int)
 	return trace.NewRecorder(h, in, size, time.Now())
 }
 
-// disableTrace puts the sentinel in the header block, where every server on the
-// message's way sees it. [T-5]
+// disableTrace sets the message's trace destination header to trace.DestDisabled, so that no server on the message's
+// path traces it. [T-5]
 func (m *Msg) disableTrace() {
 	m.ReplaceHeader(protocol.AppendWithHeader(nil, m.Header(), trace.DestHeader, trace.DestDisabled))
 }

@@ -30,11 +30,11 @@ func (t *atomicTraffic) add(d Traffic) {
 
 func (t *atomicTraffic) load() Traffic { return Traffic{t.msgs.Load(), t.bytes.Load()} }
 
-// flow counts both directions, seen from this server.
+// flow counts the traffic that this server has received (in) and sent (out).
 type flow struct{ in, out atomicTraffic }
 
-// batchStats gathers what one publisher did in an account since its batch began,
-// so that a batch costs a few atomic operations and not one per message.
+// batchStats accumulates one publisher's traffic in one account during a batch, so that the shared counters need a
+// few atomic operations per batch rather than per message.
 type batchStats struct {
 	in     Traffic             // received by this publisher
 	out    Traffic             // delivered to anybody

@@ -6,23 +6,22 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// StreamImport lets the users of one account subscribe to messages of another.
-// Immutable.
+// StreamImport lets the users of one account subscribe to messages of another. It is immutable.
 //
-// It costs nothing until somebody subscribes: then a shadow of the subscription is
-// added to the exporting account, where publishers find it like any other.
+// An import costs nothing until somebody subscribes. Then a copy of the subscription, called a shadow, is added to
+// the exporting account, where publishers match it like any other subscription.
 type StreamImport struct {
-	From       *Account // the exporter
-	Subject    string   // in the exporting account
-	Local      string   // pattern in the importing account
+	From       *Account // the exporting account
+	Subject    string   // the subject in the exporting account
+	Local      string   // the subject in the importing account
 	AllowTrace bool     // tracing may continue in the importing account [T-49]
 
 	toLocal  *subject.Transform // nil when both subjects are the same
 	toRemote *subject.Transform
 }
 
-// NewStreamImport makes the import of a subject under a local one; an empty
-// local subject means the same.
+// NewStreamImport returns an import of the messages that the account from exports on subj. The messages appear on the
+// subject local in the importing account, or on subj if local is empty.
 func NewStreamImport(from *Account, subj, local string, allowTrace bool) (*StreamImport, error) {
 	im := &StreamImport{From: from, Subject: subj, Local: subj, AllowTrace: allowTrace}
 	if local == "" || local == subj {
@@ -40,8 +39,8 @@ func NewStreamImport(from *Account, subj, local string, allowTrace bool) (*Strea
 	return im, nil
 }
 
-// remote returns the exporter's subject that a local subscription matches, false if it
-// matches none.
+// remote translates the subject of a subscription in the importing account to the corresponding subject in the
+// exporting account. It returns false if the subscription does not overlap the import.
 func (im *StreamImport) remote(local string) (string, bool) {
 	common, ok := subject.Intersect(local, im.Local)
 	if !ok || im.toRemote == nil {
@@ -50,7 +49,7 @@ func (im *StreamImport) remote(local string) (string, bool) {
 	return im.toRemote.Apply(common)
 }
 
-// SetStreamImports replaces what the account imports. Live subscriptions follow.
+// SetStreamImports replaces the account's stream imports, and updates the existing subscriptions to match.
 func (a *Account) SetStreamImports(list []*StreamImport) {
 	a.streamImports.Store(&list)
 	for _, c := range a.Conns() {
@@ -64,7 +63,7 @@ func (a *Account) SetStreamImports(list []*StreamImport) {
 	}
 }
 
-// HandleImporting is Handle for what the account imports as well.
+// HandleImporting is like Handle, but the handler also receives matching messages from the account's stream imports.
 func (a *Account) HandleImporting(subject, queue string, h MsgHandler) (*Subscription, error) {
 	s, err := a.Handle(subject, queue, h)
 	if err != nil {
@@ -80,7 +79,7 @@ func (a *Account) HandleImporting(subject, queue string, h MsgHandler) (*Subscri
 	return s, nil
 }
 
-// removeHandlerShadows removes the shadows of a handler from other accounts.
+// removeHandlerShadows removes the shadow subscriptions of the internal subscription s from the exporting accounts.
 func (a *Account) removeHandlerShadows(s *Subscription) {
 	a.handlersMu.Lock()
 	defer a.handlersMu.Unlock()
@@ -88,7 +87,8 @@ func (a *Account) removeHandlerShadows(s *Subscription) {
 	s.removeShadows()
 }
 
-// addHandlerShadows adds shadows of a handler to the accounts that its own imports from.
+// addHandlerShadows adds a shadow of the internal subscription s to the exporting account of each stream import that
+// overlaps s.
 func (a *Account) addHandlerShadows(s *Subscription) {
 	for _, im := range a.StreamImports() {
 		remote, ok := im.remote(s.subject)
@@ -106,8 +106,8 @@ func (a *Account) addHandlerShadows(s *Subscription) {
 	}
 }
 
-// handle passes an imported message, under its local subject, to the handler that a shadow stands for. Its
-// trace continues only if the import allows it. [T-49]
+// handle is the MsgHandler of a shadow subscription. It passes the imported message, with its local subject, to the
+// handler of the original subscription. The message's trace continues only if the import allows tracing. [T-49]
 func (im *StreamImport) handle(p *Publisher, shadow *Subscription, m *Msg) (delivered bool) {
 	if m.imported {
 		return false
@@ -135,7 +135,7 @@ func (im *StreamImport) handle(p *Publisher, shadow *Subscription, m *Msg) (deli
 	return delivered
 }
 
-// StreamImports returns what the account imports.
+// StreamImports returns the account's stream imports.
 func (a *Account) StreamImports() []*StreamImport {
 	if l := a.streamImports.Load(); l != nil {
 		return *l
@@ -143,8 +143,8 @@ func (a *Account) StreamImports() []*StreamImport {
 	return nil
 }
 
-// addShadowsLocked adds shadows of a subscription to the accounts that its own
-// imports from. The connection's lock is held, no account's is.
+// addShadowsLocked adds a shadow of the subscription s to the exporting account of each stream import that overlaps
+// s. The caller must hold c.mu, and must not hold any account's lock.
 func (c *Conn) addShadowsLocked(s *Subscription) {
 	for _, im := range s.acc.StreamImports() {
 		remote, ok := im.remote(s.subject)
@@ -162,7 +162,7 @@ func (c *Conn) addShadowsLocked(s *Subscription) {
 	}
 }
 
-// removeShadows removes them again.
+// removeShadows removes the shadow subscriptions of s from the exporting accounts.
 func (s *Subscription) removeShadows() {
 	for _, shadow := range s.shadows {
 		shadow.closed.Store(true)
@@ -171,7 +171,8 @@ func (s *Subscription) removeShadows() {
 	s.shadows = nil
 }
 
-// renewShadows follows a change of the account's imports.
+// renewShadows recreates the shadows of the connection's subscriptions after the account's stream imports have
+// changed.
 func (c *Conn) renewShadows() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -6,17 +6,16 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// ackPrefix begins the replies of a stream's messages, which have ackDots dots or
-// more. Between servers "@" and the stored subject follow: such a message
-// travels under the consumer's deliver subject, and shows the stored one to
-// clients.
+// ackPrefix begins the reply subject of a message that a JetStream consumer delivers. Such a reply subject has at
+// least ackDots dots. Between servers, the message is routed by the consumer's deliver subject, so "@" and the stored
+// subject, which clients must see, are appended to the reply subject.
 const (
 	ackPrefix = protocol.AckPrefix
 	ackDots   = 8
 )
 
-// SetReply sets the reply subject of a message that came by a link, and Deliver if it has
-// a stored subject in it.
+// SetReply sets the reply subject of a message that arrived over a link. If reply is a JetStream ack subject followed
+// by "@" and a stored subject, the stored subject is split off into m.Deliver.
 func (m *Msg) SetReply(reply []byte) {
 	m.Reply = reply
 	if len(reply) == 0 || reply[0] != ackPrefix[0] && reply[0] != protocol.GatewayReplyPrefix[0] {
@@ -33,8 +32,8 @@ func (m *Msg) SetReply(reply []byte) {
 	m.Reply, m.Deliver = reply[:len(reply)-len(own)+at], own[at+1:]
 }
 
-// deliverSubjectAt returns the index of the "@" between ack subject and stored subject, -1 if
-// there is none: names of streams and consumers may have an "@" too.
+// deliverSubjectAt returns the index of the "@" that separates the ack subject from the stored subject, or -1 if
+// there is none. It skips the first ackDots tokens, because stream and consumer names may contain "@" too.
 func deliverSubjectAt(reply []byte) int {
 	dots := 0
 	for i, c := range reply {
@@ -48,7 +47,8 @@ func deliverSubjectAt(reply []byte) int {
 	return -1
 }
 
-// replyWithDeliver returns the reply subject of a stream's message on a link: SetReply reads it.
+// replyWithDeliver returns reply + "@" + deliver, the form in which the reply subject of a JetStream delivery is sent
+// over a link. SetReply splits it again.
 func (p *Publisher) replyWithDeliver(reply, deliver []byte) []byte {
 	if len(reply) == 0 {
 		return nil

@@ -9,17 +9,17 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Streams knows the subjects of all clustered streams, wherever their leaders are. Its methods run on
-// publishers' goroutines: they must not block, and must not allocate for each message.
+// Streams maps subjects to the streams of a JetStream cluster, including streams whose leader is on another server.
+// Its methods are called on publishers' goroutines, so they must not block, and must not allocate for each message.
 type Streams interface {
-	// Find returns the name of the stream that has a subject, "" if none has.
+	// Find returns the name of the stream that captures subject, or "" if there is none.
 	Find(acc *Account, subject []byte) string
-	// Forwarded counts size bytes that were sent to other servers. It returns what their publisher has
-	// to wait for, nil for nothing.
+	// Forwarded records that a message of size bytes on subject was forwarded to other servers. It returns a Throttle
+	// that the publisher has to wait for, or nil if the publisher may continue.
 	Forwarded(acc *Account, subject []byte, size int) Throttle
 }
 
-// SetStreams sets the clustered streams, nil for none.
+// SetStreams sets the index of clustered streams; nil removes it.
 func (b *Broker) SetStreams(s Streams) {
 	if s == nil {
 		b.streams.Store(nil)
@@ -28,7 +28,7 @@ func (b *Broker) SetStreams(s Streams) {
 	b.streams.Store(&s)
 }
 
-// FindStream returns the name of the clustered stream that has a subject, "" if none has.
+// FindStream returns the name of the clustered stream that captures subject, or "" if there is none.
 func (b *Broker) FindStream(acc *Account, subject []byte) string {
 	if s := b.streams.Load(); s != nil {
 		return (*s).Find(acc, subject)
@@ -36,9 +36,10 @@ func (b *Broker) FindStream(acc *Account, subject []byte) string {
 	return ""
 }
 
-// findLeaderless returns the stream that should have taken a message which reached nobody, "" for
-// none. Only the server where the message enters the system can tell: what comes by a route or a
-// gateway may have reached the leader by another one.
+// findLeaderless is called for a message that had no receiver. It returns the name of the clustered stream whose
+// leader should have received the message, or "" if there is none. It also returns "" for a message from a route or
+// gateway, because another copy of that message may have reached the leader; only the server that first received a
+// message can tell.
 func (p *Publisher) findLeaderless(from Kind, acc *Account, subject []byte) string {
 	if !entersSystem(from) {
 		return ""
@@ -46,12 +47,12 @@ func (p *Publisher) findLeaderless(from Kind, acc *Account, subject []byte) stri
 	return p.broker.FindStream(acc, subject)
 }
 
-// entersSystem reports whether a connection of this kind brings messages that no other server of the
-// system has seen. Such a connection has one account, and carries no replication.
+// entersSystem reports whether k is a client or leafnode connection, through which messages first enter the cluster
+// or supercluster. Such a connection belongs to one account and carries no replication traffic.
 func entersSystem(k Kind) bool { return k.IsClient() || k.IsLeafnode() }
 
-// dropLeaderless counts and traces a message without any receiver if a stream has its subject, and
-// reports whether one has.
+// dropLeaderless checks whether a clustered stream captures the subject of m, a message that had no receiver. If so,
+// it counts and traces m as dropped because the stream has no leader, and returns true.
 func (p *Publisher) dropLeaderless(m *Msg) bool {
 	stream := p.findLeaderless(m.From, m.Account, m.Subject)
 	if stream == "" {
@@ -74,7 +75,8 @@ func (p *Publisher) dropLeaderless(m *Msg) bool {
 	return true
 }
 
-// dropRepeats counts the messages after the first of a burst that has no receiver.
+// dropRepeats counts the messages of a burst that has no receivers as dropped. The burst's first message was
+// published individually and is not counted here.
 func (p *Publisher) dropRepeats() {
 	b := &p.burst
 	if p.findLeaderless(p.kind, b.account.acc, b.subject) != "" {

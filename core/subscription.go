@@ -12,30 +12,32 @@ import (
 type Subscription struct {
 	// Immutable after construction.
 	acc     *Account
-	conn    *Conn      // the holder; nil for an internal subscription
-	handler MsgHandler // internal subscriptions
+	conn    *Conn      // the subscriber; nil for an internal subscription
+	handler MsgHandler // set only for an internal subscription
 	subject string
 	queue   string // group name; empty for a plain subscription
-	sid     string // the holder's own name for it
+	sid     string // the subscriber's id for the subscription
 	created int64  // unix nanoseconds
-	origin  string // leafnode cluster that holds the interest of another server
-	// Set in the shadow that a stream import adds to the exporting account: the
-	// subscription that it stands for, and the import.
+	origin  string // for a remote subscription, the leafnode cluster that it comes from
+	// These two fields are set only in a shadow, the copy of a subscription that a stream import adds to the
+	// exporting account. They point to the original subscription and to the import.
 	original *Subscription
 	imported *StreamImport
-	private  bool // not announced to other servers, except leafnodes: a service import
+	private  bool // announced only to leafnodes, as the subscription of a service import is
 
-	// filtered is true when the holder's permissions deny some subject that
-	// this subscription matches, so each message has to be checked. [P-19]
+	// filtered is true if the subscriber's permissions deny some subject that this subscription matches, so that each
+	// message has to be checked. [P-19]
 	filtered atomic.Bool
 	closed   atomic.Bool
 	// weight is how many members a remote server has in the queue group.
 	weight atomic.Int32
 
-	// Guarded by the connection's mu, or for a handler by the account's handlersMu.
+	// shadows are the copies of this subscription in the accounts that it imports from. The field is guarded by the
+	// connection's mu or, for an internal subscription, by the account's handlersMu.
 	shadows []*Subscription
 
-	// Guarded by the connection's Outbound.mu. A shadow uses those of its original.
+	// The delivery count and its maximum are guarded by the connection's Outbound.mu. Deliveries to a shadow are
+	// counted in its original subscription.
 	delivered uint64
 	max       uint64 // 0 means unlimited [P-14]
 }
@@ -52,7 +54,8 @@ func newSubscription(acc *Account, c *Conn, subject, queue, sid []byte, now int6
 	text := b.String()
 	n, q := len(subject), len(subject)+len(queue)
 	s := &Subscription{acc: acc, conn: c, subject: text[:n], queue: text[n:q], sid: text[q:], created: now}
-	// A user who subscribes to another server's loop subject would make it close its leafnode link.
+	// Local subscriptions to loop detection subjects are private. Otherwise a user could subscribe to another
+	// server's loop detection subject, and make that server close its leafnode connection.
 	s.private = strings.HasPrefix(s.subject, protocol.LoopPrefix) && (c == nil || !c.Kind().IsLink())
 	s.weight.Store(1)
 	return s
@@ -64,11 +67,11 @@ func (s *Subscription) Subject() string { return s.subject }
 // Queue returns the queue group's name, empty for a plain subscription.
 func (s *Subscription) Queue() string { return s.queue }
 
-// Private reports whether the subscription is kept from other servers.
+// Private reports whether the subscription must not be announced to routes and gateways.
 func (s *Subscription) Private() bool { return s.private }
 
-// Origin returns the leafnode cluster that holds the interest of another server, empty if there is none or it
-// has no name.
+// Origin returns the name of the leafnode cluster that a remote subscription comes from. It returns "" if the
+// subscription does not come from a leafnode, or if the leafnode has no cluster name.
 func (s *Subscription) Origin() string {
 	if s.origin == NoOrigin {
 		return ""
@@ -76,21 +79,21 @@ func (s *Subscription) Origin() string {
 	return s.origin
 }
 
-// Weight returns the number of a queue group's members that the subscription stands
-// for, 1 for any other.
+// Weight returns the number of queue group members that a remote queue subscription represents. It returns 1 for all
+// other subscriptions.
 func (s *Subscription) Weight() int32 { return s.weight.Load() }
 
-// SID returns the holder's name for the subscription.
+// SID returns the subscriber's id for the subscription.
 func (s *Subscription) SID() string { return s.sid }
 
 // Account returns the account whose messages are subscribed to.
 func (s *Subscription) Account() *Account { return s.acc }
 
-// Conn returns the connection that holds the subscription, nil for this server's own.
+// Conn returns the subscriber's connection, or nil for an internal subscription.
 func (s *Subscription) Conn() *Conn { return s.conn }
 
-// Counts returns the number of messages delivered, and the maximum after which the
-// subscription ends, 0 for none.
+// Counts returns the number of messages delivered to the subscription, and its auto-unsubscribe maximum, which is 0
+// if there is none.
 func (s *Subscription) Counts() (delivered, max uint64) {
 	if s.conn == nil {
 		return 0, 0
@@ -100,8 +103,8 @@ func (s *Subscription) Counts() (delivered, max uint64) {
 	return s.delivered, s.max
 }
 
-// setMax sets the number of deliveries after which the subscription ends, counted
-// from its beginning, and reports whether it is reached already. [P-14]
+// setMax sets the auto-unsubscribe maximum, which counts all deliveries since the subscription was created. It
+// reports whether that maximum has already been reached. [P-14]
 func (s *Subscription) setMax(max uint64) (reached bool) {
 	s.conn.outbound.mu.Lock()
 	defer s.conn.outbound.mu.Unlock()
@@ -116,8 +119,8 @@ func (s *Subscription) setMax(max uint64) (reached bool) {
 // connection's outbound lock is held.
 func (s *Subscription) exhaustedLocked() bool { return s.max != 0 && s.delivered >= s.max }
 
-// countingSubscription returns the subscription that counts the deliveries: for a shadow
-// its original.
+// countingSubscription returns the subscription in which deliveries to s are counted: the original if s is a stream
+// import's shadow, and otherwise s itself.
 func (s *Subscription) countingSubscription() *Subscription {
 	if s.original != nil {
 		return s.original
@@ -125,8 +128,8 @@ func (s *Subscription) countingSubscription() *Subscription {
 	return s
 }
 
-// behindLeafnode reports whether a queue member is behind a leafnode: it is chosen
-// when no other can be. [P-18]
+// behindLeafnode reports whether the subscriber is reached through a leafnode connection. Such a queue group member
+// is chosen only if no other member is available. [P-18]
 func (s *Subscription) behindLeafnode() bool {
 	return s.origin != "" || s.conn != nil && leafnodeKinds&(1<<s.conn.Kind()) != 0
 }

@@ -10,24 +10,24 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// linkTarget is one link that a message goes to: once, whatever number of
-// subscriptions the other server holds. It names the queue groups of which a
-// member there gets it. [R-32] [R-34]
+// linkTarget is a link that the current message will be sent over. The message is sent once, however many matching
+// subscriptions the other server has. The field queues names the queue groups for which the other server must deliver
+// the message to a member. [R-32] [R-34]
 type linkTarget struct {
 	conn      *Conn
 	renamedBy *StreamImport // the import that changes the subject; nil if none does
-	untraced  bool          // the message goes there by imports only, all without AllowTrace
+	untraced  bool          // the link matched only through stream imports that do not allow tracing
 	reply     []byte        // replaces the message's reply subject, unless nil
 	queues    [][]byte
 }
 
-// isSender reports whether m came by the link c, to which it does not go back. A message
-// that this server publishes on the link's read loop, such as a trace, may.
+// isSender reports whether m arrived over the link c, and so must not be sent back over it. It is false for a message
+// that this server itself publishes on the link's read loop, such as a trace.
 func (p *Publisher) isSender(c *Conn, m *Msg) bool { return c == p.conn && m.From == p.kind }
 
-// mayForward reports whether m may go to the link that holds a subscription: not back to where it
-// came from, nor to another leafnode of that cluster. A spoke is not sent messages from routes,
-// except replies to its hub's requests. [L-10] [L-11]
+// mayForward reports whether m may be sent over the link that sub belongs to. A message is not sent back over the
+// link that it arrived on, nor to the leafnode cluster that it came from. A spoke does not send messages from routes
+// to its hub, except responses to the hub's service requests. [L-10] [L-11]
 func (p *Publisher) mayForward(sub *Subscription, m *Msg) bool {
 	c := sub.conn
 	if p.isSender(c, m) || len(m.Origin) > 0 && sub.imported == nil && sub.origin == string(m.Origin) {
@@ -42,9 +42,9 @@ func (p *Publisher) mayForward(sub *Subscription, m *Msg) bool {
 	return mayReach(m.From, c.Kind()) || alwaysGetReplies&(1<<c.Kind()) != 0 && len(m.Subject) > len(replyPrefix) && string(m.Subject[:len(replyPrefix)]) == replyPrefix
 }
 
-// returnsToHub reports whether m came from the hub that holds a subscription, and would go back
-// only because of an import here: the hub handles imports between its own accounts itself. An
-// unnamed hub matches any hub. [leafnode.md 7.4]
+// returnsToHub reports whether m came from the same hub as sub, and matches sub only because of an import on this
+// server. Such a message is not sent back, because the hub applies the imports between its own accounts itself. A hub
+// without a cluster name counts as the same as any hub. [leafnode.md 7.4]
 func (p *Publisher) returnsToHub(sub *Subscription, m *Msg) bool {
 	if sub.imported == nil && !m.imported {
 		return false
@@ -53,8 +53,8 @@ func (p *Publisher) returnsToHub(sub *Subscription, m *Msg) bool {
 	return from == "" || to == "" || from == to
 }
 
-// addLinkTarget adds the link that holds a subscription to the message's targets, which
-// begin at first: for a member of a queue group if one is named.
+// addLinkTarget adds the link of sub to the message's targets, p.links[first:]. If queue is not empty, that queue
+// group is added to the target.
 func (p *Publisher) addLinkTarget(first int, m *Msg, sub *Subscription, queue string) {
 	im := sub.imported
 	closed := im != nil && !im.AllowTrace
@@ -67,8 +67,8 @@ func (p *Publisher) addLinkTarget(first int, m *Msg, sub *Subscription, queue st
 	}
 }
 
-// linkTargetOf finds the target of a link, and adds it with no groups if there is none.
-// Imports that give the message the same subject share a target.
+// linkTargetOf returns the target for the link c among p.links[first:], adding one without queue groups if there is
+// none. Matches through different imports share a target if the imports give the message the same subject.
 func (p *Publisher) linkTargetOf(first int, m *Msg, c *Conn, renamed *StreamImport, closed bool) *linkTarget {
 	for i := first; i < len(p.links); i++ {
 		if t := &p.links[i]; t.conn == c && (t.renamedBy == renamed || p.sameLocalSubject(t.renamedBy, renamed, m.Subject)) {
@@ -81,11 +81,12 @@ func (p *Publisher) linkTargetOf(first int, m *Msg, c *Conn, renamed *StreamImpo
 	return t
 }
 
-// newLinkTarget adds a link with no groups.
+// newLinkTarget appends a target for the link c, without queue groups, to p.links.
 func (p *Publisher) newLinkTarget(c *Conn) *linkTarget {
 	n := len(p.links)
 	if n < cap(p.links) {
-		p.links = p.links[:n+1] // with the list of groups that it had
+		// Reslice instead of appending, to reuse the memory of the previous element's queue list.
+		p.links = p.links[:n+1]
 	} else {
 		p.links = append(p.links, linkTarget{})
 	}
@@ -94,16 +95,16 @@ func (p *Publisher) newLinkTarget(c *Conn) *linkTarget {
 	return t
 }
 
-// addGatewayTargets adds the other clusters that a message goes to; served are the queue
-// groups that got it here.
+// addGatewayTargets adds the gateways that m has to be sent over to p.links. The parameter served names the queue
+// groups that have already received m in this cluster.
 func (p *Publisher) addGatewayTargets(m *Msg, served []string) {
 	if g := p.broker.gateways; g != nil && (offeredToGateways&(1<<m.From) != 0 || m.ToGateways) {
 		g.AddTargets(p, m, served)
 	}
 }
 
-// AddTarget adds a link to the targets of the current message, for members of the queue
-// groups named. reply replaces its reply subject, unless nil. For [Gateways].
+// AddTarget adds the link c to the targets of the current message, for delivery to the named queue groups. If reply
+// is not nil, it replaces the message's reply subject on that link. Implementations of [Gateways] call AddTarget.
 func (p *Publisher) AddTarget(c *Conn, reply []byte, queues []string) {
 	t := p.newLinkTarget(c)
 	t.reply = reply
@@ -112,7 +113,7 @@ func (p *Publisher) AddTarget(c *Conn, reply []byte, queues []string) {
 	}
 }
 
-// addQueue adds a queue group, and reuses the memory of an earlier one.
+// addQueue adds a queue group name to the target, reusing the memory of a previous name if possible.
 func (t *linkTarget) addQueue(name string) {
 	n := len(t.queues)
 	if n == cap(t.queues) {
@@ -122,7 +123,8 @@ func (t *linkTarget) addQueue(name string) {
 	t.queues[n] = append(t.queues[n][:0], name...)
 }
 
-// sameLocalSubject reports whether two imports map a subject to the same one; nil keeps it.
+// sameLocalSubject reports whether the imports a and b translate subject to the same local subject. A nil import
+// leaves the subject unchanged.
 func (p *Publisher) sameLocalSubject(a, b *StreamImport, subject []byte) bool {
 	both := a.appendLocal(p.subjectScratch[:0], subject)
 	n := len(both)
@@ -131,7 +133,8 @@ func (p *Publisher) sameLocalSubject(a, b *StreamImport, subject []byte) bool {
 	return bytes.Equal(both[:n], both[n:])
 }
 
-// appendLocal appends the local subject that an import gives a subject; nil keeps it.
+// appendLocal appends subject to dst, translated to the importing account. If im is nil, the subject is appended
+// unchanged.
 func (im *StreamImport) appendLocal(dst, subject []byte) []byte {
 	if im == nil {
 		return append(dst, subject...)
@@ -139,7 +142,8 @@ func (im *StreamImport) appendLocal(dst, subject []byte) []byte {
 	return im.toLocal.Append(dst, subject)
 }
 
-// sendToLinks sends m to its links and reports whether any took it.
+// sendToLinks sends m to the targets p.links[first:] and removes them. It reports whether any link accepted the
+// message.
 func (p *Publisher) sendToLinks(first int, m *Msg) (delivered bool) {
 	for i := first; i < len(p.links); i++ {
 		t := &p.links[i]
@@ -152,8 +156,9 @@ func (p *Publisher) sendToLinks(first int, m *Msg) (delivered bool) {
 		} else {
 			refused = p.sendTraced(t, m)
 		}
-		// A consumer's message that is too large counts as lost on the way: it is redelivered up to
-		// max_deliver, and does not hold up those behind it.
+		// A JetStream delivery that is too large for the link is reported as delivered, as if it had been lost in
+		// transit. The consumer then redelivers it up to max_deliver times, and it does not block the messages after
+		// it.
 		delivered = delivered || refused == "" || refused == trace.NotDeliveredTooLarge && len(m.Deliver) > 0
 		if refused != "" {
 			p.dropRefused(m, refused, t.conn)
@@ -163,7 +168,7 @@ func (p *Publisher) sendToLinks(first int, m *Msg) (delivered bool) {
 	return delivered
 }
 
-// forgetLinks removes the links from first on. The memory of their lists stays.
+// forgetLinks removes the targets p.links[first:], but keeps the memory of their queue lists for reuse.
 func (p *Publisher) forgetLinks(first int) {
 	for i := first; i < len(p.links); i++ {
 		p.links[i] = linkTarget{queues: p.links[i].queues}
@@ -171,9 +176,9 @@ func (p *Publisher) forgetLinks(first int) {
 	p.links = p.links[:first]
 }
 
-// sendToTarget sends one copy. If the other server has another name for the account, that name
-// replaces the requester's account in the header. It returns "", or a trace.NotDelivered reason.
-// [L-30] [T-31]
+// sendToTarget sends m over the link of t. If the other server uses a different name for the account, that name
+// replaces the requester's account in the request info header. It returns "", or a trace.NotDelivered reason. [L-30]
+// [T-31]
 func (p *Publisher) sendToTarget(t *linkTarget, m *Msg) string {
 	if t.conn.remoteAccount == "" || m.HdrLen == 0 {
 		return p.sendToLink(t, m)
@@ -191,8 +196,8 @@ func (p *Publisher) sendToTarget(t *linkTarget, m *Msg) string {
 	return failed
 }
 
-// pushCopy pushes a copy of m that has no header block and payload yet; nil when the
-// stack is full.
+// pushCopy pushes a frame with m's subjects and routing fields, but without a header block or payload. It returns nil
+// if the stack is full.
 func (p *Publisher) pushCopy(m *Msg) *Msg {
 	n := p.Push()
 	if n != nil {
@@ -202,8 +207,8 @@ func (p *Publisher) pushCopy(m *Msg) *Msg {
 	return n
 }
 
-// pushWithHeader pushes a copy of m with a header for one link; nil when the stack is
-// full.
+// pushWithHeader pushes a copy of m in which the named header is set to value, for sending over one link. It returns
+// nil if the stack is full.
 func (p *Publisher) pushWithHeader(m *Msg, name, value string) *Msg {
 	n := p.pushCopy(m)
 	if n == nil {
@@ -214,11 +219,12 @@ func (p *Publisher) pushWithHeader(m *Msg, name, value string) *Msg {
 	return n
 }
 
-// accountKey begins the requester's account in the value of the header. Inside a JSON string its quotes would
-// have backslashes before them.
+// accountKey precedes the requester's account name in the JSON of a request info header. It cannot match inside a
+// JSON string, where its quotes would be escaped.
 var accountKey = []byte(`"acc":"`)
 
-// replaceRequester puts a quoted name in the place of the requester's account.
+// replaceRequester returns the request info JSON with the requester's account replaced by the given name, which must
+// already be quoted. It returns false if info names no account.
 func replaceRequester(info []byte, quoted string) (string, bool) {
 	before, rest, ok := bytes.Cut(info, accountKey)
 	if !ok {
@@ -235,7 +241,8 @@ func replaceRequester(info []byte, quoted string) (string, bool) {
 	return "", false
 }
 
-// sendToLink queues one copy for a link.
+// sendToLink checks m against the link's permissions and size limits, and queues it. It returns "", or a
+// trace.NotDelivered reason.
 func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 	c, subject := t.conn, p.localSubject(t.renamedBy, m.Subject)
 	if reason := c.sendDenied(subject, ""); reason != "" {
@@ -262,7 +269,8 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 		return reason
 	}
 	if cut {
-		p.dropRefused(m, trace.NotDeliveredControlLine, c) // for the groups that are left out
+		// Count a drop for the queue groups that did not fit into the control line.
+		p.dropRefused(m, trace.NotDeliveredControlLine, c)
 	}
 	return p.queueForLink(c, line, m)
 }
@@ -277,7 +285,8 @@ func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string
 	wire := m.Wire
 	o := &c.outbound
 	o.mu.Lock()
-	if int64(len(wire))/linkPendingFactor >= o.maxPending { // by itself it would close the link as slow
+	// Refuse a message so large that it alone would get the link closed as a slow consumer.
+	if int64(len(wire))/linkPendingFactor >= o.maxPending {
 		o.mu.Unlock()
 		return trace.NotDeliveredTooLarge
 	}
@@ -290,7 +299,8 @@ func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string
 	if permission != nil {
 		c.replies.Allow(PlainReply(reply), permission)
 	}
-	if m.HdrLen > 0 && o.flags&outHeaders == 0 { // [R-36]
+	// Strip the headers if the other server does not support them. [R-36]
+	if m.HdrLen > 0 && o.flags&outHeaders == 0 {
 		wire = wire[m.HdrLen:]
 		p.textScratch = appendInt(p.textScratch[:0], len(wire)-len(crlf))
 		line.HdrText, line.SizeText = nil, p.textScratch
@@ -317,9 +327,9 @@ func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string
 	return ""
 }
 
-// sendTraced sends a traced message with the number of its hop, unless it is
-// only to be traced and the other server cannot. It returns what sendToTarget does. [T-28]
-// [T-33]
+// sendTraced sends a traced message over a link, with a header that gives its hop number, and records the egress in
+// the trace. A trace-only message is not sent if the other server does not support tracing. The result is as for
+// sendToTarget. [T-28] [T-33]
 func (p *Publisher) sendTraced(t *linkTarget, m *Msg) string {
 	r, c := m.Trace, t.conn
 	if t.untraced {
@@ -345,7 +355,9 @@ func (p *Publisher) sendTraced(t *linkTarget, m *Msg) string {
 	if n == nil {
 		return trace.NotDeliveredClientClosed
 	}
-	if !r.Only() && !c.acceptsPayload(n.Size()) && c.acceptsPayload(m.Size()) { // tracing must not lose a message [T-58]
+	// If only the added trace headers make the message too large, send it untraced: tracing must not lose a message.
+	// [T-58]
+	if !r.Only() && !c.acceptsPayload(n.Size()) && c.acceptsPayload(m.Size()) {
 		n.setWire(withoutTraceHeaders(m.Header()), m.Payload())
 		e.Error = trace.DeliveredUntraced
 	}
@@ -358,8 +370,8 @@ func (p *Publisher) sendTraced(t *linkTarget, m *Msg) string {
 	return failed
 }
 
-// withoutTraceHeaders returns a header block that does not ask for a trace, and is not longer than
-// hdr. A traceparent stays: it is the application's.
+// withoutTraceHeaders returns hdr without the NATS tracing headers, so the result is never longer than hdr. A
+// traceparent header is kept, because it belongs to the application.
 func withoutTraceHeaders(hdr []byte) []byte {
 	for _, name := range []string{trace.DestHeader, trace.HopHeader, trace.ParentHeader} {
 		hdr = protocol.AppendWithoutHeader(nil, hdr, name)

@@ -7,37 +7,38 @@ import (
 	"time"
 )
 
-// Throttle slows down the connections that publish to a receiver which is behind.
+// Throttle slows down the connections that publish to a receiver that has fallen behind.
 type Throttle interface {
-	// Relief returns nil if publishers may continue, or else a channel that is closed when they should call it
-	// again.
+	// Relief returns nil if publishers may continue. Otherwise it returns a channel that is closed when they should
+	// call Relief again.
 	Relief() <-chan struct{}
 }
 
 const (
-	// minThrottledBytes is the size from which a message can slow its publisher down. Clients limit
-	// how many messages await a response, not how many bytes, so small ones do not fill a queue.
+	// minThrottledBytes is the minimum size of a message that can get its publisher throttled. Clients limit the
+	// number of their unacknowledged messages but not their total size, so only large messages can fill a queue.
 	minThrottledBytes = 4 << 10
-	// maxThrottle is how long one read is delayed at most. It is well below any usual write deadline,
-	// so the peer does not take the connection for dead.
+	// maxThrottle is the maximum delay before a throttled connection's next read. It is well below any usual write
+	// deadline, so the peer does not consider the connection dead.
 	maxThrottle = time.Second
 )
 
-// MayThrottle reports whether m may slow this publisher down: it is a large request from a client or a
-// leafnode. Routes and gateways never wait, since they carry other accounts and the replication that a
-// stream needs in order to catch up.
+// MayThrottle reports whether the publisher may be throttled for m, which is the case for a large request from a
+// client or a leafnode. Routes and gateways are never throttled, because they also carry other accounts' messages and
+// the replication traffic that a stream needs in order to catch up.
 func (p *Publisher) MayThrottle(m *Msg) bool {
 	return len(m.Wire) >= minThrottledBytes && len(m.Reply) > 0 && p.conn != nil && entersSystem(p.kind) && !p.broker.noStall.Load()
 }
 
-// Throttle makes the connection wait for t before it reads again. Call it only if MayThrottle says so.
+// Throttle makes the connection wait for t before its next read. Call it only if MayThrottle returns true.
 func (p *Publisher) Throttle(t Throttle) {
 	if !slices.Contains(p.throttles, t) {
 		p.throttles = append(p.throttles, t)
 	}
 }
 
-// throttleForwarded slows the publisher down if m went to another server for a stream that is behind.
+// throttleForwarded throttles the publisher if m, which was forwarded to another server, is for a stream that has
+// fallen behind.
 func (p *Publisher) throttleForwarded(m *Msg) {
 	if s := p.broker.streams.Load(); s != nil {
 		if t := (*s).Forwarded(m.Account, m.Subject, m.Size()); t != nil {
@@ -46,8 +47,8 @@ func (p *Publisher) throttleForwarded(m *Msg) {
 	}
 }
 
-// awaitThrottles waits for the throttles of the batch that has ended. All that the batch has queued
-// is sent by then, and no lock is held.
+// awaitThrottles waits for the throttles that the last batch added, for at most maxThrottle in total. It is called
+// after the batch has been flushed, with no lock held.
 func (p *Publisher) awaitThrottles() {
 	if p.publishState == nil || len(p.throttles) == 0 {
 		return

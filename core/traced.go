@@ -6,8 +6,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// deliverTraced delivers a traced message, or only checks whether it could, and
-// records the result in the trace. It returns what deliver does. [T-25] [T-32]
+// deliverTraced delivers a traced message to sub and records the result in the trace. For a trace-only message it
+// only checks whether delivery would succeed. The result is as for deliver. [T-25] [T-32]
 func (p *Publisher) deliverTraced(sub *Subscription, m *Msg) string {
 	c, r := sub.conn, m.Trace
 	if im := sub.imported; im != nil {
@@ -38,8 +38,8 @@ func (p *Publisher) deliverTraced(sub *Subscription, m *Msg) string {
 	return failed
 }
 
-// checkDelivery returns the reason why m could not be delivered, "" if there is none. It
-// makes only the checks that come before the trace-only stop of trace.md 10.
+// checkDelivery returns the reason why m could not be delivered to sub, or "" if there is none. It makes only the
+// checks that apply to a trace-only message, as listed in trace.md 10.
 func (p *Publisher) checkDelivery(sub *Subscription, m *Msg) string {
 	c := sub.conn
 	switch {
@@ -53,8 +53,8 @@ func (p *Publisher) checkDelivery(sub *Subscription, m *Msg) string {
 	return ""
 }
 
-// rejectsEcho reports whether m comes from the client itself, which does not want its own
-// messages. This reason is reported before all others.
+// rejectsEcho reports whether c is the sender of m and has echo disabled. Traces report this reason in preference to
+// all others.
 func (p *Publisher) rejectsEcho(c *Conn, m *Msg) bool {
 	if c != p.conn || m.From != p.kind {
 		return false
@@ -64,21 +64,23 @@ func (p *Publisher) rejectsEcho(c *Conn, m *Msg) bool {
 	return c.outbound.flags&outNoEcho != 0
 }
 
-// FinishTrace ends the trace of a message that goes no further, for publication with the batch.
+// FinishTrace completes the trace of a message that was rejected before it could be published. The trace is published
+// at the end of the batch.
 func (p *Publisher) FinishTrace(r *trace.Recorder) {
 	if r.Release() {
 		p.traces = append(p.traces, r)
 	}
 }
 
-// publishTraces publishes the trace messages of the batch, each in the account where its
-// message entered, as the account's own: without permissions, mappings or tracing. They
-// are not published without a system account. [T-35] [T-37] The exporter gets those that
-// it has admitted. [O-1]
+// publishTraces publishes the completed traces of the batch. Each is published in the account in which its message
+// arrived, as the account's own message, so no permissions, mappings or tracing apply to it. Nothing is published if
+// there is no system account. [T-35] [T-37] Traces that were admitted for span export are also passed to the
+// exporter. [O-1]
 func (p *Publisher) publishTraces() {
 	server := p.broker.server.Load()
 	if p.publishState == nil {
-		p.initPublishState() // a message was refused before anything was published
+		// The state is missing if the traced message was refused before the publisher had published anything.
+		p.initPublishState()
 	}
 	now := time.Now()
 	for i, r := range p.traces {
@@ -115,19 +117,19 @@ func (p *Publisher) PublishInternal(acc *Account, subject, reply, header, payloa
 	return p.PublishInternalFor(IntentOutput, acc, subject, reply, header, payload)
 }
 
-// PublishInternalFor is PublishInternal with another intent.
+// PublishInternalFor is like PublishInternal, but uses the given intent.
 func (p *Publisher) PublishInternalFor(intent Intent, acc *Account, subject, reply, header, payload []byte) bool {
 	return p.publishOwn(KindAccount, intent, acc, subject, reply, nil, header, payload)
 }
 
-// PublishAs publishes a message with the publisher's own kind and IntentOutput. deliver is the
-// subject shown to subscribers, nil if it is the same. The slices are borrowed for the call, and
-// handlers may publish on p meanwhile.
+// PublishAs publishes a message with IntentOutput and with the publisher's own Kind as the sender. If deliver is not
+// nil, subscribers see it instead of subject. The slices are borrowed for the call, and handlers may publish on p
+// meanwhile.
 func (p *Publisher) PublishAs(acc *Account, subject, reply, deliver, header, payload []byte) bool {
 	return p.publishOwn(p.kind, IntentOutput, acc, subject, reply, deliver, header, payload)
 }
 
-// PublishFor is PublishAs with another intent.
+// PublishFor is like PublishAs, but uses the given intent and has no deliver subject.
 func (p *Publisher) PublishFor(intent Intent, acc *Account, subject, reply, header, payload []byte) bool {
 	return p.publishOwn(p.kind, intent, acc, subject, reply, nil, header, payload)
 }
@@ -146,9 +148,9 @@ func (p *Publisher) publishOwn(from Kind, intent Intent, acc *Account, subject, 
 	return delivered
 }
 
-// Requester returns the account that a request comes from, and whether it came by an
-// import. In a chain of imports that is the account of the last one, which lets others
-// ask on its behalf.
+// Requester returns the account that the request m comes from, and whether m arrived through a service import. In a
+// chain of imports it returns the importing account of the last import, because that account lets the others send
+// requests on its behalf.
 func (p *Publisher) Requester(m *Msg) (acc *Account, imported bool) {
 	if m.importedBy != nil {
 		return m.importedBy.importer, true

@@ -6,15 +6,16 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The commands that INFO carries on gateways. [gateway.md 3]
+// The commands that an INFO can carry on a gateway connection. cmdGossip announces a cluster. cmdStart and cmdDone
+// enclose the complete plain interest of an account. [gateway.md 3]
 const (
 	cmdGossip = 1
 	cmdStart  = 2
 	cmdDone   = 3
 )
 
-// SubscriptionChanged notifies other clusters when the first subscription to a subject
-// begins in this cluster, and when the last one ends. [G-16] [G-17] [G-18]
+// SubscriptionChanged notifies other clusters when a subject gets its first subscription in this cluster, and when
+// its last subscription is removed. [G-16] [G-17] [G-18]
 func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
 	if s.Private() || by == 0 {
 		return
@@ -39,7 +40,8 @@ func (m *Manager) EachSentInterest(acc *core.Account, fn func(i link.Interest)) 
 	})
 }
 
-// sendChange sends one change, or everything if this is the first of the account. [G-15]
+// sendChange sends one change of interest to the other server. If that server has not yet been sent the account's
+// interest, sendChange sends all of it instead. [G-15]
 func (c *Conn) sendChange(acc *core.Account, all link.Tally, i link.Interest, begins bool) {
 	already, absent := c.sent.add(acc.Name())
 	if !already {
@@ -53,8 +55,8 @@ func (c *Conn) sendChange(acc *core.Account, all link.Tally, i link.Interest, be
 	c.conn.Send(c.appendInterest(nil, acc, i, begins))
 }
 
-// sendSnapshot sends a new peer all interest. SubscriptionChanged, which sees the peer
-// already, sends what changes meanwhile. [gateway.md 5.2]
+// sendSnapshot sends the interest of all accounts to a newly registered server. The connection is already visible to
+// SubscriptionChanged, which sends any changes that happen in the meantime. [gateway.md 5.2]
 func (c *Conn) sendSnapshot() {
 	for acc := range c.manager.deps.Broker.Accounts() {
 		acc.HoldInterest(func() {
@@ -65,8 +67,8 @@ func (c *Conn) sendSnapshot() {
 	}
 }
 
-// appendAll writes an account's groups and then, between the two commands, its
-// plain interest.
+// appendAll appends an account's complete interest to dst: first its queue groups, then its plain subscriptions,
+// enclosed by the commands cmdStart and cmdDone.
 func (c *Conn) appendAll(dst []byte, acc *core.Account, all link.Tally) []byte {
 	for i := range all {
 		if i.Queue != "" {
@@ -82,13 +84,14 @@ func (c *Conn) appendAll(dst []byte, acc *core.Account, all link.Tally) []byte {
 	return append(dst, c.manager.commandLine(cmdDone, acc)...)
 }
 
-// commandLine returns an INFO with a command about an account. [G-13] [G-38]
+// commandLine returns an INFO line that carries the gateway command n for an account. [G-13] [G-38]
 func (m *Manager) commandLine(n int, acc *core.Account) []byte {
 	i := protocol.Info{Gateway: m.settings().Name, GatewayCmd: n, GatewayCmdPayload: []byte(acc.Name())}
 	return i.Marshal()
 }
 
-// appendInterest writes RS+, with the weight 1 for a group, or RS-.
+// appendInterest appends an RS+ line to dst if the interest begins, and an RS- line if it ends. A queue group is
+// always announced with the weight 1.
 func (c *Conn) appendInterest(dst []byte, acc *core.Account, i link.Interest, begins bool) []byte {
 	in := &protocol.Interest{Account: acc.Name(), Subject: i.Subject, Queue: i.Queue}
 	if begins {

@@ -12,27 +12,27 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Conn is the gateway protocol's half of a connection to another cluster.
+// Conn is a connection to a server in another cluster. It implements the gateway protocol on top of a core.Conn.
 type Conn struct {
 	// Immutable after construction.
 	conn    *core.Conn
 	manager *Manager
-	remote  *remote // that was dialed; nil for an accepted connection
+	remote  *remote // the cluster that was dialed; nil for an accepted connection
 
 	// Owned by the read loop.
 	core.Operations
 	accounts link.AccountCache
-	urls     []string      // of this cluster, as sent on an accepted connection
+	urls     []string      // this cluster's URLs, as sent in the INFO of an accepted connection
 	ended    chan struct{} // closed when a dialed connection has ended
 
 	info       atomic.Pointer[protocol.Info] // the other server's INFO
 	registered atomic.Bool
-	presented  atomic.Pointer[link.Credentials] // by the other server, on an accepted connection
-	login      link.Login                       // of this server, on a dialed connection
+	presented  atomic.Pointer[link.Credentials] // the other server's credentials, on an accepted connection
+	login      link.Login                       // this server's credentials, on a dialed connection
 	authTimer  atomic.Pointer[time.Timer]
 
-	interest remoteInterest // of the other cluster, by a dialed connection
-	sent     sentAccounts   // of this cluster, by an accepted connection
+	interest remoteInterest // the other cluster's interest, on a dialed connection
+	sent     sentAccounts   // accounts announced to the other server, on an accepted connection
 }
 
 func (m *Manager) newConn(nc net.Conn, r *remote) *Conn {
@@ -46,13 +46,13 @@ func (m *Manager) newConn(nc net.Conn, r *remote) *Conn {
 	return c
 }
 
-// Core returns the connection itself.
+// Core returns the underlying core.Conn.
 func (c *Conn) Core() *core.Conn { return c.conn }
 
 // Info returns the other server's INFO, nil before it has arrived.
 func (c *Conn) Info() *protocol.Info { return c.info.Load() }
 
-// Outbound reports whether this server dialed.
+// Outbound reports whether this server dialed the connection.
 func (c *Conn) Outbound() bool { return c.remote != nil }
 
 // Dialed returns the name of the cluster that this server dialed, "" for an accepted connection.
@@ -63,7 +63,7 @@ func (c *Conn) Dialed() string {
 	return c.remote.name
 }
 
-// Presented returns the credentials in the other server's latest CONNECT, nil without one.
+// Presented returns the credentials in the other server's latest CONNECT, or nil if it has sent no CONNECT.
 func (c *Conn) Presented() *link.Credentials { return c.presented.Load() }
 
 // Configured reports whether the other cluster is in the configuration.
@@ -72,7 +72,7 @@ func (c *Conn) Configured() bool {
 	return info != nil && c.manager.configured(info.Gateway)
 }
 
-// HandleOp processes one operation of the other server.
+// HandleOp processes one protocol operation received from the other server.
 func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	switch op {
 	case protocol.OpPing:
@@ -91,7 +91,8 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 		return protocol.ErrClientError
 	}
 	if !c.registered.Load() && op != protocol.OpOK {
-		return link.CloseSilently(protocol.ProtocolViolation) // the other server is not identified yet
+		// The other server has not identified itself yet.
+		return link.CloseSilently(protocol.ProtocolViolation)
 	}
 	if c.Outbound() {
 		return c.handleInterest(op, p)
@@ -110,8 +111,8 @@ func (c *Conn) Refused(err error, p *protocol.Parser) {
 	link.LogRefused(c.manager.deps.Broker.Log(), c.conn, err, p)
 }
 
-// infoTimeout is how long a server may take to send its INFO. It is shorter than the ping timeout,
-// because the cluster's other addresses are tried only afterwards.
+// infoTimeout is how long a dialed server may take to send its INFO. It is shorter than the ping timeout, because the
+// other addresses of the remote cluster are not tried until it has elapsed.
 const infoTimeout = 5 * time.Second
 
 // awaitInfo closes a dialed connection if the other server sends no INFO in time.
@@ -129,14 +130,15 @@ func (c *Conn) stopTimer() {
 // Regrant does nothing: a gateway has no user.
 func (c *Conn) Regrant(*core.Grant) {}
 
-// Closed forgets the connection.
+// Closed is called when the connection has closed. It removes the connection from the Manager.
 func (c *Conn) Closed(reason protocol.CloseReason) {
 	c.stopTimer()
 	c.manager.deps.Broker.Log().Noticef("%s - Gateway connection closed: %s", c.conn, reason)
 	c.manager.unregister(c)
 }
 
-// setInfo keeps the first INFO.
+// setInfo stores the other server's first INFO, and configures the connection for the features and limits that it
+// announces.
 func (c *Conn) setInfo(info *protocol.Info) {
 	c.info.Store(info)
 	c.conn.SetName(info.ServerName)
@@ -149,7 +151,8 @@ func (c *Conn) setInfo(info *protocol.Info) {
 	c.conn.SetRemoteIntents(info.Intents)
 }
 
-// formatWithoutOrigin writes control lines for a gateway that does not know LMSG.
+// formatWithoutOrigin appends the control line of a message without its origin cluster, for a server that does not
+// support LMSG on gateways.
 func formatWithoutOrigin(dst []byte, m *protocol.LinkMsg) []byte {
 	m.Origin = nil
 	return protocol.AppendRouteMsg(dst, m)
@@ -162,7 +165,8 @@ type sentAccounts struct {
 	absent   map[string]bool // accounts already reported as not existing here
 }
 
-// add adds an account, and reports whether it was there before.
+// add adds an account to the set. It reports whether the account was already in the set, and whether it had been
+// reported to the other server as not existing.
 func (t *sentAccounts) add(name string) (already, wasAbsent bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -175,11 +179,11 @@ func (t *sentAccounts) add(name string) (already, wasAbsent bool) {
 	return already, wasAbsent
 }
 
-// maxAbsent bounds the memory of accounts that do not exist.
+// maxAbsent is the maximum number of nonexistent accounts that one connection remembers.
 const maxAbsent = 10000
 
-// noteAbsent records that an account does not exist, and reports whether this is the first time.
-// [G-19]
+// noteAbsent records that an account does not exist on this server. It reports whether the other server should be
+// notified, which happens at most once for each account. [G-19]
 func (t *sentAccounts) noteAbsent(name string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,14 +1,14 @@
-// Package gateway joins clusters. Every server dials one connection to each other cluster, on which
-// it sends messages. It accepts any number of connections, on which it receives messages and
-// announces the interest of its whole cluster.
+// Package gateway connects clusters to each other. Every server dials one connection to each other cluster, on which
+// it sends messages. It also accepts any number of connections, on which it receives messages and announces the
+// interest of its whole cluster.
 //
-// It is a part of the server, and its names may change: programs embed package server.
+// The package is a part of the server, and its API may change. Programs that embed a server use package server.
 //
-// A [Manager] listens, and dials the clusters that are configured or announced by others. A [Conn] is one
-// connection, [Conn.Outbound] or inbound: unlike on routes, the two ends differ. A message from a gateway
-// stays in the cluster, except for responses, which follow their mapped reply subject back to the requester's
-// server.
+// A [Manager] listens for connections, and dials the clusters that are configured or that other servers announce. A
+// [Conn] is one connection, either outbound (see [Conn.Outbound]) or inbound; unlike on a route, the two ends have
+// different roles. A message received from a gateway stays in the cluster. The exception is a response, which follows
+// its mapped reply subject back to the requester's server.
 //
-// Every account is interest-only from the start, as on all servers since 2.9: a cluster is sent
-// only what it has announced interest in. [gateway.md 5]
+// Every account is in interest-only mode from the start, as on every nats-server since 2.9: a cluster is sent only
+// the messages that it has announced interest in. [gateway.md 5]
 package gateway

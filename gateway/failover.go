@@ -7,7 +7,8 @@ import (
 	"github.com/midge-nats/midge/internal/transport/link"
 )
 
-// startFailover watches an outbound connection until it has ended. [G-42]
+// startFailover starts a goroutine that watches an outbound connection until it ends. If the remote server stops
+// responding, the goroutine switches to another server of the same cluster. [G-42]
 func (c *Conn) startFailover(serverID string) {
 	m, r := c.manager, c.remote
 	failover := &link.Failover{
@@ -17,7 +18,8 @@ func (c *Conn) startFailover(serverID string) {
 	m.deps.Broker.Go("gateway failover", func() { failover.Watch(c.ended) })
 }
 
-// greet implements link.Failover's Greet. It presents no credentials.
+// greet implements link.Failover.Greet: it connects to address and returns the server ID in the INFO that it
+// receives, or "" on failure. It sends no credentials.
 func (r *remote) greet(address string) (serverID string) {
 	host, port, err := netx.HostPort(address, defaultPort)
 	if err != nil {

@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/internal/base/token"
 )
 
-// AddTargets adds each other cluster with interest in a message to its targets, the nearest first.
-// A queue group is served once: here if it has members here, otherwise by the nearest cluster that
-// has some. [G-23] [gateway.md 6]
+// AddTargets adds each remote cluster that has interest in a message to the message's delivery targets, nearest
+// cluster first. Each queue group receives the message only once: in this cluster if it has members here, and
+// otherwise in the nearest cluster that has members. [G-23] [gateway.md 6]
 func (m *Manager) AddTargets(p *core.Publisher, msg *core.Msg, served []string) {
 	list := *m.outbound.Load()
 	if len(list) == 0 {
@@ -19,8 +19,8 @@ func (m *Manager) AddTargets(p *core.Publisher, msg *core.Msg, served []string) 
 	}
 	known := matchCacheOf(p, msg.Account)
 	var names [8]string
-	assigned := names[:0] // queue groups, one cluster after the other
-	var reply []byte      // as other clusters get it
+	assigned := names[:0] // queue groups assigned so far, in cluster order
+	var reply []byte      // the reply subject that other clusters receive
 	wanted := false
 	for _, c := range list {
 		plain, groups := known.match(c, msg.Account.Name(), msg.Subject)
@@ -43,9 +43,9 @@ func (m *Manager) AddTargets(p *core.Publisher, msg *core.Msg, served []string) 
 	}
 }
 
-// mappedReply returns the reply subject that other clusters get for a message, nil if it is
-// unchanged. If the subscription to the reply is recent, other clusters may not know it yet, so the
-// mapped subject names this server. [G-26]
+// mappedReply returns the reply subject to send to other clusters with a message, or nil if the reply subject stays
+// unchanged. If the subscription to the reply subject is recent, other clusters may not have learned of it yet. The
+// reply subject then gets a prefix that routes the response back to this server. [G-26]
 func (m *Manager) mappedReply(p *core.Publisher, msg *core.Msg) []byte {
 	if len(msg.Reply) == 0 || core.IsGatewayReply(msg.Reply) || !p.HasRecentSubscription(msg.Account, msg.Reply, core.GatewayReplyLifetime) {
 		return nil
@@ -53,5 +53,5 @@ func (m *Manager) mappedReply(p *core.Publisher, msg *core.Msg) []byte {
 	return append([]byte(m.prefix), msg.Reply...)
 }
 
-// Hash returns the short name of a cluster or of a server in mapped replies. [G-25]
+// Hash returns the short hash that identifies a cluster or a server in mapped reply subjects. [G-25]
 func Hash(name string) string { return token.ShortName(name, 6) }

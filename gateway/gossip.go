@@ -6,7 +6,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// gossip returns the lines that announce all known clusters to one of them. [G-9]
+// gossip returns the INFO lines that announce all other known clusters to the cluster named to. [G-9]
 func (m *Manager) gossip(to string) []byte {
 	id := m.deps.Info().ServerID
 	m.mu.Lock()
@@ -26,8 +26,8 @@ func gossipLine(id, name string, r *remote) []byte {
 	return i.Marshal()
 }
 
-// Joined sends a new server of this cluster the clusters that this one is connected to.
-// [G-10]
+// Joined is called when a server joins this cluster. It sends that server, over route, the addresses of the clusters
+// that this server is connected to. [G-10]
 func (m *Manager) Joined(route *core.Conn) {
 	info := m.deps.Info()
 	m.mu.Lock()
@@ -50,7 +50,8 @@ func (m *Manager) Gossip(info *protocol.Info) {
 	}
 }
 
-// HeardOf dials a cluster that another server has announced. [G-5] [G-8] [G-9]
+// HeardOf records the addresses of a cluster that another server has announced, and starts dialing that cluster.
+// [G-5] [G-8] [G-9]
 func (m *Manager) HeardOf(name string, urls []string) {
 	if name == "" || name == m.settings().Name {
 		return
@@ -69,8 +70,8 @@ func (m *Manager) HeardOf(name string, urls []string) {
 	m.solicitLocked(r)
 }
 
-// learnURLs notes the addresses of a cluster and announces new ones in the own cluster.
-// [G-11]
+// learnURLs records the addresses of a remote cluster and announces them to the other servers of this cluster. If the
+// parameter all is true, urls replaces the addresses learned earlier. [G-11]
 func (m *Manager) learnURLs(r *remote, urls []string, all bool) {
 	info := m.deps.Info()
 	m.mu.Lock()
@@ -83,7 +84,7 @@ func (m *Manager) learnURLs(r *remote, urls []string, all bool) {
 	m.deps.SendToRoutes(line)
 }
 
-// handleLaterInfo handles an INFO of a registered server. [G-13] [G-38]
+// handleLaterInfo handles an INFO that arrives after the connection has been registered. [G-13] [G-38]
 func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 	m := c.manager
 	switch {
@@ -103,7 +104,8 @@ func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 	return nil
 }
 
-// handleCommand notes how much of its interest the other server has sent.
+// handleCommand handles cmdStart and cmdDone, with which the other server marks the start and the end of sending its
+// complete interest in an account.
 func (c *Conn) handleCommand(info *protocol.Info) error {
 	account := string(info.GatewayCmdPayload)
 	word, to := "start", modeTransitioning

@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// serveAccepted serves a connection that another server made. [G-1]
+// serveAccepted serves a connection that another server has dialed. [G-1]
 func (m *Manager) serveAccepted(nc net.Conn) {
 	c := m.newConn(nc, nil)
 	limit := m.settings().AuthTimeout
@@ -32,7 +32,8 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 	c.conn.Serve()
 }
 
-// serveDialed serves a connection that this server made: the other one speaks first.
+// serveDialed serves a connection that this server has dialed, and returns when the connection has ended. The other
+// server sends its INFO first.
 func (m *Manager) serveDialed(nc net.Conn, r *remote, host string) *Conn {
 	c := m.newConn(nc, r)
 	if cfg, limit := r.clientTLS(host); cfg != nil && !c.secure(tls.Client(nc, cfg), limit) {
@@ -45,7 +46,7 @@ func (m *Manager) serveDialed(nc net.Conn, r *remote, host string) *Conn {
 	return c
 }
 
-// secure makes the connection TLS, or ends it.
+// secure performs the TLS handshake and reports whether it succeeded. If it fails, secure closes the connection.
 func (c *Conn) secure(tc *tls.Conn, limit time.Duration) bool {
 	if err := netx.Handshake(tc, limit); err != nil {
 		c.manager.deps.Broker.Log().Errorf("%s - TLS gateway handshake error: %v", c.conn, err)
@@ -56,8 +57,8 @@ func (c *Conn) secure(tc *tls.Conn, limit time.Duration) bool {
 	return true
 }
 
-// handleConnect validates the dialing server's CONNECT. A later one replaces the credentials.
-// [G-3] [G-5] [G-6]
+// handleConnect validates the dialing server's CONNECT. A repeated CONNECT replaces the credentials of the previous
+// one. [G-3] [G-5] [G-6]
 func (c *Conn) handleConnect(arg []byte) error {
 	if c.Outbound() {
 		return link.CloseSilently(protocol.ProtocolViolation)
@@ -67,7 +68,8 @@ func (c *Conn) handleConnect(arg []byte) error {
 		return err
 	}
 	m := c.manager
-	c.presented.Store(&link.Credentials{User: said.User, Password: said.Pass}) // before the check, for a concurrent reload
+	// Store the credentials before checking them, so that a concurrent reload can recheck them.
+	c.presented.Store(&link.Credentials{User: said.User, Password: said.Pass})
 	switch {
 	case m.settings().Username != "" && !m.deps.Authorize(said.User, said.Pass):
 		return protocol.ErrAuthorization
@@ -80,8 +82,8 @@ func (c *Conn) handleConnect(arg []byte) error {
 	return nil
 }
 
-// handleInfo registers the other server on its first INFO. Later ones carry updates about it, its
-// interest or other clusters.
+// handleInfo handles an INFO from the other server. The first INFO registers the connection. Later INFOs carry
+// updates about that server, its interest, or other clusters.
 func (c *Conn) handleInfo(arg []byte) error {
 	info, err := protocol.ParseInfo(arg)
 	if err != nil {
@@ -108,20 +110,23 @@ func (c *Conn) handleInfo(arg []byte) error {
 	c.registered.Store(true)
 	m := c.manager
 	m.registerInbound(c)
-	m.HeardOf(info.Gateway, info.GatewayURLs) // [G-8], before the gossip, so that of two simultaneous arrivals one learns of the other
+	// Record the remote cluster before sending gossip. Then, if two clusters connect at the same time, at least one
+	// of them is told about the other. [G-8]
+	m.HeardOf(info.Gateway, info.GatewayURLs)
 	m.deps.Broker.Log().Noticef("%s - Inbound gateway connection from %q (%s) registered", c.conn, info.Gateway, info.ServerID)
 	c.conn.EstimateRTT()
 	c.conn.StartPing(m.settings().pings().Interval, m.settings().PingMax, true)
 	if !slices.Equal(c.urls, m.clusterURLs()) {
-		c.conn.Send(m.info()) // the cluster changed during the handshake [G-11]
+		// This cluster's addresses have changed during the handshake, so send them again. [G-11]
+		c.conn.Send(m.info())
 	}
 	c.conn.Send(m.gossip(info.Gateway))
 	c.sendSnapshot()
 	return nil
 }
 
-// handleGreeting checks that the dialed server is in the right cluster, and introduces this one.
-// [G-2] [G-4]
+// handleGreeting handles the first INFO on a dialed connection. It checks that the dialed server belongs to the
+// expected cluster, sends this server's CONNECT and INFO, and registers the connection. [G-2] [G-4]
 func (c *Conn) handleGreeting(info *protocol.Info) error {
 	m, want := c.manager, c.remote.name
 	switch {
@@ -142,7 +147,8 @@ func (c *Conn) handleGreeting(info *protocol.Info) error {
 		return link.CloseSilently(protocol.WrongGateway)
 	}
 	c.registered.Store(true)
-	c.login.Present(c.conn, c.hello, m.deps.Trust) // a reload may have changed the credentials meanwhile
+	// Send the credentials again if a reload has changed them during the handshake.
+	c.login.Present(c.conn, c.hello, m.deps.Trust)
 	m.deps.Broker.Log().Noticef("%s - Outbound gateway connection to %q (%s) registered", c.conn, want, info.ServerID)
 	c.conn.EstimateRTT()
 	c.conn.StartPing(m.settings().pings().Interval, m.settings().PingMax, true)
@@ -151,7 +157,7 @@ func (c *Conn) handleGreeting(info *protocol.Info) error {
 	return nil
 }
 
-// hello returns the CONNECT of a dialed connection, with the current credentials.
+// hello returns the CONNECT to send on a dialed connection, with the current credentials.
 func (c *Conn) hello() *protocol.LinkConnect {
 	s := c.manager.settings()
 	hello := &protocol.LinkConnect{Gateway: s.Name}

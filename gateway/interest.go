@@ -12,16 +12,16 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// mode is how much of its interest in an account the other cluster has sent.
+// mode describes how much of its interest in an account the remote cluster has sent so far.
 type mode uint8
 
 const (
-	modeNone          mode = iota // nothing yet: only groups are served
-	modeTransitioning             // it is sending its interest
-	modeInterestOnly              // it has sent all its interest
+	modeNone          mode = iota // nothing sent yet; only queue groups receive messages
+	modeTransitioning             // the remote cluster is sending its interest
+	modeInterestOnly              // the remote cluster has sent all its interest
 )
 
-// InterestOnly is the mode of an account whose whole interest has been sent.
+// InterestOnly is the name, in monitoring, of the mode of an account whose complete interest has been sent.
 const InterestOnly = "Interest-Only"
 
 // String returns the mode's name in monitoring.
@@ -35,20 +35,20 @@ func (m mode) String() string {
 	return "Optimistic"
 }
 
-// remoteInterest is what another cluster is interested in.
+// remoteInterest holds the subscriptions that a remote cluster has announced, by account.
 type remoteInterest struct {
-	// changed is called, in order, whenever an interest begins or ends. Immutable.
+	// changed is called whenever an interest is added or removed, in the order of the changes. Immutable.
 	changed func(account string, i link.Interest, by int32)
 
 	mu       sync.RWMutex // guards the fields below
 	accounts map[string]*accountInterest
-	ended    bool // the connection is gone
+	ended    bool // the connection has closed
 }
 
 // accountInterest is another cluster's interest in one account.
 type accountInterest struct {
 	mode    atomic.Uint32 // a mode
-	none    atomic.Bool   // it has declared no interest in the account
+	none    atomic.Bool   // the cluster has declared no interest in the account
 	subs    *sublist.Sublist[*interestEntry]
 	entries map[string]*interestEntry
 	queues  int
@@ -56,14 +56,15 @@ type accountInterest struct {
 
 type interestEntry struct{ subject, queue string }
 
-// in returns the interest in an account, nil if there was never any.
+// in returns the remote cluster's interest in an account, or nil if the cluster has announced nothing for the
+// account.
 func (w *remoteInterest) in(account string) *accountInterest {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	return w.accounts[account]
 }
 
-// match returns the effective interest in a subject of an account; see findCounting.
+// match returns the remote cluster's interest in a subject of an account. See findCounting for the results.
 func (w *remoteInterest) match(account string, subject []byte) (plain bool, groups []sublist.Group[*interestEntry]) {
 	i := w.in(account)
 	if i == nil {
@@ -72,8 +73,9 @@ func (w *remoteInterest) match(account string, subject []byte) (plain bool, grou
 	return i.findCounting(i.subs.Match(subject))
 }
 
-// findCounting returns the part of a match that takes effect: plain is set if there is a plain
-// subscription. [G-12] [G-14]
+// findCounting returns the part of the match result r that is used for forwarding messages. The result plain reports
+// whether there is a plain subscription; plain subscriptions count only after the remote cluster has sent all its
+// interest. The result groups lists the matching queue groups. [G-12] [G-14]
 func (i *accountInterest) findCounting(r *sublist.Result[*interestEntry]) (plain bool, groups []sublist.Group[*interestEntry]) {
 	if i.none.Load() {
 		return false, nil
@@ -84,7 +86,7 @@ func (i *accountInterest) findCounting(r *sublist.Result[*interestEntry]) (plain
 // isComplete reports whether the other cluster has sent all its interest.
 func (i *accountInterest) isComplete() bool { return mode(i.mode.Load()) == modeInterestOnly }
 
-// has reports whether the other cluster has named exactly this subject and queue group.
+// has reports whether the remote cluster has announced a subscription with exactly this subject and queue group.
 func (w *remoteInterest) has(account string, subject []byte, queue string) bool {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
@@ -92,7 +94,7 @@ func (w *remoteInterest) has(account string, subject []byte, queue string) bool 
 	return i != nil && !i.none.Load() && (queue != "" || i.isComplete()) && i.subs.HasSubscription(subject, queue)
 }
 
-// accountLocked returns the interest in an account, made if there is none.
+// accountLocked returns the interest in an account, creating an empty entry if necessary.
 func (w *remoteInterest) accountLocked(account string) *accountInterest {
 	i := w.accounts[account]
 	if i == nil {
@@ -105,8 +107,8 @@ func (w *remoteInterest) accountLocked(account string) *accountInterest {
 	return i
 }
 
-// add stores an interest. A plain one takes effect only once the other server has begun to send all
-// its interest. [G-12]
+// add stores a subscription of the remote cluster. A plain subscription is ignored unless the other server has begun
+// to send its complete interest in the account. [G-12]
 func (w *remoteInterest) add(account, key string, v *interestEntry) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -140,7 +142,8 @@ func (w *remoteInterest) remove(account, key string) {
 	w.changed(account, link.Interest{Subject: v.subject, Queue: v.queue}, -1)
 }
 
-// end forgets everything: the connection is gone. Publishers may still hold cached lists.
+// end removes all interest after the connection has closed. It empties each subscription list, because publishers may
+// still have the lists cached.
 func (w *remoteInterest) end() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -170,7 +173,8 @@ func (w *remoteInterest) setNone(account string, none bool) {
 	i.none.Store(none && i.queues == 0)
 }
 
-// handleInterest handles a subscription, or the end of one, of the other server.
+// handleInterest handles an operation with which the other server announces or withdraws interest in a subject or an
+// account.
 func (c *Conn) handleInterest(op protocol.Op, p *protocol.Parser) error {
 	account := string(p.Account)
 	switch op {
@@ -190,7 +194,7 @@ func (c *Conn) handleInterest(op protocol.Op, p *protocol.Parser) error {
 	return nil
 }
 
-// HasInterest reports whether another cluster wants a subject.
+// HasInterest reports whether any remote cluster has interest in a subject.
 func (m *Manager) HasInterest(acc *core.Account, subject []byte) bool {
 	return slices.ContainsFunc(m.Outbound(), func(c *Conn) bool {
 		plain, groups := c.interest.match(acc.Name(), subject)
@@ -198,21 +202,21 @@ func (m *Manager) HasInterest(acc *core.Account, subject []byte) bool {
 	})
 }
 
-// HasSubscription reports whether another cluster has a subscription to exactly this
-// subject, in the queue group, or a plain one if queue is empty.
+// HasSubscription reports whether any remote cluster has a subscription to exactly this subject. It looks for a
+// member of the given queue group, or for a plain subscription if queue is empty.
 func (m *Manager) HasSubscription(acc *core.Account, subject []byte, queue string) bool {
 	return slices.ContainsFunc(m.Outbound(), func(c *Conn) bool { return c.interest.has(acc.Name(), subject, queue) })
 }
 
-// Account is what another cluster wants in an account, for monitoring.
+// Account summarizes a remote cluster's interest in one account, for monitoring.
 type Account struct {
 	Name   string
-	Mode   string // as nats-server names it
+	Mode   string // the interest mode, spelled as in nats-server
 	Plain  int
 	Queues int
 }
 
-// Accounts lists what another cluster wants, by account, in no order.
+// Accounts returns a summary of the remote cluster's interest in each account, in no particular order.
 func (c *Conn) Accounts() []Account {
 	c.interest.mu.RLock()
 	defer c.interest.mu.RUnlock()
@@ -230,7 +234,7 @@ func (c *Conn) SentAccounts() []string {
 	return slices.Sorted(maps.Keys(c.sent.accounts))
 }
 
-// EachInterest calls f for each interest of another cluster.
+// EachInterest calls f for each subscription that the remote cluster has announced.
 func (c *Conn) EachInterest(f func(account, subject, queue string)) {
 	c.interest.mu.RLock()
 	defer c.interest.mu.RUnlock()

@@ -16,37 +16,35 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Deps are what the manager needs from its server.
+// Deps holds the dependencies that the server provides to a Manager.
 type Deps struct {
 	Broker *core.Broker
-	// Info is the server's INFO without the gateway's fields.
+	// Info returns the server's INFO, without the fields that are specific to gateways.
 	Info func() *protocol.Info
-	// System is the system account, nil without one.
+	// System returns the system account, or nil if there is none.
 	System func() *core.Account
 	// Authorize checks the credentials of another server.
 	Authorize func(user, password string) bool
 	// Trust checks another server's certificate against the current options. It may be nil.
 	Trust link.Trust
-	// CheckStaple returns an error if another server, by its first INFO, should have stapled.
-	// It may be nil.
+	// CheckStaple returns an error if another server sent no OCSP staple although it should have, judging by its
+	// first INFO. It may be nil.
 	CheckStaple func(*core.Conn, *protocol.Info) error
-	// ClusterURLs are the gateway addresses of the other servers of the cluster.
+	// ClusterURLs returns the gateway addresses of the other servers in this cluster.
 	ClusterURLs func() []string
-	// InCluster reports whether a server of the cluster has a name.
+	// InCluster reports whether this cluster has a server with the given name.
 	InCluster func(serverName string) bool
-	// RouteTo returns the route to the server with a hash, nil if there is none.
+	// RouteTo returns the route to the server with the given hash, or nil if there is none.
 	RouteTo func(hash string) *core.Conn
 	// SendToRoutes sends a line to the other servers of the cluster.
 	SendToRoutes func(line []byte)
-	// InterestChanged is called for each subject that another cluster begins (1) or ceases
-	// (-1) to be interested in.
+	// InterestChanged is called when a remote cluster gains interest in a subject (by is 1) or loses it (by is -1).
 	InterestChanged func(account string, i link.Interest, by int32)
-	// AccountChanged is called when all of another cluster's interest in an account takes effect, or
-	// ceases to.
+	// AccountChanged is called when a remote cluster's interest in an account is switched on or off as a whole.
 	AccountChanged func(account string)
 }
 
-// Manager is the server's side of its gateways.
+// Manager manages all gateway connections of a server.
 type Manager struct {
 	current atomic.Pointer[Settings]
 
@@ -55,19 +53,19 @@ type Manager struct {
 	deps        Deps
 	clusterHash string
 	serverHash  string
-	prefix      string // of mapped replies
+	prefix      string // prefix of mapped reply subjects
 
-	outbound atomic.Pointer[[]*Conn] // registered, the nearest first
+	outbound atomic.Pointer[[]*Conn] // registered outbound connections, nearest first
 
 	tallies link.Tallies // the interest announced to other clusters
 
 	mu      sync.Mutex         // guards the fields below
 	remotes map[string]*remote // by gateway name
-	inbound map[*Conn]struct{} // registered
-	urls    []string           // as last announced to other clusters
+	inbound map[*Conn]struct{} // registered inbound connections
+	urls    []string           // this cluster's URLs, as last announced to other clusters
 }
 
-// New makes a manager. It opens nothing.
+// New returns a Manager. It does not listen or dial until Listen and Start are called.
 func New(deps Deps, s *Settings) *Manager {
 	m := &Manager{
 		deps: deps, Acceptor: link.NewAcceptor(deps.Broker, s.Network, s.Host, s.Port),
@@ -88,8 +86,9 @@ func New(deps Deps, s *Settings) *Manager {
 // settings returns the current settings. A reload replaces them.
 func (m *Manager) settings() *Settings { return m.current.Load() }
 
-// Apply installs new settings, in which only certificates and credentials may differ. Outbound
-// connections present changed credentials at once, or are closed if no longer trusted. [C-18]
+// Apply installs new settings, which may differ from the current settings only in certificates and credentials. Each
+// outbound connection sends its changed credentials at once, or is closed if the other server is no longer trusted.
+// [C-18]
 func (m *Manager) Apply(next *Settings) {
 	m.current.Store(next)
 	for _, c := range m.Outbound() {
@@ -122,10 +121,10 @@ func (m *Manager) Start() {
 // Name returns this cluster's name.
 func (m *Manager) Name() string { return m.settings().Name }
 
-// Outbound lists the connections that messages are sent on, the nearest first.
+// Outbound returns the outbound connections, on which messages are sent, ordered by round-trip time.
 func (m *Manager) Outbound() []*Conn { return *m.outbound.Load() }
 
-// Inbound lists the connections that messages come by, the oldest first.
+// Inbound returns the inbound connections, on which messages are received, oldest first.
 func (m *Manager) Inbound() []*Conn {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -142,14 +141,14 @@ func (m *Manager) configured(name string) bool {
 	return r != nil && r.config != nil
 }
 
-// sortOutbound puts the nearest cluster first.
+// sortOutbound sorts the outbound connections by round-trip time, so that the nearest cluster is first.
 func (m *Manager) sortOutbound() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.sortOutboundLocked()
 }
 
-// notMeasured stands for a round trip that is not known yet.
+// notMeasured is the round-trip time assumed for a connection that has not been measured yet, so that it sorts last.
 const notMeasured = time.Hour
 
 func (m *Manager) sortOutboundLocked() {
@@ -165,7 +164,8 @@ func (m *Manager) sortOutboundLocked() {
 	m.outbound.Store(&list)
 }
 
-// registerOutbound makes a connection the one to its cluster. [G-7]
+// registerOutbound makes c the outbound connection to its cluster. It reports false if that cluster already has an
+// outbound connection. [G-7]
 func (m *Manager) registerOutbound(c *Conn) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -194,23 +194,22 @@ func (m *Manager) unregister(c *Conn) {
 	}
 }
 
-// address returns where other clusters reach this server. [gateway.md 2.1]
+// address returns the host and port at which other clusters reach this server. [gateway.md 2.1]
 func (m *Manager) address() (host string, port int) {
 	return netx.Public(m.settings().Host, m.settings().Advertise, m.Port())
 }
 
-// URL returns where other clusters reach this server, as host and port.
+// URL returns the address at which other clusters reach this server, as host:port.
 func (m *Manager) URL() string { return netx.Join(m.address()) }
 
-// clusterURLs returns where other clusters reach this one.
+// clusterURLs returns the sorted gateway addresses of all servers in this cluster.
 func (m *Manager) clusterURLs() []string {
 	urls := append(m.deps.ClusterURLs(), m.URL())
 	slices.Sort(urls)
 	return slices.Compact(urls)
 }
 
-// ClusterChanged sends other clusters the new addresses of this one, if they have
-// changed. [G-11]
+// ClusterChanged sends this cluster's gateway addresses to the other clusters, if the addresses have changed. [G-11]
 func (m *Manager) ClusterChanged() {
 	urls := m.clusterURLs()
 	m.mu.Lock()

@@ -9,14 +9,14 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 
-// matchCache caches other clusters' interest in one account for one publisher. It belongs to the
-// publisher's goroutine.
+// matchCache caches the interest of remote clusters in one account, for one publisher. Only the publisher's goroutine
+// may use it.
 type matchCache struct{ clusters []*clusterCache }
 
 // clusterCache is the part of a matchCache for one cluster.
 type clusterCache struct {
 	conn     *Conn
-	interest *accountInterest // nil while there is none
+	interest *accountInterest // nil until the cluster announces something for the account
 	cache    sublist.Cache[*interestEntry]
 }
 
@@ -31,7 +31,7 @@ func matchCacheOf(p *core.Publisher, acc *core.Account) *matchCache {
 	return m
 }
 
-// match is remoteInterest.match through the cache.
+// match is like remoteInterest.match for the connection c, but uses the cache.
 func (m *matchCache) match(c *Conn, account string, subject []byte) (plain bool, groups []sublist.Group[*interestEntry]) {
 	a := m.clusterOf(c)
 	if a.interest == nil {
@@ -42,8 +42,8 @@ func (m *matchCache) match(c *Conn, account string, subject []byte) (plain bool,
 	return a.interest.findCounting(a.cache.Match(a.interest.subs, subject))
 }
 
-// clusterOf returns the cache for a connection's cluster. Adding one drops those of closed
-// connections.
+// clusterOf returns the cache for a connection's cluster, creating it if necessary. When it creates a cache, it also
+// drops the caches of closed connections.
 func (m *matchCache) clusterOf(c *Conn) *clusterCache {
 	for _, a := range m.clusters {
 		if a.conn == c {

@@ -8,15 +8,16 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// StartTrace decides whether a message is traced here.
+// StartTrace decides whether this server traces a message received from the gateway, and reports whether to go on
+// processing the message.
 func (c *Conn) StartTrace(m *core.Msg, p *protocol.Parser) (process bool) {
 	return c.conn.StartTrace(m, core.TraceRules{Account: string(p.Account), MayTrace: func(dest string) bool {
 		return !link.ReservedForTraces(dest, m.Account, c.manager.deps.System())
 	}})
 }
 
-// Admit accepts every message of a known account. An unknown account is reported to the other
-// cluster once. [G-19]
+// Admit accepts every message whose account exists on this server. If the account does not exist, Admit notifies the
+// other cluster with A-, once for each account. [G-19]
 func (c *Conn) Admit(m *core.Msg, p *protocol.Parser) (publish bool, err error) {
 	if m.Account == nil && c.sent.noteAbsent(string(p.Account)) {
 		c.conn.Reply(protocol.AppendAccountUnsub(nil, string(p.Account)))

@@ -14,7 +14,7 @@ import (
 	"github.com/midge-nats/midge/internal/transport/link"
 )
 
-// remote is another cluster: configured, or announced by others.
+// remote is another cluster, which is either configured or was announced by another server.
 type remote struct {
 	// Immutable after construction.
 	manager *Manager
@@ -25,12 +25,12 @@ type remote struct {
 	preferred atomic.Pointer[string] // the address that the failover has chosen for the next attempt
 
 	// Guarded by the manager's mu.
-	learned map[string]bool // addresses that its servers announced
+	learned map[string]bool // addresses that other servers have announced for the cluster
 	dialing bool
-	conn    *Conn // registered
+	conn    *Conn // the registered outbound connection, or nil
 }
 
-// maxLearned bounds the addresses that are remembered of a cluster.
+// maxLearned is the maximum number of announced addresses that are remembered for one cluster.
 const maxLearned = 1000
 
 func (r *remote) learnLocked(urls []string) {
@@ -41,7 +41,7 @@ func (r *remote) learnLocked(urls []string) {
 	}
 }
 
-// addresses returns the cluster's addresses. The manager's mu is held.
+// addresses returns the cluster's configured and announced addresses. The caller must hold Manager.mu.
 func (r *remote) addresses() []string {
 	list := slices.Collect(maps.Keys(r.learned))
 	if r.config != nil {
@@ -53,14 +53,15 @@ func (r *remote) addresses() []string {
 	return slices.Compact(list)
 }
 
-// listAddresses is addresses for callers without the lock.
+// listAddresses is like addresses, but acquires Manager.mu itself.
 func (r *remote) listAddresses() []string {
 	r.manager.mu.Lock()
 	defer r.manager.mu.Unlock()
 	return r.addresses()
 }
 
-// clientTLS is tls for a connection to one host.
+// clientTLS returns the TLS configuration and handshake timeout for dialing host. It is like the method tls, but also
+// fills in the server name.
 func (r *remote) clientTLS(host string) (*tls.Config, time.Duration) {
 	cfg, limit := r.tls(r.manager.settings())
 	if cfg != nil && cfg.ServerName == "" {
@@ -70,7 +71,8 @@ func (r *remote) clientTLS(host string) (*tls.Config, time.Duration) {
 	return cfg, limit
 }
 
-// tls returns the TLS configuration and timeout for the cluster, nil for no TLS.
+// tls returns the TLS configuration and handshake timeout for connecting to the cluster. The configuration is nil if
+// TLS is not used.
 func (r *remote) tls(s *Settings) (*tls.Config, time.Duration) {
 	for i := range s.Remotes {
 		if c := &s.Remotes[i]; c.Name == r.name && c.TLS != nil {
@@ -80,7 +82,8 @@ func (r *remote) tls(s *Settings) (*tls.Config, time.Duration) {
 	return s.TLS, s.TLSTimeout
 }
 
-// credentials returns those of the configured URL, or else this cluster's own.
+// credentials returns the credentials to send to the remote cluster. They come from one of its configured URLs or, if
+// no URL has any, from this cluster's own gateway settings.
 func (r *remote) credentials(s *Settings) link.Credentials {
 	for i := range s.Remotes {
 		for _, u := range s.Remotes[i].URLs {
@@ -92,17 +95,17 @@ func (r *remote) credentials(s *Settings) link.Credentials {
 	return link.Credentials{User: s.Username, Password: s.Password}
 }
 
-// The pauses between attempts. [gateway.md 9]
+// The timeout and default port for dialing, and the pauses between attempts. [gateway.md 9]
 const (
 	dialTimeout  = time.Second
 	dialJitter   = 100 * time.Millisecond
 	dialPause    = time.Second
-	maxDialPause = 30 * time.Second // with backoff
+	maxDialPause = 30 * time.Second // upper limit if ConnectBackoff is set
 	defaultPort  = 7222
 )
 
-// solicitLocked dials a cluster until there is a connection, and again when it is
-// lost.
+// solicitLocked starts a goroutine that dials a cluster until it is connected, and dials again whenever the
+// connection is lost. It does nothing if that goroutine is already running.
 func (m *Manager) solicitLocked(r *remote) {
 	if m.Stopped() || r.dialing {
 		return
@@ -119,10 +122,11 @@ func (r *remote) Connect() error {
 	return errNotReached
 }
 
-// errNotReached stands for the errors of all addresses, which are logged one by one.
+// errNotReached is returned when none of a cluster's addresses could be connected to. The error for each address is
+// logged separately.
 var errNotReached = errors.New("no address leads to the gateway")
 
-// ReportFailure logs that a cluster could not be reached, unless it is given up.
+// ReportFailure logs that a cluster could not be reached, unless this server is about to give up on the cluster.
 func (r *remote) ReportFailure(failures int, _ error) {
 	m := r.manager
 	if failures <= m.settings().ConnectRetries || m.needs(r) {
@@ -130,7 +134,7 @@ func (r *remote) ReportFailure(failures int, _ error) {
 	}
 }
 
-// NextAttempt returns when to dial again, if at all.
+// NextAttempt returns the pause before the next attempt to dial the cluster, and whether to make another attempt.
 func (r *remote) NextAttempt(failures int) (pause time.Duration, again bool) {
 	if failures > r.manager.settings().ConnectRetries && r.manager.forget(r) {
 		return 0, false
@@ -142,7 +146,7 @@ func (r *remote) NextAttempt(failures int) (pause time.Duration, again bool) {
 	return pause, true
 }
 
-// roundPause returns the wait after a number of failed rounds.
+// roundPause returns the pause after the given number of failed rounds. A round tries each address of a cluster once.
 func (m *Manager) roundPause(failures int) time.Duration {
 	if !m.settings().ConnectBackoff {
 		return dialPause
@@ -150,8 +154,8 @@ func (m *Manager) roundPause(failures int) time.Duration {
 	return min(dialPause<<min(max(failures-1, 0), 5), maxDialPause)
 }
 
-// dialRound tries each address once and reports whether there was a connection; it
-// returns when that has ended.
+// dialRound tries each address of a cluster once, and reports whether it established a connection. If it did, it
+// returns only after that connection has ended.
 func (m *Manager) dialRound(r *remote) bool {
 	addresses := r.listAddresses()
 	rand.Shuffle(len(addresses), func(i, j int) { addresses[i], addresses[j] = addresses[j], addresses[i] })
@@ -167,7 +171,8 @@ func (m *Manager) dialRound(r *remote) bool {
 		if err != nil {
 			m.deps.Broker.Log().Debugf("Gateway %q: %v", r.name, err)
 		}
-		for _, at := range found { // a name may resolve to many addresses, including wrong ones
+		// A host name may resolve to several addresses, some of which may be wrong, so try each of them.
+		for _, at := range found {
 			nc, err := m.settings().Network.Dial(at, dialTimeout)
 			if err != nil {
 				m.deps.Broker.Log().Debugf("Gateway %q: %v", r.name, err)
@@ -181,7 +186,8 @@ func (m *Manager) dialRound(r *remote) bool {
 	return false
 }
 
-// forget removes a cluster that is not needed, and reports whether it did.
+// forget removes a remote cluster unless it is configured or has an inbound connection to this server. It reports
+// whether it removed the cluster.
 func (m *Manager) forget(r *remote) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -198,7 +204,8 @@ func (m *Manager) needs(r *remote) bool {
 	return m.needsLocked(r)
 }
 
-// needsLocked reports whether a cluster is configured, or has a connection to this one.
+// needsLocked reports whether this server must keep dialing a cluster: that is, whether the cluster is configured or
+// has an inbound connection to this server.
 func (m *Manager) needsLocked(r *remote) bool {
 	if r.config != nil {
 		return true

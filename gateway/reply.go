@@ -9,9 +9,9 @@ import (
 
 var serviceReply = []byte(protocol.ServiceReplyPrefix)
 
-// ForwardReply moves a response to a mapped reply one hop: from here to the requester's cluster, from a
-// gateway to the requester's server, and there to the subscribers of the original reply subject.
-// [gateway.md 8.3]
+// ForwardReply forwards a response that is addressed to a mapped reply subject by one hop. From the responder's
+// cluster it goes over a gateway to the requester's cluster, and from there over a route to the requester's server.
+// That server delivers it to the subscribers of the original reply subject. [gateway.md 8.3]
 func (m *Manager) ForwardReply(p *core.Publisher, msg *core.Msg) bool {
 	cluster, server, plain := core.SplitGatewayReply(msg.Subject)
 	home := string(cluster) == m.clusterHash
@@ -29,8 +29,9 @@ func (m *Manager) ForwardReply(p *core.Publisher, msg *core.Msg) bool {
 	return m.deliverReply(p, msg, plain)
 }
 
-// sendToOrigin sends a response to the requester's cluster, regardless of its interest. The response may have
-// a reply subject itself, as a confirmed acknowledgement does. [G-26] [G-27]
+// sendToOrigin sends a response to the requester's cluster, whether or not that cluster has announced interest in it.
+// The response may have a reply subject of its own, as a JetStream acknowledgement that requests confirmation does.
+// [G-26] [G-27]
 func (m *Manager) sendToOrigin(p *core.Publisher, msg *core.Msg, cluster string) (delivered bool) {
 	for _, c := range *m.outbound.Load() {
 		if c.remote.hash == cluster {
@@ -40,8 +41,8 @@ func (m *Manager) sendToOrigin(p *core.Publisher, msg *core.Msg, cluster string)
 	return false
 }
 
-// deliverReply delivers a response under the subject that was subscribed to. It names no groups, and a member
-// of each gets it, here or in another cluster. [G-23] [G-30]
+// deliverReply delivers a response under plain, the original reply subject. Such a response carries no list of queue
+// groups, so one member of every matching queue group receives it, in this cluster or in another. [G-23] [G-30]
 func (m *Manager) deliverReply(p *core.Publisher, msg *core.Msg, plain []byte) bool {
 	n := p.PushCopy(msg)
 	if n == nil {

@@ -9,22 +9,22 @@ import (
 	"github.com/midge-nats/midge/internal/transport/link"
 )
 
-// Settings are what the configuration says about gateways. Immutable.
+// Settings holds the gateway configuration. It is immutable.
 type Settings struct {
 	Network        netx.Network
 	Name           string // of this cluster
 	Host           string
-	Port           int // -1 or 0 for a free one
+	Port           int // -1 or 0 selects a free port
 	Advertise      string
-	Username       string // that dialers must give; empty for anybody
+	Username       string // required of servers that dial in; empty for no authentication
 	Password       string
 	AuthTimeout    time.Duration
 	TLS            *tls.Config
 	TLSTimeout     time.Duration
-	KnownOnly      bool // certificates have to name the host of a configured cluster
+	KnownOnly      bool // a dialing server's certificate must name a host in Remotes
 	ConnectRetries int  // for clusters learned by gossip
 	ConnectBackoff bool
-	Reports        link.Reports // of failed attempts
+	Reports        link.Reports // how often failed connection attempts are logged
 	RejectUnknown  bool
 	Remotes        []Remote
 	PingInterval   time.Duration
@@ -34,15 +34,16 @@ type Settings struct {
 	WriteDeadline  time.Duration
 }
 
-// Remote is another cluster that is configured.
+// Remote is a remote cluster that is listed in the configuration.
 type Remote struct {
 	Name       string
 	URLs       []*url.URL
-	TLS        *tls.Config // nil for that of the settings
+	TLS        *tls.Config // nil to use Settings.TLS
 	TLSTimeout time.Duration
 }
 
-// known returns the URLs that a dialing server's certificate must match, nil for any.
+// known returns the URLs of which a dialing server's certificate must match one, or nil if there is no such
+// restriction.
 func (s *Settings) known() []*url.URL {
 	if !s.KnownOnly {
 		return nil
@@ -57,5 +58,5 @@ func (s *Settings) known() []*url.URL {
 // maxPing is the longest interval of pings on gateways. [G-37]
 const maxPing = 15 * time.Second
 
-// pings returns how another server is pinged.
+// pings returns the ping settings for gateway connections.
 func (s *Settings) pings() link.Pings { return link.NewPings(s.PingInterval, s.PingMax, maxPing) }

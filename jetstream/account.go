@@ -25,30 +25,30 @@ type account struct {
 	core      *core.Account
 	name      string
 	quit      chan struct{} // closed when JetStream stops for the account
-	streamEnv *stream.Env   // of its streams
+	streamEnv *stream.Env   // shared by all streams of the account
 
-	findDir sync.Once // finds dir
-	dir     string    // of its file streams; read it through directory
+	findDir sync.Once // initializes dir
+	dir     string    // parent of the stream directories; read it through the method directory
 	stopped sync.Once // runs stopStreams
 
 	used                rpc.Meter
-	unreplicated        rpc.Meter // bytes that the other replicas of running restores will take
+	unreplicated        rpc.Meter // bytes that running restores will need for their replicas on other servers
 	apiTotal, apiErrors atomic.Uint64
 
-	// change serializes creating, updating and deleting streams. It is held during disk I/O, and taken
-	// before mu.
+	// change serializes the creation, update and deletion of streams. It is held during disk I/O, and is taken before
+	// mu.
 	change    sync.Mutex
 	restoring map[string]*stream.Stream // streams that are being restored, by name; guarded by change
 	withheld  []*stream.Stream          // see serveRecovered; guarded by change
 	restores  group.Group
-	uploads   atomic.Int32 // restores that are running
+	uploads   atomic.Int32 // number of running restores
 
 	mu      sync.RWMutex // guards the fields below
 	limits  api.AccountLimits
-	tiers   Tiers // nil for none; limits are those of R1 otherwise
+	tiers   Tiers // nil if the account has no tiers; if it has, limits is a copy of the R1 tier
 	streams map[string]*stream.Stream
 	offline map[string]error // streams that are not served, and why
-	foreign []string         // entries of the account's directory that are not midge's, with the reason
+	foreign []string         // for each directory that midge leaves alone, its path and the reason
 	subs    []*core.Subscription
 }
 
@@ -91,8 +91,8 @@ func (acc *account) list() []*stream.Stream {
 	return slices.SortedFunc(slices.Values(acc.listUnsorted()), func(a, b *stream.Stream) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// listUnsorted is like list, for work that runs every second: with thousands of streams, sorting would
-// dominate.
+// listUnsorted returns the streams in no particular order. It is for work that runs every second, where sorting
+// thousands of streams would dominate the cost.
 func (acc *account) listUnsorted() []*stream.Stream {
 	acc.mu.RLock()
 	defer acc.mu.RUnlock()
@@ -121,14 +121,14 @@ func (acc *account) AddUsage(c *api.StreamConfig, by int64) {
 	}
 }
 
-// Refuses implements stream.Host. In a tier a message counts once, whatever its number of replicas. [J-25]
+// Refuses implements stream.Host. With tiered limits, a message is counted once, however many replicas it has. [J-25]
 // [JC-65]
 func (acc *account) Refuses(c *api.StreamConfig, size int64) *api.Error {
 	return acc.checkStorage(c, size, func(tier int) int64 { return acc.storedElsewhere(tier, c.Storage) })
 }
 
-// checkStorage returns an error if size more bytes exceed a limit of the server or the account.
-// elsewhere returns the account's bytes in a tier that are not on this server.
+// checkStorage returns an error if storing another size bytes would exceed a limit of the server or the account. The
+// function elsewhere returns how many bytes the account has stored in a tier on other servers.
 func (acc *account) checkStorage(c *api.StreamConfig, size int64, elsewhere func(tier int) int64) *api.Error {
 	if acc.engine.isFull(c.Storage, size) {
 		return api.ErrInsufficientResources
@@ -155,8 +155,8 @@ func (acc *account) reservedHere(s api.Storage) int64 {
 	return n
 }
 
-// stop stops the account's streams and closes their stores. Engine.Stop and Engine.Disable may both call it;
-// each call returns when that is done.
+// stop stops the account's streams and closes their stores. Engine.Stop and Engine.Disable may both call it; every
+// call returns only after the streams have stopped.
 func (acc *account) stop() { acc.stopped.Do(acc.stopStreams) }
 
 func (acc *account) stopStreams() {
@@ -203,7 +203,8 @@ func (acc *account) usageHere(tier int) api.Usage {
 // NoteRefused implements stream.Host.
 func (acc *account) NoteRefused(why error) { acc.engine.reserve.noteRefused(why) }
 
-// serve subscribes to $JS.API.> in the account itself; see ignoreRequest.
+// serve subscribes to $JS.API.> in the account itself, so that unknown requests do not get "no responders"; see
+// ignoreRequest.
 func (acc *account) serve() error {
 	sub, err := acc.core.HandlePrivate(api.Prefix+">", acc.engine.ignoreRequest)
 	if err != nil {
@@ -215,10 +216,12 @@ func (acc *account) serve() error {
 	return nil
 }
 
-// newStream returns a new stream without a store. It has a directory if it needs one.
+// newStream returns a new stream whose store is not open yet. It chooses a directory for the stream if the stream is
+// kept on disk.
 func (acc *account) newStream(cfg *api.StreamConfig) (*stream.Stream, error) {
 	dir := ""
-	if cfg.Storage == api.FileStorage || cfg.Replicas > 1 { // replicas are kept on disk, whatever their storage
+	// Replicas are kept on disk even if the stream has memory storage.
+	if cfg.Storage == api.FileStorage || cfg.Replicas > 1 {
 		if r := acc.engine.reserve; r.isFull() && (cfg.Replicas <= 1 || !r.claimSpace(newReplicaBytes)) {
 			return nil, errDiskFull
 		}
@@ -228,8 +231,10 @@ func (acc *account) newStream(cfg *api.StreamConfig) (*stream.Stream, error) {
 		}
 	}
 	created := time.Now().UTC()
-	if old := acc.assignment(cfg.Name); old != nil && !created.After(old.Created) { // by another server's clock
-		created = old.Created.Add(time.Nanosecond) // positions are ordered by it [JC-83]
+	// The previous stream of this name may have been created on a server whose clock is ahead of this server's.
+	if old := acc.assignment(cfg.Name); old != nil && !created.After(old.Created) {
+		// Positions are ordered by creation time, so the new stream must have the later one. [JC-83]
+		created = old.Created.Add(time.Nanosecond)
 	}
 	return stream.New(acc.streamEnv, cfg, created, dir), nil
 }

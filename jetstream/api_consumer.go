@@ -48,11 +48,13 @@ func createConsumer(r *request, resp *api.ConsumerResponse) *api.Error {
 	}, func() {
 		r.account.addClusterInfo(s, resp.ConsumerInfo)
 		if q.Config.DeliverSubject != "" || r.engine.opts.AwaitInterest == nil {
-			r.respond(resp, err) // before the first delivery
+			// Respond now, so that the response precedes the consumer's first delivery.
+			r.respond(resp, err)
 		}
 	})
 	if failed != nil {
-		if made != nil { // its state is not on disk
+		// The commit failed, so the new consumer's state is not on disk. Remove the consumer again.
+		if made != nil {
 			failed = errors.Join(failed, s.UndoConsumer(made))
 		}
 		return api.ErrConsumerCreate.With(failed)
@@ -73,7 +75,8 @@ func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.
 	}
 	cfg.Stamp()
 	if cfg.Sourcing && cfg.Durable != "" {
-		cfg.InactiveThreshold = 0 // it must outlast any absence of the mirror or source
+		// The consumer must not expire, however long its mirror or source is disconnected.
+		cfg.InactiveThreshold = 0
 	}
 	if feeding != nil {
 		return resumeFeed(s, feeding, cfg)
@@ -143,7 +146,7 @@ func changeConsumer(s *stream.Stream, c *consumer.Consumer, q *api.ConsumerCall)
 	return c.Info(), nil
 }
 
-// admitConsumer returns an error if the stream may not have this new consumer. [J-50]
+// admitConsumer returns an error if the new consumer cannot be added to the stream. [J-50]
 func (acc *account) admitConsumer(s *stream.Stream, name string, cfg *api.ConsumerConfig) *api.Error {
 	if !acc.admitsAnotherConsumer(s, cfg, s.NumVisible()) {
 		return api.ErrMaximumConsumersLimit
@@ -151,8 +154,8 @@ func (acc *account) admitConsumer(s *stream.Stream, name string, cfg *api.Consum
 	return cmp.Or(checkWorkQueue(s, cfg), api.CheckConsumerNameLength(name))
 }
 
-// admitsAnotherConsumer reports whether max_consumers allows a stream this consumer in addition to the given
-// number of others.
+// admitsAnotherConsumer reports whether max_consumers allows a consumer with configuration cfg to be added to a
+// stream. The parameter others is the number of consumers that the stream already has.
 func (acc *account) admitsAnotherConsumer(s *stream.Stream, cfg *api.ConsumerConfig, others int) bool {
 	limit := s.Config().MaxConsumers
 	if limit <= 0 {
@@ -165,7 +168,8 @@ func (acc *account) admitsAnotherConsumer(s *stream.Stream, cfg *api.ConsumerCon
 	return consumer.FeedsStream(cfg) || limit <= 0 || others < limit
 }
 
-// checkWorkQueue returns an error if the stream is a work queue that may not have this new consumer.
+// checkWorkQueue returns an error if the stream is a work queue and the new consumer would violate the rules for work
+// queues.
 func checkWorkQueue(s *stream.Stream, cfg *api.ConsumerConfig) *api.Error {
 	if s.Config().Retention != api.WorkQueueRetention || cfg.Sourcing && cfg.AckPolicy == api.AckFlowControl {
 		return nil
@@ -179,7 +183,8 @@ func checkWorkQueue(s *stream.Stream, cfg *api.ConsumerConfig) *api.Error {
 	return cfg.CheckWorkQueue(others)
 }
 
-// consumer finds the consumer that the request names, and runs fn with it on the stream's goroutine.
+// consumer looks up the stream and the consumer that the request names, and calls fn with them on the stream's
+// goroutine.
 func (r *request) consumer(fn func(s *stream.Stream, c *consumer.Consumer) *api.Error) *api.Error {
 	return r.consumerBy((*stream.Stream).Call, fn)
 }

@@ -32,7 +32,8 @@ func getMsg(r *request, resp *api.MsgGetResponse) *api.Error {
 		return api.ErrStreamNotFound
 	}
 	if err := store.ReadFailure(failed); err != nil {
-		return api.ErrStreamGeneralError.With(err) // a damaged message must not look deleted [J-66]
+		// Report the read error: a corrupt message must not look as if it had been deleted. [J-66]
+		return api.ErrStreamGeneralError.With(err)
 	}
 	if failed != nil {
 		return api.ErrNoMessageFound

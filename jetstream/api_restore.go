@@ -17,12 +17,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
-// maxRestores is how many restores of one account may run on a server: each holds buffers.
+// maxRestores is the maximum number of concurrent restores per account on a server. It limits the memory that their
+// buffers use.
 const maxRestores = 16
 
 var errTooManyRestores = fmt.Errorf("the account has %d restores running: wait for one to end", maxRestores)
 
-// restoreStream handles STREAM.RESTORE: the client sends the chunks. [J-121]
+// restoreStream handles STREAM.RESTORE. After the response, the client uploads the archive in chunks. [J-121]
 func restoreStream(r *request, resp *api.RestoreResponse) *api.Error {
 	var q api.RestoreRequest
 	if err := r.decodeRequired(&q); err != nil {
@@ -45,7 +46,8 @@ func restoreStream(r *request, resp *api.RestoreResponse) *api.Error {
 		return api.ErrStreamNameExistRestoreFailed
 	}
 	if !r.engine.clustered() {
-		q.Config.Replicas = min(q.Config.Replicas, 1) // a cluster's backup, on a single server
+		// Allow the backup of a replicated stream to be restored on a standalone server.
+		q.Config.Replicas = min(q.Config.Replicas, 1)
 	}
 	rs := &restore{engine: r.engine, account: acc, config: &q.Config, servers: r.Servers, client: r.info, start: time.Now().UTC()}
 	if err := rs.admit(rs.config); err != nil {
@@ -81,7 +83,7 @@ type restore struct {
 	receiver *backup.Receiver
 	client   []byte // the client's info, as JSON
 	start    time.Time
-	written  core.Position // of the stream once it is served
+	written  core.Position // the stream's position once it is served
 }
 
 // run reads the archive and responds to the last chunk with the result.
@@ -97,7 +99,8 @@ func (rs *restore) run() {
 	} else if err != nil {
 		resp.Error = api.ErrStreamRestore.With(err)
 	} else if await := rs.engine.opts.AwaitInterest; await != nil {
-		await(rs.account.core) // or the client's first publish may meet "no responders"
+		// Otherwise the client's first publish to the stream could fail with "no responders".
+		await(rs.account.core)
 	}
 	body, jsonErr := json.Marshal(resp)
 	if jsonErr == nil {
@@ -110,7 +113,7 @@ func (rs *restore) run() {
 	rs.receiver.RefuseRest(body)
 }
 
-// guard runs a part of the restore, and returns a panic in it as an error.
+// guard runs one part of the restore. If that part panics, the panic is returned as an error.
 func (rs *restore) guard(part func() error) (err error) {
 	if failed := rs.receiver.Publisher.Guard("the restore of", rs.config.Name, func() { err = part() }); failed != nil {
 		return failed
@@ -118,8 +121,9 @@ func (rs *restore) guard(part func() error) (err error) {
 	return err
 }
 
-// build creates the stream and fills in info, or leaves nothing behind. The client sets the pace,
-// so the account's other streams can be created and changed meanwhile.
+// build creates the stream from the archive and fills in info. If it fails, it leaves nothing behind. The upload
+// takes as long as the client likes, so build does not keep the account locked: other streams can be created and
+// changed meanwhile.
 func (rs *restore) build(info *api.StreamInfo) error {
 	acc, name := rs.account, rs.config.Name
 	rs.config.Stamp()
@@ -160,7 +164,8 @@ func (rs *restore) commit(s *stream.Stream, info *api.StreamInfo) error {
 		return errors.Join(backup.ErrStopped, rs.undo(s))
 	default:
 	}
-	err := rs.admit(new(*rs.config))             // the stream keeps its configuration as it is
+	// Check a copy, because the check fills in defaults and the stream's configuration must not change.
+	err := rs.admit(new(*rs.config))
 	if err == nil && acc.stream(s.Name) != nil { // the reconciler has opened it during the upload
 		err = api.ErrStreamNameExist
 	}
@@ -183,8 +188,8 @@ func (rs *restore) commit(s *stream.Stream, info *api.StreamInfo) error {
 	return nil
 }
 
-// admit checks the configuration as a create does. It is called before the upload and after it, since streams
-// may have been created and limits changed in between.
+// admit validates the configuration in the same way as STREAM.CREATE. It is called both before and after the upload,
+// because streams may be created and limits may change during the upload.
 func (rs *restore) admit(c *api.StreamConfig) *api.Error {
 	if err := rs.account.admitNew(c, false); err != nil {
 		return err
@@ -195,8 +200,8 @@ func (rs *restore) admit(c *api.StreamConfig) *api.Error {
 	return nil
 }
 
-// awaitReplicas waits a moment for the other replicas, so that the account's next restore finds
-// their bytes counted.
+// awaitReplicas waits briefly for the other servers to get their replicas of the restored stream, so that their bytes
+// count against the account's limits by the time of its next restore.
 func (rs *restore) awaitReplicas() {
 	acc := rs.account
 	if l, _ := acc.limitsOf(rs.config.Replicas); len(rs.servers) <= 1 || l.Bytes(rs.config.Storage) < 0 {
@@ -261,7 +266,7 @@ func (rs *restore) markIncomplete(s *stream.Stream) error {
 	return metafile.Write(rs.engine.opts.FS, s.Dir, layout.RestoringFile, nil)
 }
 
-// serve saves and starts a stream that has all its messages. change is held.
+// serve saves and starts a stream whose messages have all been restored. The caller holds changeMu.
 func (rs *restore) serve(s *stream.Stream) error {
 	acc := rs.account
 	if err := s.Save(rs.config); err != nil {

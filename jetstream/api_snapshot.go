@@ -64,7 +64,7 @@ type snapshot struct {
 	stream   *stream.Stream
 	contents backup.Contents
 	sender   *backup.Sender
-	verify   bool // read all messages before any is sent
+	verify   bool // check that all messages can be read before sending any
 	start    time.Time
 	client   []byte // the client's info, as JSON
 }

@@ -52,10 +52,11 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 		return err
 	}
 	if r.target = s; made {
-		defer r.adviseStream(q.Name, "CREATED", "create") // last, since the stream itself may store the advisory
+		// Publish the advisory last, because the new stream itself may store it.
+		defer r.adviseStream(q.Name, "CREATED", "create")
 	}
-	// Wait without holding change: the other servers need their own lock to create a replica, and may be
-	// creating streams too.
+	// Wait without holding changeMu. The other servers need their own changeMu to create a replica, and they may be
+	// creating streams too, so two servers could otherwise wait for each other.
 	if rep := acc.replica(s); rep != nil {
 		if err := acc.awaitServed(rep); err != nil {
 			return err
@@ -66,7 +67,8 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if r.engine.clustered() {
 		resp.Cluster = acc.clusterInfo(s)
 	}
-	s.DescribeSources(&resp.StreamInfo) // clients check their request against it
+	// Clients compare the sources in the response with those in their request.
+	s.DescribeSources(&resp.StreamInfo)
 	return s.Describe(&resp.StreamInfo, nil, nil)
 }
 
@@ -108,8 +110,8 @@ func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, foll
 	return s, false, nil
 }
 
-// admitNew fills in the defaults of a stream that is created or restored, and returns an error if its
-// configuration is invalid or the account or the server has no space for it.
+// admitNew fills in the configuration defaults for a stream that is being created or restored. It returns an error if
+// the configuration is invalid, or if the stream would exceed a limit of the account or the server.
 func (acc *account) admitNew(c *api.StreamConfig, pedantic bool) *api.Error {
 	if err := cmp.Or(acc.admitToAccount(c), acc.admitToServer(c, &api.StreamConfig{})); err != nil {
 		return err
@@ -117,8 +119,8 @@ func (acc *account) admitNew(c *api.StreamConfig, pedantic bool) *api.Error {
 	return c.Prepare(acc.env(c.Replicas), pedantic)
 }
 
-// admitAssigned is admitToAccount on the meta leader, which assigns one stream at a time. Servers that create
-// streams concurrently do not see each other's new streams.
+// admitAssigned repeats the check of admitToAccount on the meta leader, which assigns one stream at a time. The
+// repetition is needed because servers that create streams concurrently do not see each other's new streams.
 func (e *Engine) admitAssigned(account string, c *api.StreamConfig) *api.Error {
 	if acc := e.account(account); acc != nil {
 		return acc.admitToAccount(c)
@@ -142,7 +144,8 @@ func (acc *account) admitToAccount(c *api.StreamConfig) *api.Error {
 	if l.MaxConsumers > 0 && c.MaxConsumers > l.MaxConsumers {
 		return api.ErrMaximumConsumersLimit
 	}
-	if l.Bytes(c.Storage) == 0 && c.MaxBytes <= 0 { // not even a stream that reserves nothing
+	// A limit of zero bytes must also reject a stream without max_bytes, so check it as if it reserved one byte.
+	if l.Bytes(c.Storage) == 0 && c.MaxBytes <= 0 {
 		one := *c
 		one.MaxBytes = 1
 		c = &one
@@ -150,19 +153,21 @@ func (acc *account) admitToAccount(c *api.StreamConfig) *api.Error {
 	return acc.admitReservation(c, &api.StreamConfig{})
 }
 
-// admitBytes returns an error if a stream's reservation may not change from old to c.
+// admitBytes returns an error if changing a stream's configuration from old to c would reserve more bytes than the
+// account or the server allows.
 func (acc *account) admitBytes(c, old *api.StreamConfig) *api.Error {
 	return cmp.Or(acc.admitReservation(c, old), acc.admitToServer(c, old))
 }
 
-// admitReservation is the account's part of admitBytes. Each replica counts against the account,
-// unless its limits are tiered. [JC-60] [JC-65]
+// admitReservation checks a change of a stream's reserved bytes against the account's limits; see admitBytes. Each
+// replica counts against the limits, unless they are tiered. [JC-60] [JC-65]
 func (acc *account) admitReservation(c, old *api.StreamConfig) *api.Error {
 	here := max(c.MaxBytes, 0) - max(old.MaxBytes, 0)
 	by := acc.accounting()
 	more := by.Reserved(c) - by.Reserved(old)
 	l, streams, err := acc.tier(c.Replicas)
-	if old.Name != "" && !by.Together(c, old) && err == nil { // it comes from another tier
+	// A stream that moves to another tier counts as a new stream in that tier.
+	if old.Name != "" && !by.Together(c, old) && err == nil {
 		if more = by.Reserved(c); l.MaxStreams > 0 && streams >= l.MaxStreams {
 			return api.ErrMaximumStreamsLimit
 		}
@@ -186,7 +191,7 @@ func (acc *account) admitReservation(c, old *api.StreamConfig) *api.Error {
 	return nil
 }
 
-// admitToServer is the server's part of admitBytes.
+// admitToServer checks a change of a stream's reserved bytes against the server's limits; see admitBytes.
 func (acc *account) admitToServer(c, old *api.StreamConfig) *api.Error {
 	here := max(c.MaxBytes, 0) - max(old.MaxBytes, 0)
 	kind, limit := api.FileStorage, acc.engine.Capacity().MaxStore
@@ -205,7 +210,7 @@ func (acc *account) admitToServer(c, old *api.StreamConfig) *api.Error {
 	return nil
 }
 
-// addBytes returns a+b, or the largest number if that overflows. b is not negative.
+// addBytes returns a+b, or math.MaxInt64 if the sum overflows. b must not be negative.
 func addBytes(a, b int64) int64 { return min(a, math.MaxInt64-b) + b }
 
 // errNoSpace returns the error for a reservation that does not fit.
@@ -260,8 +265,8 @@ func (acc *account) addStream(c *api.StreamConfig, servers []string, follows *st
 	return s, nil
 }
 
-// assignNew records a stream that is created or restored in the meta group, whose leader checks the account's
-// limits once more. If servers has more than one, the stream is then scaled up to them.
+// assignNew records a newly created or restored stream in the meta group, whose leader checks the account's limits
+// again. If servers lists more than one server, the stream is then scaled up to those servers.
 func (acc *account) assignNew(s *stream.Stream, c *api.StreamConfig, servers []string, follows *string) *api.Error {
 	if !acc.engine.clustered() {
 		return nil
@@ -277,8 +282,8 @@ func (acc *account) assignNew(s *stream.Stream, c *api.StreamConfig, servers []s
 	return err
 }
 
-// updateStream handles STREAM.UPDATE. Like nats-server, it checks last that the names in the subject and the
-// body match. [J-12]
+// updateStream handles STREAM.UPDATE. Like nats-server, it validates the configuration before it checks that the
+// stream names in the subject and in the body match. [J-12]
 func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	var q api.StreamRequest
 	if err := r.decode(&q); err != nil {
@@ -297,11 +302,13 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	r.target = nil // with change held, only retryOnDisk closes it
+	// While changeMu is held, only retryOnDisk can close the stream, and that must not count as an interruption.
+	r.target = nil
 	if err := acc.retryOnDisk(&s, func() *api.Error { return acc.changeStream(s, &q.StreamConfig) }); err != nil {
 		return err
 	}
-	r.noteWritten(s) // lower limits remove messages
+	// The update counts as a write, because lowering a limit removes messages.
+	r.noteWritten(s)
 	err = s.Describe(&resp.StreamInfo, nil, nil)
 	r.adviseStream(s.Name, "UPDATED", "modify")
 	s.DescribeSources(&resp.StreamInfo)
@@ -339,7 +346,8 @@ func (acc *account) changeStream(s *stream.Stream, next *api.StreamConfig) *api.
 		return err
 	}
 	err := s.RecordDroppedSources(next)
-	if err == nil && acc.replica(s) == nil { // replicas save it once it is committed
+	// A replicated stream saves its configuration later, when the change is committed.
+	if err == nil && acc.replica(s) == nil {
 		err = s.Save(next)
 	}
 	if err != nil {
@@ -360,7 +368,7 @@ func (acc *account) changeStream(s *stream.Stream, next *api.StreamConfig) *api.
 	}
 	if acc.replica(s) == nil {
 		err = s.Resubscribe()
-	} else if gone := s.Inspect(func() { err = s.Resubscribe() }); gone != nil { // during an election there are no subscriptions
+	} else if gone := s.Inspect(func() { err = s.Resubscribe() }); gone != nil { // a replica has no subscriptions during an election
 		err = gone
 	}
 	if err != nil {
@@ -380,7 +388,8 @@ func deleteStream(r *request, resp *api.SuccessResponse) *api.Error {
 		return err
 	}
 	acc := r.account
-	acc.change.Lock() // a stream is briefly closed while its group is bootstrapped or dissolved
+	// Wait for the lock, because a stream is briefly closed while its Raft group is bootstrapped or dissolved.
+	acc.change.Lock()
 	defer acc.change.Unlock()
 	s, err := r.stream(2)
 	if err != nil {
@@ -404,7 +413,8 @@ func (acc *account) removeStream(s *stream.Stream) error {
 		s.StopSources()
 		s.StopServing()
 		if err := s.Call(s.DeleteConsumers); errors.Is(err, stream.ErrStreamGone) {
-			return err // disk errors do not matter: the files are removed anyway
+			// Only this error is returned. Disk errors do not matter, because the files are removed anyway.
+			return err
 		}
 	}
 	acc.leaveGroup(s, true)

@@ -6,7 +6,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// findNames returns the sorted names of the streams that match a request, and the offset of its page.
+// findNames returns the sorted names of the streams that match the request's subject filter, and the offset of the
+// requested page.
 func (r *request) findNames() (names []string, offset int, err *api.Error) {
 	var q api.ListRequest
 	if err := r.decodeOptional(&q); err != nil {
@@ -29,7 +30,8 @@ func streamNames(r *request, resp *api.StreamNamesResponse) *api.Error {
 		return err
 	}
 	from, to := resp.Cut(len(all), offset, api.NamesPage)
-	if from < to { // an empty page is null [J-6]
+	// For an empty page the list stays nil, so that it is encoded as null. [J-6]
+	if from < to {
 		resp.Streams = all[from:to]
 	}
 	return nil

@@ -9,25 +9,25 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// busiestConsumers is how many consumers are shown of each of the busiest streams.
+// busiestConsumers is the number of consumers that are shown for each of the busiest streams.
 const busiestConsumers = 3
 
 // backlog is the outstanding work of a stream's consumers.
 type backlog struct {
 	account *account
 	stream  *stream.Stream
-	waiting uint64 // messages to deliver or to acknowledge
+	waiting uint64 // messages not yet delivered or not yet acknowledged
 }
 
-// addBusiest adds the streams with the largest backlogs to a page. The others are left out: there
-// may be thousands, and the page is polled every few seconds.
+// addBusiest adds the streams with the largest backlogs to a /jsz page. The other streams are left out, because there
+// may be thousands of them and the page is polled every few seconds.
 func addBusiest(p *api.Jsz, accounts []*account, most int) {
 	var all []backlog
 	for _, acc := range accounts {
 		for _, s := range acc.list() {
 			b := backlog{account: acc, stream: s}
 			if s.Messages.State().Messages > 0 && s.Inspect(func() { b.waiting = s.Backlog() }) != nil {
-				continue // it was closed
+				continue // the stream was closed meanwhile
 			}
 			all = append(all, b)
 		}
@@ -46,7 +46,7 @@ func addBusiest(p *api.Jsz, accounts []*account, most int) {
 	}
 }
 
-// describe returns the stream with its busiest consumers, nil if it was closed.
+// describe returns the details of the stream and its busiest consumers, or nil if the stream was closed.
 func (b *backlog) describe() *api.StreamDetail {
 	d := b.account.streamDetail(b.stream, api.JszOptions{})
 	if d == nil || b.stream.Inspect(func() {

@@ -30,7 +30,7 @@ type clusterEngine struct {
 	engine      *Engine
 	node        *cluster.Node
 	assignments meta.Assignments
-	subjects    stream.SubjectIndex // of the assigned streams
+	subjects    stream.SubjectIndex // the subjects of all assigned streams
 	rpc         *rpc.Endpoint
 	reconciler  reconcile.Loop
 	replicas    replica.Registry
@@ -45,35 +45,35 @@ type clusterEngine struct {
 
 	heldReads heldReads
 	repeater  *rpc.Repeater
-	work      func(r *request)                      // request.handle; a field, to avoid an initialization cycle with endpoints
-	serve     func(p *core.Publisher, f *forwarded) // Engine.serveForwarded, likewise
+	work      func(r *request)                      // request.handle; stored in a field to avoid an initialization cycle with endpoints
+	serve     func(p *core.Publisher, f *forwarded) // Engine.serveForwarded; stored in a field for the same reason
 
-	// lostMeta is set if the server has started without the meta group's files, and was no standby: the
-	// streams of a standby never replace others.
+	// lostMeta is set if the server started without the meta group's files and was not a standby before. Only then
+	// may its streams replace older assigned streams; the streams of a former standby never do.
 	lostMeta bool
 
 	workers group.Group
 	stop    chan struct{}
 
-	obstacles atomic.Pointer[[]cluster.Obstacle] // for the next announcement
+	obstacles atomic.Pointer[[]cluster.Obstacle] // why assigned replicas are missing here; sent with the next announcement
 
 	elsewhere    rpc.StoredElsewhere
-	held         atomic.Bool  // see holdsStreams
-	opening      atomic.Bool  // the held streams are not open yet, so new replicas wait
-	caughtUp     atomic.Bool  // see healthTimeout
+	held         atomic.Bool  // recovery of the streams on disk is postponed; see isRecoveryPostponed
+	opening      atomic.Bool  // the postponed recovery has not finished, so no new replicas are opened
+	caughtUp     atomic.Bool  // the meta group and all replicas have been current once since startup; see healthTimeout
 	allAssigned  atomic.Bool  // all local streams are assigned; reset when a stream or an assignment changes
 	draining     atomic.Bool  // in lame duck mode
-	heldRequests atomic.Int64 // requests that wait for a leader
+	heldRequests atomic.Int64 // number of requests that are waiting for a leader
 	leaderSeen   atomic.Int64 // when the meta group last had a leader, in Unix nanoseconds
 }
 
-// Methods of requests between servers.
+// The method names of RPC requests between servers.
 const (
-	serveMethod    = "serve"    // an API request; the body is forwarded
-	describeMethod = "describe" // stream infos; the body is a describeRequest
+	serveMethod    = "serve"    // handles a forwarded API request; the body is a forwardedRequest
+	describeMethod = "describe" // returns stream infos; the body is a describeRequest
 )
 
-// clustered reports whether this server has joined a cluster. Start does that, if one is configured.
+// clustered reports whether this server has joined a JetStream cluster. Start joins the cluster if one is configured.
 func (e *Engine) clustered() bool { return e.cluster.Load() != nil }
 
 // isMetaUsable reports whether this server is clustered, and its meta group has been bootstrapped.
@@ -82,7 +82,8 @@ func (e *Engine) isMetaUsable() bool {
 	return ce != nil && ce.node.State().Usable
 }
 
-// startCluster joins the other servers, or begins to wait for them.
+// startCluster creates the clusterEngine if a cluster is configured. The server then joins the other servers, or
+// begins to wait for them.
 func (e *Engine) startCluster() error {
 	if !e.isClusterConfigured() {
 		return nil
@@ -151,7 +152,7 @@ func (e *Engine) leaveCluster() {
 	ce.workers.Wait()
 }
 
-// describePlace returns what others need to know for placing streams here.
+// describePlace returns the information that other servers need to place streams on this server.
 func (ce *clusterEngine) describePlace() cluster.Place {
 	e := ce.engine
 	st, c := e.stats(), e.Capacity()
@@ -223,19 +224,20 @@ func (acc *account) assign(s *stream.Stream, c *api.StreamConfig) *api.Error {
 	entry, offered := meta.Record{ID: identity(s), Members: []string{acc.engine.opts.ServerName}, Created: s.Created}, true
 	if a := ce.assignments.Live(acc.name, s.Name); a != nil && a.ID == entry.ID {
 		entry, offered = *a.Record, false
-	} else if rep := acc.replica(s); rep != nil { // the meta group was replaced and lacks the assignment
+	} else if rep := acc.replica(s); rep != nil { // the meta group was recreated, and has no assignment for this replica
 		entry.Group, entry.Identity = rep.Group(), s.FileStore().Identity()
 		for _, c := range rep.Progress() {
 			entry.Members = append(entry.Members, c.Server)
 		}
-		slices.Sort(entry.Members) // every replica offers the same members
+		// Sort the members, so that every replica offers the same assignment to the meta leader.
+		slices.Sort(entry.Members)
 		entry.Members = slices.Compact(entry.Members)
 	}
 	return ce.registrar.Assign(acc.name, &entry, c, offered)
 }
 
-// unassign records in the meta group that a stream is deleted, by the request with the given reply subject.
-// On a standalone server it does nothing.
+// unassign records in the meta group that a stream is deleted. reply is the reply subject of the delete request. On a
+// standalone server unassign does nothing.
 func (acc *account) unassign(s *stream.Stream, reply string) *api.Error {
 	if ce := acc.engine.cluster.Load(); ce != nil {
 		return ce.registrar.Unassign(acc.name, s.Name, identity(s), reply)
@@ -271,7 +273,8 @@ func (e *Engine) startClusterWork() {
 	e.broker.Go("jetstream regroup", func() { ce.regroup.Run(ce.stop) })
 }
 
-// maintain does the periodic work for all accounts, so it must not wait for one of them, or for another server.
+// maintain does the periodic work for all accounts. It must not block on any one account or on another server,
+// because that would delay the work for all other accounts.
 func (ce *clusterEngine) maintain() {
 	wasCurrent := false
 	group.Every(maintenanceInterval, ce.stop, func() {
@@ -281,12 +284,14 @@ func (ce *clusterEngine) maintain() {
 		}
 		ce.elsewhere.Publish(ce.rpc, stored, ce.node.State().Others(ce.engine.opts.ServerName))
 		ce.obstacles.Store(new(ce.listObstacles()))
-		ce.engine.metaProblems() // updates leaderSeen
+		// This call is made only for its side effect of updating leaderSeen.
+		ce.engine.metaProblems()
 		for _, rep := range ce.replicas.All() {
 			ce.maintainReplica(rep)
 		}
 		if ce.draining.Load() {
-			ce.transferAll() // an election may have chosen it again
+			// A server in lame duck mode may have won an election since its last transfer.
+			ce.transferAll()
 		}
 		current := ce.isMetaCurrent()
 		if current && !wasCurrent {
@@ -307,27 +312,29 @@ func (e *Engine) recheckAssigned() {
 	}
 }
 
-// offerStreams offers the streams of this server that the meta group lacks.
+// offerStreams asks the meta leader to assign each stream on this server that has no assignment.
 func (ce *clusterEngine) offerStreams() {
 	if st := ce.node.State(); st.Usable && st.Leader != "" && !ce.allAssigned.Swap(true) {
 		ce.engine.eachStream(ce.offerStream)
 	}
 }
 
-// offerStream assigns a local stream that the meta group lacks. If the meta leader refuses it, the stream is
-// taken offline.
+// offerStream asks the meta leader to assign a local stream that has no assignment. If the meta leader refuses
+// because the name or a subject is taken, the stream is taken offline.
 func (ce *clusterEngine) offerStream(s *stream.Stream) {
 	account := s.Env.Account.Name()
 	acc := ce.engine.account(account)
 	if a := ce.assignments.Get(account, s.Name); acc == nil || a != nil && a.ID == identity(s) && (a.IsDeleted() || a.Group != "" || slices.Contains(a.Members, ce.engine.opts.ServerName)) {
 		if acc != nil && a.IsDeleted() {
 			ce.allAssigned.Store(false)
-			ce.reconciler.Retry(meta.Key{Account: account, Stream: s.Name}) // the account was not in use before
+			// The stream was deleted while its account was not loaded on this server. Have the reconciler remove it.
+			ce.reconciler.Retry(meta.Key{Account: account, Stream: s.Name})
 		}
 		return
 	}
 	ce.allAssigned.Store(false)
-	// A replica without a leader offers its stream too: the others may have lost their disks. [JC-95]
+	// Normally only the leader offers a stream. A replica without a leader does so too, because the other replicas
+	// may have lost their disks. [JC-95]
 	if !acc.leads(s) && (acc.assignment(s.Name) != nil || !acc.replica(s).LacksLeader(cluster.ElectionTimeout)) {
 		return
 	}
@@ -339,14 +346,15 @@ func (ce *clusterEngine) offerStream(s *stream.Stream) {
 	err := acc.assign(s, s.Config())
 	// A refusal alone proves no conflict: the stream may have an assignment that has not arrived here yet.
 	if err == nil || !err.IsTaken() || acc.findConflict(s) == nil {
-		return // it is assigned, or will be offered again
+		return // the stream is now assigned, or will be offered again later
 	}
 	acc.takeOffline(s.Name, errors.Join(errTaken, acc.closeStream(s)))
 }
 
-// recreateInMemory recreates, empty, a memory stream that was lost when this server stopped: its name
-// would stay taken otherwise. A stream with interest retention is deleted instead, since its consumers
-// are lost too and what is published without them would be dropped. change is held.
+// recreateInMemory recreates a memory stream that was lost when this server stopped. The new stream is empty. Without
+// it, the old assignment would keep the name taken. A stream with interest retention is deleted instead: its
+// consumers are lost too, and without consumers every message published to it would be dropped. The caller holds
+// changeMu.
 func (acc *account) recreateInMemory(a *meta.Assignment) error {
 	err := acc.engine.cluster.Load().registrar.Unassign(acc.name, a.StreamConfig.Name, a.ID, "")
 	if err == nil && a.StreamConfig.Retention != api.InterestRetention {
@@ -355,10 +363,12 @@ func (acc *account) recreateInMemory(a *meta.Assignment) error {
 	if err != nil {
 		return err
 	}
-	return nil // not a nil *api.Error
+	// Returning err here would wrap a nil *api.Error in a non-nil error.
+	return nil
 }
 
-// findConflict returns an error if a local stream conflicts with an assigned one, and must not be served.
+// findConflict returns an error if a local stream must not be served because its name or subjects conflict with an
+// assigned stream.
 func (acc *account) findConflict(s *stream.Stream) error {
 	ce := acc.engine.cluster.Load()
 	if ce == nil || ce.succeeds(acc.name, s) {
@@ -374,21 +384,22 @@ func (acc *account) findConflict(s *stream.Stream) error {
 
 var errTaken = errors.New("another server of this system has a stream with the same name, or with a subject in common: move this one's directory away, or delete the other stream, and restart this server")
 
-// isClusterConfigured reports whether the server is configured for a cluster. Unlike Engine.clustered, it holds before
-// Start.
+// isClusterConfigured reports whether the server is configured for a cluster. Unlike Engine.clustered, it can be used
+// before Start.
 func (e *Engine) isClusterConfigured() bool {
 	return e.opts.ClusterSize > 0 || e.opts.CountServers != nil
 }
 
-// assignRecovered assigns a recovered stream before it is served, if there is a meta leader and the
-// stream has no assignment. So if several servers have migrated replicas of one stream, only one serves it.
+// assignRecovered assigns a recovered stream before it is served, provided that there is a meta leader and the stream
+// has no assignment. If several servers have each migrated a replica of the same stream, this ensures that only one
+// of them serves it.
 func (acc *account) assignRecovered(s *stream.Stream) error {
 	ce := acc.engine.cluster.Load()
 	if ce == nil || acc.assignment(s.Name) != nil && !ce.succeeds(acc.name, s) {
 		return nil
 	}
 	if _, known := ce.registrar.Leader(); !known {
-		return nil // it is offered later
+		return nil // offerStreams will assign the stream later
 	}
 	if err := acc.assign(s, s.Config()); err != nil && err.IsTaken() {
 		return errTaken
@@ -396,15 +407,16 @@ func (acc *account) assignRecovered(s *stream.Stream) error {
 	return nil
 }
 
-// holdsStreams reports whether this server holds its streams back. A former standby may have
-// streams with the same names as the server it stood by for, whose streams win: it waits for them.
+// holdsStreams reports whether this server has postponed opening the streams on its disk. A former standby may have
+// streams with the same names as those of the server that it stood by for. That server's streams take precedence, so
+// the former standby waits until they are assigned.
 func (e *Engine) holdsStreams() bool {
 	ce := e.cluster.Load()
 	return ce != nil && ce.held.Load()
 }
 
-// serveHeldStreams serves the streams that were held back, once the meta group exists and has the streams of
-// the former leader, if there was one.
+// serveHeldStreams opens the streams whose recovery was postponed. It first waits until the meta group exists. If
+// this server was a standby for leader, it also waits until the streams of that server are assigned.
 func (ce *clusterEngine) serveHeldStreams(leader string) {
 	e := ce.engine
 	if !ce.node.AwaitMeta(leader, ce.stop) {
@@ -439,7 +451,8 @@ func (acc *account) stopStream(s *stream.Stream) {
 	s.EndPulls()
 	s.Stop()
 	for _, c := range s.SortedConsumers() {
-		c.Close() // other servers would keep sending pulls here
+		// Otherwise other servers would keep routing pull requests to this server.
+		c.Close()
 	}
 	s.ReturnQuota()
 	acc.mu.Lock()

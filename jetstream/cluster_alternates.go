@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 )
 
-// listAlternates returns a stream and its mirrors in the account, those in the client's cluster first. It
-// returns nil for a stream without mirrors, and on a standalone server. [JC-16]
+// listAlternates returns a stream and its mirrors in the same account, starting with those in the client's cluster.
+// It returns nil for a stream without mirrors, and on a standalone server. [JC-16]
 func (r *request) listAlternates(stream string) (list []api.StreamAlternate) {
 	ce := r.engine.cluster.Load()
 	if ce == nil {
@@ -30,7 +30,8 @@ func (r *request) listAlternates(stream string) (list []api.StreamAlternate) {
 		list = append(list, api.StreamAlternate{Name: a.StreamConfig.Name, Domain: r.engine.opts.Domain, Cluster: ce.placer.ClusterOf(st, a.Members)})
 	}
 	near := cmp.Or(api.ReadCaller(r.info).Cluster, r.engine.opts.ClusterName)
-	rank := func(a api.StreamAlternate) (n int) { // within a cluster the origin is first: it is the most current
+	// Within a cluster the origin ranks before its mirrors, because it is the most up to date.
+	rank := func(a api.StreamAlternate) (n int) {
 		if a.Cluster != near {
 			n += 2
 		}

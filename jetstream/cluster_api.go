@@ -18,7 +18,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// streamToken returns the name of the stream that a request is about, "" for one about the account.
+// streamToken returns the name of the existing stream that a request is about, or "" if the request concerns the
+// account as a whole.
 func (r *request) streamToken() string {
 	switch {
 	case r.About != "":
@@ -33,8 +34,9 @@ func (r *request) streamToken() string {
 	return r.tokens[2]
 }
 
-// claim reports whether this server responds to a request, and with which error if that is already known. The
-// server that the client is connected to repeats the request in case none responds. [JC-23]
+// claim reports whether this server responds to the request. If it is already clear that the request fails, the
+// second result is the error to respond with. In case no server responds, the server that the client is connected to
+// arranges for the request to be repeated. [JC-23]
 func (r *request) claim() (bool, *api.Error) {
 	ce := r.engine.cluster.Load()
 	if ce == nil {
@@ -48,14 +50,16 @@ func (r *request) claim() (bool, *api.Error) {
 	}
 	r.watch = false
 	scope := r.streamToken()
-	if scope == "" && r.endpoint.typ == "stream_create" && !r.Chosen { // placed again if the chosen server may have left
+	// The set of online servers is the scope of a create request. If the set has changed, the chosen server may have
+	// left, so a repeated request is not treated as a duplicate and the stream is placed again.
+	if scope == "" && r.endpoint.typ == "stream_create" && !r.Chosen {
 		scope = strings.Join(ce.node.State().Others(r.engine.opts.ServerName), ".") + "."
 	}
 	ours, err := r.isOurs(ce)
 	return ours && ce.dedupe.Admit(r.reply, scope, r.Again), err
 }
 
-// maxHeldRequests bounds the requests that wait for a leader.
+// maxHeldRequests is the maximum number of requests that may be waiting for a leader.
 const maxHeldRequests = 1000
 
 // electionWait returns how long a request waits for a leader that has been missing since a time: not at all
@@ -98,13 +102,15 @@ func (ce *clusterEngine) holdRequest(r *request, wait time.Duration, find func()
 	return true
 }
 
-// wasAnswered reports whether a request of this server's own client has had its response from another server.
+// wasAnswered reports whether a request from a client of this server has already received its response from another
+// server.
 func (r *request) wasAnswered() bool {
 	return r.direct && strings.HasPrefix(r.reply, protocol.ServiceReplyPrefix) && !r.engine.system.AwaitsResponse([]byte(r.reply))
 }
 
-// isOutdated reports whether another stream has the name of the one that a held request is for. The leader
-// that this server did not know may have responded long ago, and a delete or purge must not hit the successor.
+// isOutdated reports whether the request was held for a stream that has since been replaced by a new stream of the
+// same name. A leader unknown to this server may have responded to the request long ago, and a delete or purge must
+// not be applied to the new stream.
 func (r *request) isOutdated(ce *clusterEngine) bool {
 	if r.HeldFor == "" || r.account == nil {
 		return false
@@ -113,8 +119,8 @@ func (r *request) isOutdated(ce *clusterEngine) bool {
 	return s != nil && identity(s) != r.HeldFor || a != nil && a.ID != r.HeldFor
 }
 
-// placeStream chooses the server for a new stream and forwards the request to it. It returns false if this
-// server is to create the stream. [JC-30]
+// placeStream chooses the server for a new stream and forwards the request to that server. It returns false if this
+// server should create the stream itself. [JC-30]
 func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 	ce := r.engine.cluster.Load()
 	if ce == nil || r.Chosen || r.About != "" || c.Replicas < 0 || c.Replicas > api.MaxReplicas {
@@ -199,8 +205,9 @@ func (acc *account) isRemoved(name, id string) bool {
 	return stored.ID != id
 }
 
-// deleteUnreachable deletes a stream that is assigned but not open here: its server has lost it, or is offline
-// and removes it when it returns. It reports whether there is such a stream. [JC-49]
+// deleteUnreachable deletes the assignment of a stream that is not open on this server, and reports whether there was
+// such an assignment. Either the stream's server has lost the stream, or that server is offline and will remove the
+// stream when it returns. [JC-49]
 func (r *request) deleteUnreachable(name string) (bool, *api.Error) {
 	ce := r.engine.cluster.Load()
 	if ce == nil || r.account.stream(name) != nil {
@@ -217,7 +224,7 @@ func (r *request) deleteUnreachable(name string) (bool, *api.Error) {
 	return true, err
 }
 
-// describeRequest requests the infos of streams from a server.
+// describeRequest asks a server for the STREAM.LIST entries of some streams of an account.
 type describeRequest struct {
 	Account string   `json:"account"`
 	Streams []string `json:"streams"`
@@ -255,14 +262,15 @@ func (acc *account) listEntry(s *stream.Stream) *api.StreamInfo {
 	return info
 }
 
-// listEntries returns the STREAM.LIST entries of the named streams in order, and the names of those whose servers
-// do not respond.
+// listEntries returns the STREAM.LIST entries of the named streams, sorted by name. It also returns the names of the
+// streams whose servers did not respond.
 func (acc *account) listEntries(names []string) (list []*api.StreamInfo, missing []string) {
 	ce := acc.engine.cluster.Load()
 	if ce == nil {
 		for _, name := range names {
 			if s := acc.stream(name); s != nil {
-				if info := acc.listEntry(s); info != nil { // else it was deleted meanwhile
+				// The entry is nil if the stream was deleted in the meantime.
+				if info := acc.listEntry(s); info != nil {
 					list = append(list, info)
 				}
 			}
@@ -292,7 +300,7 @@ func (acc *account) listEntries(names []string) (list []*api.StreamInfo, missing
 	return list, missing
 }
 
-// usage returns what this server has stored for an account.
+// usage returns an account's usage on this server.
 func (ce *clusterEngine) usage(account string) (u rpc.Usage) {
 	if acc := ce.engine.account(account); acc != nil {
 		u.Usage = acc.usageHere(0)
@@ -303,7 +311,7 @@ func (ce *clusterEngine) usage(account string) (u rpc.Usage) {
 	return u
 }
 
-// usageElsewhere adds up what other servers have stored for the account, by tier.
+// usageElsewhere requests the account's usage from the other servers, and returns the sums by tier.
 func (acc *account) usageElsewhere() (sums rpc.UsageByTier) {
 	if ce := acc.engine.cluster.Load(); ce != nil {
 		return ce.rpc.RequestUsage(ce.node.State().Others(ce.engine.opts.ServerName), acc.name)

@@ -12,8 +12,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// A route cannot block for one stream. So the publisher's server requests the backlog from the stream's
-// leader, and throttles the publisher itself (jetstream/internal/stream). [J-30]
+// A route carries the messages of many streams, so it cannot be blocked to slow down the publishers of one stream.
+// Instead, the publisher's server requests the stream's backlog from the stream's leader, and throttles the publisher
+// itself (see jetstream/internal/stream). [J-30]
 
 // backlogMethod requests the stream.Backlog of a stream. The body is a meta.Key.
 const backlogMethod = "backlog"
@@ -30,8 +31,9 @@ func (ce *clusterEngine) indexSubjects(k meta.Key) {
 	}
 }
 
-// lacksLeader reports whether a stream has no leader: its replica here knows of none or, without one, too few
-// of its servers are online. It runs on publishers' goroutines.
+// lacksLeader reports whether a stream has no leader. If this server has a replica of the stream, that replica's view
+// decides. Otherwise the stream counts as leaderless unless a majority of its servers is online. lacksLeader runs on
+// the goroutines of publishers.
 func (ce *clusterEngine) lacksLeader(account, name string) bool {
 	a := ce.assignments.Live(account, name)
 	if a == nil {
@@ -49,9 +51,10 @@ func (ce *clusterEngine) lacksLeader(account, name string) bool {
 	return 2*online <= len(a.Members)
 }
 
-// newThrottle returns the throttle for what this server forwards to a stream.
+// newThrottle returns the throttle for the messages that this server forwards to a stream.
 func (ce *clusterEngine) newThrottle(account, name string) *stream.Throttle {
-	leader := "" // the one that responded last; only one goroutine at a time uses it
+	// leader is the server that responded last. It needs no lock, because only one goroutine at a time uses it.
+	leader := ""
 	return stream.NewThrottle(ce.engine.broker, ce.engine.opts.MaxBufferedBytes, func() (stream.Backlog, error) {
 		b, err := ce.findBacklog(meta.Key{Account: account, Stream: name}, leader)
 		leader = b.Server
@@ -69,11 +72,13 @@ func (ce *clusterEngine) findBacklog(k meta.Key, leader string) (stream.Backlog,
 		return *b.(*stream.Backlog), nil
 	}
 	if leader != "" {
-		ce.engine.broker.AwaitRoutesTo(leader, routeTimeout) // the request takes another connection, and would overtake the messages
+		// The request travels on a different connection than the messages, and must not overtake them.
+		ce.engine.broker.AwaitRoutesTo(leader, routeTimeout)
 		return ce.requestBacklog(k, []string{leader})
 	}
 	servers := slices.Clone(a.Members)
-	if a.Origin != nil { // its leader may still be on a server that it moves from
+	// If the stream has been moved, its leader may still be on one of its previous servers.
+	if a.Origin != nil {
 		servers = append(servers, a.Origin.Members...)
 	}
 	slices.Sort(servers)
@@ -83,7 +88,7 @@ func (ce *clusterEngine) findBacklog(k meta.Key, leader string) (stream.Backlog,
 // requestBacklog sends the request to all servers concurrently, until one responds as the leader.
 func (ce *clusterEngine) requestBacklog(k meta.Key, servers []string) (stream.Backlog, error) {
 	var found atomic.Pointer[stream.Backlog]
-	var older atomic.Bool // a server of an earlier version does not know the method
+	var older atomic.Bool // a server runs an older version that does not support the method
 	var wg sync.WaitGroup
 	for _, server := range servers {
 		wg.Go(func() {
@@ -108,7 +113,7 @@ func (ce *clusterEngine) requestBacklog(k meta.Key, servers []string) (stream.Ba
 	return stream.Backlog{}, api.ErrClusterNotAvail
 }
 
-// reportBacklog responds to backlogMethod, with an error unless this server leads the stream.
+// reportBacklog handles backlogMethod. It returns an error if this server is not the stream's leader.
 func (ce *clusterEngine) reportBacklog(k *meta.Key) (any, *api.Error) {
 	acc := ce.engine.account(k.Account)
 	if acc == nil {

@@ -14,8 +14,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// stepDown handles the LEADER.STEPDOWN requests. A stream and its consumers always share a leader; for a
-// stream or consumer with one replica nothing happens, whatever the request says. [JC-40] [JC-42]
+// stepDown handles STREAM.LEADER.STEPDOWN and CONSUMER.LEADER.STEPDOWN. A stream and its consumers always have the
+// same leader. For a stream or consumer with only one replica, the request has no effect, whatever its body says.
+// [JC-40] [JC-42]
 func stepDown(r *request, resp *api.SuccessResponse) *api.Error {
 	if !r.engine.clustered() {
 		return api.ErrClusterRequired
@@ -44,13 +45,13 @@ func stepDown(r *request, resp *api.SuccessResponse) *api.Error {
 	return err
 }
 
-// transferTo transfers a stream's leadership to a server that the request allows. [JC-41]
+// transferTo transfers a stream's leadership to a server that satisfies the step-down request q. [JC-41]
 func (ce *clusterEngine) transferTo(rep *replica.Replica, q *api.StepDownRequest) *api.Error {
 	return ce.node.State().TransferStream(ce.engine.opts.ServerName, rep.Progress(), q, rep.TransferLeadership)
 }
 
-// publishElected publishes the advisories that this server leads a stream and its consumers. It runs on the
-// stream's goroutine.
+// publishElected publishes the LEADER_ELECTED advisories for a stream and its consumers after this server has become
+// their leader. It runs on the stream's goroutine.
 func (acc *account) publishElected(s *stream.Stream, rep *replica.Replica) {
 	ev := events.ElectionAdvisory{Stream: s.Name, Leader: acc.engine.opts.ServerName, Replicas: acc.replicas(rep, true)}
 	acc.publishElection("LEADER_ELECTED", &ev)
@@ -59,8 +60,8 @@ func (acc *account) publishElected(s *stream.Stream, rep *replica.Replica) {
 	}
 }
 
-// publishConsumerElected publishes the advisory that this server leads a consumer, if that has several
-// replicas. [JC-70]
+// publishConsumerElected publishes the LEADER_ELECTED advisory for a consumer that this server leads. It does nothing
+// for a consumer with only one replica. [JC-70]
 func (acc *account) publishConsumerElected(s *stream.Stream, c *consumer.Consumer) {
 	rep, replicas := acc.replica(s), c.Config().Copies(s.Config())
 	if rep == nil || replicas <= 1 {
@@ -103,7 +104,7 @@ func (acc *account) publishLost(rep *replica.Replica) {
 	}
 }
 
-// warnLost logs how to recover a stream that has no leader, once each time that it loses its quorum.
+// warnLost logs a warning that explains how to recover a stream without a leader. It logs once per loss of quorum.
 func (acc *account) warnLost(rep *replica.Replica) {
 	ce, name := acc.engine.cluster.Load(), rep.Stream.Name
 	a, st := ce.assignments.Live(acc.name, name), ce.node.State()
@@ -140,8 +141,8 @@ func (acc *account) warnLost(rep *replica.Replica) {
 	acc.engine.log.Warnf("JetStream stream '%s > %s' has no leader, and %s: %s", acc.name, name, cause, ways)
 }
 
-// LameDuck transfers this server's leaderships to others. Until it stops, the server keeps its replicas and
-// serves its unreplicated streams. [JC-92]
+// LameDuck transfers the leadership of all Raft groups that this server leads to other servers. Until it stops, the
+// server keeps its replicas and serves its unreplicated streams. [JC-92]
 func (e *Engine) LameDuck() {
 	if ce := e.cluster.Load(); ce != nil {
 		ce.draining.Store(true)
@@ -149,8 +150,8 @@ func (e *Engine) LameDuck() {
 	}
 }
 
-// transferAll transfers the leadership of the streams and of the meta group, wherever another server can take
-// it.
+// transferAll transfers the leadership of each stream that this server leads, and of the meta group, provided that
+// another server can become leader.
 func (ce *clusterEngine) transferAll() {
 	for _, rep := range ce.replicas.All() {
 		if rep.Leadership().Leads {
@@ -162,7 +163,7 @@ func (ce *clusterEngine) transferAll() {
 	}
 }
 
-// transferStreams transfers the leadership of this server's replicated streams before it stops.
+// transferStreams transfers the leadership of this server's replicated streams. It is called before the server stops.
 func (e *Engine) transferStreams() {
 	if ce := e.cluster.Load(); ce != nil {
 		ce.replicas.TransferLeadership()

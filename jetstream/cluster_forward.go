@@ -22,7 +22,8 @@ type forwarded struct {
 
 // forwarding is the routing decision that accompanies a forwarded request.
 type forwarding struct {
-	// Chosen is set if the receiver must respond; otherwise it decides itself which server does.
+	// Chosen is set if the receiving server must respond. Otherwise the receiver applies the usual rules to decide
+	// whether it responds.
 	Chosen bool `json:"chosen,omitempty"`
 	// Servers are the servers chosen for the new stream.
 	Servers []string `json:"servers,omitempty"`
@@ -31,11 +32,12 @@ type forwarding struct {
 	// Placed is set if Replaces is the name's tombstone at the time of the placement, so that any other one is
 	// of a later deletion. Earlier versions send neither.
 	Placed bool `json:"vacant,omitempty"`
-	// About names the replicated stream whose leader must respond, "" if the subject names it.
+	// About is the name of the replicated stream whose leader must respond. It may be "" if the request's subject
+	// names the stream.
 	About string `json:"about,omitempty"`
 	// Again is set if the leader may have received the request already.
 	Again bool `json:"again,omitempty"`
-	// HeldFor is the ID of the stream for whose leader the request has waited, "" if it has not.
+	// HeldFor is the ID of the stream whose election the request has waited for, or "" if the request was not held.
 	HeldFor string `json:"held_for,omitempty"`
 	// StandIn is set if the receiver responds while the stream has no leader: the sender has only a placeholder.
 	StandIn bool `json:"stand_in,omitempty"`
@@ -68,8 +70,7 @@ func (e *Engine) serveForwarded(p *core.Publisher, f *forwarded) {
 	r.handle()
 }
 
-// eachConfig calls f for the configurations of an account's streams, wherever they are, until it
-// returns false.
+// eachConfig calls f with the configuration of each stream of the account, on any server, until f returns false.
 func (acc *account) eachConfig(f func(c *api.StreamConfig) bool) {
 	if ce := acc.engine.cluster.Load(); ce != nil {
 		ce.assignments.Each(acc.name, func(_ string, a *meta.Assignment) bool { return f(a.StreamConfig) })
@@ -84,7 +85,8 @@ func (acc *account) eachConfig(f func(c *api.StreamConfig) bool) {
 	}
 }
 
-// findConfig returns the configuration of a stream, wherever it is, nil if there is none.
+// findConfig returns the configuration of the named stream, on whichever server the stream is, or nil if there is no
+// such stream.
 func (acc *account) findConfig(name string) *api.StreamConfig {
 	if s := acc.stream(name); s != nil {
 		return s.Config()

@@ -15,11 +15,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// Replicas are created, moved and removed by changing the stream's assignment. The stream's group does the
-// rest, and the stream keeps serving meanwhile. [JC-32] [JC-38]
+// Replicas are created, moved and removed by changing the stream's assignment. The stream's Raft group then changes
+// its membership to match, and the stream keeps serving meanwhile. [JC-32] [JC-38]
 
-// assignMoved records the next configuration of a stream in the meta group, with the servers that should then
-// have it.
+// assignMoved records a stream's updated configuration in the meta group, together with the servers that should have
+// its replicas under that configuration.
 func (acc *account) assignMoved(s *stream.Stream, next *api.StreamConfig) *api.Error {
 	a := acc.assignment(s.Name)
 	if !a.IsLive() {
@@ -39,7 +39,8 @@ func (acc *account) assignMoved(s *stream.Stream, next *api.StreamConfig) *api.E
 	if err := acc.assignTo(s, a, next, servers, from); err != nil {
 		return err
 	}
-	if rep := acc.replica(s); rep != nil && next.Replicas <= 1 && !rep.Leadership().Leads { // see shrinksToSurvivor
+	// A stream that is scaled down to its only surviving replica has no leader yet; see shrinksToSurvivor.
+	if rep := acc.replica(s); rep != nil && next.Replicas <= 1 && !rep.Leadership().Leads {
 		if rep.ContinueAlone() != nil || !rep.AwaitLeader(rpc.Timeout) {
 			return api.ErrClusterNotAvail
 		}
@@ -47,8 +48,8 @@ func (acc *account) assignMoved(s *stream.Stream, next *api.StreamConfig) *api.E
 	return nil
 }
 
-// shrinksToSurvivor reports whether an update asks for one replica of a stream that has two, and has lost the
-// other one. It needs no leader: rep has all that was acknowledged.
+// shrinksToSurvivor reports whether the request scales a stream from two replicas down to one after the other replica
+// was lost. Such an update needs no leader, because in a group of two, rep has every acknowledged message.
 func (r *request) shrinksToSurvivor(rep *replica.Replica, a *meta.Assignment) bool {
 	var q api.StreamRequest
 	return r.decode(&q) == nil && q.Replicas <= 1 && a.StreamConfig.Replicas <= 2 && rep.LostPartner() != ""
@@ -63,7 +64,7 @@ func (acc *account) assignTo(s *stream.Stream, a *meta.Assignment, c *api.Stream
 		if messages == nil {
 			return errNeedsDir
 		}
-		// Use a new name: some server may still have the stream's previous group.
+		// Give the group a new name, because some server may still have the stream's previous group.
 		entry.Group, entry.Identity, entry.BootstrapServer = fmt.Sprintf("S-%s-%d", entry.ID, entry.Revision+1), messages.Identity(), acc.engine.opts.ServerName
 	}
 	ce := acc.engine.cluster.Load()
@@ -72,13 +73,16 @@ func (acc *account) assignTo(s *stream.Stream, a *meta.Assignment, c *api.Stream
 		before = acc.assignment(s.Name)
 	}
 	err := ce.registrar.Assign(acc.name, &entry, c, false)
-	if err == nil { // the response and the next request depend on the new assignment
+	// Wait until this server has applied the new assignment, because the response and the client's next request
+	// depend on it.
+	if err == nil {
 		ce.assignments.AwaitChanged(meta.Key{Account: acc.name, Stream: s.Name}, before)
 	}
 	return err
 }
 
-// relocate returns the servers that should have a stream with its next configuration. [JC-39]
+// relocate returns the servers that should have replicas of a stream once its configuration is updated to next.
+// [JC-39]
 func (acc *account) relocate(s *stream.Stream, a *meta.Assignment, next *api.StreamConfig) ([]string, *api.Error) {
 	moved, scaled := comparePlacement(s.Config(), next)
 	switch {
@@ -101,7 +105,8 @@ func comparePlacement(old, next *api.StreamConfig) (moved, scaled bool) {
 // isMoving reports whether a stream's replicas do not match its assignment yet.
 func (acc *account) isMoving(s *stream.Stream, a *meta.Assignment) bool {
 	rep := acc.replica(s)
-	if rep == nil || len(a.Members) == 1 && a.StreamConfig.Replicas <= 1 { // its group has yet to be bootstrapped or dissolved
+	// In these cases the stream is moving only if its Raft group still has to be bootstrapped or dissolved.
+	if rep == nil || len(a.Members) == 1 && a.StreamConfig.Replicas <= 1 {
 		return a.Group != ""
 	}
 	have := []string{acc.engine.opts.ServerName}
@@ -115,8 +120,8 @@ func (acc *account) isMoving(s *stream.Stream, a *meta.Assignment) bool {
 	return !slices.Equal(have, want)
 }
 
-// removePeer handles a request that removes a replica from a server. Another server gets a replica first.
-// [JC-35]
+// removePeer handles STREAM.PEER.REMOVE and STREAM.PEER.EVACUATE, which remove a stream's replica from a server.
+// Another server gets a replica first. [JC-35]
 func removePeer(r *request, resp *api.SuccessResponse) *api.Error {
 	ce, acc := r.engine.cluster.Load(), r.account
 	if ce == nil {
@@ -126,7 +131,8 @@ func removePeer(r *request, resp *api.SuccessResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	acc.change.Lock() // a stream is briefly closed while its group is dissolved
+	// Wait for the lock, because a stream is briefly closed while its Raft group is dissolved.
+	acc.change.Lock()
 	defer acc.change.Unlock()
 	s, err := r.stream(3)
 	if err != nil {
@@ -144,7 +150,7 @@ func removePeer(r *request, resp *api.SuccessResponse) *api.Error {
 	return err
 }
 
-// moveTo moves a stream to other servers without changing its configuration. change is held.
+// moveTo moves a stream to other servers without changing its configuration. The caller holds changeMu.
 func (acc *account) moveTo(s **stream.Stream, a *meta.Assignment, servers []string) *api.Error {
 	from := &meta.Origin{Members: a.Members, Placement: a.StreamConfig.Placement}
 	return acc.retryOnDisk(s, func() *api.Error { return acc.assignTo(*s, a, (*s).Config(), servers, from) })
@@ -181,13 +187,14 @@ func moveStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	return s.Describe(&resp.StreamInfo, nil, nil)
 }
 
-// cancelMove handles a request that returns a moving stream to where it was. [JC-39]
+// cancelMove handles STREAM.CANCEL_MOVE, which returns a moving stream to its previous servers and placement. [JC-39]
 func cancelMove(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if !r.engine.clustered() {
 		return api.ErrClusterRequired
 	}
 	acc := r.account
-	acc.change.Lock() // a stream is briefly closed while its group is bootstrapped or dissolved
+	// Wait for the lock, because a stream is briefly closed while its Raft group is bootstrapped or dissolved.
+	acc.change.Lock()
 	defer acc.change.Unlock()
 	s, err := r.stream(len(r.tokens) - 1)
 	if err != nil {
@@ -223,8 +230,9 @@ func stepDownMeta(r *request, resp *api.SuccessResponse) *api.Error {
 	return err
 }
 
-// removeServer handles SERVER.REMOVE, which removes a server from the cluster permanently: its replicas are
-// assigned to others. Streams that only it has keep their assignments, and return with it. [JC-37]
+// removeServer handles SERVER.REMOVE, which permanently removes a server from the cluster and assigns its replicas to
+// other servers. Streams that exist only on the removed server keep their assignments, and become available again if
+// that server returns. [JC-37]
 func removeServer(r *request, resp *api.SuccessResponse) *api.Error {
 	q, err := api.ParseServerRequest(r.payload, r.engine.opts.Strict)
 	if err != nil {
@@ -246,8 +254,8 @@ func admitServer(r *request, resp *api.SuccessResponse) *api.Error {
 	return err
 }
 
-// evacuateServer handles SERVER.EVACUATE, which moves all replicas off a server that stays in the cluster. The
-// leader of each stream gets a request to move it. [JC-37]
+// evacuateServer handles SERVER.EVACUATE, which moves all replicas off a server that stays in the cluster. It sends a
+// STREAM.PEER.EVACUATE request to the leader of each affected stream. [JC-37]
 func evacuateServer(r *request, resp *api.SuccessResponse) *api.Error {
 	q, err := api.ParseServerRequest(r.payload, r.engine.opts.Strict)
 	if err != nil {

@@ -18,10 +18,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// An orphan is a replica whose assignment and Raft log are both lost, as when only the directories of the
-// streams were restored from a backup. A replica's store has only committed entries, so the most advanced
-// orphan has all that the others have. Once no better one can turn up, its server assigns the stream
-// again and bootstraps a new group. The other servers quarantine theirs, and catch up. [JC-98]
+// An orphan is a replica whose assignment and Raft log are both lost, for example because only the stream directories
+// were restored from a backup. A replica's store contains only committed entries, so the most advanced orphan of a
+// stream has everything that the other orphans have. Once it is certain that no more advanced orphan can appear, the
+// server with the most advanced one assigns the stream again and bootstraps a new Raft group. The other servers
+// quarantine their orphans and catch up from the new group. [JC-98]
 
 // orphansMethod requests a server's orphans of some streams. The body is an orphanRequest, the response an
 // orphanReport.
@@ -37,8 +38,8 @@ type orphanRequest struct {
 
 type orphanReport struct {
 	Orphans map[string]*orphan `json:"orphans,omitempty"` // by stream
-	// Others are the streams of which the server has something else, which may be more current, with their
-	// time of creation if they are open.
+	// Others lists the requested streams for which the server has data that is not an orphan, and that may be more up
+	// to date. The value is the stream's creation time if the stream is open, and zero otherwise.
 	Others map[string]time.Time `json:"others,omitempty"`
 }
 
@@ -49,22 +50,24 @@ type orphan struct {
 	LastSeq uint64    `json:"last_seq"`
 	Applied uint64    `json:"applied"`
 
-	// Known on its own server only.
+	// The remaining fields are set only on the server that has the orphan.
 	config   *api.StreamConfig
 	group    string
 	identity uint64
 }
 
-// isUnassigned reports whether the orphan may still be assigned, given the assignment of its name.
+// isUnassigned reports whether the orphan can still be given an assignment. a is the current assignment for the
+// stream's name, or nil.
 func (o *orphan) isUnassigned(a *meta.Assignment) bool { return a == nil || a.YieldsTo(o.Created) }
 
-// orphanCache saves opening the stores for each request.
+// orphanCache caches the descriptions of orphans, so that their stores need not be opened for every request.
 type orphanCache struct {
 	mu    sync.Mutex // guards the field below
 	found map[meta.Key]*orphan
 }
 
-// recoverOrphans assigns the streams of which this server has the best orphan. It waits for other servers.
+// recoverOrphans assigns each stream for which this server has the most advanced orphan. It blocks on requests to
+// other servers.
 func (ce *clusterEngine) recoverOrphans() {
 	ce.orphans.mu.Lock()
 	maps.DeleteFunc(ce.orphans.found, func(k meta.Key, o *orphan) bool { return !o.isUnassigned(ce.assignments.Get(k.Account, k.Stream)) })
@@ -89,7 +92,8 @@ func (ce *clusterEngine) recoverOrphans() {
 	}
 }
 
-// listUnassigned returns the replicas that are offline because the meta group does not know their streams.
+// listUnassigned returns the names of the streams whose replicas on this server are offline because they have no
+// assignment.
 func (acc *account) listUnassigned() []string {
 	acc.mu.RLock()
 	offline := maps.Clone(acc.offline)
@@ -98,7 +102,7 @@ func (acc *account) listUnassigned() []string {
 	return slices.Sorted(maps.Keys(offline))
 }
 
-// requestOrphans returns the reports of all servers, this one's first.
+// requestOrphans returns the orphan reports of all servers, starting with this server's own report.
 func (ce *clusterEngine) requestOrphans(st *cluster.State, q *orphanRequest) ([]*orphanReport, error) {
 	own, refused := ce.reportOrphans(q)
 	if refused != nil {
@@ -117,8 +121,9 @@ func (ce *clusterEngine) requestOrphans(st *cluster.State, q *orphanRequest) ([]
 
 func (ce *clusterEngine) isStopped() bool { return !ce.engine.isStarted() }
 
-// chooseOrphans returns the servers that are to have a stream, this one first. It returns nil unless this
-// server has the best orphan, and no server that is offline can have a better one.
+// chooseOrphans returns the servers to which an orphaned stream should be assigned, starting with this server. It
+// returns nil if this server does not have the most advanced orphan, or if an offline server might have a more
+// advanced one.
 func chooseOrphans(st *cluster.State, name string, reports []*orphanReport) (servers []string) {
 	own := reports[0].Orphans[name]
 	if own == nil {
@@ -133,7 +138,8 @@ func chooseOrphans(st *cluster.State, name string, reports []*orphanReport) (ser
 			found = append(found, o)
 		}
 	}
-	slices.SortFunc(found, func(a, b *orphan) int { // of streams with the same name, the older ones were deleted
+	// Sort by creation time first: among streams with the same name, all but the newest have been deleted.
+	slices.SortFunc(found, func(a, b *orphan) int {
 		return cmp.Or(b.Created.Compare(a.Created), cmp.Compare(b.LastSeq, a.LastSeq), cmp.Compare(b.Applied, a.Applied), cmp.Compare(a.Server, b.Server))
 	})
 	if found[0] != own {
@@ -153,7 +159,8 @@ func chooseOrphans(st *cluster.State, name string, reports []*orphanReport) (ser
 // reportOrphans handles orphansMethod.
 func (ce *clusterEngine) reportOrphans(q *orphanRequest) (*orphanReport, *api.Error) {
 	e := ce.engine
-	e.findAccount(q.Account) // which opens its streams
+	// Load the account if necessary, which also opens its streams.
+	e.findAccount(q.Account)
 	acc := e.account(q.Account)
 	if acc == nil || ce.opening.Load() || !e.isStarted() {
 		return nil, api.ErrClusterNotAvail
@@ -187,7 +194,7 @@ func (ce *clusterEngine) reportOrphans(q *orphanRequest) (*orphanReport, *api.Er
 	return r, nil
 }
 
-// findOrphan reads the progress of an offline replica. change is held.
+// findOrphan reads from disk how far an offline replica has progressed. The caller holds changeMu.
 func (acc *account) findOrphan(name string) (*orphan, error) {
 	cache, k := &acc.engine.cluster.Load().orphans, meta.Key{Account: acc.name, Stream: name}
 	cache.mu.Lock()
@@ -223,8 +230,8 @@ func (acc *account) findOrphan(name string) (*orphan, error) {
 	return o, nil
 }
 
-// assignOrphan assigns a stream to servers, with this one as the bootstrap server. The reconciler does the
-// rest. After an error it is tried again.
+// assignOrphan assigns an orphaned stream to servers, with this server as the bootstrap server. The reconciler then
+// opens the stream and bootstraps its group. If the assignment fails, recoverOrphans tries again later.
 func (acc *account) assignOrphan(o *orphan, servers []string) {
 	name, e := o.config.Name, acc.engine
 	acc.change.Lock()
@@ -232,8 +239,9 @@ func (acc *account) assignOrphan(o *orphan, servers []string) {
 	if !errors.Is(acc.offlineError(name), errNotAssigned) || !o.isUnassigned(acc.assignment(name)) || !e.isStarted() {
 		return
 	}
-	// A replica that names another group than its assignment would be quarantined. And the new group has
-	// a new name, since a server may yet return with the log of the former one.
+	// Save the stream without its old group name, because a replica whose group differs from its assignment would be
+	// quarantined. The new group gets a different name, because a server may yet return with the log of the old
+	// group.
 	s := stream.New(acc.streamEnv, o.config, o.Created, path.Join(acc.directory(), name))
 	entry := &meta.Record{
 		ID: identity(s), Members: servers, Created: o.Created, BootstrapServer: e.opts.ServerName, Identity: o.identity,

@@ -13,47 +13,50 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// A direct get carries the position up to which its connection has written (core/position.go). A replica that
-// is behind that position holds the get, and asks the other servers which of them has reached it. It then
-// serves the get itself if it has caught up meanwhile, and forwards it otherwise. Asking first costs a round
-// trip, but no get is sent to a server that is down, and none gets two responses. [JC-83]
+// A direct get carries the position of the last write made on its connection (core/position.go). A replica that has
+// not reached that position holds the get, and asks the other servers which of them has reached it. The replica then
+// serves the get itself if it has caught up meanwhile, and forwards the get otherwise. Asking first costs a round
+// trip, but it ensures that no get is forwarded to a server that is down, and that no get receives two responses.
+// [JC-83]
 
 const (
-	reachedMethod = "reached" // has the server reached a position? The body is a positionRequest
-	createdMethod = "created" // to the meta leader: when was the current stream with a meta.Key created?
-	readMethod    = "read"    // a direct get; the body is a forwardedRead
+	reachedMethod = "reached" // asks whether a server has reached a position; the body is a positionRequest
+	createdMethod = "created" // asks the meta leader when a stream was created; the body is a meta.Key
+	readMethod    = "read"    // forwards a direct get; the body is a forwardedRead
 )
 
 const (
-	// maxHeldReads bounds the direct gets that wait for a replica, on one server.
+	// maxHeldReads is the maximum number of direct gets on one server that may be waiting for an up-to-date replica.
 	maxHeldReads = 10_000
-	// heldReadTimeout is how long a replica is searched for. It outlasts an election, and clients give up
-	// after five seconds.
+	// heldReadTimeout bounds the search for an up-to-date replica. It is longer than an election takes, but shorter
+	// than the five seconds after which clients give up.
 	heldReadTimeout = 4 * time.Second
-	// readRetryInterval is the pause before a request that a server has refused is repeated.
+	// readRetryInterval is the delay before a request is sent again to a server that has refused it.
 	readRetryInterval = 20 * time.Millisecond
-	// outsiderDelay delays the requests to servers that have no replica as far as this one knows.
+	// outsiderDelay is the delay before asking the servers that, according to this server's assignments, have no
+	// replica of the stream.
 	outsiderDelay = 200 * time.Millisecond
 	// interestTimeout bounds the wait for the subscription to a forwarded get's reply subject.
 	interestTimeout = 500 * time.Millisecond
 )
 
-// heldReads are the direct gets that wait for a replica. Those of one queue share a goroutine and its requests
-// to other servers.
+// heldReads contains the direct gets that are waiting for an up-to-date replica. The gets in one queue share a
+// goroutine, and share the requests that it sends to other servers.
 type heldReads struct {
 	mu     sync.Mutex // guards the fields below
 	queues map[readQueueKey][]*stream.DirectGet
 	count  int
 }
 
-// readQueueKey names a queue. Gets that need the meta leader have their own, so that others do not wait
-// for that.
+// readQueueKey identifies a queue in heldReads. Gets that require a request to the meta leader have a queue of their
+// own, so that the other gets for the stream do not wait for that request.
 type readQueueKey struct {
 	meta.Key
-	needsMeta bool // the position is not in the stream that this server has
+	needsMeta bool // the get's position belongs to another stream of the same name than the local one
 }
 
-// push reports whether there was space for g, and whether its queue needs a goroutine.
+// push adds g to a queue. The result ok reports whether there was space for g. The result first reports whether the
+// queue is new, in which case the caller must start a goroutine for it.
 func (h *heldReads) push(k readQueueKey, g *stream.DirectGet) (ok, first bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -82,7 +85,8 @@ func (h *heldReads) take(k readQueueKey, done int) []*stream.DirectGet {
 	return gets
 }
 
-// holdRead holds a get that its replica cannot serve yet, and reports whether it did. A get is held only once.
+// holdRead holds a direct get that the local replica cannot serve yet, and reports whether it held the get. A get is
+// held at most once.
 func (e *Engine) holdRead(g *stream.DirectGet) bool {
 	ce := e.cluster.Load()
 	if ce == nil || g.Held {
@@ -104,7 +108,8 @@ func (e *Engine) holdRead(g *stream.DirectGet) bool {
 	return ok
 }
 
-// releaseReads finds a replica for each get, or fails it.
+// releaseReads passes each held get to a replica that has reached the get's position, or refuses the get if there is
+// no such replica.
 func (ce *clusterEngine) releaseReads(p *core.Publisher, k readQueueKey, gets []*stream.DirectGet) {
 	needs := gets[0].Needs
 	for _, g := range gets {
@@ -114,7 +119,9 @@ func (ce *clusterEngine) releaseReads(p *core.Publisher, k readQueueKey, gets []
 	}
 	found := ce.findReplica(k, needs)
 	for _, g := range gets {
-		if found != nil && (k.needsMeta || found.Position.Before(g.Needs)) { // a leader has reported the latest position
+		// In these cases the response came from a leader, whose position is the latest one, so the get needs no more
+		// than that.
+		if found != nil && (k.needsMeta || found.Position.Before(g.Needs)) {
 			g.Needs = found.Position
 		}
 		if s := ce.replicaAt(k.Key, g.Needs); s != nil {
@@ -130,7 +137,7 @@ func (ce *clusterEngine) releaseReads(p *core.Publisher, k readQueueKey, gets []
 	}
 }
 
-// localReplica returns this server's replica of a stream, nil if it has none.
+// localReplica returns this server's replica of a stream, or nil if there is none.
 func (ce *clusterEngine) localReplica(k meta.Key) *stream.Stream {
 	if acc := ce.engine.account(k.Account); acc != nil {
 		return acc.stream(k.Stream)
@@ -138,7 +145,7 @@ func (ce *clusterEngine) localReplica(k meta.Key) *stream.Stream {
 	return nil
 }
 
-// replicaAt is localReplica for a replica that has reached a position.
+// replicaAt returns this server's replica of a stream if the replica has reached the position at, and nil otherwise.
 func (ce *clusterEngine) replicaAt(k meta.Key, at core.Position) *stream.Stream {
 	if s := ce.localReplica(k); s != nil && s.HasReached(at) {
 		return s
@@ -146,13 +153,14 @@ func (ce *clusterEngine) replicaAt(k meta.Key, at core.Position) *stream.Stream 
 	return nil
 }
 
-// positionRequest asks whether a server can serve direct gets that must not miss a position.
+// positionRequest asks a server whether its replica of a stream has reached a position, and so can serve the direct
+// gets that require that position.
 type positionRequest struct {
 	Key   meta.Key      `json:"key"`
 	Needs core.Position `json:"needs"`
 }
 
-// reachedPosition is the response of a server that can.
+// reachedPosition is the response to a positionRequest from a server that has reached the position.
 type reachedPosition struct {
 	Server   string        `json:"server"`
 	Position core.Position `json:"position"`
@@ -183,7 +191,8 @@ func (ce *clusterEngine) findReplica(k readQueueKey, needs core.Position) *reach
 				}
 			}
 			if server == own {
-				cancel() // this server may be stopping
+				// End the whole search: this server may be stopping.
+				cancel()
 			}
 		})
 	}
@@ -195,12 +204,14 @@ func (ce *clusterEngine) findReplica(k readQueueKey, needs core.Position) *reach
 	}
 }
 
-// listCandidates returns the servers that may have a replica of a stream, and how long to wait before
-// each is asked. This server's view may be as far behind as its replica.
+// listCandidates returns the servers that may have a replica of a stream, each with the delay before it is asked.
+// Servers outside the stream's assignment are included, because this server's copy of the assignment may be as
+// outdated as its replica.
 func (ce *clusterEngine) listCandidates(k meta.Key) map[string]time.Duration {
 	own, st := ce.engine.opts.ServerName, ce.node.State()
 	servers := make(map[string]time.Duration)
-	for _, server := range append(st.Others(own), st.Members...) { // an absent one may be back in time
+	// Include the members that are offline, because they may return before the search times out.
+	for _, server := range append(st.Others(own), st.Members...) {
 		servers[server] = outsiderDelay
 	}
 	servers[own] = 0
@@ -212,7 +223,7 @@ func (ce *clusterEngine) listCandidates(k meta.Key) map[string]time.Duration {
 	return servers
 }
 
-// waitOrDone waits for a while, and returns false if ctx ends first.
+// waitOrDone waits for d and returns true. It returns false if ctx is done first.
 func waitOrDone(ctx context.Context, d time.Duration) bool {
 	if d == 0 {
 		return true
@@ -237,8 +248,9 @@ func (ce *clusterEngine) requestPosition(server string, q *positionRequest, canc
 	return a, nil
 }
 
-// reportPosition responds to reachedMethod. A leader that a majority confirms has all that was ever
-// acknowledged, so it can serve any index: core.Latest, or one that a rescue has left behind.
+// reportPosition handles reachedMethod. A leader whose leadership a majority has confirmed has every message that was
+// ever acknowledged. It therefore responds with success even for an index that it has not reached: core.Latest, or an
+// index that was lost in a rescue.
 func (ce *clusterEngine) reportPosition(q *positionRequest) (*reachedPosition, *api.Error) {
 	s := ce.localReplica(q.Key)
 	if s == nil {
@@ -257,8 +269,8 @@ func (ce *clusterEngine) reportPosition(q *positionRequest) (*reachedPosition, *
 	return &reachedPosition{ce.engine.opts.ServerName, at}, nil
 }
 
-// findCreated asks the meta leader which stream has a name now. It returns false if none has, or if
-// there is no response before vain returns true.
+// findCreated asks the meta leader for the creation time of the stream that currently has the name k. It returns
+// false if there is no such stream, or if canceled returns true before a response arrives.
 func (ce *clusterEngine) findCreated(k meta.Key, canceled func() bool) (created int64, ok bool) {
 	for ; !canceled(); <-time.After(readRetryInterval) {
 		leader, known := ce.registrar.Leader()
@@ -279,7 +291,8 @@ func (ce *clusterEngine) findCreated(k meta.Key, canceled func() bool) (created 
 		}
 		switch {
 		case refused == nil:
-		case refused.ErrCode == api.ErrBadRequest.ErrCode: // from an earlier version
+		// The meta leader runs an older version that does not support the method. Use the local assignment.
+		case refused.ErrCode == api.ErrBadRequest.ErrCode:
 			created, refused = ce.assignedCreated(k)
 			return created, refused == nil
 		case refused.ErrCode == api.ErrStreamNotFound.ErrCode:
@@ -310,11 +323,12 @@ type forwardedRead struct {
 	stream.DirectRequest
 }
 
-// serveForwardedRead queues a get that another server has held.
+// serveForwardedRead queues a direct get that another server has held and then forwarded to this server.
 func (ce *clusterEngine) serveForwardedRead(p *core.Publisher, f *forwardedRead) {
 	s := ce.localReplica(f.Key)
 	if s == nil {
-		return // the replica was just closed; the get is lost as if its subscriber had just left
+		// The replica has just been closed. The get is lost, like any message whose subscriber has just unsubscribed.
+		return
 	}
 	g := &stream.DirectGet{DirectRequest: f.DirectRequest, Stream: s, Caller: rpc.CallerAt(f.Reply), Held: true}
 	serve := func(p *core.Publisher) {

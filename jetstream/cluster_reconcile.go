@@ -14,23 +14,24 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// This file observes what the server has of a stream, and takes the steps that reconcile.Next chooses.
+// This file observes the local state of a stream, and executes the steps that reconcile.Next chooses to make that
+// state match the stream's assignment.
 
-// streamsPerLock is how many streams are reconciled before others get the account's lock. With one
-// at a time, a burst of creates would keep this server from opening the replicas that other servers'
-// creates wait for.
+// streamsPerLock is how many streams are reconciled each time the account's changeMu is acquired. With only one
+// stream per acquisition, a burst of create requests competing for the lock would delay this server in opening the
+// replicas that the create requests on other servers are waiting for.
 const streamsPerLock = 32
 
-// pass is one run of the reconciler over some streams of an account.
+// pass is one run of the reconciler over a batch of streams of one account.
 type pass struct {
 	*clusterEngine
 	name    string
-	account *account // nil while the account has no JetStream here
+	account *account // nil while the account has no JetStream on this server
 
-	loaded      bool                       // loading the account was tried
-	current     bool                       // isMetaCurrent at the start of the pass
-	stored      map[string][]layout.Stored // by stream; nil until it is needed
-	quarantined *[]layout.Quarantined      // likewise
+	loaded      bool                       // this pass has already tried to load the account
+	current     bool                       // result of isMetaCurrent at the start of the pass
+	stored      map[string][]layout.Stored // the stream directories on disk, by stream name; nil until needed
+	quarantined *[]layout.Quarantined      // the quarantined directories on disk; nil until needed
 }
 
 // reconcileStreams implements reconcile.Loop's Reconcile. It may wait for the account's resolver and
@@ -44,14 +45,15 @@ func (ce *clusterEngine) reconcileStreams(account string, streams []string) (res
 		rest := streams[len(results):]
 		if p.account = ce.engine.account(account); p.account != nil {
 			results = p.reconcileLocked(results, rest[:min(len(rest), streamsPerLock)])
-		} else if r := p.reconcileStream(rest[0]); ce.engine.account(account) == nil { // or again, with the account
+		} else if r := p.reconcileStream(rest[0]); ce.engine.account(account) == nil { // if the account was just loaded, reconcile the stream again
 			results = append(results, r)
 		}
 	}
 	return results
 }
 
-// reconcileLocked appends the results for streams, or nothing if the account has just lost JetStream.
+// reconcileLocked locks the account, reconciles streams, and appends their results to results. It stops early if
+// JetStream is disabled for the account.
 func (p *pass) reconcileLocked(results []reconcile.Result, streams []string) []reconcile.Result {
 	p.account.change.Lock()
 	defer p.account.change.Unlock()
@@ -64,7 +66,8 @@ func (p *pass) reconcileLocked(results []reconcile.Result, streams []string) []r
 	return results
 }
 
-// reconcileStream takes steps until the stream agrees with its assignment, or an action repeats.
+// reconcileStream executes steps until the stream matches its assignment, or until the same action is chosen a second
+// time.
 func (p *pass) reconcileStream(name string) reconcile.Result {
 	k := meta.Key{Account: p.name, Stream: name}
 	var taken []reconcile.Action
@@ -77,7 +80,8 @@ func (p *pass) reconcileStream(name string) reconcile.Result {
 		case step.Action == reconcile.Done:
 			return reconcile.Result{}
 		case step.Action == reconcile.Wait || slices.Contains(taken, step.Action):
-			if r.NoAccount && !p.current { // the servers that have its token may not be connected yet
+			// The account may be unknown only because the servers that have its JWT are not connected yet.
+			if r.NoAccount && !p.current {
 				r.State = reconcile.Starting
 			}
 			return r
@@ -100,7 +104,7 @@ func (ce *clusterEngine) isMetaCurrent() bool {
 	return st.Usable && st.Leader != "" && st.CaughtUp
 }
 
-// observe returns what this server has of a stream.
+// observe returns the local state of a stream, as input for reconcile.Next.
 func (p *pass) observe(k meta.Key, want *meta.Assignment) *reconcile.Local {
 	acc := p.account
 	have := &reconcile.Local{Server: p.engine.opts.ServerName, MetaCurrent: p.isMetaCurrent(), Account: acc != nil, Remains: p.hasRemains(k, want)}
@@ -148,7 +152,8 @@ func (p *pass) observe(k meta.Key, want *meta.Assignment) *reconcile.Local {
 	return have
 }
 
-// findDeleted returns the directory of a stream that was deleted, nil if the account has none.
+// findDeleted returns the account's directory for a stream that has been deleted according to want, or nil if there
+// is no such directory.
 func (p *pass) findDeleted(k meta.Key, want *meta.Assignment) *layout.Stored {
 	if want == nil || want.IsLive() && want.Replaces == "" && len(want.Deletions) == 0 {
 		return nil
@@ -167,7 +172,7 @@ func (p *pass) findDeleted(k meta.Key, want *meta.Assignment) *layout.Stored {
 	return nil
 }
 
-// take takes one step.
+// take executes one action that reconcile.Next has chosen.
 func (p *pass) take(action reconcile.Action, k meta.Key, want *meta.Assignment) error {
 	switch action {
 	case reconcile.LoadAccount:
@@ -184,12 +189,13 @@ func (p *pass) take(action reconcile.Action, k meta.Key, want *meta.Assignment) 
 	case reconcile.DeleteRemains:
 		return p.deleteRemains(k, want)
 	default:
-		p.quarantined = nil // the step may add one
+		// Invalidate the cached list, because the action may quarantine another directory.
+		p.quarantined = nil
 		return p.account.take(action, k, want)
 	}
 }
 
-// take takes a step that needs the account. change is held.
+// take executes a reconcile action that needs the account to be loaded. The caller holds changeMu.
 func (acc *account) take(action reconcile.Action, k meta.Key, want *meta.Assignment) error {
 	s := acc.stream(k.Stream)
 	switch rep := acc.replica(s); action {
@@ -240,7 +246,7 @@ func (acc *account) take(action reconcile.Action, k meta.Key, want *meta.Assignm
 	return nil
 }
 
-// recoverOffline tries again to open a stream that is offline. change is held.
+// recoverOffline tries again to open a stream that is offline. The caller holds changeMu.
 func (acc *account) recoverOffline(name string) {
 	if err := acc.reopenStream(path.Join(acc.directory(), name)); err != nil {
 		acc.takeOffline(name, err)
@@ -249,11 +255,13 @@ func (acc *account) recoverOffline(name string) {
 	}
 }
 
-// replaceReplica quarantines a replica, and creates an empty one if the stream is assigned to this
-// server. change is held.
+// replaceReplica quarantines a replica, and creates an empty replica in its place if the stream is assigned to this
+// server. The caller holds changeMu.
 func (acc *account) replaceReplica(s *stream.Stream, rep *replica.Replica, want *meta.Assignment) error {
 	if err := errors.Join(acc.closeStream(s), acc.quarantineReplica(s)); err != nil {
-		if layout.Inspect(acc.engine.opts.FS, s.Dir) == layout.HoldsStream { // a retry must not create a second one beside it
+		// If the old replica is still in its directory, mark it offline, so that a retry does not create a second
+		// replica beside it.
+		if layout.Inspect(acc.engine.opts.FS, s.Dir) == layout.HoldsStream {
 			acc.reopenLater(s, err)
 		}
 		return err
@@ -264,7 +272,8 @@ func (acc *account) replaceReplica(s *stream.Stream, rep *replica.Replica, want 
 	return acc.openReplica(want, rep.HasDiverged())
 }
 
-// isPartnerRemoved reports whether a replica is one of two, and the other one's server is lost and removed.
+// isPartnerRemoved reports whether rep is one of two replicas, and the server of the other replica is both lost and
+// removed from the cluster.
 func (ce *clusterEngine) isPartnerRemoved(rep *replica.Replica) bool {
 	partner := rep.LostPartner()
 	return partner != "" && ce.node.State().Memberships[partner].Removed
@@ -276,7 +285,8 @@ func isDueToReopen(rep *replica.Replica) bool {
 	return failed != nil && time.Since(*failed) > reopenInterval
 }
 
-// reconcileAccount queues the streams of an account that has gained or lost JetStream on this server.
+// reconcileAccount queues all streams of an account for the reconciler. It is called after JetStream has been enabled
+// or disabled for the account on this server.
 func (e *Engine) reconcileAccount(account string) {
 	ce := e.cluster.Load()
 	if ce == nil {
@@ -295,7 +305,8 @@ func (acc *account) reconcileLater(name string) {
 	}
 }
 
-// retryPending reconciles all streams that do not agree now, rather than after their backoff.
+// retryPending queues all streams that do not match their assignments for immediate reconciliation, without waiting
+// for their backoff to expire.
 func (ce *clusterEngine) retryPending() {
 	for _, s := range ce.reconciler.Pending() {
 		ce.reconciler.Retry(s.Key)

@@ -12,11 +12,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/reconcile"
 )
 
-// This file reports to operators and other servers which streams do not agree with their assignments.
+// This file reports the streams that do not match their assignments, both to operators and to other servers.
 
-// reconcileProblems returns the streams that do not agree on this server, filtered by account and stream
-// unless those are "". Only a step that keeps failing here makes the server unhealthy: restarting it would
-// bring back neither a deleted account nor another server.
+// reconcileProblems returns a health problem for each stream on this server that does not match its assignment. If
+// account or stream is not "", it restricts the result.
+//
+// Only a step that keeps failing on this server makes the server unhealthy. A stream that is waiting for a deleted
+// account or for another server yields only a notice, because restarting this server would not help.
 func (e *Engine) reconcileProblems(account, stream string) (list []api.HealthProblem) {
 	ce := e.cluster.Load()
 	if ce == nil {
@@ -35,13 +37,14 @@ func (e *Engine) reconcileProblems(account, stream string) (list []api.HealthPro
 	return list
 }
 
-// A server announces at most maxObstacles each second, with maxObstacleBytes of text each.
+// A server's announcement, which is sent every second, contains at most maxObstacles obstacles, each with at most
+// maxObstacleBytes of text.
 const (
 	maxObstacles     = 32
 	maxObstacleBytes = 256
 )
 
-// listObstacles returns why this server lacks replicas that are assigned to it.
+// listObstacles returns the reasons why replicas that are assigned to this server are not open here.
 func (ce *clusterEngine) listObstacles() (list []cluster.Obstacle) {
 	for _, s := range ce.reconciler.Pending() {
 		o := cluster.Obstacle{Account: s.Account, Stream: s.Stream, Why: s.Why[:min(len(s.Why), maxObstacleBytes)]}
@@ -55,8 +58,8 @@ func (ce *clusterEngine) listObstacles() (list []cluster.Obstacle) {
 	return list
 }
 
-// describeDifference returns how a group differs from its assignment, "" if it does not. others are its
-// members other than this server.
+// describeDifference describes how the membership of a stream's Raft group differs from its assignment, or returns ""
+// if they match. The parameter others lists the members other than this server.
 func (ce *clusterEngine) describeDifference(k meta.Key, want *meta.Assignment, others []raft.Progress) string {
 	members := []reconcile.Member{{Server: ce.engine.opts.ServerName}}
 	for i := range others {

@@ -27,15 +27,15 @@ func (ce *clusterEngine) newRegroup() *migrate.Regrouper {
 	})
 }
 
-// holdMigrated holds back a migrated replica until the servers have chosen one to continue from, and
-// reports whether it did.
+// holdMigrated keeps a replica that was migrated from a nats-server cluster closed until the servers have chosen
+// which replica the stream continues from. It reports whether the replica is held back.
 func (acc *account) holdMigrated(dir string, m *layout.PlacedMeta) bool {
 	ce := acc.engine.cluster.Load()
 	return ce != nil && ce.regroup.HoldBack(acc.name, dir, m)
 }
 
-// beginMigrated starts a stream of a nats-server cluster from the chosen replica, to be replicated to other
-// servers.
+// beginMigrated starts a stream that was migrated from a nats-server cluster, using the replica on this server that
+// was chosen as its starting point. The other servers then get their replicas from this one.
 func (ce *clusterEngine) beginMigrated(b *migrate.BootstrapOrder) error {
 	c := b.Replica
 	acc := ce.engine.account(c.Account)
@@ -55,7 +55,8 @@ func (ce *clusterEngine) beginMigrated(b *migrate.BootstrapOrder) error {
 	}
 	s := stream.New(acc.streamEnv, m.Config, m.Created, c.Dir)
 	if c.Replicas <= 1 {
-		if err := s.Save(m.Config); err != nil { // clears the mark that it waits for the other replicas
+		// Saving clears the mark that makes the stream wait for its other migrated replicas.
+		if err := s.Save(m.Config); err != nil {
 			return err
 		}
 		ce.regroup.RemoveWaiting(c)
@@ -81,9 +82,9 @@ func (ce *clusterEngine) beginMigrated(b *migrate.BootstrapOrder) error {
 	return err
 }
 
-// completeReplicas assigns the replicas that a stream lacks to servers that have become available. This server
-// leads the stream. For a migrated stream it also clears the bootstrap server once a second replica has caught
-// up, so that the group is never bootstrapped again. change is held. [JC-37]
+// completeReplicas assigns the missing replicas of a stream that this server leads to servers that have become
+// available. For a migrated stream, it also clears the bootstrap server in the assignment once a second replica has
+// caught up, so that the group is never bootstrapped again. The caller holds changeMu. [JC-37]
 func (acc *account) completeReplicas(rep *replica.Replica, a *meta.Assignment) {
 	if a.Group != rep.Group() {
 		return

@@ -11,10 +11,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// Remains are the files of a deleted stream or a purged account that belong to no open stream:
-// quarantined directories, and those of offline streams. [J-14] [JC-63]
+// Remains are the files of a deleted stream or a purged account that belong to no open stream: quarantined
+// directories, and the directories of offline streams. [J-14] [JC-63]
 
-// findRemains returns the directories that an assignment proves to be deleted.
+// findRemains returns the quarantined and offline directories whose streams have been deleted according to the
+// assignment want.
 func (p *pass) findRemains(k meta.Key, want *meta.Assignment) (list []layout.Stored) {
 	if want == nil || want.IsLive() && want.Replaces == "" && len(want.Deletions) == 0 {
 		return nil
@@ -41,7 +42,8 @@ func (p *pass) hasRemains(k meta.Key, want *meta.Assignment) bool {
 	return len(p.findRemains(k, want)) > 0 || p.hasStaleReaders(want)
 }
 
-// hasStaleReaders reports whether a purged account that has not come back still has its readers file.
+// hasStaleReaders reports whether a purged account still has a layout.ReadersFile, although the account has neither
+// JetStream nor streams any more.
 func (p *pass) hasStaleReaders(want *meta.Assignment) bool {
 	if want == nil || !want.IsPurge() || p.account != nil {
 		return false
@@ -52,7 +54,8 @@ func (p *pass) hasStaleReaders(want *meta.Assignment) bool {
 	return empty && (err != nil || text != nil)
 }
 
-// deleteRemains removes what hasRemains has found, and what the journal has of it.
+// deleteRemains removes the files that hasRemains has found, and removes the Raft groups of their streams from the
+// journal.
 func (p *pass) deleteRemains(k meta.Key, want *meta.Assignment) (err error) {
 	e := p.engine
 	if p.account == nil {
@@ -75,9 +78,10 @@ func (p *pass) deleteRemains(k meta.Key, want *meta.Assignment) (err error) {
 	return err
 }
 
-// forgetGroupsOf frees what the journal has of all groups that a deleted stream has had.
+// forgetGroupsOf removes from the journal every Raft group that the deleted stream with the given ID has had.
 func (ce *clusterEngine) forgetGroupsOf(id string) {
-	_ = ce.node.Call(func() { // fails only at a shutdown
+	// The error is ignored: Call fails only during shutdown.
+	_ = ce.node.Call(func() {
 		h := ce.node.Host()
 		for _, group := range h.Saved() {
 			if h.Group(group) == nil && (group == "S-"+id || strings.HasPrefix(group, "S-"+id+"-")) {
@@ -87,7 +91,8 @@ func (ce *clusterEngine) forgetGroupsOf(id string) {
 	})
 }
 
-// discardRemains removes a directory that is not open. acc is its account, nil if that has no JetStream here.
+// discardRemains removes the directory of a stream that is not open. acc is the stream's account, or nil if the
+// account has no JetStream on this server.
 func (e *Engine) discardRemains(acc *account, dir string) error {
 	if acc != nil {
 		acc.mu.Lock()
@@ -102,22 +107,22 @@ func (e *Engine) discardRemains(acc *account, dir string) error {
 	} else if err != nil {
 		return err
 	} else {
-		_ = e.opts.FS.Remove(path.Dir(dir)) // fails unless it is empty
+		_ = e.opts.FS.Remove(path.Dir(dir)) // fails if the account's directory is not empty
 	}
 	e.log.Noticef("JetStream: %s is removed, since its stream was deleted", dir)
 	return nil
 }
 
-// readersFile returns the file of an account that has no JetStream on this server.
+// readersFile returns the layout.ReadersFile of an account that has no JetStream on this server.
 func (e *Engine) readersFile(account string) layout.ReadersFile {
 	return layout.ReadersFile{FS: e.opts.FS, Dir: path.Join(e.opts.Dir, "readers"), AccountDir: func() string {
-		names, _ := e.opts.FS.List(e.dir()) // there may be none
+		// The error is ignored because the directory may not exist.
+		names, _ := e.opts.FS.List(e.dir())
 		return layout.AccountDir(names, account)
 	}}
 }
 
-// purgeRemains removes the remains of an account on a standalone server, and returns how many directories
-// there were.
+// purgeRemains removes the quarantined directories of an account on a standalone server, and returns their number.
 func (e *Engine) purgeRemains(account string) (deleted int, err error) {
 	e.enabling.Lock()
 	defer e.enabling.Unlock()
@@ -132,17 +137,19 @@ func (e *Engine) purgeRemains(account string) (deleted int, err error) {
 	return deleted, err
 }
 
-// dropReplica removes an open replica of a group that was dissolved without it. Unlike removeStream it
-// leaves the stream's consumers alone. change is held.
+// dropReplica removes an open replica whose Raft group was dissolved in its absence. Unlike removeStream, it does not
+// delete the stream's consumers. The caller holds changeMu.
 func (acc *account) dropReplica(s *stream.Stream) error {
 	acc.leaveGroup(s, true)
-	_ = acc.closeStream(s) // its files are removed anyway
+	// The error does not matter, because the files are removed next.
+	_ = acc.closeStream(s)
 	return acc.discardStream(s)
 }
 
-// forgetGroup frees what the journal has of a deleted stream's group, which is not open.
+// forgetGroup removes the Raft group of a deleted stream from the journal. The group must not be open.
 func (e *Engine) forgetGroup(group string) {
 	if ce := e.cluster.Load(); ce != nil && group != "" {
-		_ = ce.node.Call(func() { ce.node.Host().Forget(group) }) // fails only at a shutdown
+		// The error is ignored: Call fails only during shutdown.
+		_ = ce.node.Call(func() { ce.node.Host().Forget(group) })
 	}
 }

@@ -29,8 +29,8 @@ func (acc *account) replica(s *stream.Stream) *replica.Replica {
 	return nil
 }
 
-// addReplicas assigns a new, open stream and bootstraps its group, which the given servers then join. The
-// stream serves once one of the other servers has its replica.
+// addReplicas assigns a new, open stream and bootstraps its Raft group, which the given servers then join. The stream
+// begins to serve once one of the other servers has created its replica.
 func (acc *account) addReplicas(s *stream.Stream, c *api.StreamConfig, servers []string, follows *string) *api.Error {
 	ce := acc.engine.cluster.Load()
 	if ce == nil {
@@ -41,7 +41,8 @@ func (acc *account) addReplicas(s *stream.Stream, c *api.StreamConfig, servers [
 	entry.Forming = ce.node.State().CanConfirm(servers)
 	if err := ce.registrar.Assign(acc.name, entry, c, false); err != nil {
 		acc.noteAbandoned(s, err)
-		if lost := errors.Join(s.Messages.Close(), acc.discardStream(s)); lost != nil { // it would be served after a restart
+		// Remove the files, or the stream would be served after a restart.
+		if lost := errors.Join(s.Messages.Close(), acc.discardStream(s)); lost != nil {
 			acc.engine.log.Warnf("JetStream stream '%s > %s': clean up after a failed create: %v", acc.name, s.Name, lost)
 		}
 		return err
@@ -55,7 +56,7 @@ func (acc *account) addReplicas(s *stream.Stream, c *api.StreamConfig, servers [
 	return nil
 }
 
-// createTimeout bounds the wait for a new stream's other replicas on servers that are only slow.
+// createTimeout bounds the wait for the other replicas of a new stream when their servers are online but slow.
 const createTimeout = 15 * time.Second
 
 // awaitServed waits until a new replicated stream has formed and has a leader. It gives up after rpc.Timeout
@@ -85,9 +86,9 @@ func (acc *account) awaitServed(rep *replica.Replica) *api.Error {
 	return nil
 }
 
-// startGroup bootstraps the group of an open, unreplicated stream, and returns when the group is on disk.
-// Until then the stream's directory does not name the group, so a restart bootstraps it again. After an error
-// other than errNoResponse the stream is closed.
+// startGroup bootstraps the Raft group of an open, unreplicated stream, and returns when the group has been written
+// to disk. Only then is the group's name saved in the stream's directory, so a restart before that point bootstraps
+// the group again. After any error other than errNoResponse, the stream is closed.
 func (acc *account) startGroup(s *stream.Stream, entry *meta.Record) error {
 	rep, existed, err := acc.bootstrapGroup(s, entry)
 	if err != nil {
@@ -102,7 +103,8 @@ func (acc *account) startGroup(s *stream.Stream, entry *meta.Record) error {
 	return nil
 }
 
-// bootstrapGroup is startGroup without the waiting. It reports whether the group already existed.
+// bootstrapGroup is like startGroup, but does not wait for the group to be written to disk. It reports whether the
+// group already existed.
 func (acc *account) bootstrapGroup(s *stream.Stream, entry *meta.Record) (rep *replica.Replica, existed bool, err error) {
 	if rep, err = acc.newReplica(s, entry); err != nil {
 		return nil, false, err
@@ -165,8 +167,8 @@ func (acc *account) leaveGroup(s *stream.Stream, forget bool) {
 	acc.engine.cluster.Load().replicas.Remove(rep)
 }
 
-// quarantine renames a directory that has a stream's name but holds another stream, or another replica, which
-// frees the name. change is held.
+// quarantine renames the directory with the given stream name, so that the name can be used again. It is called when
+// that directory contains a different stream of the same name, or an obsolete replica. The caller holds changeMu.
 func (acc *account) quarantine(name string) error {
 	dir, err := layout.Quarantine(acc.engine.opts.FS, path.Join(acc.directory(), name))
 	if err != nil {
@@ -177,14 +179,14 @@ func (acc *account) quarantine(name string) error {
 	return nil
 }
 
-// quarantineReplica quarantines a replica that its group has continued without. A standalone server can serve
-// it.
+// quarantineReplica quarantines a replica whose Raft group has continued without it. It clears the group name in the
+// replica's files, so that a standalone server can serve them.
 func (acc *account) quarantineReplica(s *stream.Stream) error {
 	s.Group = ""
 	return errors.Join(s.Save(s.Config()), acc.quarantine(path.Base(s.Dir)))
 }
 
-// growToGroup makes an unreplicated stream the first member of its group. change is held.
+// growToGroup converts an unreplicated stream into the first replica of a new Raft group. The caller holds changeMu.
 func (acc *account) growToGroup(s *stream.Stream, a *meta.Assignment) error {
 	var lost error
 	failed := s.Call(func() {
@@ -196,7 +198,8 @@ func (acc *account) growToGroup(s *stream.Stream, a *meta.Assignment) error {
 		acc.engine.log.Warnf("JetStream stream '%s > %s': keep the consumers that are in memory: %v", acc.name, s.Name, lost)
 	}
 	if err := acc.closeStream(s); err != nil {
-		acc.reopenLater(s, err) // or the reconciler would take it for missing
+		// Mark the stream offline, or the reconciler would consider it missing.
+		acc.reopenLater(s, err)
 		return err
 	}
 	next := stream.New(acc.streamEnv, a.StreamConfig, s.Created, s.Dir)
@@ -212,7 +215,8 @@ func (acc *account) growToGroup(s *stream.Stream, a *meta.Assignment) error {
 // shrinkToOne dissolves the group of a stream whose only remaining replica is here. The stream continues
 // unreplicated.
 func (acc *account) shrinkToOne(rep *replica.Replica, a *meta.Assignment) error {
-	if err := rep.Save(); err != nil { // after a crash the group's log is not read
+	// Sync the store first: an unreplicated stream does not replay the group's log after a crash.
+	if err := rep.Save(); err != nil {
 		return err
 	}
 	entry, ce, s := *a.Record, acc.engine.cluster.Load(), rep.Stream
@@ -225,7 +229,8 @@ func (acc *account) shrinkToOne(rep *replica.Replica, a *meta.Assignment) error 
 	}
 	ce.assignments.AwaitUnreplicated(meta.Key{Account: acc.name, Stream: s.Name})
 	err := errors.Join(s.SaveGroup(""), acc.closeStream(s))
-	if err == nil { // all of it is on disk
+	// The store now has all data on disk, so the group can be removed from the journal.
+	if err == nil {
 		_ = rep.Leave(true)
 		err = acc.reopenStream(s.Dir)
 	}
@@ -235,8 +240,9 @@ func (acc *account) shrinkToOne(rep *replica.Replica, a *meta.Assignment) error 
 	return err
 }
 
-// openReplica creates a new replica of a stream, for its group to add or, if belongs is set, to replace the
-// replica that the group had here. change is held.
+// openReplica creates a new, empty replica of a stream. If the parameter isMember is false, the replica waits for the
+// Raft group to add it. If it is true, this server is still a member of the group, and the new replica takes the
+// place of its previous replica. The caller holds changeMu.
 func (acc *account) openReplica(a *meta.Assignment, belongs bool) error {
 	if r := acc.engine.reserve; r.isFull() && !r.claimSpace(newReplicaBytes) {
 		return errDiskFull
@@ -260,7 +266,8 @@ func (acc *account) openReplica(a *meta.Assignment, belongs bool) error {
 	if !belongs {
 		err = rep.RejoinEmpty()
 	}
-	if err != nil { // files that stayed would be a second replica after a restart
+	// Remove the files on failure, or they would turn up as a second replica after a restart.
+	if err != nil {
 		return errors.Join(err, acc.closeUnstarted(s), acc.discardStream(s))
 	}
 	s.Start()
@@ -272,7 +279,7 @@ func (acc *account) openReplica(a *meta.Assignment, belongs bool) error {
 	return err
 }
 
-// assignment returns the assignment of a stream, even of a deleted one, nil if there is none.
+// assignment returns the assignment of a stream, even if the stream was deleted, or nil if there is none.
 func (acc *account) assignment(name string) *meta.Assignment {
 	if ce := acc.engine.cluster.Load(); ce != nil {
 		return ce.assignments.Get(acc.name, name)
@@ -280,8 +287,8 @@ func (acc *account) assignment(name string) *meta.Assignment {
 	return nil
 }
 
-// recoverReplica reopens a replica from disk when its assignment or its directory says that the stream is
-// replicated. change is held.
+// recoverReplica reopens a replica from disk. It is called when the stream's assignment or its directory says that
+// the stream is replicated. The caller holds changeMu.
 func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 	switch {
 	case !acc.engine.clustered():
@@ -290,7 +297,8 @@ func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 		return errNotAssigned
 	case a.ID == identity(s) && a.IsLive() && !a.IsReplicated() && acc.engine.cluster.Load().node.HadName(a.Members[0]):
 		return errTaken // its group was being dissolved; it is recovered once it is assigned to the new name
-	case a.Deletes(identity(s)) || a.ID == identity(s) && a.Drops(s.Group, acc.engine.opts.ServerName): // meanwhile
+	// The stream was deleted, or its group was dissolved, while this replica was closed.
+	case a.Deletes(identity(s)) || a.ID == identity(s) && a.Drops(s.Group, acc.engine.opts.ServerName):
 		acc.engine.forgetGroup(s.Group)
 		return acc.discardStream(s)
 	case a.ID != identity(s):
@@ -298,9 +306,11 @@ func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 	case s.Group != "" && s.Group != a.Group:
 		return acc.quarantineReplica(s)
 	case s.Group == "" && a.BootstrapServer != acc.engine.opts.ServerName:
-		return errTaken // it was an unreplicated stream, or a directory that somebody copied
+		// The directory contains an unreplicated stream, or somebody has copied it here.
+		return errTaken
 	}
-	s.Replicated, s.Identity = true, a.Identity // a store that has never had a message has none on disk
+	// Take the store's identity from the assignment: a store that has never had a message has no identity on disk.
+	s.Replicated, s.Identity = true, a.Identity
 	c := a.StreamConfig
 	if s.Group == a.Group {
 		c = s.Config() // what the group has committed; the assignment may lag, or have an update that failed
@@ -330,20 +340,24 @@ func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 var (
 	errNotClustered = errors.New("it has copies on other servers: this one needs cluster_size to share streams with them")
 	errNotAssigned  = errors.New("it is not in the list of streams: its files stay as they are, and it comes back when all servers are up: start those that are missing, or empty ones in their place")
-	errNoResponse   = errors.New("the other servers that are to have it do not answer") // it serves later
+	// After errNoResponse the stream stays open, and begins to serve when the other servers respond.
+	errNoResponse = errors.New("the other servers that are to have it do not answer")
 )
 
-// reopenInterval is how long to wait before a failed replica is reopened: the disk may be full.
+// reopenInterval is how long to wait before reopening a failed replica. The cause of the failure, such as a full
+// disk, may take time to clear.
 const reopenInterval = 10 * time.Second
 
-// reopenReplica closes and reopens a replica, which then gets what it lacks from the others. change is held.
+// reopenReplica closes and reopens a replica, which then catches up from the other replicas. The caller holds
+// changeMu.
 func (acc *account) reopenReplica(s *stream.Stream) {
-	_ = acc.closeStream(s) // a failed replica does not close cleanly
+	// The error is ignored: a failed replica does not close cleanly.
+	_ = acc.closeStream(s)
 	acc.reopenLater(s, acc.reopenStream(s.Dir))
 }
 
-// reopenLater takes a replica that could not be opened offline, and tries again after reopenInterval. It does
-// nothing if why is nil or errNoResponse.
+// reopenLater marks a replica that could not be opened as offline, and tries to open it again after reopenInterval.
+// It does nothing if why is nil or errNoResponse.
 func (acc *account) reopenLater(s *stream.Stream, why error) {
 	if why == nil || errors.Is(why, errNoResponse) {
 		return
@@ -353,7 +367,7 @@ func (acc *account) reopenLater(s *stream.Stream, why error) {
 		acc.change.Lock()
 		defer acc.change.Unlock()
 		if acc.offlineReason(s.Name) == "" || acc.engine.account(acc.name) != acc || !acc.engine.isStarted() {
-			return // it was quarantined or deleted, or the server has stopped
+			return // the replica was quarantined or deleted, or the server has stopped
 		}
 		err := acc.reopenStream(s.Dir)
 		if err == nil {
@@ -363,8 +377,7 @@ func (acc *account) reopenLater(s *stream.Stream, why error) {
 	})
 }
 
-// maintainReplica does the periodic work for a replica on this server. It leaves to the reconciler
-// whatever may have to wait.
+// maintainReplica does the periodic work for a replica on this server. Work that may block is left to the reconciler.
 func (ce *clusterEngine) maintainReplica(rep *replica.Replica) {
 	rep.Maintain()
 	ce.avoidFullDisks(rep)
@@ -377,7 +390,7 @@ func (ce *clusterEngine) maintainReplica(rep *replica.Replica) {
 	if ce.isBootstrapLost(rep, ce.assignments.Get(k.Account, k.Stream)) {
 		ce.reconciler.Retry(k)
 	}
-	// No event signals a change of a group's members, so its leader checks every second.
+	// No event signals a change in a group's membership, so the leader has the reconciler check every second.
 	who := rep.Leadership()
 	if isDueToReopen(rep) || rep.LacksLeader(cluster.ElectionTimeout) && ce.isPartnerRemoved(rep) || who.Leads && (time.Since(who.Since) < 2*maintenanceInterval || ce.reconciler.Status(k).State != reconcile.InSync) {
 		ce.reconciler.Retry(k)

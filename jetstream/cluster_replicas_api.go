@@ -20,8 +20,9 @@ func (ce *clusterEngine) respondsFor(acc *account, s *stream.Stream) bool {
 		ce.node.State().RespondsForLeaderless(ce.engine.opts.ServerName, a.Members) && !rep.IsPlaceholder()
 }
 
-// forwardToReplicas forwards a request about a replicated stream, which its subject does not name, to the servers
-// with a replica, of which the leader responds. It returns false if this server is that leader.
+// forwardToReplicas forwards a request to the servers that have a replica of a stream, so that the stream's leader
+// responds. It is for requests that are not routed to the leader by their subject, such as STREAM.CREATE for an
+// existing stream. It returns false if this server is the leader.
 func (r *request) forwardToReplicas(a *meta.Assignment) (bool, *api.Error) {
 	ce := r.engine.cluster.Load()
 	if rep := ce.replicas.OfStream(r.account.stream(a.StreamConfig.Name)); rep != nil && rep.Leadership().Leads {
@@ -50,7 +51,8 @@ func (r *request) forwardToReplicas(a *meta.Assignment) (bool, *api.Error) {
 	return true, nil
 }
 
-// clusterInfo describes the servers of a stream. Only clustered servers name their cluster. [JC-10] [JC-11]
+// clusterInfo describes the leader and the replicas of a stream. On a standalone server the result has no cluster
+// name. [JC-10] [JC-11]
 func (acc *account) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 	e := acc.engine
 	ce := e.cluster.Load()
@@ -83,7 +85,8 @@ func (acc *account) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 	return c
 }
 
-// leads reports whether this server serves a stream, of which others may have replicas.
+// leads reports whether this server serves a stream: either the stream is unreplicated, or the local replica is its
+// leader.
 func (acc *account) leads(s *stream.Stream) bool {
 	rep := acc.replica(s)
 	return rep == nil || rep.Leadership().Leads
@@ -101,13 +104,13 @@ func (e *Engine) countLed() (n int) {
 	return n
 }
 
-// replicas returns the servers that have a replica: the others, or all.
+// replicas describes the replicas of a stream on other servers. If all is set, the local replica is included too.
 func (acc *account) replicas(rep *replica.Replica, all bool) []*api.Replica {
 	return acc.engine.cluster.Load().node.State().Replicas(acc.engine.opts.ServerName, rep.Progress(), rep.Leadership().Leader, all)
 }
 
-// addClusterInfo adds the cluster information to a consumer's: it has its stream's leader, and shows as many
-// replicas as it asked for. [JC-50]
+// addClusterInfo adds the cluster information to a consumer's info. A consumer has the same leader as its stream, and
+// lists as many replicas as its configuration specifies. [JC-50]
 func (acc *account) addClusterInfo(s *stream.Stream, i *api.ConsumerInfo) {
 	if acc.engine.clustered() && i != nil {
 		i.Cluster = acc.clusterInfo(s).OfConsumer(s.Config(), i.Config, identity(s))

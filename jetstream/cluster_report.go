@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// leaderTimeout is how long the meta group may lack a leader, or a replica lag, before that is a health
+// leaderTimeout is how long the meta group may be without a leader, or a replica may lag, before /healthz reports a
 // problem.
 const leaderTimeout = 5 * time.Second
 
@@ -44,8 +44,8 @@ func (e *Engine) countGroups() int {
 	return 0
 }
 
-// metaProblems returns what is wrong with the meta group. After a start that includes streams which are not
-// open yet: they cannot report their own problems. [JC-96] [JC-102]
+// metaProblems returns the health problems of the meta group. After startup, it also reports a problem while assigned
+// replicas are not open yet, because they cannot report problems of their own. [JC-96] [JC-102]
 func (e *Engine) metaProblems() []api.HealthProblem {
 	ce := e.cluster.Load()
 	if ce == nil {
@@ -64,7 +64,8 @@ func (e *Engine) metaProblems() []api.HealthProblem {
 			if acc := e.account(k.Account); acc != nil {
 				return acc.stream(k.Stream) != nil
 			}
-			return ce.reconciler.Status(k).State == reconcile.Waiting // for an account that may never come
+			// Do not wait for the replicas of an account that may never be loaded.
+			return ce.reconciler.Status(k).State == reconcile.Waiting
 		}
 		if ce.isStarting() || !ce.caughtUp.Load() && (!st.CaughtUp || ce.assignments.LacksReplica(e.opts.ServerName, isOpen)) {
 			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream is still recovering meta layer"}}
@@ -77,8 +78,9 @@ func (e *Engine) metaProblems() []api.HealthProblem {
 	return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream has not established contact with a meta leader"}}
 }
 
-// healthTimeout returns how long a problem may last before /healthz reports it. After a start it
-// is zero until everything has been current once: a rolling upgrade waits for that. [JC-96]
+// healthTimeout returns how long a problem may last before /healthz reports it. After startup the timeout is zero
+// until the meta group and all replicas have caught up once, because a rolling upgrade relies on /healthz to wait for
+// that. [JC-96]
 func (ce *clusterEngine) healthTimeout() time.Duration {
 	if !ce.caughtUp.Load() {
 		return 0
@@ -86,7 +88,7 @@ func (ce *clusterEngine) healthTimeout() time.Duration {
 	return leaderTimeout
 }
 
-// streamProblems returns what is wrong with a stream, or with this server's replica of it. [JC-102]
+// streamProblems returns the health problems of a stream and of this server's replica of it. [JC-102]
 func (acc *account) streamProblems(s *stream.Stream) []api.HealthProblem {
 	list := s.HealthProblems()
 	if rep := acc.replica(s); rep != nil && rep.IsBehind(acc.engine.cluster.Load().healthTimeout()) {

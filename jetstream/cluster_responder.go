@@ -21,33 +21,33 @@ import (
 // server. It may just be cut off from that server, whose response must reach the client first. [JC-21]
 const standInDelay = 500 * time.Millisecond
 
-// requestView is what a server knows when it decides whether to respond to a request.
+// requestView is the information from which a server decides whether to respond to a request.
 type requestView struct {
 	server   string // the name of this server
-	endpoint string // endpoint.typ
+	endpoint string // the typ field of the request's endpoint
 	direct   bool   // the client is connected to this server
 	hasReply bool
 
-	hasMetaLeader bool // and the meta group is usable
+	hasMetaLeader bool // the meta group is usable and has a leader
 	isMetaLeader  bool
 
 	// The fields below are zero for a request that names no stream.
 	assignment *meta.Assignment
-	replica    *replica.Leadership // as this server's replica sees it; nil without a replica
+	replica    *replica.Leadership // the leadership as the local replica sees it; nil if there is no local replica
 
-	// Of a replicated stream without a leader.
-	standsIn          bool // this server responds in place of the leader; see cluster.State.RespondsFor
+	// These fields are set only for a replicated stream without a leader.
+	standsIn          bool // this server responds in place of the leader; see cluster.State.RespondsForLeaderless
 	placeholder       bool // see replica.Replica.IsPlaceholder; also set without a replica
 	shrinksToSurvivor bool // see request.shrinksToSurvivor
 	metaLeaderLost    bool // see clusterEngine.lacksMetaLeader
 
-	// Of any other stream.
-	ownerOnline bool   // the server that it is assigned to is online
-	openID      string // the ID of the stream that is open here, "" for none
+	// These fields are set only for a stream that is not replicated.
+	ownerOnline bool   // the server that the stream is assigned to is online
+	openID      string // the ID of the stream that is open on this server, or ""
 	starting    bool   // see clusterEngine.isStarting
 	pending     bool   // it may still be opened here, or this server's view of its assignment may be outdated
-	offline     bool   // it is on this server's disk and could not be opened
-	migrating   string // why its migration from a nats-server cluster waits, "" if it does not
+	offline     bool   // the stream is on this server's disk but could not be opened
+	migrating   string // why the stream's migration from a nats-server cluster is waiting, or ""
 }
 
 // responderAction is what a server does with a request.
@@ -55,14 +55,14 @@ type responderAction uint8
 
 const (
 	actionIgnore        responderAction = iota // another server responds
-	actionRespond                              // with the error, or else by running the handler
-	actionHoldForMeta                          // until there is a meta leader; respond if it cannot be held
-	actionHoldForLeader                        // until the stream has a leader; likewise
+	actionRespond                              // respond with the error if there is one, and otherwise run the handler
+	actionHoldForMeta                          // hold the request until there is a meta leader; respond if it cannot be held
+	actionHoldForLeader                        // hold the request until the stream has a leader; respond if it cannot be held
 	actionHoldForServer                        // until a server of the stream is online; likewise
 	actionHoldForStart                         // until this server has finished starting; likewise
 )
 
-// chooseAction returns what a server does with a request, and the error of its response, if any.
+// chooseAction returns the action that a server takes on a request, and the error to respond with, if any.
 func chooseAction(v *requestView) (responderAction, *api.Error) {
 	switch a := v.assignment; {
 	case a.IsReplicated():
@@ -90,13 +90,14 @@ func chooseForReplicated(v *requestView) (responderAction, *api.Error) {
 	return actionHoldForServer, leaderlessError(v)
 }
 
-// leaderlessError returns the error for a request about a stream without a leader, or nil if it needs none.
+// leaderlessError returns the error for a request about a stream without a leader, or nil if the request can be
+// served without a leader.
 func leaderlessError(v *requestView) *api.Error {
 	switch {
 	case v.endpoint == "stream_delete" && v.metaLeaderLost:
 		return api.ErrClusterNotAvail // the client would time out while this server waits for one
 	case v.endpoint == "stream_delete":
-		return nil // it needs only the meta group
+		return nil // deleting a stream needs only the meta group
 	case v.replica == nil:
 		return api.ErrStreamOffline
 	case v.assignment.Forming:
@@ -104,7 +105,7 @@ func leaderlessError(v *requestView) *api.Error {
 	case v.endpoint == "stream_info" && v.placeholder:
 		return api.ErrStreamOffline // the stream would look empty
 	case v.endpoint == "stream_info", v.shrinksToSurvivor:
-		return nil // served by this replica
+		return nil // the local replica can serve these requests
 	}
 	return api.ErrClusterNotAvail
 }
@@ -139,11 +140,13 @@ func chooseForLocal(v *requestView) (responderAction, *api.Error) {
 
 var errNotOnDisk = api.ErrStreamOfflineReason.With("it is not on the disk of the server that has it")
 
-// chooseForUnassigned is chooseAction for an unknown or deleted stream, and for a request that names none.
+// chooseForUnassigned is chooseAction for an unknown or deleted stream, and for a request that names no stream.
 func chooseForUnassigned(v *requestView) (responderAction, *api.Error) {
 	a := v.assignment
-	follows := a == nil && v.replica != nil && !v.replica.Leads // the assignment has not arrived here yet
-	deleted := a.IsDeleted() && a.ID == v.openID                // and not reconciled yet
+	// A follower can be open before its stream's assignment has reached this server.
+	follows := a == nil && v.replica != nil && !v.replica.Leads
+	// A deleted stream stays open until the reconciler removes it.
+	deleted := a.IsDeleted() && a.ID == v.openID
 	switch {
 	case follows && v.replica.Leader != "":
 		return actionIgnore, nil
@@ -161,8 +164,9 @@ func chooseForUnassigned(v *requestView) (responderAction, *api.Error) {
 	return actionIgnore, nil
 }
 
-// isOurs is claim without the check for duplicates. It holds the request if chooseAction says so; the
-// caller must not touch it after a result of false.
+// isOurs reports whether this server responds to the request, and with which error. Unlike claimResponse, it does not
+// check for duplicates. It holds the request if chooseAction says so. After a result of false the caller must not use
+// the request, which another goroutine may then own.
 func (r *request) isOurs(ce *clusterEngine) (bool, *api.Error) {
 	if r.Chosen {
 		return true, nil
@@ -230,7 +234,7 @@ func (r *request) observe(ce *clusterEngine) requestView {
 	return v
 }
 
-// holdForLeader holds a request until its stream has a leader, and reports whether it did. leadership is
+// holdForLeader holds a request until its stream has a leader, and reports whether it held the request. leadership is
 // nil if this server has no replica yet.
 func (r *request) holdForLeader(ce *clusterEngine, a *meta.Assignment, leadership *replica.Leadership) bool {
 	r.About, r.HeldFor = a.StreamConfig.Name, a.ID

@@ -10,8 +10,8 @@ import (
 
 // This file handles full disks in a cluster. [J-70]
 
-// stalledTimeout is how long the journal may wait for space before the server is unhealthy. It is less
-// than clients wait for a response.
+// stalledTimeout is how long the journal may wait for disk space before the server reports itself as unhealthy. It is
+// shorter than the time that clients wait for a response.
 const stalledTimeout = leaderTimeout / 2
 
 // isJournalStalled reports whether the journal has waited for space for longer than stalledTimeout.
@@ -27,7 +27,8 @@ func (e *Engine) announce() {
 	}
 }
 
-// replicasLackSpace reports whether too many servers of a replicated stream have a full disk.
+// replicasLackSpace reports whether full disks leave a replicated stream without a majority of servers that can store
+// messages.
 func (acc *account) replicasLackSpace(c *api.StreamConfig) bool {
 	ce := acc.engine.cluster.Load()
 	if ce == nil || c.Replicas <= 1 || !ce.node.State().HasFullDisk() {
@@ -37,8 +38,9 @@ func (acc *account) replicasLackSpace(c *api.StreamConfig) bool {
 	return a != nil && ce.node.State().LacksSpace(a.Members)
 }
 
-// avoidFullDisks keeps a replicated stream working while disks are full: a server with space leads it if
-// that helps, and otherwise it can at least be purged.
+// avoidFullDisks keeps a replicated stream working while some disks are full. If a majority of the stream's servers
+// has space, a leader with a full disk transfers the leadership to one of them. Otherwise a leader whose entries
+// cannot be committed gives up the leadership, so that the stream can at least be purged.
 func (ce *clusterEngine) avoidFullDisks(rep *replica.Replica) {
 	st := ce.node.State()
 	switch {

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// Of two streams with one name the newer one is served, and the older one is quarantined: it was deleted, and
-// its server has missed that. See meta.Assignment.YieldsTo. [JC-98]
+// If two streams have the same name, the newer stream is served and the older stream is quarantined. The older stream
+// must have been deleted, and its server missed the deletion. See meta.Record.IsSupersededBy. [JC-98]
 
 // succeeds reports whether an unreplicated stream on this server's disk may replace the assigned streams
 // that it conflicts with.
@@ -18,8 +18,8 @@ func (ce *clusterEngine) succeeds(account string, s *stream.Stream) bool {
 	return ok && len(older) > 0 && ce.lostMeta
 }
 
-// isSuperseded reports whether a stream that is open, or else offline, has a successor. want is the
-// assignment of its name. change is held.
+// isSuperseded reports whether the named local stream, which is open or offline, has been replaced by a newer stream.
+// want is the current assignment for the name. The caller holds changeMu.
 func (acc *account) isSuperseded(name string, want *meta.Assignment) bool {
 	streams := &acc.engine.cluster.Load().assignments
 	if s := acc.stream(name); s != nil {
@@ -29,11 +29,12 @@ func (acc *account) isSuperseded(name string, want *meta.Assignment) bool {
 	if err != nil {
 		return false
 	}
-	// A replica is also useless once its successor was deleted: its group no longer exists.
+	// A replica is obsolete even if the newer stream has itself been deleted since, because the replica's Raft group
+	// no longer exists.
 	return streams.HasSuccessor(acc.name, m.Config, m.Created) || m.Group != "" && want != nil && want.Created.After(m.Created)
 }
 
-// retire quarantines a stream that has a successor. change is held.
+// retire quarantines a stream that has been replaced by a newer stream. The caller holds changeMu.
 func (acc *account) retire(name string) error {
 	acc.engine.log.Warnf("JetStream stream '%s > %s' is not served any more: a newer stream has its name or subjects, so it was deleted while this server was away", acc.name, name)
 	s := acc.stream(name)

@@ -25,12 +25,12 @@ import (
 
 // interruptedCreates are a server's unconfirmed and abandoned streams.
 type interruptedCreates struct {
-	unconfirmed sync.Map // meta.Key to the *stream.Stream, which is not open
-	abandoned   sync.Map // meta.Key to the stream's ID
+	unconfirmed sync.Map // maps a meta.Key to the *stream.Stream, which is not open
+	abandoned   sync.Map // maps a meta.Key to the stream's ID
 }
 
-// holdUnconfirmed holds back a stream that was found on disk, and reports whether it did. It does so if it has
-// no assignment, and has never had a message or a consumer.
+// holdUnconfirmed keeps a stream that was found on disk closed if it is unconfirmed, and reports whether it is. A
+// stream is unconfirmed if it has no assignment and has never had a message or a consumer.
 func (acc *account) holdUnconfirmed(s *stream.Stream, m *layout.PlacedMeta) bool {
 	ce, a := acc.engine.cluster.Load(), acc.assignment(s.Name)
 	if ce == nil || !ce.node.StartedWithMeta() || m.Group != "" || m.Migrated != nil || a != nil && (a.ID == identity(s) || a.Deletes(identity(s))) {
@@ -54,7 +54,7 @@ func (acc *account) holdUnconfirmed(s *stream.Stream, m *layout.PlacedMeta) bool
 	return true
 }
 
-// unconfirmed returns the stream of a name that is held back, nil if there is none.
+// unconfirmed returns the unconfirmed stream with the given name, or nil if there is none.
 func (acc *account) unconfirmed(name string) *stream.Stream {
 	if ce := acc.engine.cluster.Load(); ce != nil {
 		if s, ok := ce.interrupted.unconfirmed.Load(meta.Key{Account: acc.name, Stream: name}); ok && s.(*stream.Stream).Env == acc.streamEnv {
@@ -64,8 +64,9 @@ func (acc *account) unconfirmed(name string) *stream.Stream {
 	return nil
 }
 
-// settleUnconfirmed serves or discards a stream that is held back. One that conflicts with no other is
-// assigned, since it may as well be older than the meta group. The meta group is current, and change is held.
+// settleUnconfirmed either serves or discards an unconfirmed stream. If the stream conflicts with no other stream, it
+// is assigned and served, because it may simply be older than the meta group. This server must have caught up with
+// the meta group, and the caller holds changeMu.
 func (acc *account) settleUnconfirmed(k meta.Key, want *meta.Assignment) error {
 	ce, s := acc.engine.cluster.Load(), acc.unconfirmed(k.Stream)
 	if want == nil || want.ID != identity(s) {
@@ -94,8 +95,8 @@ func (acc *account) settleUnconfirmed(k meta.Key, want *meta.Assignment) error {
 	return nil
 }
 
-// noteAbandoned records that a new stream is given up after an error of the meta group, which may have
-// committed its assignment all the same.
+// noteAbandoned records that the creation of a stream was abandoned because the meta group was unavailable. The meta
+// group may have committed the stream's assignment nevertheless.
 func (acc *account) noteAbandoned(s *stream.Stream, why *api.Error) {
 	if why != nil && errors.Is(why, api.ErrClusterNotAvail) {
 		ce, k := acc.engine.cluster.Load(), meta.Key{Account: acc.name, Stream: s.Name}
@@ -104,13 +105,13 @@ func (acc *account) noteAbandoned(s *stream.Stream, why *api.Error) {
 	}
 }
 
-// isAbandonedCreate reports whether an assignment is that of a stream which this server has given up.
+// isAbandonedCreate reports whether want is the assignment of a stream whose creation this server has abandoned.
 func (ce *clusterEngine) isAbandonedCreate(k meta.Key, want *meta.Assignment) bool {
 	id, ok := ce.interrupted.abandoned.Load(k)
 	return ok && want.IsLive() && want.ID == id
 }
 
-// withdrawAbandoned deletes the assignment of a stream that was never served.
+// withdrawAbandoned deletes the assignment of a stream whose creation was abandoned. The stream was never served.
 func (ce *clusterEngine) withdrawAbandoned(k meta.Key, want *meta.Assignment) error {
 	if err := ce.registrar.Unassign(k.Account, k.Stream, want.ID, ""); err != nil {
 		return err

@@ -10,11 +10,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// StoredAccounts lists the accounts that have streams on disk, except those whose names are too long for a directory.
+// StoredAccounts lists the accounts that have streams on disk. It omits accounts whose names are too long to be used
+// as directory names.
 func (e *Engine) StoredAccounts() []string { return layout.Accounts(e.opts.FS, e.dir()) }
 
-// discardStream removes the files of a deleted or half-created stream, whose store is closed. A
-// crash leaves either the whole stream or remains that the next start removes.
+// discardStream removes the files of a deleted or half-created stream, whose store must be closed. A crash during the
+// removal leaves either the whole stream, or leftover files that are removed at the next startup.
 func (acc *account) discardStream(s *stream.Stream) error {
 	if s.Dir == "" {
 		return nil
@@ -28,8 +29,8 @@ func (acc *account) clearDir(dir string) error {
 	return acc.keepForeign(dir, layout.Clear(acc.engine.opts.FS, dir, layout.RestoringFile, layout.DeletedFile))
 }
 
-// keepForeign returns the error of clearing a directory, except that files that are not midge's are only
-// reported.
+// keepForeign filters err, the result of clearing dir. If err only says that dir contains files that midge did not
+// create, keepForeign logs that and returns nil. Other errors are returned unchanged.
 func (acc *account) keepForeign(dir string, err error) error {
 	if errors.Is(err, layout.ErrOtherFiles) {
 		acc.noteForeign(dir, layout.ErrOtherFiles.Error())
@@ -59,7 +60,8 @@ func (acc *account) locateDir(streamName string) (dir string, err error) {
 func (acc *account) directory() string {
 	acc.findDir.Do(func() {
 		e := acc.engine
-		names, _ := e.opts.FS.List(e.dir()) // there may be none yet
+		// The error is ignored because the parent directory may not exist yet.
+		names, _ := e.opts.FS.List(e.dir())
 		owner, _ := e.dirs.LoadOrStore(strings.ToLower(layout.FileName(acc.name)), acc.name)
 		name := layout.AccountDir(names, acc.name)
 		if owner != acc.name && !slices.Contains(names, name) {

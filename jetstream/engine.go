@@ -33,30 +33,31 @@ type Engine struct {
 	requests *rpc.Queue[*request]
 	reads    *rpc.Queue[*stream.DirectGet]
 
-	migration *migrate.Startup // migrates what a nats-server has stored
+	migration *migrate.Startup // migrates the streams that a nats-server has stored
 
-	capacity atomic.Pointer[Capacity] // in place of the same fields of opts
+	capacity atomic.Pointer[Capacity] // current limits and tags; overrides the same fields of opts
 
-	// Used by all accounts together, by storage type, in bytes.
+	// The bytes that all accounts together have stored, by storage type.
 	memory, disk atomic.Int64
-	// Held by all restores together while they read their archives.
+	// restoreMemory accounts for the memory that all running restores together use to read their archives.
 	restoreMemory backup.Pool
-	// API requests, over all accounts.
+	// The number of API requests and of API errors, summed over all accounts.
 	apiTotal, apiErrors atomic.Uint64
 	batches             stream.OpenBatches
 	infoRequests        atomic.Int64 // read-only requests that are queued or running
 
-	files   layout.Disk // what opts.FS points to
+	files   layout.Disk // the file system; opts.FS points to this field
 	reserve *reserve
-	dirs    sync.Map // lower-case directory name to the account that claimed it first
+	dirs    sync.Map // maps a lower-cased directory name to the name of the first account that used it
 
 	cluster atomic.Pointer[clusterEngine] // nil on a standalone server; set by Start
 	standby *Standby
 	life    sync.Mutex // held by Start and Stop
-	// enabling is held while an account gains or loses JetStream, and while files of one without it are removed.
+	// enabling is held while JetStream is enabled or disabled for an account, and while the files of an account
+	// without JetStream are removed.
 	enabling sync.Mutex
 
-	interest consumer.Interest // of push consumers
+	interest consumer.Interest // tracks interest in the deliver subjects of push consumers
 
 	mu       sync.RWMutex // guards the fields below
 	accounts map[string]*account
@@ -73,16 +74,17 @@ type internalSub struct {
 	sub     *core.Subscription
 }
 
-// apiWorkers is how many API requests are handled concurrently: they may wait for the disk.
+// apiWorkers is the number of API requests that are handled concurrently. There are several workers because a request
+// may wait for the disk.
 const apiWorkers = 16
 
 // readers is the number of goroutines that serve direct gets.
 const readers = 4
 
-// readQueue is how many direct gets may wait.
+// readQueue is the maximum number of queued direct gets.
 const readQueue = 10_000
 
-// New returns an engine that serves its API in the system account. It opens nothing.
+// New returns an engine that serves its API in the system account. No files are opened until the engine is started.
 func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 	opts.complete()
 	e := &Engine{
@@ -113,17 +115,18 @@ func (e *Engine) newStandby() *Standby {
 // Standby returns the component that decides whether this server serves streams.
 func (e *Engine) Standby() *Standby { return e.standby }
 
-// Migrate imports what a nats-server has stored in the store directory. Call it before Start. It returns false
-// if stop was closed meanwhile.
+// Migrate imports the streams that a nats-server has stored in the store directory. Call it before Start. It returns
+// false if stop was closed during the migration.
 func (e *Engine) Migrate(stop <-chan struct{}) bool {
 	return e.migration.Run(stop, e.standby.Replaced())
 }
 
-// Migrating returns the progress of Migrate, "" if none is running.
+// Migrating describes the progress of Migrate. It returns "" if no migration is running.
 func (e *Engine) Migrating() string { return e.migration.Progress() }
 
-// Start opens the store directory, recovers those of the accounts that have been added, and serves the API,
-// unless another server leads. The error says which directory and why.
+// Start opens the store directory, recovers the streams of the accounts enabled so far, and begins to serve the API.
+// It does nothing if this server is a standby for another server. An error names the directory that could not be
+// used, and the reason.
 func (e *Engine) Start() error {
 	e.life.Lock()
 	defer e.life.Unlock()
@@ -142,7 +145,8 @@ func (e *Engine) Start() error {
 	}
 	missing := e.reserve.isMissing()
 	if !missing {
-		e.reserve.fill() // first, since the disk may be full
+		// The disk may be full, so the reserve must be ready before anything else is written.
+		e.reserve.fill()
 	}
 	if err := layout.SyncAfterKill(e.opts.FS, e.opts.Dir); err != nil {
 		e.log.Warnf("JetStream store_dir %q: %v", e.opts.Dir, err)
@@ -151,7 +155,8 @@ func (e *Engine) Start() error {
 		return errors.Join(fmt.Errorf("jetstream store_dir %q: %w", e.opts.Dir, err), unlock())
 	}
 	if missing {
-		e.workers.Go("jetstream reserve", e.reserve.fill) // clients need not wait until it is written
+		// Write a new reserve file in the background, so that clients need not wait for it.
+		e.workers.Go("jetstream reserve", e.reserve.fill)
 	}
 	e.mu.Lock()
 	e.unlock, e.started = unlock, true
@@ -179,22 +184,23 @@ func (e *Engine) Start() error {
 	return nil
 }
 
-// isStarted reports whether the engine serves.
+// isStarted reports whether the engine has been started and not yet stopped.
 func (e *Engine) isStarted() bool {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	return e.started
 }
 
-// Stop ends all streams and closes their stores. What was acknowledged is
-// durable then whatever the sync interval.
+// Stop stops all streams and closes their stores. When it returns, every acknowledged message is durable, regardless
+// of the sync interval.
 func (e *Engine) Stop() {
 	e.life.Lock()
 	defer e.life.Unlock()
 	if !e.isStarted() {
 		return
 	}
-	e.transferStreams() // requests are still served meanwhile
+	// Transfer the leadership of the streams first, while requests are still being served.
+	e.transferStreams()
 	e.mu.Lock()
 	e.started = false
 	subs, accounts, unlock := e.subs, e.accountListLocked(), e.unlock
@@ -203,7 +209,8 @@ func (e *Engine) Stop() {
 	for _, h := range subs {
 		h.account.Unhandle(h.sub)
 	}
-	e.reads.Close() // nothing is pushed any more: started is false
+	// The queues can be closed safely: nothing is pushed to them once started is false.
+	e.reads.Close()
 	e.requests.Close()
 	e.workers.Wait()
 	e.leaveCluster()
@@ -211,7 +218,8 @@ func (e *Engine) Stop() {
 	for _, acc := range accounts {
 		acc.stop()
 	}
-	e.enabling.Lock() // discardStored may be under way
+	// Take the lock to wait for a call of discardStored that may still be removing files.
+	e.enabling.Lock()
 	e.files.NoteStopped(e.opts.Dir)
 	e.enabling.Unlock()
 	if err := unlock(); err != nil {
@@ -223,8 +231,8 @@ func (e *Engine) accountListLocked() []*account {
 	return slices.Collect(maps.Values(e.accounts))
 }
 
-// Enable enables JetStream for an account or changes its limits. If there are tiers, they replace
-// limits.
+// Enable enables JetStream for an account, or changes the limits of an account that is already enabled. If tiers is
+// not nil, it is used instead of limits.
 func (e *Engine) Enable(ca *core.Account, limits api.AccountLimits, tiers Tiers) error {
 	e.enabling.Lock()
 	defer e.enabling.Unlock()
@@ -234,7 +242,8 @@ func (e *Engine) Enable(ca *core.Account, limits api.AccountLimits, tiers Tiers)
 	if fresh {
 		acc = newAccount(e, ca)
 		e.accounts[ca.Name()] = acc
-		if started { // no stream is created before recovery is done
+		// The lock keeps requests from creating streams until the account's streams have been recovered.
+		if started {
 			acc.change.Lock()
 		}
 	}
@@ -251,14 +260,14 @@ func (e *Engine) Enable(ca *core.Account, limits api.AccountLimits, tiers Tiers)
 	return nil
 }
 
-// EnabledAccounts returns the accounts that have JetStream, in no order.
+// EnabledAccounts returns the names of the accounts that have JetStream enabled, in no particular order.
 func (e *Engine) EnabledAccounts() []string {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	return slices.Collect(maps.Keys(e.accounts))
 }
 
-// EnableAll enables the accounts of the engine that this one replaces.
+// EnableAll enables JetStream, with the same limits, for every account of old, the engine that e replaces.
 func (e *Engine) EnableAll(old *Engine) {
 	for _, acc := range old.accountList() {
 		acc.mu.RLock()
@@ -268,7 +277,7 @@ func (e *Engine) EnableAll(old *Engine) {
 	}
 }
 
-// Disable takes JetStream away from an account. Its streams stay on disk.
+// Disable disables JetStream for an account. The account's streams stay on disk.
 func (e *Engine) Disable(name string) {
 	e.enabling.Lock()
 	defer e.enabling.Unlock()
@@ -282,8 +291,9 @@ func (e *Engine) Disable(name string) {
 	}
 }
 
-// disabledDelay is how long the reconciler leaves an account alone that has lost JetStream. If it was
-// deleted, a lookup must not fetch its token from a server that is about to delete it too.
+// disabledDelay is how long the reconciler waits before it looks at an account whose JetStream was disabled. The
+// account may have been deleted, and an immediate lookup could fetch its JWT again from a server that has not yet
+// processed the deletion.
 const disabledDelay = 5 * time.Second
 
 // account returns the JetStream state of an account, or nil if it has no JetStream.
@@ -293,14 +303,14 @@ func (e *Engine) account(name string) *account {
 	return e.accounts[name]
 }
 
-// accountList returns the accounts that have JetStream, in no order.
+// accountList returns the accounts that have JetStream enabled, in no particular order.
 func (e *Engine) accountList() []*account {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	return e.accountListLocked()
 }
 
-// isFull reports whether the server has no space for size bytes more.
+// isFull reports whether the server lacks the space for another size bytes of storage type s.
 func (e *Engine) isFull(s api.Storage, size int64) bool {
 	c := e.capacity.Load()
 	if s == api.MemoryStorage {
@@ -314,7 +324,8 @@ func (e *Engine) dir() string { return path.Join(e.opts.Dir, "jetstream") }
 
 // maintain runs the streams' background work: periodic syncs, checkpoints and compaction.
 func (e *Engine) maintain() {
-	sync := func() { e.eachStream((*stream.Stream).Sync) } // even with SyncAlways, a stream may be async
+	// Sync periodically even with SyncAlways, because a stream may be configured to persist asynchronously.
+	sync := func() { e.eachStream((*stream.Stream).Sync) }
 	runMaintenance(e.stop, e.opts.SyncInterval, e.maintainStreams, sync)
 }
 
@@ -327,7 +338,7 @@ func (e *Engine) maintainStreams(tick int) {
 	}
 }
 
-// eachStream calls fn for every stream that is not stopping, in no order.
+// eachStream calls fn for every stream that is not stopping, in no particular order.
 func (e *Engine) eachStream(fn func(*stream.Stream)) {
 	for _, acc := range e.accountList() {
 		for _, s := range acc.listUnsorted() {

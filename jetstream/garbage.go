@@ -10,23 +10,24 @@ import (
 // then an idle server would keep all the memory that, say, a mirror needed to catch up.
 type garbageCollector struct {
 	samples   [4]metrics.Sample
-	allocated uint64 // bytes since the process began, at the last sample
-	settled   uint64 // the least that the heap has held since the last release, in bytes
-	peak      uint64 // the most bytes allocated between two samples since the last burst was released
-	releases  int    // that are still due for the last burst
+	allocated uint64 // total bytes allocated by the process, as of the last sample
+	settled   uint64 // smallest heap size since memory was last released, in bytes
+	peak      uint64 // most bytes allocated between two samples, since the last burst's memory was released
+	releases  int    // number of releases still due for the last burst
 	early     bool   // the last burst was released while the process still allocated
 }
 
 const (
-	// minGrowth is how much the heap must have grown, in bytes. A large heap must also have grown by a
-	// quarter, since collecting it takes longer.
+	// minGrowth is how much the heap must have grown, in bytes, before memory is released. A large heap must also
+	// have grown by a quarter, since collecting it takes longer.
 	minGrowth = 32 << 20
-	// A burst is over when quietBytes at most are allocated between two samples, or 1/quietShare of its peak:
-	// a server has other work too. A steady load never counts as over.
+	// A burst is over when the bytes allocated between two samples drop to quietBytes, or to 1/quietShare of the
+	// burst's peak. The second condition allows for the other work of a server. Under a steady load, a burst never
+	// counts as over.
 	quietBytes = 2 << 20
 	quietShare = 4
-	// releasesPerBurst is more than one because pools, caches and streams each drop their buffers only
-	// after they have been idle for a round.
+	// releasesPerBurst is how many times memory is released after a burst. Once is not enough, because pools, caches
+	// and streams each drop their buffers only after they have been idle for a round.
 	releasesPerBurst = 4
 )
 
@@ -38,7 +39,7 @@ func (g *garbageCollector) collect() {
 	}
 }
 
-// readHeap returns how many bytes were ever allocated, and how many the heap holds now.
+// readHeap returns the total number of bytes allocated so far, and the current size of the heap.
 func (g *garbageCollector) readHeap() (allocated, held uint64) {
 	s := &g.samples
 	s[0].Name, s[1].Name = "/gc/heap/allocs:bytes", "/memory/classes/heap/objects:bytes"

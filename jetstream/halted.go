@@ -7,11 +7,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// haltedPause is how long an unreplicated stream stays halted after a panic. The cause may recur immediately.
+// haltedPause is how long an unreplicated stream stays halted after a panic. Without a pause, the cause of the panic
+// could recur immediately.
 const haltedPause = time.Second
 
-// reopenHalted opens an unreplicated stream from disk after a panic has halted it, as a restart would. A
-// memory stream is lost, as it would with the process.
+// reopenHalted reopens an unreplicated stream from disk after a panic has halted it, as a server restart would. A
+// memory stream is lost, as it would be in a restart.
 func (acc *account) reopenHalted(s *stream.Stream) {
 	time.AfterFunc(haltedPause, func() {
 		acc.change.Lock()
@@ -19,13 +20,14 @@ func (acc *account) reopenHalted(s *stream.Stream) {
 		if acc.stream(s.Name) != s {
 			return // the account's streams have been stopped
 		}
-		_ = acc.closeStream(s) // its store was abandoned, and does not close cleanly
+		// The error is ignored: the store was abandoned after the panic, and does not close cleanly.
+		_ = acc.closeStream(s)
 		if s.Dir == "" {
 			acc.engine.log.Errorf("JetStream stream '%s > %s' was in memory, and is gone after an internal error", acc.name, s.Name)
 			return
 		}
 		switch err := acc.reopenStream(s.Dir); {
-		case errors.Is(err, stream.ErrStreamGone): // it has halted again
+		case errors.Is(err, stream.ErrStreamGone): // the stream has halted again
 		case err != nil:
 			acc.takeOffline(s.Name, err)
 		default:

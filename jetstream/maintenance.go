@@ -9,8 +9,9 @@ const (
 	defaultSyncInterval = 2 * time.Minute
 )
 
-// runMaintenance calls maintain each second with the number of the tick, and sync at each syncInterval (two
-// minutes if that is not set), until stop is closed. It also releases the memory that a burst has left.
+// runMaintenance runs periodic work until stop is closed. It calls maintain every second with the number of the tick,
+// and sync every syncInterval (by default, two minutes). It also returns memory to the operating system after a burst
+// of allocations.
 func runMaintenance(stop <-chan struct{}, syncInterval time.Duration, maintain func(tick int), sync func()) {
 	if syncInterval <= 0 {
 		syncInterval = defaultSyncInterval
@@ -26,7 +27,8 @@ func runMaintenance(stop <-chan struct{}, syncInterval time.Duration, maintain f
 		case <-ticks.C:
 			tick++
 			maintain(tick)
-			collector.collect() // after the streams have dropped their buffers
+			// Collect after maintain, in which the streams drop their idle buffers.
+			collector.collect()
 		case <-syncs.C:
 			sync()
 		}

@@ -8,11 +8,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// errNeedsDir means that a memory stream is to be replicated and has no directory: replicas are kept on disk.
+// errNeedsDir means that a memory stream cannot be replicated yet because it has no directory. Replicas are always
+// kept on disk.
 var errNeedsDir = api.ErrStreamUpdate.With("the stream has no folder for its copies")
 
-// retryOnDisk calls change. If that returns errNeedsDir, it replaces *s by the same stream on disk and calls
-// change again. change is held. [JC-32]
+// retryOnDisk calls change. If change returns errNeedsDir, retryOnDisk copies the memory stream *s to disk, sets *s
+// to the copy, and calls change again. The caller holds changeMu. [JC-32]
 func (acc *account) retryOnDisk(s **stream.Stream, change func() *api.Error) *api.Error {
 	if err := change(); err != errNeedsDir {
 		return err
@@ -23,7 +24,8 @@ func (acc *account) retryOnDisk(s **stream.Stream, change func() *api.Error) *ap
 		return api.ErrStreamUpdate.With(err)
 	}
 	acc.stopStream(old)
-	if err = acc.copyStream(old, dir); err != nil { // it continues in memory
+	// If the stream cannot be copied to disk, it continues in memory.
+	if err = acc.copyStream(old, dir); err != nil {
 		err = errors.Join(err, acc.copyStream(old, ""))
 	}
 	if err = errors.Join(err, old.Messages.Close()); err != nil {

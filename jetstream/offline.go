@@ -10,12 +10,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// A stream that cannot be opened is offline: its data stays as it is until the operator has looked at it,
-// requests about it fail with the reason, and publishers to its subjects get an error rather than no response.
-// [J-68]
+// A stream that cannot be opened is offline. Its data is left untouched for the operator to inspect. API requests
+// about the stream fail with the reason, and publishers to its subjects get an error rather than no response. [J-68]
 
-// offlineReason returns why a stream that exists is not served, "" if it is served or
-// does not exist.
+// offlineReason returns why a stream is offline. It returns "" if the stream is served or does not exist.
 func (acc *account) offlineReason(name string) string {
 	if err := acc.offlineError(name); err != nil {
 		return err.Error()
@@ -34,18 +32,20 @@ func (acc *account) offlineError(name string) error {
 func (acc *account) takeOffline(name string, why error) {
 	acc.mu.Lock()
 	old := acc.offline[name]
-	known := old != nil && old.Error() == why.Error() // the same text is logged once
+	// An error with the same text as the previous one is not logged again.
+	known := old != nil && old.Error() == why.Error()
 	acc.offline[name] = why
 	acc.mu.Unlock()
 	if !known {
 		acc.engine.log.Errorf("JetStream stream '%s > %s' is offline: %v", acc.name, name, why)
 	}
 	if !known && errors.Is(why, errTaken) {
-		acc.reconcileLater(name) // it may have a successor
+		// The conflicting stream may be a newer one that supersedes this stream; the reconciler checks that.
+		acc.reconcileLater(name)
 	}
 }
 
-// endOffline records that a stream is served, or removed.
+// endOffline records that a stream is not offline any more, because it is served or has been removed.
 func (acc *account) endOffline(name string) {
 	acc.mu.Lock()
 	defer acc.mu.Unlock()
@@ -58,26 +58,32 @@ type unserved struct {
 	why       error
 }
 
-// refusePublishers subscribes to the subjects of offline streams and replies with an error. It runs
-// after the other streams are open, because their subjects take precedence.
+// refusePublishers subscribes to the subjects of offline streams and replies to publishers with an error. It runs
+// after the other streams have been opened, because the subjects of open streams take precedence.
 func (acc *account) refusePublishers(list []unserved) {
 	for _, u := range list {
 		name, why := u.name, acc.offlineReason(u.name)
-		if why == "" { // a duplicate of another stream's directory
+		// The stream is not offline if the directory was only a duplicate of another stream's directory.
+		if why == "" {
 			continue
 		}
 		body := api.ErrStreamOfflineReason.With(why).AppendJSON([]byte(`{"error":`))
 		body = fmt.Appendf(body, `,"stream":%s,"seq":0}`, api.QuoteJSON(name))
-		if errors.Is(u.why, errTaken) { // the stream of that name is served elsewhere
+		// If another server serves a stream of the same name, clear the name so that the overlap check includes that
+		// stream.
+		if errors.Is(u.why, errTaken) {
 			name = ""
 		}
 		for _, subj := range layout.SalvageSubjects(acc.engine.opts.FS, u.dir) {
 			own := &api.StreamConfig{Name: name, Subjects: []string{subj}}
 			if acc.overlaps(own) {
-				continue // damage may have made it another stream's
+				// The subject was salvaged from damaged files, and the damage may have turned it into another
+				// stream's subject.
+				continue
 			}
 			sub, err := acc.core.Handle(subj, "", func(p *core.Publisher, sub *core.Subscription, m *core.Msg) bool {
-				if acc.offlineReason(u.name) == "" || acc.overlaps(own) { // a stream serves the subject by now
+				// Unsubscribe once this stream is back online, or another stream has taken the subject.
+				if acc.offlineReason(u.name) == "" || acc.overlaps(own) {
 					acc.engine.broker.Go("jetstream offline", func() { acc.core.Unhandle(sub) })
 					return false
 				}

@@ -13,24 +13,25 @@ import (
 
 // Options configure an engine.
 type Options struct {
-	// FS holds the file streams; nil means the real disk.
+	// FS is the file system on which streams are stored; nil means the real disk.
 	FS vfs.FS
 	// Wall reads the time of day, in Unix nanoseconds; nil means the system clock.
 	Wall func(time.Time) int64
 	// Dir is the store directory; it is created when needed.
 	Dir string
-	// Originals holds the account directories of a nats-server, which are migrated; nil means those in Dir on
-	// the real disk.
+	// Originals contains the account directories of a nats-server that are to be migrated. If it is nil, they are
+	// read from Dir on the real disk.
 	Originals fs.FS
-	// Free returns the free bytes on the disk that holds dir. It is nil if that is not known.
+	// Free returns the number of free bytes on the disk that contains dir. It is nil if the free space cannot be
+	// determined.
 	Free func(dir string) int64
 	// MaxMemory and MaxStore bound what all accounts may reserve and use
 	// together, in bytes.
 	MaxMemory, MaxStore int64
-	// ReserveBytes of the disk are reserved, so that messages can be removed when it is full, 0 for none.
-	// [J-70]
+	// ReserveBytes is the disk space that is reserved so that messages can still be removed when the disk is full.
+	// Zero disables the reserve. [J-70]
 	ReserveBytes int64
-	// Domain names this JetStream among several, "" for none. [J-122]
+	// Domain is the JetStream domain, or "" if there is none. [J-122]
 	Domain string
 	// SyncInterval is how often acknowledged messages are synced. With SyncAlways, they are synced
 	// before they are acknowledged. [J-62]
@@ -38,40 +39,42 @@ type Options struct {
 	SyncAlways   bool
 	// Strict refuses unknown fields in requests. [J-4]
 	Strict bool
-	// Limits are the server's. [J-125]
+	// Limits are the server-wide limits on streams and consumers. [J-125]
 	Limits api.AssetLimits
-	// Cipher, Key and PreviousKey encrypt what is written. [J-127]
+	// Cipher, Key and PreviousKey configure the encryption of stored data. [J-127]
 	Cipher           file.Cipher
 	Key, PreviousKey []byte
 	// Lifecycle enables trace events for messages after they are stored.
 	Lifecycle bool
-	// ServerName is shown as the leader of every stream.
+	// ServerName is the name of this server. API responses show it as the leader of the streams served here.
 	ServerName string
-	// ClusterSize is how many servers serve streams together; if it is 0, CountServers is called. With
-	// neither, one server serves all streams. ClusterName, Tags and UniqueTag are used for placement.
+	// ClusterSize is the number of servers in the JetStream cluster. If it is 0, CountServers is called to get that
+	// number. If neither is set, JetStream is not clustered and one server serves all streams. ClusterName, Tags and
+	// UniqueTag are used for placement.
 	ClusterSize  int
 	CountServers func() int
 	ClusterName  string
 	Tags         []string
 	UniqueTag    string
-	// MaxPayload is the server's, in bytes.
+	// MaxPayload is the server's max_payload, in bytes.
 	MaxPayload int64
 	// FullAddresses puts the domain and account into acknowledgement subjects.
 	FullAddresses bool
-	// MaxRequests bounds the queued API requests, MaxInfoRequests the read-only ones among them. [J-128]
+	// MaxRequests bounds the number of queued API requests, and MaxInfoRequests the number of read-only requests
+	// among them. [J-128]
 	MaxRequests, MaxInfoRequests int
-	// MaxBufferedMsgs and MaxBufferedBytes bound the messages queued for one stream: more is refused with 429.
-	// Publishers of large messages are slowed down before that. [J-30]
+	// MaxBufferedMsgs and MaxBufferedBytes bound the messages queued for one stream. Further messages are refused
+	// with status 429. Publishers of large messages are throttled before the limit is reached. [J-30]
 	MaxBufferedMsgs, MaxBufferedBytes int
-	// Use loads an account that another server asks about, and blocks until it is loaded. It is nil if
-	// all accounts are loaded at the start.
+	// Use loads an account that this server has not used yet, such as one named in another server's request. It
+	// blocks until the account is loaded. It is nil if all accounts are loaded at startup.
 	Use func(account string)
-	// AwaitInterest waits until the other servers of the cluster know what this one subscribes to in an
+	// AwaitInterest waits until the other servers of the cluster have received this server's subscriptions in an
 	// account. It may be nil.
 	AwaitInterest func(*core.Account)
-	// Claimed is called when Claim has changed; it must not block.
+	// Claimed is called when the result of Standby.Claim has changed. It must not block.
 	Claimed func()
-	// Restart stops this engine and starts another one, without making the caller wait for it.
+	// Restart stops this engine and starts a new one. It returns without waiting for the restart.
 	Restart func()
 }
 

@@ -9,12 +9,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 )
 
-// When ten thousand requests are queued, their clients timed out long ago. Serving the oldest first would help
-// nobody, and later requests would wait just as long. So all queued requests are dropped together, and the
-// server responds in time again. [J-128]
+// By the time ten thousand requests are queued, the clients that sent them have long timed out. Serving the oldest
+// request first would help nobody, and later requests would wait just as long. So all queued requests are dropped
+// together, which lets the server respond to new requests in time. [J-128]
 
-// enqueue queues a request for the workers. If the queue is full, it drops the request along with the queued
-// ones.
+// enqueue queues a request for the workers. If the queue is full, it drops the request along with the requests that
+// are already queued.
 func (e *Engine) enqueue(p *core.Publisher, who rpc.Caller, r *request) bool {
 	started, dropped := e.admit(who, r)
 	if dropped > 0 {
@@ -56,7 +56,7 @@ func (r *request) isReadOnly() bool {
 	return slices.Contains([]string{"INFO", "NAMES", "LIST"}, r.tokens[min(1, len(r.tokens)-1)])
 }
 
-// finish undoes admit's count of read-only requests.
+// finish removes a read-only request from Engine.infoRequests, where it was counted when it was queued.
 func (r *request) finish() {
 	if r.isReadOnly() {
 		r.engine.infoRequests.Add(-1)

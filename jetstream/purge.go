@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// purgeAccount handles ACCOUNT.PURGE. The account need not exist any more. In a cluster each server removes
-// its files when it reconciles the deletions. [JC-63]
+// purgeAccount handles ACCOUNT.PURGE. The account need not exist any more. In a cluster the request only deletes the
+// assignments, and each server removes its own files when it reconciles those deletions. [JC-63]
 func purgeAccount(r *request, resp *api.AccountPurgeResponse) (err *api.Error) {
 	name, deleted := r.tokens[2], 0
 	if r.engine.clustered() {
@@ -37,7 +37,8 @@ func (e *Engine) purgeHere(account string) (deleted int, err error) {
 			return deleted, err
 		}
 		if !done {
-			break // the account has JetStream
+			// The account has JetStream enabled, so its streams are deleted below.
+			break
 		}
 		deleted++
 	}
@@ -63,9 +64,9 @@ func (e *Engine) purgeHere(account string) (deleted int, err error) {
 	return deleted, err
 }
 
-// discardStored removes the files of a stream whose account has no JetStream on this server, and the
-// account's directory with the last one. It returns false, and does nothing, if the account has
-// JetStream: the stream may be open then.
+// discardStored removes the files of a stream whose account has no JetStream on this server. After the account's last
+// stream it also removes the account's directory. If the account does have JetStream, the stream may be open, so
+// discardStored does nothing and returns false.
 func (e *Engine) discardStored(account string, s *layout.Stored) (done bool, err error) {
 	e.enabling.Lock()
 	defer e.enabling.Unlock()
@@ -73,7 +74,8 @@ func (e *Engine) discardStored(account string, s *layout.Stored) (done bool, err
 		return false, nil
 	}
 	if now, ok := layout.ReadStored(e.opts.FS, s.Dir, account); !ok || now != *s {
-		return true, nil // the account was in use since s was read
+		// The directory has changed since s was read, so the account was in use in the meantime.
+		return true, nil
 	}
 	e.forgetGroup(s.Group)
 	if err := layout.Discard(e.opts.FS, s.Dir); errors.Is(err, layout.ErrOtherFiles) {
@@ -81,6 +83,6 @@ func (e *Engine) discardStored(account string, s *layout.Stored) (done bool, err
 	} else if err != nil {
 		return false, err
 	}
-	_ = e.opts.FS.Remove(path.Dir(s.Dir)) // fails unless it is empty
+	_ = e.opts.FS.Remove(path.Dir(s.Dir)) // fails if the account's directory is not empty
 	return true, nil
 }

@@ -10,9 +10,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// ServeDirect implements stream.Host. A mirror may lag behind its origin or still have deleted messages; its
-// direct gets are then served from the origin. Only a server that has both can detect this, so on other
-// servers the mirror does not respond for its origin. [J-94]
+// ServeDirect implements stream.Host.
+//
+// A mirror can also serve direct gets under the name of its origin. If it lags behind the origin, or still has
+// messages that the origin has deleted, those gets are served from the origin instead. Only a server that has both
+// streams can detect this, so on other servers the mirror does not respond under its origin's name. [J-94]
 func (acc *account) ServeDirect(s *stream.Stream, name string) (subs []*core.Subscription, err error) {
 	clustered := acc.engine.clustered()
 	if name != s.Name && clustered && acc.stream(name) == nil {
@@ -24,7 +26,7 @@ func (acc *account) ServeDirect(s *stream.Stream, name string) (subs []*core.Sub
 			from := s
 			if name != s.Name {
 				other := acc.stream(name)
-				if other == nil && clustered { // it has moved to another server
+				if other == nil && clustered { // the origin has moved to another server
 					acc.engine.workers.Go("jetstream mirror", func() { acc.core.Unhandle(sub) })
 					return false
 				}
@@ -42,8 +44,8 @@ func (acc *account) ServeDirect(s *stream.Stream, name string) (subs []*core.Sub
 	return subs, nil
 }
 
-// receiveDirect queues a direct get for the readers. offset is that of the requested subject
-// within m.Subject.
+// receiveDirect queues a direct get for the worker goroutines. If m.Subject ends with the subject whose last message
+// is requested, offset is the index at which that subject begins.
 func (acc *account) receiveDirect(s *stream.Stream, p *core.Publisher, m *core.Msg, offset int) bool {
 	if len(m.Reply) == 0 {
 		return true
@@ -56,14 +58,15 @@ func (acc *account) receiveDirect(s *stream.Stream, p *core.Publisher, m *core.M
 	return acc.engine.enqueueRead(g)
 }
 
-// enqueueRead queues a direct get for the readers, and reports whether it did.
+// enqueueRead queues a direct get for the worker goroutines, and reports whether it was queued.
 func (e *Engine) enqueueRead(g *stream.DirectGet) bool {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	return e.started && e.reads.Push(g.Caller, g)
 }
 
-// serveReads serves direct gets. They may wait for the disk, but not for a stream's goroutine.
+// serveReads serves direct gets until the queue is closed. A direct get may wait for the disk, but never for a
+// stream's goroutine.
 func (e *Engine) serveReads() {
 	p := e.broker.NewPublisher(core.KindJetStream)
 	e.reads.Work(func(g *stream.DirectGet) {
@@ -74,7 +77,8 @@ func (e *Engine) serveReads() {
 	})
 }
 
-// serveRead serves a direct get, or holds it if its replica is behind the connection's writes.
+// serveRead serves a direct get. If the local replica has not yet applied the earlier writes of the requesting
+// connection, the get is held until a replica that has applied them is found.
 func (e *Engine) serveRead(p *core.Publisher, g *stream.DirectGet) {
 	if g.Serve(p) {
 		return
@@ -84,18 +88,20 @@ func (e *Engine) serveRead(p *core.Publisher, g *stream.DirectGet) {
 	}
 }
 
-// noteWritten makes the response carry the position of a stream that the request may have changed.
+// noteWritten attaches the current position of s to the response, because the request may have changed the stream.
+// The client's later direct gets are then served only by replicas that have reached that position.
 func (r *request) noteWritten(s *stream.Stream) { r.written = r.engine.positionOf(s) }
 
-// noteDeleted makes the response carry a position that only a later stream of that name reaches.
+// noteDeleted attaches to the response a position that the deleted stream can never reach; only a newer stream of the
+// same name does. The client's later direct gets are thus not served from the deleted stream.
 func (r *request) noteDeleted(name string, created time.Time) {
 	if r.engine.clustered() {
 		r.written = core.Position{Stream: core.StreamKey(r.account.name, []byte(name)), Created: created.UnixNano() + 1}
 	}
 }
 
-// positionOf returns the position that acknowledges the changes of a stream so far. A standalone server needs
-// none.
+// positionOf returns the position that covers all changes of a stream so far. On a standalone server, which does not
+// need positions, it returns the zero position.
 func (e *Engine) positionOf(s *stream.Stream) core.Position {
 	if !e.clustered() {
 		return core.Position{}

@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// recover opens the account's streams from disk. A stream that cannot be opened is left untouched
-// and marked offline. change is held. [J-68]
+// recover opens the account's streams from disk. A stream that cannot be opened is left untouched and marked offline.
+// The caller holds changeMu. [J-68]
 func (acc *account) recover() {
 	if err := acc.serve(); err != nil {
 		acc.engine.log.Errorf("JetStream account %q: %v", acc.name, err)
@@ -23,7 +23,7 @@ func (acc *account) recover() {
 	}
 }
 
-// recoverStreams opens what is in the account's directory; change is held.
+// recoverStreams opens the streams in the account's directory. The caller holds changeMu.
 func (acc *account) recoverStreams() {
 	e, dir := acc.engine, acc.directory()
 	names, err := e.opts.FS.List(dir)
@@ -32,7 +32,8 @@ func (acc *account) recoverStreams() {
 	}
 	var offline []unserved
 	for _, name := range names {
-		made := func(s *stream.Stream) bool { return s.Dir == path.Join(dir, name) } // created while recovery was held back
+		// A stream that was created while recovery was postponed is already open, and is skipped.
+		made := func(s *stream.Stream) bool { return s.Dir == path.Join(dir, name) }
 		if strings.HasPrefix(name, layout.ImportingPrefix) || acc.anyStream(made) || acc.isRestoringInto(path.Join(dir, name)) {
 			continue
 		}
@@ -55,18 +56,20 @@ func (acc *account) recoverStreams() {
 	acc.refusePublishers(offline)
 }
 
-// resumeSources resumes mirrors and sources. They use the API, which must already be served.
+// resumeSources resumes the account's mirrors and sources. They send API requests, so the engine must already be
+// serving the API.
 func (acc *account) resumeSources() {
 	for _, s := range acc.list() {
-		if acc.replica(s) == nil { // otherwise its leader does the sourcing
+		// The sources of a replicated stream are started by its leader.
+		if acc.replica(s) == nil {
 			s.StartSources()
 		}
 	}
 	acc.streamEnv.Readers.Begin()
 }
 
-// recoverDir opens the stream in a directory, and removes what a crash has left of one. Anything else stays as
-// it is.
+// recoverDir opens the stream in dir. If dir contains only the leftovers of a stream after a crash, recoverDir
+// removes them. A directory with any other contents is left alone.
 func (acc *account) recoverDir(dir string) error {
 	what := layout.Inspect(acc.engine.opts.FS, dir)
 	deleted := strings.HasPrefix(path.Base(dir), layout.DeletedPrefix)
@@ -95,14 +98,15 @@ func (acc *account) hasLeft(name string) bool {
 	return a.IsDeleted() || a.IsLive() && !slices.Contains(a.Members, acc.engine.opts.ServerName)
 }
 
-// reopenStream is recoverStream on a server that already serves: the stream's mirror or sources resume
-// immediately.
+// reopenStream is like recoverStream, but for a server that is already running: it also resumes the stream's mirror
+// or sources.
 func (acc *account) reopenStream(dir string) error {
 	if err := acc.recoverStream(dir); err != nil {
 		return err
 	}
 	for _, s := range acc.listUnsorted() {
-		if s.Dir == dir && acc.replica(s) == nil { // otherwise its leader does the sourcing
+		// The sources of a replicated stream are started by its leader.
+		if s.Dir == dir && acc.replica(s) == nil {
 			s.StartSources()
 		}
 	}
@@ -123,7 +127,8 @@ func (acc *account) recoverStream(dir string) error {
 	}
 	s := stream.New(acc.streamEnv, meta.Config, meta.Created, dir)
 	if s.Group = meta.Group; meta.Migrated != nil && !e.clustered() {
-		if err := s.Save(meta.Config); err != nil { // there are no others to wait for
+		// Saving clears the migration mark: a standalone server has no other replicas to wait for.
+		if err := s.Save(meta.Config); err != nil {
 			return err
 		}
 	}
@@ -155,6 +160,7 @@ func (acc *account) recoverStream(dir string) error {
 	}
 	acc.registerStream(s)
 	err = s.Call(s.Resume)
-	s.FileStore().CloseIdleFiles() // thousands of streams are opened before any is used
+	// At startup, thousands of streams may be opened before any of them is used, so do not keep their files open.
+	s.FileStore().CloseIdleFiles()
 	return err
 }

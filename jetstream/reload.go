@@ -9,5 +9,6 @@ type Capacity struct {
 // Capacity returns the limits and tags that are in force.
 func (e *Engine) Capacity() Capacity { return *e.capacity.Load() }
 
-// SetCapacity replaces the limits and tags. Other servers learn of them with this one's next announcement.
+// SetCapacity replaces the limits and tags. The other servers learn the new values from this server's next
+// announcement.
 func (e *Engine) SetCapacity(c Capacity) { e.capacity.Store(&c) }

@@ -83,7 +83,7 @@ func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
 	return p
 }
 
-// detail returns one account of the page.
+// detail returns the account's entry in /jsz.
 func (acc *account) detail(o api.JszOptions) *api.AccountDetail {
 	u := acc.usageHere(0)
 	d := &api.AccountDetail{Name: acc.core.DisplayName(), ID: acc.name, ServerStats: api.ServerStats{
@@ -104,7 +104,7 @@ func (acc *account) detail(o api.JszOptions) *api.AccountDetail {
 	return d
 }
 
-// streamDetail returns one stream of the page, nil if it was closed.
+// streamDetail returns a stream's entry in /jsz, or nil if the stream was closed.
 func (acc *account) streamDetail(s *stream.Stream, o api.JszOptions) *api.StreamDetail {
 	var info api.StreamInfo
 	if s.Describe(&info, nil, nil) != nil {
@@ -156,12 +156,14 @@ func (acc *account) streamDetail(s *stream.Stream, o api.JszOptions) *api.Stream
 	return d
 }
 
-// Health returns the problems of one account, stream or consumer, or of all. [J-57] [J-66]
+// Health returns the health problems of the given account, stream or consumer. If all three names are empty, it
+// returns the problems of the whole server. [J-57] [J-66]
 func (e *Engine) Health(account, stream, consumer string) []api.HealthProblem {
 	return slices.Concat(e.spaceProblems(), e.findProblems(account, stream, consumer), e.reconcileProblems(account, stream))
 }
 
-// findProblems is Health for what is open or offline on this server.
+// findProblems returns the part of Health that concerns the meta group, the standby role, and the streams that are
+// open or offline on this server.
 func (e *Engine) findProblems(account, stream, consumer string) []api.HealthProblem {
 	if list := append(e.metaProblems(), e.standby.healthProblems(account)...); len(list) > 0 {
 		return list
@@ -203,7 +205,7 @@ func (e *Engine) findProblems(account, stream, consumer string) []api.HealthProb
 	return nil
 }
 
-// healthProblems returns what is wrong with an account's streams.
+// healthProblems returns the health problems of the account's streams.
 func (acc *account) healthProblems() []api.HealthProblem {
 	var list []api.HealthProblem
 	acc.mu.RLock()

@@ -16,28 +16,28 @@ import (
 // request is an API request, from its arrival to its response.
 type request struct {
 	engine     *Engine
-	core       *core.Account // the client's; nil until identify has resolved it
-	owner      string        // the name of that account, if the request arrived over a link
+	core       *core.Account // the client's account; nil until resolveAccounts has looked it up
+	owner      string        // name of the client's account, if the request arrived over a link
 	account    *account      // nil if the account has no JetStream
 	subject    string
-	tokens     []string // after $JS.API.
+	tokens     []string // the tokens of the subject after $JS.API.
 	reply      string
 	header     []byte
 	payload    []byte
 	info       json.RawMessage // the client's info
-	publish    *core.Publisher // the worker's
-	quiet      bool            // a success is not audited
-	after      func()          // runs after a successful reply, nil for none
+	publish    *core.Publisher // publisher of the worker that handles the request
+	quiet      bool            // publish no audit advisory if the request succeeds
+	after      func()          // called after a successful response; may be nil
 	endpoint   *endpoint       // the matching entry of endpoints
 	responded  bool            // the response was sent, or is left to another server
 	direct     bool            // the client is connected to this server
-	watch      bool            // it arrived through an import on this server; the repeater does not watch it yet
-	held       bool            // it has already waited for a leader
-	forwarding                 // set if another server forwarded it
+	watch      bool            // the request was imported on this server, and has not been passed to the repeater yet
+	held       bool            // the request has already been held once to wait for a leader
+	forwarding                 // set if another server forwarded the request
 
 	responseHeader []byte         // header of a successful response; may be nil
-	written        core.Position  // of the stream that the request has changed, zero for none
-	target         *stream.Stream // the stream that the handler has looked up, nil for none
+	written        core.Position  // position of the stream that the request has changed, or zero
+	target         *stream.Stream // the stream that the handler has looked up, or nil
 }
 
 // response is the response to a request. All responses share the fields of api.Response.
@@ -45,8 +45,8 @@ type response interface{ Head() *api.Response }
 
 // endpoint is one subject of the API and its handler.
 type endpoint struct {
-	pattern string // after $JS.API.
-	system  bool   // of the system account
+	pattern string // the subject pattern after $JS.API.
+	system  bool   // available only to the system account
 	typ     string // middle part of the response's type
 	make    func() response
 	run     func(r *request, resp response) *api.Error
@@ -63,7 +63,8 @@ func newEndpoint[T any, P interface {
 	}
 }
 
-// endpoints lists the API's subjects; any other gets no response. [J-1] [jetstream-api.md 2]
+// endpoints lists the subjects of the API. A request to any other subject gets no response. [J-1] [jetstream-api.md
+// 2]
 var endpoints = []endpoint{
 	newEndpoint("INFO", "account_info", accountInfo),
 	newEndpoint("STREAM.CREATE.*", "stream_create", createStream),
@@ -108,7 +109,7 @@ func newSystemEndpoint(c endpoint) endpoint {
 	return c
 }
 
-// subscribe serves the API.
+// subscribe subscribes to the API's subjects in the system account.
 func (e *Engine) subscribe() error {
 	sub, err := e.system.Handle(api.Prefix+">", "", e.receive)
 	if err != nil {
@@ -120,9 +121,9 @@ func (e *Engine) subscribe() error {
 	return nil
 }
 
-// ignoreRequest accepts and discards requests under $JS.API, so that unknown requests do not get "no
-// responders". Pulls and direct gets are exempt. So are trace-only requests, which do not reach the API in the
-// system account. [J-1] [T-43]
+// ignoreRequest accepts and discards requests under $JS.API, so that a request to an unknown subject does not get "no
+// responders". It does not accept pull requests or direct gets. Nor does it accept trace-only requests, which do not
+// reach the API in the system account. [J-1] [T-43]
 func (e *Engine) ignoreRequest(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	if m.Trace != nil && m.Trace.Only() {
 		return false
@@ -172,10 +173,12 @@ func (r *request) identify() bool {
 	return true
 }
 
-// namesAccount reports whether the request is one of the system account about another account's stream.
+// namesAccount reports whether the request is an ACCOUNT.STREAM request, with which the system account manages a
+// stream of another account.
 func (r *request) namesAccount() bool { return r.tokens[0] == "ACCOUNT" && r.tokens[1] == "STREAM" }
 
-// findAccount returns an account, nil if there is none. It may not have been used on this server before.
+// findAccount returns the named account, or nil if it does not exist. It loads the account if this server has not
+// used it before.
 func (e *Engine) findAccount(name string) *core.Account {
 	if e.opts.Use != nil && e.account(name) == nil {
 		e.opts.Use(name)
@@ -198,7 +201,8 @@ func (e *Engine) serveRequests() {
 func (r *request) handle() {
 	err := r.publish.Guard("JetStream API request", r.subject, r.serve)
 	if err != nil && r.endpoint != nil && !r.responded {
-		// The guard has logged the panic, and logs another one.
+		// Guard has already logged the panic. If responding panics too, the second Guard logs that, so its error can
+		// be ignored.
 		_ = r.publish.Guard("the response to", r.subject, func() { r.respond(nil, api.ErrStreamGeneralError.With(err)) })
 	}
 }
@@ -229,7 +233,8 @@ func (r *request) serve() {
 	}
 	if !r.responded {
 		if await := r.engine.opts.AwaitInterest; await != nil && err == nil && api.ChangesSubjects(c.typ) {
-			await(r.account.core) // or a client that uses the subjects next may get "no responders"
+			// Otherwise a client that uses the new subjects right after the response could get "no responders".
+			await(r.account.core)
 		}
 		r.respond(resp, err)
 	}
@@ -337,7 +342,7 @@ func (r *request) count(err *api.Error) {
 	}
 }
 
-// stream finds the stream that the request names in its token i.
+// stream returns the stream whose name is r.tokens[i].
 func (r *request) stream(i int) (*stream.Stream, *api.Error) {
 	name := r.tokens[i]
 	if s := r.account.stream(name); s != nil {
@@ -347,20 +352,21 @@ func (r *request) stream(i int) (*stream.Stream, *api.Error) {
 	if why := r.account.offlineReason(name); why != "" {
 		return nil, api.ErrStreamOfflineReason.With(why)
 	}
-	if a := r.account.assignment(name); a.IsLive() { // it is briefly closed while its group is bootstrapped or dissolved
+	// A stream that is assigned but not open is briefly closed while its Raft group is bootstrapped or dissolved.
+	if a := r.account.assignment(name); a.IsLive() {
 		return nil, api.ErrClusterNotAvail
 	}
 	return nil, api.ErrStreamNotFound
 }
 
-// wasInterrupted reports whether the stream was closed under the handler and still exists. The handler's error,
-// such as "stream not found", is then not about the request, which can be repeated.
+// wasInterrupted reports whether the stream was closed while the handler ran, although it still exists. An error from
+// the handler, such as "stream not found", is then no fault of the request, and the request can be retried.
 func (r *request) wasInterrupted() bool {
 	return r.target != nil && r.account.continuesAfterClose(r.target)
 }
 
-// continuesAfterClose reports whether a stream has been closed here and is still assigned: it has moved, its group
-// is being bootstrapped or dissolved, or this server is stopping.
+// continuesAfterClose reports whether a stream has been closed on this server but is still assigned. That happens
+// when the stream has moved, when its Raft group is being bootstrapped or dissolved, or when this server is stopping.
 func (acc *account) continuesAfterClose(s *stream.Stream) bool {
 	a := acc.assignment(s.Name)
 	return s.IsStopped() && a.IsLive() && a.ID == identity(s)

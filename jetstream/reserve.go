@@ -14,9 +14,9 @@ import (
 
 // The reserve keeps a server working on a full disk, so that messages can still be removed. [J-70]
 //
-// A file of zeros reserves the space. A write that fails for lack of space gets some of it (reserve_fs.go).
-// The server then refuses new messages until the file has its full size again. A clustered server refuses them
-// earlier, while the journal still has space (reserve_space.go).
+// The space is reserved by a file of zeros. When a write fails for lack of space, the file is shortened and the write
+// is retried (reserve_fs.go). The server then refuses new messages until the file has its full size again. A
+// clustered server begins to refuse messages earlier, while there is still space for the journal (reserve_space.go).
 
 const (
 	reserveFileName = "reserve"
@@ -34,38 +34,38 @@ type reserveOptions struct {
 	FS  vfs.FS
 	Dir string
 	Log core.Logger
-	// Size is in bytes, 0 for no reserve.
+	// Size is the size of the reserve in bytes. Zero disables the reserve.
 	Size int64
-	// Free returns the free bytes of the disk, and Used those that streams take. Both are nil for a server
-	// that has no journal, and may fill its disk.
+	// Free returns the free bytes on the disk, and Used the bytes that streams occupy. Both are nil on a server
+	// without a journal, which is allowed to fill its disk completely.
 	Free, Used func() int64
-	// Changed is called when isFull has changed. It must not block, and may be nil.
+	// Changed is called when the result of isFull has changed. It must not block, and may be nil.
 	Changed func()
 }
 
-// reserve is the space that is reserved on a disk. Any goroutine may use it.
+// reserve is the space that is reserved on a disk. It is safe for concurrent use.
 type reserve struct {
 	// Immutable after construction.
 	opt  reserveOptions
 	name string
 
 	depleted atomic.Bool           // a write ran out of space, and the file has not been restored yet
-	left     atomic.Int64          // bytes in the file; changed under mu
+	left     atomic.Int64          // current size of the file, in bytes; written only while mu is held
 	written  atomic.Int64          // bytes written through the file system that wrapFS returns
-	refused  atomic.Pointer[error] // why a message was refused last, nil for none since the last update
+	refused  atomic.Pointer[error] // why the latest message was refused; nil if none was refused since the last update
 	space    diskSpace
 
 	mu    sync.Mutex // held while the file is changed; guards the fields below
-	size  int64      // reserveOptions.Size, or 0 if the file is not midge's
-	extra int64      // bytes beyond size, for a busy server's writes in flight
-	ours  bool       // the file was found to be midge's
+	size  int64      // reserveOptions.Size, or 0 if midge did not create the file
+	extra int64      // bytes reserved in addition to size, for the writes in flight on a busy server
+	ours  bool       // the file has been verified to be midge's reserve file
 
 	// Owned by the caller of update.
-	logged      bool  // the log says that messages are refused
-	lastWritten int64 // written at the last update
+	logged      bool  // the last log line on the matter said that messages are refused
+	lastWritten int64 // value of written at the last update
 }
 
-// newReserve returns the reserve of a directory. fill creates its file.
+// newReserve returns the reserve for a directory. The reserve's file is not created until fill is called.
 func newReserve(opt reserveOptions) *reserve {
 	return &reserve{opt: opt, name: path.Join(opt.Dir, reserveFileName), size: opt.Size}
 }
@@ -73,8 +73,8 @@ func newReserve(opt reserveOptions) *reserve {
 // noteRefused records why a message was not stored.
 func (r *reserve) noteRefused(err error) { r.refused.Store(&err) }
 
-// update is called each second. It logs when messages begin to be refused and when that ends, and
-// restores the reserve as far as there is space.
+// update is called every second. It logs when the server starts and stops refusing messages, and it refills the
+// reserve as far as the free space allows.
 func (r *reserve) update() {
 	r.logRefusals()
 	written := r.written.Load()
@@ -101,9 +101,9 @@ func (r *reserve) logRefusals() {
 	r.logged = !r.logged
 }
 
-// growFor reports whether the reserve should grow, given the bytes written in the last second. When something
-// else fills the disk, a cluster cannot abort its writes in flight, and those are less than it writes in a
-// second.
+// growFor raises the target size of the reserve according to the bytes written in the last second, and reports
+// whether the file must grow. If another program fills the disk, a clustered server cannot abort its writes in
+// flight, so the reserve must cover them. They amount to less than the server writes in one second.
 func (r *reserve) growFor(written int64) bool {
 	if r.opt.Free == nil || written < r.left.Load()/2 || r.isFull() {
 		return false
@@ -115,7 +115,7 @@ func (r *reserve) growFor(written int64) bool {
 	return r.size+r.extra > r.left.Load()
 }
 
-// isMissing reports whether there is no reserve yet.
+// isMissing reports whether the reserve's file does not exist yet.
 func (r *reserve) isMissing() bool {
 	f, err := r.opt.FS.Open(r.name)
 	if err == nil {
@@ -124,8 +124,8 @@ func (r *reserve) isMissing() bool {
 	return errors.Is(err, vfs.ErrNotExist)
 }
 
-// fill creates the reserve or restores it, as far as there is space. If that fails for another
-// reason, the server does without.
+// fill creates the reserve's file or grows it back to its full size, as far as the free space allows. If that fails
+// for a reason other than lack of space, the server runs without a reserve.
 func (r *reserve) fill() {
 	defer r.checkSpace()
 	r.mu.Lock()
@@ -133,7 +133,8 @@ func (r *reserve) fill() {
 	if r.size == 0 {
 		return
 	}
-	if err := r.fillLocked(); vfs.IsNoSpace(err) || !vfs.IsShortage(err) { // any other shortage leaves the state unchanged
+	// A shortage of something other than disk space, such as file descriptors, leaves depleted unchanged.
+	if err := r.fillLocked(); vfs.IsNoSpace(err) || !vfs.IsShortage(err) {
 		r.depleted.Store(vfs.IsNoSpace(err) && r.left.Load() < r.size)
 	}
 }
@@ -159,7 +160,8 @@ func (r *reserve) fillLocked() (err error) {
 	zeros := make([]byte, reserveChunkBytes)
 	for want := r.size + r.extra; size < want && err == nil; {
 		var n int
-		n, err = f.WriteAt(zeros[:min(want-size, reserveChunkBytes)], size) // a longer file alone would take no space
+		// Write actual zeros: merely extending the file would make it sparse, and reserve no space.
+		n, err = f.WriteAt(zeros[:min(want-size, reserveChunkBytes)], size)
 		size += int64(n)
 	}
 	r.left.Store(size)
@@ -179,15 +181,16 @@ func isBlank(f vfs.File, size int64) bool {
 }
 
 const (
-	// slackBytes is released beyond what a write needs, for the file system's own records.
+	// slackBytes is released in addition to the bytes that a write needs, to leave space for the file system's
+	// metadata.
 	slackBytes = 32 << 10
-	// smallReserveBytes is the most that one write gets of the last quarter of the reserve, which is kept for
-	// purges, deletes, elections and restarts.
+	// smallReserveBytes is the size of the largest write that may draw on the last quarter of the reserve. That
+	// quarter is kept for purges, deletes, elections and restarts.
 	smallReserveBytes = 64 << 10
 )
 
-// release frees space for a write of need bytes, and reports whether it could. It frees no more than that,
-// since whatever has filled the disk may take all the space it finds.
+// release shortens the reserve's file to free space for a write of need bytes, and reports whether it succeeded. It
+// frees no more than the write needs, because the program that filled the disk may take any space that becomes free.
 func (r *reserve) release(need int) bool {
 	defer r.checkSpace()
 	r.mu.Lock()
@@ -206,7 +209,8 @@ func (r *reserve) release(need int) bool {
 	if err == nil {
 		err = errors.Join(f.Truncate(rest), f.Close())
 	}
-	if err != nil { // as on a file system that needs space to truncate
+	// Some file systems need free space to truncate a file. If truncating fails, remove the whole file.
+	if err != nil {
 		if rest = 0; r.opt.FS.Remove(r.name) != nil {
 			return false
 		}

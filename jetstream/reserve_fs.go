@@ -10,7 +10,8 @@ type reserveFS struct {
 	reserve *reserve
 }
 
-// retry repeats an operation that needs little space, for as long as the reserve has any.
+// retry runs an operation that needs little disk space. As long as the operation fails for lack of space and the
+// reserve is not empty, retry releases some of the reserve and runs the operation again.
 func (r *reserve) retry(call func() error) error {
 	err := call()
 	for vfs.IsNoSpace(err) && r.release(0) {
@@ -65,8 +66,8 @@ func (f *reserveFile) WriteAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// Sync implements vfs.File. A failed sync is not repeated, since the system may have dropped the data:
-// the space is for the caller's next attempt.
+// Sync implements vfs.File. A sync that fails for lack of space is not retried, because the operating system may have
+// dropped the unsynced data. Sync only releases some of the reserve for the caller's next attempt.
 func (f *reserveFile) Sync() error {
 	err := f.File.Sync()
 	if err != nil && vfs.IsNoSpace(err) {

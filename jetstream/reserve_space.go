@@ -6,37 +6,37 @@ import (
 	"sync/atomic"
 )
 
-// A replicated message cannot be refused once it is in the log, and is written twice, to the journal and to
-// its stream. So a clustered server checks the free space before it accepts messages.
+// A replicated message cannot be refused once it is in the Raft log, and it is written twice: to the journal and to
+// its stream's store. A clustered server therefore checks the free space before it accepts messages.
 
 const (
 	// checkIntervalBytes is how much may be written or claimed between two checks of the free space.
 	checkIntervalBytes = 512 << 10
-	// The disk counts as full when less than 1/headroomShare of what streams could use is free, but
-	// at least checkIntervalBytes and at most maxHeadroom.
+	// The disk counts as full when the free space falls below a headroom. The headroom is 1/headroomShare of the
+	// space available to streams (free plus used), but at least checkIntervalBytes and at most maxHeadroom.
 	headroomShare = 8
 	maxHeadroom   = 256 << 20
-	// retryUpdates is a number of calls of update, and so of seconds. It outlasts the time that a leader takes
-	// to resend refused entries.
+	// retryUpdates is how long the disk counts as full after claimSpace has failed, in calls of update (one per
+	// second). It is longer than the time that a leader takes to resend refused entries.
 	retryUpdates = 4
 )
 
 // diskSpace is the result of the last check of the free space.
 type diskSpace struct {
 	full      atomic.Bool
-	spare     atomic.Int64 // bytes that messages may take: the free space, plus the reserve beyond half its size
-	nextCheck atomic.Int64 // in terms of reserve.written
+	spare     atomic.Int64 // bytes available for messages: the free space, plus the reserve beyond half its configured size
+	nextCheck atomic.Int64 // value of reserve.written at which the next check is due
 
 	mu       sync.Mutex // held during a check; guards the fields below
-	claimed  int64      // bytes that claimSpace has claimed, and that are not written yet
-	written  int64      // reserve.written when claimed was last reduced
-	refusing int        // see stayFull
+	claimed  int64      // bytes claimed by claimSpace and not written yet
+	written  int64      // value of reserve.written when claimed was last reduced
+	refusing int        // remaining calls of update during which the disk counts as full; see stayFull
 }
 
 // isFull reports whether the server has to refuse new messages.
 func (r *reserve) isFull() bool { return r.space.full.Load() }
 
-// admits reports whether the leader of a stream may accept messages of size bytes that it has not written yet.
+// admits reports whether a stream's leader may accept messages that total size bytes and have not been written yet.
 func (r *reserve) admits(size int64) bool {
 	s := &r.space
 	if r.opt.Free == nil || s.full.Load() {
@@ -49,8 +49,9 @@ func (r *reserve) admits(size int64) bool {
 	return !s.full.Load()
 }
 
-// claimSpace reports whether there is space to write size bytes twice, and claims it if so. Unlike admits it
-// draws on the reserve, since it is for entries that a leader has already accepted.
+// claimSpace reports whether there is space to write size bytes twice, to the journal and to a store, and claims that
+// space if so. Unlike hasSpaceFor, it can succeed while the disk counts as full, by drawing on the reserve: it is
+// used for entries that a leader has already accepted.
 func (r *reserve) claimSpace(size int) bool {
 	s, need := &r.space, 2*int64(size)
 	s.mu.Lock()
@@ -77,7 +78,8 @@ func (r *reserve) stayFull(updates int) {
 	r.checkSpace()
 }
 
-// expireClaims lets claims expire: some are never used, as for entries that the log rejects.
+// expireClaims halves the claimed bytes, and counts down the period set by stayFull. Claims must expire because some
+// are never used, for example those for entries that the Raft log rejects.
 func (r *reserve) expireClaims() {
 	r.space.mu.Lock()
 	r.space.claimed /= 2
@@ -93,12 +95,13 @@ func (r *reserve) checkSpaceIfDue(promised int64) {
 	}
 }
 
-// checkSpace measures the free space and updates isFull.
+// checkSpace measures the free space and updates the result of isFull.
 func (r *reserve) checkSpace() {
 	s := &r.space
 	s.mu.Lock()
 	free, full := int64(math.MaxInt64/2), s.refusing > 0
-	if r.depleted.Load() { // also under a quota, of which Free knows nothing
+	// A write that ran out of space overrides Free, which does not take disk quotas into account.
+	if r.depleted.Load() {
 		free, full = 0, true
 	} else if r.opt.Free != nil {
 		free = r.opt.Free()

@@ -9,24 +9,24 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// A restore that finds no space checks again for between one and three times spaceTimeout. Replicas of a
-// stream that was just deleted are removed meanwhile. Restores that compete for the space give up at different
-// times, so that one of them gets it.
+// When a restore exceeds a storage limit, it keeps checking again for a random time between one and three times
+// spaceTimeout. That allows the replicas of a just deleted stream to be removed. Because the time is random, restores
+// that compete for the same space give up one after another, and one of them gets the space.
 const (
 	spaceTimeout = 250 * time.Millisecond
 	restorePoll  = 20 * time.Millisecond
 )
 
-// restoreLimits applies the limits of publishes and of new consumers to the contents of an archive. It
-// implements migrate.Limits.
+// restoreLimits applies to the contents of an archive the same limits that apply to published messages and new
+// consumers. It implements migrate.Limits.
 type restoreLimits struct {
 	account *account
 	stream  *stream.Stream
 
-	// unreplicated is this restore's part of account.unreplicated, in bytes.
+	// unreplicated is this restore's share of account.pendingReplicas, in bytes.
 	unreplicated int64
-	// elsewhere is the account's usage on other servers, nil until it has been requested. Their periodic
-	// reports are up to a second old, and a restore can store any amount in that time.
+	// elsewhere is the account's usage on other servers, or nil if it has not been requested yet. Their periodic
+	// reports are not used, because those are up to a second old and a restore can store any amount in that time.
 	elsewhere *rpc.UsageByTier
 }
 
@@ -53,7 +53,8 @@ func (l *restoreLimits) AdmitBytes(size int64) error {
 	return err
 }
 
-// notHere returns the account's bytes in a tier that are on other servers, or will be.
+// notHere returns the bytes that the account has stored in a tier on other servers, plus the bytes that running
+// restores will replicate to them.
 func (l *restoreLimits) notHere(tier int) int64 {
 	if l.elsewhere == nil {
 		l.elsewhere = new(l.account.usageElsewhere())
@@ -65,8 +66,8 @@ func (l *restoreLimits) notHere(tier int) int64 {
 	return int64(stored) + l.account.unreplicated.Here(tier).Of(kind)
 }
 
-// admitTotal returns an error if the complete stream exceeds a limit, with what the other servers
-// have now.
+// admitTotal returns an error if the fully restored stream exceeds a limit. It requests the current usage from the
+// other servers again for this check.
 func (l *restoreLimits) admitTotal() error {
 	if l.stream.Messages.State().Bytes == 0 {
 		return nil
@@ -75,20 +76,22 @@ func (l *restoreLimits) admitTotal() error {
 	return l.AdmitBytes(0)
 }
 
-// release stops counting the replicas in advance.
+// release stops counting the bytes that the stream's other replicas were expected to take.
 func (l *restoreLimits) release() { l.account.unreplicated.Add(l.stream.Config(), -l.unreplicated) }
 
 // PrepareConsumer implements migrate.Limits.
 func (l *restoreLimits) PrepareConsumer(cfg *api.ConsumerConfig, others int) error {
 	env := l.account.consumerEnv(l.stream)
 	if cfg.Replicas > env.Stream.Replicas || cfg.Replicas > 0 && env.Stream.Retention != api.LimitsRetention {
-		cfg.Replicas = 0 // the stream may be restored with other replicas than it had
+		// The stream may be restored with a different replica count than it had, so let the consumer inherit it.
+		cfg.Replicas = 0
 	}
 	stays := cfg.InactiveThreshold == 0
 	if err := cfg.Prepare(&env, false); err != nil {
 		return err
 	}
-	if stays { // a default would delete a consumer that had none
+	// Undo the default inactive threshold, which would eventually delete a consumer that was saved without one.
+	if stays {
 		cfg.InactiveThreshold = 0
 	}
 	if !l.account.admitsAnotherConsumer(l.stream, cfg, others) {
@@ -108,7 +111,7 @@ func (l *restoreLimits) AdmitConsumer(name string, cfg *api.ConsumerConfig) erro
 	return nil
 }
 
-// pause waits for d, and reports whether the account still has JetStream.
+// pause sleeps for d and returns true. It returns false early if JetStream stops for the account.
 func (acc *account) pause(d time.Duration) bool {
 	select {
 	case <-time.After(d):

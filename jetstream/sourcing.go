@@ -10,18 +10,18 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Mirrors and sources read a stream through consumers created with direct and sourcing set. On a
-// limits stream such a consumer is ephemeral and has no acknowledgements. On a work queue or an
-// interest stream it is durable and acknowledges by flow control, so a message is removed only
-// after the other stream has stored it. [ADR-60] [J-106]
+// Mirrors and sources read their origin stream through consumers that are created with the options direct and
+// sourcing. On a stream with limits retention, such a consumer is ephemeral and has no acknowledgements. On a work
+// queue or an interest stream, it is durable and its flow control responses serve as acknowledgements, so that a
+// message is removed only after the mirroring or sourcing stream has stored it. [ADR-60] [J-106]
 
 // identity returns an id that distinguishes a stream from earlier ones of the same name.
 func identity(s *stream.Stream) string {
 	return layout.Identity(s.Env.Account.Name(), s.Name, s.Created)
 }
 
-// identifyStream adds the stream's identity to the response. It refuses a mirror or source that has been
-// reading an earlier stream of this name.
+// identifyStream adds the stream's ID to the response header. It returns an error if the request comes from a mirror
+// or source that has been reading an earlier stream of the same name.
 func (r *request) identifyStream(s *stream.Stream) *api.Error {
 	own := identity(s)
 	if known := protocol.HeaderValue(r.header, api.StreamIdentityHeader); len(known) > 0 && string(known) != own {
@@ -31,15 +31,16 @@ func (r *request) identifyStream(s *stream.Stream) *api.Error {
 	return nil
 }
 
-// prepareFeed adjusts a consumer request from a mirror or source, and returns its existing durable
-// consumer, nil for none.
+// prepareFeed adjusts a request from a mirror or source to create a consumer. It returns the durable consumer that
+// the mirror or source already has on the stream, or nil if there is none.
 func prepareFeed(s *stream.Stream, q *api.ConsumerCall) *consumer.Consumer {
 	c := &q.Config
 	if !c.Direct || !c.Sourcing || q.Name == "" {
 		return nil
 	}
 	if s.Config().Retention == api.LimitsRetention {
-		q.Name += "-" + s.FreeConsumerName() // an earlier attempt's consumer may still exist
+		// Make the name unique, because the consumer of an earlier attempt may still exist.
+		q.Name += "-" + s.FreeConsumerName()
 		c.Name = q.Name
 		return nil
 	}
@@ -52,8 +53,8 @@ func prepareFeed(s *stream.Stream, q *api.ConsumerCall) *consumer.Consumer {
 	return nil
 }
 
-// resumeFeed restarts a durable sourcing consumer at the position that its mirror or source asks
-// for, after either side has restarted or messages were lost in between.
+// resumeFeed restarts a durable sourcing consumer at the position that its mirror or source has requested. That is
+// needed after either side has restarted, or after messages were lost between them.
 func resumeFeed(s *stream.Stream, c *consumer.Consumer, asked *api.ConsumerConfig) (*api.ConsumerInfo, *api.Error) {
 	next := *c.Config()
 	next.DeliverSubject, next.Metadata = asked.DeliverSubject, asked.Metadata
@@ -70,8 +71,8 @@ func resumeFeed(s *stream.Stream, c *consumer.Consumer, asked *api.ConsumerConfi
 	return c.Info(), nil
 }
 
-// resetTo restarts a consumer at a sequence. Only the mirror or source that a consumer feeds knows
-// what it has stored, so no other caller may skip unacknowledged messages.
+// resetTo restarts a consumer at seq. If the consumer feeds a mirror or source, only that mirror or source may skip
+// unacknowledged messages, because no other requester can know which messages it has stored.
 func resetTo(r *request, s *stream.Stream, c *consumer.Consumer, seq uint64) (uint64, *api.Error) {
 	if c.Config().AckPolicy != api.AckFlowControl || s.Config().Retention == api.LimitsRetention {
 		return c.Reset(seq)

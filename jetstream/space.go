@@ -6,7 +6,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// This file handles a full disk on this server; cluster_space.go has those of others. [J-70]
+// This file handles a full disk on this server. cluster_space.go handles full disks on other servers. [J-70]
 
 // Estimates of the disk space that a new replica and a new consumer take, in bytes.
 const (
@@ -16,7 +16,7 @@ const (
 
 var errDiskFull = errors.New("the disk is full: " + DiskFullRemedy)
 
-// newReserve returns the reserve of the store directory.
+// newReserve returns the disk space reserve for the store directory.
 func (e *Engine) newReserve() *reserve {
 	o := &e.opts
 	opt := reserveOptions{FS: o.FS, Dir: o.Dir, Log: e.log, Size: o.ReserveBytes, Changed: e.announce}
@@ -26,7 +26,7 @@ func (e *Engine) newReserve() *reserve {
 	return newReserve(opt)
 }
 
-// isOnDisk reports whether a stream has files. Replicas do, whatever their storage.
+// isOnDisk reports whether a stream is stored in files. A replicated stream always is, even if it has memory storage.
 func isOnDisk(c *api.StreamConfig) bool { return c.Storage != api.MemoryStorage || c.Replicas > 1 }
 
 // LacksSpace implements stream.Space.
@@ -40,8 +40,9 @@ func (acc *account) LacksSpace(c *api.StreamConfig, size int64) bool {
 // IsDiskFull implements stream.Space.
 func (acc *account) IsDiskFull() bool { return acc.engine.reserve.isFull() }
 
-// spaceProblems returns what /healthz says of a full disk. It is no error while the server can purge and
-// delete: a readiness probe would cut off the clients that can free space.
+// spaceProblems returns the /healthz problems for a full disk. As long as the server can still purge and delete, a
+// full disk is only a notice and not an error: a failing readiness probe would cut off the clients that could free
+// space.
 func (e *Engine) spaceProblems() []api.HealthProblem {
 	if e.isJournalStalled() {
 		return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream cannot write its journal: free space on the disk"}}

@@ -14,21 +14,22 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Standby decides whether this server serves streams, or stands by for another one that would respond to
-// the same requests. Its methods may be called by any goroutine.
+// Standby decides whether this server serves streams, or stands by because another server would respond to the same
+// requests. It is safe for concurrent use.
 type Standby struct {
 	*standbyState
 	policy standbyPolicy
 }
 
-// standbyPolicy decides for which servers this one stands by. There are two, and the meta group can replace
-// neither: it covers neither servers without a name nor a nats-server beside midge.
+// standbyPolicy decides which servers this server stands by for. There are two policies, singlePolicy and
+// clusteredPolicy. The meta group cannot replace either, because it includes neither servers without a name nor a
+// nats-server that runs alongside midge.
 type standbyPolicy interface {
-	recall(alone bool) Role                           // see Standby.Recall
+	recall(alone bool) Role                           // see Standby.InitialRole
 	ownClaim() *api.Claim                             // see Standby.Claim
 	noteClaimLocked(server string, c *api.Claim) bool // see Standby.NoteClaim
-	noteStreams()                                     // is called whenever a stream is opened
-	explain(leader string) string                     // why this server stands by, and what to do about it
+	noteStreams()                                     // called whenever a stream is opened
+	explain(leader string) string                     // describes why this server stands by, and what to do about it
 }
 
 // standbyOptions configure a Standby. All are required.
@@ -37,7 +38,7 @@ type standbyOptions struct {
 	FS     vfs.FS
 	Dir    string // the store directory
 	Log    core.Logger
-	// Claimed is called when Claim has changed; it must not block.
+	// Claimed is called when the result of Standby.Claim has changed. It must not block.
 	Claimed func()
 }
 
@@ -45,13 +46,13 @@ type standbyOptions struct {
 type standbyState struct {
 	// Immutable after construction.
 	opt      standbyOptions
-	replaced chan struct{} // closed when another server leads
+	replaced chan struct{} // closed when this server begins to stand by for another server
 
 	mu     sync.Mutex // guards the fields below; held while the record is written
 	record standbyRecord
-	leader string            // the server that serves instead, "" if this one does
-	claim  api.Claim         // the leader's
-	rivals map[string]*rival // other servers that serve as well, by name
+	leader string            // the server that this server stands by for, or "" if this server serves
+	claim  api.Claim         // the leader's claim
+	rivals map[string]*rival // other servers that also serve streams although they should stand by, by name
 }
 
 // standbyFileName is the file in the store directory that holds the standbyRecord.
@@ -59,22 +60,22 @@ const standbyFileName = "leader"
 
 // standbyRecord is the state that survives a restart.
 type standbyRecord struct {
-	// Since is when the first stream was created here, zero if there was none.
+	// Since is when the first stream was created on this server, or zero if none has been created.
 	Since time.Time `json:"since,omitzero"`
-	// Leader is the server that has streams and leads instead of this one.
+	// Leader is the server that this server stands by for. It is recorded only once that server has streams.
 	Leader string `json:"leader,omitempty"`
-	// Claim is that server's claim.
+	// Claim is the leader's claim.
 	Claim api.Claim `json:"claim,omitzero"`
 }
 
-// Role is whether a server serves streams.
+// Role says whether a server serves streams or stands by.
 type Role uint8
 
 // The roles.
 const (
-	RoleUndecided Role = iota // the other servers' claims decide
-	RoleLeader                // it has streams, or is alone
-	RoleStandby               // another server leads
+	RoleUndecided Role = iota // the role depends on the other servers' claims
+	RoleLeader                // the server serves streams: it already has some, or it is the only server
+	RoleStandby               // another server serves the streams
 )
 
 // newSingleStandby returns the Standby of a server that is not clustered. It has not claimed anything yet.
@@ -89,28 +90,29 @@ func newClusteredStandby(opt standbyOptions, hadMeta bool, isMetaUsable func() b
 	return &Standby{st, &clusteredPolicy{standbyState: st, hadMeta: hadMeta, isMetaUsable: isMetaUsable}}
 }
 
-// InitialRole returns the role that this server starts in, going by its previous run. alone is set if it is
-// configured without links to other servers.
+// InitialRole returns the role in which this server starts, based on its previous run. The parameter alone reports
+// whether the server is configured without links to other servers.
 func (s *Standby) InitialRole(alone bool) Role { return s.policy.recall(alone) }
 
-// Claim returns what this server announces to the others about its streams, or nil if it does not serve.
+// Claim returns the claim to serve streams that this server announces to the other servers, or nil if it does not
+// serve streams.
 func (s *Standby) Claim() *api.Claim { return s.policy.ownClaim() }
 
-// NoteClaim records the claim of another server, nil if that server does not serve. It reports
-// whether this server stands by from now on, and so must be stopped.
+// NoteClaim records the claim of another server; c is nil if that server does not serve streams. It reports whether
+// this server has just become a standby, in which case the caller must stop the engine.
 func (s *Standby) NoteClaim(server string, c *api.Claim) (standBy bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.policy.noteClaimLocked(server, c)
 }
 
-// Replaced returns a channel that is closed when another server leads instead of this one.
+// Replaced returns a channel that is closed when this server begins to stand by for another server.
 func (s *Standby) Replaced() <-chan struct{} { return s.replaced }
 
-// StandsBy reports whether another server leads instead of this one.
+// StandsBy reports whether this server stands by while another server serves the streams.
 func (s *Standby) StandsBy() bool { return s.standsBy() }
 
-// Forget clears the record, so that this server does not stand by after a restart.
+// Forget clears the saved standbyRecord, so that this server does not stand by after a restart.
 func (s *Standby) Forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,7 +120,8 @@ func (s *Standby) Forget() {
 	s.saveLocked()
 }
 
-// formerLeader returns the server that this one has stood by for, "" for none.
+// formerLeader returns the server that this server stood by for according to the saved standbyRecord, or "" if there
+// is none.
 func (s *Standby) formerLeader() string {
 	var r standbyRecord
 	m, err := metafile.Read(s.opt.FS, s.opt.Dir, standbyFileName)
@@ -128,9 +131,11 @@ func (s *Standby) formerLeader() string {
 	return r.Leader
 }
 
-// healthProblems returns the health problems of a server that stands by, and of others that should.
-// Standing by is not a fault, and an orchestrator must not replace a server for it; but a check
-// that names an account fails, since its streams are not here.
+// healthProblems returns a health problem if this server stands by, and otherwise one for each server that should
+// stand by but does not.
+//
+// Standing by is only a notice, because it is not a fault and an orchestrator must not replace the server for it. But
+// a health check for a specific account does fail, since the account's streams are not on this server.
 func (s *Standby) healthProblems(account string) []api.HealthProblem {
 	var list []api.HealthProblem
 	s.mu.Lock()
@@ -156,7 +161,7 @@ func (s *standbyState) standsBy() bool {
 	}
 }
 
-// followLocked records the leader, and saves it to disk once the leader has streams.
+// followLocked records server as the leader. If the leader has streams, it also saves the leader to disk.
 func (s *standbyState) followLocked(server string, c api.Claim) {
 	s.leader, s.claim = server, c
 	if r := &s.record; c.Streams && (r.Leader != server || !r.Claim.Since.Equal(c.Since)) {
@@ -176,8 +181,8 @@ func (s *standbyState) saveLocked() {
 	}
 }
 
-// noteRivalLocked records a server that serves streams and should not. It returns true once, when that
-// has lasted long enough to be logged.
+// noteRivalLocked records a server that serves streams although it should stand by. It returns true exactly once,
+// when the conflict has lasted long enough to be logged.
 func (s *standbyState) noteRivalLocked(server string) bool {
 	if s.rivals == nil {
 		s.rivals = make(map[string]*rival)
@@ -196,11 +201,11 @@ func (s *standbyState) noteRivalLocked(server string) bool {
 
 // rival is a server that serves although it should stand by.
 type rival struct {
-	since  time.Time // when it was first noticed
-	logged bool      // it has been logged
+	since  time.Time // when the conflict was first noticed
+	logged bool      // the conflict has been logged
 }
 
-// rivalTimeout is how long a server may take until it stands by.
+// rivalTimeout is how long another server may take to stand by before it is reported as a rival.
 const rivalTimeout = 2 * time.Second
 
 func (r *rival) staysTooLong() bool { return time.Since(r.since) >= rivalTimeout }

@@ -12,11 +12,11 @@ import (
 type clusteredPolicy struct {
 	*standbyState
 	isMetaUsable func() bool
-	hadMeta      bool // the meta group was usable before this start
+	hadMeta      bool // the meta group was already usable in the server's previous run
 }
 
-// clusteredSince is earlier than any other claim, so that servers which expect a single leader stand by
-// for clustered ones.
+// clusteredSince is the Since time in the claim of every clustered server. It is earlier than that of any other
+// claim, so that servers which are not clustered stand by for clustered servers.
 var clusteredSince = time.Unix(0, 0).UTC()
 
 func (s *clusteredPolicy) recall(alone bool) Role {
@@ -26,7 +26,8 @@ func (s *clusteredPolicy) recall(alone bool) Role {
 	return RoleUndecided
 }
 
-// ownClaim returns nil until the meta group is usable. Until then a single leader may keep serving.
+// ownClaim returns nil until the meta group is usable. Until then, a server that is not clustered may keep serving
+// its streams.
 func (s *clusteredPolicy) ownClaim() *api.Claim {
 	if !s.isMetaUsable() {
 		return nil

@@ -12,20 +12,21 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// singlePolicy is the standbyPolicy of servers that are not clustered: one leads and serves all streams,
-// and the others stand by.
+// singlePolicy is the standbyPolicy of servers that are not clustered: one server leads and serves all streams, and
+// the others stand by.
 //
-// A server with streams wins over one without, and otherwise the one that served first. All servers reach
-// the same result from the claims that they exchange. A server that has stood by for one with streams
-// records that, so that it does not serve different streams under the same names just because it starts
-// first the next time.
+// A server with streams takes precedence over a server without streams. Otherwise the server that began to serve
+// first takes precedence. All servers reach the same result from the claims that they exchange. A server that has
+// stood by for a leader with streams records that on disk. Otherwise, if it happened to start first the next time, it
+// would serve different streams under the same names.
 type singlePolicy struct {
 	*standbyState
 	started time.Time // immutable
 	claims  bool      // this server serves, or is about to; guarded by mu
 }
 
-// recall treats an unreadable record as none. A server that is alone ignores who led before.
+// recall implements standbyPolicy. It treats an unreadable record like a missing one. A server without links to other
+// servers ignores the leader in the record.
 func (s *singlePolicy) recall(alone bool) Role {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -4,11 +4,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Tiers are limits by replica count: "R1", "R3". An account with tiers has no other limits. [J-123]
-// [J-124]
+// Tiers maps a tier name, such as "R1" or "R3", to the limits for streams with that replica count. An account with
+// tiers has no other limits. [J-123] [J-124]
 type Tiers map[string]api.AccountLimits
 
-// setLimits sets what the account may store; tiers may be nil.
+// setLimits sets the account's limits. tiers may be nil.
 func (acc *account) setLimits(l api.AccountLimits, tiers Tiers) {
 	acc.mu.Lock()
 	defer acc.mu.Unlock()
@@ -40,7 +40,8 @@ func (acc *account) tier(replicas int) (l api.AccountLimits, streams int, err *a
 	return l, streams, nil
 }
 
-// limitsOf returns the limits for a stream that exists, and their tier: 0 for those of the whole account.
+// limitsOf returns the limits that apply to an existing stream with the given replica count, and the tier that they
+// belong to. Tier 0 stands for the limits of the whole account.
 func (acc *account) limitsOf(replicas int) (l api.AccountLimits, tier int) {
 	acc.mu.RLock()
 	defer acc.mu.RUnlock()
@@ -59,7 +60,7 @@ func (acc *account) accounting() api.Accounting {
 	return api.Accounting{Tiers: acc.tiers != nil}
 }
 
-// usageByTier returns the account's usage in total and by tier; tiers is nil if it has none.
+// usageByTier returns the account's usage in total and by tier. The result tiers is nil if the account has no tiers.
 // [jetstream-api.md 4] [JC-60] [JC-65]
 func (acc *account) usageByTier() (all api.Usage, tiers map[string]api.Usage) {
 	others := acc.usageElsewhere()

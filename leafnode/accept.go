@@ -23,7 +23,7 @@ import (
 // nonceBytes is the length of a nonce.
 const nonceBytes = 15
 
-// Accept serves a connection that another server made. [L-1]
+// Accept serves a leafnode connection that another server has dialed. [L-1]
 func (m *Manager) Accept(nc net.Conn) {
 	c := m.newConn(nc, nil)
 	c.conn.SetNonce(rand.Text()[:nonceBytes])
@@ -46,7 +46,8 @@ func (c *Conn) greet(nc net.Conn) error {
 	s := c.manager.settings()
 	secure := s.TLS
 	if netx.WebSocket(nc) {
-		secure = nil // TLS, if any, is below the WebSocket
+		// A WebSocket connection has already done its TLS handshake, if it uses TLS.
+		secure = nil
 	}
 	line := c.firstInfo(c.offer(nc))
 	first := secure != nil && s.HandshakeFirst
@@ -80,8 +81,9 @@ func (c *Conn) greet(nc net.Conn) error {
 	return nil
 }
 
-// offer returns the compression mode offered to a spoke. WebSocket has its own compression:
-// nats-server would compress outside its frames, which proxies cannot read. [leafnode.md 4]
+// offer returns the compression mode to offer to a spoke. It offers none on a WebSocket connection, which has its own
+// compression: nats-server would apply leafnode compression outside the WebSocket frames, and proxies could not read
+// the result. [leafnode.md 4]
 func (c *Conn) offer(nc net.Conn) string {
 	if netx.WebSocket(nc) {
 		return ""
@@ -89,16 +91,15 @@ func (c *Conn) offer(nc net.Conn) string {
 	return c.manager.settings().Compression.Mode
 }
 
-// firstInfo returns the INFO that a spoke gets before its CONNECT, and again when
-// compression begins.
+// firstInfo returns the INFO line that is sent to a spoke before its CONNECT, and sent again when compression begins.
 func (c *Conn) firstInfo(compression string) []byte {
 	info := c.manager.info()
 	info.ClientID, info.Nonce, info.Compression = c.conn.ID(), c.conn.Nonce(), compression
 	return info.Marshal()
 }
 
-// negotiate handles the INFO with which a spoke asks for compression, and starts it. A spoke's
-// other INFOs are ignored. [L-17] [L-18]
+// negotiate handles the INFO with which a spoke requests compression, and starts compression if both sides agree. Any
+// other INFO from a spoke is ignored. [L-17] [L-18]
 func (c *Conn) negotiate(arg []byte) error {
 	if c.negotiated || c.hello != nil || netx.WebSocket(c.conn.Transport()) {
 		return nil
@@ -108,7 +109,8 @@ func (c *Conn) negotiate(arg []byte) error {
 	if err != nil {
 		return err
 	}
-	c.conn.SetPeerLimits(info.MaxPayload, 0) // a nats-server sends it only here, and only if it has a leafnode port
+	// A nats-server announces its max_payload only in this INFO, and only if it has a leafnode port.
+	c.conn.SetPeerLimits(info.MaxPayload, 0)
 	s := c.manager.settings().Compression
 	if c.mode, err = s.Choose(info.Compression); err != nil || !link.Compresses(c.mode) {
 		return err
@@ -118,7 +120,8 @@ func (c *Conn) negotiate(arg []byte) error {
 	return nil
 }
 
-// writeAll writes directly: the connection is not served yet, so nothing is queued before it.
+// writeAll writes line directly to the socket, bypassing the outbound queue. This is safe because the connection is
+// not being served yet, so nothing is queued.
 func writeAll(nc net.Conn, line []byte, limit time.Duration) error {
 	if err := nc.SetWriteDeadline(time.Now().Add(limit)); err != nil {
 		return err
@@ -129,7 +132,7 @@ func writeAll(nc net.Conn, line []byte, limit time.Duration) error {
 	return nc.SetWriteDeadline(time.Time{})
 }
 
-// sameCluster ends connections between parts of one cluster.
+// sameCluster is the error that closes a leafnode connection between two servers with the same cluster name.
 var sameCluster = &protocol.Error{Text: "remote leafnode has same cluster name", Close: true, Reason: protocol.ClusterNamesIdentical}
 
 // handleConnect validates a spoke's CONNECT, and responds with INFO and all interest. It authenticates first,
@@ -194,7 +197,8 @@ func (c *Conn) handleConnect(arg []byte) error {
 	return c.manager.register(c)
 }
 
-// connectInfo returns the response to CONNECT: the account and the spoke's permissions.
+// connectInfo returns the INFO that is sent in response to a spoke's CONNECT. It carries the account that the spoke
+// is bound to, and the spoke's permissions.
 func (c *Conn) connectInfo(g *core.Grant) *protocol.Info {
 	info := c.manager.info()
 	info.ClientID, info.ConnectInfo, info.RemoteAccount = c.conn.ID(), true, g.Account.Name()
@@ -204,14 +208,16 @@ func (c *Conn) connectInfo(g *core.Grant) *protocol.Info {
 		allow, none := subscribeRules(r)
 		info.Import = &protocol.SubjectPermission{Allow: allow, Deny: slices.Concat(plain(r.SubscribeDeny), none)}
 		info.Export = new(protocol.SubjectPermission)
-		if !p.MayRespond() { // or else the spoke would hold responses back
+		// If the user may publish responses, announce no publish rules, because the spoke would apply them to
+		// responses too and not send those.
+		if !p.MayRespond() {
 			info.Export.Allow, info.Export.Deny = r.PublishAllow, r.PublishDeny
 		}
 	}
 	return info
 }
 
-// plain returns the subjects of rules that name no queue group.
+// plain returns the subjects of the permission rules that are not restricted to a queue group.
 func plain(rules []string) []string {
 	var list []string
 	for _, r := range rules {
@@ -222,9 +228,9 @@ func plain(rules []string) []string {
 	return list
 }
 
-// subscribeRules returns what a user with these rules may receive through a leafnode. A
-// user that may only be in queue groups gets nothing: the protocol cannot express that,
-// and no allowed subject would mean all of them.
+// subscribeRules converts the subscribe allow list in r to the allow and deny lists for a leafnode connection. The
+// leafnode protocol cannot express rules for queue groups, so they are left out. If only such rules exist, everything
+// is denied, because an empty allow list would allow every subject.
 func subscribeRules(r access.Rules) (allow, deny []string) {
 	if allow = plain(r.SubscribeAllow); len(allow) == 0 && len(r.SubscribeAllow) > 0 {
 		return nil, []string{">"}
@@ -232,8 +238,9 @@ func subscribeRules(r access.Rules) (allow, deny []string) {
 	return allow, nil
 }
 
-// setSpokePermissions applies the user's permissions, the spoke's own denials, and the denials that
-// follow from the two domains. [L-14] [L-16]
+// setSpokePermissions sets the permissions of an accepted connection. It combines the user's permissions p, the
+// subjects that the spoke denies in its CONNECT, and the subjects that are denied because of the JetStream domains of
+// the two servers. [L-14] [L-16]
 func (c *Conn) setSpokePermissions(p *access.Permissions, said *protocol.LinkConnect) error {
 	both, outgoing := c.domainDenials(c.account, said.Domain, false)
 	var rules access.Rules
@@ -259,8 +266,8 @@ func (c *Conn) setSpokePermissions(p *access.Permissions, said *protocol.LinkCon
 	return c.setAPIRules(denied, said.JetStream || said.Domain != "")
 }
 
-// setPermissions applies rules to the other server. A hub may send whatever this server may
-// subscribe to. [L-14] [L-15]
+// setPermissions compiles the rules r and stores them in c.permissions and c.receivePermissions. If this server is
+// the spoke, the hub may send it any subject that this server may subscribe to. [L-14] [L-15]
 func (c *Conn) setPermissions(r access.Rules) error {
 	sends := r
 	if c.Spoke() {
@@ -271,7 +278,9 @@ func (c *Conn) setPermissions(r access.Rules) error {
 	if err != nil {
 		return protocol.ErrBadArguments
 	}
-	if r.Responses != nil { // any subject may be a reply subject
+	// A user that may publish responses can send to any subject, because any subject can be a reply subject. So a hub
+	// does not restrict c.permissions by the publish rules.
+	if r.Responses != nil {
 		r.Responses = nil
 		if !c.Spoke() {
 			r.PublishAllow, r.PublishDeny = nil, nil
@@ -286,7 +295,8 @@ func (c *Conn) setPermissions(r access.Rules) error {
 	return nil
 }
 
-// reverseRules returns rules as the other side sees them.
+// reverseRules returns the rules as seen from the other end of the connection: the publish and subscribe rules are
+// swapped.
 func reverseRules(r access.Rules) access.Rules {
 	return access.Rules{
 		PublishAllow: plain(r.SubscribeAllow), PublishDeny: plain(r.SubscribeDeny), SubscribeAllow: r.PublishAllow, SubscribeDeny: r.PublishDeny,
@@ -294,7 +304,7 @@ func reverseRules(r access.Rules) access.Rules {
 	}
 }
 
-// isOlder reports whether a version is lower than the lowest that is wanted.
+// isOlder reports whether version is older than the version lowest. It reports false if lowest is empty.
 func isOlder(version, lowest string) bool {
 	return lowest != "" && slices.Compare(versionNumbers(version), versionNumbers(lowest)) < 0
 }

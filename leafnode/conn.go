@@ -13,44 +13,46 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// addedHeaderBytes allows for the headers that the other server adds to a message of the full
-// max_payload, as for an import. Otherwise any of its users could close the link. [L-35]
+// addedHeaderBytes is the amount by which a received message may exceed max_payload. The other server can add
+// headers, for example for an import, to a message that already has the maximum size. Without this allowance, any
+// user of that server could cause the connection to be closed. [L-35]
 const addedHeaderBytes = 4 << 10
 
-// Conn is the leafnode protocol's half of a connection.
+// Conn is a leafnode connection. It implements the leafnode protocol on top of a core.Conn.
 type Conn struct {
 	// Immutable after the handshake.
 	conn       *core.Conn
 	manager    *Manager
-	remote     *Remote    // that was dialed; nil for an accepted connection
+	remote     *Remote    // the remote that was dialed; nil for an accepted connection
 	mode       string     // compression mode, as negotiated
 	compressed *link.Conn // nil without compression
-	dialer     *dialer    // of the remote, whose goroutine is the read loop
+	dialer     *dialer    // the dialer of remote; its goroutine runs the read loop
 
 	// Set on registration and immutable from then on.
 	account       *core.Account
-	cluster       string // of the other server
-	origin        []byte // the same, for messages
-	remoteAccount string // the account that it is bound to on the other server
-	// extendsDomain is set for a link of the system account within one JetStream domain: the other
-	// server sends API requests on behalf of all accounts.
+	cluster       string // the other server's cluster name
+	origin        []byte // cluster as bytes, set as the origin of received messages
+	remoteAccount string // the connection's account on the other server
+	// extendsDomain is set if this is a connection of the system account and both servers are in the same JetStream
+	// domain. The other server then sends JetStream API requests on behalf of all accounts.
 	extendsDomain bool
-	isolated      bool // gets no interest of other leafnodes
+	isolated      bool // the interest of other leafnodes is not sent to the other server
 
 	// Owned by the read loop.
 	core.Operations
 	registered bool
 	negotiated bool // compression has been negotiated
 	hello      *protocol.LinkConnect
-	retryAfter time.Duration // before the hub is dialed again
+	retryAfter time.Duration // pause before the hub is dialed again; 0 for the default
 	requesters requesters
-	// mappedPermissions holds the configured denials, without those that follow from the domains. API
-	// requests of the system account must pass them after mappings too.
+	// mappedPermissions holds the subjects that the configuration denies the other server, not including those that
+	// are denied because of JetStream domains. JetStream API requests in the system account are checked against it
+	// after subject mappings have been applied.
 	mappedPermissions *access.Permissions
-	peerExtends       bool // the other server has JetStream, a domain, or interest in the API
+	peerExtends       bool // the other server has JetStream, a domain, or interest in the JetStream API
 
-	// permissions is what the other server may do here and which interest it gets; receivePermissions
-	// are the rules for the messages that it sends. Read anywhere.
+	// permissions determines which interest is exchanged with the other server. receivePermissions determines which
+	// messages the other server may send to this server. Both may be read from any goroutine.
 	permissions, receivePermissions atomic.Pointer[access.Permissions]
 
 	timer atomic.Pointer[time.Timer]
@@ -74,7 +76,7 @@ func (m *Manager) newConn(nc net.Conn, r *Remote) *Conn {
 	return c
 }
 
-// Core returns the connection itself.
+// Core returns the underlying core.Conn.
 func (c *Conn) Core() *core.Conn { return c.conn }
 
 // Compression returns the compression mode for sending.
@@ -97,10 +99,10 @@ func (c *Conn) Spoke() bool { return c.conn.Kind().IsSpoke() }
 // Account returns the account that the connection is bound to.
 func (c *Conn) Account() *core.Account { return c.account }
 
-// Isolated reports whether the other server gets no interest of other leafnodes.
+// Isolated reports whether the interest of other leafnodes is withheld from the other server.
 func (c *Conn) Isolated() bool { return c.isolated }
 
-// HandleOp processes one operation of the other server.
+// HandleOp processes one protocol operation received from the other server.
 func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	switch op {
 	case protocol.OpMsg, protocol.OpHMsg:
@@ -123,11 +125,11 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	case protocol.OpErr:
 		c.handleErr(string(p.Arg))
 	}
-	return nil // PUB and +OK mean nothing here
+	return nil // PUB and +OK are ignored on leafnode connections
 }
 
-// Refused logs input that the parser refused, and counts a message that is too large. Such messages
-// are not traced.
+// Refused logs input that the parser refused. If the input is a message that exceeds max_payload, Refused also counts
+// it as dropped. Such messages are not traced.
 func (c *Conn) Refused(err error, p *protocol.Parser) {
 	link.LogRefused(c.log(), c.conn, err, p)
 	if errors.Is(err, protocol.ErrMaxPayload) && c.registered {
@@ -135,7 +137,7 @@ func (c *Conn) Refused(err error, p *protocol.Parser) {
 	}
 }
 
-// Closed takes the connection out of the account.
+// Closed is called when the connection has closed. It removes the connection from its account's list of leafnodes.
 func (c *Conn) Closed(reason protocol.CloseReason) {
 	c.stopTimer()
 	name := ""
@@ -146,8 +148,8 @@ func (c *Conn) Closed(reason protocol.CloseReason) {
 	c.manager.unregister(c)
 }
 
-// handleErr handles an -ERR from the other server, which closes the connection itself if it has to.
-// [L-27] [L-22]
+// handleErr logs an -ERR from the other server, and lengthens the pause before reconnecting if the error points to a
+// misconfiguration. It leaves the connection open: the other server closes it if the error is fatal. [L-27] [L-22]
 func (c *Conn) handleErr(text string) {
 	text = strings.Trim(text, "'")
 	c.log().Errorf("%s - Leafnode Error '%s'", c.conn, text)

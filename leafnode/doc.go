@@ -1,13 +1,11 @@
-// Package leafnode joins whole servers to an account of another one: a spoke dials a
-// hub, both introduce themselves, and from then on they exchange their interest and
-// forward messages. [leafnode.md]
+// Package leafnode connects a server to an account of another server. A spoke dials a hub, the two perform a
+// handshake, and from then on they exchange their interest and forward messages. [leafnode.md]
 //
-// It is a part of the server, and its names may change: programs embed package server.
+// The package is a part of the server, and its API may change. Programs that embed a server use package server.
 //
-// A [Manager] listens for spokes and dials the configured hubs. A [Conn] is the protocol's half of
-// one connection. Each has its own tally of the interest sent, because what it is sent depends on
-// who holds the interest.
+// A [Manager] listens for spokes and dials the configured hubs. A [Conn] implements the leafnode protocol on one
+// connection. Each Conn keeps its own tally of the interest that it has sent, because whether a subscription is
+// announced on a connection depends on where the subscription comes from.
 //
-// Lock order: an account's interest lock, then Manager.mu, then a connection's
-// outbound lock.
+// Lock order: an account's interest lock, then Manager.mu, then a connection's outbound lock.
 package leafnode

@@ -7,23 +7,26 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// JetStream's subjects stay within their domain, since both sides may have streams of the same
-// name. So do the subjects that the servers of a Raft group use. [leafnode.md 10]
+// The subjects that must not cross a leafnode connection between JetStream domains. streamSubjects stay within their
+// domain because both sides may have streams with the same name. groupSubjects are used between the servers of a Raft
+// group. [leafnode.md 10]
 var (
 	streamSubjects = []string{"$JS.API.>", "$KV.>", "$OBJ.>"}
 	groupSubjects  = []string{"$JSC.>", "$NRG.>"}
 )
 
-// meetsOtherMetaGroup reports whether both this server and its hub belong to JetStream clusters of midge. They
-// never form one meta group, so both would respond to each request. A midge stands by for a nats-server
-// instead.
+// meetsOtherMetaGroup reports whether this server and its hub each belong to a midge JetStream cluster. Two such
+// clusters never form a single meta group, so both would respond to every API request. The problem does not arise if
+// the hub is a nats-server, because midge then goes into standby.
 func (c *Conn) meetsOtherMetaGroup(hub *protocol.Info) bool {
 	has := c.manager.deps.HasMetaGroup
 	return hub.Intents && hub.JetStream && hub.Cluster != "" && has != nil && has()
 }
 
-// domainDenials returns what the connection carries in neither direction, and what is not
-// sent to the other server, by the domains of the two. If separate is set, they count as different. [L-23]
+// domainDenials returns the subjects that the connection must not carry because of the JetStream domains of the two
+// servers, where domain is that of the other server. The subjects in both are denied in both directions, and those in
+// sending are not sent to the other server. If separate is true, a connection of the system account is treated as if
+// the domains differed. [L-23]
 func (c *Conn) domainDenials(acc *core.Account, domain string, separate bool) (both, sending []string) {
 	own, system := c.manager.deps.Info(), c.manager.deps.System()
 	differ := own.Domain != domain || !own.JetStream && own.Domain == "" || system == nil

@@ -4,7 +4,8 @@ import (
 	"github.com/midge-nats/midge/internal/transport/link"
 )
 
-// newFailover returns the failover of a connection to a hub. [L-37]
+// newFailover returns a link.Failover that watches the connection c to a hub, and switches to another server of the
+// hub's cluster if the hub stops responding. [L-37]
 func (d *dialer) newFailover(c *Conn, serverID string) *link.Failover {
 	return &link.Failover{
 		Conn: c.conn, ServerID: serverID,
@@ -19,14 +20,16 @@ func (d *dialer) newFailover(c *Conn, serverID string) *link.Failover {
 	}
 }
 
-// greet implements link.Failover's Greet, with the remote's own timeouts. It presents no credentials.
+// greet implements link.Failover.Greet: it connects to the address a, using the timeouts of the remote r, and returns
+// the server ID in the INFO that it receives, or "" on failure. It sends no credentials.
 func (d *dialer) greet(r *Remote, a string) (serverID string) {
 	urls := *d.known.Load()
 	i := indexOfAddress(urls, a)
 	if i < 0 {
 		return ""
 	}
-	own := &dialer{manager: d.manager, remote: r, tlsName: d.tlsName} // d belongs to its goroutine
+	// Use a separate dialer, because only d's own goroutine may use d's state.
+	own := &dialer{manager: d.manager, remote: r, tlsName: d.tlsName}
 	nc, err := own.dial(urls[i])
 	if err != nil {
 		return ""

@@ -12,12 +12,12 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Identity authenticates the server to a hub with a key, with or without a JWT. It is called for
-// each connection; nil sends no key.
+// Identity returns the credentials with which this server authenticates to a hub: a public nkey or a user JWT, and a
+// signature of the hub's nonce. It is called for each connection. If the Identity is nil, no key is sent.
 type Identity func(nonce []byte) (jwt, nkey, sig string, err error)
 
-// sendConnect sends CONNECT. A hub that sends no INFO after that has all it needs.
-// [L-3] [L-4]
+// sendConnect sends CONNECT to a hub. If the hub's first INFO, info, says that the hub will not send another INFO in
+// response, sendConnect completes the handshake at once. [L-3] [L-4]
 func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 	m, r := c.manager, c.remote
 	own := m.deps.Info()
@@ -50,8 +50,9 @@ func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 	return nil
 }
 
-// setPeerLimits notes what the other server accepts. One that does not announce its max_payload is assumed to
-// have the same as this server. A nats-server 2.9 does not apply it to leafnodes. [leafnode.md 1]
+// setPeerLimits records the size limits of the other server. A server that does not announce its max_payload is
+// assumed to have the same limit as this server. A nats-server older than 2.10 does not apply max_payload to
+// leafnodes. [leafnode.md 1]
 func (c *Conn) setPeerLimits(version string, maxPayload int64, maxControlLine int) {
 	switch {
 	case version != "" && isOlder(version, "2.10.0"):
@@ -62,8 +63,8 @@ func (c *Conn) setPeerLimits(version string, maxPayload int64, maxControlLine in
 	c.conn.SetPeerLimits(maxPayload, maxControlLine)
 }
 
-// addCredentials puts the credentials into CONNECT: those of the address in addition to
-// a key. [L-5]
+// addCredentials adds credentials to a CONNECT: the key and signature from the remote's Identity, if it has one, and
+// also the user and password or token from the URL. [L-5]
 func (c *Conn) addCredentials(said *protocol.LinkConnect, info *protocol.Info, u *url.URL) error {
 	if id := c.remote.Identity; id != nil {
 		var err error
@@ -74,7 +75,8 @@ func (c *Conn) addCredentials(said *protocol.LinkConnect, info *protocol.Info, u
 	user := u.User
 	for _, known := range c.remote.URLs {
 		if user == nil {
-			user = known.User // for an address learned from the hub
+			// An address that was learned from the hub has no credentials, so use those of a configured URL.
+			user = known.User
 		}
 	}
 	if user == nil {
@@ -88,8 +90,8 @@ func (c *Conn) addCredentials(said *protocol.LinkConnect, info *protocol.Info, u
 	return nil
 }
 
-// handleInfo handles the hub's response to CONNECT, and later ones with other permissions. A spoke's INFO is
-// about compression. [L-15]
+// handleInfo handles an INFO from the other server. A hub sends an INFO in response to CONNECT, and again when its
+// addresses or the permissions change. A spoke sends an INFO only to negotiate compression. [L-15]
 func (c *Conn) handleInfo(arg []byte) error {
 	if c.remote == nil {
 		return c.negotiate(arg)
@@ -110,8 +112,8 @@ func (c *Conn) handleInfo(arg []byte) error {
 	return c.applyHubPermissions(info)
 }
 
-// applyHubPermissions applies the hub's permissions and the remote's own denials, and registers the
-// connection the first time.
+// applyHubPermissions applies the permissions in the hub's INFO, together with the subjects that the remote's
+// configuration denies. The first call also registers the connection.
 func (c *Conn) applyHubPermissions(info *protocol.Info) error {
 	var r access.Rules
 	if info.Import != nil {

@@ -12,13 +12,14 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// gatewayReplies is the interest of a server with gateways in responses for other clusters. The next server
-// forwards its own without it, but not those of leafnodes behind it. [leafnode.md 7.1] [gateway.md 8.3]
+// gatewayReplies is the interest in responses that are addressed to other clusters, which a server with gateways
+// announces to its leafnodes. A directly connected server forwards the responses of its own clients even without this
+// interest, but not the responses of leafnodes that are connected to it in turn. [leafnode.md 7.1] [gateway.md 8.3]
 var gatewayReplies = link.Interest{Subject: protocol.GatewayReplyPrefix + ">"}
 
-// SubscriptionChanged notifies the account's leafnodes that this interest concerns. It
-// is called under the account's interest lock: the order of the lines is that of the
-// changes. [L-6] [L-7]
+// SubscriptionChanged announces a change of a subscription to each leafnode of the account that needs to know of it.
+// It is called with the account's interest lock held, so the protocol lines are sent in the order of the changes.
+// [L-6] [L-7]
 func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
 	for _, c := range m.connsOf(s.Account()) {
 		if c.shouldAnnounce(s) {
@@ -27,9 +28,9 @@ func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
 	}
 }
 
-// GatewayInterestChanged notifies the account's spokes of the interest of other
-// clusters behind gateways: what a spoke publishes has to come here first. A hub is not
-// notified, because every server of a spoke's cluster would send the messages on. [L-7]
+// GatewayInterestChanged announces a change in the interest of a remote cluster to the account's spokes, because a
+// spoke's messages reach that cluster only through this server's gateways. The change is not announced to hubs,
+// because every server in the spoke's cluster would then forward the hub's messages to the remote cluster. [L-7]
 func (m *Manager) GatewayInterestChanged(account string, i link.Interest, by int32) {
 	acc := m.deps.Broker.LookupAccount(account)
 	if acc == nil {
@@ -60,9 +61,10 @@ func (m *Manager) countGatewayInterest(account string, i link.Interest, by int32
 	}
 }
 
-// shouldAnnounce reports whether a subscription is sent to the other server. Its own and its
-// cluster's are not, nor those of other leafnodes if it is isolated. A spoke sends its hub only its
-// own interest and that of its spokes. [leafnode.md 7.1] [L-10] [L-11]
+// shouldAnnounce reports whether a subscription is announced to the other server. A subscription that came from that
+// server or its cluster is not announced. If the connection is isolated, neither is a subscription from any other
+// leafnode. A spoke announces to its hub only its own interest and the interest of its own spokes. [leafnode.md 7.1]
+// [L-10] [L-11]
 func (c *Conn) shouldAnnounce(s *core.Subscription) bool {
 	if s.Private() && strings.HasPrefix(s.Subject(), loopPrefix) {
 		return false
@@ -80,7 +82,8 @@ func (c *Conn) shouldAnnounce(s *core.Subscription) bool {
 	return c.conn.Kind().HearsOf(o.Kind())
 }
 
-// countInterest counts an interest and sends the change if the other server needs it.
+// countInterest adjusts the count of an interest in c.sent, and sends LS+ or LS- if the change matters to the other
+// server.
 func (c *Conn) countInterest(i link.Interest, by int32) {
 	before, now := c.sent.Add(i, by)
 	if !i.Changed(before, now) {
@@ -91,8 +94,8 @@ func (c *Conn) countInterest(i link.Interest, by int32) {
 	}
 }
 
-// EachSentInterest calls f for the interest that was sent to the other server, with the number of a
-// queue group's members.
+// EachSentInterest calls f for each interest that was sent to the other server. For a queue group, n is the number of
+// members.
 func (c *Conn) EachSentInterest(f func(i link.Interest, n int32)) {
 	c.account.HoldInterest(func() {
 		for i, n := range c.sent {
@@ -103,8 +106,9 @@ func (c *Conn) EachSentInterest(f func(i link.Interest, n int32)) {
 	})
 }
 
-// mayNotSubscribe reports whether an interest is not sent: what a spoke may not
-// subscribe to, and replication, in which leafnodes take no part. [leafnode.md 7.2] [P-32]
+// mayNotSubscribe reports whether an interest must not be sent to the other server. That is the case for replication
+// subjects, because leafnodes take no part in replication. If this server is the spoke, it is also the case for
+// subjects that it may not subscribe to. [leafnode.md 7.2] [P-32]
 func (c *Conn) mayNotSubscribe(i link.Interest) bool {
 	if strings.HasPrefix(i.Subject, core.ReplicationPrefix) {
 		return true
@@ -112,15 +116,15 @@ func (c *Conn) mayNotSubscribe(i link.Interest) bool {
 	return c.Spoke() && !isServerSubject(i.Subject) && !maySubscribe(c.permissions.Load(), i.Subject, i.Queue)
 }
 
-// isIgnoredThere reports whether the spoke ignores an interest because it may not publish to the
-// subject.
+// isIgnoredThere reports whether the other server is a spoke that ignores an interest, because it is not allowed to
+// publish to the subject.
 func (c *Conn) isIgnoredThere(i link.Interest) bool {
 	p := c.permissions.Load()
 	return !c.Spoke() && p != nil && !isServerSubject(i.Subject) && !subject.HasWildcard(i.Subject) && !p.MayPublish([]byte(i.Subject))
 }
 
-// Accounts names the accounts at both ends, the hub's first; once if they are
-// called the same.
+// Accounts describes the accounts at both ends of the connection, the hub's account first. If both have the same
+// name, it returns just that name.
 func (c *Conn) Accounts() string {
 	hub, spoke := c.account.Name(), c.remoteAccount
 	if c.Spoke() {
@@ -132,8 +136,8 @@ func (c *Conn) Accounts() string {
 	return hub + " of the hub, " + spoke + " of the leafnode"
 }
 
-// appendInterest writes LS+ with the number of a group's members, or LS-; nothing for
-// what a spoke may not subscribe to. [leafnode.md 7.2]
+// appendInterest appends an LS+ line to dst if n is positive, and an LS- line otherwise. For a queue group, n is the
+// number of members. It appends nothing for an interest that must not be sent; see mayNotSubscribe. [leafnode.md 7.2]
 func (c *Conn) appendInterest(dst []byte, i link.Interest, n int32) []byte {
 	if c.mayNotSubscribe(i) {
 		return dst
@@ -148,15 +152,15 @@ func (c *Conn) appendInterest(dst []byte, i link.Interest, n int32) []byte {
 	return protocol.AppendLeafUnsub(dst, in)
 }
 
-// isServerSubject reports whether permissions do not matter for a subject: it is the
-// servers' own.
+// isServerSubject reports whether a subject is used internally by servers, for loop detection or gateway replies.
+// Permissions do not apply to such subjects.
 func isServerSubject(subj string) bool {
 	return strings.HasPrefix(subj, loopPrefix) || protocol.ForGateways(subj)
 }
 
-// maySubscribe reports whether rules let a leafnode be interested in a subject, for
-// a queue group if one is named. A wildcard need only overlap what is allowed:
-// messages are looked at one by one. [leafnode.md 8]
+// maySubscribe reports whether the permissions p allow a leafnode to have interest in a subject, as a member of the
+// given queue group unless queue is empty. A wildcard subject only has to overlap an allowed subject, because each
+// message is checked against the permissions as well. [leafnode.md 8]
 func maySubscribe(p *access.Permissions, subj, queue string) bool {
 	if p == nil {
 		return true
@@ -175,15 +179,17 @@ func maySubscribe(p *access.Permissions, subj, queue string) bool {
 	return len(r.SubscribeAllow) == 0
 }
 
-// ruleFor returns the subject of a rule, false if it is about other queue groups.
+// ruleFor returns the subject of a permission rule, and reports whether the rule applies to the given queue group. A
+// rule that names no queue group always applies.
 func ruleFor(rule, queue string) (subj string, ok bool) {
 	subj, group, named := strings.Cut(rule, " ")
 	return subj, !named || queue != "" && subject.Matches(queue, strings.TrimSpace(group))
 }
 
-// checkInterest checks the other server's interest against its permissions. A violation of the
-// rules listed in INFO closes the connection. Rules for queue groups are not in INFO, and patterns
-// need only overlap, so interest that violates those is ignored.
+// checkInterest checks an interest announced by the other server against that server's permissions. If the interest
+// violates the rules that were sent to the server in INFO, checkInterest returns an error that closes the connection.
+// In two cases forbidden interest is only ignored: if it violates a rule for a queue group, because INFO does not
+// carry those rules, and if it has a wildcard, because a wildcard only has to overlap the rules.
 func (c *Conn) checkInterest(subj, queue string) (ignored bool, err error) {
 	may := c.permissions.Load()
 	switch {
@@ -198,7 +204,7 @@ func (c *Conn) checkInterest(subj, queue string) (ignored bool, err error) {
 	return true, link.Refuse(protocol.ProtocolViolation, "Permissions Violation for Subscription to %q", subj)
 }
 
-// addInterest notes what the other server wants. [leafnode.md 7.3]
+// addInterest handles an LS+ line, with which the other server announces a subscription. [leafnode.md 7.3]
 func (c *Conn) addInterest(p *protocol.Parser) error {
 	if !c.registered {
 		return errUnbound
@@ -211,7 +217,8 @@ func (c *Conn) addInterest(p *protocol.Parser) error {
 		return err
 	}
 	if c.Spoke() && !isServerSubject(subj) && !subject.HasWildcard(subj) && !c.permissions.Load().MayPublish(p.Subject) {
-		return nil // it would not be sent
+		// This server may not publish the subject to the hub, so the interest is of no use.
+		return nil
 	}
 	c.noteAPIInterest(p.Subject)
 	if l := c.account.Limits().Subscriptions; l >= 0 && c.conn.SubscriptionCount() >= l {
@@ -224,8 +231,8 @@ func (c *Conn) addInterest(p *protocol.Parser) error {
 	return nil
 }
 
-// closeForLoop ends a connection by which this server's own interest has come back.
-// [L-8]
+// closeForLoop logs a leafnode loop and returns the error that closes the connection. A loop is detected when this
+// server's own loop detection subscription arrives back on a connection. [L-8]
 func (c *Conn) closeForLoop() error {
 	c.retryAfter = longPause
 	text := fmt.Sprintf("Loop detected for leafnode account=%q. Delaying attempt to reconnect for %v", c.account.Name(), longPause)
@@ -233,5 +240,5 @@ func (c *Conn) closeForLoop() error {
 	return link.Refuse(protocol.ProtocolViolation, "%s", text)
 }
 
-// errUnbound rejects interest before the handshake is complete.
+// errUnbound is the error for interest or messages that arrive before the handshake is complete.
 var errUnbound = &protocol.Error{Text: protocol.ErrAuthorization.Text, Close: true, Reason: protocol.ProtocolViolation}

@@ -15,55 +15,56 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Deps are what the manager needs from its server.
+// Deps holds the dependencies that the server provides to a Manager.
 type Deps struct {
 	Broker *core.Broker
-	// Info is the server's INFO without the leafnode fields.
+	// Info returns the server's INFO, without the fields that are specific to leafnodes.
 	Info func() *protocol.Info
-	// Authenticate finds what a spoke is granted. An error that is a *protocol.Error is
-	// sent to it. [leafnode.md 5]
+	// Authenticate checks a spoke's CONNECT and returns the spoke's grant. If the error is a *protocol.Error, it is
+	// sent to the spoke. [leafnode.md 5]
 	Authenticate func(c *core.Conn, said *protocol.LinkConnect) (*core.Grant, error)
 	// Trust checks another server's certificate against the current options. It may be nil.
 	Trust link.Trust
-	// Account brings the account of a remote into use. It may have to be fetched.
+	// Account returns the local account that a remote is bound to. It may block while the account's JWT is fetched.
 	Account func(name string) (*core.Account, error)
-	// WebURLs are where spokes reach the cluster by WebSocket; nil for nowhere.
+	// WebURLs returns the WebSocket addresses at which spokes can reach this cluster. It may be nil.
 	WebURLs func() []string
-	// OtherURLs are where spokes reach the other servers of the cluster; nil for
-	// none.
+	// OtherURLs returns the leafnode addresses of the other servers in this cluster. It may be nil.
 	OtherURLs func() []string
-	// Cluster is the cluster's name, or without one the server's, if the server
-	// dials hubs. [L-4]
+	// Cluster returns the name of this server's cluster. A server that has no cluster name but dials hubs uses its
+	// server name instead. [L-4]
 	Cluster func() string
-	// System is the system account, nil without one.
+	// System returns the system account, or nil if there is none.
 	System func() *core.Account
-	// HasMetaGroup reports whether this server has JetStream together with a cluster. It may be nil.
+	// HasMetaGroup reports whether this server runs clustered JetStream. It may be nil.
 	HasMetaGroup func() bool
-	// Gateways is set if this server has gateways: responses for other clusters must be sent here.
+	// Gateways is set if this server has gateways. Its leafnodes must then send it the responses that are addressed
+	// to other clusters.
 	Gateways bool
 }
 
-// Manager is the server's side of its leafnodes, hubs and spokes.
+// Manager manages all leafnode connections of a server, both to hubs and from spokes.
 type Manager struct {
 	*link.Acceptor
 	deps    Deps
 	current atomic.Pointer[Settings]
-	linked  atomic.Bool // there has been a leafnode
+	linked  atomic.Bool // set once any leafnode has registered
 
 	mu sync.Mutex // guards the fields below
-	// advertised is the list of addresses that spokes got last.
+	// advertised is the list of addresses that was most recently sent to the spokes.
 	advertised []string
-	peers      map[*core.Account][]*Conn // registered; the lists are replaced, not changed
+	peers      map[*core.Account][]*Conn // registered connections; the slices are copied on write
 	loops      map[*core.Account]string  // each account's loop detection subject [L-8]
 	dialers    []*dialer
 
-	// gatewayInterest is that of other clusters, by account. Each entry changes under its interest
-	// lock; gatewayMu is a leaf below that.
+	// gatewayInterest holds the interest of remote clusters, by account name. It is guarded by gatewayMu, and an
+	// account's entry is changed only with that account's interest lock held too. The interest lock is taken first,
+	// and no other lock is taken while gatewayMu is held.
 	gatewayMu       sync.Mutex
 	gatewayInterest map[string]link.Tally
 }
 
-// New makes a manager. It opens nothing.
+// New returns a Manager. It does not listen or dial until Listen and Start are called.
 func New(deps Deps, s *Settings) *Manager {
 	m := &Manager{
 		Acceptor: link.NewAcceptor(deps.Broker, s.Network, s.Host, s.Port), deps: deps,
@@ -76,7 +77,7 @@ func New(deps Deps, s *Settings) *Manager {
 // settings returns the current settings. A reload replaces them.
 func (m *Manager) settings() *Settings { return m.current.Load() }
 
-// Listen opens the leafnode port, if there is to be one.
+// Listen opens the leafnode port, if one is configured.
 func (m *Manager) Listen() error {
 	if !m.settings().Listen {
 		return nil
@@ -100,7 +101,7 @@ func (m *Manager) Start() {
 	}
 }
 
-// Peers lists the registered leafnodes, by connection id.
+// Peers returns the registered leafnode connections, sorted by connection id.
 func (m *Manager) Peers() []*Conn {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -122,15 +123,15 @@ func (m *Manager) connsOf(acc *core.Account) []*Conn {
 	return m.peers[acc]
 }
 
-// loopPrefix begins the subjects by which loops are found.
+// loopPrefix is the prefix of the subjects that are used to detect leafnode loops.
 const loopPrefix = protocol.LoopPrefix
 
-// loopTokenBytes is the length of the token after it.
+// loopTokenBytes is the length of the random token that follows loopPrefix.
 const loopTokenBytes = 22
 
-// loopSubject returns the subject that an account advertises to find out whether its
-// own interest comes back to it, subscribed to with the account's first
-// leafnode. [L-8]
+// loopSubject returns an account's loop detection subject. The account announces interest in this subject to its
+// leafnodes, and if that interest comes back, the leafnode connections form a loop. The subscription is created when
+// the account's first leafnode registers. [L-8]
 func (m *Manager) loopSubject(acc *core.Account) (string, error) {
 	m.mu.Lock()
 	s, there := m.loops[acc]
@@ -152,11 +153,10 @@ func (m *Manager) ownLoop(acc *core.Account, subject []byte) bool {
 	return m.loops[acc] == string(subject)
 }
 
-// URLs returns where spokes reach this server.
+// URLs returns the addresses at which spokes can reach this server.
 func (m *Manager) URLs() []string { return []string{m.info().IP} }
 
-// ClusterChanged sends the spokes the other servers to connect to, if they have
-// changed. [L-32]
+// ClusterChanged sends the spokes the addresses of this cluster's servers, if the addresses have changed. [L-32]
 func (m *Manager) ClusterChanged() {
 	info := m.info()
 	where := append(slices.Clone(info.LeafURLs), info.WSConnectURLs...)
@@ -175,8 +175,8 @@ func (m *Manager) ClusterChanged() {
 	}
 }
 
-// Renamed closes the connections that this server dialed, since the hubs know it by its old cluster
-// name.
+// Renamed is called when this server's cluster name has changed. It closes the connections that this server has
+// dialed, because the hubs still identify the server by the old name.
 func (m *Manager) Renamed() {
 	for _, c := range m.Peers() {
 		if c.remote != nil {

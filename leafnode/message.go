@@ -11,7 +11,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Subjects that permissions do not restrict: service responses and JetStream acknowledgements. [leafnode.md 8]
+// The prefixes of subjects that permissions do not restrict: service responses and JetStream acknowledgements.
+// [leafnode.md 8]
 var (
 	servicePrefix = []byte(protocol.ServiceReplyPrefix)
 	ackPrefix     = []byte(protocol.AckPrefix)
@@ -25,25 +26,30 @@ func (c *Conn) handleMessage(p *protocol.Parser) error {
 	return link.Receive(c.conn, c.account, p, c)
 }
 
-// StartTrace decides whether a message is traced here.
+// StartTrace decides whether this server traces a message received from the leafnode, and reports whether to go on
+// processing the message.
 func (c *Conn) StartTrace(m *core.Msg, _ *protocol.Parser) (process bool) {
 	return c.conn.StartTrace(m, core.TraceRules{MayTrace: c.mayTrace})
 }
 
-// Admit reports whether a message is published here; the error ends the connection.
+// Admit reports whether a message from the other server is published on this server. If it returns an error, the
+// connection is closed.
 func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) {
 	m.Origin = c.origin
 	system := c.account == c.manager.deps.System()
 	if !system && (len(m.Reply) > 0 || !c.Spoke()) {
-		// Links of the system account are trusted, and a hub knows its accounts: messages that it forwards
-		// without a reply keep their sender, as in nats-server. [L-30]
+		// Correct the account in the request info header, with two exceptions. Connections of the system account are
+		// trusted. So is a hub for messages without a reply subject, which keep their original sender, as in
+		// nats-server. [L-30]
 		c.requesters.correctAccount(m)
 	}
 	if c.mayReceive(m.Subject) || c.conn.MayAnswer(m.Subject) {
 		sent := m.Subject
 		why, lost := c.applyMappings(m)
 		if system && !lost && !c.admitSystem(m, sent) {
-			why, lost = drops.PublishDenied, true // the link stays: the other server does not know the mappings
+			// Drop the message but keep the connection open, because the other server does not know this server's
+			// mappings.
+			why, lost = drops.PublishDenied, true
 		}
 		if lost {
 			c.conn.Publisher().Drop(m, why, nil)
@@ -52,22 +58,24 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 	}
 	c.conn.Publisher().Drop(m, drops.PublishDenied, nil)
 	if c.Spoke() || c.conn.Grant().Permissions.MayRespond() {
-		return false, nil // the other server could not have known
+		// Keep the connection open, because the other server could not have known that the subject is denied.
+		return false, nil
 	}
 	c.log().Errorf("%s - Publish Violation on %q", c.conn, m.Subject)
 	c.retryAfter = longPause
 	return false, link.Refuse(protocol.ProtocolViolation, "Permissions Violation for Publish to %q", m.Subject) // [T-51]
 }
 
-// mayReceive reports whether the other server may send a subject, apart from replies to requests
-// that it was sent. The rules apply to the subject without a gateway's reply prefix.
+// mayReceive reports whether the permissions allow the other server to send messages on a subject. It does not
+// consider the permission to respond to requests. A gateway reply prefix is removed from the subject before the
+// check.
 func (c *Conn) mayReceive(subj []byte) bool {
 	subj = core.FinalSubject(subj)
 	return c.receivePermissions.Load().MayPublish(subj) || bytes.HasPrefix(subj, servicePrefix) || bytes.HasPrefix(subj, ackPrefix)
 }
 
-// applyMappings applies the account's mappings and reports whether they discard the message, and
-// why. A mapping voids the sender's choice of queue groups. [T-24]
+// applyMappings applies the account's subject mappings to m. It reports whether the mappings discard the message, and
+// the reason. A mapped message is no longer restricted to the queue groups that the sender selected. [T-24]
 func (c *Conn) applyMappings(m *core.Msg) (why drops.Reason, lost bool) {
 	maps := c.account.Mappings()
 	if maps == nil {
@@ -87,8 +95,8 @@ func (c *Conn) applyMappings(m *core.Msg) (why drops.Reason, lost bool) {
 	return why, false
 }
 
-// mayTrace reports whether the other server could itself publish to a destination, and
-// sends it an error if not. [T-14]
+// mayTrace reports whether the other server may use dest as a trace destination, which requires that it may publish
+// to dest. If not, mayTrace sends that server a permissions error. [T-14]
 func (c *Conn) mayTrace(dest string) bool {
 	if link.ReservedForTraces(dest, c.account, c.manager.deps.System()) || !c.mayReceive([]byte(dest)) {
 		c.conn.ReplyErr(protocol.PublishViolation(dest))

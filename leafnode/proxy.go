@@ -19,13 +19,13 @@ type Proxy struct {
 	Address  string // host:port
 	Username string // empty for a proxy without authentication
 	Password string
-	Timeout  time.Duration // for its response
+	Timeout  time.Duration // time limit for the proxy's response
 }
 
-// maxProxyResponse bounds the head of a proxy's response, in bytes.
+// maxProxyResponse is the maximum size, in bytes, of the status line and headers of a proxy's response.
 const maxProxyResponse = 32 << 10
 
-// dial reaches the port of a hub, by way of the remote's proxy if it has one.
+// dial opens a connection to the hub at u, through the remote's proxy if it has one.
 func (d *dialer) dial(u *url.URL) (net.Conn, error) {
 	network, limit, p := d.manager.settings().Network, or(d.remote.DialTimeout, defaultDial), d.remote.Proxy
 	to := address(u)
@@ -71,7 +71,8 @@ func (p *Proxy) connect(nc net.Conn, hub string) error {
 	return nc.SetDeadline(time.Time{})
 }
 
-// byteByByte reads nothing ahead: what follows a proxy's response comes from the hub.
+// byteByByte is a reader that keeps a bufio.Reader from reading ahead. The bytes that follow a proxy's response come
+// from the hub, and must stay unread.
 type byteByByte struct{ io.Reader }
 
 // Read reads at most one byte.

@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// register adds a connection to its account: it gets all current interest in one write, and every
-// change from then on. It replaces an older connection of the same server atomically, so of two
-// simultaneous ones exactly one stays. [L-20]
+// register adds a connection to its account's leafnodes. It sends the other server all current interest in one write,
+// and from then on every change is sent. An older connection from the same server is replaced atomically, so if two
+// connections register at the same time, exactly one of them stays open. [L-20]
 func (m *Manager) register(c *Conn) error {
 	if _, err := m.loopSubject(c.account); err != nil {
 		return err
@@ -75,8 +75,8 @@ func (m *Manager) unregister(c *Conn) {
 	m.peers[c.account] = list
 }
 
-// replaces reports whether an accepted connection is of the same server, for the same
-// accounts, as an older one.
+// replaces reports whether c supersedes the older connection o. It does if both were accepted from the same server
+// and are bound to the same accounts.
 func (c *Conn) replaces(o *Conn) bool {
 	return c.remote == nil && o.remote == nil && c.remoteAccount != "" && o.remoteAccount == c.remoteAccount && o.cluster == c.cluster && o.conn.Name() == c.conn.Name()
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Apply installs new settings: it dials added hubs and leaves removed ones. A hub whose
-// certificates alone have changed keeps its connection. [C-18]
+// Apply installs new settings: it dials the remotes that were added and disconnects from those that were removed. A
+// remote keeps its connection if only its certificates have changed. [C-18]
 func (m *Manager) Apply(next *Settings) {
 	m.mu.Lock()
 	old := m.settings()
@@ -44,7 +44,7 @@ func (c *Conn) Regrant(g *core.Grant) {
 	c.conn.Rebind(g)
 }
 
-// dialLocked keeps a hub connected from now on.
+// dialLocked starts a dialer that keeps the remote r connected.
 func (m *Manager) dialLocked(r *Remote) {
 	if m.Stopped() {
 		return
@@ -54,7 +54,7 @@ func (m *Manager) dialLocked(r *Remote) {
 	m.deps.Broker.Go("dial leafnode", d.run)
 }
 
-// stop leaves a hub.
+// stop closes the connection to the hub and stops the dialer from reconnecting.
 func (d *dialer) stop() {
 	d.latest.Store(nil)
 	if c := d.conn.Load(); c != nil {
@@ -62,8 +62,8 @@ func (d *dialer) stop() {
 	}
 }
 
-// reconnectSpokes closes the connections of spokes so that they reconnect: compression is
-// negotiated in the handshake.
+// reconnectSpokes closes the connections from spokes, so that the spokes reconnect. New compression settings require
+// this, because compression is negotiated in the handshake.
 func (m *Manager) reconnectSpokes() {
 	for _, c := range m.Peers() {
 		if c.remote == nil {
@@ -72,8 +72,8 @@ func (m *Manager) reconnectSpokes() {
 	}
 }
 
-// RemoteConfig reports whether this server dialed the connection, and returns the current Config
-// of its remote, nil if a reload has removed it.
+// RemoteConfig reports whether this server dialed the connection. If so, it also returns the current Remote.Config of
+// the connection's remote, or nil if a reload has removed that remote.
 func (c *Conn) RemoteConfig() (config any, dialed bool) {
 	if c.remote == nil {
 		return nil, false

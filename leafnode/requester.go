@@ -7,15 +7,15 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// requesters corrects the account in the request info that the other server sends. It
-// belongs to the read loop.
+// requesters corrects the account in the request info header of messages from the other server. Only the read loop
+// may use it.
 type requesters struct {
-	claimed   []byte // the last value that was corrected: it tends to repeat
+	claimed   []byte // the last header value received, cached because it tends to repeat
 	corrected string
 }
 
-// correctAccount replaces the account in a message's request info by the message's own, since a
-// leafnode's operator could claim any. The other fields are kept. [L-30]
+// correctAccount replaces the account in a message's request info header with the account that the message arrived
+// in, because whoever runs a leafnode could claim any account. The other fields of the header are kept. [L-30]
 func (r *requesters) correctAccount(m *core.Msg) {
 	if m.HdrLen == 0 || !protocol.HasIdentity(m.Header(), protocol.RequestInfoHeader) {
 		return
@@ -27,19 +27,22 @@ func (r *requesters) correctAccount(m *core.Msg) {
 	m.SetRequestInfo(r.corrected)
 }
 
-// withAccount returns a value of the header with another account. A value that cannot
-// be read is dropped.
+// withAccount returns the request info header value claimed with its account replaced by acc. If claimed cannot be
+// parsed, its contents are discarded.
 func withAccount(claimed []byte, acc *core.Account) string {
 	var info protocol.RequestInfo
 	if json.Unmarshal(claimed, &info) != nil {
 		info = protocol.RequestInfo{}
 	}
 	info.Account = acc.Name()
-	if acc.IsSystem() { // where the API acts on the account of the last import, if one is named
+	// In the system account, the JetStream API acts on the account in the Service field if that is set, so clear that
+	// field too.
+	if acc.IsSystem() {
 		info.Service = ""
 	}
 	text, err := json.Marshal(&info)
-	if err != nil { // a time that has no JSON form
+	// Marshal fails for a time that JSON cannot represent. Discard the claimed fields in that case.
+	if err != nil {
 		return withAccount(nil, acc)
 	}
 	return string(text)

@@ -9,24 +9,24 @@ import (
 	"github.com/midge-nats/midge/internal/transport/link"
 )
 
-// Settings are what the configuration says about leafnodes. Immutable.
+// Settings holds the leafnode configuration. It is immutable.
 type Settings struct {
 	Network        netx.Network
 	Listen         bool
 	Host           string
-	Port           int // 0 for a free one
+	Port           int // 0 selects a free port
 	Advertise      string
 	NoAdvertise    bool
 	AuthTimeout    time.Duration
 	TLS            *tls.Config
 	TLSTimeout     time.Duration
 	HandshakeFirst bool          // TLS begins before INFO
-	TLSFallback    time.Duration // how long to wait for TLS before INFO is sent in clear; 0 means for ever
+	TLSFallback    time.Duration // wait for a TLS handshake before sending INFO in clear text; 0 disables this fallback
 	MinVersion     string
 	Compression    link.Compression
-	Isolate        bool // spokes get no interest of each other
+	Isolate        bool // do not send spokes the interest of other leafnodes
 	Reconnect      time.Duration
-	Reports        link.Reports // of failed attempts
+	Reports        link.Reports // how often failed connection attempts are logged
 	PingInterval   time.Duration
 	PingMax        int
 	MaxControlLine int
@@ -34,16 +34,17 @@ type Settings struct {
 	MaxPending     int64
 	WriteDeadline  time.Duration
 	Remotes        []*Remote
-	// DefaultDomains are the accounts that use the streams of another domain
-	// as their own. For those with an empty domain, the JetStream API crosses connections as it is.
+	// DefaultDomains maps an account name to the JetStream domain that the account uses by default. If the domain is
+	// empty, the account's JetStream API messages cross leafnode connections unchanged.
 	DefaultDomains map[string]string
 }
 
-// Remote is one hub to dial. Immutable.
+// Remote is the configuration of one leafnode connection that this server dials. It is immutable.
 type Remote struct {
-	// Same reports whether next configures the same connection: a reload keeps it then.
+	// Same reports whether next configures the same connection as this Remote. If it does, a reload keeps the
+	// connection open.
 	Same             func(next *Remote) bool
-	Config           any // where the rest comes from, for Same alone
+	Config           any // the options this Remote was built from; opaque to this package
 	Account          string
 	URLs             []*url.URL
 	Identity         Identity // authenticates this server to the hub
@@ -56,16 +57,16 @@ type Remote struct {
 	DenyExports      []string
 	NoRandomize      bool
 	IgnoreDiscovered bool
-	Isolate          bool // the remote gets no interest of other leafnodes
+	Isolate          bool // do not send the remote the interest of other leafnodes
 	RequestIsolation bool // ask the remote not to send the interest of other leafnodes
 	DialTimeout      time.Duration
 	FirstInfoTimeout time.Duration
-	WSCompression    bool // of WebSocket messages
+	WSCompression    bool // compress WebSocket messages
 	WSNoMasking      bool
-	Proxy            *Proxy // between this server and the hub; nil for none
+	Proxy            *Proxy // HTTP proxy for reaching the hub; nil for a direct connection
 }
 
-// The defaults of leafnode.md 2 and 6.
+// The default timeouts and delays, as specified in leafnode.md 2 and 6.
 const (
 	defaultAuthTimeout = 2 * time.Second
 	defaultTLSTimeout  = 2 * time.Second

@@ -17,31 +17,32 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The pauses after errors that need an operator. [L-22]
+// The pauses before reconnecting after an error that an administrator has to fix [L-22], and the default leafnode
+// port.
 const (
 	longPause    = 30 * time.Second
 	versionPause = 5 * time.Second
 	defaultPort  = 7422
 )
 
-// dialer keeps one hub connected.
+// dialer maintains the connection to one hub, and reconnects when it is lost.
 type dialer struct {
 	manager *Manager
-	latest  atomic.Pointer[Remote] // for the next attempt; nil once a reload has removed it
-	conn    atomic.Pointer[Conn]   // the last that it made
+	latest  atomic.Pointer[Remote] // settings for the next attempt; nil once a reload removes the remote
+	conn    atomic.Pointer[Conn]   // the most recent connection
 
 	known     atomic.Pointer[[]*url.URL] // a copy of urls, for the failover
 	preferred atomic.Pointer[string]     // the address that the failover has chosen for the next attempt
 
 	// Owned by run.
 	remote  *Remote
-	urls    []*url.URL // the next one first
+	urls    []*url.URL // the addresses to try, in order
 	current *url.URL
 	names   netx.Dialer
-	tlsName string // the first host that is a name
+	tlsName string // the first configured host that is not an IP address
 	pause   time.Duration
-	// retryAfter is the pause that the end of the last connection asks for; 0 for the
-	// usual one.
+	// retryAfter is the pause before the next attempt if the last connection ended with an error that calls for a
+	// longer pause. It is 0 otherwise.
 	retryAfter time.Duration
 }
 
@@ -76,7 +77,8 @@ func (d *dialer) Connect() error {
 		return err
 	}
 	if d.retryAfter = c.retryAfter; d.retryAfter > 0 {
-		return link.ErrNotCounted // it ended with an error that needs an operator
+		// The connection ended with an error that an administrator has to fix.
+		return link.ErrNotCounted
 	}
 	return nil
 }
@@ -86,7 +88,7 @@ func (d *dialer) ReportFailure(failures int, err error) {
 	d.manager.deps.Broker.Log().Errorf("Error trying to connect as leafnode to remote server %q (attempt %d): %v", d.current.Host, failures, err)
 }
 
-// NextAttempt returns when to dial again.
+// NextAttempt returns the pause before the next attempt to dial the hub.
 func (d *dialer) NextAttempt(failures int) (pause time.Duration, again bool) {
 	switch {
 	case d.retryAfter > 0:
@@ -99,7 +101,7 @@ func (d *dialer) NextAttempt(failures int) (pause time.Duration, again bool) {
 	return d.pause, true
 }
 
-// next picks the address for an attempt. [L-21]
+// next returns the address to dial in the next attempt. [L-21]
 func (d *dialer) next() *url.URL {
 	if d.current != nil && len(d.urls) > 1 && d.current == d.urls[0] {
 		d.urls = append(d.urls[1:], d.current)
@@ -112,7 +114,8 @@ func (d *dialer) next() *url.URL {
 	return d.current
 }
 
-// addDiscovered puts the addresses in a hub's INFO before the configured ones.
+// addDiscovered adds the addresses in a hub's INFO to the list of addresses to try, ahead of the configured
+// addresses.
 func (d *dialer) addDiscovered(info *protocol.Info) {
 	if d.remote.IgnoreDiscovered {
 		return
@@ -150,8 +153,8 @@ func address(u *url.URL) string {
 	return netx.Join(host, port)
 }
 
-// connect makes one connection and serves it to its end. An error means that there was
-// none.
+// connect makes one connection and serves it until it ends. It returns an error if no connection could be
+// established.
 func (d *dialer) connect() (*Conn, error) {
 	if d.remote = d.latest.Load(); d.remote == nil {
 		return nil, link.ErrUnwanted
@@ -203,8 +206,8 @@ func (d *dialer) connect() (*Conn, error) {
 	return c, nil
 }
 
-// negotiateWithHub agrees on compression and starts it. If it does, the hub sends its INFO again,
-// compressed. [leafnode.md 3]
+// negotiateWithHub negotiates compression with the hub and returns the INFO and the connection to use from then on.
+// If compression is enabled, the hub sends its INFO again, compressed. [leafnode.md 3]
 func (c *Conn) negotiateWithHub(info *protocol.Info, nc net.Conn) (*protocol.Info, net.Conn, error) {
 	s, r := c.remote.Compression, c.remote
 	if netx.WebSocket(nc) {
@@ -228,10 +231,11 @@ func (c *Conn) negotiateWithHub(info *protocol.Info, nc net.Conn) (*protocol.Inf
 // errHandshake marks the errors of the TLS handshake.
 var errHandshake = errors.New("tls handshake")
 
-// errDistrusted is the error for a hub that a reload made untrusted during the handshake.
+// errDistrusted is returned if a reload during the handshake has made the hub's certificate untrusted.
 var errDistrusted = errors.New("the hub's certificate is no longer trusted")
 
-// awaitInfo waits for the hub's INFO and starts TLS.
+// awaitInfo reads the hub's first INFO. It also performs the TLS handshake and the WebSocket upgrade if they are
+// needed, and returns the resulting connection.
 func (d *dialer) awaitInfo(nc net.Conn, u *url.URL) (*protocol.Info, net.Conn, error) {
 	r := d.remote
 	var err error
@@ -261,7 +265,7 @@ func (d *dialer) awaitInfo(nc net.Conn, u *url.URL) (*protocol.Info, net.Conn, e
 	return info, nc, nil
 }
 
-// secure upgrades the socket.
+// secure performs the client side of the TLS handshake on nc.
 func (d *dialer) secure(nc net.Conn, u *url.URL) (net.Conn, error) {
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
 	if d.remote.TLS != nil {
@@ -283,7 +287,7 @@ func (d *dialer) secure(nc net.Conn, u *url.URL) (net.Conn, error) {
 // overWeb reports whether a hub is reached by WebSocket.
 func overWeb(u *url.URL) bool { return u.Scheme == "ws" || u.Scheme == "wss" }
 
-// upgrade makes a WebSocket connection of the socket. [L-29]
+// upgrade performs the client side of the WebSocket handshake on nc. [L-29]
 func (d *dialer) upgrade(nc net.Conn, u *url.URL) (net.Conn, error) {
 	return websocket.Dial(nc, u, websocket.Wish{
 		Compression: d.remote.WSCompression, NoMasking: d.remote.WSNoMasking,

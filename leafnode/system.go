@@ -8,37 +8,41 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// This file decides what a link of the system account may do with the JetStream API, which carries
-// the requests and responses of all accounts. [P-32]
+// This file decides what a leafnode connection of the system account may do with the JetStream API. In the system
+// account, the API subjects carry the requests and responses of all accounts. [P-32]
 
 var (
 	apiPrefix = []byte(protocol.StreamPrefix + "API.")
-	// createRequest stands for the API in permission checks: a server that does not get this request
-	// cannot serve the streams of another.
+	// createRequest is a sample subject that represents the whole JetStream API in permission checks. A server that
+	// cannot receive this request cannot host streams for another server.
 	createRequest = []byte(protocol.StreamPrefix + "API.STREAM.CREATE.S")
 )
 
-// setAPIRules records the subjects that the configuration denies the other server to send, and
-// whether that server has JetStream or a domain. Call it after setPermissions.
+// setAPIRules records the subjects that the configuration forbids the other server to send, and whether that server
+// has JetStream or a JetStream domain. It must be called after setPermissions.
 func (c *Conn) setAPIRules(denied []string, peerExtends bool) error {
 	mapped, err := access.NewPermissions(access.Rules{PublishDeny: denied})
 	if err != nil {
 		return protocol.ErrBadArguments
 	}
 	c.mappedPermissions, c.peerExtends = mapped, c.peerExtends || peerExtends
-	if !c.mayReceive(createRequest) { // a hub may change its permissions
+	// A hub can change the permissions of an open connection. Stop relaying API responses if API requests are no
+	// longer allowed.
+	if !c.mayReceive(createRequest) {
 		c.conn.SetRelaysAPI(false)
 	}
 	return nil
 }
 
-// admitSystem reports whether a message of the system account is published. sent is its subject
-// before mappings.
+// admitSystem reports whether a message that arrived on a connection of the system account is published. The
+// parameter sent is the message's subject before mappings were applied.
 //
-// Servers relay other accounts' requests under $JS.API only. A request that arrives under a domain's
-// prefix or any other name was not recognized by the server that sent it, so it speaks for the system
-// account. A leafnode names its domain itself and may deny the API on its side, so it gets other
-// accounts' responses only once it has relayed a request.
+// Servers relay the requests of other accounts only on subjects under $JS.API. If a request arrives under a domain's
+// prefix or on any other subject, the server that sent it did not recognize it as an API request, so it is attributed
+// to the system account.
+//
+// A leafnode declares its own domain, and may deny the API on its side. Therefore it is sent the API responses for
+// other accounts only after it has relayed a request.
 func (c *Conn) admitSystem(m *core.Msg, sent []byte) bool {
 	switch {
 	case !m.Account.IsSystemAPI(m.Subject):
@@ -55,12 +59,12 @@ func (c *Conn) admitSystem(m *core.Msg, sent []byte) bool {
 	return true
 }
 
-// noteAPIInterest records that the other server subscribes to the API. A nats-server's CONNECT does
-// not say whether it has JetStream.
+// noteAPIInterest sets peerExtends if subject, which the other server has subscribed to, belongs to the JetStream
+// API. This is needed because the CONNECT of a nats-server does not say whether it has JetStream.
 func (c *Conn) noteAPIInterest(subject []byte) {
 	c.peerExtends = c.peerExtends || bytes.HasPrefix(subject, apiPrefix)
 }
 
-// sendsAPIRequests reports whether this server's API requests can reach the other server. One with
-// neither JetStream nor a domain refuses them. [L-23]
+// sendsAPIRequests reports whether this server's JetStream API requests can reach the other server. A server that has
+// neither JetStream nor a domain refuses such requests. [L-23]
 func (c *Conn) sendsAPIRequests() bool { return c.peerExtends && c.conn.MaySend(createRequest) }

@@ -7,28 +7,26 @@ import (
 	"math/bits"
 )
 
-// maxDigits bounds sizes and counts: nine digits fit every int. [P-3]
+// maxDigits is the maximum number of digits in a size or count. Nine digits fit in an int on every platform. [P-3]
 const maxDigits = 9
 
-// isBlank reports whether c separates the word from its arguments.
+// isBlank reports whether c is a space or a tab, which separate a verb from its arguments.
 func isBlank(c byte) bool { return c == ' ' || c == '\t' }
 
-// isSeparator reports whether c ends an argument. A CR inside a control line is
-// no part of any argument, so no subject or sid can break the lines that it is
-// written to. [client.md 1]
+// isSeparator reports whether c ends an argument. A CR in the middle of a control line counts as a separator too, so
+// a subject or sid never contains a CR that could corrupt the lines it is later written to. [client.md 1]
 func isSeparator(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\n' }
 
-// lowBytes looks at eight bytes at once. It returns 0 if none is below 0x21, as
-// separators are. Otherwise its lowest set bit is in the first such byte:
-// subtracting 0x21 from each borrows into the top bit exactly there, and bytes
-// that had the top bit set are masked out.
+// lowBytes tests the eight bytes of w at once for values below 0x21, a range that includes all separators. It returns
+// 0 if there is no such byte. Otherwise the lowest set bit of the result is in the first such byte. This works
+// because subtracting 0x21 from such a byte sets its top bit; bytes whose top bit was already set are masked out.
 func lowBytes(w uint64) uint64 {
 	const ones, tops = 0x0101010101010101, 0x8080808080808080
 	return (w - 0x21*ones) &^ w & tops
 }
 
-// tokenEnd returns the index of the first separator in b at or after i, or len(b). Other control characters
-// also stop the scan and are stepped over: they may be part of a subject.
+// tokenEnd returns the index of the first separator in b at or after i, or len(b) if there is none. The fast scan
+// also stops at other control characters, but then skips them, because a subject may contain them.
 func tokenEnd(b []byte, i int) int {
 	for {
 		for i+8 <= len(b) {
@@ -55,8 +53,7 @@ func tokenEnd(b []byte, i int) int {
 	}
 }
 
-// nextToken returns the first argument in b and what follows it; nil if
-// there is none.
+// nextToken returns the first argument in b and the bytes that follow it. Both results are nil if b has no argument.
 func nextToken(b []byte) (token, rest []byte) {
 	i := 0
 	for i < len(b) && isSeparator(b[i]) {
@@ -85,8 +82,8 @@ func lastToken(b []byte) (token, before []byte) {
 	return b[i:e:e], b[:i]
 }
 
-// splitArgs fills into with the arguments in b and returns their number; more
-// than fit count as len(into)+1.
+// splitArgs splits b into arguments, stores them in the slice into, and returns their number. If there are more
+// arguments than the slice can hold, it returns len(into)+1.
 func splitArgs(b []byte, into [][]byte) int {
 	for n := 0; ; n++ {
 		var token []byte
@@ -100,7 +97,7 @@ func splitArgs(b []byte, into [][]byte) int {
 	}
 }
 
-// number parses one to nine decimal digits; -1 for anything else. [P-3]
+// number parses one to nine decimal digits. It returns -1 for any other input. [P-3]
 func number(text []byte) int {
 	if len(text) == 0 || len(text) > maxDigits {
 		return -1
@@ -116,7 +113,7 @@ func number(text []byte) int {
 	return n
 }
 
-// trimBlanks cuts separators from both ends.
+// trimBlanks removes leading and trailing separators from b.
 func trimBlanks(b []byte) []byte {
 	for len(b) > 0 && isSeparator(b[0]) {
 		b = b[1:]
@@ -127,7 +124,7 @@ func trimBlanks(b []byte) []byte {
 	return b
 }
 
-// trimQuotes cuts one pair of single quotes.
+// trimQuotes removes one pair of enclosing single quotes from b, if present.
 func trimQuotes(b []byte) []byte {
 	if len(b) >= 2 && b[0] == '\'' && b[len(b)-1] == '\'' {
 		return b[1 : len(b)-1]

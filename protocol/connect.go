@@ -13,7 +13,7 @@ type Connect struct {
 	Lang         string `json:"lang,omitempty"`
 	Version      string `json:"version,omitempty"`
 
-	// Credentials. An empty one counts as absent. [client.md 10]
+	// The client's credentials. An empty value counts as absent. [client.md 10]
 	User     string `json:"user,omitempty"`
 	Pass     string `json:"pass,omitempty"`
 	Token    string `json:"auth_token,omitempty"`
@@ -22,7 +22,7 @@ type Connect struct {
 	JWT      string `json:"jwt,omitempty"`
 	ProxySig string `json:"proxy_sig,omitempty"`
 
-	// Account and NewAccount are relics; see NamesAccount.
+	// Account and NewAccount are obsolete. They are parsed only so that the server can reject them; see NamesAccount.
 	Account    string `json:"account,omitempty"`
 	NewAccount bool   `json:"new_account,omitempty"`
 }
@@ -33,14 +33,16 @@ func DefaultConnect() Connect {
 	return Connect{Verbose: true, Pedantic: true, Echo: true}
 }
 
-// NamesAccount reports whether the client tries to choose its account, which is refused with ErrAuthorization.
-// Null, an empty name and false do not count. [P-7]
+// NamesAccount reports whether the client tries to choose its own account, which the server rejects with
+// ErrAuthorization. JSON null, an empty account name and "new_account": false do not count as such an attempt. [P-7]
 func (c *Connect) NamesAccount() bool { return c.Account != "" || c.NewAccount }
 
-// ParseConnect reads the argument of a client's CONNECT on top of an earlier one, nil for none: omitted keys
-// keep their values. Keys match in any case, the last one wins, unknown ones are ignored. Invalid JSON, a
-// value of the wrong type and an empty argument are ErrBadArguments. The values of Protocol, NoResponders and
-// the account keys are left for the caller to check. [P-28]
+// ParseConnect parses the argument of a client's CONNECT. Keys that it omits keep their values from earlier, the
+// client's previous CONNECT, or get their defaults if earlier is nil.
+//
+// Keys are case-insensitive, the last of duplicate keys wins, and unknown keys are ignored. Invalid JSON, a value of
+// the wrong type and an empty argument all yield ErrBadArguments. The caller must validate Protocol, NoResponders and
+// the account keys. [P-28]
 func ParseConnect(arg []byte, earlier *Connect) (*Connect, error) {
 	c := DefaultConnect()
 	if earlier != nil {
@@ -62,15 +64,16 @@ type LinkConnect struct {
 	Dynamic  bool   `json:"cluster_dynamic,omitempty"`
 	Domain   string `json:"domain,omitempty"`
 
-	// Routes: what the dialer can do with leafnode origins.
+	// For routes: which forms of leafnode origin information the dialing server supports.
 	LeafOrigin      bool `json:"lnoc,omitempty"`
 	LeafOriginUnsub bool `json:"lnocu,omitempty"`
 	LeafNoOrigin    bool `json:"ln,omitempty"`
 
-	// Gateway is the dialer's gateway name; on other ports a reason to refuse.
+	// Gateway is the gateway name of the dialing server. Ports other than the gateway port refuse a CONNECT that sets
+	// it.
 	Gateway string `json:"gateway,omitempty"`
 
-	// Leafnodes.
+	// The following fields are sent by leafnodes.
 	IsHub         bool     `json:"is_hub,omitempty"`
 	JetStream     bool     `json:"jetstream,omitempty"`
 	DenyPub       []string `json:"deny_pub,omitempty"`
@@ -78,16 +81,17 @@ type LinkConnect struct {
 	Compression   string   `json:"compress_mode,omitempty"`
 	RemoteAccount string   `json:"remote_account,omitempty"` // the dialer's own account
 
-	// The limits of a leafnode of midge, in bytes; see Info.
+	// MaxPayload and MaxControlLine are the limits of a midge leafnode, in bytes; see the fields of the same names in
+	// Info.
 	MaxPayload     int64 `json:"max_payload,omitempty"`
 	MaxControlLine int   `json:"max_control_line,omitempty"`
-	// Intents is Info.Intents of a leafnode.
+	// Intents has the same meaning as Info.Intents. Leafnodes send it here, in their CONNECT.
 	Intents bool `json:"midge_intents,omitempty"`
 }
 
-// ParseLinkConnect reads the argument of CONNECT on a link. It differs from ParseConnect in the keys it knows
-// and in the defaults: a link is never verbose or pedantic unless it says so, which leafnodes never do. The
-// errors are the same.
+// ParseLinkConnect parses the argument of CONNECT on a link. It returns the same errors as ParseConnect, but accepts
+// the additional keys of LinkConnect and has other defaults: verbose and pedantic are off unless the peer sets them,
+// which leafnodes never do.
 func ParseLinkConnect(arg []byte) (*LinkConnect, error) {
 	c := LinkConnect{Connect: Connect{Echo: true}}
 	if err := unmarshal(arg, &c); err != nil {

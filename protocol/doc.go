@@ -1,21 +1,21 @@
-// Package protocol is the text protocol that clients, routes, gateways and
-// leafnodes speak: reading operations, writing control lines, header blocks,
-// INFO and CONNECT, and the errors with their exact wire texts.
+// Package protocol implements the text protocol that clients, routes, gateways and leafnodes speak: parsing
+// operations, writing control lines, header blocks, INFO and CONNECT, and the errors with their exact wire texts. A
+// link is a connection between servers: a route, a gateway or a leafnode connection.
 //
-// It is grammar only. It knows no connection, account or subscription, does no
-// I/O, starts no goroutine and never logs; it judges what can be judged from the
-// bytes and the fields of Parser alone. Subjects are not validated here.
+// The package covers only the grammar. It has no notion of connections, accounts or subscriptions, does no I/O,
+// starts no goroutine and never logs. It checks only what can be decided from the input bytes and the fields of
+// Parser. Subjects are not validated here.
 //
 // # Reading
 //
-// Parser.Next is a function of the unread bytes of a connection. It keeps
-// nothing between calls, so the read loop owns the only copy of partial input:
+// Parser.Next parses the unread bytes of a connection. It buffers nothing between calls, so the read loop owns the
+// only copy of partial input:
 //
 //	buffer:  | PUB a 5 CRLF hello CRLF | PUB b 1000 CRLF the first by | free
 //	           consumed: n bytes         OpNone: n more bytes needed
 //
-// The operations, with [optional] and <named> parts; words in any case,
-// arguments separated by runs of blanks, lines ended by CRLF or LF [client.md 1.3]:
+// The operations are listed below, with [optional] and <named> parts. Verbs are case-insensitive, arguments are
+// separated by one or more spaces or tabs, and lines end in CRLF or LF [client.md 1.3]:
 //
 //	CONNECT <json>                             client, links
 //	INFO <json>                                client, links
@@ -25,8 +25,8 @@
 //	UNSUB <sid> [max]                          client
 //	PING, PONG, +OK, -ERR <text>               client, links
 //
-// On links, where ... stands for <subject> [reply], or <subject> | <queue>...,
-// or <subject> + <reply> <queue>... [route.md 11, leafnode.md 1]:
+// Links also have the following operations, where ... stands for <subject> [reply], or <subject> | <queue>..., or
+// <subject> + <reply> <queue>... [route.md 11, leafnode.md 1]:
 //
 //	RMSG <account> ... <#bytes>                route, gateway: OpMsg
 //	HMSG <account> ... <#hdr> <#total>         route, gateway: OpHMsg
@@ -44,8 +44,7 @@
 //
 // # Ownership
 //
-// Parser belongs to one read loop. Its results point into the buffer that was
-// given to Next and are valid until the next call: whoever keeps them copies
-// them. The Append functions write to the end of dst and keep nothing. Nothing
-// on the way of a message allocates.
+// A Parser belongs to one read loop. Its results point into the buffer that was passed to Next and are valid until
+// the next call, so a caller that needs them longer must copy them. The Append functions append to dst and retain
+// none of their arguments. Parsing and writing a message does not allocate.
 package protocol

@@ -4,7 +4,7 @@ package protocol
 // arguments are package variables, so returning one allocates nothing and callers may compare by identity.
 // [client.md 13, P-30]
 type Error struct {
-	// Text is sent as -ERR '<Text>'. Empty: nothing is sent.
+	// Text is sent as -ERR '<Text>'. If it is empty, nothing is sent.
 	Text string
 	// Close is set if the connection is closed after the text is sent.
 	Close bool
@@ -12,7 +12,7 @@ type Error struct {
 	Reason CloseReason
 }
 
-// Error returns the wire text, or the close reason of a silent close.
+// Error returns the text that is sent to the peer, or the close reason if the error has no text.
 func (e *Error) Error() string {
 	if e.Text != "" {
 		return e.Text
@@ -20,29 +20,33 @@ func (e *Error) Error() string {
 	return e.Reason.String()
 }
 
-// Errors of the parser.
+// The errors that the parser returns.
 var (
-	// ErrUnknownOp is the error for every byte that cannot continue an operation, and to a payload that is not
+	// ErrUnknownOp is returned for any byte that cannot continue a valid operation, and for a payload that is not
 	// followed by CRLF.
 	ErrUnknownOp = &Error{Text: "Unknown Protocol Operation", Close: true, Reason: ProtocolViolation}
-	// ErrMaxControlLine is also given while the line is incomplete. [P-2]
+	// ErrMaxControlLine is returned as soon as a control line exceeds the limit, even if the line is not complete
+	// yet. [P-2]
 	ErrMaxControlLine = &Error{Text: "maximum control line exceeded", Close: true, Reason: MaxControlLineExceeded}
-	// ErrMaxPayload is given on the control line, before the body. [P-9]
+	// ErrMaxPayload is returned as soon as the control line announces a size above the limit, without waiting for the
+	// payload. [P-9]
 	ErrMaxPayload = &Error{Text: "Maximum Payload Violation", Close: true, Reason: MaxPayloadExceeded}
-	// ErrBadArguments closes without -ERR: wrong argument count, bad number,
-	// bad CONNECT. [P-8]
+	// ErrBadArguments is returned for a wrong number of arguments, an invalid number or an invalid CONNECT. The
+	// connection is closed without sending -ERR. [P-8]
 	ErrBadArguments = &Error{Close: true, Reason: ProtocolViolation}
-	// ErrHeadersNotNegotiated closes without -ERR. [client.md 4.2]
+	// ErrHeadersNotNegotiated is returned for HPUB from a client that has not enabled headers. The connection is
+	// closed without sending -ERR. [client.md 4.2]
 	ErrHeadersNotNegotiated = &Error{Close: true, Reason: ProtocolViolation}
-	// ErrClientError closes without -ERR: the client sent -ERR itself.
+	// ErrClientError is returned when a client sends -ERR. The connection is closed without a response.
 	ErrClientError = &Error{Close: true, Reason: ParseError}
 )
 
 // Errors of CONNECT, authentication and limits.
 var (
-	// ErrAuthorization is the error for every failed authentication; it never says why. [client.md 10]
+	// ErrAuthorization is the error for every failed authentication. It never reveals the cause to the peer.
+	// [client.md 10]
 	ErrAuthorization = &Error{Text: "Authorization Violation", Close: true, Reason: AuthenticationFailure}
-	// ErrAuthTimeout means that no CONNECT came in time. [P-21]
+	// ErrAuthTimeout means that no CONNECT arrived within the authentication timeout. [P-21]
 	ErrAuthTimeout = &Error{Text: "Authentication Timeout", Close: true, Reason: AuthenticationTimeout}
 	// ErrUserExpired ends a connection whose user JWT has expired.
 	ErrUserExpired = &Error{Text: "User Authentication Expired", Close: true, Reason: AuthenticationExpired}
@@ -50,64 +54,64 @@ var (
 	ErrAccountExpired = &Error{Text: "Account Authentication Expired", Close: true, Reason: AuthenticationExpired}
 	// ErrRevoked ends a connection whose user has been revoked.
 	ErrRevoked = &Error{Text: "User Authentication Revoked", Close: true, Reason: CredentialsRevoked}
-	// ErrInvalidProtocol is the error for a protocol outside 0..1. [P-7]
+	// ErrInvalidProtocol is the error for a CONNECT whose protocol level is neither 0 nor 1. [P-7]
 	ErrInvalidProtocol = &Error{Text: "invalid client protocol", Close: true, Reason: BadClientProtocolVersion}
-	// ErrNoRespondersHeaders is the error for no_responders without headers. [P-7]
+	// ErrNoRespondersHeaders is the error for a CONNECT that enables no_responders but not headers. [P-7]
 	ErrNoRespondersHeaders = &Error{Text: "no responders requires headers support", Close: true, Reason: NoRespondersRequiresHeaders}
-	// ErrMaxConnections follows the INFO of a server that is full. [client.md 11]
+	// ErrMaxConnections is sent right after INFO when the server has reached its connection limit. [client.md 11]
 	ErrMaxConnections = &Error{Text: "maximum connections exceeded", Close: true, Reason: MaxConnectionsExceeded}
-	// ErrMaxAccountConnections is given after CONNECT. [client.md 11]
+	// ErrMaxAccountConnections is sent after CONNECT when the client's account has reached its connection limit.
+	// [client.md 11]
 	ErrMaxAccountConnections = &Error{Text: "maximum account active connections exceeded", Close: true, Reason: MaxAccountConnectionsExceeded}
-	// ErrThrottled is given over the rate limit of TLS handshakes. [client.md 11]
+	// ErrThrottled refuses a connection that exceeds the rate limit for TLS handshakes. [client.md 11]
 	ErrThrottled = &Error{Text: "Connection throttling is active. Please try again later.", Close: true, Reason: MaxConnectionsExceeded}
 	// ErrStale ends a connection that left too many PINGs unanswered. [P-23]
 	ErrStale = &Error{Text: "Stale Connection", Close: true, Reason: StaleConnection}
 	// ErrWrongPortRoute is the error for a client on the route port.
 	ErrWrongPortRoute = &Error{Text: "attempted to connect to route port", Close: true, Reason: WrongPort}
-	// ErrWrongPortGateway is the error for anyone else on the gateway port.
+	// ErrWrongPortGateway is the error for a peer on the gateway port that is not a gateway.
 	ErrWrongPortGateway = &Error{Text: "attempted to connect to gateway port", Close: true, Reason: WrongPort}
 	// ErrWrongPortLeaf is the error for a client on the leafnode port.
 	ErrWrongPortLeaf = &Error{Text: "attempted to connect to leaf node port", Close: true, Reason: WrongPort}
-	// ErrMaxSubscriptionsClose ends a client that a changed limit put over it.
+	// ErrMaxSubscriptionsClose closes a client that has more subscriptions than a newly lowered limit allows.
 	ErrMaxSubscriptionsClose = &Error{Text: "maximum subscriptions exceeded", Close: true, Reason: MaxSubscriptionsExceeded}
 )
 
 // Errors after which the connection stays open.
 var (
-	// ErrInvalidPublishSubject is only a warning: the message is processed all the same. [P-10]
+	// ErrInvalidPublishSubject is only a warning: the message is still processed. [P-10]
 	ErrInvalidPublishSubject = &Error{Text: "Invalid Publish Subject"}
-	// ErrInvalidSubject refuses a subscription. [P-13]
+	// ErrInvalidSubject refuses a subscription whose subject is invalid. [P-13]
 	ErrInvalidSubject = &Error{Text: "Invalid Subject"}
-	// ErrMaxSubscriptions refuses one subscription. When a changed limit puts a
-	// client over it, ErrMaxSubscriptionsClose is used instead.
+	// ErrMaxSubscriptions refuses a new subscription that would exceed the limit. If a client exceeds the limit
+	// because the limit was lowered, ErrMaxSubscriptionsClose is used instead.
 	ErrMaxSubscriptions = &Error{Text: "maximum subscriptions exceeded"}
 )
 
-// PublishViolation returns the refusal of a publish; the connection stays.
+// PublishViolation returns the error for a publish to a subject that is not permitted. The connection stays open.
 func PublishViolation[S ~string | ~[]byte](subject S) *Error {
 	return &Error{Text: `Permissions Violation for Publish to "` + string(subject) + `"`}
 }
 
-// ReplyViolation returns the refusal of a publish for its reserved reply subject;
-// the connection stays. [P-20]
+// ReplyViolation returns the error for a publish with a reserved reply subject. The connection stays open. [P-20]
 func ReplyViolation[S ~string | ~[]byte](reply S) *Error {
 	return &Error{Text: `Permissions Violation for Publish with Reply of "` + string(reply) + `"`}
 }
 
-// SubscribeViolation returns the refusal of a subscription; an empty queue means a
-// plain one. The connection stays.
+// SubscribeViolation returns the error for a subscription that is not permitted. The parameter queue is empty for a
+// plain subscription. The connection stays open.
 func SubscribeViolation[S ~string | ~[]byte](subject, queue S) *Error {
 	return &Error{Text: subscriptionText(string(subject), string(queue))}
 }
 
-// SubscriptionRemoved returns the error for a subscription that a changed permission
-// has ended. The connection stays.
+// SubscriptionRemoved returns the error for an existing subscription that was removed because the permissions
+// changed. The connection stays open.
 func SubscriptionRemoved[S ~string | ~[]byte](subject, queue, sid S) *Error {
 	return &Error{Text: subscriptionText(string(subject), string(queue)) + ` (sid "` + string(sid) + `")`}
 }
 
-// TooManyTokens refuses a subscription over max_sub_tokens; the connection
-// stays.
+// TooManyTokens returns the error for a subscription whose subject has more than max_sub_tokens tokens. The
+// connection stays open.
 func TooManyTokens[S ~string | ~[]byte](subject S) *Error {
 	return &Error{Text: subscriptionText(string(subject), "") + ", too many tokens"}
 }

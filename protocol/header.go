@@ -5,25 +5,24 @@ import (
 	"strconv"
 )
 
-// A header block, as clients write it and as HdrLen counts it:
+// A header block has the following format, and Parser.HdrLen counts all of its bytes:
 //
 //	NATS/1.0 [SP status [SP text]] CRLF     status line
 //	Name: value CRLF                        any number of lines
 //	CRLF                                    end
 //
-// The server passes blocks on as they are, so what arrives may be anything.
-// [P-11] The helpers below read lines that end in CRLF, stop at the first empty
-// one, and leave all bytes that they do not understand where they are.
+// The server forwards header blocks without validating them, so a block may be malformed in any way. [P-11] The
+// helpers below read lines that end in CRLF, stop at the first empty line, and preserve any bytes that they cannot
+// parse.
 
 const (
 	headerLine = "NATS/1.0\r\n"
 	crlf       = "\r\n"
 )
 
-// HeaderValue returns the value of the first line of that name in the block,
-// without surrounding blanks: nil if there is no such line, not nil if the
-// value is empty. Names are compared case-sensitively. The value points into
-// hdr.
+// HeaderValue returns the value of the first header with the given name in the block hdr, without surrounding
+// whitespace. It returns nil if there is no such header, and a non-nil empty slice if the value is empty. Names are
+// case-sensitive. The result points into hdr.
 func HeaderValue(hdr []byte, name string) []byte {
 	for at := nextLine(hdr, 0); at > 0 && at < len(hdr); {
 		end := nextLine(hdr, at)
@@ -38,11 +37,11 @@ func HeaderValue(hdr []byte, name string) []byte {
 	return nil
 }
 
-// AppendWithHeader appends the block to dst without any line of that name and with one new line, the last of
-// the block. An empty block becomes a minimal one. Sizes on the control line have to be recomputed from the
-// result. [trace.md 2.4]
+// AppendWithHeader appends the header block hdr to dst with the named header set to value: it drops all existing
+// lines with that name, and adds a new line at the end of the block. If hdr is empty, it appends a new block with
+// only that header. The caller must recompute the sizes on the control line from the result. [trace.md 2.4]
 //
-// Existing lines keep their bytes. CR, LF and NUL in value become blanks.
+// All other lines are copied unchanged. CR, LF and NUL in value are replaced by spaces.
 func AppendWithHeader(dst, hdr []byte, name, value string) []byte {
 	if len(hdr) == 0 {
 		dst = append(dst, headerLine...)
@@ -61,8 +60,8 @@ func AppendWithHeader(dst, hdr []byte, name, value string) []byte {
 	return append(dst, rest...)
 }
 
-// AppendReplacingHeader is AppendWithHeader that puts the new line in the place of the
-// first one of that name and leaves the others.
+// AppendReplacingHeader is like AppendWithHeader, but replaces the first line with the given name in place, and keeps
+// any further lines with that name.
 func AppendReplacingHeader(dst, hdr []byte, name, value string) []byte {
 	for at := nextLine(hdr, 0); at > 0 && at < len(hdr); {
 		end := nextLine(hdr, at)
@@ -77,10 +76,10 @@ func AppendReplacingHeader(dst, hdr []byte, name, value string) []byte {
 	return AppendWithHeader(dst, hdr, name, value)
 }
 
-// AppendWithIdentity is AppendWithHeader for a header that identifies the sender. It removes every line that
-// some reader could mistake for that header: lines with the name in another case or with blanks around it, and
-// lines with a bare CR or LF, which many libraries treat as a line end. It also removes a truncated last line.
-//
+// AppendWithIdentity is like AppendWithHeader, for a header that identifies the sender and so must not be forged. It
+// removes every line that a lenient header parser could mistake for that header: lines with the name in a different
+// case or surrounded by whitespace, and lines with a bare CR or LF, which many libraries treat as a line end. It also
+// removes a truncated last line.
 func AppendWithIdentity(dst, hdr []byte, name, value string) []byte {
 	at := nextLine(hdr, 0)
 	if at == 0 || couldBeNamed(hdr[:at], name) {
@@ -106,8 +105,8 @@ func AppendWithIdentity(dst, hdr []byte, name, value string) []byte {
 	return append(appendHeader(dst, name, value), rest...)
 }
 
-// HasIdentity reports whether some reader could take a line of the block for the header
-// with this name, which identifies the sender. AppendWithIdentity would replace it.
+// HasIdentity reports whether a lenient header parser could take any line of hdr for the named header, which
+// identifies the sender. AppendWithIdentity would remove such a line.
 func HasIdentity(hdr []byte, name string) bool {
 	for len(hdr) > 0 {
 		end := nextLine(hdr, 0)
@@ -125,7 +124,7 @@ func HasIdentity(hdr []byte, name string) bool {
 	return false
 }
 
-// containsFold reports whether a name is in a text, in whatever case.
+// containsFold reports whether text contains name, ignoring case.
 func containsFold(text []byte, name string) bool {
 	for ; len(text) >= len(name); text = text[1:] {
 		if bytes.EqualFold(text[:len(name)], []byte(name)) {
@@ -135,26 +134,27 @@ func containsFold(text []byte, name string) bool {
 	return false
 }
 
-// AppendWithoutHeader appends the block to dst without any line of that name.
+// AppendWithoutHeader appends the header block hdr to dst, omitting all lines with the given name.
 func AppendWithoutHeader(dst, hdr []byte, name string) []byte {
 	dst, rest := appendLinesWithout(dst, hdr, name)
 	return append(dst, rest...)
 }
 
-// AppendNoResponders appends the header block of the response to a request for which there is no interest. Its
-// length is NoRespondersLen; the message has no payload, so that CRLF still has to follow. [P-12]
+// AppendNoResponders appends the header block of a "no responders" response to a request on subject. NoRespondersLen
+// gives the block's length. The message has no payload, but the caller must still append the CRLF that ends the
+// message. [P-12]
 func AppendNoResponders(dst, subject []byte) []byte {
 	dst = append(dst, "NATS/1.0 503\r\nNats-Subject: "...)
 	dst = append(dst, subject...)
 	return append(dst, "\r\n\r\n"...)
 }
 
-// NoRespondersLen returns the size in bytes of what AppendNoResponders appends for
-// a subject of that many bytes.
+// NoRespondersLen returns the length in bytes of the header block that AppendNoResponders appends for a subject of
+// the given length.
 func NoRespondersLen(subjectBytes int) int { return 32 + subjectBytes }
 
-// AppendNoRespondersMsg appends the whole message: HMSG line, header block and
-// final CRLF. sid is that of the requester's own subscription. [client.md 4.4]
+// AppendNoRespondersMsg appends a complete "no responders" message: the HMSG line, the header block and the final
+// CRLF. The parameter sid identifies the requester's subscription to the reply subject. [client.md 4.4]
 func AppendNoRespondersMsg(dst, subject, sid, reply []byte) []byte {
 	var text [20]byte
 	size := strconv.AppendInt(text[:0], int64(NoRespondersLen(len(subject))), 10)
@@ -163,9 +163,9 @@ func AppendNoRespondersMsg(dst, subject, sid, reply []byte) []byte {
 	return append(dst, crlf...)
 }
 
-// appendLinesWithout appends the status line and the header lines of other names. rest is what follows them:
-// the empty line that ends the block, and whatever comes after it; or the beginning of a line without CRLF, if
-// the block is truncated.
+// appendLinesWithout appends to dst the status line of hdr and all header lines that do not have the given name. The
+// result rest is the remainder of hdr. Normally it starts with the empty line that ends the block; if the block is
+// truncated, it is the incomplete last line.
 func appendLinesWithout(dst, hdr []byte, name string) (_, rest []byte) {
 	at := 0
 	for at < len(hdr) {
@@ -188,7 +188,7 @@ func appendHeader(dst []byte, name, value string) []byte {
 	return append(dst, crlf...)
 }
 
-// nextLine returns the index after the CRLF that ends the line at i; 0 if it has none.
+// nextLine returns the index just after the CRLF that ends the line starting at i, or 0 if the line has no CRLF.
 func nextLine(b []byte, i int) int {
 	if end := bytes.Index(b[i:], []byte(crlf)); end >= 0 {
 		return i + end + len(crlf)
@@ -200,13 +200,13 @@ func isNamed(line []byte, name string) bool {
 	return len(line) > len(name) && line[len(name)] == ':' && string(line[:len(name)]) == name
 }
 
-// couldBeNamed reports whether a line has the name in the eyes of the most tolerant
-// reader, who may also take a bare CR or LF for the end of a line.
+// couldBeNamed reports whether a very lenient header parser could read line as a header with the given name. Any line
+// with a bare CR or LF qualifies, because such a parser may treat that byte as a line end.
 func couldBeNamed(line []byte, name string) bool {
 	line = line[:len(line)-len(crlf)]
 	key, _, _ := bytes.Cut(line, []byte(":"))
 	return bytes.ContainsAny(line, crlf) || bytes.EqualFold(bytes.TrimFunc(key, isTrimmed), []byte(name))
 }
 
-// isTrimmed reports whether readers trim a byte: blanks and control characters.
+// isTrimmed reports whether r is a space or a control character, which lenient header parsers trim from header names.
 func isTrimmed(r rune) bool { return r <= ' ' }

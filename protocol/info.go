@@ -5,14 +5,14 @@ import (
 	"encoding/json"
 )
 
-// Info is what INFO carries, on every kind of port. The fields without
-// omitempty are always present, as zero values too: peers expect them even in
-// the command INFOs of gateways, where they mean nothing. [client.md 2, P-4]
+// Info is the JSON argument of INFO, for clients and for all kinds of links. The fields without omitempty are always
+// sent, even if they are zero: peers expect them even in the INFOs that carry gateway commands, where they have no
+// meaning. [client.md 2, P-4]
 type Info struct {
 	ServerID      string   `json:"server_id"`
 	ServerName    string   `json:"server_name"`
 	Version       string   `json:"version"`
-	Proto         int      `json:"proto"` // 1 for clients; on links the level of route.md 1
+	Proto         int      `json:"proto"` // 1 for clients; on links, the protocol level (route.md 1)
 	GitCommit     string   `json:"git_commit,omitempty"`
 	Go            string   `json:"go"`
 	Host          string   `json:"host"`
@@ -22,9 +22,9 @@ type Info struct {
 	TLSRequired   bool     `json:"tls_required,omitempty"`
 	TLSVerify     bool     `json:"tls_verify,omitempty"`
 	TLSAvailable  bool     `json:"tls_available,omitempty"`
-	MaxPayload    int64    `json:"max_payload"` // bytes, -1 unlimited
+	MaxPayload    int64    `json:"max_payload"` // in bytes; -1 means unlimited
 	JetStream     bool     `json:"jetstream,omitempty"`
-	IP            string   `json:"ip,omitempty"` // links: see route.md 3.1
+	IP            string   `json:"ip,omitempty"` // used on links; see route.md 3.1
 	ClientID      uint64   `json:"client_id,omitempty"`
 	ClientIP      string   `json:"client_ip,omitempty"`
 	Nonce         string   `json:"nonce,omitempty"`
@@ -41,21 +41,23 @@ type Info struct {
 	APILevel      int      `json:"api_lvl,omitempty"`
 	XKey          string   `json:"xkey,omitempty"`
 
-	// MaxControlLine is the sender's max_control_line, on links of midge where it is not the default.
+	// MaxControlLine is the sender's max_control_line. Only midge sends it, on links, and only if it differs from the
+	// default.
 	MaxControlLine int `json:"max_control_line,omitempty"`
 
-	// Permissions of the sender (routes) or of the leafnode's user.
+	// On routes, Import and Export are the sender's permissions. On leafnode connections, they are the permissions of
+	// the leafnode's user.
 	Import *SubjectPermission `json:"import,omitempty"`
 	Export *SubjectPermission `json:"export,omitempty"`
 
-	// CanStaple is midge's own, on routes and gateways with TLS: the sender is not one of
-	// the releases that could not staple. [V-11]
+	// CanStaple is a midge extension for routes and gateways with TLS. It shows that the sender supports OCSP
+	// stapling, which early midge releases did not. [V-11]
 	CanStaple bool `json:"midge_can_staple,omitempty"`
-	// Intents is midge's own, on links: the sender reads the queue names that mark a
-	// server's own messages. [P-31]
+	// Intents is a midge extension for links. It shows that the sender understands the special queue names, such as
+	// $_O, that mark messages which a server itself has published. [P-31]
 	Intents bool `json:"midge_intents,omitempty"`
 
-	// Routes. [route.md 3.1]
+	// The following fields are used on routes. [route.md 3.1]
 	LeafOrigin      bool   `json:"lnoc,omitempty"`
 	LeafOriginUnsub bool   `json:"lnocu,omitempty"`
 	LeafNoOrigin    bool   `json:"ln,omitempty"`
@@ -65,7 +67,7 @@ type Info struct {
 	RouteAccReqID   string `json:"route_acc_add_reqid,omitempty"`
 	GossipMode      int    `json:"gossip_mode,omitempty"`
 
-	// Gateways. [gateway.md 2.1, 3]
+	// The following fields are used on gateways. [gateway.md 2.1, 3]
 	Gateway           string   `json:"gateway,omitempty"`
 	GatewayURLs       []string `json:"gateway_urls,omitempty"`
 	GatewayURL        string   `json:"gateway_url,omitempty"`
@@ -73,25 +75,25 @@ type Info struct {
 	GatewayCmdPayload []byte   `json:"gateway_cmd_payload,omitempty"` // base64 of the account name
 	GatewayNewReply   bool     `json:"gateway_nrp,omitempty"`
 	GatewayIOM        bool     `json:"gateway_iom,omitempty"`  // every account is interest-only
-	GatewayOrigin     bool     `json:"midge_origin,omitempty"` // midge's own: takes LMSG [G-41]
+	GatewayOrigin     bool     `json:"midge_origin,omitempty"` // midge extension: the sender accepts LMSG [G-41]
 
-	// Leafnodes. [leafnode.md 2.1]
+	// The following fields are used on leafnode connections. [leafnode.md 2.1]
 	LeafURLs      []string `json:"leafnode_urls,omitempty"`
 	InfoOnConnect bool     `json:"info_on_connect,omitempty"`
 }
 
-// SubjectPermission is a pair of subject lists as INFO carries it.
+// SubjectPermission holds the allowed and the denied subjects of a permission in INFO.
 type SubjectPermission struct {
 	Allow []string `json:"allow,omitempty"`
 	Deny  []string `json:"deny,omitempty"`
 }
 
-// Marshal returns the whole line, INFO {...} CRLF, with the one blank before
-// CRLF that servers write to all but gateways. The "<", ">" and "&" of subjects are escaped, as
-// real servers do. It allocates; INFO is not on the hot path.
+// Marshal returns the whole line, INFO {...} CRLF. As in nats-server, a space precedes the CRLF except on gateway
+// links, and the characters "<", ">" and "&" in subjects are escaped. Marshal allocates, which is acceptable because
+// INFO is not on the hot path.
 func (i *Info) Marshal() []byte { return i.Append(nil) }
 
-// Append adds the line that Marshal gives to dst.
+// Append appends the INFO line, as Marshal returns it, to dst.
 func (i *Info) Append(dst []byte) []byte {
 	end := " \r\n"
 	if i.Gateway != "" {
@@ -100,9 +102,8 @@ func (i *Info) Append(dst []byte) []byte {
 	return appendJSON(dst, "INFO ", i, end)
 }
 
-// ParseInfo reads the argument of INFO. Unknown keys are ignored and missing
-// ones are zero; anything but a JSON object of the right types is
-// ErrBadArguments. [R-5, L-26]
+// ParseInfo parses the argument of INFO. Unknown keys are ignored, and missing keys leave their fields zero. It
+// returns ErrBadArguments unless the argument is a JSON object whose values have the expected types. [R-5, L-26]
 func ParseInfo(arg []byte) (*Info, error) {
 	info := new(Info)
 	if err := unmarshal(arg, info); err != nil {
@@ -111,12 +112,13 @@ func ParseInfo(arg []byte) (*Info, error) {
 	return info, nil
 }
 
-// appendJSON renders a control line with JSON. The structures of this package
-// hold strings, numbers and lists of them, which always have a JSON form.
+// appendJSON appends a control line that consists of verb, the JSON encoding of v, and end. Encoding cannot fail,
+// because this package's types contain only strings, numbers and lists of them.
 func appendJSON(dst []byte, verb string, v any, end string) []byte {
 	w := lineWriter{append(dst, verb...)}
 	if err := json.NewEncoder(&w).Encode(v); err != nil {
-		w.line = append(w.line, "{}"...) // keeps the stream in order should that ever change
+		// Should encoding ever fail, an empty object keeps the control line well-formed.
+		w.line = append(w.line, "{}"...)
 	}
 	return append(bytes.TrimSuffix(w.line, []byte("\n")), end...)
 }
@@ -129,9 +131,9 @@ func (w *lineWriter) Write(text []byte) (int, error) {
 	return len(text), nil
 }
 
-// unmarshal decodes with the leniency that the protocol asks for and that
-// encoding/json has: keys match in any case, the last one wins, null leaves the
-// default. Depth is limited to 10,000 levels by encoding/json. [client.md 3]
+// unmarshal decodes the JSON argument of an operation. It relies on encoding/json being as lenient as the protocol
+// requires: keys are case-insensitive, the last of duplicate keys wins, and null leaves the default. encoding/json
+// also limits nesting to 10,000 levels. [client.md 3]
 func unmarshal(arg []byte, into any) error {
 	if err := json.Unmarshal(arg, into); err != nil {
 		return ErrBadArguments

@@ -11,14 +11,14 @@ import (
 // DefaultControlLine is the default of max_control_line, in bytes.
 const DefaultControlLine = defaultControlLine
 
-// LinkControlLine returns how many bytes of arguments a server with a max_control_line accepts in
-// one line of a link. [P-2]
+// LinkControlLine returns the maximum length in bytes of a control line's arguments that a server with the given
+// max_control_line accepts on a link. [P-2]
 func LinkControlLine(maxControlLine int) int {
 	return min(maxControlLine, math.MaxInt/linkControlLineFactor) * linkControlLineFactor
 }
 
-// AnnouncedControlLine returns a max_control_line as links announce it: 0, which is left out, for
-// the default.
+// AnnouncedControlLine returns the value of max_control_line to announce on a link. For the default it returns 0, so
+// that the key is omitted from the JSON.
 func AnnouncedControlLine(maxControlLine int) int {
 	if maxControlLine == defaultControlLine {
 		return 0
@@ -26,12 +26,12 @@ func AnnouncedControlLine(maxControlLine int) int {
 	return maxControlLine
 }
 
-// HasSeparator reports whether s has a blank or a line end, and so cannot be one argument of a
+// HasSeparator reports whether s contains a space, tab, CR or LF, and so cannot be sent as a single argument of a
 // control line.
 func HasSeparator(s string) bool { return strings.ContainsAny(s, " \t\r\n") }
 
-// WellFormed reports whether the other server would read the same arguments from the control line.
-// The names of queue groups come from control lines, and are not checked again.
+// WellFormed reports whether m can be written as a control line that the peer will parse back into the same
+// arguments. Queue names are not checked, because they were themselves parsed from control lines.
 func (m *LinkMsg) WellFormed() bool {
 	if !hasLowByte(m.Subject) && !hasLowByte(m.Reply) && !hasLowByte(m.Origin) && !hasLowByte(m.Account) {
 		return len(m.Subject) > 0
@@ -39,8 +39,8 @@ func (m *LinkMsg) WellFormed() bool {
 	return len(m.Subject) > 0 && isOneArg(m.Subject) && isOneArg(m.Reply) && isOneArg(m.Origin) && isOneArg(m.Account)
 }
 
-// hasLowByte reports whether b has a blank or a control character. It is quicker
-// than tokenEnd for an argument that fills its slice: the last eight bytes overlap those before them.
+// hasLowByte reports whether b contains a space or a control character. It is faster than tokenEnd for checking a
+// whole slice, because it tests the last eight bytes as one word, which may overlap the previous word.
 func hasLowByte(b []byte) bool {
 	if len(b) < 8 {
 		for _, c := range b {
@@ -69,13 +69,15 @@ func (m *LinkMsg) ArgBytes() int {
 	return n
 }
 
-// WellFormed reports whether the other server would read the same arguments from the control line.
+// WellFormed reports whether i can be written as a control line that the peer will parse back into the same
+// arguments.
 func (i *Interest) WellFormed() bool {
 	return i.Subject != "" && !HasSeparator(i.Subject) && !HasSeparator(i.Queue) && !HasSeparator(i.Origin) && !HasSeparator(i.Account)
 }
 
-// ArgBytes returns an upper bound of the length of the control line's arguments. It does not depend
-// on the weight, so that an interest that could be announced can also be changed and removed.
+// ArgBytes returns an upper bound on the length of the control line's arguments. The bound assumes the largest
+// possible weight, so that an interest that fit in a line when it was announced also fits when it is updated or
+// removed.
 func (i *Interest) ArgBytes() int {
 	return len("    2147483647") + len(i.Origin) + len(i.Account) + len(i.Subject) + len(i.Queue)
 }

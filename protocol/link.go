@@ -2,12 +2,13 @@ package protocol
 
 // Hot path.
 
-// maxKeptQueues bounds the backing array of Queues that is kept between
-// messages, so that one line with thousands of names does not stay in memory.
+// maxKeptQueues is the largest capacity of Parser.Queues that is reused for the next message, so that one line with
+// thousands of queue names does not hold on to memory.
 const maxKeptQueues = 256
 
-// prefix returns which arguments come before the subject on this link: the origin cluster, between routes and
-// some gateways, and the account, except on leafnode links and dedicated routes. [route.md 11, leafnode.md 1]
+// prefix reports which arguments precede the subject on this link. The origin cluster does if the verb carries one
+// (origin is set) and the link is a route, or a gateway with GatewayOrigin. The account does on all links except
+// leafnode links and dedicated routes. [route.md 11, leafnode.md 1]
 func (p *Parser) prefix(origin bool) (hasOrigin, hasAccount bool) {
 	if p.Dialect == Leaf {
 		return false, false
@@ -15,7 +16,8 @@ func (p *Parser) prefix(origin bool) (hasOrigin, hasAccount bool) {
 	return origin && (p.Dialect == Route || p.GatewayOrigin), !p.Dedicated
 }
 
-// scope reads origin and account from the front of arg.
+// scope parses the origin cluster and the account, if this link has them, from the front of arg. It returns the
+// remaining arguments.
 func (p *Parser) scope(origin bool, arg []byte) (rest []byte, ok bool) {
 	hasOrigin, hasAccount := p.prefix(origin)
 	p.Origin, p.Account = nil, nil
@@ -32,15 +34,15 @@ func (p *Parser) scope(origin bool, arg []byte) (rest []byte, ok bool) {
 	return arg, true
 }
 
-// messageArgs reads the control line of a link's message. After the subject and without the sizes there is
-// nothing, one reply, or an indicator:
+// messageArgs parses the arguments of a message on a link. Between the subject and the sizes there is nothing, a
+// reply subject, or an indicator ("|" or "+") that introduces a list of queue groups:
 //
 //	<subject> <sizes>
 //	<subject> <reply> <sizes>
 //	<subject> | <queue>... <sizes>
 //	<subject> + <reply> <queue>... <sizes>
 //
-// The number of arguments decides, so "s | 2" is a reply named "|". [RT-5]
+// The number of arguments determines the form, so in "s | 2" the "|" is a reply subject, not an indicator. [RT-5]
 func (p *Parser) messageArgs(v *verb, arg []byte) error {
 	arg, ok := p.scope(v.leaf, arg)
 	if !ok {
@@ -62,7 +64,7 @@ func (p *Parser) messageArgs(v *verb, arg []byte) error {
 	return p.setSizes(hdr, total)
 }
 
-// clearQueues empties the list and keeps its memory, unless it is large.
+// clearQueues empties p.Queues. It keeps the backing array for reuse, unless the array is large.
 func (p *Parser) clearQueues() {
 	if cap(p.Queues) > maxKeptQueues {
 		p.Queues = nil
@@ -70,7 +72,8 @@ func (p *Parser) clearQueues() {
 	p.Queues = p.Queues[:0]
 }
 
-// replyAndQueues reads what is between the subject and the sizes.
+// replyAndQueues parses the reply subject and the queue groups from the arguments between the subject and the sizes.
+// It reports whether they are well-formed.
 func (p *Parser) replyAndQueues(arg []byte) bool {
 	p.clearQueues()
 	p.Reply = nil
@@ -100,8 +103,8 @@ func (p *Parser) replyAndQueues(arg []byte) bool {
 	}
 }
 
-// subscribeArgs reads RS+ and LS+: a subject, or a subject, a queue and its
-// weight. A weight that is no number of at least 1 counts as 1. [route.md 9.3]
+// subscribeArgs parses the arguments of RS+ and LS+: a subject, optionally followed by a queue group and its weight.
+// A weight that is not a positive number counts as 1. [route.md 9.3]
 func (p *Parser) subscribeArgs(v *verb, arg []byte) error {
 	key, arg, ok := p.keyAndScope(v, true, arg)
 	if !ok {
@@ -122,8 +125,8 @@ func (p *Parser) subscribeArgs(v *verb, arg []byte) error {
 	return nil
 }
 
-// unsubscribeArgs reads RS- and LS-: a subject and perhaps a queue. On a route LS- names the origin only if
-// both sides advertised that.
+// unsubscribeArgs parses the arguments of RS- and LS-: a subject and an optional queue group. On a route, LS-
+// includes the origin cluster only if both sides advertised support for it.
 func (p *Parser) unsubscribeArgs(v *verb, arg []byte) error {
 	key, arg, ok := p.keyAndScope(v, p.UnsubOrigin, arg)
 	if !ok {
@@ -143,8 +146,9 @@ func (p *Parser) unsubscribeArgs(v *verb, arg []byte) error {
 	return nil
 }
 
-// keyAndScope reads origin and account, and returns where the key starts: with the
-// origin only if removals carry it too, so that they find what they remove.
+// keyAndScope parses the origin cluster and the account. It also returns the part of arg from which Parser.Key is
+// taken. The key includes the origin only if LS- carries the origin too, so that a subscription and its removal have
+// the same key.
 func (p *Parser) keyAndScope(v *verb, origin bool, arg []byte) (key, rest []byte, ok bool) {
 	rest, ok = p.scope(v.leaf && origin, arg)
 	key = arg
@@ -154,7 +158,7 @@ func (p *Parser) keyAndScope(v *verb, origin bool, arg []byte) (key, rest []byte
 	return key, rest, ok
 }
 
-// accountArgs reads A+ and A-: one account.
+// accountArgs parses the single argument of A+ and A-, an account name.
 func (p *Parser) accountArgs(arg []byte) error {
 	var tokens [1][]byte
 	if splitArgs(arg, tokens[:]) != 1 {

@@ -3,9 +3,9 @@ package protocol
 // Op is one operation of a NATS protocol, as read by Parser.Next.
 type Op uint8
 
-// The operations. Which of them a peer may send is decided by the Dialect:
-// several verbs can stand for one operation (RS+, and on leafnode links LS+,
-// SUB and RS+, are all OpSubscribe). [client.md 1.3, route.md 11, leafnode.md 1]
+// The operations. The Dialect determines which of them a peer may send. Several verbs can stand for the same
+// operation: on leafnode links, for example, LS+, SUB and RS+ are all OpSubscribe. [client.md 1.3, route.md 11,
+// leafnode.md 1]
 const (
 	// OpNone means that more bytes are needed.
 	OpNone Op = iota
@@ -21,19 +21,18 @@ const (
 	OpOK
 	OpErr
 
-	// OpMsg is a message from a link without header sizes on its control line
-	// (RMSG, and LMSG of a leafnode link).
+	// OpMsg is a message on a link whose control line has no header size (RMSG, or LMSG on a leafnode link).
 	OpMsg
-	// OpHMsg is a message from a link with header sizes (HMSG, and LMSG of a
-	// route, whose header size may be zero).
+	// OpHMsg is a message on a link whose control line has a header size (HMSG, or LMSG on a route, where the header
+	// size may be zero).
 	OpHMsg
 	// OpSubscribe announces interest (RS+, LS+).
 	OpSubscribe
 	// OpUnsubscribe withdraws interest (RS-, LS-).
 	OpUnsubscribe
-	// OpAccountSub ends a "no interest in this account" (A+).
+	// OpAccountSub announces interest in an account, and so cancels an earlier OpAccountUnsub (A+).
 	OpAccountSub
-	// OpAccountUnsub means that a whole account is without interest (A-).
+	// OpAccountUnsub announces that the sender has no interest in any subject of an account (A-).
 	OpAccountUnsub
 )
 
@@ -43,8 +42,8 @@ var opNames = [...]string{
 	OpSubscribe: "S+", OpUnsubscribe: "S-", OpAccountSub: "A+", OpAccountUnsub: "A-",
 }
 
-// String returns the operation's word on the wire; for the link operations
-// that several verbs share, the part they have in common.
+// String returns the operation's verb on the wire. For a link operation with several verbs it returns their common
+// suffix, such as "S+" for RS+ and LS+.
 func (o Op) String() string {
 	if int(o) < len(opNames) {
 		return opNames[o]
@@ -60,7 +59,7 @@ type Dialect uint8
 const (
 	Client  Dialect = iota // client.md 1.3
 	Route                  // route.md 11
-	Gateway                // gateway.md 1: a route without leafnode verbs
+	Gateway                // gateway.md 1; like Route, but without the leafnode verbs
 	Leaf                   // leafnode.md 1
 )
 

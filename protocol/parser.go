@@ -5,44 +5,43 @@ package protocol
 import "bytes"
 
 const (
-	// defaultControlLine is max_control_line when the owner set none, in bytes.
+	// defaultControlLine is the default of max_control_line, in bytes.
 	defaultControlLine = 4096
-	// linkControlLineFactor widens the limit for links, whose lines carry lists
-	// of queue groups. [client.md 1.1]
+	// linkControlLineFactor is the factor by which max_control_line is multiplied on links, whose control lines can
+	// carry lists of queue groups. [client.md 1.1]
 	linkControlLineFactor = 16
 )
 
-// Parser reads operations from the bytes of one connection. It keeps no input
-// and no state between calls: the owner keeps unconsumed bytes at the front of
-// its read buffer and calls Next again when it has more.
+// Parser parses operations from the bytes of one connection. It buffers no input and keeps no parsing state between
+// calls: the caller keeps unconsumed bytes at the front of its read buffer, and calls Next again when more bytes have
+// arrived.
 //
-// It belongs to one read loop and has no lock. The result slices point into
-// the buffer given to Next, or are nil.
+// A Parser belongs to one read loop and is not safe for concurrent use. The result slices point into the buffer
+// passed to Next, or are nil.
 type Parser struct {
-	// Set by the owner, read on each call.
+	// The following settings are set by the caller, and may change between calls.
 
-	// MaxControlLine is the configured max_control_line in bytes; it counts the
-	// argument part only. Links get 16 times as much. [P-2]
+	// MaxControlLine is the configured max_control_line in bytes. It limits only the arguments of a line, not the
+	// verb. On links the limit is 16 times this value. [P-2]
 	MaxControlLine int
-	// MaxPayload limits header plus payload of PUB and HPUB, and of messages on
-	// leafnode links, in bytes; negative is unlimited. [P-9]
+	// MaxPayload is the maximum size in bytes of headers plus payload. It applies to PUB and HPUB, and to messages on
+	// leafnode links. A negative value means unlimited. [P-9]
 	MaxPayload int64
-	// HeaderAllowance is how many bytes of a link message's header block do not count
-	// against MaxPayload.
+	// HeaderAllowance is the number of header bytes in a link's message that do not count against MaxPayload. It
+	// allows for headers that the sending server has added.
 	HeaderAllowance int
 	// Dialect is the set of operations that the peer may send.
 	Dialect Dialect
-	// Headers is set if the client negotiated headers: HPUB is allowed.
+	// Headers is set if the client has enabled headers, which allows it to send HPUB.
 	Headers bool
-	// ConnectFirst is set while authentication is outstanding: the next operation must
-	// be CONNECT (on leafnode links also INFO), else ErrAuthorization. The owner clears
-	// it.
+	// ConnectFirst is set while the peer has not authenticated. The next operation must then be CONNECT, or INFO on a
+	// leafnode link; anything else yields ErrAuthorization. The caller clears the field.
 	ConnectFirst bool
 	// Dedicated is set if this route is dedicated to one account, whose name is left
 	// out of every control line. [route.md 7.4]
 	Dedicated bool
-	// UnsubOrigin is set if LS- carries the origin cluster on this route: both sides
-	// advertised lnocu, or ln.
+	// UnsubOrigin is set if LS- carries the origin cluster on this route, which is the case if both sides advertised
+	// lnocu or ln.
 	UnsubOrigin bool
 	// GatewayOrigin is set if this gateway link carries LMSG as a route does: both sides
 	// advertised midge_origin. [G-41]
@@ -51,65 +50,65 @@ type Parser struct {
 	// Results, valid until the next call. An operation sets the fields that
 	// belong to it and leaves the others as they were.
 
-	// Subject of PUB, HPUB, SUB, OpMsg, OpHMsg, OpSubscribe, OpUnsubscribe.
+	// Subject is the subject of PUB, HPUB, SUB, OpMsg, OpHMsg, OpSubscribe and OpUnsubscribe.
 	Subject []byte
-	// Reply of PUB, HPUB, OpMsg, OpHMsg; nil without.
+	// Reply is the reply subject of PUB, HPUB, OpMsg and OpHMsg, or nil if there is none.
 	Reply []byte
-	// Queue of SUB, OpSubscribe, OpUnsubscribe; nil without.
+	// Queue is the queue group of SUB, OpSubscribe and OpUnsubscribe, or nil if there is none.
 	Queue []byte
-	// SID of SUB and UNSUB.
+	// SID is the subscription ID of SUB and UNSUB.
 	SID []byte
-	// HdrLen is the size of the header block in bytes; 0 without.
+	// HdrLen is the size of the header block in bytes, or 0 if there is none.
 	HdrLen int
 	// Size is the size of header block and payload in bytes, as announced.
 	Size int
-	// HdrText is the header size as received, nil without; passed on verbatim.
+	// HdrText is the header size as it appeared on the control line, or nil if there are no headers. It is forwarded
+	// verbatim.
 	HdrText []byte
-	// SizeText is the total size as received, passed on verbatim. [P-3]
+	// SizeText is the total size as it appeared on the control line. It is forwarded verbatim. [P-3]
 	SizeText []byte
-	// Wire is the header block, the payload and CRLF, contiguous. With
-	// ErrMaxPayload it is what has arrived of the header block.
+	// Wire is the body of a message: the header block, the payload and the final CRLF, in one slice. After
+	// ErrMaxPayload, it is the part of the header block that has arrived so far.
 	Wire []byte
-	// Rest is the part of a message that Repeat has read from its sizes on. Deliveries of the message end in
-	// the same bytes.
+	// Rest is set by Repeat. It is the message from the sizes on its control line through the final CRLF. Every
+	// delivery of the message ends in these same bytes.
 	Rest []byte
-	// Max is the count of UNSUB; 0 if absent or not a number.
+	// Max is the maximum message count of UNSUB, or 0 if that argument is absent or not a number.
 	Max int
 	// HasMax is set if UNSUB came with a valid count.
 	HasMax bool
 	// FromLeaf is set if the verb was LS+, LS- or LMSG.
 	FromLeaf bool
-	// Arg is the JSON text of CONNECT and INFO, or the text of -ERR without its quotes. With an error it is
-	// everything that followed Verb.
+	// Arg is the JSON text of CONNECT and INFO, or the text of -ERR without its quotes. After an error in a line's
+	// arguments, Verb is the line's verb and Arg is everything that followed it.
 	Arg  []byte
 	Verb string
-	// Account of link operations; nil on leafnode links and dedicated routes.
+	// Account is the account of a link operation. It is nil on leafnode links and dedicated routes.
 	Account []byte
-	// Origin is the origin cluster of LS+, LS- and LMSG on a route; nil without.
+	// Origin is the origin cluster of LS+, LS- and LMSG on a route, or nil if there is none.
 	Origin []byte
-	// Queues are the queue groups named by a message of a link. The backing
-	// array is reused.
+	// Queues lists the queue groups on the control line of a link's message. The backing array is reused.
 	Queues [][]byte
-	// Weight is the number of queue members of OpSubscribe, at least 1; 0
+	// Weight is the number of queue group members in OpSubscribe. It is at least 1 for a queue subscription, and 0
 	// for a plain subscription.
 	Weight int
-	// Key is the argument bytes of OpSubscribe and OpUnsubscribe without the
-	// trailing weight, by which links match removals. [route.md 9.3]
+	// Key holds the arguments of OpSubscribe and OpUnsubscribe, without the trailing weight. Links use it to match an
+	// unsubscribe to its subscription. [route.md 9.3]
 	Key []byte
 
-	control []byte // the line of a message that Next has read; see Lead
+	control []byte // the control line of the last message that Next parsed; see Lead
 }
 
 // Next parses one operation from the front of buf.
 //
-// OpNone with a nil error means that nothing is complete yet: n is the number of
-// further bytes, at least 1, that are needed. It may be as large as the size that the
-// peer announced, 999,999,999 where payloads are not limited: do not grow the buffer by
-// so much at once, before the bytes are there.
+// If it returns OpNone and a nil error, the operation is incomplete, and n is the number of further bytes needed, at
+// least 1. That number can be as large as the size that the peer announced, up to 999,999,999 if payloads are not
+// limited, so the caller should not grow its buffer by n before the bytes have arrived.
 //
-// With any other operation n bytes are consumed. Every error is an *Error, comes
-// with OpNone and ends the stream; it is found at the first byte that shows it,
-// however the input was cut into reads.
+// For any other operation, n is the number of bytes consumed.
+//
+// Every error is an *Error and is returned with OpNone; parsing cannot continue after it. An error is detected at the
+// first byte that makes the input invalid, regardless of how the input was split into reads.
 func (p *Parser) Next(buf []byte) (op Op, n int, err error) {
 	if len(buf) == 0 {
 		return OpNone, 1, nil
@@ -143,10 +142,9 @@ func (p *Parser) Next(buf []byte) (op Op, n int, err error) {
 	return p.dispatch(v, arg, buf, n)
 }
 
-// mayComeFirst reports whether an operation starting with c is allowed while
-// authentication is outstanding. Only its first byte is looked at: what then
-// turns out to be no operation at all is ErrUnknownOp. A leafnode may announce
-// compression before its CONNECT. [client.md 3, leafnode.md 5]
+// mayComeFirst reports whether an operation whose first byte is c is allowed before authentication: CONNECT, or INFO
+// on a leafnode link, because a leafnode may announce compression before its CONNECT. If the following bytes do not
+// form a valid verb, Next returns ErrUnknownOp. [client.md 3, leafnode.md 5]
 func (p *Parser) mayComeFirst(c byte) bool {
 	c |= 0x20
 	return c == 'c' || c == 'i' && p.Dialect == Leaf
@@ -164,13 +162,13 @@ func (p *Parser) limit() int {
 	return limit
 }
 
-// line finds the argument part of the line that starts with v. n is the length
-// of the whole line; 0 means incomplete, or an error.
+// line returns the arguments of the control line at the front of buf, whose verb is v. The result n is the length of
+// the whole line, or 0 if the line is incomplete or invalid.
 //
-// The limit counts from the first byte that is not a blank to the line end, without the CR. Leading blanks are
-// free, but not unlimited: together with them a line has three times the limit. nats-server has no limit on
-// these blanks, nor on the text after PING, PONG and +OK, because it forgets such bytes as it reads; here they
-// wait in the read buffer. [P-2]
+// The control line limit applies from the first non-blank byte after the verb to the end of the line, excluding the
+// CR. Blanks before the arguments do not count against it, but are capped at twice the limit. nats-server limits
+// neither these blanks nor the text after PING, PONG and +OK, because it discards such bytes as it reads them. Here
+// they stay in the read buffer, so they need a limit. [P-2]
 func (p *Parser) line(v *verb, buf []byte) (arg []byte, n int, err error) {
 	start := len(v.word)
 	if v.blank {
@@ -190,7 +188,7 @@ func (p *Parser) line(v *verb, buf []byte) (arg []byte, n int, err error) {
 		return nil, 0, ErrMaxControlLine
 	}
 	rest := buf[first:]
-	if len(rest) > limit+2 { // limit, CR, LF
+	if len(rest) > limit+2 { // the limit plus CR and LF
 		rest = rest[:limit+2]
 	}
 	end := bytes.IndexByte(rest, '\n')
@@ -211,7 +209,8 @@ func (p *Parser) line(v *verb, buf []byte) (arg []byte, n int, err error) {
 	return arg, first + end + 1, nil
 }
 
-// dispatch reads the arguments of v. n is the length of the control line.
+// dispatch parses the arguments of verb v and, for a message, its body. The parameter n is the length of the control
+// line.
 func (p *Parser) dispatch(v *verb, arg, buf []byte, n int) (Op, int, error) {
 	p.FromLeaf, p.control = v.leaf, buf[:n]
 	var err error
@@ -254,7 +253,8 @@ func (p *Parser) dispatch(v *verb, arg, buf []byte, n int) (Op, int, error) {
 	return v.op, n, nil
 }
 
-// body takes the p.Size bytes after the control line of n bytes, and the CRLF that must follow them.
+// body parses the body of a message: the p.Size bytes that follow the control line of length n, and the CRLF that
+// must follow them.
 func (p *Parser) body(op Op, buf []byte, n int) (Op, int, error) {
 	end := n + p.Size
 	if len(buf) <= end {

@@ -2,14 +2,13 @@ package protocol
 
 // Hot path.
 
-// quickPub parses a complete, ordinary PUB in one pass over its bytes:
+// quickPub is the fast path for PUB. It parses a complete, ordinary PUB in one pass over its bytes:
 //
 //	PUB SP <subject> SP [<reply> SP] <#bytes> CRLF <payload> CRLF
 //
-// It returns the number of bytes consumed. With 0 the general parser has to read the
-// line, which then also finds the error. Searching the line end first and splitting the
-// line afterwards takes more than twice the time; one function for PUB and HPUB a third
-// more.
+// It returns the number of bytes consumed. If it returns 0, the general parser must parse the line, and reports any
+// error. Finding the line end first and then splitting the line takes more than twice as long, and sharing one
+// function between PUB and HPUB takes a third longer.
 func (p *Parser) quickPub(buf []byte) int {
 	const head = 4 // "PUB "
 	if len(buf) < head+4 || buf[0]|0x20 != 'p' || buf[1]|0x20 != 'u' || buf[2]|0x20 != 'b' || buf[3] != ' ' {
@@ -18,13 +17,12 @@ func (p *Parser) quickPub(buf []byte) int {
 	return p.quickPlain(buf, head, head)
 }
 
-// quickMsg does for a link's message without headers and queue groups what quickPub does
-// for PUB:
+// quickMsg is like quickPub, for a message on a link that has no headers and no queue groups:
 //
 //	RMSG SP <account> SP <subject> SP [<reply> SP] <#bytes> CRLF <payload> CRLF
 //	LMSG SP <subject> SP [<reply> SP] <#bytes> CRLF <payload> CRLF
 //
-// The second is that of leafnodes.
+// The second form is used on leafnode links.
 func (p *Parser) quickMsg(buf []byte) int {
 	const head = 5 // "RMSG "
 	word := byte('r')
@@ -51,14 +49,15 @@ func (p *Parser) quickMsg(buf []byte) int {
 	return n
 }
 
-// quickPlain parses what follows at head in a message without headers, from the subject
-// on. The line's arguments begin at args.
+// quickPlain is the part of the fast path that quickPub and quickMsg share. It parses a message without headers,
+// starting with the subject at index head. The parameter args is the index of the line's first argument.
 func (p *Parser) quickPlain(buf []byte, args, head int) int {
 	subjectEnd := tokenEnd(buf, head)
 	var reply []byte
 	start := subjectEnd + 1
 	size, end := quickSize(buf, start)
-	if end == 0 { // perhaps a reply comes before the size
+	// The second argument is not the size, so it may be a reply subject.
+	if end == 0 {
 		if start >= len(buf) {
 			return 0
 		}
@@ -87,8 +86,8 @@ func (p *Parser) quickPlain(buf []byte, args, head int) int {
 	return total
 }
 
-// quickSize parses digits followed by CRLF; end is the index of the CR, or 0
-// if there is something else at i. It is just small enough to be inlined.
+// quickSize parses a decimal size followed by CRLF at index i. The result end is the index of the CR, or 0 if the
+// input at i has a different form. The function is just small enough to be inlined.
 func quickSize(buf []byte, i int) (size, end int) {
 	for end = i; uint(end) < uint(len(buf)) && buf[end]-'0' <= 9; end++ {
 		size = size*10 + int(buf[end]-'0')
@@ -104,7 +103,7 @@ func isLineEnd(buf []byte, i int) bool {
 	return i+1 < len(buf) && buf[i] == '\r' && buf[i+1] == '\n'
 }
 
-// quickHPub does for HPUB what quickPub does for PUB:
+// quickHPub is like quickPub, for HPUB:
 //
 //	HPUB SP <subject> SP [<reply> SP] <#hdr> SP <#total> CRLF <headers><payload> CRLF
 func (p *Parser) quickHPub(buf []byte) int {
@@ -117,7 +116,8 @@ func (p *Parser) quickHPub(buf []byte) int {
 	var reply []byte
 	start := subjectEnd + 1
 	hdr, hdrEnd, size, end := quickSizes(buf, start)
-	if end == 0 { // perhaps a reply comes before the sizes
+	// The sizes do not follow the subject, so the second argument may be a reply subject.
+	if end == 0 {
 		if start >= len(buf) {
 			return 0
 		}
@@ -146,8 +146,8 @@ func (p *Parser) quickHPub(buf []byte) int {
 	return total
 }
 
-// quickSizes parses "<#hdr> SP <#total> CRLF" at i; end is the index of the CR,
-// or 0 if there is something else at i.
+// quickSizes parses "<#hdr> SP <#total> CRLF" at index i. The result end is the index of the CR, or 0 if the input at
+// i has a different form.
 func quickSizes(buf []byte, i int) (hdr, hdrEnd, size, end int) {
 	start := i
 	for i < len(buf) {
@@ -195,9 +195,9 @@ func (p *Parser) publishArgs(op Op, arg []byte) error {
 	return p.setSizes(hdr, tokens[n-1])
 }
 
-// setSizes checks and keeps the numbers of a message. hdr is nil if the verb
-// has none. Header and payload together count against the limit, equality is
-// allowed, and the check needs no body. [P-9]
+// setSizes parses and validates the sizes on a message's control line, and stores them in p. The parameter hdr is nil
+// if the verb has no header size. Headers plus payload may be at most MaxPayload bytes, which is checked before the
+// body arrives. [P-9]
 func (p *Parser) setSizes(hdr, total []byte) error {
 	p.HdrLen, p.HdrText = 0, nil
 	p.SizeText = total
@@ -208,7 +208,8 @@ func (p *Parser) setSizes(hdr, total []byte) error {
 		if p.HdrLen = number(hdr); p.HdrLen < 0 || p.HdrLen > p.Size {
 			return ErrBadArguments
 		}
-		if p.HdrLen > 0 { // a message with an empty block is delivered as MSG
+		// HdrText stays nil for an empty header block, so that the message is delivered as MSG.
+		if p.HdrLen > 0 {
 			p.HdrText = hdr
 		}
 	}

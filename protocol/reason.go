@@ -4,13 +4,13 @@ package protocol
 // connections of the monitoring endpoint. [client.md 14, P-29]
 type CloseReason uint8
 
-// The reasons, in the order of client.md 14.
+// The close reasons, in the order in which client.md 14 lists them.
 const (
 	// UnknownState is the zero value: no reason has been recorded.
 	UnknownState CloseReason = iota
 	// ClientClosed means that the peer ended the connection (EOF).
 	ClientClosed
-	// AuthenticationTimeout means that no CONNECT came in time.
+	// AuthenticationTimeout means that no CONNECT arrived within the authentication timeout.
 	AuthenticationTimeout
 	// AuthenticationFailure means that the credentials were refused.
 	AuthenticationFailure
@@ -20,65 +20,66 @@ const (
 	SlowConsumerPendingBytes
 	// SlowConsumerWriteDeadline means that a write was blocked longer than write_deadline.
 	SlowConsumerWriteDeadline
-	// WriteError means that the socket refused bytes.
+	// WriteError means that writing to the socket failed.
 	WriteError
-	// ReadError means that reading the socket failed otherwise than by EOF.
+	// ReadError means that reading from the socket failed with an error other than EOF.
 	ReadError
-	// ParseError is kept for -ERR sent by a client; bad input is ProtocolViolation.
+	// ParseError means that a client sent -ERR. Despite the name, malformed input is recorded as ProtocolViolation.
 	ParseError
 	// StaleConnection means that PINGs went unanswered.
 	StaleConnection
-	// ProtocolViolation means that the peer sent what this port does not accept.
+	// ProtocolViolation means that the peer sent input that is not valid on this kind of connection.
 	ProtocolViolation
 	// BadClientProtocolVersion means that CONNECT named an unknown protocol level.
 	BadClientProtocolVersion
-	// WrongPort means that the peer speaks another protocol than this port.
+	// WrongPort means that the peer connected to a port for a different kind of connection.
 	WrongPort
-	// MaxAccountConnectionsExceeded means that the account is full.
+	// MaxAccountConnectionsExceeded means that the account has reached its connection limit.
 	MaxAccountConnectionsExceeded
-	// MaxConnectionsExceeded means that the server is full.
+	// MaxConnectionsExceeded means that the server has reached its connection limit.
 	MaxConnectionsExceeded
-	// MaxPayloadExceeded means that a message was announced over the limit.
+	// MaxPayloadExceeded means that a control line announced a message larger than max_payload.
 	MaxPayloadExceeded
-	// MaxControlLineExceeded means that a line was over the limit.
+	// MaxControlLineExceeded means that a control line was longer than max_control_line allows.
 	MaxControlLineExceeded
-	// MaxSubscriptionsExceeded means that a changed limit put the client over it.
+	// MaxSubscriptionsExceeded means that the subscription limit was lowered below the client's number of
+	// subscriptions.
 	MaxSubscriptionsExceeded
 	// DuplicateRoute means that this route exists already.
 	DuplicateRoute
-	// RouteRemoved means that a reload took the route away.
+	// RouteRemoved means that a configuration reload removed the route.
 	RouteRemoved
-	// ServerShutdown means that this server stops, or is in lame duck mode.
+	// ServerShutdown means that this server is shutting down or is in lame duck mode.
 	ServerShutdown
 	// AuthenticationExpired means that a JWT has expired.
 	AuthenticationExpired
 	// WrongGateway means that the peer is not the gateway that was dialed.
 	WrongGateway
-	// MissingAccount means that the account does not exist here.
+	// MissingAccount means that the account does not exist on this server.
 	MissingAccount
 	// CredentialsRevoked means that the user has been revoked.
 	CredentialsRevoked
-	// InternalClient means that a client of the server itself has ended.
+	// InternalClient means that one of the server's own internal clients was closed.
 	InternalClient
 	// MessageHeaderViolation means that a peer sent headers that it may not send.
 	MessageHeaderViolation
-	// NoRespondersRequiresHeaders means that CONNECT asked for one without the other.
+	// NoRespondersRequiresHeaders means that CONNECT enabled no_responders but not headers.
 	NoRespondersRequiresHeaders
-	// ClusterNameConflict means that two cluster names cannot be one cluster.
+	// ClusterNameConflict means that the two servers disagree about a cluster name.
 	ClusterNameConflict
 	// DuplicateRemoteLeafnodeConnection means that the same leafnode has connected again.
 	DuplicateRemoteLeafnodeConnection
-	// DuplicateClientID means that a client of that MQTT id has connected again.
+	// DuplicateClientID means that another MQTT client has connected with the same client ID.
 	DuplicateClientID
-	// DuplicateServerName means that two servers have one name.
+	// DuplicateServerName means that two servers have the same name.
 	DuplicateServerName
 	// MinimumVersionRequired means that the leafnode is older than min_version.
 	MinimumVersionRequired
-	// ClusterNamesIdentical means that hub and leafnode are of one cluster name.
+	// ClusterNamesIdentical means that a hub and its leafnode have the same cluster name.
 	ClusterNamesIdentical
 	// Kicked means that an operator closed the connection.
 	Kicked
-	// ProxyNotTrusted means that a proxy is not among the trusted ones.
+	// ProxyNotTrusted means that the connection came through a proxy that is not trusted.
 	ProxyNotTrusted
 	// ProxyRequired means that the user may only connect through a proxy.
 	ProxyRequired

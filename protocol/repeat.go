@@ -2,9 +2,10 @@ package protocol
 
 // Hot path.
 
-// Lead returns the beginning of the message that Next has read: its control line up to the sizes. Messages
-// that begin with the same bytes are read by [Parser.Repeat]. It returns nil if there is a reply, or if more
-// than one blank is around the sizes. It points into the buffer that Next was given.
+// Lead returns the prefix of the message that Next parsed last: its control line up to the sizes. [Parser.Repeat] can
+// then parse later messages that begin with the same bytes. Lead returns nil if the message has a reply subject, or
+// if its control line has extra whitespace between or after the sizes. The result points into the buffer that was
+// passed to Next.
 func (p *Parser) Lead() []byte {
 	line := p.control
 	end := len(line) - len("\r\n") - len(p.SizeText)
@@ -21,9 +22,10 @@ func (p *Parser) Lead() []byte {
 	return line[:end:end]
 }
 
-// Repeat reads a complete message that begins with lead, which Lead has returned for an earlier one; headers
-// is whether that one had a header block. It sets HdrLen, Size, Wire and Rest, and leaves the other fields
-// as they were. It returns the number of bytes consumed; after 0 the caller must use Next instead.
+// Repeat is the fast path for a complete message that begins with lead, the prefix that Lead returned for an earlier
+// message. The parameter headers specifies whether the earlier message had a header block. Repeat sets HdrLen, Size,
+// Wire and Rest, and leaves the other fields unchanged. It returns the number of bytes consumed; if that is 0, the
+// caller must use Next instead.
 func (p *Parser) Repeat(buf, lead []byte, headers bool) int {
 	start := len(lead)
 	if len(buf) < start || string(buf[:start]) != string(lead) {

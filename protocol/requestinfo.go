@@ -2,12 +2,12 @@ package protocol
 
 import "time"
 
-// RequestInfoHeader is the header that identifies the requester to a service. One that
-// a client sends is replaced by the import. [A-10]
+// RequestInfoHeader is the header that identifies the requester to a service. If a client sets this header itself,
+// the service import replaces it. [A-10]
 const RequestInfoHeader = "Nats-Request-Info"
 
-// RequestInfo is the value of that header. An import that does not share its users includes the account and
-// the round trip only.
+// RequestInfo is the JSON value of RequestInfoHeader. Unless the service import is configured to share the
+// requester's details, only the account and the round-trip time are filled in.
 type RequestInfo struct {
 	Start      time.Time     `json:"start,omitzero"`
 	Host       string        `json:"host,omitempty"`
@@ -25,7 +25,7 @@ type RequestInfo struct {
 	Stop       time.Time     `json:"stop,omitzero"`
 	JWT        string        `json:"jwt,omitempty"`
 	IssuerKey  string        `json:"issuer_key,omitempty"`
-	NameTag    string        `json:"name_tag,omitempty"` // the user's, where User is a key
+	NameTag    string        `json:"name_tag,omitempty"` // the user's name, if User is a public key
 	Tags       []string      `json:"tags,omitempty"`
 	Kind       string        `json:"kind,omitempty"`
 	ClientType string        `json:"client_type,omitempty"`

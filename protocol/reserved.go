@@ -3,19 +3,18 @@ package protocol
 // The prefixes of subjects that servers use among themselves. Clients may not publish to gateway reply
 // subjects or Raft subjects, nor use any of these as a reply subject. [P-20]
 const (
-	GatewayReplyPrefix    = "_GR_."    // replies of other clusters [gateway.md 8.2]
-	OldGatewayReplyPrefix = "$GR."     // the same, for servers up to 2.15.0
+	GatewayReplyPrefix    = "_GR_."    // reply subjects that are routed across gateways [gateway.md 8.2]
+	OldGatewayReplyPrefix = "$GR."     // the gateway reply prefix of servers up to 2.15.0
 	ServiceReplyPrefix    = "_R_."     // reply subjects that service imports generate
 	StreamPrefix          = "$JS."     // JetStream: API, acknowledgements and flow control
-	AckPrefix             = "$JS.ACK." // where messages of streams are acknowledged
+	AckPrefix             = "$JS.ACK." // acknowledgements of messages delivered from streams
 	GroupPrefix           = "$NRG."    // Raft groups
 )
 
-// LoopPrefix begins the subjects by which leafnodes find loops. [L-8]
+// LoopPrefix is the prefix of the subjects that leafnodes use to detect loops. [L-8]
 const LoopPrefix = "$LDS."
 
-// ForGateways reports whether a subject belongs to the replies of other clusters, in
-// either form.
+// ForGateways reports whether subj is a gateway reply subject, with either the current or the old prefix.
 func ForGateways[S ~string | ~[]byte](subj S) bool {
 	return goesOn(subj, GatewayReplyPrefix) || goesOn(subj, OldGatewayReplyPrefix)
 }

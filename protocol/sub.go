@@ -14,8 +14,8 @@ func (p *Parser) subArgs(arg []byte) error {
 	return nil
 }
 
-// unsubArgs reads the arguments of a client's UNSUB: <sid> [max]. A count that
-// is not a number means "now". [client.md 5.1]
+// unsubArgs parses the arguments of a client's UNSUB: <sid> [max]. If max is not a number it is ignored, and the
+// subscription ends immediately. [client.md 5.1]
 func (p *Parser) unsubArgs(arg []byte) error {
 	var tokens [2][]byte
 	n := splitArgs(arg, tokens[:])

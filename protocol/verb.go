@@ -4,20 +4,19 @@ package protocol
 
 import "slices"
 
-// verb is one word that a peer may send.
+// verb describes a keyword that can begin a control line, such as PUB.
 type verb struct {
 	word  string // upper case
 	op    Op
-	blank bool // a blank must follow the word
-	leaf  bool // of leafnode origin: LS+, LS-, LMSG
-	sizes int  // numbers at the end of a message's control line
+	blank bool // a space or tab must follow the word
+	leaf  bool // the operation originates from a leafnode: LS+, LS-, LMSG
+	sizes int  // number of size arguments that end a message's control line
 }
 
-// verbs lists the words of each dialect, frequent ones first. No word is a prefix of another one of its
-// dialect.
+// verbs lists the verbs of each dialect, with the most frequent first. Within a dialect, no verb is a prefix of
+// another.
 //
-// CONNECT and INFO may be followed by their JSON at once, and what follows
-// PING, PONG and +OK is ignored. [client.md 1]
+// CONNECT and INFO need no blank before their JSON, and any text after PING, PONG and +OK is ignored. [client.md 1]
 var verbs = [...][]verb{
 	Client: {
 		{word: "PUB", op: OpPub, blank: true},
@@ -47,7 +46,7 @@ var verbs = [...][]verb{
 		{word: "A-", op: OpAccountUnsub, blank: true},
 		{word: "+OK", op: OpOK},
 		{word: "-ERR", op: OpErr, blank: true},
-		// Parsed, but without meaning on a route. [route.md 11]
+		// The following verbs are parsed, but have no effect on a route. [route.md 11]
 		{word: "PUB", op: OpPub, blank: true},
 		{word: "HPUB", op: OpHPub, blank: true},
 		{word: "SUB", op: OpSub, blank: true},
@@ -67,8 +66,8 @@ var verbs = [...][]verb{
 		{word: "+OK", op: OpOK},
 		{word: "-ERR", op: OpErr, blank: true},
 	},
-	// SUB, RS+, MSG and RMSG are other words for LS+ and LMSG; PUB is parsed
-	// without effect. [leafnode.md 1]
+	// On leafnode links, SUB and RS+ are synonyms of LS+, and MSG and RMSG are synonyms of LMSG. PUB is parsed but
+	// has no effect. [leafnode.md 1]
 	Leaf: {
 		{word: "LMSG", op: OpMsg, blank: true, sizes: 1, leaf: true},
 		{word: "HMSG", op: OpHMsg, blank: true, sizes: 2, leaf: true},
@@ -91,10 +90,10 @@ var verbs = [...][]verb{
 	},
 }
 
-// gatewayOriginVerbs are the words of a gateway link with Parser.GatewayOrigin.
+// gatewayOriginVerbs lists the verbs of a gateway link on which Parser.GatewayOrigin is set.
 var gatewayOriginVerbs = append(slices.Clone(verbs[Gateway]), verb{word: "LMSG", op: OpHMsg, blank: true, sizes: 2, leaf: true})
 
-// verbs returns the words that the peer may send.
+// verbs returns the verbs that the peer may send.
 func (p *Parser) verbs() []verb {
 	switch {
 	case p.GatewayOrigin:
@@ -105,8 +104,8 @@ func (p *Parser) verbs() []verb {
 	return verbs[p.Dialect]
 }
 
-// findVerb finds the verb that buf starts with, in any case. Nil without an
-// error means that buf ends inside a word. [P-1]
+// findVerb returns the verb that buf starts with, ignoring case. It returns nil and no error if buf ends in the
+// middle of a verb, so that more input is needed. [P-1]
 func findVerb(list []verb, buf []byte) (*verb, error) {
 	err := ErrUnknownOp
 	for i := range list {
@@ -126,7 +125,8 @@ func findVerb(list []verb, buf []byte) (*verb, error) {
 			err = nil
 		}
 	}
-	if err == nil { // a nil *Error in an error would not be nil
+	// Return a literal nil: a nil *Error stored in an error interface would not compare equal to nil.
+	if err == nil {
 		return nil, nil
 	}
 	return nil, err

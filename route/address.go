@@ -7,9 +7,9 @@ import (
 	"github.com/midge-nats/midge/internal/base/netx"
 )
 
-// peerAddress returns where to dial another connection to a connected server: first the address
-// that worked before. That address may since lead elsewhere, even to this server; then the server's
-// possible addresses are tried in turn.
+// peerAddress returns the address at which to dial an additional connection to a server that is already connected. It
+// starts with the address that worked before. That address may by now lead to a different server, even to this one,
+// so further calls return the server's other possible addresses in turn.
 func (m *Manager) peerAddress(t *target) string {
 	connected := func() []string { return append([]string{t.address}, m.connectedAddresses(t.server)...) }
 	for _, addresses := range []func() []string{connected, m.configuredAddresses} {
@@ -59,7 +59,7 @@ func (m *Manager) configuredAddresses() (list []string) {
 	return list
 }
 
-// noteWayBack notes that a configured route leads to this server itself.
+// noteWayBack records that dialing the route u has connected this server to itself.
 func (m *Manager) noteWayBack(u *url.URL) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -13,54 +13,54 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// level is the protocol level of this server: it traces messages. [T-34]
+// level is the protocol level that this server announces on routes. It indicates support for message tracing. [T-34]
 const level = trace.Level
 
-// Conn is the route protocol's half of a connection to another server.
+// Conn is a connection to another server of the cluster. It implements the route protocol on top of a core.Conn.
 type Conn struct {
 	// Immutable after construction.
 	conn         *core.Conn
 	manager      *Manager
-	settings     *Settings // in force when it was created
-	url          *url.URL  // that was dialed; nil for an accepted connection
-	address      string    // that the URL resolved to
-	explicit     bool      // the URL is configured
+	settings     *Settings // the settings at the time the connection was created
+	url          *url.URL  // the URL that was dialed; nil for an accepted connection
+	address      string    // the address that url resolved to
+	explicit     bool      // url is a configured route
 	configuredAs string    // see target.configuredAs
-	gossip       int       // gossip mode, if it was dialed because of gossip
-	server       string    // the server whose pool or dedicated account it was dialed for; "" for a first connection
+	gossip       int       // the gossip mode, if the server was discovered by gossip
+	server       string    // see target.server
 
 	// Owned by the read loop.
 	core.Operations
 	negotiated   bool // compression has been negotiated
 	connected    bool // the dialer's CONNECT was accepted
 	registered   bool
-	guardedBy    string // the other server's id, if its first INFO requires credentials
+	guardedBy    string // the other server's id, if its first INFO says that it requires credentials
 	unauthorized bool   // the other server has refused the credentials
 	filling      bool   // the next connection of the pool is being dialed
 	accounts     link.AccountCache
 
 	// Set on registration and immutable from then on.
-	slot      int    // in the pool
-	dedicated string // to an account, "" for the pool's
-	// dedicatedName is the same, nil for the pool's.
+	slot      int    // index in the connection pool
+	dedicated string // the account that the connection is dedicated to; "" for a pool connection
+	// dedicatedName is dedicated as a byte slice, or nil for a pool connection.
 	dedicatedName []byte
 
 	mode       string     // compression mode, as negotiated
 	compressed *link.Conn // nil without compression
 
-	open    atomic.Bool // registered and announced, so it may be used
-	refused atomic.Bool // the other server does not have this account
+	open    atomic.Bool // the handshake is complete, so the connection may be used
+	refused atomic.Bool // the other server refused this dedicated connection
 
 	lateProbe atomic.Pointer[<-chan struct{}] // the last probe on which AwaitInterest timed out
 
 	info      atomic.Pointer[protocol.Info] // the other server's INFO
 	authTimer atomic.Pointer[time.Timer]
 
-	presented atomic.Pointer[link.Credentials] // by the other server, on an accepted connection
-	login     link.Login                       // of this server, on a dialed connection
+	presented atomic.Pointer[link.Credentials] // the other server's credentials, on an accepted connection
+	login     link.Login                       // this server's credentials, on a dialed connection
 
-	// sent are the accounts whose whole interest was sent to the other server. Guarded
-	// by each account's interest lock and, between accounts, by mu.
+	// sent is the set of accounts whose complete interest was sent to the other server. An account's entry changes
+	// under that account's interest lock; sent.mu guards against concurrent changes for different accounts.
 	sent sentAccounts
 }
 
@@ -76,11 +76,13 @@ func (m *Manager) newConn(nc net.Conn, t *target) *Conn {
 	c.Parser.Dedicated = c.dedicated != ""
 	c.conn.SetLimits(s.MaxPending, s.WriteDeadline, 0)
 	c.conn.SetInputLimits(-1, s.MaxControlLine)
-	c.conn.SetSendPermissions(s.Export) // denied subjects are filtered even under a wider subscription
+	// Check each outgoing message, because a wildcard subscription can match subjects that must not be exported.
+	//
+	c.conn.SetSendPermissions(s.Export)
 	return c
 }
 
-// Core returns the connection itself.
+// Core returns the underlying core.Conn.
 func (c *Conn) Core() *core.Conn { return c.conn }
 
 // Info returns the other server's INFO, nil before it has arrived.
@@ -89,15 +91,16 @@ func (c *Conn) Info() *protocol.Info { return c.info.Load() }
 // Solicited reports whether this server dialed, and whether the route is configured.
 func (c *Conn) Solicited() (dialed, configured bool) { return c.url != nil, c.explicit }
 
-// Presented returns the credentials in the other server's latest CONNECT, nil without one.
+// Presented returns the credentials in the other server's latest CONNECT, or nil if it has sent no CONNECT.
 func (c *Conn) Presented() *link.Credentials { return c.presented.Load() }
 
-// HandleOp processes one operation of the other server.
+// HandleOp processes one protocol operation received from the other server.
 func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	switch op {
 	case protocol.OpMsg, protocol.OpHMsg, protocol.OpSubscribe, protocol.OpUnsubscribe:
 		if !c.registered {
-			return link.CloseSilently(protocol.ProtocolViolation) // the message format is not known before INFO
+			// The format of these operations is not known until the other server's INFO has arrived.
+			return link.CloseSilently(protocol.ProtocolViolation)
 		}
 	}
 	switch op {
@@ -125,7 +128,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 		c.refused.Store(c.dedicated != "" && !c.unauthorized)
 		return protocol.ErrClientError
 	}
-	return nil // A+, A- and +OK mean nothing here
+	return nil // A+, A- and +OK are ignored on routes
 }
 
 // Refused logs input that the parser refused. Such messages are not traced.
@@ -133,7 +136,7 @@ func (c *Conn) Refused(err error, p *protocol.Parser) {
 	link.LogRefused(c.manager.deps.Broker.Log(), c.conn, err, p)
 }
 
-// Dedicated returns the account that the connection is for, "" for the pool's.
+// Dedicated returns the account that the connection is dedicated to, or "" for a pool connection.
 func (c *Conn) Dedicated() string { return c.dedicated }
 
 // Compression returns the compression mode for sending.
@@ -147,15 +150,16 @@ func (c *Conn) Compression() string {
 // Regrant does nothing: a route has no user.
 func (c *Conn) Regrant(*core.Grant) {}
 
-// Closed takes the connection out of the cluster.
+// Closed is called when the connection has closed. It removes the connection from the Manager.
 func (c *Conn) Closed(reason protocol.CloseReason) {
 	c.stopTimer()
 	c.manager.deps.Broker.Log().Noticef("%s - Router connection closed: %s", c.conn, reason)
 	c.manager.unregister(c)
 }
 
-// addInterest records the other server's interest. It creates an account that is unknown here:
-// interest is sent only once, so the account's first user or a later reload would miss it.
+// addInterest records a subscription that the other server has announced. If the account does not exist on this
+// server, addInterest creates it. Interest is announced only once, so it would otherwise be missing when the
+// account's first user connects or a reload adds the account.
 func (c *Conn) addInterest(p *protocol.Parser) error {
 	if !c.manager.settings().Export.MaySubscribe(string(p.Subject), "") {
 		return nil

@@ -2,9 +2,9 @@ package route
 
 import "slices"
 
-// dedicate moves an account to connections of its own, because a reload of the other
-// server asks for that. Both sides send their interest in it again on the new
-// connection. Until then no messages of the account pass. [route.md 7.5]
+// dedicate moves an account from the pool to a dedicated connection with the server id, which requests this after a
+// configuration reload. Both sides send their interest in the account again on the new connection. Until then, no
+// messages of the account pass between the two servers. [route.md 7.5]
 func (c *Conn) dedicate(id, account string) {
 	m := c.manager
 	if !m.deps.Known(account) {
@@ -27,8 +27,8 @@ func (c *Conn) dedicate(id, account string) {
 	}
 }
 
-// dedicated reports whether an account has connections of its own to a server: by
-// the configuration, or because that server asked for it.
+// dedicated reports whether an account has a dedicated connection to the server id, either by this server's
+// configuration or because that server has requested one.
 func (m *Manager) dedicated(id, account string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

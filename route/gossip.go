@@ -8,17 +8,18 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The gossip modes. A server that dials because of gossip repeats the mode in its INFO, so that
-// both ends know whether to gossip in turn. [route.md 10]
+// The gossip modes, which say which ends of a new route announce the other end to the rest of the cluster. A server
+// that dials because of gossip repeats the gossip's mode in its INFO, so that both ends know whether to gossip in
+// turn. [route.md 10]
 const (
 	gossipDefault  = iota // only the accepting end gossips
-	gossipDisabled        // neither end: the gossip's sender informs all servers itself
-	gossipOverride        // both ends: the gossip's sender may not know all servers
+	gossipDisabled        // neither end gossips; the original sender informs all servers itself
+	gossipOverride        // both ends gossip; the original sender may not know all servers
 )
 
-// gossip announces a new server to the others, so that they connect to it. On
-// connections that are dedicated to an account it announces another one for that
-// account. [R-43] [route.md 10]
+// gossip announces the server at the other end of c to the other servers, so that they connect to it. If c is
+// dedicated to an account, the announcement is sent on the other connections that are dedicated to that account.
+// [R-43] [route.md 10]
 func (m *Manager) gossip(c *Conn, info *protocol.Info, first bool) {
 	heard := c.url != nil && !c.explicit
 	if !first && c.dedicated == "" || heard && c.gossip != gossipOverride || info.GossipMode == gossipDisabled {
@@ -42,7 +43,7 @@ func (m *Manager) gossip(c *Conn, info *protocol.Info, first bool) {
 	}
 }
 
-// modeFor returns the mode of gossip about c's server to another one.
+// modeFor returns the gossip mode to use when the server at the end of c is announced on the connection other.
 func (c *Conn) modeFor(other *Conn) int {
 	switch {
 	case c.url != nil && c.explicit, c.url == nil && other.explicit:
@@ -53,8 +54,8 @@ func (c *Conn) modeFor(other *Conn) int {
 	return gossipDefault
 }
 
-// dialGossiped dials a server that another one has announced. Connections for dedicated
-// accounts follow the first one.
+// dialGossiped dials a server that another server has announced. It ignores announcements of dedicated connections,
+// because those are dialed once the first connection is established.
 func (m *Manager) dialGossiped(info *protocol.Info) {
 	if info.IP == "" || info.RouteAccount != "" || m.linked(info.ServerID) {
 		return
@@ -66,7 +67,7 @@ func (m *Manager) dialGossiped(info *protocol.Info) {
 	}
 	for _, r := range m.settings().Routes {
 		if r.Host == u.Host || r.Host == net.JoinHostPort(info.Host, u.Port()) {
-			return // dialed anyway
+			return // a configured route, which is already being dialed
 		}
 	}
 	m.solicit(&target{manager: m, url: u, retries: m.settings().ConnectRetries, gossip: info.GossipMode})

@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// serveAccepted serves a connection that another server made.
+// serveAccepted serves a connection that another server has dialed.
 func (m *Manager) serveAccepted(nc net.Conn) {
 	c := m.newConn(nc, nil)
 	if m.settings().TLS != nil {
@@ -67,7 +67,7 @@ func (m *Manager) serveDialed(nc net.Conn, t *target) *Conn {
 	return c
 }
 
-// hello returns the CONNECT of a dialed connection, with the current credentials.
+// hello returns the CONNECT to send on a dialed connection, with the current credentials.
 func (c *Conn) hello() *protocol.LinkConnect {
 	s := c.manager.settings()
 	hello := &protocol.LinkConnect{Cluster: s.Name, Dynamic: s.Dynamic, LeafOrigin: true, LeafNoOrigin: true}
@@ -77,8 +77,9 @@ func (c *Conn) hello() *protocol.LinkConnect {
 	return hello
 }
 
-// credentials returns what a dialed connection presents: the credentials of the configured route
-// that it stems from, or the cluster's own for a server learned by gossip.
+// credentials returns the credentials to send on a dialed connection. If the connection originates from a configured
+// route, they come from that route's URL. For a server learned by gossip, they are the cluster's own user name and
+// password.
 func (c *Conn) credentials(s *Settings) link.Credentials {
 	if c.configuredAs == "" {
 		return link.Credentials{User: s.Username, Password: s.Password}
@@ -91,14 +92,15 @@ func (c *Conn) awaitInfo() {
 	c.authTimer.Store(c.manager.settings().pings().CloseUnlessIntroduced(c.conn))
 }
 
-// handleConnect validates the dialing server's CONNECT. A later one replaces the credentials.
-//
+// handleConnect validates the dialing server's CONNECT. A repeated CONNECT replaces the credentials of the previous
+// one.
 func (c *Conn) handleConnect(arg []byte) error {
 	said, err := protocol.ParseLinkConnect(arg)
 	if err != nil {
 		return err
 	}
-	if c.url == nil { // before the check, for a concurrent reload
+	// Store the credentials before checking them, so that a concurrent reload can recheck them.
+	if c.url == nil {
 		c.presented.Store(&link.Credentials{User: said.User, Password: said.Pass})
 	}
 	m := c.manager
@@ -124,8 +126,8 @@ func (c *Conn) handleConnect(arg []byte) error {
 	return nil
 }
 
-// handleInfo registers the other server on its first INFO. Later ones carry updates about it or
-// about other servers.
+// handleInfo handles an INFO from the other server. The first INFO registers the connection. Later INFOs carry
+// updates about that server or about other servers.
 func (c *Conn) handleInfo(arg []byte) error {
 	info, err := protocol.ParseInfo(arg)
 	if err != nil {
@@ -138,9 +140,11 @@ func (c *Conn) handleInfo(arg []byte) error {
 	switch {
 	case info.ServerID == own.ServerID:
 		c.manager.noteWayBack(c.url)
-		return link.CloseSilently(protocol.DuplicateRoute) // this server itself
+		// This server has connected to itself.
+		return link.CloseSilently(protocol.DuplicateRoute)
 	case c.server != "" && info.ServerID != c.server:
-		return link.CloseSilently(protocol.DuplicateRoute) // another one has the address by now
+		// The address now leads to a different server than the one this connection was dialed for.
+		return link.CloseSilently(protocol.DuplicateRoute)
 	case c.manager.hasOtherName(info):
 		return link.CloseSilently(protocol.ClusterNameConflict)
 	case c.url == nil && info.ServerName == own.ServerName:
@@ -166,8 +170,8 @@ func (c *Conn) handleInfo(arg []byte) error {
 	return c.manager.register(c, info)
 }
 
-// negotiate agrees on compression and starts it. If it does, the other server sends its INFO again,
-// compressed.
+// negotiate negotiates compression with the other server, and starts it if both sides agree. In that case the result
+// again is true, because the other server sends its INFO a second time, compressed.
 func (c *Conn) negotiate(info *protocol.Info) (again bool, err error) {
 	c.negotiated = true
 	s := c.manager.settings().Compression
@@ -190,8 +194,8 @@ func (c *Conn) negotiate(info *protocol.Info) (again bool, err error) {
 	return true, nil
 }
 
-// checkPlace records the connection's pool slot if the other server names one. The dialing server
-// chooses the slot.
+// checkPlace validates the pool slot or dedicated account of a new connection. The dialing server chooses these, so
+// for an accepted connection checkPlace takes them from the other server's INFO and records them in c.
 func (c *Conn) checkPlace(info *protocol.Info) error {
 	s := c.manager.settings()
 	pooled, size := s.pooled(info.RoutePoolSize)

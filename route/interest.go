@@ -11,14 +11,14 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// sentAccounts is the set of accounts whose whole interest was sent to a peer: for the
-// others a change is sent with the rest.
+// sentAccounts is the set of accounts whose complete interest has been sent on a connection. When the interest of an
+// account that is not in the set changes, the account's complete interest is sent instead of the single change.
 type sentAccounts struct {
 	mu       sync.Mutex
 	accounts map[*core.Account]bool
 }
 
-// add adds an account, and reports whether it was there before.
+// add adds an account to the set, and reports whether it was already in the set.
 func (t *sentAccounts) add(acc *core.Account) (already bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -30,10 +30,10 @@ func (t *sentAccounts) add(acc *core.Account) (already bool) {
 	return already
 }
 
-// SubscriptionChanged sends every registered server the interest of this server and its
-// leafnodes. Servers behind other links announce their own. It is called under the
-// account's interest lock: the order of the lines is that of the changes.
-// [R-26] [L-12]
+// SubscriptionChanged announces a change in the interest of this server or its leafnodes to every registered server.
+// Interest that arrived over other kinds of link is not passed on, because those servers announce it themselves.
+// SubscriptionChanged is called with the account's interest lock held, so the protocol lines are sent in the order of
+// the changes. [R-22] [R-23] [R-26] [L-12]
 func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
 	if s.Private() {
 		return
@@ -60,16 +60,16 @@ func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
 			c.sendInterest(acc, i, now)
 			continue
 		}
-		c.sendAllInterest(acc, all) // which includes the change
+		c.sendAllInterest(acc, all) // the complete interest includes this change
 	}
 }
 
-// interestTimeout is how long AwaitInterest waits.
+// interestTimeout is the longest time that AwaitInterest waits.
 const interestTimeout = time.Second / 2
 
-// AwaitInterest waits until the other servers know this server's interest in an account as it is now.
-// A message in another account, which takes another connection, could overtake it otherwise. A server
-// that was too slow once is not waited for until it has caught up.
+// AwaitInterest waits until the other servers have processed this server's current interest in an account. Without
+// this wait, a message in a different account, which travels on a different connection, could overtake the interest.
+// A server that has timed out once is not waited for again until it has caught up.
 func (m *Manager) AwaitInterest(acc *core.Account) {
 	probes := make(map[*Conn]<-chan struct{})
 	for _, p := range *m.view.Load() {
@@ -102,9 +102,8 @@ func (c *Conn) isLate() bool {
 	}
 }
 
-// EachSentInterest calls fn for each interest in an account that was sent to the cluster, with the
-// number of a queue group's members. All servers of a cluster are expected to have the
-// same permissions.
+// EachSentInterest calls fn for each interest in an account that was sent to the cluster. For a queue group, n is the
+// number of members. It assumes that all servers of the cluster have the same route permissions.
 func (m *Manager) EachSentInterest(acc *core.Account, fn func(i link.Interest, n int32)) {
 	s := m.settings()
 	acc.HoldInterest(func() {
@@ -116,9 +115,8 @@ func (m *Manager) EachSentInterest(acc *core.Account, fn func(i link.Interest, n
 	})
 }
 
-// sendSnapshot sends a new connection all interest in its accounts.
-// SubscriptionChanged, which sees the peer already, sends what changes meanwhile.
-//
+// sendSnapshot sends a new connection the complete interest of the accounts that it carries. The connection is
+// already visible to SubscriptionChanged, which sends any changes that happen in the meantime.
 func (c *Conn) sendSnapshot() {
 	for acc := range c.manager.deps.Broker.Accounts() {
 		if !c.carriesInterest(acc.Name()) {
@@ -132,7 +130,7 @@ func (c *Conn) sendSnapshot() {
 	}
 }
 
-// carriesInterest reports whether this is the connection for the interest in an account.
+// carriesInterest reports whether c is the connection on which this server announces its interest in an account.
 func (c *Conn) carriesInterest(account string) bool {
 	for _, p := range *c.manager.view.Load() {
 		if p.id == c.info.Load().ServerID {
@@ -152,15 +150,15 @@ func (c *Conn) sendAllInterest(acc *core.Account, all link.Tally) {
 	}
 }
 
-// sendInterest sends one change.
+// sendInterest sends one change of interest to the other server.
 func (c *Conn) sendInterest(acc *core.Account, i link.Interest, n int32) {
 	if line := c.appendInterest(nil, acc, i, n); len(line) > 0 {
 		c.conn.Send(line)
 	}
 }
 
-// appendInterest writes RS+ with the number of a group's members, or RS-; nothing
-// for what other servers may not send here.
+// appendInterest appends an RS+ line to dst if n is positive, and an RS- line otherwise. For a queue group, n is the
+// number of members. It appends nothing for a subject that the import permissions deny.
 func (c *Conn) appendInterest(dst []byte, acc *core.Account, i link.Interest, n int32) []byte {
 	if !c.manager.settings().Import.MaySubscribe(i.Subject, "") {
 		return dst
@@ -178,8 +176,9 @@ func (c *Conn) appendInterest(dst []byte, acc *core.Account, i link.Interest, n 
 	return protocol.AppendRouteUnsub(dst, in, c.Parser.UnsubOrigin)
 }
 
-// origin returns the origin cluster to send to the other server: "" if that server does not support
-// origins, or if o is core.NoOrigin and it does not support that.
+// origin returns the origin cluster to send to the other server for an interest whose origin is o. It returns "" if
+// that server does not support origins at all, or if o is core.NoOrigin and that server does not support this value.
+//
 func (c *Conn) origin(o string) string {
 	info := c.info.Load()
 	if info == nil || !info.LeafOrigin || o == core.NoOrigin && !info.LeafNoOrigin {
@@ -188,14 +187,15 @@ func (c *Conn) origin(o string) string {
 	return o
 }
 
-// formatWithoutAccount writes control lines for a connection that is dedicated to an
-// account.
+// formatWithoutAccount appends the control line of a message without its account, for a connection that is dedicated
+// to an account.
 func formatWithoutAccount(dst []byte, m *protocol.LinkMsg) []byte {
 	m.Account = nil
 	return protocol.AppendRouteMsg(dst, m)
 }
 
-// formatWithoutOrigin writes control lines for a server that does not know of origins.
+// formatWithoutOrigin appends the control line of a message without its origin cluster, for a server that does not
+// support origins.
 func formatWithoutOrigin(dst []byte, m *protocol.LinkMsg) []byte {
 	m.Origin = nil
 	return protocol.AppendRouteMsg(dst, m)

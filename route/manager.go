@@ -14,41 +14,41 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Deps are what the manager needs from its server.
+// Deps holds the dependencies that the server provides to a Manager.
 type Deps struct {
 	Broker *core.Broker
-	// Info is the server's INFO without the cluster's fields.
+	// Info returns the server's INFO, without the fields that are specific to routes.
 	Info func() *protocol.Info
-	// System is the system account, nil without one.
+	// System returns the system account, or nil if there is none.
 	System func() *core.Account
 	// Authorize checks the credentials of another server.
 	Authorize func(user, password string) bool
 	// Trust checks another server's certificate against the current options. It may be nil.
 	Trust link.Trust
-	// CheckStaple returns an error if another server, by its first INFO, should have stapled.
-	// It may be nil.
+	// CheckStaple returns an error if another server sent no OCSP staple although it should have, judging by its
+	// first INFO. It may be nil.
 	CheckStaple func(*core.Conn, *protocol.Info) error
 	// Known reports whether an account exists, even if it has not been used here yet.
 	Known func(account string) bool
-	// ClientURLs are where clients reach this server.
+	// ClientURLs returns the addresses at which clients can reach this server.
 	ClientURLs func() []string
-	// WebURLs are where WebSocket clients reach it.
+	// WebURLs returns the addresses at which WebSocket clients can reach this server.
 	WebURLs func() []string
-	// LeafURLs are where leafnodes reach it.
+	// LeafURLs returns the addresses at which leafnodes can reach this server.
 	LeafURLs func() []string
-	// Joined is called with each new route, and Gossip with other servers' INFOs about gateways.
-	// [G-10]
+	// Joined is called with the first connection to a server that has joined the cluster. Gossip is called with each
+	// INFO about gateways that another server sends. [G-10]
 	Joined func(c *core.Conn)
 	// Left is called with the name of a server when the last connection to it is closed.
 	Left   func(server string)
 	Gossip func(info *protocol.Info)
-	// Changed is called, without lock, when the cluster's client URLs have
-	// changed, and Renamed when its name has.
+	// Changed is called, with no lock held, when the cluster's client URLs have changed. Renamed is called when the
+	// cluster's name has changed.
 	Changed func()
 	Renamed func()
 }
 
-// Manager is the server's side of its cluster.
+// Manager manages all route connections of a server.
 type Manager struct {
 	*link.Acceptor
 	deps    Deps
@@ -58,13 +58,13 @@ type Manager struct {
 	mu      sync.Mutex         // guards the fields below
 	peers   map[string]*peer   // by server id
 	dialing map[string]*target // by address
-	everUp  bool               // some route has been up
+	everUp  bool               // at least one route has been established since startup
 	back    []string           // hosts of configured routes that have led to this server itself
 
-	view atomic.Pointer[[]*peer] // the peers, for reading without lock
+	view atomic.Pointer[[]*peer] // a snapshot of peers that can be read without mu
 }
 
-// New makes a manager. It opens nothing.
+// New returns a Manager. It does not listen or dial until Listen and Start are called.
 func New(deps Deps, s *Settings) *Manager {
 	m := &Manager{
 		Acceptor: link.NewAcceptor(deps.Broker, s.Network, s.Host, s.Port), deps: deps,
@@ -128,13 +128,13 @@ func inOrder(list []*Conn) []*Conn {
 	return list
 }
 
-// ClientURLs returns the cluster's client URLs, this server's first. There are none until a route
-// has been up. [P-27]
+// ClientURLs returns the client URLs of the cluster's servers. If own is true, it includes this server's URLs and
+// lists them first. It returns nil until the first route has been established. [P-27]
 func (m *Manager) ClientURLs(own bool) []string {
 	return m.urls(own, m.deps.ClientURLs, func(i *protocol.Info) []string { return i.ConnectURLs })
 }
 
-// WebURLs returns where WebSocket clients reach the cluster.
+// WebURLs is like ClientURLs, but returns the URLs for WebSocket clients.
 func (m *Manager) WebURLs(own bool) []string {
 	return m.urls(own, m.deps.WebURLs, func(i *protocol.Info) []string { return i.WSConnectURLs })
 }
@@ -156,12 +156,13 @@ func (m *Manager) urls(own bool, here func() []string, there func(*protocol.Info
 	return m.peerURLs(urls, there)
 }
 
-// LeafURLs returns where leafnodes reach the other servers of the cluster. [L-32]
+// LeafURLs returns the addresses at which leafnodes can reach the other servers of the cluster. [L-32]
 func (m *Manager) LeafURLs() []string {
 	return m.peerURLs(nil, func(i *protocol.Info) []string { return i.LeafURLs })
 }
 
-// peerURLs adds the URLs of the other servers to a list.
+// peerURLs appends the URLs of the other servers to urls, skipping duplicates and servers in lame duck mode. The
+// function there selects the URLs from a server's INFO.
 func (m *Manager) peerURLs(urls []string, there func(*protocol.Info) []string) []string {
 	for _, c := range m.Peers() {
 		if info := c.info.Load(); info != nil && !info.LameDuck {
@@ -175,7 +176,7 @@ func (m *Manager) peerURLs(urls []string, there func(*protocol.Info) []string) [
 	return urls
 }
 
-// LameDuck notifies the other servers that clients are sent away from here.
+// LameDuck notifies the other servers that this server has entered lame duck mode.
 func (m *Manager) LameDuck() {
 	for _, c := range m.Peers() {
 		info := m.info()
@@ -211,13 +212,14 @@ func (m *Manager) info() *protocol.Info {
 	return i
 }
 
-// Permissions returns what other servers may send here and what they may be sent, nil
-// for anything.
+// Permissions returns the subjects that other servers may send to this server (in), and the subjects that this server
+// may send to them (out). A nil result allows every subject.
 func (m *Manager) Permissions() (in, out *protocol.SubjectPermission) {
 	return advertised(m.settings().Import), advertised(m.settings().Export)
 }
 
-// advertised returns permissions in the form of INFO, nil for no limit.
+// advertised converts route permissions to the form that is sent in INFO. It returns nil if there are no
+// restrictions.
 func advertised(p *access.Permissions) *protocol.SubjectPermission {
 	if p == nil {
 		return nil

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// accountName returns the account that a control line is about. A connection that is
-// dedicated to one does not name it.
+// accountName returns the name of the account that a protocol line applies to. That is name, the account given in the
+// line, except on a dedicated connection, whose lines omit the account.
 func (c *Conn) accountName(name []byte) []byte {
 	if c.dedicatedName != nil {
 		return c.dedicatedName
@@ -17,20 +17,20 @@ func (c *Conn) accountName(name []byte) []byte {
 	return name
 }
 
-// accountOf returns the account that a control line is about, nil if there is none.
+// accountOf returns the account that a protocol line applies to, or nil if the account does not exist on this server.
 func (c *Conn) accountOf(name []byte) *core.Account {
 	return c.accounts.Find(c.manager.deps.Broker, c.accountName(name))
 }
 
-// StartTrace decides whether a message is traced here. The route's permissions apply to the trace
-// destination. [T-14]
+// StartTrace decides whether this server traces a message received from the route, and reports whether to go on
+// processing the message. The route's import permissions must allow the trace destination. [T-14]
 func (c *Conn) StartTrace(m *core.Msg, p *protocol.Parser) (process bool) {
 	return c.conn.StartTrace(m, core.TraceRules{Account: string(p.Account) + c.dedicated, MayTrace: func(dest string) bool {
 		return !link.ReservedForTraces(dest, m.Account, c.manager.deps.System()) && c.manager.settings().Import.MayPublish([]byte(dest))
 	}})
 }
 
-// Admit lets in every message of an account that is known here.
+// Admit accepts every message whose account exists on this server.
 func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) {
 	return m.Account != nil, nil
 }

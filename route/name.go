@@ -7,9 +7,10 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// adoptClusterName adopts another server's cluster name if this server's was generated. A
-// configured name wins, and of two generated names the greater. It reports whether the names now
-// match. Routes made under the old name have to reconnect.
+// adoptClusterName switches to another server's cluster name if this server's name was generated and the other name
+// takes precedence. A configured name takes precedence over a generated name, and of two generated names the greater
+// one does. It reports whether the two names match afterwards. Routes that were established under the old name are
+// closed and have to reconnect.
 func (m *Manager) adoptClusterName(name string, dynamic bool) bool {
 	if name == "" || name == core.NoOrigin || strings.ContainsAny(name, " \t") {
 		return false
@@ -35,8 +36,8 @@ func (m *Manager) adoptClusterName(name string, dynamic bool) bool {
 	return true
 }
 
-// hasOtherName reports whether a server has a different cluster name. If this server adopts it, the
-// next attempt succeeds.
+// hasOtherName reports whether an INFO carries a different cluster name than this server's. If so, it also tries to
+// adopt that name, so that the next connection attempt can succeed.
 func (m *Manager) hasOtherName(info *protocol.Info) bool {
 	other := info.Cluster != "" && info.Cluster != m.settings().Name
 	if other {
@@ -45,8 +46,7 @@ func (m *Manager) hasOtherName(info *protocol.Info) bool {
 	return other
 }
 
-// detachAllLocked takes all servers out of the cluster and returns their connections, which the caller must
-// close.
+// detachAllLocked removes all peers from the Manager and returns their connections, which the caller must close.
 func (m *Manager) detachAllLocked() []*Conn {
 	var list []*Conn
 	for _, p := range m.peers {
@@ -57,7 +57,7 @@ func (m *Manager) detachAllLocked() []*Conn {
 	return list
 }
 
-// closeDetached closes connections that have been taken out of the cluster.
+// closeDetached closes connections that are no longer part of the cluster, and reports the change to the server.
 func (m *Manager) closeDetached(list []*Conn, reason protocol.CloseReason) {
 	for _, c := range list {
 		c.conn.Close(reason)

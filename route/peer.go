@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// Slot returns the pool slot that carries the interest in an account. Each server uses its own pool
-// size for its own interest, and sends messages on the connection that the interest came from.
-//
+// Slot returns the index of the connection, in a pool of the given size, that carries the interest in an account.
+// Each server computes the slot for its own interest from its own pool size, and sends a message on the connection on
+// which the matching interest arrived.
 func Slot(account string, pool int) int {
 	if pool <= 1 {
 		return 0
@@ -17,19 +17,19 @@ func Slot(account string, pool int) int {
 	return int(h.Sum32() % uint32(pool))
 }
 
-// peer is another server of the cluster and the connections to it: a pool of
-// them, or one with a server that has no pool, and one for each dedicated
-// account. Immutable: a change makes another.
+// peer is another server of the cluster together with the connections to it: a pool of connections, plus one
+// connection for each dedicated account. Without pooling there is only a single connection. A peer is immutable; a
+// change replaces it with a modified copy.
 type peer struct {
 	id        string
-	settings  *Settings // in force when its connections were created
+	settings  *Settings // the settings at the time its connections were created
 	pooled    bool
-	slots     []*Conn          // nil where there is none
+	slots     []*Conn          // the pool; nil for a slot without a connection
 	dedicated map[string]*Conn // by account
 }
 
-// lead returns the first connection of the pool, which represents the server; nil if there is none
-// yet.
+// lead returns the first open connection of the pool, or nil if there is none yet. This connection represents the
+// server wherever only one connection is needed.
 func (p *peer) lead() *Conn {
 	for _, c := range p.slots {
 		if c != nil && c.open.Load() {
@@ -56,8 +56,8 @@ func (p *peer) conns() []*Conn {
 // free returns the first pool slot without a connection, -1 if there is none.
 func (p *peer) free() int { return slices.Index(p.slots, nil) }
 
-// connFor returns the connection on which interest in an account is sent, nil while it is
-// missing: another does not stand in for it. [route.md 7.4]
+// connFor returns the connection on which the interest in an account is sent. It returns nil while that connection is
+// missing; no other connection is used in its place. [route.md 7.4]
 func (p *peer) connFor(account string) *Conn {
 	switch {
 	case !p.pooled:
@@ -68,7 +68,8 @@ func (p *peer) connFor(account string) *Conn {
 	return p.slots[Slot(account, p.settings.PoolSize)]
 }
 
-// replace returns a copy of the peer with at, which may be nil, in c's slot.
+// replace returns a copy of the peer in which the connection at, which may be nil, occupies the pool slot or
+// dedicated account of c.
 func (p *peer) replace(c, at *Conn) *peer {
 	n := &peer{id: p.id, settings: p.settings, pooled: p.pooled, slots: slices.Clone(p.slots), dedicated: make(map[string]*Conn)}
 	for acc, d := range p.dedicated {
@@ -85,7 +86,8 @@ func (p *peer) replace(c, at *Conn) *peer {
 	return n
 }
 
-// connAtPlaceOf returns the connection in c's slot.
+// connAtPlaceOf returns the connection that currently occupies the pool slot or dedicated account of c, or nil if
+// there is none.
 func (p *peer) connAtPlaceOf(c *Conn) *Conn {
 	if c.dedicated != "" {
 		return p.dedicated[c.dedicated]
@@ -93,8 +95,8 @@ func (p *peer) connAtPlaceOf(c *Conn) *Conn {
 	return p.slots[c.slot]
 }
 
-// pooled reports whether connections to a server with such a pool are pooled, and
-// how many there are: as many as the greater pool has.
+// pooled reports whether pooling is used with a server whose pool size is theirs. It also returns the number of pool
+// connections, which is the greater of the two servers' pool sizes.
 func (s *Settings) pooled(theirs int) (yes bool, size int) {
 	if s.PoolSize <= 0 || theirs <= 0 {
 		return false, 1
@@ -102,11 +104,12 @@ func (s *Settings) pooled(theirs int) (yes bool, size int) {
 	return true, min(max(s.PoolSize, theirs), maxPool)
 }
 
-// maxPool bounds the pool that another server may have us dial.
+// maxPool is the maximum number of pool connections to one server, whatever pool size that server announces.
 const maxPool = 256
 
-// missingConn reports whether there is a route to a server, and whether a pool slot or dedicated
-// account lacks its connection.
+// missingConn checks the connections to the server id. The result linked reports whether there is any connection to
+// the server. The result lacks reports whether the dedicated connection for account is missing or, if account is
+// empty, whether a pool slot is free.
 func (m *Manager) missingConn(id, account string) (linked, lacks bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -120,11 +123,11 @@ func (m *Manager) missingConn(id, account string) (linked, lacks bool) {
 	return true, p.free() >= 0
 }
 
-// claimPlace assigns a connection its slot: the next free one if this server dialed, otherwise the
-// one that the other server chose. It returns the connection that it displaces, if any, and whether
-// it is the first to that server.
+// claimPlace assigns a connection to a slot of the peer id. That is the next free slot if this server dialed, and
+// otherwise the slot that the other server chose. It returns the connection that c displaces, if any, whether c is
+// the first pool connection to that server, and whether c got a slot.
 func (m *Manager) claimPlace(c *Conn, id string, theirs int) (displaced *Conn, first, ok bool) {
-	greater := m.deps.Info().ServerID > id // than the other server
+	greater := m.deps.Info().ServerID > id // this server's id is greater than the other server's
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.settings()
@@ -156,8 +159,8 @@ func (m *Manager) claimPlace(c *Conn, id string, theirs int) (displaced *Conn, f
 	return old, first, true
 }
 
-// releasePlace frees a connection's slot, and reports whether it was the last of the pool, and
-// the last of all to that server.
+// releasePlace frees a connection's slot. It reports whether c was the last pool connection to the server id, and
+// whether it was the last connection of any kind.
 func (m *Manager) releasePlace(c *Conn, id string) (lastOfPool, last bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -7,9 +7,10 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// register makes a connection a route to a server, unless its slot is taken: the first connection
-// stays. When two servers dial each other at once, each may see a different one first and both
-// would be closed, so the one dialed by the server with the greater id stays. [route.md 6]
+// register adds a connection to the routes of the server that sent info. If another connection already occupies the
+// slot, the older connection normally stays. But when two servers dial each other at the same time, each may see a
+// different connection first, and both connections would be closed. So a connection dialed by the server with the
+// greater id takes precedence. [route.md 6]
 func (m *Manager) register(c *Conn, info *protocol.Info) error {
 	c.info.Store(info)
 	c.conn.SetName(info.ServerName)
@@ -29,13 +30,15 @@ func (m *Manager) register(c *Conn, info *protocol.Info) error {
 	}
 	c.registered = true
 	c.open.Store(true)
-	c.renewLogin() // a reload may have happened during the handshake
+	// A reload may have changed the credentials during the handshake.
+	c.renewLogin()
 	m.deps.Broker.Log().Noticef("%s - Route connection created", c.conn)
 	c.conn.EstimateRTT()
 	c.conn.StartPing(m.settings().pings().Interval, m.settings().PingMax, true)
 	c.sendSnapshot()
 	m.dialPool(c, info)
-	again := displaced != nil && c.dedicated == "" // interest sent on that connection may be lost
+	// Announcements that were sent on a displaced pool connection may have been lost, so repeat them.
+	again := displaced != nil && c.dedicated == ""
 	m.gossip(c, info, first || again)
 	if first || again {
 		m.deps.Joined(c.conn)
@@ -62,8 +65,8 @@ func (c *Conn) setFormat(info *protocol.Info) {
 	c.Parser.UnsubOrigin = info.LeafOriginUnsub || info.LeafNoOrigin
 }
 
-// replaces reports whether of two connections to a server the later one stays;
-// greater is whether this server's id is the greater one.
+// replaces reports whether the connection later takes the slot of the earlier connection first, which leads to the
+// same server. The parameter greater is true if this server's id is greater than the other server's.
 func replaces(later, first *Conn, greater bool) bool {
 	dialedByGreater := func(c *Conn) bool { return (c.url != nil) == greater }
 	return dialedByGreater(later) && !dialedByGreater(first)
@@ -78,7 +81,9 @@ func (m *Manager) unregister(c *Conn) {
 	if lastOfPool {
 		m.deps.Changed()
 	}
-	if last { // so nothing that the server has sent is read afterwards, and taken for a sign of life
+	// Report the server as gone only after its last connection has closed. Otherwise a message from it could still be
+	// read afterwards and be mistaken for a sign that it is alive.
+	if last {
 		m.deps.Left(info.ServerName)
 	}
 }
@@ -89,8 +94,8 @@ func (m *Manager) linked(id string) bool {
 	return linked
 }
 
-// handleLaterInfo handles an INFO from a registered server, about itself or about a server that it
-// knows. [route.md 15]
+// handleLaterInfo handles an INFO that arrives after the connection has been registered. The INFO describes either
+// the sender or another server that the sender is announcing. [route.md 15]
 func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 	own := c.manager.deps.Info()
 	switch known := c.info.Load(); {

@@ -40,22 +40,23 @@ func (m *Manager) Apply(next *Settings) {
 	m.deps.Changed()
 }
 
-// renewLogin presents changed credentials on a dialed connection, so that it outlives the old
-// ones, or closes it if the other server is no longer trusted. It does nothing during the handshake,
-// while compression may be starting.
+// renewLogin sends a new CONNECT on a dialed connection if the credentials have changed, so that the connection stays
+// open when the other server stops accepting the old credentials. It closes the connection if the other server is no
+// longer trusted. It does nothing during the handshake, when compression may be starting.
 func (c *Conn) renewLogin() {
 	if c.url != nil && c.open.Load() {
 		c.login.Present(c.conn, c.hello, c.manager.deps.Trust)
 	}
 }
 
-// fitsSettings reports whether a connection matches these settings. A reload may have happened
-// during its handshake.
+// fitsSettings reports whether a connection is still valid under the settings s, which may differ from those it was
+// created with if a reload has happened since.
 func (c *Conn) fitsSettings(s *Settings) bool {
 	return c.settings.sameAgreement(s) && (!c.explicit || s.route(c.url) != nil)
 }
 
-// sameAgreement reports whether both settings lead to the same handshake.
+// sameAgreement reports whether s and o agree in everything that is negotiated in the handshake: pool size, dedicated
+// accounts, compression and permissions.
 func (s *Settings) sameAgreement(o *Settings) bool {
 	return s.PoolSize == o.PoolSize && slices.Equal(s.Accounts, o.Accounts) && s.Compression.Same(o.Compression) &&
 		samePermissions(s.Import, o.Import) && samePermissions(s.Export, o.Export)
@@ -69,8 +70,8 @@ func samePermissions(a, b *access.Permissions) bool {
 	return slices.Equal(x.SubscribeAllow, y.SubscribeAllow) && slices.Equal(x.SubscribeDeny, y.SubscribeDeny)
 }
 
-// route returns the configured route to the host of a URL, nil without one. It may
-// have other credentials.
+// route returns the configured route that has the same host and port as u, or nil if there is none. The route's
+// credentials may differ from those in u.
 func (s *Settings) route(u *url.URL) *url.URL {
 	for _, r := range s.Routes {
 		if r.Host == u.Host {

@@ -11,32 +11,32 @@ import (
 	"github.com/midge-nats/midge/internal/transport/link"
 )
 
-// Settings are what the configuration says about the cluster. Immutable.
+// Settings holds the cluster configuration. It is immutable.
 type Settings struct {
 	Network     netx.Network
 	Name        string // of the cluster
 	Dynamic     bool   // the name was generated
 	Host        string
-	Port        int // 0 for a free one
+	Port        int // 0 selects a free port
 	Advertise   string
 	NoAdvertise bool
-	Username    string // that dialers must give; empty for anybody
+	Username    string // required of servers that dial in; empty for no authentication
 	Password    string
 	AuthTimeout time.Duration
 	TLS         *tls.Config
 	TLSTimeout  time.Duration
-	KnownOnly   bool // certificates have to name the host of a route
+	KnownOnly   bool // a dialing server's certificate must name a host in Routes
 	Routes      []*url.URL
-	// PoolSize is the number of connections to each server with a pool, 0 for servers without one. Accounts
-	// lists the accounts that have dedicated connections.
+	// PoolSize is the number of pool connections to each other server, or 0 if pooling is turned off. Accounts lists
+	// the accounts that have dedicated connections.
 	PoolSize       int
 	Accounts       []string
 	Compression    link.Compression
 	ConnectBackoff bool
-	Reports        link.Reports // of failed attempts
+	Reports        link.Reports // how often failed connection attempts are logged
 	ConnectRetries int          // for routes learned by gossip
-	// Import limits what other servers may send here, Export what is sent to
-	// them; nil for anything.
+	// Import restricts the subjects that other servers may send to this server, and Export those that this server
+	// sends to them. A nil value allows every subject.
 	Import, Export *access.Permissions
 	PingInterval   time.Duration
 	PingMax        int
@@ -48,10 +48,11 @@ type Settings struct {
 // maxPing is the longest interval of pings on routes. [route.md 17]
 const maxPing = 30 * time.Second
 
-// pings returns how another server is pinged.
+// pings returns the ping settings for route connections.
 func (s *Settings) pings() link.Pings { return link.NewPings(s.PingInterval, s.PingMax, maxPing) }
 
-// known returns the URLs that a dialing server's certificate must match, nil for any.
+// known returns the URLs of which a dialing server's certificate must match one, or nil if there is no such
+// restriction.
 func (s *Settings) known() []*url.URL {
 	if !s.KnownOnly {
 		return nil
@@ -59,7 +60,7 @@ func (s *Settings) known() []*url.URL {
 	return append([]*url.URL{}, s.Routes...)
 }
 
-// tlsName returns the name in the certificate of a server that is dialed. [route.md 4]
+// tlsName returns the host name that the certificate of the dialed server t must match. [route.md 4]
 func (s *Settings) tlsName(t *target) string {
 	if t.explicit {
 		return t.url.Hostname()
@@ -71,7 +72,7 @@ func (s *Settings) tlsName(t *target) string {
 	return netx.HostName(t.url.Hostname(), hosts)
 }
 
-// dedicated reports whether an account has connections of its own.
+// dedicated reports whether an account is configured to have dedicated route connections.
 func (s *Settings) dedicated(account string) bool {
 	return s.PoolSize > 0 && slices.Contains(s.Accounts, account)
 }

@@ -12,39 +12,43 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The pauses between attempts. They have jitter, so that two servers dialing each other do not keep
-// colliding, and are a second longer for configured routes, which are retried forever.
+// The parameters for dialing routes. The pauses between attempts have jitter, so that two servers dialing each other
+// do not keep colliding. They are a second longer for configured routes, which are retried forever.
 const (
 	dialTimeout  = time.Second
 	dialJitter   = 100 * time.Millisecond
 	dialPause    = time.Second
-	maxDialPause = 30 * time.Second // with connect_backoff
+	maxDialPause = 30 * time.Second // upper limit if connect_backoff is set
 	defaultPort  = 6222
-	maxMisnamed  = 3 // attempts at a server learned by gossip
+	// maxMisnamed is how often a server that was learned by gossip is dialed again after a cluster name conflict.
+	maxMisnamed = 3
 )
 
-// target is something to dial: the first connection to an unknown server, or another slot in the
-// pool of a known one.
+// target describes a connection to dial: either the first connection to a server, or an additional pool or dedicated
+// connection to a server that is already connected.
 type target struct {
 	url          *url.URL
 	explicit     bool
-	configuredAs string // host of the configured route whose credentials it presents; "" if learned by gossip
-	retries      int    // for a route that is not configured
-	gossip       int    // gossip mode, if it was learned by gossip
-	server       string // the server whose pool it fills; "" for a first connection
-	address      string // that led to that server: others may be behind the same name
-	account      string // that the connection is dedicated to; "" for the pool
+	configuredAs string // host of the configured route that supplies the credentials; "" if learned by gossip
+	retries      int    // maximum number of retries, unless the route is configured
+	gossip       int    // the gossip mode, if the server was learned by gossip
+	server       string // id of the server for an additional connection; "" for a first connection
+	// address is the resolved address at which that server was reached. The URL's host name may also resolve to other
+	// servers.
+	address string
+	account string // the account that the connection is dedicated to; "" for the pool
 
-	// Owned by the goroutine that keeps it connected.
+	// Owned by the goroutine that dials the target.
 	manager  *Manager
 	dialer   netx.Dialer
-	dialed   bool     // at least once
-	last     *Conn    // of the latest attempt; nil if that failed
+	dialed   bool     // Connect has been called at least once
+	last     *Conn    // the connection of the latest attempt; nil if dialing failed
 	tried    []string // addresses tried since the last success
-	misnamed int      // times that the clusters' names differed
+	misnamed int      // number of attempts that ended in a cluster name conflict
 }
 
-// solicit dials an address until there is a route, and again when it is lost.
+// solicit starts a goroutine that dials a target until a route is established, and dials again whenever the route is
+// lost. It does nothing if the target's address is already being dialed.
 func (m *Manager) solicit(t *target) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -60,15 +64,16 @@ func (m *Manager) solicit(t *target) {
 	})
 }
 
-// forgetTargetLocked lets another goroutine dial a target's address.
+// forgetTargetLocked removes a target from m.dialing, so that another goroutine may dial its address.
 func (m *Manager) forgetTargetLocked(t *target) {
 	if m.dialing[t.url.Host] == t {
 		delete(m.dialing, t.url.Host)
 	}
 }
 
-// dialPool dials the remaining connections after the first: those of dedicated accounts at once, the pool's
-// one by one as each is established. [route.md 7.2]
+// dialPool starts dialing the remaining connections to a server once c is registered. It dials the connections for
+// dedicated accounts at once. The pool connections are dialed one at a time: dialPool sends a PING on c, and the PONG
+// triggers dialNextOfPool. [route.md 7.2]
 func (m *Manager) dialPool(c *Conn, info *protocol.Info) {
 	pooled, _ := m.settings().pooled(info.RoutePoolSize)
 	if c.url == nil || !pooled || c.dedicated != "" {
@@ -86,7 +91,8 @@ func (m *Manager) dialPool(c *Conn, info *protocol.Info) {
 	}
 }
 
-// dialNextOfPool dials the next connection of a pool, once for each that is established.
+// dialNextOfPool dials the next missing connection of the pool that c belongs to. It does so at most once for each
+// established connection c.
 func (m *Manager) dialNextOfPool(c *Conn) {
 	if c.url == nil || c.dedicated != "" || c.filling || !c.registered {
 		return
@@ -99,7 +105,8 @@ func (m *Manager) dialNextOfPool(c *Conn) {
 	}
 }
 
-// keepConnected dials a target for as long as it is wanted.
+// keepConnected dials a target, and dials it again after each failure or disconnect for as long as the connection is
+// needed.
 func (m *Manager) keepConnected(t *target) {
 	m.KeepConnected(t, func() link.Reports { return m.settings().Reports })
 }
@@ -114,7 +121,8 @@ func (t *target) Connect() error {
 	nc, err := m.dial(t)
 	switch {
 	case errors.Is(err, netx.ErrOwn) && t.explicit:
-		m.deps.Broker.Log().Debugf("Route %s: %v", t.url.Host, err) // the name may resolve to other servers later
+		// Do not give up on a name that leads only to this server: it may resolve to other servers later.
+		m.deps.Broker.Log().Debugf("Route %s: %v", t.url.Host, err)
 		return link.ErrNotCounted
 	case err != nil:
 		return err
@@ -132,7 +140,7 @@ func (t *target) ReportFailure(failures int, err error) {
 	t.manager.deps.Broker.Log().Errorf("Error trying to connect to route (attempt %d): %v", failures, err)
 }
 
-// NextAttempt returns when to dial again, if at all.
+// NextAttempt returns the pause before the next attempt to dial the target, and whether to make another attempt.
 func (t *target) NextAttempt(failures int) (pause time.Duration, again bool) {
 	if t.last == nil {
 		if t.server == "" && !t.explicit && failures > t.retries {
@@ -144,13 +152,15 @@ func (t *target) NextAttempt(failures int) (pause time.Duration, again bool) {
 		return 0, false
 	}
 	reason, _ := t.last.conn.Closed()
-	// Some connections end only to be made again, or with another address.
+	// Skip the longer pause of configured routes if the connection was closed only so that it reconnects after a
+	// reload, or if it led to this server itself and another address is to be tried.
 	atOnce := reason == protocol.RouteRemoved || t.last.isThisServer()
 	return t.manager.settings().delay(t.explicit && !atOnce || t.last.unauthorized, failures), true
 }
 
-// wanted reports whether a route is still configured, or a pool slot still empty. When all
-// connections are lost, only the first is dialed again.
+// wanted reports whether a target should still be dialed. A configured route is wanted as long as it stays in the
+// configuration. An additional connection is wanted if its slot is empty and the server is still connected, so when
+// all connections to a server are lost, only the first one is dialed again.
 func (m *Manager) wanted(t *target) bool {
 	if t.server == "" {
 		return !t.explicit || m.configured(t)
@@ -159,8 +169,8 @@ func (m *Manager) wanted(t *target) bool {
 	return linked && lacks
 }
 
-// configured reports whether a route is still configured after a reload, and adopts changes to its
-// URL. If it is not, its address is freed.
+// configured reports whether the target's route is still in the configuration, which a reload may have changed. If
+// so, it updates the target's URL. If not, it removes the target from m.dialing.
 func (m *Manager) configured(t *target) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -173,7 +183,7 @@ func (m *Manager) configured(t *target) bool {
 	return true
 }
 
-// delay returns the pause before the next attempt, after failures in a row.
+// delay returns the pause before the next attempt, given the number of consecutive failures.
 func (s *Settings) delay(explicit bool, failures int) time.Duration {
 	d := rand.N(dialJitter)
 	switch {
@@ -185,8 +195,8 @@ func (s *Settings) delay(explicit bool, failures int) time.Duration {
 	return d
 }
 
-// shouldRedial reports whether to dial an address again after its connection ended. It blocks for
-// as long as no connection is missing.
+// shouldRedial reports whether to dial the target t again after its connection c has ended. If the pool of
+// connections to that server is complete without c, shouldRedial blocks until a connection is missing.
 func (m *Manager) shouldRedial(c *Conn, t *target) bool {
 	reason, _ := c.conn.Closed()
 	info := c.info.Load()
@@ -198,13 +208,16 @@ func (m *Manager) shouldRedial(c *Conn, t *target) bool {
 	case c.isThisServer():
 		return t.dialer.MarkOwn(t.url.Hostname())
 	case !t.explicit && reason == protocol.ClusterNameConflict:
-		t.misnamed++ // until one of the servers has the other's name
+		// Retry a few times, because one of the two servers may yet adopt the other's cluster name.
+		t.misnamed++
 		return t.misnamed <= maxMisnamed
 	case !t.explicit && reason != protocol.DuplicateRoute && !c.registered:
-		// A password that is being changed is refused for a while, and nobody repeats the gossip.
+		// Retry if the other server requires credentials. It may refuse them for a while during a password change,
+		// and the gossip that announced the server is not repeated.
 		return c.guardedBy != "" && m.Pause(dialPause) && !m.linked(c.guardedBy)
 	case !t.explicit && reason == protocol.DuplicateRoute:
-		// The other connection is there, or was closed as a duplicate too.
+		// The connection that this one duplicated may have been closed as a duplicate too. Wait, and dial again if
+		// there is no route to the server.
 		return m.Pause(dialPause) && !m.linked(info.ServerID)
 	}
 	for info != nil {
@@ -218,8 +231,8 @@ func (m *Manager) shouldRedial(c *Conn, t *target) bool {
 	return true
 }
 
-// isThisServer reports whether a connection that has ended led to this server. It was closed
-// before anything else was noted.
+// isThisServer reports whether a closed connection led to this server itself. Such a connection is closed as a
+// duplicate before its INFO is stored.
 func (c *Conn) isThisServer() bool {
 	reason, _ := c.conn.Closed()
 	return reason == protocol.DuplicateRoute && c.info.Load() == nil
@@ -236,15 +249,16 @@ func (m *Manager) dial(t *target) (net.Conn, error) {
 	return t.dialer.Dial(m.settings().Network, host, port, dialTimeout)
 }
 
-// dialOtherAddresses dials the other addresses of a configured name once. Gossip finds most servers
-// anyway, but if each server dialed one at random, the cluster could split into groups that never
-// meet.
+// dialOtherAddresses dials, once each, the other addresses that the host name of a configured route resolves to.
+// Gossip finds most servers anyway, but if each server dialed only one address chosen at random, the cluster could
+// split into groups that never connect to each other.
 func (m *Manager) dialOtherAddresses(t *target) {
 	others := t.dialer.Others()
 	if !t.explicit || t.server != "" || len(others) == 0 {
 		return
 	}
-	configured := *t.url // a reload may give the target another one meanwhile
+	// Copy the URL, because a reload may replace t.url while the goroutine runs.
+	configured := *t.url
 	m.deps.Broker.Go("dial route", func() {
 		if !m.Pause(dialPause) {
 			return

@@ -17,9 +17,9 @@ var (
 	errNoStreams = errors.New("jetstream not enabled")
 )
 
-// LookupAccount finds an account by its name or, where accounts come from operators, by its
-// public key; it is fetched then if need be. The result is a copy: changes of its fields have
-// no effect, its methods change the running account.
+// LookupAccount finds an account by its name or, in operator mode, by its public key. In operator mode the account is
+// fetched from the resolver if necessary. The result is a copy: changing its fields has no effect, but its methods
+// act on the running account.
 func (s *Server) LookupAccount(name string) (*Account, error) {
 	opts := s.getOpts()
 	found := &Account{Name: name}
@@ -45,7 +45,8 @@ func (s *Server) LookupAccount(name string) (*Account, error) {
 	return found, nil
 }
 
-// SystemAccount returns the account of the server's events and services, nil without one.
+// SystemAccount returns the system account, in which the server publishes events and offers services, or nil if there
+// is none.
 func (s *Server) SystemAccount() *Account {
 	acc := s.systemAccount()
 	if acc == nil {
@@ -58,7 +59,7 @@ func (s *Server) SystemAccount() *Account {
 	return found
 }
 
-// runningAccount changes an account while its server runs.
+// runningAccount implements conf.RunningAccount. It applies changes to an account of a running server.
 type runningAccount struct {
 	server *Server
 	name   string
@@ -85,7 +86,8 @@ func (a runningAccount) EnableJetStream(limits *JetStreamAccountLimits) error {
 	if err != nil {
 		return err
 	}
-	return s.applyAccounts(st) // which gives the account the API
+	// Applying the accounts again adds this account's imports of the JetStream API.
+	return s.applyAccounts(st)
 }
 
 // Share implements conf.RunningAccount.
@@ -117,9 +119,8 @@ func (a runningAccount) Share(e *conf.Export, im *conf.Import) error {
 	return s.applyAccounts(st)
 }
 
-// changeAccount replaces the account of this name in the options by a copy, which the
-// caller may change, and returns it. The global and the system account are added if
-// they are missing.
+// changeAccount replaces the named account in opts with a copy, and returns the copy for the caller to modify. If
+// opts does not list the account, which is possible for the global and the system account, it is added.
 func changeAccount(opts *Options, name string) *Account {
 	i := slices.IndexFunc(opts.Accounts, func(a *Account) bool { return a.Name == name })
 	if i < 0 {

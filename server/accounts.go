@@ -12,14 +12,14 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// setup is the compiled form of the options for accounts and users. It is complete
-// before any of it is applied, so that a reload changes everything or nothing.
+// setup is the compiled form of the options for accounts and users. It is built completely before any of it is
+// applied, so that a reload changes either everything or nothing.
 type setup struct {
 	accounts []accountSetup
 	rules    *auth.Rules
 }
 
-// accountSetup is one account's part.
+// accountSetup is the compiled configuration of one account.
 type accountSetup struct {
 	account  *core.Account
 	mappings *subject.Mappings
@@ -30,8 +30,8 @@ type accountSetup struct {
 	services []*core.ServiceImport
 }
 
-// compileAccounts compiles the options for accounts and users. It creates missing accounts
-// and changes no existing one.
+// compileAccounts compiles the options for accounts and users. It creates accounts that do not exist yet, but does
+// not modify existing accounts.
 func (s *Server) compileAccounts(opts *Options) (*setup, error) {
 	if _, _, err := advertised(opts, 0); err != nil {
 		return nil, err
@@ -42,7 +42,8 @@ func (s *Server) compileAccounts(opts *Options) (*setup, error) {
 		MapTLS: opts.TLSMap,
 	}}
 	global := accountSetup{account: st.rules.Global, limits: core.Unlimited}
-	cluster := cmp.Or(opts.Cluster.Name, opts.Gateway.Name) // mappings may name it
+	// The cluster name is needed because a mapping's destination may be restricted to one cluster.
+	cluster := cmp.Or(opts.Cluster.Name, opts.Gateway.Name)
 	if s.routes != nil {
 		cluster = s.routes.Name()
 	}
@@ -87,8 +88,8 @@ func (s *Server) buildAccount(a *conf.Account, cluster string, domains []subject
 	return as, err
 }
 
-// compileMappings compiles subject mappings: the server's own first, then the configured
-// ones.
+// compileMappings compiles an account's subject mappings. The server's built-in mappings (rules) come first, followed
+// by the configured mappings (list).
 func compileMappings(rules []subject.Mapping, list []*conf.Mapping, cluster string) (*subject.Mappings, error) {
 	for _, m := range list {
 		r := subject.Mapping{Source: m.Source}
@@ -100,7 +101,7 @@ func compileMappings(rules []subject.Mapping, list []*conf.Mapping, cluster stri
 	return subject.NewMappings(rules, cluster)
 }
 
-// buildUsers compiles who may connect.
+// buildUsers adds the configured users and nkey users to the authentication rules r.
 func (s *Server) buildUsers(r *auth.Rules, opts *Options) error {
 	for _, u := range opts.Users {
 		p, err := compilePermissions(cmp.Or(u.Permissions, defaultPermissions(opts, u.Account)))
@@ -133,7 +134,8 @@ func (s *Server) buildUsers(r *auth.Rules, opts *Options) error {
 	return nil
 }
 
-// defaultPermissions returns the permissions of an account's users that have none of their own.
+// defaultPermissions returns the permissions for those users of account a that have none configured. A nil account
+// selects the server-wide default.
 func defaultPermissions(opts *Options, a *conf.Account) *conf.Permissions {
 	if a == nil {
 		return opts.DefaultPermissions
@@ -141,8 +143,8 @@ func defaultPermissions(opts *Options, a *conf.Account) *conf.Permissions {
 	return a.DefaultPermissions
 }
 
-// onlySystemUsers reports whether all users belong to the system account: then
-// other clients still need no credentials.
+// onlySystemUsers reports whether all configured users belong to the system account. In that case, other clients can
+// still connect without credentials.
 func onlySystemUsers(r *auth.Rules, opts *Options) bool {
 	if opts.NoSystemAccount || opts.AuthCallout != nil || r.Token != "" || r.Single != nil {
 		return false
@@ -164,7 +166,7 @@ func (s *Server) accountOf(a *conf.Account) *core.Account {
 	return s.broker.Account(a.Name)
 }
 
-// compilePermissions compiles configured permissions; nil stays nil.
+// compilePermissions compiles configured permissions. It returns nil if p is nil.
 func compilePermissions(p *conf.Permissions) (*access.Permissions, error) {
 	if p == nil {
 		return nil, nil
@@ -202,8 +204,8 @@ func (s *Server) applyAccounts(st *setup) error {
 	return nil
 }
 
-// withSystemServices adds the services that every account imports from the system account
-// to those of acc.
+// withSystemServices returns services, the service imports of acc, together with the imports that every account gets
+// from the system account.
 func (s *Server) withSystemServices(acc *core.Account, services []*core.ServiceImport) ([]*core.ServiceImport, error) {
 	if s.system == nil {
 		return services, nil

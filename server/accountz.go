@@ -8,7 +8,7 @@ import (
 
 // AccountzOptions are the options of Accountz.
 type AccountzOptions struct {
-	Account string `json:"account"` // whose details are wanted; without one the names are listed
+	Account string `json:"account"` // account to describe; if empty, all account names are listed
 }
 
 // AccountzEventOptions are the options of an ACCOUNTZ request.
@@ -26,7 +26,7 @@ type Accountz struct {
 	Account       *AccountInfo `json:"account_detail,omitempty"`
 }
 
-// AccountInfo is one account.
+// AccountInfo describes one account.
 type AccountInfo struct {
 	AccountName string             `json:"account_name"`
 	LastUpdate  time.Time          `json:"update_time"`

@@ -6,8 +6,8 @@ import (
 	"net/url"
 )
 
-// Addr returns the address that clients connect to, nil when there is none, and after
-// Shutdown. [E-4]
+// Addr returns the address of the client listener. It returns nil if the server is not listening or has been shut
+// down. [E-4]
 func (s *Server) Addr() net.Addr {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -17,8 +17,8 @@ func (s *Server) Addr() net.Addr {
 	return s.clientL.Addr()
 }
 
-// ClientURL returns the URL for a client on this machine, "" when the server does not
-// listen. It stays the same after Shutdown.
+// ClientURL returns the URL with which a client on this machine can connect, or "" if the server is not listening.
+// The URL stays the same after Shutdown.
 func (s *Server) ClientURL() string {
 	opts := s.getOpts()
 	s.mu.Lock()
@@ -50,7 +50,7 @@ func (s *Server) WebsocketURL() string {
 	return (&url.URL{Scheme: webScheme(opts), Host: net.JoinHostPort(localHost(opts.Websocket.Host), fmt.Sprint(port))}).String()
 }
 
-// localHost returns the host under which this machine reaches a listener of its own.
+// localHost returns the host to dial from this machine in order to reach a listener that is bound to host.
 func localHost(host string) string {
 	switch host {
 	case "", "0.0.0.0", "::":
@@ -89,7 +89,7 @@ func (s *Server) GatewayAddr() *net.TCPAddr {
 	return a
 }
 
-// addrPort returns the port that a listener has.
+// addrPort returns the port that l is bound to. It returns false if l is nil or not a TCP listener.
 func addrPort(l net.Listener) (int, bool) {
 	if l == nil {
 		return 0, false
@@ -101,14 +101,14 @@ func addrPort(l net.Listener) (int, bool) {
 	return a.Port, true
 }
 
-// chosenPort is a port that may be -1 in the options, for a free one.
+// chosenPort links a listener to its port option. The option may be -1, which lets the server choose a free port.
 type chosenPort struct {
-	listener net.Listener // nil without one
+	listener net.Listener // nil if the listener is not open
 	of       func(*Options) *int
 }
 
-// chosenPorts returns the ports that programs read back from their options: all but the
-// monitoring port.
+// chosenPorts returns the listeners whose ports an embedding program can read back from its options. These are the
+// client, cluster, leafnode, gateway and WebSocket listeners, but not the monitoring listener.
 func (s *Server) chosenPorts() []chosenPort {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -126,8 +126,8 @@ func (s *Server) chosenPorts() []chosenPort {
 	return ports
 }
 
-// publishChosenPorts writes the chosen ports into the caller's options: tests build
-// addresses from them, and restart servers on the same ports. [E-2]
+// publishChosenPorts replaces each port of -1 in the caller's options with the port that the server chose. Tests use
+// these values to build addresses, and to restart servers on the same ports. [E-2]
 func (s *Server) publishChosenPorts() {
 	for _, p := range s.chosenPorts() {
 		if port, ok := addrPort(p.listener); ok && *p.of(s.given) == RANDOM_PORT {
@@ -136,8 +136,8 @@ func (s *Server) publishChosenPorts() {
 	}
 }
 
-// restoreRandomPorts replaces what the server chose itself, ports and the store directory,
-// by the old options' values in next, so that it does not count as a change.
+// restoreRandomPorts prepares next for a reload. Where next contains a port or store directory that the server chose
+// itself, it restores the value from old, so that the reload does not see a change.
 func (s *Server) restoreRandomPorts(old, next *Options) {
 	for _, p := range s.chosenPorts() {
 		if port, ok := addrPort(p.listener); ok && *p.of(old) == RANDOM_PORT && *p.of(next) == port {

@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// authenticator returns the authenticator of clients: by the configured users, by JWTs of
-// operators, or by an authorization service.
+// authenticator creates the authenticator for clients. Depending on the options, it checks the configured users,
+// verifies JWTs in operator mode, or calls an auth callout service.
 func (s *Server) authenticator(opts *Options, trust *operator.Trust) (core.Authenticator, error) {
 	asker, err := callout.NewAsker(callout.Config{
 		Broker: s.broker, Keys: s.id.signer, Curve: s.id.curve, Server: s.calloutServer,
@@ -37,7 +37,7 @@ func (s *Server) authenticator(opts *Options, trust *operator.Trust) (core.Authe
 	return s.operators.manager, nil
 }
 
-// calloutRules compiles the auth_callout block, nil without one.
+// calloutRules compiles the auth_callout block. It returns nil if there is none.
 func (s *Server) calloutRules(opts *Options) *callout.Rules {
 	b := opts.AuthCallout
 	if b == nil {
@@ -61,13 +61,15 @@ func (s *Server) reloadCallout(next *Options) {
 	}
 }
 
-// limitByCallout limits a grant, after a reload, to what the service's account allows.
+// limitByCallout applies the auth callout restriction to a grant that a reload has recomputed: users in the callout
+// service's account may not publish authorization requests.
 func (s *Server) limitByCallout(g *core.Grant) *core.Grant {
 	if s.callout == nil {
 		return g
 	}
 	next, err := s.callout.Guard(g, nil)
-	if err != nil { // one more denied subject compiles as the others did
+	// An error is not expected: Guard only adds one denied subject to permissions that have already compiled.
+	if err != nil {
 		s.log.Errorf("Permissions of %q: %v", g.User, err)
 		return g
 	}

@@ -15,7 +15,7 @@ const (
 // SortOpt is the key that connections are sorted by, as /connz names it.
 type SortOpt string
 
-// What connections can be sorted by.
+// The keys by which connections can be sorted.
 const (
 	ByCid      SortOpt = "cid"
 	ByStart    SortOpt = "start"
@@ -49,23 +49,27 @@ type ConnzOptions struct {
 	FilterSubject       string    `json:"filter_subject"`
 }
 
-// Connz lists client connections: Conns has NumConns of the Total that the options select.
+// Connz lists client connections. Total is the number of connections that match the options, and Conns is the
+// returned page of NumConns connections.
 type Connz = monitor.Connz
 
-// ConnInfo is one connection: its Cid, address, traffic and, if asked for, its user and subscriptions.
+// ConnInfo describes one connection: its id (Cid), address and traffic and, if requested, its user and subscriptions.
 type ConnInfo = monitor.ConnInfo
 
 // TLSPeerCert is a client's certificate.
 type TLSPeerCert = monitor.TLSPeerCert
 
-// SubDetail is one subscription: Subject, Queue, Sid, the Cid of its connection and the Msgs delivered.
+// SubDetail describes one subscription: its subject, queue group and id, the id of its connection, and the number of
+// messages delivered to it.
 type SubDetail = monitor.SubDetail
 
-// SubszOptions are the options of Subsz: Subscriptions lists them, from Offset up to Limit, of one
-// Account or all, and only those that match the subject Test if it is set.
+// SubszOptions are the options of Subsz. If Subscriptions is set, the individual subscriptions are listed, paged by
+// Offset and Limit. Account restricts the list to one account, and Test restricts it to the subscriptions that match
+// that subject.
 type SubszOptions = monitor.SubszOptions
 
-// Subsz describes the subscriptions of a server: SublistStats and, if asked for, the list Subs.
+// Subsz describes the subscriptions of a server. It contains SublistStats and, if requested, the individual
+// subscriptions in Subs.
 type Subsz = monitor.Subsz
 
 // SublistStats are the statistics of the subscription index.

@@ -8,18 +8,18 @@ import (
 	"github.com/midge-nats/midge/internal/auth/resolver"
 )
 
-// DeleteTokens sets what happens to the token of a deleted account.
+// DeleteTokens selects what a DirAccResolver does with the JWT file of a deleted account.
 type DeleteTokens int
 
 // The values of DeleteTokens.
 const (
 	NoDelete      DeleteTokens = iota // deletion is refused
-	RenameDeleted                     // the file stays under another name
+	RenameDeleted                     // the file is renamed and kept
 	HardDelete                        // the file is removed
 )
 
-// DirAccResolver is an AccountResolver that keeps tokens as files: the resolver "full" of
-// a configuration. Servers of a system exchange what they have.
+// DirAccResolver is an AccountResolver that stores account JWTs as files. It corresponds to the resolver type "full"
+// in a configuration file. Connected servers synchronize their JWTs with each other.
 type DirAccResolver struct {
 	set conf.Resolver
 	dir *resolver.Dir
@@ -28,8 +28,8 @@ type DirAccResolver struct {
 	update func(id, token string) error
 }
 
-// NewDirAccResolver opens a directory of tokens, and creates it if need be. It holds at most limit tokens, any
-// number if that is 0, and synchronizes with other servers at the interval, each minute if that is 0.
+// NewDirAccResolver opens a directory of account JWTs, creating it if necessary. The resolver stores at most limit
+// JWTs; 0 means no limit. It synchronizes with other servers every syncInterval; 0 means every minute.
 func NewDirAccResolver(path string, limit int64, syncInterval time.Duration, deleted DeleteTokens) (*DirAccResolver, error) {
 	r := &DirAccResolver{set: conf.Resolver{
 		Type: "full", Dir: path, Limit: limit, Interval: syncInterval, AllowDelete: deleted != NoDelete, HardDelete: deleted == HardDelete,
@@ -53,8 +53,8 @@ func (r *DirAccResolver) Store(id, token string) error {
 	return r.update(id, token)
 }
 
-// setUpdate sets the function that stores tokens: that of a running server, which also
-// applies them.
+// setUpdate replaces the function that Store calls. A running server installs a function that both stores a JWT and
+// applies it to the account.
 func (r *DirAccResolver) setUpdate(update func(id, token string) error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -1,7 +1,6 @@
-// Package server is midge as a library: it builds a server from options, wires
-// its parts, starts, reloads and stops them.
+// Package server is midge as a library: it builds a server from options, and starts, reloads and stops it.
 //
-// A Go test that embedded a NATS server before changes one import:
+// A Go test that embeds nats-server only needs to change its import path:
 //
 //	srv, err := server.NewServer(&server.Options{Port: -1})
 //	if err != nil { ... }
@@ -10,15 +9,14 @@
 //	if !srv.ReadyForConnections(5 * time.Second) { ... }
 //	nc, err := nats.Connect(srv.ClientURL())
 //
-// With DontListen and InProcessConn no socket is opened at all, and the server
-// works inside a testing/synctest bubble. Package test has the shortest way to run one in
-// a test.
+// With DontListen and InProcessConn no socket is opened at all, and the server works inside a testing/synctest
+// bubble. Package test offers the shortest way to run a server in a test.
 //
-// Many types are aliases. go doc lists the fields of options in package conf, and those of
+// Many types are aliases, so go doc lists their fields in other packages: option types in conf, and the types of
 // monitoring pages in internal/monitor:
 //
 //	go doc github.com/midge-nats/midge/internal/monitor.ConnInfo
 //
-// Construction is pure: NewServer opens nothing. Start binds every listener
-// before it serves any. Shutdown is the reverse, and waits for every goroutine.
+// NewServer opens no listeners and starts nothing; Start does that. Shutdown undoes Start, and waits for every
+// goroutine.
 package server

@@ -10,13 +10,13 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// The types that a program uses to embed the server, by their names in nats-server's package.
+// The types that a program uses to embed the server. They have the same names as in nats-server's server package.
 type (
 	// User is a user with a name and a password.
 	User = conf.User
-	// NkeyUser is a user with a key.
+	// NkeyUser is a user that authenticates with an nkey.
 	NkeyUser = conf.NkeyUser
-	// Permissions are what a user may publish and subscribe to.
+	// Permissions define the subjects that a user may publish and subscribe to.
 	Permissions = conf.Permissions
 	// SubjectPermission lists subjects that are allowed and denied.
 	SubjectPermission = conf.SubjectPermission
@@ -28,11 +28,11 @@ type (
 	ClusterOpts = conf.ClusterOpts
 	// GatewayOpts are the options of gateways.
 	GatewayOpts = conf.GatewayOpts
-	// RemoteGatewayOpts is another cluster.
+	// RemoteGatewayOpts configure the gateway connection to another cluster.
 	RemoteGatewayOpts = conf.RemoteGatewayOpts
 	// LeafNodeOpts are the options of leafnodes.
 	LeafNodeOpts = conf.LeafNodeOpts
-	// RemoteLeafOpts is a hub to connect to.
+	// RemoteLeafOpts configure the leafnode connection to a hub.
 	RemoteLeafOpts = conf.RemoteLeafOpts
 	// WebsocketOpts are the options of the WebSocket listener.
 	WebsocketOpts = conf.WebsocketOpts
@@ -40,7 +40,7 @@ type (
 	JSLimitOpts = conf.JSLimitOpts
 )
 
-// The constants that programs use in their options, by nats-server's names.
+// The constants that programs use in their options. They have the same names as in nats-server.
 const (
 	VERSION      = Version
 	DEFAULT_HOST = "0.0.0.0"
@@ -52,14 +52,14 @@ const (
 	JSApiStreamLeaderStepDownT = "$JS.API.STREAM.LEADER.STEPDOWN.%s"
 )
 
-// SubjectsCollide reports whether a subject can match both arguments, which may have wildcards.
+// SubjectsCollide reports whether some subject matches both arguments, which may contain wildcards.
 func SubjectsCollide(one, other string) bool { return subject.Overlaps(one, other) }
 
-// NewAccount makes an account for the users of a program's options; it has to be
-// in their Accounts as well.
+// NewAccount returns an account that can be assigned to users in Options. The account must also be added to
+// Options.Accounts.
 func NewAccount(name string) *Account { return &Account{Name: name} }
 
-// New is NewServer without its error: it returns nil for invalid options.
+// New is like NewServer, but returns nil instead of an error if the options are invalid.
 func New(opts *Options) *Server {
 	s, err := NewServer(opts)
 	if err != nil {
@@ -68,7 +68,7 @@ func New(opts *Options) *Server {
 	return s
 }
 
-// Run starts a server and returns. Use WaitForShutdown to wait for its end.
+// Run starts a server and returns. Use WaitForShutdown to wait until the server stops.
 func Run(s *Server) error {
 	s.Start()
 	return nil
@@ -86,8 +86,7 @@ func ProcessConfigFile(file string) (*Options, error) {
 	return opts, err
 }
 
-// RoutesFromStr reads a list of route URLs with commas between them; what cannot
-// be read is left out.
+// RoutesFromStr parses a comma-separated list of route URLs. Invalid entries are skipped.
 func RoutesFromStr(list string) []*url.URL {
 	var urls []*url.URL
 	for one := range strings.SplitSeq(list, ",") {

@@ -6,28 +6,27 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// SpanExporter makes spans of traced messages and sends them to an OpenTelemetry
-// collector. Package server/otel has the one that the midge command uses; it is separate
-// so that other programs need not link protobuf.
+// SpanExporter converts traced messages to spans and sends them to an OpenTelemetry collector. The midge command uses
+// the implementation in package server/otel, which is a separate package so that other programs need not link
+// protobuf.
 //
-// Admit, Adhoc and Export are called for single messages, from many goroutines, and
-// must not block. [O-32]
+// Admit, Adhoc and Export are called per message, from many goroutines, and must not block. [O-32]
 type SpanExporter interface {
-	// Prepare reads the options of the exporter, at the start and at each reload. It
-	// changes nothing. The function that it returns applies them, and reports whether
-	// anything is exported.
+	// Prepare validates the exporter's options without applying them. It is called at startup and on each reload. The
+	// returned function applies the options, and reports whether exporting is enabled.
 	Prepare(opts *Options) (apply func() (on bool), err error)
-	// Admit reports whether a message of an account may be exported, which is decided when it comes in.
-	// announced is set if another server has admitted it already. [O-6]
+	// Admit reports whether a message in the given account may be exported. It is called when the message arrives.
+	// The parameter announced is true if another server has already admitted the message for export. [O-6]
 	Admit(account string, announced bool) bool
-	// Adhoc reports whether messages without a trace context begin a trace. [O-5]
+	// Adhoc reports whether traced messages that carry no trace context are exported too, each as a new trace. [O-5]
 	Adhoc() bool
-	// Export takes the trace of a message that was admitted, and the server that has
-	// recorded it. Both may be kept, and are not to be changed.
+	// Export exports the trace r of an admitted message; server describes the server that recorded it. The exporter
+	// may retain both arguments, but must not modify them.
 	Export(r *trace.Recorder, server *trace.Server)
-	// ExportLife takes the record of a stored message's life in its stream. [otel.md 10]
+	// ExportLife exports a lifecycle event of a message in a stream, such as a delivery or an acknowledgement.
+	// [otel.md 10]
 	ExportLife(server *trace.Server, l *trace.Life)
-	// Close flushes the buffered spans, waiting at most within. [O-33]
+	// Close flushes the buffered spans. It waits no longer than the given duration. [O-33]
 	Close(within time.Duration)
 }
 
@@ -48,7 +47,7 @@ func (s *Server) startExport(opts *Options) error {
 	return nil
 }
 
-// prepareExport checks the options of the export, and returns the function that applies them.
+// prepareExport validates the options for span export, and returns a function that applies them.
 func (s *Server) prepareExport(opts *Options) (apply func(), err error) {
 	if s.exporter == nil {
 		return func() {
@@ -70,7 +69,7 @@ func (s *Server) prepareExport(opts *Options) (apply func(), err error) {
 	}, nil
 }
 
-// stopExport flushes the buffered spans. Nothing is published any more.
+// stopExport flushes the buffered spans. It is called at shutdown, once no more messages can be published.
 func (s *Server) stopExport() {
 	if s.exporter != nil {
 		s.exporter.Close(exportTimeout)

@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// newGateways makes the manager of gateways, nil when there are none.
+// newGateways creates the gateway manager. It returns nil if gateways are not configured.
 func (s *Server) newGateways(opts *Options) *gateway.Manager {
 	set := gatewaySettings(opts)
 	if set == nil {
@@ -27,7 +27,7 @@ func (s *Server) newGateways(opts *Options) *gateway.Manager {
 	}, set)
 }
 
-// gatewaySettings returns what the options say about gateways, nil without any.
+// gatewaySettings converts the options to gateway settings. It returns nil if gateways are not configured.
 func gatewaySettings(opts *Options) *gateway.Settings {
 	g := &opts.Gateway
 	if g.Name == "" {
@@ -53,7 +53,7 @@ func gatewaySettings(opts *Options) *gateway.Settings {
 	return set
 }
 
-// routeInfo is this server's INFO on routes: with the address of its gateway.
+// routeInfo fills in the INFO that this server sends on routes: baseInfo plus the server's gateway address.
 func (s *Server) routeInfo(info *protocol.Info) {
 	s.baseInfo(info)
 	if s.gateways != nil {
@@ -61,14 +61,14 @@ func (s *Server) routeInfo(info *protocol.Info) {
 	}
 }
 
-// routeJoined sends a new route what the gateways know about other clusters.
+// routeJoined sends this server's information about other clusters' gateways over a newly connected route.
 func (s *Server) routeJoined(c *core.Conn) {
 	if s.gateways != nil {
 		s.gateways.Joined(c)
 	}
 }
 
-// routeGossip handles an INFO about gateways that came by a route.
+// routeGossip handles an INFO about gateways that was received over a route.
 func (s *Server) routeGossip(info *protocol.Info) {
 	if s.gateways != nil {
 		s.gateways.Gossip(info)
@@ -88,7 +88,7 @@ func (s *Server) gatewayURLs() (urls []string) {
 	return urls
 }
 
-// inCluster reports whether a server of the cluster has a name.
+// inCluster reports whether the named server is this server or one of its route peers.
 func (s *Server) inCluster(name string) bool {
 	if name == s.Name() {
 		return true
@@ -103,7 +103,7 @@ func (s *Server) inCluster(name string) bool {
 	return false
 }
 
-// routeTo returns the route to the server whose id has a hash, nil without one.
+// routeTo returns the route to the server whose id has the given hash, or nil if there is no such route.
 func (s *Server) routeTo(hash string) *core.Conn {
 	if s.routes != nil {
 		for _, c := range s.routes.Peers() {
@@ -115,7 +115,7 @@ func (s *Server) routeTo(hash string) *core.Conn {
 	return nil
 }
 
-// sendToRoutes sends a line to the other servers of the cluster.
+// sendToRoutes sends a protocol line to the other servers of the cluster.
 func (s *Server) sendToRoutes(line []byte) {
 	if s.routes != nil {
 		for _, c := range s.routes.Peers() {
@@ -124,8 +124,8 @@ func (s *Server) sendToRoutes(line []byte) {
 	}
 }
 
-// gatewayInterestChanged notifies leafnodes and streams when the interest of another
-// cluster changes.
+// gatewayInterestChanged notifies the leafnode manager and JetStream that another cluster's interest in a subject has
+// changed.
 func (s *Server) gatewayInterestChanged(account string, i link.Interest, by int32) {
 	s.leafnodes.GatewayInterestChanged(account, i, by)
 	if e := s.jetstream.Load(); e != nil {
@@ -133,8 +133,8 @@ func (s *Server) gatewayInterestChanged(account string, i link.Interest, by int3
 	}
 }
 
-// gatewayAccountChanged notifies streams when another cluster's interest in an account
-// changes as a whole.
+// gatewayAccountChanged notifies JetStream that another cluster's interest has changed for an entire account rather
+// than for one subject. For the system account, it also publishes this server's statistics.
 func (s *Server) gatewayAccountChanged(account string) {
 	if e := s.jetstream.Load(); e != nil {
 		e.FarInterestChanged(account, "")
@@ -152,8 +152,7 @@ func (s *Server) NumOutboundGateways() int {
 	return len(s.gateways.Outbound())
 }
 
-// NumInboundGateways returns the number of connections that servers of other clusters
-// have made.
+// NumInboundGateways returns the number of gateway connections that were accepted from servers of other clusters.
 func (s *Server) NumInboundGateways() int {
 	if s.gateways == nil {
 		return 0
@@ -161,7 +160,7 @@ func (s *Server) NumInboundGateways() int {
 	return len(s.gateways.Inbound())
 }
 
-// gatewayState describes the gateways for monitoring, nil without them.
+// gatewayState describes the gateways for monitoring. It returns nil if gateways are not configured.
 func (s *Server) gatewayState() *monitor.GatewayState {
 	if s.gateways == nil {
 		return nil

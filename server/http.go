@@ -21,7 +21,7 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// httpServer is the monitoring endpoint.
+// httpServer is a running HTTP endpoint, for monitoring or for profiling.
 type httpServer struct {
 	scheme   string
 	host     string
@@ -37,7 +37,7 @@ const (
 	httpHeaderBytes   = 16 << 10
 )
 
-// HandleHTTP adds a page to the monitoring endpoint, before Start.
+// HandleHTTP adds a page to the monitoring endpoint. It must be called before Start.
 func (s *Server) HandleHTTP(path string, h http.Handler) { s.monitor.Handle(path, h) }
 
 // startMonitoring opens the monitoring endpoint, if one is configured.
@@ -71,7 +71,8 @@ func (s *Server) startMonitoring(opts *Options) error {
 		ReadHeaderTimeout: httpHeaderTimeout, WriteTimeout: httpWriteTimeout, MaxHeaderBytes: httpHeaderBytes,
 		ErrorLog: log.New(debugWriter{s}, "", 0),
 	}
-	srv.RegisterOnShutdown(end) // ends pages that stream events
+	// Cancel the requests' contexts on shutdown, so that handlers that stream events return.
+	srv.RegisterOnShutdown(end)
 	s.mu.Lock()
 	s.http = &httpServer{scheme, host, l, srv}
 	s.mu.Unlock()
@@ -93,12 +94,14 @@ func (w debugWriter) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// monitoringTLS returns a callback for the current certificates, which a reload may
-// change. If it removes them all, those of the start remain.
+// monitoringTLS returns the GetConfigForClient callback of the HTTPS monitoring endpoint. The callback uses the
+// current client TLS configuration, so that a reload can change the certificates. If a reload removes that
+// configuration, the callback falls back to first, the configuration at startup.
 func (s *Server) monitoringTLS(first *tls.Config) func(*tls.ClientHelloInfo) (*tls.Config, error) {
 	return func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		cfg := cmp.Or(s.getOpts().TLSConfig, first)
-		if cfg.GetConfigForClient != nil { // it adds the staples
+		// The configuration's own callback adds the OCSP staples.
+		if cfg.GetConfigForClient != nil {
 			own, err := cfg.GetConfigForClient(hello)
 			if err != nil {
 				return nil, err
@@ -127,7 +130,7 @@ func (s *Server) stopMonitoring() {
 	}
 }
 
-// httpPort returns the port of the monitoring endpoint, 0 without one.
+// httpPort returns the port of the monitoring endpoint, or 0 if there is none or it uses HTTPS.
 func (s *Server) httpPort() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -138,18 +141,18 @@ func (s *Server) httpPort() int {
 	return port
 }
 
-// MonitorHandler serves the monitoring pages in a program that embeds the
-// server.
+// MonitorHandler returns an HTTP handler for the monitoring pages, for programs that embed the server.
 func (s *Server) MonitorHandler() http.Handler { return s.monitor.Handler(s.getOpts().HTTPBasePath) }
 
-// MonitorSnapshot returns what the monitoring pages show, for other pages of this module, such
-// as /metrics. Programs that embed the server use Varz, Connz and the like.
+// MonitorSnapshot returns the data that the monitoring pages show. It is meant for HTTP handlers in other midge
+// packages, such as /metrics. Programs that embed the server should use Varz, Connz and so on.
 func (s *Server) MonitorSnapshot() (*monitor.Snapshot, error) { return s.monitor.Snapshot() }
 
-// errNoSurvey is the error for a server that cannot ask others.
+// errNoSurvey means that the server cannot query other servers, because it has no system account.
 var errNoSurvey = errors.New("no system account: other servers cannot be asked")
 
-// NewSurvey asks the servers of the system for monitoring pages, for other pages of this module.
+// NewSurvey returns a survey, which requests monitoring pages from all servers and passes each response to receive.
+// It is meant for HTTP handlers in other midge packages.
 func (s *Server) NewSurvey(receive func(page string, answer []byte)) (*system.Survey, error) {
 	if s.system == nil {
 		return nil, errNoSurvey
@@ -157,8 +160,8 @@ func (s *Server) NewSurvey(receive func(page string, answer []byte)) (*system.Su
 	return s.system.NewSurvey(receive)
 }
 
-// Explain returns what would become of a message, for other pages of this module. It publishes
-// nothing.
+// Explain reports what would happen to a message if it were published, without publishing it. It is meant for HTTP
+// handlers in other midge packages.
 func (s *Server) Explain(q explain.Question) (*explain.Answer, error) {
 	if s.system == nil {
 		return nil, errNoSurvey
@@ -166,9 +169,9 @@ func (s *Server) Explain(q explain.Question) (*explain.Answer, error) {
 	return s.system.Explain(q)
 }
 
-// WatchTraces receives the traces that accounts have a destination for, until stop is called: for
-// other pages of this module. encoding is that of the body. receive may be called by several
-// goroutines and must not take long.
+// WatchTraces subscribes to the trace destination of every account that has one, and calls receive for each trace
+// message until stop is called. It is meant for HTTP handlers in other midge packages. encoding is the content
+// encoding of body. receive may be called concurrently and must return quickly.
 func (s *Server) WatchTraces(receive func(account string, body []byte, encoding string)) (stop func(), err error) {
 	var ends []func()
 	stop = func() {
@@ -194,7 +197,7 @@ func (s *Server) WatchTraces(receive func(account string, body []byte, encoding 
 	return stop, nil
 }
 
-// isReady reports whether the listeners serve.
+// isReady reports whether the server has finished starting and has not been shut down.
 func (s *Server) isReady() bool {
 	select {
 	case <-s.ready:

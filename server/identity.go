@@ -10,21 +10,21 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// Version is the version in INFO. Clients and other servers derive from it what this server supports, so it is
-// that of the nats-server whose protocol midge speaks. Build returns midge's own version.
+// Version is the server version that is announced in INFO. Clients and other servers infer the supported features
+// from it, so it is the version of nats-server whose protocol midge implements. Build returns midge's own version.
 const Version = "2.15.3"
 
 // apiLevel is the level of the JetStream API that INFO announces.
 const apiLevel = 5
 
-// identity holds the server's name, id and keys, which are new at each start except for
-// a configured name.
+// identity holds the server's name, id and keys. The id and keys are generated at each startup. The name is the
+// configured one, or else equals the id.
 type identity struct {
 	// signer returns the key that signs authorization requests.
 	signer func() (nkeys.KeyPair, error)
-	curve  nkeys.KeyPair // encrypts them
-	public string        // N...
-	xkey   string        // X...
+	curve  nkeys.KeyPair // encrypts authorization requests
+	public string        // server id, in the form of a public nkey ("N...")
+	xkey   string        // public key of curve ("X...")
 	name   string
 }
 
@@ -46,10 +46,10 @@ func newIdentity(opts *Options) (*identity, error) {
 	return id, nil
 }
 
-// newID returns the server's id. With an authorization callout, or with operators, whose
-// accounts may have one, it is the public key that signs the requests. Otherwise it is
-// random bytes in the same form: creating the first key of a process takes a tenth of the
-// start. If a reload adds a callout, the key for it is created then, and requests name it.
+// newID returns the server's id. If an auth callout is configured, or in operator mode, where accounts may configure
+// one, the id is the public key that signs the authorization requests. Otherwise the id is random bytes encoded like
+// a public key, because generating the first key in a process takes a tenth of the startup time. If a reload later
+// adds a callout, the signing key is generated then, and the requests identify that key.
 func (id *identity) newID(opts *Options) (string, error) {
 	if opts.AuthCallout != nil || hasOperators(opts) {
 		keys, err := id.signer()
@@ -62,8 +62,8 @@ func (id *identity) newID(opts *Options) (string, error) {
 	return string(public), err
 }
 
-// newCurve makes an X25519 key from 32 random bytes. nkeys.CreateCurveKeys is slow: it
-// generates an Ed25519 key to get them.
+// newCurve creates an X25519 key from 32 random bytes. It avoids nkeys.CreateCurveKeys, which is slow because it
+// generates an Ed25519 key just to obtain the random bytes.
 func newCurve() (nkeys.KeyPair, error) {
 	seed, err := nkeys.EncodeSeed(nkeys.PrefixByteCurve, random32())
 	if err != nil {
@@ -74,7 +74,8 @@ func newCurve() (nkeys.KeyPair, error) {
 
 func random32() []byte {
 	b := make([]byte, 32)
-	rand.Read(b) // never fails: the runtime aborts first
+	// rand.Read never returns an error; it crashes the program instead.
+	rand.Read(b)
 	return b
 }
 

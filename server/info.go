@@ -27,15 +27,15 @@ func (s *Server) baseInfo(info *protocol.Info) {
 	}
 }
 
-// fullInfo is baseInfo with the fields about JetStream, for clients and leafnodes only. Routes and gateways
-// would take a server that sets them for a member of their meta group. [route.md 3.1]
+// fullInfo is baseInfo plus the JetStream fields. It is only for clients and leafnodes: a route or gateway peer that
+// saw these fields would treat this server as a member of its meta group. [route.md 3.1]
 func (s *Server) fullInfo(info *protocol.Info) {
 	s.baseInfo(info)
 	info.JetStream = s.jetstream.Load() != nil
 	info.Domain = s.getOpts().JetStreamDomain
 }
 
-// monitoredInfo fills in the INFO of clients as monitoring shows it.
+// monitoredInfo fills in the client INFO in the form that the monitoring pages show.
 func (s *Server) monitoredInfo(info *protocol.Info) {
 	s.baseInfo(info)
 	info.AuthRequired = s.clients.Settings().AuthRequired
@@ -51,15 +51,16 @@ func newInfo(fill func(*protocol.Info)) func() *protocol.Info {
 	}
 }
 
-// advertise puts the configured public address in place of the listen address.
+// advertise replaces the host and port in info with the client_advertise address, if one is configured.
 func (s *Server) advertise(opts *Options, info *protocol.Info) {
-	if host, port, err := advertised(opts, info.Port); err == nil && host != "" { // compileAccounts has checked it
+	// The error can be ignored, because compileAccounts has already validated the address.
+	if host, port, err := advertised(opts, info.Port); err == nil && host != "" {
 		info.Host, info.Port = host, port
 	}
 }
 
-// advertised returns the public address for clients, with a port if it names
-// none. The host is empty if there is no such address.
+// advertised parses the client_advertise address. If the address has no port, the listening port is returned. The
+// host is empty if the option is not set.
 func advertised(opts *Options, listening int) (host string, port int, err error) {
 	if opts.ClientAdvertise == "" {
 		return "", 0, nil

@@ -10,8 +10,8 @@ func (s *Server) linkInterest() []monitor.LinkInterest {
 	return append(append(s.routeInterest(), s.gatewayInterest()...), s.leafInterest()...)
 }
 
-// routeInterest has one entry for each server of the cluster, whatever the number of
-// connections to it. All of them announce the same to a cluster.
+// routeInterest returns the interest exchanged with each other server of the cluster. There is one entry per server,
+// however many route connections lead to it. The sent interest is the same in every entry.
 func (s *Server) routeInterest() (list []monitor.LinkInterest) {
 	if s.routes == nil {
 		return nil
@@ -42,8 +42,8 @@ func (s *Server) routeInterest() (list []monitor.LinkInterest) {
 	return list
 }
 
-// gatewayInterest has an entry for each connection: those that this server has made
-// hold interest, those that others have made receive it.
+// gatewayInterest returns one entry for each gateway connection. An outbound connection has the interest received
+// from the other cluster, and an inbound connection has the interest sent to it.
 func (s *Server) gatewayInterest() (list []monitor.LinkInterest) {
 	if s.gateways == nil {
 		return nil
@@ -63,8 +63,8 @@ func (s *Server) gatewayInterest() (list []monitor.LinkInterest) {
 	return list
 }
 
-// leafInterest has an entry for each leafnode connection, by the accounts at its
-// two ends.
+// leafInterest returns one entry for each leafnode connection. The interest is keyed by a name that combines the
+// accounts at the two ends of the connection.
 func (s *Server) leafInterest() (list []monitor.LinkInterest) {
 	for _, c := range s.leafnodes.Peers() {
 		l := monitor.LinkInterest{Type: "leafnode", Peer: c.Core().Name(), Told: make(monitor.InterestSet), Held: make(monitor.InterestSet)}

@@ -19,10 +19,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// reserveBytes of disk space are reserved, so that messages can still be removed when it is full.
+// reserveBytes is the disk space that is reserved so that messages can still be removed when the disk is full.
 const reserveBytes = 4 << 20
 
-// newJetStream makes the JetStream engine, nil if it is off or there is no system account to serve its API in.
+// newJetStream creates the JetStream engine. It returns nil if JetStream is disabled, or if there is no system
+// account, which the JetStream API needs.
 func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 	if !opts.JetStream {
 		return nil
@@ -67,8 +68,8 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 	return jetstream.New(s.broker, s.broker.Account(opts.SystemAccount), o)
 }
 
-// findDisk returns the file system of a store directory, and a function that returns its free bytes. Tests
-// replace it.
+// findDisk returns the file system for a store directory, and a function that reports the free space in bytes. It is
+// a variable so that tests can replace it.
 var findDisk = func(string) (vfs.FS, func(dir string) int64) {
 	return vfs.OS{}, func(dir string) int64 { return diskBytes(nearestExisting(dir)) }
 }
@@ -80,7 +81,7 @@ const fullAcks = "js_ack_fc_v2"
 // default unless sync_interval is set.
 func syncsAlways(opts *Options) bool { return opts.SyncAlways || opts.SyncInterval == 0 }
 
-// nearestExisting returns the nearest existing directory above dir.
+// nearestExisting returns dir if it exists, and otherwise its nearest existing ancestor.
 func nearestExisting(dir string) string {
 	for {
 		if _, err := os.Stat(dir); err == nil || dir == filepath.Dir(dir) {
@@ -90,9 +91,9 @@ func nearestExisting(dir string) string {
 	}
 }
 
-// jetStreamLimits returns what an account may store, nil for nothing. Limits that a program
-// has set at run time come before the options. If the options enable JetStream for no
-// account, the global one has it without limits.
+// jetStreamLimits returns the JetStream limits of the named account, or nil if the account may not use JetStream.
+// Limits set at run time by Account.EnableJetStream take precedence over the options. If the options do not enable
+// JetStream for any account, the global account has JetStream without limits.
 func (s *Server) jetStreamLimits(opts *Options, name string) *api.AccountLimits {
 	if l, ok := s.enabledLimits.Load(name); ok {
 		return l.(*api.AccountLimits)
@@ -138,7 +139,8 @@ func (s *Server) enableJetStream(opts *Options) error {
 		names = append(names, a.Name)
 	}
 	for _, name := range e.EnabledAccounts() {
-		if !slices.Contains(names, name) && s.jetStreamLimits(opts, name) == nil { // a reload has removed it
+		// Disable JetStream for an account that a reload has removed from the configuration.
+		if !slices.Contains(names, name) && s.jetStreamLimits(opts, name) == nil {
 			e.Disable(name)
 		}
 	}
@@ -155,7 +157,8 @@ func (s *Server) enableJetStream(opts *Options) error {
 	return nil
 }
 
-// claimStreams sets an account's JetStream limits to those of its claims; nil disables it.
+// claimStreams applies the JetStream limits from an account's JWT claims. If l is nil, it disables JetStream for the
+// account.
 func (s *Server) claimStreams(acc *core.Account, l *jwt.OperatorLimits) {
 	if l != nil {
 		s.claimed.Store(acc, l)
@@ -182,7 +185,8 @@ func (s *Server) claimStreams(acc *core.Account, l *jwt.OperatorLimits) {
 	}
 }
 
-// claimedLimits converts the limits in claims, where 0 means no limit for some fields.
+// claimedLimits converts the JetStream limits of an account's JWT claims. For some fields the claims use 0 to mean
+// unlimited, which becomes -1.
 func claimedLimits(l *jwt.JetStreamLimits) api.AccountLimits {
 	return api.AccountLimits{
 		MaxMemory: l.MemoryStorage, MaxStore: l.DiskStorage, MaxStreams: int(l.Streams), MaxConsumers: int(l.Consumer),
@@ -191,10 +195,10 @@ func claimedLimits(l *jwt.JetStreamLimits) api.AccountLimits {
 	}
 }
 
-// jetStreamExport is how the system account exports the JetStream API.
+// jetStreamExport is the system account's service export of the JetStream API.
 var jetStreamExport = &core.Export{Subject: "$JS.API.>", Service: true}
 
-// mayStore reports whether an account has JetStream, here or on another server.
+// mayStore reports whether JetStream is enabled for an account, whether this server or another one runs it.
 func (s *Server) mayStore(acc *core.Account) bool {
 	if _, ok := s.claimed.Load(acc); ok {
 		return true
@@ -202,9 +206,9 @@ func (s *Server) mayStore(acc *core.Account) bool {
 	return !hasOperators(s.getOpts()) && s.jetStreamLimits(s.getOpts(), acc.Name()) != nil
 }
 
-// jetStreamImports returns the account's imports of the JetStream API from the system
-// account, which this server or another one serves. An account without JetStream that
-// imports the API of another account gets none.
+// jetStreamImports returns the service imports through which acc reaches the JetStream API in the system account. The
+// API may be served by this server or by another one. An account without JetStream gets no such imports if this
+// server has no JetStream, or if the account already imports the API from another account.
 func (s *Server) jetStreamImports(acc *core.Account, services []*core.ServiceImport) ([]*core.ServiceImport, error) {
 	if s.system == nil || acc == s.system.Account() {
 		return nil, nil
@@ -224,10 +228,9 @@ func (s *Server) jetStreamImports(acc *core.Account, services []*core.ServiceImp
 	return list, nil
 }
 
-// domainMappings returns an account's mappings from the subjects of this server's domain
-// to those of the API, key-value buckets and object stores included. The system account
-// has one for the whole API.
-// [J-122] [leafnode.md 10]
+// domainMappings returns the subject mappings that translate this server's domain prefix, $JS.<domain>.API, to the
+// plain subjects of the JetStream API, of key-value buckets and of object stores. The system account gets a single
+// mapping for the whole API. [J-122] [leafnode.md 10]
 func domainMappings(opts *Options, account string) []subject.Mapping {
 	d := opts.JetStreamDomain
 	if !opts.JetStream || d == "" {
@@ -247,8 +250,8 @@ func domainMappings(opts *Options, account string) []subject.Mapping {
 	return list
 }
 
-// streamWatcher notifies streams of subscriptions while JetStream is on: a reload may
-// switch it on and off.
+// streamWatcher forwards subscription changes to the current JetStream engine, if there is one. The indirection is
+// needed because a reload may enable or disable JetStream.
 type streamWatcher struct{ server *Server }
 
 // SubscriptionChanged implements core.SubscriptionObserver.
@@ -258,9 +261,9 @@ func (w streamWatcher) SubscriptionChanged(sub *core.Subscription, by int32) {
 	}
 }
 
-// switchStreams turns JetStream on or off for a reload, before anything else changes: if the
-// store cannot be opened, the reload is refused. enableJetStream handles the accounts.
-// [C-17]
+// switchStreams starts or stops the JetStream engine if a reload changes whether JetStream is enabled. It runs before
+// the reload changes anything else, so that the reload can be rejected if the store cannot be opened. enableJetStream
+// updates the accounts afterwards. [C-17]
 func (s *Server) switchStreams(old, next *Options) error {
 	if old.JetStream == next.JetStream {
 		return nil
@@ -312,7 +315,7 @@ func (s *Server) restartStreams() {
 	}
 }
 
-// startJetStream recovers what is on disk, before anybody is served.
+// startJetStream starts the engine, which recovers the streams on disk before it serves any requests.
 func (s *Server) startJetStream(opts *Options) error {
 	s.log.Noticef("Starting JetStream")
 	if dir := s.streamsDir(opts); dir == conf.DefaultStoreDir() {
@@ -330,7 +333,7 @@ func (s *Server) startJetStream(opts *Options) error {
 	return nil
 }
 
-// streams returns the engine for monitoring, nil without JetStream.
+// streams returns the JetStream engine for monitoring, or nil if JetStream is disabled.
 func (s *Server) streams() monitor.Streams {
 	if e := s.jetstream.Load(); e != nil {
 		return e
@@ -338,14 +341,16 @@ func (s *Server) streams() monitor.Streams {
 	return nil
 }
 
-// announcesStreams reports whether this server announces that it has JetStream: not where other servers would
-// take it for a member of their meta group, nor on standby.
+// announcesStreams reports whether this server tells other servers that it has JetStream. It does not while it is on
+// standby. Nor does it if it has routes or gateways but runs JetStream unclustered, because the other servers would
+// then treat it as a member of their meta group.
 func (s *Server) announcesStreams(opts *Options) bool {
 	clustered := opts.Cluster.Port != 0 || opts.Gateway.Name != ""
 	return opts.JetStream && (!clustered || sharesStreams(opts)) && !s.isStandby()
 }
 
-// streamFlags returns the flags of a server with streams.
+// streamFlags returns the JetStream capability flags that this server announces, or 0 if it does not announce
+// JetStream.
 func (s *Server) streamFlags(opts *Options) int {
 	if !s.announcesStreams(opts) {
 		return 0

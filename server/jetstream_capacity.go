@@ -1,7 +1,7 @@
 package server
 
-// reloadCapacity applies the storage limits and the tags of a reload to JetStream. A limit that is not
-// configured keeps the value that was computed at the start. [C-18]
+// reloadCapacity applies the reloaded storage limits and server tags to JetStream. A limit that is not configured
+// keeps its current value, normally the default that was computed at startup. [C-18]
 func (s *Server) reloadCapacity(next *Options) {
 	e := s.jetstream.Load()
 	if e == nil {

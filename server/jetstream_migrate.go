@@ -22,9 +22,9 @@ func (s *Server) migrateStreams(opts *Options) error {
 	return s.startJetStream(opts)
 }
 
-// checkClientPort returns an error if another server uses the client port, before anything is copied. It may
-// be a nats-server that still uses the directory: one that has been idle for long has no files open, so it
-// cannot be detected by its files.
+// checkClientPort returns an error if another process is listening on the client port. It runs before a migration
+// copies anything, because that process may be a nats-server that still uses the store directory. A nats-server that
+// has been idle for a long time has no open files, so it cannot be detected through its files.
 func (s *Server) checkClientPort(opts *Options) error {
 	s.mu.Lock()
 	open := s.clientL != nil
@@ -32,7 +32,8 @@ func (s *Server) checkClientPort(opts *Options) error {
 	if open || opts.DontListen || opts.Port <= 0 {
 		return nil
 	}
-	// Dial first: opening the port as a test could accept a client and then drop it.
+	// Dial first, and try to listen only if something accepts the connection. Listening on a free port as a test
+	// could accept a real client and then drop it.
 	nc, err := net.DialTimeout("tcp", netx.Join(opts.Host, opts.Port), time.Second)
 	if err != nil {
 		return nil //nolint:nilerr // nobody is there
@@ -45,7 +46,7 @@ func (s *Server) checkClientPort(opts *Options) error {
 	return l.Close()
 }
 
-// monitoredStreams returns what monitoring shows of JetStream, nil without it.
+// monitoredStreams returns the source of the JetStream data for monitoring, or nil if JetStream is disabled.
 func (s *Server) monitoredStreams() monitor.Streams {
 	e := s.jetstream.Load()
 	if e == nil {
@@ -57,7 +58,8 @@ func (s *Server) monitoredStreams() monitor.Streams {
 	return s.streams()
 }
 
-// migrating is an engine during the migration, whose progress it reports as its health.
+// migrating wraps an engine while it migrates nats-server's streams. Its health check reports the progress of the
+// migration as a problem.
 type migrating struct {
 	*jetstream.Engine
 	text string

@@ -9,17 +9,18 @@ import (
 	"github.com/midge-nats/midge/internal/monitor"
 )
 
-// Servers with JetStream form a meta group, which they bootstrap once a majority of them is connected. Their
-// number is cluster_size, or else follows from the configuration: one server for each configured route and for
-// each address of another cluster, except those that turn out to have no JetStream. [JC-2] [JC-3]
+// Servers with JetStream form a meta group, which they bootstrap once a majority of them is connected. To recognize a
+// majority, they need the total number of servers. That number is cluster_size if it is set. Otherwise it is derived
+// from the configuration: each configured route and each configured gateway URL counts as one server, except for
+// servers that turn out to have no JetStream. [JC-2] [JC-3]
 
 // sharesStreams reports whether this server runs clustered JetStream, which requires a stable name.
 func sharesStreams(opts *Options) bool {
 	return opts.JetStreamClusterSize > 0 || opts.ServerName != "" && (opts.Cluster.Port != 0 || opts.Gateway.Name != "")
 }
 
-// countStreamServers returns the expected number of servers with JetStream, this one included. While there are
-// nats-servers among them, no meta group can form, and it returns math.MaxInt32.
+// countStreamServers returns the expected number of servers with JetStream, including this server. As long as any of
+// them is a nats-server, it returns math.MaxInt32, so that no majority is reached and no meta group forms.
 func (s *Server) countStreamServers(opts *Options) int {
 	own, total := s.leafCluster(opts), 1
 	expected := map[string]int{own: s.countOthers(opts.Routes)}
@@ -31,10 +32,10 @@ func (s *Server) countStreamServers(opts *Options) int {
 	with := make(map[string]int)
 	for _, p := range s.system.Peers() {
 		switch _, configured := expected[p.Cluster]; {
-		case p.Domain != opts.JetStreamDomain && !configured: // behind a leafnode connection of the system account
+		case p.Domain != opts.JetStreamDomain && !configured: // not counted: in another domain, reached through a system account leafnode
 		case p.Foreign:
 			return math.MaxInt32
-		case !configured && !s.hasGatewayTo(p.Cluster): // likewise, in the same domain
+		case !configured && !s.hasGatewayTo(p.Cluster): // not counted: in the same domain, but reached through a leafnode
 		case p.Streams:
 			with[p.Cluster]++
 		case configured:
@@ -51,7 +52,7 @@ func (s *Server) countStreamServers(opts *Options) int {
 	return total
 }
 
-// hasGatewayTo reports whether a gateway connects this server with a cluster.
+// hasGatewayTo reports whether this server has a gateway connection to or from the named cluster.
 func (s *Server) hasGatewayTo(cluster string) bool {
 	return s.gateways != nil && slices.ContainsFunc(slices.Concat(s.gateways.Outbound(), s.gateways.Inbound()), func(c *gateway.Conn) bool {
 		info := c.Info()
@@ -59,8 +60,8 @@ func (s *Server) hasGatewayTo(cluster string) bool {
 	})
 }
 
-// countOthers returns how many configured routes lead to other servers. Some may turn out later to
-// lead back to this one.
+// countOthers returns how many distinct configured routes lead to other servers. The count may drop later, when a
+// route turns out to lead back to this server.
 func (s *Server) countOthers(routes []*url.URL) (n int) {
 	seen := make(map[string]bool)
 	for _, u := range routes {
@@ -72,7 +73,7 @@ func (s *Server) countOthers(routes []*url.URL) (n int) {
 	return n
 }
 
-// streamGroups returns the Raft groups, nil if there are none.
+// streamGroups returns this server's Raft groups for monitoring, or nil if JetStream is not clustered.
 func (s *Server) streamGroups() monitor.Groups {
 	if e := s.jetstream.Load(); e != nil && e.Node() != nil {
 		return e.Node()

@@ -17,14 +17,14 @@ func defaultMemoryStore() int64 {
 	return min(memoryBytes(), containerBytes(os.DirFS("/")), debug.SetMemoryLimit(-1)) / 4 * 3
 }
 
-// defaultFileStore returns the default of max_file_store: 75 % of the free disk space and
-// what streams use already, so that a restart does not change it.
+// defaultFileStore returns the default of max_file_store: 75 % of the sum of the free disk space and the space that
+// streams already use. Including the used space keeps the default the same across restarts.
 func defaultFileStore(dir string) int64 {
 	return (diskBytes(nearestExisting(dir)) + streamBytes(dir)) / 4 * 3
 }
 
-// containerBytes returns the lowest memory limit among the control groups of this process
-// and their parents, of either version. Inside a container its own group is the root.
+// containerBytes returns the lowest memory limit among this process's cgroups and their ancestors. It supports cgroup
+// v1 and v2. Inside a container, the container's cgroup appears as the root.
 func containerBytes(root fs.FS) int64 {
 	least := int64(math.MaxInt64)
 	look := func(dir, group, name string) {
@@ -43,7 +43,7 @@ func containerBytes(root fs.FS) int64 {
 		return least
 	}
 	for line := range strings.Lines(string(text)) {
-		f := strings.SplitN(strings.TrimSpace(line), ":", 3) // number, controllers, group
+		f := strings.SplitN(strings.TrimSpace(line), ":", 3) // fields: hierarchy id, controllers, cgroup path
 		switch {
 		case len(f) < 3:
 		case f[1] == "":
@@ -55,8 +55,8 @@ func containerBytes(root fs.FS) int64 {
 	return least
 }
 
-// streamBytes returns the disk space of midge's streams. Other files in the directory do not count: a
-// nats-server may have its streams there.
+// streamBytes returns the disk space that midge's streams use under dir. Other files are not counted, because the
+// directory may also contain the streams of a nats-server.
 func streamBytes(dir string) (used int64) {
 	accounts := filepath.Join(dir, "jetstream")
 	for _, account := range subdirs(accounts) {
@@ -68,7 +68,7 @@ func streamBytes(dir string) (used int64) {
 			}
 			_ = filepath.WalkDir(stream, func(_ string, d fs.DirEntry, err error) error {
 				if err != nil || d.IsDir() {
-					return nil // what cannot be read does not count
+					return nil // skip directories and unreadable entries
 				}
 				if info, err := d.Info(); err == nil {
 					used += allocated(info)

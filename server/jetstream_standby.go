@@ -10,26 +10,29 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Among servers with JetStream that are not clustered, only one serves streams; jetstream decides which. This
-// file discovers the other servers, at the start and from their statistics.
+// If several connected servers have JetStream enabled but do not form a JetStream cluster, only one of them serves
+// streams and the others are on standby. Package jetstream decides which one serves. This file discovers the other
+// servers, at startup and from the statistics that they publish.
 
-// seekDuration is how long a server without streams waits at its start for another
-// server that serves some, before it serves streams itself.
+// seekDuration is how long a server without stored streams waits at startup to learn whether another server already
+// serves streams. If none does, the server starts serving streams itself.
 const seekDuration = 500 * time.Millisecond
 
-// linked reports whether there may be other servers in the system.
+// linked reports whether the options configure routes, gateways or leafnodes, so that there may be other servers.
 func linked(opts *Options) bool {
 	return opts.Cluster.Port != 0 || opts.Gateway.Name != "" || opts.LeafNode.Port != 0 || len(opts.LeafNode.Remotes) > 0
 }
 
-// solicits reports whether this server connects to others of its system.
+// solicits reports whether this server dials other servers that share its system account: over routes, over gateways,
+// or over a leafnode connection of the system account.
 func solicits(opts *Options) bool {
 	return len(opts.Routes) > 0 || len(opts.Gateway.Gateways) > 0 ||
 		slices.ContainsFunc(opts.LeafNode.Remotes, func(r *conf.RemoteLeafOpts) bool { return r.LocalAccount == opts.SystemAccount })
 }
 
-// recallStreams serves streams if this server did so before, or if there are no other
-// servers. Otherwise it returns wait: the caller calls seekStreams when links are up.
+// recallStreams decides from the state of the previous run whether this server serves streams, and starts JetStream
+// if it does. A server that was on standby stays on standby. If the role is undecided and this server dials other
+// servers, the result wait is true, and the caller must call seekStreams once the links are started.
 func (s *Server) recallStreams(opts *Options) (wait bool, err error) {
 	if s.jetstream.Load() == nil {
 		return false, nil
@@ -49,7 +52,8 @@ func (s *Server) recallStreams(opts *Options) (wait bool, err error) {
 	return false, s.migrateStreams(opts)
 }
 
-// seekStreams serves streams unless another server announces that it does.
+// seekStreams waits for seekDuration and then starts JetStream, unless another server announces in the meantime that
+// it serves streams.
 func (s *Server) seekStreams(opts *Options) error {
 	timer := time.NewTimer(seekDuration)
 	defer timer.Stop()
@@ -62,8 +66,8 @@ func (s *Server) seekStreams(opts *Options) error {
 	return nil
 }
 
-// replaceNATSServers waits on standby until the last nats-server with JetStream is gone, and then serves
-// streams: that is how a cluster is replaced server by server.
+// replaceNATSServers waits on standby until the last nats-server with JetStream in this domain has left, and then
+// starts serving streams. This allows a nats-server cluster to be replaced one server at a time.
 func (s *Server) replaceNATSServers(e *jetstream.Engine) {
 	select {
 	case <-s.ready: // the engine has finished starting
@@ -83,7 +87,8 @@ func (s *Server) replaceNATSServers(e *jetstream.Engine) {
 			quiet = 0
 		}
 	}
-	s.reloadMu.Lock() // which may switch streams off
+	// Exclude reloads, which may disable JetStream.
+	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
 	if s.jetstream.Load() != e {
 		return
@@ -106,7 +111,8 @@ func (s *Server) isStandby() bool {
 	return e != nil && e.Standby().StandsBy()
 }
 
-// member implements system.Server, for the exchange with other servers.
+// member adapts Server to system.Server, the interface through which the system account's services exchange state
+// with other servers.
 type member struct{ *Server }
 
 // Claim implements system.Server.
@@ -122,8 +128,8 @@ func (m member) SendLameDuck(id uint64) bool {
 	return m.clients.SendLameDuck(id) || m.web != nil && m.web.clients.SendLameDuck(id)
 }
 
-// ServerSeen implements system.Server: if another server of the same domain leads, this one
-// stops serving streams.
+// ServerSeen implements system.Server. If the other server's claim shows that it leads in the same JetStream domain,
+// this server stops serving streams and goes on standby.
 func (m member) ServerSeen(name, domain string, c *api.Claim) {
 	e := m.jetstream.Load()
 	if e == nil || domain != m.getOpts().JetStreamDomain || !e.Standby().NoteClaim(name, c) {

@@ -13,11 +13,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// JetStreamConfig has the limits of a server's streams, and their directory.
+// JetStreamConfig holds a server's JetStream limits and store directory.
 type JetStreamConfig = api.ServerConfig
 
-// JetStreamConfig returns a copy of the current configuration, nil without JetStream and after Shutdown. Its
-// StoreDir is the subdirectory "jetstream" of the options' StoreDir.
+// JetStreamConfig returns a copy of the current JetStream configuration, or nil if JetStream is disabled or the
+// server has been shut down. The StoreDir in the result is the subdirectory "jetstream" of Options.StoreDir.
 func (s *Server) JetStreamConfig() *JetStreamConfig {
 	e := s.jetstream.Load()
 	if e == nil || s.isStopping() {
@@ -26,7 +26,7 @@ func (s *Server) JetStreamConfig() *JetStreamConfig {
 	return e.Varz().Config
 }
 
-// StoreDir returns the StoreDir of JetStreamConfig, "" without JetStream.
+// StoreDir returns JetStreamConfig().StoreDir, or "" if JetStream is disabled.
 func (s *Server) StoreDir() string {
 	if c := s.JetStreamConfig(); c != nil {
 		return c.StoreDir
@@ -34,10 +34,11 @@ func (s *Server) StoreDir() string {
 	return ""
 }
 
-// JetStreamEnabled reports whether the server has streams.
+// JetStreamEnabled reports whether JetStream is enabled on this server.
 func (s *Server) JetStreamEnabled() bool { return s.JetStreamConfig() != nil }
 
-// JetStreamIsLeader reports whether this server is the leader among the JetStream servers of its system.
+// JetStreamIsLeader reports whether this server is the meta leader or, if JetStream is not clustered, the server that
+// serves the streams.
 func (s *Server) JetStreamIsLeader() bool {
 	if !s.JetStreamEnabled() || !s.isReady() || s.isStandby() {
 		return false
@@ -46,8 +47,9 @@ func (s *Server) JetStreamIsLeader() bool {
 	return site == nil || site.State().Leads
 }
 
-// streamsDir returns the directory for streams. Programs that restart a server may set StoreDir to that of
-// JetStreamConfig, which is one level further down.
+// streamsDir returns the store directory: the configured one, the one that findStoreDir created, or the default. A
+// program that restarts a server may set Options.StoreDir to JetStreamConfig().StoreDir, which is the "jetstream"
+// subdirectory; streamsDir detects this and returns the parent.
 func (s *Server) streamsDir(opts *Options) string {
 	if dir := filepath.Clean(opts.StoreDir); opts.StoreDir != "" {
 		above := filepath.Dir(dir)
@@ -64,9 +66,10 @@ func (s *Server) streamsDir(opts *Options) string {
 	return conf.DefaultStoreDir()
 }
 
-// findStoreDir chooses a directory if none is configured: the default one, which may have earlier streams, or
-// a new one if another server uses that, as when tests of several packages run at once. A new directory is
-// written to the caller's options, so that a restart with them finds its streams. [E-3]
+// findStoreDir chooses a store directory if none is configured. It prefers the default directory, which may contain
+// streams from an earlier run. If another server is using that directory, as happens when the tests of several
+// packages run at once, it creates a temporary directory. The temporary directory is recorded in the caller's
+// options, so that a server restarted with those options finds its streams. [E-3]
 func (s *Server) findStoreDir(opts *Options) error {
 	if opts.StoreDir != "" || isDirFree(s.streamsDir(opts)) {
 		return nil
@@ -99,14 +102,15 @@ func exists(name string) bool {
 	return err == nil
 }
 
-// What a server creates in its store_dir: the directory of the streams, and its own files.
+// The names of the entries that a server creates in its store_dir: the directory for streams, the lock file, and the
+// file that reserves disk space.
 const (
 	streamsDirName = "jetstream"
 	lockFile       = "LOCK"
 	reserveFile    = "reserve"
 )
 
-// removeEmptyStoreDir removes the directory that findStoreDir has made, if there are no streams in it.
+// removeEmptyStoreDir removes the temporary directory that findStoreDir created, if it contains no streams.
 func (s *Server) removeEmptyStoreDir() {
 	s.mu.Lock()
 	dir := s.storeDir
@@ -122,7 +126,8 @@ func (s *Server) removeEmptyStoreDir() {
 		made = append(made, path)
 		return err
 	})
-	for _, path := range slices.Backward(made) { // a directory's entries come before the directory itself
+	// Go backwards, so that a directory's entries are removed before the directory itself.
+	for _, path := range slices.Backward(made) {
 		if err == nil {
 			err = os.Remove(path)
 		}

@@ -11,7 +11,7 @@ import (
 type (
 	// StreamConfig is the configuration of a stream.
 	StreamConfig = api.StreamConfig
-	// ConsumerInfo is a consumer.
+	// ConsumerInfo describes a consumer.
 	ConsumerInfo = api.ConsumerInfo
 	// StreamSourceInfo describes a stream's mirror or source.
 	StreamSourceInfo = api.SourceInfo
@@ -49,7 +49,7 @@ type JSInfo struct {
 	Total          int              `json:"total"`
 }
 
-// AccountDetail is what an account has stored.
+// AccountDetail describes an account's JetStream usage and streams.
 type AccountDetail struct {
 	Name string `json:"name"`
 	Id   string `json:"id"`
@@ -57,7 +57,7 @@ type AccountDetail struct {
 	Streams []StreamDetail `json:"stream_detail,omitempty"`
 }
 
-// StreamDetail is one stream.
+// StreamDetail describes one stream.
 type StreamDetail struct {
 	Name           string              `json:"name"`
 	Created        time.Time           `json:"created"`
@@ -93,13 +93,14 @@ type StreamState struct {
 	Consumers   int               `json:"consumer_count"`
 }
 
-// HealthzOptions are the options of Healthz. JSEnabledOnly, JSServerOnly and JSMetaOnly narrow the
-// check, Account, Stream and Consumer name what to check, and Details lists every problem.
+// HealthzOptions are the options of Healthz. JSEnabledOnly, JSServerOnly and JSMetaOnly limit the scope of the check.
+// Account, Stream and Consumer select one account, stream or consumer to check. Details requests a list of all
+// problems.
 type HealthzOptions = monitor.HealthzOptions
 
-// HealthStatus is the health of a server, or of one of its accounts, streams or consumers.
-// Status is "ok", or Error says why not; with Details, Errors and Notices do.
+// HealthStatus is the health of a server, or of one of its accounts, streams or consumers. If Status is not "ok",
+// Error gives the reason. If HealthzOptions.Details was set, the findings are listed in Errors and Notices instead.
 type HealthStatus = monitor.HealthStatus
 
-// HealthzError is one problem.
+// HealthzError describes one problem that a health check has found.
 type HealthzError = monitor.HealthzError

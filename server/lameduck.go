@@ -8,13 +8,12 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// lameDuckPause is the longest pause between two clients that are sent away.
+// lameDuckPause is the longest pause between closing one client and the next in lame duck mode.
 const lameDuckPause = time.Second
 
-// LameDuckShutdown stops the server gently: it accepts no new clients, tells the
-// connected ones to reconnect elsewhere, and after the grace period closes them one
-// by one in random order, so that they do not reach the other servers all at once.
-// It returns when the server has stopped. [C-16]
+// LameDuckShutdown stops the server gracefully. The server stops accepting clients, and tells the connected clients
+// to reconnect elsewhere. After the grace period it closes them one by one in random order, so that they do not all
+// reconnect to the other servers at once. LameDuckShutdown returns when the server has stopped. [C-16]
 func (s *Server) LameDuckShutdown() {
 	s.mu.Lock()
 	if s.state != stateRunning {
@@ -53,8 +52,8 @@ func (s *Server) isLameDuck() bool {
 	return s.state == stateLameDuck
 }
 
-// lameDuckConns lists the connections that lame duck mode closes: clients, and spokes,
-// which are not notified. [leafnode.md 11]
+// lameDuckConns lists the connections that lame duck mode closes: those of clients, and those of leafnode spokes for
+// which this server is the hub. Unlike clients, spokes are not notified beforehand. [leafnode.md 11]
 func (s *Server) lameDuckConns() []*core.Conn {
 	var list []*core.Conn
 	s.broker.Conns(func(c *core.Conn) bool {
@@ -66,7 +65,7 @@ func (s *Server) lameDuckConns() []*core.Conn {
 	return list
 }
 
-// closeSlowly closes connections in random order, spread over d.
+// closeSlowly closes the connections in random order, spread out over at most the duration d.
 func (s *Server) closeSlowly(conns []*core.Conn, d time.Duration) {
 	rand.Shuffle(len(conns), func(i, j int) { conns[i], conns[j] = conns[j], conns[i] })
 	gap := min(d/time.Duration(max(len(conns), 1)), lameDuckPause)

@@ -23,8 +23,8 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// newLeafnodes makes the manager of leafnodes. There always is one, since a reload may
-// add the first hub.
+// newLeafnodes creates the leafnode manager. It is created even if no leafnodes are configured, because a reload may
+// add a remote.
 func (s *Server) newLeafnodes(opts *Options, authenticator *auth.Proxied) (*leafnode.Manager, error) {
 	set, err := leafSettings(opts)
 	if err != nil {
@@ -38,8 +38,8 @@ func (s *Server) newLeafnodes(opts *Options, authenticator *auth.Proxied) (*leaf
 	}, set), nil
 }
 
-// usedAccount returns an account with its claims applied: an operator's account may not
-// have had a user yet.
+// usedAccount returns the named account. In operator mode it first loads the account's claims, which may not have
+// happened yet if none of the account's users has connected.
 func (s *Server) usedAccount(name string) (*core.Account, error) {
 	if s.operators != nil && name != core.GlobalAccount {
 		if err := s.operators.manager.UseAccount(name); err != nil {
@@ -52,7 +52,7 @@ func (s *Server) usedAccount(name string) (*core.Account, error) {
 	return nil, errors.New("account missing")
 }
 
-// leafSettings returns what the options say about hubs and spokes.
+// leafSettings converts the options to the settings of the leafnode listener and remotes.
 func leafSettings(opts *Options) (*leafnode.Settings, error) {
 	l := &opts.LeafNode
 	set := &leafnode.Settings{
@@ -84,8 +84,8 @@ func leafSettings(opts *Options) (*leafnode.Settings, error) {
 	return set, nil
 }
 
-// leafCluster returns the cluster name that leafnode connections see: a single server
-// that dials hubs uses its own name. [L-4]
+// leafCluster returns the cluster name that this server announces on leafnode connections. A standalone server that
+// has leafnode remotes uses its server name. [L-4]
 func (s *Server) leafCluster(opts *Options) string {
 	switch {
 	case s.routes != nil:
@@ -96,8 +96,8 @@ func (s *Server) leafCluster(opts *Options) string {
 	return opts.Gateway.Name
 }
 
-// leafCompression returns the compression of leafnodes; the default adapts to the round
-// trip.
+// leafCompression returns the compression settings for a leafnode connection. The default mode is Auto, which adapts
+// to the round-trip time.
 func leafCompression(mode string, rtt []time.Duration) link.Compression {
 	if mode == "" {
 		mode = link.Auto
@@ -139,10 +139,11 @@ func leafRemote(r *conf.RemoteLeafOpts, l *conf.LeafNodeOpts) (*leafnode.Remote,
 	return remote, nil
 }
 
-// proxyPort is the port of a proxy whose URL names none. [RFC 9110 4.2.1]
+// proxyPort is the default port for a proxy URL that does not specify one. [RFC 9110 4.2.1]
 const proxyPort = 80
 
-// leafProxy returns the proxy of a remote. Its URL may hold the user and password.
+// leafProxy converts the HTTP proxy options of a leafnode remote. If the options have no user name, the credentials
+// are taken from the proxy's URL.
 func leafProxy(o *conf.ProxyOpts) (*leafnode.Proxy, error) {
 	host, port, err := netx.HostPort(o.URL.Host, proxyPort)
 	if err != nil {
@@ -156,7 +157,8 @@ func leafProxy(o *conf.ProxyOpts) (*leafnode.Proxy, error) {
 	return p, nil
 }
 
-// signWithCreds reads the file again each time: it may have been renewed.
+// signWithCreds returns the user JWT from a credentials file, and the signature of nonce made with the file's seed.
+// It reads the file on every call, because the credentials may have been renewed.
 func signWithCreds(file string, nonce []byte) (token, _, sig string, err error) {
 	text, err := textfile.ReadArmored(file)
 	if err != nil {
@@ -165,7 +167,9 @@ func signWithCreds(file string, nonce []byte) (token, _, sig string, err error) 
 	if token, err = jwt.ParseDecoratedJWT(text); err != nil {
 		return "", "", "", fmt.Errorf("leafnode credentials %q: %w", file, err)
 	}
-	if !strings.HasPrefix(token, "eyJ") { // the file's first block may be the seed, which the hub must not get
+	// Every JWT begins with "eyJ". The file's first block could instead be the secret seed, which must not be sent to
+	// the hub.
+	if !strings.HasPrefix(token, "eyJ") {
 		return "", "", "", fmt.Errorf("leafnode credentials %q: the file does not begin with a user JWT", file)
 	}
 	keys, err := jwt.ParseDecoratedUserNKey(text)
@@ -198,7 +202,7 @@ func (s *Server) leafnodeList() []*monitor.LeafInfo {
 	return list
 }
 
-// leafInfo describes listener and remotes for monitoring.
+// leafInfo describes the leafnode listener and the configured remotes for monitoring.
 func (s *Server) leafInfo() monitor.LeafNodeOptsVarz {
 	l := &s.getOpts().LeafNode
 	if l.Port == 0 && len(l.Remotes) == 0 {
@@ -236,7 +240,7 @@ func (s *Server) leafAddrs() []string {
 	return s.leafnodes.URLs()
 }
 
-// otherLeafAddrs returns where leafnodes reach the other servers of the cluster.
+// otherLeafAddrs returns the leafnode addresses of the other servers of the cluster.
 func (s *Server) otherLeafAddrs() []string {
 	if s.routes == nil {
 		return nil
@@ -244,7 +248,7 @@ func (s *Server) otherLeafAddrs() []string {
 	return s.routes.LeafURLs()
 }
 
-// leafListener returns the leafnode port's listener, nil without one.
+// leafListener returns the leafnode listener, or nil if there is none.
 func (s *Server) leafListener() net.Listener { return s.leafnodes.Listener() }
 
 // sign returns the public key and the signature of a nonce.

@@ -9,9 +9,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// leafAuth authenticates spokes: by the leafnodes' own users if there are any, else like
-// clients.
-// [leafnode.md 5]
+// leafAuth authenticates incoming leafnode connections. It uses the users of the leafnodes block if there are any,
+// and otherwise authenticates leafnodes like clients. [leafnode.md 5]
 type leafAuth struct {
 	server *Server
 	next   *auth.Proxied
@@ -26,13 +25,13 @@ func (a *leafAuth) admit(c *core.Conn, said *protocol.LinkConnect) (*core.Grant,
 		return auth.New(own).Authenticate(c, &said.Connect)
 	}
 	if a.server.web != nil && netx.WebSocket(c.Transport()) {
-		return a.server.web.auth.Authenticate(c, &said.Connect) // the WebSocket port may have its own no_auth_user
+		// Use the WebSocket authenticator, because the websocket block may have its own no_auth_user.
+		return a.server.web.auth.Authenticate(c, &said.Connect)
 	}
 	return a.next.Next.Authenticate(c, &said.Connect)
 }
 
-// leafRules returns the users in the leafnodes block, nil if leafnodes authenticate like
-// clients.
+// leafRules returns the authentication rules of the leafnodes block, or nil if leafnodes authenticate like clients.
 func (s *Server) leafRules(opts *Options, clients *auth.Rules) *auth.Rules {
 	l := &opts.LeafNode
 	account := func(name string) *core.Account { return s.broker.Account(cmp.Or(name, core.GlobalAccount)) }
@@ -47,7 +46,8 @@ func (s *Server) leafRules(opts *Options, clients *auth.Rules) *auth.Rules {
 		own.Users = make(map[string]*auth.User, len(l.Users))
 		for _, u := range l.Users {
 			name := u.AccountName
-			if name == "" && u.Account != nil { // as programs set it
+			// Programs that embed the server set Account rather than AccountName.
+			if name == "" && u.Account != nil {
 				name = u.Account.Name
 			}
 			own.Users[u.Username] = &auth.User{

@@ -47,15 +47,16 @@ type RouteInfo struct {
 	NumSubs      uint32             `json:"subscriptions"`
 	Subs         []string           `json:"subscriptions_list,omitempty"`
 	SubsDetail   []SubDetail        `json:"subscriptions_list_detail,omitempty"`
-	Account      string             `json:"account,omitempty"` // the only account that uses it, if any
+	Account      string             `json:"account,omitempty"` // set if the route is dedicated to one account
 	Compression  string             `json:"compression,omitempty"`
 }
 
-// GatewayzOptions are the options of Gatewayz: Name selects a cluster, Accounts or AccountName adds
-// its interest, and AccountSubscriptions or AccountSubscriptionsDetail the subjects.
+// GatewayzOptions are the options of Gatewayz. Name selects one remote cluster. Accounts adds the interest of all
+// accounts, and AccountName adds that of one account. AccountSubscriptions and AccountSubscriptionsDetail also list
+// the subscriptions.
 type GatewayzOptions = monitor.GatewayzOptions
 
-// Gatewayz lists the OutboundGateways and InboundGateways of a server, by the names of the other clusters.
+// Gatewayz lists a server's outbound and inbound gateway connections, keyed by the name of the remote cluster.
 type Gatewayz = monitor.Gatewayz
 
 // RemoteGatewayz is one connection to another cluster.

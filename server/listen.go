@@ -11,7 +11,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The pauses after a failed accept, for example when there are no file descriptors left.
+// The minimum and maximum backoff after a failed accept, for example when the process has run out of file
+// descriptors.
 const (
 	acceptPauseMin = 10 * time.Millisecond
 	acceptPauseMax = time.Second
@@ -20,7 +21,8 @@ const (
 // listenForClients opens the client listener.
 func listenForClients(opts *Options) (net.Listener, error) {
 	port := opts.Port
-	if port == -1 { // lower numbers are refused below
+	// -1 selects a free port. Other negative ports make Listen fail below.
+	if port == -1 {
 		port = 0
 	}
 	hp := netx.Join(opts.Host, port)
@@ -48,8 +50,8 @@ func (s *Server) startClients(opts *Options) error {
 	return nil
 }
 
-// behindProxy lets a client's socket begin with a PROXY protocol header, if the options in
-// force allow one. [V-20]
+// behindProxy wraps a client's socket so that it accepts a PROXY protocol header, if the current options enable that
+// protocol. [V-20]
 func (s *Server) behindProxy(nc net.Conn) net.Conn {
 	if opts := s.getOpts(); opts.ProxyProtocol {
 		return netx.NewProxyConn(nc, opts.ProxyProtocolTrusted)
@@ -57,7 +59,7 @@ func (s *Server) behindProxy(nc net.Conn) net.Conn {
 	return nc
 }
 
-// acceptLoop serves every connection of a listener until it is closed.
+// acceptLoop accepts connections and calls serve for each on a new goroutine, until the listener is closed.
 func (s *Server) acceptLoop(l net.Listener, serve func(net.Conn)) {
 	pause := acceptPauseMin
 	for {
@@ -95,7 +97,8 @@ func (s *Server) serveClient(nc net.Conn, clients *client.Server) {
 	clients.Serve(nc)
 }
 
-// network returns what links listen and dial with.
+// network returns the network on which routes, gateways and leafnodes listen and dial: real sockets, unless the
+// options provide a replacement.
 func network(opts *Options) netx.Network {
 	if opts.Network != nil {
 		return opts.Network

@@ -10,13 +10,12 @@ import (
 	"github.com/midge-nats/midge/internal/logging"
 )
 
-// Logger is where a server's log lines go; programs that embed one may give
-// their own.
+// Logger receives a server's log lines. Programs that embed the server can provide their own with SetLogger.
 type Logger = logging.Logger
 
-// ConfigureLogger makes the log that the options ask for: standard error, a file, or
-// the system's. If it cannot be opened, that is logged to standard error and the server
-// does not start, since nobody would look there for its log. With NoLog it does nothing.
+// ConfigureLogger sets up the log destination that the options select: standard error, a file, or syslog. If the
+// destination cannot be opened, the error is logged to standard error and the server refuses to start, since nobody
+// would look for its log there. ConfigureLogger does nothing if NoLog is set.
 func (s *Server) ConfigureLogger() {
 	opts := s.getOpts()
 	if opts.NoLog {
@@ -64,15 +63,14 @@ func (s *Server) logFailed(format logging.Format, err error) {
 	}
 }
 
-// logLevels are what a program's own log gets besides notices, warnings and errors.
+// logLevels are the optional log levels that a program has enabled with SetLogger or SetLoggerV2.
 type logLevels struct{ debug, trace, system bool }
 
-// SetLogger makes the server log to l, nil for nowhere. debug and trace replace the
-// levels in the options.
+// SetLogger makes the server log to l; a nil l disables logging. debug and trace override the log levels in the
+// options.
 func (s *Server) SetLogger(l Logger, debug, trace bool) { s.SetLoggerV2(l, debug, trace, false) }
 
-// SetLoggerV2 is SetLogger; with systemTrace the operations of the system account are
-// traced too.
+// SetLoggerV2 is like SetLogger. If systemTrace is set, the operations of the system account are traced too.
 func (s *Server) SetLoggerV2(l Logger, debug, trace, systemTrace bool) {
 	s.mu.Lock()
 	s.logsItself, s.levels = false, &logLevels{debug, trace, systemTrace}
@@ -81,7 +79,7 @@ func (s *Server) SetLoggerV2(l Logger, debug, trace, systemTrace bool) {
 	s.log.SetLogger(l)
 }
 
-// applyLevels applies the log levels.
+// applyLevels applies the log levels that were set with SetLogger, or else those in the options.
 func (s *Server) applyLevels() {
 	opts := *s.getOpts()
 	s.mu.Lock()
@@ -102,7 +100,8 @@ func (s *Server) ReopenLogFile() {
 		s.log.Noticef("File log re-open ignored, not a file logger")
 		return
 	}
-	if err := f.Reopen(); err != nil { // Reopen logs its success itself
+	// On success, Reopen writes a log line itself.
+	if err := f.Reopen(); err != nil {
 		s.log.Errorf("Reopen log file: %v", err)
 	}
 }
@@ -121,8 +120,7 @@ func (s *Server) closeLog() {
 	}
 }
 
-// discouragedPayload is the max_payload in bytes above which a start warns.
-// [client.md]
+// discouragedPayload is the max_payload, in bytes, above which the server logs a warning at startup. [client.md]
 const discouragedPayload = 8 << 20
 
 // logStart logs the version and the main settings. [C-14]
@@ -149,7 +147,7 @@ func (s *Server) logStart(opts *Options) {
 	}
 }
 
-// logUnused logs the options that take no effect. [C-9]
+// logUnused logs the configured options that have no effect. [C-9]
 func (s *Server) logUnused(opts *Options) {
 	for _, n := range opts.Notes {
 		s.log.Noticef("%s", n)

@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The types of OCSP, by their names in nats-server's package.
+// The OCSP types. They have the same names as in nats-server's server package.
 type (
 	// OCSPConfig configures the stapling of the server's certificates.
 	OCSPConfig = conf.OCSPConfig
@@ -21,11 +21,11 @@ type (
 	OCSPMode = conf.OCSPMode
 	// OCSPResponseCacheConfig configures the cache of ocsp_peer.
 	OCSPResponseCacheConfig = conf.OCSPResponseCacheConfig
-	// OCSPResponseCacheVarz describes that cache in Varz.
+	// OCSPResponseCacheVarz describes the ocsp_peer response cache in Varz.
 	OCSPResponseCacheVarz = monitor.OCSPCacheInfo
 )
 
-// The modes of stapling.
+// The OCSP stapling modes.
 const (
 	OCSPModeAuto   = conf.OCSPModeAuto
 	OCSPModeAlways = conf.OCSPModeAlways
@@ -33,12 +33,13 @@ const (
 	OCSPModeMust   = conf.OCSPModeMust
 )
 
-// ErrCertificateRevoked is wrapped by the error of StartError, ShutdownError or a reload
-// if one of the server's own certificates is revoked. [V-11]
+// ErrCertificateRevoked means that one of the server's own certificates has been revoked. The errors from StartError,
+// ShutdownError and a reload may wrap it. [V-11]
 var ErrCertificateRevoked = revocation.ErrRevoked
 
-// newRevocation replaces the TLS configurations in opts by ones that do OCSP. The options
-// in force always hold those, so that no listener or dialer can miss them.
+// newRevocation creates the OCSP manager, and replaces the TLS configurations in opts with configurations that
+// perform OCSP stapling and checks. Because the current options always contain the replacements, no listener or
+// dialer can bypass OCSP.
 func (s *Server) newRevocation(opts *Options) (*revocation.Manager, error) {
 	return revocation.New(revocation.Deps{
 		Log: s.log, Goroutines: s.goroutines, Revoked: s.shutDownFor,
@@ -55,14 +56,15 @@ func (s *Server) newRevocation(opts *Options) (*revocation.Manager, error) {
 	}, opts)
 }
 
-// startRevocation gets the first staples.
+// startRevocation fetches the initial OCSP staples.
 func (s *Server) startRevocation(*Options) error {
 	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
 	return s.revocation.Start()
 }
 
-// prepareRevocation does for a reload what newRevocation and startRevocation do.
+// prepareRevocation prepares OCSP for a reload: it replaces the TLS configurations in next and fetches their staples,
+// as newRevocation and startRevocation do at startup.
 func (s *Server) prepareRevocation(next *Options) (*revocation.Plan, error) {
 	plan, err := s.revocation.Prepare(next)
 	if err != nil {
@@ -76,12 +78,12 @@ func (s *Server) prepareRevocation(next *Options) (*revocation.Plan, error) {
 func (s *Server) shutDownFor(err error) {
 	if s.shutdownErr.CompareAndSwap(nil, &err) {
 		s.log.Errorf("Shutting down: %v", err)
-		time.AfterFunc(0, s.Shutdown) // not among the server's goroutines: Shutdown waits for those
+		// Shutdown waits for the server's goroutines, so it must not run on one of them.
+		time.AfterFunc(0, s.Shutdown)
 	}
 }
 
-// ShutdownError returns the error for which a running server has shut itself down, nil if
-// it has not.
+// ShutdownError returns the error that made the running server shut itself down, or nil if that has not happened.
 func (s *Server) ShutdownError() error {
 	if err := s.shutdownErr.Load(); err != nil {
 		return *err
@@ -89,7 +91,8 @@ func (s *Server) ShutdownError() error {
 	return nil
 }
 
-// stapleCheck returns the check of a route's or gateway's first INFO. [V-11]
+// stapleCheck returns a function that verifies the OCSP staple of a route or gateway peer when the peer's first INFO
+// arrives. [V-11]
 func (s *Server) stapleCheck(kind string) func(*core.Conn, *protocol.Info) error {
 	return func(c *core.Conn, info *protocol.Info) error {
 		tc, ok := netx.TLS(c.Transport())
@@ -104,7 +107,7 @@ func (s *Server) stapleCheck(kind string) func(*core.Conn, *protocol.Info) error
 	}
 }
 
-// ocspCacheInfo describes the cache of ocsp_peer, nil if there is none.
+// ocspCacheInfo describes the ocsp_peer response cache for monitoring. It returns nil if there is no cache.
 func (s *Server) ocspCacheInfo() *monitor.OCSPCacheInfo {
 	st, ok := s.revocation.CacheStats()
 	if !ok {

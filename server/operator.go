@@ -20,24 +20,25 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// operators holds what a server needs if its accounts come from operators.
+// operators holds the state of a server in operator mode, in which accounts are defined by JWTs that trusted
+// operators have signed.
 type operators struct {
 	trust   *operator.Trust
 	manager *operator.Manager
 	service *operator.Service // nil without a system account
-	url     *resolver.URL     // nil with another resolver
-	memory  accountTokens     // for a resolver in memory, or a program's own
-	loaded  []string          // accounts in memory that come from the configuration
+	url     *resolver.URL     // nil unless the resolver type is "url"
+	memory  accountTokens     // store of the memory resolver, or the embedding program's resolver
+	loaded  []string          // ids of the accounts that were loaded from resolver_preload
 }
 
-// The defaults of resolvers. [accounts.md 10]
+// The default size limit and TTL of the "cache" resolver. [accounts.md 10]
 const (
 	cacheLimit = 1000
 	cacheTTL   = time.Hour
 )
 
-// trustOperators reads the operators that the options name, and sets the options that
-// follow from their claims; nil without operators. Call it before SetDefaults.
+// trustOperators parses the operators in the options, and sets the options that follow from their claims, such as the
+// system account and the resolver. It returns nil if there are no operators. Call it before SetDefaults.
 func trustOperators(opts *Options) (*operator.Trust, error) {
 	if err := checkSentinel(opts); err != nil || !hasOperators(opts) {
 		return nil, err
@@ -54,7 +55,8 @@ func trustOperators(opts *Options) (*operator.Trust, error) {
 		opts.Resolver = &conf.Resolver{Type: "memory"}
 	}
 	named := opts.SystemAccount
-	if named == conf.DefaultSystemAccount { // which no operator can have signed
+	// The default system account cannot have been signed by an operator, so treat it as not configured.
+	if named == conf.DefaultSystemAccount {
 		named = ""
 	}
 	switch {
@@ -80,7 +82,7 @@ func trustOperators(opts *Options) (*operator.Trust, error) {
 	return t, nil
 }
 
-// newTrust reads the operators: claims, JWTs or public keys.
+// newTrust builds the set of trusted operators, which the options give as decoded claims, JWTs or public keys.
 func newTrust(opts *Options) (*operator.Trust, error) {
 	given := opts.GivenOperators()
 	if len(given) == 0 {
@@ -92,8 +94,8 @@ func newTrust(opts *Options) (*operator.Trust, error) {
 	return operator.TrustClaims(given, Version)
 }
 
-// checkSentinel refuses a default_sentinel that no client could connect with: it has
-// to be the bearer token of a user.
+// checkSentinel returns an error if default_sentinel is set to a JWT that no client could connect with. It must be an
+// unexpired bearer user JWT.
 func checkSentinel(opts *Options) error {
 	if opts.DefaultSentinel == "" {
 		return nil
@@ -118,12 +120,12 @@ func decodeUser(token string) (c *jwt.UserClaims, err error) {
 	return jwt.DecodeUserClaims(token)
 }
 
-// hasOperators reports whether accounts and users come from operators.
+// hasOperators reports whether the server runs in operator mode, in which accounts and users are defined by JWTs.
 func hasOperators(opts *Options) bool {
 	return len(opts.Operators) > 0 || len(opts.TrustedOperators) > 0 || len(opts.TrustedKeys) > 0
 }
 
-// wireOperators makes the manager of accounts, without opening anything yet.
+// wireOperators creates the account manager for operator mode. The resolver is opened later, by startOperators.
 func (s *Server) wireOperators(opts *Options, trust *operator.Trust) {
 	system := opts.SystemAccount
 	if opts.NoSystemAccount {
@@ -138,14 +140,16 @@ func (s *Server) wireOperators(opts *Options, trust *operator.Trust) {
 	})}
 }
 
-// startOperators opens the resolver and loads the system account. The manager sees the resolver
-// only once it has the preloaded tokens.
+// startOperators opens the account resolver and loads the system account. The resolver is handed to the account
+// manager only after the JWTs of resolver_preload have been stored in it.
 func (s *Server) startOperators() error {
 	o := s.operators
 	if o == nil {
 		return nil
 	}
-	s.reloadMu.Lock() // a reload is either part of these options, or finds the resolver open
+	// Exclude reloads: a reload either finishes first, so that its options are used here, or runs afterwards and
+	// finds the resolver open.
+	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
 	opts := s.getOpts()
 	for _, line := range o.trust.Describe() {
@@ -208,23 +212,23 @@ func (s *Server) useStoredAccounts() {
 	}
 }
 
-// accountLoaders is how many stored accounts are loaded at once. One that was deleted takes the
-// resolver's whole timeout.
+// accountLoaders is the number of accounts that useStoredAccounts loads concurrently. Loading a deleted account
+// blocks for the resolver's entire timeout.
 const accountLoaders = 16
 
-// useAccount loads an account that has streams here: its clients may be connected to
-// other servers.
+// useAccount loads an account that has streams on this server. Such an account must be loaded even without local
+// clients, because its clients may be connected to other servers.
 func (s *Server) useAccount(id string) {
 	err := s.operators.manager.UseAccountQuietly(id)
 	if err == nil {
 		s.unloaded.Delete(id)
-	} else if _, told := s.unloaded.LoadOrStore(id, true); !told { // the reconciler keeps trying
+	} else if _, told := s.unloaded.LoadOrStore(id, true); !told { // warn only once, since the reconciler retries
 		s.log.Warnf("JetStream account [%s]: %v: its streams are offline until its JWT is pushed; if it was deleted, \"nats server account purge %[1]s\" removes them", id, err)
 	}
 }
 
-// openResolver opens the store of account tokens; dir is nil unless they are files.
-// secure is for the requests of a URL resolver, nil for the system's roots.
+// openResolver opens the store of account JWTs. The result dir is nil unless the resolver keeps the JWTs in a
+// directory. secure is the TLS configuration for a URL resolver; nil selects the system's root certificates.
 func (s *Server) openResolver(r *conf.Resolver, secure *tls.Config) (store operator.Store, dir *resolver.Dir, err error) {
 	switch r.Type {
 	case "url":
@@ -262,13 +266,14 @@ func (s *Server) openResolver(r *conf.Resolver, secure *tls.Config) (store opera
 	return &s.operators.memory, nil, nil
 }
 
-// preloader is a store that may have newer tokens than the configuration, and keeps those.
+// preloader is implemented by stores that may already have a newer JWT than the one in the configuration. Preload
+// does not overwrite a newer JWT.
 type preloader interface {
 	Preload(id, token string) error
 }
 
-// preload puts the configured tokens into the resolver, unless it has newer ones. An invalid token, such as
-// one of a previous operator, affects only its own account: its users cannot connect.
+// preload stores the JWTs of resolver_preload in the resolver, unless the resolver has newer ones. An invalid JWT,
+// such as one signed by a previous operator, affects only its own account, whose users then cannot connect.
 func (s *Server) preload(r *conf.Resolver, store operator.Store) error {
 	s.operators.loaded = slices.Collect(maps.Keys(r.Preload))
 	for id, token := range r.Preload {
@@ -289,15 +294,16 @@ func (s *Server) preload(r *conf.Resolver, store operator.Store) error {
 	return nil
 }
 
-// reloadOperators applies what a reload may change: the tokens of a memory resolver
-// and the accounts that may connect.
+// reloadOperators applies the reloaded list of pinned accounts, which are the only ones that may connect, and the
+// preloaded JWTs of a memory resolver.
 func (s *Server) reloadOperators(next *Options) {
 	o := s.operators
 	if o == nil {
 		return
 	}
 	o.manager.SetPinned(next.PinnedAccounts)
-	if next.Resolver.Type != "memory" || !o.manager.IsOpen() { // startOperators will preload these tokens
+	// If the resolver is not open yet, startOperators will preload the new JWTs.
+	if next.Resolver.Type != "memory" || !o.manager.IsOpen() {
 		return
 	}
 	s.dropAccounts(next)
@@ -312,12 +318,13 @@ func (s *Server) reloadOperators(next *Options) {
 	o.loaded = slices.Collect(maps.Keys(next.Resolver.Preload))
 }
 
-// dropAccounts removes the accounts that are no longer in the configuration from a resolver
-// in memory, and closes their connections. The system account stays.
+// dropAccounts removes from the memory resolver the accounts that are no longer in resolver_preload, and closes their
+// connections. The system account is never removed.
 func (s *Server) dropAccounts(next *Options) {
 	o := s.operators
 	tokens, ok := o.memory.get().(*MemAccResolver)
-	if !ok { // a program's own, which keeps what it wants to
+	// A resolver provided by the embedding program manages its own contents.
+	if !ok {
 		return
 	}
 	var gone []string
@@ -345,14 +352,14 @@ func (s *Server) stopOperators() {
 	}
 }
 
-// isOperatorGrant reports whether a grant comes from operators: a reload of the
-// configured users does not affect it.
+// isOperatorGrant reports whether a grant was derived from a user JWT in operator mode. Reloading the configured
+// users does not affect such a grant.
 func (s *Server) isOperatorGrant(g *core.Grant) bool {
 	_, ok := g.Source.(*operator.User)
 	return ok
 }
 
-// accountToken returns an account's JWT, empty without operators.
+// accountToken returns an account's JWT, or "" if the server is not in operator mode.
 func (s *Server) accountToken(id string) string {
 	if s.operators == nil {
 		return ""

@@ -1,6 +1,6 @@
 package server
 
-// reloadAdmission applies the default_sentinel and the resolver_tls of a reload.
+// reloadAdmission applies the reloaded default_sentinel and resolver_tls options.
 func (s *Server) reloadAdmission(next *Options) {
 	o := s.operators
 	if o == nil {

@@ -25,8 +25,8 @@ type Ports struct {
 	LeafNodes  []string `json:"leafnodes,omitempty"`
 }
 
-// PortsInfo waits until the server is ready, at most maxWait, and returns the URLs of
-// its listeners; nil if it is not.
+// PortsInfo waits up to maxWait for the server to become ready, and returns the URLs of its listeners. It returns nil
+// if the server is not ready in time.
 func (s *Server) PortsInfo(maxWait time.Duration) *Ports {
 	if !s.ReadyForConnections(maxWait) {
 		return nil
@@ -60,8 +60,7 @@ func (s *Server) openPorts() Ports {
 	return p
 }
 
-// listenURLs returns the URLs of a listener; a wildcard host stands for all
-// addresses of the machine.
+// listenURLs returns the URLs of a listener. A wildcard host is expanded to all addresses of the machine.
 func listenURLs(scheme, host string, l net.Listener) []string {
 	port, ok := addrPort(l)
 	if !ok {
@@ -83,8 +82,8 @@ func portsFile(dir string) string {
 	return filepath.Join(dir, fmt.Sprintf("%s_%s.ports", filepath.Base(os.Args[0]), pid()))
 }
 
-// writePortsFile writes the ports file under a temporary name first, so that nobody
-// reads half of it. It replaces an old ports file of the same name, and no other file.
+// writePortsFile writes the ports file under a temporary name and then renames it, so that readers never see a
+// partial file. It overwrites an existing file of the same name only if that file is a ports file.
 func (s *Server) writePortsFile(opts *Options) error {
 	if opts.PortsFileDir == "" {
 		return nil
@@ -119,8 +118,8 @@ func isPortsFile(text []byte) bool {
 	return len(text) == 0 || d.Decode(new(Ports)) == nil
 }
 
-// removePortsFile removes the ports file, unless another process has replaced it: in
-// containers many processes have the same id.
+// removePortsFile removes the ports file, unless another process has overwritten it. That can happen because the file
+// is named after the process id, and processes in different containers often have the same id.
 func (s *Server) removePortsFile(dir string) {
 	written := s.portsText.Load()
 	if dir == "" || written == nil {

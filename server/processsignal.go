@@ -12,15 +12,15 @@ type Command string
 
 // The commands of ProcessSignal.
 const (
-	CommandStop   = Command("stop")   // end at once
+	CommandStop   = Command("stop")   // kill the process immediately
 	CommandQuit   = Command("quit")   // shut down
 	CommandReopen = Command("reopen") // open the log file again
 	CommandReload = Command("reload") // read the configuration file again
 )
 
-// ProcessSignal sends a signal to servers in other processes. processes is a process id, a
-// file that holds one, or a pattern for either that ends in *; if it is empty, the only other
-// process of this program gets the signal. [C-12]
+// ProcessSignal sends a signal to servers in other processes. The argument processes is a process id, a pid file, or
+// a pattern that ends in * and matches process ids or pid files. If it is empty, exactly one other process of this
+// program must be running, and that process gets the signal. [C-12]
 func ProcessSignal(command Command, processes string) error {
 	exe, err := os.Executable()
 	if err != nil {

@@ -29,7 +29,7 @@ func (s *Server) startProfiling(opts *Options) error {
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
-	// No write timeout: a profile takes as long as it is asked for.
+	// There is no write timeout, because a profile runs for as long as the request specifies.
 	srv := &http.Server{Handler: mux, ReadHeaderTimeout: httpHeaderTimeout, MaxHeaderBytes: httpHeaderBytes}
 	s.mu.Lock()
 	s.profile = &httpServer{"http", opts.Host, l, srv}
@@ -44,7 +44,8 @@ func (s *Server) startProfiling(opts *Options) error {
 	return nil
 }
 
-// serveProgramName stands in for pprof.Cmdline, which would show arguments such as --pass.
+// serveProgramName serves only the program's name. It replaces pprof.Cmdline, which would reveal secret arguments
+// such as --pass.
 func serveProgramName(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	fmt.Fprint(w, os.Args[0])

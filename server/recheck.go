@@ -17,15 +17,16 @@ import (
 	"github.com/midge-nats/midge/route"
 )
 
-// acceptsLink reports whether credentials are among those of routes or gateways. Without users
-// all are.
+// acceptsLink reports whether user and password match one of the users that are configured for routes or gateways. If
+// no users are configured, any credentials are accepted.
 func acceptsLink(users []conf.LinkUser, user, password string) bool {
 	return len(users) == 0 || slices.ContainsFunc(users, func(u conf.LinkUser) bool {
 		return auth.SameUser(u.Username, u.Password, user, password)
 	})
 }
 
-// ownCredentials returns the credentials that this server presents where no URL has any.
+// ownCredentials returns the credentials of the first configured user. This server sends them when it dials a route
+// or gateway URL that contains no credentials.
 func ownCredentials(users []conf.LinkUser) (user, password string) {
 	if len(users) == 0 {
 		return "", ""
@@ -38,13 +39,13 @@ var (
 	errNoCertificate = errors.New("it has no certificate, and TLS is required now")
 )
 
-// closeStaleConnections closes what the new options would not let in: routes and gateways whose password is no
-// longer valid, and any connection whose certificate is no longer trusted. Links that are still in their TLS
-// handshake, or are about to present credentials, call keepIfTrusted themselves. [C-18]
+// closeStaleConnections closes the connections that the reloaded options would reject: routes and gateways whose
+// password is no longer valid, and any connection whose certificate is no longer trusted. Links that are still in
+// their TLS handshake, or are about to send credentials, check themselves by calling keepIfTrusted. [C-18]
 func (s *Server) closeStaleConnections(old, next *Options) {
 	routes, gateways := passwordCheck(next.Cluster.Users()), passwordCheck(next.Gateway.Users())
 	s.broker.Conns(func(c *core.Conn) bool {
-		var presented *link.Credentials // nil unless it is an accepted link that has sent CONNECT
+		var presented *link.Credentials // nil unless c is an incoming link that has sent CONNECT
 		var accepts func(link.Credentials) bool
 		switch peer := c.Peer().(type) {
 		case *route.Conn:
@@ -64,7 +65,8 @@ func (s *Server) closeStaleConnections(old, next *Options) {
 	})
 }
 
-// keepIfTrusted is the link.Trust of routes, gateways and leafnodes.
+// keepIfTrusted reports whether the current options trust the peer's certificate, and closes c if they do not. It
+// implements link.Trust for routes, gateways and leafnodes.
 func (s *Server) keepIfTrusted(c *core.Conn) bool {
 	err := s.checkCertificate(c, nil, s.getOpts())
 	if err != nil {
@@ -80,7 +82,8 @@ func (s *Server) closeStale(c *core.Conn, why error) {
 	}
 }
 
-// passwordCheck returns acceptsLink with a cache, so that a pool of routes costs one bcrypt comparison.
+// passwordCheck returns a function that calls acceptsLink and caches the results, so that all connections of a route
+// pool together need only one bcrypt comparison.
 func passwordCheck(users []conf.LinkUser) func(link.Credentials) bool {
 	accepted := make(map[link.Credentials]bool)
 	return func(c link.Credentials) bool {
@@ -93,9 +96,10 @@ func passwordCheck(users []conf.LinkUser) func(link.Credentials) bool {
 	}
 }
 
-// checkCertificate returns why the options in next do not trust the peer of a connection that is
-// past its TLS handshake, if it has one. An accepted peer is verified only if the authorities differ
-// from those in old, which may be nil: a server may have many clients.
+// checkCertificate returns an error if the options in next do not trust the peer of c. If c uses TLS, its handshake
+// must be complete. Because a server may have many clients, the certificate chain of an incoming connection is
+// verified again only if old is nil, or if the certificate authorities or the client authentication mode differ
+// between old and next.
 func (s *Server) checkCertificate(c *core.Conn, old, next *Options) error {
 	p, state := tlsPolicyOf(c, next), tlsState(c)
 	switch {
@@ -125,14 +129,16 @@ func (s *Server) checkCertificate(c *core.Conn, old, next *Options) error {
 			return nil
 		}
 	}
-	cfg := s.revocation.Plain(p.config) // OCSP's callbacks are not a program's
+	// Use the configuration without the OCSP callbacks. CheckAccepted would mistake them for an embedding program's
+	// GetConfigForClient and skip the verification.
+	cfg := s.revocation.Plain(p.config)
 	if p.mutual {
 		cfg = link.ServerTLS(cfg, nil)
 	}
 	return link.CheckAccepted(state, cfg, c.Start())
 }
 
-// tlsState returns the state of a connection's TLS, which is empty without TLS.
+// tlsState returns a connection's TLS state, or the zero value if the connection does not use TLS.
 func tlsState(c *core.Conn) tls.ConnectionState {
 	if tc, ok := netx.TLS(c.Transport()); ok {
 		return tc.ConnectionState()
@@ -140,10 +146,10 @@ func tlsState(c *core.Conn) tls.ConnectionState {
 	return tls.ConnectionState{}
 }
 
-// tlsPolicy is what the options say about the TLS of one connection.
+// tlsPolicy holds the TLS options that apply to one connection.
 type tlsPolicy struct {
 	config *tls.Config // nil without TLS
-	block  *conf.TLS   // may be nil in a program's options
+	block  *conf.TLS   // may be nil if the options were not read from a file
 	dialed bool
 	mutual bool       // a route or gateway: both sides need a certificate
 	urls   []*url.URL // for verify_cert_and_check_known_urls

@@ -18,8 +18,9 @@ import (
 // of them is not possible. [C-17] [C-18]
 func (s *Server) Reload() error { return s.withReloadLock(s.reload) }
 
-// ReloadOptions applies changed options as Reload does with a file. next is a changed copy
-// of the options that the server was made with; it may have the ports that the server chose.
+// ReloadOptions is like Reload, but takes the new options from next instead of the configuration file. next must be a
+// modified copy of the options that the server was created with. It may contain the ports that the server chose in
+// place of -1.
 func (s *Server) ReloadOptions(next *Options) error {
 	return s.withReloadLock(func(old *Options) error {
 		own := *next
@@ -28,7 +29,7 @@ func (s *Server) ReloadOptions(next *Options) error {
 	})
 }
 
-// withReloadLock runs one reload at a time and logs its error.
+// withReloadLock calls reload with the current options while holding reloadMu, and logs the error that it returns.
 func (s *Server) withReloadLock(reload func(old *Options) error) error {
 	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
@@ -39,7 +40,7 @@ func (s *Server) withReloadLock(reload func(old *Options) error) error {
 	return err
 }
 
-// reload reads the file that the old options came from.
+// reload rereads the configuration file that the old options came from, and applies it.
 func (s *Server) reload(old *Options) error {
 	if old.ConfigFile == "" {
 		return errors.New("can only reload config when a file is provided using -c or --config")
@@ -78,7 +79,8 @@ func (s *Server) replaceOptions(old, next *Options) error {
 	if err != nil {
 		return err
 	}
-	ocsp, err := s.prepareRevocation(next) // before anything uses the TLS configurations
+	// This replaces the TLS configurations in next, so it must come before anything that uses them.
+	ocsp, err := s.prepareRevocation(next)
 	if err != nil {
 		return err
 	}
@@ -106,7 +108,8 @@ func (s *Server) replaceOptions(old, next *Options) error {
 	return nil
 }
 
-// applyOptions applies checked options. It logs an error and continues with the rest.
+// applyOptions applies options that have already been validated. If a step fails, it logs the error and continues
+// with the remaining steps.
 func (s *Server) applyOptions(old, next *Options, st *setup) {
 	before := s.auth.Rules()
 	s.options.Store(next)
@@ -150,7 +153,8 @@ func (s *Server) applyOptions(old, next *Options, st *setup) {
 		return true
 	})
 	for _, l := range s.leafnodes.Peers() {
-		if c := l.Core(); c.Connect() != nil { // a spoke, which has authenticated here
+		// Only incoming leafnode connections have authenticated with this server and need to be checked again.
+		if c := l.Core(); c.Connect() != nil {
 			recheck(c, s.rulesForLeaf(c, old, before), s.rulesForLeaf(c, next, st.rules))
 		}
 	}
@@ -165,7 +169,7 @@ func (s *Server) applyOptions(old, next *Options, st *setup) {
 	}
 }
 
-// linkSettings are what the options say about links to other servers.
+// linkSettings holds the settings for routes, gateways and leafnodes that are derived from the options.
 type linkSettings struct {
 	routes    *route.Settings
 	gateways  *gateway.Settings
@@ -191,7 +195,7 @@ func (s *Server) applyLinks(l linkSettings) {
 	s.leafnodes.Apply(l.leafnodes)
 }
 
-// closeExcessClients closes clients over a lowered max_connections. [C-18]
+// closeExcessClients closes the clients that exceed max_connections after a reload has lowered it. [C-18]
 func (s *Server) closeExcessClients(most int) {
 	over := s.NumClients() - most
 	if most <= 0 || over <= 0 {
@@ -208,8 +212,8 @@ func (s *Server) closeExcessClients(most int) {
 	s.log.Noticef("Closed %d connections to fall within max_connections", closed)
 }
 
-// reconfigureLog applies changes of log levels and log file. A program's own log stays,
-// and so do its levels unless the configuration changes them.
+// reconfigureLog applies changes to the log levels and the log destination. A logger that was installed with
+// SetLogger is kept. Its levels are kept too, unless the reload changes the configured levels.
 func (s *Server) reconfigureLog(old, next *Options) {
 	s.mu.Lock()
 	given := s.levels != nil
@@ -244,5 +248,5 @@ func (s *Server) updateProcessFiles(old, next *Options) {
 // loadedAt returns when the current options were loaded.
 func (s *Server) loadedAt() time.Time { return time.Unix(0, s.loaded.Load()) }
 
-// configDigest returns the digest of the configuration file, "" without one.
+// configDigest returns the digest of the configuration file, or "" if there is no such file.
 func (s *Server) configDigest() string { return s.getOpts().Digest }

@@ -9,23 +9,23 @@ import (
 	"github.com/midge-nats/midge/internal/auth/resolver"
 )
 
-// AccountResolver is a program's own store of account JWTs.
+// AccountResolver is a store of account JWTs that an embedding program can implement.
 type AccountResolver = conf.AccountResolver
 
-// MemAccResolver is an AccountResolver in memory. The zero value is empty, and ready.
+// MemAccResolver is an in-memory AccountResolver. The zero value is empty and ready to use.
 type MemAccResolver = resolver.Memory
 
-// SetAccountResolver replaces the resolver of a server whose options configure none of
-// another type.
+// SetAccountResolver replaces the server's account resolver. It has no effect if the options configure a resolver
+// type other than memory.
 func (s *Server) SetAccountResolver(r AccountResolver) {
 	if s.operators != nil {
 		s.operators.memory.setResolver(r)
 	}
 }
 
-// accountTokens is an operator.Store on a resolver that may be replaced at run time.
+// accountTokens adapts an AccountResolver to operator.Store. The resolver may be replaced at run time.
 type accountTokens struct {
-	resolver atomic.Pointer[AccountResolver] // nil until there is one
+	resolver atomic.Pointer[AccountResolver] // nil until set or first used
 }
 
 func (a *accountTokens) setResolver(r AccountResolver) { a.resolver.Store(&r) }
@@ -43,7 +43,8 @@ func (a *accountTokens) get() AccountResolver {
 // Load implements operator.Store.
 func (a *accountTokens) Load(id string) (string, error) {
 	token, err := a.get().Load(id)
-	if err != nil && !errors.Is(err, resolver.ErrUnknown) { // a program's own error
+	// Report any other error from an embedding program's resolver as an unknown account.
+	if err != nil && !errors.Is(err, resolver.ErrUnknown) {
 		err = fmt.Errorf("%w: %w", resolver.ErrUnknown, err)
 	}
 	return token, err

@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Assumed values where the system has none, in bytes.
+// The free disk space and the memory size, in bytes, that are assumed if the operating system does not report them.
 const (
 	fallbackDisk   = 1 << 40
 	fallbackMemory = 256 << 20
@@ -22,7 +22,7 @@ func diskBytes(dir string) int64 {
 	return fallbackDisk
 }
 
-// memoryBytes returns the machine's memory.
+// memoryBytes returns the total size of the machine's memory in bytes.
 func memoryBytes() int64 {
 	text, err := os.ReadFile("/proc/meminfo")
 	if err != nil {

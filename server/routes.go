@@ -16,7 +16,7 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// newRoutes makes the manager of routes, nil without a cluster.
+// newRoutes creates the route manager. It returns nil if no cluster is configured.
 func (s *Server) newRoutes(opts *Options) (*route.Manager, error) {
 	set, err := routeSettings(opts)
 	if set == nil || err != nil {
@@ -35,19 +35,20 @@ func (s *Server) newRoutes(opts *Options) (*route.Manager, error) {
 	}, set), nil
 }
 
-// routeLeft notifies the Raft groups that a server is gone, so that they elect new leaders at once.
+// routeLeft notifies the Raft groups that the named server has disconnected, so that the groups it led elect new
+// leaders immediately.
 func (s *Server) routeLeft(server string) {
 	if e := s.jetstream.Load(); e != nil && e.Node() != nil {
 		e.Node().NoteGone(server)
 	}
 }
 
-// reports returns which failures to reach other servers are logged.
+// reports returns the settings for how often failed attempts to connect to other servers are logged.
 func reports(opts *Options) link.Reports {
 	return link.Reports{Connect: opts.ConnectErrorReports, Reconnect: opts.ReconnectErrorReports}
 }
 
-// routeSettings returns what the options say about the cluster, nil without one.
+// routeSettings converts the options to route settings. It returns nil if no cluster is configured.
 func routeSettings(opts *Options) (*route.Settings, error) {
 	c := &opts.Cluster
 	if c.Port == 0 {
@@ -92,7 +93,7 @@ func routeSettings(opts *Options) (*route.Settings, error) {
 	return set, nil
 }
 
-// compileLinkPermissions compiles one direction of a link's permissions; nil stays nil.
+// compileLinkPermissions compiles the import or export permissions of a link. It returns nil if p is nil.
 func compileLinkPermissions(p *conf.SubjectPermission) (*access.Permissions, error) {
 	if p == nil {
 		return nil, nil
@@ -102,10 +103,11 @@ func compileLinkPermissions(p *conf.SubjectPermission) (*access.Permissions, err
 	})
 }
 
-// clusterNameBytes is the length of a generated name.
+// clusterNameBytes is the length of the random cluster name that is generated if none is configured.
 const clusterNameBytes = 22
 
-// clusterChanged sends clients the new list of servers to connect to.
+// clusterChanged is called when the cluster's servers change. It notifies the gateway and leafnode managers, and
+// sends clients the new list of servers to connect to.
 func (s *Server) clusterChanged() {
 	if s.gateways != nil && s.Running() {
 		s.gateways.ClusterChanged()
@@ -118,15 +120,16 @@ func (s *Server) clusterChanged() {
 	}
 }
 
-// clusterRenamed applies a new name of the cluster. Hubs know this server by the
-// old one, so it connects to them again.
+// clusterRenamed is called when the cluster's name has changed. Leafnode hubs know this server under the old cluster
+// name, so the server reconnects to them.
 func (s *Server) clusterRenamed() {
 	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
 	opts := s.getOpts()
 	st, err := s.compileAccounts(opts)
 	if err == nil {
-		err = s.applyAccounts(st) // mappings may be for one cluster
+		// Apply the accounts again, because subject mappings may depend on the cluster name.
+		err = s.applyAccounts(st)
 	}
 	if err != nil {
 		s.log.Errorf("Cluster name: %v", err)
@@ -137,8 +140,8 @@ func (s *Server) clusterRenamed() {
 	s.leafnodes.Renamed()
 }
 
-// clientAddrs returns the addresses of this server for clients: the advertised one, or
-// those of the listener.
+// clientAddrs returns the addresses at which clients can reach this server: the advertised address if there is one,
+// or else the listener's addresses.
 func (s *Server) clientAddrs() []string {
 	opts := s.getOpts()
 	s.mu.Lock()
@@ -150,8 +153,8 @@ func (s *Server) clientAddrs() []string {
 	return reachable(opts.Host, opts.ClientAdvertise, port)
 }
 
-// reachable returns the addresses under which other machines reach a listener: the
-// advertised one, or those of the host.
+// reachable returns the addresses at which other machines can reach a listener: the advertised address if there is
+// one, or else the addresses of host.
 func reachable(host, advertise string, port int) []string {
 	if advertise != "" {
 		if host, p, err := netx.HostPort(advertise, port); err == nil {
@@ -183,7 +186,7 @@ func (s *Server) routeList() []*monitor.RouteInfo {
 	return list
 }
 
-// clusterInfo describes the cluster for monitoring, nil without one.
+// clusterInfo describes the cluster for monitoring. Without routes, the result contains only the gateway name.
 func (s *Server) clusterInfo() *monitor.ClusterState {
 	opts := s.getOpts()
 	if s.routes == nil {
@@ -202,7 +205,7 @@ func (s *Server) clusterInfo() *monitor.ClusterState {
 	return state
 }
 
-// clusterListener returns the cluster port's listener, nil without one.
+// clusterListener returns the listener for routes, or nil if there is none.
 func (s *Server) clusterListener() net.Listener {
 	if s.routes == nil {
 		return nil

@@ -28,8 +28,8 @@ import (
 	"github.com/midge-nats/midge/route"
 )
 
-// Options configure a server: from a file, from flags, or by a program that
-// embeds it.
+// Options configure a server. They come from a configuration file, from flags, or from the program that embeds the
+// server.
 type Options = conf.Options
 
 // ErrServerNotRunning is returned by methods that need a running server.
@@ -43,31 +43,31 @@ type Server struct {
 	goroutines    *group.Group
 	broker        *core.Broker
 	auth          *auth.Authenticator
-	operators     *operators      // nil unless accounts come from operators
-	callout       *callout.Static // nil if they do
+	operators     *operators      // nil unless in operator mode
+	callout       *callout.Static // nil in operator mode
 	asker         *callout.Asker
 	clients       *client.Server
 	web           *web // nil without a WebSocket listener
 	monitor       *monitor.Monitor
 	system        *system.System   // nil without a system account
-	claimed       sync.Map         // *core.Account whose claims enable JetStream, here or elsewhere
-	unloaded      sync.Map         // accounts with streams whose failure to load has been logged
+	claimed       sync.Map         // *jwt.OperatorLimits by *core.Account, if its JWT enables JetStream
+	unloaded      sync.Map         // ids of accounts that failed to load, so that each is logged only once
 	enabledLimits sync.Map         // *api.AccountLimits by the account's name, set by EnableJetStream
 	routes        *route.Manager   // nil without a cluster
 	gateways      *gateway.Manager // nil without gateways
 	leafnodes     *leafnode.Manager
 	revocation    *revocation.Manager
 	started       time.Time
-	exporter      SpanExporter // nil unless the program wants one
+	exporter      SpanExporter // nil unless ExportSpans was called
 
-	given     *Options                         // the caller's own, to which the chosen ports are written
+	given     *Options                         // the caller's options; the chosen ports are written back to them
 	options   atomic.Pointer[Options]          // immutable once stored; a reload swaps it
-	jetstream atomic.Pointer[jetstream.Engine] // nil without streams; a reload switches them
-	portsText atomic.Pointer[[]byte]           // what the ports file holds, nil if none was written
+	jetstream atomic.Pointer[jetstream.Engine] // nil while JetStream is disabled; a reload may swap it
+	portsText atomic.Pointer[[]byte]           // content of the ports file; nil if none was written
 
-	shutdownErr atomic.Pointer[error] // why the server stops itself, nil if it does not
+	shutdownErr atomic.Pointer[error] // error that made the server shut itself down, or nil
 
-	ready     chan struct{} // closed when all listeners serve
+	ready     chan struct{} // closed when all listeners accept connections
 	startDone chan struct{} // closed when Start has opened everything, or failed
 	stopping  chan struct{} // closed when Shutdown begins
 	stopped   chan struct{} // closed when Shutdown is done
@@ -80,12 +80,12 @@ type Server struct {
 	extraHTTP  map[string]http.Handler
 	signals    chan os.Signal // nil unless the server handles signals
 	logFile    *logging.File
-	logsItself bool       // ConfigureLogger made the log
-	levels     *logLevels // of the program's own log; nil if those in the options apply
-	storeDir   string     // of streams, if the options name none and the default is in use
+	logsItself bool       // the logger was set up by ConfigureLogger
+	levels     *logLevels // set by SetLogger; nil if the levels in the options apply
+	storeDir   string     // temporary store directory that findStoreDir created, if any
 	startErr   error
-	reloadMu   sync.Mutex   // one reload at a time
-	loaded     atomic.Int64 // unix nanoseconds
+	reloadMu   sync.Mutex   // serializes reloads
+	loaded     atomic.Int64 // when the current options were loaded, in Unix nanoseconds
 }
 
 // state is the stage of a server's lifecycle.
@@ -98,11 +98,11 @@ const (
 	stateStopping
 )
 
-// NewServer makes a server from options, which it completes with defaults. It opens
-// nothing. The error names the invalid option.
+// NewServer creates a server from opts, and fills in the defaults in opts. It opens no listeners. If an option is
+// invalid, the error names that option.
 //
-// Once the server is ready the options hold the ports that it has chosen for -1:
-// of clients, the cluster, gateways, leafnodes and WebSocket. [E-2]
+// A client, cluster, gateway, leafnode or WebSocket port of -1 selects a free port. Once the server is ready, opts
+// contains the chosen ports. [E-2]
 func NewServer(opts *Options) (*Server, error) {
 	if c := &opts.Cluster; c.Port == 0 && c.ListenStr != "" {
 		if err := c.Listen(c.ListenStr); err != nil {
@@ -135,12 +135,12 @@ func NewServer(opts *Options) (*Server, error) {
 	return s, nil
 }
 
-// Start opens the listeners and serves until Shutdown. An error is logged as fatal and
-// returned by StartError. If the log was made by ConfigureLogger, an error ends the
-// process, with status 1. [E-5] A revoked certificate only shuts the server down.
+// Start opens the listeners and returns; the server then runs until Shutdown. If startup fails, the error is logged
+// as fatal and is available from StartError. If the logger was set up by ConfigureLogger, the process also exits with
+// status 1. [E-5] The exception is a revoked certificate, which only shuts the server down.
 //
-// Unless the options have NoSigs or DontListen, the server handles the signals of the
-// process: SIGINT and SIGTERM end both, SIGHUP reloads. [E-1]
+// Unless NoSigs or DontListen is set, the server handles the signals of the process: SIGINT and SIGTERM shut down the
+// server and exit the process, and SIGHUP reloads the configuration. [E-1]
 func (s *Server) Start() {
 	err := s.start()
 	if err == nil {
@@ -150,7 +150,8 @@ func (s *Server) Start() {
 	s.startErr = err
 	fatal := s.logsItself
 	s.mu.Unlock()
-	if errors.Is(err, ErrCertificateRevoked) { // the authority's decision must not end a program
+	// A revocation is decided by the certificate authority, and must not terminate the embedding program.
+	if errors.Is(err, ErrCertificateRevoked) {
 		s.log.Errorf("%v", err)
 		s.Shutdown()
 		return
@@ -176,7 +177,8 @@ func (s *Server) start() error {
 		return errors.New("server was started before")
 	}
 	s.state = stateRunning
-	err := s.startErr // of the log
+	// startErr is already set if ConfigureLogger could not open the log.
+	err := s.startErr
 	s.mu.Unlock()
 	defer close(s.startDone)
 	if err != nil {
@@ -199,7 +201,8 @@ func (s *Server) start() error {
 	if err := s.startExport(opts); err != nil {
 		return err
 	}
-	if err := s.startOperators(); err != nil { // before streams, which load their accounts
+	// Open the account resolver before JetStream starts, because the accounts of stored streams must be loaded.
+	if err := s.startOperators(); err != nil {
 		return err
 	}
 	wait, err := s.recallStreams(opts)
@@ -231,7 +234,7 @@ func (s *Server) start() error {
 		}
 	}
 	if err := s.writePortsFile(opts); err != nil {
-		s.log.Errorf("%v", err) // clients are served anyway
+		s.log.Errorf("%v", err) // not fatal: the server works without a ports file
 	}
 	s.publishChosenPorts()
 	s.log.Noticef("Server is ready")
@@ -254,8 +257,8 @@ func (s *Server) listenForServers() error {
 	return s.leafnodes.Listen()
 }
 
-// startSystem starts the services of the system account, and the exchange with other
-// servers if there may be any.
+// startSystem starts the services of the system account. If links to other servers are configured, it also starts
+// tracking those servers.
 func (s *Server) startSystem(opts *Options) error {
 	if s.system == nil {
 		return nil
@@ -266,8 +269,8 @@ func (s *Server) startSystem(opts *Options) error {
 	return s.system.WatchServers()
 }
 
-// ReadyForConnections waits until the server accepts connections, at most d, and
-// reports whether it does. After Shutdown it returns false. [E-4]
+// ReadyForConnections waits up to d for the server to accept connections, and reports whether it does. After Shutdown
+// it returns false. [E-4]
 func (s *Server) ReadyForConnections(d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -294,10 +297,10 @@ func (s *Server) isStopping() bool {
 	return s.state == stateStopping
 }
 
-// getOpts returns the options in force. They are not to be changed.
+// getOpts returns the current options. The caller must not modify them.
 func (s *Server) getOpts() *Options { return s.options.Load() }
 
-// ID returns the server's public key, N and 55 characters.
+// ID returns the server's id, which has the form of a public nkey: "N" followed by 55 characters.
 func (s *Server) ID() string { return s.id.public }
 
 // Name returns the server's configured name, or its id.
@@ -312,7 +315,7 @@ func (s *Server) ClusterName() string {
 	return s.routes.Name()
 }
 
-// NumRoutes returns the number of servers that this one has a route to.
+// NumRoutes returns the number of other servers that this server has a route to.
 func (s *Server) NumRoutes() int {
 	if s.routes == nil {
 		return 0

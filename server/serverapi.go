@@ -6,7 +6,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// ServerInfo is the server that responds to a request in the system account.
+// ServerInfo identifies the server that sent a response in the system account.
 type ServerInfo struct {
 	Name         string            `json:"name"`
 	Host         string            `json:"host"`
@@ -30,7 +30,7 @@ type ServerAPIAnswer[T any] struct {
 	Error  *ApiError   `json:"error,omitempty"`
 }
 
-// The responses to each request.
+// The response types of the individual requests.
 type (
 	// ServerAPIResponse is the response to a request that has no type of its own.
 	ServerAPIResponse = ServerAPIAnswer[any]
@@ -59,7 +59,7 @@ type EventFilterOptions struct {
 	Name       string   `json:"server_name,omitempty"`
 	Cluster    string   `json:"cluster,omitempty"`
 	Host       string   `json:"host,omitempty"`
-	ExactMatch bool     `json:"exact_match,omitempty"` // else a part of the name is enough
+	ExactMatch bool     `json:"exact_match,omitempty"` // if false, a substring of the name matches
 	Tags       []string `json:"tags,omitempty"`
 	Domain     string   `json:"domain,omitempty"`
 }

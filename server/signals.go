@@ -9,17 +9,17 @@ import (
 	"github.com/midge-nats/midge/internal/base/group"
 )
 
-// signalled counts the servers of the process that handle its signals. After a signal the
-// last one to stop ends the process, so that all can finish their shutdown.
+// signalled tracks the servers in this process that handle signals. After a terminating signal, the last of these
+// servers to stop exits the process, so that all of them can finish shutting down.
 var signalled struct {
 	mu      sync.Mutex
 	servers int
-	ending  bool // a signal ends the process
+	ending  bool // a terminating signal was received
 }
 
-// startSignalHandling makes the server handle the signals of the process until it has
-// stopped, unless the program does so itself. A server without a port is part of something
-// else, such as a testing/synctest bubble, and handles none. [E-1]
+// startSignalHandling makes the server handle the process's signals until it has stopped. It does nothing if NoSigs
+// is set, which means that the program handles signals itself. It also does nothing if DontListen is set, since such
+// a server is embedded in something else, such as a testing/synctest bubble. [E-1]
 func (s *Server) startSignalHandling(opts *Options) {
 	if opts.NoSigs || opts.DontListen {
 		return
@@ -27,7 +27,7 @@ func (s *Server) startSignalHandling(opts *Options) {
 	signalled.mu.Lock()
 	signalled.servers++
 	signalled.mu.Unlock()
-	signals := make(chan os.Signal, 8) // buffers several that arrive at once
+	signals := make(chan os.Signal, 8) // buffered, since several signals may arrive at once
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	for sig := range moreSignals {
 		signal.Notify(signals, sig)
@@ -35,7 +35,8 @@ func (s *Server) startSignalHandling(opts *Options) {
 	s.mu.Lock()
 	s.signals = signals
 	s.mu.Unlock()
-	// Not one of the server's goroutines: Shutdown waits for those, and is called here.
+	// This goroutine is not in s.goroutines: Shutdown waits for that group, and this goroutine runs until the end of
+	// Shutdown.
 	new(group.Group).Go("signals", func() {
 		for sig := range signals {
 			s.log.Noticef("Trapped %q signal", sig)
@@ -45,7 +46,7 @@ func (s *Server) startSignalHandling(opts *Options) {
 	})
 }
 
-// stopSignalHandling stops handling signals when the server has stopped. They have their usual
+// stopSignalHandling unregisters the server's signal handler at the end of Shutdown, so that signals have their usual
 // effect on the process again.
 func (s *Server) stopSignalHandling() {
 	s.mu.Lock()
@@ -54,7 +55,7 @@ func (s *Server) stopSignalHandling() {
 	s.mu.Unlock()
 	if signals != nil {
 		signal.Stop(signals)
-		close(signals) // nothing is sent any more
+		close(signals) // safe: nothing is sent on the channel after signal.Stop
 	}
 }
 
@@ -65,12 +66,14 @@ func (s *Server) handleSignal(sig os.Signal) {
 		return
 	}
 	if s.isLameDuck() && sig == syscall.SIGTERM {
-		return // a process manager sends it after SIGUSR2: lame duck mode continues
+		// A process manager may send SIGTERM after SIGUSR2. Ignore it, so that lame duck mode can finish.
+		return
 	}
 	s.endProcess("shutdown", s.Shutdown)
 }
 
-// endProcess stops the server, and the process with the last server that handles signals.
+// endProcess runs stop on a new goroutine to stop the server. It also arranges for the process to exit once all
+// servers that handle signals have stopped.
 func (s *Server) endProcess(name string, stop func()) {
 	signalled.mu.Lock()
 	signalled.ending = true
@@ -78,7 +81,8 @@ func (s *Server) endProcess(name string, stop func()) {
 	new(group.Group).Go(name, stop)
 }
 
-// releaseSignals is called when a server has stopped.
+// releaseSignals is called when a server that handles signals has stopped. It exits the process if this was the last
+// such server and a terminating signal was received.
 func releaseSignals() {
 	signalled.mu.Lock()
 	defer signalled.mu.Unlock()

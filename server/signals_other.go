@@ -4,5 +4,6 @@ package server
 
 import "os"
 
-// moreSignals are the signals besides SIGINT and SIGTERM: other systems have none.
+// moreSignals maps the handled signals other than SIGINT and SIGTERM to their handlers. It is empty on non-Unix
+// systems.
 var moreSignals map[os.Signal]func(*Server)

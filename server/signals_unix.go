@@ -7,9 +7,9 @@ import (
 	"syscall"
 )
 
-// moreSignals are the signals besides SIGINT and SIGTERM. [C-15]
+// moreSignals maps the handled signals other than SIGINT and SIGTERM to their handlers. [C-15]
 var moreSignals = map[os.Signal]func(*Server){
-	syscall.SIGHUP:  func(s *Server) { _ = s.Reload() }, // it logs its error
+	syscall.SIGHUP:  func(s *Server) { _ = s.Reload() }, // Reload logs its own error
 	syscall.SIGUSR1: (*Server).ReopenLogFile,
 	syscall.SIGUSR2: func(s *Server) { s.endProcess("lame duck", s.LameDuckShutdown) },
 }

@@ -29,7 +29,8 @@ func (s *Server) Shutdown() {
 	s.mu.Unlock()
 	s.log.Noticef("Initiating Shutdown...")
 	if started {
-		<-s.startDone // or what Start opens from now on would stay open
+		// Wait for Start to finish. Otherwise, listeners that it opens later would never be closed.
+		<-s.startDone
 	}
 	s.mu.Lock()
 	listeners := s.listenersLocked()
@@ -63,7 +64,7 @@ func (s *Server) Shutdown() {
 	close(s.stopped)
 }
 
-// stopStreams ends JetStream, which a reload may be about to switch on.
+// stopStreams stops JetStream. It takes reloadMu, because a concurrent reload may be about to enable JetStream.
 func (s *Server) stopStreams() {
 	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
@@ -94,8 +95,8 @@ func (s *Server) closeListeners(list []net.Listener) {
 // WaitForShutdown waits until the server has stopped.
 func (s *Server) WaitForShutdown() { <-s.stopped }
 
-// writePidFile writes this process's id, without a newline. It replaces the id of
-// another process, and nothing else. [C-13]
+// writePidFile writes this process's id to the named file, without a newline. It overwrites an existing file only if
+// that file looks like a pid file. [C-13]
 func writePidFile(name string) error {
 	if name == "" {
 		return nil

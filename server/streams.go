@@ -7,8 +7,9 @@ import (
 
 var errStreamsOn = errors.New("jetstream already enabled")
 
-// EnableJetStream switches JetStream on while the server runs. With a nil config it chooses limits and
-// directory as at a start. It returns an error if JetStream is on already, or if its directory cannot be used.
+// EnableJetStream enables JetStream on a running server. If config is nil, the limits and the store directory are
+// chosen as at startup. It returns an error if JetStream is already enabled, or if the store directory cannot be
+// used.
 func (s *Server) EnableJetStream(config *JetStreamConfig) error {
 	return s.withReloadLock(func(old *Options) error {
 		switch {

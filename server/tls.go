@@ -13,12 +13,12 @@ import (
 type TLSConfigOpts struct {
 	CertFile string
 	KeyFile  string
-	CaFile   string  // who signs the certificates of the other side
-	Verify   bool    // clients need a certificate
-	Timeout  float64 // seconds; for the options' TLSTimeout, not used here
+	CaFile   string  // CA certificates for verifying the peer
+	Verify   bool    // require and verify client certificates
+	Timeout  float64 // in seconds; ignored by GenTLSConfig, meant for Options.TLSTimeout
 }
 
-// GenTLSConfig loads certificates for an option such as TLSConfig.
+// GenTLSConfig loads the certificate files and returns a TLS configuration for an option such as Options.TLSConfig.
 func GenTLSConfig(o *TLSConfigOpts) (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	switch {

@@ -9,10 +9,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// The monitoring pages as Go types, for HTTP, the system account and programs that
-// embed the server. Tools read the pages with the same types. [embedded.md 5]
+// This file declares the Go types of the monitoring pages, which are served over HTTP, in the system account, and to
+// programs that embed the server. Tools decode the pages with the same types. [embedded.md 5]
 
-// Varz are the general statistics of a server. Durations are nanoseconds, sizes bytes.
+// Varz holds the general statistics of a server. Durations are in nanoseconds, and sizes are in bytes.
 type Varz struct {
 	ID                    string                 `json:"server_id"`
 	Name                  string                 `json:"server_name"`
@@ -92,7 +92,7 @@ type Varz struct {
 // ProxiesOptsVarz lists the trusted proxies.
 type ProxiesOptsVarz = monitor.ProxiesOptsVarz
 
-// ProxyOptsVarz is one of them, by its public key.
+// ProxyOptsVarz identifies one trusted proxy by its public key.
 type ProxyOptsVarz = monitor.ProxyOptsVarz
 
 // SlowConsumersStats counts slow consumers by kind of connection.
@@ -101,25 +101,25 @@ type SlowConsumersStats = monitor.SlowConsumersStats
 // StaleConnectionStats counts connections that stopped responding, by kind.
 type StaleConnectionStats SlowConsumersStats
 
-// ClusterOptsVarz is the cluster port of a server.
+// ClusterOptsVarz describes a server's cluster configuration.
 type ClusterOptsVarz = monitor.ClusterOptsVarz
 
-// GatewayOptsVarz is the gateway port of a server.
+// GatewayOptsVarz describes a server's gateway configuration.
 type GatewayOptsVarz = monitor.GatewayOptsVarz
 
-// RemoteGatewayOptsVarz is another cluster, as configured.
+// RemoteGatewayOptsVarz describes a configured gateway to another cluster.
 type RemoteGatewayOptsVarz = monitor.RemoteGatewayOptsVarz
 
-// LeafNodeOptsVarz is the leafnode port of a server, and the hubs it connects to.
+// LeafNodeOptsVarz describes a server's leafnode listener and its configured remotes.
 type LeafNodeOptsVarz = monitor.LeafNodeOptsVarz
 
-// RemoteLeafOptsVarz is a hub, as configured.
+// RemoteLeafOptsVarz describes a configured leafnode remote.
 type RemoteLeafOptsVarz = monitor.RemoteLeafOptsVarz
 
-// DenyRules are subjects that do not cross a leafnode.
+// DenyRules lists the subjects that may not be imported or exported over a leafnode connection.
 type DenyRules = monitor.DenyRules
 
-// WebsocketOptsVarz is the WebSocket port of a server.
+// WebsocketOptsVarz describes a server's WebSocket configuration.
 type WebsocketOptsVarz = monitor.WebsocketOptsVarz
 
 // JetStreamVarz is the JetStream section of Varz, empty without JetStream.
@@ -153,7 +153,7 @@ type MetaClusterInfo struct {
 	Pending  int         `json:"pending"`
 }
 
-// PeerInfo is one server of a group.
+// PeerInfo describes one member of a Raft group.
 type PeerInfo struct {
 	Name    string        `json:"name"`
 	Current bool          `json:"current"`

@@ -2,17 +2,17 @@ package server
 
 import "runtime/debug"
 
-// module is the path under which the program's build information knows midge.
+// module is midge's module path, as it appears in a program's build information.
 const module = "github.com/midge-nats/midge"
 
-// build is midge's own version, set by the linker (make does so):
+// build is midge's own version. The Makefile sets it through the linker:
 //
 //	go build -ldflags '-X github.com/midge-nats/midge/server.build=v1.0.0' ./cmd/midge
 var build string
 
-// Build returns midge's own version, a tag or a commit: the one set by the linker, else
-// the one in the build information, also of a program that embeds the server. Version
-// is that of the protocol.
+// Build returns midge's own version, as a tag or a commit. It is the value set by the linker or, failing that, the
+// value in the Go build information, which also works in a program that embeds the server. The constant Version, in
+// contrast, is the nats-server version whose protocol midge implements.
 func Build() string {
 	if build != "" {
 		return build
@@ -39,8 +39,8 @@ func moduleVersion(info *debug.BuildInfo) string {
 	return ""
 }
 
-// commit returns the commit that midge was built from, "" if it is not known or the
-// program is another one.
+// commit returns the abbreviated commit that midge was built from. It returns "" if the commit is unknown, or if
+// midge is embedded in another module's program.
 func commit(info *debug.BuildInfo) string {
 	if info.Main.Path != module {
 		return ""
@@ -53,7 +53,8 @@ func commit(info *debug.BuildInfo) string {
 	return ""
 }
 
-// revision returns the commit for the log, which shows one as nats-server does.
+// revision returns the commit for the "Git:" line of the startup log, which nats-server also writes, or "not set" if
+// the commit is unknown.
 func revision() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		if c := commit(info); c != "" {

@@ -21,26 +21,26 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// webHandshake is how long the handshake's request may take.
+// webHandshake is the default timeout of the TLS handshake and of the WebSocket handshake.
 const webHandshake = 2 * time.Second
 
-// mqttPath begins the paths that MQTT clients request. They are refused: they do not
-// understand INFO.
+// mqttPath is the prefix of the URL paths that MQTT clients request. Such clients are rejected, because they would
+// not understand the NATS INFO.
 const mqttPath = "/mqtt"
 
-// web is the WebSocket side of a server: a listener of its own, with clients
-// of its own, and leafnodes if there is a leafnode port.
+// web holds the WebSocket part of a server: its listener, and the clients that connect through it. The listener also
+// accepts leafnodes if a leafnode port is configured.
 type web struct {
 	// Immutable after construction.
 	clients *client.Server
 	auth    *webAuth
 
-	rules atomic.Pointer[websocket.Rules] // a reload swaps them
+	rules atomic.Pointer[websocket.Rules] // replaced on reload
 
 	listener net.Listener // guarded by the server's mutex
 }
 
-// newWeb makes the WebSocket side, nil without one.
+// newWeb creates the WebSocket part of the server. It returns nil if no WebSocket port is configured.
 func (s *Server) newWeb(opts *Options, rules *auth.Rules, next core.Authenticator) (*web, error) {
 	if opts.Websocket.Port == 0 {
 		return nil, nil
@@ -51,7 +51,7 @@ func (s *Server) newWeb(opts *Options, rules *auth.Rules, next core.Authenticato
 	return w, w.apply(opts)
 }
 
-// apply applies the options for handshakes, which were checked before.
+// apply builds the handshake rules from the options, which must already be validated, and installs them.
 func (w *web) apply(opts *Options) error {
 	o := &opts.Websocket
 	origins, err := websocket.NewOrigins(o.AllowedOrigins)
@@ -62,7 +62,7 @@ func (w *web) apply(opts *Options) error {
 		TLS: o.TLSConfig, TLSTimeout: cmp.Or(seconds(o.TLSTimeout), webHandshake),
 		Timeout: cmp.Or(o.HandshakeTimeout, webHandshake), SameOrigin: o.SameOrigin, Origins: origins,
 		Compression: o.Compression, Headers: make(http.Header),
-		// No more than this may be pending for a connection either.
+		// A WebSocket message may be as large as max_pending, the most data that can be queued for one connection.
 		MaxMessage: opts.MaxPending,
 	}
 	for name, value := range o.Headers {
@@ -77,18 +77,19 @@ func (w *web) apply(opts *Options) error {
 	return nil
 }
 
-// webSettings returns what the options say about WebSocket clients.
+// webSettings converts the options to the settings for WebSocket clients.
 func webSettings(opts *Options, rules *auth.Rules) *client.Settings {
 	o, own := &opts.Websocket, webRules(opts, rules)
 	set := clientSettings(opts, own)
-	set.TLS, set.HandshakeFirst, set.AllowNonTLS = nil, false, false // the listener has its own TLS
+	// TLS is handled before the WebSocket handshake, not by the client protocol.
+	set.TLS, set.HandshakeFirst, set.AllowNonTLS = nil, false, false
 	set.AuthTimeout = cmp.Or(seconds(o.AuthTimeout), set.AuthTimeout)
 	set.PingInterval = cmp.Or(o.PingInterval, set.PingInterval)
 	return set
 }
 
-// webRules returns the rules for WebSocket clients: the same users as elsewhere, except
-// that the websocket block may have its own user or token, and its own no_auth_user.
+// webRules returns the authentication rules for WebSocket clients. They are the rules for other clients, except that
+// the websocket block may define its own user or token, and its own no_auth_user.
 func webRules(opts *Options, rules *auth.Rules) *auth.Rules {
 	o, own := &opts.Websocket, *rules
 	own.MapTLS = o.TLSBlock != nil && o.TLSBlock.Map
@@ -109,16 +110,16 @@ func webRules(opts *Options, rules *auth.Rules) *auth.Rules {
 	return &own
 }
 
-// webAuth authenticates WebSocket clients. Cookies may hold credentials that CONNECT lacks.
+// webAuth authenticates WebSocket clients. Credentials that are missing from CONNECT may be taken from cookies.
 type webAuth struct {
-	next core.Authenticator // operators, or a service
+	next core.Authenticator // used in operator mode or with an auth callout
 	in   atomic.Pointer[webAuthInForce]
 }
 
 type webAuthInForce struct {
 	opts *conf.WebsocketOpts
 	own  *auth.Authenticator
-	// delegated reports whether next checks credentials.
+	// delegated is true if credentials are checked by webAuth.next: in operator mode, or with an auth callout.
 	delegated bool
 }
 
@@ -186,7 +187,8 @@ func (s *Server) serveWeb(nc net.Conn) {
 	s.goroutines.Go("websocket handshake", func() {
 		select {
 		case <-shaken:
-		case <-s.stopping: // a handshake does not keep the server from stopping
+		// Abort the handshake on shutdown, so that it does not delay stopping the server.
+		case <-s.stopping:
 			s.closeSocket(nc)
 		}
 	})
@@ -211,14 +213,14 @@ func (s *Server) serveWeb(nc net.Conn) {
 	}
 }
 
-// closeSocket ends a socket that nobody serves.
+// closeSocket closes a socket that will not be served. An error is only logged at debug level.
 func (s *Server) closeSocket(nc net.Conn) {
 	if err := nc.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
 		s.log.Debugf("Close: %v", err)
 	}
 }
 
-// webInfo is fullInfo for WebSocket clients, with the addresses of their listeners.
+// webInfo is fullInfo for WebSocket clients: the connect URLs are those of the cluster's WebSocket listeners.
 func (s *Server) webInfo(info *protocol.Info) {
 	s.fullInfo(info)
 	if s.routes != nil {
@@ -241,7 +243,7 @@ func (s *Server) webAddrs() []string {
 	return reachable(o.Host, o.Advertise, port)
 }
 
-// webSocketInfo describes the listener for monitoring.
+// webSocketInfo describes the WebSocket listener for monitoring.
 func (s *Server) webSocketInfo() monitor.WebsocketOptsVarz {
 	if s.web == nil {
 		return monitor.WebsocketOptsVarz{}
@@ -261,7 +263,7 @@ func (s *Server) webSocketInfo() monitor.WebsocketOptsVarz {
 	return i
 }
 
-// clusterWebAddrs returns those of all servers of the cluster.
+// clusterWebAddrs returns the WebSocket addresses of all servers of the cluster, including this server.
 func (s *Server) clusterWebAddrs() []string {
 	list := s.webAddrs()
 	if s.routes != nil {
@@ -294,7 +296,8 @@ func (s *Server) reloadWeb(next *Options, rules *auth.Rules) {
 	}
 }
 
-// rulesFor returns the rules by which a connected client was let in.
+// rulesFor returns the authentication rules that apply to the client c: the WebSocket rules for a WebSocket client,
+// and otherwise the given rules.
 func rulesFor(c *core.Conn, opts *Options, rules *auth.Rules) *auth.Rules {
 	if netx.WebSocket(c.Transport()) {
 		return webRules(opts, rules)

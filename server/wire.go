@@ -78,7 +78,7 @@ func (s *Server) wire(opts *Options, trust *operator.Trust) error {
 	return s.enableJetStream(opts)
 }
 
-// observers are notified of connections one after the other.
+// observers is a core.Events that forwards each connection event to every element, in order.
 type observers []core.Events
 
 // Opened notifies all observers.
@@ -102,7 +102,7 @@ func (l observers) Closed(c *core.Conn, reason protocol.CloseReason) {
 	}
 }
 
-// systemAccount returns the system account, nil without one.
+// systemAccount returns the system account, or nil if there is none.
 func (s *Server) systemAccount() *core.Account {
 	if s.system == nil {
 		return nil
@@ -110,7 +110,8 @@ func (s *Server) systemAccount() *core.Account {
 	return s.system.Account()
 }
 
-// serverBlock describes this server in what it publishes. [T-21]
+// serverBlock returns the description of this server that is included in the traces and events that it publishes.
+// [T-21]
 func (s *Server) serverBlock(opts *Options) *trace.Server {
 	return &trace.Server{
 		Name: s.Name(), Host: opts.Host, ID: s.ID(), Version: Version, Cluster: s.leafCluster(opts),
@@ -122,7 +123,7 @@ func (s *Server) serverBlock(opts *Options) *trace.Server {
 	}
 }
 
-// clientSettings returns what the options say about clients.
+// clientSettings converts the options to the settings for client connections.
 func clientSettings(opts *Options, rules *auth.Rules) *client.Settings {
 	_, nkeyDefault := rules.NKeys[opts.NoAuthUser]
 	return &client.Settings{
@@ -137,7 +138,7 @@ func clientSettings(opts *Options, rules *auth.Rules) *client.Settings {
 	}
 }
 
-// protocolLog returns how operations are logged, nil if they are not.
+// protocolLog returns the settings for logging protocol operations, or nil if trace logging is off.
 func protocolLog(opts *Options) *core.ProtocolLog {
 	if !opts.Trace {
 		return nil

@@ -10,15 +10,15 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Programs that embed the server get the monitoring pages as the types that tools read them with.
-// Most are aliases of the types that the pages are written from. The others differ from them:
-//   - Varz and AccountInfo have decoded JWT claims, where the pages repeat the token's own JSON.
-//   - Routez and RouteInfo have the SubjectPermission of the options, not that of the protocol.
-//   - The JetStream types have other field names than those of jetstream/api, which is stable too.
-//   - ConnzOptions has typed constants, and RoutezOptions and LeafzOptions are one type for the pages.
+// Programs that embed the server get the monitoring pages in the same types that tools use to decode them. Most of
+// these types are aliases of the internal types from which the pages are generated. The rest differ as follows:
+//   - Varz and AccountInfo contain decoded JWT claims, whereas the pages embed the JWT's raw JSON.
+//   - Routez and RouteInfo use the SubjectPermission type of the options, not that of the protocol.
+//   - The JetStream types have different field names from those in jetstream/api, and both APIs are stable.
+//   - ConnzOptions has typed constants. RoutezOptions and LeafzOptions share one internal type.
 
-// convert returns a deep copy of a value, as its own type or as another with the same JSON. Pages
-// point into the options and state of the running server, so none is returned without it.
+// convert makes a deep copy of a value by encoding it as JSON and decoding it as a To. Every page must be copied
+// before it is returned to the caller, because pages point into the options and state of the running server.
 func convert[To any](from any) (*To, error) {
 	text, err := json.Marshal(from)
 	if err != nil {
@@ -31,7 +31,8 @@ func convert[To any](from any) (*To, error) {
 	return to, nil
 }
 
-// queryPage returns one page as an Answer; o may be nil.
+// queryPage converts o to the internal options type Asked, calls page, and converts the result to the public type
+// Answer. o may be nil.
 func queryPage[Answer, Options, Asked, Page any](o *Options, page func(Asked) (Page, error)) (*Answer, error) {
 	asked := new(Asked)
 	if o != nil {
@@ -47,7 +48,7 @@ func queryPage[Answer, Options, Asked, Page any](o *Options, page func(Asked) (P
 	return convert[Answer](p)
 }
 
-// VarzOptions are the options of Varz: none.
+// VarzOptions are the options of Varz. There are none.
 type VarzOptions struct{}
 
 // Varz returns the general statistics of the server.
@@ -85,7 +86,7 @@ func (s *Server) Leafz(o *LeafzOptions) (*Leafz, error) {
 	return queryPage[Leafz](o, func(o monitor.LinkOptions) (*monitor.Leafz, error) { return s.monitor.Leafz(o), nil })
 }
 
-// Accountz lists the accounts, or describes the one that is asked for.
+// Accountz lists the accounts, or describes the account that o names.
 func (s *Server) Accountz(o *AccountzOptions) (*Accountz, error) {
 	account := ""
 	if o != nil {
@@ -98,8 +99,8 @@ func (s *Server) Accountz(o *AccountzOptions) (*Accountz, error) {
 	return convert[Accountz](z)
 }
 
-// Healthz returns the health of the server, or of the part that the options name. Status is
-// "ok", or else StatusCode is that of the HTTP page.
+// Healthz returns the health of the server, or of the account, stream or consumer that the options name. If Status is
+// not "ok", StatusCode is the HTTP status that /healthz would respond with.
 func (s *Server) Healthz(o *HealthzOptions) *HealthStatus {
 	code := http.StatusOK
 	h, err := queryPage[HealthStatus](o, func(o monitor.HealthzOptions) (h *monitor.HealthStatus, _ error) {
@@ -115,7 +116,7 @@ func (s *Server) Healthz(o *HealthzOptions) *HealthStatus {
 	return h
 }
 
-// HTTPHandler serves the monitoring pages, nil without a monitoring port.
+// HTTPHandler returns the handler of the monitoring pages, or nil if no monitoring port is open.
 func (s *Server) HTTPHandler() http.Handler {
 	if s.MonitorAddr() == nil {
 		return nil

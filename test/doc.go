@@ -6,5 +6,5 @@
 //	defer s.Shutdown()
 //	nc, err := nats.Connect(s.ClientURL())
 //
-// Its functions have no testing.T: what goes wrong is a panic that says why.
+// Its functions do not take a testing.T. On failure they panic with a descriptive error.
 package test

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// DefaultTestOptions are those of a quiet server at 127.0.0.1:4222. Copy them, change the
-// copy, and give its address to RunServer.
+// DefaultTestOptions configure a server on 127.0.0.1:4222 that does not log. Copy them, modify the copy, and pass a
+// pointer to the copy to RunServer.
 var DefaultTestOptions = server.Options{
 	Host:                  "127.0.0.1",
 	Port:                  4222,
@@ -17,13 +17,13 @@ var DefaultTestOptions = server.Options{
 	NoSigs:                true,
 	MaxControlLine:        4096,
 	DisableShortFirstPing: true,
-	Cluster:               server.ClusterOpts{Name: "test"}, // clients are told; there are no routes without a port
+	Cluster:               server.ClusterOpts{Name: "test"}, // only reported to clients; without a port there are no routes
 }
 
 // startTimeout is how long a server may take to become ready.
 const startTimeout = 10 * time.Second
 
-// RunDefaultServer runs a server where nats.DefaultURL points.
+// RunDefaultServer runs a server with the default options, at the address of nats.DefaultURL.
 func RunDefaultServer() *server.Server { return RunServer(nil) }
 
 // RunRandClientPortServer runs a server with the default options on a free port.
@@ -37,8 +37,7 @@ func RunRandClientPortServer() *server.Server {
 // ready within 10 seconds. If opts is nil, the defaults apply.
 func RunServer(opts *server.Options) *server.Server { return RunServerCallback(opts, nil) }
 
-// RunServerCallback is RunServer; callback, if there is one, gets the server before it
-// starts.
+// RunServerCallback is like RunServer. If callback is not nil, it is called with the server before the server starts.
 func RunServerCallback(opts *server.Options, callback func(*server.Server)) *server.Server {
 	if opts == nil {
 		defaults := DefaultTestOptions
@@ -52,7 +51,8 @@ func RunServerCallback(opts *server.Options, callback func(*server.Server)) *ser
 	if callback != nil {
 		callback(s)
 	}
-	new(group.Group).Go("start", s.Start) // opening many streams may take longer than the timeout
+	// Start on another goroutine, so that the timeout also applies if opening many streams makes Start slow.
+	new(group.Group).Go("start", s.Start)
 	if !s.ReadyForConnections(startTimeout) {
 		if err := s.StartError(); err != nil {
 			panic(fmt.Errorf("test server: %w", err))
@@ -62,8 +62,8 @@ func RunServerCallback(opts *server.Options, callback func(*server.Server)) *ser
 	return s
 }
 
-// LoadConfig reads a configuration file for a test: the server takes no signals, and logs
-// only where the file says so. It panics if the file cannot be used.
+// LoadConfig reads a configuration file for a test. It disables signal handling, and disables logging unless the file
+// configures a log file or syslog. It panics if the file is unreadable or invalid.
 func LoadConfig(file string) *server.Options {
 	opts, err := server.ProcessConfigFile(file)
 	if err != nil {
@@ -79,8 +79,8 @@ func RunServerWithConfig(file string) (*server.Server, *server.Options) {
 	return RunServerWithConfigOverrides(file, nil, nil)
 }
 
-// RunServerWithConfigOverrides is RunServerWithConfig; options, unless it is nil, may change what the file says, and
-// callback gets the server before it starts.
+// RunServerWithConfigOverrides is like RunServerWithConfig. The function options may modify the options that were
+// read from the file, and callback is called with the server before the server starts. Either may be nil.
 func RunServerWithConfigOverrides(file string, options func(*server.Options), callback func(*server.Server)) (*server.Server, *server.Options) {
 	opts := LoadConfig(file)
 	if options != nil {

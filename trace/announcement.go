@@ -13,8 +13,8 @@ const ParentHeader = "Midge-Trace-Parent"
 // hop id under which it received the message.
 const Origin = "0"
 
-// Limits of a hop id that is a position. They are far above what servers issue, so
-// nothing longer need be kept.
+// Limits on a hop id that is accepted as a position. Servers issue far shorter hop ids, so longer ones need not be
+// kept.
 const (
 	maxHopNumbers = 64
 	maxHopDigits  = 9
@@ -41,8 +41,8 @@ func IsPosition(hop string) bool {
 	return digits > 0
 }
 
-// Announcement is the value of a [ParentHeader]: the span of the nearest server before this one that exports,
-// and that server's position.
+// Announcement is the value of a [ParentHeader]. It holds the span and the position of the nearest upstream server
+// that exports its own spans.
 type Announcement struct {
 	SpanContext
 	Position string
@@ -59,8 +59,8 @@ func (a *Announcement) Append(dst []byte) []byte {
 // String returns the value of the header.
 func (a *Announcement) String() string { return string(a.Append(nil)) }
 
-// ParseAnnouncement reads the value of a [ParentHeader]. [Announcement.Leads] reports whether it belongs to
-// the message.
+// ParseAnnouncement parses the value of a [ParentHeader]. Use [Announcement.Leads] to check that the announcement
+// belongs to the message that carries it.
 func ParseAnnouncement(value string) (a Announcement, ok bool) {
 	// 4bf92f3577b34da6a3ce929d0e0e4736-b7ad6b7169203331-01-1.2
 	const size = 53
@@ -77,8 +77,8 @@ func ParseAnnouncement(value string) (a Announcement, ok bool) {
 	return a, a.Position == Origin || IsPosition(a.Position)
 }
 
-// Leads reports whether the announcement comes from a server upstream of a position. Any other is left over
-// from another message, whose headers an application copied. [O-16]
+// Leads reports whether the announcement comes from a server upstream of the given position. If it does not, the
+// header is left over from another message whose headers an application copied. [O-16]
 func (a *Announcement) Leads(position string) bool {
 	if a.Position == Origin || position == Origin {
 		return true
@@ -96,8 +96,8 @@ func (m *Message) Position() string {
 	return Origin
 }
 
-// Announced returns the announcement that the message came with, if it is valid
-// for this server. A client's never is. [O-16]
+// Announced returns the announcement in the traced message's [ParentHeader], if it is valid for this server. An
+// announcement sent by a client is never valid. [O-16]
 func (m *Message) Announced() (Announcement, bool) {
 	values := m.Request.Header[ParentHeader]
 	if !m.Ingress().Kind.isLink() || len(values) == 0 {

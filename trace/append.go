@@ -7,10 +7,9 @@ import (
 	"time"
 )
 
-// Append appends the trace message as JSON, stamped with the server's next
-// sequence and the time of publication. It is written by hand because every
-// traced message pays for it; its bytes are those of encoding/json. The
-// recorder is not changed. [trace.md 3]
+// Append appends the trace message to dst as JSON. seq is the server's next sequence number, and now is the time of
+// publication. The encoder is handwritten because it runs for every traced message; its output is identical to that
+// of encoding/json. Append does not modify the recorder. [trace.md 3]
 func (r *Recorder) Append(dst []byte, s *Server, seq uint64, now time.Time) []byte {
 	dst = append(dst, `{"server":`...)
 	dst = s.AppendJSON(dst, seq, now)
@@ -52,8 +51,8 @@ func (r *Recorder) appendRequest(dst []byte) []byte {
 
 type pair struct{ name, value string }
 
-// appendHeader appends all pairs of a header block: names sorted, the values
-// of one name in order of appearance. Nothing if there is none.
+// appendHeader appends the "header" member with all name-value pairs of a header block. Names are sorted, and the
+// values of one name keep their order. It appends nothing if the block has no pairs.
 func appendHeader(dst []byte, block string) []byte {
 	var few [16]pair
 	list := few[:0]
@@ -83,8 +82,8 @@ func appendHeader(dst []byte, block string) []byte {
 	return append(dst, `]}`...)
 }
 
-// sortPairs sorts by name and keeps the order of equal ones. Most blocks have a few lines, where the overhead
-// of the standard library's sort would dominate.
+// sortPairs sorts list by name, stably. It uses insertion sort for short lists, because most header blocks have only
+// a few lines and the overhead of the standard library's sort would dominate.
 func sortPairs(list []pair) {
 	if len(list) > 16 {
 		slices.SortStableFunc(list, func(a, b pair) int { return cmp.Compare(a.name, b.name) })
@@ -99,8 +98,8 @@ func sortPairs(list []pair) {
 	}
 }
 
-// appendEvent appends one event. The order of keys and which are left out are
-// those of the tables in trace.md 5. [T-19]
+// appendEvent appends one event as JSON. The tables in trace.md 5 specify the order of the keys and which keys are
+// omitted. [T-19]
 func (r *Recorder) appendEvent(dst []byte, e *event, start time.Time) []byte {
 	switch e.typ {
 	case ingressEvent:

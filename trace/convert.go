@@ -2,8 +2,8 @@ package trace
 
 import "time"
 
-// Message returns the trace message as [Parse] reads it, without going through JSON. The server's sequence and
-// time are left out: only a published message has them. The recorder is not changed.
+// Message returns the trace message as [Parse] would return it, but without going through JSON. The server's sequence
+// number and time are not set, because they are assigned only on publication. Message does not modify the recorder.
 func (r *Recorder) Message(s *Server) *Message {
 	m := &Message{
 		Server:  s.Info(),
@@ -20,7 +20,7 @@ func (r *Recorder) Message(s *Server) *Message {
 	return m
 }
 
-// Info returns the server as a reader of its trace messages knows it.
+// Info returns the server's description in the form that a parsed trace message contains.
 func (s *Server) Info() ServerInfo {
 	return ServerInfo{
 		Name: s.Name, Host: s.Host, ID: s.ID, Cluster: s.Cluster, Domain: s.Domain, Version: s.Version,
@@ -28,7 +28,7 @@ func (s *Server) Info() ServerInfo {
 	}
 }
 
-// all returns the pairs of the header block by their names, nil if there are none.
+// all returns the values in the header block keyed by header name, or nil if there are none.
 func (h *Headers) all() map[string][]string {
 	var all map[string][]string
 	for p := (pairs[string]{h.block}); ; {
@@ -49,7 +49,7 @@ var eventTypes = [...]EventType{
 	serviceImportEvent: ServiceImportType, jetStreamEvent: JetStreamType, egressEvent: EgressType,
 }
 
-// read returns an event as a tool reads it. start is when the message came in.
+// read converts a recorded event to the exported Event type. start is the time of the message's ingress.
 func (e *event) read(start time.Time) Event {
 	read := Event{
 		Type: eventTypes[e.typ], Time: start.Add(e.after), Kind: e.conn, CID: e.cid, Name: e.name,

@@ -9,18 +9,18 @@ import (
 )
 
 const (
-	// cutReserve is what a cut message keeps free for the counts of what was left out, in bytes.
+	// cutReserve is the number of bytes that a truncated trace message reserves for the counts of omitted events and
+	// headers.
 	cutReserve = len(`,"omitted_events":2147483647,"omitted_headers":2147483647`)
-	// headerShare is the fraction of the limit, as a divisor, that headers other than the tracing ones may
-	// use.
+	// headerShare limits the headers that are not needed for tracing to 1/headerShare of a truncated trace message.
 	headerShare = 4
 )
 
-// AppendCut is like Append for a message that must not be longer than limit bytes. It keeps the
-// ingress and every egress to a link, so that the traces of other servers find their place, and
-// then as many other events as fit, deliveries to clients last. The message says how many events
-// and headers were left out. It reports false, and appends nothing, if what must be kept does not
-// fit. [T-59]
+// AppendCut is like Append, but truncates the trace message to at most limit bytes. It always keeps the ingress and
+// every egress to another server, so that the trace messages of those servers can be linked into the tree. It then
+// keeps as many other events as fit, giving deliveries to clients the lowest priority. The message records how many
+// events and headers were omitted. If even the required events do not fit, AppendCut appends nothing and returns
+// false. [T-59]
 func (r *Recorder) AppendCut(dst []byte, s *Server, seq uint64, now time.Time, limit int) ([]byte, bool) {
 	limit = min(limit, maxMessageBytes)
 	cut := &Recorder{headers: r.headers, size: r.size, start: r.start, hops: r.hops, export: r.export}
@@ -58,7 +58,7 @@ func (r *Recorder) AppendCut(dst []byte, s *Server, seq uint64, now time.Time, l
 // TooLargeToParse reports whether Parse would refuse a trace message of n bytes.
 func TooLargeToParse(n int) bool { return n > maxMessageBytes }
 
-// The ranks of events: those with a lower one are kept first.
+// The ranks of events. When a trace message is truncated, events with a lower rank are kept first.
 const (
 	rankRequired = iota // the ingress, and egresses to links
 	rankPath            // mappings, service imports and streams
@@ -66,7 +66,7 @@ const (
 	rankDelivered
 )
 
-// rank returns the rank of event i. A stream export has that of the egress that it leads to.
+// rank returns the rank of event i. A stream export has the same rank as the egress that follows it.
 func (r *Recorder) rank(i int) int {
 	e := &r.events[i]
 	if e.typ == streamExportEvent && i+1 < len(r.events) && r.events[i+1].typ == egressEvent && !r.events[i+1].conn.isLink() {
@@ -83,8 +83,9 @@ func (r *Recorder) rank(i int) int {
 	return rankPath
 }
 
-// cutHeader returns a header block with the first value of each header that places a trace, and
-// with the others that fit into room bytes of JSON. omitted counts the rest.
+// cutHeader returns a shortened header block. It always keeps the first value of each header that is needed to link
+// the trace, and keeps other headers as long as their JSON fits into the given number of bytes. The result omitted is
+// the number of headers that were dropped.
 func cutHeader(block string, room int) (cut string, omitted int) {
 	needed := []string{DestHeader, OnlyHeader, HopHeader, TraceparentHeader}
 	var b strings.Builder
@@ -106,7 +107,7 @@ func cutHeader(block string, room int) (cut string, omitted int) {
 	}
 }
 
-// appendCount appends a key and its number, unless that is 0.
+// appendCount appends key followed by n, or nothing if n is 0.
 func appendCount(dst []byte, key string, n int) []byte {
 	if n == 0 {
 		return dst

@@ -17,17 +17,15 @@ var (
 	identityHeader = []byte("NATS/1.0\r\nContent-Encoding: identity\r\n\r\n")
 )
 
-// Encode compresses a trace message as the traced message's Accept-Encoding
-// asks. Without one, header is nil and there is no header block at all. The
-// header must not be changed; the body is payload itself or a new slice.
-// [T-35] [T-36]
+// Encode compresses a trace message according to the traced message's Accept-Encoding header. If that header is
+// absent, the returned header block is nil. The caller must not modify the returned header block. The body is either
+// payload itself or a new slice. [T-35] [T-36]
 func (r *Recorder) Encode(payload []byte) (header, body []byte) {
 	return Compress(r.headers.AcceptEncoding, payload)
 }
 
-// Compress encodes what a server sends to a requester by the requester's
-// Accept-Encoding, and returns the header block that names the encoding: nil if none
-// was accepted. [T-36] [M-15]
+// Compress compresses payload according to accept, the requester's Accept-Encoding value. It returns a header block
+// that names the chosen encoding, and the encoded body. If accept is empty, the header block is nil. [T-36] [M-15]
 func Compress(accept string, payload []byte) (header, body []byte) {
 	if accept == "" {
 		return nil, payload
@@ -42,8 +40,8 @@ func Compress(accept string, payload []byte) (header, body []byte) {
 	return identityHeader, payload
 }
 
-// Writers are kept: each holds buffers far larger than a trace message. One
-// goroutine per writer would be wasted on payloads of one block.
+// Compressors are pooled, because each holds buffers far larger than a trace message. The snappy writers run without
+// concurrency, since extra goroutines would be wasted on payloads of a single block.
 var (
 	snappyWriters = sync.Pool{New: func() any {
 		return s2.NewWriter(nil, s2.WriterSnappyCompat(), s2.WriterConcurrency(1), s2.WriterBlockSize(64<<10))
@@ -64,8 +62,8 @@ type compressor interface {
 	Reset(w io.Writer)
 }
 
-// compressed returns the payload as a writer of the pool compresses it. Writing to a
-// buffer does not fail.
+// compressed compresses payload with a writer from the given pool. The errors cannot occur, because the output is a
+// bytes.Buffer.
 func compressed(writers *sync.Pool, payload []byte) []byte {
 	w := writers.Get().(compressor)
 	defer writers.Put(w)

@@ -5,21 +5,20 @@ import (
 	"math/rand/v2"
 )
 
-// Export describes the spans that a server itself makes of a message. It is decided when the message arrives.
-// [O-6] [O-15]
+// Export describes the OpenTelemetry spans that a server itself exports for a message. It is determined when the
+// message arrives. [O-6] [O-15]
 type Export struct {
 	// Span is the server's own span, with the flags of the trace.
 	Span SpanContext
 
-	// Parent is the span above: the announced one, else the publisher's. It is zero
-	// for a trace that begins here. [O-17]
+	// Parent is the id of the parent span: the span announced by an upstream server, or else the publisher's span. It
+	// is zero if the trace begins on this server. [O-17]
 	Parent SpanID
 
 	// Position is this server's position on the message's path.
 	Position string
 
-	// Streams are the spans of the streams that took the message, in the order of
-	// their events.
+	// Streams holds the span ids of the streams that received the message, in the order of their events.
 	Streams []SpanID
 }
 
@@ -39,7 +38,7 @@ func NewTraceID() (id TraceID) {
 	return id
 }
 
-// fillRandom fills b, whose length is a multiple of eight.
+// fillRandom fills b with random bytes. len(b) must be a multiple of eight.
 func fillRandom(b []byte) {
 	for ; len(b) > 0; b = b[8:] {
 		n := rand.Uint64()
@@ -49,16 +48,18 @@ func fillRandom(b []byte) {
 	}
 }
 
-// Announcement returns what the servers downstream receive. [O-15]
+// Announcement returns the value of the [ParentHeader] to send to downstream servers. [O-15]
 func (e *Export) Announcement() string {
 	a := Announcement{SpanContext: e.Span, Position: e.Position}
 	return a.String()
 }
 
-// NewExport returns the spans of a message that is to be exported, false if it has no trace context that is
-// sampled. announced is set if another server has admitted it already. fromLink is false for what a client
-// sent, whose announcement and hop mean nothing. With adhoc a message without any context begins a trace.
-// [O-1] [O-5] [O-16]
+// NewExport chooses the span id and parent for exporting the message with these headers. The result ok is false if
+// the message has no sampled trace context. The result announced reports whether an upstream server announced its own
+// span, and thus has already admitted the message for export.
+//
+// fromLink must be false for a message from a client, so that its announcement and hop id are ignored. If adhoc is
+// true, a message without any trace context starts a new trace. [O-1] [O-5] [O-16]
 func (h *Headers) NewExport(fromLink, adhoc bool) (e Export, announced, ok bool) {
 	var c contextChoice
 	var announcement string
@@ -96,7 +97,7 @@ func (h *Headers) NewExport(fromLink, adhoc bool) (e Export, announced, ok bool)
 	return e, announced, true
 }
 
-// adhocFlags are those of a trace that a server begins: sampled, and a random id.
+// adhocFlags are the W3C trace flags of a trace that a server starts itself: "sampled" and "random trace id".
 const adhocFlags = 3
 
 // SetExport makes this server export spans of the message. The recorder keeps e.
@@ -105,7 +106,7 @@ func (r *Recorder) SetExport(e *Export) { r.export = e }
 // Export returns what SetExport set, nil if this server makes no spans of the message.
 func (r *Recorder) Export() *Export { return r.export }
 
-// appendSpan appends the member with the server's own span. [O-22]
+// appendSpan appends the JSON member "span", which identifies the server's own span. [O-22]
 func (e *Export) appendSpan(dst []byte) []byte {
 	return append(e.appendContext(append(dst, `,"span":"`...)), '"')
 }

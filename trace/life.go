@@ -5,7 +5,7 @@ import "time"
 // LifeType is the type of an event in the life of a stored message.
 type LifeType string
 
-// The types, as trace messages of streams have them.
+// The event types, spelled as in the trace messages that streams publish.
 const (
 	LifeDeliver       LifeType = "deliver"
 	LifeRedeliver     LifeType = "redeliver"
@@ -28,8 +28,8 @@ type Life struct {
 	Subject string
 	Seq     uint64
 
-	// Consumer and Deliveries, the delivery count so far, are empty if no consumer is involved. Acknowledged
-	// is set if the consumer expects an acknowledgement.
+	// Consumer is the consumer's name, and Deliveries is the delivery count so far. Both are zero if no consumer is
+	// involved. Acknowledged is set if the consumer expects an acknowledgement.
 	Consumer     string
 	Deliveries   uint64
 	Acknowledged bool

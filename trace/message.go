@@ -12,8 +12,7 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// Message is a trace message as a tool reads it. Keys it does not know are
-// ignored. [T-57]
+// Message is a parsed trace message. Parsing ignores unknown JSON keys. [T-57]
 type Message struct {
 	Server  ServerInfo `json:"server"`
 	Request Request    `json:"request"`
@@ -70,8 +69,8 @@ const (
 	EgressType        EventType = "eg"
 )
 
-// Event is an event of any type: each uses the fields that its table in the
-// specification has. [trace.md 5]
+// Event is a trace event of any type. Each type uses only the fields that the specification lists for it. [trace.md
+// 5]
 type Event struct {
 	Type EventType `json:"type"`
 	Time time.Time `json:"ts"`
@@ -82,18 +81,19 @@ type Event struct {
 	Name string `json:"name"`
 
 	Account string `json:"acc"`
-	From    string `json:"from"` // si
-	To      string `json:"to"`   // sm, se, si
+	From    string `json:"from"` // set for service imports
+	To      string `json:"to"`   // set for mappings, stream exports and service imports
 
-	// Subject is the one received, of an ingress.
+	// Subject is the subject of the message as received. It is set for an ingress.
 	Subject string `json:"subj"`
 
-	// Stream, StoredSubject and NoInterest are what a stream did.
+	// Stream, StoredSubject and NoInterest describe how a stream handled the message. They are set for a JetStream
+	// event.
 	Stream        string `json:"stream"`
 	StoredSubject string `json:"subject"`
 	NoInterest    bool   `json:"nointerest"`
 
-	// Hop, Subscription and Queue are where an egress went.
+	// Hop, Subscription and Queue describe the target of an egress.
 	Hop          string `json:"hop"`
 	Subscription string `json:"sub"`
 	Queue        string `json:"queue"`
@@ -101,8 +101,8 @@ type Event struct {
 	Error string `json:"error"`
 }
 
-// maxMessageBytes bounds a trace message, also while it is decompressed: a few
-// bytes of an attacker's could otherwise become gigabytes.
+// maxMessageBytes limits the size of a trace message, including its size after decompression. Otherwise a few bytes
+// from an attacker could expand to gigabytes.
 const maxMessageBytes = 16 << 20
 
 // Parse reads a trace message. contentEncoding is the value of the
@@ -124,7 +124,8 @@ func ParseLimited(body []byte, contentEncoding string, limit int) (*Message, err
 		return nil, fmt.Errorf("trace message: %w", err)
 	}
 	m := new(Message)
-	if events > fewEvents { // to grow by appending would take five times the memory
+	// Preallocate, because growing the slice by appending would take five times the memory.
+	if events > fewEvents {
 		m.Events = make([]Event, 0, events)
 	}
 	if err := json.Unmarshal(body, m); err != nil {
@@ -168,8 +169,8 @@ func decompress(body []byte, contentEncoding string, limit int) ([]byte, error) 
 // Ingress returns the first event: where the message came from.
 func (m *Message) Ingress() *Event { return &m.Events[0] }
 
-// Hop returns the id this server received the message under: empty for the server
-// a client published to, whatever header the client sent. [T-29]
+// Hop returns the hop id under which the server received the message. It returns "" for the server that the client
+// published to, even if the client sent a hop header. [T-29]
 func (m *Message) Hop() string {
 	if !m.Ingress().Kind.isLink() {
 		return ""

@@ -6,7 +6,7 @@ import "strconv"
 // of server links, and as "protocol" in the CONNECT of a leafnode. A missing field is level 0. [T-34]
 const Level = 3
 
-// Header names. They match in exact case, only traceparent in any. [T-2]
+// Header names. Matching is case-sensitive, except for traceparent. [T-2]
 const (
 	DestHeader           = "Nats-Trace-Dest"
 	OnlyHeader           = "Nats-Trace-Only"
@@ -28,8 +28,8 @@ const RoomHeader = "Midge-Trace-Room"
 // never be a valid subject. [T-5]
 const DestDisabled = "trace disabled"
 
-// Texts of an egress that did not deliver, or delivered with a warning.
-// Receivers compare them byte for byte. [T-31]
+// Error texts of an egress event that did not deliver the message, or delivered it with a warning. Receivers compare
+// the texts byte for byte. [T-31]
 const (
 	NotDeliveredNoSupport          = "Not delivered because remote does not support message tracing"
 	DeliveredNoSupport             = "Message delivered but remote does not support message tracing so no trace event generated from there"
@@ -42,26 +42,24 @@ const (
 	NotDeliveredFastProducer       = "Not delivered because fast producer not stalled and consumer is slow"
 )
 
-// Texts of an egress to a link that only midge has. [T-58]
+// Additional error texts, which only midge uses, for an egress to another server. [T-58]
 const (
 	NotDeliveredTooLarge    = "Not delivered because the message exceeds the maximum payload of the remote"
 	NotDeliveredControlLine = "Not delivered because the remote would not accept the control line"
 	DeliveredUntraced       = "Message delivered but tracing would exceed the maximum payload of the remote so no trace event generated from there"
 )
 
-// IsWarning reports whether the error text of an egress says that the message was delivered all the
-// same, to a server that sends no trace of it.
+// IsWarning reports whether the error text of an egress is only a warning: the message was delivered, but the
+// receiving server will not send a trace message for it.
 func IsWarning(text string) bool { return text == DeliveredNoSupport || text == DeliveredUntraced }
 
-// MaxPayload is the ingress error of a message announced larger than the
-// connection may send. [T-22]
+// MaxPayload is the ingress error for a message whose declared size exceeds the connection's maximum payload. [T-22]
 const MaxPayload = "maximum payload exceeded"
 
-// NoLeader is the error of a stream that has the message's subject, but no leader.
+// NoLeader is the error reported when a stream listens on the message's subject but has no leader.
 const NoLeader = "stream has no leader"
 
-// PublishDenied returns the ingress error of a message its connection may not
-// publish. [T-22]
+// PublishDenied returns the ingress error for a message on a subject that the connection may not publish to. [T-22]
 func PublishDenied(subject string) string {
 	return "Permissions Violation for Publish to " + strconv.Quote(subject)
 }
@@ -72,27 +70,25 @@ func ReplyDenied(reply string) string {
 	return "Permissions Violation for Publish with Reply of " + strconv.Quote(reply)
 }
 
-// LogInvalidDest is logged for a destination that is no subject to publish
-// to. [T-13]
+// LogInvalidDest returns the log line for a trace destination that is not a valid publish subject. [T-13]
 func LogInvalidDest(dest string) string {
 	return "Destination " + strconv.Quote(dest) + " is not valid, won't be able to trace events"
 }
 
-// LogUnknownAccount is logged for a message of a route or gateway whose
-// account this server does not have. [T-52]
+// LogUnknownAccount returns the log line for a traced message that arrived over a route or gateway for an account
+// that this server does not have. [T-52]
 func LogUnknownAccount(account string) string {
 	return "Account " + strconv.Quote(account) + " was not found, won't be able to trace events"
 }
 
-// LogOriginAccount is logged for a message that names an origin account, which
-// is never trusted. [T-16]
+// LogOriginAccount returns the log line for a message with an [OriginAccountHeader]. That header is never trusted.
+// [T-16]
 func LogOriginAccount(value string) string {
 	return "Message tracing disabled because of header " + strconv.Quote(OriginAccountHeader) +
 		" with value=" + strconv.Quote(value)
 }
 
-// LogPublishViolation is logged for a destination that the connection may not
-// publish to. [T-14]
+// LogPublishViolation returns the log line for a trace destination that the connection may not publish to. [T-14]
 func LogPublishViolation(dest string) string {
 	return "Publish Violation - Subject " + strconv.Quote(dest)
 }
@@ -133,6 +129,6 @@ func (k Kind) String() string {
 	return "kind " + strconv.Itoa(int(k))
 }
 
-// isLink reports whether the kind joins servers: what is sent there is traced
-// again on the far side, under a hop id.
+// isLink reports whether k is a connection between servers. A message sent over such a connection gets a hop id and
+// is traced again by the receiving server.
 func (k Kind) isLink() bool { return k == Route || k == Gateway || k == Leaf }

@@ -25,9 +25,11 @@ type Ingress struct {
 	Subject string
 }
 
-// Egress is one attempt to deliver the message to one connection. What does not belong to the kind of
-// connection is left out when recorded, so that callers need no tables: Subscription and Queue for links, Hop
-// for clients, Account for routes and gateways and wherever it is the ingress account. [T-26] [T-27]
+// Egress is one attempt to deliver the message to one connection. [T-26] [T-27]
+//
+// Callers may set all fields, because the Recorder clears those that do not apply to the kind of connection. It keeps
+// Subscription and Queue only for clients, and Hop only for links to other servers. It keeps Account only for clients
+// and leafnodes, and only if it differs from the ingress account.
 type Egress struct {
 	Kind Kind
 	CID  uint64
@@ -39,8 +41,8 @@ type Egress struct {
 	// Account is the target's account.
 	Account string
 
-	// Subscription is the subject of the matching subscription, for a stream
-	// import the one in the exporting account. Queue is its queue group.
+	// Subscription is the subject of the matching subscription; for a stream import, it is the subject in the
+	// exporting account. Queue is the subscription's queue group.
 	Subscription, Queue string
 
 	// Error is why it was not delivered, or a warning. [T-31]
@@ -59,17 +61,17 @@ const (
 	egressEvent
 )
 
-// event is one element of the trace message. One flat type for all, so that
-// a recorder holds its events in one block of memory.
+// event is one recorded event of a trace message. All event types share this flat struct, so that a recorder can keep
+// its events in a single slice.
 type event struct {
 	typ    eventType
 	conn   Kind
 	cid    uint64
-	after  time.Duration // since the ingress
+	after  time.Duration // time since the ingress
 	stream *JetStreamEvent
 
 	name, hop, account  string
-	subject, queue      string // subject: in.subj, eg.sub
+	subject, queue      string // subject is "subj" for an ingress and "sub" for an egress
 	from, to, errorText string
 }
 
@@ -87,10 +89,11 @@ type Recorder struct {
 	refs    atomic.Int32
 }
 
-// recorders keeps the event blocks of freed recorders.
+// recorders pools freed Recorders, so that their event slices are reused.
 var recorders = sync.Pool{New: func() any { return &Recorder{events: make([]event, 0, 8)} }}
 
-// maxPooledEvents bounds what a message with a huge fan-out leaves behind.
+// maxPooledEvents is the largest event capacity with which a Recorder is returned to the pool. It keeps a message
+// with a huge fan-out from pinning memory.
 const maxPooledEvents = 256
 
 // NewRecorder starts the trace of a message with its ingress event, holding
@@ -114,7 +117,7 @@ func NewRecorder(h Headers, in Ingress, msgSize int, now time.Time) *Recorder {
 // Dest returns the subject to publish the trace message on.
 func (r *Recorder) Dest() string { return r.headers.Dest }
 
-// Only reports whether the message must not reach its final recipients.
+// Only reports whether the message is trace-only, that is, traced but not delivered to its final recipients.
 func (r *Recorder) Only() bool { return r.headers.Only }
 
 // AsksForRoom reports whether a stream should check that the message fits within its limits.
@@ -127,29 +130,28 @@ func (r *Recorder) Account() string { return r.ingress.Account }
 // Fail records that the message was refused on ingress. [T-22]
 func (r *Recorder) Fail(text string) { r.events[0].errorText = text }
 
-// Mapping records that an account mapping matched on client or leafnode
-// ingress, and its result. [T-24]
+// Mapping records that an account mapping rewrote the subject of a message from a client or leafnode. The parameter
+// to is the new subject. [T-24]
 func (r *Recorder) Mapping(to string) {
 	r.addEvent(event{typ: mappingEvent, to: to})
 }
 
-// StreamExport records that the message crosses into the account of an
-// importing subscriber, to be delivered under the subject to. It precedes the
-// egress of that subscription. [T-49]
+// StreamExport records that the message crosses into the account of an importing subscriber. The parameter to is the
+// subject in that account. The event must precede the egress of that subscription. [T-49]
 func (r *Recorder) StreamExport(account, to string) {
 	r.addEvent(event{typ: streamExportEvent, account: account, to: to})
 }
 
-// ServiceImport records that the message crosses into the account that owns
-// the service: from is its subject before, to the one after the import's
-// transform and that account's mappings. [T-47]
+// ServiceImport records that the message crosses into the account that owns the service. The parameter from is the
+// subject before the crossing. The parameter to is the subject after the import's transform and the owning account's
+// mappings. [T-47]
 func (r *Recorder) ServiceImport(account, from, to string) {
 	r.addEvent(event{typ: serviceImportEvent, account: account, from: from, to: to})
 }
 
-// JetStream records that a stream received the message. The event keeps its
-// place in the list; the stream completes it when it has decided to store or
-// not, which may be on another goroutine if that holds a reference. [T-39]
+// JetStream records that a stream received the message. The event takes its place in the list immediately, and the
+// stream calls Complete on it after deciding whether to store the message. That call may come from another goroutine,
+// provided that goroutine holds a reference to the recorder. [T-39]
 func (r *Recorder) JetStream(stream string) *JetStreamEvent {
 	e := &JetStreamEvent{start: r.start}
 	if r.export != nil {
@@ -160,8 +162,8 @@ func (r *Recorder) JetStream(stream string) *JetStreamEvent {
 	return e
 }
 
-// NextHop issues the id of the next copy to a route, leafnode or gateway. The
-// number is used up even if that copy is not sent. [T-28]
+// NextHop returns a new hop id for a copy of the message that is forwarded over a route, leafnode or gateway. The id
+// is used up even if the copy is not sent. [T-28]
 func (r *Recorder) NextHop() string {
 	r.hops++
 	n := strconv.Itoa(r.hops)
@@ -171,11 +173,11 @@ func (r *Recorder) NextHop() string {
 	return r.headers.Hop + "." + n
 }
 
-// Events returns the number of events so far, as Forwarded takes it.
+// Events returns the number of events recorded so far. The result can be passed to Forwarded as the start index.
 func (r *Recorder) Events() int { return len(r.events) }
 
-// Forwarded calls each with the hop ids of the copies that went to servers that trace,
-// beginning with event number since. [T-46]
+// Forwarded calls fn with the hop id of every copy that was successfully forwarded to a server that supports tracing.
+// It looks only at the events from index start onwards. [T-46]
 func (r *Recorder) Forwarded(since int, each func(hop string)) {
 	for i := range r.events[since:] {
 		if e := &r.events[since+i]; e.typ == egressEvent && e.hop != "" && e.errorText == "" {
@@ -201,15 +203,15 @@ func (r *Recorder) Egress(e Egress) {
 	})
 }
 
-// addEvent stamps and appends an event. The clock is read for its monotonic part
-// only, which is cheaper than time.Now and never goes back. [T-56]
+// addEvent sets the time of e and appends e to the events. It reads only the monotonic clock, which is cheaper than
+// time.Now and never goes backwards. [T-56]
 func (r *Recorder) addEvent(e event) {
 	e.after = time.Since(r.start)
 	r.events = append(r.events, e)
 }
 
-// Hold adds a reference for someone who finishes later than the caller, who must hold one itself. Each Hold is
-// matched by one Release. [T-39]
+// Hold adds a reference to the recorder for work that finishes later than the caller. The caller must already hold a
+// reference. Each Hold must be matched by one Release. [T-39]
 func (r *Recorder) Hold() { r.refs.Add(1) }
 
 // Release drops one reference. It reports whether it was the last one: then the caller
@@ -228,10 +230,10 @@ func (r *Recorder) Free() {
 	recorders.Put(r)
 }
 
-// JetStreamEvent is the event of one stream. Complete may be called from any
-// goroutine, at any time, also after the trace message was written.
+// JetStreamEvent records how one stream handled the message. Complete may be called from any goroutine and at any
+// time, even after the trace message has been written.
 type JetStreamEvent struct {
-	// Span is the stream's own, zero unless this server makes spans of the message.
+	// Span is the id of the stream's span. It is zero unless this server exports spans for the message.
 	Span SpanID
 
 	start   time.Time
@@ -240,8 +242,8 @@ type JetStreamEvent struct {
 
 // Outcome is what a stream decided about the message.
 type Outcome struct {
-	// Subject is the one stored, after the stream's transform. Empty if a
-	// check refused the message.
+	// Subject is the subject under which the message is stored, after the stream's transform. It is empty if a check
+	// refused the message.
 	Subject string
 
 	// NoInterest is set for an interest stream without matching consumer,
@@ -257,8 +259,8 @@ type outcome struct {
 	after time.Duration
 }
 
-// result returns the stream's decision and the time of the event. If the stream has not decided yet, the time
-// is that of the ingress.
+// result returns the stream's decision and its time. If the stream has not decided yet, it returns an empty outcome
+// with the time given in after.
 func (e *JetStreamEvent) result(after time.Duration) outcome {
 	if o := e.outcome.Load(); o != nil {
 		return *o
@@ -266,7 +268,7 @@ func (e *JetStreamEvent) result(after time.Duration) outcome {
 	return outcome{after: after}
 }
 
-// Complete records the stream's decision. The last call counts.
+// Complete records the stream's decision. If it is called more than once, the last call wins.
 func (e *JetStreamEvent) Complete(o Outcome) {
 	e.outcome.Store(&outcome{Outcome: o, after: time.Since(e.start)})
 }

@@ -2,24 +2,25 @@ package trace
 
 import "sync"
 
-// maxReturns bounds the hop ids one crossing remembers. Beyond it the mapping
-// lives until its timer, as it does when a trace never comes.
+// maxReturns is the maximum number of hop ids that one Returns tracks. Beyond it, the response mapping stays until
+// its timer expires, as it does when a trace message never arrives.
 const maxReturns = 1 << 14
 
-// Returns counts the trace messages that come back through the response mapping of one account crossing, to
-// know when the mapping can be removed. Every hop id announced, by this server or by a trace that came back,
-// is awaited, except for those of failed egresses: no trace comes from there. Traces may arrive in any order.
-// [T-46] [trace.md 9.2]
+// Returns tracks the trace messages that are expected back after a traced message has crossed into another account.
+// They return through a response mapping, which can be removed once all have arrived. [T-46] [trace.md 9.2]
 //
-// It is safe for concurrent use. What comes back is not trusted: a forged
-// message can at most end the wait early or leave it to the timer.
+// One trace message is expected for every hop id that this server or a returned trace message announces. Failed
+// egresses are the exception, because they produce no trace message. Trace messages may arrive in any order.
+//
+// Returns is safe for concurrent use. The returned messages are not trusted: a forged message can at worst end the
+// wait early, or leave the removal to the mapping's timer.
 type Returns struct {
 	// Guarded by mu.
 	mu     sync.Mutex
 	state  map[string]hopState
-	open   int // announced, but not seen
+	open   int // number of hop ids announced but not yet seen
 	sealed bool
-	given  bool // too many ids
+	given  bool // more than maxReturns hop ids occurred, so tracking was abandoned
 }
 
 type hopState uint8
@@ -29,21 +30,21 @@ const (
 	hopSeen
 )
 
-// NewReturns returns a count with nothing announced, not sealed.
+// NewReturns returns an unsealed Returns that expects no trace messages yet.
 func NewReturns() *Returns {
 	return &Returns{state: make(map[string]hopState)}
 }
 
-// Expect announces a hop id under which this server forwarded a copy through
-// the crossing. Ids of copies that failed are not to be announced.
+// Expect records that a trace message is expected for hop, the hop id of a copy that this server forwarded after the
+// account crossing. It must not be called for copies that failed.
 func (r *Returns) Expect(hop string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mark(hop, hopAnnounced)
 }
 
-// Seal is called when this server forwards no more copies. It reports whether no trace is awaited, so that the
-// mapping can be removed at once.
+// Seal records that this server will forward no more copies. It returns true if no trace message is outstanding, in
+// which case the response mapping can be removed immediately.
 func (r *Returns) Seal() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -51,9 +52,9 @@ func (r *Returns) Seal() bool {
 	return r.complete()
 }
 
-// Returned counts a trace message that came back and reports whether it was the last one awaited. Anything
-// that is not a trace message is ignored. So is a compressed one, because decompressing it would delay the
-// messages of others; the timer then removes the mapping, as in nats-server. [trace.md 9.2]
+// Returned records a trace message that came back, and reports whether it was the last one expected. A body that is
+// not a trace message is ignored. Compressed trace messages are ignored too, because decompressing them would delay
+// other messages; the response mapping is then removed by its timer, as in nats-server. [trace.md 9.2]
 func (r *Returns) Returned(body []byte) bool {
 	m, err := Parse(body, "")
 	if err != nil {
@@ -77,7 +78,7 @@ func (r *Returns) Returned(body []byte) bool {
 
 func (r *Returns) complete() bool { return r.sealed && r.open == 0 && !r.given }
 
-// mark notes that an id was announced or seen, and keeps count of the open ones.
+// mark records that a hop id was announced or seen, and updates the count of ids that are announced but not yet seen.
 func (r *Returns) mark(hop string, as hopState) {
 	was, known := r.state[hop]
 	if !known && len(r.state) >= maxReturns {

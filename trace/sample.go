@@ -2,14 +2,15 @@ package trace
 
 import "bytes"
 
-// SampledTraceparent reports whether the value of a W3C traceparent header asks for tracing: four parts, the
-// last of them two bytes that read as a signed base-16 byte with bit 0 set. As in nats-server, the other parts
-// are not looked at, a plus sign is accepted and 80..ff are not. [T-9]
+// SampledTraceparent reports whether the value of a W3C traceparent header requests tracing. The value must have four
+// dash-separated parts. The last part must be two characters that parse as a signed 8-bit hexadecimal number with bit
+// 0 set. As in nats-server, the other parts are not checked, a plus sign is accepted, and the flags 80 to ff are
+// rejected. [T-9]
 func SampledTraceparent(value []byte) bool {
 	if len(value) == 0 {
 		return false
 	}
-	// The last digit decides most of them.
+	// Check the last digit first: it holds the sampled bit, and rules out most values.
 	if low, ok := hexDigit(value[len(value)-1]); !ok || low&1 == 0 || bytes.Count(value, dash) != 3 {
 		return false
 	}
@@ -17,7 +18,8 @@ func SampledTraceparent(value []byte) bool {
 	if len(flags) != 2 {
 		return false
 	}
-	// A sign leaves one digit, and cannot be a minus: it would be a separator.
+	// After a sign there is only one digit, which was checked above. The sign cannot be a minus, because that would
+	// have counted as a separator.
 	if flags[0] == '+' {
 		return true
 	}
@@ -37,12 +39,12 @@ func hexDigit(c byte) (byte, bool) {
 	return 0, false
 }
 
-// Sampled decides whether an externally activated message of an account with
-// this sampling percentage is traced. Zero and below, and 100 and above, mean
-// always, without drawing. draw returns a number from 0 to 99, each as likely.
+// Sampled decides whether to trace a message for which only a traceparent header requests tracing. sampling is the
+// account's sampling percentage. Values of 0 or less and of 100 or more mean always, and draw is then not called.
+// draw must return a uniformly distributed number from 0 to 99.
 //
-// The rate is the true percentage, draw() < sampling. nats-server traces one percent more; the specification
-// leaves the choice. [trace.md 2.5] [T-11]
+// A message is traced if draw() < sampling, so the rate is exactly the percentage. nats-server traces one percent
+// more; the specification allows either. [trace.md 2.5] [T-11]
 func Sampled(sampling int, draw func() int) bool {
 	if sampling <= 0 || sampling >= 100 {
 		return true

@@ -15,15 +15,15 @@ const headerLine = "NATS/1.0\r\n"
 // Headers is what the header block of one message says about tracing. It owns
 // its memory: nothing in it refers to the buffer it was scanned from.
 type Headers struct {
-	// Dest is the subject the sender wants the trace message on. It is empty
-	// if External, and not checked to be a valid subject.
+	// Dest is the subject on which the sender wants the trace message to be published. It is empty if External is
+	// set. It has not been validated.
 	Dest string
 
 	// Hop is the id the sending server gave this copy. It means nothing on
 	// client ingress, where it must be ignored. [T-29]
 	Hop string
 
-	// OriginAccount refuses tracing if not empty. [T-16]
+	// OriginAccount is the value of the [OriginAccountHeader]. If it is not empty, the message is not traced. [T-16]
 	OriginAccount string
 
 	// AcceptEncoding chooses the compression of the trace message. [T-36]
@@ -40,19 +40,19 @@ type Headers struct {
 	// is the one configured for the account. [T-6]
 	External bool
 
-	// block is the header block, for request.header.
+	// block is the raw header block, from which the trace message's request.header is written.
 	block string
 }
 
-// Wanted reports whether a header block may activate tracing. It returns false for nearly every message, and
-// is then the only cost of tracing; true only means that [Scan] must be called. The name traceparent is looked
-// for only if external, that is if the account has a trace destination. [T-1] [T-10]
+// Wanted reports whether a header block might activate tracing; if so, the caller must confirm with [Scan]. It
+// returns false for nearly every message, and for those messages it is the only cost of tracing. The traceparent
+// header is considered only if external is true, which means that the account has a trace destination. [T-1] [T-10]
 func Wanted(hdr []byte, external bool) bool {
 	if !external {
 		return mentionsDest(hdr)
 	}
-	// A name ends at the first colon after it, so that both are found by
-	// looking back from each colon: one pass, and no folding of the block.
+	// A header name ends at a colon, so both header names can be found by looking backwards from each colon. That
+	// takes a single pass, and the block need not be converted to lower case.
 	for at := 0; ; at++ {
 		i := bytes.IndexByte(hdr[at:], ':')
 		if i < 0 {
@@ -68,10 +68,10 @@ func Wanted(hdr []byte, external bool) bool {
 	}
 }
 
-// isSampledValue reports whether what follows the colon of a traceparent asks for
-// tracing. Most of them do not, and cost no more than this. [O-35]
+// isSampledValue reports whether a traceparent header requests tracing. rest is the header block after that header's
+// colon. Most traceparent headers do not request tracing, and this check is all that they cost. [O-35]
 func isSampledValue(rest []byte) bool {
-	end := bytes.IndexByte(rest, '\r') // of the line, unless it is malformed
+	end := bytes.IndexByte(rest, '\r') // end of the line, unless the line is malformed
 	if end < 0 {
 		return false
 	}
@@ -94,9 +94,9 @@ func isBlank(c byte) bool { return c == ' ' || c == '\t' }
 
 var crlfBytes = []byte("\r\n")
 
-// mentionsDest looks for the destination header by the T in its name, which is
-// rarer in header blocks than its N: several times faster than bytes.Contains.
-// What precedes the T is left to Scan.
+// mentionsDest reports whether hdr contains "Trace-Dest". It searches for the T, which is rarer in header blocks than
+// the N of "Nats-", and is therefore several times faster than bytes.Contains. Scan checks the rest of the header
+// name.
 func mentionsDest(hdr []byte) bool {
 	const afterT = "race-Dest"
 	for at := len(headerLine); at < len(hdr); at++ {
@@ -125,7 +125,7 @@ func isTraceparent(name []byte) bool {
 	if len(name) != len(TraceparentHeader) {
 		return false
 	}
-	// Compare two overlapping words, with each letter folded to lower case.
+	// Compare the name as two overlapping 64-bit words, with each letter converted to lower case.
 	const small = 0x2020202020202020
 	first, last := binary.LittleEndian.Uint64(name), binary.LittleEndian.Uint64(name[len(TraceparentHeader)-8:])
 	return first|small == traceparentFirst && last|small == traceparentLast
@@ -137,9 +137,9 @@ var (
 	traceparentLast  = binary.LittleEndian.Uint64([]byte(TraceparentHeader[len(TraceparentHeader)-8:]))
 )
 
-// pairs walks the name-value pairs of a header block as tracing sees them:
-// a name is everything up to the next colon, a pair with an empty name or
-// value is dropped, a line without its end ends the walk. [T-4]
+// pairs iterates over the name-value pairs of a header block, using tracing's parsing rules. A name is everything up
+// to the next colon. Pairs with an empty name or value are skipped. A line without a final CRLF ends the iteration.
+// [T-4]
 type pairs[T []byte | string] struct{ rest T }
 
 // next returns the next pair, or false at the end. It allocates nothing.
@@ -189,10 +189,9 @@ func indexCRLF[T []byte | string](s T) int {
 	return -1
 }
 
-// Scan reads the header block of a message exactly, and reports whether it is
-// a candidate for tracing. hdr may be cut short: complete lines count. The
-// result owns its memory, which is the one allocation made; a block that is
-// no candidate costs none. [trace.md 2.2]
+// Scan parses the header block of a message and reports whether the message is a candidate for tracing. If hdr is
+// truncated, only its complete lines are used. The result does not refer to hdr. Scan allocates once for a candidate,
+// and not at all otherwise. [trace.md 2.2]
 func Scan(hdr []byte) (Headers, bool) {
 	if len(hdr) < len(headerLine) || string(hdr[:len(headerLine)]) != headerLine {
 		return Headers{}, false
@@ -205,7 +204,7 @@ func Scan(hdr []byte) (Headers, bool) {
 		}
 		switch {
 		case string(name) == DestHeader:
-			// Only the first one decides: later ones are plain data. [T-5]
+			// Only the first destination header can disable tracing; later ones are ordinary data. [T-5]
 			if string(value) == DestDisabled {
 				return Headers{}, false
 			}
@@ -220,7 +219,7 @@ func Scan(hdr []byte) (Headers, bool) {
 	return collect(string(hdr[len(headerLine):]), !dest), true
 }
 
-// collect takes the first value of each control header.
+// collect builds Headers from the first value of each header that controls tracing.
 func collect(block string, external bool) Headers {
 	h := Headers{External: external, block: block}
 	var only string

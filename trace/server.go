@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// Server describes the server that publishes. Set the fields once, before the
-// first use: the part that never changes is encoded only once. A reload that
-// changes something makes a new Server. It must not be copied. [T-21]
+// Server describes the server that publishes trace messages. Set the fields before the first use and do not change
+// them afterwards, because their JSON encoding is cached. A configuration reload that changes a field must create a
+// new Server. A Server must not be copied. [T-21]
 type Server struct {
 	Name         string // the server id if unnamed
 	Host         string // the client listen host, as configured
@@ -31,8 +31,8 @@ type Server struct {
 	constant []byte
 }
 
-// AppendJSON appends the server block, as trace messages and all other
-// server-stamped messages have it. seq counts all of those. [trace.md 4]
+// AppendJSON appends the "server" JSON object that identifies this server in trace messages and in the other messages
+// that the server itself publishes. seq is a sequence number shared by all of these messages. [trace.md 4]
 func (s *Server) AppendJSON(dst []byte, seq uint64, now time.Time) []byte {
 	s.once.Do(s.encode)
 	dst = append(dst, s.constant...)
@@ -42,7 +42,7 @@ func (s *Server) AppendJSON(dst []byte, seq uint64, now time.Time) []byte {
 	return append(dst, `"}`...)
 }
 
-// encode writes the constant part, up to the value of seq.
+// encode caches the constant prefix of the server's JSON object: everything before the value of "seq".
 func (s *Server) encode() {
 	b := appendString([]byte(`{"name":`), s.Name)
 	b = appendString(append(b, `,"host":`...), s.Host)

@@ -5,20 +5,21 @@ import (
 	"reflect"
 )
 
-// Decoded, an event or a string takes a hundred times the memory of its shortest JSON. So a message
-// may have no more of them than a real one of the largest size can.
+// A decoded event or string can take a hundred times the memory of its shortest JSON form. To bound that memory, a
+// trace message may contain only as many events and values as a genuine message of the maximum size could. These
+// constants are lower bounds on their encoded size in a genuine message.
 const (
-	minEventBytes = 64 // type, time, kind and id take more than that
+	minEventBytes = 64 // an event's type, time, kind and id alone are longer
 	minValueBytes = 8  // a value with its key, or a header
 )
 
-// fewEvents is how many events are decoded without preallocating the slice.
+// fewEvents is the largest number of events for which parsing does not preallocate the slice.
 const fewEvents = 64
 
 var errTooManyValues = errors.New("more events or values than a server writes")
 
-// checkValues returns an error if JSON has more values than a message of limit bytes may. events
-// is an upper bound of the events.
+// checkValues returns an error if the JSON in text has more events or values than a genuine trace message of limit
+// bytes could have. Otherwise it returns an upper bound on the number of events.
 func checkValues(text []byte, limit int) (events int, err error) {
 	depth, values := 0, 0
 	for i := 0; i < len(text); i++ {
@@ -47,7 +48,7 @@ func checkValues(text []byte, limit int) (events int, err error) {
 
 // Memory returns about how many bytes the message holds.
 func (m *Message) Memory() int {
-	const entry = 48 // a string in a list or a map, beside its text
+	const entry = 48 // overhead in bytes of a string in a slice or map
 	size := func(texts ...string) (n int) {
 		for _, t := range texts {
 			n += len(t)

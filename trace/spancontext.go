@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// TraceID names a trace of OpenTelemetry. Zero is none.
+// TraceID identifies an OpenTelemetry trace. The zero value means no trace.
 type TraceID [16]byte
 
-// SpanID names a span within a trace. Zero is none.
+// SpanID identifies a span within a trace. The zero value means no span.
 type SpanID [8]byte
 
 // String returns the id as 32 lower-case hex digits.
@@ -28,9 +28,10 @@ type SpanContext struct {
 // Sampled reports whether the publisher records its span.
 func (c SpanContext) Sampled() bool { return c.Flags&1 != 0 }
 
-// ParseTraceparent reads the value of a traceparent header as W3C defines it, which is stricter than what
-// activates tracing, see [SampledTraceparent]: version not ff, lower-case digits, no id of zeros, and nothing
-// after the flags in version 00. It allocates nothing. [O-14]
+// ParseTraceparent parses the value of a traceparent header as W3C defines it. That is stricter than
+// [SampledTraceparent], which decides whether tracing is activated: the version must not be ff, hex digits must be
+// lower-case, neither id may be all zeros, and in version 00 nothing may follow the flags. It does not allocate.
+// [O-14]
 func ParseTraceparent[T []byte | string](value T) (c SpanContext, ok bool) {
 	// 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01
 	const size = 55
@@ -74,9 +75,9 @@ func lowerHexDigit(c byte) (byte, bool) {
 	return 0, false
 }
 
-// contextChoice picks the trace context among the headers of a message, offered
-// in any order of their names: the first that is valid and sampled, else the
-// first that is valid. Names count in the order of their bytes. [O-14]
+// contextChoice picks one trace context if a message has several traceparent headers. It picks the first valid
+// context that is sampled, or else the first valid context. Headers whose names differ in case are ranked by the byte
+// order of their names, so the names may be offered in any order. [O-14]
 type contextChoice struct {
 	context SpanContext
 	name    string

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// second is one second formatted as text. All traces within that second share it: formatting date, time of day
-// and zone each time would be a tenth of the cost of a trace.
+// second caches the formatted date, time of day and zone for one wall-clock second. All traces within that second
+// share it, because formatting these parts each time would be a tenth of the cost of a trace.
 type second struct {
 	unix int64
 	in   *time.Location
@@ -15,7 +15,7 @@ type second struct {
 	zone string // -07:00, or Z
 }
 
-// The seconds that were formatted last: in local time for events, in UTC for server blocks.
+// The most recently formatted seconds: lastLocal for event timestamps, and lastUTC for the time in the server block.
 var lastLocal, lastUTC atomic.Pointer[second]
 
 // appendStamp appends a local time as encoding/json does, and its closing quote.

@@ -7,12 +7,11 @@ import (
 	"github.com/midge-nats/midge/internal/base/redact"
 )
 
-// serverArgs parses a server command line like Go's flag package: -p 4222, -p=4222,
-// --port 4222, -DVV, -T=false. pflag would read -DVV as three flags and -sd as two,
-// so it never sees these arguments.
+// serverArgs parses a server command line the way Go's flag package does: -p 4222, -p=4222, --port 4222, -DVV,
+// -T=false. It does not use pflag, which would read -DVV as three flags and -sd as two.
 //
-// It stops at the first word that is no flag; words holds that word and the rest. Errors have nats-server's
-// text. [C-11]
+// Parsing stops at the first argument that is not a flag. The result words contains that argument and all later ones.
+// The error texts are the same as nats-server's. [C-11]
 func serverArgs(args []string) (values flagValues, words []string, err error) {
 	values = flagValues{}
 	for len(args) > 0 {
@@ -59,7 +58,8 @@ func badFlagValue(f serverFlag, name, value string, err error) error {
 	return fmt.Errorf("invalid value %q for flag -%s: %w", value, name, err)
 }
 
-// nearFlag returns the defined flag that is most similar to an unknown one, or "".
+// nearFlag returns the name of the server flag that is most similar to the unknown flag name, or "" if no flag is
+// similar enough to suggest.
 func nearFlag(name string) string {
 	var all []string
 	for _, g := range serverFlags {

@@ -22,10 +22,10 @@ type auditFlags struct {
 	again   int
 }
 
-// auditResult is the result of the audit.
+// auditResult is the output of midge interest-audit.
 type auditResult struct {
 	Servers     []string                     `json:"servers"`
-	Silent      []string                     `json:"silent"` // servers that cannot be asked
+	Silent      []string                     `json:"silent"` // servers that respond to PING but not to INTERESTZ
 	Compared    int                          `json:"compared"`
 	Differences []monitor.InterestDifference `json:"differences"`
 }
@@ -56,7 +56,7 @@ cannot be compared, and are listed.`,
 	return c
 }
 
-// audit runs the command.
+// audit runs midge interest-audit.
 func (p *program) audit(f *auditFlags) error {
 	nc, err := f.connect.connect("midge interest-audit", f.timeout)
 	if err != nil {
@@ -87,7 +87,8 @@ func (p *program) audit(f *auditFlags) error {
 	return nil
 }
 
-// askServers asks all servers once.
+// askServers runs one round of the audit: it requests the subscription interest of all servers and compares the
+// responses.
 func (f *auditFlags) askServers(nc *nats.Conn) (*auditResult, error) {
 	var all []*monitor.Interestz
 	r := &auditResult{Servers: []string{}, Silent: []string{}, Differences: []monitor.InterestDifference{}}
@@ -134,10 +135,10 @@ func (f *auditFlags) askServers(nc *nats.Conn) (*auditResult, error) {
 	return r, nil
 }
 
-// errNoData is the error for a response without data.
+// errNoData is the error for a server response that lacks the "data" field.
 var errNoData = errors.New("it has no data")
 
-// printAudit shows the result.
+// printAudit prints the result of the audit, as text or as JSON.
 func (p *program) printAudit(f *auditFlags, r *auditResult) error {
 	if f.json {
 		e := json.NewEncoder(p.stdout)

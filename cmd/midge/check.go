@@ -49,12 +49,13 @@ mistakes, reports them in nats-server's words, and also uses the other flags.`,
 	}
 	c.Flags().StringVarP(&file, "config", "c", "", "configuration `file` ($MIDGE_CONFIG)")
 	if err := c.MarkFlagFilename("config"); err != nil {
-		panic(err) // only if there is no such flag
+		panic(err) // fails only if the flag is not defined
 	}
 	return c
 }
 
-// check prints the findings to stderr, or that there are none to stdout. [C-5]
+// check validates a configuration file. It prints the problems that it finds to stderr. If there are no errors or
+// warnings, it confirms on stdout that the file is valid. [C-5]
 func (p *program) check(file string) error {
 	opts, report, err := conf.Load(file)
 	e := explainer{file: file, lines: map[string][]string{}}
@@ -95,15 +96,15 @@ func (p *program) check(file string) error {
 	return nil
 }
 
-// explainer writes problems with the lines they are in.
+// explainer formats the problems of a configuration file, each with the source line that caused it.
 type explainer struct {
-	file     string // shown for problems without a place
+	file     string // file name to show for problems that have no position
 	text     strings.Builder
-	findings int                 // errors and warnings
-	lines    map[string][]string // of the files read so far
+	findings int                 // number of errors and warnings
+	lines    map[string][]string // cached lines of configuration files, by file name
 }
 
-// explain writes one problem, its line with the place marked, and a hint.
+// explain formats one problem: its message, the source line with the position underlined, and a hint.
 func (e *explainer) explain(severity string, problem conf.Problem) {
 	if severity != "note" {
 		e.findings++
@@ -117,7 +118,8 @@ func (e *explainer) explain(severity string, problem conf.Problem) {
 	}
 	fmt.Fprintf(&e.text, "%s%s: %s\n", at, severity, redact.Text(problem.Text))
 	if line, ok := e.line(problem.Pos); ok && strings.TrimSpace(line) != "" {
-		if redact.SecretName(problem.Hint) { // the key is a misspelled "password"
+		// If the key is a misspelling of a secret option such as "password", its value has to be hidden too.
+		if redact.SecretName(problem.Hint) {
 			line = redact.Config(line, strings.Trim(wordAt(line, problem.Pos), `"'`))
 		}
 		margin := strconv.Itoa(problem.Pos.Line)
@@ -137,7 +139,8 @@ func (e *explainer) explain(severity string, problem conf.Problem) {
 	e.text.WriteString("\n")
 }
 
-// line returns the text of a line of a configuration file without its secrets, if it can be read.
+// line returns the source line at the given position, with secrets redacted. It returns false if the line cannot be
+// read.
 func (e *explainer) line(at conf.Pos) (string, bool) {
 	if at.Line <= 0 {
 		return "", false
@@ -155,8 +158,8 @@ func (e *explainer) line(at conf.Pos) (string, bool) {
 	return strings.TrimRight(lines[at.Line-1], "\r"), true
 }
 
-// marker underlines the word at a place. It repeats the tabs before the word, so that
-// they are shown with the same width.
+// marker returns a line of carets that underlines the word at the given position in line. Tabs before the word are
+// kept as tabs, so that the carets line up with the word.
 func marker(line string, at conf.Pos) string {
 	column, ok := offset(line, at)
 	if !ok {
@@ -171,16 +174,17 @@ func marker(line string, at conf.Pos) string {
 	return indent + strings.Repeat("^", max(1, len([]rune(wordAt(line, at)))))
 }
 
-// offset returns where a place is in its line, and reports whether the line is that long.
+// offset returns the byte offset in line of the given position, and reports whether that offset is within the line.
 func offset(line string, at conf.Pos) (int, bool) {
-	column := at.Col // counts from 0 in the first line [C-5]
+	// Columns count from 0 in the first line of a file, and from 1 in all other lines. [C-5]
+	column := at.Col
 	if at.Line > 1 {
 		column--
 	}
 	return column, column >= 0 && column < len(line)
 }
 
-// wordAt returns the word that begins at a place in a line.
+// wordAt returns the word that begins at the given position in line.
 func wordAt(line string, at conf.Pos) string {
 	column, ok := offset(line, at)
 	if !ok {
@@ -193,8 +197,8 @@ func wordAt(line string, at conf.Pos) string {
 	return word
 }
 
-// parseErrorLine finds the line in the text of a parse error, and the included
-// file it is in.
+// These patterns are matched against the text of a parse error. parseErrorLine extracts the line number, and
+// includedFile matches if the error is in an included file.
 var (
 	parseErrorLine = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`on line (\d+)`) })
 	includedFile   = sync.OnceValue(func() *regexp.Regexp {
@@ -202,11 +206,11 @@ var (
 	})
 )
 
-// noColumn is the column of a parse error, whose text has only the line.
+// noColumn is the column used for parse errors, which report a line number but no column.
 const noColumn = -1
 
-// located returns a parse error as a problem, with its line if that is known. For an
-// included file only the text has the place.
+// located converts a parse error to a conf.Problem, taking the line number from the error text if it has one. An
+// error in an included file gets no position; its text already says where it is.
 func located(file string, err error) conf.Problem {
 	text := err.Error()
 	problem := conf.Problem{Text: text}
@@ -218,7 +222,7 @@ func located(file string, err error) conf.Problem {
 	return problem
 }
 
-// remedies has advice for problems whose text contains a phrase.
+// remedies maps phrases that may occur in a problem's text to the advice to print for that problem.
 var remedies = []struct{ text, remedy string }{
 	{"Unexpected EOF processing map", "a { further up is not closed by a }"},
 	{"Unexpected EOF processing array", "a [ further up is not closed by a ]"},

@@ -19,17 +19,17 @@ import (
 	"github.com/midge-nats/midge/internal/base/textfile"
 )
 
-// connectFlags say how a tool connects to a NATS system as a client.
+// connectFlags are the flags that configure a command's client connection to a NATS server.
 type connectFlags struct {
 	server, user, password, token string
-	creds, nkey                   string // files
+	creds, nkey                   string // file names
 	tls, tlsFirst                 bool
-	tlsCert, tlsKey, tlsCA        string // files
+	tlsCert, tlsKey, tlsCA        string // file names
 }
 
-// register adds the flags to a command. Their defaults come from environment variables,
-// the server's own where the meaning is the same, so that a tool inside a server's
-// container needs no flags.
+// register adds the connection flags to a command. Their defaults come from environment variables. Where the server
+// has a variable with the same meaning, such as MIDGE_USER, that variable is used, so that a command run inside the
+// server's container needs no flags.
 func (c *connectFlags) register(flags *pflag.FlagSet, getenv func(string) string) {
 	text := func(v *string, name, variable, fallback, help string) {
 		if env := getenv(variable); env != "" {
@@ -60,8 +60,8 @@ const systemUser = `connect as a user of the system account. To add one, write i
   accounts { $SYS { users: [ { user: admin, password: "a secret" } ] } }
 and connect with --user admin --password "a secret"`
 
-// options returns the options for the client library. It never prompts for a password:
-// tools run in scripts.
+// options returns the nats.go connection options for the flags. It never prompts for a password, because the commands
+// may run in scripts.
 func (c *connectFlags) options(name string, timeout time.Duration) ([]nats.Option, error) {
 	o := []nats.Option{nats.Name(name), nats.Timeout(timeout), nats.NoReconnect()}
 	if c.user != "" {
@@ -124,7 +124,7 @@ func (c *connectFlags) options(name string, timeout time.Duration) ([]nats.Optio
 	return o, nil
 }
 
-// readAuthorities reads a file of certificate authorities.
+// readAuthorities reads a PEM file of CA certificates.
 func readAuthorities(file string) (*x509.CertPool, error) {
 	pem, err := textfile.ReadArmored(file)
 	if err != nil {
@@ -150,9 +150,10 @@ func (c *connectFlags) connect(name string, timeout time.Duration, more ...nats.
 	return nc, nil
 }
 
-// explain adds advice to the error of a connection.
+// explain wraps the error of a failed connection attempt, adding advice for the common causes.
 func (c *connectFlags) explain(err error) error {
-	if _, ok := errors.AsType[*url.Error](err); ok { // it quotes the password
+	// A URL parse error quotes the whole URL, including the password, so it is replaced.
+	if _, ok := errors.AsType[*url.Error](err); ok {
 		err = errors.New("not a valid url: it looks like nats://user:password@host:4222, with the password percent-encoded")
 	}
 	failed := fmt.Errorf("connect to %q: %w", withoutPassword(c.server), err)
@@ -192,8 +193,8 @@ func withoutPassword(urls string) string {
 	return strings.Join(list, ",")
 }
 
-// gather publishes a request and passes each response to take, until none has arrived for wait. first is the
-// timeout for the first response, which may take longer.
+// gather publishes a request and calls take with the payload of each response. It waits up to the duration first for
+// the first response, which may be slow, and returns once no further response has arrived for the duration wait.
 func gather(nc *nats.Conn, subject string, question []byte, first, wait time.Duration, take func(data []byte) error) error {
 	inbox := nc.NewInbox()
 	sub, err := nc.SubscribeSync(inbox)

@@ -19,24 +19,26 @@ import (
 	"github.com/midge-nats/midge/server/otel"
 )
 
-// demoServer is one server of the demo. config returns its configuration, which may
-// refer to the servers that are running already, by name.
+// demoServer is one server of the demo. The function config returns the server's configuration text. It is passed the
+// servers that are already running, keyed by name, so that it can use their addresses.
 type demoServer struct {
 	name   string
 	config func(running map[string]*server.Server) string
 }
 
-// demoClient is a program that receives messages.
+// demoClient describes a subscriber in the demo.
 type demoClient struct {
 	server, user   string
-	name           string // of the connection, as the trace shows it
+	name           string // connection name, as shown in the trace
 	subject, queue string
 }
 
-// demoTimeout bounds each step: everything happens in this process.
+// demoTimeout is the timeout for each step of the demo. It can be short because all servers and clients run in this
+// process.
 const demoTimeout = 5 * time.Second
 
-// demoAccounts are the same on all servers: a shop and its billing.
+// demoAccounts is the configuration shared by all demo servers. It defines the accounts of a shop and of its billing
+// department.
 const demoAccounts = `listen: "127.0.0.1:-1"
 system_account: SYS
 accounts {
@@ -61,8 +63,8 @@ accounts {
 }
 `
 
-// member returns a server of one of the two clusters. It has a route to the first server of
-// its cluster, and WEST also has a gateway to EAST.
+// member returns a demo server that belongs to one of the two clusters. The server has a route to the first server of
+// its cluster. Servers in WEST also have a gateway to EAST.
 func member(name, cluster, first, more string) demoServer {
 	return demoServer{name, func(running map[string]*server.Server) string {
 		routes, gateways := "", ""
@@ -79,8 +81,8 @@ func member(name, cluster, first, more string) demoServer {
 	}}
 }
 
-// The system of the demo: two clusters of three, joined by gateways, and a
-// leafnode below. EAST-1 keeps streams.
+// The demo system has two clusters of three servers each, joined by gateways, and one leafnode server. EAST-1 runs
+// JetStream.
 var (
 	demoServers = []demoServer{
 		member("EAST-1", "EAST", "EAST-1", `jetstream { store_dir: "DEMO_DIR" }
@@ -108,8 +110,8 @@ var (
 	demoStream = jetstream.StreamConfig{Name: "INVOICES", Subjects: []string{"bill.*"}, NoAck: true}
 )
 
-// demoDir is the placeholder for the store directory in a configuration, demoConfig the
-// file name of the configurations in messages.
+// demoDir is the placeholder for the store directory in a demo configuration. demoConfig is the file name by which
+// the output refers to these configurations.
 const (
 	demoDir    = "DEMO_DIR"
 	demoConfig = "demo.conf"
@@ -117,10 +119,10 @@ const (
 
 // demoSystem has the servers and clients of the demo.
 type demoSystem struct {
-	dir     string // holds the streams
-	otlp    string // url of a collector, empty for none
+	dir     string // JetStream store directory
+	otlp    string // URL of an OpenTelemetry collector; may be empty
 	servers map[string]*server.Server
-	order   []*server.Server // as started
+	order   []*server.Server // the servers in the order they were started
 	clients []*nats.Conn
 }
 
@@ -129,7 +131,7 @@ type demoFlags struct {
 	pages pageFlags
 	fault string
 	keep  bool
-	otlp  string // url of a collector
+	otlp  string // URL of an OpenTelemetry collector
 }
 
 func (p *program) demoCommand() *cobra.Command {
@@ -155,7 +157,7 @@ subscribers and one member of a queue group.`,
 	c.Flags().StringVar(&f.otlp, "otlp", "", "send the trace to the OpenTelemetry collector at this `url` too")
 	c.MarkFlagsMutuallyExclusive("fault", "otlp")
 	if err := c.RegisterFlagCompletionFunc("fault", cobra.FixedCompletions(faultNames(), cobra.ShellCompDirectiveNoFileComp)); err != nil {
-		panic(err) // only if there is no such flag
+		panic(err) // fails only if the flag is not defined
 	}
 	return c
 }
@@ -207,15 +209,16 @@ func (p *program) demo(d *demoFlags) error {
 	return nil
 }
 
-// traceDemo describes the system and traces the message of the demo, or of a fault, which is
-// explained too.
+// traceDemo describes the demo system and traces the demo message. If fault is not nil, it describes the fault
+// instead, traces the fault's message, and explains why that message is not delivered.
 func (p *program) traceDemo(f *traceFlags, s *demoSystem, fault *demoFault) (published time.Time, err error) {
 	first := s.order[0].ClientURL()
 	f.connect = connectFlags{server: first, user: "shop", password: "demo"}
 	if fault != nil {
 		fault.printStory(p.stdout)
 		f.connect.user = fault.user
-		if fault.stream == nil { // midge explain does not cover what a stream refuses
+		// midge explain cannot explain why a stream rejects a message, so it is not used for stream faults.
+		if fault.stream == nil {
 			f.explain = strings.Replace(first, "://", "://admin:demo@", 1)
 		}
 		return p.trace(f, []string{fault.subject})
@@ -238,8 +241,8 @@ func (c demoClient) String() string {
 	return b.String()
 }
 
-// startDemo starts servers and connects clients. With an error it also returns the
-// system so far, which the caller has to stop.
+// startDemo starts the servers and connects the clients. On error it also returns the partly started system, which
+// the caller must stop.
 func startDemo(servers []demoServer, clients []demoClient, otlp string) (*demoSystem, error) {
 	dir, err := os.MkdirTemp("", "midge-demo")
 	if err != nil {
@@ -298,7 +301,7 @@ func (s *demoSystem) linked() bool {
 	return true
 }
 
-// addStream makes a stream of billing, and stores empty messages on subjects in it.
+// addStream creates a stream in the BILLING account, and publishes one empty message to each of the given subjects.
 func (s *demoSystem) addStream(config jetstream.StreamConfig, subjects ...string) error {
 	nc, err := nats.Connect(s.order[0].ClientURL(), nats.UserInfo("billing", "demo"), nats.Timeout(demoTimeout), nats.NoReconnect())
 	if err != nil {
@@ -358,7 +361,8 @@ func (s *demoSystem) connect(c demoClient) error {
 		return err
 	}
 	s.clients = append(s.clients, nc)
-	receive := func(*nats.Msg) {} // the trace shows whether messages arrive
+	// The handler does nothing, because the trace already shows whether a message arrives.
+	receive := func(*nats.Msg) {}
 	if c.queue != "" {
 		_, err = nc.QueueSubscribe(c.subject, c.queue, receive)
 	} else {

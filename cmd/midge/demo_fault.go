@@ -11,14 +11,14 @@ import (
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 )
 
-// demoFault is a message that does not reach its receiver, because of a rule in
-// demoAccounts.
+// demoFault is a scenario for midge demo --fault, in which a message does not reach its receiver, for example because
+// of a rule in demoAccounts.
 type demoFault struct {
 	name          string
 	story         string
-	user, subject string // who publishes what
+	user, subject string // the publishing user and the message's subject
 	client        demoClient
-	stream        *jetstream.StreamConfig // instead of a client
+	stream        *jetstream.StreamConfig // if set, the receiver is this stream instead of client
 }
 
 // demoFaults are the faults that the demo can show, in the order of docs/tutorial/faults.md.
@@ -54,7 +54,7 @@ func faultNames() (names []string) {
 	return names
 }
 
-// findFault returns the fault of a name.
+// findFault returns the demo fault with the given name.
 func findFault(name string) (*demoFault, error) {
 	i := slices.IndexFunc(demoFaults, func(f demoFault) bool { return f.name == name })
 	if i < 0 {
@@ -63,15 +63,16 @@ func findFault(name string) (*demoFault, error) {
 	return &demoFaults[i], nil
 }
 
-// prepare adds the receiver of the message to the system.
+// prepare adds the fault's intended receiver, a client or a stream, to the demo system.
 func (f *demoFault) prepare(s *demoSystem) error {
 	if f.stream == nil {
 		return s.connect(f.client)
 	}
-	return s.addStream(*f.stream, "receipts.old") // the stream is full then
+	// Storing one message fills the stream, so it will reject the traced message.
+	return s.addStream(*f.stream, "receipts.old")
 }
 
-// printStory writes what should happen, and the configuration that all servers share.
+// printStory prints a description of the fault scenario, followed by the configuration that all servers share.
 func (f *demoFault) printStory(w io.Writer) {
 	fmt.Fprintf(w, "%s\n\n", f.story)
 	fmt.Fprintf(w, "User %q publishes to %q.\n", f.user, f.subject)

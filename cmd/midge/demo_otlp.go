@@ -16,7 +16,7 @@ import (
 	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 )
 
-// demoSpan is the publisher's span, the parent of those that the servers make.
+// demoSpan is the OpenTelemetry span of the demo's publisher. It is the parent of the spans that the servers create.
 type demoSpan struct {
 	sender  *otlp.Sender
 	trouble *firstWarning
@@ -24,7 +24,7 @@ type demoSpan struct {
 	id      trace.SpanID
 }
 
-// newDemoSpan makes the span, and the sender to a collector.
+// newDemoSpan creates the publisher's span, and a sender that exports it to the collector at url.
 func (p *program) newDemoSpan(url string) (*demoSpan, error) {
 	settings, _, err := otlp.Resolve(&conf.OTLP{URL: url}, p.getenv)
 	if err == nil && settings == nil {
@@ -52,12 +52,13 @@ func (p *program) sendDemoSpan(d *demoSpan, published time.Time) error {
 	d.sender.Add(&tracepb.ResourceSpans{
 		Resource: &resourcepb.Resource{Attributes: []*commonpb.KeyValue{
 			text("service.name", "midge demo"),
-			// Backends use this to tell programs from servers.
+			// Tracing backends use these attributes to distinguish applications from servers.
 			text("telemetry.sdk.name", "github.com/midge-nats/midge/cmd/midge"), text("telemetry.sdk.language", "go"), text("telemetry.sdk.version", server.Build()),
 		}},
 		ScopeSpans: []*tracepb.ScopeSpans{{Spans: []*tracepb.Span{{
 			TraceId: d.trace[:], SpanId: d.id[:], Flags: 1, Name: "publish orders.new", Kind: tracepb.Span_SPAN_KIND_PRODUCER,
-			StartTimeUnixNano: uint64(published.UnixNano()), EndTimeUnixNano: uint64(published.UnixNano()), // publishing does not wait
+			// The span has zero duration, because a publish does not wait for a response.
+			StartTimeUnixNano: uint64(published.UnixNano()), EndTimeUnixNano: uint64(published.UnixNano()),
 			Attributes: []*commonpb.KeyValue{
 				text("messaging.system", "nats"), text("messaging.operation.name", "publish"), text("messaging.destination.name", "orders.new"),
 			},

@@ -21,10 +21,10 @@ func oneArgument(c *cobra.Command, args []string) error {
 	return remedy.With(fmt.Errorf("%s takes one argument, not %d", c.CommandPath(), len(args)), "for example: %s", example)
 }
 
-// exitError is the exit status of a command that has printed its errors itself.
+// exitError is an error that carries only an exit status. A command returns it after printing its own error messages.
 type exitError int
 
-// Error returns only the status: it is not meant to be printed.
+// Error returns a text with just the exit status. The text is not meant to be shown to users.
 func (e exitError) Error() string {
 	return fmt.Sprintf("exit status %d", int(e))
 }
@@ -38,10 +38,10 @@ type statusError struct {
 // Unwrap returns the error without the status.
 func (e *statusError) Unwrap() error { return e.error }
 
-// withStatus sets the exit status for err, which is 1 otherwise.
+// withStatus wraps err so that the program exits with the given status instead of the default of 1.
 func withStatus(err error, status int) error { return &statusError{err, status} }
 
-// fail prints err as "midge: text", the remedies below it, and returns the exit
+// fail prints err as "midge: text", followed by any advice attached to it with package remedy, and returns the exit
 // status. [C-8]
 func (p *program) fail(err error) int {
 	var exit exitError

@@ -59,12 +59,12 @@ Nothing is published. Exit status 1 if the message would not be delivered.`,
 	c.Flags().BoolVar(&f.json, "json", false, "print the result as JSON")
 	c.Flags().DurationVar(&f.timeout, "timeout", 5*time.Second, "how long to wait for the server's response")
 	if err := c.MarkFlagFilename("config"); err != nil {
-		panic(err) // only if there is no such flag
+		panic(err) // fails only if the flag is not defined
 	}
 	return c
 }
 
-// explain runs the command.
+// explain runs midge explain.
 func (p *program) explain(f *explainFlags) error {
 	ask := f.askServer
 	if f.config != "" {
@@ -90,7 +90,7 @@ func (p *program) explain(f *explainFlags) error {
 	return nil
 }
 
-// askConfig answers from a configuration file.
+// askConfig computes the explanation from a configuration file, without contacting a server.
 func (f *explainFlags) askConfig() (*explain.Answer, error) {
 	o, _, err := conf.Load(f.config)
 	if err != nil {
@@ -100,7 +100,7 @@ func (f *explainFlags) askConfig() (*explain.Answer, error) {
 	return explain.New(o, nil, nil).Ask(f.question)
 }
 
-// askServer asks the server that it connects to.
+// askServer connects to a server and requests the explanation from it.
 func (f *explainFlags) askServer() (*explain.Answer, error) {
 	nc, err := f.connect.connect("midge explain", f.timeout)
 	if err != nil {

@@ -7,8 +7,7 @@ import (
 	"strings"
 )
 
-// flagKind is the type of a server flag's value. Only a boolFlag may stand without a
-// value. [C-11]
+// flagKind is the type of a server flag's value. Only a boolFlag may be given without a value. [C-11]
 type flagKind int
 
 const (
@@ -17,16 +16,17 @@ const (
 	textFlag
 )
 
-// serverFlag is one option of the server command. The table below is the only
-// list of them: parsing, help, man page, completion and environment variables
-// are made from it.
+// serverFlag describes one command-line flag of the server. The table serverFlags is the only list of these flags:
+// parsing, help, the man page, shell completion and the environment variables are all derived from it.
 type serverFlag struct {
-	names    []string // as typed, without dashes; the first is the canonical one
+	names    []string // without dashes; the first name is the canonical one
 	kind     flagKind
-	arg      string // placeholder of the value in the help
+	arg      string // placeholder for the value in the help text
 	help     string
 	fallback string // default value, for the help only
-	action   bool   // does something else than run a server; has no environment variable
+	// action marks a flag that does something other than run a server, such as --version. Such a flag has no
+	// environment variable.
+	action bool
 }
 
 // flagGroup is one section of the help.
@@ -104,7 +104,7 @@ var serverFlags = []flagGroup{
 	}},
 }
 
-// flagNamed returns the flag for any of its names.
+// flagNamed looks up a server flag by any of its names.
 func flagNamed(name string) (serverFlag, bool) {
 	for _, g := range serverFlags {
 		for _, f := range g.flags {
@@ -118,7 +118,7 @@ func flagNamed(name string) (serverFlag, bool) {
 	return serverFlag{}, false
 }
 
-// env returns the environment variable that stands for the flag.
+// env returns the name of the environment variable that can be set instead of the flag.
 func (f serverFlag) env() string {
 	return "MIDGE_" + strings.ToUpper(strings.ReplaceAll(f.names[0], "-", "_"))
 }
@@ -128,7 +128,7 @@ var (
 	errValueRange  = errors.New("value out of range")
 )
 
-// check returns an error if v is not a valid value for f. The text is that of Go's flag package, which
+// check returns an error if v is not a valid value for f. The error texts match those of Go's flag package, which
 // nats-server uses. [C-11]
 func (f serverFlag) check(v string) error {
 	var err error
@@ -147,8 +147,8 @@ func (f serverFlag) check(v string) error {
 	return errValueSyntax
 }
 
-// flagValues are the flags that were given, by canonical name. Their values have
-// passed serverFlag.check.
+// flagValues maps the canonical name of each flag that was given to its value. All values have been validated by
+// serverFlag.check.
 type flagValues map[string]string
 
 // text returns a flag's value and whether it was given.
@@ -157,14 +157,14 @@ func (v flagValues) text(name string) (string, bool) {
 	return s, ok
 }
 
-// number is text for an intFlag.
+// number returns the value of an intFlag and whether the flag was given.
 func (v flagValues) number(name string) (int, bool) {
 	s, ok := v[name]
 	n, err := strconv.ParseInt(s, 0, strconv.IntSize)
 	return int(n), ok && err == nil
 }
 
-// boolean is text for a boolFlag.
+// boolean returns the value of a boolFlag and whether the flag was given.
 func (v flagValues) boolean(name string) (value, given bool) {
 	s, ok := v[name]
 	b, err := strconv.ParseBool(s)
@@ -177,12 +177,11 @@ func (v flagValues) isSet(name string) bool {
 	return ok && b
 }
 
-// addEnvironment adds the flags that are set in the environment and not on the command
-// line: flags override variables, and variables override the file.
+// addEnvironment adds the flags that are set by environment variables and not on the command line. Command-line flags
+// thus override variables, and variables override the configuration file.
 //
-// Kubernetes sets MIDGE_HTTP_PORT=tcp://10.0.0.1:8222 in every container if there is a
-// service called "midge-http", and likewise for other names. So addresses are ignored
-// for flags that are numbers.
+// If there is a service called "midge-http", Kubernetes sets MIDGE_HTTP_PORT=tcp://10.0.0.1:8222 in every container,
+// and likewise for other service names. A variable for a numeric flag is therefore ignored if its value is a URL.
 func (v flagValues) addEnvironment(getenv func(string) string) error {
 	for _, g := range serverFlags {
 		for _, f := range g.flags {
@@ -194,7 +193,7 @@ func (v flagValues) addEnvironment(getenv func(string) string) error {
 				continue
 			}
 			if f.kind == intFlag && strings.Contains(s, "://") {
-				continue // set by Kubernetes
+				continue // a service address injected by Kubernetes
 			}
 			if err := f.check(s); err != nil {
 				return fmt.Errorf("environment variable %s: invalid value %q: %w", f.env(), s, err)

@@ -18,15 +18,15 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// healthcheck is one check of a server's health. [M-1]
+// healthcheck holds the settings for one run of midge healthcheck. [M-1]
 type healthcheck struct {
 	connect connectFlags
 	url     string
 	port    int
 	timeout time.Duration
 
-	proc      string // /proc, to find the server's process
-	ownServer bool   // the server is on this host: the name in its certificate is not checked
+	proc      string // path of /proc, used to find the server's process
+	ownServer bool   // the server is on this host, so its TLS certificate is not verified
 }
 
 func (p *program) healthcheckCommand() *cobra.Command {
@@ -59,7 +59,7 @@ clients. With --server it connects as a client and sends a PING.`,
 		},
 	}
 	h.connect.register(c.Flags(), p.getenv)
-	port := 8222 // the usual port
+	port := 8222 // the conventional NATS monitoring port
 	if n, err := strconv.Atoi(p.getenv("MIDGE_HTTP_PORT")); err == nil {
 		port = n
 	}
@@ -69,9 +69,11 @@ clients. With --server it connects as a client and sends a PING.`,
 	return c
 }
 
-// find checks the server that runs here. If its options cannot be found, it uses the
-// default ports. If nobody listens on the monitoring port, which may have been added
-// to the file after the server's start, it checks the greeting of clients.
+// find locates the server that runs on this host and checks its health. If the server's options cannot be determined,
+// it uses the default ports.
+//
+// If nothing listens on the monitoring port, it checks instead that the client port sends INFO. The monitoring port
+// may have been added to the configuration file after the server started.
 func (h *healthcheck) find(ctx context.Context, p *program) error {
 	o, err := p.runningOptions(h.proc)
 	if err != nil {
@@ -93,7 +95,7 @@ func (h *healthcheck) find(ctx context.Context, p *program) error {
 	return nil
 }
 
-// get requests the monitoring url.
+// get sends a GET request to the health endpoint, and returns an error unless the status is 200.
 func (h *healthcheck) get(ctx context.Context, out io.Writer) error {
 	target, err := h.target()
 	if err != nil {
@@ -113,7 +115,7 @@ func (h *healthcheck) get(ctx context.Context, out io.Writer) error {
 		return remedy.With(fmt.Errorf("unhealthy: %w", err), "is monitoring on? the server needs -m %d or http_port in its configuration", h.port)
 	}
 	defer resp.Body.Close()
-	const bodyLimit = 4096 // a response is one line
+	const bodyLimit = 4096 // a /healthz response is a single line
 	body, err := io.ReadAll(io.LimitReader(resp.Body, bodyLimit))
 	if err != nil {
 		return fmt.Errorf("unhealthy: read response from %q: %w", target, err)
@@ -125,7 +127,7 @@ func (h *healthcheck) get(ctx context.Context, out io.Writer) error {
 	return nil
 }
 
-// target returns the url to get.
+// target returns the URL of the health endpoint.
 func (h *healthcheck) target() (string, error) {
 	if h.url == "" {
 		return fmt.Sprintf("http://127.0.0.1:%d/healthz", h.port), nil

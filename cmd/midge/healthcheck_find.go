@@ -17,11 +17,11 @@ import (
 	"github.com/midge-nats/midge/internal/process"
 )
 
-// runningOptions returns the options of the only running server of this program: from
-// its command line, its configuration file, and this process's environment, which is
-// the same in a container. proc is /proc.
+// runningOptions reconstructs the options of the midge server that runs on this host; there must be exactly one. It
+// uses the server's command line and configuration file, and the environment of this process, which in a container is
+// the same as the server's. proc is the path of /proc.
 //
-// Without these options, a server with no monitoring port, or an unusual one, would appear to be unhealthy.
+// Without these options, a server that has no monitoring port or a non-default one would appear to be unhealthy.
 func (p *program) runningOptions(proc string) (*conf.Options, error) {
 	exe, err := os.Executable()
 	if err != nil {
@@ -60,8 +60,8 @@ func (p *program) runningOptions(proc string) (*conf.Options, error) {
 	return opts, nil
 }
 
-// ownURL returns the URL of /healthz of a server on this host, "" if monitoring is off or the server chooses
-// its port.
+// ownURL returns the /healthz URL of a local server with the options o. It returns "" if monitoring is disabled or
+// uses a random port.
 func ownURL(o *conf.Options) string {
 	scheme, port := "http", o.HTTPPort
 	if o.HTTPSPort > 0 {
@@ -81,7 +81,8 @@ func ownURL(o *conf.Options) string {
 	return scheme + "://" + net.JoinHostPort(reachable(host), strconv.Itoa(port)) + path + "/healthz"
 }
 
-// reachable returns the host to dial for one that a server listens on.
+// reachable returns the host to dial in order to reach a local server that listens on host. A wildcard address
+// becomes 127.0.0.1.
 func reachable(host string) string {
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
 		return "127.0.0.1"
@@ -89,8 +90,8 @@ func reachable(host string) string {
 	return host
 }
 
-// greeted returns nil if a server greets clients with INFO, and completes the TLS
-// handshake if it requires one. That needs no credentials.
+// greeted connects to the server's client port and checks that the server sends INFO. If the server requires TLS,
+// greeted also completes the handshake. The check needs no credentials.
 func greeted(ctx context.Context, o *conf.Options) error {
 	addr := net.JoinHostPort(reachable(o.Host), strconv.Itoa(o.Port))
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
@@ -118,9 +119,9 @@ func greeted(ctx context.Context, o *conf.Options) error {
 	return shakeHands(ctx, conn, o)
 }
 
-// shakeHands completes the TLS handshake: otherwise the server would log an error for
-// each check. It uses the server's own certificate as that of the client; if the server
-// refuses it, that also shows that it serves.
+// shakeHands completes the TLS handshake, because otherwise the server would log an error for each health check. It
+// presents the server's own certificate as the client certificate. A rejection of that certificate counts as success,
+// since it also shows that the server is responding.
 func shakeHands(ctx context.Context, conn net.Conn, o *conf.Options) error {
 	// The server is on this machine, so the name in its certificate does not matter.
 	secure := tls.Client(conn, &tls.Config{InsecureSkipVerify: true, Certificates: o.TLSConfig.Certificates})
@@ -134,7 +135,7 @@ func shakeHands(ctx context.Context, conn net.Conn, o *conf.Options) error {
 	}
 	// The server may still be reading the last part of the handshake.
 	if err := secure.CloseWrite(); err == nil {
-		_, _ = io.Copy(io.Discard, secure) // until it closes, for whatever reason
+		_, _ = io.Copy(io.Discard, secure) // wait for the server to close the connection; any error is fine
 	}
 	return nil
 }

@@ -12,18 +12,20 @@ import (
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 )
 
-// imageFilesVariable is set in the container image. It lists, like PATH, the configuration
-// files that the official images read.
+// imageFilesVariable is an environment variable that is set in midge's container image. It lists, separated as in
+// PATH, the configuration files that the official NATS images read.
 const imageFilesVariable = "MIDGE_IMAGE_CONFIGS"
 
-// imageHTTPPort is the monitoring port of a container without arguments and mounted files.
+// imageHTTPPort is the monitoring port of a container that is started without arguments and without a mounted
+// configuration file.
 const imageHTTPPort = "8222"
 
-// imageDefaults is what the image has in those files, for commands such as -c nats-server.conf.
-// A file with any other content has been mounted.
+// imageDefaults is the content of the default configuration files in the container image. They exist so that
+// arguments such as -c nats-server.conf work. A file with any other content must have been mounted by the user.
 const imageDefaults = "# Mount your own configuration in the place of this file.\nhttp_port: " + imageHTTPPort + "\n"
 
-// imageArgs removes the program's name, with which the commands of nats:alpine begin.
+// imageArgs removes a leading "nats-server" argument when midge runs in its container image. Container commands
+// written for the nats:alpine image begin with that program name.
 func (p *program) imageArgs(args []string) []string {
 	if p.getenv(imageFilesVariable) != "" && len(args) > 0 && filepath.Base(args[0]) == "nats-server" {
 		return args[1:]
@@ -31,7 +33,7 @@ func (p *program) imageArgs(args []string) []string {
 	return args
 }
 
-// completeFlags adds what the environment and the container image say to the flags of a
+// completeFlags adds flags from environment variables, and the defaults of the container image, to the flags of a
 // command line.
 func (p *program) completeFlags(values flagValues) error {
 	bare := len(values) == 0
@@ -42,8 +44,8 @@ func (p *program) completeFlags(values flagValues) error {
 	if len(files) == 0 {
 		return nil
 	}
-	// A mounted file is read unless another one is named: a flag such as -js must not make the server start
-	// without its passwords.
+	// Use a mounted configuration file unless --config names a different one, even if other flags are given.
+	// Otherwise adding a flag such as -js would start the server without the passwords in the mounted file.
 	if named, _ := values.text("config"); named == "" || hasContent(named, []byte(imageDefaults)) {
 		file, err := mountedFile(files)
 		if err != nil {
@@ -60,8 +62,8 @@ func (p *program) completeFlags(values flagValues) error {
 	return nil
 }
 
-// mountedFile returns the one of the image's files that has been replaced, "" if none has.
-// A file that cannot be read counts, so that the server reports it and does not start.
+// mountedFile returns the configuration file of the image that the user has replaced with a mount, or "" if there is
+// none. An unreadable file counts as mounted, so that the server reports the error and does not start.
 func mountedFile(files []string) (string, error) {
 	mounted := slices.DeleteFunc(slices.Clone(files), func(file string) bool {
 		_, err := os.Lstat(file)
@@ -79,8 +81,8 @@ func mountedFile(files []string) (string, error) {
 	return mounted[0], nil
 }
 
-// hasContent reports whether file is a regular file with that content. It reads no pipe,
-// which could be read only once.
+// hasContent reports whether file is a regular file with the given content. It never reads from a pipe, since that
+// would consume the pipe's data.
 func hasContent(file string, content []byte) bool {
 	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
 		return false

@@ -20,17 +20,17 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// pageTracer traces messages for the live page of a server. It connects as the user given, and so
-// has only that user's permissions.
+// pageTracer traces messages on behalf of a server's live page. It connects with the credentials entered on the page,
+// so it has only that user's permissions.
 type pageTracer struct{ server *server.Server }
 
 // pageTraceTimeout is how long the page waits for all traces.
 const pageTraceTimeout = 3 * time.Second
 
-// errHasEffects is the error for requests that the server would carry out even if only traced.
+// errHasEffects is the error for a request that the server would execute even if it is sent as trace-only.
 var errHasEffects = errors.New("subjects below $JS. and $SYS. are not traced here: the server might carry out the request")
 
-// trace returns the path that a message would take, and the rules that decide.
+// trace returns the path that a message would take, and the configuration rules that determine that path.
 func (t pageTracer) trace(ctx context.Context, q livepage.Question) (*tracepage.Report, error) {
 	f := &traceFlags{timeout: pageTraceTimeout, inboxPrefix: "_INBOX", connect: connectFlags{server: nats.DefaultURL, user: q.User, password: q.Password}}
 	request, err := f.request([]string{q.Subject})
@@ -72,8 +72,8 @@ func (t pageTracer) trace(ctx context.Context, q livepage.Question) (*tracepage.
 	}, nil
 }
 
-// explain explains the delivery of a message from the connected user, or from its account if the
-// user is not in the configuration.
+// explain returns the rules that apply when the user of nc publishes to subject. If that user is not in the
+// configuration, it returns the rules for the user's account.
 func (t pageTracer) explain(nc *nats.Conn, subject string) (*explain.Answer, error) {
 	id, err := nc.GetClientID()
 	if err != nil {
@@ -100,9 +100,9 @@ func (p inProcess) InProcessConn() (net.Conn, error) {
 	return &greetingConn{Conn: c}, err
 }
 
-// greetingConn writes CONNECT together with the PING after it, which the client library writes
-// separately. A connection without a socket has no buffer: if the server refused the user, it would
-// wait for the client to read the error, and the client for the server to read the PING.
+// greetingConn buffers the CONNECT line and writes it together with the PING that follows; nats.go writes the two
+// separately. This avoids a deadlock on the unbuffered in-process connection: if the server rejected the user, it
+// would block writing the error while the client blocked writing the PING.
 type greetingConn struct {
 	net.Conn
 	greeting []byte

@@ -1,12 +1,10 @@
-// Command midge is a NATS server that can show the path of any message, and
-// the tools around it.
+// Command midge is a NATS server that can show the path of any message, together with its command-line tools.
 //
-// Without a command word it runs the server, with the same flags as nats-server:
-// midge -p 4222 -DV -c midge.conf. The tools are commands of their own, such as
-// midge check and midge trace. [C-11]
+// Without a subcommand it runs the server, with the same flags as nats-server: midge -p 4222 -DV -c midge.conf. The
+// tools are subcommands, such as midge check and midge trace. [C-11]
 //
-// Each command has its own file, with a cobra.Command and functions that use only the
-// fields of program for input and output, so that they can be tested without a process.
+// Each subcommand has its own file, with a cobra.Command and the functions that implement it. These functions do all
+// input and output through the fields of program, so that they can be tested without starting a process.
 package main
 
 import (
@@ -29,7 +27,7 @@ func main() {
 	os.Exit(p.run(os.Args[1:]))
 }
 
-// run returns the exit status.
+// run executes the command line args and returns the exit status.
 func (p *program) run(args []string) int {
 	args = p.imageArgs(args)
 	if len(args) > 0 && isCommand(args[0]) && !(args[0] == "help" && !isHelpTopic(args[1:])) {

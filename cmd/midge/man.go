@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// manCommand writes the man pages. cobra's own generator converts them from Markdown,
-// and needs two more modules for that.
+// manCommand returns the command that writes the man pages. It does not use cobra's generator, which converts from
+// Markdown and would add two module dependencies.
 func (p *program) manCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "man DIR",
@@ -36,7 +36,7 @@ func (p *program) manCommand() *cobra.Command {
 	}
 }
 
-// addManPages makes a page for each command below c.
+// addManPages adds a man page to pages for each subcommand of c, recursively.
 func addManPages(pages map[string]string, c *cobra.Command) {
 	for _, sub := range c.Commands() {
 		if sub.IsAvailableCommand() && sub.Name() != "help" {
@@ -109,7 +109,7 @@ func manHead(b *strings.Builder, title, short string) {
 	fmt.Fprintf(b, ".TH %s 1 \"\" \"midge %s\"\n.SH NAME\n%s \\- %s\n", roff(strings.ToUpper(title)), version, roff(title), roff(short))
 }
 
-// roff escapes text for troff: backslashes, dashes, and lines that would be requests.
+// roff escapes text for troff: backslashes, dashes, and lines that troff would interpret as formatting commands.
 func roff(text string) string {
 	text = strings.NewReplacer(`\`, `\e`, "-", `\-`).Replace(text)
 	lines := strings.Split(text, "\n")

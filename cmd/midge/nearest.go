@@ -2,8 +2,8 @@ package main
 
 import "strings"
 
-// nearest returns the candidate with the fewest edits from word, or "" if all need more
-// edits than a third of the word's letters, and more than one.
+// nearest returns the candidate with the smallest edit distance from word. It returns "" if no candidate is close
+// enough. The maximum distance is a third of the word's length, but at least 1.
 func nearest(word string, candidates []string) string {
 	word = strings.ToLower(word)
 	best, bestEdits := "", max(1, len(word)/3)+1
@@ -15,8 +15,8 @@ func nearest(word string, candidates []string) string {
 	return best
 }
 
-// edits counts the insertions, deletions, replacements and swaps of neighbours
-// that turn a into b.
+// edits returns the edit distance between a and b: the number of insertions, deletions, substitutions and swaps of
+// adjacent characters that turn a into b.
 func edits(a, b string) int {
 	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
 	for j := range last {

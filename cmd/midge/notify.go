@@ -5,23 +5,21 @@ import (
 	"net"
 )
 
-// States of a service as systemd's Type=notify and Type=notify-reload read
-// them. [sd_notify(3)]
+// State notifications for systemd services with Type=notify or Type=notify-reload. [sd_notify(3)]
 const (
 	notifyReady    = "READY=1"
 	notifyStopping = "STOPPING=1"
 )
 
-// notifyReloading returns the state that begins a reload; READY=1 ends it. systemd
-// requires the time of the beginning, in microseconds of CLOCK_MONOTONIC, to tell
-// several reloads apart.
+// notifyReloading returns the notification that announces the start of a reload; READY=1 announces its end. systemd
+// requires the start time, in microseconds of CLOCK_MONOTONIC, to distinguish one reload from another.
 func notifyReloading(monotonicMicros int64) string {
 	return fmt.Sprintf("RELOADING=1\nMONOTONIC_USEC=%d", monotonicMicros)
 }
 
-// notify sends a new state to the service manager that listens on socket
-// ($NOTIFY_SOCKET). With an empty socket there is no manager and nothing to do. A name
-// that starts with @ is in the abstract namespace, which net knows.
+// notify sends a new state to the service manager that listens on socket ($NOTIFY_SOCKET). If socket is empty, there
+// is no service manager and notify does nothing. A name that starts with @ is in the abstract socket namespace;
+// package net handles that case.
 func notify(socket, state string) error {
 	if socket == "" {
 		return nil

@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/textfile"
 )
 
-// override applies the flags on top of the file's options, at the start and at every
+// override applies the flags on top of the options from the configuration file. It runs at startup and at every
 // reload. [C-10]
 func (v flagValues) override(o *conf.Options) error {
 	v.overrideValues(o)
@@ -103,7 +103,7 @@ func (v flagValues) overrideCluster(o *conf.Options) error {
 	return nil
 }
 
-// routeURLs reads a list of servers to connect to.
+// routeURLs parses the comma-separated URLs of the --routes flag.
 func routeURLs(s string) ([]*url.URL, error) {
 	var list []*url.URL
 	for i, one := range strings.Split(s, ",") {
@@ -120,7 +120,8 @@ func routeURLs(s string) ([]*url.URL, error) {
 	return list, nil
 }
 
-// overrideTLS applies the -tls flags. They need a certificate, unless the file has one.
+// overrideTLS applies the -tls flags. Enabling TLS requires a certificate, from either the flags or the configuration
+// file.
 func (v flagValues) overrideTLS(o *conf.Options) error {
 	given := false
 	for name, to := range map[string]*string{"tlscert": &o.TLSCert, "tlskey": &o.TLSKey, "tlscacert": &o.TLSCaCert} {
@@ -149,8 +150,8 @@ func (v flagValues) overrideTLS(o *conf.Options) error {
 	return nil
 }
 
-// serverTLS applies the -tls flags to the file's tls block, whose other settings stay, such as
-// pinned certificates and min_version.
+// serverTLS returns the TLS configuration that results from applying the -tls flags to the tls block of the
+// configuration file. The block's other settings, such as pinned certificates and min_version, are kept.
 func serverTLS(o *conf.Options) (config *tls.Config, err error) {
 	if config = o.TLSConfig.Clone(); config == nil {
 		config = &tls.Config{MinVersion: tls.VersionTLS12}
@@ -171,8 +172,8 @@ func serverTLS(o *conf.Options) (config *tls.Config, err error) {
 	return config, nil
 }
 
-// flagCertificate loads the files of -tlscert and -tlskey. The texts of the first two errors are
-// nats-server's.
+// flagCertificate loads the certificate and key named by -tlscert and -tlskey. The errors for a missing certificate
+// or key have the same text as in nats-server.
 func flagCertificate(o *conf.Options) ([]tls.Certificate, error) {
 	if o.TLSCert == "" {
 		return nil, errors.New("TLS Server certificate must be present and valid")

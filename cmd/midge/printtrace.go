@@ -35,7 +35,7 @@ func (p *program) printTraceMermaid(_ tracer.Request, s *tracer.Message) error {
 	return nil
 }
 
-// printTraceJSON prints the trace messages as they came.
+// printTraceJSON prints the trace messages as JSON, as the servers sent them.
 func (p *program) printTraceJSON(r tracer.Request, s *tracer.Message) error {
 	e := json.NewEncoder(p.stdout)
 	e.SetIndent("", "  ")

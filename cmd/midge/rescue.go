@@ -76,12 +76,13 @@ type survivor struct {
 	*api.RaftGroup
 }
 
-// stuckGroup is a Raft group, with the servers that did and did not respond.
+// stuckGroup describes a Raft group that may need a rescue: its surviving replicas, and the servers that did not
+// respond.
 type stuckGroup struct {
 	account, name string
-	left          []survivor // the most complete one is first
+	left          []survivor // replicas that responded, most up-to-date first
 	missing       []string
-	since         time.Duration // since a missing server was last heard from
+	since         time.Duration // time since any missing server was last heard from
 }
 
 func (g *stuckGroup) String() string {
@@ -91,7 +92,7 @@ func (g *stuckGroup) String() string {
 	return fmt.Sprintf("stream %s of account %s", cmp.Or(g.left[0].Stream, g.name), g.account)
 }
 
-// rescue runs the command.
+// rescue runs midge js rescue.
 func (p *program) rescue(f *rescueFlags, streams []string) error {
 	nc, err := f.connect.connect("midge js rescue", f.timeout)
 	if err != nil {
@@ -141,7 +142,8 @@ func (p *program) rescue(f *rescueFlags, streams []string) error {
 	return nil
 }
 
-// queryReplicas asks all servers for their replicas.
+// queryReplicas requests the state of all Raft replicas from all servers, and returns the replicas organized by Raft
+// group.
 func (f *rescueFlags) queryReplicas(nc *nats.Conn) ([]*stuckGroup, error) {
 	type key struct{ account, name string }
 	groups := make(map[key]*stuckGroup)
@@ -207,8 +209,8 @@ func findAccount(accounts []*api.AccountDetail, name string) (string, error) {
 	return "", remedy.With(fmt.Errorf("%s have the name %q", count(len(ids), "account"), name), "use a public key: %s", strings.Join(ids, " or "))
 }
 
-// choose returns the selected groups that cannot continue on their own. It returns an error if a
-// stream named on the command line needs no rescue.
+// choose returns the groups that match the command line and cannot elect a leader on their own. It returns an error
+// if a stream named on the command line needs no rescue.
 func (f *rescueFlags) choose(groups []*stuckGroup, streams []string) (stuck []*stuckGroup, err error) {
 	found := make(map[string]bool)
 	for _, g := range groups {
@@ -229,7 +231,7 @@ func (f *rescueFlags) choose(groups []*stuckGroup, streams []string) (stuck []*s
 				"midge js rescue --dry-run, without a name, shows all streams that wait; one with a single replica comes back with its server only")
 		}
 	}
-	slices.SortFunc(stuck, func(a, b *stuckGroup) int { // the meta group first
+	slices.SortFunc(stuck, func(a, b *stuckGroup) int { // the meta group has no stream name, so it sorts first
 		return cmp.Or(cmp.Compare(a.left[0].Stream, b.left[0].Stream), cmp.Compare(a.account, b.account))
 	})
 	return stuck, nil
@@ -245,8 +247,8 @@ func countLeaderless(groups []*stuckGroup) (n int) {
 	return n
 }
 
-// weigh sorts the surviving replicas, the most complete one first, and returns why the group needs no rescue,
-// "" if it does.
+// weigh decides whether the group needs a rescue. It returns "" if so, and otherwise the reason why no rescue is
+// needed. It also sorts the surviving replicas, most up-to-date first.
 func (g *stuckGroup) weigh() (why string) {
 	slices.SortFunc(g.left, func(a, b survivor) int {
 		whole := func(c survivor) int {
@@ -279,7 +281,7 @@ func (g *stuckGroup) weigh() (why string) {
 	return ""
 }
 
-// printStuck prints the plan.
+// printStuck prints the rescue plan: the replica from which each group will continue, and which servers are missing.
 func (p *program) printStuck(stuck []*stuckGroup) {
 	var missing []string
 	for _, g := range stuck {
@@ -327,7 +329,8 @@ func (p *program) confirm(yes bool) error {
 	return remedy.With(errors.New("nothing was changed"), "type yes, or use --yes in scripts")
 }
 
-// rescueGroup makes the most complete replica continue alone, and waits until it leads.
+// rescueGroup tells the most up-to-date surviving replica to continue without the other members, and waits until it
+// is the leader.
 func (f *rescueFlags) rescueGroup(nc *nats.Conn, g *stuckGroup) error {
 	best := g.left[0]
 	q, err := json.Marshal(api.RescueRequest{Account: g.account, Group: g.name})

@@ -10,8 +10,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// commandWords are the first words of command lines for the tools, including those that
-// cobra uses for completion.
+// commandWords are the names of the subcommands, including the hidden ones that cobra uses for shell completion.
 var commandWords = []string{"check", "completion", "demo", "explain", "healthcheck", "help", "interest-audit", "js", "man", "store", "trace", "version",
 	cobra.ShellCompRequestCmd, cobra.ShellCompNoDescRequestCmd}
 
@@ -19,14 +18,14 @@ func isCommand(word string) bool {
 	return slices.Contains(commandWords, word)
 }
 
-// isHelpTopic reports whether the words after "help" name a command. Otherwise help shows the server's flags,
-// as in nats-server. [C-11]
+// isHelpTopic reports whether the arguments after "help" name a subcommand. If they do not, "midge help" shows the
+// server's flags, as nats-server does. [C-11]
 func isHelpTopic(words []string) bool {
 	return len(words) > 0 && isCommand(words[0]) && words[0] != "help"
 }
 
-// root returns the tree of commands. It has the server's flags for completion only;
-// serverArgs parses them.
+// root returns the root of the cobra command tree. The server's flags are registered on it only for shell completion;
+// they are parsed by serverArgs.
 func (p *program) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "midge [options]",
@@ -67,7 +66,7 @@ func (p *program) root() *cobra.Command {
 	return root
 }
 
-// register adds f to a cobra command, by its first name and a single letter if it has one.
+// register adds f to a cobra command under its canonical name, with its one-letter name, if any, as the shorthand.
 func (f serverFlag) register(c *cobra.Command) {
 	name, letter := f.names[0], ""
 	for _, n := range f.names[1:] {
@@ -92,11 +91,11 @@ func (f serverFlag) register(c *cobra.Command) {
 		err = c.MarkFlagDirname(name)
 	}
 	if err != nil {
-		panic(err) // only if there is no such flag
+		panic(err) // fails only if the flag is not defined
 	}
 }
 
-// runCommand runs a command and prints its error.
+// runCommand runs a subcommand, prints its error if it fails, and returns the exit status.
 func (p *program) runCommand(args []string) int {
 	root := p.root()
 	root.SetArgs(args)

@@ -12,8 +12,9 @@ import (
 	"github.com/midge-nats/midge/internal/process"
 )
 
-// runServer parses the server's command line and shows help or version, signals another server, checks a
-// configuration or runs a server. The order of precedence is nats-server's. [C-11]
+// runServer handles a command line without a subcommand. Depending on the flags it shows the help or the version,
+// signals another server, checks a configuration, or runs a server. If several of these are requested, the same one
+// takes precedence as in nats-server. [C-11]
 func (p *program) runServer(args []string) int {
 	values, words, err := serverArgs(args)
 	if err != nil {
@@ -50,9 +51,11 @@ func (p *program) runServer(args []string) int {
 	return p.serve(values)
 }
 
-// badUsage reports an invalid flag. It returns 0 like nats-server, since scripts that probe for flags rely on
-// it. [C-11] With --ready-json it returns 1 and writes nothing to standard output, so that the program that
-// waits for the line notices.
+// badUsage reports an invalid flag and returns the exit status. The status is 0, as in nats-server, because scripts
+// that probe for supported flags rely on that. [C-11]
+//
+// With --ready-json it returns 1 and writes nothing to standard output, so that a parent process waiting for the JSON
+// line notices the failure.
 func (p *program) badUsage(args []string, err error) int {
 	fmt.Fprintln(p.stderr, err)
 	if name, ok := strings.CutPrefix(err.Error(), "flag provided but not defined: -"); ok {
@@ -68,7 +71,7 @@ func (p *program) badUsage(args []string, err error) int {
 	return 0
 }
 
-// asksReady reports whether --ready-json is among arguments that could not be parsed.
+// asksReady reports whether args contains --ready-json. It is for command lines that could not be parsed.
 func asksReady(args []string) bool {
 	return slices.ContainsFunc(args, func(a string) bool {
 		name, value, _ := strings.Cut(strings.TrimLeft(a, "-"), "=")
@@ -76,7 +79,7 @@ func asksReady(args []string) bool {
 	})
 }
 
-// runWord handles a word where flags are expected.
+// runWord handles a positional argument on the server's command line. Only "version" and "help" are valid there.
 func (p *program) runWord(word string) int {
 	switch strings.ToLower(word) {
 	case "version":
@@ -96,7 +99,7 @@ func (p *program) runWord(word string) int {
 	return p.fail(err)
 }
 
-// sendSignal carries out --signal. [C-12]
+// sendSignal implements --signal. [C-12]
 func (p *program) sendSignal(value string) error {
 	exe, err := os.Executable()
 	if err != nil {

@@ -17,12 +17,12 @@ import (
 	"github.com/midge-nats/midge/server/otel"
 )
 
-// version is what -v shows: the version of the protocol.
+// version is the NATS protocol version, which -v prints.
 const version = server.Version
 
-// testConfig carries out -t: exit status 0 if a server would start with the file and these
-// flags without an error or warning. It opens nothing. With --test_reload it also checks
-// whether a running server could reload that file. [C-6] [C-7]
+// testConfig implements -t. It returns exit status 0 if a server would start with the configuration file and flags
+// without an error or warning. It does not start a server or open any port. With --test_reload it also checks whether
+// a running server could reload the file given by that flag. [C-6] [C-7]
 func (p *program) testConfig(values flagValues) int {
 	file, _ := values.text("config")
 	if file == "" {
@@ -35,14 +35,16 @@ func (p *program) testConfig(values flagValues) int {
 	if err == nil {
 		err = wouldStart(opts, values)
 	}
-	if errors.Is(err, conf.ErrNoSystemAccount) { // nats-server's -t accepts this mistake, and scripts may rely on it
+	// nats-server's -t does not report this error, and scripts may rely on that, so it is only printed.
+	if errors.Is(err, conf.ErrNoSystemAccount) {
 		fmt.Fprintf(p.stderr, "%s: a start with this file fails: %v\n", p.name, err)
 		err = nil
 	}
 	if err != nil {
 		return p.failConfig(err)
 	}
-	for _, w := range opts.Unused() { // nats-server's -t accepts these files, so only check fails
+	// Unused options fail midge check but not -t, because nats-server's -t accepts them.
+	for _, w := range opts.Unused() {
 		fmt.Fprintln(p.stderr, w)
 	}
 	fmt.Fprintf(p.stderr, "%s: configuration file %s is valid (%s)\n", p.name, file, report.Digest)
@@ -52,11 +54,12 @@ func (p *program) testConfig(values flagValues) int {
 	return 0
 }
 
-// needsRestart is the exit status for a file with changes that need a restart.
+// needsRestart is the exit status of --test_reload if the new file has changes that cannot be applied without a
+// restart.
 const needsRestart = 3
 
-// testReload checks whether a server with these options could reload another file. Like a
-// reload it accepts warnings. [C-17] [C-19]
+// testReload checks whether a server that was started with the options in running could reload file. Like a real
+// reload, it tolerates warnings. [C-17] [C-19]
 func (p *program) testReload(running *conf.Options, file string, values flagValues) int {
 	next, _, err := conf.Load(file)
 	if err == nil {
@@ -73,8 +76,8 @@ func (p *program) testReload(running *conf.Options, file string, values flagValu
 	return 0
 }
 
-// wouldStart completes options as a start does, and returns the error that a start would
-// return.
+// wouldStart applies the flags to opts and validates the result as server startup does. It returns the error that
+// startup would fail with, or nil.
 func wouldStart(opts *conf.Options, values flagValues) error {
 	if err := values.overrideAll(opts); err != nil {
 		return err
@@ -83,8 +86,8 @@ func wouldStart(opts *conf.Options, values flagValues) error {
 	return err
 }
 
-// failConfig prints the errors of a configuration. A list of them ends with an empty line, as in nats-server.
-// [C-5]
+// failConfig prints a configuration error and returns the exit status. A list of errors is followed by an empty line,
+// as in nats-server. [C-5]
 func (p *program) failConfig(err error) int {
 	status := p.fail(err)
 	var list *conf.Errors
@@ -94,7 +97,8 @@ func (p *program) failConfig(err error) int {
 	return status
 }
 
-// options returns the options of the file, overridden by flags and environment.
+// options loads the configuration file, if there is one, and applies the flags and environment variables on top of
+// it.
 func (p *program) options(values flagValues) (*conf.Options, error) {
 	opts := &conf.Options{Logtime: true}
 	if file, _ := values.text("config"); file != "" {
@@ -107,19 +111,19 @@ func (p *program) options(values flagValues) (*conf.Options, error) {
 		}
 		opts = loaded
 	}
-	// A reload calls it again. If it cannot read a certificate then, the reload is
-	// refused and the old ones stay. [C-17]
+	// The server calls Override again on each reload. If a certificate cannot be read at that point, the reload fails
+	// and the old certificates remain in use. [C-17]
 	opts.Override = values.overrideAll
 	return opts, values.overrideAll(opts)
 }
 
-// overrideAll is override, with the options that this command needs itself.
+// overrideAll applies the flags to o, and then sets the options that the midge command itself requires.
 func (v flagValues) overrideAll(o *conf.Options) error {
 	err := v.override(o)
 	o.NoSigs = true // this command handles signals itself
 	if o.JetStream && o.StoreDir == "" {
-		// Without a StoreDir the server would choose another directory if this one is in use, and be without
-		// its streams after a restart.
+		// Set the default directory explicitly. With an empty StoreDir the server would pick another directory if the
+		// default one is in use, and would then not find its streams after a restart.
 		o.StoreDir = conf.DefaultStoreDir()
 	}
 	return err
@@ -157,7 +161,7 @@ func (p *program) serve(values flagValues) int {
 		goroutines.Wait()
 	}()
 
-	srv.Start() // logs its error as fatal
+	srv.Start() // a startup error is logged as fatal by Start itself
 	if srv.StartError() != nil {
 		return 1
 	}
@@ -168,21 +172,21 @@ func (p *program) serve(values flagValues) int {
 		}
 	}
 	srv.WaitForShutdown()
-	if srv.ShutdownError() != nil { // it is in the log
+	if srv.ShutdownError() != nil { // the server has already logged the error
 		return 1
 	}
 	return 0
 }
 
-// ready is the line of --ready-json.
+// ready is the JSON object that --ready-json prints.
 type ready struct {
 	Ready      bool   `json:"ready"`
 	Pid        int    `json:"pid"`
 	ServerID   string `json:"server_id"`
 	ServerName string `json:"server_name"`
 	Version    string `json:"version"`
-	Client     string `json:"client,omitempty"`  // url for a client on this machine
-	Monitor    string `json:"monitor,omitempty"` // likewise
+	Client     string `json:"client,omitempty"`  // client URL, for use on this machine
+	Monitor    string `json:"monitor,omitempty"` // monitoring URL, for use on this machine
 	server.Ports
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// lifecycle is the part of a server that signals control.
+// lifecycle is the subset of the server's methods that the signal handler uses.
 type lifecycle interface {
 	Shutdown()
 	LameDuckShutdown()
@@ -19,7 +19,7 @@ type lifecycle interface {
 	Varz(*server.VarzOptions) (*server.Varz, error)
 }
 
-// log is where received signals are logged.
+// log is the logger that the signal handler writes to.
 type log interface {
 	Noticef(format string, v ...any)
 	Errorf(format string, v ...any)
@@ -30,25 +30,25 @@ type signalHandler struct {
 	// Immutable after construction.
 	server       lifecycle
 	log          log
-	notifySocket string // of the service manager, empty without
+	notifySocket string // the service manager's socket, or empty if there is none
 	group        *group.Group
 
-	// Owned by run.
+	// Accessed only by the run method.
 	lameDuck bool
 }
 
 // handledSignals are the signals that the server acts on.
 var handledSignals = []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, process.Reopen, process.LameDuck}
 
-// watchSignals begins to catch signals; stop ends it.
+// watchSignals starts delivering handledSignals to the returned channel. Calling stop ends the delivery.
 func watchSignals() (signals chan os.Signal, stop func()) {
-	signals = make(chan os.Signal, 8) // buffers several that arrive at once
+	signals = make(chan os.Signal, 8) // buffered, since several signals may arrive at once
 	signal.Notify(signals, handledSignals...)
 	return signals, func() { signal.Stop(signals) }
 }
 
-// run acts on signals until stopped is closed, when the server has ended. It never exits
-// the process itself, so that everything is flushed.
+// run handles signals until the channel stopped is closed, which happens after the server has shut down. It never
+// exits the process itself, so that the shutdown can flush all data.
 func (h *signalHandler) run(signals <-chan os.Signal, stopped <-chan struct{}) {
 	if every := watchdogInterval(os.Getenv, os.Getpid()); every > 0 && h.notifySocket != "" {
 		h.group.Go("watchdog", func() { h.watch(every, stopped) })
@@ -92,7 +92,7 @@ func (h *signalHandler) shutdown() {
 	h.group.Go("shutdown", h.server.Shutdown)
 }
 
-// reload reloads the configuration; if the new one is refused, the old one stays. [C-17]
+// reload reloads the configuration. If the new configuration is rejected, the old one remains in effect. [C-17]
 func (h *signalHandler) reload() {
 	h.notify(notifyReloading(monotonicMicros()))
 	// The server logs the error itself.
@@ -100,7 +100,7 @@ func (h *signalHandler) reload() {
 	h.notify(notifyReady)
 }
 
-// notify sends the service manager a new state, and only logs an error.
+// notify sends a new state to the service manager. A failure is logged and otherwise ignored.
 func (h *signalHandler) notify(state string) {
 	if err := notify(h.notifySocket, state); err != nil {
 		h.log.Errorf("%s", err)

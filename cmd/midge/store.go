@@ -19,10 +19,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// storeFlags configure the encryption of streams on disk.
+// storeFlags are the flags of midge store that specify how streams are encrypted on disk.
 type storeFlags struct {
 	key, previous, cipher string
-	config                string // server configuration to read them from
+	config                string // server configuration file to read the keys and cipher from
 }
 
 func (p *program) storeCommand() *cobra.Command {
@@ -87,8 +87,8 @@ func (p *program) storeOptions(dir string, f *storeFlags) (file.Options, error) 
 	return o, nil
 }
 
-// eachStream calls do for every stream in a directory, and prints its errors. If there were any, the command
-// ends with status 1.
+// eachStream calls do for every stream under dir, and prints any errors that do returns. If there were any, the
+// command exits with status 1.
 func (p *program) eachStream(dir string, f *storeFlags, do func(dir string, o file.Options) error) error {
 	if f.config != "" {
 		if _, err := readConfig(f.config, f, map[string][]byte{}); err != nil {
@@ -134,14 +134,14 @@ func (p *program) eachStream(dir string, f *storeFlags, do func(dir string, o fi
 	return nil
 }
 
-// isStreamDir reports whether a directory has the configuration of one of midge's streams, readable or not.
+// isStreamDir reports whether dir contains the configuration file of a midge stream, even a damaged one.
 func isStreamDir(dir string) bool {
 	_, err := metafile.Read(vfs.OS{}, dir, "stream")
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// status returns the writer for a progress line that is overwritten: standard error if it is a
-// terminal, else nowhere.
+// status returns the writer for progress lines, which are overwritten in place. It is standard error if that is a
+// terminal, and io.Discard otherwise.
 func (p *program) status() io.Writer {
 	if f, ok := p.stderr.(*os.File); ok && logging.Terminal(f) {
 		return f
@@ -166,7 +166,7 @@ func (p *program) storeProgress(what string) file.Progress {
 	}
 }
 
-// errDamaged is the error for a stream with problems, which were printed before.
+// errDamaged is the error for a stream that failed the check. The individual problems have already been printed.
 var errDamaged = errors.New("damaged: run midge store repair")
 
 // checkStore checks one stream.
@@ -207,7 +207,7 @@ func streamOf(dir string) string {
 	return dir
 }
 
-// checkMeta checks the configurations of the stream and its consumers.
+// checkMeta checks the configuration files of a stream and its consumers, and returns a description of each problem.
 func checkMeta(dir string) []string {
 	var bad []string
 	stream := streamOf(dir)
@@ -227,7 +227,7 @@ func checkMeta(dir string) []string {
 	consumers := filepath.Join(stream, "consumers")
 	names, err := metafile.List(vfs.OS{}, consumers)
 	if err != nil {
-		return bad // there are none
+		return bad // the stream has no consumers
 	}
 	for _, n := range names {
 		look(consumers, n)

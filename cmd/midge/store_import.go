@@ -93,11 +93,11 @@ func (p *program) importStore(dir string, f *storeFlags, configs []string, what 
 	return err
 }
 
-// addressInUse is the error of Windows for a port that is in use.
+// addressInUse is WSAEADDRINUSE, the Windows equivalent of EADDRINUSE.
 const addressInUse syscall.Errno = 10048
 
-// portIsFree returns an error if a server uses the client port in a configuration: most
-// likely the nats-server whose streams are being imported.
+// portIsFree returns an error if the client port configured in o is in use. The process that uses it is most likely
+// the nats-server whose streams are being imported.
 func portIsFree(config string, o *conf.Options) error {
 	o.SetDefaults()
 	if o.Port <= 0 {
@@ -114,7 +114,7 @@ func portIsFree(config string, o *conf.Options) error {
 	return l.Close()
 }
 
-// showServers prints which nats-servers use the directory, or might.
+// showServers warns about running nats-server processes that use, or might use, the store directory dir.
 func (p *program) showServers(list []jetstream.ImportResult, dir string, dry bool) {
 	users, unknown := process.StoreUsers("/proc", dir)
 	for _, name := range users {
@@ -130,7 +130,7 @@ func (p *program) showServers(list []jetstream.ImportResult, dir string, dry boo
 	}
 }
 
-// freeBytes returns the free space on a directory's disk, math.MaxInt64 if it is not known.
+// freeBytes returns the free space on the disk that contains dir, or math.MaxInt64 if it is unknown.
 func freeBytes(dir string) int64 {
 	if n, ok := vfs.Free(dir); ok {
 		return n
@@ -165,7 +165,7 @@ func (p *program) showImport(list []jetstream.ImportResult, dry bool) (left int)
 			fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%s\n", r.Account, r.Stream, r.Messages, r.Bytes, r.Consumers, outcome)
 		}
 	}
-	_ = w.Flush() // errors of standard output are ignored everywhere here
+	_ = w.Flush() // write errors on stdout are ignored, as elsewhere in this command
 	for _, r := range list {
 		for _, n := range r.Notes {
 			fmt.Fprintf(p.stdout, "%s > %s: %s\n", r.Account, r.Stream, n)
@@ -187,8 +187,9 @@ func missingFrom(list []jetstream.ImportResult, configs map[string][]byte) (name
 	return names
 }
 
-// readConfig reads the configurations of streams from a JSON file into streams, or the key
-// from a server's configuration, which it returns.
+// readConfig reads a file given with --config. If the file contains stream configurations as JSON, it adds them to
+// streams and returns nil. Otherwise it loads the file as a server configuration, copies the encryption settings to
+// f, and returns the server options.
 func readConfig(name string, f *storeFlags, streams map[string][]byte) (*conf.Options, error) {
 	text, err := os.ReadFile(name)
 	if err != nil {
@@ -210,8 +211,9 @@ func readConfig(name string, f *storeFlags, streams map[string][]byte) (*conf.Op
 	return o, nil
 }
 
-// addConfigs adds a stream's configuration, which may be the field "config" of a larger
-// object, or a list of them. It returns false if text is neither.
+// addConfigs parses JSON text and adds the stream configurations in it to streams. The text may be a configuration,
+// an object with a configuration in its "config" field, or a list of these. addConfigs returns false for any other
+// text.
 func addConfigs(text []byte, streams map[string][]byte) bool {
 	var list []json.RawMessage
 	if json.Unmarshal(text, &list) == nil {
@@ -238,8 +240,8 @@ func addConfigs(text []byte, streams map[string][]byte) bool {
 	return true
 }
 
-// ofNATSServer reports whether the directory msgs belongs to a stream of a nats-server, and returns that
-// stream and its root directory.
+// ofNATSServer reports whether the directory msgs belongs to a stream stored by nats-server. It also returns a
+// reference to that stream, and the root directory that contains the account directories.
 func ofNATSServer(msgs string) (root string, ref natsstore.Ref, ok bool) {
 	if full, err := filepath.Abs(msgs); err == nil {
 		msgs = full
@@ -257,7 +259,7 @@ func isOriginal(msgs string) bool {
 	return ok
 }
 
-// checkOriginal reads a stream of a nats-server and reports damage.
+// checkOriginal reads a stream stored by nats-server and reports any damage.
 func (p *program) checkOriginal(root string, ref natsstore.Ref, o file.Options) error {
 	fmt.Fprintf(p.stdout, "%s\n", filepath.Join(root, ref.Account, "streams", ref.Name))
 	s, err := natsstore.OpenStream(os.DirFS(root), ref, natsstore.Keys{string(o.Key), string(o.PreviousKey)})

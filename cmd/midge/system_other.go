@@ -2,5 +2,5 @@
 
 package main
 
-// monotonicMicros is 0: there is no systemd to compare it.
+// monotonicMicros returns 0. The value is needed only by systemd, which does not exist on these platforms.
 func monotonicMicros() int64 { return 0 }

@@ -1,5 +1,5 @@
 package main
 
-// Message schedules and users' times_location name time zones, whose data a minimal
-// container does not have.
+// Embed the time zone database, which a minimal container lacks. Message schedules and the times_location setting of
+// users refer to time zones by name.
 import _ "time/tzdata"

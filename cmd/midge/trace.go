@@ -21,13 +21,13 @@ import (
 type traceFlags struct {
 	connect     connectFlags
 	pages       pageFlags
-	header      []string // as typed, K:V
+	header      []string // each in the form "key:value"
 	reply       string
 	deliver     bool
 	json        bool
 	mermaid     bool
 	timeout     time.Duration
-	follow      time.Duration // how long to show events in streams after the trace
+	follow      time.Duration // how long to keep showing stream events after the trace
 	explain     string        // a configuration file, or the url of a server
 	inboxPrefix string
 }
@@ -76,7 +76,7 @@ receives it and no stream stores it, unless --deliver is given.`,
 	return c
 }
 
-// register adds the flags of all commands that trace messages.
+// register adds the flags that are common to all commands that trace messages.
 func (f *traceFlags) register(flags *pflag.FlagSet, getenv func(string) string) {
 	f.connect.register(flags, getenv)
 	flags.StringArrayVar(&f.header, "header", nil, "`key:value` to send with the message, may be repeated")
@@ -84,7 +84,7 @@ func (f *traceFlags) register(flags *pflag.FlagSet, getenv func(string) string) 
 	flags.StringVar(&f.inboxPrefix, "inbox-prefix", "_INBOX", "`subject` below which traces are received")
 }
 
-// request checks the arguments and makes the message.
+// request validates the arguments and flags, and builds the message to trace from them.
 func (f *traceFlags) request(args []string) (tracer.Request, error) {
 	r := tracer.Request{Subject: args[0], Reply: f.reply, Deliver: f.deliver, Compress: !f.json, Header: nats.Header{}}
 	if len(args) > 1 {
@@ -115,9 +115,10 @@ func (f *traceFlags) request(args []string) (tracer.Request, error) {
 	return r, nil
 }
 
-// connectTracer connects a tracer for a message; the caller closes its connection.
+// connectTracer connects to the server and returns a tracer for r. The caller must close the tracer's connection.
 func (f *traceFlags) connectTracer(r tracer.Request, more ...nats.Option) (*tracer.Tracer, error) {
-	refused := make(chan error, 8) // more than one message can cause
+	// The buffer has space for more errors than one message can cause.
+	refused := make(chan error, 8)
 	report := func(err error) {
 		select {
 		case refused <- err:
@@ -143,7 +144,7 @@ func (f *traceFlags) connectTracer(r tracer.Request, more ...nats.Option) (*trac
 	return t, nil
 }
 
-// trace runs the command, and returns when the message was published.
+// trace runs midge trace. It returns the time at which the message was published.
 func (p *program) trace(f *traceFlags, args []string) (published time.Time, err error) {
 	request, err := f.request(args)
 	if err != nil {
@@ -180,8 +181,8 @@ func (p *program) trace(f *traceFlags, args []string) (published time.Time, err 
 	return result.Published, p.follow(t, result, f, func() error { return f.pages.write(request, result, why) })
 }
 
-// finishTrace prints which rules decided and writes the files, if the flags ask for that. The files are
-// written even if there is no explanation.
+// finishTrace prints the explanation requested with --explain, and writes the files requested with --html and --svg.
+// The files are written even if getting the explanation fails.
 func (p *program) finishTrace(f *traceFlags, r tracer.Request, s *tracer.Message) (why *explain.Answer, unexplained error) {
 	why, unexplained = f.askWhy(r, s)
 	text := !f.json && !f.mermaid
@@ -200,8 +201,8 @@ func (p *program) finishTrace(f *traceFlags, r tracer.Request, s *tracer.Message
 	return why, unexplained
 }
 
-// askWhy returns which rules decide about the message, from the configuration file or server
-// in --explain; nil without that flag.
+// askWhy returns the rules that determine whether the message is delivered, according to the configuration file or
+// server named by --explain. It returns nil if that flag is not set.
 func (f *traceFlags) askWhy(r tracer.Request, s *tracer.Message) (*explain.Answer, error) {
 	if f.explain == "" {
 		return nil, nil

@@ -16,7 +16,7 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// maxRecording bounds a file with a recorded trace, in bytes.
+// maxRecording is the maximum size of a recorded trace file, in bytes.
 const maxRecording = 64 << 20
 
 func (p *program) traceExpectCommand() *cobra.Command {
@@ -42,7 +42,7 @@ traced, so nobody receives it.`,
 	return c
 }
 
-// expectTrace traces the message of a recording again, and compares the paths.
+// expectTrace traces a new message on the subject of a recorded trace, and compares its path with the recorded one.
 func (p *program) expectTrace(f *traceFlags, file string, servers bool) error {
 	topic, recorded, err := readRecording(file)
 	if err != nil {
@@ -79,13 +79,14 @@ func (p *program) expectTrace(f *traceFlags, file string, servers bool) error {
 	return exitError(1)
 }
 
-// readRecording reads the output of midge trace --json, and returns its subject and path.
+// readRecording reads a file written by midge trace --json. It returns the traced subject and the root of the trace
+// tree.
 func readRecording(file string) (string, *link.Node, error) {
 	in, err := os.Open(file)
 	if err != nil {
 		return "", nil, err
 	}
-	defer func() { _ = in.Close() }() // nothing was written
+	defer func() { _ = in.Close() }() // the file is only read, so the error does not matter
 	data, err := io.ReadAll(io.LimitReader(in, maxRecording+1))
 	if err != nil {
 		return "", nil, err
@@ -115,8 +116,9 @@ func readRecording(file string) (string, *link.Node, error) {
 	return recording.Subject, root, nil
 }
 
-// landmarks returns the sorted steps of a path that are the same for each message that takes
-// it. With servers they name the server of an event, otherwise only its cluster.
+// landmarks describes a trace as a sorted list of steps. It omits details that vary between messages on the same
+// path, such as which queue group member was chosen. If the parameter servers is true, the steps name the server of
+// each event; otherwise they name only its cluster.
 func landmarks(root *link.Node, servers bool) (list []string) {
 	add := func(format string, v ...any) { list = append(list, fmt.Sprintf(format, v...)) }
 	root.Walk(func(n *link.Node) {
@@ -156,7 +158,7 @@ func landmarks(root *link.Node, servers bool) (list []string) {
 	return list
 }
 
-// areaOf returns the cluster of a server, or the server itself if it has none.
+// areaOf returns the cluster name of the node's server, or the server name if the server is not in a cluster.
 func areaOf(n *link.Node) string {
 	if s := &n.Message.Server; s.Cluster != "" {
 		return s.Cluster
@@ -164,7 +166,8 @@ func areaOf(n *link.Node) string {
 	return n.Message.Server.Name
 }
 
-// without returns the lines of a list that are missing in another, or occur less often there.
+// without returns the elements of list that are not in other. Duplicates count: each element of other cancels only
+// one element of list.
 func without(list, other []string) (rest []string) {
 	other = slices.Clone(other)
 	for _, l := range list {

@@ -22,8 +22,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// usageStatus is the exit status for invalid flags, exportEndTime the time limit for sending
-// the last spans. [O-33] [O-44]
+// usageStatus is the exit status for invalid flags. exportEndTime is the timeout for sending the remaining spans at
+// shutdown. [O-33] [O-44]
 const (
 	usageStatus   = 2
 	exportEndTime = 5 * time.Second
@@ -33,12 +33,12 @@ const (
 type exportFlags struct {
 	connect    connectFlags
 	otlp       conf.OTLP
-	headers    []string // K=V
-	attributes []string // K=V
+	headers    []string // each in the form "key=value"
+	attributes []string // each in the form "key=value"
 	redact     []string
-	queue      string // group
+	queue      string // queue group name
 	stream     string
-	timeout    time.Duration // to connect
+	timeout    time.Duration // connect timeout
 	verbose    bool
 }
 
@@ -64,13 +64,14 @@ OTEL_EXPORTER_OTLP_ENDPOINT.`,
 		Args: func(_ *cobra.Command, args []string) error { return f.checkArgs(args) },
 		RunE: func(c *cobra.Command, args []string) error {
 			if c.Flags().Changed("limit") && f.otlp.Limit == 0 || f.stream != "" && !c.Flags().Changed("limit") {
-				f.otlp.Limit = -1 // no limit, as for a stream by default
+				f.otlp.Limit = -1 // unlimited, which is also the default with --stream
 			}
 			return p.exportTraces(f, args)
 		},
 	}
 	c.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
-		if e, ok := errors.AsType[*pflag.InvalidValueError](err); ok && e.GetFlag().Name == "headers" { // it quotes the value
+		// The error from pflag quotes the flag's value, which may be secret, so it is replaced.
+		if e, ok := errors.AsType[*pflag.InvalidValueError](err); ok && e.GetFlag().Name == "headers" {
 			err = errors.New("--headers takes key=value pairs with commas between them")
 		}
 		return withStatus(remedy.With(err, "midge trace export --help shows all flags"), usageStatus)
@@ -119,7 +120,7 @@ func (f *exportFlags) checkArgs(args []string) error {
 	return nil
 }
 
-// settings returns the settings from the flags and the environment.
+// settings returns the OTLP export settings, resolved from the flags and the environment.
 func (f *exportFlags) settings(getenv func(string) string) (s *otlp.Settings, warnings []string, err error) {
 	o := &f.otlp
 	if o.Headers, err = parsePairs("headers", f.headers); err != nil {
@@ -145,8 +146,8 @@ func (f *exportFlags) settings(getenv func(string) string) (s *otlp.Settings, wa
 	return s, warnings, err
 }
 
-// parsePairs parses key=value pairs, nil for none. Its errors do not show the values, which may
-// be secret. [O-13]
+// parsePairs parses a list of key=value pairs. It returns nil for an empty list. Its errors do not include the
+// values, which may be secret. [O-13]
 func parsePairs(flag string, list []string) (map[string]string, error) {
 	if len(list) == 0 {
 		return nil, nil
@@ -162,7 +163,7 @@ func parsePairs(flag string, list []string) (map[string]string, error) {
 	return m, nil
 }
 
-// exportTraces runs the command. [O-40]
+// exportTraces runs midge trace export. [O-40]
 func (p *program) exportTraces(f *exportFlags, subjects []string) error {
 	settings, warnings, err := f.settings(p.getenv)
 	log := &lineLog{p}
@@ -180,7 +181,8 @@ func (p *program) exportTraces(f *exportFlags, subjects []string) error {
 		return err
 	}
 	defer func() {
-		_ = nc.FlushTimeout(time.Second) // sends acknowledgements, or messages are redelivered
+		// Flush the pending acknowledgements; otherwise the stream would redeliver those messages.
+		_ = nc.FlushTimeout(time.Second)
 		nc.Close()
 	}()
 	o := exporter.Options{Version: server.Build(), Log: log, Shared: f.queue != "" || f.stream != "", Patient: f.stream != ""}
@@ -204,7 +206,7 @@ func (p *program) exportTraces(f *exportFlags, subjects []string) error {
 	return nil
 }
 
-// lineLog prints each message on one line. [O-44]
+// lineLog is a logger that prints each log message as one line on stderr. [O-44]
 type lineLog struct{ p *program }
 
 // Warnf implements [otlp.Log].
@@ -217,7 +219,7 @@ func (l *lineLog) print(format string, v ...any) {
 	fmt.Fprintf(l.p.stderr, "%s %s\n", time.Now().Format("15:04:05"), oneLine(fmt.Sprintf(format, v...)))
 }
 
-// showMessage prints what was done with a trace message; m is nil if it could not be read.
+// showMessage logs what the exporter did with a trace message. m is nil if the message could not be parsed.
 func (l *lineLog) showMessage(m *trace.Message, what string) {
 	if m == nil {
 		l.print("no trace message, %s", what)

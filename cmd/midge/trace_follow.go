@@ -16,8 +16,8 @@ func pageEvent(s *tracer.StreamEvent) tracepage.Later {
 	}
 }
 
-// follow shows the events of a delivered message in streams as they happen. It also rewrites the
-// files of the trace with each event, so that they are complete if the command is interrupted.
+// follow prints the stream events of a delivered message as they arrive. It also calls write for new events to update
+// the HTML and SVG files, so that the files are complete if the command is interrupted.
 func (p *program) follow(t *tracer.Tracer, of *tracer.Message, f *traceFlags, write func() error) error {
 	if !f.json {
 		fmt.Fprintf(p.stdout, "\nEvents in streams during the next %v:\n", f.follow)
@@ -49,5 +49,6 @@ func (p *program) follow(t *tracer.Tracer, of *tracer.Message, f *traceFlags, wr
 	return nil
 }
 
-// errFollow is the error for --follow without --deliver: no stream stores the message then.
+// errFollow is the error for --follow without --deliver. A trace-only message is never stored, so it has no stream
+// events to follow.
 var errFollow = remedy.With(errors.New("--follow is for a message that is delivered"), "add --deliver")

@@ -19,7 +19,7 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// pageFlags have the files to which a trace is written.
+// pageFlags holds the file names given with --html and --svg, to which a trace is written.
 type pageFlags struct{ html, svg string }
 
 func (f *pageFlags) register(flags *pflag.FlagSet) {
@@ -27,12 +27,12 @@ func (f *pageFlags) register(flags *pflag.FlagSet) {
 	flags.StringVar(&f.svg, "svg", "", "also write the trace to a `file`, as an SVG drawing")
 }
 
-// names returns the files to write.
+// names returns the names of the output files that were requested.
 func (f *pageFlags) names() []string {
 	return slices.DeleteFunc([]string{f.html, f.svg}, func(name string) bool { return name == "" })
 }
 
-// check returns an error if a file cannot be written. Call it before a message is published.
+// check returns an error if one of the output files cannot be written. Call it before publishing the message.
 func (f *pageFlags) check() error {
 	for _, name := range f.names() {
 		if err := mayReplace(name); err != nil {
@@ -42,8 +42,8 @@ func (f *pageFlags) check() error {
 	return nil
 }
 
-// mayReplace returns an error unless a file can be written: it is new, empty, or has a trace
-// that midge has written.
+// mayReplace returns an error if the named file cannot or should not be overwritten. A file may be written if it does
+// not exist, is empty, or contains a trace written by midge.
 func mayReplace(name string) error {
 	file, err := os.OpenFile(name, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -53,9 +53,9 @@ func mayReplace(name string) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = file.Close() }() // nothing was written
+	defer func() { _ = file.Close() }() // the file is only read, so the error does not matter
 	info, err := file.Stat()
-	if err != nil || !info.Mode().IsRegular() { // such as /dev/stdout
+	if err != nil || !info.Mode().IsRegular() { // special files such as /dev/stdout are accepted
 		return err
 	}
 	const first = 1024
@@ -70,7 +70,7 @@ func mayReplace(name string) error {
 	return err
 }
 
-// write writes the files. why may be nil.
+// write writes the trace to the requested HTML and SVG files. The explanation why may be nil.
 func (f *pageFlags) write(r tracer.Request, s *tracer.Message, why *explain.Answer) error {
 	report := &tracepage.Report{
 		Root: s.Collector.Root(), Subject: r.Subject, Size: len(r.Payload), Delivered: r.Deliver, Published: s.Published,

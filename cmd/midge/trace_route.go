@@ -19,7 +19,8 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// maxRouteCount is the highest --count: all traces are kept in memory until the end.
+// maxRouteCount is the maximum value of --count. The limit exists because all traces are kept in memory until the
+// report is printed.
 const maxRouteCount = 1000
 
 // routeFlags are the flags of midge trace route.
@@ -78,27 +79,27 @@ func (p *program) traceRoute(f *routeFlags, topic string) error {
 	return r.print(p.stdout, topic)
 }
 
-// routeServer is a server at one position of the path.
+// routeServer holds the statistics for one server at one position in the tree of message paths.
 type routeServer struct {
 	name, by string
 	sent     int
-	trips    []time.Duration // of the traces that came back
+	trips    []time.Duration // round-trip times of the traces that arrived
 	next     []*routeServer
 }
 
-// share counts the messages of each member of a queue group.
+// share counts the messages received by each member of a queue group.
 type share map[string]int
 
-// routeReport sums up the paths of many messages.
+// routeReport aggregates the paths of many messages.
 type routeReport struct {
 	messages int
-	first    routeServer // a root without a name; next has the servers where messages enter
+	first    routeServer // dummy root; its children are the servers where messages entered
 	groups   map[string]share
 }
 
 func newRouteReport() *routeReport { return &routeReport{groups: make(map[string]share)} }
 
-// add adds the path of a message.
+// add adds the path of one traced message to the report.
 func (r *routeReport) add(s *tracer.Message) {
 	r.messages++
 	if root := s.Collector.Root(); root != nil {
@@ -129,7 +130,7 @@ func (r *routeReport) visit(from *routeServer, n *link.Node, s *tracer.Message) 
 	}
 }
 
-// count adds a message to the share of a queue group's member.
+// count records that the queue group member in the egress event e received a message.
 func (r *routeReport) count(n *link.Node, e *trace.Event) {
 	group := fmt.Sprintf("%q by subscription %q", e.Queue, e.Subscription)
 	if r.groups[group] == nil {
@@ -142,7 +143,7 @@ func (r *routeReport) count(n *link.Node, e *trace.Event) {
 	r.groups[group][fmt.Sprintf("%s on %q", name, n.Message.Server.Name)]++
 }
 
-// print writes the report. Errors are those of w.
+// print writes the report to w. It returns an error if the report has no traces or if writing fails.
 func (r *routeReport) print(w io.Writer, topic string) error {
 	if len(r.first.next) == 0 {
 		return errors.New("no trace came back")
@@ -170,7 +171,7 @@ func (r *routeReport) print(w io.Writer, topic string) error {
 	return out.Flush()
 }
 
-// print writes lines for the server and those after it.
+// print writes a table row for s and, recursively, for the servers that s forwarded messages to.
 func (s *routeServer) print(w io.Writer, depth int) {
 	median, worst := "*", "*"
 	if len(s.trips) > 0 {
@@ -183,5 +184,5 @@ func (s *routeServer) print(w io.Writer, depth int) {
 	}
 }
 
-// percent returns a share of all, rounded.
+// percent returns part as a percentage of the total, rounded to the nearest integer.
 func percent(part, all int) int { return (100*part + all/2) / max(1, all) }

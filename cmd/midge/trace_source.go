@@ -18,12 +18,12 @@ import (
 )
 
 const (
-	// exportConsumer is the durable consumer that reads a stream of trace messages,
-	// unless --queue names another.
+	// exportConsumer is the name of the durable consumer that reads trace messages from a stream, unless --queue
+	// specifies another name.
 	exportConsumer = "midge-trace-export"
 
-	// exportAckWait is the ack wait of that consumer, which keepUnsettled extends, and
-	// maxUnsettled the most messages that a process has at a time.
+	// exportAckWait is the ack wait of the export consumer; it is extended while a message's spans wait for the
+	// collector. maxUnsettled is the consumer's limit on unacknowledged messages.
 	exportAckWait = 30 * time.Second
 	maxUnsettled  = 1024
 )
@@ -44,7 +44,7 @@ type traceSource struct {
 	unsettled map[jetstream.Msg]bool
 }
 
-// String returns the subjects or the stream, for messages.
+// String describes the source, its subjects or its stream, for use in log messages.
 func (s *traceSource) String() string { return s.name }
 
 // connectForGood connects to a server, and reconnects whenever the connection is lost.
@@ -64,8 +64,8 @@ func (f *exportFlags) connectForGood(log *lineLog) (*nats.Conn, error) {
 	)
 }
 
-// subscribe receives trace messages as servers publish them, in a queue group unless queue
-// is empty.
+// subscribe subscribes to the given subjects and passes the trace messages to the exporter. If queue is not empty,
+// the subscriptions join that queue group.
 func (s *traceSource) subscribe(queue string, subjects []string) error {
 	receive := func(m *nats.Msg) {
 		s.exporter.Add(exporter.Message{Body: m.Data, Encoding: m.Header.Get(trace.ContentEncodingHeader)})
@@ -79,7 +79,7 @@ func (s *traceSource) subscribe(queue string, subjects []string) error {
 		}
 	}
 	for _, subject := range subjects {
-		sub, err := s.nc.QueueSubscribe(subject, queue, receive) // no group if queue is empty
+		sub, err := s.nc.QueueSubscribe(subject, queue, receive) // a plain subscription if queue is empty
 		if err != nil {
 			return fmt.Errorf("subscribe to %q: %w", subject, err)
 		}
@@ -92,8 +92,8 @@ func (s *traceSource) subscribe(queue string, subjects []string) error {
 	return nil
 }
 
-// readStream reads trace messages from a stream, and acknowledges them when the collector
-// has their spans. [O-42]
+// readStream consumes trace messages from a stream. It acknowledges each message once the collector has accepted its
+// spans. [O-42]
 func (s *traceSource) readStream(ctx context.Context, stream, durable string, subjects []string) error {
 	if durable == "" {
 		durable = exportConsumer
@@ -126,7 +126,8 @@ func (s *traceSource) readStream(ctx context.Context, stream, durable string, su
 	return nil
 }
 
-// addMessage adds a message of a stream to the exporter.
+// addMessage passes a trace message from the stream to the exporter, and acknowledges it when the exporter is done
+// with it.
 func (s *traceSource) addMessage(m jetstream.Msg) {
 	s.mu.Lock()
 	s.unsettled[m] = true
@@ -141,8 +142,8 @@ func (s *traceSource) addMessage(m jetstream.Msg) {
 	}})
 }
 
-// keepUnsettled extends the ack wait of the messages whose spans wait for the
-// collector, again and again until ctx ends.
+// keepUnsettled periodically extends the ack wait of the messages whose spans have not been exported yet. It runs
+// until ctx ends.
 func (s *traceSource) keepUnsettled(ctx context.Context) {
 	tick := time.NewTicker(exportAckWait / 3)
 	defer tick.Stop()
@@ -155,7 +156,7 @@ func (s *traceSource) keepUnsettled(ctx context.Context) {
 		s.mu.Lock()
 		for m := range s.unsettled {
 			if err := m.InProgress(); err != nil {
-				break // the connection is lost; the stream redelivers them
+				break // the connection is lost; the stream will redeliver the messages
 			}
 		}
 		s.mu.Unlock()

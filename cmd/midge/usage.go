@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// helpIntro begins the help; "Usage" must be in the first line and in no other. [C-11]
+// helpIntro is the beginning of the help text. The word "Usage" must appear in its first line and nowhere else.
+// [C-11]
 const helpIntro = `
 Usage: %[1]s [options]
 
@@ -79,7 +80,7 @@ func (p *program) printUsage() {
 	fmt.Fprint(p.stdout, helpEnvironment)
 }
 
-// usageLine returns the help of one flag, with a long text wrapped in its column.
+// usageLine returns the help entry for one flag. A long description is wrapped within the description column.
 func (f serverFlag) usageLine() string {
 	const column, width = 37, 100
 	text := f.help
@@ -109,7 +110,7 @@ func (f serverFlag) usageLine() string {
 	return b.String() + "\n"
 }
 
-// spelling returns the flag's names as typed, short ones first.
+// spelling returns the flag's names with their dashes, short names first, for the help text.
 func (f serverFlag) spelling() string {
 	var short, long []string
 	for _, n := range f.names {
@@ -129,7 +130,7 @@ func (f serverFlag) spelling() string {
 	return s
 }
 
-// printVersion prints the version of the protocol in nats-server's format, which scripts compare.
+// printVersion prints the protocol version. It uses nats-server's format, because scripts depend on that format.
 func (p *program) printVersion() {
 	fmt.Fprintf(p.stdout, "%s: v%s\n", p.name, version)
 }

@@ -13,14 +13,14 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// User is one configured user: by name, or by public nkey.
+// User is a configured user, identified either by a name or by a public nkey.
 type User struct {
-	Name        string // or the public key U...
+	Name        string // the user name, or the public nkey (U...)
 	Password    string // plain or bcrypt; unused for nkeys
 	Account     *core.Account
 	Permissions *access.Permissions // nil allows everything
-	// ConnectionTypes are the types of connection that the user may use, such
-	// as STANDARD; empty for any.
+	// ConnectionTypes lists the types of connection that the user may use, such as STANDARD. An empty list allows
+	// every type.
 	ConnectionTypes []string
 	// ProxyRequired is set if the user may connect through a trusted proxy only.
 	ProxyRequired bool
@@ -30,17 +30,18 @@ type User struct {
 type Rules struct {
 	Users map[string]*User // by name
 	NKeys map[string]*User // by public key
-	// Token and the single user belong to the global account.
+	// Token is the authentication token and Single is the sole user of a configuration without a list of users. Both
+	// admit clients to the global account.
 	Token  string
 	Single *User
 	// TokenProxyRequired is set if the token is valid only through a trusted proxy.
 	TokenProxyRequired bool
-	// Default is the user of clients without credentials, nil for none.
+	// Default is the user that clients without credentials are admitted as, or nil if there is none.
 	Default *User
-	// Open admits clients without credentials to the global account although
-	// there are users: all of those belong to the system account.
+	// Open admits clients without credentials to the global account even though users are configured. It can be set
+	// only if all configured users belong to the system account.
 	Open bool
-	// MapTLS takes the user from the client's certificate.
+	// MapTLS is set if the client's TLS certificate determines the user.
 	MapTLS bool
 	Global *core.Account
 }
@@ -53,7 +54,7 @@ func (r *Rules) Required() bool {
 // Authenticator checks connections against the current rules.
 type Authenticator struct{ rules atomic.Pointer[Rules] }
 
-// New makes an authenticator.
+// New returns an Authenticator that uses the rules r.
 func New(r *Rules) *Authenticator {
 	a := new(Authenticator)
 	a.rules.Store(r)
@@ -66,7 +67,7 @@ func (a *Authenticator) Apply(r *Rules) { a.rules.Store(r) }
 // Rules returns the current rules.
 func (a *Authenticator) Rules() *Rules { return a.rules.Load() }
 
-// The reasons of a refusal, for the log.
+// The reasons for refusing a connection. They appear only in the log.
 var (
 	errCredentials = errors.New("credentials do not match")
 	errNoNonce     = errors.New("no nonce was given to sign")
@@ -94,7 +95,8 @@ func (u *User) Grant() *core.Grant {
 	return &core.Grant{Account: u.Account, User: u.Name, Permissions: u.Permissions, Configured: true, ProxyRequired: u.ProxyRequired}
 }
 
-// find returns the user, in the order of client.md 10.
+// find returns the user that the credentials in req identify. It tries the authentication methods in the order given
+// in client.md 10.
 func (r *Rules) find(c *core.Conn, req *protocol.Connect) (*User, error) {
 	if r.Default != nil && (r.anonymous(req) || req.NKey != "" && req.NKey == r.Default.Name) {
 		return r.Default, nil
@@ -132,7 +134,7 @@ func Anonymous(req *protocol.Connect) bool {
 	return req.User == "" && req.Pass == "" && req.Token == "" && req.NKey == ""
 }
 
-// anonymous is Anonymous, except that an nkey does not count if no user has one.
+// anonymous is like Anonymous, but it ignores an nkey in req if no nkey users are configured.
 func (r *Rules) anonymous(req *protocol.Connect) bool {
 	if len(r.NKeys) > 0 {
 		return Anonymous(req)
@@ -140,7 +142,8 @@ func (r *Rules) anonymous(req *protocol.Connect) bool {
 	return req.User == "" && req.Pass == "" && req.Token == ""
 }
 
-// byNKey checks the signature of the nonce. [P-22]
+// byNKey returns the user with the nkey in req, and verifies that the client has signed the connection's nonce with
+// that key. [P-22]
 func (r *Rules) byNKey(c *core.Conn, req *protocol.Connect) (*User, error) {
 	u := r.NKeys[req.NKey]
 	if u == nil {
@@ -149,8 +152,8 @@ func (r *Rules) byNKey(c *core.Conn, req *protocol.Connect) (*User, error) {
 	return u, VerifyNonce(c, req.NKey, req.Sig)
 }
 
-// ByCertificate takes the first identity in the client's certificate that is a
-// user.
+// ByCertificate returns the user that the client's TLS certificate identifies. It tries the names in the certificate
+// in order, and returns the first configured user that matches.
 func (r *Rules) ByCertificate(c *core.Conn) (*User, error) {
 	tc, ok := netx.TLS(c.Transport())
 	if !ok {
@@ -188,8 +191,8 @@ func (u *User) allowsType(typ string) bool {
 	})
 }
 
-// ConnectionType returns the type of a connection, in the words of a user's allowed
-// connection types.
+// ConnectionType returns the type of a connection as it is written in a user's list of allowed connection types, such
+// as STANDARD or WEBSOCKET.
 func ConnectionType(c *core.Conn) string {
 	web := netx.WebSocket(c.Transport())
 	switch host, _ := c.RemoteHost(); {

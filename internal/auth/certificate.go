@@ -5,9 +5,8 @@ import (
 	"slices"
 )
 
-// identities lists the names in a certificate that may be a user's, in the
-// order in which they are tried: e-mail addresses, DNS names, URIs, then the
-// subject as it is written.
+// identities returns the names in a certificate that can match a user name, in the order in which they are tried:
+// e-mail addresses, DNS names, URIs, and finally the subject as a string.
 func identities(cert *x509.Certificate) []string {
 	names := append(slices.Clone(cert.EmailAddresses), cert.DNSNames...)
 	for _, u := range cert.URIs {
@@ -16,8 +15,9 @@ func identities(cert *x509.Certificate) []string {
 	return append(names, cert.Subject.String())
 }
 
-// byDN returns the user whose name is the certificate's subject in another notation, as
-// copied from other programs: with another order or other names of its attributes.
+// byDN returns the user whose name is the same distinguished name as the certificate's subject, or nil if there is
+// none. User names are often copied from the output of other programs, so the attributes may be in a different order
+// or have different names.
 func (r *Rules) byDN(cert *x509.Certificate) *User {
 	subject := subjectParts(cert)
 	if len(subject) == 0 {

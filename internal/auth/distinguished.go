@@ -9,8 +9,8 @@ import (
 	"unicode/utf8"
 )
 
-// attributeTypes are the object identifiers behind the names that programs write
-// in distinguished names: those of RFC 4514, of OpenSSL, Java and Windows.
+// attributeTypes maps the attribute names that appear in distinguished names to their object identifiers. It covers
+// the names used by RFC 4514, OpenSSL, Java and Windows.
 var attributeTypes = map[string]string{
 	"CN": "2.5.4.3", "COMMONNAME": "2.5.4.3",
 	"SN": "2.5.4.4", "SURNAME": "2.5.4.4",
@@ -34,14 +34,16 @@ var attributeTypes = map[string]string{
 	"UNSTRUCTUREDNAME": "1.2.840.113549.1.9.2",
 }
 
-// subjectAttribute is one attribute of a certificate's subject. The standard
-// library's type loses values that it does not know as text.
+// subjectAttribute is one attribute of a certificate's subject. It keeps the raw value, because the standard
+// library's type loses values that it cannot decode as text.
 type subjectAttribute struct {
 	Type  asn1.ObjectIdentifier
 	Value asn1.RawValue
 }
 
-type subjectAttributeSET []subjectAttribute // the suffix tells encoding/asn1 that it is a set
+// subjectAttributeSET is a set of attributes. The suffix SET in the name makes encoding/asn1 decode it as an ASN.1
+// set.
+type subjectAttributeSET []subjectAttribute
 
 // subjectParts returns the parts of a certificate's subject as "identifier=value",
 // sorted.
@@ -72,9 +74,9 @@ func attributeText(encoded []byte) string {
 	return "#" + hex.EncodeToString(encoded)
 }
 
-// nameParts parses a configured distinguished name and returns its parts in the form of [subjectParts]; nil if
-// it is not a distinguished name. Parts are separated by commas, semicolons and plus signs, or begin with
-// slashes as in older versions of OpenSSL.
+// nameParts parses a configured distinguished name and returns its attributes in the same form as [subjectParts], or
+// nil if name is not a distinguished name. Attributes are separated by commas, semicolons or plus signs.
+// Alternatively each attribute begins with a slash, as in older versions of OpenSSL.
 func nameParts(name string) []string {
 	separators := ",;+"
 	if strings.HasPrefix(name, "/") {
@@ -115,7 +117,8 @@ func splitName(name, separators string) []string {
 	return append(parts, name[start:])
 }
 
-// trimValue removes the spaces around a value, except for an escaped one at its end.
+// trimValue removes the spaces around an attribute value, but keeps a trailing space that is escaped with a
+// backslash.
 func trimValue(value string) string {
 	value = strings.TrimLeft(value, " ")
 	trimmed := strings.TrimRight(value, " ")

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/crypto/bcrypt"
 )
 
-// IsBcrypt reports whether a configured password or token is a bcrypt hash: $2a$,
-// or b, x or y, and a cost of two digits.
+// IsBcrypt reports whether a configured password or token is a bcrypt hash. Such a hash begins with $2a$, $2b$, $2x$
+// or $2y$, followed by a two-digit cost.
 func IsBcrypt(stored string) bool {
 	const prefix = "$2a$10$"
 	return len(stored) >= len(prefix) && stored[:2] == "$2" && strings.IndexByte("abxy", stored[2]) >= 0 &&
@@ -30,8 +30,8 @@ func matches(stored, given string) bool {
 
 func same(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
 
-// verify checks the signature of the nonce's text: base64 in the URL alphabet without
-// padding, or in the standard one. [P-22]
+// verify checks that sig is a signature of the nonce's text by the key public. The signature is encoded in base64,
+// either with the URL alphabet and no padding or with the standard alphabet. [P-22]
 func verify(public, nonce, sig string) error {
 	raw, err := base64.RawURLEncoding.DecodeString(sig)
 	if err != nil {
@@ -49,8 +49,8 @@ func verify(public, nonce, sig string) error {
 	return nil
 }
 
-// SameUser compares a user and password with the configured ones; the password
-// may be a hash.
+// SameUser reports whether the user name and password that a peer has given match the configured ones. The configured
+// password, stored, may be a bcrypt hash.
 func SameUser(user, stored, givenUser, given string) bool {
 	return same(user, givenUser) && matches(stored, given)
 }

@@ -5,14 +5,14 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The errors for connections that need a trusted proxy, or come through an unknown one.
+// The errors for a connection that bypasses a required proxy, and for one that comes through an untrusted proxy.
 var (
 	errProxyRequired   = &protocol.Error{Text: protocol.ErrAuthorization.Text, Close: true, Reason: protocol.ProxyRequired}
 	errProxyNotTrusted = &protocol.Error{Text: protocol.ErrAuthorization.Text, Close: true, Reason: protocol.ProxyNotTrusted}
 )
 
-// Proxied checks the signatures of trusted proxies, and that users with ProxyRequired
-// connect through one. [accounts.md 3]
+// Proxied is an authenticator that adds two checks to Next: a proxy signature in a CONNECT must be from a trusted
+// proxy, and a user with ProxyRequired must connect through a trusted proxy. [accounts.md 3]
 type Proxied struct {
 	Next core.Authenticator
 	Keys func() []string // public keys of the trusted proxies
@@ -23,8 +23,8 @@ func (p *Proxied) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant
 	return p.Check(c, req, func() (*core.Grant, error) { return p.Next.Authenticate(c, req) })
 }
 
-// Check is Authenticate with admit in place of Next. It ignores signatures if there are no
-// trusted proxies.
+// Check is like Authenticate, but calls admit instead of Next. It ignores proxy signatures if no trusted proxies are
+// configured.
 func (p *Proxied) Check(c *core.Conn, req *protocol.Connect, admit func() (*core.Grant, error)) (*core.Grant, error) {
 	keys, trusted := p.Keys(), false
 	if req.ProxySig != "" && len(keys) > 0 {

@@ -11,10 +11,13 @@ import (
 // Silent closes a connection without an error message.
 var Silent = &protocol.Error{Close: true, Reason: protocol.AuthenticationFailure}
 
-// Recheck returns the error that closes a live connection when r replaces before, nil if it stays. If its user
-// is gone or has moved to another account, it is closed without a text. If the password has changed, or the
-// user may no longer use that type of connection, it is an authorization violation. Passwords are compared as
-// configured: hashing each client's again would take minutes. [C-18]
+// Recheck checks an open connection when a reload replaces the rules before with r. It returns the error to close the
+// connection with, or nil if the connection may stay open.
+//
+// If the user was removed or has moved to another account, the connection is closed without an error message. If the
+// password has changed, or the user may no longer use this type of connection, the error is an authorization
+// violation. Recheck compares the old and the new configured password, because hashing the password of every client
+// again would take minutes. [C-18]
 func (r *Rules) Recheck(before *Rules, c *core.Conn, said *protocol.Connect) *protocol.Error {
 	g := c.Grant()
 	switch {
@@ -45,8 +48,8 @@ func (r *Rules) Recheck(before *Rules, c *core.Conn, said *protocol.Connect) *pr
 	return nil
 }
 
-// findDefaultUser returns the user of a connection without credentials: the default one, or the
-// one that its certificate names.
+// findDefaultUser returns the user that a connection without credentials is admitted as: the default user, or else
+// the user that the connection's certificate identifies. It returns nil if there is no such user.
 func (r *Rules) findDefaultUser(c *core.Conn) *User {
 	if r.Default != nil || !r.MapTLS {
 		return r.Default
@@ -58,7 +61,8 @@ func (r *Rules) findDefaultUser(c *core.Conn) *User {
 	return u
 }
 
-// Regrant returns the new grant of a live connection, nil if nothing about it changed.
+// Regrant returns the grant that replaces g, the grant of an open connection, under the rules r. It returns nil if
+// the user's permissions have not changed.
 func (r *Rules) Regrant(g *core.Grant) *core.Grant {
 	u := r.findUser(g.User)
 	if u == nil || reflect.DeepEqual(rulesOf(u.Permissions), rulesOf(g.Permissions)) {
@@ -67,7 +71,7 @@ func (r *Rules) Regrant(g *core.Grant) *core.Grant {
 	return u.Grant()
 }
 
-// rulesOf returns the rules of permissions, nil for nil.
+// rulesOf returns the rules that p was compiled from, or nil if p is nil.
 func rulesOf(p *access.Permissions) *access.Rules {
 	if p == nil {
 		return nil
@@ -76,7 +80,7 @@ func rulesOf(p *access.Permissions) *access.Rules {
 	return &r
 }
 
-// findUser finds a user or nkey.
+// findUser returns the user with the given name or public nkey, or nil if there is none.
 func (r *Rules) findUser(name string) *User {
 	if u := r.NKeys[name]; u != nil {
 		return u

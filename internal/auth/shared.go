@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/access"
 )
 
-// VerifyNonce checks that sig is the signature, by the holder of a public key, of the
-// nonce that the client was given. [P-22]
+// VerifyNonce checks that sig is a signature of the nonce that was sent to the client, made with the private key that
+// belongs to public. [P-22]
 func VerifyNonce(c *core.Conn, public, sig string) error {
 	if c.Nonce() == "" {
 		return errNoNonce

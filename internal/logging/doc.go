@@ -1,22 +1,22 @@
-// Package logging writes the server's log: with NATS's levels and line format to a
-// stream or a rotated file, as JSON lines, or to syslog. [C-14]
+// Package logging writes the server's log. It writes to an io.Writer or a rotated file, either with nats-server's
+// levels and line format or as JSON lines, or it writes to syslog. [C-14]
 //
-// A server logs to a Log. It passes lines to a Logger, one of this package or of the
-// embedding program, and drops debug and trace lines unless they are switched on. A
-// reload may switch them while other goroutines log. [C-18]
+// A server logs to a Log. The Log passes each line to a Logger, which is either one of this package's implementations
+// or the embedding program's own. The Log drops debug and trace lines unless those levels are enabled. A reload may
+// change the levels while other goroutines are logging. [C-18]
 package logging
 
-// Logger is where lines go. It is the interface that embedding programs implement; a format without arguments
-// is literal text. All methods may be called by any goroutine.
+// Logger receives the server's log lines. Programs that embed the server can implement it. A format without arguments
+// is literal text. All methods must be safe for concurrent use.
 type Logger interface {
-	// Noticef logs what an operator wants to know.
+	// Noticef logs an informational message for operators.
 	Noticef(format string, v ...any)
-	// Warnf logs what works but should be looked at.
+	// Warnf logs a condition that is not a failure but needs attention.
 	Warnf(format string, v ...any)
-	// Fatalf logs why the server cannot continue. It returns: the main function decides whether the process
+	// Fatalf logs why the server cannot continue. It does not exit: the main function decides whether the process
 	// ends.
 	Fatalf(format string, v ...any)
-	// Errorf logs what did not work.
+	// Errorf logs a failure.
 	Errorf(format string, v ...any)
 	// Debugf logs details for debugging.
 	Debugf(format string, v ...any)

@@ -10,15 +10,14 @@ import (
 	"time"
 )
 
-// fileMode of a log file: it may hold subjects and payloads, so others do not
-// read it.
+// fileMode is the permission mode of log files. A log may contain subjects and payloads, so it is not world-readable.
 const fileMode = 0o640
 
-// backupLayout is the end of a rotated file's name, with the colons of the
-// time as dots. It sorts by age.
+// backupLayout is the time layout of the suffix that is added to a rotated file's name. It uses dots instead of
+// colons, and sorting the names sorts the files by age.
 const backupLayout = "2006.01.02.15.04.05.000000000"
 
-// FileOptions are how a log file is written.
+// FileOptions configure the format and the rotation of a log file.
 type FileOptions struct {
 	Format
 	// SizeLimit is the size in bytes at which a file is rotated; zero means never. (logfile_size_limit)
@@ -34,16 +33,17 @@ type File struct {
 	stream fileStream
 }
 
-// fileStream is the open file behind a File. Guarded by the Writer's mu.
+// fileStream is the io.Writer that a File writes to. It owns the open file and rotates it. It is guarded by the mu of
+// the File's Writer.
 type fileStream struct {
 	name  string
 	opts  FileOptions
 	file  *os.File
 	size  int64
-	limit int64 // next rotation; raised when one did not work
+	limit int64 // size that triggers the next rotation; raised after a failed rotation
 }
 
-// OpenFile opens or makes the file and appends to it.
+// OpenFile opens the named log file for appending, creating it if necessary.
 func OpenFile(name string, opts FileOptions) (*File, error) {
 	opts.Colour = false
 	f := &File{stream: fileStream{name: name, opts: opts}}
@@ -55,8 +55,8 @@ func OpenFile(name string, opts FileOptions) (*File, error) {
 	return f, nil
 }
 
-// Reopen opens the file again under its name, after it was moved away. On an error
-// the old one stays in use. [C-15]
+// Reopen opens the log file again by its name, for use after an external tool has renamed the file. If opening fails,
+// the previously opened file stays in use. [C-15]
 func (f *File) Reopen() error {
 	f.mu.Lock()
 	old := f.stream.file
@@ -69,7 +69,7 @@ func (f *File) Reopen() error {
 	return closeFile(old)
 }
 
-// Close closes the file; lines after it are lost.
+// Close closes the file. Lines that are logged afterwards are discarded.
 func (f *File) Close() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -89,7 +89,7 @@ func closeFile(f *os.File) error {
 	return nil
 }
 
-// open makes the named file the current one.
+// open opens or creates the file s.name and directs further writes to it.
 func (s *fileStream) open() error {
 	file, err := os.OpenFile(s.name, os.O_WRONLY|os.O_APPEND|os.O_CREATE, fileMode)
 	if err != nil {
@@ -103,7 +103,7 @@ func (s *fileStream) open() error {
 	return nil
 }
 
-// Write implements io.Writer for the Writer above.
+// Write appends a line to the file, and rotates the file if it has exceeded the size limit.
 func (s *fileStream) Write(line []byte) (int, error) {
 	if s.file == nil {
 		return 0, os.ErrClosed
@@ -119,9 +119,8 @@ func (s *fileStream) Write(line []byte) (int, error) {
 	return n, nil
 }
 
-// rotate moves the file away and begins a new one with a notice. If that fails, it
-// keeps writing to the old file, and tries again after another SizeLimit bytes, not
-// with each line.
+// rotate renames the log file to a backup name and starts a new file, whose first line reports the rotation. If that
+// fails, it keeps writing to the old file, and retries after another SizeLimit bytes rather than on every line.
 func (s *fileStream) rotate() {
 	old := s.file
 	backup := s.name + "." + time.Now().Format(backupLayout)
@@ -136,15 +135,16 @@ func (s *fileStream) rotate() {
 			s.removeOld()
 			return
 		}
-		// Nobody else knows the new name: undo the rename if possible.
+		// The new file could not be opened, so logging continues in the renamed file. Try to undo the rename, since
+		// nobody would look for the log under the backup name.
 		err = errors.Join(err, os.Rename(backup, s.name))
 	}
 	s.limit = s.size + s.opts.SizeLimit
 	s.notice(levelError, "Unable to rotate log file: %v\r", err)
 }
 
-// moveTo renames the current file. The name may by now belong to another file, which somebody put there after
-// moving the log away.
+// moveTo renames the open log file to backup. It fails if s.name no longer refers to the open file, which happens
+// when somebody moves the log away and puts another file in its place.
 func (s *fileStream) moveTo(backup string) error {
 	current, err := s.file.Stat()
 	if err != nil {
@@ -185,8 +185,8 @@ func (s *fileStream) removeOld() {
 	}
 }
 
-// backups lists the rotated files, oldest first. Only names that end in a time
-// count: other files beside a log are not ours to remove.
+// backups lists the rotated files, oldest first. It includes only names that end in a timestamp, so that unrelated
+// files in the log's directory are never removed.
 func (s *fileStream) backups() []string {
 	dir, base := filepath.Split(s.name)
 	if dir == "" {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// level is one of the words in brackets.
+// level is the severity of a log line, shown as a label such as [INF].
 type level uint8
 
 const (
@@ -19,31 +19,31 @@ const (
 	levelTrace
 )
 
-// labels are the levels as they are written; colours their terminal codes, as in nats-server.
+// labels and colours hold the label and the terminal colour code of each level. They match nats-server's.
 var (
 	labels  = [...]string{"INF", "DBG", "WRN", "ERR", "FTL", "TRC"}
 	colours = [...]string{"32", "36", "0;93", "31", "31", "33"}
 )
 
-// timeLayout is followed by microseconds of fixed width. [C-14]
+// timeLayout is the layout of the timestamp in text lines. It always has six digits of microseconds. [C-14]
 const timeLayout = "2006/01/02 15:04:05.000000"
 
-// Format is what a line looks like.
+// Format configures how log lines are formatted.
 type Format struct {
-	// PID begins text lines with "[pid] ", and is a field of JSON lines.
-	// Zero leaves it out.
+	// PID is the process id to log. It appears as the prefix "[pid] " in text lines, and as a field in JSON lines.
+	// Zero omits it.
 	PID int
 	// NoTime leaves out the time (logtime: false).
 	NoTime bool
 	// UTC writes times in UTC instead of local time (logtime_utc).
 	UTC bool
-	// Colour marks levels for a terminal. Text only.
+	// Colour colours the level labels with terminal escape codes. It is ignored for JSON.
 	Colour bool
 	// JSON writes an object per line instead of text.
 	JSON bool
 }
 
-// appendLine appends a whole line.
+// appendLine formats one log line, including its newline, and appends it to b.
 func (f *Format) appendLine(b []byte, now time.Time, lv level, format string, v []any) []byte {
 	if f.UTC {
 		now = now.UTC()
@@ -75,8 +75,8 @@ func (f *Format) appendLine(b []byte, now time.Time, lv level, format string, v 
 	return append(b, '\n')
 }
 
-// appendText appends the message. A format without values is not a format:
-// texts from elsewhere may hold a percent sign.
+// appendText appends the formatted message to b. If there are no arguments, format is appended literally, because it
+// may be arbitrary text that contains a percent sign.
 func appendText(b []byte, format string, v []any) []byte {
 	if len(v) == 0 {
 		return append(b, format...)

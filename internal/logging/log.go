@@ -2,24 +2,24 @@ package logging
 
 import "sync/atomic"
 
-// Log passes lines on to a Logger that can be replaced, and keeps the debug and trace switches. The zero value
-// drops everything. It is itself a Logger.
+// Log is a Logger that forwards lines to another, replaceable Logger. It also controls whether debug and trace lines
+// are enabled. The zero value drops all lines.
 type Log struct {
 	to    atomic.Pointer[Logger]
 	debug atomic.Bool
 	trace atomic.Bool
 }
 
-// New returns a Log that passes lines to l, nil to drop them, with debug and
-// trace lines off.
+// New returns a Log that forwards lines to l, or drops them if l is nil. Debug and trace lines are initially
+// disabled.
 func New(l Logger) *Log {
 	log := new(Log)
 	log.SetLogger(l)
 	return log
 }
 
-// SetLogger replaces the Logger; nil drops all lines. The previous Logger stays open: a line may still be on
-// its way to it.
+// SetLogger replaces the Logger that lines are forwarded to; nil drops all lines. The previous Logger is not closed,
+// because another goroutine may still be writing a line to it.
 func (l *Log) SetLogger(to Logger) {
 	if to == nil {
 		l.to.Store(nil)
@@ -28,7 +28,7 @@ func (l *Log) SetLogger(to Logger) {
 	l.to.Store(&to)
 }
 
-// Logger returns where lines go, nil when they are dropped.
+// Logger returns the Logger that lines are forwarded to, or nil if they are dropped.
 func (l *Log) Logger() Logger {
 	if to := l.to.Load(); to != nil {
 		return *to
@@ -36,7 +36,7 @@ func (l *Log) Logger() Logger {
 	return nil
 }
 
-// SetLevels switches debug and trace lines.
+// SetLevels enables or disables debug and trace lines.
 func (l *Log) SetLevels(debug, trace bool) {
 	l.debug.Store(debug)
 	l.trace.Store(trace)
@@ -62,7 +62,7 @@ func (l *Log) Warnf(format string, v ...any) {
 	}
 }
 
-// Fatalf implements Logger. It returns.
+// Fatalf implements Logger. It does not exit the process.
 func (l *Log) Fatalf(format string, v ...any) {
 	if to := l.to.Load(); to != nil {
 		(*to).Fatalf(format, v...)

@@ -8,8 +8,8 @@ import (
 	"net/url"
 )
 
-// Syslog is a Logger that writes to the system's log. The daemon adds time and
-// process id, and keeps the level itself, so a line is the bare text.
+// Syslog is a Logger that writes to the system log. Syslog records the time, the process id and the level itself, so
+// only the message text is sent.
 type Syslog struct {
 	to *syslog.Writer
 }
@@ -36,12 +36,12 @@ func (s *Syslog) Close() error {
 	return s.to.Close()
 }
 
-// text returns a message of syslog.
+// text formats a message for syslog.
 func text(format string, v []any) string {
 	return string(appendText(nil, format, v))
 }
 
-// Lines are lost while the daemon is away, as with any syslog.
+// The methods below ignore write errors: lines are lost while the daemon is unreachable, as is usual with syslog.
 
 // Noticef implements Logger.
 func (s *Syslog) Noticef(format string, v ...any) { _ = s.to.Notice(text(format, v)) }
@@ -49,7 +49,7 @@ func (s *Syslog) Noticef(format string, v ...any) { _ = s.to.Notice(text(format,
 // Warnf implements Logger.
 func (s *Syslog) Warnf(format string, v ...any) { _ = s.to.Warning(text(format, v)) }
 
-// Fatalf implements Logger. It returns.
+// Fatalf implements Logger. It does not exit the process.
 func (s *Syslog) Fatalf(format string, v ...any) { _ = s.to.Crit(text(format, v)) }
 
 // Errorf implements Logger.

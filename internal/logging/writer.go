@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Writer is a Logger that writes each line to a stream with one Write. Lines that cannot be written are lost:
-// there is nowhere to report the error.
+// Writer is a Logger that writes each line to an io.Writer in a single Write call. Lines that cannot be written are
+// lost, because there is nowhere to report the error.
 type Writer struct {
 	// Immutable after construction.
 	format Format
@@ -16,10 +16,10 @@ type Writer struct {
 	// Guarded by mu.
 	mu   sync.Mutex
 	to   io.Writer
-	line []byte // scratch
+	line []byte // reusable buffer for formatting a line
 }
 
-// maxScratch is how much of a long line's buffer is kept, in bytes.
+// maxScratch is the capacity in bytes above which the line buffer is released instead of reused.
 const maxScratch = 16 << 10
 
 // NewWriter returns a Writer to w in the given format. Writes are serialised.
@@ -27,15 +27,14 @@ func NewWriter(w io.Writer, format Format) *Writer {
 	return &Writer{to: w, format: format}
 }
 
-// NewStderr returns a Writer to standard error, with colours only when that is a
-// terminal. [C-14]
+// NewStderr returns a Writer to standard error. It uses colours only if standard error is a terminal. [C-14]
 func NewStderr(format Format) *Writer {
 	format.Colour = Terminal(os.Stderr)
 	return NewWriter(os.Stderr, format)
 }
 
-// Terminal reports whether f is a character device, which is a terminal or
-// something that does not mind colours.
+// Terminal reports whether f is a character device. That is either a terminal or a device such as /dev/null, where
+// colour codes do no harm.
 func Terminal(f *os.File) bool {
 	info, err := f.Stat()
 	return err == nil && info.Mode()&os.ModeCharDevice != 0
@@ -46,7 +45,8 @@ func (w *Writer) write(lv level, format string, v []any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.line = w.format.appendLine(w.line[:0], time.Now(), lv, format, v)
-	_, _ = w.to.Write(w.line) // a log has nowhere to report to
+	// The error is ignored, because there is nowhere to report a failure of the log itself.
+	_, _ = w.to.Write(w.line)
 	if cap(w.line) > maxScratch {
 		w.line = nil
 	}
@@ -58,7 +58,7 @@ func (w *Writer) Noticef(format string, v ...any) { w.write(levelInfo, format, v
 // Warnf implements Logger.
 func (w *Writer) Warnf(format string, v ...any) { w.write(levelWarn, format, v) }
 
-// Fatalf implements Logger. It returns.
+// Fatalf implements Logger. It does not exit the process.
 func (w *Writer) Fatalf(format string, v ...any) { w.write(levelFatal, format, v) }
 
 // Errorf implements Logger.

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Accountz is the page of accounts. [M-1]
+// Accountz is the response of /accountz: the names of all accounts, or the details of one account. [M-1]
 type Accountz struct {
 	ID       string         `json:"server_id"`
 	Now      time.Time      `json:"now"`
@@ -18,7 +18,7 @@ type Accountz struct {
 	Account  *AccountDetail `json:"account_detail,omitempty"`
 }
 
-// AccountDetail is one account.
+// AccountDetail describes one account in /accountz.
 type AccountDetail struct {
 	Name      string       `json:"account_name"`
 	Updated   time.Time    `json:"update_time"`
@@ -37,7 +37,7 @@ type AccountDetail struct {
 	Sublist SublistStats `json:"sublist_stats"`
 }
 
-// Accountz lists the accounts, or describes one.
+// Accountz returns the details of the named account, or the names of all accounts if account is empty.
 func (m *Monitor) Accountz(account string) (*Accountz, error) {
 	z := &Accountz{ID: m.Info().ServerID, Now: time.Now().UTC()}
 	if sys := m.System(); sys != nil {
@@ -87,8 +87,8 @@ type DataStats struct {
 	Bytes int64 `json:"bytes"`
 }
 
-// AccountData counts an account's messages, and separately those from and to other
-// servers, which must not be counted twice when servers are added up.
+// AccountData counts an account's traffic in one direction. Traffic over gateways, routes and leafnodes is also
+// reported separately, so that a tool that sums several servers can avoid counting a message twice.
 type AccountData struct {
 	DataStats
 	Gateways DataStats `json:"gateways"`
@@ -96,31 +96,31 @@ type AccountData struct {
 	Leafs    DataStats `json:"leafs"`
 }
 
-// AccountStat is the figures of one account, as events and pages show them.
+// AccountStat holds the statistics of one account, as shown in system events and in /accstatz.
 type AccountStat struct {
 	Account       string      `json:"acc"`
 	Name          string      `json:"name"`
 	Conns         int         `json:"conns"`
 	Leafs         int         `json:"leafnodes"`
-	TotalConns    int         `json:"total_conns"` // both
+	TotalConns    int         `json:"total_conns"` // Conns + Leafs
 	NumSubs       uint32      `json:"num_subscriptions"`
 	Sent          AccountData `json:"sent"`
 	Received      AccountData `json:"received"`
 	SlowConsumers int64       `json:"slow_consumers"`
-	// Dropped counts the messages that were discarded, by reason. It is midge's own, and on
-	// the page only.
+	// Dropped counts the discarded messages by reason. It is a midge extension that appears in /accstatz but not in
+	// system events.
 	Dropped map[string]int64 `json:"dropped,omitempty"`
 }
 
-// Accstatz is the page of figures of accounts.
+// Accstatz is the response of /accstatz: statistics per account.
 type Accstatz struct {
 	ID       string         `json:"server_id"`
 	Now      time.Time      `json:"now"`
 	Accounts []*AccountStat `json:"account_statz"`
 }
 
-// Accstatz returns the figures of the named accounts, of all if none is named.
-// Those without connections are left out unless unused ones are asked for.
+// Accstatz returns the statistics of the named accounts, or of all accounts if names is empty. Accounts without
+// connections are included only if includeUnused is true.
 func (m *Monitor) Accstatz(names []string, unused bool) *Accstatz {
 	z := &Accstatz{ID: m.Info().ServerID, Now: time.Now().UTC(), Accounts: []*AccountStat{}}
 	for acc := range m.Broker.Accounts() {
@@ -141,7 +141,8 @@ func (m *Monitor) Accstatz(names []string, unused bool) *Accstatz {
 	return z
 }
 
-// StatOf returns the figures of an account. What its clients published was received by the server.
+// StatOf returns the statistics of an account. Directions are from the server's point of view: messages that clients
+// publish count as Received.
 func StatOf(acc *core.Account) *AccountStat {
 	conns, leafs := acc.ConnCount()
 	st := &AccountStat{

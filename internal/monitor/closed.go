@@ -7,21 +7,21 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// closedSubs is how many subscriptions of a closed connection are kept, to limit the
-// memory for them.
+// closedSubs is the maximum number of subscriptions recorded for a closed connection. It bounds the memory used by
+// the list of closed connections.
 const closedSubs = 20
 
-// closedList keeps the connections that ended last. [M-4]
+// closedList is a ring buffer of the most recently closed connections. [M-4]
 type closedList struct {
 	mu    sync.Mutex
-	ring  []*connEntry // oldest at next once full
+	ring  []*connEntry // once the ring is full, ring[next] is the oldest entry
 	next  int
 	total uint64
 }
 
 func newClosedList() *closedList { return new(closedList) }
 
-// add adds a connection, and drops the oldest one if the list already has most entries.
+// add records a closed connection. If the list already has maxLen entries, the oldest entry is overwritten.
 func (l *closedList) add(c *connEntry, reason protocol.CloseReason, most int) {
 	now := time.Now()
 	c.Stop, c.Reason = &now, reason.String()
@@ -39,7 +39,7 @@ func (l *closedList) add(c *connEntry, reason protocol.CloseReason, most int) {
 	l.next = (l.next + 1) % len(l.ring)
 }
 
-// all returns copies, from which a page can remove fields.
+// all returns a copy of every entry, so that the caller can clear the fields that a request did not ask for.
 func (l *closedList) all() []*connEntry {
 	l.mu.Lock()
 	defer l.mu.Unlock()

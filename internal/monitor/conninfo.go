@@ -52,11 +52,11 @@ type ConnInfo struct {
 	SubsDetail     []SubDetail    `json:"subscriptions_list_detail,omitempty"`
 }
 
-// connEntry is a connection while /connz selects and sorts it.
+// connEntry is a ConnInfo plus the data that /connz needs to filter and sort connections.
 type connEntry struct {
 	ConnInfo
 	rtt  time.Duration
-	conn *core.Conn // nil after describe
+	conn *core.Conn // nil once the entry has been filled in completely
 }
 
 // TLSPeerCert describes a client's certificate.
@@ -66,7 +66,7 @@ type TLSPeerCert struct {
 	CertSha256       string `json:"cert_sha256,omitempty"`
 }
 
-// SubDetail is one subscription. [M-3]
+// SubDetail describes one subscription on the monitoring pages. [M-3]
 type SubDetail struct {
 	Account    string `json:"account,omitempty"`
 	AccountTag string `json:"account_tag,omitempty"`
@@ -78,8 +78,8 @@ type SubDetail struct {
 	Cid        uint64 `json:"cid"`
 }
 
-// figuresOf returns the fields by which connections are selected and sorted. describe adds the others,
-// which cost more, for the connections that are listed.
+// figuresOf returns an entry with only the fields needed to filter and sort connections. The remaining fields are
+// more expensive, so they are filled in later, and only for the connections that appear in the response.
 func figuresOf(c *core.Conn) connEntry {
 	f := c.Stats()
 	ci := connEntry{rtt: c.RTT(), conn: c, ConnInfo: ConnInfo{
@@ -96,7 +96,8 @@ func figuresOf(c *core.Conn) connEntry {
 	return ci
 }
 
-// describe fills in the other fields.
+// describe fills in the fields that are not needed for filtering and sorting, and clears ci.conn. If subs is true, it
+// also lists the connection's subscriptions.
 func (ci *connEntry) describe(now time.Time, subs bool) {
 	c := ci.conn
 	ci.conn = nil
@@ -131,9 +132,11 @@ func (ci *connEntry) describe(now time.Time, subs bool) {
 	ci.NumSubs = uint32(len(ci.SubsDetail))
 }
 
-// measureRTT measures the round trip of a connection for the next request of the page.
+// measureRTT starts a round-trip measurement if the connection has no RTT yet. The result appears in a later /connz
+// response.
 func measureRTT(c *core.Conn) {
-	if o := c.Connect(); o != nil && c.RTT() == 0 && o.Lang != "" { // a client library, not a telnet session
+	// Client libraries set Lang; checking it leaves out telnet sessions.
+	if o := c.Connect(); o != nil && c.RTT() == 0 && o.Lang != "" {
 		c.MeasureRTT()
 	}
 }

@@ -11,12 +11,11 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// defaultLimit is how many entries a page lists unless another number is
-// asked for.
+// defaultLimit is the maximum number of entries that /connz and /subsz list if the request sets no limit.
 const defaultLimit = 1024
 
-// ConnzOptions are the parameters of /connz. The JSON keys are those of the system
-// account's service. [M-3]
+// ConnzOptions are the parameters of /connz. The JSON keys are used when the page is requested through the system
+// account instead of over HTTP. [M-3]
 type ConnzOptions struct {
 	Sort       string `json:"sort"`
 	Auth       bool   `json:"auth"`
@@ -32,14 +31,14 @@ type ConnzOptions struct {
 	Subject    string `json:"filter_subject"`
 }
 
-// The states of connections.
+// Values of ConnzOptions.State, which selects open connections, closed connections or both.
 const (
 	StateOpen = iota
 	StateClosed
 	StateAll
 )
 
-// Connz is the page of connections.
+// Connz is the response of /connz, which lists connections.
 type Connz struct {
 	ID       string      `json:"server_id"`
 	Now      time.Time   `json:"now"`
@@ -50,7 +49,7 @@ type Connz struct {
 	Conns    []*ConnInfo `json:"connections"`
 }
 
-// Connz lists connections. The error is for invalid options.
+// Connz lists the connections that o selects. It returns an error if the options are invalid.
 func (m *Monitor) Connz(o ConnzOptions) (*Connz, error) {
 	less, err := connOrder(o.Sort, o.State)
 	if err != nil {
@@ -98,8 +97,8 @@ func (m *Monitor) Connz(o ConnzOptions) (*Connz, error) {
 	return z, nil
 }
 
-// listed reports whether the page has connections of a kind: clients, and leafnodes,
-// which tools count as connections of their account.
+// listed reports whether /connz lists connections of kind k. It lists clients and also leafnodes, because tools count
+// leafnodes among the connections of an account.
 func listed(k core.Kind) bool {
 	return k.IsClient() || k.IsLeafnode()
 }
@@ -122,7 +121,7 @@ func (o *ConnzOptions) wants(c *connEntry) bool {
 	return slices.ContainsFunc(c.SubsDetail, func(s SubDetail) bool { return subject.Overlaps(s.Subject, o.Subject) })
 }
 
-// trim removes the fields that the options do not ask for.
+// trim clears the fields of c that the options do not request.
 func (o *ConnzOptions) trim(c *connEntry) {
 	if o.Subs && !o.SubsDetail {
 		for _, s := range c.SubsDetail {
@@ -140,7 +139,7 @@ func (o *ConnzOptions) trim(c *connEntry) {
 	}
 }
 
-// connOrder returns the order for a sort option.
+// connOrder returns the comparison function for the "sort" option of /connz.
 func connOrder(by string, state int) (func(a, b *connEntry) int, error) {
 	desc := func(f func(c *connEntry) int64) func(a, b *connEntry) int {
 		return func(a, b *connEntry) int { return cmp.Compare(f(b), f(a)) }

@@ -1,5 +1,5 @@
-// Package monitor has the pages of the monitoring endpoint, which are also the responses of the system
-// account's services, and the list of closed connections.
+// Package monitor builds the pages of the HTTP monitoring endpoint (/varz, /connz and so on). The system account's
+// services respond with the same pages. The package also keeps the list of closed connections.
 //
-// It only reads snapshots. All JSON of the endpoint is here.
+// It only reads snapshots of the server's state. All JSON that the endpoint serves is produced here.
 package monitor

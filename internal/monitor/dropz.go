@@ -9,7 +9,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 )
 
-// Dropz is the page of messages that the server has discarded. It is midge's own.
+// Dropz is the response of /dropz, which reports the messages that the server has discarded. The page is a midge
+// extension.
 type Dropz struct {
 	ID       string         `json:"server_id"`
 	Now      time.Time      `json:"now"`
@@ -20,14 +21,14 @@ type Dropz struct {
 type AccountDrops struct {
 	Account string           `json:"acc"`
 	Name    string           `json:"name"`
-	Dropped map[string]int64 `json:"dropped"` // number by reason
-	// Last are the last few of each reason, the latest one last.
+	Dropped map[string]int64 `json:"dropped"` // message count by reason
+	// Last holds the most recently discarded messages for each reason, oldest first.
 	Last map[string][]drops.Example `json:"last"`
 }
 
-// DropzOptions are the parameters of the page.
+// DropzOptions are the parameters of /dropz.
 type DropzOptions struct {
-	Account string `json:"acc"` // empty for all
+	Account string `json:"acc"` // empty selects all accounts
 }
 
 // Dropz returns the accounts with discarded messages.
@@ -49,8 +50,9 @@ func (m *Monitor) Dropz(o DropzOptions) *Dropz {
 	return z
 }
 
-// countDropped returns the number of an account's discarded messages by reason, nil for none. Messages
-// lost with a link, whose accounts are not known, are added to the system account.
+// countDropped returns the number of an account's discarded messages by reason; the result may be nil if there are
+// none. Messages that were lost together with a server link have no known account, so they are counted under the
+// system account.
 func (m *Monitor) countDropped(acc *core.Account) map[string]int64 {
 	l, system := acc.Drops(), acc == m.System()
 	if l == nil && !system {
@@ -66,7 +68,7 @@ func (m *Monitor) countDropped(acc *core.Account) map[string]int64 {
 	return counts
 }
 
-// joinExamples returns the examples of both, by reason.
+// joinExamples merges the example messages of b into a, sorted by time within each reason, and returns the result.
 func joinExamples(a, b map[string][]drops.Example) map[string][]drops.Example {
 	if a == nil {
 		return b

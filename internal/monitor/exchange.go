@@ -24,7 +24,7 @@ type ExportInfo struct {
 
 // LatencyInfo describes the latency measurements of a service.
 type LatencyInfo struct {
-	Sampling any    `json:"sampling"` // percent, or "headers" for requests that ask
+	Sampling any    `json:"sampling"` // a percentage, or "headers" if request headers turn measuring on
 	Results  string `json:"results"`
 }
 
@@ -38,8 +38,9 @@ func latencyInfo(l *core.Latency) *LatencyInfo {
 	return &LatencyInfo{Sampling: l.Sampling, Results: l.Subject}
 }
 
-// ImportInfo is one import of an account. A stream import is listed under the exporter's subject, with the
-// local subject beside it; a service import under the local subject, with its destination.
+// ImportInfo describes one stream or service import of an account. Subject is the subject in the exporting account,
+// and LocalSubject is the subject in the importing account. To is set only for a service import, and equals
+// LocalSubject.
 type ImportInfo struct {
 	Subject      string       `json:"subject"`
 	Account      string       `json:"account"`

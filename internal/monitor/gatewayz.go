@@ -15,13 +15,14 @@ type GatewayState struct {
 
 // GatewayLink is one connection to another cluster.
 type GatewayLink struct {
-	Name       string // of the cluster
-	ServerID   string // of the other server, by which it introduces itself
+	Name       string // name of the remote cluster
+	ServerID   string // ID from the remote server's INFO
 	Conn       *core.Conn
 	Configured bool
-	// Accounts lists the interest received from the other cluster, or sent to it.
+	// Accounts returns, per account, the interest that was received from the remote cluster or sent to it.
 	Accounts func() []*AccountGatewayz
-	// Held calls f for each interest of the other cluster.
+	// Held calls f for each subject in which the remote cluster has announced interest. It is nil for inbound
+	// connections.
 	Held func(f func(account, subject, queue string))
 }
 
@@ -40,7 +41,7 @@ type GatewayOptsVarz struct {
 	RejectUnknown  bool                    `json:"reject_unknown,omitempty"`
 }
 
-// RemoteGatewayOptsVarz is one configured cluster.
+// RemoteGatewayOptsVarz describes one remote cluster from the gateway configuration.
 type RemoteGatewayOptsVarz struct {
 	Name       string   `json:"name"`
 	TLSTimeout float64  `json:"tls_timeout,omitempty"`
@@ -70,7 +71,7 @@ type RemoteGatewayz struct {
 	Accounts     []*AccountGatewayz `json:"accounts,omitempty"`
 }
 
-// Gatewayz is the page of gateways. [M-1]
+// Gatewayz is the response of /gatewayz, which lists gateway connections. [M-1]
 type Gatewayz struct {
 	ID               string                       `json:"server_id"`
 	Now              time.Time                    `json:"now"`
@@ -81,8 +82,8 @@ type Gatewayz struct {
 	InboundGateways  map[string][]*RemoteGatewayz `json:"inbound_gateways"`
 }
 
-// GatewayzOptions are the parameters of /gatewayz: one cluster, and whether to show the
-// interest in all accounts or in one.
+// GatewayzOptions are the parameters of /gatewayz. Name restricts the page to one remote cluster. Accounts adds the
+// interest of all accounts, and AccountName the interest of one account.
 type GatewayzOptions struct {
 	Name                       string `json:"name"`
 	Accounts                   bool   `json:"accounts"`
@@ -129,7 +130,8 @@ func (m *Monitor) Gatewayz(o GatewayzOptions) *Gatewayz {
 	return z
 }
 
-// listInterest adds the subjects that the other cluster is interested in.
+// listInterest adds to each element of accounts the subjects that the remote cluster is interested in, if the options
+// request subscriptions.
 func (l *GatewayLink) listInterest(accounts []*AccountGatewayz, o *GatewayzOptions) {
 	if l.Held == nil || !o.AccountSubscriptions && !o.AccountSubscriptionsDetail {
 		return

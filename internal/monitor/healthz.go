@@ -10,14 +10,15 @@ import (
 // HealthStatus is the response of /healthz. [M-5]
 type HealthStatus struct {
 	Status     string         `json:"status"`
-	StatusCode int            `json:"status_code,omitempty"` // only where there is no HTTP status
+	StatusCode int            `json:"status_code,omitempty"` // set only in responses that are not sent over HTTP
 	Error      string         `json:"error,omitempty"`
 	Errors     []HealthzError `json:"errors,omitempty"`
-	// Notices are conditions worth knowing that are no errors; with details only.
+	// Notices are conditions that an operator should know about but that are not errors. They are reported only if
+	// the request asks for details.
 	Notices []HealthzError `json:"notices,omitempty"`
 }
 
-// HealthzError is one problem, for responses with details.
+// HealthzError describes one problem in a /healthz response with details.
 type HealthzError struct {
 	Type     string `json:"type"`
 	Account  string `json:"account,omitempty"`
@@ -28,7 +29,7 @@ type HealthzError struct {
 
 // HealthzOptions are the parameters of /healthz.
 type HealthzOptions struct {
-	JSEnabled     bool   `json:"js-enabled,omitempty"` // accepted, without effect
+	JSEnabled     bool   `json:"js-enabled,omitempty"` // accepted but ignored
 	JSEnabledOnly bool   `json:"js-enabled-only,omitempty"`
 	JSServerOnly  bool   `json:"js-server-only,omitempty"`
 	JSMetaOnly    bool   `json:"js-meta-only,omitempty"`
@@ -38,20 +39,23 @@ type HealthzOptions struct {
 	Details       bool   `json:"details,omitempty"`
 }
 
-// notAccepting is the problem of a server whose port for clients is closed, in nats-server's words.
+// notAccepting is the problem reported while the server does not accept client connections. The text is the same as
+// in nats-server.
 var notAccepting = HealthzError{Type: "CONNECTION", Error: "failed to be ready for connections after 1ms: server"}
 
-// Healthz reports whether the server serves, and the HTTP status for it.
+// Healthz returns the health of the server and the corresponding HTTP status code.
 func (m *Monitor) Healthz(o HealthzOptions) (*HealthStatus, int) {
 	switch {
 	case o.Account == "" && (o.Stream != "" || o.Consumer != ""):
 		return unhealthy(o, http.StatusBadRequest, "error", HealthzError{Type: "BAD_REQUEST", Error: `"account" must not be empty when checking stream health`})
 	case o.Stream == "" && o.Consumer != "":
 		return unhealthy(o, http.StatusBadRequest, "error", HealthzError{Type: "BAD_REQUEST", Error: `"stream" must not be empty when checking consumer health`})
-	case m.LameDuck != nil && m.LameDuck(): // load balancers must send no more clients here [C-16]
+	// Report lame duck mode as unhealthy, so that load balancers stop sending clients here. [C-16]
+	case m.LameDuck != nil && m.LameDuck():
 		return unhealthy(o, http.StatusInternalServerError, "error", notAccepting)
 	case !m.Ready():
-		// JetStream may be the reason, and that is no cause to restart the process.
+		// The server may be unready because of a JetStream problem. That is no reason to restart the process, so a
+		// js-enabled-only probe still succeeds.
 		if h, code := m.streamHealth(HealthzOptions{Details: o.Details}); code != http.StatusOK {
 			if o.JSEnabledOnly {
 				return &HealthStatus{Status: "ok"}, http.StatusOK
@@ -63,7 +67,7 @@ func (m *Monitor) Healthz(o HealthzOptions) (*HealthStatus, int) {
 	return m.streamHealth(o)
 }
 
-// streamHealth asks the streams. [J-57]
+// streamHealth returns the health of JetStream and the corresponding HTTP status code. [J-57]
 func (m *Monitor) streamHealth(o HealthzOptions) (*HealthStatus, int) {
 	well := &HealthStatus{Status: "ok"}
 	st := m.Streams()
@@ -98,7 +102,8 @@ func (m *Monitor) streamHealth(o HealthzOptions) (*HealthStatus, int) {
 	return h, code
 }
 
-// unhealthy returns the response for a problem: one text, or a list with details.
+// unhealthy returns the response for problem e: an entry in Errors if the request asks for details, and only the
+// error text otherwise.
 func unhealthy(o HealthzOptions, code int, status string, e HealthzError) (*HealthStatus, int) {
 	if o.Details {
 		return &HealthStatus{Status: "error", Errors: []HealthzError{e}}, code

@@ -12,11 +12,11 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// page returns the value to write as JSON, and the HTTP status. The status of an error is
-// 400 unless it returns another one.
+// page produces one monitoring page. It returns the value to encode as JSON and the HTTP status. A status of 0 means
+// 200, or 400 if the error is not nil.
 type page func(q *query) (any, int, error)
 
-// Handler serves the endpoint below a base path. [M-2]
+// Handler returns the HTTP handler that serves the monitoring pages under the path prefix base. [M-2]
 func (m *Monitor) Handler(base string) http.Handler {
 	pages := map[string]page{
 		"/varz": func(*query) (any, int, error) { return m.Varz(), 0, nil },
@@ -71,13 +71,15 @@ func (m *Monitor) recoverRequest(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if err, ok := value.(error); ok && errors.Is(err, http.ErrAbortHandler) {
-		panic(value) // how a handler asks net/http to drop the connection
+		// ErrAbortHandler tells net/http to drop the connection, so pass it on.
+		panic(value)
 	}
 	m.Broker.LogPanic("monitoring request", r.URL.Path, value)
 	http.Error(w, core.ErrInternal.Error(), http.StatusInternalServerError)
 }
 
-// below returns the part of a path after base, which neither begins nor ends with a slash.
+// below removes the prefix base from path and reports whether path is under base. base must not begin or end with a
+// slash. The result begins with a slash.
 func below(base, path string) (string, bool) {
 	rest, ok := strings.CutPrefix(strings.TrimPrefix(path, "/"), base)
 	if !ok || base != "" && rest != "" && rest[0] != '/' {
@@ -137,13 +139,13 @@ func (m *Monitor) writePage(w http.ResponseWriter, r *http.Request, p page, comp
 	w.Write(text) //nolint:errcheck // the requester has gone
 }
 
-// query reads parameters and keeps the first error.
+// query parses the parameters of a URL query and records the first parse error.
 type query struct {
 	values map[string][]string
 	err    error
 }
 
-// firstError returns the first error there was.
+// firstError returns the first error from parsing the parameters, or err if all parameters were valid.
 func (q *query) firstError(err error) error {
 	if q.err != nil {
 		return q.err
@@ -200,7 +202,7 @@ func (q *query) link() LinkOptions {
 	return LinkOptions{Account: q.text("acc"), Subs: subs, SubsDetail: detail}
 }
 
-// subs reads whether subscriptions are to be listed, and how.
+// subs parses the "subs" parameter, which requests either a plain list of subscriptions or a detailed one.
 func (q *query) subs() (list, detail bool) {
 	if strings.EqualFold(q.text("subs"), "detail") {
 		return false, true

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// Interestz is the page of interest: for each link, what this server has announced to the
-// other one, and what the other one has announced. Two servers that agree have the same
-// lists. Only midge has this page, for midge interest-audit.
+// Interestz reports, for each link, the interest that this server has announced to its peer and the interest that the
+// peer has announced to this server. If two servers are in sync, their lists match. The page is a midge extension,
+// used by "midge interest-audit".
 type Interestz struct {
 	ID      string         `json:"server_id"`
 	Name    string         `json:"server_name"`
@@ -19,21 +19,21 @@ type Interestz struct {
 	Links   []LinkInterest `json:"links"`
 }
 
-// LinkInterest is the interest on one link, with all connections of a pool.
+// LinkInterest is the interest exchanged over one link. All connections of a route pool count as one link.
 type LinkInterest struct {
 	Type string `json:"type"` // route, gateway or leafnode
 	Peer string `json:"peer"` // the other server's name
-	// Told is what was announced to the other server, Held what it has announced. A
-	// gateway connection has only one of them, and the other is nil.
+	// Told is the interest that this server announced to the peer, and Held is the interest that the peer announced
+	// to this server. On a gateway connection interest flows in one direction, so one of the two fields is nil.
 	Told InterestSet `json:"told"`
 	Held InterestSet `json:"held"`
 }
 
-// InterestSet is interest by account, as "subject" or "subject queue", with the
-// number of the queue group's members, and 1 for plain interest.
+// InterestSet maps an account name to the interest in that account. The inner key is "subject" or "subject queue".
+// The value is the number of members for a queue group, and 1 for plain interest.
 type InterestSet map[string]map[string]int32
 
-// Add counts an interest.
+// Add records interest in a subject. For a queue group it adds n members; for plain interest n is ignored.
 func (s InterestSet) Add(account, subject, queue string, n int32) {
 	key := subject
 	if queue != "" {
@@ -59,17 +59,18 @@ func (m *Monitor) Interestz() *Interestz {
 	return z
 }
 
-// InterestDifference is an interest on which two servers do not agree: server Wants has
-// announced the number Told, and server Knows has recorded Held.
+// InterestDifference is an interest on which two servers disagree. The server named in Wants announced the count in
+// Told, but the server named in Knows recorded the count in Held.
 type InterestDifference struct {
 	Type    string `json:"type"`
 	Wants   string `json:"wants"`
 	Knows   string `json:"knows"`
 	Account string `json:"account,omitempty"`
-	Subject string `json:"subject,omitempty"` // with a queue group's name behind it
+	Subject string `json:"subject,omitempty"` // "subject" or "subject queue"
 	Told    int32  `json:"told"`
 	Held    int32  `json:"held"`
-	// Missing is set if Wants has a link to Knows, and Knows none to Wants.
+	// Missing is set if only one side reports the link: the server named in Wants lists it, but the server named in
+	// Knows does not.
 	Missing bool `json:"missing,omitempty"`
 }
 
@@ -86,11 +87,11 @@ func (d InterestDifference) String() string {
 	return fmt.Sprintf("%s: %s wants %q in account %s %d times, %s knows of %d", d.Type, d.Wants, d.Subject, d.Account, d.Told, d.Knows, d.Held)
 }
 
-// end is one end of a link: what a server reports about its link to another one.
+// end identifies one end of a link: the kind of link, the server that reports it, and that server's peer.
 type end struct{ kind, server, peer string }
 
-// CompareInterest returns the differences between servers, in a stable order, and the number of links that it
-// has compared: those between two servers that have responded.
+// CompareInterest compares the interest pages of several servers. It returns the differences, in a stable order, and
+// the number of links compared. A link is compared only if the servers at both ends are in the list.
 func CompareInterest(servers []*Interestz) (all []InterestDifference, compared int) {
 	told, held := make(map[end]InterestSet), make(map[end]InterestSet)
 	answered := make(map[string]bool)
@@ -126,8 +127,8 @@ func CompareInterest(servers []*Interestz) (all []InterestDifference, compared i
 	return slices.Compact(all), compared
 }
 
-// merge adds a link to those between the same servers: leafnodes have one for
-// each account.
+// merge adds the interest s to into[e]. Two servers can have several links between them, because leafnodes use one
+// connection per account.
 func merge(into map[end]InterestSet, e end, s InterestSet) {
 	if s == nil {
 		return

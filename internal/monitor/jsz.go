@@ -8,9 +8,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Streams describes JetStream. A server without it has none.
+// Streams provides JetStream's monitoring data. It is nil on a server without JetStream.
 type Streams interface {
-	// Varz is what the general page shows.
+	// Varz returns the JetStream section of /varz.
 	Varz() api.Varz
 	// Jsz returns the JetStream page, without the fields that all pages share.
 	Jsz(o api.JszOptions) *api.Jsz
@@ -30,8 +30,8 @@ func (m *Monitor) Jsz(o api.JszOptions) *api.Jsz {
 	return p
 }
 
-// showSync sets sync_always only if it is configured, as tools expect. Otherwise a
-// sync_interval of 0 means the same.
+// showSync sets sync_always in c only if that option is configured, as tools expect. A sync_interval of 0 has the
+// same effect, but is not shown as sync_always.
 func (m *Monitor) showSync(c *api.ServerConfig) { c.SyncAlways = m.Options().SyncAlways }
 
 // AccountJsz describes the streams of one account. [M-11]
@@ -57,7 +57,7 @@ func (m *Monitor) jszPage(q *query) (any, int, error) {
 	return p, 0, q.firstError(nil)
 }
 
-// jsz reads the parameters of the page.
+// jsz reads the parameters of /jsz.
 func (q *query) jsz() api.JszOptions {
 	return api.JszOptions{
 		Account: q.text("acc"), Accounts: q.bool("accounts"), Streams: q.bool("streams"), Consumers: q.bool("consumers"),

@@ -27,7 +27,7 @@ type LeafInfo struct {
 	SubsDetail []SubDetail `json:"subscriptions_list_detail,omitempty"`
 }
 
-// Leafz is the page of leafnodes. [M-1]
+// Leafz is the response of /leafz, which lists leafnode connections. [M-1]
 type Leafz struct {
 	ID       string      `json:"server_id"`
 	Now      time.Time   `json:"now"`
@@ -48,7 +48,7 @@ func (m *Monitor) Leafz(o LinkOptions) *Leafz {
 	return z
 }
 
-// leafnodes lists the leafnode connections, nil without a source of them.
+// leafnodes returns the leafnode connections, or nil if Source.Leafnodes is not set.
 func (m *Monitor) leafnodes() []*LeafInfo {
 	if m.Leafnodes == nil {
 		return nil
@@ -68,7 +68,7 @@ type LeafNodeOptsVarz struct {
 	TLSOCSPPeerVerify bool                 `json:"tls_ocsp_peer_verify,omitempty"`
 }
 
-// RemoteLeafOptsVarz is one hub that is dialed.
+// RemoteLeafOptsVarz describes one configured leafnode remote: a hub that this server connects to.
 type RemoteLeafOptsVarz struct {
 	LocalAccount      string     `json:"local_account,omitempty"`
 	TLSTimeout        float64    `json:"tls_timeout,omitempty"`
@@ -83,7 +83,7 @@ type DenyRules struct {
 	Imports []string `json:"imports,omitempty"`
 }
 
-// DescribeLeafnode returns the fields that the connection itself provides.
+// DescribeLeafnode returns a LeafInfo with the fields that can be read from c. The caller fills in the rest.
 func (m *Monitor) DescribeLeafnode(c *core.Conn) *LeafInfo {
 	f := c.Stats()
 	l := &LeafInfo{

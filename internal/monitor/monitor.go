@@ -17,58 +17,60 @@ type Source struct {
 	Broker  *core.Broker
 	Started time.Time
 	Build   string // midge's own version, a tag or a commit
-	// Options returns the current options, Loaded when they were loaded, and Digest
-	// that of their file, empty without one.
+	// Options returns the current options. Loaded returns the time when they were loaded. Digest returns the digest
+	// of the configuration file, or "" if there is no file.
 	Options func() *conf.Options
 	Loaded  func() time.Time
 	Digest  func() string
 	// Info is the server's current INFO.
 	Info func() *protocol.Info
-	// System is the system account, nil without one.
+	// System returns the system account, or nil if there is none.
 	System func() *core.Account
-	// Token is the JWT that an account comes from, empty without operators.
+	// Token returns the JWT that defines an account, or "" if the server is not in operator mode.
 	Token func(account string) string
-	// HTTPPort is the port that the endpoint listens on, 0 for none.
+	// HTTPPort returns the port of the monitoring endpoint, or 0 if it is not listening.
 	HTTPPort func() int
-	// Routes returns this server's routes and Cluster describes its cluster; nil for none.
+	// Routes returns this server's routes, and Cluster describes its cluster. Both return nil if the server is not
+	// clustered.
 	Routes  func() []*RouteInfo
 	Cluster func() *ClusterState
-	// OCSPCache describes the cache of ocsp_peer: nil for none.
+	// OCSPCache describes the response cache of ocsp_peer. It returns nil if there is no cache.
 	OCSPCache func() *OCSPCacheInfo
-	// Gateways describes the gateways: nil for none.
+	// Gateways describes the gateways. It returns nil if none are configured.
 	Gateways func() *GatewayState
-	// Leafnodes and Leaf describe the leafnodes; nil where there are none.
+	// Leafnodes lists the leafnode connections, and Leaf describes the leafnode configuration. Both may be nil.
 	Leafnodes func() []*LeafInfo
 	Leaf      func() LeafNodeOptsVarz
-	// Interest lists what goes over links; nil without any.
+	// Interest returns the interest exchanged over each link to another server. It may be nil if the server has no
+	// links.
 	Interest func() []LinkInterest
-	// Streams describes streams: nil without JetStream.
+	// Streams returns the source of JetStream's monitoring data, or nil if JetStream is disabled.
 	Streams func() Streams
-	// Groups returns this server's Raft groups: those of replicated streams and the meta group; nil without
-	// any.
+	// Groups returns this server's Raft groups (the meta group and the groups of replicated streams), or nil if it
+	// has none.
 	Groups func() Groups
-	// WebSocket describes the listener for WebSocket clients; nil without one.
+	// WebSocket describes the listener for WebSocket clients. It may be nil if there is no such listener.
 	WebSocket func() WebsocketOptsVarz
 	// Ready reports whether clients can connect.
 	Ready func() bool
-	// LameDuck reports whether the server is sending its clients away; nil if it never does.
+	// LameDuck reports whether the server is in lame duck mode. It may be nil if the server never enters that mode.
 	LameDuck func() bool
 }
 
-// Monitor returns the monitoring pages of a server. It observes connections, so that it can
-// list closed ones.
+// Monitor builds the monitoring pages of a server. It observes connection events, so that it can also list closed
+// connections.
 type Monitor struct {
 	Source
 	closed  *closedList
-	ever    atomic.Uint64 // client connections since the start
+	ever    atomic.Uint64 // client connections accepted since startup
 	cpu     cpuMeter
 	mu      sync.Mutex // guards the fields below
 	reqs    map[string]uint64
 	further map[string]http.Handler
 }
 
-// New makes a monitor of a server. A source without links needs no functions
-// for them.
+// New returns a Monitor that reads its data from src. If the server has no routes, gateways or leafnodes, the
+// corresponding functions in src may be nil.
 func New(src Source) *Monitor {
 	if src.Token == nil {
 		src.Token = func(string) string { return "" }
@@ -91,7 +93,7 @@ func New(src Source) *Monitor {
 	return &Monitor{Source: src, closed: newClosedList(), reqs: make(map[string]uint64), further: make(map[string]http.Handler)}
 }
 
-// Opened implements core.Events. Connections are counted by Accepted.
+// Opened implements core.Events. It does nothing, because Accepted counts the connections.
 func (m *Monitor) Opened(*core.Conn) {}
 
 // Left implements core.Events.
@@ -110,10 +112,10 @@ func (m *Monitor) Closed(c *core.Conn, reason protocol.CloseReason) {
 	m.closed.add(&was, reason, m.Options().MaxClosedClients)
 }
 
-// Accepted counts a client connection.
+// Accepted adds one to the total number of client connections since startup.
 func (m *Monitor) Accepted() { m.ever.Add(1) }
 
-// Handle adds a page.
+// Handle registers h to serve an additional page at path.
 func (m *Monitor) Handle(path string, h http.Handler) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -1,6 +1,6 @@
 package monitor
 
-// OCSPCacheInfo describes the cache of ocsp_peer. [V-5]
+// OCSPCacheInfo holds the statistics of the OCSP response cache that the ocsp_peer option uses. [V-5]
 type OCSPCacheInfo struct {
 	Type      string `json:"cache_type,omitempty"`
 	Hits      int64  `json:"cache_hits,omitempty"`

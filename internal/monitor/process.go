@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// residentBytes returns the memory that the process holds, as the system counts it; where the system does not
-// report that, what the Go runtime has obtained.
+// residentBytes returns the resident memory of the process. If the operating system does not report it, the result is
+// the memory that the Go runtime has obtained from the system.
 func residentBytes() int64 {
 	if text, err := os.ReadFile("/proc/self/statm"); err == nil {
 		if f := bytes.Fields(text); len(f) > 1 {
@@ -24,8 +24,7 @@ func residentBytes() int64 {
 	return int64(ms.Sys)
 }
 
-// cpuMeter measures the processor time used since the last call, in percent of one
-// processor.
+// cpuMeter measures the CPU usage of the process between two readings, in percent of one CPU.
 type cpuMeter struct {
 	mu   sync.Mutex
 	last time.Time
@@ -33,7 +32,7 @@ type cpuMeter struct {
 	rate float64
 }
 
-// cpuPause is the shortest time over which a rate is measured.
+// cpuPause is the shortest interval over which CPU usage is measured. An earlier reading repeats the previous value.
 const cpuPause = 100 * time.Millisecond
 
 func (c *cpuMeter) percent(now time.Time) float64 {

@@ -4,5 +4,5 @@ package monitor
 
 import "time"
 
-// processorTime is not known on this system.
+// processorTime returns 0, because the CPU time of the process is not available on this platform.
 func processorTime() time.Duration { return 0 }

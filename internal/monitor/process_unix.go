@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// processorTime returns what the process has used so far.
+// processorTime returns the user and system CPU time that the process has used so far.
 func processorTime() time.Duration {
 	var r syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &r); err != nil {

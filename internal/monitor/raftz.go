@@ -7,18 +7,18 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Groups are the Raft groups of replicated streams.
+// Groups gives access to the Raft groups of replicated streams.
 type Groups interface {
 	// Raftz describes this server's groups.
 	Raftz(o api.RaftzOptions) api.Raftz
-	// Rescue makes this server continue alone in a group that has lost its majority for good.
+	// Rescue makes this server continue as the only member of a Raft group that has permanently lost its quorum.
 	Rescue(q api.RescueRequest) error
 }
 
-// errNoRaft is the error for a server without groups.
+// errNoRaft is the error that /raftz returns on a server without Raft groups.
 var errNoRaft = errors.New("No Raft nodes registered")
 
-// Raftz describes the groups of the server: empty where there are none. [JC-103]
+// Raftz describes the server's Raft groups. The result is empty if there are none. [JC-103]
 func (m *Monitor) Raftz(o api.RaftzOptions) api.Raftz {
 	if g := m.Groups(); g != nil {
 		return g.Raftz(o)

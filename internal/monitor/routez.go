@@ -22,7 +22,7 @@ type RouteInfo struct {
 	Uptime       string    `json:"uptime"`
 	Idle         string    `json:"idle"`
 
-	// The subjects that the other server lets through, from its INFO.
+	// The remote server's import and export permissions, from its INFO.
 	Import *protocol.SubjectPermission `json:"import,omitempty"`
 	Export *protocol.SubjectPermission `json:"export,omitempty"`
 
@@ -34,7 +34,7 @@ type RouteInfo struct {
 	NumSubs     int    `json:"subscriptions"`
 	Compression string `json:"compression,omitempty"`
 
-	Account string `json:"account,omitempty"` // that it is dedicated to
+	Account string `json:"account,omitempty"` // set if the route is dedicated to one account
 
 	Subs       []string    `json:"subscriptions_list,omitempty"`
 	SubsDetail []SubDetail `json:"subscriptions_list_detail,omitempty"`
@@ -44,7 +44,7 @@ type RouteInfo struct {
 type LinkOptions struct {
 	Subs       bool   `json:"subscriptions"`
 	SubsDetail bool   `json:"subscriptions_detail"`
-	Account    string `json:"account"` // leafnodes of this one only
+	Account    string `json:"account"` // restricts /leafz to one account
 }
 
 // listSubscriptions lists the subscriptions of a link, with details if the options ask for them.
@@ -84,7 +84,7 @@ type ClusterState struct {
 	Import, Export *protocol.SubjectPermission // for /routez
 }
 
-// Routez is the page of routes. [M-1]
+// Routez is the response of /routez, which lists routes. [M-1]
 type Routez struct {
 	ID   string    `json:"server_id"`
 	Name string    `json:"server_name"`
@@ -114,7 +114,7 @@ func (m *Monitor) Routez(o LinkOptions) *Routez {
 	return z
 }
 
-// DescribeRoute returns the fields that the connection itself provides.
+// DescribeRoute returns a RouteInfo with the fields that can be read from c. The caller fills in the rest.
 func (m *Monitor) DescribeRoute(c *core.Conn) *RouteInfo {
 	f, now := c.Stats(), time.Now()
 	r := &RouteInfo{

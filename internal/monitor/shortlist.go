@@ -5,24 +5,25 @@ import (
 	"slices"
 )
 
-// shortlist keeps the first connections in sort order from an unsorted sequence. A page lists few of
-// very many connections, so the others are not even copied.
+// shortlist keeps the first N connections, in sort order, of those that are added to it in any order. /connz usually
+// lists only a few of very many connections, so entries that sort after the cutoff are not even copied.
 type shortlist struct {
 	compare func(a, b *connEntry) int
 	most    int
 	list    []*connEntry
 	sorted  bool // list is full and sorted, so its last entry is the cutoff
-	total   int  // connections added
+	total   int  // number of connections added, including those not kept
 }
 
 func newShortlist(most int, compare func(a, b *connEntry) int) *shortlist {
-	if most < 0 { // the sum overflowed
+	// The caller passes offset+limit, which is negative if the sum overflowed.
+	if most < 0 {
 		most = math.MaxInt
 	}
 	return &shortlist{compare: compare, most: most}
 }
 
-// add takes a copy of a connection if it is among the first ones so far.
+// add stores a copy of c, unless c sorts after the current cutoff.
 func (l *shortlist) add(c *connEntry) {
 	l.total++
 	if l.sorted && l.compare(c, l.list[l.most-1]) > 0 {
@@ -44,7 +45,7 @@ func (l *shortlist) cut() {
 	}
 }
 
-// from returns the connections after the first offset ones.
+// from returns the kept connections in sort order, skipping the first offset entries.
 func (l *shortlist) from(offset int) []*connEntry {
 	l.cut()
 	return l.list[min(offset, len(l.list)):]

@@ -2,7 +2,8 @@ package monitor
 
 import "github.com/midge-nats/midge/jetstream/api"
 
-// Snapshot has all pages at one moment, as values for other formats such as metrics.
+// Snapshot holds the monitoring pages as Go values, collected at one time, for conversion to other formats such as
+// Prometheus metrics.
 type Snapshot struct {
 	Varz     *Varz
 	Connz    *Connz
@@ -10,11 +11,11 @@ type Snapshot struct {
 	Routez   *Routez
 	Gatewayz *Gatewayz
 	Leafz    *Leafz
-	Accstatz *Accstatz // accounts without connections too
+	Accstatz *Accstatz // includes accounts without connections
 	Jsz      *api.Jsz  // with accounts, streams and consumers
 	Health   *HealthStatus
 
-	HealthStatus int // the HTTP status of the response
+	HealthStatus int // HTTP status code of /healthz
 }
 
 // SnapshotPages are the pages that a snapshot is made of.
@@ -23,7 +24,8 @@ var SnapshotPages = []string{"/varz", "/connz", "/subsz", "/routez", "/gatewayz"
 // snapshotConns is how many connections a snapshot lists at most.
 const snapshotConns = 1 << 16
 
-// Snapshot returns what the pages show. It counts as a request for each of them. [M-18]
+// Snapshot collects all pages in SnapshotPages. In the HTTP request statistics, a call counts as one request for each
+// page. [M-18]
 func (m *Monitor) Snapshot() (*Snapshot, error) {
 	m.countRequest(SnapshotPages[0])
 	s := &Snapshot{Varz: m.Varz()}

@@ -16,7 +16,7 @@ type SubszOptions struct {
 	Test          string `json:"test,omitempty"` // list only subscriptions that match this subject
 }
 
-// SublistStats are the figures of subject indexes.
+// SublistStats holds the statistics of one or more accounts' subscription indexes.
 type SublistStats struct {
 	NumSubs      uint32  `json:"num_subscriptions"`
 	NumCache     uint32  `json:"num_cache"`
@@ -28,7 +28,7 @@ type SublistStats struct {
 	AvgFanout    float64 `json:"avg_fanout"`
 }
 
-// Subsz is the page of subscriptions. [M-1]
+// Subsz is the response of /subsz, which reports on subscriptions. [M-1]
 type Subsz struct {
 	ID  string    `json:"server_id"`
 	Now time.Time `json:"now"`
@@ -39,7 +39,8 @@ type Subsz struct {
 	Subs   []SubDetail `json:"subscriptions_list,omitempty"`
 }
 
-// Subsz returns figures of all accounts or one, and lists subscriptions.
+// Subsz returns the subscription statistics of one account or of all accounts. If o.Subscriptions is set, it also
+// lists the subscriptions.
 func (m *Monitor) Subsz(o SubszOptions) (*Subsz, error) {
 	if o.Test != "" && !subject.ValidLiteral(o.Test) {
 		return nil, fmt.Errorf("invalid test subject, must be valid publish subject: %s", o.Test)

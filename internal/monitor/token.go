@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// AccountToken is the part of an account's JWT on the page of accounts.
-// [M-1]
+// AccountToken holds the parts of an account's JWT that /accountz shows. [M-1]
 type AccountToken struct {
-	JWT     string               `json:"jwt,omitempty"`
-	Issuer  string               `json:"issuer_key,omitempty"`
-	Tags    []string             `json:"tags,omitempty"`
-	Claims  json.RawMessage      `json:"decoded_jwt,omitempty"`
-	Revoked map[string]time.Time `json:"revoked_user,omitempty"` // by public key: tokens from before do not count
+	JWT    string          `json:"jwt,omitempty"`
+	Issuer string          `json:"issuer_key,omitempty"`
+	Tags   []string        `json:"tags,omitempty"`
+	Claims json.RawMessage `json:"decoded_jwt,omitempty"`
+	// Revoked maps a user's public key to its revocation time. User JWTs issued before that time are invalid.
+	Revoked map[string]time.Time `json:"revoked_user,omitempty"`
 
 	expires int64 // Unix seconds, 0 for never
 }
@@ -22,7 +22,7 @@ type AccountToken struct {
 // expired reports whether the token has expired.
 func (t *AccountToken) expired() bool { return t.expires > 0 && time.Now().Unix() >= t.expires }
 
-// describeToken returns the fields of a token that the server has accepted, if there is one.
+// describeToken decodes an account JWT that the server has already verified. An empty token yields the zero value.
 func describeToken(token string) AccountToken {
 	t := AccountToken{JWT: token, Claims: claims(token)}
 	var said struct {
@@ -46,7 +46,7 @@ func describeToken(token string) AccountToken {
 	return t
 }
 
-// claimsOf returns the claims of tokens.
+// claimsOf returns the JSON claims of each JWT in tokens, skipping malformed tokens.
 func claimsOf(tokens []string) []json.RawMessage {
 	var list []json.RawMessage
 	for _, t := range tokens {
@@ -57,7 +57,7 @@ func claimsOf(tokens []string) []json.RawMessage {
 	return list
 }
 
-// claims returns a token's claims as JSON, unchanged; nil if it is malformed.
+// claims returns the claims of a JWT as raw JSON, or nil if the token is malformed.
 func claims(token string) json.RawMessage {
 	parts := strings.Split(token, ".")
 	if len(parts) != 3 {

@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Varz is the page of general figures. [M-1]
+// Varz is the response of /varz: the server's general statistics and configuration. [M-1]
 type Varz struct {
 	ID                string             `json:"server_id"`
 	Name              string             `json:"server_name"`
@@ -95,7 +95,7 @@ type ProxiesOptsVarz struct {
 	Trusted []*ProxyOptsVarz `json:"trusted,omitempty"`
 }
 
-// ProxyOptsVarz is one of them, by its public key.
+// ProxyOptsVarz identifies a trusted proxy by its public key.
 type ProxyOptsVarz struct {
 	Key string `json:"key"`
 }
@@ -112,8 +112,8 @@ func trustedProxies(keys []string) *ProxiesOptsVarz {
 	return p
 }
 
-// DiskWaits is how long streams have queued for the disk. It is zero in midge, where
-// streams do not queue, but tools expect the fields.
+// DiskWaits reports how long streams have queued for disk I/O. In midge streams do not queue, so all fields are zero;
+// they exist because tools expect them.
 type DiskWaits struct {
 	Waiters int           `json:"waiters"`
 	Waits   int64         `json:"waits"`
@@ -121,7 +121,7 @@ type DiskWaits struct {
 	Longest time.Duration `json:"max_wait_time"`
 }
 
-// expiry returns when the first of the server's certificates expires, zero without any.
+// expiry returns the earliest expiry time of the certificates in c, or the zero time if there are none.
 func expiry(c *tls.Config) (first time.Time) {
 	if c == nil {
 		return first
@@ -150,8 +150,8 @@ func kindCounts(by map[core.Kind]int64) (c SlowConsumersStats, total int64) {
 	return c, int64(c.Clients + c.Routes + c.Gateways + c.Leafs)
 }
 
-// Figures returns the measured fields of Varz without the configuration: servers send
-// these to each other every few seconds.
+// Figures returns a Varz with only the statistics filled in, not the configuration. Servers send these statistics to
+// each other every few seconds.
 func (m *Monitor) Figures() *Varz {
 	t, now := m.Broker.Totals(), time.Now().UTC()
 	v := &Varz{
@@ -171,7 +171,7 @@ func (m *Monitor) Figures() *Varz {
 	return v
 }
 
-// Varz returns the current figures and the configuration.
+// Varz returns the server's current statistics and configuration.
 func (m *Monitor) Varz() *Varz {
 	o, info, v := m.Options(), m.Info(), m.Figures()
 	v.ID, v.Name, v.Version, v.Build, v.Proto, v.Go = info.ServerID, info.ServerName, info.Version, m.Build, 1, info.Go
@@ -184,7 +184,8 @@ func (m *Monitor) Varz() *Varz {
 	v.HTTPReqStats, v.ConfigLoadTime, v.ConfigDigest = m.requests(), m.Loaded().UTC(), m.Digest()
 	v.Tags, v.Metadata, v.FeatureFlags, v.Proxies = o.Tags, o.Metadata, o.FeatureFlags, trustedProxies(o.TrustedProxies)
 	if b := m.Broker.Server(); b != nil {
-		v.FeatureFlags = b.FeatureFlags // those of the defaults too
+		// Unlike the options, the server block also includes the default feature flags.
+		v.FeatureFlags = b.FeatureFlags
 	}
 	v.Operators, v.OperatorClaims, v.TLSCertNotAfter = o.Operators, claimsOf(o.Operators), expiry(o.TLSConfig)
 	if l := debug.SetMemoryLimit(-1); l != math.MaxInt64 {

@@ -10,7 +10,7 @@ import (
 	"syscall"
 )
 
-// commands are the words of --signal. [C-12]
+// commands maps each command of the --signal flag to the signal that it sends. [C-12]
 var commands = map[string]syscall.Signal{
 	"stop":   syscall.SIGKILL,
 	"quit":   syscall.SIGINT,
@@ -20,18 +20,17 @@ var commands = map[string]syscall.Signal{
 	"ldm":    LameDuck,
 }
 
-// Sender sends a signal command to running servers. Its functions stand for the
-// operating system, so that tests can replace them.
+// Sender sends a signal command to running servers. It accesses the operating system through its function fields, so
+// that tests can replace them.
 type Sender struct {
-	Program string                                  // name for messages
-	Running func() ([]int, error)                   // process ids of servers of this program
-	Kill    func(pid int, sig syscall.Signal) error // the function of this name
+	Program string                                  // program name, used in error messages
+	Running func() ([]int, error)                   // lists the process ids of this program's running servers
+	Kill    func(pid int, sig syscall.Signal) error // sends a signal to a process; normally this package's Kill
 }
 
-// Send carries out the value of --signal: command[=target], where the target
-// is a process id, a pid file, or a pattern with a * at its end. The pattern
-// means process ids of running servers if it is digits, otherwise pid files.
-// Without a target there must be one running server. [C-12]
+// Send executes the value of the --signal flag, which has the form command[=target]. The target is a process id, a
+// pid file, or a pattern that ends in *. A pattern of digits matches the process ids of running servers; any other
+// pattern matches pid files. If there is no target, exactly one server must be running. [C-12]
 func (s Sender) Send(value string) error {
 	command, target, _ := strings.Cut(value, "=")
 	pids, err := s.targets(target)
@@ -103,8 +102,8 @@ func pidFiles(pattern string) ([]int, error) {
 	return pids, nil
 }
 
-// pidOrFile reads a process id, or the file that holds one. Zero and negative
-// numbers would mean process groups to kill(2), never a server.
+// pidOrFile parses s as a process id, or else reads the process id from the file named s. It rejects zero and
+// negative numbers, which kill(2) would interpret as process groups.
 func pidOrFile(s string) (int, error) {
 	if pid, err := strconv.Atoi(s); err == nil && pid > 0 {
 		return pid, nil

@@ -10,10 +10,12 @@ import (
 	"strings"
 )
 
-// Servers lists the processes below proc (/proc) that run the program called name as a
-// server, without the one called self, in ascending order. isTool, if there is one, knows
-// the first words of command lines that start no server.
-// Reading /proc works in containers that have no pgrep. [C-12]
+// Servers returns, in ascending order, the ids of the processes that run the program name as a server, except for the
+// process id self. It reads the directory proc (normally /proc), which also works in containers that have no pgrep.
+// [C-12]
+//
+// If isTool is not nil, it is called with the first argument of each process, and reports whether that argument is a
+// subcommand that does not start a server.
 func Servers(proc, name string, self int, isTool func(word string) bool) ([]int, error) {
 	entries, err := os.ReadDir(proc)
 	if err != nil {
@@ -33,8 +35,8 @@ func Servers(proc, name string, self int, isTool func(word string) bool) ([]int,
 	return pids, nil
 }
 
-// runsServer reports whether a process directory belongs to a server: not if the process
-// has ended, or runs another command of this program.
+// runsServer reports whether the process whose /proc directory is dir runs the program name as a server. It returns
+// false if the process has exited, or runs one of the program's other subcommands.
 func runsServer(dir, name string, isTool func(string) bool) bool {
 	cmdline, err := os.ReadFile(filepath.Join(dir, "cmdline"))
 	if err != nil || len(cmdline) == 0 { // a kernel thread or a zombie
@@ -42,10 +44,11 @@ func runsServer(dir, name string, isTool func(string) bool) bool {
 	}
 	args := bytes.Split(bytes.TrimSuffix(cmdline, []byte{0}), []byte{0})
 	exe, err := os.Readlink(filepath.Join(dir, "exe"))
-	if err != nil { // another user's process: only its command line is readable
+	// The executable of another user's process cannot be read, so fall back to its command line.
+	if err != nil {
 		exe = string(args[0])
 	}
-	// The file of a running server may have been replaced by an upgrade.
+	// Linux appends " (deleted)" to the path if the executable was replaced while running, as in an upgrade.
 	if filepath.Base(strings.TrimSuffix(exe, " (deleted)")) != name {
 		return false
 	}

@@ -14,7 +14,7 @@ const (
 	LameDuck = syscall.Signal(0x1f)
 )
 
-// Kill can only end a process here.
+// Kill terminates a process. On this system, SIGKILL is the only supported signal.
 func Kill(pid int, sig syscall.Signal) error {
 	if sig != syscall.SIGKILL {
 		return errors.New("this system can only send stop")

@@ -13,9 +13,10 @@ import (
 	"github.com/midge-nats/midge/conf"
 )
 
-// StoreUsers returns the nats-servers below proc (/proc) that store their streams in a directory, according to
-// their command lines and configurations: an idle one has no files open. unknown are those whose directory
-// this process has no permission to see.
+// StoreUsers finds the running nats-server processes that store their streams in dir. It reads their command lines
+// from proc (normally /proc) and their configuration files, because an idle server has no open files that would
+// reveal its directory. The result unknown lists the servers whose store directory could not be determined, for
+// example for lack of permission.
 func StoreUsers(proc, dir string) (users, unknown []string) {
 	processes, err := os.ReadDir(proc)
 	if err != nil {
@@ -40,7 +41,7 @@ func StoreUsers(proc, dir string) (users, unknown []string) {
 	return users, unknown
 }
 
-// streamsDir is what a nats-server adds to a store_dir that does not end in it.
+// streamsDir is the subdirectory that nats-server appends to its store_dir, unless store_dir already ends in it.
 const streamsDir = "jetstream"
 
 func sameFile(a, b string) bool {
@@ -49,34 +50,35 @@ func sameFile(a, b string) bool {
 	return errX == nil && errY == nil && os.SameFile(x, y)
 }
 
-// natsServer is a process of that program.
+// natsServer is a running nats-server process.
 type natsServer struct {
-	dir  string // of the process, below /proc
+	dir  string // the process's directory in /proc
 	args []string
-	// The paths to its root and working directory. They are "" for another user's process, whose root is
-	// assumed to be ours.
+	// root and cwd are the paths in /proc of the process's root and working directories. They are empty for another
+	// user's process, which is assumed to have the same root as this process.
 	root, cwd string
 }
 
-// read reads the command line, and reports whether it is a nats-server's.
+// read loads the process's command line, and reports whether the process is a nats-server.
 func (s *natsServer) read() bool {
 	line, err := os.ReadFile(filepath.Join(s.dir, "cmdline"))
-	if err != nil || len(line) == 0 { // it has ended
+	if err != nil || len(line) == 0 { // the process has exited
 		return false
 	}
 	s.args = strings.Split(string(bytes.TrimSuffix(line, []byte{0})), "\x00")
 	exe, err := os.Readlink(filepath.Join(s.dir, "exe"))
-	if err != nil { // another user's
+	// The executable of another user's process cannot be read, so fall back to its command line.
+	if err != nil {
 		exe = s.args[0]
 	}
 	return strings.Contains(filepath.Base(exe), "nats-server")
 }
 
-// store returns the directory with the server's streams as this process reaches it, also in another container,
-// and "" if it keeps none.
+// store returns the directory in which the server keeps its streams, or "" if it has no JetStream. The path is usable
+// by this process even if the server runs in another container.
 func (s *natsServer) store() (string, error) {
 	if _, err := os.Stat(filepath.Join(s.dir, "root")); errors.Is(err, fs.ErrNotExist) {
-		return "", nil // it has ended
+		return "", nil // the process has exited
 	} else if err == nil {
 		s.root, s.cwd = filepath.Join(s.dir, "root"), filepath.Join(s.dir, "cwd")
 	}
@@ -108,7 +110,7 @@ func (s *natsServer) store() (string, error) {
 	return s.path(o.StoreDir)
 }
 
-// path returns how this process reaches a file of the server's.
+// path translates a file name as the server sees it into a path that this process can open.
 func (s *natsServer) path(name string) (string, error) {
 	switch {
 	case filepath.IsAbs(name):
@@ -119,7 +121,8 @@ func (s *natsServer) path(name string) (string, error) {
 	return filepath.Join(s.cwd, name), nil
 }
 
-// flag returns the value of a flag, "true" for one without a value, "" if it is not there.
+// flag returns the value of the command-line flag that has either of the two names. It returns "true" if the flag has
+// no value, and "" if the flag is absent.
 func (s *natsServer) flag(names ...string) string {
 	for i, arg := range s.args[1:] {
 		name, value, hasValue := strings.Cut(strings.TrimLeft(arg, "-"), "=")
@@ -136,9 +139,10 @@ func (s *natsServer) flag(names ...string) string {
 	return ""
 }
 
-// tempDir returns where the server keeps streams without a store_dir.
+// tempDir returns the server's temporary directory, under which it keeps streams if it has no store_dir.
 func (s *natsServer) tempDir() string {
-	environment, _ := os.ReadFile(filepath.Join(s.dir, "environ")) // if it is unreadable, the default applies
+	// If the environment cannot be read, the default directory is returned below.
+	environment, _ := os.ReadFile(filepath.Join(s.dir, "environ"))
 	for line := range strings.SplitSeq(string(environment), "\x00") {
 		if dir, ok := strings.CutPrefix(line, "TMPDIR="); ok && dir != "" {
 			return dir

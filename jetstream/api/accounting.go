@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Accounting is how an account's limits count its streams: all together, or those with the same number of
-// replicas.
+// Accounting describes how streams count against an account's limits. Without Tiers, all streams share one set of
+// limits. With Tiers, each replica count has its own set.
 type Accounting struct{ Tiers bool }
 
 // Together reports whether two streams count against the same limits.
@@ -14,7 +14,8 @@ func (a Accounting) Together(c, other *StreamConfig) bool {
 	return !a.Tiers || max(c.Replicas, 1) == max(other.Replicas, 1)
 }
 
-// Reserved returns how many bytes of its limit a stream takes.
+// Reserved returns how many bytes a stream reserves of the account's storage limit: its max_bytes, which is
+// multiplied by the number of replicas unless the limits are tiered.
 func (a Accounting) Reserved(c *StreamConfig) int64 {
 	if a.Tiers {
 		return max(c.MaxBytes, 0)
@@ -25,7 +26,8 @@ func (a Accounting) Reserved(c *StreamConfig) int64 {
 
 var tierNames = [...]string{"R1", "R2", "R3", "R4", "R5"}
 
-// TierName returns the name of the tier for streams with so many replicas, "" if there cannot be one.
+// TierName returns the name of the limits tier for streams with the given number of replicas, such as "R3". It
+// returns "" if the number exceeds the maximum.
 func TierName(replicas int) string {
 	if replicas > len(tierNames) {
 		return ""
@@ -33,11 +35,11 @@ func TierName(replicas int) string {
 	return tierNames[max(replicas, 1)-1]
 }
 
-// ParseTier returns the number of replicas that a tier is for, 0 for any other name.
+// ParseTier returns the replica count for a tier name such as "R3", or 0 if name is not a tier name.
 func ParseTier(name string) int { return slices.Index(tierNames[:], name) + 1 }
 
-// AddStream counts a stream and what it reserves if it belongs to a tier, and reports whether it does.
-// All streams belong to tier 0.
+// AddStream adds a stream and its reserved bytes to u if the stream belongs to the given tier, and reports whether it
+// did. The tier is a replica count; tier 0 includes all streams.
 func (u *Usage) AddStream(c *StreamConfig, tier int) bool {
 	if tier > 0 && tier != max(c.Replicas, 1) {
 		return false

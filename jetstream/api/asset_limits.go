@@ -5,22 +5,22 @@ import (
 	"time"
 )
 
-// AssetLimits are those of streams and consumers, whatever their account. Zero means the
-// default. The fields are those of the configuration's block, so that the server can
-// convert one to the other. [J-125]
+// AssetLimits are the server-wide limits on streams and consumers, which apply in every account. Zero means the
+// default. The fields match the limits block of the server's configuration, so that the server can convert between
+// the two types. [J-125]
 type AssetLimits struct {
 	MaxAckPending             int
 	MaxHAAssets               int
-	MaxRequestBatch           int // messages that one pull may ask for
+	MaxRequestBatch           int // maximum number of messages per pull request
 	Duplicates                time.Duration
 	DefaultMaxConsumers       int // for a stream without max_consumers
 	MaxBatchInflightPerStream int
 	MaxBatchInflightTotal     int
-	MaxBatchSize              int // messages of one batch
+	MaxBatchSize              int // maximum number of messages per publish batch
 	MaxBatchTimeout           time.Duration
 }
 
-// Defaults of the limits block. [J-125]
+// Default values for AssetLimits. [J-125]
 const (
 	defaultMaxConsumers   = 1000
 	defaultBatchPerStream = 50
@@ -29,7 +29,7 @@ const (
 	defaultBatchTimeout   = 10 * time.Second
 )
 
-// Complete sets the defaults.
+// Complete fills in the default for each unset limit that has one.
 func (l *AssetLimits) Complete() {
 	for _, x := range []struct {
 		v *int

@@ -5,13 +5,15 @@ import (
 	"encoding/json"
 )
 
-// Caller is what a client's server says about the client in a request's RequestInfoHeader.
+// Caller describes the client that sent an API request. The client's server puts this information in the request's
+// RequestInfoHeader.
 type Caller struct {
 	Account string // the account that the request is made for
 	Cluster string // the cluster that the client is connected to
 }
 
-// ReadCaller reads the value of that header. What is missing or cannot be read is "".
+// ReadCaller parses the value of a RequestInfoHeader. Missing fields are left empty, and invalid JSON yields the zero
+// Caller.
 func ReadCaller(info []byte) Caller {
 	var i struct {
 		Account string `json:"acc"`

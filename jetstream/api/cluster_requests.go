@@ -14,25 +14,26 @@ type PeerRequest struct {
 	ID   string `json:"peer_id"`
 }
 
-// MoveRequest, sent in the system account, moves a stream's replica off a server: the named one, or else
-// the leader. [JC-39]
+// MoveRequest asks to move a stream's replica off a server: the named server, or the stream's leader if no server is
+// named. The request is sent in the system account. [JC-39]
 type MoveRequest struct {
 	Server string `json:"server"`
-	// Cluster and Domain are those of that server.
+	// Cluster and Domain are the cluster and JetStream domain of the named server.
 	Cluster string `json:"cluster"`
 	Domain  string `json:"domain"`
-	// Tags are required of the server that gets the replica, in addition to those of the stream's
-	// placement.
+	// Tags lists tags that the destination server must have, in addition to the tags in the stream's placement.
 	Tags []string `json:"tags"`
 }
 
-// AccountPurgeResponse says that the streams of an account are being deleted. [JC-63]
+// AccountPurgeResponse is the response to an account purge. It confirms that the deletion of the account's streams
+// has begun. [JC-63]
 type AccountPurgeResponse struct {
 	Response
 	Initiated bool `json:"initiated,omitempty"`
 }
 
-// ParsePeerRequest reads a request that has to name a server.
+// ParsePeerRequest parses a PeerRequest. It returns ErrBadRequest if the request has neither a server name nor a peer
+// ID.
 func ParsePeerRequest(payload []byte, strict bool) (*PeerRequest, *Error) {
 	q, err := ParseServerRequest(payload, strict)
 	if err == nil && q.Peer == "" && q.ID == "" {
@@ -41,8 +42,8 @@ func ParsePeerRequest(payload []byte, strict bool) (*PeerRequest, *Error) {
 	return q, err
 }
 
-// ParseServerRequest is ParsePeerRequest for the SERVER requests, where an empty name is one that no
-// server has. [JC-37]
+// ParseServerRequest is like ParsePeerRequest, but accepts an empty server name. It is used for the SERVER.*
+// requests, which treat an empty name as an unknown server. [JC-37]
 func ParseServerRequest(payload []byte, strict bool) (*PeerRequest, *Error) {
 	if Empty(payload) {
 		return nil, ErrBadRequest
@@ -54,7 +55,8 @@ func ParseServerRequest(payload []byte, strict bool) (*PeerRequest, *Error) {
 	return q, nil
 }
 
-// Copies returns the number of replicas that is reported for a consumer of a stream. [JC-50]
+// Copies returns the replica count that the API reports for this consumer, given the configuration of its stream.
+// [JC-50]
 func (c *ConsumerConfig) Copies(stream *StreamConfig) int {
 	switch {
 	case c.Replicas > 0:
@@ -65,7 +67,8 @@ func (c *ConsumerConfig) Copies(stream *StreamConfig) int {
 	return stream.Replicas
 }
 
-// OfConsumer returns the cluster object of a consumer, given that of its stream. id is the stream's.
+// OfConsumer derives a consumer's ClusterInfo from c, the ClusterInfo of its stream. The parameter id is the stream's
+// ID.
 func (c *ClusterInfo) OfConsumer(stream *StreamConfig, consumer *ConsumerConfig, id string) *ClusterInfo {
 	replicas := consumer.Copies(stream)
 	if replicas <= 1 {

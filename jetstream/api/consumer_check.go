@@ -9,19 +9,21 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// ConsumerEnv is what the rules for consumers need to know of their stream, the
-// account and the server. -1 and 0 are unlimited.
+// ConsumerEnv holds the settings of the stream, the account and the server that are needed to validate a consumer
+// configuration. For the limits, -1 and 0 mean unlimited.
 type ConsumerEnv struct {
 	Stream        *StreamConfig
-	MaxAckPending int  // of server and account, the smaller one
-	MaxBatch      int  // of a pull, of the server
-	Stays         bool // the consumer exists without an inactive threshold, and an update adds none
-	MaxSubject    int  // bytes
+	MaxAckPending int // the smaller of the server's and the account's limit
+	MaxBatch      int // the server's limit on the messages per pull request
+	// Stays is set when updating a consumer that has no inactive threshold, so that the update does not give it the
+	// default threshold.
+	Stays      bool
+	MaxSubject int // maximum subject length, in bytes
 
-	pedantic bool // what would be corrected is refused instead
+	pedantic bool // reject values that would otherwise be corrected silently
 }
 
-// Defaults of consumers. [jetstream-consumers.md 2]
+// Default values and bounds for consumer settings. [jetstream-consumers.md 2]
 const (
 	defaultAckWait   = 30 * time.Second
 	defaultMaxWait   = 512
@@ -49,7 +51,7 @@ func (c *ConsumerConfig) Prepare(env *ConsumerEnv, pedantic bool) *Error {
 	return nil
 }
 
-// fillConsumer sets the defaults that depend on nothing else.
+// fillConsumer sets the defaults that do not depend on the stream or the server, and corrects out-of-range values.
 func fillConsumer(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	setDefault(&c.DeliverPolicy, DeliverAll)
 	setDefault(&c.AckPolicy, AckNone)
@@ -94,7 +96,8 @@ func fillConsumer(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	return fillAcks(c, env.pedantic)
 }
 
-// fillAcks sets what depends on the acknowledgements.
+// fillAcks sets the defaults that depend on the ack policy and the backoff, and the defaults for max_waiting and the
+// priority timeout.
 func fillAcks(c *ConsumerConfig, pedantic bool) *Error {
 	if c.AckPolicy == AckFlowControl {
 		c.FlowControl = c.FlowControl || c.Push()
@@ -122,8 +125,9 @@ func fillAcks(c *ConsumerConfig, pedantic bool) *Error {
 	return nil
 }
 
-// fillFromStream sets the defaults that come from the stream and the server. A push consumer without acks
-// must not have max_ack_pending, so it inherits none: watchers could not be created otherwise. [J-108]
+// fillFromStream sets the defaults that a consumer inherits from the stream's consumer limits and from the server. A
+// push consumer without acks must not have max_ack_pending, so it does not inherit that limit. Otherwise watchers,
+// which use such consumers, could not be created. [J-108]
 func fillFromStream(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	l := env.Stream.ConsumerLimits
 	if c.MaxAckPending == 0 {
@@ -133,7 +137,9 @@ func fillFromStream(c *ConsumerConfig, env *ConsumerEnv) *Error {
 				return ErrPedantic.With("max_ack_pending must be set if it's configured in stream limits")
 			}
 			c.MaxAckPending = l.MaxAckPending
-			if c.AckPolicy == AckNone && env.MaxAckPending > 0 { // it is shown, and limits nothing
+			// Without acks, max_ack_pending is reported but has no effect, so it is lowered to the limit instead of
+			// causing an error.
+			if c.AckPolicy == AckNone && env.MaxAckPending > 0 {
 				c.MaxAckPending = min(c.MaxAckPending, env.MaxAckPending)
 			}
 		case c.AckPolicy != AckNone:
@@ -145,7 +151,9 @@ func fillFromStream(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	}
 	if c.InactiveThreshold == 0 {
 		switch {
-		case c.Direct: // it belongs to a mirror or source, and ends with that
+		// A direct consumer gets no default threshold: it belongs to a mirror or source, and is removed together with
+		// its owner.
+		case c.Direct:
 		case l.InactiveThreshold > 0:
 			if env.pedantic {
 				return ErrPedantic.With("inactive_threshold must be set if it's configured in stream limits")
@@ -195,7 +203,7 @@ func checkWaits(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	return nil
 }
 
-// checkFlowAck checks the policy by which flow control acknowledges. [J-106]
+// checkFlowAck checks the settings that the flow_control ack policy requires. [J-106]
 func checkFlowAck(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	switch {
 	case c.AckPolicy != AckFlowControl:
@@ -325,8 +333,8 @@ func checkFilters(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	return nil
 }
 
-// startPolicies lists the deliver policies, with their names in errors and the settings
-// that they need.
+// startPolicies maps each deliver policy to its name in error messages, and to whether it requires a start sequence
+// or a start time.
 var startPolicies = map[DeliverPolicy]struct {
 	name      string
 	seq, time bool
@@ -336,7 +344,7 @@ var startPolicies = map[DeliverPolicy]struct {
 	DeliverByStartSequence: {"by start sequence", true, false}, DeliverByStartTime: {"by start time", false, true},
 }
 
-// checkStart checks where the consumer is to begin.
+// checkStart checks that the start sequence, the start time and the filters fit the deliver policy.
 func checkStart(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	p := startPolicies[c.DeliverPolicy]
 	bad := func(what string) *Error {
@@ -348,7 +356,8 @@ func checkStart(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	case p.time && c.OptStartTime == nil:
 		return bad("start time is not set")
 	case p.time && c.OptStartSeq != 0:
-		return bad("start start sequence is also set") // verbatim
+		// The doubled word is deliberate: error texts match nats-server's verbatim.
+		return bad("start start sequence is also set")
 	case !p.seq && c.OptStartSeq != 0:
 		return bad("start sequence is also set")
 	case !p.time && c.OptStartTime != nil:
@@ -359,8 +368,7 @@ func checkStart(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	return nil
 }
 
-// Sampling returns the percentage of acknowledgements that are published as events, 0
-// for none.
+// Sampling returns the percentage of acknowledgements that are published as events, or 0 if sampling is off.
 func (c *ConsumerConfig) Sampling() (int, error) {
 	text := strings.TrimSuffix(c.SampleFrequency, "%")
 	if text == "" {
@@ -389,7 +397,7 @@ func checkConsumerTexts(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	return nil
 }
 
-// maxGroup is the length of the longest name of a priority group.
+// maxGroup is the maximum length of a priority group name, in bytes.
 const maxGroup = 16
 
 // isGroupNameByte reports whether a byte is allowed in the name of a priority group.
@@ -413,7 +421,7 @@ func CheckGroup(name string) *Error {
 	return nil
 }
 
-// checkPriority checks priority groups. [J-103]
+// checkPriority checks that the priority policy and the priority groups are valid and consistent. [J-103]
 func checkPriority(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	if c.PriorityPolicy == PriorityNone {
 		switch {
@@ -438,17 +446,20 @@ func checkPriority(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	return nil
 }
 
-// CheckWorkQueue checks a new consumer of a work queue against the existing ones: no message may match two
-// of them. [J-27] [jetstream-consumers.md 3]
+// CheckWorkQueue checks a new consumer of a work-queue stream against the stream's other consumers: no message may
+// match the filters of two consumers. [J-27] [jetstream-consumers.md 3]
 func (c *ConsumerConfig) CheckWorkQueue(others []*ConsumerConfig) *Error {
-	other := AckFlowControl // a consumer that a user makes for a mirror or source [J-106]
+	// Besides explicit acks, one other policy is allowed: flow control for a consumer that a user creates for a
+	// mirror or source, or no acks for a direct consumer. [J-106]
+	other := AckFlowControl
 	if c.Direct {
 		other = AckNone
 	}
 	if c.AckPolicy != AckExplicit && c.AckPolicy != other {
 		return ErrConsumerWQRequiresExplicitAck
 	}
-	if c.DeliverPolicy != DeliverAll && !c.Direct { // older servers resume a mirror or source at a start sequence
+	// Direct consumers are exempt, because older servers resume a mirror or source at a start sequence.
+	if c.DeliverPolicy != DeliverAll && !c.Direct {
 		return ErrConsumerWQConsumerNotDeliverAll
 	}
 	if len(others) > 0 {

@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// ConsumerConfig is what a consumer is created with. [jetstream-consumers.md 2]
+// ConsumerConfig is the configuration of a consumer. [jetstream-consumers.md 2]
 type ConsumerConfig struct {
 	Durable            string            `json:"durable_name,omitempty"`
 	Name               string            `json:"name,omitempty"`
@@ -41,7 +41,7 @@ type ConsumerConfig struct {
 	PinnedTTL          time.Duration     `json:"priority_timeout,omitempty"`
 }
 
-// Filters returns the subjects that the consumer wants, none meaning all.
+// Filters returns the consumer's filter subjects. An empty result means that all subjects match.
 func (c *ConsumerConfig) Filters() []string {
 	if c.FilterSubject != "" {
 		return []string{c.FilterSubject}
@@ -49,10 +49,10 @@ func (c *ConsumerConfig) Filters() []string {
 	return c.FilterSubjects
 }
 
-// Push reports whether messages are sent without being asked for.
+// Push reports whether this is a push consumer, that is, whether it has a deliver subject.
 func (c *ConsumerConfig) Push() bool { return c.DeliverSubject != "" }
 
-// ConsumerRequest is the body of a create request. [jetstream-consumers.md 1]
+// ConsumerRequest is the body of a request to create or update a consumer. [jetstream-consumers.md 1]
 type ConsumerRequest struct {
 	Stream   string         `json:"stream_name"`
 	Config   ConsumerConfig `json:"config"`

@@ -2,15 +2,17 @@ package api
 
 import "strings"
 
-// ConsumerCall is a request to create a consumer, with what its subject implies. [jetstream-consumers.md 1]
+// ConsumerCall is a parsed request to create a consumer: the request body, plus the fields that are derived from the
+// request's subject. [jetstream-consumers.md 1]
 type ConsumerCall struct {
 	ConsumerRequest
-	Name      string // "" for one that the server names
-	Ephemeral bool   // the server's name for it is not shown in the configuration
+	Name string // "" if the server is to generate the name
+	// Ephemeral is set if the server generates the name. A generated name does not appear in the configuration.
+	Ephemeral bool
 }
 
-// ParseConsumerCall parses any form of the create request from the tokens of its subject after $JS.API and
-// its body. strict refuses unknown fields.
+// ParseConsumerCall parses a consumer create request in any of its subject forms. The parameter tokens holds the
+// tokens of the subject after $JS.API. If strict is set, unknown fields in the body are an error.
 func ParseConsumerCall(tokens []string, body []byte, strict bool) (*ConsumerCall, *Error) {
 	q := new(ConsumerCall)
 	if err := Decode(body, &q.ConsumerRequest, strict); err != nil {

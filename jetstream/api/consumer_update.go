@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// CheckConsumerUpdate returns why a prepared configuration may not replace another one,
-// nil if it may. The caller checks that the deliver subject is not in use. [J-32]
+// CheckConsumerUpdate returns an error if a consumer's configuration may not be changed from old to next. Both must
+// have passed Prepare. The caller must also check that a deliver subject is not changed while it is in use. [J-32]
 // [jetstream-consumers.md 4]
 func CheckConsumerUpdate(old, next *ConsumerConfig) *Error {
 	refuse := func(what string) *Error { return ErrConsumerCreate.With(what) }
@@ -25,7 +25,8 @@ func CheckConsumerUpdate(old, next *ConsumerConfig) *Error {
 		return refuse("heart beats can not be updated")
 	case old.FlowControl != next.FlowControl:
 		return refuse("flow control can not be updated")
-	case old.MemoryStorage != next.MemoryStorage || old.Direct != next.Direct: // a direct consumer is in memory
+	// Direct counts as part of the storage type, because a direct consumer is kept in memory.
+	case old.MemoryStorage != next.MemoryStorage || old.Direct != next.Direct:
 		return refuse("storage type can not be updated")
 	case old.Push() && !next.Push():
 		return refuse("can not update push consumer to pull based")
@@ -44,8 +45,7 @@ func sameTime(a, b *time.Time) bool {
 	return a.Equal(*b)
 }
 
-// CheckConsumerNameLength refuses names that no store can have.
-// [jetstream-consumers.md 3]
+// CheckConsumerNameLength returns an error if a consumer name is too long to be stored. [jetstream-consumers.md 3]
 func CheckConsumerNameLength(name string) *Error {
 	if len(name) > maxName {
 		return ErrConsumerNameTooLong.With(fmt.Sprint(maxName))

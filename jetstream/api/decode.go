@@ -10,8 +10,7 @@ import (
 	"strings"
 )
 
-// Decode reads a request's body. With strict set an unknown field is an
-// error. [J-4]
+// Decode unmarshals the JSON body of a request. If strict is set, an unknown field is an error. [J-4]
 func Decode(body []byte, into any, strict bool) *Error {
 	d := json.NewDecoder(bytes.NewReader(body))
 	if strict {
@@ -30,8 +29,8 @@ func Decode(body []byte, into any, strict bool) *Error {
 	return ErrInvalidJSON.With(err)
 }
 
-// requestNames maps request types to their names in nats-server's documentation, since a decoding error
-// names the Go type that a field does not fit.
+// requestNames maps this package's request types to their names in nats-server's documentation. A JSON type error
+// includes the name of the Go type, and wrongType substitutes nats-server's name.
 var requestNames = map[string]string{
 	"StreamRequest": "StreamConfigRequest", "StreamInfoRequest": "JSApiStreamInfoRequest", "ListRequest": "JSApiStreamNamesRequest",
 	"PurgeRequest": "JSApiStreamPurgeRequest", "MsgGetRequest": "JSApiMsgGetRequest", "MsgDeleteRequest": "JSApiMsgDeleteRequest",
@@ -39,7 +38,7 @@ var requestNames = map[string]string{
 	"ConsumerRequest": "CreateConsumerRequest", "PauseRequest": "JSApiConsumerPauseRequest", "pageRequest": "JSApiConsumersRequest",
 }
 
-// wrongType returns the error for a value of the wrong type, in nats-server's words.
+// wrongType returns the error for a JSON value of the wrong type, with the type names that nats-server would use.
 func wrongType(e *json.UnmarshalTypeError) error {
 	e.Struct = cmp.Or(requestNames[e.Struct], e.Struct)
 	own := e.Type.String()
@@ -50,8 +49,8 @@ func wrongType(e *json.UnmarshalTypeError) error {
 	return errors.New(text + own)
 }
 
-// DecodeOptional is Decode for requests whose body counts only if it looks like
-// JSON. [jetstream-api.md 1]
+// DecodeOptional is like Decode, but ignores a body that does not begin like a JSON object or array.
+// [jetstream-api.md 1]
 func DecodeOptional(body []byte, into any, strict bool) *Error {
 	b := bytes.TrimLeft(body, " \t\r\n")
 	if len(b) == 0 || b[0] != '{' && b[0] != '[' {
@@ -60,17 +59,18 @@ func DecodeOptional(body []byte, into any, strict bool) *Error {
 	return Decode(body, into, strict)
 }
 
-// Empty reports whether a body has no bytes, or is an object without fields.
+// Empty reports whether a request body is empty or is a JSON object without fields.
 func Empty(body []byte) bool {
 	if len(body) == 0 {
 		return true
 	}
-	var m map[string]json.RawMessage // stays nil for null, which is no object
+	// JSON null is not an object, and leaves m nil.
+	var m map[string]json.RawMessage
 	return json.Unmarshal(body, &m) == nil && m != nil && len(m) == 0
 }
 
-// CheckLevel refuses a request that needs more than this server has. header is
-// the value of Nats-Required-Api-Level, nil for none. [J-5]
+// CheckLevel returns an error if a request requires a higher API level than this server supports. The parameter
+// header is the value of Nats-Required-Api-Level, or nil if the request has no such header. [J-5]
 func CheckLevel(header []byte) *Error {
 	if header == nil {
 		return nil

@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// Retention is what removes messages besides limits. [jetstream-api.md 8.7]
+// Retention is a stream's retention policy, which determines whether messages are removed only by limits or also once
+// they are consumed. [jetstream-api.md 8.7]
 type Retention string
 
 // The retention policies.
@@ -16,7 +17,7 @@ const (
 	WorkQueueRetention Retention = "workqueue"
 )
 
-// Discard is what is dropped at a limit: old messages or the new one.
+// Discard determines what a stream does when it reaches a limit: remove old messages or reject the new message.
 type Discard string
 
 // The discard policies.
@@ -25,7 +26,7 @@ const (
 	DiscardNew Discard = "new"
 )
 
-// Storage is where messages are kept.
+// Storage is the type of storage that a stream keeps its messages in.
 type Storage string
 
 // The storage types.
@@ -34,26 +35,26 @@ const (
 	MemoryStorage Storage = "memory"
 )
 
-// Compression is how a file store compresses messages.
+// Compression is the algorithm that a file store uses to compress messages.
 type Compression string
 
-// The compressions.
+// The compression algorithms.
 const (
 	NoCompression Compression = "none"
 	S2Compression Compression = "s2"
 )
 
-// PersistMode is when a publish is acknowledged.
+// PersistMode determines whether a publish may be acknowledged before the message is persisted.
 type PersistMode string
 
 // The persist modes.
 const (
-	DefaultPersist PersistMode = "" // so that it is not shown
+	DefaultPersist PersistMode = "" // empty, so that it is omitted from JSON
 	AsyncPersist   PersistMode = "async"
 	defaultPersist PersistMode = "default"
 )
 
-// DeliverPolicy is where a consumer begins. [jetstream-consumers.md 6]
+// DeliverPolicy determines at which message of the stream a consumer starts. [jetstream-consumers.md 6]
 type DeliverPolicy string
 
 // The deliver policies.
@@ -67,7 +68,7 @@ const (
 	deliverUndefined       DeliverPolicy = "undefined"
 )
 
-// AckPolicy is which messages a consumer wants acknowledged.
+// AckPolicy determines how a consumer's messages must be acknowledged.
 type AckPolicy string
 
 // The ack policies.
@@ -78,7 +79,7 @@ const (
 	AckFlowControl AckPolicy = "flow_control"
 )
 
-// ReplayPolicy is how fast stored messages are delivered.
+// ReplayPolicy determines whether stored messages are delivered as fast as possible or at their original pace.
 type ReplayPolicy string
 
 // The replay policies.
@@ -87,30 +88,31 @@ const (
 	ReplayOriginal ReplayPolicy = "original"
 )
 
-// PriorityPolicy is which of the pulls of a group is served. [jetstream-consumers.md
-// 10]
+// PriorityPolicy determines which pull requests of a priority group are served. [jetstream-consumers.md 10]
 type PriorityPolicy string
 
 // The priority policies.
 const (
-	PriorityNone        PriorityPolicy = "" // so that it is not shown
+	PriorityNone        PriorityPolicy = "" // empty, so that it is omitted from JSON
 	PriorityOverflow    PriorityPolicy = "overflow"
 	PriorityPinned      PriorityPolicy = "pinned_client"
 	PriorityPrioritized PriorityPolicy = "prioritized"
 	priorityNone        PriorityPolicy = "none"
 )
 
-// Action is what a consumer request may do. [jetstream-consumers.md 4]
+// Action specifies whether a ConsumerRequest may create a consumer, update one, or do either. [jetstream-consumers.md
+// 4]
 type Action string
 
-// The actions.
+// The actions of a ConsumerRequest.
 const (
 	CreateOrUpdate Action = ""
 	CreateOnly     Action = "create"
 	UpdateOnly     Action = "update"
 )
 
-// decodeEnum decodes one of the allowed strings. It refuses null, even where "" is allowed.
+// decodeEnum decodes a JSON string that must be one of the allowed values. JSON null is an error, even if "" is
+// allowed.
 func decodeEnum[T ~string](b []byte, to *T, allowed ...T) error {
 	var s *string
 	if err := json.Unmarshal(b, &s); err == nil && s != nil && slices.Contains(allowed, T(*s)) {

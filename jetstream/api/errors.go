@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Error is the error of an API response. Clients match on ErrCode; Description is verbatim that of
+// Error is the error in an API response. Clients match on ErrCode. Description has exactly the same text as in
 // nats-server. [J-3]
 type Error struct {
 	Code        int    `json:"code"`
@@ -18,16 +18,16 @@ type Error struct {
 // Error implements error.
 func (e *Error) Error() string { return fmt.Sprintf("%s (%d)", e.Description, e.ErrCode) }
 
-// maxErrorText bounds descriptions, in bytes. They quote parts of the request, which could make a response
-// much larger than the request.
+// maxErrorText is the maximum length of an error description, in bytes. Descriptions quote parts of the request, so
+// without a limit a response could be much larger than its request.
 const maxErrorText = 1024
 
-// ErrLeaderLost is the cause of a failure on a server that no longer leads the stream.
+// ErrLeaderLost indicates that an operation failed because this server lost the leadership of the stream.
 var ErrLeaderLost = errors.New("the stream has another leader")
 
-// With returns the error with args in place of the description's placeholders, in order. If one of them is
-// ErrLeaderLost it returns ErrClusterNotAvail instead, which tells clients that the request is valid and
-// can be repeated.
+// With returns a copy of the error in which args replace the {placeholders} of the description, in order. If an
+// argument is ErrLeaderLost, With returns ErrClusterNotAvail instead, which signals to clients that the request is
+// valid and can be retried.
 func (e *Error) With(args ...any) *Error {
 	var b strings.Builder
 	rest := e.Description
@@ -58,16 +58,18 @@ func (e *Error) Is(target error) bool {
 	return ok && other.ErrCode == e.ErrCode
 }
 
-// AppendJSON appends the error object.
+// AppendJSON appends the error to b as a JSON object.
 func (e *Error) AppendJSON(b []byte) []byte {
 	text, err := json.Marshal(e)
-	if err != nil { // numbers and strings always encode
+	// Marshal cannot fail here, because an Error contains only numbers and strings.
+	if err != nil {
 		return append(b, `{"code":500}`...)
 	}
 	return append(b, text...)
 }
 
-// IsTaken reports whether a stream is refused because another one has its name or a subject of it.
+// IsTaken reports whether the error means that another stream already has the requested name or an overlapping
+// subject.
 func (e *Error) IsTaken() bool {
 	return e.ErrCode == ErrStreamNameExist.ErrCode || e.ErrCode == ErrStreamSubjectOverlap.ErrCode
 }

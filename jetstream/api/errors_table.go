@@ -1,6 +1,6 @@
 package api
 
-// The errors, by err_code. [jetstream-errors.tsv]
+// The JetStream API errors, ordered by err_code. [jetstream-errors.tsv]
 var (
 	ErrAccountResourcesExceeded                   = &Error{400, 10002, "resource limits exceeded for account"}
 	ErrBadRequest                                 = &Error{400, 10003, "bad request"}

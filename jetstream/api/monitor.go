@@ -5,13 +5,12 @@ import (
 	"time"
 )
 
-// ServerConfig is the configuration of a server's JetStream as monitoring shows
-// it.
+// ServerConfig is a server's JetStream configuration, as the monitoring endpoints report it.
 type ServerConfig struct {
 	MaxMemory    int64         `json:"max_memory"`
 	MaxStore     int64         `json:"max_storage"`
 	StoreDir     string        `json:"store_dir,omitempty"`
-	SyncInterval time.Duration `json:"sync_interval"` // 0 where each acknowledgement waits for the disk
+	SyncInterval time.Duration `json:"sync_interval"` // 0 if data is synced before each acknowledgement
 	SyncAlways   bool          `json:"sync_always,omitempty"`
 	Domain       string        `json:"domain,omitempty"`
 	CompressOK   bool          `json:"compress_ok,omitempty"`
@@ -19,7 +18,7 @@ type ServerConfig struct {
 	Strict       bool          `json:"strict,omitempty"`
 }
 
-// ServerStats are the totals of a server or an account.
+// ServerStats holds the JetStream usage totals of a server or an account.
 type ServerStats struct {
 	Memory          uint64 `json:"memory"`
 	Storage         uint64 `json:"storage"`
@@ -30,8 +29,7 @@ type ServerStats struct {
 	API             Stats  `json:"api"`
 }
 
-// ServerLimits are the server's limits as monitoring shows them, without those that
-// are not set.
+// ServerLimits holds a server's JetStream limits, as the monitoring endpoints report them. Unset limits are omitted.
 type ServerLimits struct {
 	DefaultMaxConsumers int           `json:"default_max_consumers,omitempty"`
 	MaxRequestBatch     int           `json:"max_request_batch,omitempty"`
@@ -40,7 +38,7 @@ type ServerLimits struct {
 	MaxDuplicate        time.Duration `json:"max_duplicate_window,omitempty"`
 }
 
-// Shown returns the limits as monitoring shows them.
+// Shown returns the limits in the form that the monitoring endpoints report.
 func (l *AssetLimits) Shown() *ServerLimits {
 	return &ServerLimits{
 		DefaultMaxConsumers: l.DefaultMaxConsumers, MaxRequestBatch: l.MaxRequestBatch, MaxAckPending: l.MaxAckPending,
@@ -68,13 +66,13 @@ type JszOptions struct {
 	Offset          int    `json:"offset"`
 	Limit           int    `json:"limit"`
 
-	// LeaderOnly restricts the response to the meta leader, StreamLeaderOnly to the streams that a server
-	// leads. [JC-101]
+	// If LeaderOnly is set, only the meta leader responds. If StreamLeaderOnly is set, a server reports only the
+	// streams that it leads. [JC-101]
 	LeaderOnly       bool `json:"leader_only"`
 	StreamLeaderOnly bool `json:"stream_leader_only"`
 
-	// Busiest requests that many streams of all accounts: those whose consumers have the largest backlog.
-	// Other servers ignore it, and report all streams.
+	// Busiest, if positive, restricts the report to this many streams across all accounts: the streams whose
+	// consumers have the largest backlog. Servers that lack this option ignore it and report all streams.
 	Busiest int `json:"busiest"`
 }
 
@@ -87,7 +85,7 @@ type Jsz struct {
 	Config       ServerConfig     `json:"config"`
 	Limits       *ServerLimits    `json:"limits,omitempty"` // nil while JetStream is disabled
 	Streams      int              `json:"streams"`
-	StreamsLed   int              `json:"streams_leader,omitempty"` // with raft: those that this server leads
+	StreamsLed   int              `json:"streams_leader,omitempty"` // streams that this server leads; set only with the Raft option
 	Consumers    int              `json:"consumers"`
 	ConsumersLed int              `json:"consumers_leader,omitempty"`
 	Messages     uint64           `json:"messages"`
@@ -95,25 +93,26 @@ type Jsz struct {
 	Meta         *MetaGroup       `json:"meta_cluster,omitempty"`
 	Details      []*AccountDetail `json:"account_details,omitempty"`
 	Total        int              `json:"total"`
-	// LastSync is the oldest of all file streams: what was acknowledged by then is on stable storage.
-	// nats-server does not have it. [J-62]
+	// LastSync is the earliest of the last sync times of all file streams. Every message that was acknowledged before
+	// this time is on stable storage. nats-server has no such field. [J-62]
 	LastSync *time.Time `json:"last_sync,omitempty"`
 }
 
-// Leads reports whether the page is that of the meta leader.
+// Leads reports whether the named server is the meta leader according to this page. It also returns true if there is
+// no meta group.
 func (p *Jsz) Leads(server string) bool { return p.Meta == nil || p.Meta.Leader == server }
 
 // MetaGroup describes the meta group, which assigns streams to servers. [JC-100]
 type MetaGroup struct {
-	Name     string     `json:"name,omitempty"` // of the cluster
+	Name     string     `json:"name,omitempty"` // cluster name
 	Leader   string     `json:"leader,omitempty"`
-	Peer     string     `json:"peer,omitempty"` // the leader's
+	Peer     string     `json:"peer,omitempty"` // the leader's peer ID
 	Replicas []*Replica `json:"replicas,omitempty"`
 	Size     int        `json:"cluster_size"`
 	Needed   int        `json:"quorum_needed"`
-	Pending  int        `json:"pending"` // waiting API requests: the sum of the next two
+	Pending  int        `json:"pending"` // queued API requests: Requests plus Infos
 	Requests int        `json:"pending_requests"`
-	Infos    int        `json:"pending_infos"` // those that change nothing
+	Infos    int        `json:"pending_infos"` // queued read-only requests
 }
 
 // Replica is a member of a Raft group other than its leader. [JC-12]
@@ -121,13 +120,13 @@ type Replica struct {
 	Name    string        `json:"name"`
 	Current bool          `json:"current"`
 	Offline bool          `json:"offline,omitempty"`
-	Active  time.Duration `json:"active"` // since it was heard from
+	Active  time.Duration `json:"active"` // time since the replica was last heard from
 	Lag     uint64        `json:"lag,omitempty"`
 	Peer    string        `json:"peer"`
-	Pending bool          `json:"pending,omitempty"` // it is still catching up
+	Pending bool          `json:"pending,omitempty"` // the replica is still catching up
 }
 
-// AccountDetail is one account of the page.
+// AccountDetail describes one account on the /jsz page.
 type AccountDetail struct {
 	Name string `json:"name"`
 	ID   string `json:"id"`
@@ -135,7 +134,7 @@ type AccountDetail struct {
 	Streams []*StreamDetail `json:"stream_detail,omitempty"`
 }
 
-// StreamDetail is one stream of the page.
+// StreamDetail describes one stream on the /jsz page.
 type StreamDetail struct {
 	Name            string          `json:"name"`
 	Created         time.Time       `json:"created"`
@@ -148,39 +147,42 @@ type StreamDetail struct {
 	Sources         []*SourceInfo   `json:"sources,omitempty"`
 	Sync            *SyncInfo       `json:"sync,omitempty"`
 
-	// With raft: the groups of a stream and of its consumers that are replicated. [JC-101]
+	// Group and ConsumerGroups name the Raft groups of a replicated stream and of its replicated consumers. They are
+	// set only with the Raft option. [JC-101]
 	Group          string          `json:"stream_raft_group,omitempty"`
 	ConsumerGroups []ConsumerGroup `json:"consumer_raft_groups,omitempty"`
 
-	// Waiting is how many messages all consumers together still have to get or to acknowledge, where
-	// the busiest streams were asked for. Only a few of the consumers are listed then.
+	// Waiting is the number of undelivered or unacknowledged messages, summed over all consumers of the stream. It is
+	// set only with the Busiest option, in which case Consumers lists only a few of the consumers.
 	Waiting *uint64 `json:"waiting,omitempty"`
 }
 
-// ConsumerGroup names the group of a consumer.
+// ConsumerGroup pairs a consumer's name with the name of its Raft group.
 type ConsumerGroup struct {
 	Name  string `json:"name"`
 	Group string `json:"raft_group"`
 }
 
-// HealthProblem is a problem that a health check has found, or a notice.
+// HealthProblem is a finding of a health check: either a problem or an informational notice.
 type HealthProblem struct {
 	Type                      string // JETSTREAM, ACCOUNT, STREAM, CONSUMER
 	Account, Stream, Consumer string
 	Text                      string
-	Missing                   bool // the requested asset does not exist
+	Missing                   bool // the requested account, stream or consumer does not exist
 	Notice                    bool // nothing is wrong, but an operator should know
 }
 
-// Claim is what a server that serves streams announces to the other servers of its system.
+// Claim is the announcement that a server sends to the other servers of its system while it serves streams. Servers
+// compare their claims to decide which of them goes into standby.
 type Claim struct {
-	Since   time.Time `json:"since"`            // when it began to serve
-	Streams bool      `json:"streams"`          // it has streams
-	Shared  bool      `json:"shared,omitempty"` // it is clustered with other servers that set this too
-	Foreign bool      `json:"-"`                // the server is not a midge
+	Since   time.Time `json:"since"`            // when the server began to serve streams
+	Streams bool      `json:"streams"`          // the server has at least one stream
+	Shared  bool      `json:"shared,omitempty"` // the server forms a JetStream cluster with the others that set Shared
+	Foreign bool      `json:"-"`                // the server is not a midge server
 }
 
-// Before reports whether the claim of server takes precedence over that of otherServer.
+// Before reports whether c, the claim of server, takes precedence over other, the claim of otherServer. A claim with
+// streams wins, then the earlier claim, then the smaller server name.
 func (c *Claim) Before(server string, other *Claim, otherServer string) bool {
 	if c.Streams != other.Streams {
 		return c.Streams
@@ -191,41 +193,43 @@ func (c *Claim) Before(server string, other *Claim, otherServer string) bool {
 	return server < otherServer
 }
 
-// RaftzOptions select groups of /raftz: without an account those of the system account.
+// RaftzOptions selects the Raft groups that /raftz reports. By default it reports the groups of the system account.
 type RaftzOptions struct {
-	All     bool   `json:"all"` // accounts
+	All     bool   `json:"all"` // report the groups of all accounts if Account is empty
 	Account string `json:"account"`
 	Group   string `json:"group"`
 }
 
-// Raftz has what a server knows of the groups that it belongs to, by account and name. [JC-103]
+// Raftz is the /raftz page: the state of the Raft groups that a server belongs to, by account and group name.
+// [JC-103]
 type Raftz map[string]map[string]*RaftGroup
 
 // ListGroup is the name of the meta group.
 const ListGroup = "_meta_"
 
-// RaftGroup is a group as one of its members sees it. Servers have short names there, as in Replica.Peer.
+// RaftGroup is the state of a Raft group as seen by one of its members. Servers are identified by their peer IDs, as
+// in Replica.Peer.
 type RaftGroup struct {
-	ID            string               `json:"id"` // of this server
+	ID            string               `json:"id"` // this server's peer ID
 	State         string               `json:"state"`
 	Size          int                  `json:"size"`
 	Needed        int                  `json:"quorum_needed"`
 	Committed     uint64               `json:"committed"`
 	Applied       uint64               `json:"applied"`
 	CatchingUp    bool                 `json:"catching_up,omitempty"`
-	Changing      bool                 `json:"changing,omitempty"` // its membership is changing
+	Changing      bool                 `json:"changing,omitempty"` // a membership change is in progress
 	Stuck         bool                 `json:"stuck,omitempty"`    // too many members are lost to elect a leader
 	Leader        string               `json:"leader,omitempty"`
-	LeaderSince   *time.Time           `json:"leader_since,omitempty"` // of the leader alone
+	LeaderSince   *time.Time           `json:"leader_since,omitempty"` // set only on the leader
 	EverHadLeader bool                 `json:"ever_had_leader"`
 	Term          uint64               `json:"term"`
 	Vote          string               `json:"voted_for,omitempty"`
-	LastTerm      uint64               `json:"pterm"` // of the last entry in this server's log
+	LastTerm      uint64               `json:"pterm"` // term of the last entry in this server's log
 	LastIndex     uint64               `json:"pindex"`
-	SystemAccount bool                 `json:"system_account"` // its traffic uses the system account
+	SystemAccount bool                 `json:"system_account"` // the group's traffic uses the system account
 	Traffic       string               `json:"traffic_account"`
 	Log           RaftLog              `json:"wal"`
-	Peers         map[string]*RaftPeer `json:"peers"` // the others
+	Peers         map[string]*RaftPeer `json:"peers"` // the other members, by peer ID
 	Stream        string               `json:"stream,omitempty"`
 }
 
@@ -240,19 +244,20 @@ type RaftLog struct {
 type RaftPeer struct {
 	Name  string `json:"name"`
 	Known bool   `json:"known"`
-	// Confirmed is the last index that the leader knows to be in its log.
+	// Confirmed is the index of the last entry that the leader knows to be in this peer's log.
 	Confirmed uint64 `json:"last_replicated_index,omitempty"`
-	LastSeen  string `json:"last_seen,omitempty"` // how long ago
+	LastSeen  string `json:"last_seen,omitempty"` // time since the peer was last heard from
 }
 
-// RescueRequest makes a server continue a group as its only member. It names the group as Raftz does.
+// RescueRequest asks a server to continue a Raft group as the group's only member. The group is identified by its
+// account and name, as in Raftz.
 type RescueRequest struct {
 	Account string `json:"account"`
 	Group   string `json:"group"`
 }
 
-// GroupName returns the name of a stream's group as users see it: kind is S for the stream, C for one
-// of its consumers. id is the stream's.
+// GroupName returns the user-visible name of a Raft group. The parameter kind is "S" for a stream or "C" for one of
+// its consumers, and id is the stream's ID.
 func GroupName(kind string, c *StreamConfig, replicas int, id string) string {
 	storage := "F"
 	if c.Storage == MemoryStorage {

@@ -6,14 +6,14 @@ import "strconv"
 
 // PubAck is the response to a publish. [J-21]
 type PubAck struct {
-	Error     *Error // why it was refused, nil if it was not
-	Stream    []byte // as JSON
+	Error     *Error // why the publish was rejected, or nil on success
+	Stream    []byte // stream name, already quoted as a JSON string
 	Domain    string
 	Seq       uint64
 	Duplicate bool
-	Value     string // of a counter
+	Value     string // new value of the counter, for a counter stream
 	Batch     string // id of an atomic batch
-	Count     int    // of its messages
+	Count     int    // number of messages in the batch
 }
 
 // AppendJSON appends the response as JSON.

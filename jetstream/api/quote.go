@@ -5,7 +5,8 @@ import "encoding/json"
 // QuoteJSON returns s as a JSON string.
 func QuoteJSON(s string) []byte {
 	text, err := json.Marshal(s)
-	if err != nil { // a string always encodes
+	// Marshal cannot fail for a string.
+	if err != nil {
 		return []byte(`""`)
 	}
 	return text

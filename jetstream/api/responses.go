@@ -15,21 +15,22 @@ type Paged struct {
 	Limit  int `json:"limit"`
 }
 
-// Page sizes.
+// The maximum number of items per page, for names, for info lists and for subject counts.
 const (
 	NamesPage    = 1024
 	ListPage     = 256
 	SubjectsPage = 100_000
 )
 
-// Cut sets the fields for one page of total items and returns where it begins and ends.
+// Cut fills in p for the page that starts at offset in a list of total items, and returns the page's index range
+// [from, to).
 func (p *Paged) Cut(total, offset, limit int) (from, to int) {
 	from = min(max(offset, 0), total)
 	*p = Paged{Total: total, Offset: from, Limit: limit}
 	return from, from + min(limit, total-from)
 }
 
-// StreamState is the state object. [jetstream-api.md 6.1]
+// StreamState is the state of a stream, as the API reports it. [jetstream-api.md 6.1]
 type StreamState struct {
 	Messages    uint64            `json:"messages"`
 	Bytes       uint64            `json:"bytes"`
@@ -56,7 +57,7 @@ type ClusterInfo struct {
 	Name   string `json:"name,omitempty"`
 	Leader string `json:"leader,omitempty"`
 
-	// Set only for a replicated stream. [JC-10]
+	// The remaining fields are set only for a replicated stream. [JC-10]
 	Group          string     `json:"raft_group,omitempty"`
 	Since          *time.Time `json:"leader_since,omitempty"`
 	SystemAccount  bool       `json:"system_account,omitempty"`
@@ -65,7 +66,7 @@ type ClusterInfo struct {
 	Desired        *Desired   `json:"desired,omitempty"`
 }
 
-// Desired is where the replicas should be, while that differs from where they are. [JC-14]
+// Desired describes the target set of replicas while replicas are being added, removed or moved. [JC-14]
 type Desired struct {
 	Name     string         `json:"name,omitempty"`
 	Replicas []Peer         `json:"replicas,omitempty"`
@@ -73,7 +74,7 @@ type Desired struct {
 	Status   DesiredStatus  `json:"status"`
 }
 
-// DesiredOrigin is a stream's replica count and placement before the change began.
+// DesiredOrigin is a stream's replica count and placement before the current change of its replicas began.
 type DesiredOrigin struct {
 	Replicas  int        `json:"replicas"`
 	Placement *Placement `json:"placement,omitempty"`
@@ -85,11 +86,12 @@ type Peer struct {
 	Peer string `json:"peer"`
 }
 
-// DesiredStatus is what a change of replicas waits for.
+// DesiredStatus describes what an ongoing change of a stream's replicas is waiting for.
 type DesiredStatus struct {
 	Type        string `json:"type"`
 	Description string `json:"description"`
-	// Detail names each server that differs from the assignment, and why. nats-server has no such field.
+	// Detail names each server whose state does not match the stream's assignment yet, and gives the reason.
+	// nats-server has no such field.
 	Detail string `json:"detail,omitempty"`
 }
 
@@ -120,17 +122,18 @@ type StreamInfo struct {
 	Alternates []StreamAlternate `json:"alternates,omitempty"`
 }
 
-// StreamAlternate is a stream or one of its mirrors, from which a client can read. [JC-16]
+// StreamAlternate names a stream from which a client can read the same messages: the stream itself or one of its
+// mirrors. [JC-16]
 type StreamAlternate struct {
 	Name    string `json:"name"`
 	Domain  string `json:"domain,omitempty"`
 	Cluster string `json:"cluster"`
 }
 
-// SyncInfo is how durable an acknowledged message of a file stream is. nats-server does not have it. [J-62]
+// SyncInfo describes the durability of a file stream's acknowledged messages. nats-server has no equivalent. [J-62]
 type SyncInfo struct {
 	Level string    `json:"level"` // always, interval or async
-	Last  time.Time `json:"last"`  // what was acknowledged by then is on stable storage
+	Last  time.Time `json:"last"`  // messages acknowledged before this time are on stable storage
 }
 
 // StreamInfoRequest is the body of an info request.
@@ -147,27 +150,27 @@ type StreamInfoResponse struct {
 	StreamInfo
 }
 
-// StreamCreateResponse is the response to create, update and restore.
+// StreamCreateResponse is the response to a stream create, update or restore request.
 type StreamCreateResponse struct {
 	Response
 	StreamInfo
 	DidCreate bool `json:"did_create,omitempty"`
 }
 
-// ListRequest asks for a page of streams.
+// ListRequest is the body of a request for one page of streams or stream names.
 type ListRequest struct {
 	Offset  int    `json:"offset"`
 	Subject string `json:"subject"`
 }
 
-// StreamNamesResponse lists stream names. Without streams the list is null.
+// StreamNamesResponse is one page of stream names. If there are no streams, the list is JSON null.
 type StreamNamesResponse struct {
 	Response
 	Paged
 	Streams []string `json:"streams"`
 }
 
-// StreamListResponse lists streams, and those that are not being served.
+// StreamListResponse is one page of stream infos. It also names the streams that are missing or offline.
 type StreamListResponse struct {
 	Response
 	Paged
@@ -176,13 +179,13 @@ type StreamListResponse struct {
 	Offline map[string]string `json:"offline,omitempty"`
 }
 
-// SuccessResponse is the response to deletes.
+// SuccessResponse is the response to a request that has no result other than success, such as a delete.
 type SuccessResponse struct {
 	Response
 	Success bool `json:"success,omitempty"`
 }
 
-// PurgeRequest is the body of a purge. [jetstream-api.md 6.3]
+// PurgeRequest is the body of a stream purge request. [jetstream-api.md 6.3]
 type PurgeRequest struct {
 	Seq    uint64 `json:"seq"`
 	Filter string `json:"filter"`
@@ -196,8 +199,8 @@ type PurgeResponse struct {
 	Purged  uint64 `json:"purged"`
 }
 
-// MsgGetRequest asks for messages; multi and batch forms are for direct gets
-// only. [jetstream-api.md 6.5, 7]
+// MsgGetRequest is the body of a request for stored messages. The multi_last and batch fields are valid only in
+// direct gets. [jetstream-api.md 6.5, 7]
 type MsgGetRequest struct {
 	Seq       uint64     `json:"seq"`
 	LastFor   string     `json:"last_by_subj"`
@@ -211,7 +214,7 @@ type MsgGetRequest struct {
 	NoHeaders bool       `json:"no_hdr"`
 }
 
-// StoredMsg is a message as JSON; byte strings are base64.
+// StoredMsg is the JSON form of a stored message. Header and Data are encoded in base64.
 type StoredMsg struct {
 	Subject string    `json:"subject"`
 	Seq     uint64    `json:"seq"`
@@ -220,19 +223,19 @@ type StoredMsg struct {
 	Time    time.Time `json:"time"`
 }
 
-// MsgGetResponse is the response to a message get.
+// MsgGetResponse is the response to a MsgGetRequest.
 type MsgGetResponse struct {
 	Response
 	Message *StoredMsg `json:"message,omitempty"`
 }
 
-// MsgDeleteRequest is the body of a message delete.
+// MsgDeleteRequest is the body of a request to delete one message.
 type MsgDeleteRequest struct {
 	Seq     uint64 `json:"seq"`
 	NoErase bool   `json:"no_erase"`
 }
 
-// SequenceInfo is a position of a consumer.
+// SequenceInfo is a consumer's position, as a pair of consumer sequence and stream sequence.
 type SequenceInfo struct {
 	Consumer uint64     `json:"consumer_seq"`
 	Stream   uint64     `json:"stream_seq"`
@@ -246,7 +249,8 @@ type PriorityGroupState struct {
 	PinnedTS time.Time `json:"pinned_ts"`
 }
 
-// OriginInfo identifies an origin stream, even if another stream has had its name.
+// OriginInfo identifies the origin stream of a mirror or source. The creation time distinguishes the stream from
+// earlier streams of the same name.
 type OriginInfo struct {
 	Created time.Time `json:"created"`
 	LastSeq uint64    `json:"last_seq"`
@@ -270,24 +274,24 @@ type ConsumerInfo struct {
 	PauseRemaining time.Duration        `json:"pause_remaining,omitempty"`
 	Time           time.Time            `json:"ts"`
 	PriorityGroups []PriorityGroupState `json:"priority_groups,omitempty"`
-	// Origin is what a mirror or source needs to know of the stream that it reads.
+	// Origin describes the consumer's stream, for a mirror or source that reads through this consumer.
 	Origin *OriginInfo `json:"origin,omitempty"`
 }
 
-// ConsumerResponse is the response to create and info.
+// ConsumerResponse is the response to a consumer create or info request.
 type ConsumerResponse struct {
 	Response
 	*ConsumerInfo
 }
 
-// ConsumerResetResponse is the response to a reset.
+// ConsumerResetResponse is the response to a ResetRequest.
 type ConsumerResetResponse struct {
 	Response
 	*ConsumerInfo
 	ResetSeq uint64 `json:"reset_seq"`
 }
 
-// ConsumerNamesResponse lists names.
+// ConsumerNamesResponse is one page of consumer names.
 type ConsumerNamesResponse struct {
 	Response
 	Paged
@@ -303,7 +307,7 @@ type ConsumerListResponse struct {
 	Offline   map[string]string `json:"offline,omitempty"`
 }
 
-// PauseRequest is the body of a pause; without a time it resumes.
+// PauseRequest is the body of a request to pause a consumer. If Until is zero, the consumer resumes.
 type PauseRequest struct {
 	Until time.Time `json:"pause_until,omitempty"`
 }
@@ -316,17 +320,18 @@ type PauseResponse struct {
 	Remaining time.Duration `json:"pause_remaining,omitempty"`
 }
 
-// UnpinRequest names the group whose client loses its pin.
+// UnpinRequest is the body of a request to unpin the pinned client of a priority group.
 type UnpinRequest struct {
 	Group string `json:"group"`
 }
 
-// ResetRequest has the sequence at which a consumer restarts; 0 means after its ack floor.
+// ResetRequest is the body of a request to restart a consumer at stream sequence Seq. If Seq is 0, the consumer
+// restarts after its ack floor.
 type ResetRequest struct {
 	Seq uint64 `json:"seq"`
 }
 
-// AccountLimits are what an account may store; -1 is unlimited. [jetstream-api.md 12]
+// AccountLimits holds the JetStream limits of an account; -1 means unlimited. [jetstream-api.md 12]
 type AccountLimits struct {
 	MaxMemory            int64 `json:"max_memory"`
 	MaxStore             int64 `json:"max_storage"`
@@ -338,7 +343,7 @@ type AccountLimits struct {
 	MaxBytesRequired     bool  `json:"max_bytes_required"`
 }
 
-// Bytes returns the limit for a storage type, -1 if there is none.
+// Bytes returns the byte limit for a storage type, or -1 if it is unlimited.
 func (l *AccountLimits) Bytes(s Storage) int64 {
 	if s == MemoryStorage {
 		return l.MaxMemory
@@ -346,10 +351,10 @@ func (l *AccountLimits) Bytes(s Storage) int64 {
 	return l.MaxStore
 }
 
-// Unlimited limits nothing.
+// Unlimited is an AccountLimits with every limit disabled.
 var Unlimited = AccountLimits{-1, -1, -1, -1, -1, -1, -1, false}
 
-// Usage is what an account or one of its tiers holds.
+// Usage is the resource usage of an account, or of one of its tiers, together with the limits that apply.
 type Usage struct {
 	Memory          uint64        `json:"memory"`
 	Storage         uint64        `json:"storage"`
@@ -374,7 +379,7 @@ type AccountInfoResponse struct {
 	*AccountInfo
 }
 
-// AccountInfo is an account's usage and limits. An error response lacks it.
+// AccountInfo is an account's usage and limits. It is omitted from an error response.
 type AccountInfo struct {
 	Usage
 	Domain string           `json:"domain,omitempty"`
@@ -385,7 +390,7 @@ type AccountInfo struct {
 // Head returns the common part of a response.
 func (r *Response) Head() *Response { return r }
 
-// Selects reports whether the request says which message it wants.
+// Selects reports whether the request has at least one message selector: a sequence, a subject or a start time.
 func (q *MsgGetRequest) Selects() bool {
 	return q.Seq > 0 || q.LastFor != "" || q.NextFor != "" || q.StartTime != nil || len(q.MultiLast) > 0
 }
@@ -397,13 +402,13 @@ func (q *MsgGetRequest) Conflicts() bool {
 		q.NextFor != "" && multi || q.UpToSeq > 0 && q.UpToTime != nil
 }
 
-// NoItems sets an empty list, as an error response has it. [J-6]
+// NoItems sets the list to empty rather than null, as an error response requires. [J-6]
 func (r *ConsumerNamesResponse) NoItems() { r.Consumers = []string{} }
 
-// NoItems sets an empty list, as an error response has it. [J-6]
+// NoItems sets the list to empty rather than null, as an error response requires. [J-6]
 func (r *ConsumerListResponse) NoItems() { r.Consumers = []*ConsumerInfo{} }
 
-// NoItems sets an empty list, as an error response has it. [J-6]
+// NoItems sets the list to empty rather than null, as an error response requires. [J-6]
 func (r *StreamListResponse) NoItems() { r.Streams = []*StreamInfo{} }
 
 // SnapshotRequest is the body of a snapshot request. [jetstream-api.md 11]
@@ -415,7 +420,7 @@ type SnapshotRequest struct {
 	CheckMsgs      bool   `json:"jsck"`
 }
 
-// SnapshotResponse is sent before the chunks.
+// SnapshotResponse is the response to a SnapshotRequest. It is sent before the snapshot's chunks.
 type SnapshotResponse struct {
 	Response
 	Config *StreamConfig `json:"config,omitempty"`
@@ -428,7 +433,8 @@ type RestoreRequest struct {
 	State  StreamState  `json:"state"`
 }
 
-// RestoreResponse has the subject to send the chunks to.
+// RestoreResponse is the response to a RestoreRequest. It gives the subject to which the client sends the snapshot's
+// chunks.
 type RestoreResponse struct {
 	Response
 	DeliverSubject string `json:"deliver_subject"`

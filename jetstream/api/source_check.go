@@ -8,7 +8,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// checkMirror checks what a mirror may have. [J-92]
+// checkMirror validates the configuration of a mirror, and rejects the stream settings that a mirror may not use.
+// [J-92]
 func checkMirror(c *StreamConfig, env *StreamEnv) *Error {
 	m := c.Mirror
 	if m == nil {
@@ -50,20 +51,24 @@ func checkMirror(c *StreamConfig, env *StreamEnv) *Error {
 			if c.MaxMsgSize > 0 && o.MaxMsgSize > 0 && c.MaxMsgSize < o.MaxMsgSize {
 				return ErrMirrorMaxMessageSizeTooBig
 			}
-			c.MirrorDirect = o.AllowDirect // it serves direct gets for the origin
+			// A mirror serves direct gets on behalf of its origin stream if the origin allows direct gets.
+			c.MirrorDirect = o.AllowDirect
 		}
 		return nil
 	}
 	return c.checkExternal(m.External)
 }
 
-// validConsumer checks the durable consumer that a mirror or source reads from.
+// validConsumer reports whether a mirror or source that reads from a durable consumer is valid: it must have a valid
+// consumer name and deliver subject, and no start position, filter or transforms.
 func (s *StreamSource) validConsumer() bool {
 	return ValidName(s.Consumer.Name) && subject.ValidLiteral(s.Consumer.DeliverSubject) &&
 		s.OptStartSeq == 0 && s.OptStartTime == nil && s.FilterSubject == "" && len(s.SubjectTransforms) == 0
 }
 
-// checkTransforms checks mappings of which the first that matches counts.
+// checkTransforms validates the subject transforms of a mirror or source, of which the first match is applied to a
+// message. The last three parameters are the errors to return for an invalid source, an invalid destination and
+// overlapping sources.
 func checkTransforms(list []SubjectTransform, badSource, badDest, overlap *Error) *Error {
 	for i, t := range list {
 		if t.Source != "" && !subject.Valid(t.Source) {
@@ -144,16 +149,17 @@ func (c *StreamConfig) checkSourceConsumer(i int, s *StreamSource) *Error {
 	return nil
 }
 
-// sameAs reports whether two sources take the same messages in the same way.
+// sameAs reports whether two sources are duplicates: they read the same stream with the same filter and transforms.
 func (s *StreamSource) sameAs(o *StreamSource) bool {
 	return s.Name == o.Name && s.FilterSubject == o.FilterSubject && equalAsJSON(s.External, o.External) &&
 		slices.Equal(s.SubjectTransforms, o.SubjectTransforms)
 }
 
-// ownAPI is the prefix of the account's own API, which an external stream cannot have.
+// ownAPI is the prefix of the account's own JetStream API. It may not be used as the API prefix of an external
+// stream.
 const ownAPI = "$JS.API"
 
-// checkExternal checks the prefixes by which an external stream is reached. [J-96]
+// checkExternal validates the API prefix and the deliver prefix of an external stream. [J-96]
 func (c *StreamConfig) checkExternal(x *ExternalStream) *Error {
 	if x.DeliverPrefix != "" {
 		if !subject.ValidLiteral(x.DeliverPrefix) {
@@ -177,8 +183,8 @@ func (c *StreamConfig) checkExternal(x *ExternalStream) *Error {
 	return nil
 }
 
-// checkCycles refuses a stream that would source from itself, directly or through others, and one that
-// would source from a stream both directly and through a later source.
+// checkCycles rejects a stream that would source from itself, directly or through other streams. It also rejects a
+// stream that would receive another stream's messages twice: directly, and through a source that is listed later.
 func checkCycles(c *StreamConfig, env *StreamEnv) *Error {
 	taken := map[string]bool{c.Name: true}
 	for _, s := range c.origins() {
@@ -193,8 +199,8 @@ func checkCycles(c *StreamConfig, env *StreamEnv) *Error {
 	return nil
 }
 
-// descends reports whether a stream takes all messages of a stream in from, directly or through others. A
-// source with a filter does not count: it may select other messages.
+// descends reports whether the named stream mirrors or sources all messages of any stream in the set from, directly
+// or through other streams. A source with a filter is not followed, because it may select only other messages.
 func (e *StreamEnv) descends(name string, from, seen map[string]bool) bool {
 	o := e.Origin(name)
 	if o == nil || seen[name] {
@@ -212,11 +218,11 @@ func (e *StreamEnv) descends(name string, from, seen map[string]bool) bool {
 	return false
 }
 
-// flow is the messages of a stream whose subjects match a pattern.
+// flow stands for the messages in a stream whose subjects match a pattern.
 type flow struct{ stream, subjects string }
 
-// circulates reports whether a message of a stream could come back to it, and so loop forever. Streams may
-// source from each other as long as the subjects differ.
+// circulates reports whether a message of stream c could return to c through mirrors and sources, and so loop
+// forever. Streams may source from each other as long as they exchange different subjects.
 func (e *StreamEnv) circulates(c *StreamConfig) bool {
 	for f := range e.upstream(c, flow{c.Name, ">"}) {
 		if f.stream == c.Name && e.upstream(c, f)[f] {
@@ -226,7 +232,7 @@ func (e *StreamEnv) circulates(c *StreamConfig) bool {
 	return false
 }
 
-// upstream returns all flows that may feed a flow, directly or through other streams.
+// upstream returns all flows whose messages can end up in the given flow, directly or through other streams.
 func (e *StreamEnv) upstream(c *StreamConfig, of flow) map[flow]bool {
 	found := make(map[flow]bool)
 	for next := []flow{of}; len(next) > 0; {
@@ -251,7 +257,8 @@ func (e *StreamEnv) upstream(c *StreamConfig, of flow) map[flow]bool {
 	return found
 }
 
-// originSubjects returns the subjects in the origin that match a pattern after the source's transforms.
+// originSubjects returns the subject patterns in the origin stream whose messages can match pattern once the source's
+// filter and transforms have been applied.
 func (s *StreamSource) originSubjects(pattern string) []string {
 	maps := s.SubjectTransforms
 	if len(maps) == 0 {

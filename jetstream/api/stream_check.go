@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// Limits of names and texts, in bytes.
+// The maximum sizes of names, descriptions and metadata, in bytes, and the maximum replica count.
 const (
 	maxName        = 255
 	maxDescription = 4096
@@ -19,25 +19,24 @@ const (
 	MaxReplicas    = 5
 )
 
-// StreamEnv is what the rules for streams need to know of a server and an
-// account.
+// StreamEnv holds the settings of the server and the account that are needed to validate a stream configuration.
 type StreamEnv struct {
 	Account      AccountLimits
-	MaxDuplicate time.Duration // of the server, 0 for the default
+	MaxDuplicate time.Duration // the server's limit on the duplicate window, or 0 for the default
 	MaxPayload   int64
-	MaxSubject   int // bytes; 0 for a configuration that is stored already
-	// Origin finds another stream of the account, nil if there is none.
+	MaxSubject   int // maximum subject length in bytes; 0 skips the check for a stored configuration
+	// Origin returns the configuration of the named stream in the same account, or nil if there is no such stream.
 	Origin func(name string) *StreamConfig
 
-	pedantic bool // what would be corrected is refused instead
+	pedantic bool // reject values that would otherwise be corrected silently
 }
 
-// errInvalid returns a 10052 with a text.
+// errInvalid returns ErrStreamInvalidConfig (err_code 10052) with a formatted description.
 func errInvalid(format string, args ...any) *Error {
 	return ErrStreamInvalidConfig.With(fmt.Sprintf(format, args...))
 }
 
-// check is one validation step. The first error is the result.
+// check is one step in the validation of a stream configuration. Validation stops at the first error.
 type check func(c *StreamConfig, env *StreamEnv) *Error
 
 var streamChecks = []check{
@@ -59,13 +58,13 @@ func (c *StreamConfig) Prepare(env *StreamEnv, pedantic bool) *Error {
 	return nil
 }
 
-// ValidName reports whether a stream or consumer may have the name.
+// ValidName reports whether name is a valid stream or consumer name.
 func ValidName(name string) bool {
 	return name != "" && !strings.ContainsAny(name, " \t\r\n\f.*>\\/\x00")
 }
 
-// MaxSeq is the highest sequence that a stream may be set to continue from, which leaves sequences for
-// later messages.
+// MaxSeq is the highest sequence at which a stream may be set to start or continue. It is half the range of a uint64,
+// which leaves enough sequences for later messages.
 const MaxSeq = math.MaxInt64
 
 func checkStreamTexts(c *StreamConfig, _ *StreamEnv) *Error {
@@ -92,7 +91,7 @@ func metadataSize(m map[string]string) int {
 	return n
 }
 
-// fillStream sets the defaults that depend on nothing.
+// fillStream sets the defaults that do not depend on the server or the account.
 func fillStream(c *StreamConfig, _ *StreamEnv) *Error {
 	if len(c.Subjects) == 0 && c.Mirror == nil && len(c.Sources) == 0 {
 		c.Subjects = []string{c.Name}
@@ -125,7 +124,7 @@ func checkReplicas(c *StreamConfig, _ *StreamEnv) *Error {
 	return nil
 }
 
-// fillLimits makes absent and senseless limits unlimited.
+// fillLimits sets every limit that is zero or negative to -1, which means unlimited.
 func fillLimits(c *StreamConfig, env *StreamEnv) *Error {
 	size, consumers := int64(c.MaxMsgSize), int64(c.MaxConsumers)
 	for _, l := range []struct {
@@ -148,7 +147,7 @@ func fillLimits(c *StreamConfig, env *StreamEnv) *Error {
 
 const shortestAge = 100 * time.Millisecond
 
-// checkAges checks max_age and the window for duplicates, and sets the latter.
+// checkAges validates max_age and the duplicate window, and sets the default duplicate window.
 func checkAges(c *StreamConfig, env *StreamEnv) *Error {
 	if c.MaxAge < 0 {
 		return errInvalid("max age can not be negative")
@@ -210,8 +209,8 @@ func checkDiscardPerSubject(c *StreamConfig, _ *StreamEnv) *Error {
 	return nil
 }
 
-// checkMarkers checks markers of deleted subjects, which need TTLs and
-// roll-ups. [J-98]
+// checkMarkers validates the TTL of subject delete markers. It enables per-message TTLs and rollups, which the
+// markers require. [J-98]
 func checkMarkers(c *StreamConfig, env *StreamEnv) *Error {
 	switch d := c.SubjectDeleteMarkerTTL; {
 	case d == 0:
@@ -273,7 +272,7 @@ func checkMaxBytes(c *StreamConfig, env *StreamEnv) *Error {
 	return nil
 }
 
-// checkTransform checks the mapping of incoming subjects.
+// checkTransform validates the subject transform that the stream applies to incoming messages.
 func checkTransform(c *StreamConfig, _ *StreamEnv) *Error {
 	t := c.SubjectTransform
 	if t == nil {
@@ -288,7 +287,7 @@ func checkTransform(c *StreamConfig, _ *StreamEnv) *Error {
 	return nil
 }
 
-// NewTransform compiles a mapping; an empty source is every subject.
+// NewTransform compiles a subject transform. An empty Source matches every subject.
 func NewTransform(t SubjectTransform) (*subject.Transform, error) {
 	setDefault(&t.Source, ">")
 	return subject.NewTransform(t.Source, t.Destination)
@@ -314,7 +313,7 @@ func checkRePublish(c *StreamConfig, env *StreamEnv) *Error {
 	return nil
 }
 
-// republishLoops reports whether a message that the stream republishes may come back to it.
+// republishLoops reports whether the stream could capture a message that it has republished.
 func (c *StreamConfig) republishLoops() bool {
 	meets := func(subj string) bool {
 		return slices.ContainsFunc(c.Subjects, func(s string) bool { return subject.Overlaps(subj, s) })
@@ -326,18 +325,22 @@ func (c *StreamConfig) republishLoops() bool {
 	if t == nil || r.Source != r.Destination {
 		return true
 	}
-	// Republished messages keep the subject from the transform, provided that it covers all subjects.
+	// Here the republish source equals the destination, so a republished message keeps the subject that the stream's
+	// transform gave it. There is no loop if the transform applies to all of the stream's subjects and maps them to
+	// subjects that the stream does not capture.
 	covers := func(s string) bool { return t.Source == "" || subject.IsSubset(s, t.Source) }
 	return slices.ContainsFunc(c.Subjects, func(s string) bool { return !covers(s) }) || meets(destinationPattern(t.Destination))
 }
 
-// destinationPattern returns a pattern of all subjects that a mapping may give.
+// destinationPattern returns a wildcard pattern that matches every subject that the transform destination dest can
+// produce.
 func destinationPattern(dest string) string {
 	var tokens []string
 	for t := range subject.Tokens(dest) {
 		call := strings.ToLower(strings.ReplaceAll(t, " ", ""))
 		switch {
-		case strings.Contains(call, "{{split") || strings.Contains(call, "{{slice"): // several tokens
+		// The split and slice functions can produce any number of tokens.
+		case strings.Contains(call, "{{split") || strings.Contains(call, "{{slice"):
 			return strings.Join(append(tokens, ">"), ".")
 		case strings.Contains(t, "{{") || strings.HasPrefix(t, "$"):
 			t = "*"
@@ -354,8 +357,8 @@ func checkPlacement(c *StreamConfig, _ *StreamEnv) *Error {
 	return nil
 }
 
-// reserved lists the subjects that a stream may capture only with no_ack, each with the subset that is
-// exempt.
+// reserved lists the subject patterns that a stream may capture only if it sets no_ack. Each entry also has a subset
+// of the pattern that is exempt from this rule, and the error text.
 var reserved = []struct{ pattern, free, why string }{
 	{"$JS.>", "$JS.EVENT.>", "subjects that overlap with jetstream api require no-ack to be true"},
 	{"$JSC.>", "", "subjects that overlap with jetstream api require no-ack to be true"},
@@ -363,7 +366,7 @@ var reserved = []struct{ pattern, free, why string }{
 	{"$SYS.>", "$SYS.ACCOUNT.>", "subjects that overlap with system api require no-ack to be true"},
 }
 
-// checkSubjects checks what the stream captures. [J-17]
+// checkSubjects validates the subjects that the stream captures. [J-17]
 func checkSubjects(c *StreamConfig, _ *StreamEnv) *Error {
 	for _, s := range c.Subjects {
 		if !subject.Valid(s) {

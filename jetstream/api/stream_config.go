@@ -2,8 +2,8 @@ package api
 
 import "time"
 
-// StreamConfig is what a stream is created with. Durations are nanoseconds,
-// sizes bytes; -1 is unlimited. [jetstream-api.md 5.1]
+// StreamConfig is the configuration of a stream. Durations are in nanoseconds and sizes in bytes; -1 means unlimited.
+// [jetstream-api.md 5.1]
 type StreamConfig struct {
 	Name                   string               `json:"name"`
 	Description            string               `json:"description,omitempty"`
@@ -51,14 +51,16 @@ type StreamRequest struct {
 	Pedantic bool `json:"pedantic,omitempty"`
 }
 
-// Placement is stored and has no effect on a single server.
+// Placement restricts which servers may host a stream's replicas. A standalone server stores the placement but
+// ignores it.
 type Placement struct {
 	Cluster   string   `json:"cluster,omitempty"`
 	Tags      []string `json:"tags,omitempty"`
 	Preferred string   `json:"preferred,omitempty"`
 }
 
-// StreamSource is where a mirror or a source reads from. [jetstream-api.md 9]
+// StreamSource is the configuration of a mirror or source: the origin stream, and which of its messages to read.
+// [jetstream-api.md 9]
 type StreamSource struct {
 	Name              string             `json:"name"`
 	OptStartSeq       uint64             `json:"opt_start_seq,omitempty"`
@@ -75,33 +77,34 @@ type SourceConsumer struct {
 	DeliverSubject string `json:"deliver_subject,omitempty"`
 }
 
-// ExternalStream is how to reach a stream in another account or domain.
+// ExternalStream holds the subject prefixes for reaching a stream in another account or domain.
 type ExternalStream struct {
 	APIPrefix     string `json:"api"`
 	DeliverPrefix string `json:"deliver"`
 }
 
-// SubjectTransform maps subjects.
+// SubjectTransform rewrites subjects that match Source according to Destination.
 type SubjectTransform struct {
 	Source      string `json:"src"`
 	Destination string `json:"dest"`
 }
 
-// RePublish copies what is stored to other subjects. [jetstream-api.md 8.13]
+// RePublish configures a stream to publish each stored message again, on another subject. [jetstream-api.md 8.13]
 type RePublish struct {
 	Source      string `json:"src,omitempty"`
 	Destination string `json:"dest"`
 	HeadersOnly bool   `json:"headers_only,omitempty"`
 }
 
-// StreamConsumerLimits are what the stream's consumers may ask for.
+// StreamConsumerLimits holds upper limits for the settings of a stream's consumers. The limits also serve as
+// defaults.
 type StreamConsumerLimits struct {
 	InactiveThreshold time.Duration `json:"inactive_threshold,omitempty"`
 	MaxAckPending     int           `json:"max_ack_pending,omitempty"`
 }
 
-// fillDuplicates sets the window for duplicates if none is set: two minutes, or less where the server or
-// max_age demands it.
+// fillDuplicates sets the default duplicate window: two minutes, or the server's limit or max_age if one of those is
+// shorter.
 func fillDuplicates(c *StreamConfig, env *StreamEnv) *Error {
 	c.Duplicates = 2 * time.Minute
 	for _, l := range []struct {

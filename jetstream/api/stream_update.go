@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// CheckUpdate returns why a prepared configuration may not replace another one, nil if
-// it may. [J-12] [jetstream-api.md 5.4]
+// CheckUpdate returns an error if a stream's configuration may not be changed from old to next. Both must have passed
+// Prepare. [J-12] [jetstream-api.md 5.4]
 func CheckUpdate(old, next *StreamConfig) *Error {
 	const prefix = "stream configuration update can not "
 	switch {
@@ -46,36 +46,36 @@ func (c *StreamConfig) Seal() {
 	c.DenyDelete, c.DenyPurge, c.AllowRollup = true, true, false
 }
 
-// Equal compares what users see, not what servers stamp.
+// Equal reports whether two configurations are the same, ignoring the metadata keys that servers add.
 func (c *StreamConfig) Equal(o *StreamConfig) bool {
 	a, b := *c, *o
 	a.Metadata, b.Metadata = userMetadata(a.Metadata), userMetadata(b.Metadata)
 	return equalAsJSON(a, b)
 }
 
-// Equal compares what users see, not what servers stamp.
+// Equal reports whether two configurations are the same, ignoring the metadata keys that servers add.
 func (c *ConsumerConfig) Equal(o *ConsumerConfig) bool {
 	a, b := *c, *o
 	a.Metadata, b.Metadata = userMetadata(a.Metadata), userMetadata(b.Metadata)
 	return equalAsJSON(a, b)
 }
 
-// equalAsJSON compares the JSON of two values, so that an empty list equals none, and a time equals itself
-// after it was stored.
+// equalAsJSON reports whether two values have the same JSON encoding. Comparing the encodings makes an empty list
+// equal to a missing list, and a time equal to the same time read back from storage.
 func equalAsJSON(a, b any) bool {
 	x, errA := json.Marshal(a)
 	y, errB := json.Marshal(b)
 	return errA == nil && errB == nil && bytes.Equal(x, y)
 }
 
-// The keys that servers stamp. [jetstream-api.md 5.5]
+// The metadata keys that servers add to stream and consumer configurations. [jetstream-api.md 5.5]
 const (
 	metaLevel    = "_nats.level"
 	metaRequired = "_nats.req.level"
 	metaVersion  = "_nats.ver"
 )
 
-// userMetadata returns the metadata without the servers' keys, nil if nothing stays.
+// userMetadata returns a copy of m without the keys that servers add, or nil if no keys remain.
 func userMetadata(m map[string]string) map[string]string {
 	var out map[string]string
 	for k, v := range m {
@@ -90,7 +90,7 @@ func userMetadata(m map[string]string) map[string]string {
 	return out
 }
 
-// stamped returns the metadata with the level that the asset needs.
+// stamped returns a copy of the user's metadata in m, plus the API level that the stream or consumer requires.
 func stamped(m map[string]string, level int) map[string]string {
 	out := userMetadata(m)
 	if out == nil {
@@ -100,7 +100,7 @@ func stamped(m map[string]string, level int) map[string]string {
 	return out
 }
 
-// shown returns the metadata with this server's version too.
+// shown returns a copy of m with this server's version and API level added, for use in responses.
 func shown(m map[string]string) map[string]string {
 	out := maps.Clone(m)
 	if out == nil {
@@ -110,7 +110,7 @@ func shown(m map[string]string) map[string]string {
 	return out
 }
 
-// Stamp notes which API level the stream needs. [J-16]
+// Stamp records in the metadata the minimum API level that the stream's features require. [J-16]
 func (c *StreamConfig) Stamp() {
 	level := 0
 	if c.AllowMsgTTL || c.SubjectDeleteMarkerTTL > 0 {
@@ -125,14 +125,15 @@ func (c *StreamConfig) Stamp() {
 	c.Metadata = stamped(c.Metadata, level)
 }
 
-// Shown returns a copy as create, update and info show it.
+// Shown returns a copy of the configuration for create, update and info responses. Its metadata includes this
+// server's version and API level.
 func (c *StreamConfig) Shown() *StreamConfig {
 	n := *c
 	n.Metadata = shown(c.Metadata)
 	return &n
 }
 
-// Stamp notes which API level the consumer needs.
+// Stamp records in the metadata the minimum API level that the consumer's features require.
 func (c *ConsumerConfig) Stamp() {
 	level := 0
 	if c.PauseUntil != nil && !c.PauseUntil.IsZero() || len(c.PriorityGroups) > 0 || c.PriorityPolicy != PriorityNone {
@@ -144,14 +145,16 @@ func (c *ConsumerConfig) Stamp() {
 	c.Metadata = stamped(c.Metadata, level)
 }
 
-// Shown returns a copy as create and info show it.
+// Shown returns a copy of the configuration for create and info responses. Its metadata includes this server's
+// version and API level.
 func (c *ConsumerConfig) Shown() *ConsumerConfig {
 	n := *c
 	n.Metadata = shown(c.Metadata)
 	return &n
 }
 
-// RequiredLevel returns the API level that stored metadata asks for.
+// RequiredLevel returns the minimum API level that is recorded in the metadata of a stream or consumer, or 0 if there
+// is none.
 func RequiredLevel(m map[string]string) int {
 	n, err := strconv.Atoi(m[metaRequired])
 	if err != nil {
@@ -173,6 +176,6 @@ func (c *StreamConfig) Overlap(o *StreamConfig) bool {
 	return slices.ContainsFunc(c.Subjects, o.Captures)
 }
 
-// HasPathSeparator reports whether a name has a slash or a backslash, which is checked before anything
-// else.
+// HasPathSeparator reports whether a name contains a slash or a backslash. Request handlers check this before they
+// validate the name in other ways.
 func HasPathSeparator(name string) bool { return strings.ContainsAny(name, `\/`) }

@@ -2,20 +2,21 @@ package api
 
 import "strings"
 
-// No control line limits a subject in JSON, yet it ends up in control lines between servers. These
-// checks apply to requests only: what is stored already opens as it is.
+// A subject in a JSON configuration is not limited by max_control_line, but it is later sent in control lines between
+// servers, so the checks in this file limit its length. They apply only to requests: a configuration that is already
+// stored is opened without them.
 
-// maxListLen bounds the subjects, sources, transforms or filters of one list, each of which is
-// compared with all others.
+// maxListLen is the maximum number of subjects, sources, transforms or filters in one list. Validation compares each
+// entry with all others, which takes quadratic time.
 const maxListLen = 10_000
 
-// subjectCheck keeps the first problem among the subjects of a configuration.
+// subjectCheck checks the sizes of the subjects in a configuration, and records the first error.
 type subjectCheck struct {
 	maxBytes int
 	err      *Error
 }
 
-// length checks the length of a subject.
+// length checks the number of subjects and the length of each. The parameter what names the setting in the error.
 func (k *subjectCheck) length(what string, subjects ...string) {
 	k.count(what, len(subjects))
 	for _, s := range subjects {
@@ -25,7 +26,8 @@ func (k *subjectCheck) length(what string, subjects ...string) {
 	}
 }
 
-// name checks a name that becomes a part of a control line, and that no other rule applies to.
+// name checks the length of a name and that it has no whitespace. It is for names that are sent in control lines and
+// are not validated anywhere else.
 func (k *subjectCheck) name(what, name string, maxBytes int) {
 	switch {
 	case k.err != nil:
@@ -55,13 +57,14 @@ func (k *subjectCheck) source(what string, s *StreamSource) {
 	}
 	if c := s.Consumer; c != nil {
 		k.length(what+" consumer deliver subject", c.DeliverSubject)
-		if ValidName(c.Name) { // else it has an error of its own
+		// An invalid consumer name is reported later, with a more specific error.
+		if ValidName(c.Name) {
 			k.name(what+" consumer name", c.Name, maxName)
 		}
 	}
 }
 
-// checkStreamSubjectSizes checks all subjects of a stream against the server's limit.
+// checkStreamSubjectSizes checks all subjects in a stream configuration against the server's maximum subject length.
 func checkStreamSubjectSizes(c *StreamConfig, env *StreamEnv) *Error {
 	for _, s := range c.Sources {
 		if s == nil {
@@ -89,7 +92,8 @@ func checkStreamSubjectSizes(c *StreamConfig, env *StreamEnv) *Error {
 	return k.err
 }
 
-// checkConsumerSubjectSizes checks all subjects of a consumer against the server's limit.
+// checkConsumerSubjectSizes checks all subjects in a consumer configuration against the server's maximum subject
+// length.
 func checkConsumerSubjectSizes(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	if env.MaxSubject == 0 {
 		return nil

@@ -3,20 +3,22 @@ package api
 // HeaderVersion is the first line of a header block, without a status.
 const HeaderVersion = "NATS/1.0"
 
-// Subjects of the API, of flow control, and headers of requests.
+// The subject prefixes of the API and of flow control, and the names of request headers.
 const (
 	Prefix       = "$JS.API."
-	PullPrefix   = "CONSUMER.MSG.NEXT." // after Prefix
-	DirectPrefix = "DIRECT.GET."        // after Prefix
+	PullPrefix   = "CONSUMER.MSG.NEXT." // follows Prefix
+	DirectPrefix = "DIRECT.GET."        // follows Prefix
 	FlowPrefix   = "$JS.FC."
 
 	RequestInfoHeader   = "Nats-Request-Info"
 	RequiredLevelHeader = "Nats-Required-Api-Level"
 )
 
-// StreamIdentityHeader identifies the origin stream in the requests of a mirror or source and in the
-// responses, since another stream may have been created under the same name.
+// StreamIdentityHeader is the header that identifies the origin stream in the requests of a mirror or source, and in
+// the responses to them. The stream's name is not enough, because the stream may have been deleted and recreated
+// under the same name.
 const StreamIdentityHeader = "Nats-Stream-Identity"
 
-// LeadershipChange is the status that tells a waiting pull to ask again. [JC-52]
+// LeadershipChange is the status that is sent to a waiting pull request when the leader changes, so that the client
+// sends the request again. [JC-52]
 const LeadershipChange = "409 Leadership Change"

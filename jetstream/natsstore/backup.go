@@ -24,37 +24,42 @@ var ErrBackup = errors.New("the backup is malformed")
 
 // BackupVisitor receives the contents of a backup, in the order of the archive.
 type BackupVisitor struct {
-	// Messages come before any index or tombstone that marks them as deleted.
+	// Visitor receives the messages. A message is passed to it before the index or tombstone that marks the message
+	// as deleted.
 	Visitor
-	// Index is called after the messages. live reports whether a message is not deleted; the index decides for
-	// those up to its last sequence and time.
+	// Index is called after all messages if the backup has an index. The function live reports whether a message is
+	// still to be kept. It consults the index for messages up to the index's last sequence and time, and returns true
+	// for newer ones.
 	Index func(live func(seq uint64, time int64) bool) error
 	// Consumer is called for each consumer.
 	Consumer func(*Consumer) error
-	// Memory is called before memory is allocated.
+	// Memory is called to reserve memory before it is allocated.
 	Memory Memory
 }
 
-// Memory accounts for what reading a backup takes, in bytes. An error ends the reading.
+// Memory accounts for the memory, in bytes, that is needed to read a backup. If a method returns an error, reading
+// stops.
 type Memory interface {
-	// Reserve is for an index, or the file with a consumer's state.
+	// Reserve reserves memory for an index or for a consumer's state file.
 	Reserve(bytes int) error
-	// ReserveBuffer is for data that has a fixed size limit of its own.
+	// ReserveBuffer reserves memory for data whose size has a separate, fixed limit, such as a block or a
+	// configuration.
 	ReserveBuffer(bytes int) error
-	// ReservePending is for the pending, or the redelivered, messages of one consumer.
+	// ReservePending reserves memory for the list of pending or of redelivered messages of one consumer.
 	ReservePending(bytes int) error
-	// Release ends all reservations.
+	// Release releases all reservations made so far.
 	Release()
 }
 
-// Limits of the configurations in a backup. A consumer's is the default max_payload of a create.
+// Size limits, in bytes, for the configurations in a backup. The limit for a consumer equals the default max_payload,
+// which limits the size of a consumer create request.
 const (
 	MaxConsumerConfigBytes = 1 << 20
 	maxStreamConfigBytes   = 8 << 20
 )
 
-// ReadTar reads a backup of nats-server 2.9 to 2.14: a tar archive of a stream's directory, neither encrypted
-// nor compressed. It returns the notes about damage.
+// ReadTar reads a backup of nats-server 2.9 to 2.14 and passes its contents to v. r must yield the tar archive of the
+// stream's directory, neither encrypted nor compressed. The returned notes describe any damage that was found.
 func ReadTar(r io.Reader, v *BackupVisitor) (notes []string, err error) {
 	b := tarReader{v: v, archive: tar.NewReader(r)}
 	b.stream.msgs = msgsDir
@@ -80,7 +85,8 @@ func ReadTar(r io.Reader, v *BackupVisitor) (notes []string, err error) {
 	return b.stream.Notes, b.endConsumer()
 }
 
-// isSparse reports whether a file has holes, which are read as zeros that the archive does not have.
+// isSparse reports whether h describes a sparse file. The holes of such a file are read as zeros that take no space
+// in the archive.
 func isSparse(h *tar.Header) bool {
 	for key := range h.PAXRecords {
 		if strings.HasPrefix(key, "GNU.sparse.") {
@@ -90,26 +96,28 @@ func isSparse(h *tar.Header) bool {
 	return false
 }
 
-// tarReader is the state of reading a backup.
+// tarReader holds the state of one call of ReadTar.
 type tarReader struct {
 	v       *BackupVisitor
 	archive *tar.Reader
-	size    int64  // of the current file
-	piece   []byte // of a block; the memory is reused
-	stream  Stream // without files
-	old     *index // of the block that comes next
+	size    int64  // size of the current file
+	piece   []byte // buffer for the current part of a block; reused for all blocks
+	stream  Stream // has no directory; only used to parse blocks and collect notes
+	old     *index // nats-server 2.9 block index for the next block, or nil
 
 	last     uint64
 	lastTime int64
 	blocks   int
 	noMemory error // the reservation error that ended the parsing of an index
 
-	// The consumer whose files are being read, and its state file if that has been read.
+	// pending is the consumer whose files are being read. state is the content of its state file, once that has been
+	// read.
 	pending *Consumer
 	state   []byte
 }
 
-// read reads the current file, which has to begin with the byte first and to have at most limit bytes.
+// read returns the content of the current file. It returns an error unless the file begins with the byte given as
+// first and has at most limit bytes.
 func (b *tarReader) read(name string, first byte, limit int64, reserve reserver) ([]byte, error) {
 	var head [1]byte
 	if _, err := io.ReadFull(b.archive, head[:]); err != nil {
@@ -132,13 +140,15 @@ func (b *tarReader) read(name string, first byte, limit int64, reserve reserver)
 	return data, nil
 }
 
-// reserveIndex reserves memory for an index, and keeps the error: the parsers report any as damage.
+// reserveIndex reserves memory for an index. It saves the error in b.noMemory, because the index parsers report every
+// error as a malformed index.
 func (b *tarReader) reserveIndex(bytes int) error {
 	b.noMemory = b.v.Memory.Reserve(bytes)
 	return b.noMemory
 }
 
-// release ends the reservations for a finished file. The buffer that is still held stays reserved.
+// release releases the reservations for a file that has been read. The buffer b.piece is kept for reuse, so its
+// memory is reserved again.
 func (b *tarReader) release() error {
 	b.v.Memory.Release()
 	return b.v.Memory.ReserveBuffer(cap(b.piece))
@@ -147,7 +157,8 @@ func (b *tarReader) release() error {
 func (b *tarReader) file(name string) error {
 	dir, base := path.Split(name)
 	ofConsumer := strings.HasPrefix(dir, consumersDir+"/")
-	if b.pending != nil && (!ofConsumer || path.Base(dir) != b.pending.Name) { // a consumer's files are adjacent
+	// A consumer's files are adjacent in the archive, so any other file completes the pending consumer.
+	if b.pending != nil && (!ofConsumer || path.Base(dir) != b.pending.Name) {
 		if err := b.endConsumer(); err != nil {
 			return err
 		}
@@ -167,10 +178,12 @@ func (b *tarReader) file(name string) error {
 	case ofConsumer && (base == metaFile || base == stateFile):
 		return b.consumerFile(name)
 	}
-	return nil // checksum files of data that has its own checksums
+	// Ignore the remaining files. They are checksum files, for data that has its own checksums.
+	return nil
 }
 
-// config reads the stream's name, which is the key of the checksums.
+// config reads the stream's configuration file to get the stream's name, from which the keys of the checksums are
+// derived.
 func (b *tarReader) config() error {
 	text, err := b.read(metaFile, '{', maxStreamConfigBytes, b.v.Memory.ReserveBuffer)
 	if err != nil {
@@ -188,7 +201,8 @@ func (b *tarReader) block(file string) error {
 	name, suffix, _ := strings.Cut(file, ".")
 	number, err := strconv.ParseUint(name, 10, 64)
 	if err != nil || suffix != "blk" && suffix != "idx" {
-		return nil // an index that is not needed
+		// Ignore other index files, which are not needed.
+		return nil
 	}
 	if b.size > maxBlock {
 		return fmt.Errorf("%w: %.255s: %w", ErrBackup, file, errTooLarge)
@@ -220,11 +234,11 @@ func (b *tarReader) block(file string) error {
 	return b.v.Block(b.blocks, b.last, b.lastTime)
 }
 
-// pieceBytes is how much of a block is held at once, unless one record is larger. Only blocks of
-// releases before 2.9 are larger than this.
+// pieceBytes is the number of bytes of a block that are kept in memory at a time, unless a single record is larger.
+// Only releases before 2.9 write blocks that exceed this size.
 const pieceBytes = 17 << 20
 
-// eachPiece passes the current block to visit, in pieces that end where a record ends.
+// eachPiece reads the current block and passes it to visit in pieces, which are split at record boundaries.
 func (b *tarReader) eachPiece(visit func([]byte) error) error {
 	b.piece = b.piece[:0]
 	for left, want := int(b.size), pieceBytes; ; {
@@ -254,8 +268,9 @@ func isCompressed(block []byte) bool {
 	return bytes.HasPrefix(block, []byte{'c', 'm', 'p', s2Algorithm})
 }
 
-// wholeRecords returns the offset of the record that is cut off at the end of b, and its length if that is
-// known. After a damaged length no record boundary is known, and all of b counts as whole.
+// wholeRecords returns the offset at which the complete records in b end. The result next is the length of the
+// truncated record that follows, or 0 if that is unknown. After a damaged length field no record boundary can be
+// found, so end is len(b).
 func wholeRecords(b []byte) (end, next int) {
 	for len(b)-end >= minRecord {
 		n := int(binary.LittleEndian.Uint32(b[end:]) &^ headerBit)
@@ -270,7 +285,8 @@ func wholeRecords(b []byte) (end, next int) {
 	return end, 0
 }
 
-// index reads index.db as it arrives: its list of subjects can be large, and is not needed.
+// index parses index.db and passes the result to the visitor. The file is streamed rather than loaded, because its
+// list of subjects can be large and is not needed.
 func (b *tarReader) index() error {
 	sum := trailingSum{hash: sumOf(b.stream.Name)}
 	r := io.TeeReader(b.archive, &sum)
@@ -302,11 +318,13 @@ func (b *tarReader) index() error {
 	return b.release()
 }
 
-// consumerFile keeps a consumer's configuration or state until both are there.
+// consumerFile reads a consumer's configuration or state file, and keeps the content until endConsumer is called.
 func (b *tarReader) consumerFile(name string) (err error) {
 	if b.pending == nil {
-		b.piece = nil                                                         // the messages come first
-		b.pending = &Consumer{Name: strings.Clone(path.Base(path.Dir(name)))} // do not retain the whole path
+		// Free the block buffer: all blocks precede the consumers in the archive.
+		b.piece = nil
+		// Clone the name, so that it does not keep the whole path in memory.
+		b.pending = &Consumer{Name: strings.Clone(path.Base(path.Dir(name)))}
 	}
 	if path.Base(name) == metaFile {
 		b.pending.Config, err = b.read(name, '{', MaxConsumerConfigBytes, b.v.Memory.ReserveBuffer)
@@ -316,7 +334,7 @@ func (b *tarReader) consumerFile(name string) (err error) {
 	return err
 }
 
-// endConsumer passes on the consumer whose files were read last, if there is one.
+// endConsumer decodes the consumer whose files were read last, if there is one, and passes it to the visitor.
 func (b *tarReader) endConsumer() error {
 	c, state := b.pending, b.state
 	if c == nil {

@@ -16,7 +16,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Headers of atomic batches, and of messages that change what is stored before them.
+// The headers of atomic batches, and the headers that make a message depend on or replace earlier messages of its
+// subject.
 const (
 	batchIDHeader     = "Nats-Batch-Id"
 	batchSeqHeader    = "Nats-Batch-Sequence"
@@ -25,33 +26,36 @@ const (
 	rollupHeader      = "Nats-Rollup"
 )
 
-// batchRest is the missing part of an atomic batch that the server was storing when it died. The client had
-// committed it, so all of it is staged in a store of its own:
+// batchRest is the remainder of an atomic batch that nats-server had stored only in part when it crashed. The client
+// had committed the batch, so all of its messages are in a separate staging store, which is named after its
+// directory:
 //
-//	batches/<id>/   meta.inf, msgs/1.blk, …; its name is that of the directory
+//	batches/<id>/   meta.inf, msgs/1.blk, …
 type batchRest struct {
 	staged *Stream
-	total  uint64 // messages of the batch
+	total  uint64 // number of messages in the whole batch
 
-	// The last message of the batch that the stream has: its position in the batch, its sequence, and its
-	// time, which the others share.
+	// These fields describe the last stored message of the batch: its position in the batch, its stream sequence, and
+	// its time. All messages of a batch have the same time.
 	have, seq uint64
 	time      int64
 
-	// before has the stream's messages on the subjects that the rest increments or rolls up.
+	// before holds the stream's existing messages, by subject, for the subjects on which a remaining message
+	// increments a counter or performs a rollup.
 	before map[string][]earlier
 }
 
-// earlier is a message that a batch rolls up or increments.
+// earlier is an existing message that a message of the batch rolls up, or whose counter value it increments.
 type earlier struct {
 	seq   uint64
-	value *big.Int // of a counter
+	value *big.Int // the counter value in the message, or 0
 }
 
-// errFound ends a search.
+// errFound is returned by a Visitor function to stop Visit early.
 var errFound = errors.New("found")
 
-// findBatchRest checks whether the newest message belongs to an incompletely stored batch.
+// findBatchRest checks whether the stream's newest message belongs to an atomic batch that was stored only in part.
+// If so, it records the batch, so that Visit also yields the batch's remaining messages.
 func (s *Stream) findBatchRest() error {
 	subdirs, err := fs.ReadDir(s.dir, batchesDir)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(subdirs) == 0 || s.exact {
@@ -88,11 +92,12 @@ func (s *Stream) findBatchRest() error {
 	return nil
 }
 
-// lastOfBatch finds the newest message, and the ID of its batch if the batch continues after it.
+// lastOfBatch returns a batchRest that describes the stream's newest message. If that message belongs to an atomic
+// batch and is not the batch's last, id is the batch's ID. Otherwise id is "".
 func (s *Stream) lastOfBatch() (r *batchRest, id string, err error) {
 	r = new(batchRest)
 	for i := len(s.blocks) - 1; i >= 0 && r.seq == 0 && err == nil; i-- {
-		newest := uint64(0) // including deleted messages
+		newest := uint64(0) // highest sequence in the block, including deleted messages
 		err = s.scanBlock(s.blocks[i], func(m *store.Record) {
 			r.seq, r.time, newest = m.Seq, m.Time, m.Seq
 			id = string(protocol.HeaderValue(m.Header, batchIDHeader))
@@ -108,7 +113,8 @@ func (s *Stream) lastOfBatch() (r *batchRest, id string, err error) {
 	return r, id, err
 }
 
-// scanBlock visits all records of a block, deleted or not.
+// scanBlock calls message for each message record in a block, even if the message was deleted later, and calls other
+// for each tombstone and erased record.
 func (s *Stream) scanBlock(number uint64, message func(*store.Record), other func(seq uint64, time int64)) error {
 	raw, err := s.rawBlock(number)
 	if err != nil {
@@ -132,7 +138,7 @@ func batchSeq(header []byte) uint64 {
 	return n
 }
 
-// isBatch reports whether the staged messages are those of a batch.
+// isBatch reports whether the staging store contains the batch with the given ID.
 func (r *batchRest) isBatch(id string) bool {
 	same := false
 	err := r.staged.Visit(0, &Visitor{
@@ -146,7 +152,8 @@ func (r *batchRest) isBatch(id string) bool {
 	return same && errors.Is(err, errFound)
 }
 
-// each calls fn for the messages that the stream does not have, block by block.
+// each calls fn for each staged message that the stream has not stored, with the message's position in the batch. It
+// calls block after each staged block.
 func (r *batchRest) each(fn func(m *store.Record, place uint64) error, block func(done int) error) error {
 	return r.staged.Visit(0, &Visitor{
 		Message: func(m *store.Record) error {
@@ -160,8 +167,8 @@ func (r *batchRest) each(fn func(m *store.Record, place uint64) error, block fun
 	})
 }
 
-// prepare finds the length of the batch, and the stream's messages on the subjects that the rest increments or
-// rolls up.
+// prepare sets r.total to the length of the batch, and collects the existing messages of s that the batch's remaining
+// messages increment or roll up.
 func (r *batchRest) prepare(s *Stream) error {
 	r.before = make(map[string][]earlier)
 	err := r.each(func(m *store.Record, place uint64) error {
@@ -195,10 +202,10 @@ func rollsUp(m *store.Record) bool {
 	return strings.EqualFold(string(protocol.HeaderValue(m.Header, rollupHeader)), "sub")
 }
 
-// maxCounterBytes bounds the text of a counter's value.
+// maxCounterBytes limits the length of the text of a counter value.
 const maxCounterBytes = 1 << 16
 
-// counterValue returns the value in a counter's message, 0 for none.
+// counterValue returns the value in the payload of a counter message, or 0 if the payload has no valid value.
 func counterValue(payload []byte) *big.Int {
 	var body struct {
 		Value string `json:"val"`
@@ -212,7 +219,8 @@ func counterValue(payload []byte) *big.Int {
 	return new(big.Int)
 }
 
-// visit passes the rest of the batch to v as if it had been stored, beginning with staged block number skip.
+// visit passes the remaining messages of the batch to v as if the stream had stored them. Nothing is reported for the
+// first skip staged blocks.
 func (r *batchRest) visit(skip int, v *Visitor, block func(done int, last uint64) error) error {
 	before, last, done := maps.Clone(r.before), r.seq, 0
 	return r.each(func(m *store.Record, place uint64) error {
@@ -250,8 +258,9 @@ func (r *batchRest) visit(skip int, v *Visitor, block func(done int, last uint64
 	})
 }
 
-// count replaces the payload of an increment by that of the stored message: the value
-// of the counter.
+// count applies the increment in the Nats-Incr header of m, if any, to the counter value of the last message in
+// before. It replaces the payload of m by the new value, as nats-server does when it stores the message, and returns
+// that value.
 func count(m *store.Record, before []earlier) *big.Int {
 	value := new(big.Int)
 	if len(before) > 0 {

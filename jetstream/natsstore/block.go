@@ -13,15 +13,16 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// maxBlock bounds a block's file. Servers write up to 8 MiB and one record more, old
-// ones up to 64 MiB; those that compress, since 2.10, stay below maxPlain.
+// maxBlock limits the size of a block file, and maxPlain the size of a compressed block after decompression.
+// nats-server writes blocks of up to 8 MiB plus one record, and old releases up to 64 MiB. The releases that can
+// compress blocks, 2.10 and later, stay below maxPlain.
 const (
 	maxBlock = 128 << 20
 	maxPlain = 48 << 20
 )
 
-// A compressed block is "cmp", the algorithm, a size that is not always right, an S2 stream, and the last 8
-// bytes of the block uncompressed.
+// A compressed block consists of "cmp", a byte for the algorithm, a uvarint size that is not always correct, an S2
+// stream, and the block's last 8 bytes, which are stored uncompressed.
 const (
 	compressedMagic = "cmp"
 	s2Algorithm     = 1
@@ -35,7 +36,7 @@ func readFile(dir fs.FS, name string, limit int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = f.Close() }() // it was only read
+	defer func() { _ = f.Close() }() // a close error does not matter after reading
 	b, err := io.ReadAll(io.LimitReader(f, limit+1))
 	if err == nil && int64(len(b)) > limit {
 		return nil, fmt.Errorf("%s: %w", name, errTooLarge)
@@ -43,8 +44,8 @@ func readFile(dir fs.FS, name string, limit int64) ([]byte, error) {
 	return b, err
 }
 
-// plainBlock returns the records of a block that was decrypted. damaged reports that
-// some of them could not be decompressed.
+// plainBlock decompresses a decrypted block, or returns it unchanged if it is not compressed. The result damaged
+// reports whether a part of the block could not be decompressed.
 func plainBlock(b []byte) (plain []byte, damaged bool) {
 	if len(b) < len(compressedMagic)+2+sumBytes || string(b[:len(compressedMagic)]) != compressedMagic {
 		return b, false
@@ -62,8 +63,8 @@ func plainBlock(b []byte) (plain []byte, damaged bool) {
 	return append(plain, rest[end:]...), damaged
 }
 
-// Chunks of an S2 stream: a byte for the type, three for the length, and, of those
-// with data, four for a checksum.
+// The layout of a chunk in an S2 stream: one byte for the type and three for the length. In a data chunk, a checksum
+// of four bytes precedes the data.
 const (
 	chunkHead       = 4
 	chunkSum        = 4
@@ -72,8 +73,9 @@ const (
 	maxChunk        = 4 << 20
 )
 
-// unframe decompresses an S2 stream chunk by chunk, so that a damaged chunk loses only its own data: some
-// releases have overwritten parts of their own files. The records' checksums detect any garbage that results.
+// unframe decompresses an S2 stream chunk by chunk, so that a damaged chunk loses only its own data. Such damage
+// occurs because some nats-server releases have overwritten parts of their own files. Any garbage in the output is
+// detected later by the checksums of the records.
 func unframe(b []byte) (plain []byte, damaged bool) {
 	var chunk []byte
 	for len(b) >= chunkHead {
@@ -107,7 +109,9 @@ func unframe(b []byte) (plain []byte, damaged bool) {
 		if len(plain)+len(data) > maxPlain {
 			return plain, true
 		}
-		if need := len(plain) + len(data) + sumBytes; need > cap(plain) { // append would copy it a dozen times
+		// Double the capacity explicitly. append grows large slices in small steps, and would copy the data a dozen
+		// times.
+		if need := len(plain) + len(data) + sumBytes; need > cap(plain) {
 			plain = append(make([]byte, 0, min(2*need, maxPlain+sumBytes)), plain...)
 		}
 		plain = append(plain, data...)
@@ -119,20 +123,20 @@ func unframe(b []byte) (plain []byte, damaged bool) {
 type visitor struct {
 	message   func(*store.Record) error
 	tombstone func(seq uint64, time int64)
-	skipped   func(seq uint64, time int64) // no message has this sequence
+	skipped   func(seq uint64, time int64) // called for an erased record, whose sequence has no message
 	damage    func(offset, bytes int)
 }
 
-// searchBudget bounds how many bytes are hashed in search of the next intact record, as a multiple of the
-// block's size: a hostile block gives up early.
+// searchBudget limits the number of bytes that are hashed while searching for the next intact record, as a multiple
+// of the block's size. It keeps a maliciously crafted block from costing excessive time.
 const searchBudget = 8
 
-// visit visits the records of a block. It skips a message whose sequence is not above the highest one before
-// it.
+// visit parses the records of a block and passes them to v. It skips a message whose sequence is not higher than that
+// of every earlier message in the block.
 func (v *visitor) visit(stream string, number uint64, plain []byte) error {
 	sum := sumOf(fmt.Sprintf("%s-%d", stream, number))
 	budget := searchBudget * (len(plain) + 1)
-	last, bad := uint64(0), -1 // where damage began
+	last, bad := uint64(0), -1 // bad is the offset at which the current damaged range began, or -1
 	for off := 0; off < len(plain); {
 		m, size, hashed := parseRecord(plain[off:], sum)
 		if size == 0 {
@@ -159,7 +163,8 @@ func (v *visitor) visit(stream string, number uint64, plain []byte) error {
 			v.tombstone(seq, m.Time)
 		case seq > last:
 			last = seq
-			if err := v.message(new(m)); err != nil { // &m would allocate for each damaged byte
+			// Pass a copy. With &m, m would escape to the heap and be allocated for every damaged byte too.
+			if err := v.message(new(m)); err != nil {
 				return err
 			}
 		}

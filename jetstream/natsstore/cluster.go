@@ -14,10 +14,10 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// Cluster is a server's state of the meta group of the cluster that it belonged to.
+// Cluster is the state of a nats-server cluster's meta group, as stored on one of its servers.
 type Cluster struct {
-	// Term and Index are those of the newest entry of the meta log. Of two servers the one with the higher
-	// term has the newer state, and within a term the one with the higher index.
+	// Term and Index identify the newest entry of the meta log. When two servers are compared, the higher term
+	// indicates the newer state. If the terms are equal, the higher index does.
 	Term, Index uint64
 	// Servers is the size of the meta group.
 	Servers int
@@ -34,11 +34,12 @@ type Assignment struct {
 	Consumers map[string]Listed // by name
 }
 
-// Listed is what the meta group records of a stream or consumer.
+// Listed holds the fields that the meta group records for both streams and consumers.
 type Listed struct {
-	// Created is the same on all servers. Old releases store a different time with each replica.
+	// Created is the creation time, which is the same on all servers. It can differ from the time in a replica's own
+	// files, because old releases store a different time with each replica.
 	Created time.Time
-	group   string // name of its Raft group
+	group   string // name of the stream's or consumer's Raft group
 }
 
 // metaEntry has the fields common to stream and consumer entries of nats-server's meta group.
@@ -59,7 +60,7 @@ type streamAssignment struct {
 	Stream struct {
 		Name string `json:"name"`
 	} `json:"stream"`
-	Consumers []consumerAssignment // only in a snapshot
+	Consumers []consumerAssignment // set only in a snapshot of the meta group
 }
 
 // consumerAssignment is a consumer entry of the meta group.
@@ -69,7 +70,7 @@ type consumerAssignment struct {
 	Stream string `json:"stream"`
 }
 
-// Operations in the meta log. The others concern consumers.
+// Operation codes of the entries in the meta log. The codes that are not listed concern consumers, and are ignored.
 const (
 	streamAssigned   = 0
 	consumerAssigned = 1
@@ -78,8 +79,8 @@ const (
 	streamUpdated    = 11
 )
 
-// OpenCluster reads a server's state of its cluster, nil if it belonged to none. If it returns both a Cluster
-// and an error, the assignments are unknown.
+// OpenCluster reads the meta group state from a nats-server's files. It returns nil if the server did not belong to a
+// cluster. If the state cannot be read, it may return an error together with a Cluster that has no assignments.
 func OpenCluster(root fs.FS, keys Keys) (*Cluster, error) {
 	accounts, err := fs.ReadDir(root, ".")
 	if errors.Is(err, fs.ErrNotExist) {
@@ -91,7 +92,8 @@ func OpenCluster(root fs.FS, keys Keys) (*Cluster, error) {
 	for _, a := range accounts {
 		dir := path.Join(a.Name(), groupsDir)
 		if _, err := fs.Stat(root, path.Join(dir, metaGroup)); err != nil {
-			continue // it is another account
+			// This is not the system account, which is the only one with a meta group directory.
+			continue
 		}
 		groups, err := fs.Sub(root, dir)
 		if err != nil {
@@ -182,7 +184,8 @@ func (a *metaEntry) of(stream string) Ref {
 	return Ref{cmp.Or(a.Client.Service, a.Client.Account), stream}
 }
 
-// peersFile lists the members of a group: expected size (4 bytes), number of names (4 bytes), ...
+// peersFile is the file that lists the members of a Raft group. It begins with the expected size of the group (4
+// bytes) and the number of member names (4 bytes).
 const peersFile = "peers.idx"
 
 func (c *Cluster) countServers() int {

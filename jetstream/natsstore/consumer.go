@@ -18,17 +18,17 @@ var (
 	errCutShort = errors.New("consumer state is empty: the server ended while it wrote it")
 )
 
-// PendingBytes is about the memory that one pending or redelivered message of a consumer takes.
+// PendingBytes is the approximate memory that a consumer's state needs for one pending or redelivered message.
 const PendingBytes = 48
 
-// parseState reads o.dat: a magic byte, a version,
+// parseState parses o.dat, the file with a consumer's state. It consists of a magic byte, a version byte, and:
 //
 //	uvarint ack floor (consumer, stream), delivered (consumer, stream), pending
 //	[varint base time T, seconds]; each: uvarint stream sequence-floor, [consumer sequence-floor]; varint T-time, seconds
 //	uvarint redelivered; each: uvarint stream sequence-floor, redeliveries
 //
-// Version 1, before 2.2, has what was delivered relative to the floor, and no
-// consumer sequences of pending messages.
+// In version 1, written before nats-server 2.2, the delivered sequences are relative to the ack floor, and pending
+// messages have no consumer sequence.
 func parseState(b []byte, reserve reserver) (*store.ConsumerState, error) {
 	if len(b) < 2 || b[0] != setMagic || b[1] < 1 || b[1] > 2 {
 		return nil, errState
@@ -65,7 +65,8 @@ func parseState(b []byte, reserve reserver) (*store.ConsumerState, error) {
 		return nil, err
 	}
 	for range again {
-		seq := floor.Stream + v.Uint() // below the floor the difference wraps around
+		// For a sequence below the ack floor the stored difference has wrapped around, and the addition wraps back.
+		seq := floor.Stream + v.Uint()
 		redelivered[seq] = v.Uint()
 	}
 	if v.Bad {
@@ -74,7 +75,8 @@ func parseState(b []byte, reserve reserver) (*store.ConsumerState, error) {
 	return NewState(delivered, floor, list, redelivered), nil
 }
 
-// NewState builds a consumer state from nats-server's fields. redelivered counts deliveries after the first.
+// NewState builds a consumer state from the fields that nats-server stores. The counts in redelivered exclude a
+// message's first delivery.
 func NewState(delivered, floor store.SeqPair, pending []store.Pending, redelivered map[uint64]uint64) *store.ConsumerState {
 	s := new(store.ConsumerState)
 	slices.SortFunc(pending, func(a, b store.Pending) int {
@@ -101,14 +103,15 @@ func NewState(delivered, floor store.SeqPair, pending []store.Pending, redeliver
 	return s
 }
 
-// sumHex returns the text of meta.sum.
+// sumHex returns the checksum of data in the hexadecimal form in which nats-server writes it to meta.sum.
 func sumHex(name string, data []byte) string {
 	h := sumOf(name)
 	_, _ = h.Write(data) // a hash never fails
 	return fmt.Sprintf("%x", binary.LittleEndian.AppendUint64(nil, h.Sum64()))
 }
 
-// readConsumers reads the consumers of a stream. One that cannot be read has Err set.
+// readConsumers reads the stream's consumers into s.Consumers. A consumer that cannot be read is included with its
+// Err field set.
 func (s *Stream) readConsumers() error {
 	entries, err := fs.ReadDir(s.dir, consumersDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -155,8 +158,9 @@ func (s *Stream) readConsumer(name string) Consumer {
 	return c
 }
 
-// TrimState drops the pending messages before first, which the stream no longer has. The ack floor moves up to
-// the last of them or, if nothing else is pending, to the last delivery.
+// TrimState returns a copy of s without the pending messages whose sequence is below first, the first sequence that
+// the stream still has. The ack floor moves up to the last dropped message or, if no pending message remains, to the
+// last delivered message.
 func TrimState(s *store.ConsumerState, first uint64) *store.ConsumerState {
 	floor, dropped := s.AckFloor, false
 	var rest []store.Pending

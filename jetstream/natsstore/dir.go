@@ -12,16 +12,16 @@ import (
 	"strings"
 )
 
-// Ref names a stream in a directory.
+// Ref identifies a nats-server stream by its account and name.
 type Ref struct{ Account, Name string }
 
-// streamsDir is the directory of an account's streams. It distinguishes nats-server's streams from midge's
-// own, which are one level higher.
+// streamsDir is the subdirectory of an account's directory in which nats-server stores streams. midge stores its own
+// streams directly in the account's directory, so the two are kept apart.
 const streamsDir = "streams"
 
-// List finds the streams in a server's "jetstream" directory, by account and name. Streams that nats-server
-// was deleting are left out. An account that cannot be read is reported in the error; the others are still
-// listed.
+// List returns the streams in a server's "jetstream" directory, sorted by account and name. Streams that nats-server
+// was in the middle of deleting are left out. If an account cannot be read, List returns an error together with the
+// streams of the other accounts.
 func List(root fs.FS) ([]Ref, error) {
 	accounts, err := fs.ReadDir(root, ".")
 	if errors.Is(err, fs.ErrNotExist) {
@@ -43,8 +43,8 @@ func List(root fs.FS) ([]Ref, error) {
 	return list, errors.Join(errs...)
 }
 
-// isStream reports whether a directory holds a nats-server stream. A midge stream may be called "streams", and
-// its subdirectories are not streams.
+// isStream reports whether a directory contains a nats-server stream. The check is needed because a midge stream may
+// be named "streams", and its subdirectories must not be mistaken for streams.
 func isStream(root fs.FS, dir string) bool {
 	if _, err := fs.Stat(root, path.Join(dir, metaFile)); err == nil || errors.Is(err, fs.ErrPermission) {
 		return true
@@ -57,7 +57,7 @@ func isStream(root fs.FS, dir string) bool {
 	return false
 }
 
-// blockNumbers lists the blocks of a directory in their order.
+// blockNumbers returns the numbers of the block files in the directory msgs, in ascending order.
 func blockNumbers(dir fs.FS, msgs string) ([]uint64, error) {
 	files, err := fs.ReadDir(dir, msgs)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -74,8 +74,8 @@ func blockNumbers(dir fs.FS, msgs string) ([]uint64, error) {
 	return list, nil
 }
 
-// NewestBlock returns the file that a running server has open for a stream's next message, "" if there is none
-// yet.
+// NewestBlock returns the path of a stream's newest block file, or "" if the stream has no blocks. A running
+// nats-server keeps this file open to append messages.
 func NewestBlock(root fs.FS, ref Ref) string {
 	msgs := path.Join(ref.Account, streamsDir, ref.Name, msgsDir)
 	numbers, err := blockNumbers(root, msgs)
@@ -85,8 +85,8 @@ func NewestBlock(root fs.FS, ref Ref) string {
 	return path.Join(msgs, strconv.FormatUint(numbers[len(numbers)-1], 10)+".blk")
 }
 
-// Fingerprint changes when a server writes to a stream, and stays the same when its directory is copied
-// elsewhere.
+// Fingerprint returns a digest of a stream's block sizes and configuration checksum. The digest changes when a server
+// writes to the stream, but not when the stream's directory is copied elsewhere.
 func Fingerprint(root fs.FS, ref Ref) (string, error) {
 	dir := path.Join(ref.Account, streamsDir, ref.Name)
 	sum := sha256.New()

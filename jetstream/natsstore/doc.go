@@ -1,23 +1,23 @@
-// Package natsstore reads the streams that nats-server 2.9 to 2.15 keeps on disk,
-// and its backups. It never writes.
+// Package natsstore reads the stream files and the backups of nats-server 2.9 to 2.15. It never writes.
 //
-// A server's store_dir is accessed as an fs.FS, which has no way to write. List finds its streams, OpenStream
-// reads a stream's configuration, consumers and index, and Stream.Visit yields its messages in order.
+// A server's store_dir is accessed as an fs.FS, which is read-only. List finds the streams in it, OpenStream reads a
+// stream's configuration, consumers and index, and Stream.Visit yields the stream's messages in order.
 //
 // # Live messages
 //
-// A record in a block does not show whether limits have removed it, nor before 2.10 whether it was deleted:
-// only index files do. A stale index, as after a crash, still decides for the records that are not newer than
-// itself. A message that no index and no tombstone marks as deleted is live: when uncertain, a message is
-// kept.
+// A message is live if it has not been deleted. A record in a message block does not show whether limits have removed
+// the message. Before 2.10 it does not show an explicit deletion either. Only the index files have that information.
+// An index that is stale, as after a crash, is still used for the records that are not newer than the index. A
+// message that neither an index nor a tombstone marks as deleted counts as live: when in doubt, a message is kept.
 //
 // # Damage
 //
-// Every record is verified by its checksum. After one that fails, the reader searches for the next valid one.
-// Stream.Notes describes what was skipped, as text for an operator.
+// Every record is verified by its checksum. After an invalid record, the reader searches for the next valid one.
+// Stream.Notes describes the skipped data in text meant for an operator.
 //
 // # Memory
 //
-// One block is in memory at a time, at most maxBlock bytes, and the deleted sequences as bitmaps. The files
-// are treated as untrusted: a size in them never allocates more than the data that is there.
+// The reader keeps in memory one block at a time, of at most maxBlock bytes, and bitmaps of the deleted sequences.
+// The files are treated as untrusted: a length field never causes an allocation larger than the data that is actually
+// present.
 package natsstore

@@ -9,31 +9,33 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// The servers of a cluster keep a Raft log for each replicated stream, and one for the meta group, in the
-// directory of the system account: _js_/<group>/. It is stored as a stream without subjects, whose sequences
-// are the log's indexes. A record is, little endian:
+// The servers of a nats-server cluster keep a Raft log for each replicated stream, and one for the meta group. Each
+// log is in _js_/<group>/ below the directory of the system account. A log is stored like a stream whose messages
+// have no subject, and whose sequences are the log indexes. The payload of each message has this layout, with sizes
+// in bytes and integers in little endian:
 //
 //	leader 8 | term 8 | commit index 8 | previous term 8 | previous index 8 | count 2 | entries
 //
-// and an entry is its length 4, its kind 1, and the rest of the length.
+// Each entry consists of its length (4 bytes), its kind (1 byte) and its data. The length covers the kind and the
+// data.
 const (
 	groupsDir  = "_js_"
 	metaGroup  = "_meta_"
 	logHead    = 5*8 + 2
-	workEntry  = 0 // the kind of entries for the state machine; the others concern membership
+	workEntry  = 0 // entry kind for state machine commands; the other kinds concern membership
 	snapsDir   = "snapshots"
 	snapPrefix = "snap."
 )
 
-// groupLog is the log of a group, and the newest snapshot of what came before.
+// groupLog is the log of a nats-server Raft group, together with the group's newest snapshot.
 type groupLog struct {
 	*Stream
-	term, index uint64 // of the newest entry
+	term, index uint64 // position of the newest entry
 	snapIndex   uint64
-	snapshot    []byte // nil for none
+	snapshot    []byte // nil if there is no snapshot
 }
 
-// openGroup opens the log of a group in the directory of all groups.
+// openGroup opens the log of the named Raft group. dir is the directory that contains all groups.
 func openGroup(dir fs.FS, group string, keys Keys) (*groupLog, error) {
 	sub, err := fs.Sub(dir, group)
 	if err != nil {
@@ -47,7 +49,8 @@ func openGroup(dir fs.FS, group string, keys Keys) (*groupLog, error) {
 	return g, g.readSnapshot(sub)
 }
 
-// readSnapshot finds the newest snapshot that verifies:
+// readSnapshot loads the newest snapshot that has a valid checksum. A snapshot file has this layout, with sizes in
+// bytes:
 //
 //	term 8 | index 8 | length 4, members | data | checksum 8
 func (g *groupLog) readSnapshot(dir fs.FS) error {

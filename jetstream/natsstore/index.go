@@ -13,7 +13,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// index is the content of index.db, which a stream has since 2.10: a magic byte, a version,
+// index holds the relevant content of index.db, the index that nats-server 2.10 and later keep for each stream. The
+// file consists of a magic byte, a version byte,
 //
 //	uvarint messages, bytes, first sequence; varint first time B; uvarint last sequence; varint last time
 //	uvarint subjects; each: uvarint length, subject, uvarint messages, first block, [last block]
@@ -21,8 +22,8 @@ import (
 //	    uvarint last sequence; varint last time-B; uvarint deleted; [with TTL]; [scheduled]; [sequence set]
 //	uvarint number of the last block, 8 bytes checksum of its last record
 //
-// and 8 bytes checksum of everything before. The per-block indexes of 2.9 have the same information for one
-// block.
+// and an 8-byte checksum of all preceding bytes. The type is also used for the per-block indexes of nats-server 2.9,
+// which have the same information for a single block.
 type index struct {
 	messages, first, last uint64
 	lastTime              int64
@@ -38,27 +39,29 @@ type span struct{ first, last uint64 }
 const (
 	indexMagic   = 11
 	setMagic     = 22
-	indexVersion = 4 // the newest known
+	indexVersion = 4 // newest version that this package can read
 	maxSealed    = 1 << 30
 )
 
 var errIndex = errors.New("index is malformed")
 
-// covers reports whether a record is not newer than the index, which then decides whether it is live.
+// covers reports whether the record m is no newer than the index, by sequence and by time. Only then can the index
+// tell whether the message is live. A nil index covers nothing.
 func (x *index) covers(m *store.Record) bool {
 	return x != nil && m.Seq <= x.last && m.Time <= x.lastTime
 }
 
-// live reports whether the index has a message.
+// live reports whether the index lists the message with sequence seq as not deleted.
 func (x *index) live(seq uint64) bool {
 	i := sort.Search(len(x.blocks), func(i int) bool { return x.blocks[i].last >= seq })
 	return i < len(x.blocks) && seq >= x.blocks[i].first && !x.deleted.has(seq)
 }
 
-// readIndex reads index.db, nil if there is none that verifies.
+// readIndex reads index.db. It returns nil if the file is missing, malformed or fails its checksum.
 func readIndex(dir fs.FS, file, stream string, s *seal) *index {
 	var plain io.Reader
-	if s != nil { // it can only be opened as a whole
+	// An encrypted index cannot be streamed: it can only be decrypted as a whole.
+	if s != nil {
 		b, err := readFile(dir, file, maxSealed)
 		if err != nil || len(b) < sumBytes || !sealedIndexVerifies(b, stream) {
 			return nil
@@ -72,7 +75,7 @@ func readIndex(dir fs.FS, file, stream string, s *seal) *index {
 		if err != nil {
 			return nil
 		}
-		defer func() { _ = f.Close() }() // it was only read
+		defer func() { _ = f.Close() }() // a close error does not matter after reading
 		if !indexVerifies(f, stream) {
 			return nil
 		}
@@ -94,14 +97,15 @@ func sealedIndexVerifies(b []byte, stream string) bool {
 	return indexVerifies(bytes.NewReader(b), stream)
 }
 
-// indexVerifies reports whether the last 8 bytes are the checksum of the others.
+// indexVerifies reports whether the last 8 bytes of r are the checksum of all preceding bytes.
 func indexVerifies(r io.Reader, stream string) bool {
 	sum := trailingSum{hash: sumOf(stream)}
 	_, err := io.Copy(&sum, r)
 	return err == nil && sum.verifies()
 }
 
-// trailingSum hashes all that is written to it but the checksum at the end.
+// trailingSum is an io.Writer that verifies data which ends in its own checksum. It hashes all bytes except the last
+// 8, which it keeps in tail.
 type trailingSum struct {
 	hash hash.Hash64
 	tail []byte
@@ -120,17 +124,18 @@ func (t *trailingSum) verifies() bool {
 	return len(t.tail) == sumBytes && t.hash.Sum64() == binary.LittleEndian.Uint64(t.tail)
 }
 
-// numbers reads varints and remembers the first error.
+// numbers reads the varints of an index. It remembers the first error, after which all reads return 0.
 type numbers struct {
 	*bufio.Reader
 	reserve reserver
 	err     error
 }
 
-// reserver returns an error if the parser may not allocate that many more bytes.
+// reserver is called before a parser allocates memory. It returns an error if the given number of additional bytes is
+// not allowed.
 type reserver func(bytes int) error
 
-// upTo returns a reserver with a limit in bytes.
+// upTo returns a reserver that allows a total of limit bytes.
 func upTo(limit int) reserver {
 	return func(n int) error {
 		if limit -= n; limit < 0 {
@@ -140,7 +145,7 @@ func upTo(limit int) reserver {
 	}
 }
 
-// add adds a sequence to a set.
+// add adds seq to the set into, and reserves the memory by which the set has grown.
 func (n *numbers) add(into *seqSet, seq uint64) {
 	before := into.bytes
 	if into.add(seq); into.bytes > before && n.err == nil {
@@ -210,19 +215,21 @@ func parseIndex(r *bufio.Reader, reserve reserver) (*index, error) {
 		n.int() // last time
 		deleted := n.uint()
 		for v := byte(2); v <= min(version, 3); v++ {
-			n.uint() // with TTL, scheduled
+			n.uint() // counts of messages with a TTL (since version 2) and with a schedule (since version 3)
 		}
 		if deleted > 0 {
 			n.set(&x.deleted)
 		}
-		if s.last >= s.first && n.err == nil { // not empty
+		// Record only blocks that are not empty.
+		if s.last >= s.first && n.err == nil {
 			if k := len(x.blocks); k > 0 && x.blocks[k-1].last >= s.first {
 				return nil, errIndex
 			}
 			x.blocks, n.err = append(x.blocks, s), reserve(16)
 		}
 	}
-	_ = base // times are in the records
+	// The base time is not needed, because each record carries its own time.
+	_ = base
 	x.lastBlock = n.uint()
 	n.full(x.lastSum[:])
 	if n.err != nil {
@@ -231,9 +238,9 @@ func parseIndex(r *bufio.Reader, reserve reserver) (*index, error) {
 	return x, nil
 }
 
-// set reads a sequence set: a magic byte, a version, the number of nodes and of
-// sequences, 4 bytes each; each node: 8 bytes base, a bitmap of 32 words (64 in
-// version 1), 2 bytes to skip.
+// set reads an encoded sequence set and adds its sequences to into. The encoding begins with a magic byte, a version
+// byte, the number of nodes (4 bytes) and the number of sequences (4 bytes). Each node consists of a base sequence (8
+// bytes), a bitmap of 32 64-bit words (64 words in version 1), and 2 bytes that are ignored.
 func (n *numbers) set(into *seqSet) {
 	var head [10]byte
 	n.full(head[:])
@@ -262,12 +269,13 @@ func (n *numbers) set(into *seqSet) {
 	}
 }
 
-// parseBlockIndex reads the index that 2.9 keeps of one block: a magic byte, a version,
+// parseBlockIndex parses the index that nats-server 2.9 keeps for each block. It consists of a magic byte, a version
+// byte,
 //
 //	uvarint messages, bytes, first sequence; varint first time; uvarint last sequence;
 //	varint last time; uvarint deleted; 8 bytes checksum of the block's last record
 //
-// and the deleted sequences, as differences to the first, or, since 2.10, as a set.
+// and the deleted sequences. These are encoded as offsets from the first sequence or, since 2.10, as a sequence set.
 func parseBlockIndex(r io.Reader, reserve reserver) (*index, error) {
 	n := &numbers{Reader: bufio.NewReader(r), reserve: reserve}
 	var head [2]byte
@@ -295,7 +303,8 @@ func parseBlockIndex(r io.Reader, reserve reserver) (*index, error) {
 	}
 	for ; head[1] == 1 && deleted > 0; deleted-- {
 		d := n.uint()
-		if n.err != nil { // there can be fewer
+		// The file may list fewer deleted sequences than its count says.
+		if n.err != nil {
 			break
 		}
 		if n.add(&x.deleted, x.first+d); n.err != nil {

@@ -12,18 +12,18 @@ import (
 	"golang.org/x/crypto/chacha20poly1305"
 )
 
-// ErrKey means that a stream is encrypted and none of the keys opens it.
+// ErrKey means that a stream is encrypted and none of the keys can decrypt it.
 var ErrKey = errors.New("encrypted, and the key does not open it")
 
 // Keys are the configured keys that a store may be encrypted with: the current key first, then earlier ones.
 type Keys []string
 
-// Key files, in bytes. The size alone shows which cipher was used.
+// The layout of a key file, with sizes in bytes. The size of the file shows which cipher was used.
 //
-//	0        nonce     nonce+32     nonce+48
-//	+--------+---------+------------+
-//	| nonce  | seed, sealed with its tag |
-//	+--------+---------+------------+
+//	0       nonce            nonce+32  nonce+48
+//	+-------+----------------+---------+
+//	| nonce | encrypted seed | tag     |
+//	+-------+----------------+---------+
 //
 // The nonce has 24 bytes for ChaCha and 16 for AES.
 const (
@@ -34,13 +34,14 @@ const (
 	aesFile    = aesNonce + seedBytes + tagBytes
 )
 
-// seal decrypts the files that belong to one key file. A nil seal means that they are not encrypted.
+// seal decrypts the files that belong to one key file. A nil pointer stands for files that are not encrypted.
 type seal struct {
 	aes         bool
 	seed, nonce []byte
 }
 
-// openSeal opens a key file. The wrapping key is derived from the configured key and the file's owner.
+// openSeal decrypts a key file, trying each of the configured keys. The key that encrypts the file is derived from
+// the configured key, the account, and context, which names the stream, consumer or block that the file belongs to.
 func openSeal(file []byte, keys Keys, account, context string) (*seal, error) {
 	s := &seal{aes: len(file) == aesFile}
 	n := chacha20poly1305.NonceSizeX
@@ -78,7 +79,7 @@ func (s *seal) aead(key []byte) (cipher.AEAD, error) {
 	return cipher.NewGCMWithNonceSize(block, aesNonce)
 }
 
-// open opens a file that begins with its own nonce: configurations, states, indexes.
+// open decrypts a file that begins with its own nonce, as configurations, consumer states and indexes do.
 func (s *seal) open(file []byte) ([]byte, error) {
 	if s == nil {
 		return file, nil
@@ -101,7 +102,8 @@ func (s *seal) openWith(nonce, sealed []byte) ([]byte, error) {
 	return plain, nil
 }
 
-// stream decrypts a whole block in place. Only the checksums of the records show whether the key was right.
+// stream decrypts a whole block in place with a stream cipher. The cipher is not authenticated, so only the checksums
+// of the records reveal a wrong key.
 func (s *seal) stream(block []byte) error {
 	if s == nil {
 		return nil

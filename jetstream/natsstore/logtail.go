@@ -13,44 +13,46 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The blocks of a killed server lag behind the stream's Raft log: the server had not yet learned that the last
-// entries were committed, or had acknowledged them and not written the blocks yet.
+// After a nats-server was killed, a stream's blocks can lag behind its Raft log. Either the server had not yet
+// learned that the last entries were committed, or it had acknowledged them but not yet written them to the blocks.
+// This file reads those entries from the log.
 
 // Log is the tail of a stream's Raft log on one of its servers.
 type Log struct {
-	// Term and Index are those of its newest entry, 0 if there is none.
+	// Term and Index identify the newest entry of the log. They are 0 if the log is empty.
 	Term, Index uint64
-	// Behind are the changes that follow the stream's last sequence, in their order.
+	// Behind lists, in log order, the changes that come after the last message in the stream's blocks.
 	Behind []Change
-	// Missing counts the sequences that Behind skips because neither blocks nor log have them.
+	// Missing counts the sequences that Behind skips because their messages are neither in the blocks nor in the log.
 	Missing uint64
 }
 
 // Change is an entry of a stream's log. One of Message, Skip, Delete and Purge is set.
 type Change struct {
-	// Message gets the next sequence, unless the stream refuses it: releases before 2.12 log
-	// messages first and check them afterwards.
+	// Message is a message to store under the next sequence. The stream may still have to reject it, because releases
+	// before 2.12 log messages first and check them afterwards.
 	Message *store.Record
-	// Checked is set if the message was logged only after Nats-Expected-Last-Subject-Sequence was met.
+	// Checked is set if the leader verified Nats-Expected-Last-Subject-Sequence before it logged the message.
 	Checked bool
-	// Skip is how many sequences get no message.
+	// Skip is a number of sequences to skip without storing a message.
 	Skip uint64
-	// Delete is the sequence of a message that is deleted.
+	// Delete is the sequence of a message to delete.
 	Delete uint64
 	Purge  *store.Purge
 }
 
 // Stored describes the stream whose log is read.
 type Stored struct {
-	// Last is the last sequence in its blocks.
+	// Last is the last sequence in the stream's blocks.
 	Last uint64
-	// Duplicates is its duplicate window.
+	// Duplicates is the stream's duplicate window.
 	Duplicates time.Duration
-	// Mirror is set if it is a mirror, which keeps messages with the same ID.
+	// Mirror is set if the stream is a mirror. A mirror does not reject messages with duplicate IDs.
 	Mirror bool
 }
 
-// maxBehind bounds the bytes of the changes that follow the blocks. Each change counts changeBytes extra.
+// maxBehind limits the total size in bytes of the changes in Log.Behind. Each change counts with an overhead of
+// changeBytes in addition to its data.
 const (
 	maxBehind   = 256 << 20
 	changeBytes = 64
@@ -61,7 +63,8 @@ var (
 	errOrder  = errors.New("the messages behind the newest one are out of order")
 )
 
-// ReadLog reads a stream's Raft log. With an error it returns the changes before the entry that caused it.
+// ReadLog reads a stream's Raft log and returns the changes that the stream's blocks lack. If it returns an error,
+// the Log still holds the changes that precede the failing entry.
 func (c *Cluster) ReadLog(s *Stream, stored Stored) (*Log, error) {
 	r := &logReader{Stored: stored, ids: make(map[string]int64)}
 	a := c.Streams[s.Ref]
@@ -89,20 +92,21 @@ func (c *Cluster) ReadLog(s *Stream, stored Stored) (*Log, error) {
 	return &r.log, errors.Join(err, r.err)
 }
 
-// logReader collects the changes of a log, and starts over at each message that the stream already has.
+// logReader collects the changes in a stream's Raft log that the blocks lack. Whenever it reaches a message that the
+// blocks already contain, it discards the changes collected so far.
 type logReader struct {
 	Stored
-	ends []store.Record // see findEnds; those that the log has not reached yet
+	ends []store.Record // the results of findEnds that have not been reached in the log yet
 
 	log  Log
-	size int   // of log.Behind
-	err  error // why log.Behind ends early
+	size int   // size of log.Behind in bytes
+	err  error // the error that stopped the collection of log.Behind
 
-	last    uint64           // the last sequence with log.Behind, if none of it is refused
-	refused uint64           // a message's number minus its sequence
-	ids     map[string]int64 // times of the messages with ids that were not checked
-	batch   []loggedMessage  // an atomic batch before its commit
-	staged  int              // its bytes
+	last    uint64           // last sequence after applying log.Behind, if no message is rejected
+	refused uint64           // rejected messages so far: loggedMessage.number minus the sequence
+	ids     map[string]int64 // time of each message ID that the leader did not check, by ID
+	batch   []loggedMessage  // messages of an atomic batch whose commit has not been read yet
+	staged  int              // size of batch in bytes
 }
 
 // beginAt initializes the counters from the log's snapshot.
@@ -110,25 +114,29 @@ func (r *logReader) beginAt(snapshot []byte) {
 	r.reset()
 	s, err := parseSnapshot(snapshot)
 	if err != nil {
-		s = streamSnapshot{} // reachesEnd finds the numbers then
+		// Continue without the snapshot. reachesEnd then derives the number of rejected messages from the log.
+		s = streamSnapshot{}
 	}
 	r.refused = s.Refused
 	r.ends = slices.DeleteFunc(r.ends, func(end store.Record) bool { return end.Seq <= s.Last || end.Seq > r.Last })
 	switch {
 	case s.Last <= r.last:
-	case s.Messages == 0: // what the blocks lack was removed anyway
+	// The stream was empty at the snapshot, so the messages that the blocks lack had been removed and are not
+	// missing.
+	case s.Messages == 0:
 		r.addSkip(s.Last - r.last)
 	default:
 		r.addMissing(s.Last - r.last)
 	}
 }
 
-// reset drops the changes so far: the stream has them.
+// reset discards the changes collected so far, because the stream's blocks already include them.
 func (r *logReader) reset() {
 	r.log, r.size, r.err, r.last = Log{}, 0, nil, r.Last
 }
 
-// readEntry adds the change of one entry. Other kinds of entries change no message.
+// readEntry adds the change that one log entry describes. It ignores the kinds of entries that do not affect
+// messages.
 func (r *logReader) readEntry(entry []byte) error {
 	switch entry[0] {
 	case storeMessage, storePacked:
@@ -164,7 +172,8 @@ func (r *logReader) readEntry(entry []byte) error {
 	return nil
 }
 
-// readBatchMessage holds the messages of an atomic batch back until its commit.
+// readBatchMessage buffers a message of an atomic batch. When the message commits the batch, it processes all
+// buffered messages.
 func (r *logReader) readBatchMessage(entry []byte) error {
 	m, place, err := parseBatchMessage(entry)
 	if err != nil {
@@ -192,8 +201,9 @@ func (r *logReader) readBatchMessage(entry []byte) error {
 	return nil
 }
 
-// dropBatch drops a batch whose leader failed before the commit. The number of next may or may not include its
-// messages.
+// dropBatch discards the buffered messages of an atomic batch whose leader failed before the commit. next is the
+// message that follows them in the log. If the number of next shows that the discarded messages were counted, they
+// are added to r.refused.
 func (r *logReader) dropBatch(next *loggedMessage) {
 	if n := len(r.batch); n > 0 && next.number == r.batch[n-1].number+1 {
 		r.refused += uint64(n)
@@ -201,12 +211,13 @@ func (r *logReader) dropBatch(next *loggedMessage) {
 	r.batch, r.staged = nil, 0
 }
 
-// reachesEnd reports whether m is a message that the stream ends with. Its sequence is known then,
-// and so is how many messages were refused before it.
+// reachesEnd reports whether m is one of the last messages of the stream's blocks, as returned by findEnds. If so,
+// the sequence of m is known, and reachesEnd uses it to correct the count of rejected messages.
 func (r *logReader) reachesEnd(m *loggedMessage) bool {
 	i := slices.IndexFunc(r.ends, func(end store.Record) bool {
 		same := end.Subject == nil || bytes.Equal(end.Subject, m.Subject) && bytes.Equal(end.Payload, m.Payload)
-		return same && end.Time == m.Time && m.number-r.refused >= end.Seq // the messages of a batch have one time
+		// All messages of an atomic batch have the same time, so compare the sequence too.
+		return same && end.Time == m.Time && m.number-r.refused >= end.Seq
 	})
 	if i < 0 {
 		return false
@@ -215,7 +226,7 @@ func (r *logReader) reachesEnd(m *loggedMessage) bool {
 	return true
 }
 
-// readMessage adds a message, unless the stream has it.
+// readMessage adds a logged message to the changes, unless the stream's blocks already contain it.
 func (r *logReader) readMessage(m *loggedMessage) error {
 	if m.number <= r.refused {
 		return errOrder
@@ -243,7 +254,8 @@ func (r *logReader) readMessage(m *loggedMessage) error {
 	return nil
 }
 
-// isRepeated reports whether a message was refused as a duplicate, and otherwise remembers its ID.
+// isRepeated reports whether nats-server rejected m as a duplicate when it applied the log. If not, it records the ID
+// of m for later calls.
 func (r *logReader) isRepeated(m *loggedMessage) bool {
 	id := protocol.HeaderValue(m.Header, "Nats-Msg-Id")
 	if m.checked || r.Mirror || len(id) == 0 {
@@ -272,7 +284,8 @@ func (r *logReader) addSkip(count uint64) {
 	r.add(Change{Skip: count}, 0)
 }
 
-// add adds a change with some bytes of text, unless an earlier one could not be added.
+// add appends c to log.Behind, unless an error has occurred or maxBehind would be exceeded. size is the number of
+// bytes of data in c.
 func (r *logReader) add(c Change, size int) {
 	if r.size += size + changeBytes; r.err == nil && r.size > maxBehind {
 		r.err = errBehind
@@ -282,8 +295,9 @@ func (r *logReader) add(c Change, size int) {
 	}
 }
 
-// findEnds returns the newest message in the blocks, deleted or not, followed by the sequence and time of a
-// newer one if only an index or a tombstone records that.
+// findEnds returns up to two records that mark the end of the stream's blocks. The first is the newest message in the
+// blocks, whether deleted or not. The second is present if an index or a tombstone shows a higher sequence, and has
+// only that sequence and its time.
 func (s *Stream) findEnds() ([]store.Record, error) {
 	var newest, gone store.Record
 	seen := func(seq uint64, at int64) {

@@ -10,15 +10,16 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Operations in a consumer's Raft log. The others concern pending pull requests.
+// Operation codes of the entries in a consumer's Raft log, with the data that follows each code. The codes that are
+// not listed concern pending pull requests.
 const (
 	deliverMessage = 7  // uvarint consumer sequence, stream sequence, deliveries; varint time
 	ackMessage     = 8  // uvarint consumer sequence, stream sequence
-	startAt        = 10 // stream sequence 8
+	startAt        = 10 // stream sequence, 8 bytes
 )
 
-// Advance brings the positions of a stream's consumers to the end of their Raft logs on this server: the state
-// files lag behind the logs, and are out of date after a crash.
+// Advance updates the states of a stream's consumers by replaying their Raft logs on this server. The state files lag
+// behind the logs, so they are out of date after a crash.
 func (c *Cluster) Advance(s *Stream) {
 	a := c.Streams[s.Ref]
 	if a == nil {
@@ -37,7 +38,7 @@ func (c *Cluster) Advance(s *Stream) {
 	}
 }
 
-// advance brings a consumer to the end of its group's log.
+// advance updates the state of the consumer x by replaying the log of the named Raft group.
 func (c *Cluster) advance(x *Consumer, group string) error {
 	g, err := openGroup(c.groups, group, c.keys)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -67,7 +68,7 @@ func (c *Cluster) advance(x *Consumer, group string) error {
 	return err
 }
 
-// isBehind reports whether the state of a consumer is older than another one.
+// isBehind reports whether the consumer state s is older than the state o.
 func isBehind(s, o *store.ConsumerState) bool {
 	if s.Delivered.Consumer != o.Delivered.Consumer {
 		return s.Delivered.Consumer < o.Delivered.Consumer

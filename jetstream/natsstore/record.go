@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A record, little endian:
+// The layout of a record in a message block. Integers are little endian.
 //
 //	0        4          12     20     22        22+s     26+s
 //	+--------+----------+------+------+---------+--------+--------+---------+----------+
@@ -18,8 +18,8 @@ import (
 //	+--------+----------+------+------+---------+--------+--------+---------+----------+
 //	  4        8          8      2      slen      4        hlen     rest      8
 //
-// hlen and header are there if bit 31 of length is set. The checksum covers
-// sequence, time, subject, header and payload.
+// hlen and header are present only if bit 31 of length is set. The checksum covers sequence, time, subject, header
+// and payload.
 const (
 	recordHead = 22
 	sumBytes   = 8
@@ -31,18 +31,20 @@ const (
 	tombstoneBit = 1 << 62
 )
 
-// sumOf returns the hash for the checksums of one file or block. Its key is the digest of name.
+// sumOf returns the keyed hash with which nats-server computes the checksums of one file or block. The key is the
+// SHA-256 digest of name.
 func sumOf(name string) hash.Hash64 {
 	key := sha256.Sum256([]byte(name))
 	h, err := highwayhash.New64(key[:])
 	if err != nil {
-		panic(err) // only for a key of the wrong length
+		panic(err) // cannot happen: New64 fails only for a key of the wrong length
 	}
 	return h
 }
 
-// parseRecord reads the record at the start of b. size is 0 if there is no valid one. hashed is how many bytes
-// were hashed. The message's slices point into b.
+// parseRecord parses the record at the start of b. The result size is the record's length, or 0 if b does not start
+// with a valid record. The result hashed is the number of bytes hashed to verify the checksum. The slices in m point
+// into b.
 func parseRecord(b []byte, sum hash.Hash64) (m store.Record, size, hashed int) {
 	if len(b) < minRecord {
 		return m, 0, 0

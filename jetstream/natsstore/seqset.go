@@ -2,11 +2,11 @@ package natsstore
 
 import "slices"
 
-// seqSet is a set of sequences. For each 65536 of them it has a sorted list, or a
-// bitmap where that is smaller.
+// seqSet is a set of sequences. It is divided into chunks that each cover 65536 consecutive sequences. A chunk is
+// stored as a sorted list or as a bitmap, whichever is smaller.
 type seqSet struct {
 	chunks map[uint64]*seqChunk
-	bytes  int // of memory, roughly
+	bytes  int // approximate memory use
 }
 
 type seqChunk struct {
@@ -14,10 +14,10 @@ type seqChunk struct {
 	bits *[1 << 16 / 64]uint64
 }
 
-// maxFew is where a bitmap takes less memory than a list.
+// maxFew is the maximum length of a chunk's sorted list. Beyond this length a bitmap takes less memory.
 const maxFew = 4096
 
-// chunkBytes is the memory of an empty chunk, with its entry in the map.
+// chunkBytes is the memory that an empty chunk takes, including its map entry.
 const chunkBytes = 96
 
 func (s *seqSet) add(seq uint64) {

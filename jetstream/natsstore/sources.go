@@ -10,27 +10,27 @@ import (
 
 // Source is the position up to which a stream has sourced another one.
 type Source struct {
-	// Name is that of the other stream, with filters and destinations as they are in the
-	// header Nats-Stream-Source.
+	// Name is the origin stream's name, followed by the filters and destinations as they appear in the
+	// Nats-Stream-Source header.
 	Name string
 	Seq  uint64
 }
 
-// sourcesFile has the positions of sources since 2.15, also when none of their messages
-// is left:
+// sourcesFile is the file in which nats-server 2.15 and later save the positions of a stream's sources, so that a
+// position survives the removal of all sourced messages:
 //
 //	0         1        9                 17
 //	+---------+--------+-----------------+------------------------------------------------+
-//	| version | number | last sequence+1 | each: uvarint length, name, uvarint sequence,  |
-//	+---------+--------+-----------------+       uvarint length, identity of the original |
+//	| version | count  | last sequence+1 | each: uvarint length, name, uvarint sequence,  |
+//	+---------+--------+-----------------+       uvarint length, identity of the origin   |
 //	  1         8        8
 const (
 	sourcesFile    = "sources.db"
 	sourcesVersion = 1
 )
 
-// readSources reads sources.db. Damage only gets a note: the headers of the remaining messages have the same
-// information.
+// readSources reads sources.db. If the file is damaged it only adds a note, because the headers of the remaining
+// sourced messages have the same information.
 func (s *Stream) readSources() {
 	b, err := readFile(s.dir, sourcesFile, maxMeta)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -54,7 +54,8 @@ func parseSources(b []byte) (list []Source, until uint64, err error) {
 	number, v := binary.LittleEndian.Uint64(b[1:]), store.Varints{Rest: b[head:]}
 	for range number {
 		source := Source{Name: string(v.Bytes(v.Count(1))), Seq: v.Uint()}
-		v.Bytes(v.Count(1)) // the origin's identity, which is in the headers too
+		// Skip the origin's identity, which the message headers contain too.
+		v.Bytes(v.Count(1))
 		if v.Bad {
 			return nil, 0, errSources
 		}

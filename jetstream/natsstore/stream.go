@@ -13,39 +13,41 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Names in a stream's directory.
+// Names of the files and subdirectories in a stream's directory.
 const (
 	metaFile     = "meta.inf"
 	metaSum      = "meta.sum"
 	metaKey      = "meta.key"
 	msgsDir      = "msgs"
-	newMsgsDir   = "__new_msgs__" // of a purge under way; with a block in it, it replaces msgs
+	newMsgsDir   = "__new_msgs__" // left by an unfinished purge; used instead of msgs if it contains a block
 	consumersDir = "obs"
 	batchesDir   = "batches"
 	indexFile    = "index.db"
 	stateFile    = "o.dat"
 )
 
-// maxMeta bounds configurations and states of consumers, in bytes.
+// maxMeta is the size limit, in bytes, for metadata files such as configurations, keys and Raft snapshots.
 const maxMeta = 64 << 20
 
-// ErrConfig means that a stream's configuration is lost: its messages can be read anyway.
+// ErrConfig means that a stream's configuration is missing or damaged. The stream's messages can still be read.
 var ErrConfig = errors.New("the configuration cannot be read")
 
-// Stream is a stream on disk.
+// Stream is a nats-server stream on disk, opened for reading.
 type Stream struct {
 	Ref
-	// Config is the configuration as JSON. It is nil if it is lost, and ConfigErr is the reason.
+	// Config is the stream's configuration as JSON. If the configuration cannot be read, Config is nil and ConfigErr
+	// is the reason.
 	Config    []byte
 	ConfigErr error
 	Created   time.Time
 	Consumers []Consumer
-	// Sources are the positions of the stream's sources, as of the sequence before SourcesUntil.
+	// Sources are the saved positions of the stream's sources. They reflect the stream's messages with sequences
+	// below SourcesUntil.
 	Sources      []Source
 	SourcesUntil uint64
 	// Bytes is the size of all blocks on disk.
 	Bytes int64
-	// Notes describe damage, as text for an operator.
+	// Notes describe the damage found so far, in text meant for an operator.
 	Notes []string
 
 	dir    fs.FS
@@ -53,27 +55,28 @@ type Stream struct {
 	keys   Keys
 	seal   *seal
 	blocks []uint64
-	index  *index // nil if there is none whose checksum is right
+	index  *index // nil if index.db is missing or invalid
 	exact  bool   // the index is up to date with the blocks
 	rest   *batchRest
 }
 
-// Consumer is a consumer on disk.
+// Consumer is a nats-server consumer as read from disk.
 type Consumer struct {
 	Name    string
 	Config  []byte // JSON
 	Created time.Time
-	// State is nil if nothing was ever delivered, or if it cannot be read; StateErr is then the reason.
+	// State is nil if the consumer has never delivered a message, or if its state cannot be read. In the second case
+	// StateErr is the reason.
 	State    *store.ConsumerState
 	StateErr error
-	// Err is why it cannot be read.
+	// Err is set if the consumer's configuration or encryption key cannot be read.
 	Err error
-	// Term and Index are those of the newest entry in its Raft log, 0 if it has none.
+	// Term and Index identify the newest entry in the consumer's Raft log. They are 0 if it has no log.
 	Term, Index uint64
 }
 
-// OpenStream reads everything in a stream's directory except the messages. An error means that nothing can be
-// read.
+// OpenStream reads everything in a stream's directory except the messages. It returns an error only if the stream
+// cannot be read at all; lesser damage is reported in the fields of Stream.
 func OpenStream(root fs.FS, ref Ref, keys Keys) (*Stream, error) {
 	dir, err := fs.Sub(root, path.Join(ref.Account, streamsDir, ref.Name))
 	if err != nil {
@@ -90,7 +93,7 @@ func OpenStream(root fs.FS, ref Ref, keys Keys) (*Stream, error) {
 	return s, s.readConsumers()
 }
 
-// openDir opens a directory that has the layout of a stream.
+// openDir opens a directory that has the layout of a stream. Raft logs and staged atomic batches use that layout too.
 func openDir(dir fs.FS, ref Ref, keys Keys) (*Stream, error) {
 	s := &Stream{Ref: ref, dir: dir, msgs: msgsDir, keys: keys}
 	key, err := readFile(dir, metaKey, maxMeta)
@@ -122,12 +125,13 @@ func openDir(dir fs.FS, ref Ref, keys Keys) (*Stream, error) {
 	return s, err
 }
 
-// file names a file of a block.
+// file returns the path of the block's file with the given suffix, such as ".blk" or ".idx".
 func (s *Stream) file(block uint64, suffix string) string {
 	return path.Join(s.msgs, strconv.FormatUint(block, 10)+suffix)
 }
 
-// readMeta reads a configuration. A missing checksum file is accepted.
+// readMeta reads, verifies and decrypts the configuration of a stream or consumer. If the checksum file is missing,
+// the configuration is accepted unverified.
 func readMeta(dir fs.FS, subdir string, s *seal, name string) (config []byte, created time.Time, err error) {
 	b, err := readFile(dir, path.Join(subdir, metaFile), maxMeta)
 	if err != nil {
@@ -147,7 +151,7 @@ func readMeta(dir fs.FS, subdir string, s *seal, name string) (config []byte, cr
 	return b, of.Created, nil
 }
 
-// matches reports whether an index is up to date with the blocks.
+// matches reports whether the index x is up to date with the stream's blocks.
 func (s *Stream) matches(x *index) (bool, error) {
 	if x == nil {
 		return false, nil
@@ -179,7 +183,8 @@ func (s *Stream) rawBlock(number uint64) ([]byte, error) {
 	return b, key.stream(b)
 }
 
-// blockSeal opens a block's key, nil if it has none: it is older than the encryption.
+// blockSeal returns the decrypter for a block. It returns nil if the block has no key file, because the block was
+// written before encryption was enabled.
 func (s *Stream) blockSeal(number uint64) (*seal, error) {
 	key, err := readFile(s.dir, s.file(number, ".key"), maxMeta)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -8,15 +8,16 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Operations in a stream's Raft log, as observed with the releases 2.9 to 2.15.
+// Operation codes of the entries in a stream's Raft log, as observed in nats-server 2.9 to 2.15. The comments
+// describe the data that follows the code.
 const (
 	storeMessage  = 4  // see parseMessage
 	purgeMessages = 5  // JSON
 	deleteMessage = 6  // JSON
-	storePacked   = 14 // storeMessage, compressed
-	skipSequences = 15 // JSON; before 2.15 a mirror logs a message without subject for each
-	stageMessage  = 16 // of an atomic batch: length 2, id | uvarint place | storeMessage or storePacked
-	commitBatch   = 17 // the same for its last message
+	storePacked   = 14 // as for storeMessage, but compressed
+	skipSequences = 15 // JSON; before 2.15 a mirror logs a message without a subject per skipped sequence
+	stageMessage  = 16 // atomic batch: ID length (2 bytes), ID, uvarint position, storeMessage or storePacked entry
+	commitBatch   = 17 // as for stageMessage; used for the last message of the batch
 )
 
 var errEntry = errors.New("an entry is malformed")
@@ -24,16 +25,17 @@ var errEntry = errors.New("an entry is malformed")
 // loggedMessage is a message in a stream's log.
 type loggedMessage struct {
 	store.Record
-	// number is its sequence plus the number of logged messages that were refused before it.
+	// number is the message's stream sequence plus the number of earlier messages that were logged but then rejected.
 	number uint64
-	// checked is set if the leader checked its ID and its expected subject sequence before logging it, as
-	// releases since 2.11 do.
+	// checked is set if the leader checked the message ID and the expected subject sequence before logging the
+	// message, as nats-server 2.11 and later do.
 	checked bool
 }
 
-// parseMessage reads an entry that stores a message. The flags are there since 2.11.
+// parseMessage parses a log entry that stores a message. The entry has this layout, with sizes in bytes. Only
+// nats-server 2.11 and later write the flags.
 //
-//	4 | number before 8 | time 8 | length 2, subject | length 2, reply | length 2, header | length 4, payload | flags
+//	operation 1 | previous number 8 | time 8 | length 2, subject | length 2, reply | length 2, header | length 4, payload | flags
 func parseMessage(b []byte) (m loggedMessage, err error) {
 	switch {
 	case len(b) > 0 && b[0] == storeMessage:
@@ -57,7 +59,8 @@ func parseMessage(b []byte) (m loggedMessage, err error) {
 	return m, f.err
 }
 
-// parseBatchMessage reads an entry with a message of an atomic batch, and its position in the batch, from 1.
+// parseBatchMessage parses a log entry with a message of an atomic batch. The result place is the message's position
+// in the batch, starting at 1.
 func parseBatchMessage(b []byte) (m loggedMessage, place uint64, err error) {
 	f := fields{rest: b[1:]}
 	f.next(2)
@@ -75,7 +78,7 @@ type fields struct {
 	err  error
 }
 
-// next returns the next field, whose length takes 2 or 4 bytes.
+// next returns the next field. lengthBytes is the size of the field's length prefix, 2 or 4.
 func (f *fields) next(lengthBytes int) (field []byte) {
 	var length [8]byte
 	if copy(length[:lengthBytes], f.rest) < lengthBytes {
@@ -91,8 +94,8 @@ func (f *fields) next(lengthBytes int) (field []byte) {
 	return field
 }
 
-// parsePurge reads an entry that purges messages. The purge ends at what was the last sequence then,
-// so that it can be repeated later.
+// parsePurge parses a log entry that purges messages. Unless the purge keeps a number of messages, it is limited to
+// the sequences that existed when the entry was logged, so that replaying it does not remove newer messages.
 func parsePurge(b []byte) (store.Purge, error) {
 	var p struct {
 		Last    uint64 `json:"last_seq"`
@@ -114,15 +117,16 @@ func parsePurge(b []byte) (store.Purge, error) {
 type streamSnapshot struct {
 	Messages uint64 `json:"messages"`
 	Last     uint64 `json:"last_seq"`
-	Refused  uint64 `json:"clfs"` // logged messages that got no sequence
+	Refused  uint64 `json:"clfs"` // number of logged messages that were rejected and got no sequence
 }
 
-// snapshotMagic begins a snapshot since 2.10; that of 2.9 is JSON.
+// snapshotMagic is the first byte of a stream's Raft snapshot in the binary format of nats-server 2.10 and later,
+// shown below. The snapshots of 2.9 are JSON.
 //
 //	42 | version 1 | uvarint messages, bytes, first sequence, last sequence, refused | ...
 const snapshotMagic = 42
 
-// parseSnapshot reads the snapshot of a stream's log, which may be empty.
+// parseSnapshot parses the Raft snapshot of a stream. Empty input yields the zero streamSnapshot.
 func parseSnapshot(b []byte) (s streamSnapshot, err error) {
 	if len(b) == 0 {
 		return s, nil

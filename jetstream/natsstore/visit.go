@@ -14,20 +14,22 @@ import (
 type Visitor struct {
 	// Message is called for each message that may be live; its slices stay valid until Block is called.
 	Message func(*store.Record) error
-	// Deleted is called with the sequence of a deleted message. Message may have been called with it before.
+	// Deleted is called with the sequence of a deleted message. That message may have been passed to Message earlier.
 	Deleted func(seq uint64) error
 	// Dead, if set, is called with the messages that are still in a block although an index marks them as
 	// deleted.
 	Dead func(*store.Record)
-	// Damaged, if set, is called where messages are lost. last is the last of them if an index or the start of
-	// a record shows it, otherwise 0. If Damaged is nil, that sequence counts as used.
+	// Damaged, if set, is called wherever messages were lost to damage. last is the sequence of the last lost message
+	// if an index or the start of a damaged record reveals it, and 0 otherwise. If Damaged is nil, that sequence
+	// counts towards the last sequence that is passed to Block.
 	Damaged func(last uint64)
 	// Block is called after each block, with the number of finished blocks and the stream's last sequence and
 	// time so far.
 	Block func(done int, last uint64, lastTime int64) error
 }
 
-// noteLost reports the last sequence of lost messages. It may have been acknowledged to a publisher.
+// noteLost reports that messages up to the sequence last are lost. Without a Damaged callback it passes the sequence
+// to seen, which marks it as used, because it may have been acknowledged to a publisher.
 func (v *Visitor) noteLost(last uint64, seen func(uint64, int64)) {
 	if v.Damaged != nil {
 		v.Damaged(last)
@@ -36,8 +38,9 @@ func (v *Visitor) noteLost(last uint64, seen func(uint64, int64)) {
 	}
 }
 
-// noteIndexEnd reports the last sequence of an index, which may be nil, after its blocks were read up to last.
-// After a power cut they can lack messages that the index has.
+// noteIndexEnd reports the last sequence of the index x, which may be nil, after the blocks of that index have been
+// read up to the sequence last. After a power loss the blocks can lack messages that the index lists as live, and
+// these are reported as lost.
 func (v *Visitor) noteIndexEnd(x *index, last uint64, seen func(uint64, int64)) {
 	switch {
 	case x == nil:
@@ -48,7 +51,8 @@ func (v *Visitor) noteIndexEnd(x *index, last uint64, seen func(uint64, int64)) 
 	}
 }
 
-// Blocks returns how many blocks there are.
+// Blocks returns the number of blocks that Visit reads, including the staged blocks of an incompletely stored atomic
+// batch.
 func (s *Stream) Blocks() int {
 	n := len(s.blocks)
 	if s.rest != nil {
@@ -57,12 +61,12 @@ func (s *Stream) Blocks() int {
 	return n
 }
 
-// Exact reports whether the index is up to date, and so decides for every message: then Deleted is never
-// called.
+// Exact reports whether the stream's index is up to date with its blocks. If so, the index alone determines which
+// messages are live, and Visit never calls Visitor.Deleted.
 func (s *Stream) Exact() bool { return s.exact }
 
-// Visit visits the blocks from number skip on, 0 being the first. Damage is added to Notes, once for each
-// block.
+// Visit passes the stream's messages to v, block by block, leaving out the first skip blocks. Damage is described in
+// s.Notes; visiting a block again does not repeat its notes.
 func (s *Stream) Visit(skip int, v *Visitor) error {
 	var last uint64
 	var lastTime int64
@@ -105,7 +109,8 @@ func (s *Stream) visitBlock(number uint64, v *Visitor, seen func(uint64, int64))
 	return s.visitRecords(number, raw, s.blockIndex(number), v, seen)
 }
 
-// visitRecords visits a decrypted block. old is its 2.9 block index, nil for none.
+// visitRecords passes the records of a decrypted block to v. old is the block's own index as written by nats-server
+// 2.9, or nil if there is none.
 func (s *Stream) visitRecords(number uint64, raw []byte, old *index, v *Visitor, seen func(uint64, int64)) error {
 	plain, damaged := plainBlock(raw)
 	if damaged {
@@ -153,7 +158,8 @@ func (s *Stream) visitRecords(number uint64, raw []byte, old *index, v *Visitor,
 	return nil
 }
 
-// dead reports whether an index that covers a message marks it as deleted.
+// dead reports whether m is marked as deleted by the stream's index or, if that index does not cover m, by the block
+// index old.
 func (s *Stream) dead(m *store.Record, old *index) bool {
 	if s.exact || s.index.covers(m) {
 		return !s.index.live(m.Seq)
@@ -161,7 +167,8 @@ func (s *Stream) dead(m *store.Record, old *index) bool {
 	return old.covers(m) && !old.live(m.Seq)
 }
 
-// blockIndex reads the index that 2.9 keeps of a block, nil if there is none.
+// blockIndex reads the index that nats-server 2.9 keeps for a block. It returns nil if the index is missing or
+// unreadable.
 func (s *Stream) blockIndex(number uint64) *index {
 	b, err := readFile(s.dir, s.file(number, ".idx"), maxSealed)
 	if err != nil {
@@ -188,7 +195,7 @@ func (s *Stream) blockIndex(number uint64) *index {
 	return x
 }
 
-// maxNotes bounds the notes about one stream.
+// maxNotes limits the number of damage notes for one stream.
 const maxNotes = 100
 
 // note adds a note about damage, unless it is a duplicate.
@@ -204,8 +211,8 @@ func (s *Stream) note(format string, args ...any) {
 	}
 }
 
-// Count reads all messages and adds up the live ones, with their sizes as the API reports them. progress is
-// called after each block; if it returns an error, the reading ends.
+// Count reads all messages and returns the number and total size of the live ones, with sizes as the API reports
+// them. progress is called after each block; if it returns an error, Count stops and returns that error.
 func (s *Stream) Count(progress func(done, total int) error) (t store.Totals, err error) {
 	var dead seqSet
 	steps, passes := 0, 1
@@ -215,7 +222,9 @@ func (s *Stream) Count(progress func(done, total int) error) (t store.Totals, er
 			return progress(steps, passes*max(s.Blocks(), 1))
 		}})
 	}
-	if !s.exact { // a later block may say that a message is dead
+	// Without an up-to-date index, a tombstone in a later block may delete a message. Collect the tombstones in a
+	// first pass.
+	if !s.exact {
 		passes = 2
 		err := pass(func(*store.Record) error { return nil }, func(seq uint64) error { dead.add(seq); return nil })
 		if err != nil {

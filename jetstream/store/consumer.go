@@ -15,31 +15,32 @@ type Delivery struct {
 	Count       uint64
 }
 
-// SeqPair is a position: consumer sequence and stream sequence.
+// SeqPair is a consumer's position, given as a consumer sequence and a stream sequence.
 type SeqPair struct{ Consumer, Stream uint64 }
 
 // Pending is one message that waits for its acknowledgement.
 type Pending struct {
 	StreamSeq   uint64
-	ConsumerSeq uint64 // of the first delivery
-	Time        int64  // of the last delivery, Unix nanoseconds
+	ConsumerSeq uint64 // consumer sequence of the first delivery
+	Time        int64  // time of the last delivery, in Unix nanoseconds
 }
 
-// ConsumerState is the position of a consumer: the ack floor, the last delivery, the pending messages
-// between the two, and how often messages were redelivered. Only its methods change it, both live and
-// during recovery, so the two always agree.
+// ConsumerState is the position of a consumer: the ack floor, the last delivery, the pending messages between the
+// two, and how often messages were redelivered. Normal operation and recovery both change it through the same
+// methods, so recovery always reproduces the same state.
 //
-// Pending is kept as a sorted slice, since deliveries come in stream order: an acknowledgement is a binary
-// search, and those at the front, which are nearly all, free their slot at once. Invariant: every pending
-// stream sequence is above AckFloor.Stream and not above Delivered.Stream.
+// Pending messages are kept in a sorted slice, since they are delivered in stream order. An acknowledgement is a
+// binary search, and acknowledgements at the front of the slice, which are nearly all of them, free their slots
+// immediately. Invariant: every pending stream sequence is above AckFloor.Stream and not above Delivered.Stream.
 type ConsumerState struct {
 	Delivered SeqPair
 	AckFloor  SeqPair
-	// Redelivered has the delivery count of the messages that were delivered more than once or given up.
+	// Redelivered maps a stream sequence to its delivery count, for messages that were delivered more than once or
+	// that reached max_deliver (see GiveUp).
 	Redelivered map[uint64]uint64
 
 	pending []Pending // sorted by StreamSeq; ConsumerSeq 0 = acknowledged
-	open    int       // how many of them are not acknowledged
+	open    int       // number of entries in pending that are not acknowledged
 }
 
 // NumPending returns how many messages wait for an acknowledgement.
@@ -67,7 +68,7 @@ func (s *ConsumerState) EachPending(yield func(Pending) bool) {
 	}
 }
 
-// GetPending finds a pending message.
+// GetPending returns the pending message with the given stream sequence, and reports whether there is one.
 func (s *ConsumerState) GetPending(streamSeq uint64) (Pending, bool) {
 	i, ok := s.find(streamSeq)
 	if !ok {
@@ -91,7 +92,8 @@ func (s *ConsumerState) Deliver(d Delivery, noAck bool) {
 	s.Delivered.Consumer = d.ConsumerSeq
 	s.Delivered.Stream = max(s.Delivered.Stream, d.StreamSeq)
 	if noAck {
-		s.advance() // moves the floor past it, unless an earlier ack policy has left messages pending
+		// Move the ack floor past this message, unless an earlier ack policy has left messages pending.
+		s.advance()
 		return
 	}
 	if d.Count > 1 {
@@ -106,7 +108,7 @@ func (s *ConsumerState) Deliver(d Delivery, noAck bool) {
 		return
 	}
 	if d.StreamSeq <= s.AckFloor.Stream {
-		return // acknowledged while the redelivery was in flight
+		return // the message was acknowledged while the redelivery was in flight
 	}
 	p := Pending{StreamSeq: d.StreamSeq, ConsumerSeq: max(d.ConsumerSeq, 1), Time: d.Time}
 	if i < len(s.pending) && s.pending[i].StreamSeq == d.StreamSeq {
@@ -129,7 +131,7 @@ func (s *ConsumerState) Ack(streamSeq uint64, all bool) bool {
 		}
 	} else if i, ok := s.find(streamSeq); ok {
 		found = s.finish(i)
-	} else if _, found = s.Redelivered[streamSeq]; found { // it had been given up
+	} else if _, found = s.Redelivered[streamSeq]; found { // the message had reached max_deliver; see GiveUp
 		delete(s.Redelivered, streamSeq)
 	}
 	if !found {
@@ -137,14 +139,16 @@ func (s *ConsumerState) Ack(streamSeq uint64, all bool) bool {
 	}
 	floor := s.AckFloor.Stream
 	s.advance()
-	if all && len(s.pending) > 0 { // the floor is the acknowledged message, not the end of the gap after it
+	// With AckAll the ack floor is the acknowledged message itself, not the sequence just below the next pending
+	// message.
+	if all && len(s.pending) > 0 {
 		s.AckFloor.Stream = max(floor, streamSeq)
 	}
 	return true
 }
 
-// GiveUp takes a message out of pending; see Consumer.GiveUp. The floor stays
-// below it until something else is acknowledged. [jetstream-consumers.md 12]
+// GiveUp removes a message from the pending set; see Consumer.GiveUp. The ack floor stays below that message until
+// another message is acknowledged. [jetstream-consumers.md 12]
 func (s *ConsumerState) GiveUp(streamSeq uint64, keep bool) bool {
 	i, ok := s.find(streamSeq)
 	if !ok {
@@ -173,8 +177,8 @@ func (s *ConsumerState) finish(i int) bool {
 	return true
 }
 
-// advance frees what is acknowledged at the front and moves the floor to just
-// below the lowest pending message, or to what was delivered. [J-44]
+// advance drops the acknowledged entries at the front of s.pending. It moves the ack floor to just below the lowest
+// pending message or, if none is pending, to the last delivery. [J-44]
 func (s *ConsumerState) advance() {
 	n := 0
 	for n < len(s.pending) && s.pending[n].ConsumerSeq == 0 {
@@ -193,13 +197,13 @@ func (s *ConsumerState) advance() {
 	}
 }
 
-// OfAnotherStream reports whether a name contains a space, which no consumer's name can. The engine stores
-// the positions of mirrors and sources under such names; their sequences belong to the origin stream, not
-// to this one.
+// OfAnotherStream reports whether a stored consumer state tracks a position in a different stream. The engine stores
+// the positions of mirrors and sources as consumer states whose names contain a space, which a real consumer's name
+// cannot. Their sequences refer to the origin stream, not to this stream.
 func OfAnotherStream(name string) bool { return strings.Contains(name, " ") }
 
-// Clamp brings a state that is ahead of its stream back to lastSeq, as it may
-// be after the stream has lost its tail. It reports whether it had to. [J-71]
+// Clamp moves the consumer's position back to lastSeq if it is beyond that sequence, which can happen after the
+// stream has lost its newest messages. It reports whether it changed the state. [J-71]
 func (s *ConsumerState) Clamp(lastSeq uint64) bool {
 	if s.Delivered.Stream <= lastSeq {
 		return false

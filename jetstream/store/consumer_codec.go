@@ -7,10 +7,10 @@ import (
 	"slices"
 )
 
-// ConsumerOp numbers the changes of a consumer's state in the log.
+// ConsumerOp identifies the kind of a change to a consumer's state, as encoded in the log.
 //
-// A change is one byte and varints; deliveries are relative to what was delivered last, so a typical one
-// consists mostly of its time:
+// A change is encoded as one ConsumerOp byte followed by varints. The sequences of a delivery are relative to the
+// previous delivery, so the timestamp takes up most of a typical delivery:
 //
 //	deliver  | 1 | consumer seq +Δ | stream seq ±Δ | time | count |    time and count follow as
 //	no ack   | 2 | consumer seq +Δ | stream seq ±Δ |                   varint nanoseconds and uvarint
@@ -20,7 +20,7 @@ import (
 //	reset    | 6 | whole state, see AppendState |
 type ConsumerOp byte
 
-// The changes.
+// The kinds of changes to a consumer's state.
 const (
 	ConsumerDeliver ConsumerOp = 1 + iota
 	ConsumerDeliverNoAck
@@ -74,7 +74,7 @@ func (s *ConsumerState) AppendGiveUp(b []byte, streamSeq uint64, keep bool) ([]b
 	return append(binary.AppendUvarint(append(b, byte(ConsumerGiveUp)), streamSeq), k), true
 }
 
-// AppendReset replaces the state and appends the encoding of that.
+// AppendReset replaces the state with n and appends the encoding of the reset to b.
 func (s *ConsumerState) AppendReset(b []byte, n ConsumerState) []byte {
 	*s = n.Clone()
 	return s.AppendState(append(b, byte(ConsumerReset)))
@@ -106,15 +106,15 @@ func (s *ConsumerState) AppendState(b []byte) []byte {
 	return b
 }
 
-// Decode reads a whole state from the front of b and returns the rest. On an
-// error the state is unchanged.
+// Decode reads a whole state from the front of b and returns the remaining bytes. On an error the state is unchanged.
 func (s *ConsumerState) Decode(b []byte) ([]byte, error) {
 	v := Varints{Rest: b}
 	var n ConsumerState
 	n.Delivered = SeqPair{v.Uint(), v.Uint()}
 	n.AckFloor = SeqPair{v.Uint(), v.Uint()}
 	pending, redelivered := v.Uint(), v.Uint()
-	// Each entry takes at least two bytes: a hostile count allocates nothing.
+	// Each entry takes at least two bytes, so a count above the remaining length is invalid. Checking this first
+	// keeps a malicious count from causing a large allocation.
 	if v.Bad || pending > uint64(len(v.Rest)) || redelivered > uint64(len(v.Rest)) {
 		return b, errConsumerCodec
 	}
@@ -145,7 +145,7 @@ func (s *ConsumerState) Decode(b []byte) ([]byte, error) {
 	return v.Rest, nil
 }
 
-// Replay applies encoded changes, as they were appended.
+// Replay applies the encoded changes in b, in the order in which they were appended.
 func (s *ConsumerState) Replay(b []byte) error {
 	v := Varints{Rest: b}
 	for len(v.Rest) > 0 {

@@ -1,38 +1,37 @@
-// Package store defines how the stream engine stores messages: the interfaces, the values and the expiry
-// logic that both implementations share. The implementations are store/file (segments on a disk of package
-// vfs) and store/memory; store/storetest is the test suite of both.
+// Package store defines how the stream engine stores messages: the interfaces, the value types and the expiry logic
+// that both implementations share. The implementations are store/file (segment files on a vfs file system) and
+// store/memory; store/storetest is the test suite for both.
 //
 // # Staging and committing
 //
-// A stream has one writer, the stream goroutine. Append, Remove, Purge, Skip and the methods of a Consumer
-// change the state at once, so each call sees the effect of the previous one, and add the change to the
-// staged batch. Commit makes that batch durable, all of it or nothing, at the stream's sync level: with
-// SyncAlways one write and one sync, however much was staged. That is group commit without a thread: what
-// arrives while Commit waits for the disk goes into the next batch. Only after Commit has returned nil may
-// anything in the batch be acknowledged. [J-60] [J-61] Because messages and the state of consumers share
-// one batch, an acknowledgement and the removal it causes in a work queue are one atomic step. [J-72]
+// A stream has one writer, the stream goroutine. Append, Remove, Purge, Skip and the methods of a Consumer change the
+// in-memory state immediately, so each call sees the result of the previous call, and they add the change to the
+// staged batch. Commit makes that batch durable, atomically, at the stream's sync level. With SyncAlways this takes
+// one write and one sync, however much was staged. The result is group commit without a separate thread: publishes
+// that arrive while Commit waits for the disk go into the next batch. Nothing in the batch may be acknowledged until
+// Commit has returned nil. [J-60] [J-61] Because messages and consumer state share one batch, an acknowledgement and
+// the removal it causes in a work queue are one atomic step. [J-72]
 //
-// Readers on other goroutines may see a batch a moment before it is durable,
-// but never half of an Append: each call is applied under the store's lock.
+// Readers on other goroutines may see a batch shortly before it is durable, but they never see half of an Append:
+// each call is applied under the store's lock.
 //
 // # Failure
 //
-// ErrFull means that the system has run out of disk space or file descriptors: refuse the publish and try
-// again later. From Commit it means that everything since the last Commit was undone; from other calls,
-// that nothing has changed that the next Commit would keep. [J-70] After any other failed Commit the stream
-// is read only (ErrFailed), since the state on disk is unknown: close it and open it again, which verifies
-// it.
+// ErrFull means that the system has run out of disk space or file descriptors. The caller should refuse the publish
+// and try again later. If Commit returns ErrFull, every change since the last Commit has been undone. If another
+// method returns it, the call has changed nothing that the next Commit would keep. [J-70] After a Commit fails with
+// any other error, the stream is read-only (ErrFailed), because the state on disk is unknown. The caller must close
+// and reopen the store, which verifies its files.
 //
 // # Damage
 //
-// Every record is verified whenever it is read. One that does not verify is lost:
-// reading it gives ErrLost, never ErrNotFound and never another message;
-// it is counted in State.Lost, its sequence is not used again, and the damaged
-// bytes stay where they are. [J-64] [J-66] [J-67]
+// Every record is verified whenever it is read. A record that fails verification is considered lost. Reading it
+// returns ErrLost, never ErrNotFound and never a different message. It is counted in State.Lost, its sequence is not
+// reused, and the damaged bytes stay where they are. [J-64] [J-66] [J-67]
 //
 // # Ownership
 //
-// A Record's slices are borrowed by Append only for the call; those that Load fills alias the Record's own
-// buffer and are overwritten by the next Load into the same Record. A Filter belongs to one goroutine and
-// one stream.
+// Append does not retain a Record's slices after it returns. The slices that Load fills in alias the Record's own
+// buffer and are overwritten by the next Load into the same Record. A Filter must be used by only one goroutine and
+// with only one stream.
 package store

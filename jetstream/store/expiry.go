@@ -1,14 +1,14 @@
 package store
 
-// Expiry is a message with a TTL.
+// Expiry is the expiry time and sequence of a message that has a TTL.
 type Expiry struct {
 	Expires int64 // Unix nanoseconds
 	Seq     uint64
 }
 
-// ExpiryHeap orders the messages that have a TTL by their expiry; the first to expire is at index 0.
-// Messages that were removed otherwise stay until they reach the top. It is a plain binary heap rather than
-// container/heap, whose interface would box every entry.
+// ExpiryHeap orders the messages that have a TTL by expiry time; the first to expire is at index 0. The entry of a
+// message that was removed for another reason stays in the heap until it reaches the top. ExpiryHeap is a plain
+// binary heap rather than a container/heap, whose interface would box every entry.
 type ExpiryHeap []Expiry
 
 func (h ExpiryHeap) less(i, j int) bool {
@@ -53,9 +53,9 @@ func (h *ExpiryHeap) Pop() Expiry {
 	}
 }
 
-// Due appends to seqs the messages that have expired at now, until seqs has limit of
-// them, and returns when the next one expires, 0 if there is none. Expired messages
-// stay in the heap as long as exists reports true for them.
+// Due appends to seqs the sequences of the messages that have expired at the time now, until seqs has limit elements.
+// It also returns the expiry time of the next message, or 0 if there is none. An expired message stays in the heap as
+// long as the function exists reports true for it.
 func (h *ExpiryHeap) Due(now int64, limit int, exists func(seq uint64) bool, seqs []uint64) (due []uint64, next int64) {
 	var expired []Expiry
 	for len(*h) > 0 {

@@ -4,17 +4,19 @@ import (
 	"time"
 )
 
-// AgedMessage is what decides when a message expires.
+// AgedMessage holds the fields of a message that determine when it expires.
 type AgedMessage struct {
 	Seq  uint64
-	Time int64 // of storing, Unix nanoseconds
+	Time int64 // when the message was stored, in Unix nanoseconds
 	TTL  time.Duration
 }
 
-// Aged appends to seqs the messages that have reached maxAge at now, until seqs has limit
-// of them. It returns when the next one does, or soonest if that is earlier; 0 means never.
-// read returns the first message at or after a sequence. Aged begins at from, and moves that
-// past messages at the front that never expire.
+// Aged appends to seqs the sequences of the messages that have reached maxAge at the time now, until seqs has limit
+// elements. The result next is the time at which the next message reaches maxAge, or the argument soonest if that is
+// earlier; in both, 0 means never.
+//
+// The function read must return the first message at or after a sequence. The search begins at *from, and Aged
+// advances *from past any leading messages that never expire.
 func Aged(now int64, maxAge time.Duration, from *uint64, read func(seq uint64) (AgedMessage, bool), limit int, seqs []uint64, soonest int64) (aged []uint64, next int64) {
 	if maxAge <= 0 {
 		return seqs, soonest
@@ -29,7 +31,7 @@ func Aged(now int64, maxAge time.Duration, from *uint64, read func(seq uint64) (
 		}
 		front = false
 		if m.TTL > 0 && Later(m.Time, m.TTL) <= now {
-			continue // ExpiryHeap.Due has returned it
+			continue // ExpiryHeap.Due has already returned this message
 		}
 		if ends := Later(m.Time, maxAge); ends > now || len(seqs) >= limit {
 			if ends = max(ends, 1); soonest == 0 || ends < soonest {

@@ -2,9 +2,9 @@ package store
 
 import "slices"
 
-// Filter is a set of subject filters that is used many times, as a consumer
-// does: a store resolves it once and remembers in it where it is. Without
-// filters it matches every message. It belongs to one goroutine and one stream.
+// Filter is a set of subject filters that is used for many reads, for example by a consumer. A store resolves the
+// subjects once and caches the result and its read position in the Filter. A Filter without subjects matches every
+// message. It must be used by only one goroutine and with only one stream.
 type Filter struct {
 	subjects []string
 
@@ -12,12 +12,12 @@ type Filter struct {
 	Cache any
 }
 
-// NewFilter makes a filter of valid subjects, wildcards allowed.
+// NewFilter returns a Filter for the given subjects, which must be valid and may contain wildcards.
 func NewFilter(subjects ...string) *Filter {
 	return &Filter{subjects: slices.Clone(subjects)}
 }
 
-// Subjects returns the filters. They must not be changed.
+// Subjects returns the filter subjects. The caller must not modify the slice.
 func (f *Filter) Subjects() []string {
 	if f == nil {
 		return nil

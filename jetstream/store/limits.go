@@ -2,9 +2,8 @@ package store
 
 import "time"
 
-// Limits are what a stream enforces by itself while it appends. Zero or
-// negative is unlimited. They can be changed while the stream is open and are
-// enforced at once. [J-25]
+// Limits are the limits that a store enforces itself when messages are appended. A zero or negative value means
+// unlimited. Limits can be changed while the stream is open, and take effect immediately. [J-25]
 type Limits struct {
 	MaxMsgs           int64
 	MaxBytes          int64
@@ -14,11 +13,12 @@ type Limits struct {
 	MaxAge time.Duration
 	// DiscardNew refuses messages instead of removing old ones.
 	DiscardNew bool
-	// DiscardNewPerSubject refuses instead of replacing at MaxMsgsPerSubject.
+	// DiscardNewPerSubject refuses a new message when its subject has reached MaxMsgsPerSubject, instead of removing
+	// the subject's oldest message.
 	DiscardNewPerSubject bool
 }
 
-// Totals are the numbers that limits are compared with.
+// Totals are a stream's message and byte counts, which are compared with its Limits.
 type Totals struct {
 	Messages uint64
 	Bytes    uint64
@@ -26,16 +26,17 @@ type Totals struct {
 
 // Arrival describes a new message to Limits.Refuse.
 type Arrival struct {
-	Size   uint64 // accounted bytes
+	Size   uint64 // bytes that the message counts toward MaxBytes
 	Rollup Rollup
 
-	// What its subject holds: the number of messages, the size of the oldest, and a lower bound on the size
-	// of each of the others.
+	// OnSubject is the number of messages already stored on the new message's subject. Oldest is the size of the
+	// oldest of them, and Least is a lower bound on the size of each of the others.
 	OnSubject, Oldest, Least uint64
 }
 
-// Refuse returns why a message must be refused by the rules of discard new, nil if it fits. The messages
-// that it replaces count as free space. [J-25: A 8.6]
+// Refuse returns the error with which the "discard new" policy refuses a message, or nil if the message fits. Older
+// messages that the new message would replace, through a rollup or the per-subject limit, count as free space. [J-25:
+// A 8.6]
 func (l *Limits) Refuse(have Totals, a *Arrival) error {
 	if !l.DiscardNew {
 		return nil
@@ -62,8 +63,9 @@ func (l *Limits) Refuse(have Totals, a *Arrival) error {
 	return nil
 }
 
-// Exceeded reports whether the oldest message must be removed. With discard new it never is: a stream whose
-// limits were lowered keeps its messages, and accepts no new ones until there is space. [J-12]
+// Exceeded reports whether the stream is over its limits, so that the oldest message must be removed. With DiscardNew
+// it always returns false: a stream whose limits were lowered keeps its messages, and accepts no new ones until there
+// is space. [J-12]
 func (l *Limits) Exceeded(have Totals) bool {
 	if l.DiscardNew {
 		return false

@@ -6,15 +6,14 @@ import (
 	"time"
 )
 
-// MaxRecordBytes bounds subject, headers and payload of one message together.
-// [J-22: step 2]
+// MaxRecordBytes is the maximum combined size of a message's subject, headers and payload. [J-22: step 2]
 const MaxRecordBytes = 32 << 20
 
 // TTLNever as a Record.TTL exempts the message from max_age. [J-17: Nats-TTL]
 const TTLNever time.Duration = -1
 
-// Rollup is what a message replaces: when it is stored, everything before it on its
-// subject or in the stream is removed in the same atomic step. [J-28]
+// Rollup specifies which earlier messages a new message replaces: those on its subject, or all in the stream. They
+// are removed in the same atomic step that stores the new message. [J-28]
 type Rollup uint8
 
 // The values of the Nats-Rollup header.
@@ -26,11 +25,11 @@ const (
 
 // Record is one message.
 type Record struct {
-	// Seq is assigned by Append if 0; otherwise it must be above the last
-	// sequence, and those between are skipped (mirrors). Append sets it to 0 in
-	// a refused record.
+	// Seq is the message's stream sequence. If it is 0, Append assigns the next sequence. Otherwise it must be above
+	// the stream's last sequence, and the sequences in between are skipped, as mirrors require. Append sets Seq to 0
+	// if it refuses the record.
 	Seq uint64
-	// Time is the time of storing in Unix nanoseconds, from the leader's clock.
+	// Time is when the message was stored, in Unix nanoseconds, according to the leader's clock.
 	Time int64
 	// TTL is the lifetime of this message; 0 means the stream's max_age.
 	TTL     time.Duration
@@ -41,17 +40,18 @@ type Record struct {
 
 	// Rollup is an instruction to Append, and is not stored.
 	Rollup Rollup
-	// Err is why Append has refused this record.
+	// Err is set by Append to the reason why it refused this record.
 	Err error
-	// Evicted is how many messages Append has removed to make space for this one, and EvictedSubject is the
-	// subject of the last of them. Those that it replaces do not count.
+	// Evicted is the number of messages that Append removed to make space for this message, and EvictedSubject is the
+	// subject of the last of them. Messages that this message replaced, through a rollup or the per-subject limit,
+	// are not counted.
 	Evicted        int
 	EvictedSubject []byte
 
 	buf []byte
 }
 
-// Expires returns when the TTL of the record ends, in Unix nanoseconds; 0 is never.
+// Expires returns the time at which the record's TTL ends, in Unix nanoseconds, or 0 if it has no TTL that ends.
 func (r *Record) Expires() int64 {
 	if r.TTL <= 0 {
 		return 0
@@ -70,7 +70,7 @@ func Later(at int64, d time.Duration) int64 {
 // The range of times that Unix nanoseconds can represent.
 var firstTime, lastTime = time.Unix(0, math.MinInt64), time.Unix(0, math.MaxInt64)
 
-// Nanos returns t in Unix nanoseconds, clamped to their range.
+// Nanos returns t in Unix nanoseconds, clamped to the range of an int64.
 func Nanos(t time.Time) int64 {
 	switch {
 	case t.After(lastTime):
@@ -106,8 +106,8 @@ func (r *Record) Equal(o *Record) bool {
 		bytes.Equal(r.Header, o.Header) && bytes.Equal(r.Payload, o.Payload)
 }
 
-// FileMsgBytes returns what a message counts for in a file stream: state.bytes, max_bytes and account
-// usage. It is nats-server's formula, not the size of our frames. [J-25: A 8.6]
+// FileMsgBytes returns the size with which a message is counted in a file stream's state.bytes, max_bytes and account
+// usage. It uses nats-server's formula, not the actual size of the message's frame on disk. [J-25: A 8.6]
 func FileMsgBytes(subject, header, payload int) uint64 {
 	n := 30 + subject + payload
 	if header > 0 {
@@ -116,7 +116,8 @@ func FileMsgBytes(subject, header, payload int) uint64 {
 	return uint64(n)
 }
 
-// MemoryMsgBytes returns what a message counts for in a memory stream. [J-25: A 8.6]
+// MemoryMsgBytes returns the size with which a message is counted in a memory stream's state and limits. [J-25: A
+// 8.6]
 func MemoryMsgBytes(subject, header, payload int) uint64 {
 	return uint64(16 + subject + header + payload)
 }

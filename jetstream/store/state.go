@@ -2,46 +2,46 @@ package store
 
 import "time"
 
-// State is the state object of a stream's info, as far as the store knows it.
-// [J-13: A 6.1]
+// State is the store's part of the "state" object in a stream info response. [J-13: A 6.1]
 type State struct {
 	Messages uint64
 	Bytes    uint64
-	// Overhead is what a file store does not count in Bytes because its stream is a memory stream.
+	// Overhead is non-zero only for a memory stream that is kept in a file store. It is the number of bytes by which
+	// Bytes would be larger if the messages were counted as in a file stream.
 	Overhead uint64
-	// FirstSeq of a stream without messages is LastSeq+1, and 0 if it was
+	// FirstSeq is the sequence of the first message. If the stream is empty it is LastSeq+1, or 0 if the stream was
 	// never used and has no configured first sequence.
 	FirstSeq  uint64
-	FirstTime time.Time // zero without messages
+	FirstTime time.Time // zero if the stream is empty
 	LastSeq   uint64
 	LastTime  time.Time
-	// Subjects counts those with at least one message, Deleted the sequences
-	// between FirstSeq and LastSeq without a message, lost ones included.
+	// Subjects is the number of subjects that have at least one message. Deleted is the number of sequences between
+	// FirstSeq and LastSeq that have no message, including lost messages.
 	Subjects int
 	Deleted  uint64
 	Lost     Lost
-	// Applied is the index given to the last Commit: where a replica resumes
-	// its log.
+	// Applied is the log index that was passed to the last Commit. A replica resumes applying its Raft log after this
+	// index.
 	Applied uint64
 	// LastSync is when acknowledged data last reached stable storage.
 	LastSync time.Time
 }
 
-// Lost lists what has been damaged: the "lost" field of a stream's state, and the reason why /healthz is
-// red. [J-66]
+// Lost describes the messages that are damaged on disk. It is the "lost" field of a stream's state, and lost messages
+// make /healthz report an error. [J-66]
 type Lost struct {
-	// Seqs are the sequences, sorted, at most LostListed of them.
+	// Seqs lists the lost sequences in ascending order, up to LostListed of them.
 	Seqs []uint64
-	// Count is how many there are.
+	// Count is the total number of lost messages, including those that Seqs omits.
 	Count uint64
 	// Bytes is the size of the damaged regions on disk.
 	Bytes uint64
 }
 
-// LostListed bounds the sequences that Lost enumerates.
+// LostListed is the maximum number of sequences in Lost.Seqs.
 const LostListed = 10000
 
-// SubjectState is what is known of one subject.
+// SubjectState is the message count and the first and last sequence of one subject.
 type SubjectState struct {
 	Subject  string
 	Messages uint64
@@ -49,15 +49,15 @@ type SubjectState struct {
 	Last     uint64
 }
 
-// Purge is what to remove. Seq and Keep exclude each other. [J-14: A 6.3]
+// Purge selects the messages that Stream.Purge removes. Seq and Keep are mutually exclusive. [J-14: A 6.3]
 type Purge struct {
-	// Filter restricts it to matching subjects; empty is all.
+	// Filter restricts the purge to matching subjects. An empty filter matches all subjects.
 	Filter string
-	// Seq removes only messages below it; 0 is no bound.
+	// Seq, if not 0, restricts the purge to messages with a lower sequence.
 	Seq uint64
-	// Keep leaves the newest n.
+	// Keep is the number of newest matching messages to keep.
 	Keep uint64
 }
 
-// SeqRange is a run of sequences, both ends included.
+// SeqRange is a range of sequences that includes both First and Last.
 type SeqRange struct{ First, Last uint64 }

@@ -2,101 +2,101 @@ package store
 
 import "iter"
 
-// Stream is the store of one stream. The methods under "writer" are called by
-// one goroutine, the stream's; the others by any. See the package comment for
-// how staging and committing work.
+// Stream is the store of one stream. The first group of methods may be called only by the stream's goroutine; the
+// others may be called by any goroutine. See the package comment for how staging and committing work.
 type Stream interface {
-	// Writer.
+	// Methods for the stream's goroutine only.
 
-	// Append stages messages. It assigns sequences, enforces the limits, and
-	// sets Err in each record that a limit refuses; the others are stored. With
-	// atomic set, one refused record refuses all of them. [J-101] It returns the
-	// number of records stored, and an error only if none could be.
+	// Append stages messages. It assigns sequences and enforces the limits. A record that a limit refuses gets its
+	// Err field set; the other records are stored. If atomic is set, one refused record causes all of them to be
+	// refused. [J-101] Append returns the number of records stored, and an error only if no record could be stored.
 	Append(recs []Record, atomic bool) (stored int, err error)
-	// Skip uses up sequences without storing anything: interest retention
-	// without interest, gaps of a mirror. The next sequence will be next.
+	// Skip advances the stream's next sequence to next without storing anything. It is used for the gaps in a mirror,
+	// and for messages that no consumer is interested in under interest retention.
 	Skip(next uint64) error
-	// Remove deletes one message and reports whether there was one. With secure,
-	// its bytes are overwritten on disk by the Commit. [J-14]
+	// Remove deletes one message and reports whether it existed. If secure is set, the next Commit also overwrites
+	// the message's bytes on disk. [J-14]
 	Remove(seq uint64, secure bool) (bool, error)
-	// Purge deletes messages and returns how many.
+	// Purge deletes the messages that p selects and returns their number.
 	Purge(p Purge) (uint64, error)
 	// SetLimits changes the limits and enforces them.
 	SetLimits(l Limits) error
-	// Commit makes everything staged durable and remembers applied, the index of
-	// the last log entry in it. It never waits if nothing is staged.
+	// Commit makes all staged changes durable and records applied, the index of the last log entry that they include.
+	// It never blocks if nothing is staged.
 	Commit(applied uint64) error
 	// Quick reports whether a Commit of a few messages would currently return without waiting for the disk.
 	Quick() bool
-	// Consumer opens the state of a consumer, empty if there is none. The
-	// consumer's methods belong to the stream goroutine too.
+	// Consumer returns a handle to the named consumer's state, creating an empty state if there is none. The handle's
+	// methods may also be called only by the stream's goroutine.
 	Consumer(name string) (Consumer, error)
 	// RemoveConsumer stages the deletion of a consumer's state.
 	RemoveConsumer(name string) error
 
-	// Any goroutine.
+	// Methods that any goroutine may call.
 
-	// Load reads one message: ErrNotFound, ErrDeleted, ErrLost.
+	// Load reads one message. If there is no message to return, it fails with ErrNotFound, ErrDeleted or ErrLost.
 	Load(seq uint64, into *Record) error
-	// Next reads the first message at or after from that the filter matches. A damaged one is returned as
-	// its sequence with ErrLost, so that the caller can count it and continue after it. At the end it
-	// returns ErrNotFound.
+	// Next reads the first message at or after the sequence from that the filter matches. If that message is damaged,
+	// Next returns its sequence with ErrLost, so that the caller can count it and continue after it. If no further
+	// message matches, Next returns ErrNotFound.
 	Next(f *Filter, from uint64, into *Record) (seq uint64, err error)
-	// LastFor reads the last message at or below upTo whose subject matches,
-	// which may be a filter. upTo 0 is no bound.
+	// LastFor reads the last message at or below the sequence upTo whose subject matches filter, which may contain
+	// wildcards. An upTo of 0 means no upper bound.
 	LastFor(filter string, upTo uint64, into *Record) error
-	// LastSeqs returns the last sequence at or below upTo (0: no bound) of each
-	// subject that the filter matches, sorted; more than limit give nil, false.
+	// LastSeqs returns, in ascending order, the last sequence at or below upTo of each subject that the filter
+	// matches. An upTo of 0 means no upper bound. If there are more than limit such sequences, LastSeqs returns nil,
+	// false.
 	LastSeqs(f *Filter, upTo uint64, limit int) ([]uint64, bool)
 	// NumPending counts the messages at or after from that the filter matches.
 	NumPending(f *Filter, from uint64) uint64
-	// SeqByTime returns the first sequence whose message is at or after the Unix
-	// nanoseconds, LastSeq+1 if there is none.
+	// SeqByTime returns the sequence of the first message whose timestamp is at or after unixNano, or LastSeq+1 if
+	// there is none.
 	SeqByTime(unixNano int64) uint64
 	// SubjectState returns the state of one literal subject, with zeros if it has no messages.
 	SubjectState(subject string) SubjectState
-	// Subjects returns the state of each subject that the filter matches, in no
-	// order. The store's lock is held while the loop body runs.
+	// Subjects returns the state of each subject that the filter matches, in no particular order. The store's lock is
+	// held while the loop body runs.
 	Subjects(f *Filter) iter.Seq[SubjectState]
 	// Deleted returns the gaps between the first and the last sequence. [J-13]
 	Deleted() iter.Seq[SeqRange]
-	// Expired returns up to limit sequences whose TTL or max_age has passed at now (Unix nanoseconds), TTLs
-	// first, and when to call again (0: nothing to wait for). They stay until removed. [J-26] [J-97]
+	// Expired returns up to limit sequences whose TTL or max_age has passed at the time now (Unix nanoseconds), those
+	// with an expired TTL first. The result next is the time at which to call Expired again, or 0 if no message is
+	// waiting to expire. Expired does not remove the messages; the caller must. [J-26] [J-97]
 	Expired(now int64, limit int, into []uint64) (due []uint64, next int64)
 	// Consumers lists the consumers that have state, sorted.
 	Consumers() []string
-	// CheckRoom returns why the limits would refuse a message now, nil if it fits.
+	// CheckRoom returns the error with which the limits would currently refuse the message, or nil if it fits.
 	CheckRoom(r *Record) error
 	// State returns the totals; it does not read messages.
 	State() State
 
-	// Sync makes what was committed durable whatever the level.
+	// Sync writes all committed changes to stable storage, regardless of the sync level.
 	Sync() error
-	// Maintain does background work: checkpoint, compaction, release of caches.
-	// It copies about budget bytes at most, 0 being a default, and reports
-	// whether more is worth doing. Any goroutine, one at a time. [J-74]
+	// Maintain does background work: it writes checkpoints, compacts files and releases caches. It copies at most
+	// about budget bytes (0 selects a default) and reports whether more work is worth doing. Any goroutine may call
+	// it, but only one at a time. [J-74]
 	Maintain(budget int64) (more bool, err error)
 	// Close commits, writes the checkpoint and releases everything.
 	Close() error
 }
 
-// Consumer is the persistent state of one consumer. The state is read in place
-// through State and changed only by these methods, each of which stages a few
-// bytes into the stream's batch: a pull of a thousand messages with its
-// acknowledgements costs one write. [J-71]
+// Consumer is the persistent state of one consumer. The state is read in place through State and is changed only by
+// the other methods, each of which stages a few bytes in the stream's batch. A pull of a thousand messages with its
+// acknowledgements therefore costs one write. [J-71]
 type Consumer interface {
-	// Name of the consumer.
+	// Name returns the consumer's name.
 	Name() string
-	// State is the live state: read only, on the stream goroutine.
+	// State returns the current state, not a copy. The caller must not modify it, and may read it only on the
+	// stream's goroutine.
 	State() *ConsumerState
-	// Deliver records a delivery: of a message never delivered before, or, with
-	// count above 1, again. With noAck the floor follows at once. [J-44]
+	// Deliver records the first delivery of a message or, if d.Count is above 1, a redelivery. If noAck is set, the
+	// message does not become pending and the ack floor advances immediately. [J-44]
 	Deliver(d Delivery, noAck bool)
-	// Ack acknowledges a pending message, and with all set every earlier one too. It reports whether
-	// anything was pending. [J-44]
+	// Ack acknowledges a pending message. If the parameter all is set, it also acknowledges every earlier message. It
+	// reports whether any of these messages was pending. [J-44]
 	Ack(streamSeq uint64, all bool) bool
-	// GiveUp takes a message that reached max_deliver out of pending; it stays
-	// listed as redelivered if keep is set. [jetstream-consumers.md 12]
+	// GiveUp removes a message that has reached max_deliver from the pending set. If keep is set, the message stays
+	// listed in ConsumerState.Redelivered. [jetstream-consumers.md 12]
 	GiveUp(streamSeq uint64, keep bool) bool
 	// Reset replaces the whole state. [J-105]
 	Reset(s ConsumerState)

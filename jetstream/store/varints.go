@@ -2,9 +2,9 @@ package store
 
 import "encoding/binary"
 
-// Varints decodes what binary.AppendUvarint and similar functions have written, from the front of Rest. If
-// the input runs out, Bad is set for good and all further reads return zero, so one check at the end is
-// enough.
+// Varints decodes values written by binary.AppendUvarint and similar functions from the front of Rest. If the input
+// runs out, Bad is set and stays set, and all further reads return zero, so the caller needs to check Bad only once,
+// at the end.
 type Varints struct {
 	Rest []byte
 	Bad  bool
@@ -24,7 +24,7 @@ func (v *Varints) Int() int64 {
 	return x
 }
 
-// advance consumes the n bytes of a number; n <= 0 means that it was malformed.
+// advance consumes the n bytes of a decoded varint. An n <= 0 means that the varint was malformed.
 func (v *Varints) advance(n int) {
 	if n <= 0 {
 		v.fail()
@@ -35,8 +35,8 @@ func (v *Varints) advance(n int) {
 
 func (v *Varints) fail() { v.Rest, v.Bad = nil, true }
 
-// Count reads the number of items that take at least size bytes each. It fails if they cannot fit into
-// Rest, so that a hostile count causes no allocation.
+// Count reads the length of a list whose items take at least size bytes each. It fails if that many items cannot fit
+// into Rest, so that a malicious length causes no allocation.
 func (v *Varints) Count(size int) int {
 	x := v.Uint()
 	if x > uint64(len(v.Rest)/size) {

@@ -7,10 +7,10 @@ import (
 	"sync"
 )
 
-// Op names a call for fault rules.
+// Op identifies a kind of file system operation, so that a fault hook can choose which operations fail.
 type Op string
 
-// The calls that can be made to fail.
+// The operations that can be made to fail.
 const (
 	OpCreate   Op = "create"
 	OpOpen     Op = "open"
@@ -24,28 +24,28 @@ const (
 	OpSync     Op = "sync"
 )
 
-// ErrIO is the error of an injected fault without an error of its own: the
-// EIO of a failing disk.
+// ErrIO is a generic error for injected faults. It stands for the EIO of a failing disk.
 var ErrIO = errors.New("input/output error (injected)")
 
-// Killed is the error of a write during which the process was killed. The kernel copies page by page and
-// checks for signals in between; Pages is how many were written.
+// Killed is an injected error that simulates killing the process in the middle of a write. The kernel copies a write
+// page by page and checks for signals in between, so only whole pages are written. Pages is the number of pages that
+// are written before the kill.
 type Killed struct{ Pages int }
 
 // Error implements error.
 func (Killed) Error() string { return "process is killed (injected)" }
 
-// pageBytes is the size of a page.
+// pageBytes is the size of a memory page, for writes that Killed interrupts.
 const pageBytes = 4096
 
-// Faults wraps a file system and fails chosen calls. Before a call, Hook is called with
-// a running number, counted over all calls; if it returns an error, the call fails with
-// it and, for a write, half of the bytes are written first, or as many as Killed says.
-// A hook may block: that is a disk that stalls.
+// Faults wraps a file system and injects errors into chosen calls. Before each call it invokes Hook with the call's
+// number, counted over all calls. If Hook returns an error, the call fails with that error. A failing write first
+// writes half of its bytes or, if the error is Killed, the given number of pages. A hook may block to simulate a
+// stalled disk.
 type Faults struct {
 	FS
-	// Hook decides the fate of each call; nil lets all pass. It must be safe
-	// for concurrent use.
+	// Hook returns the error to inject into a call, or nil to let the call proceed. If Hook is nil, no call fails.
+	// Hook must be safe for concurrent use.
 	Hook func(n int, op Op, name string) error
 
 	// Guarded by mu.
@@ -53,8 +53,8 @@ type Faults struct {
 	calls int
 }
 
-// FailNth returns a hook that fails the nth call (from 1) of one operation on
-// files whose base name ends in suffix, and every one after it if sticky.
+// FailNth returns a hook that fails the nth call of op, counted from 1, on files whose base name ends in suffix. If
+// sticky is set, all later such calls fail too.
 func FailNth(op Op, suffix string, nth int, sticky bool, err error) func(int, Op, string) error {
 	var mu sync.Mutex
 	seen := 0
@@ -101,7 +101,7 @@ func (f *Faults) callHook(op Op, name string) error {
 	return hook(n, op, name)
 }
 
-// SetHook changes the hook between calls.
+// SetHook replaces Hook. It is safe to call while the file system is in use.
 func (f *Faults) SetHook(hook func(int, Op, string) error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -165,7 +165,7 @@ func (f *Faults) SyncDir(name string) error {
 	return f.FS.SyncDir(name)
 }
 
-// faultFile is a file of a Faults.
+// faultFile is a file opened through Faults. It calls the hook before each read, write, truncation and sync.
 type faultFile struct {
 	File
 	f    *Faults

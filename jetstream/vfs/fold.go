@@ -5,10 +5,12 @@ import (
 	"strings"
 )
 
-// Folding makes a file system case-insensitive but case-preserving, like those of macOS and Windows.
+// Folding wraps a file system to make it case-insensitive but case-preserving, like the file systems of macOS and
+// Windows.
 type Folding struct{ FS }
 
-// stored returns a path as it is stored, if there is such a file.
+// stored returns name with each path element in the letter case in which it is stored. Elements that do not exist are
+// left unchanged.
 func (f Folding) stored(name string) string {
 	name = path.Clean(name)
 	if name == "." || name == "/" {

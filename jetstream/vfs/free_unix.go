@@ -4,7 +4,8 @@ package vfs
 
 import "syscall"
 
-// Free returns the free space on the disk of a directory, in bytes, if it is known.
+// Free returns the free space in bytes on the disk that holds dir. The result ok is false if that cannot be
+// determined.
 func Free(dir string) (bytes int64, ok bool) {
 	var st syscall.Statfs_t
 	if err := syscall.Statfs(dir, &st); err != nil {

@@ -6,17 +6,17 @@ import (
 	"syscall"
 )
 
-// InUse reports whether another process has a file open, of whatever user and in whatever container of this
-// machine. It reports false if that cannot be determined.
+// InUse reports whether another process on this machine has a file open, even a process of another user or in another
+// container. It returns false if that cannot be determined.
 //
-// The kernel grants a write lease only on a file that nobody else has open. The lease is released at once;
-// nothing is written.
+// InUse tries to take a write lease, which the kernel grants only on a file that nobody else has open. The lease is
+// released at once, and nothing is written.
 func InUse(name string) bool {
 	f, err := os.Open(name)
 	if err != nil {
 		return false
 	}
-	defer func() { _ = f.Close() }() // it was only looked at
+	defer func() { _ = f.Close() }() // a Close error is harmless, as nothing was written
 	lease := func(kind uintptr) error {
 		if _, _, errno := syscall.Syscall(syscall.SYS_FCNTL, f.Fd(), syscall.F_SETLEASE, kind); errno != 0 {
 			return errno
@@ -26,6 +26,7 @@ func InUse(name string) bool {
 	if err := lease(syscall.F_WRLCK); err != nil {
 		return errors.Is(err, syscall.EAGAIN)
 	}
-	_ = lease(syscall.F_UNLCK) // closing the file does it too
+	// An error is harmless, because closing the file also releases the lease.
+	_ = lease(syscall.F_UNLCK)
 	return false
 }

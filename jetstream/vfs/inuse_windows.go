@@ -7,7 +7,7 @@ import (
 
 const sharingViolation syscall.Errno = 32
 
-// InUse reports whether another process has a file open: in that case it cannot be opened exclusively.
+// InUse reports whether another process has a file open. It finds out by trying to open the file exclusively.
 func InUse(name string) bool {
 	path, err := syscall.UTF16PtrFromString(name)
 	if err != nil {
@@ -17,6 +17,6 @@ func InUse(name string) bool {
 	if err != nil {
 		return errors.Is(err, sharingViolation)
 	}
-	_ = syscall.CloseHandle(h) // it was only looked at
+	_ = syscall.CloseHandle(h) // an error is harmless, as nothing was written
 	return false
 }

@@ -10,8 +10,8 @@ import (
 
 var errNoSpace = errors.New("no space left on device")
 
-// Lock implements FS. Without advisory locks it only makes sure that the
-// directory can be written.
+// Lock implements FS. Advisory locks are not available on this system, so Lock only checks that the directory is
+// writable.
 func (OS) Lock(name string) (func() error, error) {
 	f, err := os.OpenFile(filepath.Join(name, "LOCK"), os.O_RDWR|os.O_CREATE, fileMode)
 	if err != nil {

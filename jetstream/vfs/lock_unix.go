@@ -11,8 +11,8 @@ import (
 
 var errNoSpace error = syscall.ENOSPC
 
-// Lock implements FS by an advisory lock on the file LOCK, which the system
-// drops when the process ends, however it ends.
+// Lock implements FS with an advisory lock on the file LOCK in the directory. The operating system releases the lock
+// when the process exits, even after a crash.
 func (OS) Lock(name string) (func() error, error) {
 	f, err := os.OpenFile(filepath.Join(name, "LOCK"), os.O_RDWR|os.O_CREATE, fileMode)
 	if err != nil {
@@ -21,7 +21,7 @@ func (OS) Lock(name string) (func() error, error) {
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		return nil, errors.Join(errLocked, err, f.Close())
 	}
-	// Closing is not enough: a child process that is being started has a copy of the
-	// descriptor, and with it the lock, until it has loaded its program.
+	// Unlock explicitly, because closing the file is not enough: between fork and exec, a child process has a copy of
+	// the descriptor, which would keep the lock held.
 	return func() error { return errors.Join(syscall.Flock(int(f.Fd()), syscall.LOCK_UN), f.Close()) }, nil
 }

@@ -11,13 +11,13 @@ import (
 	"sync"
 )
 
-// sectorBytes is what a disk writes in one piece: a write that was under way in
-// a crash is torn at such a boundary. [jetstream-store.md 4.2]
+// sectorBytes is the size of a disk sector, the unit that a disk writes atomically. A write that a crash interrupts
+// is torn at a sector boundary. [jetstream-store.md 4.2]
 const sectorBytes = 512
 
-// Mem is a disk in memory that can crash. It keeps for each file what has been
-// synced and the writes since, and for each directory the names that have been
-// synced and the changes since. All methods are safe for concurrent use.
+// Mem is an in-memory file system that can simulate crashes. For each file it tracks the synced content and the
+// writes since the last sync. For each directory it tracks the synced entries and the changes since the last sync.
+// All methods are safe for concurrent use.
 type Mem struct {
 	// Guarded by mu.
 	mu    sync.Mutex
@@ -26,22 +26,22 @@ type Mem struct {
 	boot  uint64
 }
 
-// memDir is one directory: the names now, and what has become of them since the
-// last SyncDir, in order.
+// memDir is one directory. It holds the current entries, the entries as of the last SyncDir, and every state in
+// between.
 type memDir struct {
 	names   map[string]*memNode
 	durable map[string]*memNode
-	pending []map[string]*memNode // names after each change since the last SyncDir
+	pending []map[string]*memNode // the entries after each change since the last SyncDir, in order
 }
 
-// memNode is one file, whatever its name is.
+// memNode is the content of one file, independent of its name, like an inode.
 type memNode struct {
 	data    []byte
 	durable []byte
 	pending []memWrite
 }
 
-// memWrite is one write or, with data nil, one truncation since the last sync.
+// memWrite is one unsynced write. If data is nil, it is instead a truncation to size off.
 type memWrite struct {
 	off  int64
 	data []byte
@@ -59,11 +59,10 @@ func newMemDir() *memDir {
 	return &memDir{names: map[string]*memNode{}, durable: map[string]*memNode{}}
 }
 
-// Crash returns the disk as it may be found after a loss of power now; rng
-// decides what of the unsynced state has survived. Each unsynced write survives
-// whole, not at all, or sector by sector, whatever became of earlier ones; of
-// the changes to a directory a prefix survives, as on a journaling file system.
-// Files opened on the old disk keep working on the old disk only.
+// Crash returns a new disk in a state that a power loss at this moment could leave. It uses rng to decide which
+// unsynced changes survive. Each unsynced write survives completely, not at all, or in some of its sectors,
+// independently of earlier writes. The changes to a directory survive in order up to a random point, as on a
+// journaling file system. Files that are open on the old disk stay usable, but affect only the old disk.
 func (m *Mem) Crash(rng *rand.Rand) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -90,9 +89,9 @@ func (m *Mem) Crash(rng *rand.Rand) *Mem {
 	return next
 }
 
-// Kill returns the disk as the next process finds it if this one is killed now:
-// all that was written is there, and what was not synced is still lost in a Crash.
-// Files opened on the old disk keep working on the old disk only.
+// Kill returns a new disk in the state that the next process would find if the current process were killed at this
+// moment. All written data is present, but unsynced data can still be lost in a later Crash. Files that are open on
+// the old disk stay usable, but affect only the old disk.
 func (m *Mem) Kill() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -119,7 +118,7 @@ func (m *Mem) Kill() *Mem {
 	return next
 }
 
-// Clone returns a backup: an independent copy in which everything is durable.
+// Clone returns an independent copy of the disk in which all data counts as synced, like a backup.
 func (m *Mem) Clone() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -137,7 +136,7 @@ func (m *Mem) Clone() *Mem {
 	return next
 }
 
-// crash decides what is left of a file.
+// crash returns the file as it is after a power loss: its synced content, plus a random part of its unsynced writes.
 func (n *memNode) crash(rng *rand.Rand) *memNode {
 	data := slices.Clone(n.durable)
 	for _, w := range n.pending {
@@ -167,12 +166,13 @@ func (n *memNode) crash(rng *rand.Rand) *memNode {
 
 func resize(b []byte, size int64) []byte {
 	if int64(len(b)) >= size {
-		return b[:size:size] // capacity too, so that growing again gives zeros
+		// Limit the capacity too, so that growing the slice again yields zeros instead of the old bytes.
+		return b[:size:size]
 	}
 	return append(b, make([]byte, size-int64(len(b)))...)
 }
 
-// dir finds the directory of a path.
+// dir returns the parent directory and the base name of a path.
 func (m *Mem) dir(name string) (*memDir, string, error) {
 	name = path.Clean(name)
 	d := m.dirs[path.Dir(name)]
@@ -182,7 +182,7 @@ func (m *Mem) dir(name string) (*memDir, string, error) {
 	return d, path.Base(name), nil
 }
 
-// changed remembers the names of d as one step that a crash may keep.
+// changed records the directory's current entries as one of the states that a crash may leave.
 func (d *memDir) changed() { d.pending = append(d.pending, maps.Clone(d.names)) }
 
 // Create implements FS.
@@ -271,7 +271,7 @@ func (m *Mem) Rename(from, to string) error {
 	return nil
 }
 
-// moveDir renames a directory with all below it, durably at once.
+// moveDir renames a directory with everything below it. The rename is durable immediately.
 func (m *Mem) moveDir(from, to string) {
 	for _, name := range slices.Collect(maps.Keys(m.dirs)) {
 		if name == from || strings.HasPrefix(name, from+"/") {
@@ -281,7 +281,7 @@ func (m *Mem) moveDir(from, to string) {
 	}
 }
 
-// MkdirAll implements FS. Directories are durable at once: OS.MkdirAll syncs.
+// MkdirAll implements FS. New directories are durable immediately, as they are with OS.MkdirAll, which syncs them.
 func (m *Mem) MkdirAll(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -340,10 +340,10 @@ func (m *Mem) Lock(name string) (func() error, error) {
 	}, nil
 }
 
-// Boot implements FS: it changes with each crash.
+// Boot implements FS. The value changes with each Crash.
 func (m *Mem) Boot() uint64 { return m.boot }
 
-// Files lists the paths of all files, sorted: what a test damages one by one.
+// Files returns the sorted paths of all files, so that a test can damage them one by one.
 func (m *Mem) Files() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -357,8 +357,8 @@ func (m *Mem) Files() []string {
 	return list
 }
 
-// Bytes returns the contents of a file, nil if there is none. The slice is shared
-// and everything in it counts as durable: a test flips bits in it.
+// Bytes returns the content of a file, or nil if the file does not exist. The slice is not a copy, so a test can flip
+// bits in it to simulate corruption.
 func (m *Mem) Bytes(name string) []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -369,7 +369,7 @@ func (m *Mem) Bytes(name string) []byte {
 	return d.names[base].data
 }
 
-// Cut truncates a file durably, as a damaged file system does.
+// Cut truncates a file durably, to simulate file system damage.
 func (m *Mem) Cut(name string, size int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -382,8 +382,8 @@ func (m *Mem) Cut(name string, size int64) {
 	n.durable, n.pending = slices.Clone(n.data), nil
 }
 
-// Forget drops a file's unsynced writes, as a failed sync does: they can still be read, but never reach the
-// disk.
+// Forget simulates a failed sync by dropping a file's unsynced writes. Their data can still be read, but it never
+// becomes durable.
 func (m *Mem) Forget(name string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -437,7 +437,8 @@ func (f *memFile) Truncate(size int64) error {
 func (f *memFile) Sync() error {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
-	// Replaying the writes costs what was written, not the size of the file.
+	// Replay the pending writes instead of copying the whole file, so that the cost is proportional to the amount
+	// written.
 	for _, w := range f.n.pending {
 		if w.data == nil {
 			f.n.durable = resize(f.n.durable, w.off)

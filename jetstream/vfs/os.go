@@ -9,8 +9,8 @@ import (
 	"slices"
 )
 
-// OS is the file system of the machine. Files are private to the user that runs
-// the server.
+// OS implements FS with the operating system's file system. The files that it creates are accessible only to the user
+// that runs the server.
 type OS struct{}
 
 const (
@@ -78,8 +78,9 @@ func (OS) List(name string) ([]string, error) {
 	return names, nil
 }
 
-// SyncDir implements FS. Windows flushes only what is open for writing, which os.Open cannot do
-// with a directory; there the names are as durable as the file system's own log makes them.
+// SyncDir implements FS. On Windows it does not sync: Windows flushes only handles that are open for writing, and
+// os.Open cannot open a directory for writing. Directory entries there are only as durable as the file system's own
+// log makes them.
 func (OS) SyncDir(name string) error {
 	d, err := os.Open(name)
 	if err != nil {
@@ -94,14 +95,15 @@ func (OS) SyncDir(name string) error {
 	return err
 }
 
-// Boot implements FS by the boot identifier of Linux.
+// Boot implements FS with a hash of the Linux boot ID.
 func (OS) Boot() uint64 {
 	id, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
-		return 0 // unknown: the store then assumes that power was lost
+		// The boot ID is unknown, so the store will assume that there was a power loss.
+		return 0
 	}
 	h := fnv.New64a()
-	_, _ = h.Write(id) // a hash never fails
+	_, _ = h.Write(id) // writing to a hash never fails
 	return h.Sum64()
 }
 

@@ -4,9 +4,9 @@ package vfs
 
 import "errors"
 
-// IsNoSpace reports whether an error is that of a full disk.
+// IsNoSpace reports whether err means that the disk is full.
 func IsNoSpace(err error) bool { return errors.Is(err, ErrNoSpace) }
 
-// IsShortage reports whether an error is a resource shortage, which is temporary and says nothing about the
-// file.
+// IsShortage reports whether err is a resource shortage. Such an error is temporary and does not mean that the file
+// is damaged.
 func IsShortage(err error) bool { return IsNoSpace(err) }

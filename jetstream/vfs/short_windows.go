@@ -5,7 +5,7 @@ import (
 	"syscall"
 )
 
-// The errors of Windows, which package syscall does not name.
+// Windows error codes for which package syscall has no constants.
 const (
 	tooManyOpenFiles syscall.Errno = 4
 	notEnoughMemory  syscall.Errno = 8
@@ -14,13 +14,13 @@ const (
 	quotaExceeded    syscall.Errno = 1295
 )
 
-// IsNoSpace reports whether an error is that of a full disk or a quota.
+// IsNoSpace reports whether err means that the disk is full or a disk quota is exceeded.
 func IsNoSpace(err error) bool {
 	return errors.Is(err, ErrNoSpace) || errors.Is(err, diskFull) || errors.Is(err, handleDiskFull) || errors.Is(err, quotaExceeded)
 }
 
-// IsShortage reports whether an error is a shortage of disk space, file descriptors or memory. Such an error is
-// temporary and says nothing about the file.
+// IsShortage reports whether err is a shortage of disk space, file descriptors or memory. Such an error is temporary
+// and does not mean that the file is damaged.
 func IsShortage(err error) bool {
 	return IsNoSpace(err) || errors.Is(err, tooManyOpenFiles) || errors.Is(err, notEnoughMemory)
 }

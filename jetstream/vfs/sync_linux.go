@@ -6,8 +6,8 @@ import (
 	_ "unsafe" // for go:linkname
 )
 
-// syncData uses fdatasync: the size is flushed when it has changed, times are
-// not. On a preallocated file that saves the journal commit of fsync.
+// syncData syncs a file with fdatasync, which flushes the data and any change of size, but not the timestamps. On a
+// preallocated file this avoids the file system journal commit that fsync would cause.
 func syncData(f *os.File) error {
 	conn, err := f.SyscallConn()
 	if err != nil {
@@ -28,11 +28,12 @@ func syncData(f *os.File) error {
 	return nil
 }
 
-// fdatasync is syscall.Fdatasync, but gives the goroutine's processor to others at once. After an
-// ordinary system call the runtime does that only when its monitor thread has seen the call twice, so
-// streams that sync at the same time would hold up each other and the network.
+// fdatasync is like syscall.Fdatasync, but hands the goroutine's processor (the runtime's P) to other goroutines
+// immediately. During an ordinary system call the runtime does that only after its monitor thread has seen the call
+// twice, so streams that sync at the same time would delay each other and the network I/O.
 //
-// The stack must not grow between the two calls of the runtime, and nothing may be instrumented.
+// The directives below are needed because the stack must not grow, and no race instrumentation may run, between
+// entersyscallblock and exitsyscall.
 //
 //go:nosplit
 //go:norace
@@ -43,7 +44,8 @@ func fdatasync(fd uintptr) syscall.Errno {
 	return errno
 }
 
-// The runtime keeps these two and their signatures for other packages (go.dev/issue/67401).
+// The Go runtime has committed to keeping the following two functions and their signatures, because other packages
+// link to them (go.dev/issue/67401).
 
 //go:linkname entersyscallblock runtime.entersyscallblock
 func entersyscallblock()

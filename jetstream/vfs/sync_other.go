@@ -4,5 +4,5 @@ package vfs
 
 import "os"
 
-// syncData flushes everything about the file.
+// syncData flushes a file's data and metadata to stable storage.
 func syncData(f *os.File) error { return f.Sync() }

@@ -1,9 +1,9 @@
 // Package vfs is the file system interface through which JetStream stores everything.
 //
-// OS is the real one. Mem is a disk in memory that knows which bytes and which directory entries have been
-// synced, and can crash: what was not synced is dropped, reordered or torn. Faults wraps either and fails
-// chosen calls. The stores use only FS and File, so every guarantee about crashes is tested against a disk
-// that keeps nothing that was not synced. [jetstream-store.md 4]
+// OS is the real file system. Mem is an in-memory disk that tracks which bytes and directory entries have been
+// synced, and can simulate a crash in which unsynced changes are dropped, reordered or torn. Faults wraps either of
+// them and injects errors into chosen calls. The stores use only FS and File, so every crash guarantee is tested
+// against a disk that may lose anything that was not synced. [jetstream-store.md 4]
 package vfs
 
 import (
@@ -11,28 +11,27 @@ import (
 	"io/fs"
 )
 
-// ErrNoSpace is the error of a full disk: syscall.ENOSPC on a real one.
+// ErrNoSpace is the error for a full disk. On Unix it is syscall.ENOSPC.
 var ErrNoSpace = errNoSpace
 
-// ErrExist and ErrNotExist are those of the standard library, so errors.Is works
-// on every implementation.
+// ErrExist and ErrNotExist are the standard library's errors, so errors.Is works with every implementation of FS.
 var (
 	ErrExist    = fs.ErrExist
 	ErrNotExist = fs.ErrNotExist
 	errLocked   = errors.New("vfs: directory is in use by another process")
 )
 
-// FS is the part of a file system that is used. Names are slash
-// separated paths. Nothing is durable before File.Sync (contents and size) and
-// SyncDir (names in a directory) return nil. [J-63]
+// FS is the set of file system operations that JetStream uses. Names are slash-separated paths. A file's content and
+// size are durable only after File.Sync has succeeded, and a directory's entries only after SyncDir has succeeded.
+// [J-63]
 type FS interface {
-	// Create makes an empty file for reading and writing; it must not exist.
+	// Create creates an empty file and opens it for reading and writing. It fails if the file exists.
 	Create(name string) (File, error)
 	// Open opens an existing file for reading and writing.
 	Open(name string) (File, error)
 	// Remove deletes a file or an empty directory.
 	Remove(name string) error
-	// Rename replaces to, if it exists, in one step.
+	// Rename renames a file or directory. If the target file exists, it is replaced atomically.
 	Rename(from, to string) error
 	// MkdirAll makes a directory and its parents.
 	MkdirAll(name string) error
@@ -40,22 +39,22 @@ type FS interface {
 	List(name string) ([]string, error)
 	// SyncDir makes the names in a directory durable.
 	SyncDir(name string) error
-	// Lock keeps other processes away from a directory until unlock is called.
+	// Lock locks a directory against other processes until unlock is called.
 	Lock(name string) (unlock func() error, err error)
-	// Boot identifies the running system since it was started: while it stays
-	// the same, what was written and not synced is still there. 0 is unknown.
+	// Boot returns an ID that changes whenever the machine restarts, or 0 if the ID is unknown. As long as the ID
+	// stays the same, data that was written but not synced has not been lost.
 	Boot() uint64
 }
 
-// File is random access to one file. ReadAt and WriteAt are those of package io:
-// a short count comes with an error. It is safe for concurrent use.
+// File provides random access to one file. ReadAt and WriteAt behave as in package io: if they transfer fewer bytes
+// than requested, they return an error. A File is safe for concurrent use.
 type File interface {
 	ReadAt(p []byte, off int64) (int, error)
 	WriteAt(p []byte, off int64) (int, error)
-	// Truncate sets the size; a larger one reads as zeros.
+	// Truncate sets the size of the file. If the file grows, the new bytes read as zeros.
 	Truncate(size int64) error
-	// Sync returns when contents and size are on stable storage. After an
-	// error nothing is known about what was written since the last success.
+	// Sync returns once the file's content and size are on stable storage. After an error, the state of all data
+	// written since the last successful Sync is unknown.
 	Sync() error
 	// Size is the current size in bytes.
 	Size() (int64, error)

@@ -1,13 +1,13 @@
-// Package otel makes a server send the traces of messages to an OpenTelemetry collector, as spans beside those
-// of the programs. [otel.md]
+// Package otel makes a server send message traces to an OpenTelemetry collector, where they appear as spans alongside
+// those of the applications. [otel.md]
 //
 //	srv, err := server.NewServer(opts)
 //	...
 //	otel.Enable(srv)
 //	srv.Start()
 //
-// What is sent, and where to, is set by the options (OTLP), or by the variables that OpenTelemetry defines:
-// with OTEL_TRACES_EXPORTER=otlp no option is needed.
+// The export is configured by Options.OTLP, or by the standard OpenTelemetry environment variables. With
+// OTEL_TRACES_EXPORTER=otlp, no option is needed.
 //
-// It is a package of its own because it depends on protobuf.
+// This is a separate package because it depends on protobuf.
 package otel

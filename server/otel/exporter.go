@@ -28,30 +28,30 @@ type Exporter struct {
 	getenv   func(string) string
 	group    group.Group
 	inbox    *inbox
-	notice   chan struct{} // signals that a message was refused
+	notice   chan struct{} // signals that a message was dropped from the export
 	stopping chan struct{}
 
-	state    atomic.Pointer[state] // nil while nothing is exported
+	state    atomic.Pointer[state] // nil while exporting is disabled
 	rates    sync.Map              // *rates by account name
 	messages [results]atomic.Int64
 
-	open deliveries // owned by the goroutine that makes spans
+	open deliveries // unacknowledged deliveries; owned by the run goroutine
 
 	// Guarded by mu.
 	mu     sync.Mutex
-	sender *otlp.Sender // nil until something is exported
+	sender *otlp.Sender // nil until exporting is first enabled
 	closed bool
 }
 
-// state is the configuration in force.
+// state is the exporter's current configuration.
 type state struct {
 	settings *otlp.Settings
 	system   string // name of the system account
 	sender   *otlp.Sender
-	maker    *spans.Maker // owned by the goroutine that makes spans
+	maker    *spans.Maker // owned by the run goroutine
 }
 
-// result is the outcome for a message that could have been exported. [O-34]
+// result classifies a message that is eligible for export: it was exported, or dropped for one of two reasons. [O-34]
 type result int
 
 const (
@@ -82,16 +82,18 @@ func (x *Exporter) Prepare(opts *server.Options) (apply func() (on bool), err er
 	}, nil
 }
 
-// apply installs settings, nil for no export, and reports whether spans are exported.
+// apply installs new settings, and reports whether exporting is enabled. Nil settings disable exporting.
 func (x *Exporter) apply(settings *otlp.Settings, system string) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if settings == nil || x.closed {
-		x.state.Store(nil) // the sender stays, to send what is queued
+		// Keep the sender running, so that it sends the spans that are already queued.
+		x.state.Store(nil)
 		return false
 	}
 	sending := *settings
-	sending.Interval /= 2 // the other half is for gathering
+	// The sender gets half of the interval, because gather spends the other half batching messages.
+	sending.Interval /= 2
 	if x.sender == nil {
 		x.sender = otlp.NewSender(&sending, otlp.Options{Agent: server.Build(), Log: x.log})
 		x.group.Go("make spans", x.run)
@@ -101,7 +103,7 @@ func (x *Exporter) apply(settings *otlp.Settings, system string) bool {
 	before := x.state.Load()
 	host, err := os.Hostname()
 	if err != nil {
-		host = "" // the attribute is left out
+		host = "" // omits the host attribute
 	}
 	x.state.Store(&state{settings: settings, system: system, sender: x.sender, maker: &spans.Maker{
 		Version: server.Build(), Service: settings.Service, Attributes: settings.Attributes, Host: host,
@@ -144,7 +146,7 @@ func (s *state) includes(account string) bool {
 	return slices.Contains(s.settings.Accounts, account)
 }
 
-// refuse counts a message that is not exported, and triggers the log line for it.
+// refuse counts a message that is dropped from the export, and wakes the run goroutine to log a warning.
 func (x *Exporter) refuse(why result) {
 	x.messages[why].Add(1)
 	select {
@@ -153,8 +155,8 @@ func (x *Exporter) refuse(why result) {
 	}
 }
 
-// Export implements [server.SpanExporter]. The spans are made on another goroutine: this
-// one has messages to deliver. [O-32]
+// Export implements [server.SpanExporter]. It only queues the trace. The spans are built on another goroutine, so
+// that the caller can go on delivering messages. [O-32]
 func (x *Exporter) Export(r *trace.Recorder, server *trace.Server) {
 	if !x.inbox.add(work{server: server, recorder: r}) {
 		x.refuse(queueFull)
@@ -175,7 +177,8 @@ func (x *Exporter) Close(within time.Duration) {
 	sender.Close(within)
 }
 
-// run makes spans until the exporter is closed and the inbox is empty.
+// run is the goroutine that builds spans from the inbox. It returns when the exporter is closed, after draining the
+// inbox.
 func (x *Exporter) run() {
 	var t trouble
 	var list []work
@@ -195,7 +198,7 @@ func (x *Exporter) run() {
 	}
 }
 
-// gather waits half the interval for more messages.
+// gather waits for more messages to accumulate in the inbox, for at most half of the export interval.
 func (x *Exporter) gather() {
 	s := x.state.Load()
 	if s == nil {
@@ -210,13 +213,15 @@ func (x *Exporter) gather() {
 	}
 }
 
-// work makes spans of everything in the inbox. It returns the slice for reuse.
+// work builds spans for everything in the inbox. It returns its slice of items, which the caller passes back next
+// time for reuse.
 func (x *Exporter) work(list []work) []work {
 	list = x.inbox.takeAll(list)
-	defer clear(list) // or it keeps large headers until the next message comes
+	// Clear the items, or the reused slice would keep large message headers alive until the next message arrives.
+	defer clear(list)
 	s := x.state.Load()
 	if s == nil {
-		return list // switched off meanwhile
+		return list // exporting was disabled after the items were queued
 	}
 	for i := range list {
 		if w := &list[i]; w.life != nil {
@@ -228,7 +233,7 @@ func (x *Exporter) work(list []work) []work {
 	return list
 }
 
-// send makes the spans of a message and queues them.
+// send builds the spans for one traced message and queues them in the sender.
 func (x *Exporter) send(s *state, w *work) {
 	m := w.recorder.Message(w.server)
 	made, err := s.maker.Spans(m, s.ids(w.recorder.Export(), m))
@@ -243,8 +248,9 @@ func (x *Exporter) send(s *state, w *work) {
 	x.messages[exported].Add(1)
 }
 
-// ids returns the span ids that were announced. If an external exporter makes the spans of the servers
-// upstream, the parent is the id that it derives for the last of them. [O-17]
+// ids returns the span ids for a message: the ids that this server assigned while handling it and announced to the
+// next servers. With the collector option, an external exporter builds the spans of the upstream servers and derives
+// their ids, so the parent is the derived id of the nearest upstream server's span. [O-17]
 func (s *state) ids(e *trace.Export, m *trace.Message) spans.IDs {
 	ids := spans.IDs{Span: e.Span, Parent: e.Parent, Stream: func(event int) trace.SpanID {
 		n := 0
@@ -253,7 +259,8 @@ func (s *state) ids(e *trace.Export, m *trace.Message) spans.IDs {
 				n++
 			}
 		}
-		if n >= len(e.Streams) { // never: each stream got a span with its event
+		// This should not happen: a span id was recorded together with each JetStream event.
+		if n >= len(e.Streams) {
 			return trace.NewSpanID()
 		}
 		return e.Streams[n]

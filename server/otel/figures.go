@@ -2,15 +2,15 @@ package otel
 
 import "github.com/midge-nats/midge/internal/otel/otlp"
 
-// Figure is one number about the export, named as Prometheus names it.
+// Figure is one sample of a Prometheus metric about the span export.
 type Figure struct {
 	Name   string
-	Result string // label of a counter, empty for a gauge
+	Result string // value of a counter's "result" label; empty for a gauge
 	Value  int64
 }
 
-// Figures returns what became of spans and messages since the start, nothing if none
-// were ever exported. [O-34]
+// Figures returns the export metrics: the numbers of spans and messages by outcome since startup, and the length of
+// the queue. It returns nil if exporting has never been enabled. [O-34]
 func (x *Exporter) Figures() []Figure {
 	x.mu.Lock()
 	s := x.sender

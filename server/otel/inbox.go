@@ -7,25 +7,25 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Limits on the inbox.
+// The capacity of the inbox, in items and in bytes.
 const (
 	maxWaiting      = 4096
 	maxWaitingBytes = 8 << 20
 )
 
-// crowd is the amount of queued work at which the goroutine is woken early. Below it, messages are gathered
-// for half the interval: waking a goroutine for each message costs more than making its spans, and so does
-// making spans one at a time.
+// The number of items, and of bytes, at which a batch is full and the run goroutine is woken early. Below these
+// thresholds, messages are batched for half of the export interval, because waking the goroutine and processing
+// messages one at a time would cost more than building their spans.
 const (
 	crowd      = 256
 	crowdBytes = 1 << 20
 )
 
-// work is an admitted message, or an event in the life of a stored one.
+// work is one item in the inbox: either the trace of an admitted message, or a lifecycle event of a stored message.
 type work struct {
 	server   *trace.Server
-	recorder *trace.Recorder // of a message
-	life     *trace.Life     // of a stored one
+	recorder *trace.Recorder // set for a message trace
+	life     *trace.Life     // set for a lifecycle event
 }
 
 // account returns the account that the work belongs to.
@@ -36,24 +36,25 @@ func (w *work) account() string {
 	return w.recorder.Account()
 }
 
-// memory returns about how many bytes it holds.
+// memory returns the approximate number of bytes that the item keeps alive.
 func (w *work) memory() int {
 	if w.recorder == nil {
-		return 0 // these are small, and limited by their number
+		// Lifecycle events are small, so the limit on the number of items is sufficient for them.
+		return 0
 	}
 	return w.recorder.Memory()
 }
 
-// inbox queues the work that is to become spans. It is safe for concurrent use, and never blocks. Each account
-// has a share of it. [O-36]
+// inbox queues the items from which spans are built. It is safe for concurrent use, and never blocks. Each account
+// may fill only a share of its capacity. [O-36]
 type inbox struct {
-	signal chan struct{} // the inbox is not empty, or has reached a crowd
+	signal chan struct{} // signaled for the first item, and when a batch is full
 
 	// Guarded by mu.
 	mu   sync.Mutex
 	list []work
 	free otlp.Load
-	held map[string]otlp.Load // by account
+	held map[string]otlp.Load // capacity in use, by account name
 }
 
 // capacity is the size of the inbox.
@@ -94,8 +95,8 @@ func (b *inbox) takeAll(before []work) []work {
 	return list
 }
 
-// waiting returns how many messages wait, of an account and of all, and whether the account is
-// within its share.
+// waiting returns the number of queued items of the given account (own) and of all accounts (all). hasRoom reports
+// whether the account is within its share of the capacity.
 func (b *inbox) waiting(account string) (own, all int, hasRoom bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

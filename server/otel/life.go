@@ -7,16 +7,16 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// maxOpen bounds the deliveries that are remembered until they are settled. Beyond it the older half is
-// forgotten, and their spans have no duration.
+// maxOpen is the maximum number of unacknowledged deliveries that are tracked in one map. When the current map is
+// full, it replaces the older map, and the spans of the deliveries in the discarded map get no duration.
 const maxOpen = 1 << 15
 
-// deliveries are those that await an acknowledgement. They belong to the goroutine that makes spans.
+// deliveries tracks the deliveries that await an acknowledgement. It is owned by the run goroutine.
 type deliveries struct {
 	current, older map[delivery]opened
 }
 
-// delivery names one message at one consumer.
+// delivery identifies the delivery of one stream message to one consumer.
 type delivery struct {
 	account, stream, consumer string
 	seq                       uint64
@@ -35,7 +35,7 @@ func (d *deliveries) open(key delivery, o opened) {
 	d.current[key] = o
 }
 
-// close forgets a delivery, and returns when it was made.
+// close removes a delivery and returns its time and delivery count. It returns false if the delivery is not tracked.
 func (d *deliveries) close(key delivery) (opened, bool) {
 	for _, m := range []map[delivery]opened{d.current, d.older} {
 		if o, ok := m[key]; ok {
@@ -46,13 +46,13 @@ func (d *deliveries) close(key delivery) (opened, bool) {
 	return opened{}, false
 }
 
-// settlements maps the kinds of acknowledgement to how they settle a delivery.
+// settlements maps each kind of acknowledgement to the outcome that is recorded in the delivery's span.
 var settlements = map[trace.LifeType]spans.Settled{
 	trace.LifeAck: spans.Acked, trace.LifeNak: spans.Naked, trace.LifeTerm: spans.Termed,
 }
 
-// live makes the spans for an event in the life of a stored message. The span of a delivery lasts until the
-// consumer settles it or the message is redelivered. [otel.md 10]
+// live builds the spans for a lifecycle event of a stored message. The span of a delivery lasts until the consumer
+// sends an ack, nak or term, or until the message is redelivered. [otel.md 10]
 func (x *Exporter) live(s *state, server *trace.Server, l *trace.Life) {
 	key := delivery{l.Account, l.Stream, l.Consumer, l.Seq}
 	before, open := x.open.close(key)
@@ -61,13 +61,13 @@ func (x *Exporter) live(s *state, server *trace.Server, l *trace.Life) {
 	case open && settles:
 		x.addSpan(s, server, l, before.at, settled)
 		return
-	case open: // redelivered or given up without an acknowledgement
+	case open: // the earlier delivery timed out: the message is being redelivered or given up on
 		earlier := *l
 		earlier.Type, earlier.Deliveries = trace.LifeDeliver, before.count
 		x.addSpan(s, server, &earlier, before.at, spans.TimedOut)
 	}
-	// New traces are rate-limited here too: a new consumer of an old stream gets all its messages delivered
-	// again. [O-36]
+	// The rate limit also applies to lifecycle events, because a new consumer on an existing stream may cause an
+	// event for every stored message. [O-36]
 	if !x.withinLimit(s, l.Account, false) {
 		x.refuse(overLimit)
 		return
@@ -86,7 +86,7 @@ func (x *Exporter) addSpan(s *state, server *trace.Server, l *trace.Life, began 
 	}
 }
 
-// ExportLife implements [server.SpanExporter]. It keeps l.
+// ExportLife implements [server.SpanExporter]. It retains l after it returns.
 func (x *Exporter) ExportLife(server *trace.Server, l *trace.Life) {
 	s := x.state.Load()
 	if s == nil || !s.includes(l.Account) {

@@ -7,15 +7,17 @@ import (
 	"github.com/midge-nats/midge/internal/otel/otlp"
 )
 
-// announcedFactor multiplies an account's limit for announced messages: each server of the system admits up to
-// the limit. It is a last resort, for announcements that a client has forged on a server that exports nothing.
+// announcedFactor multiplies an account's rate limit for messages that another server has announced as admitted for
+// export. The limit must be higher for these, because each of the other servers may admit messages up to the normal
+// limit. It is only a safeguard against forged announcements, which a client can inject through a server that does
+// not export.
 const announcedFactor = 100
 
 // rates are the rate limiters of one account.
 type rates struct{ begun, announced otlp.Rate }
 
-// withinLimit reports whether one more message of an account may be exported. One account cannot
-// use up what belongs to another. [O-36]
+// withinLimit reports whether the account's rate limit allows one more message to be exported, and counts the message
+// if so. Each account has its own limiters, so it cannot exhaust the limit of another account. [O-36]
 func (x *Exporter) withinLimit(s *state, account string, announced bool) bool {
 	found, ok := x.rates.Load(account)
 	if !ok {

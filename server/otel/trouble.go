@@ -2,14 +2,14 @@ package otel
 
 import "time"
 
-// calm is the time without a refused message after which a trouble is over.
+// calm is how long no message must have been dropped before a period of drops is considered over.
 const calm = 10 * time.Second
 
-// trouble is a period in which messages are not exported, because they exceed the rate limit or the queue is
-// full. It is logged once when it starts and once when it ends. [O-34]
+// trouble tracks a period in which messages are dropped from the export, because they exceed the rate limit or the
+// queue is full. The period is logged once when it starts and once when it ends. [O-34]
 type trouble struct {
-	check  <-chan time.Time // when to check again, nil without trouble
-	before [results]int64   // counts when it began
+	check  <-chan time.Time // fires at the next check; nil outside a period of drops
+	before [results]int64   // message counts at the start of the period
 	last   [results]int64   // counts at the last check
 }
 
@@ -34,7 +34,8 @@ func (t *trouble) begin(x *Exporter) {
 	t.check = time.After(calm)
 }
 
-// endIfQuiet ends the trouble if nothing was refused for a while.
+// endIfQuiet ends the period of drops if no message was dropped since the last check. Otherwise it schedules another
+// check.
 func (t *trouble) endIfQuiet(x *Exporter) {
 	now := x.counts()
 	quiet := now[overLimit] == t.last[overLimit] && now[queueFull] == t.last[queueFull]

@@ -1,9 +1,9 @@
-// Package link puts the trace messages of many servers together into the tree
-// the message took. [ADR-41] [trace.md 15]
+// Package link assembles the trace messages of many servers into a tree that shows the path of the traced message.
+// [ADR-41] [trace.md 15]
 //
-// Each server publishes on its own, in no order, and some never do: a server
-// may be too old, its trace may be lost, or an account boundary may hide it.
-// What is missing between two traces that did arrive is filled in and marked.
+// Each server publishes its trace message independently and in no particular order. Some trace messages never arrive:
+// a server may be too old, its trace message may be lost, or an account boundary may hide it. Servers that are
+// missing between two trace messages that did arrive are filled in and marked as missing.
 //
 // Messages come from the network and are not trusted: messages whose hop ids do not fit into the tree are kept
 // separately, and sizes are bounded.
@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// maxDepth bounds a hop id's numbers: no message travels this far.
+	// maxDepth is the maximum count of dot-separated numbers in a hop id. No real message passes through that many
+	// servers.
 	maxDepth = 64
 
 	// maxMessages and maxBytes (of memory) bound what one collector keeps.
@@ -33,9 +34,9 @@ type Collector struct {
 	bytes    int
 }
 
-// Add takes one trace message, which must not be changed afterwards, and reports whether it has a place in the
-// tree. A second message for the same hop, or one with an invalid hop id, has none and is kept for Unlinked. A
-// message without ingress is ignored.
+// Add adds a trace message and reports whether it fits into the tree. The caller must not modify m afterwards. A
+// second message for the same hop id, or a message with an invalid hop id, does not fit and is returned by Unlinked
+// instead. A message without an ingress event is ignored.
 func (c *Collector) Add(m *trace.Message) bool {
 	if m == nil || len(m.Events) == 0 || c.Len() >= maxMessages {
 		return false
@@ -73,9 +74,9 @@ func (c *Collector) Len() int {
 // Unlinked returns the messages that have no place in the tree.
 func (c *Collector) Unlinked() []*trace.Message { return c.unlinked }
 
-// Complete reports whether every trace announced has arrived: the one of the
-// server the client published to, and one for each egress with a hop id.
-// Failed egresses are exempt, no trace comes from there. [trace.md 15]
+// Complete reports whether all expected trace messages have arrived: one from the server that the client published
+// to, and one for each egress with a hop id. Failed egresses are exempt, because they produce no trace message.
+// [trace.md 15]
 func (c *Collector) Complete() bool {
 	return c.root != nil && c.complete(c.root, "")
 }
@@ -94,18 +95,18 @@ func (c *Collector) complete(m *trace.Message, hop string) bool {
 	return true
 }
 
-// leads reports whether an event of the server at hop is an egress that leads to another server. Ids that are
-// not one level below their server are not followed, so that a crafted message cannot form a cycle.
+// leads reports whether e, an event of the server with the given hop id, is an egress to another server. The egress's
+// hop id must be exactly one level below the server's, so that a crafted message cannot form a cycle.
 func leads(e *trace.Event, hop string) bool {
 	return e.Type == trace.EgressType && e.Hop != "" && parentHop(e.Hop) == hop && validHop(e.Hop)
 }
 
-// parentHop returns the id of the server that issued an id, empty for the root.
+// parentHop returns the hop id of the server that issued hop, or "" if the root issued it.
 func parentHop(hop string) string {
 	return hop[:max(0, strings.LastIndexByte(hop, '.'))]
 }
 
-// validHop reports whether a hop id is numbers joined by dots, not too many.
+// validHop reports whether hop consists of at most maxDepth numbers separated by dots.
 func validHop(hop string) bool {
 	if strings.Count(hop, ".") >= maxDepth {
 		return false

@@ -8,28 +8,28 @@ import (
 
 // Node is one server in the tree.
 type Node struct {
-	// Message is what the server published, or what was filled in for it.
+	// Message is the trace message that the server published, or a placeholder if Missing is set.
 	Message *trace.Message
 
 	// Missing is set if the server's trace did not arrive.
 	Missing bool
 
-	// Hop is the id the message came under, empty for the root.
+	// Hop is the hop id under which the server received the message. It is empty for the root.
 	Hop string
 
-	// Parent is the server that forwarded to this one, Via its egress. Both
-	// are nil for the root.
+	// Parent is the server that forwarded the message to this server, and Via is the parent's egress event for it.
+	// Both are nil for the root.
 	Parent *Node
 	Via    *trace.Event
 
-	// children is keyed by hop id. kids lists the children whose trace arrived, or that lead to one whose
-	// trace did, in the order of their ids.
+	// children holds all child nodes, keyed by hop id. kids lists, in hop id order, only the children for which a
+	// trace message arrived, either from the child itself or from one of its descendants.
 	children map[string]*Node
 	kids     []*Node
 }
 
-// Child returns the server that an egress of this one led to, or nil: for
-// clients, and for servers that were not reached or cannot trace.
+// Child returns the node of the server that n's egress e led to. It returns nil for an egress to a client, and for a
+// server that was not reached or does not support tracing.
 func (n *Node) Child(e *trace.Event) *Node {
 	if e.Type != trace.EgressType {
 		return nil
@@ -59,9 +59,8 @@ func (n *Node) Walk(f func(*Node)) {
 	}
 }
 
-// Since returns the time from the ingress at the root to an event of this server.
-// Clocks of two servers differ: it may be negative. It is false if either
-// time is not known.
+// Since returns the time from the ingress at the root to the event e of this server. The result may be negative,
+// because the servers' clocks differ. The second result is false if either time is unknown.
 func (n *Node) Since(e *trace.Event) (time.Duration, bool) {
 	root := n
 	for root.Parent != nil {
@@ -70,9 +69,8 @@ func (n *Node) Since(e *trace.Event) (time.Duration, bool) {
 	return between(root.Message.Ingress().Time, e.Time)
 }
 
-// Travel returns the time the message took on the link to this server: from the
-// egress at the parent to the ingress here, by two clocks. It is false for the
-// root, and if either time is not known.
+// Travel returns how long the message took from the egress at the parent to the ingress at this server. The two times
+// come from different clocks. The second result is false for the root, and if either time is unknown.
 func (n *Node) Travel() (time.Duration, bool) {
 	if n.Via == nil {
 		return 0, false

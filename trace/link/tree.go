@@ -8,15 +8,15 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Missing is the ingress error of a trace that was filled in.
+// Missing is the ingress error in the placeholder for a trace message that did not arrive.
 const Missing = "This trace event was missing"
 
 // Unknown is the name of a server nothing is known about.
 const Unknown = "<Unknown>"
 
-// Root builds the tree of what has arrived, and fills in what is missing. It
-// is nil before the first message that has a place. More may be added
-// afterwards, for the next call; the nodes returned do not change.
+// Root builds the tree from the trace messages added so far, with placeholders for missing servers, and returns its
+// root. It returns nil if no message fits into the tree yet. Messages added afterwards appear in the result of the
+// next call; nodes that were already returned do not change.
 func (c *Collector) Root() *Node {
 	if c.root == nil && len(c.byHop) == 0 {
 		return nil
@@ -33,8 +33,8 @@ func (c *Collector) Root() *Node {
 			nodes[parentHop(hop)] = filler(parentHop(hop))
 		}
 	}
-	// The deepest come first, so that what is filled in knows all its
-	// children before it is a child itself.
+	// Process the deepest nodes first, so that a placeholder has learned from all its children before its own parent
+	// learns from it.
 	for _, hop := range sortedHops(nodes) {
 		if hop == "" {
 			continue
@@ -55,7 +55,7 @@ func newNode(hop string, m *trace.Message) *Node {
 	return &Node{Hop: hop, Message: m, children: make(map[string]*Node)}
 }
 
-// filler stands for a server whose trace did not arrive.
+// filler returns a placeholder node for a server whose trace message did not arrive.
 func filler(hop string) *Node {
 	kind := trace.Client
 	if hop != "" {
@@ -69,8 +69,8 @@ func filler(hop string) *Node {
 	return n
 }
 
-// learn fills in what a child knows about its missing parent: the parent's name, and the latest time at which
-// the message can have been there.
+// learn fills in the placeholder n from a child's ingress event, which gives n's server name and the latest time at
+// which the message can have been at n.
 func (n *Node) learn(child *Node) {
 	in, from := n.Message.Ingress(), child.Message.Ingress()
 	if n.Message.Server.Name == Unknown && from.Name != "" {
@@ -81,8 +81,8 @@ func (n *Node) learn(child *Node) {
 	}
 }
 
-// connect joins each child to the egress that led to it, for n and all below,
-// and fills in egresses and servers that only the other end knows of.
+// connect links each child of n to the egress that led to it, recursively. It adds an egress for a child that has
+// none, and a placeholder child for an egress whose trace message is missing.
 func (n *Node) connect() {
 	n.mention()
 	kids := make(map[string]*Node, len(n.kids))
@@ -97,7 +97,7 @@ func (n *Node) connect() {
 		child := kids[e.Hop]
 		if child == nil {
 			if e.Error != "" {
-				continue // nothing comes from there
+				continue // a failed egress produces no trace message
 			}
 			child = filler(e.Hop)
 		}
@@ -114,8 +114,8 @@ func (n *Node) connect() {
 	}
 }
 
-// mention adds an egress for each child that has none in the server's trace. It changes a copy, because the
-// message belongs to the caller.
+// mention adds an egress event for each child that n's trace message does not mention. It modifies a copy of the
+// message, because the original belongs to the caller.
 func (n *Node) mention() {
 	known := make(map[string]bool)
 	for i := range n.Message.Events {

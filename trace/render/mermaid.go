@@ -10,7 +10,8 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// edges are Mermaid's links per kind; a failed egress is a dotted cross.
+// edges maps each kind of connection to its Mermaid arrow. Failed egresses use failedEdge instead, a dotted line that
+// ends in a cross.
 var edges = map[trace.Kind]string{
 	trace.Client:  "-->",
 	trace.Route:   "-->",
@@ -20,9 +21,9 @@ var edges = map[trace.Kind]string{
 
 const failedEdge = "-. %s .-x"
 
-// Mermaid writes the tree as a Mermaid flowchart from left to right: servers
-// as boxes, clients as stadiums, streams as cylinders. Links show their kind,
-// hop id and how long they took. Errors are those of w.
+// Mermaid writes the tree to w as a left-to-right Mermaid flowchart. Servers are drawn as boxes, clients as stadium
+// shapes and streams as cylinders. Each link between servers shows its kind, hop id and travel time. The only
+// possible errors are write errors from w.
 func Mermaid(w io.Writer, root *link.Node) error {
 	c := &chart{}
 	c.WriteString("flowchart LR\n")
@@ -33,13 +34,13 @@ func Mermaid(w io.Writer, root *link.Node) error {
 	return err
 }
 
-// chart is the diagram being written; shapes are numbered.
+// chart accumulates the text of a Mermaid diagram. It counts the shapes to give each a unique name.
 type chart struct {
 	strings.Builder
 	shapes int
 }
 
-// shape writes a shape around a label, and returns its name.
+// shape writes a flowchart node with the given shape format and label, and returns the node's generated name.
 func (c *chart) shape(format, label string) string {
 	name := fmt.Sprintf("n%d", c.shapes)
 	c.shapes++
@@ -47,7 +48,7 @@ func (c *chart) shape(format, label string) string {
 	return name
 }
 
-// edge writes a link with a label, if there is one.
+// edge writes an arrow between two shapes, labeled with text unless text is empty.
 func (c *chart) edge(from, to, arrow, text string) {
 	if text != "" {
 		arrow += `|"` + label(text) + `"|`
@@ -55,7 +56,7 @@ func (c *chart) edge(from, to, arrow, text string) {
 	fmt.Fprintf(c, "    %s %s %s\n", from, arrow, to)
 }
 
-// server writes a server and all below it.
+// server writes the server n and everything downstream of it, and returns the name of the server's shape.
 func (c *chart) server(n *link.Node) string {
 	m, in := n.Message, n.Message.Ingress()
 	text := label(m.Server.Name)
@@ -103,7 +104,8 @@ func (c *chart) egress(n *link.Node, me string, e *trace.Event) {
 	c.link(me, c.server(child), arrow, text, e.Error)
 }
 
-// link writes an egress, failed or not.
+// link writes the arrow for an egress or a stream event. If failure is not empty, the arrow shows that error or
+// warning instead of text.
 func (c *chart) link(from, to, arrow, text, failure string) {
 	switch failure {
 	case "":
@@ -125,8 +127,8 @@ func caption(name, kind string, cid uint64) string {
 	return label(name)
 }
 
-// label writes text so that Mermaid displays it instead of interpreting it: whatever is not a letter, a number
-// or harmless becomes an entity.
+// label escapes s so that Mermaid displays it instead of interpreting it. Every character other than letters, digits
+// and harmless punctuation becomes an entity code, or U+FFFD if it is not printable.
 func label(s string) string {
 	var b strings.Builder
 	for _, r := range s {

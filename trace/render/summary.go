@@ -10,20 +10,20 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// tally is what the whole tree adds up to.
+// tally holds the totals over the whole tree, for the summary.
 type tally struct {
 	egress  map[trace.Kind]int
-	other   int // egresses of kinds that do not occur
+	other   int // egresses to connections of an unexpected kind
 	errors  int
-	streams []string // those that received the message, "T" on "S1"
+	streams []string // streams that received the message, formatted like "T" on "S1"
 	missing []string
-	cut     []string // what the servers left out of their traces
+	cut     []string // notes on events and headers omitted from truncated trace messages
 	links   []hop
 	skewed  bool
-	last    time.Duration // of the events, since the first ingress
+	last    time.Duration // time from the first ingress to the last event
 }
 
-// hop is one link the message took.
+// hop is one server-to-server link that the message traveled over, formatted for display.
 type hop struct {
 	way   string // "N1" --> "N0"
 	after string
@@ -83,7 +83,7 @@ func (t *tally) link(n *link.Node, name string) {
 	t.links = append(t.links, hop{strconv.Quote(n.Parent.Message.Server.Name) + " " + arrow + " " + name, after})
 }
 
-// summary writes what follows the legend.
+// summary writes the link timings, the egress counts and the warnings that follow the legend.
 func (p *page) summary(root *link.Node) {
 	t := count(root)
 	if p.Timestamps {
@@ -128,7 +128,7 @@ func (p *page) timing(t *tally) {
 	p.WriteString("\nFrom the first ingress to the last event: " + duration(t.last) + "\n")
 }
 
-// egresses lists the counts per kind in words.
+// egresses formats the egress counts per kind of connection, such as "2 clients, 1 router".
 func (t *tally) egresses() string {
 	var list []string
 	for _, k := range []trace.Kind{trace.Client, trace.Route, trace.Gateway, trace.Leaf} {
@@ -158,8 +158,8 @@ func plural(n int, one, many string) string {
 	return strconv.Itoa(n) + " " + many
 }
 
-// isTraceOnly reports whether the message was only traced, as far as the
-// first server that reported says. [T-7]
+// isTraceOnly reports whether the message was trace-only, according to the first server whose trace message arrived.
+// [T-7]
 func isTraceOnly(root *link.Node) bool {
 	for n := root; ; {
 		if !n.Missing {
@@ -174,7 +174,7 @@ func isTraceOnly(root *link.Node) bool {
 	}
 }
 
-// since returns the time of an event in brackets.
+// since formats the time from the first ingress to the event e, or returns "?" if it is unknown.
 func since(n *link.Node, e *trace.Event) string {
 	d, ok := n.Since(e)
 	if !ok {
@@ -183,7 +183,7 @@ func since(n *link.Node, e *trace.Event) string {
 	return duration(d)
 }
 
-// duration formats a time with a readable number of digits.
+// duration formats d, rounded to a readable number of digits. A negative duration is shown as clock skew.
 func duration(d time.Duration) string {
 	if d < 0 {
 		return "Skew " + duration(-max(d, -1<<62))

@@ -1,8 +1,8 @@
-// Package render shows the tree of a traced message to people: as text for a
-// terminal, and as a Mermaid diagram for a page. [ADR-41] [trace.md 15]
+// Package render displays the tree of a traced message, either as text for a terminal or as a Mermaid diagram for a
+// web page. [ADR-41] [trace.md 15]
 //
-// Names, subjects and errors come from the network. They are quoted, so that
-// none can end a line, move the cursor or be taken for another field.
+// Names, subjects and errors come from the network. They are quoted, so that they cannot end a line, move the cursor
+// or be mistaken for another field.
 package render
 
 import (
@@ -17,9 +17,8 @@ import (
 
 // Options choose what Text shows.
 type Options struct {
-	// Timestamps puts the time since the message entered the first server in
-	// front of each event, and adds how long each link took. The clocks of
-	// two servers differ: what seems to go back in time is called skew.
+	// Timestamps prefixes each event with the time since the message entered the first server, and adds the travel
+	// time of each link. Because the servers' clocks differ, a time can be negative; it is then labeled as skew.
 	Timestamps bool
 
 	// Unlinked is the number of messages that had no place in the tree.
@@ -29,12 +28,12 @@ type Options struct {
 // Legend explains the marks in front of the lines.
 const Legend = "Legend: Client: --C Router: --> Gateway: ==> Leafnode: ~~> JetStream: --J Error: --X"
 
-// look is how a kind of connection is shown.
+// look describes how one kind of connection is displayed.
 type look struct {
-	word   string // in front of the name
-	id     string // in front of the connection id
+	word   string // printed before the connection's name
+	id     string // printed before the connection's id
 	arrow  string
-	plural string // in the egress count
+	plural string // used in the egress count
 }
 
 var looks = map[trace.Kind]look{
@@ -44,7 +43,8 @@ var looks = map[trace.Kind]look{
 	trace.Leaf:    {"Leafnode", "lid", "~~>", "leafnodes"},
 }
 
-// lookOf also handles kinds that do not occur, as a hostile or future server may send any.
+// lookOf returns the display style for k. Unexpected kinds get a generic style, because a hostile or future server
+// may send any value.
 func lookOf(k trace.Kind) look {
 	if l, ok := looks[k]; ok {
 		return l
@@ -52,10 +52,9 @@ func lookOf(k trace.Kind) look {
 	return look{"Connection", "id", "-->", "other connections"}
 }
 
-// Text writes the tree, the servers below one another in the order in which
-// the message reached them: per server its ingress, mapping, service imports,
-// stream exports, streams and egresses. A legend, the number of egresses per
-// kind and warnings follow. Errors are those of w.
+// Text writes the tree to w as text. Servers appear in the order in which the message reached them, each with its
+// ingress, mapping, service imports, stream exports, streams and egresses. A legend, the number of egresses per kind
+// and any warnings follow. The only possible errors are write errors from w.
 func Text(w io.Writer, root *link.Node, o Options) error {
 	p := &page{Options: o}
 	p.node(root, 0)
@@ -65,13 +64,13 @@ func Text(w io.Writer, root *link.Node, o Options) error {
 	return err
 }
 
-// page is the text being written.
+// page accumulates the output of Text.
 type page struct {
 	strings.Builder
 	Options
 }
 
-// node writes one server and all below it.
+// node writes the server n and all servers downstream of it.
 func (p *page) node(n *link.Node, depth int) {
 	p.ingress(n, depth)
 	for _, typ := range []trace.EventType{
@@ -139,7 +138,7 @@ func (p *page) stream(n *link.Node, e *trace.Event, depth int) {
 	p.field("error", e.Error)
 }
 
-// action returns what a stream did, "" if it failed.
+// action describes what a stream did with the message. It returns "" if the stream reported an error.
 func action(e *trace.Event) string {
 	switch {
 	case e.Error != "":
@@ -174,8 +173,8 @@ func (p *page) egress(n *link.Node, e *trace.Event, depth int) {
 	}
 }
 
-// deadEnd adds a line if the message went nowhere from the client's server. Beyond an
-// account boundary that is not known: tracing may end there.
+// deadEnd writes an error line if the publisher's server delivered the message to nobody. If the message crossed into
+// another account, the line says only that no egress was seen, because tracing may end at the account boundary.
 func (p *page) deadEnd(n *link.Node, depth int) {
 	in := n.Message.Ingress()
 	if in.Kind != trace.Client || in.Error != "" {
@@ -230,8 +229,8 @@ func (p *page) field(name, value string) {
 	}
 }
 
-// printable returns text as it is, or quoted if a terminal could take part of
-// it for a command.
+// printable returns s unchanged, or quoted if it contains unprintable characters that a terminal could interpret as
+// control codes.
 func printable(s string) string {
 	if strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return strconv.Quote(s)

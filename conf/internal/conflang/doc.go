@@ -1,4 +1,3 @@
-// Package conflang parses the configuration language of NATS: it turns a file, with its
-// includes and variables, into a tree of values with their places in the file. Package
-// conf gives the fields their meaning.
+// Package conflang parses the NATS configuration language. It turns a file, with its includes and variables, into a
+// tree of values annotated with their positions in the file. Package conf interprets that tree.
 package conflang

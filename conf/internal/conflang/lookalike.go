@@ -5,18 +5,20 @@ import (
 	"unicode/utf8"
 )
 
-// Characters that word processors, web pages and old editors use in place of those of
-// the language. They look right on a screen, so error messages name them.
+// This file detects characters that word processors, web pages and old editors substitute for quotes, spaces and line
+// endings. They look correct on screen, so the error messages name them explicitly.
 
-// curlyQuotes look like quotes, and would be part of the value.
+// curlyQuotes are typographic quotation marks. The language does not treat them as quotes, so they would become part
+// of the value.
 const curlyQuotes = "\u201c\u201d\u201e\u201f\u2018\u2019\u201a\u201b\u00ab\u00bb\u2039\u203a"
 
-// falseBlanks look like blanks, or are invisible, but do not separate words.
+// falseBlanks are Unicode characters that look like spaces or are invisible, but that the language does not treat as
+// separators.
 const falseBlanks = "\u0085\u00a0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a" +
 	"\u200b\u2028\u2029\u202f\u205f\u2060\u3000\ufeff"
 
-// checkLookalikes refuses a word without quotes that has false blanks in it, or begins
-// or ends with curly quotes.
+// checkLookalikes fails the parse if an unquoted word contains one of the characters in falseBlanks, or begins or
+// ends with a typographic quote.
 func (p *parser) checkLookalikes(word string) {
 	if i := strings.IndexAny(word, falseBlanks); i >= 0 {
 		r, _ := utf8.DecodeRuneInString(word[i:])
@@ -31,8 +33,8 @@ func (p *parser) checkLookalikes(word string) {
 	}
 }
 
-// checkLineEnd refuses a carriage return without a line feed: the text after it would
-// belong to the same line, and so perhaps to a comment.
+// checkLineEnd fails the parse at a carriage return that is not followed by a line feed. The parser would treat the
+// text after it as part of the same line, and so possibly as part of a comment.
 func (p *parser) checkLineEnd() {
 	if p.peek() != '\r' {
 		return
@@ -43,8 +45,8 @@ func (p *parser) checkLineEnd() {
 	}
 }
 
-// skipSurplusBrackets skips closing brackets if nothing else is left in the file, and
-// reports whether it did: people who copy a block often copy one bracket too many.
+// skipSurplusBrackets skips unmatched closing braces if they are all that remains of the file, and reports whether it
+// did. They are tolerated because people who copy a block often copy one brace too many.
 func (p *parser) skipSurplusBrackets() bool {
 	before := *p
 	for p.skipSpace(); p.peek() == '}'; p.skipSpace() {

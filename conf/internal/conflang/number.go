@@ -2,8 +2,8 @@ package conflang
 
 import "strings"
 
-// The forms of words without quotes that are not strings. They are parsed by hand, which
-// is faster than regular expressions: every start reads some.
+// This file recognizes unquoted values that are numbers or dates. They are parsed by hand because that is faster than
+// regular expressions, and every server startup parses some.
 
 // digits returns the number of leading digits in s.
 func digits(s string) int {
@@ -14,8 +14,8 @@ func digits(s string) int {
 	return n
 }
 
-// Integer splits an integer into number and unit: 10, -3, 1k, 4MB, 2KiB. The unit is
-// returned in lower case. [C-3]
+// Integer splits an integer literal such as 10, -3, 1k, 4MB or 2KiB into its number and its unit, which is returned
+// in lower case. The result ok reports whether w is such a literal. [C-3]
 func Integer(w string) (number, unit string, ok bool) {
 	sign := 0
 	if strings.HasPrefix(w, "-") {
@@ -29,7 +29,9 @@ func Integer(w string) (number, unit string, ok bool) {
 	if unit == "" {
 		return number, "", true
 	}
-	if strings.ContainsFunc(unit, func(r rune) bool { return r > 'z' }) { // some have a lower case in ASCII
+	// Reject non-ASCII characters first, because ToLower maps some of them, such as the Kelvin sign, to ASCII
+	// letters.
+	if strings.ContainsFunc(unit, func(r rune) bool { return r > 'z' }) {
 		return "", "", false
 	}
 	unit = strings.ToLower(unit)
@@ -39,7 +41,7 @@ func Integer(w string) (number, unit string, ok bool) {
 	return number, unit, strings.IndexByte("kmgtpe", unit[0]) >= 0 && rest == ""
 }
 
-// floating returns the number with a point that w begins with, "" for none.
+// floating returns the floating-point literal, such as -1.5, at the beginning of w, or "" if there is none.
 func floating(w string) string {
 	sign := 0
 	if strings.HasPrefix(w, "-") {
@@ -57,7 +59,8 @@ func floating(w string) string {
 	return w[:point+1+fraction]
 }
 
-// Numeric reports whether w has only the characters of a number: 1.2.3.4 is a string.
+// Numeric reports whether w consists only of digits and dots, after an optional minus sign. Such a word need not be a
+// number: 1.2.3.4 is parsed as a string.
 func Numeric(w string) bool {
 	w = strings.TrimPrefix(w, "-")
 	return w != "" && strings.Trim(w, "0123456789.") == ""

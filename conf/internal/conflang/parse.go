@@ -9,39 +9,38 @@ import (
 	"github.com/midge-nats/midge/internal/base/textfile"
 )
 
-// The limits of a configuration, far above what people write. They apply to a file
-// together with its includes, so that neither files that include each other nor
-// variables in variables can exhaust the memory.
+// Limits on the size of a configuration, far above what real files need. They apply to a file together with its
+// includes, so that neither recursive includes nor nested variable references can exhaust memory.
 const (
 	maxDepth    = 200       // nesting of maps and arrays
 	maxIncludes = 20        // nesting of includes
-	maxFiles    = 10_000    // files in all
-	maxFileSize = 256 << 20 // bytes of one file
-	maxExpanded = 1 << 20   // values that stand for variables
+	maxFiles    = 10_000    // total number of included files
+	maxFileSize = 256 << 20 // bytes per file
+	maxExpanded = 1 << 20   // total number of values produced by expanding variables
 )
 
-// spent counts what one configuration has used of the limits.
+// spent counts the included files and expanded values of one configuration, to enforce maxFiles and maxExpanded.
 type spent struct{ files, expanded int }
 
-// parser reads one file. Its methods stop at the first error by panicking with a parseError, which parse turns
-// into an error: a recursive descent reads better without a check after each step.
+// parser is a recursive descent parser for one file. At the first error its methods panic with a parseError, which
+// parse recovers and returns as an error. That avoids an error check after every step.
 type parser struct {
-	file     string // as named by whoever included it
-	dir      string // includes are relative to it
+	file     string // file name to report in positions
+	dir      string // directory against which relative include paths are resolved
 	text     string
-	at       int // next byte
-	line     int // of at, from 1
-	start    int // where the line begins
+	at       int // offset of the next byte in text
+	line     int // current line number, starting at 1
+	start    int // offset at which the current line begins
 	depth    int
 	includes int
-	scopes   []*Tree         // maps that are open, outermost first
+	scopes   []*Tree         // the maps that enclose the current position, outermost first
 	env      map[string]bool // environment variables whose values are being parsed
 	spent    *spent
 	secret   bool  // the value being read may be a password
-	surplus  []Pos // of brackets at the end of the file that close nothing
+	surplus  []Pos // positions of unmatched closing braces at the end of the file
 }
 
-// parseError carries an error out of the descent.
+// parseError is the panic value with which the parser aborts at an error.
 type parseError struct{ err error }
 
 // ParseFile reads a configuration file.
@@ -53,7 +52,7 @@ func ParseFile(name string) (*Tree, error) {
 	return (&parser{file: name, dir: filepath.Dir(name), text: text}).parse()
 }
 
-// ParseText reads a configuration from a string, as name in messages.
+// ParseText parses a configuration from a string. Positions and error messages use name as the file name.
 func ParseText(text, name string) (*Tree, error) {
 	return (&parser{file: name, dir: ".", text: text}).parse()
 }
@@ -78,7 +77,8 @@ func (p *parser) parse() (t *Tree, err error) {
 	t = new(Tree)
 	p.scopes = []*Tree{t}
 	p.skipSpace()
-	if p.peek() == '{' { // a whole file in braces is JSON
+	// As in JSON, the whole file may be enclosed in braces.
+	if p.peek() == '{' {
 		p.at++
 		p.entries(t, '}')
 		p.skipSpace()
@@ -97,10 +97,11 @@ func (p *parser) fail(format string, v ...any) {
 	panic(parseError{fmt.Errorf("Parse error on line %d: '%s'", p.line, fmt.Sprintf(format, v...))})
 }
 
-// stop is fail for errors that nats-server does not report as parse errors.
+// stop aborts the parse like fail, but without the "Parse error on line" prefix. It is used for errors that
+// nats-server reports without that prefix.
 func (p *parser) stop(format string, v ...any) { panic(parseError{fmt.Errorf(format, v...)}) }
 
-// pos returns the place of the next byte.
+// pos returns the position of the next byte.
 func (p *parser) pos() Pos {
 	col := p.at - p.start
 	if p.line > 1 {
@@ -109,7 +110,7 @@ func (p *parser) pos() Pos {
 	return Pos{File: p.file, Line: p.line, Col: col}
 }
 
-// peek returns the next byte, 0 at the end.
+// peek returns the next byte without consuming it, or 0 at the end of the input.
 func (p *parser) peek() byte {
 	if p.at < len(p.text) {
 		return p.text[p.at]
@@ -117,7 +118,7 @@ func (p *parser) peek() byte {
 	return 0
 }
 
-// char returns the next character, for messages.
+// char returns the next rune without consuming it, or 0 at the end of the input.
 func (p *parser) char() rune {
 	for _, r := range p.text[p.at:] {
 		return r
@@ -125,7 +126,7 @@ func (p *parser) char() rune {
 	return 0
 }
 
-// next takes a byte and keeps count of lines.
+// next consumes and returns the next byte, and updates the line number.
 func (p *parser) next() byte {
 	c := p.text[p.at]
 	p.at++
@@ -144,8 +145,8 @@ func (p *parser) skipBlanks() {
 	}
 }
 
-// skipComment skips a comment and reports whether there was one. The end of the line
-// is left.
+// skipComment skips a comment and reports whether there was one. It does not consume the newline that ends the
+// comment.
 func (p *parser) skipComment() bool {
 	if p.peek() != '#' && !strings.HasPrefix(p.text[p.at:], "//") {
 		return false
@@ -171,8 +172,8 @@ func (p *parser) skipSpace() {
 	}
 }
 
-// entries reads the entries of a map up to its end: '}', or 0 for the end of
-// the file.
+// entries parses the entries of a map into t. The parameter end is the byte that closes the map: '}', or 0 if the map
+// extends to the end of the file.
 func (p *parser) entries(t *Tree, end byte) {
 	for {
 		p.skipSpace()
@@ -196,7 +197,8 @@ func (p *parser) entries(t *Tree, end byte) {
 	}
 }
 
-// checkTerminator checks what follows the value of an entry.
+// checkTerminator fails the parse unless the value of an entry is followed by a newline, a comma, a semicolon, a
+// comment or the end of the map.
 func (p *parser) checkTerminator(end byte) {
 	p.skipBlanks()
 	switch c := p.peek(); {
@@ -214,7 +216,8 @@ func (p *parser) entry(t *Tree) {
 	pos := p.pos()
 	quoted := p.peek() == '"' || p.peek() == '\''
 	if quoted {
-		pos.Col++ // of the key itself
+		// Point at the key itself rather than at its opening quote.
+		pos.Col++
 	}
 	key := p.key()
 	p.skipBlanks()
@@ -229,7 +232,7 @@ func (p *parser) entry(t *Tree) {
 	p.secret = outer
 }
 
-// shown returns a word of the file as a message may quote it. [C-23]
+// shown returns word with any secrets redacted, so that an error message can quote it. [C-23]
 func (p *parser) shown(word string) string {
 	if p.secret {
 		return redact.Mark
@@ -237,8 +240,8 @@ func (p *parser) shown(word string) string {
 	return redact.Keys(redact.URL(word))
 }
 
-// skipSeparator skips what stands between a key and its value. Without "=" or ":", and
-// within a map, the value may be on another line.
+// skipSeparator skips the optional "=" or ":" and the white space between a key and its value. The value may be on a
+// later line, except after "=" or ":" at the top level of the file.
 func (p *parser) skipSeparator() {
 	if p.peek() == ':' || p.peek() == '=' {
 		p.at++
@@ -251,7 +254,8 @@ func (p *parser) skipSeparator() {
 
 func (p *parser) key() string {
 	switch p.peek() {
-	case '"', '\'': // a key has no escapes
+	// Escape sequences are not interpreted in a quoted key.
+	case '"', '\'':
 		return p.raw()
 	}
 	begin := p.at
@@ -265,8 +269,9 @@ func (p *parser) key() string {
 	return p.text[begin:p.at]
 }
 
-// include merges another file's entries. That file can use only its own variables;
-// those that it defines can be used after the include. [C-1]
+// include parses an include directive and adds the entries of the named file to t. The included file cannot use the
+// variables of the including file, but the including file can use the included file's variables after the directive.
+// [C-1]
 func (p *parser) include(t *Tree) {
 	var name string
 	switch p.peek() {

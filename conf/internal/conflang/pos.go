@@ -1,7 +1,7 @@
 package conflang
 
-// Pos is a place in a configuration file. Line counts from 1; the column, as in nats-server's messages, counts
-// from 0 in the first line and from 1 in the others.
+// Pos is a position in a configuration file. Lines are numbered from 1. To match nats-server's error messages,
+// columns are numbered from 0 on the first line and from 1 on all other lines.
 type Pos struct {
 	File string
 	Line int

@@ -8,21 +8,21 @@ import (
 	"strings"
 )
 
-// Tree is a map of the configuration language: fields in the order of the
-// file. A key may occur several times; the last one counts.
+// Tree is a map in the configuration language. Its fields are in file order. If a key occurs several times, the last
+// occurrence wins.
 type Tree struct {
 	Fields  []*Field
-	Surplus []Pos // of a whole file: brackets at its end that close nothing
+	Surplus []Pos // positions of unmatched closing braces at the end of the file; root only
 
-	byName map[string]*Field // the last of each name
+	byName map[string]*Field // the last field with each key
 }
 
 // Field is one entry of a map.
 type Field struct {
 	Key  string
-	Pos  Pos // of the key
+	Pos  Pos // position of the key
 	Node *Node
-	Used bool // as a variable: then it need not be an option
+	Used bool // the field is referenced as a variable, so its key need not be a known option
 }
 
 // Node is one value: string, int64, float64, bool, time.Time, *Tree or []*Node.
@@ -30,13 +30,13 @@ type Node struct {
 	Value  any
 	Quoted bool
 	Pos    Pos
-	End    Pos // just after it
+	End    Pos // position just after the value
 
-	size  int // values in it, with itself
+	size  int // number of values in this subtree, including the node itself
 	depth int // nesting of maps and arrays; 0 for a plain value
 }
 
-// add appends fields.
+// add appends fields to t and indexes them by key.
 func (t *Tree) add(fields ...*Field) {
 	if t.byName == nil {
 		t.byName = make(map[string]*Field)
@@ -47,11 +47,11 @@ func (t *Tree) add(fields ...*Field) {
 	}
 }
 
-// Get finds the last field of a name as written, nil if there is none.
+// Get returns the last field with the given key, or nil if there is none. The key is case-sensitive.
 func (t *Tree) Get(key string) *Field { return t.byName[key] }
 
-// At returns the place of an element of a list for messages, as in nats-server: for a plain value where it
-// begins, for a map or list where it ends.
+// At returns the position at which to report an error about n, an element of a list. As in nats-server, that is the
+// beginning of a scalar value, but the end of a map or list.
 func (n *Node) At() Pos {
 	switch n.Value.(type) {
 	case *Tree, []*Node:
@@ -86,7 +86,8 @@ func (n *Node) measure() {
 	}
 }
 
-// Last returns the last field of each name, in order: earlier ones are overridden.
+// Last returns the fields of t in order. If a key occurs several times, only its last field is returned, since that
+// one overrides the earlier ones.
 func (t *Tree) Last() []*Field {
 	seen := make(map[string]int, len(t.Fields))
 	var list []*Field
@@ -102,7 +103,7 @@ func (t *Tree) Last() []*Field {
 	return list
 }
 
-// Plain returns the value as encoding/json takes it.
+// Plain converts the value to ordinary maps, slices and scalars, which encoding/json can encode.
 func (n *Node) Plain() any {
 	switch v := n.Value.(type) {
 	case *Tree:
@@ -121,8 +122,8 @@ func (n *Node) Plain() any {
 	return n.Value
 }
 
-// Digest identifies a configuration whatever its layout: the hash of its JSON
-// with sorted keys. [C-7]
+// Digest returns a hash of the configuration that does not depend on how the file is formatted: the SHA-256 of its
+// JSON encoding with sorted keys. [C-7]
 func (t *Tree) Digest() (string, error) {
 	var b bytes.Buffer
 	if err := json.NewEncoder(&b).Encode((&Node{Value: t}).Plain()); err != nil {

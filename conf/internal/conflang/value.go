@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/redact"
 )
 
-// value reads a value.
+// value parses the value at the current position.
 func (p *parser) value() *Node {
 	n := &Node{Pos: p.pos(), Quoted: p.peek() == '"' || p.peek() == '\''}
 	switch c := p.peek(); {
@@ -38,7 +38,8 @@ func (p *parser) value() *Node {
 	return n
 }
 
-// enter tracks the nesting depth of maps and arrays.
+// enter increments the nesting depth at the start of a map or array, and fails the parse if the depth exceeds
+// maxDepth.
 func (p *parser) enter() {
 	if p.depth++; p.depth > maxDepth {
 		p.fail("Maps and arrays are nested more than %d deep", maxDepth)
@@ -84,7 +85,7 @@ func (p *parser) array() []*Node {
 	}
 }
 
-// quoted reads a string with escapes.
+// quoted parses a string in double quotes and interprets its escape sequences.
 func (p *parser) quoted() string {
 	p.at++
 	var b strings.Builder
@@ -133,7 +134,8 @@ func (p *parser) escape(b *strings.Builder) {
 	p.at++
 }
 
-// raw reads a string without escapes, up to the mark with which it begins.
+// raw parses a quoted string without interpreting escape sequences. The string ends at the next occurrence of its
+// opening quote character.
 func (p *parser) raw() string {
 	mark := p.next()
 	begin := p.at
@@ -146,8 +148,8 @@ func (p *parser) raw() string {
 	return ""
 }
 
-// block reads raw text from after ( up to a line that begins with ) and has nothing else. The text has all its
-// line ends, as in nats-server.
+// block parses a multi-line string, which begins after "(" and ends at a line that contains only ")". As in
+// nats-server, all line endings in between are part of the string.
 func (p *parser) block() string {
 	p.at++
 	begin := p.at
@@ -165,12 +167,11 @@ func (p *parser) block() string {
 	return ""
 }
 
-// wordEnds are the characters that end a bare word.
+// wordEnds contains the characters that end an unquoted word.
 const wordEnds = " \t\r\n,;]}"
 
-// word reads a bare word: up to a blank, separator, closing bracket or the end
-// of the line. The functions of a mapping belong to it with all that is in their
-// brackets: orders.{{partition(3,1)}}.
+// word reads an unquoted word, which ends at white space, a separator or a closing bracket. These characters do not
+// end the word inside the double braces of a subject mapping function, as in orders.{{partition(3,1)}}.
 func (p *parser) word() string {
 	begin := p.at
 	for p.at < len(p.text) && strings.IndexByte(wordEnds, p.peek()) < 0 {
@@ -180,8 +181,8 @@ func (p *parser) word() string {
 	return p.text[begin:p.at]
 }
 
-// functionLength returns the length of the {{function}} with which s begins, 0 if there
-// is none that ends on the same line.
+// functionLength returns the length of the {{...}} mapping function at the beginning of s. It returns 0 if s does not
+// begin with "{{", or if the braces are not closed on the same line.
 func functionLength(s string) int {
 	if !strings.HasPrefix(s, "{{") {
 		return 0
@@ -215,7 +216,8 @@ func (p *parser) bare() any {
 		p.fail("Expected Zulu formatted DateTime, but got '%s'", p.shown(w))
 	}
 	if m := floating(w); m != "" && (m == w || !Numeric(w) && isLetter(w[len(m)])) {
-		p.at = begin + len(m) // the text after it is reported as an error
+		// Consume only the number. The caller reports any remaining text of the word as an error.
+		p.at = begin + len(m)
 		f, err := strconv.ParseFloat(m, 64)
 		if err != nil {
 			p.fail("Float '%s' is out of the range.", p.shown(m))
@@ -229,7 +231,7 @@ func (p *parser) bare() any {
 	return w
 }
 
-// escapedWord reads a bare word again, with its escapes.
+// escapedWord reads an unquoted word and interprets its escape sequences.
 func (p *parser) escapedWord() string {
 	var b strings.Builder
 	for p.at < len(p.text) && strings.IndexByte(wordEnds, p.peek()) < 0 {
@@ -244,7 +246,8 @@ func (p *parser) escapedWord() string {
 
 func isLetter(c byte) bool { return c|0x20 >= 'a' && c|0x20 <= 'z' }
 
-// sized returns an integer with its unit: k is 1000, kb, ki and kib are 1024. [C-3]
+// sized returns the integer in digits multiplied by its unit. For example, the unit k means 1000, whereas kb, ki and
+// kib mean 1024. [C-3]
 func (p *parser) sized(digits, unit string) int64 {
 	v, err := strconv.ParseInt(digits, 10, 64)
 	if err != nil {
@@ -266,11 +269,12 @@ func (p *parser) sized(digits, unit string) int64 {
 	return v
 }
 
-// bcryptPrefix begins a hash, and is not a variable. [C-4]
+// bcryptPrefix is the prefix of a bcrypt hash. A word with this prefix is a string, not a variable reference,
+// although it begins with $. [C-4]
 const bcryptPrefix = "$2a$"
 
-// variable returns the value of a variable. It looks in the part of the enclosing maps that has been read so
-// far, innermost first, and then in the environment.
+// variable parses a $name reference and returns the variable's value. It searches the fields parsed so far in the
+// enclosing maps, innermost first, and then the environment.
 func (p *parser) variable() any {
 	line := p.line
 	w := p.word()
@@ -294,14 +298,16 @@ func (p *parser) variable() any {
 	return p.environment(name, text)
 }
 
-// isBcryptStub reports whether a word begins like a bcrypt hash after its $, and ends before its salt of 22
-// characters does. It has no secret, and the error quotes it as nats-server does.
+// isBcryptStub reports whether word looks like a truncated bcrypt hash without the leading $: a header such as
+// "2b$04$", followed by no more than the 22 characters of the salt. Such a word contains no secret, so an error
+// message may quote it, as nats-server's does.
 func isBcryptStub(word string) bool {
 	const head = len("2b$04$")
 	return len(word) >= head && len(word) <= head+22 && word[0] == '2' && word[2] == '$' && word[5] == '$'
 }
 
-// expand returns the value of a variable, unless that would exceed the limits.
+// expand returns the value n of the named variable. It fails the parse if substituting the value would exceed
+// maxDepth or maxExpanded.
 func (p *parser) expand(name string, n *Node) any {
 	p.spent.expanded += n.size
 	switch {
@@ -313,7 +319,8 @@ func (p *parser) expand(name string, n *Node) any {
 	return n.Value
 }
 
-// environment parses the value of an environment variable like one in a file.
+// environment parses text, the value of the named environment variable, as if it were a value in a configuration
+// file.
 func (p *parser) environment(name, text string) any {
 	if p.env[name] {
 		p.stop("variable reference cycle for '%s'", name)

@@ -17,19 +17,20 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// Config is what an Asker needs from its server.
+// Config holds the dependencies that the server provides to an Asker.
 type Config struct {
 	Broker *core.Broker
-	Keys   func() (nkeys.KeyPair, error) // sign requests; called for the first one
-	Curve  nkeys.KeyPair                 // encrypts them
+	Keys   func() (nkeys.KeyPair, error) // returns the signing key; called at the first request
+	Curve  nkeys.KeyPair                 // the key that encrypts requests
 	Server func() jwt.ServerID           // describes the server
 	// Timeout returns how long to wait for a response.
 	Timeout func() time.Duration
-	// Refused is called for clients that the service of an account refused.
+	// Refused is called when a client is rejected because the request to the authorization service of acc failed or
+	// was denied.
 	Refused func(acc *core.Account, c *core.Conn)
 }
 
-// Asker sends requests to authorization services. Any goroutine may use it.
+// Asker sends requests to authorization services. It is safe for concurrent use.
 type Asker struct {
 	Config
 	server  func() (*signer, error)
@@ -40,16 +41,16 @@ type Asker struct {
 
 	mu      sync.Mutex // guards the fields below
 	inboxes map[*core.Account]*core.Subscription
-	waiting map[string]chan []byte // responses by reply subject
+	waiting map[string]chan []byte // channels of pending requests, by reply subject
 }
 
-// signer is the key that signs requests, and the server's id for services.
+// signer holds the key pair that signs requests. Its public key identifies this server to authorization services.
 type signer struct {
 	keys nkeys.KeyPair
 	id   string // public key
 }
 
-// NewAsker makes an asker.
+// NewAsker returns an Asker with the given configuration.
 func NewAsker(c Config) (*Asker, error) {
 	k := &Asker{
 		Config: c, inbox: "$SYS._INBOX." + rand.Text()[:8] + ".",
@@ -85,11 +86,11 @@ func (k *Asker) Stop() {
 	clear(k.inboxes)
 }
 
-// Target is a service to ask.
+// Target describes the authorization service that a request is sent to.
 type Target struct {
-	Account *core.Account // where it listens
-	Issuer  string        // the account's public key, the subject of the request
-	XKey    string        // the public key to encrypt requests for, "" for none
+	Account *core.Account // the account in which the service subscribes
+	Issuer  string        // the account's public key; the subject of the request JWT
+	XKey    string        // the public key to encrypt requests for; "" for no encryption
 	// Token is the user JWT of a client in operator mode, nil otherwise.
 	Token *jwt.UserClaims
 	// Signed reports whether a key may sign the response.
@@ -102,12 +103,14 @@ const audience = "nats-authorization-request"
 // xkeyHeader is the header with the public key of the server that encrypted the request.
 const xkeyHeader = "Nats-Server-Xkey"
 
-// errNobody is the error returned when the service is not running.
+// errNobody is returned when no authorization service is subscribed to the request subject.
 var errNobody = errors.New("no authorization service listens")
 
-// Ask asks a service for the user of a client. It blocks the client's read loop. The
-// claims are for a key that was generated for this request; the caller checks who
-// signed them and what they allow.
+// Ask sends an authorization request for a client to the service t, and returns the user claims from the response. It
+// blocks the client's read loop while it waits.
+//
+// The subject of the claims is a user key that was generated for this request. The caller must check who signed the
+// claims and what they allow.
 func (k *Asker) Ask(c *core.Conn, req *protocol.Connect, t Target) (*jwt.UserClaims, error) {
 	claims, err := k.askService(c, req, t)
 	if err != nil {
@@ -144,7 +147,8 @@ func (k *Asker) askService(c *core.Conn, req *protocol.Connect, t Target) (*jwt.
 	return claims, nil
 }
 
-// request returns the header and payload of a request.
+// request builds and signs an authorization request, encrypts it if the target has an XKey, and returns its header
+// and payload.
 func (k *Asker) request(server *signer, c *core.Conn, req *protocol.Connect, t Target, userKey string) (header, payload []byte, err error) {
 	claims := jwt.NewAuthorizationRequestClaims(t.Issuer)
 	claims.Audience = audience
@@ -203,7 +207,7 @@ func (k *Asker) exchange(acc *core.Account, header, payload []byte) ([]byte, err
 	}
 }
 
-// listen subscribes to the reply subjects in an account, once.
+// listen subscribes to the Asker's reply subjects in acc, unless it has already done so.
 func (k *Asker) listen(acc *core.Account) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -226,11 +230,11 @@ func (k *Asker) handleReply(_ *core.Publisher, _ *core.Subscription, m *core.Msg
 	defer k.mu.Unlock()
 	ch := k.waiting[string(m.Subject)]
 	if ch == nil {
-		return true // too late
+		return true // the request is no longer waiting
 	}
 	select {
 	case ch <- append([]byte(nil), m.Payload()...):
-	default: // the first response counts
+	default: // only the first response is used
 	}
 	return true
 }
@@ -238,7 +242,8 @@ func (k *Asker) handleReply(_ *core.Publisher, _ *core.Subscription, m *core.Msg
 // jwtPrefix begins every JWT that is not encrypted.
 const jwtPrefix = "eyJ"
 
-// read decodes a response, and checks that it is from the service, for this server and about this request.
+// read decodes a response and returns the user claims in it. It checks that the response was signed by the service,
+// is addressed to this server, and belongs to the request for userKey.
 func (k *Asker) read(answer []byte, server *signer, t Target, userKey string) (claims *jwt.UserClaims, err error) {
 	defer resolver.Guard(&err)
 	if len(answer) == 0 {

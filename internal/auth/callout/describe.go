@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// describe fills in the data about a client, including its signature of the nonce: the
-// service may check keys that the server does not know.
+// describe fills in the parts of an authorization request that describe the client. They include the client's
+// signature of the nonce, so that the service can verify keys that are not configured on the server.
 func describe(r *jwt.AuthorizationRequest, c *core.Conn, req *protocol.Connect) {
 	host, _ := c.RemoteHost()
 	r.ClientInformation = jwt.ClientInformation{

@@ -14,36 +14,38 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Rules are the auth_callout block of a configuration, compiled. Immutable.
+// Rules are the compiled form of the auth_callout block of a configuration. They are immutable.
 type Rules struct {
-	Issuer  string        // public key that signs responses and users
-	Account *core.Account // where the service listens
+	Issuer  string        // public key that must have signed responses and user JWTs
+	Account *core.Account // the account in which the service subscribes
 	Users   []string      // names or keys of users that the service does not check
-	XKey    string        // "" for none
-	Allowed []string      // accounts that users may be placed in; none for any
+	XKey    string        // public key to encrypt requests for; "" for no encryption
+	Allowed []string      // accounts that users may be placed in; empty allows all
 }
 
-// Static is the authenticator of a configuration with auth_callout: a service checks
-// all clients except those of a few configured users.
+// Static is the authenticator for a configuration file with an auth_callout block. It delegates all clients to an
+// authorization service, except for those that log in as one of a few exempt users.
 type Static struct {
 	inner  core.Authenticator
 	asker  *Asker
 	broker *core.Broker
-	rules  atomic.Pointer[Rules] // nil: nothing is delegated
+	rules  atomic.Pointer[Rules] // nil if no client is delegated to a service
 }
 
-// NewStatic makes a Static. inner authenticates the configured users.
+// NewStatic returns a Static with the rules r. The authenticator inner checks the users that are defined in the
+// configuration.
 func NewStatic(inner core.Authenticator, asker *Asker, r *Rules) *Static {
 	s := &Static{inner: inner, asker: asker, broker: asker.Broker}
 	s.rules.Store(r)
 	return s
 }
 
-// Apply replaces the rules; nil delegates nothing.
+// Apply replaces the rules. If r is nil, no client is delegated to an authorization service.
 func (s *Static) Apply(r *Rules) { s.rules.Store(r) }
 
-// Authenticate asks the service, except for the service's own users and for users of
-// accounts that it may not assign.
+// Authenticate delegates a client to the authorization service. Two kinds of user are checked against the
+// configuration instead: those listed in Rules.Users, and those of an account, other than the global one, in which
+// the service may not place users.
 func (s *Static) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
 	r := s.rules.Load()
 	g, err := s.inner.Authenticate(c, req)
@@ -81,8 +83,9 @@ func (r *Rules) allows(account string) bool {
 	return len(r.Allowed) == 0 || slices.Contains(r.Allowed, account) || account == r.Account.Name()
 }
 
-// Guard forbids the users of the service's account to publish authorization requests as if they were the
-// server. It passes an error through.
+// Guard adds a rule to the grant g that denies publishing authorization requests, if g is for the account of the
+// authorization service. This keeps the users of that account from posing as the server. If err is not nil, Guard
+// returns its arguments unchanged.
 func (s *Static) Guard(g *core.Grant, err error) (*core.Grant, error) {
 	r := s.rules.Load()
 	if err != nil || r == nil || g.Account != r.Account {

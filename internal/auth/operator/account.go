@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// account is an account in use, compiled from its claims.
+// account is an account that this server has loaded, compiled from the claims in its JWT.
 type account struct {
 	// Immutable: an update replaces the whole account.
 	id     string
@@ -23,26 +23,26 @@ type account struct {
 	claims *jwt.AccountClaims
 	core   *core.Account
 
-	defaults access.Rules // of users without permissions of their own
+	defaults access.Rules // permissions for users that have none of their own
 	// The exports of the claims that could be compiled, in their original order.
 	exports  []export
 	mappings *subject.Mappings
 	tracing  *core.Tracing
 
 	// Guarded by Manager.mu.
-	expiry   *time.Timer // closes connections when the claims expire; nil for never
-	imports  *time.Timer // compiles imports again when a token expires; nil for never
+	expiry   *time.Timer // closes connections when the claims expire; nil if they never do
+	imports  *time.Timer // recompiles imports when an activation token expires, or nil
 	services []*core.ServiceImport
 }
 
-// export is an export with what its claims say about who may import it.
+// export pairs a compiled export with its claim, which says who may import it.
 type export struct {
 	claim *jwt.Export
 	core  *core.Export
 }
 
-// parseAccount decodes an account's token and checks that it is valid, about this account,
-// and signed by a key that the server trusts. An expired one passes: see account.expired.
+// parseAccount decodes an account JWT and checks that it is valid, that its subject is id, and that it is signed by a
+// key that the server trusts. It does not reject an expired JWT; account.expired checks for that.
 func (t *Trust) parseAccount(id, token string) (*jwt.AccountClaims, error) {
 	c, err := resolver.Decode(token)
 	if err != nil {
@@ -64,16 +64,17 @@ func (t *Trust) parseAccount(id, token string) (*jwt.AccountClaims, error) {
 	return c, nil
 }
 
-// errDataLimit is the warning about a limit that nats-server does not enforce either.
+// errDataLimit is logged as a warning for an account whose claims set the "data" limit. Neither midge nor nats-server
+// enforces that limit.
 var errDataLimit = errors.New(`the limit "data" is not enforced: limit "payload", "conn" and JetStream storage instead`)
 
-// errMismatch is the error for a token that is pushed on another account's subject.
+// errMismatch is returned for a JWT that belongs to a different account than the one it was pushed or fetched for.
 var errMismatch = errors.New("subject does not match jwt content")
 
 // validationError is the error for claims that contradict themselves.
 type validationError struct{ issues string }
 
-// Error returns what was found.
+// Error lists the issues that the validation found.
 func (e *validationError) Error() string { return "validation errors: [" + e.issues + "]" }
 
 func validate(c jwt.Claims) (vr *jwt.ValidationResults, err error) {
@@ -83,8 +84,8 @@ func validate(c jwt.Claims) (vr *jwt.ValidationResults, err error) {
 	return vr, nil
 }
 
-// compileAccount compiles the parts of an account that need no other account. What cannot
-// be compiled is left out and listed in problems, so that the rest works.
+// compileAccount compiles the parts of an account's claims that do not depend on other accounts. A part that cannot
+// be compiled is skipped and reported in problems, so that the rest of the account still works.
 func (m *Manager) compileAccount(id, token string, c *jwt.AccountClaims) (a *account, problems []error) {
 	a = &account{id: id, token: token, claims: c, defaults: rules(&c.DefaultPermissions)}
 	for _, e := range c.Exports {
@@ -134,7 +135,8 @@ func (m *Manager) compileAccount(id, token string, c *jwt.AccountClaims) (a *acc
 	return a, problems
 }
 
-// checkLength refuses a subject of claims that is longer than a client could name.
+// checkLength returns an error if a subject in an account's claims is longer than the longest subject that a client
+// can send.
 func (m *Manager) checkLength(subj string) error {
 	if most := m.Broker.MaxSubject(); len(subj) > most {
 		return fmt.Errorf("a subject of %d bytes is too long: max_control_line allows %d", len(subj), most)
@@ -147,7 +149,8 @@ func newExport(e *jwt.Export) *core.Export {
 		Subject: string(e.Subject), Service: e.IsService(), Threshold: e.ResponseThreshold, AllowTrace: e.AllowTrace,
 	}
 	if l := e.Latency; l != nil && e.IsService() && subject.ValidLiteral(string(l.Results)) {
-		x.Latency = &core.Latency{Subject: string(l.Results), Sampling: int(l.Sampling)} // 0 means sampling by headers, in both
+		// Both types use a Sampling of 0 to mean that request headers decide which requests are sampled.
+		x.Latency = &core.Latency{Subject: string(l.Results), Sampling: int(l.Sampling)}
 	}
 	switch {
 	case e.IsStreamResponse():
@@ -156,12 +159,13 @@ func newExport(e *jwt.Export) *core.Export {
 		x.Response = core.ResponseChunked
 	}
 	if e.TokenReq {
-		x.Approved = []string{} // nobody without a token
+		// With an empty list, no account may import without an activation token.
+		x.Approved = []string{}
 	}
 	return x
 }
 
-// mappings returns the mappings of claims, sorted.
+// mappings converts the subject mappings of an account's claims, and returns them sorted by source subject.
 func mappings(all jwt.Mapping) []subject.Mapping {
 	var list []subject.Mapping
 	for _, source := range slices.Sorted(maps.Keys(all)) {
@@ -174,7 +178,7 @@ func mappings(all jwt.Mapping) []subject.Mapping {
 	return list
 }
 
-// rules converts the permissions of claims.
+// rules converts the permissions in a JWT to access rules.
 func rules(p *jwt.Permissions) access.Rules {
 	r := access.Rules{
 		PublishAllow: p.Pub.Allow, PublishDeny: p.Pub.Deny, SubscribeAllow: p.Sub.Allow, SubscribeDeny: p.Sub.Deny,
@@ -193,7 +197,7 @@ func (a *account) limits() core.AccountLimits {
 	}
 }
 
-// streamLimits returns the account's JetStream limits, nil if it may store nothing. [J-123]
+// streamLimits returns the account's JetStream limits, or nil if JetStream is not enabled for the account. [J-123]
 func (a *account) streamLimits() *jwt.OperatorLimits {
 	if !a.claims.Limits.IsJSEnabled() {
 		return nil
@@ -201,7 +205,7 @@ func (a *account) streamLimits() *jwt.OperatorLimits {
 	return &a.claims.Limits
 }
 
-// expires returns when the claims expire, zero for never.
+// expires returns the time at which the claims expire, or the zero time if they never do.
 func (a *account) expires() time.Time { return unix(a.claims.Expires) }
 
 // expired reports whether the claims have expired, or are not valid yet.
@@ -210,7 +214,8 @@ func (a *account) expired(now time.Time) bool {
 	return !e.IsZero() && !now.Before(e) || now.Before(unix(a.claims.NotBefore))
 }
 
-// unix converts a time of claims, where 0 means none.
+// unix converts a JWT timestamp in Unix seconds to a time. The value 0 means that the timestamp is not set, and
+// yields the zero time.
 func unix(seconds int64) time.Time {
 	if seconds <= 0 {
 		return time.Time{}
@@ -218,7 +223,8 @@ func unix(seconds int64) time.Time {
 	return time.Unix(seconds, 0)
 }
 
-// hasSigningKey reports whether a key may sign for the account: its own or a signing key.
+// hasSigningKey reports whether the key issuer may sign on behalf of the account. It may if it is the account's own
+// key, or if it is one of the account's signing keys and issuerAccount names this account.
 func (a *account) hasSigningKey(issuer, issuerAccount string) bool {
 	if issuer == a.id {
 		return true

@@ -11,28 +11,28 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// Delegation is an account whose own authorization service decides about its users.
+// Delegation describes an account that delegates the authentication of its users to its own authorization service.
 // [ADR-26]
 type Delegation struct {
 	Account *core.Account
-	ID      string // its public key
-	XKey    string // to seal requests for, "" for none
+	ID      string // the account's public key
+	XKey    string // public key to encrypt requests for; "" for no encryption
 	// Token is the user JWT that the client presented.
 	Token *jwt.UserClaims
-	// Signed reports whether a key signs for the account.
+	// Signed reports whether a key may sign on behalf of the account.
 	Signed func(issuer, issuerAccount string) bool
 }
 
-// Delegate asks an authorization service who a client is. Only the signature of the returned claims has been
-// checked.
+// Delegate requests the user claims for a client from an authorization service. It verifies the signature of the
+// claims; the caller must check who signed them and what they allow.
 type Delegate func(c *core.Conn, req *protocol.Connect, d Delegation) (*jwt.UserClaims, error)
 
-// SetDelegate sets the function that asks the authorization services of accounts. It must
-// be called before the first connection.
+// SetDelegate sets the function that sends requests to the authorization services of accounts. It must be called
+// before the first connection is accepted.
 func (m *Manager) SetDelegate(d Delegate) { m.delegate = d }
 
-// Authenticate admits a client whose JWT is signed by an account of a trusted operator, and
-// who has signed the nonce with its key. It waits for the account to be fetched.
+// Authenticate admits a client if its user JWT is signed by an account of a trusted operator and the client has
+// signed the nonce with the user's key. It blocks while the account's JWT is fetched.
 func (m *Manager) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
 	token := req.JWT
 	if token == "" {
@@ -64,7 +64,8 @@ func (m *Manager) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant
 	return g, nil
 }
 
-// admitUser finds a user's account and checks the user against it.
+// admitUser loads the account that a user belongs to, and checks the user against the account's claims. It returns
+// the account and the user's grant.
 func (m *Manager) admitUser(c *core.Conn, u *User) (*account, *core.Grant, error) {
 	id := accountOf(u.Claims)
 	if !m.mayConnect(id) {
@@ -82,8 +83,9 @@ func (m *Manager) admitUser(c *core.Conn, u *User) (*account, *core.Grant, error
 	return a, g, err
 }
 
-// askService asks the account's authorization service about a client that has a token of the
-// account.
+// askService delegates a client to the authorization service of account a, and returns the grant for the user in the
+// response. The parameter token holds the claims of the user JWT that the client presented, which a has issued.
+//
 func (m *Manager) askService(c *core.Conn, req *protocol.Connect, a *account, token *jwt.UserClaims) (*core.Grant, error) {
 	if m.delegate == nil {
 		return nil, errors.New("no authorization service can be asked")

@@ -19,15 +19,16 @@ const (
 	textUpdated   = "jwt updated"
 	textError     = "jwt update resulted in error"
 	textInvalid   = "jwt validation failed"
-	textNoAccount = "n/a" // instead of an unknown account
+	textNoAccount = "n/a" // stands in for the account when it is not known
 )
 
-// errForgets refuses a push. nsc shows the text to whoever pushes.
+// errForgets is the response to a JWT that is pushed to a server with a memory resolver. The nsc tool shows this text
+// to the person who pushed the JWT.
 var errForgets = errors.New("the memory resolver forgets pushed accounts at a restart: " +
 	"put the new JWT into resolver_preload and reload, or configure a resolver of type full")
 
-// handleLookup responds with an account's token, or with an empty message if the account is unknown. A request
-// that names no account's key gets no response.
+// handleLookup responds with an account's JWT, or with an empty message if the account is unknown. It does not
+// respond if the request's subject does not contain a valid account public key.
 func (s *Service) handleLookup(p *core.Publisher, r *claimsRequest) {
 	if !nkeys.IsValidPublicAccountKey(r.account) {
 		return
@@ -39,7 +40,7 @@ func (s *Service) handleLookup(p *core.Publisher, r *claimsRequest) {
 	s.reply(p, r, []byte(token))
 }
 
-// handleUpdate stores a token that was pushed.
+// handleUpdate handles a request that pushes an account JWT to this server: it validates and stores the JWT.
 func (s *Service) handleUpdate(p *core.Publisher, r *claimsRequest) {
 	token := strings.TrimSpace(string(r.payload))
 	id := r.account
@@ -68,12 +69,12 @@ func (s *Service) handleUpdate(p *core.Publisher, r *claimsRequest) {
 	s.replyJSON(p, r, "data", updated{Account: id, Code: 200, Message: textUpdated})
 }
 
-// handleList responds with all accounts.
+// handleList responds with the public keys of all accounts in the resolver's directory.
 func (s *Service) handleList(p *core.Publisher, r *claimsRequest) {
 	s.replyJSON(p, r, "data", s.dir.List())
 }
 
-// handleDelete removes the accounts in a list that an operator has signed.
+// handleDelete handles a request to delete accounts. The payload is a list of accounts, signed by an operator.
 func (s *Service) handleDelete(p *core.Publisher, r *claimsRequest) {
 	requester, ids, err := s.deletable(string(r.payload))
 	what := fmt.Sprintf("delete accounts request by %s failed", requester)
@@ -87,7 +88,8 @@ func (s *Service) handleDelete(p *core.Publisher, r *claimsRequest) {
 		_, e := s.dir.Load(id)
 		return e == nil
 	})
-	s.manager.DropAccounts(gone, protocol.ErrAccountExpired) // clients see an expired account
+	// Clients of a deleted account are told that the account has expired.
+	s.manager.DropAccounts(gone, protocol.ErrAccountExpired)
 	if err != nil {
 		s.replyError(p, r, "", what, err)
 		return
@@ -95,8 +97,9 @@ func (s *Service) handleDelete(p *core.Publisher, r *claimsRequest) {
 	s.replyJSON(p, r, "data", updated{Code: 200, Message: fmt.Sprintf("deleted %d accounts", asked)})
 }
 
-// deletable reads a list of accounts: a generic token about an operator's key, signed
-// by it. requester is that key, "" when it is not known.
+// deletable parses and validates a request to delete accounts, and returns the accounts that it lists. The request is
+// a generic JWT whose subject is an operator's key, and it must be signed by the same key. The result requester is
+// that key, or "" if the JWT cannot be decoded.
 func (s *Service) deletable(token string) (requester string, ids []string, err error) {
 	defer resolver.Guard(&err)
 	c, err := jwt.DecodeGeneric(strings.TrimSpace(token))
@@ -137,14 +140,15 @@ func (s *Service) deletable(token string) (requester string, ids []string, err e
 	return requester, ids, nil
 }
 
-// sendAllTokens sends all tokens to a server whose tokens differ from these, and then an
-// empty message as the end.
+// sendAllTokens handles a CLAIMS.PACK request, whose payload is the hash of the requesting server's account JWTs. If
+// the hash differs from this server's, it responds with every JWT that it has. An empty message marks the end of the
+// responses.
 func (s *Service) sendAllTokens(p *core.Publisher, r *claimsRequest) {
 	if hash := s.dir.Hash(); !bytes.Equal(r.payload, hash[:]) {
 		for _, id := range s.dir.List() {
 			token, err := s.dir.Load(id)
 			if err != nil {
-				continue // deleted meanwhile
+				continue // deleted since List returned
 			}
 			s.reply(p, r, []byte(id+"|"+token))
 			p.EndBatch()
@@ -153,7 +157,8 @@ func (s *Service) sendAllTokens(p *core.Publisher, r *claimsRequest) {
 	s.reply(p, r, nil)
 }
 
-// mergeTokens stores the tokens of another server that are newer than those here.
+// mergeTokens takes the account JWTs in another server's response to CLAIMS.PACK, and stores each one that is newer
+// than the local JWT for its account.
 func (s *Service) mergeTokens(text string) {
 	for line := range strings.Lines(text) {
 		id, token, ok := strings.Cut(strings.TrimSpace(line), "|")

@@ -6,7 +6,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// TrustClaims is NewTrust for operators whose claims a program has read itself.
+// TrustClaims is like NewTrust, but takes operator claims that the caller has already decoded.
 func TrustClaims(operators []*jwt.OperatorClaims, version string) (*Trust, error) {
 	t := &Trust{keys: make(map[string]bool), strict: make(map[string]bool)}
 	for _, c := range operators {

@@ -13,9 +13,9 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// compileImports compiles the imports of an account. Those that are not allowed are left out and listed in
-// problems. until is when the first activation token of the remaining imports expires, zero for never.
-// Manager.mu is held.
+// compileImports compiles the imports of an account. An import that is not allowed is skipped and reported in
+// problems. The result until is the earliest time at which the activation token of a compiled import expires, or zero
+// if none expires. The caller must hold Manager.mu.
 func (m *Manager) compileImports(a *account, now time.Time) (streams []*core.StreamImport, services []*core.ServiceImport, until time.Time, problems []error) {
 	for _, im := range a.claims.Imports {
 		from := m.accounts[im.Account]
@@ -55,8 +55,9 @@ func (m *Manager) compileImports(a *account, now time.Time) (streams []*core.Str
 	return streams, services, until, problems
 }
 
-// subjects returns an import's subject in the exporting account and in its own. The deprecated "to" is a
-// prefix for a stream import, and the exporter's subject for a service import.
+// subjects returns an import's subject in the exporting account (remote) and in the importing account (local). The
+// deprecated field "to" is a prefix for the local subject in a stream import, but is the remote subject in a service
+// import.
 func subjects(im *jwt.Import) (remote, local string) {
 	remote, local = string(im.Subject), string(im.LocalSubject)
 	to := im.GetTo()
@@ -70,8 +71,9 @@ func subjects(im *jwt.Import) (remote, local string) {
 	return remote, local
 }
 
-// authorize returns the export that lets another account import a subject, and until when.
-// If several exports cover the subject, only the narrowest one counts.
+// authorize returns the export of a that allows the account importer to import the subject remote. It also returns
+// when that permission expires, or the zero time if it never does. If several exports cover the subject, only the
+// narrowest one is considered.
 func (a *account) authorize(importer string, im *jwt.Import, remote string, now time.Time) (*core.Export, time.Time, error) {
 	if !subject.Valid(remote) {
 		return nil, time.Time{}, errors.New("invalid subject")
@@ -104,8 +106,9 @@ func (a *account) authorize(importer string, im *jwt.Import, remote string, now 
 	return e.core, ends, nil
 }
 
-// checkActivation checks the token that an import of a private export needs: issued to this
-// account for this subject, signed by the exporter, neither expired nor revoked.
+// checkActivation checks the activation token that is required to import a private export. The token must be issued
+// to importer for the subject remote, be signed by the exporting account a, and be neither expired nor revoked. The
+// result ends is the token's expiry time.
 func (a *account) checkActivation(importer string, e *jwt.Export, im *jwt.Import, remote string, now time.Time) (ends time.Time, err error) {
 	defer resolver.Guard(&err)
 	if im.Token == "" {
@@ -135,9 +138,9 @@ func (a *account) checkActivation(importer string, e *jwt.Export, im *jwt.Import
 	return ends, err
 }
 
-// formsCycle reports whether a request through a service import could come back to it
-// through the imports in use. An account may import its own service, which only gives that
-// another name.
+// formsCycle reports whether a request sent through the service import im could reach im again by following the
+// existing service imports. An account that imports its own service does not form a cycle: it only makes the service
+// available under a second subject.
 func (m *Manager) formsCycle(importer *core.Account, im *core.ServiceImport) bool {
 	if im.From == importer {
 		return false

@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// applyClaims applies an account's claims, except its imports, to core and to the account's
-// connections. m.mu is held.
+// applyClaims applies an account's claims, except for its imports, to its core.Account, and starts the timer that
+// closes its connections when the claims expire. The caller must hold m.mu.
 func (m *Manager) applyClaims(a *account) {
 	a.core.SetDisplayName(a.claims.Name)
 	a.core.SetMappings(a.mappings)
@@ -46,8 +46,8 @@ func (m *Manager) expireAccount(a *account) {
 	}
 }
 
-// connsByToken returns the connections of an account, leafnodes included, that were admitted
-// by a token. This server's own connection to a hub was not.
+// connsByToken returns the connections of an account that were authenticated with a user JWT, including leafnode
+// connections. A leafnode connection that this server has opened to a hub is not among them.
 func connsByToken(acc *core.Account) []*core.Conn {
 	return slices.DeleteFunc(acc.Conns(), func(c *core.Conn) bool {
 		g := c.Grant()
@@ -59,9 +59,9 @@ func connsByToken(acc *core.Account) []*core.Conn {
 	})
 }
 
-// recheckConns checks the connections of an account against its new claims. It first closes
-// those that may not stay, so that they do not count against the limits, and then gives the
-// others new grants, which include the account's limits. m.mu is held.
+// recheckConns checks the connections of an account against the account's new claims. It first closes the connections
+// that are no longer allowed, so that they do not count against the limits. It then gives the remaining connections
+// new grants, which include the account's limits. The caller must hold m.mu.
 func (m *Manager) recheckConns(a *account) {
 	now := time.Now()
 	stay := make(map[*core.Conn]*core.Grant)
@@ -79,8 +79,8 @@ func (m *Manager) recheckConns(a *account) {
 	}
 }
 
-// recheckGrant returns the new grant of a connection, or why it may not stay. It returns
-// neither for a connection that was not admitted by a token.
+// recheckGrant checks a connection against the account's claims. It returns either the connection's new grant or the
+// error to close the connection with. Both results are nil if the connection was not authenticated with a user JWT.
 func (a *account) recheckGrant(c *core.Conn, now time.Time) (*core.Grant, *protocol.Error) {
 	g := c.Grant()
 	if g == nil {
@@ -112,7 +112,7 @@ func (a *account) recheckGrant(c *core.Conn, now time.Time) (*core.Grant, *proto
 	return next, nil
 }
 
-// rulesOf returns a grant's permissions as they were written, nil for all.
+// rulesOf returns the rules that a grant's permissions were compiled from, or nil if the grant allows everything.
 func rulesOf(g *core.Grant) *access.Rules {
 	if g.Permissions == nil {
 		return nil
@@ -150,8 +150,8 @@ func (m *Manager) DropAccounts(ids []string, why *protocol.Error) {
 	m.renewAccounts(changed)
 }
 
-// SetPinned replaces the accounts whose users may connect, none for all, and closes
-// the connections of the others.
+// SetPinned replaces the list of pinned accounts, which are the only accounts whose users may connect, and closes the
+// connections of all other accounts. An empty list allows every account.
 func (m *Manager) SetPinned(ids []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -166,15 +166,16 @@ func (m *Manager) SetPinned(ids []string) {
 	}
 }
 
-// mayConnect reports whether an account's users may connect, as far as accounts are
-// pinned. The system account's always may.
+// mayConnect reports whether the list of pinned accounts allows the users of an account to connect. Users of the
+// system account may always connect.
 func (m *Manager) mayConnect(id string) bool {
 	pinned := *m.pinned.Load()
 	return len(pinned) == 0 || id == m.System || slices.Contains(pinned, id)
 }
 
-// Opened checks a connection again if its account or the pinned accounts have changed since
-// it was admitted, because that change did not see it.
+// Opened checks a newly opened connection again if its account's claims or the pinned accounts have changed since it
+// was authenticated. Such a change rechecks only the connections that are already open, so it has missed this
+// connection.
 func (m *Manager) Opened(c *core.Conn) {
 	g := c.Grant()
 	if g == nil {
@@ -209,8 +210,8 @@ func (m *Manager) Left(*core.Account) {}
 // Closed implements core.Events.
 func (m *Manager) Closed(*core.Conn, protocol.CloseReason) {}
 
-// UpdateAccount checks a new token of an account and stores it. If the account is in use, or
-// others import from it, the token is applied at once.
+// UpdateAccount validates and stores a new JWT for an account. If the account is in use, or an account in use imports
+// from it, the JWT is applied at once.
 func (m *Manager) UpdateAccount(id, token string) error {
 	claims, err := m.Trust.parseAccount(id, token)
 	if err != nil {
@@ -223,14 +224,15 @@ func (m *Manager) UpdateAccount(id, token string) error {
 	return nil
 }
 
-// CheckToken returns why a token is not valid, nil if it is. It may have expired.
+// CheckToken returns an error if token is not a valid JWT for the account id. An expired JWT is not an error.
 func (m *Manager) CheckToken(id, token string) error {
 	_, err := m.Trust.parseAccount(id, token)
 	return err
 }
 
-// applyToken applies a stored token if the account is in use or others import from it. It
-// does so in the background, since the exporters may have to be fetched from other servers.
+// applyToken applies a stored account JWT if the account is in use, or if an account in use imports from it. The
+// accounts that it imports from are loaded in the background, because their JWTs may have to be fetched from other
+// servers.
 func (m *Manager) applyToken(id string, p parsed) {
 	if !m.isAffected(id) {
 		return
@@ -250,7 +252,7 @@ func (m *Manager) applyToken(id string, p parsed) {
 	})
 }
 
-// isAffected reports whether an account in use is this one or imports from it.
+// isAffected reports whether the account id is in use, or an account in use imports from it.
 func (m *Manager) isAffected(id string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -267,8 +269,8 @@ func (m *Manager) isAffected(id string) bool {
 	return false
 }
 
-// SetSentinel replaces the token of clients that bring none, and closes those that were
-// admitted with the previous one.
+// SetSentinel replaces the sentinel, which is the user JWT used for clients that present no JWT. It closes the
+// connections that were admitted with the previous sentinel.
 func (m *Manager) SetSentinel(token string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -23,33 +23,35 @@ type Config struct {
 	Trust  *Trust
 	// Timeout bounds fetching an account and all accounts that it imports from.
 	Timeout time.Duration
-	// Services returns the service imports that every account has, before its own.
+	// Services returns the complete list of an account's service imports: first the imports that every account has,
+	// then those in own.
 	Services func(acc *core.Account, own []*core.ServiceImport) ([]*core.ServiceImport, error)
-	// Streams is called with an account's JetStream limits, nil if it may store nothing,
-	// whenever its claims are applied. It may be nil itself.
+	// Streams, if not nil, is called with an account's JetStream limits whenever the account's claims are applied.
+	// The limits are nil if JetStream is not enabled for the account.
 	Streams func(acc *core.Account, limits *jwt.OperatorLimits)
-	// Mappings returns the mappings that an account has before its own. It may be nil.
+	// Mappings, if not nil, returns subject mappings that are placed before those in the account's claims.
 	Mappings func(id string, hasJetStream bool) []subject.Mapping
-	// Cluster is the name of this server's cluster, for mappings.
+	// Cluster returns the name of this server's cluster, which selects the cluster-specific destinations of subject
+	// mappings.
 	Cluster func() string
-	// System is the public key of the system account, "" without one.
+	// System is the public key of the system account, or "" if there is none.
 	System string
-	// Pinned are the only accounts whose users may connect, besides the
-	// system account's; none for all.
+	// Pinned lists the only accounts, besides the system account, whose users may connect. An empty list allows every
+	// account.
 	Pinned []string
-	// Sentinel is the token of clients that bring none.
+	// Sentinel is the user JWT that is used for clients that present no JWT.
 	Sentinel string
 }
 
-// Manager keeps the accounts in use, and authenticates their users.
+// Manager holds the accounts that are in use on this server, and authenticates their users.
 type Manager struct {
 	Config
 
 	source   atomic.Pointer[Source] // nil until Open
 	fetches  singleflight.Group
-	context  context.Context // ends with Stop
+	context  context.Context // canceled by Stop
 	cancel   context.CancelFunc
-	delegate Delegate // nil without
+	delegate Delegate // nil unless SetDelegate was called
 	pinned   atomic.Pointer[[]string]
 	sentinel atomic.Pointer[string]
 
@@ -61,7 +63,7 @@ type Manager struct {
 // DefaultTimeout bounds fetching an account. [accounts.md 10]
 const DefaultTimeout = 1900 * time.Millisecond
 
-// New makes a manager without accounts. It finds none until Open is called.
+// New returns a Manager without accounts. The Manager cannot load any account until Open is called.
 func New(c Config) *Manager {
 	if c.Timeout <= 0 {
 		c.Timeout = DefaultTimeout
@@ -81,7 +83,7 @@ func (m *Manager) cluster() string {
 	return m.Cluster()
 }
 
-// Stop ends fetches under way and stops the timers.
+// Stop cancels the fetches in progress and stops the timers of all accounts.
 func (m *Manager) Stop() {
 	m.cancel()
 	m.mu.Lock()
@@ -92,28 +94,28 @@ func (m *Manager) Stop() {
 	}
 }
 
-// UseAccount brings an account into use, with those it imports from, and waits for
-// their tokens if they have to be fetched.
+// UseAccount loads an account and the accounts that it imports from. It blocks while their JWTs are fetched.
 func (m *Manager) UseAccount(id string) error {
 	_, err := m.loadAccount(id)
 	return err
 }
 
-// UseAccountQuietly is UseAccount for a caller that repeats it, and logs the error itself.
+// UseAccountQuietly is like UseAccount, but does not log a failed or slow fetch of the account. It is for callers
+// that retry and log the error themselves.
 func (m *Manager) UseAccountQuietly(id string) error {
 	_, err := m.loadAccountWith(id, func(string, ...any) {})
 	return err
 }
 
-// loadAccount returns an account in use. If its claims have expired it is fetched again, since
-// its source may have new ones that nobody has pushed.
+// loadAccount returns the account id, and loads it first if it is not yet in use. An account whose claims have
+// expired is fetched again, because the resolver may have newer claims that were never pushed to this server.
 func (m *Manager) loadAccount(id string) (*account, error) {
 	return m.loadAccountWith(id, m.warnf)
 }
 
 func (m *Manager) warnf(format string, v ...any) { m.Broker.Log().Warnf(format, v...) }
 
-// loadAccountWith is loadAccount with the function that logs a failed or slow fetch.
+// loadAccountWith is like loadAccount, but uses warnf to log a failed or slow fetch.
 func (m *Manager) loadAccountWith(id string, warnf func(format string, v ...any)) (*account, error) {
 	before := m.inUse(id)
 	if before != nil && !before.expired(time.Now()) {
@@ -135,7 +137,7 @@ func (m *Manager) loadAccountWith(id string, warnf func(format string, v ...any)
 	return m.installAccounts(found, id), nil
 }
 
-// Token returns the JWT of an account in use, empty for any other.
+// Token returns the JWT of an account, or "" if the account is not in use.
 func (m *Manager) Token(id string) string {
 	if a := m.inUse(id); a != nil {
 		return a.token
@@ -149,14 +151,15 @@ func (m *Manager) inUse(id string) *account {
 	return m.accounts[id]
 }
 
-// parsed is a valid token with its claims.
+// parsed is a validated account JWT together with its decoded claims.
 type parsed struct {
 	token  string
 	claims *jwt.AccountClaims
 }
 
-// fetchExporters adds the accounts that others import from, if they can be fetched in time. An account works
-// without them.
+// fetchExporters fetches the JWTs of the accounts that the accounts in found import from, directly or indirectly,
+// adds them to found, and returns found. It skips an exporter that cannot be fetched in time, because the importing
+// account still works without that import.
 func (m *Manager) fetchExporters(ctx context.Context, found map[string]parsed) map[string]parsed {
 	var queue []string
 	for id := range found {
@@ -182,7 +185,7 @@ func (m *Manager) fetchExporters(ctx context.Context, found map[string]parsed) m
 	return found
 }
 
-// fetchToken fetches a token and checks it. There is one fetch per account at a time.
+// fetchToken fetches and validates the JWT of an account. Concurrent calls for the same account share one fetch.
 func (m *Manager) fetchToken(ctx context.Context, id string, warnf func(format string, v ...any)) (string, *jwt.AccountClaims, error) {
 	if !nkeys.IsValidPublicAccountKey(id) {
 		return "", nil, fmt.Errorf("%q is not an account public key", id)
@@ -211,10 +214,10 @@ func (m *Manager) fetchToken(ctx context.Context, id string, warnf func(format s
 	return p.token, p.claims, nil
 }
 
-// slowFetch is how long a fetch takes before it is logged.
+// slowFetch is the duration above which a fetch is logged as slow.
 const slowFetch = time.Second
 
-// errTimeout is the error when nobody sends the account in time.
+// errTimeout is returned when no other server sends the account's JWT in time.
 var errTimeout = errors.New("fetching jwt timed out")
 
 // findToken returns a token from the store, or else from other servers.
@@ -230,7 +233,7 @@ func (m *Manager) findToken(ctx context.Context, id string) (string, error) {
 	if token, err = s.Remote(ctx, id); err != nil {
 		return "", errTimeout
 	}
-	// Only a valid token is stored, since the next start reads it.
+	// Validate the JWT before saving it, because the server reads the saved JWTs at its next startup.
 	if _, err := m.Trust.parseAccount(id, token); err != nil {
 		return "", err
 	}
@@ -240,8 +243,8 @@ func (m *Manager) findToken(ctx context.Context, id string) (string, error) {
 	return token, nil
 }
 
-// installAccounts puts accounts in use, replaces their earlier versions, and compiles all
-// imports that depend on them again. It returns the account of id.
+// installAccounts compiles the accounts in found and puts them in use, replacing their earlier versions. It then
+// recompiles all imports that depend on them. It returns the account with the public key id.
 func (m *Manager) installAccounts(found map[string]parsed, id string) *account {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -271,8 +274,8 @@ func (m *Manager) installAccounts(found map[string]parsed, id string) *account {
 	return m.accounts[id]
 }
 
-// renewAccounts compiles the imports of accounts that changed, and of those that import
-// from them. m.mu is held.
+// renewAccounts recompiles the imports of the changed accounts, and of every account that imports from a changed
+// account. The caller must hold m.mu.
 func (m *Manager) renewAccounts(changed map[string]bool) {
 	for id, a := range m.accounts {
 		if changed[id] || slices.ContainsFunc(a.claims.Imports, func(i *jwt.Import) bool { return changed[i.Account] }) {
@@ -281,9 +284,10 @@ func (m *Manager) renewAccounts(changed map[string]bool) {
 	}
 }
 
-// renewImports compiles an account's imports and applies them. m.mu is held.
+// renewImports compiles an account's imports and applies them. The caller must hold m.mu.
 func (m *Manager) renewImports(a *account) {
-	a.services = nil // or the old imports would form cycles with the new ones
+	// Clear the old imports first, so that the cycle check does not combine them with the new ones.
+	a.services = nil
 	streams, services, until, problems := m.compileImports(a, time.Now())
 	m.logProblems(a, problems)
 	a.services = services
@@ -310,7 +314,7 @@ func (m *Manager) renewImports(a *account) {
 	}
 }
 
-// logProblems logs the parts of an account's claims that were left out.
+// logProblems logs a warning for each part of an account's claims that could not be applied.
 func (m *Manager) logProblems(a *account, problems []error) {
 	for _, err := range problems {
 		m.Broker.Log().Warnf("Account [%s]: %v", a.id, err)

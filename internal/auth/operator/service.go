@@ -17,15 +17,16 @@ import (
 	"github.com/midge-nats/midge/internal/base/queue"
 )
 
-// Service is the service in the system account through which JWTs are pushed to this server and spread between
-// servers. One goroutine owns its publisher and does the work; handlers only queue it.
+// Service handles the requests in the system account that push account JWTs to this server and exchange them between
+// servers. A single goroutine owns the Service's publisher and processes the requests; the subscription handlers only
+// queue them.
 type Service struct {
 	broker  *core.Broker
 	account *core.Account // the system account
 	manager *Manager
-	dir     *resolver.Dir // nil where tokens are not kept in files
-	every   time.Duration // interval between comparisons with other servers; 0 for none
-	forgets bool          // pushes are refused
+	dir     *resolver.Dir // nil unless the resolver keeps JWTs in files
+	every   time.Duration // how often JWTs are compared with other servers; 0 for never
+	forgets bool          // see ServiceConfig.Forgets
 	gateway string
 
 	inbox   string // prefix of reply subjects of this server's own requests
@@ -37,27 +38,27 @@ type Service struct {
 
 	mu      sync.Mutex // guards the fields below
 	subs    []*core.Subscription
-	waiting map[string]chan string // tokens asked for, by reply subject
+	waiting map[string]chan string // channels of pending JWT lookups, by reply subject
 }
 
 // ServiceConfig configures a Service.
 type ServiceConfig struct {
 	Broker  *core.Broker
 	Account *core.Account // the system account
-	Manager *Manager      // whose accounts are pushed
-	Dir     *resolver.Dir // nil where tokens are not kept in files
-	Every   time.Duration // interval between comparisons with other servers; 0 for none
-	// Forgets is set if a pushed token would be lost at the next start, which would let
-	// revoked users in again. Pushes are refused then.
+	Manager *Manager      // receives the JWTs that are pushed
+	Dir     *resolver.Dir // nil unless the resolver keeps JWTs in files
+	Every   time.Duration // how often JWTs are compared with other servers; 0 for never
+	// Forgets is set if the resolver would lose a pushed JWT at the next restart, which would admit revoked users
+	// again. The Service then refuses all pushes.
 	Forgets bool
 	// Gateway is the name of this server's cluster if it has gateways, else empty.
 	Gateway string
 }
 
-// maxJobs bounds the queued requests. Further ones get no response.
+// maxJobs is the maximum number of queued requests. Requests that arrive while the queue is full get no response.
 const maxJobs = 4096
 
-// NewService makes a service.
+// NewService returns a Service with the given configuration.
 func NewService(c ServiceConfig) *Service {
 	return &Service{
 		broker: c.Broker, account: c.Account, manager: c.Manager, dir: c.Dir, every: c.Every, forgets: c.Forgets, gateway: c.Gateway,
@@ -67,7 +68,7 @@ func NewService(c ServiceConfig) *Service {
 	}
 }
 
-// claimsRequest is a copy of a request.
+// claimsRequest holds the parts of a request message, copied so that the request can be queued.
 type claimsRequest struct {
 	account, reply string
 	payload        []byte
@@ -104,7 +105,7 @@ func (s *Service) Start() error {
 	return nil
 }
 
-// startDir subscribes to the subjects that need a directory. [A-23]
+// startDir subscribes to the subjects that are served only if the resolver keeps JWTs in a directory. [A-23]
 func (s *Service) startDir() error {
 	if err := s.subscribe("$SYS.REQ.CLAIMS.LIST", "", s.handleList); err != nil {
 		return err
@@ -123,14 +124,16 @@ func (s *Service) startDir() error {
 	return s.subscribe("$SYS.REQ.CLAIMS.PACK", "responder", s.sendAllTokens)
 }
 
-// packClusters is CLAIMS.PACK with a queue group for each cluster. A single group is always served in the
-// requester's cluster, so a cluster that has missed a push would never get the token.
+// packClusters is a variant of the CLAIMS.PACK subject with one queue group for each cluster, so that every cluster
+// responds. CLAIMS.PACK has a single queue group, which is always served within the requester's cluster. With that
+// subject alone, a cluster that has missed a push would never receive the JWT.
 const packClusters = "$SYS.REQ.CLAIMS.PACK.CLUSTERS"
 
 func (s *Service) subscribe(subject, group string, answer func(p *core.Publisher, r *claimsRequest)) error {
 	sub, err := s.account.Handle(subject, group, func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		if group != "" && bytes.HasPrefix(m.Reply, []byte(s.inbox)) {
-			return false // this server's own request, which is for others
+			// This server sent the request, so leave it to another member of the queue group.
+			return false
 		}
 		r := &claimsRequest{account: accountToken(string(m.Subject)), reply: string(m.Reply), payload: bytes.Clone(m.Payload())}
 		return s.jobs.Push(func(p *core.Publisher) {
@@ -146,7 +149,8 @@ func (s *Service) subscribe(subject, group string, answer func(p *core.Publisher
 	return nil
 }
 
-// accountToken returns the account that a subject names, "" if it names none.
+// accountToken returns the token of a request subject that identifies an account, or "" if the subject has no such
+// token.
 func accountToken(subject string) string {
 	for _, prefix := range []string{accountPrefix, oldAccountPrefix} {
 		if rest, ok := strings.CutPrefix(subject, prefix); ok {
@@ -207,7 +211,8 @@ func (s *Service) loop() {
 	}
 }
 
-// compareTokens asks other servers for the tokens that this one lacks.
+// compareTokens sends the hash of this server's account JWTs to other servers. A server with a different hash
+// responds with its JWTs.
 func (s *Service) compareTokens(p *core.Publisher) {
 	hash := s.dir.Hash()
 	p.PublishInternalFor(core.IntentServer, s.account, []byte("$SYS.REQ.CLAIMS.PACK"), []byte(s.inbox+"pack"), nil, hash[:])
@@ -219,7 +224,8 @@ func (s *Service) compareTokens(p *core.Publisher) {
 // handleReply handles responses to this server's own requests.
 func (s *Service) handleReply(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	if len(m.Payload()) == 0 {
-		return true // the account is unknown there, or no more tokens follow
+		// An empty response means that the other server does not have the account, or has sent all its JWTs.
+		return true
 	}
 	subject, text := string(m.Subject), string(m.Payload())
 	if subject == s.inbox+"pack" {
@@ -236,7 +242,8 @@ func (s *Service) handleReply(_ *core.Publisher, _ *core.Subscription, m *core.M
 	return true
 }
 
-// RequestToken asks all servers for an account's token. It runs on any goroutine.
+// RequestToken requests an account's JWT from all servers and returns the first one that arrives. It may be called
+// from any goroutine.
 func (s *Service) RequestToken(ctx context.Context, id string) (string, error) {
 	if !s.started.Load() {
 		return "", resolver.ErrUnknown
@@ -271,7 +278,7 @@ func (s *Service) reply(p *core.Publisher, r *claimsRequest, payload []byte) {
 	}
 }
 
-// replyJSON sends a response in this server's JSON envelope.
+// replyJSON sends a JSON response with two fields: "server", which describes this server, and key, which holds value.
 func (s *Service) replyJSON(p *core.Publisher, r *claimsRequest, key string, value any) {
 	server := json.RawMessage("{}")
 	if b := s.broker.Server(); b != nil {
@@ -285,7 +292,7 @@ func (s *Service) replyJSON(p *core.Publisher, r *claimsRequest, key string, val
 	s.reply(p, r, text)
 }
 
-// updated is the response to a request that changed claims.
+// updated is the body of the response to a request that updates or deletes account JWTs.
 type updated struct {
 	Account     string `json:"account,omitempty"`
 	Code        int    `json:"code"`

@@ -5,25 +5,25 @@ import (
 	"errors"
 )
 
-// Store keeps accounts' tokens. It returns resolver.ErrUnknown for an account without one.
+// Store stores account JWTs. Load returns resolver.ErrUnknown if there is no JWT for the account.
 type Store interface {
 	Load(id string) (token string, err error)
 	Save(id, token string) error
 }
 
-// Source is where a manager gets tokens.
+// Source is where a Manager gets account JWTs from.
 type Source struct {
 	Store Store
-	// Remote asks other servers for a token until the context ends, and returns ErrUnknown if none responds in
-	// time. It is nil if there are no other servers.
+	// Remote requests an account's JWT from other servers. It returns ErrUnknown if no server responds before the
+	// context is done. Remote is nil if there are no other servers.
 	Remote func(ctx context.Context, id string) (string, error)
 }
 
 // ErrNotOpen is returned for any account until Open is called.
 var ErrNotOpen = errors.New("the account resolver is not open yet")
 
-// Open gives the manager its source. The manager exists before its resolver does, and other
-// goroutines may already use it, so the source is published whole and in one step.
+// Open sets the source of account JWTs. The Manager is created before its resolver, and other goroutines may already
+// be using the Manager, so the source is set atomically.
 func (m *Manager) Open(s Source) { m.source.Store(&s) }
 
 // IsOpen reports whether Open was called.

@@ -10,15 +10,15 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// template replaces the placeholders in the permissions of a scoped signing key by the values
+// template expands the placeholders, such as {{name()}}, in the permissions of a scoped signing key with the values
 // of one user. [accounts.md 10]
 type template struct {
 	user    *jwt.UserClaims
 	account *jwt.AccountClaims
 }
 
-// maxExpanded bounds the subjects that one template may give: tags with several values
-// multiply.
+// maxExpanded is the maximum number of subjects that one template may expand to. The number can grow quickly, because
+// there is a subject for each combination of the values of the tags in the template.
 const maxExpanded = 4096
 
 var (
@@ -26,9 +26,9 @@ var (
 	call   = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^\s*([a-z-]+)\(\s*([^()]*?)\s*\)\s*$`) })
 )
 
-// permissions fills in all subjects. An allowed subject with an undefined value is dropped,
-// and if none is left everything is denied. In a denied subject an undefined value is an
-// error, which refuses the user.
+// permissions expands the placeholders in all subjects of p. If a placeholder in an allowed subject has no value, the
+// subject is dropped; if that empties the allow list, everything is denied. If a placeholder in a denied subject has
+// no value, permissions returns an error, and the user is refused.
 func (t *template) permissions(p *jwt.Permissions) (jwt.Permissions, error) {
 	out := jwt.Permissions{Resp: p.Resp}
 	for _, pair := range []struct{ from, to *jwt.Permission }{{&p.Pub, &out.Pub}, {&p.Sub, &out.Sub}} {
@@ -56,8 +56,9 @@ func (t *template) permissions(p *jwt.Permissions) (jwt.Permissions, error) {
 	return out, nil
 }
 
-// fill returns the subjects that an entry gives, none if a value in it is undefined. A value
-// with a wildcard is an error, so that a user's name or tag cannot widen its permissions.
+// fill returns the subjects that one entry of a permission list expands to. It returns no subjects if a placeholder
+// in the entry has no value. A value that contains a wildcard is an error, so that a user's name or tag cannot widen
+// the user's permissions.
 func (t *template) fill(entry string) ([]string, error) {
 	at := braces().FindStringSubmatchIndex(entry)
 	if at == nil {
@@ -117,7 +118,7 @@ func valueList(v string) []string {
 	return []string{v}
 }
 
-// tagged returns the values of a tag, which is written key:value.
+// tagged returns the values of all tags with the given key. A tag has the form key:value.
 func tagged(tags jwt.TagList, key string) []string {
 	var list []string
 	for _, t := range tags {

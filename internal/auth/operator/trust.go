@@ -15,27 +15,27 @@ import (
 
 // Trust is the set of operators and keys that a server trusts.
 type Trust struct {
-	// Operators are the claims of the operators, none with plain trusted
-	// keys.
+	// Operators are the claims of the trusted operators. The list is empty if the server is configured with plain
+	// trusted keys instead.
 	Operators []*jwt.OperatorClaims
-	// SystemAccount is the one that operators name, "" for none.
+	// SystemAccount is the system account that the operators' claims specify, or "" if they specify none.
 	SystemAccount string
-	// ServerURL is where an operator's accounts can be fetched, "" for
-	// nowhere.
+	// ServerURL is the URL from which an operator's accounts can be fetched, or "" if no operator specifies a URL.
 	ServerURL string
 
 	keys   map[string]bool // public keys that may sign accounts
-	strict map[string]bool // all keys of operators that allow signing keys only
+	strict map[string]bool // all keys of the operators that require the use of signing keys
 }
 
-// The errors for an issuer that is refused. [accounts.md 10]
+// The errors for a JWT whose issuer is not accepted. [accounts.md 10]
 var (
 	errSigningKey = errors.New("operator requires issuer to be a signing key")
 	errUntrusted  = errors.New("account not signed by a trusted operator")
 )
 
-// NewTrust reads operators, each a JWT or the name of a file with one, or takes
-// plain keys. version is this server's, which operators may demand.
+// NewTrust returns a Trust for either a list of operators or a list of plain operator public keys. Each operator is
+// given as a JWT or as the name of a file that contains a JWT. The parameter version is this server's version, which
+// is checked against the minimum version that an operator requires.
 func NewTrust(operators, keys []string, version string) (*Trust, error) {
 	t := &Trust{keys: make(map[string]bool), strict: make(map[string]bool)}
 	if len(operators) > 0 && len(keys) > 0 {
@@ -110,7 +110,8 @@ func (t *Trust) addOperator(c *jwt.OperatorClaims, version string) error {
 	return nil
 }
 
-// assertVersion compares this server with the oldest that an operator accepts.
+// assertVersion returns an error if version, this server's version, is older than the minimum that the operator's
+// claims require.
 func assertVersion(c *jwt.OperatorClaims, version string) error {
 	var want [3]int
 	var err error
@@ -166,7 +167,7 @@ func (t *Trust) Describe() []string {
 	return lines
 }
 
-// issues returns the errors of a validation as one text.
+// issues joins the errors that a JWT validation found into one string.
 func issues(vr *jwt.ValidationResults) string {
 	var list []string
 	for _, i := range vr.Issues {

@@ -20,12 +20,12 @@ import (
 // grant, so that the user can be checked again when the account changes.
 type User struct {
 	Claims *jwt.UserClaims
-	Token  string   // that the claims were in; empty if an authorization service made them
-	by     *account // the state of the account that admitted it
+	Token  string   // the encoded JWT; empty if an authorization service issued the claims
+	by     *account // the version of the account that admitted the user
 }
 
-// decodeUser reads a user's token and checks its signature, its form and its
-// times, not who signed it.
+// decodeUser decodes a user JWT and checks its signature, its structure and its validity period. It does not check
+// whether the signer is trusted.
 func decodeUser(token string) (c *jwt.UserClaims, err error) {
 	defer resolver.Guard(&err)
 	if c, err = jwt.DecodeUserClaims(token); err != nil {
@@ -42,7 +42,8 @@ func decodeUser(token string) (c *jwt.UserClaims, err error) {
 	return c, nil
 }
 
-// accountOf returns the account that a user says it belongs to.
+// accountOf returns the public key of the account that a user's claims name as their issuer. The claim is not
+// verified.
 func accountOf(c *jwt.UserClaims) string {
 	if c.IssuerAccount != "" {
 		return c.IssuerAccount
@@ -61,7 +62,8 @@ func (a *account) admit(c *core.Conn, u *User, now time.Time) (*core.Grant, erro
 	switch {
 	case a.expired(now):
 		return nil, errors.New("account is expired")
-	case !expires.IsZero() && !now.Before(expires): // the JWT library still accepts it in its last second
+	// Check the expiry here, because the JWT library accepts a JWT until the end of the second in which it expires.
+	case !expires.IsZero() && !now.Before(expires):
 		return nil, errExpired
 	case limits.BearerToken && a.claims.Limits.DisallowBearer:
 		return nil, errors.New("account does not allow bearer tokens")
@@ -84,7 +86,8 @@ func (a *account) admit(c *core.Conn, u *User, now time.Time) (*core.Grant, erro
 		expires = until
 	}
 	shown := &core.UserToken{Issuer: u.Claims.Issuer, Tags: u.Claims.Tags}
-	if !limits.BearerToken && !u.Claims.BearerToken { // a bearer token admits anyone who can read it
+	// Do not expose a bearer token in the grant, because anyone who can read it can connect with it.
+	if !limits.BearerToken && !u.Claims.BearerToken {
 		shown.JWT = u.Token
 	}
 	return &core.Grant{
@@ -95,8 +98,8 @@ func (a *account) admit(c *core.Conn, u *User, now time.Time) (*core.Grant, erro
 	}, nil
 }
 
-// GrantFor returns the grant of an authorization service's user in a configured account. The
-// caller checks who signed the claims.
+// GrantFor returns the grant for a user that an authorization service has placed in the account to, which is defined
+// in the configuration file. The caller must check who signed the user's claims.
 func GrantFor(c *core.Conn, u *User, to *core.Account, now time.Time) (*core.Grant, error) {
 	a := &account{id: u.Claims.Issuer, claims: new(jwt.AccountClaims), core: to}
 	return a.admit(c, u, now)
@@ -108,17 +111,17 @@ var errExpired = errors.New("User JWT not valid: claim is expired")
 // errRevoked is the error for a user's token that the account has revoked.
 var errRevoked = errors.New("user is revoked")
 
-// revoked reports whether the account has withdrawn the user's token.
+// revoked reports whether the account has revoked the user's JWT.
 func (a *account) revoked(c *jwt.UserClaims) bool {
 	return a.claims.Revocations.IsRevoked(c.Subject, time.Unix(c.IssuedAt, 0))
 }
 
-// errIssuer refuses a user whose token was signed by a key that is not, or no longer, one of
-// the account's.
+// errIssuer is the error for a user JWT that was signed by a key that does not belong to the account, or no longer
+// does.
 var errIssuer = errors.New("User JWT issuer is not known")
 
-// permissionsOf returns a user's permissions and limits: its own, or those of the scoped signing key
-// that signed the token.
+// permissionsOf returns a user's permissions and limits. They come from the key's scope if the user JWT was signed by
+// a scoped signing key, and from the user JWT otherwise.
 func (a *account) permissionsOf(c *jwt.UserClaims) (*jwt.UserPermissionLimits, error) {
 	if !a.hasSigningKey(c.Issuer, c.IssuerAccount) {
 		return nil, errIssuer
@@ -140,9 +143,9 @@ func (a *account) permissionsOf(c *jwt.UserClaims) (*jwt.UserPermissionLimits, e
 	return &limits, err
 }
 
-// permissions compiles a user's permissions, or the account's default ones if the user has
-// none. If the account has an authorization service, only this server may send requests to
-// it. [ADR-26]
+// permissions compiles a user's permissions, or the account's default permissions if the user has none. If the
+// account has an authorization service, the user is also denied publishing to the service's subject, because only
+// this server may send authorization requests. [ADR-26]
 func (a *account) permissions(l *jwt.UserPermissionLimits) (*access.Permissions, error) {
 	r := rules(&l.Permissions)
 	if hasNoRules(r) {
@@ -171,8 +174,8 @@ func typeAllowed(types jwt.StringList, c *core.Conn) bool {
 	})
 }
 
-// sourceAllowed reports whether the client comes from one of the networks. One
-// without an address comes from none.
+// sourceAllowed reports whether the client's address is in one of the networks. An empty list allows every client. A
+// client without an IP address matches no network.
 func sourceAllowed(networks jwt.CIDRList, c *core.Conn) bool {
 	if len(networks) == 0 {
 		return true
@@ -185,11 +188,11 @@ func sourceAllowed(networks jwt.CIDRList, c *core.Conn) bool {
 	})
 }
 
-// clock is how times of day are written.
+// clock is the layout of the times of day in a user's claims.
 const clock = "15:04:05"
 
-// window reports whether now is within one of the allowed times of day, and when that ends.
-// One that ends before it starts spans midnight.
+// window reports whether now falls within one of the daily time ranges in which the user may connect, and returns the
+// end of that range. A range whose end is earlier than its start spans midnight.
 func window(l *jwt.UserLimits, now time.Time) (until time.Time, ok bool) {
 	if len(l.Times) == 0 {
 		return time.Time{}, true
@@ -208,7 +211,8 @@ func window(l *jwt.UserLimits, now time.Time) (until time.Time, ok bool) {
 		return time.Date(y, m, d+days, t.Hour(), t.Minute(), t.Second(), 0, zone), err == nil
 	}
 	for _, r := range l.Times {
-		for _, day := range []int{-1, 0} { // yesterday's may still last
+		// A range that started yesterday may not have ended yet.
+		for _, day := range []int{-1, 0} {
 			start, ok1 := at(r.Start, day)
 			end, ok2 := at(r.End, day)
 			if !ok1 || !ok2 {

@@ -18,7 +18,8 @@ import (
 	"github.com/midge-nats/midge/internal/base/textfile"
 )
 
-// The parts of file names: for tokens, deleted tokens, and files being written.
+// The suffixes of the files that hold tokens and deleted tokens, and the prefix of files that are still being
+// written.
 const (
 	suffix        = ".jwt"
 	deletedSuffix = ".jwt.deleted"
@@ -28,12 +29,13 @@ const (
 // Settings configure a directory of tokens.
 type Settings struct {
 	Dir string
-	// Cache makes the directory evict tokens: the least recently used when there are more than Limit, and any
-	// that was saved more than TTL ago. Otherwise a token over the limit is refused.
+	// Cache makes the directory evict tokens. It evicts the least recently used token when Limit is reached, and any
+	// token that was saved more than TTL ago. If Cache is not set, a token that would exceed Limit is refused.
 	Cache bool
-	Limit int64         // tokens; 0 for any number
-	TTL   time.Duration // 0 for ever
-	// AllowDelete lets tokens be deleted: renamed, or removed if HardDelete.
+	Limit int64         // maximum number of tokens; 0 for no limit
+	TTL   time.Duration // 0 means that tokens never expire
+	// AllowDelete permits deleting tokens. The file of a deleted token is removed if HardDelete is set, and renamed
+	// otherwise.
 	AllowDelete, HardDelete bool
 }
 
@@ -49,19 +51,19 @@ type Dir struct {
 	uses    uint64
 }
 
-// entry describes one file.
+// entry is the in-memory index entry for one token file.
 type entry struct {
 	hash  [sha256.Size]byte
-	iat   int64 // Unix seconds
+	iat   int64 // when the token was issued, in Unix seconds
 	saved time.Time
-	used  uint64 // the value of the use counter at the last use
+	used  uint64 // the value of Dir.uses when the token was last used
 }
 
 // ErrNoDelete is the error when the configuration does not allow deletion.
 var ErrNoDelete = errors.New("delete must be enabled in server config")
 
-// Open reads a directory, which is made if need be. Files that hold no token of the
-// account they are named after are left alone and listed in ignored.
+// Open indexes the tokens in a directory, creating the directory if necessary. A file that is named after an account
+// but does not hold that account's token is left alone and reported in ignored.
 func Open(set Settings) (d *Dir, ignored []error, err error) {
 	d = &Dir{set: set, step: func(string) error { return nil }, entries: make(map[string]*entry)}
 	if err := os.MkdirAll(set.Dir, 0o755); err != nil {
@@ -90,8 +92,8 @@ func Open(set Settings) (d *Dir, ignored []error, err error) {
 	return d, ignored, nil
 }
 
-// unfinished reports whether a file was being written during a crash: by its name, and
-// because it is empty or holds the beginning of a token.
+// unfinished reports whether a file is a temporary file that a crash left behind. Such a file has the name of a
+// temporary file, and is either empty or begins like a token.
 func (d *Dir) unfinished(name string) bool {
 	number, ok := strings.CutPrefix(name, tempPrefix)
 	if !ok || number == "" || strings.Trim(number, "0123456789") != "" {
@@ -101,7 +103,8 @@ func (d *Dir) unfinished(name string) bool {
 	return err == nil && (len(b) == 0 || bytes.HasPrefix(b, []byte("eyJ")))
 }
 
-// quarantine renames a file, if it exists, to a name with a number.
+// quarantine moves a file out of the way by appending the first unused number to its name. It does nothing if the
+// file does not exist.
 func (d *Dir) quarantine(name string) error {
 	for n := 1; ; n++ {
 		to := fmt.Sprintf("%s.%d", name, n)
@@ -136,7 +139,7 @@ func (d *Dir) indexFile(id string, f os.DirEntry) error {
 	return nil
 }
 
-// indexToken adds a token to the index, in place of an older one.
+// indexToken adds a token to the index, replacing any earlier entry for the account.
 func (d *Dir) indexToken(id, token string, iat int64, saved time.Time) {
 	d.removeFromIndex(id)
 	d.uses++
@@ -160,8 +163,8 @@ func (d *Dir) updateDigest(e *entry) {
 
 func (d *Dir) path(id string) string { return filepath.Join(d.set.Dir, id+suffix) }
 
-// read returns an account's token. The file may also have been put there by hand, in the form in which tools
-// save a token.
+// read returns the token in an account's file. It also accepts the decorated form in which tools save a token,
+// because the file may have been put there by hand.
 func (d *Dir) read(id string) (string, error) {
 	b, err := textfile.ReadArmored(d.path(id))
 	if err != nil {
@@ -173,7 +176,8 @@ func (d *Dir) read(id string) (string, error) {
 
 // Load returns an account's token, or ErrUnknown.
 func (d *Dir) Load(id string) (string, error) {
-	if !nkeys.IsValidPublicAccountKey(id) { // it becomes a file name
+	// Validate id, because it is used as a file name.
+	if !nkeys.IsValidPublicAccountKey(id) {
 		return "", ErrUnknown
 	}
 	d.mu.Lock()
@@ -200,8 +204,8 @@ func (d *Dir) Save(id, token string) error {
 	return err
 }
 
-// SaveIfNewer writes a token unless the stored one was signed later, and reports whether it did. Of two tokens
-// signed in the same second, all servers choose the same one.
+// SaveIfNewer writes a token unless the stored token was signed later, and reports whether it wrote the token. If
+// both were signed in the same second, their hashes break the tie, so that all servers choose the same token.
 func (d *Dir) SaveIfNewer(id, token string) (bool, error) {
 	return d.save(id, token, func(iat int64, e *entry) bool {
 		if iat != e.iat {
@@ -212,14 +216,16 @@ func (d *Dir) SaveIfNewer(id, token string) (bool, error) {
 	})
 }
 
-// Preload writes a configured token unless the stored one was signed later. If both were signed in the same
-// second the stored one wins: it was pushed after the server had started with the configured one.
+// Preload writes a token from the configuration unless the stored token was signed later. If both were signed in the
+// same second, the stored token is kept, because it was pushed after the server had started with the configured
+// token.
 func (d *Dir) Preload(id, token string) error {
 	_, err := d.save(id, token, func(iat int64, e *entry) bool { return iat > e.iat })
 	return err
 }
 
-// save writes a token. If the account has one already, replaces decides whether to overwrite it.
+// save writes a token and reports whether it did. If the account already has a different token, the function replaces
+// decides whether to overwrite that token.
 func (d *Dir) save(id, token string, replaces func(iat int64, e *entry) bool) (bool, error) {
 	whose, iat, err := issued(token)
 	if err != nil {
@@ -241,7 +247,8 @@ func (d *Dir) save(id, token string, replaces func(iat int64, e *entry) bool) (b
 		if err := d.makeSpace(); err != nil {
 			return false, err
 		}
-		// The existing file of this name does not hold a token of the account.
+		// The account is not in the index, so if a file with this name exists, it does not hold a token of the
+		// account. Move it aside rather than overwrite it.
 		if err := d.quarantine(d.path(id)); err != nil {
 			return false, err
 		}
@@ -270,14 +277,16 @@ func (d *Dir) makeSpace() error {
 	return d.remove(oldest, true)
 }
 
-// remove deletes a token's file, or renames it.
+// remove deletes a token. It removes the token's file if hard is set, and otherwise renames the file to end in
+// deletedSuffix.
 func (d *Dir) remove(id string, hard bool) error {
 	var err error
 	if hard {
 		err = os.Remove(d.path(id))
 	} else {
 		deleted := filepath.Join(d.set.Dir, id+deletedSuffix)
-		if err := d.quarantine(deleted); err != nil { // one that was deleted before
+		// Keep the file from any earlier deletion of this account.
+		if err := d.quarantine(deleted); err != nil {
 			return err
 		}
 		err = os.Rename(d.path(id), deleted)
@@ -335,8 +344,8 @@ func (d *Dir) Hash() [sha256.Size]byte {
 	return d.hash
 }
 
-// Full reports whether the directory is meant to hold the token of every account.
+// Full reports whether the directory is meant to hold the token of every account, as opposed to being a cache.
 func (d *Dir) Full() bool { return !d.set.Cache }
 
-// Path returns where the directory is.
+// Path returns the path of the directory.
 func (d *Dir) Path() string { return d.set.Dir }

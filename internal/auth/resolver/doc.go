@@ -1,8 +1,8 @@
-// Package resolver keeps the JWTs of accounts, or fetches them: from memory,
-// from a URL, or from a directory of files.
+// Package resolver stores and fetches account JWTs, also called tokens. They are kept in memory, fetched from a URL,
+// or kept in a directory of files.
 //
-// A resolver knows tokens by the public key of their account. It does not decide whether a token is trusted:
-// package operator checks every token that is loaded or saved. All types here may be used by any goroutine.
+// A resolver looks up tokens by the public key of their account. It does not decide whether a token is trusted:
+// package operator checks every token that is loaded or saved. All types in this package are safe for concurrent use.
 package resolver
 
 import (
@@ -16,8 +16,8 @@ import (
 // ErrUnknown means that the resolver has no token for the account.
 var ErrUnknown = errors.New("account unknown")
 
-// issued returns the subject of a token and when it was signed, in Unix seconds. Errors come from the JWT
-// library.
+// issued decodes a token and returns its subject, which is the account's public key, and the time at which it was
+// signed, in Unix seconds. Errors come from the JWT library.
 func issued(token string) (id string, at int64, err error) {
 	c, err := Decode(token)
 	if err != nil {
@@ -26,9 +26,9 @@ func issued(token string) (id string, at int64, err error) {
 	return c.Subject, c.IssuedAt, nil
 }
 
-// Decode parses an account's token and checks its signature. It guards against null entries, which the JWT
-// library's validation cannot handle. A panic in that library becomes an error, because tokens come from the
-// network.
+// Decode parses an account's token and checks its signature. It rejects null imports and exports, which the JWT
+// library's validation cannot handle. Because tokens come from the network, a panic in that library is returned as an
+// error.
 func Decode(token string) (c *jwt.AccountClaims, err error) {
 	defer Guard(&err)
 	if c, err = jwt.DecodeAccountClaims(token); err != nil {

@@ -2,7 +2,7 @@ package resolver
 
 import "sync"
 
-// Memory holds tokens as long as the server runs. The zero Memory is empty, and ready.
+// Memory holds tokens in memory for as long as the server runs. The zero value is empty and ready to use.
 type Memory struct {
 	mu     sync.RWMutex // guards the field below
 	tokens map[string]string
@@ -29,10 +29,10 @@ func (m *Memory) Save(id, token string) error {
 	return nil
 }
 
-// Store is Save under the name that is used by programs which fill a resolver themselves.
+// Store is the same as Save. It is the name that programs use when they add tokens to a resolver themselves.
 func (m *Memory) Store(id, token string) error { return m.Save(id, token) }
 
-// Remove forgets an account's token.
+// Remove deletes an account's token.
 func (m *Memory) Remove(id string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -17,14 +17,16 @@ import (
 	"github.com/midge-nats/midge/internal/base/redact"
 )
 
-// URL fetches tokens from a web server: the account's public key is appended to its base.
+// URL is a resolver that fetches tokens from a web server. The URL of a token is the base URL followed by the
+// account's public key.
 type URL struct {
 	base    string
 	timeout time.Duration
 	client  atomic.Pointer[http.Client]
 }
 
-// NewURL returns a URL resolver. A request may take no longer than timeout. tls is nil for the system's roots.
+// NewURL returns a URL resolver whose requests are limited to timeout. If tls is nil, the system's root certificates
+// are used.
 func NewURL(base string, timeout time.Duration, tls *tls.Config) *URL {
 	if !strings.HasSuffix(base, "/") {
 		base += "/"
@@ -42,7 +44,8 @@ func (u *URL) SetTLS(tls *tls.Config) {
 	}
 }
 
-// Reachable requests the base URL without an account, which must succeed too.
+// Reachable checks the web server by requesting the base URL without an account key. It returns an error unless that
+// request succeeds.
 func (u *URL) Reachable() error {
 	_, err := u.get("")
 	return err
@@ -51,11 +54,11 @@ func (u *URL) Reachable() error {
 // Load fetches an account's token.
 func (u *URL) Load(id string) (string, error) { return u.get(id) }
 
-// Save does nothing. A pushed token applies while the account is in use; updating the web server is up to
-// others.
+// Save does nothing, because the resolver cannot update the web server. A pushed token still applies for as long as
+// the account is in use.
 func (u *URL) Save(string, string) error { return nil }
 
-// Close ends idle connections.
+// Close closes the idle HTTP connections.
 func (u *URL) Close() { u.client.Load().CloseIdleConnections() }
 
 // get fetches a path below the base URL. Its errors do not show the credentials in the URL.

@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// maxCacheBytes bounds a cache: about 100,000 responses that are signed by the issuer,
-	// or 30,000 that carry a signer's certificate.
+	// maxCacheBytes is the maximum size of a cache. It is enough for about 100,000 responses that are signed by the
+	// issuer itself, or 30,000 that include the certificate of a separate signer.
 	maxCacheBytes = 64 << 20
-	// entryOverheadBytes is what an entry costs besides its response.
+	// entryOverheadBytes is the size that is counted for an entry in addition to the bytes of its response.
 	entryOverheadBytes = 200
 )
 
@@ -37,15 +37,15 @@ type entry struct {
 
 func (e entry) size() int { return len(e.raw) + entryOverheadBytes }
 
-// cacheSettings configure a cache. The zero value is one in memory.
+// cacheSettings configure a cache. The zero value describes a cache that is kept only in memory.
 type cacheSettings struct {
 	off             bool
-	dir             string // empty for no file
+	dir             string // directory of the cache file; empty if there is no file
 	preserveRevoked bool
 }
 
-// cache holds the latest response for each certificate. Expired responses stay until they
-// are replaced or evicted, since a revocation counts however old it is. [V-3] [V-5]
+// cache holds the latest OCSP response for each certificate. An expired response is kept until it is replaced or
+// evicted, because a revocation applies no matter how old the response is. [V-3] [V-5]
 type cache struct {
 	// Immutable after construction.
 	log      logging.Logger
@@ -67,8 +67,8 @@ func newCache(log logging.Logger) *cache {
 	return &cache{log: log, maxBytes: maxCacheBytes, entries: make(map[fingerprint]entry)}
 }
 
-// get returns the response for a certificate whatever its age, nil if there is none. It
-// is verified like a new one. [V-5]
+// get returns the cached response for a certificate regardless of its age, or nil if there is none. It verifies the
+// response in the same way as a newly fetched response. [V-5]
 func (c *cache) get(about issued) *response {
 	c.mu.Lock()
 	e, ok := c.entries[fingerprintOf(about.cert)]
@@ -78,7 +78,8 @@ func (c *cache) get(about issued) *response {
 	}
 	r, err := about.verify(e.raw)
 	if err != nil {
-		return nil // the next response replaces it
+		// The invalid entry stays in the cache until the next response replaces it.
+		return nil
 	}
 	return r
 }
@@ -112,8 +113,9 @@ func (c *cache) removeLocked(key fingerprint) {
 	}
 }
 
-// evictLocked frees a tenth of the cache, so that its cost is spread over many entries.
-// The oldest responses go first, and revocations last or, with preserve_revoked, never.
+// evictLocked frees a tenth of the cache at once, so that the cost of sorting is spread over many insertions. It
+// evicts the oldest responses first. Responses that report a revocation are evicted last, or never if
+// preserve_revoked is set.
 func (c *cache) evictLocked() {
 	revoked := func(e entry) int {
 		if e.status == ocsp.Revoked {

@@ -16,14 +16,15 @@ import (
 	"time"
 )
 
-// The file of a cache is text: the header, then a line for each certificate. A damaged
-// line costs that entry only.
+// A cache file is a text file with a header followed by one line for each certificate. A damaged line loses only its
+// own entry.
 //
 //	midge ocsp cache 1
 //	FINGERPRINT STATUS THIS-UPDATE RESPONSE
 //	hex         0 to 2 Unix time   base64 of the DER
 const (
-	cacheFile   = "midge-ocsp.cache" // beside nats-server's cache.json, which is never touched
+	// cacheFile is stored next to nats-server's cache.json, which midge never touches.
+	cacheFile   = "midge-ocsp.cache"
 	cacheHeader = "midge ocsp cache 1\n"
 
 	maxLineBytes = 2 * maxResponseBytes
@@ -32,7 +33,7 @@ const (
 // errNotCacheFile is the error for a file that has the cache's name but not its header. [V-6]
 var errNotCacheFile = errors.New("the file was not written by midge and is left alone")
 
-// configure applies settings, and reads the file if its directory is new.
+// configure applies new settings. If they name a different directory, it loads the cache file from that directory.
 func (c *cache) configure(next cacheSettings) {
 	c.mu.Lock()
 	old := c.settings
@@ -57,8 +58,8 @@ func (c *cache) configure(next cacheSettings) {
 	}
 }
 
-// save writes the file if the entries have changed. It first merges what other servers with the same directory
-// have saved.
+// save writes the cache file if the entries have changed. It first merges in the entries that other servers using the
+// same directory have saved.
 func (c *cache) save() {
 	c.fileMu.Lock()
 	defer c.fileMu.Unlock()
@@ -84,7 +85,8 @@ func (c *cache) save() {
 	c.reportLocked(dir, err)
 }
 
-// reportLocked logs the first of a series of errors. fileMu is held.
+// reportLocked logs an error in reading or writing the cache file, unless the previous attempt failed too. The caller
+// must hold fileMu.
 func (c *cache) reportLocked(dir string, err error) {
 	if err != nil && !c.failing {
 		c.log.Warnf("OCSP responses are cached in memory only: %s: %v", filepath.Join(dir, cacheFile), err)
@@ -92,7 +94,7 @@ func (c *cache) reportLocked(dir string, err error) {
 	c.failing = err != nil
 }
 
-// load adds the file's entries for certificates that have none.
+// load reads the cache file in dir and adds its entries for the certificates that are not yet in the cache.
 func (c *cache) load(dir string) error {
 	name := filepath.Join(dir, cacheFile)
 	info, err := os.Lstat(name)
@@ -108,7 +110,7 @@ func (c *cache) load(dir string) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = f.Close() }() // only read from
+	defer func() { _ = f.Close() }() // a close error does not matter after reading
 	return readEntries(io.LimitReader(f, 2*maxCacheBytes), func(key fingerprint, e entry) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -173,7 +175,7 @@ func writeEntries(dir string, entries map[fingerprint]entry) error {
 	w := bufio.NewWriter(f)
 	_, _ = w.WriteString(cacheHeader) // Flush returns the first error
 	for key, e := range entries {
-		_, _ = w.Write(appendEntry(w.AvailableBuffer(), key, e)) // likewise
+		_, _ = w.Write(appendEntry(w.AvailableBuffer(), key, e)) // Flush returns the first error
 	}
 	if err = errors.Join(w.Flush(), f.Sync(), f.Close()); err == nil {
 		err = os.Rename(f.Name(), filepath.Join(dir, cacheFile))

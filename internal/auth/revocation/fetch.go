@@ -17,7 +17,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/group"
 )
 
-// Limits of a request. [V-6]
+// The limits that apply to a request to OCSP responders. [V-6]
 const (
 	maxResponseBytes = 64 << 10
 	maxHeaderBytes   = 16 << 10
@@ -25,7 +25,7 @@ const (
 	maxResponders    = 8
 )
 
-// errUnreachable marks a request that got no response, as opposed to an invalid one.
+// errUnreachable marks a request that got no response, as opposed to an invalid response.
 var errUnreachable = errors.New("exhausted OCSP responders")
 
 // newClient returns the HTTP client for responders. Requests are too rare for idle
@@ -45,7 +45,7 @@ func newClient() *http.Client {
 	}
 }
 
-// responders returns the http and https URLs of a list. [V-2]
+// responders returns the http and https URLs in list, up to maxResponders of them. [V-2]
 func responders(list []string) (urls []string) {
 	for _, text := range list {
 		if u, err := url.Parse(text); err == nil && (u.Scheme == "http" || u.Scheme == "https") && len(urls) < maxResponders {
@@ -58,18 +58,19 @@ func responders(list []string) (urls []string) {
 // query is a request for the status of one certificate.
 type query struct {
 	issued
-	urls    []string      // not empty
-	timeout time.Duration // for all of them together
+	urls    []string      // responder URLs; never empty
+	timeout time.Duration // total for all responders
 }
 
-// outcome is a verified response, or why there is none.
+// outcome is the result of a request: a verified response or an error.
 type outcome struct {
 	response *response
 	err      error
 }
 
-// fetch returns the first verified response. It turns to the next responder when one
-// fails or has used its share of the timeout, but still accepts that one's response.
+// fetch tries the responders of q in order and returns the first verified response. It starts a request to the next
+// responder when the current responder fails or has used up its share of the timeout. A late response from an earlier
+// responder is still accepted.
 func (m *Manager) fetch(q query) (*response, error) {
 	request, err := ocsp.CreateRequest(q.cert, q.issuer, nil)
 	if err != nil {
@@ -95,7 +96,8 @@ func (m *Manager) fetch(q query) (*response, error) {
 				return o.response, nil
 			}
 			failed++
-			if err == nil || errors.Is(err, errUnreachable) { // an invalid response takes precedence
+			// Report an invalid response in preference to an unreachable responder.
+			if err == nil || errors.Is(err, errUnreachable) {
 				err = o.err
 			}
 		}
@@ -103,8 +105,8 @@ func (m *Manager) fetch(q query) (*response, error) {
 	return nil, err
 }
 
-// ask sends a request to one responder: by GET, which HTTP caches can serve, and by POST
-// if the responder does not understand that. [RFC 6960 A.1]
+// ask sends a request to one responder and verifies the response. It tries GET first, which HTTP caches can serve,
+// and falls back to POST if the responder does not understand the GET request. [RFC 6960 A.1]
 func (m *Manager) ask(ctx context.Context, responder string, request []byte, c issued) outcome {
 	encoded := url.QueryEscape(base64.StdEncoding.EncodeToString(request))
 	status, body, err := m.exchange(ctx, http.MethodGet, strings.TrimSuffix(responder, "/")+"/"+encoded, nil)
@@ -122,7 +124,8 @@ func (m *Manager) ask(ctx context.Context, responder string, request []byte, c i
 	return outcome{r, err}
 }
 
-// exchange makes one HTTP request, and reads at most one byte more than a response may have.
+// exchange makes one HTTP request. It reads at most maxResponseBytes+1 bytes of the body, so that the caller can
+// detect a response that is too large.
 func (m *Manager) exchange(ctx context.Context, method, target string, request []byte) (status int, body []byte, err error) {
 	req, err := http.NewRequestWithContext(ctx, method, target, bytes.NewReader(request))
 	if err != nil {
@@ -135,15 +138,16 @@ func (m *Manager) exchange(ctx context.Context, method, target string, request [
 	if err != nil {
 		return 0, nil, fmt.Errorf("%s: %w", req.URL.Host, withoutURL(err))
 	}
-	defer func() { _ = resp.Body.Close() }() // only read from
+	defer func() { _ = resp.Body.Close() }() // a close error does not matter after reading
 	if resp.StatusCode != http.StatusOK {
 		return resp.StatusCode, nil, fmt.Errorf("bad OCSP responder http status: [%d]", resp.StatusCode)
 	}
 	body, err = io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes+1))
-	return resp.StatusCode, bytes.Clone(body), err // the cache keeps it: drop the spare capacity
+	// Clone the body to drop its spare capacity, because the cache retains the slice.
+	return resp.StatusCode, bytes.Clone(body), err
 }
 
-// withoutURL strips the URL from an error: a configured one may hold a secret.
+// withoutURL strips the URL from an error, because a configured responder URL may contain a secret.
 func withoutURL(err error) error {
 	if e, ok := errors.AsType[*url.Error](err); ok {
 		return e.Err

@@ -8,19 +8,22 @@ import (
 	"github.com/midge-nats/midge/conf"
 )
 
-// hooks are the callbacks that one TLS configuration gets.
+// hooks implements the OCSP callbacks that are installed in one TLS configuration.
 type hooks struct {
 	manager *Manager
 	plan    *Plan
 	plain   *tls.Config
 	kind    string
-	peers   *peerPolicy   // nil without ocsp_peer
-	link    bool          // the peer's staple is checked, and this server staples when it dials
-	timeout time.Duration // of a handshake
+	peers   *peerPolicy // nil without ocsp_peer
+	// link is set for routes and gateways that use stapling: the peer's staple is checked, and this server also
+	// staples when it dials.
+	link    bool
+	timeout time.Duration // TLS handshake timeout
 }
 
-// config returns the configuration for both directions. Its own callbacks apply when this
-// server dials; an accepted connection gets another one from GetConfigForClient.
+// config returns the TLS configuration with the OCSP callbacks, for both dialed and accepted connections. A dialed
+// connection uses the configuration directly. An accepted connection gets a separate configuration from
+// GetConfigForClient.
 func (h *hooks) config() *tls.Config {
 	cfg := h.verifying(h.plain, errServerNotValid)
 	cfg.GetConfigForClient = h.accept
@@ -33,7 +36,8 @@ func (h *hooks) config() *tls.Config {
 // accept returns the configuration of one accepted connection, with the current staples.
 func (h *hooks) accept(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	base := h.plain
-	if get := base.GetConfigForClient; get != nil { // of a program that embeds the server
+	// A program that embeds the server may have set its own callback.
+	if get := base.GetConfigForClient; get != nil {
 		own, err := get(hello)
 		if err != nil {
 			return nil, err
@@ -47,16 +51,18 @@ func (h *hooks) accept(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	if h.peers == nil {
 		return cfg, nil
 	}
-	// The wait for responders is not the peer's fault. A peer that sends nothing does not
-	// get this far, and so has the TLS timeout only.
+	// Extend the handshake deadline by the time allowed for OCSP responders, because the peer does not cause that
+	// delay. A peer that sends nothing never reaches this callback, so it gets only the TLS timeout.
 	return cfg, hello.Conn.SetDeadline(time.Now().Add(h.timeout + h.peers.timeout))
 }
 
-// verifying returns a copy of a configuration that checks the peer after its own checks.
+// verifying returns a copy of base that applies the OCSP checks to the peer, after the VerifyConnection callback of
+// base has passed.
 func (h *hooks) verifying(base *tls.Config, refusal error) *tls.Config {
 	cfg := base.Clone()
 	if h.link {
-		cfg.SessionTicketsDisabled = true // a resumed session has no new staple
+		// Disable session resumption, because a resumed session carries no new staple.
+		cfg.SessionTicketsDisabled = true
 	}
 	cfg.VerifyConnection = func(s tls.ConnectionState) error {
 		if base.VerifyConnection != nil {
@@ -77,8 +83,8 @@ func (h *hooks) verifying(base *tls.Config, refusal error) *tls.Config {
 	return cfg
 }
 
-// clientCertificate chooses as crypto/tls does. TLS 1.3 lets a client staple too, and
-// nats-server requires that of routes and gateways.
+// clientCertificate selects a client certificate in the same way as crypto/tls, and attaches its staple. TLS 1.3
+// allows clients to staple too, and nats-server requires that of routes and gateways.
 func (h *hooks) clientCertificate(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 	for _, c := range h.stapled(h.plain.Certificates) {
 		if request.SupportsCertificate(&c) == nil {
@@ -102,8 +108,8 @@ func (h *hooks) stapled(certs []tls.Certificate) []tls.Certificate {
 	return certs
 }
 
-// DialTimeout returns the time for a handshake that this server starts: its TLS timeout,
-// and with ocsp_peer in the block the wait for responders.
+// DialTimeout returns the time limit for a TLS handshake that this server starts. The limit is the TLS timeout, plus
+// the time allowed for OCSP responders if the tls block has ocsp_peer.
 func DialTimeout(block *conf.TLS, timeout time.Duration) time.Duration {
 	p := newPeerPolicy(block)
 	if p == nil {

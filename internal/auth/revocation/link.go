@@ -9,12 +9,11 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// verifyStaple checks the staple of a route's or gateway's peer during the handshake.
-// [V-11]
+// verifyStaple checks the staple of a route's or gateway's peer during the handshake. [V-11]
 //
-// Whether a missing one is acceptable depends on the peer's INFO, which comes later and
-// can be forged. So the responder is asked instead, and a revoked certificate is refused
-// before it gets this server's credentials.
+// Whether a missing staple is acceptable depends on the peer's INFO, which arrives later and can be forged. So if the
+// staple is missing, verifyStaple queries the OCSP responder, and a peer with a revoked certificate is refused before
+// it receives this server's credentials.
 func (m *Manager) verifyStaple(kind string, s tls.ConnectionState) error {
 	c, ok := peerCertificate(s)
 	if !ok {
@@ -38,8 +37,8 @@ func (m *Manager) verifyStaple(kind string, s tls.ConnectionState) error {
 	return nil
 }
 
-// peerCertificate returns the peer's certificate and its issuer. There is none with
-// `insecure`, or if the certificate is itself a trust anchor.
+// peerCertificate returns the peer's certificate and its issuer. It reports false if there is no verified issuer,
+// which happens with the `insecure` option or if the certificate is itself a trust anchor.
 func peerCertificate(s tls.ConnectionState) (issued, bool) {
 	for _, chain := range s.VerifiedChains {
 		if len(chain) > 1 {
@@ -63,8 +62,8 @@ func (m *Manager) isRevoked(c issued) bool {
 	return m.peers.get(c).revoked()
 }
 
-// CheckStapled returns an error if the peer of a route or gateway should have stapled and
-// has not. info is its first INFO, and conn names the connection in the log. [V-11]
+// CheckStapled returns an error if the peer of a route or gateway should have sent an OCSP staple and did not. The
+// parameter info is the peer's first INFO, and conn identifies the connection in the log. [V-11]
 func (m *Manager) CheckStapled(kind string, conn fmt.Stringer, s tls.ConnectionState, info *protocol.Info) error {
 	p := m.plan.Load()
 	c, ok := peerCertificate(s)
@@ -75,7 +74,8 @@ func (m *Manager) CheckStapled(kind string, conn fmt.Stringer, s tls.ConnectionS
 	case predatesStapling(info):
 		m.deps.Log.Warnf("%s - %s peer missing OCSP Staple: accepted, since it is a midge too old to staple; upgrade it", conn, kind)
 	case !p.required && !mustStaple(c.cert):
-		// Nobody has asked for this check, and the peer's defaults do not make it staple.
+		// The configuration does not ask for this check, and with default settings a peer does not staple a
+		// certificate that is not Must-Staple.
 		m.deps.Log.Warnf("%s - %s peer missing OCSP Staple: accepted, since its certificate is not Must-Staple and ocsp is not set", conn, kind)
 	default:
 		return fmt.Errorf("%s peer missing OCSP Staple", kind)
@@ -83,10 +83,10 @@ func (m *Manager) CheckStapled(kind string, conn fmt.Stringer, s tls.ConnectionS
 	return nil
 }
 
-// predatesStapling reports whether an INFO is that of a midge without stapling. Those
-// releases do not name themselves, but they differ from nats-server, which has a nonce in
-// a route's INFO and no Go version in a gateway's.
+// predatesStapling reports whether an INFO comes from a release of midge that could not staple. Those releases do not
+// identify themselves as midge, but their INFO differs from that of nats-server, which has a nonce in a route's INFO
+// and no Go version in a gateway's INFO.
 func predatesStapling(info *protocol.Info) bool {
-	released := info.Version == "2.15.2" || info.Version == "2.15.3" // what they announce
+	released := info.Version == "2.15.2" || info.Version == "2.15.3" // the versions that those releases announce
 	return released && !info.CanStaple && info.Go != "" && info.Nonce == "" && (info.GatewayIOM || info.LeafNoOrigin)
 }

@@ -8,28 +8,28 @@ import (
 )
 
 const (
-	// shortWait is how long a handshake that may pass without a response waits for one after
-	// the last request for that certificate has timed out. A peer's own timeout is often
-	// no longer than ca_timeout, so it would never get in while a responder hangs.
+	// shortWait limits how long a handshake waits for an OCSP response if the handshake is allowed to succeed without
+	// a response and the previous request for the same certificate timed out. A peer's own handshake timeout is often
+	// no longer than ca_timeout, so with the full wait the peer could never connect while a responder hangs.
 	shortWait = 500 * time.Millisecond
-	// maxTimedOut bounds the certificates that are remembered for that.
+	// maxTimedOut is the maximum number of certificates that are remembered as having had a request time out.
 	maxTimedOut = 100_000
 )
 
-// flightKey identifies which handshakes share a request. [V-6]
+// flightKey identifies an OCSP request in flight. Handshakes with the same key share one request. [V-6]
 type flightKey struct {
 	cert    fingerprint
 	timeout time.Duration
 }
 
-// flight is a request that handshakes wait for.
+// flight is an OCSP request in progress, which one or more handshakes wait for.
 type flight struct {
 	done    chan struct{} // closed when outcome is set
 	outcome outcome
 	retry   bool // the previous request timed out
 }
 
-// lookup is a certificate's status, from the cache or on its way.
+// lookup is the search for one certificate's status. The result comes from the cache or from a request in flight.
 type lookup struct {
 	issued
 	cached  *response
@@ -37,7 +37,8 @@ type lookup struct {
 	started time.Time
 }
 
-// lookUp returns at once, so that the certificates of a chain are requested concurrently.
+// lookUp starts looking up a certificate's status. It does not wait for the result, so that the statuses of all
+// certificates in a chain can be requested concurrently.
 func (m *Manager) lookUp(q query, w window) *lookup {
 	l := &lookup{issued: q.issued, cached: m.peers.get(q.issued), started: time.Now()}
 	if l.cached.fresh(w) {
@@ -59,10 +60,11 @@ func (m *Manager) lookUp(q query, w window) *lookup {
 	return l
 }
 
-// refresh requests a status and caches it.
+// refresh requests a certificate's status from the responders and caches the response.
 func (m *Manager) refresh(q query, w window) outcome {
 	known := m.peers.get(q.issued)
-	if known.fresh(w) { // a request has ended since the caller looked
+	// Another request may have completed since the caller checked the cache.
+	if known.fresh(w) {
 		return outcome{response: known}
 	}
 	r, err := m.fetch(q)
@@ -90,7 +92,8 @@ func (m *Manager) finish(key flightKey, f *flight) {
 	close(f.done)
 }
 
-// wait returns the result. optional says that the caller can do without a response.
+// wait blocks until the lookup has a result, and returns it. The parameter optional means that the caller can proceed
+// without a response. In that case, if the previous request timed out, wait gives up after shortWait.
 func (l *lookup) wait(optional bool) (*response, error) {
 	if l.flight == nil {
 		return l.cached, nil

@@ -16,33 +16,33 @@ import (
 	"github.com/midge-nats/midge/internal/logging"
 )
 
-// Deps are what a Manager needs of its server. The functions must not block.
+// Deps holds the dependencies that the server provides to a Manager. The functions must not block.
 type Deps struct {
 	Log        logging.Logger
 	Goroutines *group.Group
-	// Invalid is called for each certificate in a peer's chains that is not good, Rejected
-	// for each connection that is refused. [V-4]
+	// Invalid is called for each certificate in a peer's chains that fails the OCSP check. Rejected is called for
+	// each connection that is refused as a result. [V-4]
 	Invalid  func(peer, link *x509.Certificate, reason string)
 	Rejected func(kind string, peer *x509.Certificate, reason string)
 	// Revoked is called when the server has to stop because its certificate is revoked.
 	Revoked func(error)
 }
 
-// Manager does a server's OCSP. Prepare, Fetch, Apply and Start must not be called
+// Manager performs OCSP checks and stapling for a server. Prepare, Fetch, Apply and Start must not be called
 // concurrently.
 type Manager struct {
 	// Immutable after construction.
 	deps   Deps
-	ctx    context.Context // ends with Stop
+	ctx    context.Context // canceled by Stop
 	cancel context.CancelFunc
 	client *http.Client
-	peers  *cache        // responses about other certificates
-	own    *cache        // staples, for a start while the responder is down
+	peers  *cache        // responses about the certificates of peers
+	own    *cache        // own staples, used at startup if the responder is down
 	wake   chan struct{} // notifies run of a new plan
 
 	plan         atomic.Pointer[Plan]
 	running      sync.Once
-	hits, misses atomic.Int64 // of peers
+	hits, misses atomic.Int64 // statistics of the peers cache
 
 	// Guarded by mu.
 	mu       sync.Mutex
@@ -50,8 +50,8 @@ type Manager struct {
 	timedOut map[fingerprint]bool // certificates whose last request timed out
 }
 
-// New returns a manager for valid options, which it changes as Prepare does. It opens
-// nothing before Start.
+// New returns a Manager for the options o, which must be valid. Like Prepare, it replaces the TLS configurations in
+// o. The Manager opens no file or connection until Start is called.
 func New(deps Deps, o *conf.Options) (*Manager, error) {
 	m := &Manager{
 		deps: deps, client: newClient(), peers: newCache(deps.Log), own: newCache(deps.Log), wake: make(chan struct{}, 1),
@@ -67,7 +67,7 @@ func New(deps Deps, o *conf.Options) (*Manager, error) {
 	return m, nil
 }
 
-// Start reads the caches and gets the first staples. It has to return before a listener opens.
+// Start loads the caches and fetches the initial staples. It must have returned before the server opens a listener.
 func (m *Manager) Start() error {
 	p := m.plan.Load()
 	m.own.configure(p.ownCache)
@@ -78,11 +78,12 @@ func (m *Manager) Start() error {
 	return nil
 }
 
-// Fetch gets the staples that a reload adds. An error means that the plan must not be applied.
+// Fetch fetches the staples that the plan p of a configuration reload adds. If it returns an error, p must not be
+// applied.
 func (m *Manager) Fetch(p *Plan) error { return m.fetchStaples(p, m.plan.Load()) }
 
-// fetchStaples skips the staples that the old plan has with the same settings, so that an outage of the
-// responder does not block unrelated reloads.
+// fetchStaples fetches the staples of the plan p. It skips those that the plan old already has with the same
+// settings, so that an outage of the responder does not block unrelated reloads.
 func (m *Manager) fetchStaples(p, old *Plan) error {
 	for key, s := range p.staples {
 		unchanged := old.staples[key] == s && old.mode == p.mode && old.required == p.required
@@ -158,7 +159,7 @@ func (m *Manager) run() {
 	}
 }
 
-// renewDue renews the staples whose time has come.
+// renewDue renews the staples that are due for renewal.
 func (m *Manager) renewDue(p *Plan) {
 	for key, s := range p.staples {
 		if s.untilDue() > 0 {
@@ -166,7 +167,9 @@ func (m *Manager) renewDue(p *Plan) {
 		}
 		err := m.renew(s)
 		switch now := m.plan.Load(); {
-		case err == nil, m.ctx.Err() != nil, now.staples[key] != s: // or a reload has replaced it meanwhile
+		// There is nothing to report if the renewal succeeded, the Manager was stopped, or a reload has replaced the
+		// staple.
+		case err == nil, m.ctx.Err() != nil, now.staples[key] != s:
 		case errors.Is(err, ErrRevoked) && now.endsOnRevocation():
 			m.deps.Revoked(err)
 		default:
@@ -181,10 +184,10 @@ func (m *Manager) Stop() { m.cancel() }
 // CacheStats are the counters of the peer cache.
 type CacheStats struct {
 	Hits, Misses           int64
-	Good, Revoked, Unknown int64 // responses
+	Good, Revoked, Unknown int64 // number of cached responses with each status
 }
 
-// CacheStats returns the counters of the peer cache, and whether it is in use.
+// CacheStats returns the counters of the peer cache, and reports whether that cache is in use.
 func (m *Manager) CacheStats() (CacheStats, bool) {
 	if p := m.plan.Load(); !p.peers || p.peerCache.off {
 		return CacheStats{}, false

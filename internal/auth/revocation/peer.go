@@ -12,13 +12,14 @@ import (
 	"github.com/midge-nats/midge/conf"
 )
 
-// The errors of a handshake, by the role of the peer. [V-4]
+// The errors with which a handshake fails the OCSP check, depending on whether the peer is the TLS client or the TLS
+// server. [V-4]
 var (
 	errClientNotValid = errors.New("client not OCSP valid")
 	errServerNotValid = errors.New("server not OCSP valid")
 )
 
-// The reasons in events, in nats-server's wording.
+// The reasons that are reported in events about invalid certificates. The texts match those of nats-server.
 const (
 	reasonFetch  = "Failed OCSP response fetch"
 	reasonParse  = "Failed OCSP response parse"
@@ -33,7 +34,7 @@ type peerPolicy struct {
 	window  window
 }
 
-// newPeerPolicy returns nil if a block does not ask for the check.
+// newPeerPolicy returns the policy for a tls block, or nil if the block does not enable OCSP checks of peers.
 func newPeerPolicy(block *conf.TLS) *peerPolicy {
 	if !block.VerifiesOCSP() {
 		return nil
@@ -45,17 +46,19 @@ func newPeerPolicy(block *conf.TLS) *peerPolicy {
 	}
 }
 
-// seconds converts an option, limited to a range in which sums cannot overflow.
+// seconds converts an option value in seconds to a duration. It clamps the value to between zero and a century, so
+// that sums of such durations cannot overflow.
 func seconds(s float64) time.Duration {
 	const century = 100 * 365 * 24 * 3600
 	return time.Duration(min(max(s, 0), century) * float64(time.Second))
 }
 
-// verifyPeer returns refusal unless one of the peer's chains is good. It is called from
-// VerifyConnection, which unlike VerifyPeerCertificate also runs for resumed sessions. [V-2]
+// verifyPeer returns the error refusal unless at least one of the peer's certificate chains passes the OCSP check. It
+// is called from VerifyConnection, which unlike VerifyPeerCertificate also runs for resumed sessions. [V-2]
 func (m *Manager) verifyPeer(p *peerPolicy, kind string, s tls.ConnectionState, refusal error) error {
 	if len(s.PeerCertificates) == 0 {
-		return nil // whether one is required is up to the TLS configuration
+		// The TLS configuration decides whether a certificate is required.
+		return nil
 	}
 	peer := s.PeerCertificates[0]
 	lookups := m.lookUpChains(p, s.VerifiedChains)
@@ -65,7 +68,8 @@ func (m *Manager) verifyPeer(p *peerPolicy, kind string, s tls.ConnectionState, 
 		for _, cert := range chain[:len(chain)-1] {
 			key := fingerprintOf(cert)
 			if l := lookups[key]; l != nil {
-				delete(lookups, key) // chains share certificates: report each once
+				// Chains can share certificates. Delete the lookup so that each certificate is reported only once.
+				delete(lookups, key)
 				reason := m.judge(p, l)
 				bad[key] = reason != ""
 				if bad[key] && !p.WarnOnly {
@@ -100,15 +104,17 @@ func (m *Manager) lookUpChains(p *peerPolicy, chains [][]*x509.Certificate) map[
 	return lookups
 }
 
-// judge waits for a certificate's status. It logs and returns why the certificate is not
-// good, "" if it is. [V-3]
+// judge waits for a certificate's status and applies the policy p. If the certificate is not acceptable, judge logs
+// and returns the reason. Otherwise it returns "". [V-3]
 func (m *Manager) judge(p *peerPolicy, l *lookup) (reason string) {
 	log, name := m.deps.Log, subject(l.cert)
 	r, err := l.wait(p.AllowWhenCAUnreachable || p.WarnOnly)
 	switch {
 	case errors.Is(err, errUnreachable):
 		log.Warnf("Attempt to obtain OCSP response from CA responder for [%s] failed: %v", name, err)
-		if !p.AllowWhenCAUnreachable || m.ctx.Err() != nil { // a shutdown says nothing about the responder
+		// A request that was canceled by a shutdown does not show that the responder is unreachable, so
+		// AllowWhenCAUnreachable does not apply to it.
+		if !p.AllowWhenCAUnreachable || m.ctx.Err() != nil {
 			return reasonFetch
 		}
 		if r = m.peers.get(l.issued); !r.revoked() {

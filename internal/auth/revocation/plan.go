@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/conf"
 )
 
-// The kinds of connection, as events and errors name them.
+// The kinds of connection, spelled as they appear in events and errors.
 const (
 	Client   = "Client"
 	Leafnode = "Leafnode"
@@ -21,16 +21,17 @@ const (
 	Gateway  = "Gateway"
 )
 
-// Plan is what one set of options asks for. It is immutable once Prepare has returned it.
+// Plan holds the OCSP settings and staples derived from one set of server options. It is immutable once Prepare has
+// returned it.
 type Plan struct {
 	mode     conf.OCSPMode
-	required bool     // the ocsp option is set: a staple that cannot be had is an error, not a warning
-	urls     []string // in place of the certificates' responders
+	required bool     // the ocsp option is set, so an unavailable staple is an error, not a warning
+	urls     []string // responder URLs that override those in the certificates
 	staples  map[string]*staple
-	stapling map[string]bool // kinds of connection with a staple
+	stapling map[string]bool // the kinds of connection that use stapling
 	warnings []error
 
-	peers        bool // some block has ocsp_peer
+	peers        bool // at least one tls block has ocsp_peer
 	peerCache    cacheSettings
 	ownCache     cacheSettings
 	saveInterval time.Duration
@@ -40,23 +41,23 @@ type Plan struct {
 
 // endpoint is one tls block of the options.
 type endpoint struct {
-	name    string // in errors
+	name    string // names the block in error messages
 	kind    string
 	config  **tls.Config
 	block   *conf.TLS
-	timeout float64 // of a handshake, in seconds
+	timeout float64 // TLS handshake timeout, in seconds
 	staples bool
 }
 
-// isLink reports whether both sides of a connection staple.
+// isLink reports whether the endpoint is for routes or gateways, where both sides of a connection staple.
 func (e endpoint) isLink() bool { return e.kind == Router || e.kind == Gateway }
 
-// endpoints returns the tls blocks that are in use. It gives o its own copies of the
-// remotes, which it may share with the caller's options.
+// endpoints returns the tls blocks of o that are in use. It first replaces the remote gateways and leafnode remotes
+// in o with copies, because o may share them with the caller's options.
 func endpoints(o *conf.Options) []endpoint {
 	c, g, l, w := &o.Cluster, &o.Gateway, &o.LeafNode, &o.Websocket
 	list := []endpoint{
-		{"tls", Client, &o.TLSConfig, o.TLSBlock, o.TLSTimeout, true}, // and monitoring
+		{"tls", Client, &o.TLSConfig, o.TLSBlock, o.TLSTimeout, true}, // also used for monitoring
 		{"websocket", Client, &w.TLSConfig, w.TLSBlock, w.TLSTimeout, w.Port != 0 && !w.NoTLS},
 		{"cluster", Router, &c.TLSConfig, c.TLSBlock, c.TLSTimeout, c.Port != 0},
 		{"gateway", Gateway, &g.TLSConfig, g.TLSBlock, g.TLSTimeout, g.Port != 0},
@@ -64,7 +65,8 @@ func endpoints(o *conf.Options) []endpoint {
 	}
 	g.Gateways, l.Remotes = copies(g.Gateways), copies(l.Remotes)
 	for _, r := range g.Gateways {
-		if r.Name != g.Name { // a shared list names this cluster too
+		// Skip the entry for this cluster itself, which is present if all clusters share one list of gateways.
+		if r.Name != g.Name {
 			list = append(list, endpoint{"gateway " + r.Name, Gateway, &r.TLSConfig, r.TLSBlock, r.TLSTimeout, true})
 		}
 	}
@@ -82,9 +84,9 @@ func copies[T any](list []*T) []*T {
 	return list
 }
 
-// Prepare replaces the TLS configurations in valid options by ones that check and staple
-// as the options say. It sends no request and changes nothing else, so that a reload can
-// still be refused.
+// Prepare returns the plan for the options o, which must be valid. It replaces the TLS configurations in o with
+// configurations that check peers and staple as the options specify. It sends no request and changes nothing else, so
+// that a reload can still be refused afterwards.
 func (m *Manager) Prepare(o *conf.Options) (*Plan, error) {
 	old := m.plan.Load()
 	p := &Plan{staples: make(map[string]*staple), stapling: make(map[string]bool), plain: make(map[*tls.Config]*tls.Config)}
@@ -93,7 +95,9 @@ func (m *Manager) Prepare(o *conf.Options) (*Plan, error) {
 	}
 	list := endpoints(o)
 	for _, e := range list {
-		if plain := old.plain[*e.config]; plain != nil { // o is a copy of the running options
+		// If o is a copy of the running options, its configuration already has OCSP callbacks. Start from the
+		// original.
+		if plain := old.plain[*e.config]; plain != nil {
 			*e.config = plain
 		}
 		if err := p.addStaples(e, old); err != nil {
@@ -115,10 +119,11 @@ func (m *Manager) Prepare(o *conf.Options) (*Plan, error) {
 	return p, nil
 }
 
-// Plain returns the configuration that the applied plan has replaced by cfg, or else cfg itself.
+// Plain returns the original TLS configuration, without OCSP callbacks, that the current plan replaced with cfg. If
+// cfg is not such a replacement, Plain returns cfg.
 func (m *Manager) Plain(cfg *tls.Config) *tls.Config { return cmp.Or(m.plan.Load().plain[cfg], cfg) }
 
-// addStaples adds the certificates of a block that get a staple. [V-10]
+// addStaples adds a staple to the plan for each certificate of a tls block that needs one. [V-10]
 func (p *Plan) addStaples(e endpoint, old *Plan) error {
 	cfg := *e.config
 	if !e.staples || p.mode == conf.OCSPModeNever {
@@ -133,7 +138,8 @@ func (p *Plan) addStaples(e endpoint, old *Plan) error {
 		}
 		leaf, err := x509.ParseCertificate(c.Certificate[0])
 		if err != nil || p.mode != conf.OCSPModeAlways && !mustStaple(leaf) {
-			continue // crypto/tls reports an invalid certificate
+			// An invalid certificate is skipped here, because crypto/tls reports it.
+			continue
 		}
 		s, err := p.newStaple(leaf, c.Certificate[1:], cfg, old)
 		switch {
@@ -148,7 +154,8 @@ func (p *Plan) addStaples(e endpoint, old *Plan) error {
 	return nil
 }
 
-// newStaple returns the staple of a certificate: an existing one if there is any.
+// newStaple returns the staple for a certificate. It reuses the staple of this plan or the old plan if there is one
+// with the same responders.
 func (p *Plan) newStaple(leaf *x509.Certificate, chain [][]byte, cfg *tls.Config, old *Plan) (*staple, error) {
 	urls := p.responders(leaf)
 	if len(urls) == 0 {
@@ -164,7 +171,8 @@ func (p *Plan) newStaple(leaf *x509.Certificate, chain [][]byte, cfg *tls.Config
 	return &staple{query: query{issued{leaf, issuer}, urls, stapleTimeout}}, nil
 }
 
-// responders returns where the status of a server's certificate is requested.
+// responders returns the URLs from which the status of a server's certificate is requested: the configured URLs, or
+// else those in the certificate.
 func (p *Plan) responders(cert *x509.Certificate) []string {
 	if len(p.urls) > 0 {
 		return p.urls
@@ -177,7 +185,8 @@ func (p *Plan) endsOnRevocation() bool {
 	return p.mode == conf.OCSPModeAlways || p.mode == conf.OCSPModeMust
 }
 
-// planCaches determines where responses are kept. No directory is used unless its feature is. [V-5]
+// planCaches determines the settings of both response caches. A cache gets a directory only if its feature, peer
+// checks or stapling, is in use. [V-5]
 func (p *Plan) planCaches(o *conf.Options) {
 	c := cmp.Or(o.OCSPCacheConfig, new(conf.OCSPResponseCacheConfig))
 	p.peerCache = cacheSettings{off: c.Type == conf.OCSPCacheNone, preserveRevoked: c.PreserveRevoked}
@@ -186,7 +195,8 @@ func (p *Plan) planCaches(o *conf.Options) {
 	}
 	p.saveInterval = max(cmp.Or(seconds(c.SaveInterval), seconds(conf.DefaultOCSPSaveInterval)), time.Second)
 	if dir := filepath.Clean(o.StoreDir); o.StoreDir != "" && len(p.staples) > 0 {
-		if filepath.Base(dir) == "jetstream" { // its subdirectories are accounts
+		// Stay out of the jetstream directory, because each of its subdirectories is an account.
+		if filepath.Base(dir) == "jetstream" {
 			dir = filepath.Dir(dir)
 		}
 		p.ownCache.dir = filepath.Join(dir, "ocsp")

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/crypto/ocsp"
 )
 
-// issued is a certificate with its issuer: what a request is about.
+// issued is a certificate together with its issuer. The pair identifies the certificate in an OCSP request.
 type issued struct{ cert, issuer *x509.Certificate }
 
 // response is an OCSP response whose signature and subject have been verified.
@@ -27,23 +27,25 @@ type response struct {
 	delegate               *x509.Certificate // the signer; nil if that is the issuer
 }
 
-// window defines when a response is valid.
+// window holds the parameters that determine the period in which a response is valid.
 type window struct {
-	skew time.Duration // tolerance at both ends
+	skew time.Duration // clock skew that is tolerated at both ends of the period
 	ttl  time.Duration // lifetime of a response without a next update
 }
 
-// verify parses a response and checks everything but its times. [V-3]
+// verify parses an OCSP response about the certificate and checks everything except its validity period. [V-3]
 func (c issued) verify(raw []byte) (*response, error) {
-	// Given the issuer, x/crypto/ocsp would accept any certificate of that issuer as the signer, and reject an
-	// intermediate that encloses its own certificate.
+	// Pass no issuer, and check the signature below. If x/crypto/ocsp were given the issuer, it would accept any
+	// certificate from that issuer as the signer, and would reject a response in which an intermediate CA includes
+	// its own certificate.
 	parsed, err := ocsp.ParseResponseForCert(raw, c.cert, nil)
 	if err != nil {
 		return nil, err
 	}
 	r := &response{raw: raw, status: parsed.Status, thisUpdate: parsed.ThisUpdate, nextUpdate: parsed.NextUpdate}
 	if err := parsed.CheckSignatureFrom(c.issuer); err != nil {
-		r.delegate = parsed.Certificate // x/crypto/ocsp has checked that it made the signature
+		// x/crypto/ocsp has already checked that this certificate signed the response.
+		r.delegate = parsed.Certificate
 		switch {
 		case r.delegate == nil:
 			return nil, fmt.Errorf("bad OCSP signature: %w", err)
@@ -59,7 +61,8 @@ func (c issued) verify(raw []byte) (*response, error) {
 	return r, nil
 }
 
-// responseIDs is ResponseData as far as it identifies certificates. [RFC 6960 4.2.1]
+// responseIDs holds the fields of the ASN.1 structure ResponseData that are needed to identify the certificates in a
+// response. [RFC 6960 4.2.1]
 type responseIDs struct {
 	Version    int `asn1:"optional,default:0,explicit,tag:0"`
 	Responder  asn1.RawValue
@@ -93,13 +96,16 @@ func (c issued) checkIssuerHashes(parsed *ocsp.Response) error {
 			if bytes.Equal(id.NameHash, want.IssuerNameHash) && bytes.Equal(id.KeyHash, want.IssuerKeyHash) {
 				return nil
 			}
-			break // x/crypto/ocsp has taken the first one
+			// Only the first entry with this serial number counts, because x/crypto/ocsp took the status from that
+			// entry.
+			break
 		}
 	}
 	return errors.New("the OCSP response is about a certificate of another issuer")
 }
 
-// expires returns when the response or its signer expires, without tolerance.
+// expires returns the time at which the response or its signer's certificate expires, whichever is earlier. It makes
+// no allowance for clock skew.
 func (r *response) expires(w window) time.Time {
 	end := r.nextUpdate
 	if end.IsZero() {
@@ -121,17 +127,17 @@ func (r *response) current(w window) bool {
 	return !now.Add(-w.skew).After(r.expires(w))
 }
 
-// fresh reports whether a stored response can be used without a new request. The
-// tolerance is for other clocks: it must not delay the news of a revocation.
+// fresh reports whether a stored response can be used without a new request. Unlike current, it does not extend the
+// expiry time by the tolerated clock skew, because that would delay learning of a revocation.
 func (r *response) fresh(w window) bool {
 	return r != nil && r.current(w) && time.Now().Before(r.expires(w))
 }
 
-// revoked reports whether there is a response and it is a revocation.
+// revoked reports whether r is not nil and says that the certificate is revoked.
 func (r *response) revoked() bool { return r != nil && r.status == ocsp.Revoked }
 
-// newest returns next, unless it predates a known revocation: a replayed response must
-// not undo one. known may be nil.
+// newest chooses between a known response, which may be nil, and the response next that has just arrived. It returns
+// next, unless known is a revocation that is more recent: a replayed old response must not undo a revocation.
 func newest(known, next *response) *response {
 	if known.revoked() && !next.revoked() && next.thisUpdate.Before(known.thisUpdate) {
 		return known
@@ -149,7 +155,7 @@ func statusName(status int) string {
 	return "unknown"
 }
 
-// subject returns a certificate's subject for a line of the log.
+// subject returns a certificate's subject for use in the log, with unprintable characters replaced.
 func subject(cert *x509.Certificate) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsGraphic(r) {

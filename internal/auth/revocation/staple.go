@@ -14,32 +14,33 @@ import (
 )
 
 const (
-	// stapleTimeout bounds a request for the server's own status.
+	// stapleTimeout is the time limit for requesting the status of one of the server's own certificates.
 	stapleTimeout = 5 * time.Second
-	// A staple is renewed when half of its remaining time has passed, within these bounds.
+	// A staple is renewed when half of its remaining lifetime has passed, but no sooner than minRenewal and no later
+	// than maxRenewal.
 	minRenewal = 250 * time.Millisecond
 	maxRenewal = time.Hour
 	// The delay after a failed renewal doubles from minRenewal up to maxRetry.
 	maxRetry = 30 * time.Second
 )
 
-// stapleWindow applies to the staples of this server and of others.
+// stapleWindow determines the validity period of staples, both this server's and those of its peers.
 var stapleWindow = window{skew: 30 * time.Second, ttl: 48 * time.Hour}
 
 // ErrRevoked is wrapped by the error that reports the server's own certificate as revoked.
 var ErrRevoked = errors.New("revoked")
 
-// staple is the status of one of the server's certificates. Listeners with the same
-// certificate share it, and it outlives reloads that keep the certificate.
+// staple holds the OCSP status of one of the server's certificates. Listeners with the same certificate share one
+// staple, and the staple survives reloads that keep the certificate.
 type staple struct {
 	// Immutable after construction.
 	query query
 
 	// Guarded by mu.
 	mu       sync.Mutex
-	response *response     // good or revoked; nil before the first
-	due      time.Time     // of the next renewal
-	retry    time.Duration // the delay after the last renewal if that failed, else 0
+	response *response     // good or revoked; nil until the first response arrives
+	due      time.Time     // time of the next renewal
+	retry    time.Duration // the current retry delay; 0 if the last renewal succeeded
 }
 
 // latest returns the last response, nil if there was none.
@@ -49,8 +50,8 @@ func (s *staple) latest() *response {
 	return s.response
 }
 
-// der returns what a handshake presents: nothing once the response has expired, since
-// peers refuse an expired one even if they do not require any.
+// der returns the encoded response to present in a handshake. It returns nil once a good response has expired,
+// because peers refuse an expired staple even if they do not require stapling.
 func (s *staple) der() []byte {
 	if r := s.latest(); r.fresh(stapleWindow) || r.revoked() {
 		return r.raw
@@ -89,7 +90,7 @@ func (s *staple) update(r *response) time.Duration {
 	return wait
 }
 
-// renew requests a certificate's status. It returns an error unless that is good.
+// renew requests a new response for a staple. It returns an error unless the certificate's status is good.
 func (m *Manager) renew(s *staple) error {
 	q, name := s.query, subject(s.query.cert)
 	r, err := m.fetch(q)
@@ -125,7 +126,8 @@ func (s *staple) revokedError() error {
 	return fmt.Errorf("OCSP status for certificate [%s]: %w; replace the certificate", subject(s.query.cert), ErrRevoked)
 }
 
-// The TLS feature extension, and the feature that makes a certificate Must-Staple. [RFC 7633]
+// oidTLSFeature identifies the TLS feature extension. A certificate is Must-Staple if that extension lists
+// featureStatusRequest. [RFC 7633]
 var oidTLSFeature = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 1, 24}
 
 const featureStatusRequest = 5
@@ -142,8 +144,8 @@ func mustStaple(cert *x509.Certificate) bool {
 	return false
 }
 
-// findIssuer returns the issuer of one of the server's certificates: from the rest of its
-// chain, from the configuration's authorities, or from the system's.
+// findIssuer returns the issuer of one of the server's certificates. It searches the rest of the certificate's chain,
+// then the CAs of the TLS configuration, then the system's root CAs.
 func findIssuer(leaf *x509.Certificate, chain [][]byte, cfg *tls.Config) (*x509.Certificate, error) {
 	for _, der := range chain {
 		if c, err := x509.ParseCertificate(der); err == nil && leaf.CheckSignatureFrom(c) == nil {

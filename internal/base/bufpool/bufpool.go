@@ -1,6 +1,6 @@
-// Package bufpool is a pool of byte blocks in four sizes: the smallest holds a few
-// control lines, the largest all that a publisher writes for one full read. Blocks
-// hold no pointers, so the garbage collector does not scan them.
+// Package bufpool is a pool of byte blocks in four sizes. The smallest has space for a few control lines, and the
+// largest for everything that a publisher writes to one receiver after a full read. Blocks contain no pointers, so
+// the garbage collector does not scan them.
 package bufpool
 
 // Hot path.
@@ -24,8 +24,8 @@ var (
 	full   = sync.Pool{New: func() any { return new([Full]byte) }}
 )
 
-// Get returns a block of length size. Its capacity is the smallest pooled size that
-// fits, or exactly size above Full. The bytes are those of its last use.
+// Get returns a block of length size. Its capacity is the smallest pooled size that fits, or exactly size if size
+// exceeds Full. The block is not zeroed.
 func Get(size int) []byte {
 	switch {
 	case size <= Small:

@@ -1,8 +1,7 @@
-// Package group starts goroutines whose end is known and waits for them.
+// Package group starts named goroutines and waits for them to end.
 //
-// Everything that a server starts goes through one Group, so a shutdown can
-// wait for all of it and name what does not end. Nothing here lives at package
-// level, so a server works inside a testing/synctest bubble.
+// A server starts all its goroutines through one Group, so that a shutdown can wait for them and name any that do not
+// end. The package has no global state, so a server works inside a testing/synctest bubble.
 package group
 
 import (
@@ -14,22 +13,22 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Group is a set of running goroutines: a succession of errgroups whose goroutines have names. The zero Group
-// is ready. All methods may be called by any goroutine.
+// Group is a set of running goroutines that have names. It is implemented as a series of errgroups. The zero value is
+// ready to use, and all methods are safe for concurrent use.
 //
-// It does not stop anything: whoever calls Go arranges how fn ends.
+// A Group does not stop its goroutines: the caller of Go must arrange for fn to return.
 type Group struct {
 	// Guarded by mu.
 	mu      sync.Mutex
 	members *errgroup.Group // the running goroutines; replaced when all have ended
 	running int
-	names   map[string]*int // how many run under each name
+	names   map[string]*int // number of running goroutines, by name
 }
 
-// Go runs fn in a goroutine of its own. The name says which loop it is
-// ("accept client", "stream"), not which instance: names are kept for good.
+// Go runs fn in a new goroutine. The name should identify the kind of goroutine ("accept client", "stream") rather
+// than the instance, because names are never removed from the group.
 //
-// It may be called while another goroutine waits, as an accept loop does that races with the shutdown. An
+// Go may be called while another goroutine is in Wait, as happens when an accept loop races with shutdown. An
 // errgroup allows that only while it is not empty, so a new errgroup is started whenever nothing is running.
 func (g *Group) Go(name string, fn func()) {
 	g.mu.Lock()
@@ -62,11 +61,11 @@ func (g *Group) done(count *int) {
 	g.mu.Unlock()
 }
 
-// Wait returns when nothing is running. What is started meanwhile is waited
-// for too.
+// Wait blocks until no goroutine of the group is running, including goroutines that are started during the wait.
 func (g *Group) Wait() {
 	for members := g.present(); members != nil; members = g.present() {
-		_ = members.Wait() // they return no errors
+		// The goroutines always return nil.
+		_ = members.Wait()
 	}
 }
 
@@ -80,8 +79,8 @@ func (g *Group) present() *errgroup.Group {
 	return g.members
 }
 
-// Running lists the goroutines that have not ended, sorted by name, as "stream" or "read x 3", for a message
-// about a leak.
+// Running returns the sorted names of the running goroutines, for reporting a leak. A name that several goroutines
+// share is followed by their number, as in "read x 3".
 func (g *Group) Running() []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()

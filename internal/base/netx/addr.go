@@ -10,9 +10,9 @@ import (
 	"unicode"
 )
 
-// HostPort splits "host:port", "[v6]:port", ":port" or, when defaultPort is
-// not negative, a host alone. The host comes without brackets and may be
-// empty. A port is -1 (any) to 65535.
+// HostPort splits an address of the form "host:port", "[v6]:port" or ":port". If defaultPort is not negative, a host
+// without a port is accepted too. The returned host has no brackets and may be empty. The port must be between -1,
+// which means any port, and 65535.
 func HostPort(addr string, defaultPort int) (host string, port int, err error) {
 	addr = strings.TrimSpace(addr)
 	if defaultPort >= 0 {
@@ -34,8 +34,8 @@ func HostPort(addr string, defaultPort int) (host string, port int, err error) {
 	return host, port, nil
 }
 
-// bareHost reports whether addr is a host without a port: a name, an IPv4 or a
-// whole IPv6 address with or without brackets.
+// bareHost reports whether addr is a host without a port: a name, an IPv4 address, or an IPv6 address with or without
+// brackets. It returns the host without brackets.
 func bareHost(addr string) (string, bool) {
 	if inner, ok := strings.CutPrefix(addr, "["); ok {
 		if inner, ok = strings.CutSuffix(inner, "]"); ok {
@@ -56,8 +56,7 @@ func Join(host string, port int) string {
 	return net.JoinHostPort(host, strconv.Itoa(port))
 }
 
-// Wildcard reports whether a listener on host takes connections on every
-// address of the machine.
+// Wildcard reports whether a listener on host accepts connections on every address of the machine.
 func Wildcard(host string) bool {
 	if host == "" {
 		return true
@@ -66,10 +65,9 @@ func Wildcard(host string) bool {
 	return err == nil && ip.IsUnspecified()
 }
 
-// NonLocal lists the hosts under which others reach a listener on host: itself,
-// or for a wildcard all addresses of the machine that are neither loopback nor
-// link-local, IPv4 first. When the machine has none, loopback addresses are
-// better than nothing. [P-27]
+// NonLocal returns the hosts at which other machines can reach a listener on host. That is host itself, unless it is
+// a wildcard. For a wildcard it is all addresses of the machine that are neither loopback nor link-local, IPv4 first;
+// if there are none, the loopback addresses are returned instead. [P-27]
 func NonLocal(host string) []string {
 	if !Wildcard(host) {
 		return []string{host}
@@ -81,8 +79,9 @@ func NonLocal(host string) []string {
 	return pick(host, addrs, false)
 }
 
-// HostName returns the name to verify in a server's certificate: its host, or if that is an
-// IP address, as for servers that others announce, the first name among the others.
+// HostName returns the name to verify in the TLS certificate of the server at host. That is host itself, unless host
+// is an IP address, as it is for servers that were discovered through other servers. In that case it is the first DNS
+// name among the addresses in others, if there is one.
 func HostName(host string, others []string) string {
 	if net.ParseIP(host) == nil {
 		return host
@@ -95,8 +94,8 @@ func HostName(host string, others []string) string {
 	return host
 }
 
-// Public returns the address under which others reach a listener: the advertised one, else
-// its host, or the machine's first address for a wildcard.
+// Public returns the host and port at which other machines can reach a listener. That is the advertise address if one
+// is set. Otherwise it is the listener's own host or, for a wildcard host, the machine's first address.
 func Public(host, advertise string, port int) (string, int) {
 	if advertise != "" {
 		if h, p, err := HostPort(advertise, port); err == nil {
@@ -109,8 +108,8 @@ func Public(host, advertise string, port int) (string, int) {
 	return host, port
 }
 
-// AllLocal lists all addresses of the machine, loopback included, for a wildcard host; any other host alone.
-// The ports file needs that. [C-13]
+// AllLocal returns all addresses of the machine, including loopback addresses, if host is a wildcard. Otherwise it
+// returns just host. It is used for the ports file. [C-13]
 func AllLocal(host string) []string {
 	if !Wildcard(host) {
 		return []string{host}
@@ -122,8 +121,9 @@ func AllLocal(host string) []string {
 	return pick(host, addrs, true)
 }
 
-// pick chooses from the machine's addresses, of both families: a Go listener on either wildcard accepts both,
-// and nats-server lists both.
+// pick selects the usable addresses among the machine's addrs, or returns host if there are none. Loopback addresses
+// are included if loopback is set or there are no others. It returns both IPv4 and IPv6 addresses, because a Go
+// listener on either wildcard accepts both, and nats-server lists both.
 func pick(host string, addrs []net.Addr, loopback bool) []string {
 	var reachable, local []netip.Addr
 	for _, a := range addrs {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Handshake starts TLS and gives up after the limit.
+// Handshake runs the TLS handshake, with limit as its timeout.
 func Handshake(tc *tls.Conn, limit time.Duration) error {
 	if err := tc.SetDeadline(time.Now().Add(limit)); err != nil {
 		return err
@@ -16,7 +16,7 @@ func Handshake(tc *tls.Conn, limit time.Duration) error {
 	return tc.SetDeadline(time.Time{})
 }
 
-// TLSVersion returns the bare number of a version of TLS, as monitoring shows it.
+// TLSVersion returns a TLS version in the form that monitoring shows, such as "1.3".
 func TLSVersion(v uint16) string {
 	switch v {
 	case tls.VersionTLS12:

@@ -9,7 +9,7 @@ import (
 // connections are.
 type layered interface{ NetConn() net.Conn }
 
-// TLS returns the TLS connection that nc is, or runs on.
+// TLS returns the TLS connection among nc and the connections that nc wraps, and reports whether there is one.
 func TLS(nc net.Conn) (*tls.Conn, bool) {
 	for {
 		switch c := nc.(type) {
@@ -23,7 +23,7 @@ func TLS(nc net.Conn) (*tls.Conn, bool) {
 	}
 }
 
-// WebSocket reports whether what is written to nc travels in WebSocket messages.
+// WebSocket reports whether nc is a WebSocket connection or wraps one.
 func WebSocket(nc net.Conn) bool {
 	for {
 		switch c := nc.(type) {

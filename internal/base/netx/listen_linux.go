@@ -6,11 +6,11 @@ import (
 	"syscall"
 )
 
-// Listen opens a TCP listener whose port is free as soon as it is closed.
+// Listen opens a TCP listener whose port is free as soon as the listener is closed.
 //
-// A plain listener's is not: a child process that is being started has a copy of the socket
-// until it has loaded its program. A program that embeds a server and runs others could not
-// rely on starting the server again on the same port.
+// The port of a plain listener may stay in use after Close, because a forked child process has a copy of the socket
+// until it calls exec. A program that embeds a server and also starts subprocesses could then not rely on restarting
+// the server on the same port.
 func Listen(addr string) (net.Listener, error) {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
@@ -25,8 +25,8 @@ type listener struct {
 	closing atomic.Bool
 }
 
-// Accept implements net.Listener. Between shutdown and close the system returns EINVAL, which callers would
-// log as a failure.
+// Accept implements net.Listener. Between the shutdown and the close of the socket, the system call fails with
+// EINVAL. Accept returns net.ErrClosed instead, so that callers do not log a failure.
 func (l *listener) Accept() (net.Conn, error) {
 	nc, err := l.TCPListener.Accept()
 	if err != nil && l.closing.Load() {
@@ -35,11 +35,13 @@ func (l *listener) Accept() (net.Conn, error) {
 	return nc, err
 }
 
-// Close implements net.Listener. The shutdown ends listening for all copies of the socket.
+// Close implements net.Listener. It shuts the socket down first, which also stops the copies in child processes from
+// listening.
 func (l *listener) Close() error {
 	l.closing.Store(true)
 	if raw, err := l.SyscallConn(); err == nil {
-		// If it fails, the port is free when the last copy is closed.
+		// Errors are ignored: without the shutdown, the port is still freed when the last copy of the socket is
+		// closed.
 		_ = raw.Control(func(fd uintptr) { _ = syscall.Shutdown(int(fd), syscall.SHUT_RDWR) })
 	}
 	return l.TCPListener.Close()

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// names is a network that can look up host names. Other networks dial names directly.
+// names is implemented by a Network that can resolve host names. Any other Network is given the host name itself to
+// dial.
 type names interface {
 	Lookup(host string, timeout time.Duration) (ips []string, err error)
 }
@@ -21,29 +22,32 @@ func (Sockets) Lookup(host string, timeout time.Duration) (ips []string, err err
 	return net.DefaultResolver.LookupHost(ctx, host)
 }
 
-// Dialer dials a host repeatedly. A name may have the addresses of many servers, this one
-// included. Each address is dialed separately with the full timeout, so that one that
-// does not answer does not hide the others.
+// Dialer dials one host repeatedly and keeps state between the attempts. A host name may resolve to the addresses of
+// many servers, including this server. Each address is dialed separately with the full timeout, so that an
+// unresponsive address does not keep the others from being tried.
 type Dialer struct {
-	found []string // by the last lookup
-	last  string   // that was dialed
-	own   []string // that have led to this server itself
+	found []string // addresses returned by the last lookup
+	last  string   // address that was dialed last
+	own   []string // addresses that have led to this server itself
 
-	// An address may belong to a load balancer, which leads to another server the next time.
+	// Addresses that led to this server are retried after a delay, because they may belong to a load balancer that
+	// picks another server the next time.
 	again time.Time     // when to retry if all addresses are this server's own
 	wait  time.Duration // the delay before that retry
 }
 
 const (
-	ownPause    = 2 * time.Second
-	maxOwnPause = time.Hour // servers that start later dial on their own
+	ownPause = 2 * time.Second
+	// The delay can grow this long because a server that starts later dials this server itself.
+	maxOwnPause = time.Hour
 )
 
 // ErrOwn is the error for a name whose addresses all lead to this server.
 var ErrOwn = errors.New("all addresses are this server's own")
 
-// Dial connects to the first address that answers: in random order, but the one that
-// was tried last comes last. The error is that of the last attempt.
+// Dial resolves host and returns a connection to the first address that accepts one. The addresses are tried in
+// random order, except that the most recently dialed address is tried last. If all attempts fail, Dial returns the
+// error of the last attempt.
 func (d *Dialer) Dial(n Network, host string, port int, timeout time.Duration) (nc net.Conn, err error) {
 	if d.found, err = Addresses(n, host, port, timeout); err != nil {
 		return nil, err
@@ -65,8 +69,8 @@ func (d *Dialer) Dial(n Network, host string, port int, timeout time.Duration) (
 	return nil, err
 }
 
-// MarkOwn records that the address dialed last is this server's own. It reports whether the
-// host may have other addresses, because it is a name.
+// MarkOwn records that the address dialed last leads to this server itself. It reports whether host is a DNS name,
+// and so may have other addresses.
 func (d *Dialer) MarkOwn(host string) bool {
 	d.own = append(d.own, d.last)
 	d.wait = min(max(2*d.wait, ownPause), maxOwnPause)
@@ -74,7 +78,8 @@ func (d *Dialer) MarkOwn(host string) bool {
 	return net.ParseIP(host) == nil
 }
 
-// Others returns the other addresses of the host that was dialed last.
+// Others returns the addresses from the last lookup, except the address dialed last and the addresses that lead to
+// this server.
 func (d *Dialer) Others() []string {
 	return slices.DeleteFunc(slices.Clone(d.found), func(a string) bool { return a == d.last || slices.Contains(d.own, a) })
 }

@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// Network is where servers listen for each other and dial each other. The
-// addresses of its listeners and connections are *net.TCPAddr.
+// Network is the interface through which servers listen for and dial each other. The addresses of its listeners and
+// connections must be *net.TCPAddr.
 type Network interface {
 	Listen(addr string) (net.Listener, error)
 	Dial(addr string, timeout time.Duration) (net.Conn, error)
 }
 
-// Sockets is the network of this machine.
+// Sockets is the Network that uses the operating system's TCP sockets.
 type Sockets struct{}
 
 // Listen opens a TCP listener.

@@ -7,14 +7,14 @@ import (
 	"syscall"
 )
 
-// readAhead is a wrapper that changes only how bytes are read: what is written
-// goes to the connection below as it is.
+// readAhead is implemented by connection wrappers that affect only reads. Writes pass unchanged to the underlying
+// connection, which WritesTo returns.
 type readAhead interface{ WritesTo() net.Conn }
 
-// Raw returns the descriptor behind nc when bytes written to it are what the other side reads: a TCP or unix
-// socket itself. TLS, compression and WebSocket connections have a layer in between, net.Pipe has no
-// descriptor, and some systems have no non-blocking write here; for all of them it returns false. It looks at
-// the concrete type, because a wrapper that embeds a *net.TCPConn has its SyscallConn method too.
+// Raw returns the file descriptor of nc if nc writes directly to a TCP or Unix socket. It returns false for TLS,
+// compressed and WebSocket connections, which transform the bytes; for net.Pipe, which has no descriptor; and on
+// systems for which this package has no non-blocking write. It checks the concrete type rather than for a SyscallConn
+// method, because a wrapper that embeds a *net.TCPConn has that method too.
 func Raw(nc net.Conn) (syscall.RawConn, bool) {
 	if !canWrite {
 		return nil, false
@@ -35,8 +35,8 @@ func Raw(nc net.Conn) (syscall.RawConn, bool) {
 	return rc, err == nil
 }
 
-// TryWriter writes what the socket accepts at once, and never blocks. The next write of any kind must continue
-// where it ended.
+// TryWriter writes as many bytes as the socket accepts immediately, and never blocks. After a partial write, the next
+// write to the connection, by any method, must begin with the unwritten bytes.
 type TryWriter interface {
 	TryWrite(buf []byte) (n int, err error)
 }
@@ -53,9 +53,8 @@ func Try(nc net.Conn) TryWriter {
 	return nil
 }
 
-// NonBlocking writes to a socket without ever waiting for it. One goroutine
-// uses it at a time, and none writes to the connection meanwhile: whoever owns
-// the connection arranges that.
+// NonBlocking writes to a socket without blocking. The connection's owner must ensure that only one goroutine uses it
+// at a time, and that nothing else writes to the connection meanwhile.
 type NonBlocking struct {
 	rc  syscall.RawConn
 	try func(fd uintptr) // made once, so that a write allocates nothing
@@ -66,20 +65,18 @@ type NonBlocking struct {
 	err error
 }
 
-// NewNonBlocking returns a writer for a descriptor from Raw.
+// NewNonBlocking returns a writer for a descriptor that RawConn has returned.
 func NewNonBlocking(rc syscall.RawConn) *NonBlocking {
 	w := &NonBlocking{rc: rc}
 	w.try = func(fd uintptr) { w.n, w.err = write(fd, w.buf) }
 	return w
 }
 
-// TryWrite makes one attempt to write buf and returns how much the socket took;
-// a full socket takes nothing or a part, which is no error. It never parks the
-// goroutine and allocates nothing.
+// TryWrite makes one attempt to write buf and returns the number of bytes written. If the socket's buffer is full, it
+// writes fewer bytes or none, and returns no error. It never parks the goroutine and allocates nothing.
 //
-// It goes through Control, not through RawConn.Write: that one refuses once a
-// write deadline, left from an earlier blocking write, has passed, and waits
-// for other writers.
+// It uses RawConn.Control rather than RawConn.Write, because Write waits for other writers, and fails if a write
+// deadline from an earlier blocking write has passed.
 func (w *NonBlocking) TryWrite(buf []byte) (n int, err error) {
 	if len(buf) == 0 {
 		return 0, nil

@@ -9,8 +9,8 @@ import (
 // tlsRecord is the first byte of a TLS handshake.
 const tlsRecord = 0x16
 
-// PeekTLS waits for the first byte, at most limit, and reports whether it begins a TLS
-// handshake. The byte can still be read from the connection returned.
+// PeekTLS waits up to limit for the first byte from nc, and reports whether that byte begins a TLS handshake. The
+// byte can still be read from the returned connection.
 func PeekTLS(nc net.Conn, limit time.Duration) (peeked net.Conn, isTLS bool, err error) {
 	if err := nc.SetReadDeadline(time.Now().Add(limit)); err != nil {
 		return nil, false, err
@@ -25,7 +25,7 @@ func PeekTLS(nc net.Conn, limit time.Duration) (peeked net.Conn, isTLS bool, err
 	return &prefixed{nc, first}, first[0] == tlsRecord, nc.SetReadDeadline(time.Time{})
 }
 
-// prefixed is a socket with some bytes put back that were read already.
+// prefixed is a connection whose Read first returns bytes that were already read from the socket.
 type prefixed struct {
 	net.Conn
 	rest []byte
@@ -34,7 +34,7 @@ type prefixed struct {
 // WritesTo returns the socket itself, so that publishers can write to it without blocking.
 func (p *prefixed) WritesTo() net.Conn { return p.Conn }
 
-// Read returns the bytes read before, then what the socket has.
+// Read returns the peeked bytes first, and then reads from the socket.
 func (p *prefixed) Read(b []byte) (int, error) {
 	if len(p.rest) > 0 {
 		n := copy(b, p.rest)

@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// pipeBytes is how much each direction of a pipe holds.
+// pipeBytes is the buffer size of each direction of a pipe.
 const pipeBytes = 64 << 10
 
-// Pipe returns the two ends of a connection in memory. Unlike those of net.Pipe they are buffered, as sockets
-// are: one end can send an error before closing while the other is still writing.
+// Pipe returns the two ends of an in-memory connection. Unlike net.Pipe it is buffered, as sockets are, so one end
+// can send an error message and close while the other end is still writing.
 func Pipe() (a, b net.Conn) {
 	there, back := newStream(), newStream()
 	return &pipeEnd{in: back, out: there}, &pipeEnd{in: there, out: back}
@@ -31,7 +31,7 @@ func (*pipeEnd) RemoteAddr() net.Addr { return pipeAddr{} }
 func (p *pipeEnd) Read(b []byte) (int, error)  { return p.in.read(b) }
 func (p *pipeEnd) Write(b []byte) (int, error) { return p.out.write(b) }
 
-// Close ends both directions. What was written before can still be read.
+// Close closes both directions. The other end can still read the data that was written before.
 func (p *pipeEnd) Close() error {
 	p.in.close(false)
 	p.out.close(true)

@@ -10,26 +10,26 @@ import (
 	"time"
 )
 
-// ProxyConn is a socket that may begin with a PROXY protocol header. Read leaves the header
-// out, and RemoteAddr then returns its source address. [V-20]
+// ProxyConn is a socket that may begin with a PROXY protocol header. Read skips the header, and RemoteAddr then
+// returns the source address given in the header. [V-20]
 type ProxyConn struct {
 	net.Conn
 	trusted bool
-	source  atomic.Pointer[net.TCPAddr] // nil without one
+	source  atomic.Pointer[net.TCPAddr] // the header's source address; nil if there is none
 	decided atomic.Bool                 // the header has been read, or there is none
-	ahead   []byte                      // read from the socket and not yet by the caller
+	ahead   []byte                      // bytes read from the socket but not yet returned by Read
 }
 
 // ProxyError is the error for a header that is invalid, late, or from an untrusted address.
 type ProxyError struct{ error }
 
-// Unwrap returns what went wrong.
+// Unwrap returns the underlying error.
 func (e ProxyError) Unwrap() error { return e.error }
 
 var errUntrustedProxy = errors.New("the address is not among the trusted networks of proxy_protocol")
 
-// NewProxyConn wraps an accepted socket. If trusted is not empty, a header from outside its
-// networks is an error. [V-21]
+// NewProxyConn wraps an accepted socket. If trusted is not empty, a PROXY header is accepted only from a peer in one
+// of those networks. [V-21]
 func NewProxyConn(nc net.Conn, trusted []netip.Prefix) *ProxyConn {
 	tcp, _ := nc.RemoteAddr().(*net.TCPAddr)
 	peer := tcp.AddrPort().Addr().Unmap().WithZone("")
@@ -37,10 +37,12 @@ func NewProxyConn(nc net.Conn, trusted []netip.Prefix) *ProxyConn {
 	return &ProxyConn{Conn: nc, trusted: len(trusted) == 0 || slices.ContainsFunc(trusted, contains)}
 }
 
-// Decided reports whether RemoteAddr is final.
+// Decided reports whether the header has been read or is known to be absent, so that RemoteAddr will not change any
+// more.
 func (p *ProxyConn) Decided() bool { return p.decided.Load() }
 
-// ReadHeader waits, at most limit, until the header or the first other bytes have arrived.
+// ReadHeader waits up to limit until the PROXY header has arrived, or until the first bytes show that there is no
+// header.
 func (p *ProxyConn) ReadHeader(limit time.Duration) error {
 	if p.Decided() {
 		return nil
@@ -57,7 +59,8 @@ func (p *ProxyConn) ReadHeader(limit time.Duration) error {
 	return p.SetReadDeadline(time.Time{})
 }
 
-// readHeader can be called again after a timeout: it keeps what it has read.
+// readHeader reads from the socket until the PROXY header is complete or known to be absent. It keeps the bytes that
+// it has read, so it can be called again after a timeout.
 func (p *ProxyConn) readHeader() error {
 	const readSize = 256
 	for {
@@ -85,14 +88,14 @@ func (p *ProxyConn) readHeader() error {
 	}
 }
 
-// consume drops n bytes that were read ahead, and the buffer with the last of them.
+// consume removes the first n bytes of p.buffered, and releases the buffer when it is empty.
 func (p *ProxyConn) consume(n int) {
 	if p.ahead = p.ahead[n:]; len(p.ahead) == 0 {
 		p.ahead = nil
 	}
 }
 
-// Read returns what follows the header.
+// Read reads the data that follows the PROXY header.
 func (p *ProxyConn) Read(b []byte) (int, error) {
 	if !p.Decided() {
 		if err := p.readHeader(); err != nil {
@@ -107,7 +110,7 @@ func (p *ProxyConn) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// RemoteAddr returns the header's source address, or else that of the socket.
+// RemoteAddr returns the source address from the PROXY header, or the socket's remote address if there is none.
 func (p *ProxyConn) RemoteAddr() net.Addr {
 	if source := p.source.Load(); source != nil {
 		return source

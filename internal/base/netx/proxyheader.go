@@ -16,13 +16,13 @@ const (
 	proxyV2 = "\r\n\r\n\x00\r\nQUIT\n"
 )
 
-// The limits of a header, in bytes. [V-21]
+// The maximum lengths of a PROXY protocol header, in bytes. [V-21]
 const (
-	maxProxyV1 = 107  // by the protocol
-	maxProxyV2 = 4096 // load balancers send a few hundred with all their extensions
+	maxProxyV1 = 107  // defined by the PROXY protocol
+	maxProxyV2 = 4096 // load balancers send a few hundred bytes, including all their extensions
 )
 
-// The bytes after the signature of version 2.
+// The values of the two bytes that follow the signature in a version 2 header.
 const (
 	proxyLocal   = 0x20 // version and command
 	proxyRelayed = 0x21
@@ -33,12 +33,12 @@ const (
 	proxyUnix        = 0x31
 )
 
-// errShortHeader means that more bytes are needed to decide.
+// errShortHeader means that the input ends before the header is complete.
 var errShortHeader = errors.New("incomplete header")
 
-// parseProxyHeader parses the PROXY protocol header at the beginning of b, and returns its
-// length, 0 if b begins with something else. source is not valid if the header has no
-// TCP address, as that of a load balancer's own health check.
+// parseProxyHeader parses the PROXY protocol header at the beginning of b. It returns the header's length, which is 0
+// if b does not begin with a header. The result source is the zero AddrPort if the header has no TCP address, as in a
+// load balancer's own health check.
 func parseProxyHeader(b []byte) (source netip.AddrPort, n int, err error) {
 	begins := func(signature string) bool {
 		return strings.HasPrefix(signature, string(b[:min(len(b), len(signature))]))
@@ -75,7 +75,8 @@ func parseProxyV1(b []byte) (source netip.AddrPort, n int, err error) {
 	return source, 0, fmt.Errorf("invalid version 1 header %q", b[:n])
 }
 
-// proxyAddress parses an address of version 1, and reports whether it is one of the family.
+// proxyAddress parses a host and port from a version 1 header, and reports whether they are valid for the address
+// family, "TCP4" or "TCP6".
 func proxyAddress(family, host, port string) (netip.AddrPort, bool) {
 	addr, hostErr := netip.ParseAddr(host)
 	number, portErr := strconv.ParseUint(port, 10, 16)
@@ -83,9 +84,9 @@ func proxyAddress(family, host, port string) (netip.AddrPort, bool) {
 	return netip.AddrPortFrom(addr.Unmap(), uint16(number)), hostErr == nil && portErr == nil && fits
 }
 
-// parseProxyV2 parses the binary form. It skips the extensions after the addresses.
+// parseProxyV2 parses a version 2 header, which is binary. It skips the extensions after the addresses.
 func parseProxyV2(b []byte) (source netip.AddrPort, n int, err error) {
-	const fixed = len(proxyV2) + 4 // with command, family and length
+	const fixed = len(proxyV2) + 4 // the signature plus the command, family and length fields
 	if len(b) < fixed {
 		return source, 0, errShortHeader
 	}
@@ -103,7 +104,8 @@ func parseProxyV2(b []byte) (source netip.AddrPort, n int, err error) {
 	case family != proxyTCP4 && family != proxyTCP6:
 		return source, 0, fmt.Errorf("address family and transport %#02x are not TCP", family)
 	}
-	size := 4 // of an address; source and destination are followed by their ports
+	// The body has the source and destination addresses, of size bytes each, followed by the two ports.
+	size := 4
 	if family == proxyTCP6 {
 		size = 16
 	}

@@ -4,7 +4,8 @@ package netx
 
 import "errors"
 
-// canWrite reports whether write works here: Raw returns false for every connection.
+// canWrite is false because non-blocking writes are not implemented on this platform. RawConn therefore returns false
+// for every connection.
 const canWrite = false
 
 // write is never called.

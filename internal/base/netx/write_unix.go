@@ -4,10 +4,11 @@ package netx
 
 import "syscall"
 
-// canWrite reports whether write works here.
+// canWrite is true because non-blocking writes are implemented on this platform.
 const canWrite = true
 
-// write makes one attempt; Go's sockets are in non-blocking mode.
+// write writes as much of buf as the socket accepts immediately. It does not block, because Go puts its sockets in
+// non-blocking mode.
 func write(fd uintptr, buf []byte) (int, error) {
 	for {
 		n, err := syscall.Write(int(fd), buf)

@@ -2,10 +2,10 @@ package queue
 
 // Hot path.
 
-// Deque is a queue without a lock that reuses its memory.
+// Deque is a queue that reuses its memory. It is not safe for concurrent use.
 type Deque[T any] struct {
 	list []T
-	head int // the first value; those before it are zero
+	head int // index of the first value; the elements before it are zeroed
 }
 
 // Push appends a value. The space of popped values is reused once it is half of the slice, because a slow
@@ -33,7 +33,7 @@ func (q *Deque[T]) Pop() (v T) {
 	return v
 }
 
-// PushFront puts a value in front.
+// PushFront inserts v at the front of the queue.
 func (q *Deque[T]) PushFront(v T) {
 	if q.head > 0 {
 		q.head--

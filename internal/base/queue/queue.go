@@ -1,12 +1,12 @@
-// Package queue passes values from many goroutines to one, in order and in batches: what arrived meanwhile is
-// taken together, so a busy consumer pays for one lock and one wake-up per batch, not per value. A [Deque] is
-// for callers that have a lock of their own.
+// Package queue passes values from many goroutines to one, in order and in batches. The consumer takes all waiting
+// values at once, so a busy consumer pays for one lock and one wake-up per batch, not per value. A [Deque] is for
+// callers that do their own locking.
 package queue
 
 import "sync"
 
-// Queue is a bounded queue for many producers and one consumer. It makes no
-// goroutine and no timer, so it works inside a testing/synctest bubble.
+// Queue is a bounded queue for many producers and one consumer. It starts no goroutine and no timer, so it works
+// inside a testing/synctest bubble.
 //
 // The consumer's loop is
 //
@@ -15,7 +15,7 @@ import "sync"
 //		...
 //	}
 //
-// and ends after Close, when what was pushed before has been popped.
+// After Close, the loop ends once the values that were pushed earlier have been popped.
 type Queue[T any] struct {
 	// Immutable after construction.
 	limit int
@@ -34,12 +34,12 @@ func New[T any](limit int) *Queue[T] {
 	return &Queue[T]{limit: max(limit, 1), ready: make(chan struct{}, 1)}
 }
 
-// Push appends v and reports whether it was taken: a full or closed queue
-// refuses, and the producer decides what that means. It never waits.
+// Push appends v and wakes the consumer. It never blocks: if the queue is full or closed it returns false, and the
+// caller decides how to handle that.
 func (q *Queue[T]) Push(v T) bool { return q.add(v, true) }
 
-// PushQuietly is Push without a signal: the caller takes the values by PopQuiet afterwards, or
-// calls Signal.
+// PushQuietly is like Push, but does not wake the consumer. The caller must afterwards either take the values itself
+// with PopQuiet, or call Signal.
 func (q *Queue[T]) PushQuietly(v T) bool { return q.add(v, false) }
 
 func (q *Queue[T]) add(v T, tell bool) bool {
@@ -64,8 +64,8 @@ func (q *Queue[T]) Signal() {
 	}
 }
 
-// signalLocked signals once per batch, since the consumer pops all values together. It runs under the lock,
-// and so never after Close.
+// signalLocked wakes the consumer, at most once per batch, since the consumer pops all values together. Callers hold
+// q.mu and have checked q.closed, so it never sends on the closed channel.
 func (q *Queue[T]) signalLocked() {
 	if q.told {
 		return
@@ -77,12 +77,11 @@ func (q *Queue[T]) signalLocked() {
 	}
 }
 
-// PopAll takes everything, in the order of pushing; the result is empty when
-// another PopAll was faster than the signal. It never waits.
+// PopAll removes and returns all values, in the order in which they were pushed. It never blocks. The result may be
+// empty even after a signal on Ready, if an earlier PopAll has already taken the values.
 //
-// The slice into becomes the queue's next buffer: pass the result of the last
-// call, after use, or nil. Its values are cleared, so nothing they point to is
-// kept alive.
+// The argument becomes the queue's next buffer: pass the result of the previous call once it has been processed, or
+// nil. Its elements are cleared, so that nothing they point to is kept alive.
 func (q *Queue[T]) PopAll(into []T) []T {
 	clear(into)
 	q.mu.Lock()
@@ -96,8 +95,8 @@ func (q *Queue[T]) popLocked(into []T) []T {
 	return items
 }
 
-// PopQuiet is PopAll after PushQuietly. It returns false, and no values, if the consumer
-// has been signalled.
+// PopQuiet is like PopAll, for a caller that has used PushQuietly. If the consumer has already been signalled,
+// PopQuiet leaves the values to the consumer and returns false.
 func (q *Queue[T]) PopQuiet(into []T) (items []T, ok bool) {
 	clear(into)
 	q.mu.Lock()
@@ -108,8 +107,8 @@ func (q *Queue[T]) PopQuiet(into []T) (items []T, ok bool) {
 	return q.popLocked(into), true
 }
 
-// Ready receives a signal when there is something to pop after the queue was empty. A signal may be stale.
-// After Close the channel is closed, after the last signal.
+// Ready returns a channel that receives a signal when the queue becomes non-empty. A signal may be stale, so the
+// queue may be empty again. Close closes the channel, but a pending signal is still received first.
 func (q *Queue[T]) Ready() <-chan struct{} {
 	return q.ready
 }

@@ -7,8 +7,8 @@ import (
 	"sync"
 )
 
-// SecretName reports whether the value of an option, variable or JSON key of this name may be
-// secret. It errs on the safe side: a public key's name looks like a private one's.
+// SecretName reports whether an option, variable or JSON key with this name may have a secret value. It errs on the
+// safe side: for example, it is also true for the name of a public key, which looks like the name of a private key.
 func SecretName(name string) bool {
 	name = strings.ToLower(name)
 	for _, part := range []string{"pass", "pwd", "secret", "sentinel"} {
@@ -24,8 +24,8 @@ func SecretName(name string) bool {
 	return name == "ek" || name == "headers"
 }
 
-// VariableName reports whether a word after a $ is written like the name of an environment
-// variable. Any other may be a password that begins with $ and lacks its quotes.
+// VariableName reports whether a word that follows a $ looks like the name of an environment variable. Any other word
+// may be part of an unquoted password that begins with $.
 func VariableName(word string) bool {
 	return strings.Trim(word, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") == ""
 }
@@ -36,9 +36,9 @@ var (
 	variablePattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\$([\w-]+)`) })
 )
 
-// Config returns the text of a configuration with asterisks in place of its secrets, byte for byte,
-// so that lines and columns stay. The text need not be valid. The values of the keys in more are
-// secret too, as are those of variables that a secret refers to.
+// Config returns the text of a configuration with each byte of its secrets replaced by an asterisk, so that line and
+// column numbers are preserved. The text need not be valid. The optional arguments name additional keys whose values
+// are secret. The values of variables that a secret refers to are hidden too.
 func Config(text string, more ...string) string {
 	masked := []byte(text)
 	mask := func(from, to int) {
@@ -52,7 +52,8 @@ func Config(text string, more ...string) string {
 	for _, name := range more {
 		names[name] = true
 	}
-	// A variable is defined before it is used, so one pass from the end finds chains of them.
+	// A variable is defined before it is used, so one backward pass finds every variable that a secret refers to,
+	// even through other variables.
 	for _, m := range slices.Backward(secretCandidates(text)) {
 		key := text[m.key:m.keyEnd]
 		secret := SecretName(key) || names[key]
@@ -60,7 +61,8 @@ func Config(text string, more ...string) string {
 			continue
 		}
 		value := text[m.value:valueEnd(text, m.value, m.limit)]
-		if !secret && (strings.Contains(value, "{") || !strings.Contains(value, ":")) { // not "user:password"
+		// The value of "users" is secret only if it has the form "user:password".
+		if !secret && (strings.Contains(value, "{") || !strings.Contains(value, ":")) {
 			continue
 		}
 		for _, v := range variablePattern().FindAllStringSubmatch(value, -1) {
@@ -79,18 +81,20 @@ func Config(text string, more ...string) string {
 	return replaceSecret(configURLPattern(), string(masked), stars)
 }
 
-// configURLPattern matches a URL's credentials, which in a faulty line may have blanks in them.
+// configURLPattern matches the credentials in a URL. It allows spaces in them, because the configuration line may be
+// malformed.
 var configURLPattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(://(?:[^\s":@]*:)?|["'][^\s"':@/]+:)[^"\n]+@`)
 })
 
 var queryPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(://[^\s"?]*\?)[^\s"]+`) })
 
-// candidate is a word that may be a key, as offsets into the text.
+// candidate locates a possible key and its value, as byte offsets into the configuration text. The search for the end
+// of the value stops at limit.
 type candidate struct{ key, keyEnd, value, limit int }
 
-// maxValue bounds the search for the end of one value, in bytes, so that a file of unclosed
-// brackets takes no quadratic time.
+// maxValue limits the search for the end of one value, in bytes, so that a file full of unclosed brackets does not
+// take quadratic time.
 const maxValue = 16 << 10
 
 // secretCandidates returns the words that are followed by a value.
@@ -103,8 +107,8 @@ func secretCandidates(text string) (list []candidate) {
 	return list
 }
 
-// valueEnd returns where the value that begins at an offset ends. Whatever follows it without a
-// separator counts as part of it, as does a lone word after one: the password may lack its quotes.
+// valueEnd returns the end offset of the value that begins at text[at]. The value may be a password that lacks its
+// quotes, so it is taken to include any text up to the next separator, and also a single word after that separator.
 func valueEnd(text string, at, limit int) int {
 	depth := 0
 	for i := at; i < limit; i++ {
@@ -124,8 +128,8 @@ func valueEnd(text string, at, limit int) int {
 	return limit
 }
 
-// quoteEnd returns the offset of the quote that closes the one at an offset, or of the last byte of
-// the line if there is none.
+// quoteEnd returns the offset of the quote that closes the quote at text[at]. If the line has no closing quote, it
+// returns the offset of the line's last byte.
 func quoteEnd(text string, at int) int {
 	for i := at + 1; i < len(text); i++ {
 		switch {
@@ -140,7 +144,7 @@ func quoteEnd(text string, at int) int {
 	return len(text) - 1
 }
 
-// loneWord reports whether a text begins with a word that no value follows.
+// loneWord reports whether text begins with a word that is not followed by a value, and so cannot be a key.
 func loneWord(text string) bool {
 	end := strings.IndexAny(text, " \t\r\n,;}]:={[\"")
 	if end < 0 {

@@ -1,6 +1,6 @@
-// Package redact removes secrets from texts that others may read: errors, logs and quoted lines of a
-// configuration. It knows secrets by their form or by their option's name, so code that holds a password must
-// still not print it.
+// Package redact removes secrets from text that others may read: errors, logs and quoted lines of a configuration. It
+// recognizes secrets only by their format or by the name of their option, so code that has a password must still not
+// print it.
 package redact
 
 import (
@@ -9,14 +9,14 @@ import (
 	"sync"
 )
 
-// Mark stands for a secret, and urlMark for one in a URL, as in net/url.
+// Mark is the replacement text for a secret. In URLs, urlMark is used instead, as in net/url.
 const (
 	Mark    = "[REDACTED]"
 	urlMark = "xxxxx"
 )
 
-// The patterns are compiled on first use, which keeps them out of the server's start. The first
-// group of each is not secret.
+// The patterns are compiled on first use, so that they do not slow down the server's startup. In each pattern, the
+// first group matches the text before the secret, which is kept.
 var (
 	keyPatterns = sync.OnceValue(func() []*regexp.Regexp {
 		return []*regexp.Regexp{
@@ -41,19 +41,21 @@ func Keys(text string) string {
 	return text
 }
 
-// Text hides what Keys does, and the passwords and tokens of URLs.
+// Text hides the same secrets as Keys, and also the passwords and tokens in URLs.
 func Text(text string) string {
 	text = Keys(text)
 	return replaceSecret(userinfoPattern(), text, func(string) string { return urlMark + "@" })
 }
 
-// replaceSecret replaces what follows the first group in each match of a pattern.
+// replaceSecret replaces the secret in each match of p by the result of the given function. The secret is the part of
+// the match after the first group.
 func replaceSecret(p *regexp.Regexp, text string, with func(secret string) string) string {
 	var b strings.Builder
 	done := 0
 	for _, m := range p.FindAllStringSubmatchIndex(text, -1) {
 		start := m[3]
-		if strings.HasPrefix(text[start:], "//") { // what looked like a user is a scheme
+		// If "//" follows, the pattern has mistaken the URL's scheme for a user name. Skip to the real secret.
+		if strings.HasPrefix(text[start:], "//") {
 			start += len("//")
 			if i := strings.IndexAny(text[start:m[1]], ":@"); text[start+i] == ':' {
 				start += i + 1
@@ -66,7 +68,8 @@ func replaceSecret(p *regexp.Regexp, text string, with func(secret string) strin
 	return b.String() + text[done:]
 }
 
-// Headers hides the values of the headers that carry credentials in HTTP, in a header block.
+// Headers returns a header block with the values of HTTP credential headers, such as Authorization and Cookie,
+// hidden.
 func Headers(block string) string { return headerPattern().ReplaceAllString(block, "${1}"+Mark) }
 
 // URL hides the password and the query of a URL, even of one that cannot be parsed. A user without

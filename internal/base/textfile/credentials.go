@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 )
 
-// open opens a file for reading. If that fails, it tries the credentials in $CREDENTIALS_DIRECTORY, by which
-// systemd gives root-only files to an unprivileged service. A credential has the file's name, prefixed with
-// the directory's name if the unit loads a whole directory: keys_server.pem. [systemd.exec(5): LoadCredential]
+// open opens a file for reading. If that fails, it looks for the file in $CREDENTIALS_DIRECTORY, where systemd makes
+// root-only files available to an unprivileged service. There the file has its base name or, if the unit loads a
+// whole directory, the directory's name and the base name, as in keys_server.pem. [systemd.exec(5): LoadCredential]
 func open(name string) (*os.File, error) {
 	f, err := os.Open(name)
 	dir := os.Getenv("CREDENTIALS_DIRECTORY")

@@ -1,6 +1,6 @@
-// Package textfile reads text as people, editors and shells save it: with a byte-order mark, or in UTF-16 as
-// Windows does. Text in any other encoding is refused, with the position of the first bad byte, since its
-// characters cannot be guessed.
+// Package textfile reads text files in the encodings that editors and shells commonly produce: UTF-8 with or without
+// a byte-order mark, and the UTF-16 of Windows. Any other encoding cannot be guessed reliably, so it is refused with
+// the position of the first invalid byte.
 package textfile
 
 import (
@@ -17,7 +17,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/redact"
 )
 
-// EncodingError is where a text stops being UTF-8.
+// EncodingError reports the first byte of a text that is not valid UTF-8.
 type EncodingError struct {
 	Line, Column int // from 1; the column counts bytes
 	Byte         byte
@@ -43,8 +43,8 @@ var (
 	markUTF32BE = []byte{0, 0, 0xFE, 0xFF}
 )
 
-// maxArmored bounds the size of a file of certificates, keys or tokens: a bundle of all authorities that
-// browsers trust has 300 kB.
+// maxArmored is the maximum size, in bytes, of a file of certificates, keys or tokens. For comparison, a bundle of
+// all certificate authorities that browsers trust takes 300 kB.
 const maxArmored = 64 << 20
 
 // ReadArmored returns the content of a file of certificates, keys or tokens, for a PEM or credentials decoder.
@@ -58,7 +58,8 @@ func ReadArmored(name string) ([]byte, error) {
 	if decoded, err := Decode(raw); err == nil {
 		text = []byte(decoded)
 	}
-	if !bytes.Contains(text, []byte("\n")) { // bare CR line endings
+	// A file without any LF may use bare CR line endings.
+	if !bytes.Contains(text, []byte("\n")) {
 		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
 	}
 	return text, nil
@@ -80,7 +81,8 @@ func KeyPair(certFile, keyFile string) (tls.Certificate, error) {
 func readAll(name string, limit int64) ([]byte, error) {
 	f, err := open(name)
 	if e, ok := errors.AsType[*fs.PathError](err); ok {
-		e.Path = redact.Keys(e.Path) // a key is sometimes given in place of its file's name
+		// Users sometimes pass the key itself instead of a file name, and it must not appear in the error.
+		e.Path = redact.Keys(e.Path)
 	}
 	if err != nil {
 		return nil, err
@@ -109,7 +111,7 @@ func Read(name string, limit int64) (string, error) {
 	return text, nil
 }
 
-// Decode returns the text that raw holds, without its byte-order mark.
+// Decode converts raw from UTF-8 or UTF-16 to a UTF-8 string without a byte-order mark.
 func Decode(raw []byte) (string, error) {
 	switch {
 	case bytes.HasPrefix(raw, markUTF32LE), bytes.HasPrefix(raw, markUTF32BE):
@@ -118,7 +120,8 @@ func Decode(raw []byte) (string, error) {
 		return decodeUTF16(raw[2:], binary.LittleEndian)
 	case bytes.HasPrefix(raw, markUTF16BE):
 		return decodeUTF16(raw[2:], binary.BigEndian)
-	case len(raw) > 3 && raw[0] != 0 && raw[1] == 0 && raw[3] == 0: // no byte-order mark, but no UTF-8 text begins like this
+	// Recognize UTF-16 without a byte-order mark by its alternating zero bytes, which UTF-8 text does not have.
+	case len(raw) > 3 && raw[0] != 0 && raw[1] == 0 && raw[3] == 0:
 		return decodeUTF16(raw, binary.LittleEndian)
 	case len(raw) > 3 && raw[0] == 0 && raw[1] != 0 && raw[2] == 0:
 		return decodeUTF16(raw, binary.BigEndian)
@@ -154,7 +157,7 @@ func decodeUTF16(raw []byte, order binary.ByteOrder) (string, error) {
 	return string(text), nil
 }
 
-// locate returns the position of the first byte that is not valid UTF-8.
+// locate returns an *EncodingError with the position of the first byte that is not valid UTF-8.
 func locate(raw []byte) error {
 	e := &EncodingError{Line: 1, Column: 1}
 	for i := 0; i < len(raw); {
@@ -170,5 +173,5 @@ func locate(raw []byte) error {
 		}
 		i += size
 	}
-	return errUTF16 // not reached: the caller found something
+	return errUTF16 // not reached: the caller has checked that raw is invalid
 }

@@ -16,7 +16,7 @@ const (
 	digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 	// Bytes is the length of a token in a subject.
 	Bytes = 6
-	// half is the number of values that half a token can have.
+	// half is the number of values that three digits, half of a token, can represent.
 	half = 62 * 62 * 62
 )
 
@@ -28,8 +28,8 @@ var values = func() (v [256]uint8) {
 	return v
 }()
 
-// New returns a token that encodes an index into a table, whose size is a power of two. Its other bits are
-// random. It is never 0.
+// New returns a token whose low bits encode an index into a table of the given size, which must be a power of two.
+// The token's other bits are random. It is never 0.
 func New(place, size int) Token {
 	of := uint64(half*half)>>bits.TrailingZeros64(uint64(size)) - 1
 	random, _ := bits.Mul64(rand.Uint64(), of)
@@ -54,16 +54,16 @@ func Read(b []byte) (t Token) {
 	return t
 }
 
-// Append appends the token. It converts the two halves in an interleaved way, because each digit depends on
-// the division for the previous one.
+// Append appends the token's six digits to dst. The two halves are converted independently, so that the CPU can
+// overlap their divisions; within a half, each digit depends on the division for the previous one.
 func (t Token) Append(dst []byte) []byte {
 	const n = uint32(len(digits))
 	a, b := uint32(t/half), uint32(t%half)
 	return append(dst, digits[a/n/n%n], digits[a/n%n], digits[a%n], digits[b/n/n%n], digits[b/n%n], digits[b%n])
 }
 
-// ShortName returns the digest of a server's or cluster's name by which others know it
-// in subjects: up to 32 letters and digits. [route.md 16] [G-25]
+// ShortName returns the hash that identifies a server or cluster name in subjects. It consists of length letters and
+// digits; length must be at most 32. [route.md 16] [G-25]
 func ShortName(name string, length int) string {
 	sum := sha256.Sum256([]byte(name))
 	for i, c := range sum {

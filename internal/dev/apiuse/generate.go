@@ -9,17 +9,18 @@ import (
 	"strings"
 )
 
-// A generator writes the file. Line directives make the compiler report an error by the name that was used.
+// A generator builds the Go file that uses the API. It emits line directives, so that a compile error is reported
+// under the API name concerned instead of a line of the generated file.
 type generator struct {
 	body    strings.Builder
 	helpers strings.Builder
-	imports map[string]string        // names by path
-	public  map[types.Type]string    // how a program names the types of the packages
-	visited map[*types.TypeName]bool // internal types whose members are used already
-	n       int                      // identifiers made
+	imports map[string]string        // import names, by package path
+	public  map[types.Type]string    // qualified name of the exported alias for each aliased type
+	visited map[*types.TypeName]bool // internal types whose members have been emitted
+	n       int                      // number of identifiers generated so far
 }
 
-// generate returns the source of the file.
+// generate returns the source of a Go file that uses every exported, non-generic name of the packages.
 func generate(packages []*types.Package) string {
 	g := &generator{imports: map[string]string{}, public: map[types.Type]string{}, visited: map[*types.TypeName]bool{}}
 	var objects []types.Object
@@ -54,7 +55,7 @@ func isGeneric(t types.Type) bool {
 
 var notLetters = regexp.MustCompile(`\W`)
 
-// qualify returns the name under which the file imports a package.
+// qualify returns the name under which the generated file imports p.
 func (g *generator) qualify(p *types.Package) string {
 	g.imports[p.Path()] = "_" + notLetters.ReplaceAllString(p.Path(), "_") + "_pkg"
 	return g.imports[p.Path()]
@@ -65,12 +66,13 @@ func (g *generator) newName() string {
 	return fmt.Sprint("v", g.n)
 }
 
-// emit writes a statement that uses what.
+// emit writes one statement, preceded by a line directive. The parameter what is the API name under which compile
+// errors in the statement are reported.
 func (g *generator) emit(what, format string, args ...any) {
 	fmt.Fprintf(&g.body, "//line %s:1\n%s\n", what, fmt.Sprintf(format, args...))
 }
 
-// useObject writes a function that uses a name of a package.
+// useObject emits a function that uses the package-level object o.
 func (g *generator) useObject(o types.Object) {
 	what, name := o.Pkg().Name()+"."+o.Name(), g.qualify(o.Pkg())+"."+o.Name()
 	g.emit(what, "func _() {")
@@ -89,7 +91,8 @@ func (g *generator) useObject(o types.Object) {
 	g.emit(what, "}")
 }
 
-// useMembers uses the fields and methods of the variable v, and compares it if its type allows that.
+// useMembers emits statements that use the exported fields and methods of the variable v. If t is comparable, it also
+// emits a comparison.
 func (g *generator) useMembers(what, v string, t types.Type) {
 	g.emit(what, "_ = %s", v)
 	if types.Comparable(t) {
@@ -105,7 +108,8 @@ func (g *generator) useMembers(what, v string, t types.Type) {
 	if i, ok := t.Underlying().(*types.Interface); !ok {
 		t = types.NewPointer(t)
 	} else if name, ok := g.spell(i); ok {
-		g.emit(what, "%s = (%s)(nil)", v, name) // an implementation of the program's own
+		// Check that a user's type with exactly these methods still implements the interface.
+		g.emit(what, "%s = (%s)(nil)", v, name)
 	}
 	for m := range types.NewMethodSet(t).Methods() {
 		if o := m.Obj(); o.Exported() {
@@ -114,7 +118,8 @@ func (g *generator) useMembers(what, v string, t types.Type) {
 	}
 }
 
-// useValue requires an expression to have its type. If a program cannot name the type, it uses its parts.
+// useValue emits statements that compile only if expr has exactly the type t. If code outside the module cannot name
+// t, it checks the components of t instead, such as its elements, fields and methods.
 func (g *generator) useValue(what, expr string, t types.Type) {
 	v := g.newName()
 	g.emit(what, "%s := %s; _ = %[1]s", v, expr)
@@ -141,7 +146,8 @@ func (g *generator) useValue(what, expr string, t types.Type) {
 	}
 }
 
-// useSignature gets a value of each parameter and result of the function f by type inference, and uses it.
+// useSignature emits a check for the type of each parameter and result of the function f. It obtains a value of each
+// type through type inference on a generic helper function.
 func (g *generator) useSignature(what, f string, s *types.Signature) {
 	vars := slices.AppendSeq(slices.Collect(s.Params().Variables()), s.Results().Variables())
 	names := make([]string, len(vars))
@@ -163,7 +169,7 @@ func (g *generator) useSignature(what, f string, s *types.Signature) {
 	}
 }
 
-// spell returns a type as a program writes it, and reports whether a program can.
+// spell returns t in Go syntax, and reports whether code outside the module is able to name the type.
 func (g *generator) spell(t types.Type) (name string, ok bool) {
 	ok = true
 	var spell func(t types.Type) string

@@ -1,7 +1,7 @@
-// Command apiuse prints a Go file that uses every exported name of some packages, with its exact type.
-// Printed from a release, the file compiles against a later commit only if the API is compatible. This
-// covers what apidiff does not look into: the fields and methods behind an alias, and those of internal
-// types that functions take or return. .ci/api runs it.
+// Command apiuse prints a Go file that uses every exported name of the given packages, with its exact type. A file
+// generated from a release compiles against a later commit only if the API is still compatible. This catches changes
+// that apidiff misses: those to the fields and methods of aliased types, and of internal types that exported
+// functions take or return. The script .ci/api runs it.
 //
 //	apiuse ./server ./conf
 package main

@@ -1,10 +1,10 @@
-// Command crosscheck type-checks packages for the system in GOOS and GOARCH. It finds what breaks a
-// cross build, such as a missing system call or a constant that overflows a 32-bit int, without
-// compiling the standard library and all dependencies for that system first.
+// Command crosscheck type-checks packages for the platform given by GOOS and GOARCH. It finds errors that would break
+// a cross build, such as a missing system call or a constant that overflows a 32-bit int, without first compiling the
+// standard library and all dependencies for that platform.
 //
 //	GOARCH=386 crosscheck -test ./...
 //
-// Its arguments are those of go list.
+// Its arguments are passed to go list.
 package main
 
 import (
@@ -24,7 +24,7 @@ import (
 	"strings"
 )
 
-// listed is a package as go list prints it.
+// listed is a package as printed by go list -json.
 type listed struct {
 	ImportPath string // "p [p.test]" if it is built for a test
 	Dir        string
@@ -40,7 +40,7 @@ func main() {
 	}
 }
 
-// check returns the errors in the packages that go list finds from dir.
+// check runs go list with args in dir, type-checks the listed packages for arch, and returns their errors.
 func check(dir, arch string, args ...string) error {
 	list := exec.Command("go", append([]string{"list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap,Standard"}, args...)...)
 	list.Dir, list.Stderr, list.Env = dir, os.Stderr, append(os.Environ(), "CGO_ENABLED=0", "GOARCH="+arch)
@@ -49,12 +49,13 @@ func check(dir, arch string, args ...string) error {
 		return fmt.Errorf("go list: %w", err)
 	}
 	c := &checker{files: token.NewFileSet(), sizes: types.SizesFor("gc", arch), done: map[string]*types.Package{"unsafe": types.Unsafe}}
-	for packages := json.NewDecoder(bytes.NewReader(out)); packages.More(); { // dependencies come first
+	for packages := json.NewDecoder(bytes.NewReader(out)); packages.More(); { // go list prints dependencies first
 		var p listed
 		if err := packages.Decode(&p); err != nil {
 			return fmt.Errorf("go list: %w", err)
 		}
-		if c.done[p.ImportPath] == nil && !strings.HasSuffix(p.ImportPath, ".test") { // a test's main is generated
+		// Skip packages that are already checked, and the generated main package of each test.
+		if c.done[p.ImportPath] == nil && !strings.HasSuffix(p.ImportPath, ".test") {
 			c.add(p)
 		}
 	}
@@ -68,7 +69,7 @@ type checker struct {
 	errs  []error
 }
 
-// add checks a package whose imports are done.
+// add type-checks p. All packages that p imports must have been checked already.
 func (c *checker) add(p listed) {
 	var files []*ast.File
 	for _, name := range p.GoFiles {
@@ -81,12 +82,12 @@ func (c *checker) add(p listed) {
 	}
 	config := types.Config{
 		Sizes:            c.sizes,
-		IgnoreFuncBodies: p.Standard, // the standard library builds everywhere
+		IgnoreFuncBodies: p.Standard, // the standard library is known to build on every platform
 		Importer:         importer(func(path string) *types.Package { return c.done[cmp.Or(p.ImportMap[path], path)] }),
 		Error:            func(err error) { c.errs = append(c.errs, err) },
 	}
 	path, _, _ := strings.Cut(p.ImportPath, " ")
-	c.done[p.ImportPath], _ = config.Check(path, c.files, files, nil) // Error has received the errors
+	c.done[p.ImportPath], _ = config.Check(path, c.files, files, nil) // errors are collected by config.Error
 }
 
 type importer func(path string) *types.Package

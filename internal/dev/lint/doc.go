@@ -1,7 +1,8 @@
-// Package lint is a test of the repository: package boundaries, comments, project rules that the compiler does
-// not check, and the requirement marks of comments. It has no code of its own; run it with
+// Package lint contains tests that check the repository itself: package boundaries, comments, project rules that the
+// compiler does not enforce, and the references from comments to numbered requirements. It has only test code; run it
+// with
 //
 //	go test ./internal/dev/lint
 //
-// A dispute about style is settled by changing this test.
+// These tests define the project's style rules. To change a rule, change its test.
 package lint

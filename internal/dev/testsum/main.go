@@ -1,6 +1,6 @@
-// Command testsum reads the output of go test -json. With -brief it reports each package as it
-// ends, and the tests that fail or are skipped, with their output. Without it, it prints how many
-// tests passed, failed and were skipped; a test that ran several times counts once.
+// Command testsum summarizes the output of go test -json. With -brief it reports each package as it finishes, and
+// prints the output of failed and skipped tests. Without -brief it prints how many tests passed, failed and were
+// skipped; a test that ran several times counts once.
 //
 //	go test -json ./... | go run ./internal/dev/testsum
 package main
@@ -21,7 +21,8 @@ import (
 
 const module = "github.com/midge-nats/midge/"
 
-// deferredText is what test/harness says when make test skips a test that needs another program.
+// deferredText appears in the skip message that test/harness logs when make test skips a test that needs an external
+// program.
 const deferredText = "left to another target"
 
 // event is one line of go test -json.
@@ -33,7 +34,7 @@ type event struct {
 	Elapsed float64 // seconds
 }
 
-// outcome is how a test ended. Of several runs, the highest counts.
+// outcome is how a test ended. If a test ran several times, the outcome with the highest value counts.
 type outcome int
 
 const (
@@ -48,7 +49,7 @@ type sum struct {
 	out      io.Writer
 	outcomes map[string]outcome  // by package and test
 	output   map[string][]string // by package and test
-	ran      map[string]int      // tests by package
+	ran      map[string]int      // number of tests that ran, by package
 	broken   map[string]bool     // packages that failed
 	brief    bool
 }
@@ -110,7 +111,7 @@ func (s *sum) readAll(files []string) error {
 			return err
 		}
 		err = s.read(f)
-		f.Close() // it was only read
+		f.Close() // the file is only read, so the error does not matter
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
@@ -118,7 +119,8 @@ func (s *sum) readAll(files []string) error {
 	return nil
 }
 
-// read reads one stream of events. Lines may be of any length, since one holds whatever a test prints.
+// read reads one stream of events. It accepts lines of any length, because an event can contain arbitrary test
+// output.
 func (s *sum) read(r io.Reader) error {
 	lines := bufio.NewReader(r)
 	for {
@@ -138,7 +140,7 @@ func (s *sum) read(r io.Reader) error {
 func (s *sum) line(line []byte) {
 	var e event
 	if json.Unmarshal(line, &e) != nil {
-		s.printf("%s\n", bytes.TrimRight(line, "\n")) // from the go command itself
+		s.printf("%s\n", bytes.TrimRight(line, "\n")) // not JSON: a message from the go command itself
 		return
 	}
 	s.countEvent(e)
@@ -183,7 +185,7 @@ func (s *sum) endTest(e event, key string) {
 
 func (s *sum) endPackage(e event, key string) {
 	if e.Action == "skip" {
-		return // it has no tests
+		return // the package has no tests
 	}
 	word := "ok"
 	if e.Action == "fail" {
@@ -202,18 +204,19 @@ func (s *sum) endPackage(e event, key string) {
 	s.printf("%-4s %-32s %5d tests %6.1f s\n", word, e.Package, s.ran[e.Package], e.Elapsed)
 }
 
-// printf prints progress, which only -brief shows.
+// printf prints progress output. It does nothing unless -brief is set.
 func (s *sum) printf(format string, args ...any) {
 	if s.brief {
 		fmt.Fprintf(s.out, format, args...)
 	}
 }
 
-// Output of more than longOutput lines ends with the last maxRepeated lines that the test itself wrote.
+// If the output of a failed test has more than longOutput lines, the last maxRepeated lines that the test itself
+// logged are repeated after it.
 const longOutput, maxRepeated = 20, 8
 
-// showFailure prints the output of a failed test, and its errors again if they may be buried under the
-// logs of its servers.
+// showFailure prints the output of a failed test. If the output is long, it repeats the test's own messages at the
+// end, since they may be buried in server logs.
 func (s *sum) showFailure(key string) {
 	output := s.output[key]
 	s.printf("FAILED %s\n%s", key, strings.Join(output, ""))

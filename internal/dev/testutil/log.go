@@ -1,4 +1,5 @@
-// Package testutil has what tests of several packages share: a logger that records, and the seeds of random tests.
+// Package testutil provides helpers for the tests of several packages: a recording logger, and seeds for randomized
+// tests.
 package testutil
 
 import (
@@ -8,12 +9,13 @@ import (
 	"sync"
 )
 
-// maxLines is the number of lines kept; older ones are dropped, since a fuzzer makes many.
+// maxLines is the maximum number of lines that a Log keeps. Older lines are dropped, because fuzz tests log a very
+// large number.
 const maxLines = 10_000
 
 // Log records lines, each prefixed with its three-letter level. The zero Log is ready to use.
 type Log struct {
-	Also func(line string) // called with each line, if set before the first
+	Also func(line string) // optional callback for each line; set it before logging anything
 
 	mu    sync.Mutex
 	lines []string
@@ -47,10 +49,10 @@ func (l *Log) Fatalf(format string, v ...any) { l.add("FTL", format, v...) }
 // Debugf records a debug line.
 func (l *Log) Debugf(format string, v ...any) { l.add("DBG", format, v...) }
 
-// Tracef records a protocol line.
+// Tracef records a protocol trace line.
 func (l *Log) Tracef(format string, v ...any) { l.add("TRC", format, v...) }
 
-// Has reports whether some line contains a text.
+// Has reports whether any recorded line contains text.
 func (l *Log) Has(text string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -1,8 +1,7 @@
-// Package explain determines whether a message published to a subject would be delivered, to whom, and if not
-// which rule decides.
+// Package explain determines whether a message published to a subject would be delivered and to whom. If it would not
+// be delivered, the package names the rule that prevents it.
 //
-// It uses a configuration, and for a running server also its subscriptions. It
-// publishes nothing: it applies the same rules in the same order as a server, limits
-// and permissions first, then the account's mapping, then interest and imports, in
-// each account that the message enters.
+// It works from a configuration and, for a running server, also from the server's subscriptions. It publishes
+// nothing. Instead it applies the same rules as a server, in the same order, in each account that the message enters:
+// first limits and permissions, then the account's mapping, then interest and imports.
 package explain

@@ -10,18 +10,18 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// Question asks about one message.
+// Question describes the hypothetical message whose delivery is to be explained.
 type Question struct {
 	Subject string `json:"subject"`
-	User    string `json:"user,omitempty"`    // a user's name or key; its permissions count
-	Account string `json:"account,omitempty"` // instead of a user: nothing is forbidden
+	User    string `json:"user,omitempty"`    // publisher's name or nkey; that user's permissions apply
+	Account string `json:"account,omitempty"` // alternative to User; no publish permissions apply
 	Size    int64  `json:"size,omitempty"`    // bytes of header and payload
 }
 
 // Verdict is whether the message is delivered.
 type Verdict string
 
-// The verdicts. Without a running server subscriptions are not known.
+// The possible verdicts. IfSubscribed is used when there is no running server, so that the subscriptions are unknown.
 const (
 	Delivered    Verdict = "delivered"
 	IfSubscribed Verdict = "delivered if subscribed"
@@ -41,29 +41,29 @@ const (
 	ByInterest   Rule = "no interest"
 )
 
-// Reasons that other packages must report with the same text.
+// Reasons for non-delivery that other packages also report. They are shared so that the text is the same everywhere.
 const (
 	NobodySubscribes = "nobody subscribes to it"
 	MayNotReceive    = "its user may not receive this subject"
 )
 
-// Step is something that happens to the message, and the place in the
-// configuration that causes it, "" if there is none.
+// Step describes one thing that happens to the message. At is the position in the configuration file that causes it,
+// or "" if there is none.
 type Step struct {
 	Text string `json:"text"`
 	At   string `json:"at,omitempty"`
 }
 
-// Receiver is who gets the message, or may.
+// Receiver is an actual or potential recipient of the message.
 type Receiver struct {
 	Account string `json:"account"`
-	Subject string `json:"subject"` // of the subscription; the message's where that is not known
+	Subject string `json:"subject"` // the subscription's subject, or the message's if subscriptions are unknown
 	Queue   string `json:"queue,omitempty"`
 	Who     string `json:"who"`
-	Refused string `json:"refused,omitempty"` // why it does not get it
-	At      string `json:"at,omitempty"`      // the place in the configuration that causes this
+	Refused string `json:"refused,omitempty"` // why the message is not delivered to this receiver
+	At      string `json:"at,omitempty"`      // configuration position of the rule behind Refused
 
-	User string `json:"-"` // of a client
+	User string `json:"-"` // user name, if the receiver is a client
 }
 
 // Answer is whether and to whom the message is delivered, and why.
@@ -71,33 +71,33 @@ type Answer struct {
 	Question
 	Verdict   Verdict    `json:"verdict"`
 	Rule      Rule       `json:"rule,omitempty"`
-	Because   *Step      `json:"because,omitempty"` // what the rule says
+	Because   *Step      `json:"because,omitempty"` // details of the rule that prevents delivery
 	Steps     []Step     `json:"steps"`
 	Receivers []Receiver `json:"receivers"`
 	Notes     []Step     `json:"notes,omitempty"`
 	Nearest   []string   `json:"nearest,omitempty"` // similar subjects with subscribers
 
-	// Subjects are those that the message has in the accounts that it reaches.
+	// Subjects lists the subject that the message has in each account that it reaches.
 	Subjects []string `json:"-"`
 }
 
-// Interest is what a running server knows of subscriptions.
+// Interest gives access to the subscriptions of a running server.
 type Interest interface {
-	// Receivers returns who gets a message on a subject of an account there.
+	// Receivers returns the subscribers that match a subject in an account.
 	Receivers(account, subject string) []Receiver
 	// Patterns returns the subjects that are subscribed to in an account.
 	Patterns(account string) []string
-	// Stream returns the name of the cluster's stream that has a subject, "" if none has.
+	// Stream returns the name of the clustered stream that listens on a subject, or "" if there is none.
 	Stream(account, subject string) string
 }
 
-// World has the rules that decide about messages.
+// World holds the accounts, users and limits that determine how messages are delivered.
 type World struct {
 	accounts   map[string]*conf.Account
 	users      map[string]*user
 	maxPayload int64
 	cluster    string
-	interest   Interest // nil: only the configuration is known
+	interest   Interest // nil if there is no running server
 }
 
 // user is a configured user.
@@ -107,8 +107,8 @@ type user struct {
 	at            conf.Pos
 }
 
-// New makes a world from a configuration, accounts that are not in it, and the
-// subscriptions of a running server, nil without one.
+// New returns a World for the configuration o. The parameter more lists additional accounts that are not in the
+// configuration. The parameter interest provides the subscriptions of a running server, and is nil if there is none.
 func New(o *conf.Options, more []*conf.Account, interest Interest) *World {
 	w := &World{
 		accounts: make(map[string]*conf.Account), users: make(map[string]*user),
@@ -136,7 +136,7 @@ func New(o *conf.Options, more []*conf.Account, interest Interest) *World {
 	return w
 }
 
-// Ask answers a question. The error is for an invalid question.
+// Ask explains the delivery of the message that q describes. It returns an error if q is invalid.
 func (w *World) Ask(q Question) (*Answer, error) {
 	if !subject.ValidLiteral(q.Subject) {
 		return nil, fmt.Errorf("%q is not a subject to publish to", q.Subject)
@@ -152,14 +152,15 @@ func (w *World) Ask(q Question) (*Answer, error) {
 		k.setVerdict(acc)
 	}
 	switch k.answer.Rule {
-	case ByPermission, ByImport, ByInterest: // another subject may have been meant
+	// The subject may be a typo, so suggest similar subjects.
+	case ByPermission, ByImport, ByInterest:
 		k.answer.Nearest = w.nearest(acc, u, q.Subject)
 	}
 	return k.answer, nil
 }
 
-// findPublisher finds whom the question is about and fills in the account; a user is nil
-// if it is about an account.
+// findPublisher returns the user that q names and sets q.Account to that user's account. It returns a nil user if q
+// names only an account.
 func (w *World) findPublisher(q *Question) (*user, error) {
 	if q.User != "" {
 		u := w.users[q.User]

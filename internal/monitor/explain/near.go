@@ -10,15 +10,14 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// maxNearest bounds how many subjects are shown, and maxNames how many are
-// compared.
+// Limits on the search for similar subjects: how many suggestions are shown, and how many candidates are compared.
 const (
 	maxNearest = 3
 	maxNames   = 100_000
 )
 
-// suggestName returns a hint with the known name that is most similar to an unknown one, ""
-// if none is similar.
+// suggestName returns a "did you mean" hint with the element of known that is most similar to name, or "" if no
+// element is similar.
 func suggestName(name string, known []string) string {
 	best, bestCost := "", max(len(name)/2, 1)+1
 	for _, k := range known {
@@ -32,9 +31,9 @@ func suggestName(name string, known []string) string {
 	return fmt.Sprintf(", did you mean %q?", best)
 }
 
-// nearest returns the subjects most similar to subj that have subscribers or imports, or
-// that are configured if subscriptions are not known. It leaves out those that the user
-// may not publish to.
+// nearest returns the subjects most similar to subj, as suggestions. The candidates are the subjects of the account's
+// service imports and subscriptions. If subscriptions are unknown, subjects from the configuration take their place.
+// Subjects that u may not publish to are left out.
 func (w *World) nearest(acc *conf.Account, u *user, subj string) []string {
 	type candidate struct {
 		pattern string
@@ -45,7 +44,8 @@ func (w *World) nearest(acc *conf.Account, u *user, subj string) []string {
 		if i == maxNames {
 			break
 		}
-		// Wildcards are similar to anything, so only the rest counts.
+		// Wildcards match anything, so the allowed edit distance is based on the pattern without its leading and
+		// trailing wildcards.
 		limit := max(len(strings.Trim(p, ".*>"))/2, 1) + 1
 		if cost := conf.Distance(subj, fillWildcards(p, subj), limit); cost < limit && !subject.Matches(subj, p) && u.mayPublish(fillWildcards(p, subj)) {
 			list = append(list, candidate{p, cost})

@@ -10,32 +10,32 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// walk follows one message.
+// walk holds the state of following one message through mappings, permissions and imports.
 type walk struct {
 	world  *World
-	user   *user // who publishes; nil for anybody of an account
+	user   *user // the publisher; nil if only an account was named
 	answer *Answer
-	lost   *Step // a mapping that discards all of it
-	denied *Step // the missing permission for the subject after a mapping
-	passed bool  // it was published, under one subject at least
+	lost   *Step // set if a mapping discards 100% of the messages
+	denied *Step // set if the user may not publish to the mapped subject
+	passed bool  // publishing was permitted for at least one subject
 
-	stream string // that has the subject of the message, "" for none
+	stream string // name of the stream that listens on the subject, if any
 }
 
-// maxCrossings bounds chains of imports, as a server does.
+// maxCrossings is the maximum length of a chain of service imports. The server has the same limit.
 const maxCrossings = 8
 
 func (k *walk) addStep(at conf.Pos, format string, v ...any) {
 	k.answer.Steps = append(k.answer.Steps, Step{fmt.Sprintf(format, v...), at.String()})
 }
 
-// refuse ends the walk.
+// refuse sets the verdict to NotDelivered and records the rule and the reason.
 func (k *walk) refuse(rule Rule, at conf.Pos, format string, v ...any) {
 	k.answer.Verdict, k.answer.Rule = NotDelivered, rule
 	k.answer.Because = &Step{fmt.Sprintf(format, v...), at.String()}
 }
 
-// withinLimits reports whether the message is not too large.
+// withinLimits reports whether the message fits within the max_payload of both the account and the server.
 func (k *walk) withinLimits(acc *conf.Account) bool {
 	size := k.answer.Size
 	if l := acc.Limits; l != nil && l.MaxPayload >= 0 && size > l.MaxPayload {
@@ -49,8 +49,9 @@ func (k *walk) withinLimits(acc *conf.Account) bool {
 	return true
 }
 
-// publish delivers the message if its user may publish to the subject after the
-// account's mapping: permissions apply to that one.
+// publish delivers the message if the user may publish to subj. Permissions apply to the subject after the account's
+// mapping, so subj must already be mapped. They are not checked for a message that arrived through a service import.
+//
 func (k *walk) publish(acc *conf.Account, subj string, by []*conf.Import) {
 	if len(by) > 0 || k.permitted(subj) {
 		k.passed = true
@@ -89,7 +90,8 @@ func (k *walk) permitted(subj string) bool {
 	return true
 }
 
-// mayPublish reports whether a user, nil for anybody, may publish to a subject, ignoring response permissions.
+// mayPublish reports whether u may publish to subj, ignoring response permissions. A nil user may publish to any
+// subject.
 func (u *user) mayPublish(subj string) bool {
 	if u == nil || u.permissions == nil || u.permissions.Publish == nil {
 		return true
@@ -99,7 +101,7 @@ func (u *user) mayPublish(subj string) bool {
 	return !slices.ContainsFunc(p.Deny, covers) && (len(p.Allow) == 0 || slices.ContainsFunc(p.Allow, covers))
 }
 
-// firstPlace returns a, or b if a is no place.
+// firstPlace returns the position a if it is set, and b otherwise.
 func firstPlace(a, b conf.Pos) conf.Pos {
 	if a.Line > 0 {
 		return a
@@ -122,8 +124,8 @@ func quoted(list []string) string {
 	return strings.Join(words, ", ")
 }
 
-// enterAccount maps the message in an account, once, and delivers it there. by is the
-// chain of service imports that it came through.
+// enterAccount applies the account's mapping to the message, at most once, and delivers the result in that account.
+// importChain lists the service imports that the message has passed through.
 func (k *walk) enterAccount(acc *conf.Account, subj string, by []*conf.Import) {
 	i := slices.IndexFunc(acc.Mappings, func(m *conf.Mapping) bool { return subject.Matches(subj, m.Source) })
 	if i < 0 {
@@ -135,7 +137,8 @@ func (k *walk) enterAccount(acc *conf.Account, subj string, by []*conf.Import) {
 	for _, d := range k.localDestinations(m.Destinations) {
 		t, err := subject.NewTransform(m.Source, d.Subject)
 		if err != nil {
-			continue // refused with the configuration
+			// An invalid transform is already rejected when the configuration is loaded.
+			continue
 		}
 		rest -= int(d.Weight)
 		loses = loses || d.Subject == m.Source
@@ -216,8 +219,8 @@ func (k *walk) deliverIn(acc *conf.Account, subj string, by []*conf.Import) {
 	}
 }
 
-// localName returns the subject of a message of a stream in the account that imports
-// it.
+// localName returns the subject that a message published to subj has in the importing account of the stream import
+// im.
 func localName(im *conf.Import, subj string) string {
 	if im.Prefix != "" {
 		return im.Prefix + "." + subj
@@ -253,7 +256,7 @@ func (k *walk) crossImport(acc *conf.Account, im *conf.Import, subj string, by [
 	k.enterAccount(from, remote, append(slices.Clone(by), im))
 }
 
-// mayReceive lists the users of an account who may subscribe to a subject.
+// mayReceive adds every user of the account who may subscribe to subj to the answer's receivers.
 func (k *walk) mayReceive(account, subj string) {
 	for _, u := range k.world.members(account) {
 		if u.maySubscribe(subj) {
@@ -262,7 +265,8 @@ func (k *walk) mayReceive(account, subj string) {
 	}
 }
 
-// nameRule adds the configured rule that keeps a message from a receiver.
+// nameRule adds to a refused receiver the subscribe permission that causes the refusal, and that permission's
+// position in the configuration.
 func (w *World) nameRule(r *Receiver, subj string) {
 	u := w.users[r.User]
 	if r.Refused == "" || u == nil || u.permissions == nil || u.permissions.Subscribe == nil {
@@ -283,7 +287,7 @@ func (w *World) nameRule(r *Receiver, subj string) {
 	}
 }
 
-// members returns an account's users by name.
+// members returns the users of an account, sorted by name.
 func (w *World) members(account string) (list []*user) {
 	for _, name := range slices.Sorted(maps.Keys(w.users)) {
 		if u := w.users[name]; u.account == account {
@@ -293,8 +297,7 @@ func (w *World) members(account string) (list []*user) {
 	return list
 }
 
-// maySubscribe reports whether a user may subscribe to a subject, alone or in some
-// queue group.
+// maySubscribe reports whether u may subscribe to subj, either with a plain subscription or in some queue group.
 func (u *user) maySubscribe(subj string) bool {
 	if u.permissions == nil || u.permissions.Subscribe == nil {
 		return true
@@ -309,7 +312,7 @@ func (u *user) maySubscribe(subj string) bool {
 	})
 }
 
-// setVerdict sets the verdict.
+// setVerdict derives the final verdict from the receivers and obstacles that the walk has found.
 func (k *walk) setVerdict(acc *conf.Account) {
 	a := k.answer
 	switch {
@@ -346,8 +349,8 @@ func (k *walk) setVerdict(acc *conf.Account) {
 	}
 }
 
-// missingImports finds the exports of other accounts that cover the subject, and that this account could
-// import but does not.
+// missingImports returns a note for each service that another account exports on the message's subject and that acc
+// does not import.
 func (k *walk) missingImports(acc *conf.Account) (list []Step) {
 	subj := k.answer.Subject
 	for _, name := range slices.Sorted(maps.Keys(k.world.accounts)) {
@@ -369,7 +372,7 @@ func (k *walk) missingImports(acc *conf.Account) (list []Step) {
 	return list
 }
 
-// imports reports whether an account imports a service that serves a subject.
+// imports reports whether acc imports a service that matches subj from the account named from.
 func (k *walk) imports(acc *conf.Account, from, subj string) bool {
 	return slices.ContainsFunc(acc.Imports, func(im *conf.Import) bool {
 		return im.Account == from && im.Service != "" && (subject.Matches(subj, im.Service) || subject.Matches(subj, im.LocalSubject()))

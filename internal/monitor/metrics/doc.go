@@ -1,9 +1,8 @@
-// Package metrics shows a server's monitoring data as Prometheus metrics.
+// Package metrics exposes a server's monitoring data as Prometheus metrics.
 //
-// It takes the values that the monitoring pages show and gives every number the name it has in the public NATS
-// exporter (gnatsd_varz_in_msgs, jetstream_stream_total_bytes), so that dashboards made for that exporter show
-// this server without a second process. As in that exporter, every value is a gauge and carries the label
-// server_id.
+// It takes the values from the monitoring pages and names each one as the public NATS exporter does
+// (gnatsd_varz_in_msgs, jetstream_stream_total_bytes). Dashboards made for that exporter therefore work without a
+// second process. As in that exporter, every value is a gauge and carries the label server_id.
 //
-// The server knows nothing of Prometheus. The command joins the two.
+// The server does not depend on Prometheus; the midge command connects this package to it.
 package metrics

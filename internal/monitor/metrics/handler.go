@@ -11,14 +11,15 @@ import (
 	"github.com/midge-nats/midge/internal/monitor"
 )
 
-// Source returns what the monitoring pages show now. It is called once for each scrape,
-// possibly by several at a time. [M-1]
+// Source returns the current contents of the monitoring pages. It is called once per scrape, and may be called
+// concurrently. [M-1]
 type Source func() (*monitor.Snapshot, error)
 
-// Handler serves /metrics in the Prometheus text format with what source shows, and with the Go runtime's own
-// metrics (go_*, process_*). What cannot be read is left out and counted in midge_scrape_failed. The
-// collectors are made for the first scrape: a server that nobody scrapes starts without them. figures supplies
-// the numbers of components that have no monitoring page.
+// Handler serves /metrics in the Prometheus text format. The metrics are the data from source, the Go runtime's
+// metrics (go_*, process_*), and the values from figures, which cover components without a monitoring page. A page
+// that cannot be read is left out and reported in midge_scrape_failed.
+//
+// The collectors are created on the first scrape, so a server that is never scraped does not pay for them.
 func Handler(source Source, figures ...func() []Figure) http.Handler {
 	first := sync.OnceValue(func() http.Handler {
 		registry := prometheus.NewRegistry()
@@ -32,21 +33,22 @@ func Handler(source Source, figures ...func() []Figure) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { first().ServeHTTP(w, r) })
 }
 
-// collector reads a snapshot at every scrape and keeps nothing in between.
+// collector is a Prometheus collector that reads a new snapshot on every scrape and keeps no state between scrapes.
 type collector struct {
 	source  Source
 	figures []func() []Figure
 }
 
-// Figure is a number that appears on no monitoring page. One whose name ends in _total is a counter.
+// Figure is a metric that does not come from a monitoring page. It is a counter if its name ends in _total, and a
+// gauge otherwise.
 type Figure struct {
 	Name   string
-	Result string // label for the outcome of what is counted, empty for none
+	Result string // value of the "result" label; empty omits the label
 	Value  int64
 }
 
-// Describe names no metrics in advance: which metrics there are depends on what
-// the server has configured.
+// Describe implements prometheus.Collector. It declares no metrics in advance, because the set of metrics depends on
+// the server's configuration.
 func (c *collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect sends the metrics of every page.

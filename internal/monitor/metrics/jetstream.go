@@ -2,7 +2,7 @@ package metrics
 
 import "github.com/midge-nats/midge/jetstream/api"
 
-// jsz shows JetStream of the server, its accounts, streams and consumers.
+// jsz emits the JetStream metrics of the server and of its accounts, streams and consumers.
 func (s *sink) jsz(z *api.Jsz) {
 	s.gauge("jetstream_server_jetstream_disabled", boolean(z.Disabled))
 	if z.Disabled {
@@ -20,7 +20,8 @@ func (s *sink) jsz(z *api.Jsz) {
 	s.gauge("jetstream_server_reserved_storage", float64(z.ReservedStorage))
 	s.gauge("jetstream_server_api_total", float64(z.API.Total))
 	s.gauge("jetstream_server_api_errors", float64(z.API.Errors))
-	// Dashboards group by the cluster and its leader; no group of midge's has either.
+	// Dashboards group by the labels cluster and meta_leader, so the labels must exist, although midge leaves them
+	// empty.
 	labels := []label{{"cluster", ""}, {"domain", z.Config.Domain}, {"meta_leader", ""}}
 	for _, a := range z.Details {
 		s.jetstreamAccount(a, labels)
@@ -66,7 +67,7 @@ func (s *sink) jetstreamStream(st *api.StreamDetail, labels []label) {
 	}
 }
 
-// leader returns the server that leads a stream or a consumer, "" if none is named.
+// leader returns the name of the leader of a stream or consumer, or "" if none is reported.
 func leader(c *api.ClusterInfo) string {
 	if c == nil {
 		return ""

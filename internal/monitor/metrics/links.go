@@ -7,12 +7,12 @@ import (
 	"github.com/midge-nats/midge/internal/monitor"
 )
 
-// traffic counts what went over a connection.
+// traffic holds the message and byte counts of a connection.
 type traffic struct {
 	inMsgs, outMsgs, inBytes, outBytes int64
 }
 
-// traffic sends the counts of a connection.
+// traffic emits the message and byte counts of a connection as four gauges.
 func (s *sink) traffic(prefix string, t traffic, labels ...label) {
 	s.gauge(prefix+"in_msgs", float64(t.inMsgs), labels...)
 	s.gauge(prefix+"out_msgs", float64(t.outMsgs), labels...)
@@ -20,7 +20,8 @@ func (s *sink) traffic(prefix string, t traffic, labels ...label) {
 	s.gauge(prefix+"out_bytes", float64(t.outBytes), labels...)
 }
 
-// routez shows each route connection; a pool to one server has several.
+// routez emits metrics for each route connection. With route pooling there are several connections to the same
+// server.
 func (s *sink) routez(z *monitor.Routez) {
 	s.gauge("gnatsd_routez_num_routes", float64(z.Num))
 	for _, r := range z.Routes {
@@ -32,7 +33,7 @@ func (s *sink) routez(z *monitor.Routez) {
 	}
 }
 
-// gatewayz shows each gateway connection in both directions.
+// gatewayz emits metrics for each outbound and inbound gateway connection.
 func (s *sink) gatewayz(z *monitor.Gatewayz) {
 	local := label{"gateway_name", z.Name}
 	for name, g := range z.OutboundGateways {
@@ -60,7 +61,7 @@ func (s *sink) gateway(prefix string, g *monitor.RemoteGatewayz, labels ...label
 	s.moment(prefix+"last_activity_seconds", c.LastActivity, labels...)
 }
 
-// leafz shows each leafnode connection.
+// leafz emits metrics for each leafnode connection.
 func (s *sink) leafz(z *monitor.Leafz) {
 	s.gauge("gnatsd_leafz_conn_nodes_total", float64(z.NumLeafs))
 	for _, l := range z.Leafs {
@@ -71,17 +72,17 @@ func (s *sink) leafz(z *monitor.Leafz) {
 	}
 }
 
-// number returns the id of a connection as a label shows it.
+// number formats a connection ID as a label value.
 func number(id uint64) string { return strconv.FormatUint(id, 10) }
 
-// seconds sends a duration that is written as text.
+// seconds parses text as a duration and emits it as a gauge in seconds. It emits nothing if text is empty or invalid.
 func (s *sink) seconds(name, text string, labels ...label) {
 	if v, ok := duration(text); ok && text != "" {
 		s.gauge(name, v, labels...)
 	}
 }
 
-// moment sends a time as seconds since 1970.
+// moment emits t as a gauge in seconds since the Unix epoch.
 func (s *sink) moment(name string, t time.Time, labels ...label) {
 	s.gauge(name, float64(t.UnixNano())/1e9, labels...)
 }

@@ -11,16 +11,17 @@ import (
 	"github.com/midge-nats/midge/internal/monitor"
 )
 
-// varzLabels are the texts of /varz that are shown, as a metric with the text
-// in the label value.
+// varzLabels lists the string fields of /varz that are exported. Each becomes a gauge of 1 with the string in the
+// label "value".
 var varzLabels = []string{"server_id", "server_name", "version", "midge_version", "domain"}
 
-// varzSkipped are parts of /varz that are no measurements: free texts of a
-// configuration, ports and timeouts of links. Requests have a metric of their own.
+// varzSkipped lists the keys of /varz that are not exported because they are not measurements: free-form text from
+// the configuration, and the ports and timeouts of links. http_req_stats is skipped here because it is exported
+// separately.
 var varzSkipped = []string{"tags", "metadata", "feature_flags", "trusted_operators_jwt", "trusted_operators_claim", "leaf", "proxies", "http_req_stats"}
 
-// varz shows every number of /varz, those of inner objects with the object's key in
-// front: gnatsd_varz_jetstream_stats_storage. What is added to the page is a metric too.
+// varz emits every number in /varz as a gauge. Fields of nested objects are prefixed with the object's key, as in
+// gnatsd_varz_jetstream_stats_storage. A field that is added to the page becomes a metric automatically.
 func (s *sink) varz(z *monitor.Varz) {
 	for path, n := range z.HTTPReqStats {
 		s.gauge("gnatsd_varz_http_req_stats", float64(n), label{"path", path})
@@ -28,8 +29,8 @@ func (s *sink) varz(z *monitor.Varz) {
 	s.object("gnatsd_varz_", reflect.ValueOf(z).Elem())
 }
 
-// object sends the numbers of a struct and of those in it, by their keys in JSON. What the
-// page leaves out is no metric.
+// object emits the numeric fields of the struct o and of its nested structs, named after their JSON keys. Fields that
+// the JSON encoding would omit are skipped.
 func (s *sink) object(prefix string, o reflect.Value) {
 	for f, v := range o.Fields() {
 		key, options, _ := strings.Cut(f.Tag.Get("json"), ",")
@@ -37,7 +38,7 @@ func (s *sink) object(prefix string, o reflect.Value) {
 			continue
 		}
 		if v.Kind() == reflect.Pointer {
-			v = v.Elem() // invalid if it is nil
+			v = v.Elem() // yields the zero Value for a nil pointer
 		}
 		switch v.Kind() {
 		case reflect.Struct:
@@ -58,8 +59,8 @@ func (s *sink) object(prefix string, o reflect.Value) {
 	}
 }
 
-// connz shows the counts of /connz and sums over the connections: one metric per
-// connection would grow without limit.
+// connz emits the counts of /connz and totals over all connections. It emits no per-connection metrics, because their
+// number would be unbounded.
 func (s *sink) connz(z *monitor.Connz) {
 	s.gauge("gnatsd_connz_num_connections", float64(z.NumConns))
 	s.gauge("gnatsd_connz_total", float64(z.Total))
@@ -96,7 +97,7 @@ func (s *sink) subsz(z *monitor.Subsz) {
 	s.gauge("gnatsd_subsz_limit", float64(z.Limit))
 }
 
-// accstatz shows per account what clients and links moved.
+// accstatz emits the connection counts, traffic and dropped messages of each account.
 func (s *sink) accstatz(z *monitor.Accstatz) {
 	for _, a := range z.Accounts {
 		labels := []label{{"account", a.Account}, {"account_name", a.Name}}
@@ -115,8 +116,8 @@ func (s *sink) accstatz(z *monitor.Accstatz) {
 	}
 }
 
-// healthz sends 1 for a healthy server, and the status text. It reports whether the page contains a health
-// status, which it does not while the server is not ready.
+// healthz emits a gauge that is 1 if the server is healthy, and a gauge labeled with the status text. It returns
+// false and emits nothing if /healthz produced no health status, as happens while the server is not ready.
 func (s *sink) healthz(h *monitor.HealthStatus, status int) bool {
 	if status != http.StatusOK && status != http.StatusServiceUnavailable {
 		return false

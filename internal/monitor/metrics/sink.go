@@ -8,23 +8,23 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// label is one name and value of a metric.
+// label is a Prometheus label: a name and a value.
 type label struct {
 	name, value string
 }
 
-// sink makes metrics of one scrape and sends them.
+// sink builds the metrics of one scrape and sends them to Prometheus's channel.
 type sink struct {
 	out      chan<- prometheus.Metric
 	serverID string
 }
 
-// gauge sends one value. The label server_id goes with each.
+// gauge emits one gauge. The label server_id is added to the given labels.
 func (s *sink) gauge(name string, value float64, labels ...label) {
 	s.metric(prometheus.GaugeValue, name, value, labels...)
 }
 
-// figure sends a Figure.
+// figure emits f as a counter if its name ends in _total, and as a gauge otherwise.
 func (s *sink) figure(f Figure) {
 	kind, labels := prometheus.GaugeValue, []label(nil)
 	if strings.HasSuffix(f.Name, "_total") {
@@ -49,21 +49,21 @@ func (s *sink) metric(kind prometheus.ValueType, name string, value float64, lab
 	s.out <- m
 }
 
-// unlessZero sends a number that the pages leave out when it is 0.
+// unlessZero emits a gauge unless value is 0. It is for fields that the monitoring pages omit when they are 0.
 func (s *sink) unlessZero(name string, value float64, labels ...label) {
 	if value != 0 {
 		s.gauge(name, value, labels...)
 	}
 }
 
-// with returns a new list of labels and more.
+// with returns labels followed by more, without modifying labels.
 func with(labels []label, more ...label) []label { return append(slices.Clip(labels), more...) }
 
 func help(name string) string {
 	return strings.ReplaceAll(name, "_", " ")
 }
 
-// boolean returns the metric of a condition: 0 or 1.
+// boolean returns 1 for true and 0 for false.
 func boolean(b bool) float64 {
 	if b {
 		return 1
@@ -71,8 +71,8 @@ func boolean(b bool) float64 {
 	return 0
 }
 
-// duration reads the forms of the monitoring endpoints, such as "1.5ms" and
-// "1d2h3m4s", in seconds. [M-1]
+// duration parses a duration as the monitoring pages format it, such as "1.5ms" or "1d2h3m4s", and returns it in
+// seconds. [M-1]
 func duration(s string) (float64, bool) {
 	var total time.Duration
 	for _, unit := range []struct {

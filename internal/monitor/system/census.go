@@ -8,23 +8,25 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// connsInterval is how often each server announces the number of its accounts'
-// connections, if nothing changes. [M-8]
+// connsInterval is how often a server publishes each account's connection count, even if the count has not changed.
+// [M-8]
 const connsInterval = 30 * time.Second
 
-// census has the number of connections of limited accounts on other servers, since the
-// limit applies to all servers together. Each server announces its numbers, and this one
-// subscribes only for accounts with a limit, so that the others cost nothing.
+// census tracks how many connections each account with a connection limit has on other servers, because the limit
+// applies to all servers together. Every server publishes its own counts. This server subscribes only to the counts
+// of accounts with a limit, so other accounts cost nothing.
 type census struct {
 	mu       sync.Mutex // guards the field below
 	accounts map[*core.Account]*elsewhere
 }
 
-// elsewhere has the connections of one account on other servers.
+// elsewhere holds the connection counts of one account on other servers.
 type elsewhere struct {
-	sub      *core.Subscription    // nil while there are no other servers
-	conns    map[string]population // by server id
-	settling bool                  // the account is over its limit, and a server is about to close some
+	sub   *core.Subscription    // nil while there are no other servers
+	conns map[string]population // by server id
+	// settling is set while the account is over its limit and this server waits for other servers to close
+	// connections.
+	settling bool
 }
 
 // population is how many connections an account has on a server.
@@ -43,7 +45,8 @@ func (s *System) LimitsChanged(acc *core.Account) {
 	s.accountConns(acc)
 }
 
-// watchAccount begins to count an account's connections on other servers, or applies the count.
+// watchAccount starts tracking the account's connections on other servers. If the account is already tracked, it
+// enforces the limit with the known counts.
 func (s *System) watchAccount(acc *core.Account) {
 	s.census.mu.Lock()
 	defer s.census.mu.Unlock()
@@ -57,8 +60,8 @@ func (s *System) watchAccount(acc *core.Account) {
 	}
 }
 
-// countRemoteConns subscribes to what other servers announce for limited accounts, if
-// there may be any, and asks them for their current numbers.
+// countRemoteConns subscribes to the connection counts that other servers publish for each tracked account, and
+// requests the current counts. It does nothing until WatchServers has been called.
 func (s *System) countRemoteConns() {
 	if !s.meeting.Load() {
 		return
@@ -80,8 +83,8 @@ func (s *System) countRemoteConns() {
 	}
 }
 
-// askAllConns asks for the connections of all limited accounts, after a new server was
-// found.
+// askAllConns requests the connection counts of all tracked accounts from the other servers. It is called when a new
+// server is discovered.
 func (s *System) askAllConns(p *core.Publisher) {
 	s.census.mu.Lock()
 	defer s.census.mu.Unlock()
@@ -90,15 +93,15 @@ func (s *System) askAllConns(p *core.Publisher) {
 	}
 }
 
-// askConns asks the other servers for an account's connections.
+// askConns requests an account's connection counts from the other servers.
 func (s *System) askConns(p *core.Publisher, acc *core.Account) {
 	p.PublishInternalFor(core.IntentServer, s.account, []byte("$SYS.REQ.ACCOUNT."+acc.Name()+".CONNS"), []byte(s.connsInbox()), nil, nil)
 }
 
-// connsInbox returns the subject of their responses.
+// connsInbox returns the reply subject for this server's requests for connection counts.
 func (s *System) connsInbox() string { return "$SYS._INBOX." + s.ShortName() + ".CONNS" }
 
-// handleConns handles another server's number of an account's connections.
+// handleConns handles a message in which another server reports its connection counts for an account.
 func (s *System) handleConns(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	var said struct {
 		Server struct {
@@ -122,7 +125,8 @@ func (s *System) handleConns(_ *core.Publisher, _ *core.Subscription, m *core.Ms
 	})
 }
 
-// forgetConns removes the numbers of servers that are gone.
+// forgetConns removes the connection counts reported by the servers with the given IDs, which have shut down or timed
+// out.
 func (s *System) forgetConns(gone []string) {
 	if len(gone) == 0 {
 		return
@@ -137,10 +141,15 @@ func (s *System) forgetConns(gone []string) {
 	}
 }
 
-// applyRemoteConns gives an account its number of connections elsewhere, and closes excess connections. All
-// servers notice an excess at the same time, and must not all close it: so each waits for those with higher
-// ids, and acts only if they have not, for example because they still have another limit. census.mu is
-// held.
+// applyRemoteConns updates the account's total of connections on other servers, and closes local connections that
+// exceed the limit.
+//
+// All servers notice an excess at the same time, and too many connections would be closed if all of them acted. So a
+// server at first counts only the connections on servers with lower IDs, which leaves the excess to the servers with
+// higher IDs. If the excess remains after a timeout, for example because those servers still have a different limit,
+// this server closes connections itself.
+//
+// The caller must hold s.census.mu.
 func (s *System) applyRemoteConns(acc *core.Account, e *elsewhere) {
 	sum, before, leafnodes := 0, 0, 0
 	for id, n := range e.conns {

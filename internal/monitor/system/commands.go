@@ -7,7 +7,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// commands returns the services of the system account that change a server. [M-14]
+// commands returns the handlers of the system requests that change a server's state, keyed by the last token of the
+// subject. [M-14]
 func (s *System) commands() map[string]handler {
 	type target struct {
 		CID uint64 `json:"cid"`

@@ -1,6 +1,6 @@
-// Package system is a server's side of the system account: events about
-// connections and the server itself, and the services under $SYS.REQ for tools.
+// Package system implements the server's part of the system account: it publishes events about connections and about
+// the server itself, and serves the requests that tools send to $SYS.REQ.
 //
-// A [System] has one goroutine, which owns its publisher; all others queue work
-// for it. Events without subscribers are not encoded.
+// A [System] has one goroutine, which owns the publisher; all other goroutines queue work for it. Events without
+// subscribers are not encoded.
 package system

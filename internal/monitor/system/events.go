@@ -44,7 +44,8 @@ func clientInfo(c *core.Conn) *ClientInfo {
 	}
 	ci.Host, _ = c.RemoteHost()
 	if o := c.Connect(); o != nil {
-		// Not its JWT: one that was refused here may be a bearer token that is valid elsewhere, or later.
+		// Leave out the JWT from CONNECT. Even if this server rejected it, it may be a bearer token that is valid on
+		// another server or at a later time.
 		ci.Lang, ci.Version, ci.User = o.Lang, o.Version, o.ShownUser()
 	}
 	if g := c.Grant(); g != nil {
@@ -56,13 +57,13 @@ func clientInfo(c *core.Conn) *ClientInfo {
 	return ci
 }
 
-// event returns an event with the fields that all have.
+// event returns a new event of type typ with the fields common to all events.
 func (s *System) event(typ string) envelope {
 	return envelope{"type": typ, "id": nuid.Next(), "timestamp": time.Now().UTC(), "server": s.serverBlock()}
 }
 
-// Opened publishes that a client or leafnode has connected. For a hub that this server
-// dialed, it publishes only the account's number of connections. [M-8]
+// Opened publishes the connect event for a client or leafnode, and the account's new connection count. For an
+// outgoing leafnode connection to a hub, it publishes only the count. [M-8]
 func (s *System) Opened(c *core.Conn) {
 	acc := c.Account()
 	s.accountConns(acc)
@@ -76,8 +77,7 @@ func (s *System) Opened(c *core.Conn) {
 	})
 }
 
-// Left publishes an account's number of connections after one has moved to another
-// account. [M-8]
+// Left publishes the connection count of acc after a connection has moved from acc to another account. [M-8]
 func (s *System) Left(acc *core.Account) { s.accountConns(acc) }
 
 // Closed publishes that a client or leafnode has disconnected, or failed to
@@ -101,8 +101,8 @@ func (s *System) Closed(c *core.Conn, reason protocol.CloseReason) {
 	}
 }
 
-// Refused publishes that the authorization service refused a client. This is the only event
-// that goes to another account, that of the service. [M-8] [M-20]
+// Refused publishes an event saying that the auth callout service rejected a client. The event is published in acc,
+// the service's account; all other events go to the system account. [M-8] [M-20]
 func (s *System) Refused(acc *core.Account, c *core.Conn) {
 	const subject = "$SYS.ACCOUNT.CLIENT.AUTH.ERR"
 	if acc.HasInterest([]byte(subject)) {
@@ -132,20 +132,21 @@ func (s *System) disconnect(c *core.Conn, reason protocol.CloseReason) any {
 	return e
 }
 
-// accountConns publishes how many connections an account has, under the old and the new
-// subject of the event.
+// accountConns publishes an account's connection count on both the legacy subject and the current subject of that
+// event.
 func (s *System) accountConns(acc *core.Account) {
 	old, now := "$SYS.SERVER.ACCOUNT."+acc.Name()+".CONNS", "$SYS.ACCOUNT."+acc.Name()+".SERVER.CONNS"
 	if !s.listening(old) && !s.listening(now) {
 		return
 	}
-	st := monitor.StatOf(acc) // now, since the event is encoded later
+	// Read the statistics here, because the event is encoded later on another goroutine.
+	st := monitor.StatOf(acc)
 	tell := func() any { return s.connsEvent(st) }
 	s.publish(old, tell)
 	s.publish(now, tell)
 }
 
-// connsEvent returns the event of an account's connections.
+// connsEvent returns the event that reports an account's connection count and traffic.
 func (s *System) connsEvent(st *monitor.AccountStat) any {
 	e := s.event(typeConns)
 	e["acc"], e["name"], e["conns"], e["leafnodes"] = st.Account, st.Name, st.Conns, st.Leafs

@@ -8,20 +8,22 @@ import (
 	"github.com/midge-nats/midge/internal/monitor/explain"
 )
 
-// Explain explains the delivery of a message on this server.
+// Explain reports whether and to whom this server would deliver the message that q describes.
 func (s *System) Explain(q explain.Question) (*explain.Answer, error) {
 	o := s.monitor.Options()
 	var more []*conf.Account
 	for acc := range s.broker.Accounts() {
 		if acc.Name() != core.GlobalAccount {
-			more = append(more, rulesOf(acc)) // replaced by the configured account, which has places
+			// If the account is also in the configuration, explain.New prefers that version, which has file
+			// positions.
+			more = append(more, rulesOf(acc))
 		}
 	}
 	return explain.New(o, more, subscribed{s.broker}).Ask(q)
 }
 
-// rulesOf returns the rules of an account that is not in the configuration, in the form of
-// a configured one.
+// rulesOf converts the limits, mappings, service exports and service imports of a running account to a conf.Account.
+// It is needed for accounts that are not in the configuration.
 func rulesOf(acc *core.Account) *conf.Account {
 	a := &conf.Account{Name: acc.Name()}
 	l := acc.Limits()
@@ -47,10 +49,11 @@ func rulesOf(acc *core.Account) *conf.Account {
 // subscribed implements explain.Interest with this server's subscriptions.
 type subscribed struct{ broker *core.Broker }
 
-// maxPatterns bounds the subjects that are compared with the one asked about.
+// maxPatterns is the maximum number of subscription subjects that are searched for subjects similar to the message's.
 const maxPatterns = 100_000
 
-// Receivers lists who subscribes, the servers that links lead to included.
+// Receivers returns the subscribers that match a subject in an account, including other servers that have announced
+// interest.
 func (b subscribed) Receivers(account, subject string) (list []explain.Receiver) {
 	acc := b.broker.LookupAccount(account)
 	if acc == nil {
@@ -88,14 +91,15 @@ func receiver(sub *core.Subscription, subject string) explain.Receiver {
 		r.Who += " of user " + g.User
 		r.User = g.User
 	}
-	r.Account = g.Account.Name() // another one's, if it imports the stream
+	// With a stream import, the client's account differs from the subscription's account.
+	r.Account = g.Account.Name()
 	if r.Account == sub.Account().Name() && !g.Permissions.MaySubscribe(subject, sub.Queue()) {
 		r.Refused = explain.MayNotReceive
 	}
 	return r
 }
 
-// Stream names the cluster's stream that has a subject.
+// Stream returns the name of the clustered stream that listens on a subject, or "" if there is none.
 func (b subscribed) Stream(account, subject string) string {
 	acc := b.broker.LookupAccount(account)
 	if acc == nil {
@@ -104,7 +108,7 @@ func (b subscribed) Stream(account, subject string) string {
 	return b.broker.FindStream(acc, []byte(subject))
 }
 
-// Patterns lists what clients and other servers subscribe to.
+// Patterns returns the subjects that clients and other servers subscribe to in an account.
 func (b subscribed) Patterns(account string) (list []string) {
 	acc := b.broker.LookupAccount(account)
 	if acc == nil {

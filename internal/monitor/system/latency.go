@@ -14,9 +14,8 @@ import (
 
 const typeLatency = "io.nats.server.metric.v1.service_latency"
 
-// ServiceLatency is the event with the times of one request, for the owner of the
-// service. The three times and both round trips add up: total is service and system and
-// what the network takes on both sides. [A-14] [ADR-3]
+// ServiceLatency is the event that reports the latency of one request to the owner of the service. Total is the sum
+// of Service, System and the round-trip times of the requester and the responder. [A-14] [ADR-3]
 type ServiceLatency struct {
 	Type        string          `json:"type"`
 	ID          string          `json:"id"`
@@ -32,7 +31,7 @@ type ServiceLatency struct {
 	Total       time.Duration   `json:"total"`
 }
 
-// latencyTexts describe the statuses of requests without a response.
+// latencyTexts maps the status of a request that got no response to its description in the latency event.
 var latencyTexts = map[core.LatencyStatus]string{
 	core.LatencyNoReply:        "Bad Request",
 	core.LatencyRequesterGone:  "Request Timeout",
@@ -40,25 +39,28 @@ var latencyTexts = map[core.LatencyStatus]string{
 	core.LatencyServiceTimeout: "Service Timeout",
 }
 
-// ShortName returns the name by which other servers report responses to this one.
+// ShortName returns a short form of the server's name. It is a token of the subjects on which other servers send
+// responses and latency reports to this server.
 func (s *System) ShortName() string { return token.ShortName(s.broker.Server().Name, 8) }
 
-// farLatency is the prefix of the subject, followed by a server's name, on which other servers report
-// responses to requests that it measures.
+// farLatency is the subject prefix on which the responder's server sends its half of a latency measurement. The short
+// name of the measuring server follows the prefix.
 const farLatency = "$SYS.LATENCY.M2."
 
-// farWait is how long the two halves of such a measurement wait for each other.
+// farWait is how long one half of a latency measurement that spans two servers is kept while waiting for the other
+// half.
 const farWait = 2 * time.Second
 
-// remoteHalf is the half of a measurement from the responder's server.
+// remoteHalf is the part of a latency measurement that the responder's server sends to the measuring server.
 type remoteHalf struct {
 	Account string         `json:"account"`
-	Request string         `json:"req_id"` // its reply subject
+	Request string         `json:"req_id"` // the request's reply subject
 	Latency ServiceLatency `json:"m2"`
 }
 
-// Measured publishes a measurement in the exporter's account. If a client of another server responded, it
-// waits a short time for the half from that server.
+// Measured publishes a latency measurement in the account that exports the service. If the responder is connected to
+// another server, publishing is delayed until that server's half of the measurement arrives or a short timeout
+// expires.
 func (s *System) Measured(m *core.Measurement) {
 	if m.RemoteRequest == "" {
 		s.publishLatency(m, nil)
@@ -75,7 +77,7 @@ func (s *System) Measured(m *core.Measurement) {
 	})
 }
 
-// Timed reports a response to the server that measures its request.
+// Timed sends the response time of a local responder to the server that measures the latency of the request.
 func (s *System) Timed(a *core.TimedAnswer) {
 	subject := farLatency + a.Measurer
 	s.publish(subject, func() any {
@@ -86,7 +88,8 @@ func (s *System) Timed(a *core.TimedAnswer) {
 	})
 }
 
-// handleRemoteHalves subscribes to the responses that other servers report.
+// handleRemoteHalves subscribes to the halves of latency measurements that the responders' servers send to this
+// server.
 func (s *System) handleRemoteHalves() error {
 	sub, err := s.account.Handle(farLatency+s.ShortName(), "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		var a remoteHalf
@@ -107,30 +110,34 @@ func (s *System) handleRemoteHalves() error {
 	return nil
 }
 
-// latencyHalves are measurements that wait for their other half, by the request's reply
+// latencyHalves holds the latency measurements that are waiting for their other half, keyed by the request's reply
 // subject.
 type latencyHalves struct {
 	mu   sync.Mutex
 	open map[string]half
 }
 
-// half is either this server's or the responder's server's.
+// half is one half of a latency measurement. Exactly one field is set, depending on whether the half comes from this
+// server or from the responder's server.
 type half struct {
 	near *core.Measurement
 	far  *ServiceLatency
 }
 
-// addLocal adds this server's half and returns the other one, nil if it has not come.
+// addLocal returns the remote half that matches m. If the remote half has not arrived yet, addLocal stores m and
+// returns nil.
 func (h *latencyHalves) addLocal(m *core.Measurement) *ServiceLatency {
 	return h.matchHalf(m.RemoteRequest, half{near: m}).far
 }
 
-// addRemote adds the other half and returns this server's, nil if it is not there yet.
+// addRemote returns the local half that matches a remote half. If there is no local half yet, addRemote stores the
+// remote half and returns nil.
 func (h *latencyHalves) addRemote(a *remoteHalf) *core.Measurement {
 	return h.matchHalf(a.Request, half{far: &a.Latency}).near
 }
 
-// matchHalf removes and returns the other half of a measurement, or keeps this one.
+// matchHalf removes and returns the half that is waiting under request. If none is waiting, it stores the given half
+// and returns the zero value.
 func (h *latencyHalves) matchHalf(request string, one half) (other half) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -155,7 +162,7 @@ func (h *latencyHalves) forget(request string) bool {
 	return there
 }
 
-// publishLatency publishes a measurement, with the responder's half if it has come.
+// publishLatency publishes the measurement m, merged with the half from the responder's server if that is not nil.
 func (s *System) publishLatency(m *core.Measurement, far *ServiceLatency) {
 	now := time.Now().UTC()
 	s.jobs.Push(func(p *core.Publisher) {
@@ -167,7 +174,8 @@ func (s *System) publishLatency(m *core.Measurement, far *ServiceLatency) {
 	})
 }
 
-// mergeRemote replaces the fields that the responder's server knows better.
+// mergeRemote sets the responder and the service time in l to the more accurate values from the responder's server,
+// and recomputes the system time.
 func mergeRemote(l *ServiceLatency, m *core.Measurement, far *ServiceLatency) {
 	var responder protocol.RequestInfo
 	if err := json.Unmarshal(far.Responder, &responder); err != nil {

@@ -24,7 +24,7 @@ func describeCert(c *x509.Certificate) certInfo {
 	return certInfo{Subject: c.Subject.String(), Issuer: c.Issuer.String(), Fingerprint: sum[:], Raw: c.Raw}
 }
 
-// PeerRejected publishes that ocsp_peer has refused a connection of a kind. [V-4]
+// PeerRejected publishes an event saying that the ocsp_peer check rejected a connection of the given kind. [V-4]
 func (s *System) PeerRejected(kind string, peer *x509.Certificate, reason string) {
 	s.publish("$SYS.SERVER."+s.id+".OCSP.PEER.CONN.REJECT", func() any {
 		e := s.event(typePeerReject)
@@ -33,7 +33,8 @@ func (s *System) PeerRejected(kind string, peer *x509.Certificate, reason string
 	})
 }
 
-// PeerLinkInvalid publishes that a certificate in a peer's chain is not good. [V-4]
+// PeerLinkInvalid publishes an event saying that link, a certificate in the peer's chain, failed the OCSP check.
+// [V-4]
 func (s *System) PeerLinkInvalid(peer, link *x509.Certificate, reason string) {
 	s.publish("$SYS.SERVER."+s.id+".OCSP.PEER.LINK.INVALID", func() any {
 		e := s.event(typeLinkInvalid)

@@ -17,18 +17,18 @@ const (
 	shutdownSuffix = ".SHUTDOWN"
 )
 
-// peerTimeout is the time after which a silent server is removed: three missing
-// statistics.
+// peerTimeout is how long another server may send no statistics before it is removed from the list of peers. It
+// allows for three missed STATSZ messages.
 const peerTimeout = 3 * statszInterval
 
 // Peer is another server of the system.
 type Peer struct {
 	Name, Cluster string
-	Domain        string // of JetStream
-	Streams       bool   // it has JetStream
-	Foreign       bool   // it has JetStream and is not a midge
+	Domain        string // JetStream domain
+	Streams       bool   // the server has JetStream enabled
+	Foreign       bool   // the server has JetStream enabled and is not a midge server
 
-	seen time.Time // when it sent something last
+	seen time.Time // when the server's latest statistics arrived
 }
 
 // peers are the other servers of the system, by id.
@@ -50,7 +50,7 @@ func (p *peers) update(id string, x Peer) bool {
 	return !known
 }
 
-// list returns all of them, in no order.
+// list returns all known peers in unspecified order.
 func (p *peers) list() (list []Peer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -63,8 +63,9 @@ func (p *peers) list() (list []Peer) {
 // Peers returns the other servers of the system.
 func (s *System) Peers() []Peer { return s.peers.list() }
 
-// remove removes a server and returns it. last is false if the server is unknown, or if another
-// has its name, as after a restart.
+// remove removes the server with the given ID and returns it. The result last reports whether it was the last known
+// server with its name and domain. It is false if the ID is unknown, or if the server has restarted and is already
+// known under a new ID.
 func (p *peers) remove(id string) (x Peer, last bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -76,7 +77,7 @@ func (p *peers) remove(id string) (x Peer, last bool) {
 	return x, last
 }
 
-// silent returns the servers that have been silent for too long.
+// silent returns the IDs of the servers that have sent no statistics for longer than peerTimeout.
 func (p *peers) silent() (ids []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -88,7 +89,8 @@ func (p *peers) silent() (ids []string) {
 	return ids
 }
 
-// forgetServers removes servers that are gone, with their claims and connection counts.
+// forgetServers removes servers that have shut down or timed out, together with their JetStream claims and connection
+// counts.
 func (s *System) forgetServers(ids []string) {
 	for _, id := range ids {
 		if x, last := s.peers.remove(id); last {
@@ -98,15 +100,15 @@ func (s *System) forgetServers(ids []string) {
 	s.forgetConns(ids)
 }
 
-// count returns how many there are.
+// count returns the number of known peers.
 func (p *peers) count() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.seen)
 }
 
-// WatchServers subscribes to the statistics of the other servers, if it has not done so
-// before. A server without links need not.
+// WatchServers subscribes to the statistics and shutdown events of other servers. Calls after the first do nothing. A
+// server without links to other servers does not need to call it.
 func (s *System) WatchServers() error {
 	if s.meeting.Swap(true) {
 		return nil
@@ -118,7 +120,8 @@ func (s *System) WatchServers() error {
 				return true
 			}
 			if suffix == shutdownSuffix {
-				s.jobs.Push(func(*core.Publisher) { s.forgetServers([]string{id}) }) // after its last statistics
+				// Queue the removal, so that it runs after the server's last statistics have been handled.
+				s.jobs.Push(func(*core.Publisher) { s.forgetServers([]string{id}) })
 				return true
 			}
 			body, remote := string(m.Payload()), m.IsRemoteEvent()
@@ -139,13 +142,15 @@ func (s *System) WatchServers() error {
 	return nil
 }
 
-// StreamFlags are the flags of a midge with streams in its server block: JetStream, and binary snapshots.
-// nats-server sets more flags. [trace.md 4]
+// StreamFlags is the "flags" value in the server block of a midge server with JetStream: the bits for JetStream and
+// for binary snapshots. nats-server sets more bits. [trace.md 4]
 const StreamFlags = 3
 
-// handleServerStatsz handles the statistics of another server. If it is new, this server publishes
-// its own statistics and connections at once. remote is set if that server cannot get this one's API
-// requests: its streams are then no concern of this server. [M-9]
+// handleServerStatsz handles a STATSZ message from another server. If that server was unknown, this server
+// immediately publishes its own statistics and connection counts.
+//
+// The parameter remote is true if this server's JetStream API requests cannot reach the other server. The other
+// server's JetStream claim is then ignored. [M-9]
 func (s *System) handleServerStatsz(p *core.Publisher, id, body string, remote bool) {
 	var m struct {
 		Server struct {
@@ -168,7 +173,8 @@ func (s *System) handleServerStatsz(p *core.Publisher, id, body string, remote b
 		m.Claim = nil
 	}
 	foreign := !remote && m.Claim == nil && m.Server.JetStream && m.Server.Flags != StreamFlags
-	if foreign { // a nats-server does not stand by for midge
+	// A nats-server sends no claim and never becomes a standby for midge, so create a claim on its behalf.
+	if foreign {
 		m.Claim = &api.Claim{Since: m.Statsz.Start, Streams: true, Foreign: true}
 	}
 	if s.peers.update(id, Peer{Name: m.Server.Name, Cluster: m.Server.Cluster, Domain: m.Server.Domain, Streams: m.Server.JetStream || m.Claim != nil, Foreign: foreign}) {
@@ -179,8 +185,8 @@ func (s *System) handleServerStatsz(p *core.Publisher, id, body string, remote b
 	s.server.ServerSeen(m.Server.Name, m.Server.Domain, m.Claim)
 }
 
-// SubscriptionChanged implements core.SubscriptionObserver: it publishes the statistics at
-// once for a server that subscribes to them.
+// SubscriptionChanged implements core.SubscriptionObserver. When another server subscribes to STATSZ events, it
+// publishes this server's statistics immediately.
 func (s *System) SubscriptionChanged(sub *core.Subscription, by int32) {
 	if sub.Account() != s.account || !s.meeting.Load() || by <= 0 || sub.Conn() == nil || !sub.Conn().Kind().IsLink() {
 		return
@@ -190,8 +196,8 @@ func (s *System) SubscriptionChanged(sub *core.Subscription, by int32) {
 	}
 }
 
-// PublishStatsz publishes the statistics soon, ahead of their interval, for a new subscriber or
-// after a change.
+// PublishStatsz schedules a STATSZ message without waiting for the next interval. It is called for a new subscriber
+// or after a change.
 func (s *System) PublishStatsz() {
 	if s.started.Load() && !s.greeting.Swap(true) {
 		s.jobs.Push(func(p *core.Publisher) {

@@ -10,18 +10,17 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// profileOptions choose a profile. Duration, in nanoseconds, is how long that of the
-// processor takes.
+// profileOptions are the parameters of a PROFILEZ request. Duration is the length of a CPU profile, in nanoseconds.
 type profileOptions struct {
 	Name     string        `json:"name"`
 	Debug    int           `json:"debug"`
 	Duration time.Duration `json:"duration"`
 }
 
-// maxProfile is the longest that a profile of the processor may take.
+// maxProfile is the maximum duration of a CPU profile.
 const maxProfile = 15 * time.Second
 
-// profile is the response to PROFILEZ: what "go tool pprof" reads, or why there is none.
+// profile is the response to PROFILEZ: either a profile for "go tool pprof" or an error text.
 type profile struct {
 	Profile []byte `json:"profile"`
 	Error   string `json:"error"`
@@ -48,7 +47,8 @@ func (s *System) profilez(r *request) (any, error) {
 		return newProfile(nil, fmt.Errorf("Duration %v should be between 0s and %v", o.Duration, maxProfile)), nil
 	}
 	var text bytes.Buffer
-	if err := pprof.StartCPUProfile(&text); err != nil { // another one is being taken
+	// StartCPUProfile fails if another CPU profile is in progress.
+	if err := pprof.StartCPUProfile(&text); err != nil {
 		return newProfile(nil, err), nil
 	}
 	s.broker.Go("profile", func() {
@@ -65,7 +65,7 @@ func (s *System) profilez(r *request) (any, error) {
 	return nil, errNoResponse
 }
 
-// lookUpProfile returns one of the profiles that are there at any time, such as heap.
+// lookUpProfile returns a runtime/pprof profile that can be written immediately, such as "heap".
 func lookUpProfile(o profileOptions) ([]byte, error) {
 	if o.Name == "" {
 		return nil, errors.New("Profile name not specified")

@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// RequestInfo returns all details about a requester as JSON; service is the account that
-// passes the request on, "" for none.
+// RequestInfo returns the full description of the requester c as JSON. The parameter service names the account that
+// forwards the request, or is "" if there is none.
 func (s *System) RequestInfo(c *core.Conn, service string) []byte {
 	ci := clientInfo(c)
 	info := protocol.RequestInfo{
@@ -23,7 +23,7 @@ func (s *System) RequestInfo(c *core.Conn, service string) []byte {
 		info.Server, info.Cluster = b.Name, b.Cluster
 	}
 	text, err := json.Marshal(info)
-	if err != nil { // strings and numbers always have a JSON form
+	if err != nil { // cannot happen: info holds only strings and numbers
 		return []byte("{}")
 	}
 	return text

@@ -18,24 +18,25 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// request is a copy of a request: the message itself belongs to its publisher.
+// request is a system request, copied out of its message because the publisher keeps ownership of the message.
 type request struct {
 	subject string
 	reply   string
 	accept  string
 	payload []byte
-	account *core.Account // the requester's
-	conn    *core.Conn    // the requester's, nil when it is on another server
+	account *core.Account // the requester's account
+	conn    *core.Conn    // the requester's connection; nil if it is on another server
 }
 
-// handler serves a request, and returns the data of the response; nil means that there is none.
+// handler serves a system request and returns the data for the response, or nil if the response has no data.
 type handler func(r *request) (any, error)
 
-// errNoResponse is the error for a request that is not for this server.
+// errNoResponse is returned by a handler to suppress the response, for example because the request is meant for
+// another server.
 var errNoResponse = fmt.Errorf("not asked")
 
-// serveRequests serves requests on a subject of an account. With bare, responses are sent without the envelope
-// of server and data.
+// serveRequests subscribes a handler to a subject in an account. The handler's result is normally wrapped in an
+// object with the keys "server" and "data". If bare is true, the result is sent unwrapped.
 func (s *System) serveRequests(acc *core.Account, subject string, bare bool, a handler) error {
 	sub, err := acc.Handle(subject, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		if len(m.Reply) == 0 {
@@ -94,8 +95,8 @@ type filter struct {
 	Exact   bool     `json:"exact_match"`
 }
 
-// isAddressed reports whether the filter selects this server. It returns true for invalid
-// filters: the service reports the error.
+// isAddressed reports whether the server filter in the request's payload selects this server. It returns true for an
+// invalid payload, so that the handler can report the error.
 func (s *System) isAddressed(r *request) bool {
 	var f filter
 	if len(r.payload) == 0 || json.Unmarshal(r.payload, &f) != nil {
@@ -129,8 +130,7 @@ func (s *System) isAddressed(r *request) bool {
 // malformed is the error for a request with invalid JSON or options. [M-21]
 type malformed struct{ error }
 
-// options reads the request's JSON into the options of a page; none at all are
-// the default ones.
+// options decodes the request's JSON payload into options of type T. An empty payload yields the zero value.
 func options[T any](r *request) (o T, err error) {
 	if len(bytes.TrimSpace(r.payload)) == 0 {
 		return o, nil
@@ -141,7 +141,7 @@ func options[T any](r *request) (o T, err error) {
 	return o, nil
 }
 
-// withOptions makes a handler from a page that takes options.
+// withOptions returns a handler that decodes the request's options and passes them to page.
 func withOptions[T any](page func(o T) (any, error)) handler {
 	return func(r *request) (any, error) {
 		o, err := options[T](r)
@@ -187,7 +187,7 @@ func (s *System) startServices() error {
 	return s.countSubscribers()
 }
 
-// pages returns the monitoring pages by the last token of their subject. [M-6]
+// pages returns the handlers for the monitoring pages, keyed by the last token of the request subject. [M-6]
 func (s *System) pages() map[string]handler {
 	m := s.monitor
 	none := struct{}{}
@@ -226,14 +226,15 @@ func (s *System) pages() map[string]handler {
 	}
 }
 
-// expvars returns the variables that every Go program has, under their own names.
+// expvars returns the standard variables of package expvar: "cmdline" and "memstats".
 func expvars() any {
 	var mem runtime.MemStats
 	runtime.ReadMemStats(&mem)
 	return map[string]any{"cmdline": os.Args[:1], "memstats": &mem}
 }
 
-// accountServices returns the services about one account, or all. [M-11]
+// accountServices returns the handlers for the requests under $SYS.REQ.ACCOUNT, keyed by subject. A request concerns
+// one account or all accounts. [M-11]
 func (s *System) accountServices() map[string]handler {
 	m := s.monitor
 	const prefix = "$SYS.REQ.ACCOUNT."
@@ -301,8 +302,8 @@ func (s *System) accountServices() map[string]handler {
 	}
 }
 
-// Imports returns the services about itself that every account has from the system
-// account. [A-20] [M-12] [M-13]
+// Imports returns the service imports from the system account that every other account gets implicitly. They let
+// users query their own account and user. [A-20] [M-12] [M-13]
 func (s *System) Imports(acc *core.Account) ([]*core.ServiceImport, error) {
 	if acc == s.account {
 		return nil, nil
@@ -327,8 +328,9 @@ func (s *System) Imports(acc *core.Account) ([]*core.ServiceImport, error) {
 	return list, nil
 }
 
-// systemExport is how the system account exports its services: each server may respond.
+// systemExport is the export of the system account's services. It allows multiple responses to one request, because
+// every server may respond.
 var systemExport = &core.Export{Subject: "$SYS.REQ.>", Service: true, Response: core.ResponseStream}
 
-// userInfoSubject is where users ask about themselves.
+// userInfoSubject is the subject on which a client requests information about its own user.
 const userInfoSubject = "$SYS.REQ.USER.INFO"

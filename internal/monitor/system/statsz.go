@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// The first statistics come soon after the start, then less and less often.
-// [M-9]
+// The first STATSZ message is published statszFirst after startup. The interval then doubles until it reaches
+// statszInterval. [M-9]
 const (
 	statszFirst    = 250 * time.Millisecond
 	statszInterval = 10 * time.Second
@@ -42,20 +42,20 @@ type Statsz struct {
 	MaxProcs      int           `json:"gomaxprocs"`
 }
 
-// RouteStat is what one route has carried.
+// RouteStat holds the traffic counters of one route.
 type RouteStat struct {
 	ID       uint64            `json:"rid"`
-	Name     string            `json:"name,omitempty"` // of the other server
+	Name     string            `json:"name,omitempty"` // name of the remote server
 	Sent     monitor.DataStats `json:"sent"`
 	Received monitor.DataStats `json:"received"`
 	Pending  int64             `json:"pending"` // bytes
 }
 
-// GatewayStat is what went to another cluster, by one connection, and came from it,
-// by as many as its servers have.
+// GatewayStat holds the traffic exchanged with one remote cluster. Sent counts the single outbound connection, and
+// Received is the sum over all inbound connections from that cluster.
 type GatewayStat struct {
 	ID       uint64            `json:"gwid"`
-	Name     string            `json:"name"` // of the cluster
+	Name     string            `json:"name"` // name of the remote cluster
 	Sent     monitor.DataStats `json:"sent"`
 	Received monitor.DataStats `json:"received"`
 	Inbound  int               `json:"inbound_connections"`
@@ -107,7 +107,8 @@ func (s *System) statsz() *Statsz {
 	}
 	if js := v.JetStream; js.Config != nil {
 		config := *js.Config
-		config.StoreDir = "" // not for other servers
+		// Do not reveal the store directory to other servers.
+		config.StoreDir = ""
 		js.Config = &config
 		st.JetStream = &js
 	}
@@ -123,8 +124,8 @@ func (s *System) statszMsg() envelope {
 	return envelope{"server": s.serverBlock(), "statsz": s.statsz()}
 }
 
-// sendStatsz publishes the statistics. For other servers they include whether this
-// one serves streams.
+// sendStatsz publishes this server's statistics. If the server has links to other servers, the message includes its
+// JetStream claim, which tells them that it serves streams.
 func (s *System) sendStatsz(p *core.Publisher) {
 	subject := statszPrefix + s.id + statszSuffix
 	if !s.listening(subject) {

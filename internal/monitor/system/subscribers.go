@@ -12,45 +12,48 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// The subjects for counting subscribers: for users of the system account, and between servers. Both respond in
-// plain text.
+// The subjects of requests that count subscribers. Users of the system account send to the first, and servers send to
+// the second. Both responses are a number in plain text.
 const (
-	subscribersSubject = "$SYS.DEBUG.SUBSCRIBERS" // "subject [queue]"
-	ownSubscribers     = "$SYS.REQ.ACCOUNT.NSUBS" // JSON of interestOf
+	subscribersSubject = "$SYS.DEBUG.SUBSCRIBERS" // payload: "subject [queue]"
+	ownSubscribers     = "$SYS.REQ.ACCOUNT.NSUBS" // payload: JSON with account, subject and queue
 )
 
-// countTimeout is how long to wait for other servers. Those without subscribers may not respond.
+// countTimeout is how long a subscriber count waits for the responses of other servers. A server without subscribers
+// might not respond at all.
 const countTimeout = 500 * time.Millisecond
 
-// interestOf is what is counted.
+// interestOf selects the subscribers to count: an account, a subject and optionally a queue group.
 type interestOf struct {
 	Account string `json:"acc"`
 	Subject string `json:"subject"`
 	Queue   string `json:"queue,omitempty"`
 }
 
-// counts are the requests that wait for other servers.
+// counts holds the subscriber count requests that are waiting for responses from other servers.
 type counts struct {
 	mu   sync.Mutex // guards the fields below
 	last uint64
-	open map[string]*count // by the subject of the servers' responses
+	open map[string]*count // keyed by the reply subject sent to the other servers
 }
 
-// count is one of them.
+// count is a subscriber count request that is waiting for responses from other servers.
 type count struct {
 	reply     string // reply subject of the request
 	sum, left int    // subscribers so far, servers that have not responded
 }
 
-// countSubscribers subscribes to the requests that count the subscribers of a subject, here
-// and on all other servers.
+// countSubscribers starts the service that counts the subscribers of a subject across this server and all other
+// servers.
 func (s *System) countSubscribers() error {
 	inbox := "$SYS._INBOX." + s.ShortName() + ".NSUBS."
 	asked := func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		f := strings.Fields(string(m.Payload()))
 		c := p.Conn()
 		if len(m.Reply) == 0 || len(f) == 0 || c != nil && (c.Kind().IsRoute() || c.Kind().IsGateway()) {
-			return true // or it is for the server that it came from
+			// Ignore invalid requests. A request that arrived over a route or gateway is handled by the server where
+			// it was published.
+			return true
 		}
 		i := interestOf{Account: s.account.Name(), Subject: f[0]}
 		if c != nil && c.Account() != nil {
@@ -89,7 +92,8 @@ func (s *System) countSubscribers() error {
 	return nil
 }
 
-// countAll counts the subscribers here and asks the other servers, if there are any.
+// countAll counts the local subscribers, requests the counts of the other servers if there are any, and sends the sum
+// to reply.
 func (s *System) countAll(p *core.Publisher, i *interestOf, inbox, reply string) {
 	c := &count{reply: reply, sum: s.subscribers(i), left: s.peers.count()}
 	question, err := json.Marshal(i)
@@ -108,7 +112,7 @@ func (s *System) countAll(p *core.Publisher, i *interestOf, inbox, reply string)
 	})
 }
 
-// begin adds a count and returns the subject for the servers' responses.
+// begin registers the pending count c and returns a unique reply subject for the other servers' responses.
 func (l *counts) begin(inbox string, c *count) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -121,7 +125,8 @@ func (l *counts) begin(inbox string, c *count) string {
 	return which
 }
 
-// add adds one server's response and returns the count if that was the last.
+// add adds one server's response to a pending count. If no more responses are outstanding, it removes the count and
+// returns it; otherwise it returns nil.
 func (l *counts) add(which string, n int) *count {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -137,7 +142,7 @@ func (l *counts) add(which string, n int) *count {
 	return c
 }
 
-// end stops waiting for a count and returns it, nil if nobody waits for it.
+// end removes a pending count and returns it. It returns nil if the count has already completed.
 func (l *counts) end(which string) *count {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -150,8 +155,8 @@ func (s *System) sendCount(p *core.Publisher, reply string, n int) {
 	p.PublishInternal(s.account, []byte(reply), nil, nil, strconv.AppendInt(nil, int64(n), 10))
 }
 
-// subscribers counts the subscriptions of this server's clients and leafnodes that overlap
-// a subject, or the members of a queue group there.
+// subscribers counts the subscriptions of this server's clients and leafnodes that overlap i.Subject. If i.Queue is
+// set, only members of that queue group are counted.
 func (s *System) subscribers(i *interestOf) (n int) {
 	acc := s.broker.LookupAccount(i.Account)
 	if acc == nil || !subject.Valid(i.Subject) {

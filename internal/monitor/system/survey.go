@@ -10,15 +10,15 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// Survey asks all servers of the system for monitoring pages, this one included.
+// Survey requests monitoring pages from all servers of the system, including this server.
 type Survey struct {
 	system *System
 	inbox  string
 	sub    *core.Subscription
 }
 
-// NewSurvey returns a survey whose responses are passed to receive, with the name of the page that they belong
-// to. It may be called by several goroutines and must not take long.
+// NewSurvey returns a Survey that passes each response to receive, together with the name of the page. The receive
+// function may be called concurrently and must return quickly.
 func (s *System) NewSurvey(receive func(page string, answer []byte)) (*Survey, error) {
 	v := &Survey{system: s, inbox: "$SYS._INBOX." + s.ShortName() + ".PAGES." + strconv.FormatUint(s.surveys.Add(1), 10) + "."}
 	var err error
@@ -32,8 +32,9 @@ func (s *System) NewSurvey(receive func(page string, answer []byte)) (*Survey, e
 	return v, nil
 }
 
-// Ask requests pages by their names, such as ROUTEZ, each with its options. The responses go to receive. All
-// requests are sent together, so that none shows up as pending bytes in the response to another.
+// Ask requests pages from all servers. The map keys are page names, such as ROUTEZ, and the values are the options
+// for each page. Responses go to the function passed to NewSurvey. All requests are sent together, so that one
+// request does not show up as pending bytes in the response to another.
 func (v *Survey) Ask(pages map[string]any) error {
 	questions := make(map[string][]byte, len(pages))
 	for page, options := range pages {

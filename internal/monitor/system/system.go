@@ -18,16 +18,18 @@ import (
 type Server interface {
 	// Reload reads the configuration again.
 	Reload() error
-	// SendLameDuck asks a client to go elsewhere, and reports whether it is here.
+	// SendLameDuck sends a lame duck notice to the client with the given ID, and reports whether that client is
+	// connected to this server.
 	SendLameDuck(id uint64) bool
-	// Claim returns the server's claim to serve streams, nil if it serves none.
+	// Claim returns the claim with which this server announces that it serves JetStream streams, or nil if it does
+	// not serve streams.
 	Claim() *api.Claim
-	// ServerSeen is called with the claim of another server, nil if that serves no streams, is gone,
-	// or cannot get this server's API requests.
+	// ServerSeen is called with the JetStream claim of another server. The claim is nil if that server serves no
+	// streams, has left the system, or cannot be reached by this server's API requests.
 	ServerSeen(name, domain string, c *api.Claim)
 }
 
-// System is the system account's side of a server.
+// System publishes a server's system events and serves its system requests.
 type System struct {
 	// Immutable after construction.
 	broker  *core.Broker
@@ -54,17 +56,17 @@ type System struct {
 // job is work for the system's goroutine.
 type job func(p *core.Publisher)
 
-// handled is a subscription of the system's, to be ended with it.
+// handled is a subscription that the System made and that Stop removes.
 type handled struct {
 	acc *core.Account
 	sub *core.Subscription
 }
 
-// maxJobs limits the queued work. Events above it are dropped, so that many connections
-// at once cannot exhaust the memory.
+// maxJobs is the capacity of the job queue. Events beyond it are dropped, so that a flood of connections cannot
+// exhaust memory.
 const maxJobs = 64 << 10
 
-// New makes the system side of a server. id is the server's public key.
+// New returns a System that uses account as the system account. id is the server's public key.
 func New(b *core.Broker, account *core.Account, m *monitor.Monitor, server Server, id string) *System {
 	account.MarkSystem()
 	return &System{
@@ -86,7 +88,7 @@ func (s *System) Start() error {
 	return nil
 }
 
-// Stop publishes that the server shuts down, finishes what is queued and ends.
+// Stop publishes the shutdown event, waits until the queued jobs have run, and removes the System's subscriptions.
 func (s *System) Stop() {
 	if s.stopping.Swap(true) || !s.started.Load() {
 		return
@@ -130,14 +132,16 @@ func (s *System) loop() {
 		}
 		batch = s.jobs.PopAll(batch[:0])
 		for _, do := range batch {
-			_ = p.Guard("an event or request of", s.account.Name(), func() { do(p) }) // it is logged, and nobody waits
+			// Guard logs a panic, and no caller waits for the job, so the error can be ignored.
+			_ = p.Guard("an event or request of", s.account.Name(), func() { do(p) })
 		}
 		clear(batch)
 		p.EndBatch()
 	}
 }
 
-// envelope is a published message: a server block and other fields.
+// envelope is the JSON body of an event or response: the "server" block that identifies this server, plus other
+// fields.
 type envelope map[string]any
 
 // publish queues an event for the system account, if anybody listens.
@@ -151,13 +155,13 @@ func (s *System) publish(subject string, make func() any) {
 // listening reports whether there is interest in a subject.
 func (s *System) listening(subject string) bool { return s.account.HasInterest([]byte(subject)) }
 
-// sendEvent publishes a body as JSON, to one of the server's own subjects.
+// sendEvent publishes body as JSON on a subject that the server itself chose, such as the subject of a system event.
 func (s *System) sendEvent(p *core.Publisher, acc *core.Account, subject string, body any) {
 	s.sendJSON(p, core.IntentServer, acc, subject, "", nil, body)
 }
 
-// send publishes a body as JSON, to a subject that a user may have chosen. accept lists the
-// encodings that the receiver reads.
+// send publishes body as JSON on a subject that a user may have chosen, such as a reply subject. accept is the
+// receiver's Accept-Encoding value, which selects the compression.
 func (s *System) send(p *core.Publisher, acc *core.Account, subject, accept string, header []byte, body any) {
 	s.sendJSON(p, core.IntentOutput, acc, subject, accept, header, body)
 }
@@ -192,7 +196,7 @@ func (s *System) keepSubscription(acc *core.Account, sub *core.Subscription) {
 	s.subs = append(s.subs, handled{acc, sub})
 }
 
-// accountOf finds the account token behind a prefix in a subject.
+// accountOf splits the part of subject after prefix into its first token, the account name, and the remaining tokens.
 func accountOf(subject, prefix string) (account, rest string) {
 	account, rest, _ = strings.Cut(strings.TrimPrefix(subject, prefix), ".")
 	return account, rest

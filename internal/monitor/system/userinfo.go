@@ -24,7 +24,8 @@ type UserPermissions struct {
 	Responses *Responses `json:"responses,omitempty"`
 }
 
-// Responses are the responses that a user may send where it may not publish.
+// Responses holds a user's allow_responses permission: the limits on replying to subjects that the user may not
+// otherwise publish to.
 type Responses struct {
 	Max int           `json:"max"`
 	TTL time.Duration `json:"ttl"`
@@ -36,7 +37,7 @@ type AllowDeny struct {
 	Deny  []string `json:"deny,omitempty"`
 }
 
-// userInfo responds on the server that the requester is connected to.
+// userInfo handles a user info request. Only the server that the requester is connected to responds.
 func (s *System) userInfo(r *request) (any, error) {
 	if r.conn == nil || r.conn.Grant() == nil {
 		return nil, errNoResponse

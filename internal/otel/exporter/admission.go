@@ -8,46 +8,47 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Limits of what clients can cause to be exported, besides the configured one. [O-41]
+// Limits on how much exporting clients can cause, in addition to the configured rate limit. [O-41]
 const (
 	// serversPerMessage is how many trace messages one published message may cause, on
 	// average over a second.
 	serversPerMessage = 100
 
-	// maxDecisions bounds the messages whose admission is remembered.
+	// maxDecisions is the maximum number of admission decisions in one generation.
 	maxDecisions = 1 << 16
 
-	// remembered is how long it is. Trace messages of one message arrive within a
-	// second of each other.
+	// remembered is how long a generation of admission decisions stays current. That is ample, because the trace
+	// messages of one published message arrive within a second of each other.
 	remembered = time.Minute
 )
 
-// calm is the time without a refused message after which the overload counts as over.
+// calm is how long no message must be refused before an overload is considered over.
 const calm = 10 * time.Second
 
-// admission limits how many messages per second become spans. The decision for the server
-// where a message was published also applies to all later servers: a part of a trace would
-// be worse than none. [O-6]
+// admission limits how many published messages per second are converted to spans. The decision made for the first
+// server's trace message also applies to the trace messages of all later servers, because a partial trace is worse
+// than none. [O-6]
 type admission struct {
-	limit int // messages a second, negative for any number
+	limit int // messages per second; negative means unlimited
 	log   otlp.Log
 
 	messages, followers otlp.Rate
 	current, older      map[messageID]bool
 	since               time.Time // start of the current generation
 
-	refused     int       // since the overload began
-	lastRefused time.Time // zero without an overload
+	refused     int       // messages refused since the overload began
+	lastRefused time.Time // zero if there is no overload
 }
 
-// messageID identifies a published message. Equal messages under one span share it.
+// messageID identifies a published message. Identical messages published under the same parent span have the same ID.
 type messageID struct {
 	trace  trace.TraceID
 	anchor trace.SpanID
 	key    string
 }
 
-// admit reports whether a trace message becomes spans.
+// admit reports whether the trace message at p should be converted to spans. hasSpace says whether the send queue can
+// accept another published message.
 func (a *admission) admit(p *spans.Place, room bool, now time.Time) bool {
 	a.rotate(now)
 	id := messageID{p.Trace, p.Anchor, p.Key}
@@ -67,7 +68,7 @@ func (a *admission) admit(p *spans.Place, room bool, now time.Time) bool {
 	return admitted
 }
 
-// refuse counts a message that is not exported, and logs the first one. [O-34]
+// refuse counts a message that is not exported. It logs a warning for the first such message of an overload. [O-34]
 func (a *admission) refuse(now time.Time) {
 	if a.lastRefused.IsZero() {
 		a.log.Warnf("Some traced messages are not exported: more of them come than --limit allows, or than the collector takes")

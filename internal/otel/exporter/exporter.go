@@ -1,9 +1,9 @@
-// Package exporter converts the trace messages that servers publish into spans, for servers
-// that do not export spans themselves. [otel.md 9]
+// Package exporter converts the trace messages that servers publish into spans, for servers that do not export spans
+// themselves. [otel.md 9]
 //
-// The receiver of trace messages adds them to an [Exporter]. Messages of one second are
-// put into the order in which servers saw them, so that each span finds the one above
-// it, and go to a collector from there.
+// The caller receives trace messages and adds them to an [Exporter]. The Exporter buffers them for about a second and
+// sorts them in the order in which the traced message passed through the servers, so that each span can find its
+// parent. It then sends the spans to a collector.
 package exporter
 
 import (
@@ -25,37 +25,36 @@ type Message struct {
 	Body     []byte
 	Encoding string // value of its Content-Encoding header, empty for none
 
-	// Done is called when the message need not be read again. It is nil for messages
-	// that are received only once: those are dropped when the collector is away for
-	// too long, while the others wait.
+	// Done is called when the message has been dealt with and need not be redelivered. It is nil for messages that
+	// cannot be redelivered. If the collector is unavailable for too long, messages without Done are dropped, while
+	// messages with Done keep waiting.
 	Done func()
 }
 
-// Options are what an exporter needs beside the settings.
+// Options configure the parts of an Exporter that otlp.Settings does not cover.
 type Options struct {
-	Version string // of midge
+	Version string // midge's version
 	Log     otlp.Log
 
-	// Verbose is called for each trace message, and may be nil.
+	// Verbose, if not nil, is called for each trace message with a text that says whether the message was exported.
 	Verbose func(m *trace.Message, what string)
 
-	// Shared is set where several exporters divide the trace messages among them.
+	// Shared must be set if several exporters divide the trace messages among themselves.
 	Shared bool
 
-	// Patient keeps spans however long the collector is away. [O-42]
+	// Patient makes the exporter keep retrying spans for as long as the collector is unavailable. [O-42]
 	Patient bool
 
-	// Transport is what requests go through, nil for one of its own.
+	// Transport performs the HTTP requests. If it is nil, the exporter creates its own transport.
 	Transport http.RoundTripper
 }
 
-// maxHeldBytes limits the memory of trace messages that wait for others. Above it they
-// become spans at once, and some may get the wrong parent span. It also limits the spans that
-// wait for room in the queue.
+// maxHeldBytes limits the memory used by trace messages that are buffered for sorting. Above the limit they are
+// converted to spans immediately, and some spans may get the wrong parent. The same limit applies to spans that wait
+// for space in the sender's queue.
 const maxHeldBytes = 64 << 20
 
-// Exporter makes spans of trace messages. Its methods may be called from any
-// goroutine.
+// Exporter converts trace messages to spans and sends the spans to a collector. It is safe for concurrent use.
 type Exporter struct {
 	// Immutable after construction.
 	settings *otlp.Settings
@@ -66,16 +65,16 @@ type Exporter struct {
 
 	// Guarded by mu.
 	mu          sync.Mutex
-	held        []held // in the order they came
+	held        []held // in order of arrival
 	heldBytes   int
-	unsent      []unsent // found no room in the sender's queue
+	unsent      []unsent // spans that did not fit into the sender's queue
 	unsentBytes int
 	register    spans.Register
 	maker       spans.Maker
 	admission   admission
 }
 
-// held is a trace message that waits for those of the servers before.
+// held is a trace message that is buffered so that the trace messages of upstream servers have time to arrive.
 type held struct {
 	message *trace.Message
 	place   spans.Place
@@ -84,7 +83,7 @@ type held struct {
 	done    func()
 }
 
-// unsent are spans of a message that is kept until the collector has them.
+// unsent holds the spans of a trace message that did not fit into the sender's queue and will be offered to it again.
 type unsent struct {
 	spans *tracepb.ResourceSpans
 	done  func()
@@ -93,7 +92,8 @@ type unsent struct {
 // New starts an exporter. The caller has to close it.
 func New(s *otlp.Settings, o Options) *Exporter {
 	own := *s
-	own.Interval = s.Interval / 10 // messages have waited here already
+	// Messages already wait for one interval in the exporter, so the sender waits only briefly.
+	own.Interval = s.Interval / 10
 	x := &Exporter{
 		settings: s, opts: o, closing: make(chan struct{}),
 		sender:    otlp.NewSender(&own, otlp.Options{Agent: o.Version, Log: o.Log, Patient: o.Patient, Transport: o.Transport}),
@@ -108,8 +108,8 @@ func New(s *otlp.Settings, o Options) *Exporter {
 	return x
 }
 
-// Add takes a trace message. It may come from anyone who can publish on the subject.
-// [O-41]
+// Add submits a trace message for export. The message is not trusted, because anyone who can publish on the trace
+// subject may have sent it. [O-41]
 func (x *Exporter) Add(in Message) {
 	m, err := trace.Parse(in.Body, in.Encoding)
 	if err != nil {
@@ -135,7 +135,8 @@ func (x *Exporter) Add(in Message) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.unsentBytes > maxHeldBytes {
-		return // without Done, so its stream delivers it again
+		// Done is not called, so the stream will redeliver the message.
+		return
 	}
 	x.held = append(x.held, h)
 	if x.heldBytes += h.bytes; x.heldBytes > maxHeldBytes {
@@ -143,8 +144,8 @@ func (x *Exporter) Add(in Message) {
 	}
 }
 
-// Close makes spans of what is held and sends them, and returns when that is done or
-// the time is over. [O-44]
+// Close converts the buffered messages to spans and sends them. It returns when all spans have been sent or the
+// timeout has expired. [O-44]
 func (x *Exporter) Close(within time.Duration) {
 	close(x.closing)
 	x.group.Wait()
@@ -167,7 +168,8 @@ func (x *Exporter) run() {
 	}
 }
 
-// flush exports the messages that came before a time, all if that is zero.
+// flush retries the unsent spans. If they all fit into the queue, it then exports the messages that arrived before
+// the given time, or all messages if the time is zero.
 func (x *Exporter) flush(before time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -182,8 +184,8 @@ func (x *Exporter) flush(before time.Time) {
 	}
 }
 
-// takeHeld removes the messages that came before a time, all if that is zero, and
-// those of the same traces that came later.
+// takeHeld removes and returns the buffered messages that arrived before the given time, together with later messages
+// of the same traces. A zero time selects all messages.
 func (x *Exporter) takeHeld(before time.Time) []held {
 	due := make(map[trace.TraceID]bool)
 	for i := range x.held {
@@ -207,7 +209,8 @@ func (x *Exporter) takeHeld(before time.Time) []held {
 	return taken
 }
 
-// export makes spans of messages, those of the first servers first. [O-21]
+// export converts the messages to spans and queues the spans. It handles upstream servers first, so that a parent
+// span is registered before its children. [O-21]
 func (x *Exporter) export(list []held) {
 	slices.SortStableFunc(list, func(a, b held) int { return spans.ByPosition(a.message, b.message) })
 	for i := range list {
@@ -231,7 +234,8 @@ func (x *Exporter) export(list []held) {
 	}
 }
 
-// sendSpans queues spans. If the queue is full, those with a done function wait for room.
+// sendSpans adds spans to the sender's queue. If the queue is full, the spans are kept for a retry if done is not
+// nil, and dropped otherwise.
 func (x *Exporter) sendSpans(made *tracepb.ResourceSpans, done func()) {
 	settle := func(o otlp.Outcome) {
 		if done != nil && o != otlp.Expired {

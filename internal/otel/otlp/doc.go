@@ -1,9 +1,7 @@
-// Package otlp sends spans to an OpenTelemetry collector, by OTLP over HTTP with
-// protobuf. [otel.md 7]
+// Package otlp sends spans to an OpenTelemetry collector, using OTLP over HTTP with protobuf. [otel.md 7]
 //
-// [Resolve] combines the configuration with the environment and the defaults.
-// A [Sender] then takes spans from any goroutine, without ever making it wait, and
-// sends them in batches from one of its own:
+// [Resolve] combines the configuration with the environment and the defaults. A [Sender] then accepts spans from any
+// goroutine without blocking, and sends them in batches from its own goroutine:
 //
 //	settings, warnings, err := otlp.Resolve(&conf.OTLP{URL: flag}, os.Getenv)
 //	if err != nil {
@@ -14,11 +12,10 @@
 //	...
 //	sender.Close(5 * time.Second)
 //
-// A program that reads trace messages from a stream passes a function to Add, which is
-// called with what became of the spans, and sets Options.Patient so that none are given
-// up.
+// A program that reads trace messages from a stream passes a callback to Add to learn the outcome of the spans. It
+// also sets Options.RetryForever, so that the sender never gives up on spans.
 //
-// If the collector fails, spans are lost and nothing else is affected: the queue and the
-// size of answers are limited, and a problem is logged once. Secrets, such as headers and
-// passwords, are never logged, even if the collector repeats them. [O-13] [O-32]
+// If the collector fails, spans are lost but nothing else is affected: the queue and the size of responses are
+// limited, and each problem is logged once. Secrets, such as headers and passwords, are never logged, even if the
+// collector echoes them. [O-13] [O-32]
 package otlp

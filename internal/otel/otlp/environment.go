@@ -11,20 +11,20 @@ import (
 	"github.com/midge-nats/midge/conf"
 )
 
-// environment reads the variables that OpenTelemetry defines. Empty ones count as not
-// set; invalid ones are ignored with a warning. Warnings do not show values, which may be
-// secret. [O-10] [O-13]
+// environment reads the environment variables that OpenTelemetry defines. An empty variable counts as unset, and an
+// invalid variable is ignored with a warning. Warnings never include the value, because it may be secret. [O-10]
+// [O-13]
 type environment struct {
 	get      func(string) string
 	warnings []string
 }
 
-// exporter is the prefix of the variables of an OTLP exporter. Those for traces override
-// those for all signals.
+// exporter is the prefix of the environment variables for an OTLP exporter. A variable with TRACES_ after the prefix
+// overrides the general variable of the same name.
 const exporter = "OTEL_EXPORTER_OTLP_"
 
-// wanted reports whether spans are exported at all. An address alone does not enable
-// the export: platforms set it in every container. [O-11]
+// wanted reports whether span export is enabled. An endpoint variable alone does not enable it, because some
+// platforms set that variable in every container. [O-11]
 func (e *environment) wanted(given *conf.OTLP) bool {
 	if strings.EqualFold(e.get("OTEL_SDK_DISABLED"), "true") {
 		return false
@@ -36,7 +36,7 @@ func (e *environment) wanted(given *conf.OTLP) bool {
 	return slices.ContainsFunc(exporters, func(s string) bool { return strings.TrimSpace(s) == "otlp" })
 }
 
-// fillSettings sets what is not configured from the environment.
+// fillSettings fills the unset fields of s from environment variables.
 func (e *environment) fillSettings(s *Settings) {
 	if s.Endpoint == nil {
 		s.Endpoint = e.endpoint()
@@ -53,7 +53,8 @@ func (e *environment) fillSettings(s *Settings) {
 	if s.CAFile == "" {
 		read(e, &s.CAFile, parseText, exporter+"TRACES_CERTIFICATE", exporter+"CERTIFICATE")
 	}
-	if s.CertFile == "" && s.KeyFile == "" { // they belong together
+	// The certificate and the key must come from the same source.
+	if s.CertFile == "" && s.KeyFile == "" {
 		read(e, &s.CertFile, parseText, exporter+"TRACES_CLIENT_CERTIFICATE", exporter+"CLIENT_CERTIFICATE")
 		read(e, &s.KeyFile, parseText, exporter+"TRACES_CLIENT_KEY", exporter+"CLIENT_KEY")
 	}
@@ -78,9 +79,9 @@ func (e *environment) fillSettings(s *Settings) {
 // endpoint returns the collector's address from the environment, nil if there is none.
 func (e *environment) endpoint() *url.URL {
 	var u *url.URL
-	read(e, &u, conf.ParseOTLPEndpoint, exporter+"TRACES_ENDPOINT") // used as it is
+	read(e, &u, conf.ParseOTLPEndpoint, exporter+"TRACES_ENDPOINT") // a complete URL, used unchanged
 	if u == nil {
-		read(e, &u, conf.ParseOTLPURL, exporter+"ENDPOINT") // a base
+		read(e, &u, conf.ParseOTLPURL, exporter+"ENDPOINT") // a base URL; the path for traces is appended
 	}
 	return u
 }
@@ -99,7 +100,8 @@ func (e *environment) warn(format string, args ...any) {
 	e.warnings = append(e.warnings, fmt.Sprintf(format, args...))
 }
 
-// read sets to by the first of the variables that is set and can be read.
+// read parses the first of the named variables that is set and valid, and stores the result in *to. It records a
+// warning for each invalid variable that it skips.
 func read[T any](e *environment, to *T, parse func(string) (T, error), names ...string) {
 	for _, name := range names {
 		value := e.get(name)
@@ -166,7 +168,8 @@ func parseMillis(s string) (time.Duration, error) {
 	return time.Duration(n) * time.Millisecond, nil
 }
 
-// maxCount bounds queue and batch as given; bytes bound them too.
+// maxCount is the largest queue or batch size, in spans, that an environment variable may set. Queues and batches are
+// also limited in bytes.
 const maxCount = 1 << 20
 
 func parseCount(s string) (int, error) {

@@ -16,8 +16,8 @@ func (a *response) mayTryAgain() bool {
 	return false
 }
 
-// isMisdirected reports whether the address or the credentials are wrong. After an operator
-// has corrected them, the same spans can be sent again.
+// isMisdirected reports whether the response indicates a wrong collector address or wrong credentials. The same spans
+// can be sent again once an operator has corrected the configuration.
 func (a *response) isMisdirected() bool {
 	switch a.status {
 	case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound:
@@ -26,25 +26,27 @@ func (a *response) isMisdirected() bool {
 	return a.status/100 == 3 || a.html
 }
 
-// isAccepted reports whether the collector has the spans. An HTML page means that the
-// address is that of another server.
+// isAccepted reports whether the collector accepted the request. An HTML response does not count, because it means
+// that the address belongs to some other web server.
 func (a *response) isAccepted() bool { return a.status/100 == 2 && !a.html }
 
-// Pauses before a batch is sent again. [O-31]
+// Delays before a failed batch is retried: the first and the longest backoff, and the longest Retry-After that is
+// honored. [O-31]
 const (
 	firstPause = time.Second
 	maxPause   = 30 * time.Second
 	maxAsked   = time.Hour
 )
 
-// turn is when the next request may leave.
+// turn holds the retry state, which determines when the next request may be sent.
 type turn struct {
 	notBefore time.Time
-	pause     time.Duration // reached without success
-	asked     bool          // by the collector: it is to be kept even at the end
+	pause     time.Duration // current backoff; doubles with each failure
+	asked     bool          // notBefore comes from Retry-After, so it also applies during Close
 }
 
-// postpone sets the next turn after a failure.
+// postpone schedules the next request after a failure. It uses the response's Retry-After header if there is one, and
+// exponential backoff with jitter otherwise.
 func (t *turn) postpone(a response, now time.Time) {
 	if wait, ok := parseRetryAfter(a.retryAfter, now); ok {
 		t.notBefore, t.asked = now.Add(min(wait, maxAsked)), true
@@ -54,8 +56,8 @@ func (t *turn) postpone(a response, now time.Time) {
 	t.notBefore, t.asked = now.Add(time.Duration((0.5+rand.Float64())*float64(t.pause))), false
 }
 
-// parseRetryAfter parses seconds or a date. It ignores times that are not in the future,
-// so that a collector cannot turn the pause off. [RFC 9110, 10.2.3]
+// parseRetryAfter parses a Retry-After header, which holds seconds or a date. It ignores times that are not in the
+// future, so that a collector cannot disable the backoff. [RFC 9110, 10.2.3]
 func parseRetryAfter(s string, now time.Time) (time.Duration, bool) {
 	if seconds, err := strconv.ParseUint(s, 10, 64); err == nil {
 		return time.Duration(min(seconds, uint64(maxAsked/time.Second))) * time.Second, seconds > 0
@@ -66,14 +68,14 @@ func parseRetryAfter(s string, now time.Time) (time.Duration, bool) {
 	return 0, false
 }
 
-// growAfter is how long a smaller batch is kept. [O-31]
+// growAfter is how long a reduced batch size stays in effect before it is doubled again. [O-31]
 const growAfter = 10 * time.Minute
 
-// batchSize is how many spans go into a request, fewer after the collector found one
-// too large.
+// batchSize tracks the maximum number of spans per request. The number is reduced after the collector rejects a
+// request as too large.
 type batchSize struct {
 	configured int
-	smaller    int // 0 for as configured
+	smaller    int // reduced size; 0 if the configured size applies
 	changed    time.Time
 }
 
@@ -91,7 +93,7 @@ func (b *batchSize) now(now time.Time) int {
 	return b.smaller
 }
 
-// shrink halves the size after a request of so many spans was too large.
+// shrink halves the batch size after the collector rejected a request with the given number of spans as too large.
 func (b *batchSize) shrink(spans int, now time.Time) {
 	b.smaller, b.changed = max(1, min(b.now(now), spans)/2), now
 }

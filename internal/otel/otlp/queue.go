@@ -9,37 +9,37 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Limits in bytes, whatever is configured. They are of protobuf before compression.
-// [otel.md 3]
+// Size limits that apply regardless of the configuration, in bytes of uncompressed protobuf. [otel.md 3]
 const (
 	maxQueueBytes = 16 << 20
 	maxBatchBytes = 1 << 20
 
-	// maxSharedBytes is the most that an account may have waiting to share a request with other
-	// accounts. A collector refuses a request that is too large with all its spans. [O-36]
+	// maxSharedBytes is the largest backlog that an account may have and still share a request with other accounts. A
+	// larger backlog is sent in a request of its own, because a collector that refuses an oversized request drops all
+	// spans in it. [O-36]
 	maxSharedBytes = 64 << 10
 )
 
-// Outcome is the final result for spans.
+// Outcome is the final result of sending spans to the collector.
 type Outcome int
 
 // The outcomes. [O-34]
 const (
-	Sent     Outcome = iota // the collector has them
-	Rejected                // it took the request, but not these: a partial success
-	Refused                 // it refused the request for good
-	Expired                 // given up after a minute without it
+	Sent     Outcome = iota // the collector accepted the spans
+	Rejected                // the collector accepted the request but not these spans (partial success)
+	Refused                 // the collector refused the request with a permanent error
+	Expired                 // the sender gave up after a minute of retries, or during Close
 	outcomes
 )
 
-// message is what one call of Add brought.
+// message tracks the spans of one call to Add until each of them has an outcome.
 type message struct {
 	unsettled int
 	worst     Outcome
 	done      func(Outcome)
 }
 
-// entry is a span that waits, with the resource and scope it belongs to.
+// entry is a queued span, together with its resource and scope.
 type entry struct {
 	span  *tracepb.Span
 	of    *tracepb.ResourceSpans
@@ -49,14 +49,14 @@ type entry struct {
 	from  *message
 }
 
-// lane holds the spans of one account that wait, oldest first.
+// lane holds the queued spans of one account, oldest first.
 type lane struct {
 	account string
 	entries []entry
 	bytes   int
 }
 
-// load returns what waits in a lane, which may be nil.
+// load returns the number and size of the spans in l. A nil l is empty.
 func (l *lane) load() Load {
 	if l == nil {
 		return Load{}
@@ -64,22 +64,23 @@ func (l *lane) load() Load {
 	return Load{len(l.entries), l.bytes}
 }
 
-// queue holds the spans that wait. Accounts take turns, so that none waits behind another's
-// backlog. It is safe for concurrent use.
+// queue holds the spans that are waiting to be sent. Accounts are served round-robin, so that one account's backlog
+// does not delay the others. It is safe for concurrent use.
 type queue struct {
 	// Guarded by mu.
 	mu        sync.Mutex
-	lanes     []*lane // none is empty; the first has the next turn
+	lanes     []*lane // non-empty, in round-robin order; the first is served next
 	byAccount map[string]*lane
 	total     Load
 	maxSpans  int
 }
 
-// Size returns the size of spans in bytes of protobuf.
+// Size returns the size of the protobuf encoding of rs, in bytes.
 func Size(rs *tracepb.ResourceSpans) int { return proto.Size(rs) }
 
-// add takes all spans or, if there is no room, none. look reports whether to wake the sender:
-// for the first span, which starts the interval, and for each full batch.
+// add queues all spans of rs, or none if they do not all fit. The second result reports whether the sender must be
+// woken. That is the case if the queue was empty, because the batch interval then starts, and whenever another batch
+// has filled up.
 func (q *queue) add(account string, rs *tracepb.ResourceSpans, now time.Time, batch int, done func(Outcome)) (taken, look bool) {
 	m := &message{done: done}
 	var list []entry
@@ -113,9 +114,8 @@ func (q *queue) add(account string, rs *tracepb.ResourceSpans, now time.Time, ba
 
 func (q *queue) freeLocked() Load { return Load{q.maxSpans, maxQueueBytes}.Minus(q.total) }
 
-// takeBatch returns the next batch, of so many spans at most. If it is not yet time for
-// it, it returns how long the oldest span has still to wait, or a negative time for
-// an empty queue.
+// takeBatch removes and returns the next batch, with at most maxSpans spans. If no batch is due yet, it returns nil
+// and the time until the oldest span is due. That time is negative if the queue is empty.
 func (q *queue) takeBatch(maxSpans int, interval time.Duration, now time.Time) ([]entry, time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -148,7 +148,8 @@ func (q *queue) takeBatch(maxSpans int, interval time.Duration, now time.Time) (
 	return batch, 0
 }
 
-// endTurnLocked removes what was taken from the first lane, and puts the rest last.
+// endTurnLocked removes the spans that were just batched from the first account's queue. If that account has more
+// spans, it moves to the end of the round-robin order.
 func (q *queue) endTurnLocked(taken Load) {
 	l := q.lanes[0]
 	l.entries, l.bytes, q.total = slices.Delete(l.entries, 0, taken.Count), l.bytes-taken.Bytes, q.total.Minus(taken)
@@ -160,8 +161,8 @@ func (q *queue) endTurnLocked(taken Load) {
 	}
 }
 
-// hasSpace reports whether an account may begin to export another message. own and all are the
-// messages, of it and of all accounts, that were admitted and are not here yet. [O-6]
+// hasSpace reports whether an account may start to export another message. The parameters own and all count the
+// messages that were admitted but are not queued yet, for this account and for all accounts. [O-6]
 func (q *queue) hasSpace(account string, own, all int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -180,8 +181,9 @@ func (q *queue) resize(maxSpans int) {
 	q.maxSpans = maxSpans
 }
 
-// settle calls the done functions of a batch with its outcome. The last spans, as many as
-// rejected says, were rejected by the collector. Only the sender's goroutine calls it.
+// settle records the outcome o for the spans of a batch, and calls each done callback whose spans all have an
+// outcome. The parameter rejected is the number of spans that the collector rejected; they are taken to be the last
+// spans of the batch. Only the sender's goroutine calls settle.
 func settle(batch []entry, o Outcome, rejected int) {
 	for i := range batch {
 		m := batch[i].from

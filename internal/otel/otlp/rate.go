@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// Rate limits how many messages are exported per second, without bursts. The zero value is
-// ready, and safe for concurrent use. [O-36]
+// Rate is a token bucket that limits how many messages are exported per second. It saves up at most one second's
+// worth of tokens. The zero value is ready to use, and it is safe for concurrent use. [O-36]
 type Rate struct {
 	mu   sync.Mutex
 	left float64
 	last time.Time
 }
 
-// Take reports whether one more message is within the limit. A negative limit is none.
+// Take reports whether one more message is within the limit, and if so counts it. A negative limit means unlimited.
 func (r *Rate) Take(limit int, now time.Time) bool {
 	if limit < 0 {
 		return true

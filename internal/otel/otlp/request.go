@@ -18,20 +18,20 @@ import (
 	"github.com/midge-nats/midge/conf"
 )
 
-// Limits of what is read of a response, in bytes. [O-31]
+// Limits on the size of a response's body and headers, in bytes. [O-31]
 const (
 	maxResponse        = 4 << 20
 	maxResponseHeaders = 64 << 10
 )
 
-// target is where spans are posted, and how. A new configuration makes a new one. Only
-// the goroutine that sends uses it.
+// target holds the collector's address and everything else needed to post spans to it. Each new configuration creates
+// a new target. Only the sender's goroutine uses it.
 type target struct {
 	settings  *Settings
 	agent     string
 	transport http.RoundTripper
 	secrets   secrets
-	zip       *gzip.Writer // kept: it is far larger than what it packs
+	zip       *gzip.Writer // reused, because a gzip.Writer is far larger than a request
 }
 
 // newTransport makes a transport with a single connection. [O-30] [O-31]
@@ -41,7 +41,7 @@ func newTransport(c *tls.Config) *http.Transport {
 		TLSClientConfig:        c,
 		TLSHandshakeTimeout:    10 * time.Second,
 		MaxConnsPerHost:        1,
-		IdleConnTimeout:        30 * time.Second, // less than collectors keep one
+		IdleConnTimeout:        30 * time.Second, // shorter than the idle timeout of collectors
 		MaxResponseHeaderBytes: maxResponseHeaders,
 		DisableCompression:     true,
 	}
@@ -49,21 +49,22 @@ func newTransport(c *tls.Config) *http.Transport {
 
 // response is a collector's response to a batch.
 type response struct {
-	status     int // 0 if there was none
+	status     int // HTTP status; 0 if no response arrived
 	err        error
 	retryAfter string
-	rejected   int    // spans, of a partial success
-	words      string // the collector's own, for people
-	html       bool   // a page for people: this is no collector
+	rejected   int    // number of spans rejected in a partial success
+	words      string // human-readable error text, usually from the collector
+	html       bool   // the body is HTML, so the server is not a collector
 }
 
-// post sends a batch once and waits for the answer.
+// post sends a batch once and waits for the response.
 func (t *target) post(ctx context.Context, batch []entry) response {
 	ctx, cancel := context.WithTimeout(ctx, t.settings.Timeout)
 	defer cancel()
 	body, err := proto.Marshal(newRequest(batch))
 	if err != nil {
-		return response{status: http.StatusBadRequest, words: err.Error()} // no collector would take it
+		// Retrying cannot help, so report a permanent error.
+		return response{status: http.StatusBadRequest, words: err.Error()}
 	}
 	if t.settings.Compression == conf.OTLPGzip {
 		body = t.compress(body)
@@ -97,7 +98,7 @@ func (t *target) setHeaders(req *http.Request) {
 	}
 }
 
-// compress packs a request. Writing to a buffer does not fail.
+// compress returns body compressed with gzip. The errors cannot occur, because the output is a bytes.Buffer.
 func (t *target) compress(body []byte) []byte {
 	out := bytes.NewBuffer(make([]byte, 0, len(body)/4+64))
 	if t.zip == nil {
@@ -139,7 +140,8 @@ func readResponse(res *http.Response) response {
 	body, err := io.ReadAll(io.LimitReader(res.Body, maxResponse+1))
 	switch {
 	case len(body) > maxResponse:
-		a.status = http.StatusBadRequest // a refusal, whatever it says
+		// Treat an oversized response as a refusal, regardless of its status.
+		a.status = http.StatusBadRequest
 		a.words = fmt.Sprintf("a response of more than %d MiB", maxResponse>>20)
 		return a
 	case err != nil:

@@ -17,38 +17,38 @@ type Log interface {
 	Noticef(format string, v ...any)
 }
 
-// Options are what a sender needs beside its settings.
+// Options configure the parts of a Sender that Settings does not cover.
 type Options struct {
 	// Agent is the version of midge, for the User-Agent.
 	Agent string
 
 	Log Log
 
-	// Patient keeps spans however long the collector is away, or the address or the
-	// credentials are wrong, for those who can get no more meanwhile. [O-42]
+	// Patient makes the sender keep retrying for as long as the collector is unavailable or the address or
+	// credentials are wrong. It is meant for callers that can pause their input in the meantime. [O-42]
 	Patient bool
 
-	// Transport is what requests go through, nil for one of its own.
+	// Transport performs the HTTP requests. If it is nil, the sender creates its own transport.
 	Transport http.RoundTripper
 }
 
-// Sender sends spans to a collector, from a goroutine of its own. All methods may be
-// called from any goroutine, and only Close waits.
+// Sender sends spans to a collector from its own goroutine. It is safe for concurrent use, and no method except Close
+// blocks.
 type Sender struct {
 	// Immutable after construction.
 	opts  Options
 	wake  chan struct{}
 	group group.Group
-	ctx   context.Context // ends with the time that Close gives
+	ctx   context.Context // canceled when the timeout of Close expires
 	stop  context.CancelFunc
 
 	queue   queue
 	target  atomic.Pointer[target]
-	closing atomic.Pointer[time.Time] // when all has to be over, nil while open
+	closing atomic.Pointer[time.Time] // deadline set by Close; nil until Close is called
 	counts  [outcomes]atomic.Int64
 
 	// Owned by run.
-	current *target // of the last request
+	current *target // target of the latest request
 	turn    turn
 	size    batchSize
 	trouble trouble
@@ -63,7 +63,7 @@ func NewSender(s *Settings, o Options) *Sender {
 	return sender
 }
 
-// Configure replaces the settings. What waits goes to the new address. [O-13]
+// Configure replaces the settings. Spans that are already queued are sent to the new address. [O-13]
 func (s *Sender) Configure(next *Settings) {
 	t := &target{settings: next, agent: s.opts.Agent, transport: s.opts.Transport, secrets: newSecrets(next)}
 	if t.transport == nil {
@@ -74,14 +74,13 @@ func (s *Sender) Configure(next *Settings) {
 	s.wakeUp()
 }
 
-// Add queues spans and reports whether there was room for all of them; if not, none is
-// taken. They must not be changed any more. done is called once with what became of
-// them, by the goroutine that sends, and may be nil.
+// Add queues spans and reports whether they all fit; if they do not, none are queued. The caller must not modify the
+// spans afterwards. If done is not nil, the sender's goroutine calls it once with the outcome of the spans.
 func (s *Sender) Add(spans *tracepb.ResourceSpans, done func(Outcome)) bool {
 	return s.AddFor("", spans, done)
 }
 
-// AddFor is Add for the spans of one of several accounts, each of which has a share of the queue.
+// AddFor is like Add, but charges the spans to an account. Each account may use only a share of the queue.
 func (s *Sender) AddFor(account string, spans *tracepb.ResourceSpans, done func(Outcome)) bool {
 	if s.closing.Load() != nil {
 		return false
@@ -93,8 +92,8 @@ func (s *Sender) AddFor(account string, spans *tracepb.ResourceSpans, done func(
 	return taken
 }
 
-// HasRoom reports whether an account is within its share of the queue. own and all are the messages,
-// of it and of all accounts, that were admitted and are still to be added. [O-6]
+// HasRoom reports whether an account is within its share of the queue. The parameters own and all count the messages
+// that were admitted but not added yet, for this account and for all accounts. [O-6]
 func (s *Sender) HasRoom(account string, own, all int) bool {
 	return s.queue.hasSpace(account, own, all)
 }
@@ -102,11 +101,11 @@ func (s *Sender) HasRoom(account string, own, all int) bool {
 // Waiting returns how many spans are queued.
 func (s *Sender) Waiting() int { return s.queue.len() }
 
-// Count returns how many spans had an outcome since the start.
+// Count returns how many spans have had the outcome o since the sender was created.
 func (s *Sender) Count(o Outcome) int64 { return s.counts[o].Load() }
 
-// Close sends what waits, with one try for each batch, and returns when that is done
-// or the time is over. [O-33]
+// Close sends the queued spans, trying each batch once. It returns when the queue is empty or the timeout has
+// expired. [O-33]
 func (s *Sender) Close(within time.Duration) {
 	end := time.Now().Add(within)
 	s.closing.Store(&end)
@@ -128,7 +127,8 @@ func (s *Sender) wakeUp() {
 func (s *Sender) run() {
 	defer s.closeIdle()
 	for {
-		// In this order: whoever adds looks at closing first.
+		// Read closing before taking a batch. AddFor checks closing before it queues spans, so spans added before
+		// Close are not missed.
 		closing := s.closing.Load() != nil
 		s.applyTarget()
 		interval := s.current.settings.Interval
@@ -148,8 +148,7 @@ func (s *Sender) run() {
 	}
 }
 
-// applyTarget switches to a new configuration, if there is one, and resets the problems and
-// pauses of the old one.
+// applyTarget switches to a new configuration, if there is one, and resets the backoff and the batch size.
 func (s *Sender) applyTarget() {
 	t := s.target.Load()
 	if t == s.current {
@@ -168,7 +167,7 @@ func (s *Sender) closeIdle() {
 	}
 }
 
-// sleep waits for a time, without limit if it is negative, or until wakeUp is called.
+// sleep blocks until wait has elapsed or wakeUp is called. A negative wait means no time limit.
 func (s *Sender) sleep(wait time.Duration) {
 	if wait < 0 {
 		<-s.wake
@@ -182,10 +181,10 @@ func (s *Sender) sleep(wait time.Duration) {
 	}
 }
 
-// giveUpAfter is how long a batch is tried. [O-31]
+// giveUpAfter is how long a batch is retried before it is dropped. [O-31]
 const giveUpAfter = time.Minute
 
-// sendBatch sends a batch, again and again if the collector may take it later.
+// sendBatch sends a batch, and retries it after temporary failures.
 func (s *Sender) sendBatch(batch []entry) {
 	var first time.Time
 	for {
@@ -224,7 +223,8 @@ func (s *Sender) waitTurn() bool {
 		}
 		if end := s.closing.Load(); end != nil {
 			if !s.turn.asked {
-				return true // our own pauses are for those who have time
+				// While closing, skip the sender's own backoff. Only a Retry-After from the collector is honored.
+				return true
 			}
 			if s.turn.notBefore.After(*end) {
 				return false
@@ -234,7 +234,7 @@ func (s *Sender) waitTurn() bool {
 	}
 }
 
-// finishBatch settles a batch after its final answer.
+// finishBatch records the outcome of a batch after a response that is not retried.
 func (s *Sender) finishBatch(batch []entry, a response) {
 	if !a.isAccepted() {
 		if a.status == http.StatusRequestEntityTooLarge {
@@ -255,7 +255,7 @@ func (s *Sender) finishBatch(batch []entry, a response) {
 	}
 }
 
-// settle counts the outcome of a batch and reports it to those who added its spans.
+// settle adds the outcome of a batch to the counters, and reports it to the done callbacks that were passed to Add.
 func (s *Sender) settle(batch []entry, o Outcome, rejected int) {
 	s.counts[o].Add(int64(len(batch) - rejected))
 	s.counts[Rejected].Add(int64(rejected))

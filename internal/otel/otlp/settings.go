@@ -11,18 +11,18 @@ import (
 	"github.com/midge-nats/midge/internal/base/textfile"
 )
 
-// Settings are the complete configuration, in which every field has a value.
+// Settings is the export configuration after environment variables and defaults have been applied.
 type Settings struct {
 	conf.OTLP
 
 	// Endpoint is where spans are posted.
 	Endpoint *url.URL
 
-	// TLS is nil for the roots of the system and no certificate.
+	// TLS is the client's TLS configuration. Nil means the system's root CAs and no client certificate.
 	TLS *tls.Config
 }
 
-// Defaults of what neither configuration nor environment says. [otel.md 3]
+// Defaults for settings that neither the configuration nor the environment provides. [otel.md 3]
 const (
 	defaultURL      = "http://localhost:4318"
 	defaultTimeout  = 10 * time.Second
@@ -32,9 +32,9 @@ const (
 	defaultBatch    = 512
 )
 
-// Resolve completes the configuration, which may be nil, from the environment and the
-// defaults, key by key. The settings are nil if the export is not enabled. Warnings are
-// about invalid variables. [O-10] [O-11]
+// Resolve fills each unset key of the configuration from the environment, or else from the defaults. The
+// configuration may be nil. Resolve returns nil settings if export is not enabled. The warnings describe invalid
+// environment variables. [O-10] [O-11]
 func Resolve(given *conf.OTLP, getenv func(string) string) (s *Settings, warnings []string, err error) {
 	env := environment{get: getenv}
 	if !env.wanted(given) {
@@ -60,7 +60,7 @@ func Resolve(given *conf.OTLP, getenv func(string) string) (s *Settings, warning
 	return s, env.warnings, nil
 }
 
-// Address returns where spans go as a log may show it: without password and query. [O-13]
+// Address returns the collector's URL without credentials and query, so that it is safe to log. [O-13]
 func (s *Settings) Address() string {
 	u := s.Endpoint
 	return u.Scheme + "://" + u.Host + u.EscapedPath()
@@ -68,7 +68,7 @@ func (s *Settings) Address() string {
 
 func (s *Settings) fillDefaults() {
 	if s.Endpoint == nil {
-		s.Endpoint, _ = conf.ParseOTLPURL(defaultURL) // it is one
+		s.Endpoint, _ = conf.ParseOTLPURL(defaultURL) // cannot fail: defaultURL is valid
 	}
 	fill(&s.Compression, conf.OTLPGzip)
 	fill(&s.Timeout, defaultTimeout)
@@ -79,7 +79,7 @@ func (s *Settings) fillDefaults() {
 	s.Batch = min(s.Batch, s.Queue)
 }
 
-// fill sets a setting that has no value yet.
+// fill sets *to to value if *to is the zero value.
 func fill[T comparable](to *T, value T) {
 	var none T
 	if *to == none {
@@ -87,7 +87,8 @@ func fill[T comparable](to *T, value T) {
 	}
 }
 
-// loadTLS reads the certificates that are configured, nil for none.
+// loadTLS builds a TLS configuration from the configured certificate files. It returns nil if no files are
+// configured.
 func loadTLS(o *conf.OTLP) (*tls.Config, error) {
 	if o.CAFile == "" && o.CertFile == "" && o.KeyFile == "" {
 		return nil, nil

@@ -1,6 +1,6 @@
 package otlp
 
-// Load is an amount of what waits in a queue.
+// Load is an amount of queued data, as a number of items and their size in bytes.
 type Load struct{ Count, Bytes int }
 
 // Plus returns the sum of two loads.
@@ -9,22 +9,25 @@ func (l Load) Plus(o Load) Load { return Load{l.Count + o.Count, l.Bytes + o.Byt
 // Minus returns the difference of two loads.
 func (l Load) Minus(o Load) Load { return Load{l.Count - o.Count, l.Bytes - o.Bytes} }
 
-// Accounts share a queue by what is still free in it: an account may hold a multiple of that. One
-// account alone gets most of the queue, and however many fill it, the account that holds little
-// always finds room. [O-36]
+// Accounts share a queue by this rule: an account may occupy at most a fixed multiple of the space that is still
+// free. A single account can therefore use most of the queue. But however many accounts fill the queue, an account
+// with little queued always finds space. [O-36]
 const (
-	admitFactor = 3 // a message is admitted: three quarters of the queue for one account [O-6]
-	takeFactor  = 7 // an admitted message is queued: seven eighths
+	admitFactor = 3 // for admitting a new message: one account may fill 3/4 of the queue [O-6]
+	takeFactor  = 7 // for queuing an admitted message: one account may fill 7/8 of the queue
 )
 
-// Admits reports whether an account that holds own may begin to export another message.
+// Admits reports whether an account may start to export another message. The parameter own is the account's queued
+// load, and free is the free space of the queue.
 func Admits(own, free Load) bool {
 	return own.Count < admitFactor*free.Count && own.Bytes < admitFactor*free.Bytes
 }
 
-// Takes reports whether an account that holds own may add more.
+// Takes reports whether an account may queue an additional load. The parameter own is the account's queued load, more
+// is the load to add, and free is the free space of the queue.
 func Takes(own, more, free Load) bool {
 	after, left := own.Plus(more), free.Minus(more)
-	counts := after.Count <= takeFactor*left.Count || own.Count == 0 && left.Count >= 0 // a queue of a few spans has no eighths
+	// A very small queue cannot be divided by the factor, so an account with nothing queued may use all free slots.
+	counts := after.Count <= takeFactor*left.Count || own.Count == 0 && left.Count >= 0
 	return counts && after.Bytes <= takeFactor*left.Bytes
 }

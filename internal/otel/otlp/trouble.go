@@ -8,11 +8,11 @@ import (
 	"os"
 )
 
-// trouble is a problem that keeps spans from the collector. It is logged once when it
-// starts, and once when it ends. [O-34]
+// trouble tracks an ongoing failure to deliver spans to the collector, so that the failure is logged only when it
+// starts and when it ends. [O-34]
 type trouble struct {
-	kind string // empty for none
-	lost int    // spans that it cost
+	kind string // kind of the latest failure; empty if there is none
+	lost int    // number of spans lost during the failure
 }
 
 // begin logs a failure, unless the last one was of the same kind.
@@ -27,7 +27,8 @@ func (t *trouble) begin(log Log, to *target, a response) {
 	}
 }
 
-// end logs that the trouble is over, and how many spans it cost.
+// end logs that the failure is over and how many spans were lost, and resets t. It logs nothing if there was no
+// failure.
 func (t *trouble) end(log Log, what string) {
 	if log != nil && (t.kind != "" || t.lost > 0) {
 		log.Noticef("%s; lost: %d", what, t.lost)
@@ -35,7 +36,7 @@ func (t *trouble) end(log Log, what string) {
 	*t = trouble{}
 }
 
-// explain returns the collector's answer, with advice.
+// explain describes a failed request for the log, with advice for the operator if there is any.
 func (t *target) explain(a response) string {
 	if a.err != nil {
 		if errors.Is(a.err, context.Canceled) {

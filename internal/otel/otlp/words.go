@@ -11,9 +11,9 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// statusText finds the message in the body of a refusal: the second field of a
-// google.rpc.Status, or the body itself if it is plain text. Its type would bring
-// gRPC's packages along for one string.
+// statusText extracts the error message from the body of an error response. The message is field 2 of a
+// google.rpc.Status, or the whole body if the body is plain text. The protobuf is decoded by hand, because importing
+// the Status type would pull in the gRPC packages for a single string.
 func statusText(body []byte) string {
 	for rest := body; len(rest) > 0; {
 		number, kind, n := protowire.ConsumeTag(rest)
@@ -38,14 +38,14 @@ func statusText(body []byte) string {
 	return strings.TrimSpace(string(body))
 }
 
-// maxWords bounds what is shown of an answer, in bytes. [O-34]
+// maxWords is the maximum number of bytes of a response's text that is logged. [O-34]
 const maxWords = 200
 
 // secrets are texts that must not be logged, longest first. [O-13]
 type secrets []string
 
-// minSecret is the least length of a secret that is taken out of texts. The parts of
-// a header such as "Bearer" and a short user name would only make them unreadable.
+// minSecret is the minimum length of a secret that is redacted from log texts. Redacting shorter strings, such as a
+// short user name or a short word of a header, would only make the texts unreadable.
 const minSecret = 4
 
 func newSecrets(s *Settings) secrets {
@@ -65,7 +65,8 @@ func newSecrets(s *Settings) secrets {
 	}
 	if u := s.Endpoint.User; u != nil {
 		password, ok := u.Password()
-		if !ok { // the user is a token
+		// Without a password, the user name is a token and therefore secret.
+		if !ok {
 			add(u.Username())
 		}
 		add(password)

@@ -1,29 +1,27 @@
-// Package spans turns trace messages into the spans of OpenTelemetry: one for
-// the server that sent the trace message, and one for each stream that stored the traced
-// message. [otel.md 5]
+// Package spans converts trace messages to OpenTelemetry spans: one for the server that sent the trace message, and
+// one for each stream that stored the traced message. [otel.md 5]
 //
-// A [Maker] makes the spans, and [IDs] say which ids and parents they have. A server that
-// exports its own trace messages chooses a random id and announces it to the next server.
-// A program that exports for servers that announce nothing derives the ids with a
-// [Register], from the parts of a message that are the same on all servers:
+// A [Maker] builds the spans, and [IDs] specifies their ids and parents. A server that exports its own spans chooses
+// a random id and announces it to the next server. A program that exports on behalf of servers that announce no ids
+// uses a [Register], which derives the ids from the parts of a message that are the same on all servers:
 //
 //	maker := &spans.Maker{Version: version}
 //	var register spans.Register
 //	m, err := trace.Parse(body, contentEncoding)
-//	if err != nil || m.Span != "" { // its server exports it itself
+//	if err != nil || m.Span != "" { // the server exports its own spans
 //		return
 //	}
 //	if ids, ok := register.Enter(m, time.Now()); ok {
 //		made, err := maker.Spans(m, ids)
 //		if err != nil {
-//			return // a time that no span can have
+//			return // a timestamp is out of range
 //		}
 //		sender.Add(made)
 //	}
 //
-// Enter the trace message of the first server first: collect trace messages for a while and
-// sort them with [ByPosition].
+// The trace messages of upstream servers must be entered first, so collect trace messages for a while and sort them
+// with [ByPosition].
 //
-// Everything in a trace message may be forged. Spans are bounded in number and length, and
-// their texts are valid UTF-8. [O-28] [O-41]
+// Anything in a trace message may be forged. The number and size of spans are therefore bounded, and their strings
+// are made valid UTF-8. [O-28] [O-41]
 package spans

@@ -45,8 +45,8 @@ func (k *Maker) makeEvents(m *trace.Message) (list []*tracepb.Span_Event, droppe
 	return list, uint32(total - len(list))
 }
 
-// inServerSpan reports whether an event is part of the server's span. The ingress is
-// the span itself, and streams have spans of their own.
+// inServerSpan reports whether a trace event becomes an event of the server's span. The ingress does not, because the
+// span itself represents it, and JetStream events get spans of their own.
 func inServerSpan(e *trace.Event) bool {
 	switch e.Type {
 	case trace.MappingType, trace.ServiceImportType, trace.StreamExportType, trace.EgressType:
@@ -81,7 +81,8 @@ func (k *Maker) makeEvent(m *trace.Message, e *trace.Event) *tracepb.Span_Event 
 	return &tracepb.Span_Event{TimeUnixNano: at(m, e), Name: name, Attributes: a.list}
 }
 
-// addReceiver adds the attributes of the receiver, and returns the name of the event.
+// addReceiver adds the attributes that describe the receiver of the egress e. It returns the name for the span event:
+// "deliver" or "forward".
 func (k *Maker) addReceiver(a *attributes, e *trace.Event) string {
 	name := "deliver"
 	if e.Kind == trace.Client {

@@ -6,16 +6,16 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// fault is what an error text of an event means.
+// fault is the classification of a trace event's error text.
 type fault struct {
-	kind      string // error.type, empty if the message went on
-	text      string // the error itself
-	failure   bool   // the span has the status ERROR, since nobody configured this
+	kind      string // value of the error.type attribute; empty if the message was not stopped
+	text      string // the original error text
+	failure   bool   // not an intended effect of the configuration, so the span gets status ERROR
 	duplicate bool   // the stream had the message already
 }
 
-// rule maps error texts of a type of event to a kind of fault. The first matching rule
-// counts. Its words may be anywhere in the text. [O-27]
+// rule classifies the error texts of one event type. A rule matches if the error text contains any of its substrings,
+// and the first matching rule wins. [O-27]
 type rule struct {
 	event trace.EventType
 	words []string
@@ -41,10 +41,11 @@ var rules = []rule{
 	{trace.JetStreamType, []string{""}, fault{kind: "_OTHER", failure: true}},
 }
 
-// slowConsumer is the only fault of a delivery that the server's span also has.
+// slowConsumer is the fault kind of a message dropped for a slow consumer. It is the only egress fault that also
+// marks the server's span as failed.
 const slowConsumer = "slow_consumer"
 
-// findFault returns the fault that an event's error text means, the zero fault if it has none.
+// findFault classifies the error text of e. It returns the zero fault if e has no error.
 func findFault(e *trace.Event) fault {
 	if e.Error == "" {
 		return fault{}

@@ -9,14 +9,16 @@ import (
 	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 )
 
-// maxTraceAge is how long after a message was stored its deliveries still join its trace.
-// Tools draw a trace that lasts for hours as a few dots on a long line. [O-45]
+// maxTraceAge is how long after a message was stored its deliveries are still added to the original trace. Later
+// deliveries start a new trace with a link to the original, because tracing tools draw a trace that lasts for hours
+// as a few dots on a long line. [O-45]
 const maxTraceAge = time.Minute
 
-// Settled is how a delivery has ended. [O-47]
+// Settled says how the delivery of a stored message to a consumer ended. [O-47]
 type Settled string
 
-// How deliveries end, besides that nobody has to say so.
+// The ways in which a delivery can end. Unsettled is for deliveries that need no acknowledgement, and for events that
+// are not deliveries.
 const (
 	Unsettled Settled = ""
 	Acked     Settled = "ack"
@@ -25,8 +27,8 @@ const (
 	TimedOut  Settled = "timeout"
 )
 
-// Life makes a span of something that happened to a stored message: a delivery, from when it
-// was sent until it was settled, or an event without duration. [otel.md 10]
+// Life builds the span for an event in the life of a stored message. The span of a delivery lasts from when the
+// message was sent until the delivery was settled. The spans of other events have no duration. [otel.md 10]
 func (k *Maker) Life(server *trace.ServerInfo, l *trace.Life, began time.Time, settled Settled) *tracepb.ResourceSpans {
 	id := trace.NewSpanID()
 	s := &tracepb.Span{
@@ -37,7 +39,8 @@ func (k *Maker) Life(server *trace.ServerInfo, l *trace.Life, began time.Time, s
 	}
 	if l.Time.Sub(l.Stored) <= maxTraceAge {
 		s.TraceId, s.ParentSpanId = l.Store.TraceID[:], l.Store.SpanID[:]
-		s.Flags = uint32(l.Store.Flags) | parentIsRemote // a stream may be another server's by now
+		// The parent is marked as remote, because another server may have stored the message.
+		s.Flags = uint32(l.Store.Flags) | parentIsRemote
 	} else {
 		own := trace.NewTraceID()
 		s.TraceId, s.Flags = own[:], uint32(l.Store.Flags)|parentIsLocal
@@ -68,7 +71,8 @@ func (k *Maker) Life(server *trace.ServerInfo, l *trace.Life, began time.Time, s
 	return k.resourceOf(server).with([]*tracepb.Span{s})
 }
 
-// lifeOperation returns what was done, and the name of the stream or consumer that did it.
+// lifeOperation returns the operation name for the span of l, and the name of the stream or consumer that performed
+// the operation.
 func lifeOperation(l *trace.Life) (operation, of string) {
 	switch l.Type {
 	case trace.LifeMirror, trace.LifeSource:

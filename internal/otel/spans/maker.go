@@ -13,7 +13,7 @@ import (
 	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 )
 
-// Attributes of the semantic conventions for messaging, and our own below
+// Attribute keys: first the keys from OpenTelemetry's semantic conventions for messaging, then midge's own keys under
 // messaging.nats. [O-25] [O-26]
 const (
 	systemKey      = "messaging.system"
@@ -44,15 +44,15 @@ const (
 	settledKey      = "messaging.nats.settled"
 )
 
-// Flags of a span that say whether its parent is in another process, above the
-// eight that W3C defines. [O-28]
+// Span flags that say whether the parent span is in another process. They use the bits above the eight W3C trace
+// flags. [O-28]
 const (
 	parentIsLocal  = 0x100
 	parentIsRemote = 0x300
 )
 
-// maxStreams bounds the spans of one trace message. The streams of a server do not overlap,
-// so a message with more than a few of them is forged.
+// maxStreams limits the number of stream spans built from one trace message. The subjects of a server's streams do
+// not overlap, so a trace message with more than a few stream events is forged.
 const maxStreams = 128
 
 // Maker makes spans out of trace messages. Its fields are set before the first use.
@@ -67,19 +67,18 @@ type Maker struct {
 	// Attributes are added to those of each server, such as the environment.
 	Attributes map[string]string
 
-	// Host is the name of the machine, if it is known to be that of the server.
+	// Host is the host name to report for the server. It is empty if the server's host is not known.
 	Host string
 
-	// RedactSubjects leaves the first token of every subject, and RedactNames no
-	// client's name. [O-39]
+	// RedactSubjects keeps only the first token of every subject. RedactNames omits client names. [O-39]
 	RedactSubjects, RedactNames bool
 
 	resources map[serverKey]*resource
 }
 
-// Spans makes the spans of a trace message: the server's, and below it those of its streams.
-// It returns an error if a time does not fit into a span, which happens only in forged
-// messages. All messages of a server share one resource.
+// Spans builds the spans of a trace message: the server's span, and a child span for each stream. It returns an error
+// if a timestamp is out of range, which happens only in forged messages. The spans of all messages from one server
+// share one resource.
 func (k *Maker) Spans(m *trace.Message, ids IDs) (*tracepb.ResourceSpans, error) {
 	if err := checkTimes(m); err != nil {
 		return nil, err
@@ -104,7 +103,7 @@ func checkTimes(m *trace.Message) error {
 	return nil
 }
 
-// at returns the time of an event, but never one before the ingress. [O-24]
+// at returns the time of e in Unix nanoseconds, clamped so that it is not earlier than the ingress. [O-24]
 func at(m *trace.Message, e *trace.Event) uint64 {
 	return uint64(max(e.Time.UnixNano(), m.Ingress().Time.UnixNano()))
 }
@@ -149,7 +148,7 @@ func (k *Maker) serverSpan(m *trace.Message, ids *IDs) *tracepb.Span {
 	return s
 }
 
-// addSender adds who sent the message to the server.
+// addSender adds the attributes that identify the client or server that sent the message to this server.
 func (k *Maker) addSender(a *attributes, in *trace.Event) {
 	if in.Kind != trace.Client {
 		a.text(peerKey, in.Name)
@@ -161,7 +160,7 @@ func (k *Maker) addSender(a *attributes, in *trace.Event) {
 	}
 }
 
-// streamSpan makes the span of the stream whose event has an index. [O-23]
+// streamSpan builds the span for the JetStream event m.Events[event]. [O-23]
 func (k *Maker) streamSpan(m *trace.Message, event int, ids *IDs) *tracepb.Span {
 	e := &m.Events[event]
 	context := ids.Span
@@ -193,7 +192,7 @@ func (k *Maker) streamSpan(m *trace.Message, event int, ids *IDs) *tracepb.Span 
 	return s
 }
 
-// newSpan makes what all spans of a trace message have.
+// newSpan returns a span with the fields that are common to all spans of a trace message.
 func (k *Maker) newSpan(m *trace.Message, c trace.SpanContext, parent trace.SpanID) *tracepb.Span {
 	s := &tracepb.Span{
 		TraceId:           c.TraceID[:],
@@ -209,7 +208,7 @@ func (k *Maker) newSpan(m *trace.Message, c trace.SpanContext, parent trace.Span
 	return s
 }
 
-// addFault adds to a span what went wrong. [O-27]
+// addFault adds the error.type attribute for f, and sets the span's status to ERROR if f is a failure. [O-27]
 func (k *Maker) addFault(s *tracepb.Span, a *attributes, f fault) {
 	a.text(errorKey, f.kind)
 	if !f.failure {
@@ -227,10 +226,11 @@ func isProbe(m *trace.Message) bool {
 	return len(only) > 0 && trace.IsYes(only[0]) && len(m.Request.Header[trace.DestHeader]) > 0
 }
 
-// counts are the numbers of clients and servers that got the message.
+// counts holds the number of clients that a message was delivered to, and the number of servers that it was forwarded
+// to.
 type counts struct {
 	deliveries, forwards int64
-	wanted               bool // anybody was to get it
+	wanted               bool // some subscriber, stream or service import matched the message
 }
 
 func countCopies(m *trace.Message) (c counts) {
@@ -253,8 +253,7 @@ func countCopies(m *trace.Message) (c counts) {
 	return c
 }
 
-// attributes collects those of a span or an event. Empty strings and false flags
-// are left out. [O-25]
+// attributes collects the attributes of a span or span event. Empty strings and false booleans are left out. [O-25]
 type attributes struct{ list []*commonpb.KeyValue }
 
 func (a *attributes) text(key, value string) {

@@ -16,22 +16,22 @@ type Place struct {
 	Trace trace.TraceID
 	Flags byte
 
-	// Anchor is the nearest span above whose id the message carries: that of the last
-	// server that exports its own spans, or else the publisher's. AnchorAt is the
-	// position of that server, empty for the publisher.
+	// Anchor is the nearest ancestor span whose id the message carries in a header. That is the span of the last
+	// upstream server that exports its own spans, or else the publisher's span. AnchorAt is the position of that
+	// server, or "" for the publisher.
 	Anchor   trace.SpanID
 	AnchorAt string
 
-	// Key identifies a message among those under one publisher's span. An announced
-	// span belongs to one message only, so there it is "-".
+	// Key distinguishes the messages that were published under the same publisher span. It is "-" if Anchor is a
+	// server's span, because such a span belongs to only one message.
 	Key string
 
-	// Position is [trace.Origin] or the hop id under which the message came.
+	// Position is the hop id under which the server received the message, or [trace.Origin] for the first server.
 	Position string
 }
 
-// FindPlace returns the place of the server that sent a trace message, and false for a message
-// without trace context, which cannot be exported.
+// FindPlace returns the Place of the server that sent the trace message m. It returns false if the traced message has
+// no trace context and therefore cannot be exported.
 func FindPlace(m *trace.Message) (Place, bool) {
 	position := m.Position()
 	if a, ok := m.Announced(); ok {
@@ -47,8 +47,8 @@ func FindPlace(m *trace.Message) (Place, bool) {
 // Server returns the derived id of the server's own span. [O-19]
 func (p *Place) Server() trace.SpanID { return p.at(p.Position) }
 
-// Parent returns the derived id of the span above the server's own, provided that each
-// server between the anchor and this one has a derived span. [O-19]
+// Parent returns the id of the parent of the server's span. It assumes that every server between the anchor and this
+// server has a span with a derived id. [O-19]
 func (p *Place) Parent() trace.SpanID {
 	if p.Position == trace.Origin || above(p.Position) == p.AnchorAt {
 		return p.Anchor
@@ -56,19 +56,19 @@ func (p *Place) Parent() trace.SpanID {
 	return p.at(above(p.Position))
 }
 
-// at returns the derived id of the server at a position.
+// at returns the derived span id of the server at the given position.
 func (p *Place) at(position string) trace.SpanID {
 	return deriveID("server", p.Trace.String(), p.Anchor.String(), p.Key, position)
 }
 
-// StreamID returns the derived id of a stream's span, given that of the server and the
-// index of the stream's event in the trace message. [O-19]
+// StreamID derives the id of a stream's span from the id of the server's span and the index of the stream's event in
+// the trace message. [O-19]
 func StreamID(id trace.TraceID, server trace.SpanID, event int) trace.SpanID {
 	return deriveID("stream", id.String(), server.String(), strconv.Itoa(event))
 }
 
-// messageKey hashes what is the same for all servers: the headers that no server changes, and
-// the size without the other headers. [O-18]
+// messageKey hashes the parts of a message that are the same on every server: the headers that servers never change,
+// and the message size minus the headers that they do change. [O-18]
 func messageKey(r *trace.Request) string {
 	var lines []string
 	size := r.Size
@@ -93,8 +93,8 @@ func deriveID(what ...string) trace.SpanID {
 	return hash(append([]string{"midge/1"}, what...))
 }
 
-// hash returns the first 8 bytes of the SHA-256 of lines, with no newline behind the
-// last, and never zero, which means no span.
+// hash joins lines with newlines and returns the first 8 bytes of their SHA-256. The result is never zero, because a
+// zero id means "no span".
 func hash(lines []string) trace.SpanID {
 	sum := sha256.Sum256([]byte(strings.Join(lines, "\n")))
 	id := trace.SpanID(sum[:8])
@@ -104,7 +104,7 @@ func hash(lines []string) trace.SpanID {
 	return id
 }
 
-// above returns the position of the server that forwarded to the one at a position.
+// above returns the position of the server that forwarded the message to the server at the given position.
 func above(position string) string {
 	if i := strings.LastIndexByte(position, '.'); i > 0 {
 		return position[:i]

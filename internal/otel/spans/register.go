@@ -12,36 +12,37 @@ type IDs struct {
 	// Span is the server's own span, with the flags of the trace.
 	Span trace.SpanContext
 
-	// Parent is the span above, on another server or the publisher's. It is zero
-	// for a trace that begins here.
+	// Parent is the id of the parent span, which belongs to an upstream server or to the publisher. It is zero if the
+	// trace begins on this server.
 	Parent trace.SpanID
 
-	// Stream returns the id of the span of a stream, by the index of its event.
+	// Stream returns the span id for the JetStream event with the given index.
 	Stream func(event int) trace.SpanID
 }
 
-// memory is how long ids and notes are kept. Trace messages of one message arrive within a second of each
-// other. [O-20]
+// memory is how long a generation of assigned ids and recorded forwards stays current. That is ample, because the
+// trace messages of one published message arrive within a second of each other. [O-20]
 const memory = time.Minute
 
-// maxRemembered bounds the ids, and the notes, of one generation. Beyond it the older
-// generation is dropped early. Ids stay unique then, but spans of equal messages may get
-// each other's parents.
+// maxRemembered limits the number of assigned ids, and the number of recorded forwards, in one generation. When
+// either limit is reached, the older generation is dropped early. Ids then remain unique, but the spans of identical
+// messages may get each other's parents.
 const maxRemembered = 1 << 17
 
-// Register chooses the ids and parents of servers' spans. It remembers earlier trace messages
-// for two reasons. Ids derived from a message alone would be the same for equal messages, such
-// as three published under one span, and for servers behind one that is too old to number its
-// copies. And if a trace message is missing, the next span needs another parent. [O-20] [O-21]
+// Register chooses the ids and parents of servers' spans. It remembers earlier trace messages for two reasons. [O-20]
+// [O-21]
 //
-// Its zero value is ready for use. It is not safe for concurrent use.
+// First, ids derived from the message alone can collide. This happens for identical messages published under the same
+// span, and for servers downstream of a server that is too old to assign hop ids. Second, if a server's trace message
+// is missing, the span of the next server needs a different parent.
+//
+// The zero value is ready for use. A Register is not safe for concurrent use.
 type Register struct {
-	// Shared is set if several exporters share the work: a trace message that this one
-	// has not seen was exported by another.
+	// Shared must be set if several exporters share the work. A trace message that this Register has not seen is then
+	// assumed to have been exported by another exporter.
 	Shared bool
 
-	// The ids that were chosen, in two generations: the older one is dropped as a
-	// whole.
+	// The assigned ids are kept in two generations, so that the older generation can be dropped as a whole.
 	current, older generation
 	since          time.Time // start of the current generation
 }
@@ -49,8 +50,8 @@ type Register struct {
 type generation struct {
 	given map[spanKey]bool
 
-	// notes holds who forwarded a copy, oldest first, by the derived id and the name
-	// of the server that got it.
+	// notes records which spans forwarded a message to a server, oldest first. The key is the derived span id and the
+	// name of the receiving server.
 	notes map[noteKey][]trace.SpanID
 	noted int
 }
@@ -62,10 +63,11 @@ type spanKey struct {
 
 type noteKey struct {
 	spanKey
-	server trace.SpanID // see shortName
+	server trace.SpanID // hash of the server's name
 }
 
-// shortName returns a hash of a server's name, which an attacker can make as long as a message.
+// shortName returns a hash of a server's name. Keys store the hash, because an attacker can make a name as long as a
+// whole message.
 func shortName(name string) trace.SpanID { return hash([]string{name}) }
 
 func newGeneration() generation {
@@ -107,7 +109,7 @@ func (r *Register) EnterAt(m *trace.Message, p *Place, now time.Time) (IDs, bool
 	}, true
 }
 
-// noteForwards remembers to whom the server forwarded copies.
+// noteForwards records the span id as the parent for each server that m's server forwarded the message to.
 func (r *Register) noteForwards(m *trace.Message, p *Place, id trace.SpanID) {
 	for i := range m.Events {
 		e := &m.Events[i]
@@ -120,7 +122,8 @@ func (r *Register) noteForwards(m *trace.Message, p *Place, id trace.SpanID) {
 	}
 }
 
-// takeNote returns the oldest note for a server, and forgets it.
+// takeNote removes and returns the oldest span that is recorded as having forwarded a message to the server that key
+// identifies.
 func (r *Register) takeNote(key noteKey) (trace.SpanID, bool) {
 	for _, g := range []*generation{&r.older, &r.current} {
 		list := g.notes[key]
@@ -138,7 +141,8 @@ func (r *Register) takeNote(key noteKey) (trace.SpanID, bool) {
 	return trace.SpanID{}, false
 }
 
-// nearest returns the nearest derived span above that exists, or else the anchor.
+// nearest returns the span id of the nearest upstream server whose trace message has been entered, or the anchor if
+// there is none. If r is shared, the direct parent is assumed to exist.
 func (r *Register) nearest(p *Place) trace.SpanID {
 	if r.Shared {
 		return p.Parent()

@@ -14,7 +14,7 @@ import (
 // schemaURL is the version of the semantic conventions that spans follow. [O-29]
 const schemaURL = "https://opentelemetry.io/schemas/1.44.0"
 
-// maxResources bounds the servers that are remembered: attackers can invent any number of them.
+// maxResources limits the number of cached server resources, because an attacker can invent any number of servers.
 const maxResources = 1024
 
 // serverKey is the part of a server's information that its resource depends on.
@@ -52,8 +52,8 @@ func (k *Maker) resourceOf(s *trace.ServerInfo) *resource {
 	return r
 }
 
-// describe returns the attributes of a server. The operator's own attributes may replace the
-// names of service and host, but not those that distinguish servers.
+// describe returns the resource attributes of a server. Attributes configured by the operator may override the
+// service name and the host name, but not the attributes that distinguish servers from each other.
 func (k *Maker) describe(s *trace.ServerInfo) []*commonpb.KeyValue {
 	known := map[string]string{"host.name": k.Host, "service.name": k.serviceName(s)}
 	maps.Copy(known, k.Attributes)
@@ -70,8 +70,8 @@ func (k *Maker) describe(s *trace.ServerInfo) []*commonpb.KeyValue {
 	return a.list
 }
 
-// serviceName returns the server's name in service graphs. A cluster is one service, which
-// keeps graphs readable. It is never the server's id, which changes with each start.
+// serviceName returns the default service.name of a server. All servers of a cluster use the cluster's name, which
+// keeps service graphs readable. The server's id is never used, because it changes on every restart.
 func (k *Maker) serviceName(s *trace.ServerInfo) string {
 	switch {
 	case s.Cluster != "" && s.Cluster != s.ID:

@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Limits of what a span may hold, in bytes. [O-28]
+// Length limits for the strings in a span, in bytes. [O-28]
 const (
 	maxText       = 1024
 	maxTraceState = 512
@@ -17,7 +17,8 @@ const (
 // without cutting a character. [O-28]
 func text(s string) string {
 	if len(s) > maxText {
-		s = strings.Clone(s[:maxText])     // a span must not keep the rest in memory
+		// Clone, so that the span does not keep the whole original string in memory.
+		s = strings.Clone(s[:maxText])
 		for i := 1; i < utf8.UTFMax; i++ { // the last character may be incomplete
 			if tail := s[len(s)-i:]; utf8.RuneStart(tail[0]) {
 				if !utf8.FullRuneInString(tail) {
@@ -28,14 +29,15 @@ func text(s string) string {
 		}
 	}
 	s = strings.ToValidUTF8(s, "\uFFFD")
-	for len(s) > maxText { // a replacement is longer than what it replaces
+	// U+FFFD can be longer than the invalid bytes it replaces, so shorten again.
+	for len(s) > maxText {
 		_, size := utf8.DecodeLastRuneInString(s)
 		s = s[:len(s)-size]
 	}
 	return s
 }
 
-// subject returns a subject, redacted if the operator wants that. [O-39]
+// subject returns s, with everything after the first token replaced by ">" if RedactSubjects is set. [O-39]
 func (k *Maker) subject(s string) string {
 	first, _, more := strings.Cut(s, ".")
 	if !k.RedactSubjects || !more {
@@ -59,5 +61,6 @@ func traceState(r *trace.Request) string {
 	if len(state) > maxTraceState || !utf8.ValidString(state) {
 		return ""
 	}
-	return strings.Clone(state) // it may be a part of a large header block
+	// Clone, because state may point into a large header block.
+	return strings.Clone(state)
 }

@@ -2,8 +2,8 @@ package access
 
 // Hot path.
 
-// Cache caches which subjects may be published to, so that the rules are not searched for
-// each message. It holds results for one Permissions at a time.
+// Cache remembers the results of publish permission checks by subject, so that the rules are not searched for each
+// message. It holds the results for one Permissions value at a time.
 type Cache struct {
 	permissions *Permissions
 	allowed     map[string]bool
@@ -12,7 +12,7 @@ type Cache struct {
 // maxCached is the number of cached subjects at which the cache is cleared.
 const maxCached = 1024
 
-// MayPublish returns p.MayPublish(subj). p is not nil.
+// MayPublish returns p.MayPublish(subj), from the cache if possible. p must not be nil.
 func (c *Cache) MayPublish(p *Permissions, subj []byte) bool {
 	if c.permissions != p || len(c.allowed) >= maxCached {
 		c.permissions = p

@@ -9,16 +9,16 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 
-// patterns are the subjects of a list of rules. Nil matches nothing.
+// patterns is an index of the subjects in an allow or deny list. A nil *patterns matches nothing.
 //
-// The first byte of a subject nearly always decides: those that servers deny each other
-// begin with a dollar sign, and most others do not.
+// A check of the first byte rules out most subjects without an index lookup: the subjects that servers deny to each
+// other begin with a dollar sign, and most other subjects do not.
 type patterns struct {
 	index *sublist.Sublist[int]
-	first [256]bool // by the first byte of a subject: whether it can match
+	first [256]bool // first[b] reports whether a subject that begins with byte b can match
 }
 
-// newPatterns indexes a list, nil if it is empty.
+// newPatterns builds an index of the subjects in list. It returns nil if list is empty.
 func newPatterns(list []string) (*patterns, error) {
 	if len(list) == 0 {
 		return nil, nil
@@ -38,7 +38,7 @@ func newPatterns(list []string) (*patterns, error) {
 	return p, nil
 }
 
-// match reports whether one of them matches a subject.
+// match reports whether any pattern in p matches subj.
 func (p *patterns) match(subj []byte) bool {
 	return p != nil && (len(subj) == 0 || p.first[subj[0]]) && p.index.HasInterest(subj)
 }

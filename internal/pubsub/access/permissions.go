@@ -1,4 +1,5 @@
-// Package access has the permissions of users, compiled for fast checks of each message.
+// Package access compiles users' publish and subscribe permissions into a form that is fast to check for each
+// message.
 package access
 
 import (
@@ -10,32 +11,34 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Permissions are compiled rules of what a user may publish and subscribe to.
-// Immutable; nil allows everything. [P-19]
+// Permissions holds the compiled rules that restrict the subjects a user may publish and subscribe to. It is
+// immutable. A nil *Permissions allows everything. [P-19]
 type Permissions struct {
 	rules        Rules
-	publishAllow *patterns // nil: everything
-	publishDeny  *patterns // nil: nothing
+	publishAllow *patterns // nil allows every subject
+	publishDeny  *patterns // nil denies no subject
 	subAllow     []subjectRule
 	subDeny      []subjectRule
-	deliverDeny  *patterns     // the plain entries of subDeny
-	queueDeny    []subjectRule // the others
+	deliverDeny  *patterns     // the rules in subDeny that name no queue group
+	queueDeny    []subjectRule // the rules in subDeny that name a queue group
 	responses    *Responses
-	denyAll      bool // responses without any publish allow: only replies
+	// denyAll is set if responses are allowed but there is no publish allow list. The user may then publish only
+	// responses.
+	denyAll bool
 }
 
-// Rules are permissions as written: subjects, and for subscriptions
-// "subject queue" for one queue group. An empty allow list allows everything.
+// Rules holds permissions as they are configured. Each entry is a subject. In the subscribe lists, an entry may also
+// have the form "subject queue" to refer to a queue group. An empty allow list allows everything.
 type Rules struct {
 	PublishAllow, PublishDeny     []string
 	SubscribeAllow, SubscribeDeny []string
 	Responses                     *Responses
 }
 
-// Responses allow publishing to the reply subject of a message received.
+// Responses configures the permission to publish to the reply subject of a received message.
 type Responses struct {
-	Max     int           // publishes for each; 0 means 1, negative any number
-	Expires time.Duration // from delivery; 0 means two minutes, negative never
+	Max     int           // responses per received message; 0 means 1, negative means unlimited
+	Expires time.Duration // measured from delivery; 0 means two minutes, negative means never
 }
 
 // The defaults of allow_responses.
@@ -44,10 +47,10 @@ const (
 	DefaultResponseExpires = 2 * time.Minute
 )
 
-// subjectRule is one entry of a subscribe list.
+// subjectRule is one entry of a subscribe allow or deny list. queue is empty if the entry names no queue group.
 type subjectRule struct{ subject, queue string }
 
-// NewPermissions compiles rules; invalid subjects are refused.
+// NewPermissions compiles r. It returns an error if a rule has an invalid subject or queue name.
 func NewPermissions(r Rules) (*Permissions, error) {
 	p := &Permissions{rules: r}
 	var err error
@@ -87,7 +90,7 @@ func NewPermissions(r Rules) (*Permissions, error) {
 	return p, nil
 }
 
-// Rules returns the permissions as they were written.
+// Rules returns the rules from which p was compiled.
 func (p *Permissions) Rules() Rules { return p.rules }
 
 func subjectRules(entries []string) ([]subjectRule, error) {
@@ -109,8 +112,8 @@ func subjectRules(entries []string) ([]subjectRule, error) {
 	return rules, nil
 }
 
-// MayPublish reports whether the rules allow publishing to a subject, apart from
-// permissions to respond.
+// MayPublish reports whether the allow and deny lists permit publishing to subj. It does not consider temporary
+// permissions to respond, which Replies tracks.
 func (p *Permissions) MayPublish(subj []byte) bool {
 	if p == nil {
 		return true
@@ -121,10 +124,11 @@ func (p *Permissions) MayPublish(subj []byte) bool {
 	return !p.publishDeny.match(subj)
 }
 
-// MayRespond reports whether the rules allow responses to the reply subjects of messages.
+// MayRespond reports whether the user has a response permission, which allows publishing to the reply subjects of
+// received messages.
 func (p *Permissions) MayRespond() bool { return p != nil && p.responses != nil }
 
-// Responses returns the limits on responses to a message, nil if MayRespond is false.
+// Responses returns the limits on responses to a received message, or nil if MayRespond is false.
 func (p *Permissions) Responses() *Responses {
 	if p == nil {
 		return nil
@@ -140,9 +144,9 @@ func (p *Permissions) MaySubscribe(subj, queue string) bool {
 // sysQueue is a queue group name that no client may use. [client.md 5]
 const sysQueue = "_sys_"
 
-// CheckSubscription returns the refusal of a subscription, nil if it is
-// allowed. A wildcard must be a subset of an entry that allows it; one that
-// merely overlaps a denied subject is allowed and filtered at delivery.
+// CheckSubscription returns a permissions violation error if the subscription is not allowed, or nil if it is. A
+// wildcard subscription must be a subset of an allow rule. If it merely overlaps a denied subject, it is allowed, and
+// the denied messages are filtered out at delivery.
 func (p *Permissions) CheckSubscription(subj, queue []byte) *protocol.Error {
 	if string(queue) == sysQueue {
 		return protocol.SubscribeViolation(subj, queue)
@@ -157,9 +161,9 @@ func (p *Permissions) CheckSubscription(subj, queue []byte) *protocol.Error {
 	return nil
 }
 
-// allowed reports whether one of the rules covers a subscription. A member of a
-// queue group needs an entry that names its queue as soon as any entry that
-// covers the subject names one. Nothing covers a subject that is not valid.
+// allowed reports whether one of the allow rules covers a subscription to subj. If any rule that covers subj names a
+// queue group, a queue subscription needs a rule that matches its own queue name. An invalid subject is never
+// allowed.
 func allowed(rules []subjectRule, subj, queue string) bool {
 	if !subject.Valid(subj) {
 		return false
@@ -179,8 +183,8 @@ func allowed(rules []subjectRule, subj, queue string) bool {
 	return plain && (queue == "" || !named)
 }
 
-// denied reports whether one of the rules forbids a subscription. It treats the
-// subscription's wildcards as literal tokens: a.* covers a.>, but not > alone. [P-19]
+// denied reports whether one of the deny rules forbids a subscription to subj. Wildcards in subj are treated as
+// literal tokens, so the rule "a.*" denies a subscription to "a.>" but not a subscription to ">". [P-19]
 func denied(rules []subjectRule, subj, queue string) bool {
 	for _, r := range rules {
 		if r.queue != "" && (queue == "" || !subject.Matches(queue, r.queue)) {
@@ -193,7 +197,8 @@ func denied(rules []subjectRule, subj, queue string) bool {
 	return false
 }
 
-// NeedsFilter reports whether each message for a subscription has to be checked.
+// NeedsFilter reports whether the subscription has wildcards and overlaps a deny rule, so that each message must be
+// checked with MayReceive before delivery.
 func (p *Permissions) NeedsFilter(subj, queue string) bool {
 	if p == nil || !subject.HasWildcard(subj) {
 		return false
@@ -206,8 +211,8 @@ func (p *Permissions) NeedsFilter(subj, queue string) bool {
 	return false
 }
 
-// MayReceive reports whether the rules let a message of this subject be delivered, to a
-// member of a queue group if one is named.
+// MayReceive reports whether the deny rules permit delivering a message on subj to a subscription. queue is the
+// subscription's queue group, or "" if it has none.
 func (p *Permissions) MayReceive(subj []byte, queue string) bool {
 	if p == nil {
 		return true

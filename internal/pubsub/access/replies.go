@@ -2,23 +2,23 @@ package access
 
 import "time"
 
-// Replies are the permissions to respond to received messages. The caller synchronizes
-// access.
+// Replies tracks the reply subjects to which a user may temporarily publish because it received a message with that
+// reply subject. It is not safe for concurrent use.
 type Replies struct {
 	allowed map[string]allowedReply // by reply subject
-	swept   time.Time               // when expired ones were last removed
+	swept   time.Time               // when expired entries were last removed
 }
 
 // allowedReply is the remaining permission to respond to one message.
 type allowedReply struct {
-	left    int       // publishes; negative means any number
-	expires time.Time // zero for never
+	left    int       // number of responses still allowed; negative means unlimited
+	expires time.Time // zero if the permission never expires
 }
 
-// maxReplies is the number of permissions above which expired ones are removed.
+// maxReplies is the number of tracked reply subjects at which Allow starts to remove expired entries.
 const maxReplies = 1024
 
-// Allow permits responses to a reply subject, as r says.
+// Allow permits responses to the subject reply, within the count and time limits in r.
 func (a *Replies) Allow(reply []byte, r *Responses) {
 	allowed := allowedReply{left: r.Max}
 	now := time.Now()
@@ -39,7 +39,7 @@ func (a *Replies) Allow(reply []byte, r *Responses) {
 	a.allowed[string(reply)] = allowed
 }
 
-// Use uses up one response to a subject, and reports whether it was permitted.
+// Use reports whether a response to subj is permitted and, if so, counts it against the subject's limit.
 func (a *Replies) Use(subj []byte) bool {
 	r, ok := a.allowed[string(subj)]
 	if !ok {

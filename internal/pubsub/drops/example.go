@@ -7,10 +7,11 @@ import (
 	"time"
 )
 
-// Limits on examples: at most 22 reasons * 200 * 0.5 KB, or 2 MB, whatever the number of accounts.
+// Limits on the stored examples of dropped messages. They bound the memory to 200 examples of about 0.5 KB for each
+// reason, or about 2.5 MB in total, regardless of the number of accounts.
 const (
-	perReason       = 200 // examples of all accounts
-	perAccount      = 5   // of them, those of one
+	perReason       = 200 // examples per reason, across all accounts
+	perAccount      = 5   // examples per reason for a single account
 	maxSubjectBytes = 128
 	maxNameBytes    = 64
 )
@@ -18,9 +19,9 @@ const (
 // Example is one discarded message, or several that were lost at once.
 type Example struct {
 	Time time.Time `json:"time"`
-	// Subject is cut to 128 bytes, and empty for what was lost with a connection.
+	// Subject is truncated to 128 bytes. It is empty for messages that were lost because their connection closed.
 	Subject string `json:"subject,omitempty"`
-	// Messages is how many were lost at once, 0 for one.
+	// Messages is the number of messages that were lost together, or 0 for a single message.
 	Messages int64 `json:"messages,omitempty"`
 	// From is the sender, To the intended receiver, as far as they are known.
 	From *Party `json:"from,omitempty"`
@@ -29,15 +30,16 @@ type Example struct {
 	account string
 }
 
-// Party is a connection, or a stream.
+// Party identifies the sender or intended receiver of a dropped message: a connection, a stream or a consumer.
 type Party struct {
 	Kind string `json:"kind"` // as in log lines: Client, Router, Gateway, Leafnode, Stream, Consumer
 	ID   uint64 `json:"cid,omitempty"`
-	Name string `json:"name,omitempty"` // cut to 64 bytes
-	User string `json:"user,omitempty"` // of a client; cut to 64 bytes too
+	Name string `json:"name,omitempty"` // truncated to 64 bytes
+	User string `json:"user,omitempty"` // set only for clients; truncated to 64 bytes
 }
 
-// truncate shortens the texts, which clients choose, to their maximum length.
+// truncate shortens the subject, connection names and user names in x to their maximum lengths, since clients control
+// these strings.
 func (x *Example) truncate() {
 	x.Subject = truncate(x.Subject, maxSubjectBytes)
 	for _, p := range []*Party{x.From, x.To} {
@@ -47,7 +49,8 @@ func (x *Example) truncate() {
 	}
 }
 
-// truncate returns a copy of the beginning of a text, so that a long rest can be freed.
+// truncate shortens text to the given number of bytes. A shortened result is a copy, so that the long original can be
+// garbage collected.
 func truncate(text string, most int) string {
 	if len(text) <= most {
 		return text
@@ -55,15 +58,17 @@ func truncate(text string, most int) string {
 	return strings.Clone(text[:most])
 }
 
-// Examples are the last few messages of each reason, of all accounts.
+// Examples stores the most recent examples of dropped messages for each reason. All accounts share one Examples.
 type Examples struct {
 	mu   sync.Mutex
 	list [reasonCount][]Example // the oldest first; guarded by mu
 }
 
-// keep adds an example. If the account has used its share, that replaces the account's oldest example; if the
-// list is full, the oldest of all. It returns the time of the account's oldest example in Unix nanoseconds, or
-// 0 while the account is below its share.
+// keep adds x to the examples for reason r. If x's account already has perAccount examples, x replaces that account's
+// oldest example. Otherwise, if the list is full, x replaces the oldest example of any account.
+//
+// keep returns the time of the account's oldest example in Unix nanoseconds, or 0 if the account still has fewer than
+// perAccount examples.
 func (e *Examples) keep(r Reason, x *Example) (since int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -88,7 +93,7 @@ func (e *Examples) keep(r Reason, x *Example) (since int64) {
 	return e.list[r][slices.IndexFunc(e.list[r], mine)].Time.UnixNano()
 }
 
-// ByAccount returns the examples of each account by reason, the latest one last.
+// ByAccount returns the examples by account name and then by reason name. Each list is ordered from oldest to newest.
 func (e *Examples) ByAccount() map[string]map[string][]Example {
 	e.mu.Lock()
 	defer e.mu.Unlock()

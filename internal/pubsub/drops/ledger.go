@@ -1,8 +1,8 @@
-// Package drops keeps the ledger of messages that a server has discarded: how many, by
-// account and reason, and a few examples.
+// Package drops counts the messages that a server has discarded, by account and reason, and keeps a few of them as
+// examples.
 //
-// Counting takes no lock. Keeping an example does, so only a few are kept; all accounts share a fixed number
-// of them.
+// Counting takes no lock. Storing an example does take a lock, so only a few examples are stored, in a fixed amount
+// of space that all accounts share.
 package drops
 
 import (
@@ -17,37 +17,39 @@ type Ledger struct {
 	examples *Examples
 
 	counts [reasonCount]atomic.Int64
-	next   [reasonCount]atomic.Int64 // when another example is wanted, in unix nanoseconds
+	next   [reasonCount]atomic.Int64 // earliest time to store the next example, in Unix nanoseconds
 }
 
-// NewLedger makes the ledger of an account, whose examples go to those of all accounts.
+// NewLedger returns a Ledger for the named account. The ledger stores its examples in the given Examples, which all
+// accounts share.
 func NewLedger(account string, all *Examples) *Ledger {
 	return &Ledger{account: account, examples: all}
 }
 
-// Add counts n messages.
+// Add counts n messages as dropped for reason r.
 func (l *Ledger) Add(r Reason, n int64) { l.counts[r].Add(n) }
 
-// WantsExample reports whether an example would be kept at the time now, which is in Unix nanoseconds. It is
-// cheap, since where many messages are discarded nearly none is kept.
+// WantsExample reports whether an example for reason r is due at the time now, in Unix nanoseconds. The check is
+// cheap, because it runs for every dropped message and, when many are dropped, almost always returns false.
 func (l *Ledger) WantsExample(r Reason, now int64) bool { return now >= l.next[r].Load() }
 
-// pause is the least time between two examples of messages without interest, and the time in
-// which any other reason has no more than perAccount of them.
+// pause limits the rate at which an account stores examples. Within this interval, the account stores at most one
+// example for NoInterest and at most perAccount examples for each other reason.
 const pause = int64(time.Second)
 
-// Keep keeps an example of a message that Add has counted.
+// Keep stores x as an example of a message dropped for reason r. It does not count the message; Add does that.
 func (l *Ledger) Keep(r Reason, x *Example) {
 	x.account = l.account
 	x.truncate()
 	since := l.examples.keep(r, x)
-	if r == NoInterest { // this can apply to every message
+	// Every published message may lack subscribers, so NoInterest is limited further, to one example per interval.
+	if r == NoInterest {
 		since = x.Time.UnixNano()
 	}
 	l.next[r].Store(since + pause)
 }
 
-// AddTo adds the number of messages to those of their reasons.
+// AddTo adds the ledger's nonzero drop counts to the map counts, which is keyed by reason name.
 func (l *Ledger) AddTo(counts map[string]int64) {
 	for r := range reasonCount {
 		if n := l.counts[r].Load(); n > 0 {

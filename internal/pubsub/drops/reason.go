@@ -5,37 +5,37 @@ import "github.com/midge-nats/midge/trace"
 // Reason is why a message was discarded.
 type Reason uint8
 
-// The reasons. There are no others: they are labels of metrics.
+// The reasons for discarding a message. The set is fixed, because the reasons are used as metric labels.
 const (
-	NoInterest         Reason = iota // nobody subscribes to it
-	PublishDenied                    // its sender may not publish it
-	SubscriptionDenied               // a subscriber may not receive it
-	NoEcho                           // its sender is the subscriber, and does not want its own
-	AutoUnsubscribe                  // a subscriber has had as many as it wanted
-	SubscriptionClosed               // a subscriber has just unsubscribed
-	ClientClosed                     // a client left before it was written
+	NoInterest         Reason = iota // no subscription matches the subject
+	PublishDenied                    // the sender may not publish to the subject
+	SubscriptionDenied               // the subscriber's permissions deny the subject
+	NoEcho                           // the subscriber is also the sender and has disabled echo
+	AutoUnsubscribe                  // the subscription has reached its auto-unsubscribe limit
+	SubscriptionClosed               // the subscriber has just unsubscribed
+	ClientClosed                     // the client disconnected before the message was written
 	SlowConsumer                     // a client or server does not read fast enough
-	LinkDown                         // the link to another server ended before it was written
-	MaxPayload                       // it is larger than its sender may send
-	Mapping                          // the weights of a mapping lose it
-	ImportChain                      // it passed through too many service imports
-	UnknownAccount                   // another server sent it for an account that is not here
-	TraceDenied                      // its trace may not go where its headers say
-	NoTraceSupport                   // it is only to be traced, and the other server cannot
-	Duplicate                        // a stream has a message of this id
+	LinkDown                         // the connection to another server closed before the message was written
+	MaxPayload                       // the message exceeds the sender's maximum payload
+	Mapping                          // a subject mapping whose weights total less than 100% dropped the message
+	ImportChain                      // the message passed through too many service imports
+	UnknownAccount                   // another server sent the message for an account that this server lacks
+	TraceDenied                      // the sender may not publish to the trace destination in the headers
+	NoTraceSupport                   // the message is trace-only, and the next server does not support tracing
+	Duplicate                        // the stream already has a message with the same Nats-Msg-Id
 	StreamLimits                     // the stream, account or server is out of space
-	StreamRefused                    // a stream takes no such message
-	StreamNoInterest                 // no consumer of an interest stream wants it
+	StreamRefused                    // the stream rejected the message
+	StreamNoInterest                 // the stream has interest retention, and no consumer wants the message
 	TooManyRequests                  // too many requests are queued for a stream or the JetStream API
-	MaxDeliveries                    // a consumer has reached its maximum of deliveries
-	Expired                          // it has become too old in a stream
-	SubjectTooLong                   // a mapping or transform has made its subject too long
-	LinkLimit                        // another server would close the link over it
-	StreamNoLeader                   // the stream of its subject has no leader
+	MaxDeliveries                    // a consumer has reached its maximum number of delivery attempts
+	Expired                          // the message expired in a stream
+	SubjectTooLong                   // a mapping or transform made the subject too long
+	LinkLimit                        // the message exceeds another server's size limits and would close the link
+	StreamNoLeader                   // the stream that captures the subject has no leader
 	reasonCount
 )
 
-// names are the reasons in pages and metrics.
+// names holds the name of each reason, as shown in monitoring pages and metrics.
 var names = [reasonCount]string{
 	NoInterest: "no_interest", PublishDenied: "publish_denied", SubscriptionDenied: "subscription_denied", NoEcho: "no_echo",
 	AutoUnsubscribe: "auto_unsubscribe", SubscriptionClosed: "subscription_closed", ClientClosed: "client_closed",
@@ -46,10 +46,10 @@ var names = [reasonCount]string{
 	StreamNoLeader: "stream_no_leader",
 }
 
-// String returns the name in pages and metrics.
+// String returns the reason's name, as shown in monitoring pages and metrics.
 func (r Reason) String() string { return names[r] }
 
-// texts describe the reasons for people.
+// texts holds a human-readable description of each reason.
 var texts = [reasonCount]string{
 	NoInterest:         "nobody subscribes to it",
 	PublishDenied:      "its sender may not publish it",
@@ -78,7 +78,8 @@ var texts = [reasonCount]string{
 	StreamNoLeader:     "the stream of its subject has no leader, or its only server is away",
 }
 
-// Explain returns what the name of a reason means, "" for a name that this version does not know.
+// Explain returns the description of the reason with the given name, or "" if this version of midge has no such
+// reason.
 func Explain(name string) string {
 	for r, n := range names {
 		if n == name {
@@ -88,8 +89,8 @@ func Explain(name string) string {
 	return ""
 }
 
-// OfTrace returns the reason that a trace event gives for a message that was not
-// delivered. [T-31]
+// OfTrace returns the Reason that corresponds to text, the error that a trace event reports for an undelivered
+// message. [T-31]
 func OfTrace(text string) Reason {
 	switch text {
 	case trace.NotDeliveredNoEcho:

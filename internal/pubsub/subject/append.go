@@ -9,16 +9,15 @@ import (
 	"unicode/utf8"
 )
 
-// FNV-1a, 32 bits: clients compute partitions too, so the hash is part of the
-// mapping language.
+// The parameters of 32-bit FNV-1a, the hash of the partition function. The hash must not change, because clients
+// compute partitions too.
 const (
 	fnvOffset = 2166136261
 	fnvPrime  = 16777619
 )
 
-// Append appends subject, which must match the source, rewritten to dst. It
-// allocates only what dst needs to grow, so a caller with a buffer of its own
-// pays nothing. subject must not overlap dst's free capacity.
+// Append rewrites subject, which must match the source pattern, and appends the result to dst. It allocates only if
+// dst has to grow. subject must not overlap the spare capacity of dst.
 func (t *Transform) Append(dst, subject []byte) []byte {
 	for i := range t.steps {
 		if i > 0 {
@@ -35,7 +34,7 @@ func (t *Transform) Append(dst, subject []byte) []byte {
 	return dst
 }
 
-// append appends the tokens that the step makes of subject.
+// append applies the step to subject and appends the resulting tokens to dst.
 func (s *step) append(dst, subject []byte) []byte {
 	switch s.function {
 	case literal:
@@ -77,8 +76,8 @@ func (s *step) append(dst, subject []byte) []byte {
 	return append(dst, token...)
 }
 
-// partition hashes the key tokens, put together without separator, or the whole
-// subject when there are none, into one of number buckets.
+// partition returns the bucket of subject, which is less than s.number. It hashes the concatenation of the tokens at
+// the positions in s.keys, or the whole subject if s.keys is empty.
 func (s *step) partition(subject []byte) uint32 {
 	if s.number == 0 {
 		return 0
@@ -101,9 +100,9 @@ func fnv(hash uint32, b []byte) uint32 {
 	return hash
 }
 
-// appendSplit makes a token of each non-empty part of token between delimiters.
-// An empty delimiter separates the characters. When no part is left the token
-// is empty, and the subject matches nothing.
+// appendSplit splits token at each delimiter and appends the non-empty parts to dst as separate tokens. An empty
+// delimiter splits after each character. If all parts are empty, nothing is appended, so the resulting subject has an
+// empty token and matches no subscription.
 func appendSplit(dst, token, delimiter []byte) []byte {
 	start := len(dst)
 	for len(token) > 0 {
@@ -125,7 +124,8 @@ func appendSplit(dst, token, delimiter []byte) []byte {
 	return dst
 }
 
-// appendCut makes two tokens of token, cut at byte n, if both get something.
+// appendCut splits token at byte offset n and appends the two parts to dst as separate tokens. If either part would
+// be empty, it appends token unchanged.
 func appendCut(dst, token []byte, n int) []byte {
 	if n <= 0 || n >= len(token) {
 		return append(dst, token...)
@@ -135,8 +135,8 @@ func appendCut(dst, token []byte, n int) []byte {
 	return append(dst, token[n:]...)
 }
 
-// appendSlices cuts token into pieces of size bytes after a first one of first
-// bytes; the last piece is what remains.
+// appendSlices cuts token into pieces and appends them to dst as separate tokens. The parameter first is the length
+// of the first piece in bytes, and size is the length of the following pieces. The last piece may be shorter.
 func appendSlices(dst, token []byte, first, size int) []byte {
 	if size <= 0 || size >= len(token) {
 		return append(dst, token...)
@@ -149,8 +149,7 @@ func appendSlices(dst, token []byte, first, size int) []byte {
 	return append(dst, token...)
 }
 
-// tokenStart returns the index at which token n, from 0, starts, or the length
-// of s when it has fewer.
+// tokenStart returns the byte offset of the n-th token of s, counting from 0, or len(s) if there is no such token.
 func tokenStart(s []byte, n int) int {
 	start := 0
 	for ; n > 0; n-- {

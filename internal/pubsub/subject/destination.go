@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// function is what a step does with the tokens of a subject.
+// function identifies the mapping function that a step applies to a subject.
 type function uint8
 
 const (
@@ -23,25 +23,27 @@ const (
 	right
 )
 
-// step makes one token of the rewritten subject.
+// step is the compiled form of one token of a transform's destination.
 type step struct {
 	function function
-	// token is the position (from 0) of the subject's token it works on.
+	// token is the zero-based position of the input token to which the function is applied.
 	token int
-	// number is the function's numeric argument: buckets, bytes or a position.
+	// number is the function's numeric argument: a number of buckets, a length in bytes or a byte offset.
 	number int
-	// text is the literal token, or the delimiter of split.
+	// text is the token to output for a literal step, or the delimiter for the split function.
 	text []byte
-	// keys are the token positions that partition hashes; none for the whole subject.
+	// keys holds the positions of the tokens that the partition function hashes. If it is empty, the whole subject is
+	// hashed.
 	keys []int
 }
 
 // signature describes one function of the mapping language.
 type signature struct {
-	// words make up the name. Only their first letters may be of either case.
+	// words are the words that form the function's name, such as "split", "from", "left". Only the first letter of
+	// each word is case-insensitive.
 	words    []string
 	function function
-	// min and max are the numbers of arguments it takes; max -1 is any.
+	// min and max bound the number of arguments. A max of -1 means that there is no upper bound.
 	min, max int
 }
 
@@ -58,16 +60,18 @@ var signatures = []signature{
 	{[]string{"right"}, right, 2, 2},
 }
 
-// reference writes the n-th wildcard, counted from 1, in the mapping language.
+// reference returns "$n", the destination token that refers to the n-th wildcard of the source, counting from 1.
 func reference(n int) string { return "$" + strconv.Itoa(n) }
 
-// compile turns the destination into steps.
+// compile parses t.destination and fills in t.steps.
 func (t *Transform) compile(forImport bool) error {
-	// A function with a dot among its arguments falls apart into literal tokens, as in nats-server.
+	// The destination is split at every dot, even inside a function's arguments. As in nats-server, the pieces of
+	// such a function become literal tokens.
 	tokens := slices.Collect(Tokens(t.destination))
 	full := tokens[len(tokens)-1] == ">"
 	if full != (t.tail >= 0) {
-		// Unless the destination has a worse problem, which nats-server reports instead.
+		// Only one of source and destination ends with ">", which is an error. Like nats-server, report an invalid
+		// destination token first if there is one.
 		for _, token := range tokens {
 			if _, err := t.parse(token, forImport); err != nil {
 				return err
@@ -116,8 +120,7 @@ func (t *Transform) parse(token string, forImport bool) (step, error) {
 	return t.parseCall(token, strings.TrimSpace(name), list, forImport)
 }
 
-// parseCall compiles a function with its arguments. list is what stands between
-// the parentheses.
+// parseCall compiles a call of the named mapping function. The parameter list is the text between the parentheses.
 func (t *Transform) parseCall(token, name, list string, forImport bool) (step, error) {
 	fail := func(problem string) (step, error) {
 		return step{}, &DestinationError{Problem: problem, Token: token}
@@ -145,7 +148,7 @@ func (t *Transform) parseCall(token, name, list string, forImport bool) (step, e
 	return t.parseArguments(token, called.function, args)
 }
 
-// parseArguments fills a step of the given function.
+// parseArguments parses the arguments of the mapping function f and returns the resulting step.
 func (t *Transform) parseArguments(token string, f function, args []string) (step, error) {
 	s := step{function: f}
 	numbers := make([]int, len(args))
@@ -186,7 +189,7 @@ func (t *Transform) parseArguments(token string, f function, args []string) (ste
 	return s, err
 }
 
-// position returns where in the subject the n-th wildcard, from 1, stands.
+// position returns the token position of the n-th `*` in the source, where n counts from 1.
 func (t *Transform) position(n int, token string) (int, error) {
 	if n < 1 || n > len(t.wildcards) {
 		return 0, &DestinationError{Problem: ProblemIndex, Token: token, Index: n}
@@ -194,8 +197,8 @@ func (t *Transform) position(n int, token string) (int, error) {
 	return t.wildcards[n-1], nil
 }
 
-// isNamed reports whether name consists of the words, the first letter of each
-// in either case: splitFromLeft, but not SPLITFROMLEFT.
+// isNamed reports whether name is the concatenation of words, ignoring only the case of each word's first letter. For
+// example, splitFromLeft matches, but SPLITFROMLEFT does not.
 func isNamed(name string, words []string) bool {
 	for _, word := range words {
 		if len(name) < len(word) || strings.ToLower(name[:1]) != word[:1] || name[1:len(word)] != word[1:] {

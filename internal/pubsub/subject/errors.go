@@ -6,25 +6,25 @@ import (
 )
 
 var (
-	// ErrInvalidSubject is the error for a source or destination that is not a subject, or a pair of which
-	// only one ends with `>`. [A-17]
+	// ErrInvalidSubject is returned if the source or destination of a transform is not a valid subject, or if only
+	// one of the two ends with `>`. [A-17]
 	ErrInvalidSubject = errors.New("invalid subject")
 	// ErrNotInvertible is the error for inverting a transform that loses or changes tokens.
 	ErrNotInvertible = errors.New("transform cannot be inverted")
 )
 
-// DestinationError is the error for an invalid mapping destination. Its text is nats-server's, which operators
-// see in configuration errors and JetStream API responses. [A-17]
+// DestinationError is the error for an invalid mapping destination. Its text matches nats-server's, because users see
+// it in configuration errors and JetStream API responses. [A-17]
 type DestinationError struct {
-	// Problem is what is wrong, without the common prefix.
+	// Problem describes what is wrong. It is one of the Problem constants.
 	Problem string
 	// Token is the destination token, or whole destination, that has the problem.
 	Token string
-	// Index is the wildcard asked for, when the problem is ProblemIndex.
+	// Index is the wildcard number that is out of range. It is set only if Problem is ProblemIndex.
 	Index int
 }
 
-// The problems a destination can have.
+// The values of DestinationError.Problem.
 const (
 	ProblemIndex     = "wildcard index out of range"
 	ProblemFunction  = "unknown function"
@@ -35,7 +35,7 @@ const (
 	ProblemNotImport = "the only mapping function allowed for import transforms is {{Wildcard()}}"
 )
 
-// Error returns nats-server's text.
+// Error returns the same text as nats-server does for this problem.
 func (e *DestinationError) Error() string {
 	text := fmt.Sprintf("invalid mapping destination: %s in %s", e.Problem, e.Token)
 	if e.Problem == ProblemIndex {

@@ -5,15 +5,15 @@ import (
 	"math/rand/v2"
 )
 
-// Mapping is one entry of an account's subject mappings as written: messages
-// to a source subject go to one of several destinations by weight.
+// Mapping is one of an account's subject mappings, as configured. Each message published on the Source subject is
+// redirected to one of the destinations, chosen at random by weight.
 type Mapping struct {
 	Source string
 	Dests  []MappingDest
 }
 
-// MappingDest is one destination of a mapping. Destinations with a cluster apply only on servers of that
-// cluster, where they replace the others.
+// MappingDest is one destination of a mapping. Destinations that name a cluster apply only on the servers of that
+// cluster, where they replace the destinations that name no cluster.
 type MappingDest struct {
 	Subject string
 	Percent int
@@ -22,28 +22,29 @@ type MappingDest struct {
 
 // Mappings are an account's compiled subject mappings. Immutable.
 type Mappings struct {
-	list     []Mapping // as written
+	list     []Mapping // the mappings as configured
 	rules    []mappingRule
-	literals map[string]int // sources without wildcards -> index in rules
-	patterns []int          // the other rules, in order
+	literals map[string]int // index in rules, by source subject, for sources without wildcards
+	patterns []int          // indexes of the rules whose source has wildcards, in ascending order
 }
 
-// mappingRule sends a source's messages to destinations; if the weights add up to less than 100%, the
-// remainder keeps its subject, or is lost if the source itself is a destination.
+// mappingRule is a compiled Mapping. If the weights add up to less than 100%, the remaining messages keep their
+// subject. The exception is a rule that lists its own source as a destination, which drops the remaining messages.
 type mappingRule struct {
 	source    string
 	dests     []weightedDest
 	dropsRest bool
 }
 
-// weightedDest is a destination with the upper bound of its share, 1 to 100.
+// weightedDest is a compiled destination. upTo is its cumulative weight in percent, which includes the weights of all
+// earlier destinations.
 type weightedDest struct {
 	upTo      int
 	transform *Transform
 }
 
-// NewMappings compiles mappings for a server of a cluster ("" for none).
-// A message is mapped by the first rule that matches, once.
+// NewMappings compiles list for a server in the named cluster; cluster is "" if the server is not in one. A message
+// is mapped by the first rule that matches, and the result is not mapped again.
 func NewMappings(list []Mapping, cluster string) (*Mappings, error) {
 	if len(list) == 0 {
 		return nil, nil
@@ -89,7 +90,7 @@ func newMappingRule(entry Mapping, cluster string) (mappingRule, error) {
 	return r, nil
 }
 
-// destsOfCluster returns the destinations that are meant for one cluster.
+// destsOfCluster returns the destinations whose Cluster field equals cluster.
 func destsOfCluster(dests []MappingDest, cluster string) []MappingDest {
 	var list []MappingDest
 	for _, d := range dests {
@@ -100,7 +101,7 @@ func destsOfCluster(dests []MappingDest, cluster string) []MappingDest {
 	return list
 }
 
-// List returns the mappings as they were written, none for a nil receiver.
+// List returns the mappings as they were configured, or nil if m is nil.
 func (m *Mappings) List() []Mapping {
 	if m == nil {
 		return nil
@@ -108,8 +109,9 @@ func (m *Mappings) List() []Mapping {
 	return m.list
 }
 
-// Map appends the subject that subj is mapped to. matched is false when no
-// rule applies; lost is true when the message goes nowhere.
+// Map applies the mappings to subj. It returns the new subject appended to dst, or subj itself if the subject is not
+// rewritten. The result matched reports whether a rule matched subj, and the result lost reports whether that rule
+// drops the message.
 func (m *Mappings) Map(dst, subj []byte) (to []byte, matched, lost bool) {
 	r := m.find(subj)
 	if r == nil {

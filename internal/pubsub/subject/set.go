@@ -1,8 +1,8 @@
 package subject
 
-// IsSubset reports whether every subject that sub can match is matched by of.
-// Both must be valid; wildcards have their meaning in both. It decides whether
-// a subscription is covered by an allow entry or an import by an export.
+// IsSubset reports whether every subject that matches the first pattern also matches the second. Both patterns must
+// be valid and may contain wildcards. It is used to check whether an allow rule covers a subscription, and whether an
+// export covers an import.
 func IsSubset(sub, of string) bool {
 	s, o := 0, 0
 	for {
@@ -25,9 +25,9 @@ func IsSubset(sub, of string) bool {
 	}
 }
 
-// Overlaps reports whether some literal subject matches both a and b, which must
-// be valid. It decides whether a subscription meets a deny entry, an import or
-// the subjects of a stream.
+// Overlaps reports whether some literal subject matches both a and b, which must be valid. It is used to check
+// whether a subscription could receive messages that are covered by a deny rule, an import or the subjects of a
+// stream.
 func Overlaps(a, b string) bool {
 	i, j := 0, 0
 	for {
@@ -47,9 +47,9 @@ func Overlaps(a, b string) bool {
 	}
 }
 
-// Intersect returns the pattern that matches exactly the subjects which both a
-// and b match, and false when there are none. Both must be valid. A subscription
-// that meets an import reaches into the exporter with nothing wider than this.
+// Intersect returns the pattern that matches exactly the subjects that both a and b match, or false if there are no
+// such subjects. Both patterns must be valid. When a subscription overlaps an import, their intersection limits the
+// interest that is propagated to the exporting account.
 func Intersect(a, b string) (string, bool) {
 	if IsSubset(a, b) {
 		return a, true
@@ -82,7 +82,7 @@ func Intersect(a, b string) (string, bool) {
 	}
 }
 
-// isLast reports whether the token at start is the last one and exactly b.
+// isLast reports whether the token at offset start is the last token of s and consists of the single byte b.
 func isLast(s string, start int, b byte) bool {
 	return start+1 == len(s) && s[start] == b
 }

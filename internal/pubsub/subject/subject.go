@@ -1,14 +1,13 @@
-// Package subject knows what NATS subjects are: which are valid, which match
-// which, and how a mapping rewrites one into another.
+// Package subject validates NATS subjects, matches them against patterns, and rewrites them according to subject
+// mappings.
 //
-// A subject is a sequence of tokens separated by dots. As a whole token, `*`
-// stands for one token, and `>`, only as the last token, for one or more. Inside
-// a longer token both are ordinary bytes: `a*` matches only `a*`. Apart from
-// blanks every byte is allowed, also controls and invalid UTF-8.
+// A subject is a sequence of tokens separated by dots. The token `*` matches exactly one token. The token `>`, which
+// must be last, matches one or more tokens. Inside a longer token both are ordinary bytes: `a*` matches only `a*`. A
+// subject may contain any byte except space, tab, CR and LF, including other control characters and invalid UTF-8.
 // [client protocol: SUB]
 //
-// Nothing here locks, logs or keeps state. Validity and matching never allocate:
-// they run for every subscription and, in the literal forms, for every message.
+// The package takes no locks, does not log and keeps no state. Validation and matching never allocate, because they
+// run for every subscription and, for literal subjects, for every message.
 package subject
 
 import (
@@ -25,26 +24,25 @@ const (
 	FullWildcard = '>'
 )
 
-// Bytes is what a subject may be held in: a string that is kept, or bytes
-// borrowed from a read buffer.
+// Bytes is the constraint for types that can hold a subject: a string, or a byte slice that is borrowed from a read
+// buffer.
 type Bytes interface{ ~string | ~[]byte }
 
-// isBlank reports whether a byte cannot be part of a subject, because it separates the
-// arguments and lines of the protocol. Vertical tab and form feed do not, and are
-// ordinary bytes.
+// isBlank reports whether b is a space, tab, CR or LF. These bytes delimit the arguments and lines of the protocol,
+// so a subject cannot contain them. Vertical tab and form feed are not delimiters and are allowed in subjects.
 func isBlank(b byte) bool {
 	return b == ' ' || b == '\t' || b == '\r' || b == '\n'
 }
 
-// Valid reports whether s may be subscribed to: no empty token, no blank, and a
-// whole `>` token only at the end. [client protocol: SUB]
+// Valid reports whether s is a valid subscription subject: it has no empty token and no white space, and a `>` token
+// appears only at the end. [client protocol: SUB]
 func Valid[S Bytes](s S) bool {
 	valid, _ := scan(s)
 	return valid
 }
 
-// ValidLiteral reports whether s is valid and names a single subject, that is, has no wildcard token: what
-// pedantic mode checks for a publish. [client protocol: PUB]
+// ValidLiteral reports whether s is a valid subject without wildcard tokens. Pedantic mode applies this check to
+// published subjects. [client protocol: PUB]
 func ValidLiteral[S Bytes](s S) bool {
 	valid, wild := scan(s)
 	return valid && !wild
@@ -83,8 +81,8 @@ func scan[S Bytes](s S) (valid, wild bool) {
 	return true, wild
 }
 
-// HasWildcard reports whether a token of s is exactly `*` or `>`. It does not
-// ask whether s is valid: a `>` token in the middle counts.
+// HasWildcard reports whether any token of s is exactly `*` or `>`. It does not check that s is valid, so it also
+// returns true for a `>` token in the middle.
 func HasWildcard[S Bytes](s S) bool {
 	for i := 0; i < len(s); i++ {
 		if b := s[i]; b != Wildcard && b != FullWildcard {
@@ -97,10 +95,9 @@ func HasWildcard[S Bytes](s S) bool {
 	return false
 }
 
-// Matches reports whether a message published on literal is meant for a
-// subscription to pattern, which must be valid. Wildcard characters in literal
-// have no meaning: `a.*` as a published subject matches `a.*`, `a.>` and `>`, but
-// not `a.b`. A literal with an empty token matches nothing. [client protocol: PUB]
+// Matches reports whether the published subject literal matches the subscription subject pattern, which must be
+// valid. Wildcard characters in literal have no special meaning: `a.*` as a published subject matches `a.*`, `a.>`
+// and `>`, but not `a.b`. A literal with an empty token matches nothing. [client protocol: PUB]
 func Matches[L, P Bytes](literal L, pattern P) bool {
 	l, p := 0, 0
 	for {
@@ -122,8 +119,8 @@ func Matches[L, P Bytes](literal L, pattern P) bool {
 	}
 }
 
-// HasPrefix is bytes.HasPrefix for a prefix that is a string. It is inlined, so that a constant prefix is
-// compared without a call.
+// HasPrefix is like bytes.HasPrefix, but takes the prefix as a string. The compiler inlines it, so comparing with a
+// constant prefix needs no function call.
 func HasPrefix(s []byte, prefix string) bool {
 	return len(s) >= len(prefix) && string(s[:len(prefix)]) == prefix
 }
@@ -137,7 +134,7 @@ func tokenEnd[S Bytes](s S, start int) int {
 	return start
 }
 
-// sameToken compares two tokens without building a slice of either.
+// sameToken reports whether l[lStart:lEnd] equals p[pStart:pEnd], without slicing either argument.
 func sameToken[L, P Bytes](l L, lStart, lEnd int, p P, pStart, pEnd int) bool {
 	if lEnd-lStart != pEnd-pStart {
 		return false
@@ -150,8 +147,7 @@ func sameToken[L, P Bytes](l L, lStart, lEnd int, p P, pStart, pEnd int) bool {
 	return true
 }
 
-// tokensFrom reports whether there is at least one token from start on and none
-// of them is empty.
+// tokensFrom reports whether s[start:] consists of one or more tokens, none of which is empty.
 func tokensFrom[S Bytes](s S, start int) bool {
 	for {
 		end := tokenEnd(s, start)
@@ -165,8 +161,8 @@ func tokensFrom[S Bytes](s S, start int) bool {
 	}
 }
 
-// Tokens yields the tokens of s in order, empty ones included: "a..b" has three.
-// For cold paths; hot ones scan for [Separator].
+// Tokens returns an iterator over the tokens of s, including empty ones: "a..b" has three tokens. Code on a hot path
+// should scan for [Separator] instead.
 func Tokens(s string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for start := 0; ; {
@@ -179,8 +175,8 @@ func Tokens(s string) iter.Seq[string] {
 	}
 }
 
-// TokenCount returns the number of tokens of s, empty ones included, which
-// max_sub_tokens bounds. The empty subject counts one token, as in [Tokens].
+// TokenCount returns the number of tokens in s, including empty ones. This is the number that the max_sub_tokens
+// option limits. The empty subject has one token, as in [Tokens].
 func TokenCount[S Bytes](s S) int {
 	n := 1
 	for i := 0; i < len(s); i++ {
@@ -191,9 +187,9 @@ func TokenCount[S Bytes](s S) int {
 	return n
 }
 
-// Narrower reports whether the pattern a is more specific than b: at the first difference it has a literal
-// instead of "*", or either instead of ">". That puts the patterns that match one subject in an order, in
-// which a subset comes before its superset.
+// Narrower reports whether the pattern a is more specific than the pattern b. The first position at which their
+// tokens are of different kinds decides: a literal is more specific than "*", and "*" is more specific than ">". This
+// orders the patterns that match a given subject so that a subset comes before its superset.
 func Narrower(a, b string) bool {
 	for a != "" && b != "" {
 		x, restA, _ := strings.Cut(a, ".")
@@ -206,7 +202,7 @@ func Narrower(a, b string) bool {
 	return false
 }
 
-// width returns how much a token of a pattern matches, compared to others.
+// width ranks a pattern token by how much it matches: 0 for a literal, 1 for "*" and 2 for ">".
 func width(token string) int {
 	switch token {
 	case "*":

@@ -2,27 +2,27 @@ package subject
 
 import "strings"
 
-// Transform rewrites subjects that match its source into its destination: the
-// language of account mappings, of the subject transforms and republish of
-// streams, and, with wildcards alone, of imports. [A-16]
+// Transform rewrites subjects that match a source pattern according to a destination template. It implements account
+// subject mappings, the subject transforms and republish settings of streams, and imports, which may use only
+// wildcard references. [A-16]
 //
-// A Transform is immutable and safe for concurrent use. Nothing refers back to
-// the subjects it is given.
+// A Transform is immutable and safe for concurrent use. It does not retain the subjects that are passed to its
+// methods.
 type Transform struct {
 	source      string
 	destination string
-	// wildcards are the token positions (from 0) of the `*` in source.
+	// wildcards holds the zero-based positions of the `*` tokens in source.
 	wildcards []int
-	// steps make one destination token each; split and slice may make several.
+	// steps has one element for each token of destination, except a final `>`. A step produces one output token, but
+	// the split and slice functions may produce several.
 	steps []step
-	// tail is the token position of the final `>` of source, or -1. The tail of
-	// the subject is copied behind the last step.
+	// tail is the position of the final `>` token of source, or -1 if there is none. The tokens that it matches are
+	// appended after the output of the last step.
 	tail int
 }
 
-// NewTransform compiles the mapping from src to dest. An empty src stands for
-// `>`. It refuses with ErrInvalidSubject or a *DestinationError. Not all the
-// wildcards of src need to be used. [A-16] [A-17]
+// NewTransform compiles the mapping from src to dest. An empty src means `>`, and dest need not use all the wildcards
+// of src. An invalid mapping results in ErrInvalidSubject or a *DestinationError. [A-16] [A-17]
 func NewTransform(src, dest string) (*Transform, error) {
 	if src == "" {
 		src = ">"
@@ -37,11 +37,10 @@ func NewTransform(src, dest string) (*Transform, error) {
 	return t, nil
 }
 
-// NewImportTransform compiles the mapping from the exported subject src to the
-// local subject dest of an import. In dest a `*` stands for the wildcard at its
-// position, `$n` and {{wildcard(n)}} may reorder, no other function is allowed
-// and every wildcard of src must be used: messages have to find their way in
-// both directions. [A-9] [A-17]
+// NewImportTransform compiles the mapping from the exported subject src to the local subject dest of an import. The
+// n-th `*` in dest refers to the n-th `*` in src, and `$n` or {{wildcard(n)}} may be used to reorder them. No other
+// function is allowed and dest must use every wildcard of src, because subjects must be mapped in both directions.
+// [A-9] [A-17]
 func NewImportTransform(src, dest string) (*Transform, error) {
 	t, err := newTransform(src, positional(dest))
 	if err != nil {
@@ -62,7 +61,7 @@ func NewImportTransform(src, dest string) (*Transform, error) {
 	return t, nil
 }
 
-// positional numbers the bare `*` tokens of an import's destination.
+// positional replaces the `*` tokens in an import's destination with the references $1, $2 and so on.
 func positional(dest string) string {
 	if !HasWildcard(dest) {
 		return dest
@@ -82,7 +81,8 @@ func positional(dest string) string {
 	return b.String()
 }
 
-// newTransform does the checks that do not require parsing the functions in dest.
+// newTransform validates src and returns a Transform that records the positions of its wildcards. The caller must
+// still compile the destination.
 func newTransform(src, dest string) (*Transform, error) {
 	if !Valid(src) {
 		return nil, ErrInvalidSubject
@@ -101,14 +101,14 @@ func newTransform(src, dest string) (*Transform, error) {
 	return t, nil
 }
 
-// Source returns the pattern whose subjects t rewrites.
+// Source returns the pattern that a subject must match to be rewritten by t.
 func (t *Transform) Source() string { return t.source }
 
-// Destination returns what t rewrites to, in the mapping language; the `*` of an
-// import's destination are numbered.
+// Destination returns the destination template of t. For an import transform, the `*` tokens have been replaced with
+// $1, $2 and so on.
 func (t *Transform) Destination() string { return t.destination }
 
-// Apply returns subject rewritten, and false when it does not match the source.
+// Apply returns the rewritten subject and true, or "" and false if subject does not match the source pattern.
 func (t *Transform) Apply(subject string) (string, bool) {
 	if !Matches(subject, t.source) {
 		return "", false
@@ -117,14 +117,16 @@ func (t *Transform) Apply(subject string) (string, bool) {
 	return string(t.Append(buf[:0], []byte(subject))), true
 }
 
-// Inverse returns the transform from t's destination back to its source. It
-// exists for transforms that only move wildcards and lose none, as those of
-// imports; otherwise the error is ErrNotInvertible. Where t repeats a wildcard
-// the first occurrence counts.
+// Inverse returns the transform that maps t's destination back to its source. A transform has an inverse only if it
+// uses every wildcard of its source and no function other than wildcard references, as import transforms do.
+// Otherwise Inverse returns ErrNotInvertible. If the destination uses a wildcard more than once, the inverse reads
+// the first occurrence.
 func (t *Transform) Inverse() (*Transform, error) {
 	inverse := &Transform{tail: -1}
 	var source, destination []string
-	used := make(map[int]int) // token position in t.source -> wildcard of inverse, from 1
+	// used maps the position of a wildcard in t.source to the number of the corresponding wildcard in the inverse,
+	// counting from 1.
+	used := make(map[int]int)
 	for position := range t.steps {
 		s := &t.steps[position]
 		switch s.function {

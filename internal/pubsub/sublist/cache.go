@@ -8,67 +8,68 @@ import (
 )
 
 const (
-	// ways is the number of slots in which one subject may be. With two, a table four times the subjects in
-	// use still failed to hold one in ten.
+	// ways is the associativity of the cache: the number of slots that can hold a given subject. With only two, even
+	// a table with four slots per active subject failed to hold one subject in ten.
 	ways = 4
-	// cacheAlways is the number of results that a Cache may grow to without evidence that growing pays;
-	// cacheMax is the most it keeps.
+	// cacheAlways is the number of slots up to which a Cache grows without evidence that growing improves the hit
+	// rate. cacheMax is the maximum number of slots.
 	cacheAlways = 512
 	cacheMax    = 8192
-	// cacheMembers bounds the subscriptions that all cached results hold together, roughly: 8 MiB of pointers
-	// when every result is a list of its own.
+	// cacheMembers is an approximate limit on the total number of subscriptions in all results of a Cache. That is 8
+	// MiB of pointers if no two results share a slice.
 	cacheMembers = 1 << 20
-	// cacheSubject is the longest subject kept, in bytes. It bounds what a hostile
-	// publisher can make a Cache hold to 2 MiB of subjects.
+	// cacheSubject is the length in bytes of the longest subject that is cached. It ensures that a hostile publisher
+	// cannot make a Cache hold more than 2 MiB of subjects.
 	cacheSubject = 256
-	// sparsely is the sampling rate, one in so many, at which a Cache admits new subjects while most lookups
-	// miss.
+	// sparsely controls admission while most lookups miss: the Cache then admits only one in this many new subjects.
 	sparsely = 32
-	// reportEvery is the number of matches between two reports to the Sublist.
+	// reportEvery is the number of matches after which a Cache adds its statistics to the Sublist's counters.
 	reportEvery = 64
 )
 
-// Cache caches the results that one publisher got from the index of one account. It takes no lock and must be
-// used by one goroutine at a time. The zero Cache is ready and holds nothing.
+// Cache caches the match results of one publisher for one account's Sublist. It takes no lock and must be used by one
+// goroutine at a time. The zero Cache is empty and ready to use.
 //
-// It is a set-associative table: the hash of a subject picks a set of a few slots, which are kept in LRU
-// order. A slot keeps its buffer, so admitting a new subject allocates nothing once the table has its size. A
-// Go map was the obvious choice, but allocates a key for each new subject, which a publisher with a new reply
-// subject for each message would pay each time.
+// It is a set-associative table: the hash of a subject selects a set of a few slots, which are kept in approximate
+// LRU order. A slot reuses its subject buffer, so admitting a new subject allocates nothing once the table has
+// stopped growing. A Go map would be the obvious choice, but it allocates a key for each new subject, so a publisher
+// that uses a new reply subject for each message would allocate every time.
 //
-// The table grows while hits in the second half of a set, which half the size would have missed, are frequent
-// enough to promise more. When most subjects are new it admits only a few of them: that is cheaper, and lets
-// recurring subjects stay long enough to be hit, even if they recur in a long cycle.
+// Hits in the second half of a set would have been misses in a table of half the size. The table grows as long as
+// such hits are frequent, since that suggests that a larger table would gain more hits. When most subjects are new,
+// the Cache admits only a few of them. That is cheaper, and it lets recurring subjects stay long enough to be hit,
+// even if they recur in a long cycle.
 type Cache[T comparable] struct {
 	list  *Sublist[T]
-	last  *slot[T]  // memo of the last result, in slots
-	slots []slot[T] // sets of ways
+	last  *slot[T]  // the most recently used element of slots
+	slots []slot[T] // the table; each run of ways consecutive slots is one set
 
-	// The window of lookups that the next decision about the size is based on.
+	// Statistics since the last call to resize, which uses them to decide whether to grow the table.
 	lookups, hits, lateHits, evictions int
 	sparse                             bool
 
-	// Not reported to list yet.
+	// Match statistics that have not yet been added to the Sublist's counters, and the number of matches at which
+	// they will be.
 	unreported counts
 	reportAt   uint64
 }
 
-// slot holds one cached result. A zero result marks it free.
+// slot holds one cached result. The slot is free if result is nil.
 type slot[T comparable] struct {
 	hash    uint64
-	version uint64 // of the index at the time of the match, see Sublist.version
+	version uint64 // value of Sublist.version when result was computed
 	result  *Result[T]
 	subject []byte
 }
 
-// counts are matches not yet counted in the index.
+// counts holds match statistics that a Cache has not yet added to the Sublist's counters.
 type counts struct {
 	matches, hits     uint64
 	fanout, maxFanout int
 }
 
-// Match returns what s.Match does, from the cache if it has a result for subj and nothing concerning subj has
-// changed. It keeps no reference to subj. A hit allocates nothing and takes no lock.
+// Match returns the same result as s.Match(subj), from the cache if the cached result is still current. It does not
+// retain subj. A cache hit allocates nothing and takes no lock.
 func (c *Cache[T]) Match(s *Sublist[T], subj []byte) *Result[T] {
 	m := c.last
 	if m == nil || c.list != s || string(m.subject) != string(subj) || m.version != s.version(m.hash) {
@@ -78,7 +79,8 @@ func (c *Cache[T]) Match(s *Sublist[T], subj []byte) *Result[T] {
 	return m.result
 }
 
-// lookup is Match for another subject than the last one.
+// lookup is the slow path of Match. It searches the table when the most recently used slot has no current result for
+// subj.
 func (c *Cache[T]) lookup(s *Sublist[T], subj []byte) *Result[T] {
 	if c.list != s {
 		c.Reset()
@@ -102,7 +104,8 @@ func (c *Cache[T]) lookup(s *Sublist[T], subj []byte) *Result[T] {
 	return c.matchAndKeep(set, hash, version, subj)
 }
 
-// found returns the result of the slot at position i of its set, after matching again if it is out of date.
+// found handles a cache hit in slot m, which was at position i of its set. It returns the slot's result, and
+// recomputes the result first if it is stale.
 func (c *Cache[T]) found(m *slot[T], i int, version uint64) *Result[T] {
 	c.last = m
 	c.hits++
@@ -117,7 +120,8 @@ func (c *Cache[T]) found(m *slot[T], i int, version uint64) *Result[T] {
 	return m.result
 }
 
-// matchAndKeep matches subj in the index, and caches the result unless the table is better off without it.
+// matchAndKeep handles a cache miss: it matches subj in the index and stores the result in set. While most lookups
+// miss, it usually skips storing a result that would evict a current one.
 func (c *Cache[T]) matchAndKeep(set []slot[T], hash, version uint64, subj []byte) *Result[T] {
 	r := c.match(subj)
 	if last := &set[ways-1]; last.result != nil && last.version == c.list.version(last.hash) {
@@ -136,9 +140,10 @@ func (c *Cache[T]) matchAndKeep(set []slot[T], hash, version uint64, subj []byte
 	return r
 }
 
-// resize decides whether to resize the table, from the lookups since the last decision. It runs after as many
-// evictions as there are slots. If few lookups miss, those are subjects that happen to share a set. r serves
-// as a typical result.
+// resize uses the statistics since its last call to decide whether to grow the table, and whether to admit only a
+// sample of new subjects. It is called after as many evictions as there are slots. If few lookups miss, the table
+// does not grow, because those misses come from subjects that happen to share a set. r is used to estimate the size
+// of a typical result.
 func (c *Cache[T]) resize(r *Result[T]) {
 	few := (c.lookups-c.hits)*16 < c.lookups
 	pays := !few && (len(c.slots) < cacheAlways || c.lateHits*64 >= c.lookups)
@@ -151,7 +156,7 @@ func (c *Cache[T]) resize(r *Result[T]) {
 	c.lookups, c.hits, c.lateHits, c.evictions = 0, 0, 0, 0
 }
 
-// grow doubles the table. A set becomes two, so everything finds a place.
+// grow doubles the size of the table. Each set splits into two, so no entry has to be evicted.
 func (c *Cache[T]) grow() {
 	old := c.slots
 	c.slots = make([]slot[T], 2*len(old))
@@ -169,7 +174,8 @@ func (c *Cache[T]) grow() {
 	}
 }
 
-// set returns the slots in which a result with that hash may be. The low bits of the hash select the shard.
+// set returns the slots that can hold a subject with the given hash. It uses the high bits of the hash, because the
+// low bits already select the version shard.
 func (c *Cache[T]) set(hash uint64) []slot[T] {
 	i := int(hash>>32) & (len(c.slots) - ways)
 	return c.slots[i : i+ways : i+ways]
@@ -185,8 +191,8 @@ func (c *Cache[T]) match(subj []byte) *Result[T] {
 	return r
 }
 
-// count counts a match, and reports the counts to the index in batches. The first batches are small, so that
-// the numbers of a quiet server are exact.
+// count counts one match; hit is 1 for a cache hit and 0 for a miss. The counts are added to the Sublist's counters
+// in batches. The first batches are small, so that the statistics of a server with little traffic are exact.
 func (c *Cache[T]) count(hit uint64) {
 	c.unreported.hits += hit
 	if c.unreported.matches++; c.unreported.matches >= c.reportAt {
@@ -210,8 +216,8 @@ func (c *Cache[T]) report() {
 	c.reportAt = min(2*c.reportAt, reportEvery)
 }
 
-// Reset clears the cache and reports the remaining counts. An idle Cache should not keep removed subscriptions
-// in memory.
+// Reset clears the cache and adds any unreported statistics to the Sublist's counters. Reset a Cache that becomes
+// idle, so that it does not keep removed subscriptions in memory.
 func (c *Cache[T]) Reset() {
 	if c.list != nil && c.unreported.matches > 0 {
 		c.report()

@@ -1,22 +1,22 @@
-// Package sublist indexes the subscriptions of an account by subject and finds those that match a published
-// subject.
+// Package sublist indexes the subscriptions of an account by subject and finds those that match a published subject.
 //
 // It is built on three ideas:
 //
-//   - Literal subjects, which most subscriptions are, live in one hash map. An
-//     inbox costs a map slot and a leaf of three words, and finding it costs one
-//     lookup, however deep the subject is.
-//   - Patterns are found by their literal prefix, the tokens before the first
-//     wildcard, in a second hash map; only the rest of the pattern is a tree of
-//     tokens. A plain token tree pays a dependent memory access per token: with
-//     100,000 patterns in use that is most of the time of a match.
-//   - Results are immutable and may be kept. A leaf keeps its own, made when it
-//     is first asked for, so a subject that only one pattern matches is answered
-//     without allocating, and 300,000 subscriptions nobody publishes to pay nothing.
+//   - Most subscriptions have literal subjects, and these are stored in one hash map. An inbox
+//     subscription costs a map slot and a leaf of three machine words, and finding it takes one
+//     lookup, however many tokens the subject has.
+//   - Wildcard patterns are looked up in a second hash map by their literal prefix, the tokens
+//     before the first wildcard. Only the rest of the pattern is stored in a token tree. A plain
+//     token tree needs a dependent memory access per token, which with 100,000 patterns in use
+//     accounts for most of the time of a match.
+//   - Results are immutable, so callers may retain them. Each leaf caches its own Result and builds
+//     it on first use. A subject that matches only one leaf therefore needs no allocation, and
+//     300,000 subscriptions that receive no messages need no Results at all.
 //
-// A Cache in front of the index belongs to one publisher and takes no lock. It knows by counters, not by
-// messages, when a result is out of date: see Sublist.version.
+// Each publisher can put its own Cache in front of the index. A Cache takes no lock. It is not notified of changes,
+// but detects stale results by comparing version counters: see Sublist.version.
 //
-// The package knows nothing of connections or permissions; what T is and what else has to change together with
-// the index is up to the account. One mutex, [Sublist] mu, guards everything and nothing is acquired under it.
+// The package does not deal with connections or permissions. The account that owns the index chooses the subscription
+// type T and coordinates any other state that must change together with the index. A single mutex, the mu field of
+// [Sublist], guards the whole index, and no other lock is acquired while it is held.
 package sublist

@@ -5,30 +5,30 @@ import (
 	"sync/atomic"
 )
 
-// indexAt is the length from which a list has a map of its positions. Shorter ones are searched, and keep
-// their order when a member is removed.
+// indexAt is the length at which a list of subscriptions or queue groups gets a map from element to position. Shorter
+// lists are searched linearly, and keep their order when an element is removed.
 const indexAt = 32
 
-// leaf holds all the subscriptions to one subject or pattern; it is never empty.
-// Guarded by the Sublist's mutex, except result, which readers may set.
+// leaf holds all subscriptions to one subject or pattern; it is never empty. It is guarded by the Sublist's mutex,
+// except for the field result, which may be set while holding only the read lock.
 type leaf[T comparable] struct {
-	// one is the only member, and plain, as long as many is nil. It never changes, so that a Result can expose
-	// it as a slice.
+	// While the field many is nil, this array holds the leaf's only subscription, which is not in a queue group. The
+	// array never changes, so a Result can expose it as a slice.
 	one  [1]T
 	many *crowd[T]
-	// result is the Result for subjects that match this leaf alone, built on first use. The slices that it
-	// exposes must not be written to afterwards.
+	// result caches the Result for subjects that match only this leaf. It is built on first use. From then on, the
+	// slices that it exposes must not be modified.
 	result atomic.Pointer[Result[T]]
 }
 
-// crowd is what a leaf grows into with a second member or a queue group.
+// crowd holds the subscriptions of a leaf once the leaf has a second subscription or a queue group.
 type crowd[T comparable] struct {
 	plain  set[T]
 	groups []*group[T]
-	byName map[string]int // positions in groups, from indexAt groups on
+	byName map[string]int // index in groups by queue name; nil until there are indexAt groups
 }
 
-// group is the members that one queue group has on one pattern.
+// group holds the members of one queue group that subscribe to the same subject or pattern.
 type group[T comparable] struct {
 	name    string
 	members set[T]
@@ -45,7 +45,7 @@ func newLeaf[T comparable](queue string, v T) *leaf[T] {
 	return l
 }
 
-// add reports whether v is new.
+// add adds the subscription v to the leaf and reports whether it was not already present.
 func (l *leaf[T]) add(queue string, v T) bool {
 	if l.many == nil {
 		if queue == "" && l.one[0] == v {
@@ -61,7 +61,8 @@ func (l *leaf[T]) add(queue string, v T) bool {
 	return l.many.addGroup(queue).members.add(v)
 }
 
-// remove reports whether v was there, and whether it was the last: then the leaf must be removed.
+// remove removes the subscription v from the leaf and reports whether it was present. The result last reports whether
+// no subscription remains, in which case the caller must delete the leaf.
 func (l *leaf[T]) remove(queue string, v T) (removed, last bool) {
 	if l.many == nil {
 		removed = queue == "" && l.one[0] == v
@@ -80,8 +81,8 @@ func (l *leaf[T]) remove(queue string, v T) (removed, last bool) {
 	return removed, len(c.plain.list) == 0 && len(c.groups) == 0
 }
 
-// has reports whether the queue group has a member, or with no queue whether there is a
-// plain subscription.
+// has reports whether the leaf has a subscription in the named queue group. If queue is empty, it reports whether the
+// leaf has a subscription outside any queue group.
 func (l *leaf[T]) has(queue string) bool {
 	switch {
 	case l.many == nil:
@@ -92,8 +93,8 @@ func (l *leaf[T]) has(queue string) bool {
 	return l.many.find(queue) >= 0
 }
 
-// dropResult drops the kept result before a change. The slices that it exposes must then stay unchanged: see
-// set.lent.
+// dropResult discards the leaf's cached Result before the leaf is modified. Callers may still hold that Result, so
+// the slices that it exposes are marked as copy-on-write.
 func (l *leaf[T]) dropResult() {
 	if l.result.Swap(nil) == nil {
 		return
@@ -104,7 +105,7 @@ func (l *leaf[T]) dropResult() {
 	}
 }
 
-// find returns the position of a queue group, or -1.
+// find returns the index of the named queue group in c.groups, or -1 if there is no such group.
 func (c *crowd[T]) find(queue string) int {
 	if c.byName != nil {
 		if i, ok := c.byName[queue]; ok {
@@ -115,7 +116,7 @@ func (c *crowd[T]) find(queue string) int {
 	return slices.IndexFunc(c.groups, func(g *group[T]) bool { return g.name == queue })
 }
 
-// addGroup returns the group with that name, and adds it if there is none.
+// addGroup returns the named queue group, creating it if it does not exist.
 func (c *crowd[T]) addGroup(queue string) *group[T] {
 	if i := c.find(queue); i >= 0 {
 		return c.groups[i]
@@ -153,14 +154,14 @@ func (c *crowd[T]) removeGroup(i int) {
 	}
 }
 
-// set is a list without duplicates. Changing it costs the same however long it is, except for one copy after
-// its list has been lent to a result: at most one for each message delivered to all of it, which costs far
-// more.
+// set is a list of subscriptions without duplicates. Adding or removing an element takes constant time, except that
+// the first removal after the list was shared with a Result copies the list. That happens at most once for each
+// message that is delivered to the whole list, and the delivery costs far more than the copy.
 type set[T comparable] struct {
 	list  []T
-	index map[T]int // positions in list, from indexAt members on
-	// lent is set when results may hold list[:n]. Appending does not change those;
-	// anything else copies the list first.
+	index map[T]int // position of each element in list; nil until there are indexAt elements
+	// lent reports whether a Result may share a prefix of list. Appending leaves that prefix intact, but any other
+	// change must copy the list first.
 	lent bool
 }
 

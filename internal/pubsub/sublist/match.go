@@ -5,19 +5,19 @@ package sublist
 // inlineLeaves is the number of leaves a match collects without allocating.
 const inlineLeaves = 16
 
-// Match returns the subscriptions that match subj, never nil. Wildcard characters in subj have no meaning, and
-// a subject with an empty token matches nothing, not even `>`. [client protocol: PUB] The Result is immutable
-// and does not refer to subj.
+// Match returns the subscriptions that match subj. The Result is never nil, is immutable and does not refer to subj.
+// Wildcard characters in subj have no special meaning, and a subject with an empty token matches nothing, not even
+// `>`. [client protocol: PUB]
 //
-// It allocates when several leaves match, and the first time a leaf matches alone
-// after it has changed.
+// Match allocates if several leaves match. If only one leaf matches, it allocates only the first time after that leaf
+// has changed.
 func (s *Sublist[T]) Match(subj []byte) *Result[T] {
 	r := s.match(subj)
 	s.counters.matched(1, 0, r.fanout(), r.fanout())
 	return r
 }
 
-// match is Match without the counting.
+// match is like Match, but does not update the statistics.
 func (s *Sublist[T]) match(subj []byte) *Result[T] {
 	var buf [inlineLeaves]*leaf[T]
 	s.mu.RLock()
@@ -32,8 +32,7 @@ func (s *Sublist[T]) match(subj []byte) *Result[T] {
 	}
 }
 
-// HasInterest reports whether Match would find anybody. It allocates nothing
-// and makes no Result.
+// HasInterest reports whether any subscription matches subj. Unlike Match, it builds no Result and does not allocate.
 func (s *Sublist[T]) HasInterest(subj []byte) bool {
 	var buf [inlineLeaves]*leaf[T]
 	s.mu.RLock()
@@ -41,9 +40,8 @@ func (s *Sublist[T]) HasInterest(subj []byte) bool {
 	return len(s.collectLocked(subj, buf[:0])) > 0
 }
 
-// HasSubscription reports whether there is a subscription to exactly this subject in
-// the queue group queue, or a plain one if that is empty. Patterns that match the
-// subject do not count.
+// HasSubscription reports whether the named queue group has a subscription to exactly subj. If queue is empty, it
+// looks for a subscription outside any queue group. Wildcard subscriptions that match subj are ignored.
 func (s *Sublist[T]) HasSubscription(subj []byte, queue string) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -51,7 +49,7 @@ func (s *Sublist[T]) HasSubscription(subj []byte, queue string) bool {
 	return l != nil && l.has(queue)
 }
 
-// collectLocked appends the leaves that match subj to out: the literal one first.
+// collectLocked appends the leaves that match subj to out. The leaf for the literal subject, if any, comes first.
 func (s *Sublist[T]) collectLocked(subj []byte, out []*leaf[T]) []*leaf[T] {
 	var ends [maxPrefix]int
 	tokens := scan(subj, &ends)
@@ -77,8 +75,8 @@ func (s *Sublist[T]) collectLocked(subj []byte, out []*leaf[T]) []*leaf[T] {
 	return out
 }
 
-// scan counts the tokens of subj and notes where the first ones end. It returns
-// 0 if one is empty.
+// scan returns the number of tokens in subj, or 0 if any token is empty. It stores the offsets of the first maxPrefix
+// separators in ends.
 func scan(subj []byte, ends *[maxPrefix]int) (tokens int) {
 	start := 0
 	for i, b := range subj {
@@ -100,8 +98,8 @@ func scan(subj []byte, ends *[maxPrefix]int) (tokens int) {
 	return tokens + 1
 }
 
-// walk appends the leaves below n that match the tokens of subj from start on, of which there is at least one.
-// It visits no node twice: the depth of a node determines the token that it is compared with.
+// walk appends to out the leaves below n that match subj[start:], which must contain at least one token. It visits no
+// node twice, because the depth of a node determines which token it is compared with.
 func (n *node[T]) walk(subj []byte, start int, out []*leaf[T]) []*leaf[T] {
 	for {
 		if n.full != nil {
@@ -142,8 +140,8 @@ func (n *node[T]) walk(subj []byte, start int, out []*leaf[T]) []*leaf[T] {
 	}
 }
 
-// literal is find for a token of a published subject. A `*` there is no wildcard
-// and has no child.
+// literal returns the child for a token of a published subject, or nil if there is none. A `*` in a published subject
+// is not a wildcard and matches no child.
 func (b *branches[T]) literal(token []byte) *child[T] {
 	if b.byName != nil {
 		return b.byName[string(token)]

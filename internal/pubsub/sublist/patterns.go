@@ -5,25 +5,25 @@ import (
 	"strings"
 )
 
-// maxPrefix bounds the tokens of a literal prefix, and so the lookups of a match.
-// Further tokens of a longer prefix go into the tree.
+// maxPrefix is the maximum number of tokens in the literal prefix of a pattern, which also bounds the number of map
+// lookups per match. Any further literal tokens are stored in the token tree.
 const maxPrefix = 8
 
-// patterns indexes the subjects with wildcards: by literal prefix, then by a tree
-// over the rest. `a.b.*.c` is `*.c` in the tree of `a.b`.
+// patterns indexes the subscriptions whose subjects contain wildcards. It maps each literal prefix to a token tree of
+// the remaining tokens. For example, `a.b.*.c` is stored as `*.c` in the tree for the prefix `a.b`.
 type patterns[T comparable] struct {
-	// root is the tree of the empty prefix.
+	// root is the tree for patterns that begin with a wildcard, and so have no literal prefix.
 	root node[T]
-	// byPrefix holds the other trees, none of them empty. Its keys are parts of
-	// the subjects of subscriptions. The nodes are values: one memory access less.
+	// byPrefix maps each literal prefix to its tree, which is never empty. The keys are substrings of subscription
+	// subjects. The nodes are stored by value to save a memory access.
 	byPrefix map[string]node[T]
 	// lengths counts the prefixes by their number of tokens, so that a match looks
 	// only for lengths that are in use.
 	lengths [maxPrefix + 1]int
 }
 
-// splitPrefix returns the length of the literal prefix of a pattern in bytes and
-// in tokens, and what follows its separator.
+// splitPrefix splits a pattern after its literal prefix. It returns the length of the prefix in bytes and in tokens,
+// and the rest of the pattern without the leading separator.
 func splitPrefix(pattern string) (size, tokens int, rest string) {
 	for start := 0; tokens < maxPrefix; tokens++ {
 		token, _, more := strings.Cut(pattern[start:], ".")
@@ -39,7 +39,7 @@ func splitPrefix(pattern string) (size, tokens int, rest string) {
 	return size, tokens, pattern[size+1:]
 }
 
-// insert reports whether v is new on the pattern.
+// insert adds v as a subscription to pattern and reports whether it was not already present.
 func (p *patterns[T]) insert(pattern, queue string, v T) bool {
 	size, tokens, rest := splitPrefix(pattern)
 	if tokens == 0 {
@@ -58,7 +58,8 @@ func (p *patterns[T]) insert(pattern, queue string, v T) bool {
 	return added
 }
 
-// remove takes v off a pattern, with whatever of the index only it needed.
+// remove removes the subscription v from pattern and reports whether it was present. It also deletes any tree nodes
+// that become empty.
 func (p *patterns[T]) remove(pattern, queue string, v T) bool {
 	size, tokens, rest := splitPrefix(pattern)
 	if tokens == 0 {
@@ -84,29 +85,30 @@ func (p *patterns[T]) remove(pattern, queue string, v T) bool {
 	return true
 }
 
-// mapAt is the number of children from which a node keeps them in a map.
+// mapAt is the maximum number of children that a node keeps in a slice. With more children it switches to a map.
 const mapAt = 8
 
-// node holds what follows in the patterns that share the tokens up to here. Most nodes
-// have one of the three fields.
+// node is a node of the token tree. It holds the continuations of all patterns that begin with the tokens on the path
+// to the node. In most nodes only one of the three fields is set.
 type node[T comparable] struct {
-	full *leaf[T] // `>`
-	star *leaf[T] // `*`, and nothing after it
+	full *leaf[T] // subscriptions whose pattern ends with `>` at this node
+	star *leaf[T] // subscriptions whose pattern ends with `*` at this node
 	more *branches[T]
 }
 
-// branches are the other ways in which a pattern may continue. It is never empty.
+// branches holds the children of a node: the patterns that continue with a literal token, or with a `*` that is not
+// their last token. It is never empty.
 type branches[T comparable] struct {
-	star *node[T] // `*` and more
-	// The literal tokens: a list, or a map once they are many.
+	star *node[T] // patterns that continue with `*` followed by more tokens
+	// The children for literal tokens are stored in list, or in byName once there are too many for a linear search.
 	list   []child[T]
 	byName map[string]*child[T]
 }
 
-// child is a literal token. It is never empty.
+// child holds the patterns that continue with a particular literal token. It is never empty.
 type child[T comparable] struct {
 	token string
-	here  *leaf[T] // nothing after it
+	here  *leaf[T] // subscriptions whose pattern ends with this token
 	node  node[T]
 }
 
@@ -119,8 +121,8 @@ func (n *node[T]) insert(rest, queue string, v T) bool {
 	return true
 }
 
-// place returns where to keep the leaf of the pattern that continues with rest; the caller must fill it if it
-// is empty.
+// place returns the address of the leaf pointer for the pattern whose remaining tokens are rest, creating nodes as
+// needed. If the leaf pointer is nil, the caller must set it.
 func (n *node[T]) place(rest string) **leaf[T] {
 	for {
 		token, next, more := strings.Cut(rest, ".")
@@ -151,7 +153,8 @@ func (n *node[T]) place(rest string) **leaf[T] {
 	}
 }
 
-// remove reports whether v was on the pattern that continues with rest.
+// remove removes the subscription v from the pattern whose remaining tokens are rest, and reports whether v was
+// present.
 func (n *node[T]) remove(rest, queue string, v T) (removed bool) {
 	token, rest, more := strings.Cut(rest, ".")
 	switch {
@@ -209,7 +212,8 @@ func (b *branches[T]) isEmpty() bool {
 	return b.star == nil && len(b.list) == 0 && len(b.byName) == 0
 }
 
-// find returns the child for a token, or nil, until the next link or unlink.
+// find returns the child for token, or nil if there is none. The pointer is valid only until a child is added to or
+// removed from b.
 func (b *branches[T]) find(token string) *child[T] {
 	if b.byName != nil {
 		return b.byName[token]
@@ -222,7 +226,7 @@ func (b *branches[T]) find(token string) *child[T] {
 	return nil
 }
 
-// link returns a new child for a token.
+// link adds a child for token and returns it.
 func (b *branches[T]) link(token string) *child[T] {
 	if b.byName == nil && len(b.list) == mapAt {
 		b.byName = make(map[string]*child[T], 2*mapAt)
@@ -240,7 +244,8 @@ func (b *branches[T]) link(token string) *child[T] {
 	return &b.list[len(b.list)-1]
 }
 
-// unlink removes the child for a token. A map is not turned back into a list until it is empty.
+// unlink removes the child for token. Once the children are stored in a map, they stay there until the last child is
+// removed.
 func (b *branches[T]) unlink(token string) {
 	if b.byName != nil {
 		if delete(b.byName, token); len(b.byName) == 0 {

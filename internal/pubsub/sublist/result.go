@@ -7,17 +7,18 @@ import (
 	"sync/atomic"
 )
 
-// Result holds the subscriptions that match a published subject. It is immutable except for Note, and may be
-// kept; its lists must not be written to. The caller has to recognize members that have been removed since.
+// Result holds the subscriptions that match a published subject. It is immutable except for Note, and callers may
+// retain it, but must not modify its slices. A retained Result may contain subscriptions that have since been
+// removed; the caller must detect those.
 type Result[T any] struct {
-	// Plain are the subscriptions that get a copy each: those to the literal
-	// subject first.
+	// Plain lists the subscriptions outside any queue group, each of which receives the message. Subscriptions to the
+	// literal subject come before wildcard subscriptions.
 	Plain []T
-	// Queues are the queue groups, of which one member gets a copy. A name occurs
-	// once, with the members of all matching patterns. [client protocol: queue groups]
+	// Queues lists the queue groups; one member of each group receives the message. Each queue name occurs once, with
+	// the members from all matching subjects and patterns. [client protocol: queue groups]
 	Queues []Group[T]
-	// Note lets the caller cache a fact about the members for the life of the Result; it is 0 at first.
-	// Several goroutines may store the same value at once.
+	// Note is for the caller, who can use it to cache a value derived from the subscriptions for the lifetime of the
+	// Result. It is initially 0. Several goroutines may store the same value concurrently.
 	Note atomic.Uint32
 }
 
@@ -27,14 +28,15 @@ type Group[T any] struct {
 	Members []T
 }
 
-// IsEmpty reports whether nobody is interested.
+// IsEmpty reports whether the result contains no subscriptions.
 func (r *Result[T]) IsEmpty() bool { return len(r.Plain) == 0 && len(r.Queues) == 0 }
 
-// fanout returns the number of copies to deliver.
+// fanout returns the number of deliveries for one message: one per plain subscription and one per queue group.
 func (r *Result[T]) fanout() int { return len(r.Plain) + len(r.Queues) }
 
-// answer returns the Result for subjects that match this leaf alone. The caller holds
-// the index for reading. When two readers make it at once either will do.
+// answer returns the Result for subjects that match only this leaf, and builds it on first use. The caller must hold
+// the Sublist's read lock. If two readers build the Result concurrently, it does not matter which of the two is
+// cached.
 func (l *leaf[T]) answer() *Result[T] {
 	if r := l.result.Load(); r != nil {
 		return r
@@ -57,10 +59,11 @@ func (l *leaf[T]) plain() []T {
 	return limited(l.many.plain.list)
 }
 
-// limited clips the capacity, so that an append by the caller copies.
+// limited returns list with its capacity reduced to its length, so that appending to the result allocates a new
+// array.
 func limited[T any](list []T) []T { return list[:len(list):len(list)] }
 
-// merge makes the Result of several leaves, copying their lists.
+// merge returns a new Result with copies of the subscription lists of all the leaves.
 func merge[T comparable](leaves []*leaf[T]) *Result[T] {
 	plain, groups := 0, 0
 	for _, l := range leaves {
@@ -83,7 +86,8 @@ func merge[T comparable](leaves []*leaf[T]) *Result[T] {
 	return r
 }
 
-// mergeGroups puts members of one name together, whatever pattern they are on.
+// mergeGroups adds the queue groups of the leaves to r. Groups with the same queue name are combined into one, even
+// if their members subscribe to different patterns.
 func mergeGroups[T comparable](r *Result[T], leaves []*leaf[T], groups int) {
 	var byName map[string]int
 	if groups > indexAt {
@@ -107,7 +111,8 @@ func mergeGroups[T comparable](r *Result[T], leaves []*leaf[T], groups int) {
 	}
 }
 
-// groupOf finds the group with that name, or returns -1.
+// groupOf returns the index of the named group in queues, or -1 if there is no such group. It uses byName as an index
+// if that map is not nil.
 func groupOf[T any](queues []Group[T], byName map[string]int, name string) int {
 	if byName != nil {
 		if i, ok := byName[name]; ok {
@@ -123,7 +128,7 @@ func groupOf[T any](queues []Group[T], byName map[string]int, name string) int {
 	return -1
 }
 
-// members returns the number of subscriptions named.
+// members returns the number of subscriptions in r, including all members of its queue groups.
 func (r *Result[T]) members() int {
 	n := len(r.Plain)
 	for i := range r.Queues {

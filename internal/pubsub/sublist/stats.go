@@ -5,29 +5,30 @@ import (
 	"sync/atomic"
 )
 
-// Stats are the numbers of one index that /subsz shows.
+// Stats holds the statistics of a Sublist, as shown by /subsz.
 type Stats struct {
-	// Subscriptions are there now, Inserts and Removes have happened.
+	// Subscriptions is the current number of subscriptions. Inserts and Removes are cumulative counts.
 	Subscriptions    int
 	Inserts, Removes uint64
-	// Matches counts all matches, and CacheHits those that a Cache served. Caches report in batches: a few
-	// dozen of each may be missing.
+	// Matches counts all matches, and CacheHits counts the matches that a Cache served. Caches report in batches, so
+	// a few dozen matches per Cache may not be included yet.
 	Matches, CacheHits uint64
-	// MaxFanout and AvgFanout are deliveries per match that no Cache served: one per plain subscription and
-	// queue group.
+	// MaxFanout and AvgFanout are the maximum and average number of deliveries per match, not counting cache hits.
+	// Each plain subscription and each queue group counts as one delivery.
 	MaxFanout int
 	AvgFanout float64
 }
 
-// counters are kept apart from the index; all are atomic.
+// counters holds the statistics of a Sublist. All fields are atomic, so they can be updated without the Sublist's
+// mutex.
 type counters struct {
 	inserts, removes atomic.Uint64
 	matches, hits    atomic.Uint64
-	fanout           atomic.Uint64 // sum over matches that were no hits
+	fanout           atomic.Uint64 // total fanout of the matches that were not cache hits
 	maxFanout        atomic.Int64
 }
 
-// matched adds the numbers of some matches.
+// matched adds the statistics of one or more matches to the counters.
 func (c *counters) matched(matches, hits uint64, fanout, maxFanout int) {
 	c.matches.Add(matches)
 	if hits > 0 {
@@ -43,7 +44,7 @@ func (c *counters) matched(matches, hits uint64, fanout, maxFanout int) {
 	}
 }
 
-// Stats returns the numbers of the index.
+// Stats returns the current statistics of the index.
 func (s *Sublist[T]) Stats() Stats {
 	c := &s.counters
 	stats := Stats{
@@ -54,7 +55,8 @@ func (s *Sublist[T]) Stats() Stats {
 		MaxFanout:     int(c.maxFanout.Load()),
 	}
 	fanout := c.fanout.Load()
-	// Matches last, since each is counted before its hit: no rate above 1.
+	// Load matches after hits. A match is counted before its cache hit, so this order ensures that the hit rate never
+	// exceeds 1.
 	stats.Matches = c.matches.Load()
 	if asked := stats.Matches - stats.CacheHits; asked > 0 {
 		stats.AvgFanout = float64(fanout) / float64(asked)
@@ -62,9 +64,9 @@ func (s *Sublist[T]) Stats() Stats {
 	return stats
 }
 
-// All yields every subscription as the index stands now, in no order. The copy
-// is made before the first is yielded, so the loop may change the index. For
-// monitoring, reloads and the start of a link: it costs memory for all of them.
+// All returns an iterator over all subscriptions, in no particular order. It takes a snapshot before yielding the
+// first subscription, so the loop body may modify the index. The snapshot needs memory for every subscription, so All
+// is meant for monitoring, reloads and setting up a connection to another server.
 func (s *Sublist[T]) All() iter.Seq2[Key, T] {
 	return func(yield func(Key, T) bool) {
 		for _, e := range s.snapshot() {
@@ -95,8 +97,8 @@ func (s *Sublist[T]) snapshot() []entry[T] {
 	return all
 }
 
-// snapshot appends the subscriptions of the tree; path is its pattern so far,
-// with the separator.
+// snapshot appends the subscriptions in the tree below n to the given slice. path is the part of the pattern that
+// leads to n, including the trailing separator.
 func (n *node[T]) snapshot(path string, all []entry[T]) []entry[T] {
 	if n.full != nil {
 		all = n.full.snapshot(path+">", all)

@@ -9,19 +9,19 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// ErrInvalidSubject refuses a subscription whose subject is not valid.
-// [client protocol: SUB]
+// ErrInvalidSubject is returned by Insert if the subject is not valid. [client protocol: SUB]
 var ErrInvalidSubject = errors.New("invalid subject")
 
-// shardCount is the number of counters that literal changes are spread over: adding or removing an inbox
-// invalidates one in shardCount cached results. A power of two; the counters take 1 KiB per account.
+// shardCount is the number of version counters for literal subjects. Adding or removing a literal subscription, such
+// as an inbox, increments one counter and so invalidates only one in shardCount cached results. It is a power of two;
+// the counters take 1 KiB per account.
 const shardCount = 128
 
-// seed makes the hashes of literal subjects, by which Sublist and Cache agree on
-// a shard. One per process, so that hostile subjects cannot be computed.
+// seed is the seed for hashing literal subjects. Sublist and Cache share it so that they assign a subject to the same
+// shard. It is chosen at random for each process, so that an attacker cannot compute colliding subjects.
 var seed = maphash.MakeSeed()
 
-// Key is the subject and queue group of a subscription. Queue is empty for a plain one.
+// Key is the subject and queue group of a subscription. Queue is empty if the subscription is not in a queue group.
 type Key struct{ Subject, Queue string }
 
 // Sublist is the subject index of one account. Its methods are safe for
@@ -30,15 +30,15 @@ type Sublist[T comparable] struct {
 	// Immutable after construction.
 	empty *Result[T]
 
-	// Guarded by mu. literals keeps the subject strings it is given as keys, and
-	// patterns parts of them: they share the memory of the first subscription.
+	// Guarded by mu. The keys in literals and patterns are not copies: they share memory with the subject string of
+	// the first subscription that was inserted under them.
 	mu       sync.RWMutex
 	literals map[string]*leaf[T]
 	patterns patterns[T]
 	count    int
-	peak     int // most literals since the map was made, see shrinkLocked
+	peak     int // largest size of literals since the map was allocated; see shrinkLocked
 
-	// Written under mu, read without.
+	// Version counters. They are incremented with mu held and read without locking.
 	generation atomic.Uint64
 	wild       atomic.Uint64
 	shards     [shardCount]atomic.Uint64
@@ -51,9 +51,9 @@ func New[T comparable]() *Sublist[T] {
 	return &Sublist[T]{empty: &Result[T]{}, literals: make(map[string]*leaf[T])}
 }
 
-// Insert adds v as a subscription to subj, in the queue group queue unless that
-// is empty. It keeps subj, which must not change. The same v twice under the same
-// subject and queue is one subscription. The only error is ErrInvalidSubject.
+// Insert adds v as a subscription to subj. If queue is not empty, v joins that queue group. The index retains subj,
+// whose bytes must not change. Inserting the same v again with the same subject and queue has no effect. The only
+// possible error is ErrInvalidSubject.
 func (s *Sublist[T]) Insert(subj, queue string, v T) error {
 	if !subject.Valid(subj) {
 		return ErrInvalidSubject
@@ -70,7 +70,7 @@ func (s *Sublist[T]) Insert(subj, queue string, v T) error {
 	return nil
 }
 
-// insertLocked reports whether v is new.
+// insertLocked adds v to the index and reports whether it was not already present.
 func (s *Sublist[T]) insertLocked(subj, queue string, v T, wild bool) bool {
 	if wild {
 		return s.patterns.insert(subj, queue, v)
@@ -83,7 +83,7 @@ func (s *Sublist[T]) insertLocked(subj, queue string, v T, wild bool) bool {
 	return true
 }
 
-// Remove takes a subscription out again and reports whether it was there.
+// Remove removes a subscription and reports whether it was present.
 func (s *Sublist[T]) Remove(subj, queue string, v T) bool {
 	if !subject.Valid(subj) {
 		return false
@@ -109,8 +109,8 @@ func (s *Sublist[T]) Remove(subj, queue string, v T) bool {
 	return removed
 }
 
-// shrinkLocked makes a smaller map when few literals are left of many, since a
-// map never gives memory back. The copy is paid by the removals before it.
+// shrinkLocked replaces s.literals with a smaller map once most of its entries have been removed, because a Go map
+// never releases memory. The cost of the copy is amortized over the preceding removals.
 func (s *Sublist[T]) shrinkLocked() {
 	const small = 1024
 	if s.peak <= small || len(s.literals) > s.peak/8 {
@@ -123,8 +123,9 @@ func (s *Sublist[T]) shrinkLocked() {
 	s.literals, s.peak = literals, max(small, len(literals))
 }
 
-// changedLocked invalidates the cached results that a change of subj may affect: one shard for a literal,
-// which matches a single subject, and all for a pattern.
+// changedLocked invalidates the cached results that adding or removing a subscription to subj may affect. A literal
+// matches a single subject, so it invalidates only that subject's shard. A wildcard pattern invalidates all cached
+// results.
 func (s *Sublist[T]) changedLocked(subj string, wild bool) {
 	if wild {
 		s.wild.Add(1)
@@ -134,14 +135,16 @@ func (s *Sublist[T]) changedLocked(subj string, wild bool) {
 	s.generation.Add(1)
 }
 
-// version identifies the state of the index as far as subjects with that hash are concerned. It is the sum of
-// two counters that only grow: when the sum is the same as before, both are. Load it before the match whose
-// result it is stored with; a change in between then makes that result out of date, never wrong.
+// version returns a number that changes whenever the matches for subjects with the given hash may have changed. It is
+// the sum of two counters that only grow, so an unchanged sum means that neither counter has changed.
+//
+// Callers must load the version before they run the match whose result they cache. A change between the two steps
+// then makes the cached result look stale, and never makes a stale result look current.
 func (s *Sublist[T]) version(hash uint64) uint64 {
 	return s.wild.Load() + s.shards[hash%shardCount].Load()
 }
 
-// Generation changes with every insert and remove. It is one atomic load.
+// Generation returns a counter that changes whenever a subscription is inserted or removed. It costs one atomic load.
 func (s *Sublist[T]) Generation() uint64 { return s.generation.Load() }
 
 // Len returns the number of subscriptions.

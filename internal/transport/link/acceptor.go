@@ -9,25 +9,26 @@ import (
 	"github.com/midge-nats/midge/internal/base/netx"
 )
 
-// Acceptor owns the listener for links of one kind. Their dialers also run until it is stopped.
+// Acceptor owns the listener for one kind of link (routes, gateways or leafnodes). Stopping it also ends the dial
+// loops that KeepConnected runs for that kind of link.
 type Acceptor struct {
 	// Immutable after construction.
 	broker  *core.Broker
 	network netx.Network
 	host    string
-	port    int // as configured, -1 for any
+	port    int // as configured; -1 selects a free port
 	stop    chan struct{}
 
 	mu       sync.Mutex // guards the field below
 	listener net.Listener
 }
 
-// NewAcceptor makes an acceptor. It opens nothing.
+// NewAcceptor returns an Acceptor for the given address. It does not listen until Open is called.
 func NewAcceptor(b *core.Broker, n netx.Network, host string, port int) *Acceptor {
 	return &Acceptor{broker: b, network: n, host: host, port: port, stop: make(chan struct{})}
 }
 
-// Open opens the port.
+// Open starts listening on the configured address.
 func (a *Acceptor) Open() error {
 	l, err := a.network.Listen(netx.Join(a.host, max(a.port, 0)))
 	if err != nil {
@@ -42,8 +43,8 @@ func (a *Acceptor) Open() error {
 // acceptPause is the wait after a failed accept.
 const acceptPause = 100 * time.Millisecond
 
-// Serve accepts connections and serves each on its own goroutine, named after the kind
-// of link.
+// Serve accepts connections in the background, and calls serve for each of them on a new goroutine. kind names the
+// kind of link in goroutine names and log lines.
 func (a *Acceptor) Serve(kind string, serve func(net.Conn)) {
 	a.broker.Go("accept "+kind, func() {
 		l := a.Listener()
@@ -61,7 +62,8 @@ func (a *Acceptor) Serve(kind string, serve func(net.Conn)) {
 	})
 }
 
-// Stop closes the port and ends all pauses. The broker closes the connections.
+// Stop closes the listener and interrupts all calls of Pause. It leaves established connections open; the broker
+// closes those.
 func (a *Acceptor) Stop() {
 	close(a.stop)
 	if l := a.Listener(); l != nil {
@@ -93,14 +95,14 @@ func (a *Acceptor) Pause(d time.Duration) bool {
 	}
 }
 
-// Listener returns the port's listener, nil where none is open.
+// Listener returns the listener, or nil if Open has not succeeded.
 func (a *Acceptor) Listener() net.Listener {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.listener
 }
 
-// Addr returns the port's address, nil where none is open.
+// Addr returns the listener's address, or nil if Open has not succeeded.
 func (a *Acceptor) Addr() net.Addr {
 	if l := a.Listener(); l != nil {
 		return l.Addr()
@@ -108,7 +110,7 @@ func (a *Acceptor) Addr() net.Addr {
 	return nil
 }
 
-// Port returns the port's number, as configured until it is open.
+// Port returns the port that the listener is bound to, or the configured port before Open.
 func (a *Acceptor) Port() int {
 	if tcp, ok := a.Addr().(*net.TCPAddr); ok {
 		return tcp.Port

@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// complaints are the log texts for invalid input, by operation.
+// complaints holds the text that is logged when an operation cannot be parsed, by dialect and operation name.
 var complaints = map[protocol.Dialect]map[string]string{
 	protocol.Leaf: {
 		"LS+": "processLeafSub Parse Error", "LS-": "processLeafUnsub Parse Error",
@@ -21,8 +21,8 @@ var complaints = map[protocol.Dialect]map[string]string{
 	},
 }
 
-// LogRefused logs the parser's error that closes a link. It is not sent to the other
-// server. [leafnode.md 1]
+// LogRefused logs the parse error for which a link is being closed. The error is not sent to the other server.
+// [leafnode.md 1]
 func LogRefused(log core.Logger, c *core.Conn, err error, p *protocol.Parser) {
 	if e, ok := errors.AsType[*protocol.Error](err); ok && e.Text != "" {
 		log.Errorf("%s - %s", c, e.Text)
@@ -39,7 +39,7 @@ func LogRefused(log core.Logger, c *core.Conn, err error, p *protocol.Parser) {
 	log.Errorf("%s - %s: '%s'", c, what, p.Arg)
 }
 
-// Logged logs an error that is going to be sent to another server, and returns it.
+// Logged logs err if it is a protocol error whose text will be sent to the other server. It returns err unchanged.
 func Logged(log core.Logger, c *core.Conn, err error) error {
 	if e, ok := errors.AsType[*protocol.Error](err); ok && e.Text != "" {
 		log.Errorf("%s - %s", c, e.Text)

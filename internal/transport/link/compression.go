@@ -9,23 +9,23 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The compression modes that two servers exchange. [route.md 8]
+// The compression modes that two servers negotiate. [route.md 8]
 const (
 	NotSupported = "not supported"
 	Off          = "off"
 	Accept       = "accept" // use the other server's mode
 	Auto         = "s2_auto"
-	Uncompressed = "s2_uncompressed" // framed only: a level of Auto
+	Uncompressed = "s2_uncompressed" // S2 framing without compression; the lowest level of Auto
 	Fast         = "s2_fast"
 	Better       = "s2_better"
 	Best         = "s2_best"
 )
 
-// Compression is the configured compression of one kind of links.
+// Compression is the compression configured for one kind of link.
 type Compression struct {
 	Mode string
-	// RTT holds the round-trip times up to which Auto uses no, fast and better compression; a zero skips a
-	// level. Empty selects the default.
+	// RTT holds the thresholds of mode Auto: the highest round-trip times at which it uses the levels Uncompressed,
+	// Fast and Better, in that order. A zero entry skips its level. If RTT is empty, defaultRTT applies.
 	RTT []time.Duration
 }
 
@@ -34,8 +34,8 @@ func (c Compression) Same(o Compression) bool { return c.Mode == o.Mode && slice
 
 var defaultRTT = []time.Duration{10 * time.Millisecond, 50 * time.Millisecond, 100 * time.Millisecond}
 
-// Choose returns the mode in which this server sends to another one, whose mode is theirs.
-// Both servers come to the same decision on whether to compress at all.
+// Choose returns the compression mode to use for sending to a server that has announced the mode theirs. Both servers
+// reach the same decision on whether to compress at all.
 func (c Compression) Choose(theirs string) (mode string, err error) {
 	switch {
 	case theirs == "", theirs == NotSupported:
@@ -58,10 +58,10 @@ func (c Compression) Choose(theirs string) (mode string, err error) {
 	return theirs, nil
 }
 
-// Compresses reports whether a chosen mode compresses.
+// Compresses reports whether a mode returned by Choose uses the S2 format.
 func Compresses(mode string) bool { return strings.HasPrefix(mode, "s2_") }
 
-// level returns how Auto sends over a link with a round trip.
+// level returns the compression level that mode Auto uses for the given round-trip time.
 func (c Compression) level(rtt time.Duration) string {
 	limits := c.RTT
 	if len(limits) == 0 {

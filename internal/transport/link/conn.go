@@ -11,11 +11,11 @@ import (
 	"github.com/midge-nats/midge/internal/base/netx"
 )
 
-// Conn compresses what is written to a connection and decompresses what is read
-// from it. One goroutine reads, and one at a time writes.
+// Conn compresses the data written to a connection and decompresses the data read from it. Only one goroutine may
+// read, and only one goroutine at a time may write.
 //
-// Data is decompressed only as it is read, block by block, so a small packet cannot
-// become more memory than one block of the format.
+// Data is decompressed block by block as it is read, so a small malicious packet cannot expand to more memory than
+// one S2 block.
 type Conn struct {
 	net.Conn
 
@@ -23,31 +23,31 @@ type Conn struct {
 	compression Compression
 	auto        bool
 	start       time.Time
-	try         netx.TryWriter // nil where only blocking writes are possible
+	try         netx.TryWriter // nil if the connection supports only blocking writes
 
 	// Owned by the reader.
 	in      *s2.Reader
-	nearest time.Duration // the shortest round trip that was measured; 0 before
+	nearest time.Duration // shortest round-trip time measured so far; 0 until the first measurement
 
 	// Owned by the writer.
-	frames   frames // while nothing is compressed
+	frames   frames // used at level Uncompressed
 	out      *s2.Writer
 	outLevel string
 
-	level atomic.Pointer[string] // for the next write
+	level atomic.Pointer[string] // compression level of the next write
 }
 
 const (
-	// maxBlock is the largest block that is decompressed: the format's own
-	// limit. [S2: 4 MiB]
+	// maxBlock is the size of the largest block that is decompressed. It is the limit of the S2 format. [S2: 4 MiB]
 	maxBlock = 4 << 20
-	// firstBlock is what a reader begins with.
+	// firstBlock is the initial size of the reader's block buffer, and the block size of the writer.
 	firstBlock = 64 << 10
-	// readAhead collects the headers and bodies of small blocks in one read.
+	// readAhead is the size of the read buffer, which lets one read from the socket fetch the headers and bodies of
+	// several small blocks.
 	readAhead = 16 << 10
 )
 
-// NewConn compresses a connection in a mode that was chosen.
+// NewConn wraps nc in compression. mode is the mode that Compression.Choose returned.
 func NewConn(nc net.Conn, mode string, c Compression) *Conn {
 	l := &Conn{Conn: nc, compression: c, auto: mode == Auto, start: time.Now(), try: netx.Try(nc)}
 	l.in = s2.NewReader(bufio.NewReaderSize(nc, readAhead), s2.ReaderMaxBlockSize(maxBlock), s2.ReaderAllocBlock(firstBlock))
@@ -61,8 +61,8 @@ func NewConn(nc net.Conn, mode string, c Compression) *Conn {
 // NetConn returns the underlying connection, for netx.TLS.
 func (l *Conn) NetConn() net.Conn { return l.Conn }
 
-// Read returns decompressed bytes. The time until the first ones is an upper bound of the
-// round trip.
+// Read reads decompressed bytes. The time from NewConn until the first bytes arrive is an upper bound of the
+// round-trip time, so Read records it as the first measurement.
 func (l *Conn) Read(p []byte) (int, error) {
 	n, err := l.in.Read(p)
 	if l.nearest == 0 && n > 0 {
@@ -71,13 +71,14 @@ func (l *Conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Write sends all of p, as separate S2 streams, which is what peers expect. [route.md 8]
+// Write sends all of p. Each write starts a new S2 stream, as the other server expects. [route.md 8]
 func (l *Conn) Write(p []byte) (done int, err error) {
 	for done < len(p) {
 		if len(l.frames.left) == 0 {
 			if level := l.Level(); level != Uncompressed {
 				if err := l.compress(p[done:], level); err != nil {
-					return 0, err // half a stream cannot be continued
+					// A partly written S2 stream cannot be resumed, so report no progress.
+					return 0, err
 				}
 				return len(p), nil
 			}
@@ -92,8 +93,8 @@ func (l *Conn) Write(p []byte) (done int, err error) {
 	return done, nil
 }
 
-// TryWrite sends as much as the socket takes without blocking. It sends nothing that needs
-// compressing, so as not to delay the caller. The next write must continue where it ended.
+// TryWrite sends as much of p as the socket accepts without blocking. It sends only at level Uncompressed, because
+// compressing would delay the caller. The next write must begin with the bytes of p that were not sent.
 func (l *Conn) TryWrite(p []byte) (done int, err error) {
 	if l.try == nil {
 		return 0, nil
@@ -126,8 +127,9 @@ func (l *Conn) compress(p []byte, level string) error {
 	return l.out.Flush()
 }
 
-// Measured sets the level by a round trip in mode Auto. It uses the shortest one so far:
-// longer ones may be due to a busy server, which compression would slow down further.
+// Measured records a measured round-trip time and, in mode Auto, adjusts the compression level. The level depends on
+// the shortest round trip so far, because longer ones may be caused by a busy server, which compression would slow
+// down further.
 func (l *Conn) Measured(rtt time.Duration) {
 	if l.nearest == 0 || rtt < l.nearest {
 		l.nearest = rtt
@@ -137,10 +139,10 @@ func (l *Conn) Measured(rtt time.Duration) {
 	}
 }
 
-// Level returns how the connection sends now.
+// Level returns the compression level that is currently used for sending.
 func (l *Conn) Level() string { return *l.level.Load() }
 
-// newWriter makes a writer of a level, without goroutines of its own.
+// newWriter returns an S2 writer for the given compression level. The writer starts no goroutines.
 func newWriter(level string) *s2.Writer {
 	o := []s2.WriterOption{s2.WriterConcurrency(1), s2.WriterBlockSize(firstBlock)}
 	switch level {

@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// Remote is another server that is to stay connected.
+// Remote is another server to which KeepConnected maintains a connection.
 type Remote interface {
 	// Connect dials and serves the connection until it ends. An error means that no connection was
 	// made; see also ErrNotCounted and ErrUnwanted.
 	Connect() error
-	// ReportFailure logs the latest of several consecutive failures.
+	// ReportFailure logs a failed connection attempt. failures is the number of consecutive failures so far.
 	ReportFailure(failures int, err error)
 	// NextAttempt returns the pause before the next attempt, given the number of consecutive failures,
 	// or false to give up.
@@ -18,15 +18,16 @@ type Remote interface {
 }
 
 var (
-	// ErrNotCounted marks an attempt that leaves the count of consecutive failures unchanged.
+	// ErrNotCounted is returned by Remote.Connect for an attempt that must not change the count of consecutive
+	// failures.
 	ErrNotCounted = errors.New("no attempt at another server")
-	// ErrUnwanted marks a server that must not be dialed again.
+	// ErrUnwanted is returned by Remote.Connect if the server must not be dialed again.
 	ErrUnwanted = errors.New("removed from the configuration")
 )
 
-// KeepConnected dials another server whenever there is no connection to it, until it
-// is removed from the configuration or the acceptor stops. reports returns the current
-// settings.
+// KeepConnected connects to r, and reconnects whenever the connection ends. It returns when r is removed from the
+// configuration or gives up, or when the acceptor stops. The function reports returns the current settings for which
+// failures are logged.
 func (a *Acceptor) KeepConnected(r Remote, reports func() Reports) {
 	failures, connected := 0, false
 	for {

@@ -11,36 +11,41 @@ import (
 const (
 	// probeInterval is how often a connection that sends but receives nothing is pinged.
 	probeInterval = time.Second
-	// The wait for the PONG before other servers are tried. It doubles each time that no other server is
-	// found.
+	// minSilence and maxSilence bound the time to wait for a PONG before trying other servers. The wait doubles each
+	// time that no replacement server is found.
 	minSilence = 2 * time.Second
 	maxSilence = 30 * time.Second
-	// GreetTimeout bounds each step of Failover.Greet.
+	// GreetTimeout is the timeout of each step in Failover.Greet, such as dialing or reading the INFO.
 	GreetTimeout = time.Second
-	// maxGreeted bounds the addresses that are tried at once.
+	// maxGreeted is the maximum number of addresses that are tried in one search for a replacement server.
 	maxGreeted = 16
 )
 
-// Failover leaves a server that has frozen or lost power, long before the pings give up on it. All
-// traffic to a cluster takes one gateway or leafnode connection, so that one server would cut off all.
+// Failover detects that the server at the other end of a connection has frozen or lost power, and switches to another
+// server long before the regular pings would time out. This matters because all traffic to a cluster uses a single
+// gateway or leafnode connection, so one dead server would cut off the whole cluster.
 //
-// Silence alone proves nothing: the connection may be congested, or the whole network down for a
-// moment, and closing it loses what is queued. So it is closed only if its server greets no new
-// connection either, while another server of that cluster does. [G-42] [L-37]
+// Silence alone is not enough to close the connection: it may be congested, or the whole network may be down for a
+// moment, and closing it loses the queued messages. So the connection is closed only if its server also sends no INFO
+// on a new connection, while another server of the same cluster does. [G-42] [L-37]
 type Failover struct {
 	Conn     *core.Conn
-	ServerID string // of the other end
-	// Addresses returns those of the cluster's servers, in a new slice.
+	ServerID string // id of the server at the other end of Conn
+	// Addresses returns the addresses of the remote cluster's servers, in a newly allocated slice.
 	Addresses func() []string
-	// Greet connects to an address, and returns the server ID in its INFO, or "" without one.
+	// Greet connects to an address and returns the server ID from the INFO that it receives, or "" if it receives no
+	// INFO.
 	Greet func(address string) string
-	// Prefer receives the address to connect to next, before Conn is closed.
+	// Prefer is called with the address to connect to next, just before Conn is closed.
 	Prefer func(address string)
 }
 
-// Watch runs until the connection is closed, or done is.
+// Watch probes the connection whenever it has sent data but has not received any recently. It runs until the
+// connection or the channel done is closed.
 func (f *Failover) Watch(done <-chan struct{}) {
-	var probed core.Traffic // what had been sent at the last probe: an idle connection needs none
+	// probed is the outgoing traffic at the time of the last probe. A connection that has sent nothing since then
+	// needs no probe.
+	var probed core.Traffic
 	group.Every(probeInterval, done, func() {
 		sent := f.Conn.Stats().Out
 		if sent != probed && time.Since(f.Conn.LastRead()) >= probeInterval && len(f.Addresses()) > 1 {
@@ -50,7 +55,8 @@ func (f *Failover) Watch(done <-chan struct{}) {
 	})
 }
 
-// probe sends a PING, and returns when anything has arrived since or the connection has ended.
+// probe sends a PING and waits until any data arrives or the connection ends. If the connection stays silent and a
+// replacement server is found, probe closes the connection.
 func (f *Failover) probe() {
 	last, pong := f.Conn.LastRead(), f.Conn.Probe()
 	for wait := minSilence; f.Conn.LastRead().Equal(last); wait = min(2*wait, maxSilence) {
@@ -71,8 +77,8 @@ func (f *Failover) probe() {
 	}
 }
 
-// findReplacement returns the address of another server that greets, "" if none does or if the
-// connection's own server does.
+// findReplacement dials the servers of the remote cluster, and returns the address of one that responds with an INFO.
+// It returns "" if no server responds, or if the server at the other end of Conn responds.
 func (f *Failover) findReplacement() (address string) {
 	addresses := f.Addresses()
 	rand.Shuffle(len(addresses), func(i, j int) { addresses[i], addresses[j] = addresses[j], addresses[i] })

@@ -1,6 +1,6 @@
 package link
 
-// Hot path: links with a short round trip, the usual case, are not compressed.
+// This file is on the hot path: most links have a short round-trip time and therefore send uncompressed chunks.
 
 import (
 	"encoding/binary"
@@ -9,14 +9,14 @@ import (
 	"github.com/midge-nats/midge/internal/base/bufpool"
 )
 
-// frames writes S2 streams of one chunk that is not compressed. The s2 package would copy twice and write
-// identifier, header and body one by one.
+// frames builds S2 streams that consist of a single uncompressed chunk. It exists because the s2 package would copy
+// the data twice, and write the stream identifier, the chunk header and the body separately.
 //
-// A socket may take a part of a frame. The rest is sent before anything else, and counts as the beginning of
-// the next write.
+// The socket may accept only part of a frame. The remainder is then sent before anything else, and its body bytes
+// count as the first bytes of the next write.
 type frames struct {
-	frame []byte // the last one, in memory that stays
-	left  []byte // what the socket has not taken of it
+	frame []byte // the most recent frame; its memory is reused
+	left  []byte // the part of frame that is not yet written to the socket
 }
 
 const (
@@ -24,16 +24,16 @@ const (
 	// frameHeader is how many bytes precede a body: the identifier, the type of
 	// the chunk, three bytes of length, four of checksum.
 	frameHeader = len(identifier) + 8
-	// maxBody is what one chunk carries, in bytes: all that is written at once. S2 allows
-	// [maxBlock], where Snappy ends at 64 KiB.
+	// maxBody is the maximum size of a chunk's body in bytes. It equals the most that the server writes to a
+	// connection at once. S2 allows up to [maxBlock], unlike Snappy, whose limit is 64 KiB.
 	maxBody = bufpool.Full
-	// uncompressed is the type of a chunk.
+	// uncompressed is the S2 chunk type for uncompressed data.
 	uncompressed = 0x01
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// begin makes a frame of as much of p as it holds.
+// begin builds a new frame from the first maxBody bytes of p, or all of p if it is shorter.
 func (f *frames) begin(p []byte) {
 	p = p[:min(len(p), maxBody)]
 	sum := crc32.Checksum(p, castagnoli)
@@ -44,8 +44,8 @@ func (f *frames) begin(p []byte) {
 	f.left = f.frame
 }
 
-// countWritten accounts for n bytes that the socket took, and returns how many of them
-// belong to the body.
+// countWritten records that n more bytes of the frame were written to the socket, and returns how many of them belong
+// to the body rather than the header.
 func (f *frames) countWritten(n int) int {
 	body := len(f.frame) - frameHeader
 	before := min(len(f.left), body)

@@ -9,13 +9,14 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// ErrWrongPort is the error for a dialed port that is not for this kind of link.
+// ErrWrongPort means that the dialed port does not serve the expected kind of link.
 var ErrWrongPort = errors.New("attempted to connect to wrong port")
 
-// maxInfo bounds the first line of a dialed server.
+// maxInfo is the maximum length in bytes of the first line (the INFO) that a dialed server sends.
 const maxInfo = 64 << 10
 
-// ReadInfo reads one line, which has to be INFO. It reads byte by byte, so as not to read past it.
+// ReadInfo reads and parses one line, which must be an INFO, within the time limit. It reads byte by byte, so that it
+// consumes nothing after the end of the line.
 func ReadInfo(nc net.Conn, limit time.Duration) (*protocol.Info, error) {
 	if err := nc.SetReadDeadline(time.Now().Add(limit)); err != nil {
 		return nil, err

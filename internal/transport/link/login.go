@@ -11,28 +11,30 @@ import (
 // Credentials are the user and password of a route or gateway.
 type Credentials struct{ User, Password string }
 
-// CredentialsOf returns the credentials in a URL, which may have none.
+// CredentialsOf returns the user and password in a URL. They are empty if the URL has none.
 func CredentialsOf(u *url.URL) Credentials {
 	password, _ := u.User.Password()
 	return Credentials{u.User.Username(), password}
 }
 
-// Login remembers the credentials that a dialed connection has presented. The other server closes a link once
-// those become invalid, so after a reload the link presents its new ones in another CONNECT.
+// Login remembers the credentials that an outgoing connection has sent. The other server closes the link once it no
+// longer accepts those credentials, so when a reload changes them, the link sends the new credentials in another
+// CONNECT.
 type Login struct {
 	mu        sync.Mutex
 	sent      bool
 	presented Credentials
 }
 
-// Present sends the CONNECT that hello returns, unless the connection has presented the same
-// credentials last. hello runs under a lock, so that concurrent calls leave the newest
-// credentials in force. Present reports whether the peer is trusted; if not, it gets nothing.
+// Present sends the CONNECT that hello returns, unless its credentials equal the ones that were sent last. hello is
+// called under a lock, so that with concurrent calls the newest credentials are sent last. Present reports whether
+// the peer is trusted; nothing is sent to an untrusted peer.
 func (l *Login) Present(c *core.Conn, hello func() *protocol.LinkConnect, trust Trust) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h := hello()
-	if !trust.Keeps(c) { // after hello, so that the verdict is no older than the credentials
+	// Check trust after calling hello, so that the check uses options at least as new as the credentials.
+	if !trust.Keeps(c) {
 		return false
 	}
 	if next := (Credentials{h.User, h.Pass}); !l.sent || l.presented != next {
@@ -42,9 +44,10 @@ func (l *Login) Present(c *core.Conn, hello func() *protocol.LinkConnect, trust 
 	return true
 }
 
-// Trust closes a link unless the current options trust the peer's certificate, and reports whether
-// they do. It is called after the TLS handshake, during which a reload may have happened.
+// Trust is a function that reports whether the current options trust the certificate of a link's peer, and closes the
+// link if they do not. It is called after the TLS handshake, because a reload may have changed the options during the
+// handshake.
 type Trust func(*core.Conn) bool
 
-// Keeps calls t. A nil Trust keeps every link.
+// Keeps calls t and reports whether the link c stays open. A nil Trust accepts every link.
 func (t Trust) Keeps(c *core.Conn) bool { return t == nil || t(c) }

@@ -1,6 +1,6 @@
 package link
 
-// Hot path.
+// This file is on the hot path: it runs for every message received from another server.
 
 import (
 	"strings"
@@ -12,17 +12,16 @@ import (
 
 // Receiver is the part of handling an incoming message that differs between kinds of links.
 type Receiver interface {
-	// StartTrace decides whether a message whose headers ask for a trace is traced, and
-	// returns false if it is to be dropped.
+	// StartTrace is called for a message whose headers request a trace, and decides whether to trace it. It returns
+	// false if the message must be dropped.
 	StartTrace(m *core.Msg, p *protocol.Parser) (process bool)
-	// Admit reports whether to publish a message here; it must return false if the message has no
+	// Admit reports whether the message is to be published on this server. It must return false if the message has no
 	// account. An error closes the connection.
 	Admit(m *core.Msg, p *protocol.Parser) (publish bool, err error)
 }
 
-// Receive delivers a message from another server to the plain subscriptions here, and to one member
-// of each queue group that it names. acc is nil for an unknown account. [R-33] [R-34] [G-21] [G-22]
-// [L-9]
+// Receive delivers a message from another server to this server's plain subscriptions, and to one member of each
+// queue group that the message lists. acc is nil if the account is unknown. [R-33] [R-34] [G-21] [G-22] [L-9]
 func Receive(c *core.Conn, acc *core.Account, p *protocol.Parser, r Receiver) error {
 	pub := c.Publisher()
 	m := pub.Push()
@@ -52,17 +51,17 @@ func Receive(c *core.Conn, acc *core.Account, p *protocol.Parser, r Receiver) er
 	return err
 }
 
-// ReservedForTraces reports whether no traces of an account's messages may go to a subject: gateway reply
-// subjects, and Raft subjects outside of the system account. [T-15]
+// ReservedForTraces reports whether dest is forbidden as the destination for traces of messages in acc. Gateway reply
+// subjects are always forbidden, and Raft subjects are forbidden outside the system account. [T-15]
 func ReservedForTraces(dest string, acc, system *core.Account) bool {
 	return protocol.ForGateways(dest) || strings.HasPrefix(dest, protocol.GroupPrefix) && acc != system
 }
 
-// AccountCache finds the account that a control line names. Messages of one account
-// come in a row, so the last one is kept.
+// AccountCache looks up the account that a control line names. It caches the most recent account, because consecutive
+// messages usually belong to the same one.
 type AccountCache struct{ last *core.Account }
 
-// Find returns the account of a name, nil if there is none.
+// Find returns the named account, or nil if there is none.
 func (a *AccountCache) Find(b *core.Broker, name []byte) *core.Account {
 	if a.last == nil || a.last.Name() != string(name) {
 		a.last = b.LookupAccount(string(name))

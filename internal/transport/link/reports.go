@@ -7,14 +7,14 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Pings are how often another server is pinged, and how many PINGs it may leave
-// unanswered.
+// Pings configures how often another server is pinged, and how many PINGs it may leave unanswered.
 type Pings struct {
 	Interval time.Duration
 	Max      int
 }
 
-// NewPings returns the configured pings, with an interval of at most longest.
+// NewPings returns the ping settings for a link. The interval is capped at longest, and defaults to longest if it is
+// not positive.
 func NewPings(interval time.Duration, most int, longest time.Duration) Pings {
 	if interval <= 0 {
 		interval = longest
@@ -22,8 +22,9 @@ func NewPings(interval time.Duration, most int, longest time.Duration) Pings {
 	return Pings{min(interval, longest), most}
 }
 
-// CloseUnlessIntroduced closes a connection when the returned timer fires, unless the
-// other server has introduced itself and the timer was stopped. No PINGs are sent before.
+// CloseUnlessIntroduced starts a timer that closes c as stale after the time that unanswered PINGs would take. The
+// caller stops the timer when the other server has completed the handshake. The timer is needed because no PINGs are
+// sent before then.
 func (p Pings) CloseUnlessIntroduced(c *core.Conn) *time.Timer {
 	return time.AfterFunc(p.Interval*time.Duration(p.Max+1), func() { c.Close(protocol.StaleConnection) })
 }
@@ -31,11 +32,12 @@ func (p Pings) CloseUnlessIntroduced(c *core.Conn) *time.Timer {
 // Reports selects which consecutive connect failures are logged: the first, and then every nth.
 // [C-9: connect_error_reports]
 type Reports struct {
-	Connect   int // as long as there has been no connection
+	Connect   int // log every nth failure while the server has never been connected
 	Reconnect int
 }
 
-// Due reports whether the latest consecutive failure is to be logged.
+// Due reports whether a failed attempt should be logged, given the number of consecutive failures and whether the
+// server has ever been connected.
 func (r Reports) Due(failures int, connected bool) bool {
 	every := r.Connect
 	if connected {

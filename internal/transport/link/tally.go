@@ -6,29 +6,29 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// Interest is what links announce: a subject, and for members of a queue group the
-// group's name. Routes also announce the leafnode cluster that it comes from.
+// Interest is a subscription as it is announced over a link: a subject and, for a queue subscription, the name of the
+// queue group. On routes, Origin names the leafnode cluster that the subscription comes from.
 type Interest struct{ Subject, Queue, Origin string }
 
-// InterestOf returns what a subscription is interested in.
+// InterestOf returns the subject and queue group of a subscription as an Interest.
 func InterestOf(s *core.Subscription) Interest {
 	return Interest{Subject: s.Subject(), Queue: s.Queue()}
 }
 
-// Changed reports whether a server that knows the number of a queue group's members
-// needs the new number. Plain interest is only sent when it begins and when it ends.
+// Changed reports whether a change of the subscription count from before to now must be sent to a server that tracks
+// queue weights. Every change of a queue group is sent. Plain interest is sent only when the count changes from or to
+// zero.
 func (i Interest) Changed(before, now int32) bool {
 	return i.Queue != "" || BeganOrEnded(before, now)
 }
 
-// BeganOrEnded reports whether an interest has begun or ended.
+// BeganOrEnded reports whether a subscription count has changed from or to zero.
 func BeganOrEnded(before, now int32) bool { return (before == 0) != (now == 0) }
 
-// Tally counts how many subscriptions have an interest. It is guarded by the
-// interest lock of the account that it is about.
+// Tally counts the subscriptions of one account for each Interest. It is guarded by that account's interest lock.
 type Tally map[Interest]int32
 
-// Add changes the count of an interest by by, and returns the old and the new count.
+// Add adds a positive or negative amount to the count of i, and returns the old and the new count.
 func (t Tally) Add(i Interest, by int32) (before, now int32) {
 	before = t[i]
 	now = max(before+by, 0)

@@ -6,16 +6,17 @@ import (
 	"net/url"
 )
 
-// errStranger refuses a valid certificate that belongs to no configured server.
+// errStranger is returned for a certificate that is valid but does not belong to any configured server.
 var errStranger = errors.New("the certificate names no host of a configured URL")
 
-// ServerTLS returns the TLS configuration of a port for routes or gateways. It always
-// requires a certificate. With known URLs the certificate has to name the host of
-// one of them: verify_cert_and_check_known_urls. [config.md 2.3]
+// ServerTLS returns the TLS configuration for a route or gateway listener, which always requires a client
+// certificate. If known is not nil, the certificate must also be valid for the host of one of those URLs; this
+// implements verify_cert_and_check_known_urls. [config.md 2.3]
 func ServerTLS(cfg *tls.Config, known []*url.URL) *tls.Config {
 	cfg = cfg.Clone()
 	cfg.ClientAuth = tls.RequireAndVerifyClientCert
-	if get := cfg.GetConfigForClient; get != nil { // its result replaces cfg
+	// The configuration that GetConfigForClient returns replaces cfg, so it needs the same requirements.
+	if get := cfg.GetConfigForClient; get != nil {
 		cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			own, err := get(hello)
 			if own == nil || err != nil {
@@ -39,8 +40,8 @@ func ServerTLS(cfg *tls.Config, known []*url.URL) *tls.Config {
 	return cfg
 }
 
-// CheckKnown returns an error unless the peer's certificate names the host of one of the URLs.
-// With nil any certificate passes.
+// CheckKnown returns an error unless the peer's certificate is valid for the host of one of the known URLs. If known
+// is nil, any certificate is accepted.
 func CheckKnown(s tls.ConnectionState, known []*url.URL) error {
 	if known == nil {
 		return nil

@@ -8,9 +8,10 @@ import (
 	"time"
 )
 
-// CheckAccepted verifies the certificate of a peer that connected at a past time against the
-// authorities of cfg. A peer without a certificate passes, and so does any if cfg verifies none or
-// leaves the choice of authorities to a callback.
+// CheckAccepted verifies the client certificate of an established incoming connection against the certificate
+// authorities in cfg. connected is the time at which the peer connected. CheckAccepted returns nil without verifying
+// if the peer has no certificate, if cfg does not verify client certificates, or if cfg selects the authorities
+// through GetConfigForClient.
 func CheckAccepted(s tls.ConnectionState, cfg *tls.Config, connected time.Time) error {
 	if len(s.PeerCertificates) == 0 || cfg.ClientAuth < tls.VerifyClientCertIfGiven || cfg.GetConfigForClient != nil {
 		return nil
@@ -18,23 +19,26 @@ func CheckAccepted(s tls.ConnectionState, cfg *tls.Config, connected time.Time) 
 	return verify(s, cfg, connected, x509.VerifyOptions{Roots: cfg.ClientCAs, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 }
 
-// CheckDialed verifies the certificate of a server that was dialed at a past time against the
-// authorities of cfg, unless cfg is insecure.
+// CheckDialed verifies the server certificate of an established outgoing connection against the certificate
+// authorities in cfg. connected is the time at which the server was dialed. CheckDialed returns nil without verifying
+// if cfg has InsecureSkipVerify set.
 func CheckDialed(s tls.ConnectionState, cfg *tls.Config, connected time.Time, peer net.Addr) error {
 	if cfg.InsecureSkipVerify {
 		return nil
 	}
 	o := x509.VerifyOptions{Roots: cfg.RootCAs, DNSName: cfg.ServerName}
-	if len(s.VerifiedChains) == 0 { // the handshake was insecure, so the name has yet to be checked
-		host, _, _ := net.SplitHostPort(peer.String()) // the state has no name if it was an IP address
+	// If the handshake skipped verification, the server's name has not been checked yet.
+	if len(s.VerifiedChains) == 0 {
+		// s.ServerName is empty if an IP address was dialed, so the peer's address is the fallback.
+		host, _, _ := net.SplitHostPort(peer.String())
 		o.DNSName = cmp.Or(cfg.ServerName, s.ServerName, host, peer.String())
 	}
 	return verify(s, cfg, connected, o)
 }
 
-// verify checks who has issued the peer's certificates, whether or not they have expired since the
-// handshake. An authority has to be valid at the time of the handshake or now: its certificate may
-// have been renewed too.
+// verify checks that the peer's certificates were issued by a trusted authority. It ignores whether they have expired
+// since the handshake. The authority's own certificate must be valid either at the time of the handshake or at the
+// current time, since it may have been renewed in between.
 func verify(s tls.ConnectionState, cfg *tls.Config, connected time.Time, o x509.VerifyOptions) error {
 	o.Intermediates = x509.NewCertPool()
 	for _, cert := range s.PeerCertificates[1:] {

@@ -22,40 +22,40 @@ import (
 	"github.com/midge-nats/midge/internal/base/netx"
 )
 
-// maxHead bounds a request's head, cookies included, in bytes.
+// maxHead is the maximum size in bytes of an HTTP handshake's first line and headers, including cookies.
 const maxHead = 32 << 10
 
-// Rules configure the handshake. Immutable.
+// Rules configure the server side of the WebSocket handshake. They must not be modified once in use.
 type Rules struct {
-	TLS         *tls.Config // nil for none
+	TLS         *tls.Config // nil if TLS is off
 	TLSTimeout  time.Duration
-	Timeout     time.Duration // for receiving the whole head of a request
+	Timeout     time.Duration // time limit for receiving the request line and headers
 	SameOrigin  bool
-	Origins     Origins  // others that are allowed; empty for any
-	Cookies     []string // names of those to keep
+	Origins     Origins  // allowed origins; empty allows any
+	Cookies     []string // names of the cookies to keep for Conn.Cookie
 	Headers     http.Header
 	Compression bool
-	MaxMessage  int64 // in bytes, decompressed
+	MaxMessage  int64 // maximum message size in bytes, after decompression
 }
 
-// ErrTLS marks the errors of the TLS handshake.
+// ErrTLS is wrapped by the errors that Accept returns for a failed TLS handshake.
 var ErrTLS = errors.New("tls handshake")
 
-// refusal is the response to a request that is refused.
+// refusal is the HTTP status and the reason with which a handshake request is rejected.
 type refusal struct {
 	status int
 	text   string
 }
 
-// Error returns nats-server's text.
+// Error returns the reason for the rejection, worded as in nats-server.
 func (r *refusal) Error() string { return r.text }
 
-// noMasking is the header by which leafnodes agree not to mask frames. Masking protects
-// proxies from malicious pages in browsers, and costs time. [leafnode.md 4]
+// noMasking is the HTTP header with which leafnodes agree not to mask WebSocket frames. Masking costs time, and only
+// serves to protect proxies from malicious pages in browsers. [leafnode.md 4]
 const noMasking = "Nats-No-Masking"
 
-// Accept does the handshake on a new socket. It returns an error if the client takes too long
-// or its request is invalid or not allowed; the caller then closes the socket.
+// Accept performs the server side of the WebSocket handshake on a new socket. It returns an error if the client takes
+// too long, or if its request is invalid or not allowed; the caller must then close the socket.
 func (r *Rules) Accept(nc net.Conn) (*Conn, error) {
 	if r.TLS != nil {
 		tc := tls.Server(nc, r.TLS)
@@ -73,7 +73,8 @@ func (r *Rules) Accept(nc net.Conn) (*Conn, error) {
 		return nil, fmt.Errorf("read request: %w", withoutInput(err))
 	}
 	if e := r.checkRequest(req); e != nil {
-		_ = e.answer(nc) // the connection ends anyway
+		// A write error is ignored, because the connection is closed anyway.
+		_ = e.answer(nc)
 		return nil, e
 	}
 	a := agreement{side: ws.StateServerSide, masked: req.Header.Get(noMasking) != "true", maxMessage: r.MaxMessage}
@@ -90,7 +91,7 @@ func (r *Rules) Accept(nc net.Conn) (*Conn, error) {
 	return c, nc.SetDeadline(time.Time{})
 }
 
-// checkRequest returns why a request is refused, nil if it is valid.
+// checkRequest returns the reason for rejecting a handshake request, or nil if the request is acceptable.
 func (r *Rules) checkRequest(req *http.Request) *refusal {
 	bad := func(text string) *refusal { return &refusal{http.StatusBadRequest, text} }
 	switch {
@@ -126,7 +127,8 @@ func (r *refusal) answer(nc net.Conn) error {
 	return resp.Write(nc)
 }
 
-// acceptKey proves that a server understands the protocol. [RFC 6455 4.2.2]
+// acceptKey computes the Sec-WebSocket-Accept header for the client's key. The header proves that the server
+// understands WebSocket. [RFC 6455 4.2.2]
 func acceptKey(key string) string {
 	sum := sha1.Sum([]byte(key + "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"))
 	return base64.StdEncoding.EncodeToString(sum[:])
@@ -151,7 +153,7 @@ func (r *Rules) switchProtocols(nc net.Conn, req *http.Request, a agreement) err
 	return err
 }
 
-// offersDeflate reports whether one of the offers can be accepted as it is.
+// offersDeflate reports whether the request offers permessage-deflate with parameters that this package can accept.
 func offersDeflate(h http.Header) bool {
 	e := wsflate.Extension{Parameters: agreed}
 	for _, line := range h.Values("Sec-Websocket-Extensions") {
@@ -171,7 +173,7 @@ func offersDeflate(h http.Header) bool {
 	return false
 }
 
-// hasToken reports whether a header lists a word, in any case.
+// hasToken reports whether the comma-separated values of the named header include word, ignoring case.
 func hasToken(h http.Header, name, word string) bool {
 	for _, line := range h.Values(name) {
 		for token := range strings.SplitSeq(line, ",") {
@@ -183,7 +185,7 @@ func hasToken(h http.Header, name, word string) bool {
 	return false
 }
 
-// keptCookies returns the cookies that the rules name.
+// keptCookies returns those cookies of the request whose names are listed in r.Cookies.
 func (r *Rules) keptCookies(req *http.Request) map[string]string {
 	if len(r.Cookies) == 0 {
 		return nil
@@ -197,11 +199,12 @@ func (r *Rules) keptCookies(req *http.Request) map[string]string {
 	return kept
 }
 
-// errNotHTTP stands for the errors of net/http that quote the input.
+// errNotHTTP replaces those errors of net/http that quote the client's input.
 var errNotHTTP = errors.New("malformed HTTP request")
 
-// withoutInput returns the error of reading a request without the offending line, which may be a
-// cookie, or the CONNECT of a client that has the wrong port.
+// withoutInput replaces a parse error from http.ReadRequest with errNotHTTP, and returns I/O errors unchanged. A
+// parse error quotes the offending line, which may contain secrets: a cookie, or the CONNECT of a NATS client that
+// dialed the wrong port.
 func withoutInput(err error) error {
 	if _, ok := errors.AsType[*net.OpError](err); ok || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return err

@@ -18,16 +18,16 @@ import (
 // Larger reads bypass it.
 const readBuffer = 4 << 10
 
-// farewellTime bounds the last frame, and the response to a PING frame.
+// farewellTime is the write timeout for control frames: the close frame, and the PONG that responds to a PING frame.
 const farewellTime = time.Second
 
-// Conn is a connection whose bytes travel in WebSocket messages.
+// Conn is a net.Conn that carries its byte stream in WebSocket messages.
 type Conn struct {
 	net.Conn // the socket, or the TLS connection on it
 
 	// Immutable after construction.
-	Path    string // of the request
-	deflate bool   // permessage-deflate was agreed on
+	Path    string // URL path of the handshake request
+	deflate bool   // permessage-deflate was negotiated
 	mask    bool   // frames to the peer are masked
 	cookies map[string]string
 
@@ -37,16 +37,16 @@ type Conn struct {
 	out sender
 
 	deadlineMu sync.Mutex // guards the field below
-	deadline   time.Time  // of writes, as the owner set it
+	deadline   time.Time  // write deadline last set by SetWriteDeadline
 }
 
-// agreement is the result of a handshake.
+// agreement holds the connection parameters that were negotiated in the handshake.
 type agreement struct {
 	side       ws.State // StateServerSide or StateClientSide
-	masked     bool     // frames of the client are masked
-	deflate    bool     // permessage-deflate, each message by itself
-	maxMessage int64    // in bytes, decompressed
-	early      []byte   // received together with the handshake
+	masked     bool     // the client masks its frames
+	deflate    bool     // permessage-deflate is on; each message is compressed independently
+	maxMessage int64    // maximum message size in bytes, after decompression
+	early      []byte   // bytes that followed the handshake and were already read with it
 }
 
 func newConn(nc net.Conn, a agreement) *Conn {
@@ -62,7 +62,7 @@ func newConn(nc net.Conn, a agreement) *Conn {
 	return c
 }
 
-// WebSocket marks the connection for netx.WebSocket.
+// WebSocket is a marker method by which netx.WebSocket recognizes a WebSocket connection.
 func (c *Conn) WebSocket() {}
 
 // NetConn returns the underlying connection, for netx.TLS.
@@ -71,11 +71,12 @@ func (c *Conn) NetConn() net.Conn { return c.Conn }
 // Deflate reports whether messages are compressed.
 func (c *Conn) Deflate() bool { return c.deflate }
 
-// Cookie returns a cookie of the request, if the rules asked to keep it.
+// Cookie returns the value of the named cookie from the handshake request. Only the cookies listed in Rules.Cookies
+// are available.
 func (c *Conn) Cookie(name string) string { return c.cookies[name] }
 
-// Read returns the payload of the messages as one stream. An invalid frame ends the connection
-// with the status code for it.
+// Read reads the payloads of the incoming messages as one byte stream. On an invalid frame, it sends a close frame
+// with the matching status code and returns an error.
 func (c *Conn) Read(p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
@@ -102,8 +103,8 @@ func (c *Conn) Write(p []byte) (n int, err error) {
 	return n, err
 }
 
-// SetWriteDeadline sets the deadline of Write, also of a call under way. Responses to control frames have
-// their own deadline.
+// SetWriteDeadline sets the deadline for Write, including a call that is in progress. Responses to control frames
+// have their own deadline.
 func (c *Conn) SetWriteDeadline(t time.Time) error {
 	c.deadlineMu.Lock()
 	defer c.deadlineMu.Unlock()
@@ -121,7 +122,8 @@ func (c *Conn) writeLocked(op ws.OpCode, payload []byte) error {
 		_, err = c.Conn.Write(frame)
 	}
 	if err != nil {
-		c.out.closed = true // the frame may have been sent in part
+		// Part of the frame may have been sent, so no further frames can follow.
+		c.out.closed = true
 	}
 	c.out.release()
 	return err
@@ -164,7 +166,7 @@ func (c *Conn) handleClose(payload []byte) error {
 	return io.EOF
 }
 
-// Close ends the connection without a reason.
+// Close closes the connection with the status code for a normal closure.
 func (c *Conn) Close() error { return c.CloseWithReason(protocol.ClientClosed) }
 
 // CloseWithReason sends the reason to the peer, if that is possible without waiting, and
@@ -176,8 +178,8 @@ func (c *Conn) CloseWithReason(reason protocol.CloseReason) error {
 	return c.Conn.Close()
 }
 
-// sendClose sends the closing frame, after which nothing is sent. It does not wait for a write
-// under way, because that may be blocked by a peer that does not read.
+// sendClose sends the close frame, after which nothing more is sent. If a write is in progress, sendClose sends
+// nothing rather than wait, because that write may be blocked by a peer that does not read.
 func (c *Conn) sendClose(code ws.StatusCode, reason string) {
 	if !c.mu.TryLock() {
 		return
@@ -190,14 +192,15 @@ func (c *Conn) sendClose(code ws.StatusCode, reason string) {
 	if code != 0 {
 		body = ws.NewCloseFrameBody(code, reason)
 	}
-	// Errors change nothing: the connection ends.
+	// Errors are ignored, because the connection is being closed anyway.
 	if c.Conn.SetWriteDeadline(time.Now().Add(farewellTime)) == nil {
 		_ = c.writeLocked(ws.OpClose, body[:min(len(body), ws.MaxControlFramePayloadSize)])
 	}
 	c.out.closed = true
 }
 
-// closeCode returns the code for a reason, 0 where no frame can be sent any more.
+// closeCode returns the WebSocket status code for a close reason, or 0 if the reason means that a close frame can no
+// longer be sent.
 func closeCode(reason protocol.CloseReason) ws.StatusCode {
 	switch reason {
 	case protocol.WriteError, protocol.ReadError, protocol.TLSHandshakeFailure:

@@ -10,36 +10,37 @@ import (
 	"github.com/klauspost/compress/flate"
 )
 
-// Each message is compressed by itself, in both directions: a window per connection would take
-// more memory than the rest of the connection. Compressors come from a pool, for one message
-// at a time.
+// Each message is compressed independently, in both directions, because keeping a compression window per connection
+// would take more memory than the rest of the connection. Compressors and decompressors are therefore pooled, and
+// borrowed for one message at a time.
 var (
 	inflaters = sync.Pool{New: func() any { return &inflater{flate: flate.NewReader(nil)} }}
 	deflaters = sync.Pool{New: func() any { return newDeflater() }}
 )
 
-// agreed are the only parameters of permessage-deflate that this package offers and accepts:
-// no window is kept from one message to the next.
+// agreed holds the only permessage-deflate parameters that this package offers and accepts: neither side keeps its
+// compression window from one message to the next.
 var agreed = wsflate.DefaultParameters
 
-// tail ends a message: the empty block that senders leave out, and a last one,
-// so that the inflater comes to an end. [RFC 7692 7.2.2]
+// tail is appended to a compressed message before it is decompressed. It consists of the end of the empty block that
+// senders strip, and a final block that makes the decompressor return io.EOF. [RFC 7692 7.2.2]
 const tail = "\x00\x00\xff\xff\x01\x00\x00\xff\xff"
 
-// inflater decompresses one message. (It replaces wsflate.Reader, whose ReadByte returns a byte
-// at the end of its source.)
+// inflater decompresses one message. It is used instead of wsflate.Reader, whose ReadByte wrongly returns a byte at
+// the end of its source.
 type inflater struct {
 	flate io.ReadCloser
 	src   *payload
-	tail  string // what is left of it
-	past  bool   // the source has ended
+	tail  string // unread part of the constant tail
+	past  bool   // src has returned io.EOF
 }
 
 func lendInflater(src *payload) *inflater {
 	f := inflaters.Get().(*inflater)
 	f.src, f.tail, f.past = src, tail, false
 	if z, ok := f.flate.(flate.Resetter); ok {
-		_ = z.Reset((*packedMessage)(f), nil) // fails only for a bad dictionary
+		// Reset fails only for a bad dictionary, and none is passed.
+		_ = z.Reset((*packedMessage)(f), nil)
 	}
 	return f
 }
@@ -52,10 +53,10 @@ func (f *inflater) release() {
 // Read returns decompressed bytes of the message.
 func (f *inflater) Read(p []byte) (int, error) { return f.flate.Read(p) }
 
-// packedMessage is what an inflater reads.
+// packedMessage is the input of an inflater: the compressed message, followed by tail.
 type packedMessage inflater
 
-// Read returns the message as it came, and the tail.
+// Read reads the compressed bytes of the message, and then tail.
 func (m *packedMessage) Read(p []byte) (int, error) {
 	if !m.past {
 		n, err := m.src.Read(p)
@@ -72,7 +73,7 @@ func (m *packedMessage) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// ReadByte saves the inflater from needing its own buffer.
+// ReadByte implements io.ByteReader, so that the flate reader does not need a buffer of its own.
 func (m *packedMessage) ReadByte() (byte, error) {
 	if !m.past {
 		b, err := m.src.ReadByte()
@@ -89,8 +90,8 @@ func (m *packedMessage) ReadByte() (byte, error) {
 	return b, nil
 }
 
-// corrupt reports whether an error of an inflater means invalid compressed data, and not a
-// failed read.
+// corrupt reports whether an error from an inflater means that the compressed data is invalid, as opposed to a failed
+// read.
 func corrupt(err error) bool {
 	_, bad := errors.AsType[flate.CorruptInputError](err)
 	return bad
@@ -107,14 +108,15 @@ func newDeflater() *deflater {
 	d.w = wsflate.NewWriter(&d.buf, func(w io.Writer) wsflate.Compressor {
 		z, err := flate.NewWriter(w, flate.BestSpeed)
 		if err != nil {
-			panic(err) // the level is valid
+			panic(err) // unreachable: BestSpeed is a valid level
 		}
 		return z
 	})
 	return d
 }
 
-// pack compresses a message. The result is valid until release.
+// pack compresses a message into the buf of a pooled deflater. The compressed bytes are valid until the caller
+// releases the deflater.
 func pack(message []byte) (*deflater, error) {
 	d := deflaters.Get().(*deflater)
 	d.buf.Reset()

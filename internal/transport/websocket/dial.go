@@ -15,19 +15,19 @@ import (
 	"github.com/gobwas/ws/wsflate"
 )
 
-// LeafPath ends the path that leafnodes ask for. [leafnode.md 4]
+// LeafPath is the suffix of the URL path that leafnodes request in the handshake. [leafnode.md 4]
 const LeafPath = "/leafnode"
 
-// Wish is what the client asks for in the handshake.
+// Wish holds the options for the client side of the handshake.
 type Wish struct {
 	Compression bool
 	NoMasking   bool
 	Timeout     time.Duration
-	MaxMessage  int64 // in bytes, decompressed
+	MaxMessage  int64 // maximum message size in bytes, after decompression
 }
 
-// Dial does the handshake with the leafnode port of a URL, on a socket or the TLS connection
-// on it. If it fails the caller closes the socket.
+// Dial performs the client side of the WebSocket handshake on nc, which is a socket or a TLS connection. It requests
+// the given URL with LeafPath appended. If Dial fails, the caller must close nc.
 func Dial(nc net.Conn, to *url.URL, w Wish) (*Conn, error) {
 	if err := nc.SetDeadline(time.Now().Add(w.Timeout)); err != nil {
 		return nil, err
@@ -66,8 +66,8 @@ func Dial(nc net.Conn, to *url.URL, w Wish) (*Conn, error) {
 	return newConn(nc, a), nc.SetDeadline(time.Time{})
 }
 
-// deflateAgreed reports whether the server compresses messages. It returns an error if the
-// server does not compress each message by itself.
+// deflateAgreed reports whether the server has accepted compression. It returns an error if the server wants to keep
+// its compression window between messages.
 func deflateAgreed(chosen []httphead.Option) (bool, error) {
 	for _, o := range chosen {
 		var p wsflate.Parameters
@@ -81,7 +81,7 @@ func deflateAgreed(chosen []httphead.Option) (bool, error) {
 	return len(chosen) > 0, nil
 }
 
-// buffered returns the bytes that were read ahead.
+// buffered returns the bytes in r's buffer, which were read beyond the end of the handshake. r may be nil.
 func buffered(r *bufio.Reader) ([]byte, error) {
 	if r == nil {
 		return nil, nil

@@ -1,9 +1,8 @@
-// Package websocket carries connections in WebSocket messages [RFC 6455], for
-// browsers and for leafnodes behind HTTP proxies. It is a transport: Accept and
-// Dial make a net.Conn out of a socket, and nothing above it knows the
-// difference. NATS ignores where messages begin and end.
+// Package websocket carries connections in WebSocket messages [RFC 6455], for browsers and for leafnodes behind HTTP
+// proxies. It is only a transport: Accept and Dial wrap a socket in a net.Conn, which the layers above use like any
+// other. The NATS protocol ignores WebSocket message boundaries.
 //
-// Frames are read and written by gobwas/ws. This package adds what untrusted peers require:
-// the handshake with its deadline and its rules about origins, limits for the sizes of frames
-// and of decompressed messages, and an orderly close.
+// Frames are read and written by gobwas/ws. This package adds the protections that are needed against untrusted
+// peers: a handshake with a deadline and origin checks, size limits for frames and for decompressed messages, and an
+// orderly close.
 package websocket

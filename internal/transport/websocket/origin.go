@@ -9,13 +9,13 @@ import (
 	"strings"
 )
 
-// origin is the origin of a web page, normalized so that equal ones compare equal.
+// origin is the origin of a web page, normalized so that equivalent origins are equal under ==.
 type origin struct{ scheme, host, port string }
 
 // Origins are the origins of the pages that may connect.
 type Origins map[origin]bool
 
-// NewOrigins reads a list of origins, such as "https://example.com".
+// NewOrigins parses a list of origins, such as "https://example.com".
 func NewOrigins(list []string) (Origins, error) {
 	o := make(Origins)
 	for _, text := range list {
@@ -49,8 +49,9 @@ var (
 	errNotListed = errors.New("not in the allowed list")
 )
 
-// checkOrigin returns why a page's origin is not allowed. Requests without one are allowed:
-// the rules protect users of browsers from malicious pages, and other programs send none.
+// checkOrigin returns an error if the request's Origin header is not allowed. Requests without that header are
+// allowed, because the check exists to protect browser users from malicious pages, and programs other than browsers
+// do not send the header.
 func (r *Rules) checkOrigin(req *http.Request) error {
 	text := req.Header.Get("Origin")
 	if text == "" || !r.SameOrigin && len(r.Origins) == 0 {

@@ -22,8 +22,8 @@ func refuse(code ws.StatusCode, text string) error { return &violation{code, tex
 
 var errTooBig = refuse(ws.StatusMessageTooBig, "message too big")
 
-// receiver reads frames. It copies payload directly to the reader's buffer, so a long message
-// takes no memory.
+// receiver reads WebSocket frames. It copies their payload directly into the caller's buffer, so a long message needs
+// no extra memory.
 type receiver struct {
 	// Immutable after construction.
 	src        *bufio.Reader
@@ -34,21 +34,21 @@ type receiver struct {
 
 	// The current frame.
 	header [ws.MaxHeaderSize]byte
-	left   int64 // bytes of it to come
+	left   int64 // payload bytes not yet read
 	mask   [4]byte
 	masked bool
-	pos    int // bytes of it taken, for the mask
+	pos    int // payload bytes already read; the offset for unmasking
 	last   bool
 
 	// The current message.
 	open     bool
 	packed   wsflate.MessageState
-	inflater *inflater // nil unless it is compressed
-	skip     bool      // it ended before its frames did
-	size     int64     // bytes so far, unpacked
+	inflater *inflater // nil unless the message is compressed
+	skip     bool      // the compressed data has ended; the remaining payload is discarded
+	size     int64     // bytes read so far, after decompression
 }
 
-// read returns at least one byte of a message.
+// read reads message payload into p. It blocks until it can return at least one byte or an error.
 func (r *receiver) read(p []byte) (int, error) {
 	for {
 		if !r.open {
@@ -85,8 +85,8 @@ func (r *receiver) nextMessage() error {
 	return nil
 }
 
-// endMessage is called at the end of a message. A compressed message may end before its last
-// frame; the rest of that is padding. [RFC 7692 7.2.3.4]
+// endMessage is called when the current message has returned io.EOF. Compressed data may end before the message's
+// last frame does; the remaining payload is padding and is skipped. [RFC 7692 7.2.3.4]
 func (r *receiver) endMessage() {
 	if r.inflater == nil {
 		r.open = false
@@ -146,7 +146,7 @@ func (r *receiver) nextFrame() error {
 	}
 }
 
-// checkHeader checks a header, and clears its bit for compression.
+// checkHeader validates a frame header, and clears its compression bit.
 func (r *receiver) checkHeader(h *ws.Header) error {
 	var err error
 	if r.deflate {
@@ -167,8 +167,8 @@ func (r *receiver) checkHeader(h *ws.Header) error {
 	return nil
 }
 
-// readError converts an error of the socket: a malformed header becomes a violation, and the
-// end of the stream within a message io.ErrUnexpectedEOF.
+// readError converts an error from reading the socket. A malformed frame header becomes a violation, and io.EOF in
+// the middle of a message becomes io.ErrUnexpectedEOF.
 func (r *receiver) readError(err error) error {
 	switch {
 	case errors.Is(err, ws.ErrHeaderLengthMSB), errors.Is(err, ws.ErrHeaderLengthUnexpected):
@@ -179,10 +179,10 @@ func (r *receiver) readError(err error) error {
 	return err
 }
 
-// payload reads the payload of the current message's frames, not decompressed.
+// payload is a reader for the raw payload of the current message's frames, before decompression.
 type payload receiver
 
-// Read returns bytes of the message, io.EOF at its end.
+// Read reads the message's raw payload, and returns io.EOF at the end of the message.
 func (m *payload) Read(p []byte) (int, error) {
 	r := (*receiver)(m)
 	if err := r.fill(); err != nil {
@@ -211,7 +211,8 @@ func (m *payload) ReadByte() (byte, error) {
 	return one[0], nil
 }
 
-// fill reads frames until one has payload.
+// fill advances to the next frame of the message that has unread payload. It returns io.EOF at the end of the
+// message.
 func (r *receiver) fill() error {
 	for r.left == 0 {
 		if r.last {
@@ -219,7 +220,7 @@ func (r *receiver) fill() error {
 		}
 		if err := r.nextFrame(); err != nil {
 			if err == io.EOF {
-				err = io.ErrUnexpectedEOF // closed in the middle of a message
+				err = io.ErrUnexpectedEOF // the connection was closed in the middle of a message
 			}
 			return err
 		}
@@ -227,7 +228,7 @@ func (r *receiver) fill() error {
 	return nil
 }
 
-// unmask unmasks bytes of the frame and counts them.
+// unmask unmasks the payload bytes b in place, if the frame is masked, and advances the position in the frame.
 func (r *receiver) unmask(b []byte) {
 	if r.masked {
 		ws.Cipher(b, r.mask, r.pos)

@@ -8,22 +8,22 @@ import (
 	"github.com/midge-nats/midge/internal/base/bufpool"
 )
 
-// maxFrame is the payload of the largest frame that is sent: with its header it
-// fits into a pooled block.
+// maxFrame is the maximum payload size of an outgoing frame. It is chosen so that the payload and the header fit into
+// one pooled buffer.
 const maxFrame = bufpool.Large - ws.MaxHeaderSize
 
-// deflateFrom is the smallest size of a message that is compressed, in bytes.
+// deflateFrom is the minimum size in bytes of a message that gets compressed.
 const deflateFrom = 64
 
 // sender builds frames. Guarded by the connection's mutex.
 type sender struct {
-	block  []byte // the current frame, from the pool
+	block  []byte // pooled buffer with the current frame
 	header [ws.MaxHeaderSize]byte
 	closed bool // nothing can be sent any more
 }
 
-// frame returns one frame, valid until release. Every frame is a message of its
-// own.
+// frame builds a frame for payload. The result is valid until release is called. Each frame is a complete message;
+// messages are never fragmented.
 func (s *sender) frame(op ws.OpCode, payload []byte, deflate, mask bool) ([]byte, error) {
 	h := ws.Header{Fin: true, OpCode: op, Length: int64(len(payload))}
 	if deflate && len(payload) >= deflateFrom {
@@ -57,12 +57,12 @@ func (s *sender) release() {
 	s.block = nil
 }
 
-// appender writes to the block.
+// appender is an io.Writer that appends to the sender's block.
 type appender sender
 
 var _ io.Writer = (*appender)(nil)
 
-// Write never fails.
+// Write appends p to the block. It never fails.
 func (a *appender) Write(p []byte) (int, error) {
 	a.block = append(a.block, p...)
 	return len(p), nil

@@ -1,25 +1,27 @@
 package diagram
 
-// Measures, in pixels.
+// Layout dimensions, in pixels.
 const (
 	margin      = 10 // around the drawing
 	pad         = 10 // between a frame and its boxes
-	titleHeight = 20 // of a frame's name
+	titleHeight = 20 // height of the title at the top of a frame
 
-	// The free space between columns and between rows, where links run.
+	// The gaps between columns and between rows, through which links run. The right* values apply to left-to-right
+	// drawings, and the down* values to top-to-bottom drawings.
 	rightColumnGap, rightRowGap = 44, 14
 	downColumnGap, downRowGap   = 12, 34
 )
 
-// axis holds the positions of the columns, or of the rows.
+// axis holds the pixel positions of either the columns or the rows of the grid.
 type axis struct {
 	start, size []int
-	lane        []int // the middle of the free space before each, and after the last
-	room        []int // free space on both sides of it
+	lane        []int // center of the gap before each column or row, and after the last
+	room        []int // free space on each side of each lane's center
 	length      int
 }
 
-// beside returns a line in a lane that is shifted from its middle, as far as there is space.
+// beside returns the position that is shift pixels from the center of the given lane, clamped to the lane's free
+// space.
 func (a *axis) beside(lane, shift int) int {
 	return a.lane[lane] + max(-a.room[lane], min(a.room[lane], shift))
 }
@@ -29,7 +31,7 @@ func (a *axis) end(i int) int { return a.start[i] + a.size[i] }
 // edges records where frames begin and end along an axis.
 type edges struct{ begins, ends map[int]bool }
 
-// measure returns where the columns and rows are.
+// measure computes the pixel positions of the grid's columns and rows.
 func (g *grid) measure(boxes []Box, boxWidth int, down bool) (columns, rows axis) {
 	var width, height []int
 	for i, b := range boxes {
@@ -55,13 +57,13 @@ func (g *grid) measure(boxes []Box, boxWidth int, down bool) (columns, rows axis
 	return newAxis(width, x, columnGap, pad), newAxis(height, y, rowGap, pad+titleHeight)
 }
 
-// grown returns a list that has at least n numbers.
+// grown returns list, padded with zeros to a length of at least n.
 func grown(list []int, n int) []int {
 	return append(list, make([]int, max(0, n-len(list)))...)
 }
 
-// newAxis lines up columns or rows, with a gap between them and space for frames. head is what a frame takes
-// where it begins.
+// newAxis lays out columns or rows of the given sizes, leaving a gap between them and extra space for frames. head is
+// the extra space needed where a frame begins.
 func newAxis(size []int, e edges, gap, head int) axis {
 	a := axis{size: size}
 	at := 0

@@ -1,10 +1,10 @@
-// Package diagram places boxes that are linked with one another on a drawing, such as the
-// servers of a system and the hops of a message between them.
+// Package diagram computes the layout of a drawing made of boxes and links, such as the servers of a system and the
+// hops of a message between them.
 //
-// Boxes stand in a grid. A box comes after the box that leads to it, and the boxes of a group stand together
-// in a frame. Links run in the lanes between rows and columns, so none of them crosses a box. A drawing goes
-// from left to right where it fits into the space that there is, otherwise from top to bottom in as many
-// columns as fit.
+// Boxes are placed in a grid. Each box comes after the box that links to it, and the boxes of a group are placed
+// together inside a frame. Links run in lanes, the gaps between rows and columns, so they never cross a box. A
+// drawing runs from left to right if it fits into the available space that way. Otherwise it runs from top to bottom,
+// in as many columns as fit.
 //
-// The package knows nothing of servers and messages, and draws nothing itself.
+// The package does not depend on servers or messages, and only computes coordinates; the caller does the rendering.
 package diagram

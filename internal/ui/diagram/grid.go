@@ -2,10 +2,12 @@ package diagram
 
 import "slices"
 
-// cell is a place in the grid: along the direction of the links, and across it.
+// cell is a position in the grid. The coordinate along runs in the direction of the links, and across is
+// perpendicular to it.
 type cell struct{ along, across int }
 
-// turned returns the column and the row of a cell.
+// turned converts c to screen orientation: in the result, along is the column and across is the row. The two are
+// swapped if the drawing runs from top to bottom.
 func (c cell) turned(down bool) cell {
 	if down {
 		return cell{c.across, c.along}
@@ -13,27 +15,28 @@ func (c cell) turned(down bool) cell {
 	return c
 }
 
-// group is a rectangle of cells with the boxes that stand together.
+// group is a set of boxes that are placed together, and the rectangle of cells that they occupy.
 type group struct {
 	name     string
 	members  []int
 	at, size cell
 }
 
-// last returns the cell at the far corner.
+// last returns the cell of the group's bottom right corner.
 func (g *group) last() cell {
 	return cell{g.at.along + g.size.along - 1, g.at.across + g.size.across - 1}
 }
 
 // grid assigns a cell to each box.
 type grid struct {
-	limit  int    // of cells across
-	cells  []cell // of the boxes
+	limit  int    // maximum number of cells in the across direction
+	cells  []cell // cell of each box, by box index
 	groups []*group
 	taken  map[cell]bool
 }
 
-// arrange gives each box a cell, with at most so many across.
+// arrange assigns a grid cell to each box. The parameter across limits the number of cells perpendicular to the
+// direction of the links.
 func arrange(boxes []Box, links []Link, across int) *grid {
 	g := &grid{limit: across, cells: make([]cell, len(boxes)), taken: make(map[cell]bool)}
 	senders := firstSenders(len(boxes), links)
@@ -53,7 +56,8 @@ func arrange(boxes []Box, links []Link, across int) *grid {
 	for _, gr := range g.groups {
 		g.fill(gr, levels)
 		var start cell
-		if from := senders[gr.members[0]]; from >= 0 { // the sender comes earlier, so it is placed already
+		// Start next to the box that links to the group. That box has a lower index, so it has already been placed.
+		if from := senders[gr.members[0]]; from >= 0 {
 			start = cell{g.cells[from].along + 1, g.cells[from].across}
 		}
 		g.settle(gr, start)
@@ -61,7 +65,7 @@ func arrange(boxes []Box, links []Link, across int) *grid {
 	return g
 }
 
-// firstSenders returns for each box the first one before it that leads to it, -1 for none.
+// firstSenders returns, for each box, the index of the first earlier box that links to it, or -1 if there is none.
 func firstSenders(boxes int, links []Link) []int {
 	senders := slices.Repeat([]int{-1}, boxes)
 	for _, l := range links {
@@ -72,8 +76,8 @@ func firstSenders(boxes int, links []Link) []int {
 	return senders
 }
 
-// fill places the boxes of a group beside one another, as seen from its first cell. Each level comes after the
-// boxes that lead to it.
+// fill positions the boxes of a group relative to the group's first cell. Boxes of the same level are placed side by
+// side, and each level comes after the level that links to it.
 func (g *grid) fill(gr *group, levels []int) {
 	byLevel := slices.Clone(gr.members)
 	slices.SortStableFunc(byLevel, func(a, b int) int { return levels[a] - levels[b] })
@@ -88,7 +92,7 @@ func (g *grid) fill(gr *group, levels []int) {
 	}
 }
 
-// settle gives a group the free place that is nearest to where it should start.
+// settle places a group at the first free position that it finds, searching forward from the cell start.
 func (g *grid) settle(gr *group, start cell) {
 	highest := g.limit - gr.size.across
 	for at := start; ; at.along++ {
@@ -101,7 +105,8 @@ func (g *grid) settle(gr *group, start cell) {
 	}
 }
 
-// reserve places a group if all its cells are free there.
+// reserve places the group with its first cell at the given position, if all cells that it needs are free. It reports
+// whether the group was placed.
 func (g *grid) reserve(gr *group, at cell) bool {
 	for i := range gr.size.along {
 		for j := range gr.size.across {

@@ -1,31 +1,31 @@
 package diagram
 
-// Box is something to be placed. Boxes are given in the order in which they are reached.
+// Box is a rectangle to be placed in a drawing. Boxes are passed to Place in the order in which the links reach them.
 type Box struct {
-	Group  string // the boxes of a group stand in one frame; one without a group stands alone
+	Group  string // boxes with the same group share a frame; "" means no frame
 	Height int
 }
 
-// Link leads from a box to another, by their places in the list. Links of one kind leave a
-// box together.
+// Link connects two boxes, identified by their indexes in the list of boxes. Links of the same Kind leave a box along
+// a shared line segment.
 type Link struct {
 	From, To int
 	Kind     int
 }
 
-// Space is the size available to a drawing. A top-to-bottom drawing may be taller.
+// Space is the size available to a drawing. A top-to-bottom drawing may exceed Height.
 type Space struct {
 	BoxWidth      int
 	Width, Height int
 
-	// BothWays means that links have no direction, so they need not enter a box on the same side as others.
+	// BothWays means that links are undirected, so they need not all enter boxes from the same side.
 	BothWays bool
 }
 
-// Point is a place on a drawing, in pixels from its top left corner.
+// Point is a position in a drawing, in pixels from the top left corner.
 type Point struct{ X, Y int }
 
-// Rect is where a box or frame is.
+// Rect is the position and size of a box or frame.
 type Rect struct{ X, Y, Width, Height int }
 
 // Frame is the frame around a group, with space for its name at the top.
@@ -34,13 +34,13 @@ type Frame struct {
 	Group string
 }
 
-// Drawing is where everything is.
+// Drawing is the computed layout: the positions of all boxes, frames and links.
 type Drawing struct {
 	Width, Height int
-	Down          bool // from top to bottom
+	Down          bool // the drawing runs from top to bottom, not from left to right
 	Boxes         []Rect
 	Frames        []Frame
-	Links         [][]Point // each from the edge of one box to that of the other, in straight pieces
+	Links         [][]Point // for each link, a polyline from the edge of one box to the other
 }
 
 // Place returns a drawing of boxes and links.
@@ -59,7 +59,8 @@ func Place(boxes []Box, links []Link, s Space) *Drawing {
 	}
 }
 
-// layOut returns the drawing in one direction, with so many boxes across it at most.
+// layOut computes the drawing for one direction: top to bottom if down is set, otherwise left to right. The parameter
+// across limits the number of boxes side by side.
 func layOut(boxes []Box, links []Link, s Space, down bool, across int) *Drawing {
 	g := arrange(boxes, links, across)
 	columns, rows := g.measure(boxes, s.BoxWidth, down)

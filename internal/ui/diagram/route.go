@@ -2,8 +2,8 @@ package diagram
 
 import "slices"
 
-// firstPort is how far below the top of a box links from left to right begin and end: it
-// is the middle of the line with the box's name.
+// firstPort is the distance from the top of a box, in pixels, at which horizontal links attach to it. This is the
+// middle of the text line that shows the box's name.
 const firstPort = 15
 
 // router finds the paths of links.
@@ -17,10 +17,11 @@ type router struct {
 // trunk is the segment that a box's outgoing links of one kind share.
 type trunk struct{ box, kind int }
 
-// offsets shift where a trunk leaves its box and where it runs in the lane.
+// offsets are the pixel shifts that keep a trunk apart from other trunks: leave shifts the point where it leaves its
+// box, and lane shifts its position within the lane.
 type offsets struct{ leave, lane int }
 
-// routes returns the paths of links, in their order.
+// routes returns the path of each link, in the same order as links.
 func (r *router) routes(links []Link) [][]Point {
 	if r.bothWays {
 		links = r.forward(links)
@@ -53,7 +54,7 @@ func (r *router) forward(links []Link) []Link {
 	return links
 }
 
-// areNeighbours reports whether the boxes of a link stand side by side, across the direction of the links.
+// areNeighbours reports whether the two boxes of l are directly side by side, in adjacent cells of the same level.
 func (r *router) areNeighbours(l Link) bool {
 	from, to := r.cells[l.From], r.cells[l.To]
 	return from.along == to.along && to.across == from.across+1
@@ -79,14 +80,14 @@ func (r *router) join(l Link, o offsets) []Point {
 	return []Point{{a.X + a.Width, from}, {lane, from}, {lane, to}, {b.X + b.Width, to}}
 }
 
-// spread puts trunks beside one another, so that they can be told apart. The first of a box
-// is the one at the top and at the far side of the lane: so they do not cross.
+// spread assigns offsets to the trunks so that they run side by side and can be told apart. A box's first trunk
+// leaves at the top and runs on the far side of the lane, which keeps the trunks from crossing.
 func (r *router) spread(links []Link) map[trunk]offsets {
 	const apart, most = 6, 5
 	all, lanes := make(map[trunk]offsets), make(map[int][]trunk)
 	ofBox := make(map[int]int)
 	for _, l := range links {
-		if r.bothWays && r.areNeighbours(l) { // they need no lane
+		if r.bothWays && r.areNeighbours(l) { // links between adjacent boxes do not use a lane
 			continue
 		}
 		t, lane := trunk{l.From, l.Kind}, r.cells[l.From].along
@@ -105,7 +106,8 @@ func (r *router) spread(links []Link) map[trunk]offsets {
 	return all
 }
 
-// port returns the cross-axis position at which the nth link to a box ends.
+// port returns the position, across the direction of the links, at which the nth incoming link enters a box. The last
+// parameter is the box's total number of incoming links.
 func (r *router) port(box, nth, of int) int {
 	b := r.drawing.Boxes[box]
 	if r.drawing.Down {
@@ -114,8 +116,8 @@ func (r *router) port(box, nth, of int) int {
 	return b.Y + firstPort + nth*min(firstPort, max(0, b.Height-2*firstPort)/max(1, of-1))
 }
 
-// route returns the path of a link: out of its box into the next lane, over to the lane before the target box
-// if that is a different lane, and into the target.
+// route returns the path of a link. The path leaves the source box into the next lane, crosses to the lane in front
+// of the target box if that is a different lane, and then enters the target box.
 func (r *router) route(l Link, port int, o offsets) []Point {
 	from, to := r.cells[l.From], r.cells[l.To]
 	out, in := r.drawing.Boxes[l.From], r.drawing.Boxes[l.To]

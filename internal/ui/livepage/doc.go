@@ -1,11 +1,11 @@
-// Package livepage serves the page that shows a running system: its servers, the links between
-// them, its streams and the messages that got lost.
+// Package livepage serves the web page that shows a running system: its servers, the links between them, its streams
+// and its dropped messages.
 //
-// It requests the monitoring pages of all servers over the system account, so it shows any NATS server. It
-// does so only while a page is open, and once for all open pages. The responses become a [View], which
-// browsers receive as server-sent events.
+// It polls the monitoring endpoints of all servers through the system account, so it works with any NATS server. It
+// polls only while the page is open in a browser, and one poll serves all browsers. The responses are combined into a
+// [View], which browsers receive as server-sent events.
 //
-// Like monitoring, the page has no login: it only reads, and guard protects it from other web
-// pages. Names and subjects are untrusted text. They are cleaned here, and the page's script
-// shows them as plain text only.
+// Like the monitoring endpoints, the page has no login. It is read-only, and the guard type protects it against
+// cross-site requests. Names and subjects are untrusted text: this package sanitizes them, and the page's script
+// shows them only as plain text.
 package livepage

@@ -8,17 +8,18 @@ import (
 	"github.com/midge-nats/midge/internal/ui/diagram"
 )
 
-// maxDrawn is the largest number of servers for which there is a drawing.
+// maxDrawn is the maximum number of servers in a drawing. Larger systems are not drawn.
 const maxDrawn = 40
 
-// maxMesh is the size of a cluster up to which all its routes are drawn. In larger ones the frame
-// around the servers has to do: each server has a route to each other one.
+// maxMesh is the largest cluster size for which all routes are drawn. In larger clusters only routes with pending
+// bytes are drawn; the frame around the servers implies the full mesh.
 const maxMesh = 4
 
-// cardHeight is that of a server on the drawing: its name and two lines.
+// cardHeight is the height of a server's box in the drawing, in pixels. It fits the server name and two lines of
+// text.
 const cardHeight = 64
 
-// The spaces that drawings are made for: a screen and a phone.
+// spaces are the display sizes for which drawings are made: a desktop screen and a phone.
 var spaces = []diagram.Space{
 	{BoxWidth: 168, Width: 1060, Height: 900, BothWays: true},
 	{BoxWidth: 150, Width: 370, BothWays: true},
@@ -28,18 +29,18 @@ var spaces = []diagram.Space{
 type Drawing struct {
 	Width  int             `json:"width"`
 	Height int             `json:"height"`
-	Boxes  []diagram.Rect  `json:"boxes"` // of the servers, in their order
+	Boxes  []diagram.Rect  `json:"boxes"` // one per server, in the order of View.Servers
 	Frames []diagram.Frame `json:"frames"`
 	Lines  []Line          `json:"lines"`
 }
 
 // Line is a link on the drawing.
 type Line struct {
-	Link int    `json:"link"` // its place in the list
+	Link int    `json:"link"` // index in View.Links
 	Path string `json:"path"`
 }
 
-// draw adds the drawings, or a note if there are too many servers.
+// draw adds the drawings to the view, or a note instead if there are too many servers to draw.
 func (v *View) draw() {
 	v.Drawings = []*Drawing{}
 	if len(v.Servers) > maxDrawn {
@@ -55,7 +56,7 @@ func (v *View) draw() {
 		d := diagram.Place(boxes, links, space)
 		out := &Drawing{
 			Width: d.Width, Height: d.Height, Lines: []Line{},
-			Boxes: append([]diagram.Rect{}, d.Boxes...), Frames: append([]diagram.Frame{}, d.Frames...), // an empty list, not null
+			Boxes: append([]diagram.Rect{}, d.Boxes...), Frames: append([]diagram.Frame{}, d.Frames...), // copied so that JSON has [] instead of null
 		}
 		for i, way := range d.Links {
 			out.Lines = append(out.Lines, Line{drawn[i], path(way)})
@@ -64,8 +65,8 @@ func (v *View) draw() {
 	}
 }
 
-// drawnLinks returns the links of the drawing, and the index in the view of each. Their order does
-// not depend on pending bytes, so that servers stay in place.
+// drawnLinks returns the links to draw and, for each of them, its index in v.Links. Unlike v.Links, the result is not
+// sorted by pending bytes, so that the layout does not change from one view to the next.
 func (v *View) drawnLinks() (links []diagram.Link, drawn []int) {
 	members, joined := make(map[string]int), make(map[[2]string]bool)
 	for _, s := range v.Servers {
@@ -84,7 +85,9 @@ func (v *View) drawnLinks() (links []diagram.Link, drawn []int) {
 			if l.Pending == 0 && members[clusters[0]] > maxMesh {
 				continue
 			}
-		case byGateway: // one per pair of clusters: the first, which has the most pending bytes
+		// Draw one gateway link per pair of clusters. It shows the pair's first entry in v.Links, which has the most
+		// pending bytes.
+		case byGateway:
 			if joined[clusters] {
 				continue
 			}
@@ -100,7 +103,7 @@ func (v *View) clustersOf(l LinkView) [2]string {
 	return [2]string{v.Servers[l.From].Cluster, v.Servers[l.To].Cluster}
 }
 
-// path returns a line as an SVG path.
+// path formats a polyline as SVG path data.
 func path(way []diagram.Point) string {
 	var b strings.Builder
 	for i, p := range way {

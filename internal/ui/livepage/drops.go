@@ -10,27 +10,28 @@ import (
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 )
 
-// DropView is how many messages of an account all servers have discarded for one reason.
+// DropView is the number of messages of one account that were dropped for one reason, summed over all servers.
 type DropView struct {
 	Account  string        `json:"account"`
-	Reason   string        `json:"reason"` // as in metrics
-	Text     string        `json:"text"`   // what it means, "" for that of a newer server
+	Reason   string        `json:"reason"` // the reason's name, as in /metrics
+	Text     string        `json:"text"`   // explanation; "" for a reason unknown to this version
 	Messages int64         `json:"messages"`
-	Last     []ExampleView `json:"last"` // the latest one first
+	Last     []ExampleView `json:"last"` // recent examples, newest first
 }
 
 // ExampleView is one discarded message, or several that were lost at once.
 type ExampleView struct {
 	Time     time.Time `json:"time"`     // by the server's clock
 	Subject  string    `json:"subject"`  // "" if it is not known
-	Messages int64     `json:"messages"` // 0 for one
-	From     string    `json:"from"`     // "" if it is not known
-	User     string    `json:"user"`     // who sent it, "" if that is not known
+	Messages int64     `json:"messages"` // number of messages dropped at once; 0 means one
+	From     string    `json:"from"`     // the sender, or "" if unknown
+	User     string    `json:"user"`     // the sender's user name, or "" if unknown
 	To       string    `json:"to"`
 	Server   string    `json:"server"`
 }
 
-// dropsOf adds up what servers have discarded. What was lost last comes first.
+// dropsOf sums the dropped messages of all servers by account and reason. The entry with the most recent drop comes
+// first.
 func dropsOf(all []*server) []DropView {
 	type key struct{ account, reason string }
 	sums := make(map[key]*DropView)
@@ -61,7 +62,7 @@ func dropsOf(all []*server) []DropView {
 	return list
 }
 
-// latest returns when the last message was lost, as far as there is an example.
+// latest returns the time of the newest example, or the zero time if there are no examples.
 func (v *DropView) latest() time.Time {
 	if len(v.Last) == 0 {
 		return time.Time{}
@@ -77,7 +78,7 @@ func exampleView(x *drops.Example, server string) ExampleView {
 	return v
 }
 
-// partyName returns the display name of a connection or stream, "" for nobody.
+// partyName returns the display name of a connection or stream, or "" if p is nil.
 func partyName(p *drops.Party) string {
 	switch {
 	case p == nil:

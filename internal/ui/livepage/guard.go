@@ -8,17 +8,19 @@ import (
 	"strings"
 )
 
-// policy lets the page load its own files and nothing else, and nobody show it in a frame.
+// policy is the Content-Security-Policy of the live page. The page may load only its own files, and may not be
+// embedded in a frame.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'self'; frame-src 'self'; frame-ancestors 'none'"
 
-// guard protects a handler from other web pages in a browser that can reach it.
+// guard wraps a handler and rejects requests that other web sites make through a user's browser.
 type guard struct {
-	host  string // that the server listens on
-	posts bool   // it accepts only form posts
+	host  string // the host that the server listens on
+	posts bool   // accept only POST, instead of only GET and HEAD
 	next  http.Handler
 }
 
-// ServeHTTP serves requests from the page itself, and from people who open it.
+// ServeHTTP sets security headers, and passes the request on if it comes from the live page itself or from a user
+// navigating to the page.
 func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("Content-Security-Policy", policy)
@@ -62,8 +64,8 @@ func (g *guard) isOwnHost(host string) bool {
 		err == nil && strings.EqualFold(name, machine)
 }
 
-// isOwnOrigin reports whether a request comes from the page itself, from somebody who opens it,
-// or from a program that is no browser.
+// isOwnOrigin reports whether a request comes from the live page itself, from a user navigating to the page, or from
+// a client that is not a browser.
 func isOwnOrigin(r *http.Request) bool {
 	if origin := r.Header.Get("Origin"); origin != "" {
 		scheme := "http://"
@@ -76,5 +78,5 @@ func isOwnOrigin(r *http.Request) bool {
 	case "", "same-origin", "none":
 		return true
 	}
-	return r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document" // a link
+	return r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document" // the user followed a link
 }

@@ -9,31 +9,32 @@ import (
 	"github.com/midge-nats/midge/internal/base/group"
 )
 
-// maxListeners is how many pages may be open at a time.
+// maxListeners is the maximum number of browser tabs that may have the live page open at a time.
 const maxListeners = 32
 
-// How often the servers are asked. The first view comes soon, the second one has rates; a large
-// system is asked less often.
+// Intervals for polling the servers. Polling starts fast, so that the first view appears quickly and the second one,
+// which adds message rates, soon after. Large systems are polled less often.
 const (
 	firstInterval  = 200 * time.Millisecond
 	usualInterval  = 2 * time.Second
 	longInterval   = 10 * time.Second
-	serversPerStep = 50 // the interval grows by one step for each so many servers
+	serversPerStep = 50 // the interval grows by usualInterval per this many servers
 )
 
 var errFull = fmt.Errorf("too many pages are open, the limit is %d: close one", maxListeners)
 
-// hub runs one loop that observes the system while there are listeners, and none otherwise.
+// hub shares one polling loop among all listeners, which are the browsers that have the page open. The loop runs only
+// while there is at least one listener.
 type hub struct {
 	source Source
 	watch  Watcher
 
 	mu        sync.Mutex // guards the fields below
 	listeners int
-	loop      *loop // nil while nobody looks
+	loop      *loop // nil while there are no listeners
 }
 
-// loop observes the system for all listeners.
+// loop polls the servers and builds the views that are sent to all listeners.
 type loop struct {
 	survey     Survey
 	unwatch    func()
@@ -41,14 +42,14 @@ type loop struct {
 	goroutines group.Group
 
 	mu   sync.Mutex // guards the fields below
-	view []byte     // the latest, as JSON
+	view []byte     // the latest View, encoded as JSON
 	next chan struct{}
 	in   inbox
 
 	traces traces
 }
 
-// addListener adds a listener. The first one starts the loop.
+// addListener registers a listener and returns the polling loop, which it starts if this is the first listener.
 func (h *hub) addListener() (*loop, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -72,7 +73,8 @@ func (h *hub) addListener() (*loop, error) {
 	return h.loop, nil
 }
 
-// removeListener removes a listener. The last one waits for the end of the loop.
+// removeListener unregisters a listener. If it was the last listener, removeListener stops the polling loop and waits
+// for it to exit.
 func (h *hub) removeListener(l *loop) {
 	h.mu.Lock()
 	h.listeners--
@@ -87,22 +89,23 @@ func (h *hub) removeListener(l *loop) {
 	}
 }
 
-// latest returns the latest view, nil before the first one, and a channel that is closed when
-// there is another.
+// latest returns the latest view as JSON, or nil if there is none yet. The returned channel is closed when a newer
+// view is available.
 func (l *loop) latest() ([]byte, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.view, l.next
 }
 
-// receive handles a server's response.
+// receive queues a server's response for the next view.
 func (l *loop) receive(page string, answer []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.in.add(page, answer)
 }
 
-// run polls the servers, and publishes their responses just before each next poll.
+// run polls the servers until the loop is stopped. Just before each new poll, it builds and publishes a view from the
+// responses received since the previous poll.
 func (l *loop) run() {
 	defer l.survey.Close()
 	defer l.unwatch()
@@ -136,7 +139,7 @@ func (l *loop) run() {
 	}
 }
 
-// publish makes a view the latest one.
+// publish stores v as the latest view and wakes the listeners.
 func (l *loop) publish(v *View) {
 	text, err := json.Marshal(v)
 	if err != nil { // cannot happen: a view can always be encoded

@@ -8,18 +8,18 @@ import (
 // silence is how long a server stays on the page after its last response.
 const silence = time.Minute
 
-// maxServers limits the servers in memory. It is more than a page shows, so that the page can say
-// how many there are.
+// maxServers is the maximum number of servers that are tracked. It is larger than the number that the page shows, so
+// that the page can report the total.
 const maxServers = 2000
 
 // server is the latest state of one server.
 type server struct {
 	identity
-	heard time.Time // its last statistics
+	heard time.Time // when its last STATSZ response arrived
 
 	figures
-	counted bool    // there are figures
-	in, out float64 // messages a second, -1 for not known yet
+	counted bool    // figures has been set at least once
+	in, out float64 // messages per second, or -1 if not known yet
 
 	routez   routez
 	gatewayz gatewayz
@@ -29,12 +29,12 @@ type server struct {
 	dropz    dropz
 }
 
-// known is the latest state of the system.
+// known holds the latest state of all servers in the system, by server ID.
 type known struct{ servers map[string]*server }
 
 func newKnown() *known { return &known{servers: make(map[string]*server)} }
 
-// update adds responses and returns the new view.
+// update applies the responses in the inbox, removes servers that have stopped responding, and returns the new view.
 func (k *known) update(in *inbox, now time.Time) *View {
 	for _, a := range in.responses {
 		k.addResponse(a)
@@ -51,7 +51,7 @@ func (k *known) update(in *inbox, now time.Time) *View {
 	return v
 }
 
-// addResponse adds one response. It ignores invalid ones.
+// addResponse updates a server's state from one of its responses. Invalid responses are ignored.
 func (k *known) addResponse(a response) {
 	var e envelope
 	if json.Unmarshal(a.text, &e) != nil || e.Server.ID == "" {
@@ -86,7 +86,8 @@ func (k *known) addResponse(a response) {
 	}
 }
 
-// updateRates sets the statistics, and computes message rates from the previous ones.
+// updateRates stores the server's new statistics, and computes message rates from the difference to the previous
+// statistics.
 func (s *server) updateRates(f *figures, at time.Time) {
 	in, out := f.messages()
 	wasIn, wasOut := s.messages()

@@ -15,20 +15,21 @@ const (
 	byLeafnode = "leafnode"
 )
 
-// passing is the number of pending bytes that a connection may have without being shown as slow:
-// less than a server writes at once. The page's own requests are among them.
+// passing is the number of pending bytes that a connection may have without being shown as slow. It is less than a
+// server writes at once. Some tolerance is needed because the page's own requests count as pending bytes too.
 const passing = 16 << 10
 
-// linker merges what the two servers of each link report.
+// linker builds the list of links, merging the reports from the two ends of each link.
 type linker struct {
 	view   *View
 	byID   map[string]int
 	byName map[string]int
-	links  map[LinkView]*LinkView // by both ends and kind
+	links  map[LinkView]*LinkView // keyed by From, To and Kind
 }
 
-// linksOf returns the links of servers, which have the same indexes in the view. It adds leafnodes that do not
-// respond, such as those with another system account, to the view. Links with pending bytes come first.
+// linksOf returns the links between the servers in shown, those with the most pending bytes first. The servers must
+// have the same indexes in v.Servers as in shown. Leafnode servers that do not respond, for example because they use
+// another system account, are appended to v.Servers.
 func (v *View) linksOf(shown []*server) []LinkView {
 	l := &linker{view: v, byID: make(map[string]int), byName: make(map[string]int), links: make(map[LinkView]*LinkView)}
 	for i, s := range shown {
@@ -74,7 +75,7 @@ func (l *linker) leafnode(name string) (int, bool) {
 	return l.byName[name], true
 }
 
-// addLink adds a connection to the link of its servers.
+// addLink merges one connection into the link between two servers, creating the link if necessary.
 func (l *linker) addLink(from, to int, kind, rtt string, pending int64) {
 	if from == to {
 		return
@@ -93,7 +94,7 @@ func (l *linker) addLink(from, to int, kind, rtt string, pending int64) {
 	}
 }
 
-// compare orders links by their servers.
+// compare orders links by the indexes of their servers, and then by kind.
 func (l *LinkView) compare(o *LinkView) int {
 	return cmp.Or(cmp.Compare(l.From, o.From), cmp.Compare(l.To, o.To), cmp.Compare(l.Kind, o.Kind))
 }

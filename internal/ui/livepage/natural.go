@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// compareNames orders names as people do: n2 comes before n10.
+// compareNames compares names in natural order, in which n2 comes before n10.
 func compareNames(a, b string) int {
 	x, y := a, b
 	for x != "" && y != "" {
@@ -16,10 +16,11 @@ func compareNames(a, b string) int {
 		}
 		x, y = restX, restY
 	}
-	return cmp.Or(cmp.Compare(len(x), len(y)), strings.Compare(a, b)) // 01 and 1 are still two names
+	// Break ties by comparing bytes, so that names such as n01 and n1 are not equal.
+	return cmp.Or(cmp.Compare(len(x), len(y)), strings.Compare(a, b))
 }
 
-// cutNumber cuts a name after its first number, which is returned without leading zeros.
+// cutNumber splits name into the text before its first number, that number without leading zeros, and the rest.
 func cutNumber(name string) (text, number, rest string) {
 	const digits = "0123456789"
 	from := strings.IndexAny(name, digits)

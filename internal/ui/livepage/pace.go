@@ -2,23 +2,23 @@ package livepage
 
 import "time"
 
-// responseRate is the highest average rate of the responses of one kind, in bytes per second. They are the main
-// cost of the page, so long ones are requested less often.
+// responseRate limits the average response traffic for each monitoring endpoint, in bytes per second. Responses are
+// the main cost of the live page, so endpoints with large responses are polled less often.
 const responseRate = 128 << 10
 
-// seldom is the interval for requests that cost the servers more.
+// seldom is the polling interval for the endpoints that are expensive for the servers to compute.
 const seldom = 3 * usualInterval
 
-// pageRequest is a monitoring page that the servers are asked for.
+// pageRequest holds the request options and the polling state for one monitoring endpoint.
 type pageRequest struct {
 	options any
-	every   time.Duration // at most
+	every   time.Duration // minimum time between requests
 
 	asked    time.Time
-	answered int // response bytes since then
+	answered int // response bytes received since the last request
 }
 
-// pace has the questions by page.
+// pace schedules the requests to the monitoring endpoints. It is keyed by endpoint name.
 type pace map[string]*pageRequest
 
 func newPace() pace {
@@ -26,17 +26,18 @@ func newPace() pace {
 	return pace{
 		"STATSZ": {options: options{}}, "ROUTEZ": {options: options{}}, "GATEWAYZ": {options: options{}}, "LEAFZ": {options: options{}}, "DROPZ": {options: options{}},
 		"CONNZ": {options: options{"sort": "pending", "limit": slowPerServer}, every: seldom},
-		// midge reports only the busiest streams; other servers report all.
+		// With the "busiest" option, midge reports only the busiest streams. Other NATS servers report all streams.
 		"JSZ": {options: options{"accounts": true, "streams": true, "consumer": true, "busiest": maxShownStreams}, every: seldom},
 	}
 }
 
-// due returns the pages to ask for now, with their options.
+// due returns the endpoints to poll now, with their request options, and records that they were requested.
 func (p pace) due(now time.Time) map[string]any {
 	pages := make(map[string]any)
 	for page, q := range p {
 		rest := max(q.every, time.Duration(q.answered)*time.Second/responseRate)
-		if page == "STATSZ" { // this page shows that a server is alive
+		// STATSZ is never throttled, because its responses show that a server is alive.
+		if page == "STATSZ" {
 			rest = 0
 		}
 		if q.asked.IsZero() || now.Sub(q.asked) >= rest {
@@ -47,7 +48,7 @@ func (p pace) due(now time.Time) map[string]any {
 	return pages
 }
 
-// addSizes adds the sizes of responses.
+// addSizes adds the sizes of the responses in the inbox to the byte counts of their endpoints.
 func (p pace) addSizes(in *inbox) {
 	for page, bytes := range in.sizes {
 		if q := p[page]; q != nil {

@@ -19,28 +19,31 @@ var (
 	pageJS string
 )
 
-// Survey asks all servers of the system for monitoring pages.
+// Survey requests monitoring pages, such as STATSZ, from all servers of the system.
 type Survey interface {
-	// Ask asks for pages by name, each with options that go as JSON.
+	// Ask sends a request for each monitoring page in pages, which maps page names to request options. The options
+	// are sent as JSON.
 	Ask(pages map[string]any) error
 	// Close ends the survey.
 	Close()
 }
 
-// Source begins a survey. Each response is passed to receive with the name of its page.
+// Source starts a Survey. The function receive is called with each response and the name of the monitoring page that
+// it belongs to.
 type Source func(receive func(page string, answer []byte)) (Survey, error)
 
-// Watcher receives the traces that accounts have a destination for, until stop is called.
+// Watcher calls receive for each trace message sent to an account's configured trace destination, until stop is
+// called.
 type Watcher func(receive func(account string, body []byte, encoding string)) (stop func(), err error)
 
-// System is how the page gets its data.
+// System holds the functions through which the live page gets its data.
 type System struct {
 	Source Source
 	Watch  Watcher
 	Trace  Tracer
 }
 
-// sendTimeout is the write timeout for a view.
+// sendTimeout is the timeout for writing one view to a browser.
 const sendTimeout = 10 * time.Second
 
 // Handlers returns the handlers of the page by path. host is the address that the server listens on.
@@ -69,7 +72,7 @@ func addSlash(w http.ResponseWriter, _ *http.Request) {
 	w.WriteHeader(http.StatusFound)
 }
 
-// serveEvents sends a view whenever there is a new one, until the browser leaves.
+// serveEvents streams each new view to a browser as a server-sent event, until the browser disconnects.
 func (h *hub) serveEvents(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodHead {
 		return

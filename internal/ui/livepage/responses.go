@@ -7,21 +7,22 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 )
 
-// Limits of the inbox between two views. The page shows a note if responses were dropped.
+// Size limits for a single response, and for all responses queued between two views. Responses over a limit are
+// dropped, and the page shows a note about them.
 const (
 	maxAnswerBytes  = 8 << 20
 	maxWaitingBytes = 64 << 20
 )
 
-// inbox has the responses for the next view.
+// inbox collects the responses from which the next view is built.
 type inbox struct {
 	responses []response
 	bytes     int
 	sizes     map[string]int // bytes by page, dropped responses included
-	left      int            // dropped responses
+	left      int            // number of dropped responses
 }
 
-// response is one server's response to the request for a page.
+// response is one server's response to the request for a monitoring page.
 type response struct {
 	page string
 	text []byte
@@ -41,7 +42,7 @@ func (b *inbox) add(page string, text []byte) {
 	b.responses = append(b.responses, response{page, text, time.Now()})
 }
 
-// identity is the server block of each response.
+// identity is the "server" object in each response, which identifies the responding server.
 type identity struct {
 	ID      string `json:"id"`
 	Name    string `json:"name"`
@@ -58,13 +59,13 @@ type figures struct {
 	Sent        traffic `json:"sent"`
 	Received    traffic `json:"received"`
 
-	// Those of clients alone; older servers do not report them.
+	// Traffic of client connections only. Older servers do not report these fields.
 	ToClients   *traffic `json:"sent_to_clients"`
 	FromClients *traffic `json:"received_from_clients"`
 }
 
-// messages returns how many messages clients have sent and received. For older servers the
-// numbers include those of links.
+// messages returns how many messages the server has received from clients and sent to clients. For older servers the
+// numbers also include traffic between servers.
 func (f *figures) messages() (in, out int64) {
 	if f.FromClients != nil && f.ToClients != nil {
 		return f.FromClients.Msgs, f.ToClients.Msgs
@@ -85,7 +86,7 @@ type route struct {
 
 type gateway struct {
 	Connection struct {
-		ID      string `json:"name"` // of the other server
+		ID      string `json:"name"` // ID of the remote server
 		RTT     string `json:"rtt"`
 		Pending int64  `json:"pending_bytes"`
 	} `json:"connection"`
@@ -123,7 +124,7 @@ type stream struct {
 		Leader string `json:"leader"`
 	} `json:"cluster"`
 	Consumers []consumer `json:"consumer_detail"`
-	Waiting   *uint64    `json:"waiting"` // of all consumers, where the busiest are listed
+	Waiting   *uint64    `json:"waiting"` // backlog of all consumers; set only with the "busiest" option
 }
 
 type consumer struct {
@@ -132,7 +133,8 @@ type consumer struct {
 	AckPending int    `json:"num_ack_pending"`
 }
 
-// routez, gatewayz, leafz, connz, jsz and dropz are the pages that servers are asked for.
+// routez, gatewayz, leafz, connz, jsz and dropz contain the fields that the live page needs from the monitoring
+// responses of the same names.
 type (
 	routez struct {
 		Routes []route `json:"routes"`
@@ -148,28 +150,29 @@ type (
 	}
 	jsz struct {
 		Accounts []account `json:"account_details"`
-		Streams  int       `json:"streams"` // of all accounts, listed or not
+		Streams  int       `json:"streams"` // total over all accounts, including unlisted streams
 	}
 	dropz struct {
 		Ledgers []ledger `json:"accounts"`
 	}
 )
 
-// ledger has the messages of an account that a server has discarded.
+// ledger holds one server's counts and recent examples of dropped messages for one account.
 type ledger struct {
 	Account string                     `json:"name"`
 	Dropped map[string]int64           `json:"dropped"` // by reason
 	Last    map[string][]drops.Example `json:"last"`
 }
 
-// envelope wraps each response. STATSZ has its own place in it.
+// envelope is the outer object of each response. The payload of a STATSZ response is in Statsz, and that of all other
+// responses is in Data.
 type envelope struct {
 	Server identity        `json:"server"`
 	Statsz *figures        `json:"statsz"`
 	Data   json.RawMessage `json:"data"`
 }
 
-// read decodes a new response into page, and leaves page as it is if the response is invalid.
+// read replaces *page with the decoded JSON data. If data is invalid, *page is left unchanged.
 func read[T any](data []byte, page *T) {
 	var now T
 	if json.Unmarshal(data, &now) == nil {

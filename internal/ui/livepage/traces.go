@@ -15,42 +15,43 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// Limits of the traces on a page: messages in memory, and traces that servers may send between two
-// views.
+// Limits for traces: the number of traced messages kept in memory, the size of one trace, and the number of traces
+// queued between two views.
 const (
 	maxTraced       = 200
-	maxTraceBytes   = 64 << 10 // also after decompression
+	maxTraceBytes   = 64 << 10 // applies both before and after decompression
 	maxWaitingTrace = 1000
 
-	// maxTraceMemory bounds, in bytes, each of: the traces that wait to be decoded, those that wait
-	// for their message, and the messages.
+	// maxTraceMemory is the memory limit in bytes. It applies separately to the traces waiting to be decoded, to the
+	// decoded traces not yet matched to a message, and to the traced messages.
 	maxTraceMemory = 8 << 20
 )
 
-// TraceView is a traced message.
+// TraceView is one entry in the page's list of traced messages.
 type TraceView struct {
 	ID      int       `json:"id"`
 	Time    time.Time `json:"time"`
 	Account string    `json:"account"`
 	Subject string    `json:"subject"`
-	Server  string    `json:"server"`  // where it came in
-	Text    string    `json:"text"`    // the result
-	Lost    bool      `json:"lost"`    // some receiver did not get it
-	Errors  []string  `json:"errors"`  // why not, in a word or two each
-	Servers []string  `json:"servers"` // on its path
+	Server  string    `json:"server"`  // the server that it was published to
+	Text    string    `json:"text"`    // the outcome, as a sentence
+	Lost    bool      `json:"lost"`    // at least one receiver did not get the message
+	Errors  []string  `json:"errors"`  // short reasons for the failed deliveries
+	Servers []string  `json:"servers"` // the servers that it passed through
 }
 
-// traces are the latest traced messages.
+// traces assembles the traces sent by individual servers into traced messages, and keeps the most recent of these
+// messages.
 type traces struct {
 	mu      sync.Mutex // guards the fields below
 	waiting []rawTrace
-	bytes   int    // of waiting
-	early   []part // whose previous server's part has not come yet
-	last    int    // id
+	bytes   int    // total size of the traces in waiting
+	early   []part // parts that arrived before the part of the preceding hop
+	last    int    // ID of the newest traced message
 	list    []*traced
 }
 
-// rawTrace is one server's trace of a message.
+// rawTrace is one server's trace of a message, not yet decoded.
 type rawTrace struct {
 	account, encoding string
 	body              []byte
@@ -59,24 +60,25 @@ type rawTrace struct {
 // part is one server's trace of a message, decoded.
 type part struct {
 	account string
-	context string // the traceparent header, by which the parts of a message belong together
+	context string // the traceparent header, which groups the parts of one message
 	message *trace.Message
-	bytes   int // of memory
-	views   int // that it has waited for
+	bytes   int // memory used
+	views   int // number of views built while the part was unmatched
 }
 
-// traced is one message.
+// traced is one traced message, with the traces that the servers have sent for it.
 type traced struct {
 	id               int
 	account, context string
 	parts            map[string]*trace.Message // by hop, "" for the first server
 	collector        link.Collector
-	bytes            int        // of memory
-	view             *TraceView // nil until all servers have reported it
+	bytes            int        // memory used
+	view             *TraceView // nil until the traces of all servers have arrived
 }
 
-// awaits reports whether a part belongs to this message and is missing. A program may send several
-// messages with one traceparent, so the part has to be of a hop that the previous server reported.
+// awaits reports whether p is a trace of this message that has not been received yet. The traceparent alone does not
+// identify the message, because an application may reuse it for several messages. The hop of p must therefore also
+// appear in the trace of the preceding server.
 func (m *traced) awaits(p *part) bool {
 	hop := p.message.Hop()
 	if m.context != p.context || m.account != p.account || m.parts[hop] != nil {
@@ -98,7 +100,7 @@ func (m *traced) addTrace(p *part) {
 	m.bytes += p.bytes
 }
 
-// contextOf returns the traceparent header, whose name may be written in any way.
+// contextOf returns the traceparent header of the traced message. The header name is matched case-insensitively.
 func contextOf(m *trace.Message) string {
 	for name, values := range m.Request.Header {
 		if strings.EqualFold(name, "traceparent") && len(values) > 0 {
@@ -108,7 +110,7 @@ func contextOf(m *trace.Message) string {
 	return ""
 }
 
-// receive queues a server's trace, which is decoded with the next view.
+// receive queues a server's trace. The trace is decoded when the next view is built.
 func (t *traces) receive(account string, body []byte, encoding string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -118,9 +120,9 @@ func (t *traces) receive(account string, body []byte, encoding string) {
 	}
 }
 
-// read decodes a trace. It returns false for anything else, since any client may publish to the
-// trace destination. It drops headers: those who see the page may have no permission to receive
-// the message.
+// read decodes a trace. It returns false if the body is not a valid trace, which can happen because any client may
+// publish to the trace destination. It removes the headers of the traced message, since viewers of the page may not
+// have permission to receive that message.
 func (r *rawTrace) read() (part, bool) {
 	m, err := trace.ParseLimited(r.body, r.encoding, maxTraceBytes)
 	if err != nil {
@@ -135,8 +137,8 @@ func (r *rawTrace) read() (part, bool) {
 	return p, p.context != ""
 }
 
-// addPart adds a part to the oldest message that lacks it, and reports whether there is one. The part
-// of the first server begins a new message.
+// addPart adds p to the oldest traced message that is waiting for it, and reports whether p was added. A part from
+// the first server on the path starts a new traced message.
 func (t *traces) addPart(p *part) bool {
 	if p.message.Hop() == "" {
 		t.last++
@@ -155,8 +157,8 @@ func (t *traces) addPart(p *part) bool {
 	return i >= 0
 }
 
-// assignParts adds all new parts to their messages. A part that came before that of the previous
-// server is tried again for a few views.
+// assignParts decodes the queued traces and adds them to their messages. A part that arrives before the part of the
+// preceding server cannot be matched yet, and is retried during the next few views.
 func (t *traces) assignParts() {
 	const maxViews = 3
 	parts, room := t.early, maxTraceMemory
@@ -191,7 +193,7 @@ func (t *traces) forgetOldest() {
 	}
 }
 
-// view returns the messages whose parts are complete, the latest one first.
+// view returns the traced messages for which all traces have arrived, newest first.
 func (t *traces) view() []TraceView {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -208,7 +210,7 @@ func (t *traces) view() []TraceView {
 	return views
 }
 
-// conclude returns the message as the page lists it.
+// conclude summarizes the traced message for the list on the live page.
 func (m *traced) conclude() *TraceView {
 	r := m.report()
 	c := tracepage.Conclude(r)
@@ -218,7 +220,7 @@ func (m *traced) conclude() *TraceView {
 	}
 }
 
-// report returns what the page of the trace shows.
+// report returns the data from which the message's trace page is rendered.
 func (m *traced) report() *tracepage.Report {
 	root := m.collector.Root()
 	in := root.Message.Ingress()
@@ -229,7 +231,7 @@ func (m *traced) report() *tracepage.Report {
 
 var errForgotten = errors.New("this trace is no longer available: newer ones have replaced it")
 
-// writePage writes the page of a trace.
+// writePage renders the trace page for the traced message with the given ID.
 func (t *traces) writePage(page *bytes.Buffer, id string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -240,7 +242,7 @@ func (t *traces) writePage(page *bytes.Buffer, id string) error {
 	return tracepage.HTML(page, t.list[i].report())
 }
 
-// serveTrace serves the page of a trace, for the frame of the live page.
+// serveTrace serves the trace page of one traced message, which the live page shows in an iframe.
 func (h *hub) serveTrace(w http.ResponseWriter, r *http.Request) {
 	h.mu.Lock()
 	l := h.loop

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 )
 
-// Limits of the lists on a page. A note says if there is more.
+// Maximum lengths of the lists on the page. The page shows a note if a list is truncated.
 const (
 	maxShownServers = 200
 	maxShownLinks   = 400
@@ -17,11 +17,12 @@ const (
 	maxShownSlow    = 20
 	maxShownDrops   = 100
 	slowPerServer   = 5
-	mostConsumers   = 3 // of a stream, those that are furthest behind
-	mostExamples    = 3 // of an account's lost messages of one reason, the latest
+	mostConsumers   = 3 // per stream; those furthest behind are shown
+	mostExamples    = 3 // dropped messages per account and reason; the newest are shown
 )
 
-// View is what the page shows at one moment. All texts are cleaned.
+// View is the content of the page at one moment. All untrusted strings in it have been sanitized with
+// tracepage.Clean.
 type View struct {
 	Servers  []ServerView `json:"servers"`
 	Links    []LinkView   `json:"links"`
@@ -38,24 +39,24 @@ type ServerView struct {
 	Name    string  `json:"name"`
 	Cluster string  `json:"cluster"`
 	Version string  `json:"version"`
-	In      float64 `json:"in"` // messages a second, -1 if that is not known
+	In      float64 `json:"in"` // messages per second, or -1 if unknown
 	Out     float64 `json:"out"`
 	Clients int     `json:"clients"`
 	Slow    int64   `json:"slow"` // slow consumers since the server's start
 	CPU     float64 `json:"cpu"`
 	Memory  int64   `json:"memory"`
 	Silent  int     `json:"silent"`  // seconds since its last response, 0 if it is responding
-	Outside bool    `json:"outside"` // it belongs to another system account: only its link is known
+	Outside bool    `json:"outside"` // a leafnode outside this system account; only its link is known
 }
 
-// LinkView is the link between two servers, given by their indexes in the list. Several
-// connections between them are one link.
+// LinkView is the link between two servers, identified by their indexes in View.Servers. Several connections between
+// the same servers are merged into one link.
 type LinkView struct {
 	From    int     `json:"from"`
 	To      int     `json:"to"`
 	Kind    string  `json:"kind"`    // route, gateway or leafnode
-	RTT     float64 `json:"rtt"`     // milliseconds, the longest; 0 if it is not known
-	Pending int64   `json:"pending"` // bytes that wait on both sides
+	RTT     float64 `json:"rtt"`     // highest of the connections, in milliseconds; 0 if unknown
+	Pending int64   `json:"pending"` // pending bytes, summed over both ends
 }
 
 // StreamView is one stream.
@@ -65,19 +66,19 @@ type StreamView struct {
 	Server    string         `json:"server"`
 	Messages  uint64         `json:"messages"`
 	Bytes     uint64         `json:"bytes"`
-	Waiting   uint64         `json:"waiting"` // messages that all consumers together still have to get or to acknowledge
+	Waiting   uint64         `json:"waiting"` // undelivered and unacknowledged messages of all consumers
 	Consumers []ConsumerView `json:"consumers"`
-	More      int            `json:"more"` // consumers that are not listed
+	More      int            `json:"more"` // number of consumers omitted from Consumers
 }
 
-// ConsumerView is what a consumer still has to do.
+// ConsumerView is the backlog of one consumer.
 type ConsumerView struct {
 	Name    string `json:"name"`
 	Pending uint64 `json:"pending"`
 	Unacked int    `json:"unacked"`
 }
 
-// SlowView is a client that messages wait for.
+// SlowView is a client for which the server has pending outbound data.
 type SlowView struct {
 	Server  string `json:"server"`
 	Client  string `json:"client"`
@@ -113,7 +114,8 @@ func (k *known) view(now time.Time) *View {
 	return v
 }
 
-// limit cuts a list, and adds a note if it was longer.
+// limit truncates *list to the given maximum length. If the list was longer, it appends a note saying so to notes. It
+// returns the notes.
 func limit[T any](notes []string, list *[]T, most int, what string) []string {
 	if n := len(*list); n > most {
 		*list = (*list)[:most]
@@ -122,8 +124,8 @@ func limit[T any](notes []string, list *[]T, most int, what string) []string {
 	return notes
 }
 
-// cluster returns the server's cluster, "" for a single server that reports its own name as the
-// cluster.
+// cluster returns the server's cluster name. It returns "" for a standalone server that reports its own name as its
+// cluster name.
 func (s *server) cluster() string {
 	if s.Cluster == s.Name {
 		return ""
@@ -142,7 +144,7 @@ func (s *server) view(now time.Time) ServerView {
 	return v
 }
 
-// slowOf returns the clients that messages wait for, the worst first.
+// slowOf returns the clients that have pending outbound data, those with the most bytes first.
 func slowOf(all []*server) []SlowView {
 	list := []SlowView{}
 	for _, s := range all {
@@ -156,8 +158,8 @@ func slowOf(all []*server) []SlowView {
 	return list
 }
 
-// streamsOf returns the streams of all servers, sorted by what their consumers still have to do. A
-// replicated stream is reported by its leader.
+// streamsOf returns the streams of all servers, those with the largest consumer backlog first. For a replicated
+// stream it uses only the leader's report.
 func streamsOf(all []*server) []StreamView {
 	list := []StreamView{}
 	for _, s := range all {
@@ -205,7 +207,7 @@ func (t *stream) view(account, server string) StreamView {
 	return v
 }
 
-// plural writes a number of things.
+// plural formats n followed by the singular or plural form of a noun.
 func plural(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one

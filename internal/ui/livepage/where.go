@@ -12,29 +12,29 @@ import (
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 )
 
-// Question asks where a message of a user would go.
+// Question is the input of the page's trace form: a subject, and the credentials of the user who would publish to it.
 type Question struct {
 	Subject        string
-	User, Password string // a password without a user is a token
-	Credentials    string // the text of a credentials file, in place of both
+	User, Password string // if User is empty, Password is used as a token
+	Credentials    string // contents of a credentials file; replaces User and Password
 }
 
-// Tracer traces a message as the user of the question, without delivering it.
+// Tracer traces a message without delivering it, using the subject and credentials in q.
 type Tracer func(ctx context.Context, q Question) (*tracepage.Report, error)
 
-// ErrCredentials is a tracer's error for a user who may not connect.
+// ErrCredentials is returned by a Tracer if the server rejects the user's credentials.
 var ErrCredentials = errors.New("the server refuses this user or password")
 
-// Limits of the form, against guessing passwords.
+// Limits on requests from the trace form. They make it hard to use the form for guessing passwords.
 const (
-	maxTraces    = 4 // at a time
+	maxTraces    = 4 // concurrent traces
 	maxFormBytes = 64 << 10
 	formTimeout  = 5 * time.Second
 	traceTimeout = 10 * time.Second
 	refusalDelay = time.Second
 )
 
-// where handles the form.
+// where is the HTTP handler for the form that traces a message as a given user.
 type where struct {
 	trace Tracer
 	slots chan struct{}
@@ -42,7 +42,8 @@ type where struct {
 
 func newWhere(trace Tracer) *where { return &where{trace, make(chan struct{}, maxTraces)} }
 
-// ServeHTTP serves the page of the trace, for the frame of the live page.
+// ServeHTTP traces the message described by the form and responds with its trace page, which the live page shows in
+// an iframe.
 func (f *where) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var page bytes.Buffer
 	select {
@@ -55,20 +56,23 @@ func (f *where) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer func() { release() }()
 	err := f.writeTrace(&page, w, r)
 	if errors.Is(err, ErrCredentials) {
-		// The timer frees the slot, not the request: hanging up must not buy another guess sooner.
+		// After a failed login, hold the slot for refusalDelay. A timer releases the slot, rather than the end of the
+		// request, so that a client cannot guess passwords faster by disconnecting early.
 		release = func() {}
 		over := make(chan struct{})
 		time.AfterFunc(refusalDelay, func() { <-f.slots; close(over) })
 		select {
 		case <-over:
 		case <-r.Context().Done():
-			return // without the response, which a half-closed connection could still read
+			// Send no response: a client that has only half-closed its connection could read the result without
+			// waiting.
+			return
 		}
 	}
 	writeFramed(w, &page, err)
 }
 
-// writeFramed writes a page for the frame of the live page, or why there is none.
+// writeFramed sends page as the content of the live page's iframe. If err is not nil, it sends an error page instead.
 func writeFramed(w http.ResponseWriter, page *bytes.Buffer, err error) {
 	const framed = "; base-uri 'none'; form-action 'none'; frame-ancestors 'self'"
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -82,9 +86,10 @@ func writeFramed(w http.ResponseWriter, page *bytes.Buffer, err error) {
 		html.EscapeString(tracepage.Clean(err.Error())))
 }
 
-// writeTrace writes the page of the trace.
+// writeTrace parses the form, traces the message, and renders the trace page into page.
 func (f *where) writeTrace(page *bytes.Buffer, w http.ResponseWriter, r *http.Request) error {
-	// Not every kind of connection has a deadline; the server's own one is left then.
+	// Not every kind of connection supports deadlines. If setting one fails, the HTTP server's own timeout still
+	// applies.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(formTimeout))
 	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 	if err := r.ParseForm(); err != nil {

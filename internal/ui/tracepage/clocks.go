@@ -7,32 +7,33 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// longest bounds times, so that sums of forged times do not overflow.
+// longest is the upper limit for durations taken from a trace, so that sums of forged timestamps cannot overflow.
 const longest = 1000 * time.Hour
 
-// arrival is when a message reached a server. Times count from when it entered the first one.
+// arrival records when a message reached a server. Times are relative to the moment the message entered the first
+// server.
 type arrival struct {
-	sent time.Duration // by the server before
+	sent time.Duration // when the previous server sent the message
 	at   time.Duration
 
-	// known is false if the server's clock gives an impossible time, or none. The message
-	// is then taken to arrive at once.
+	// known is false if the server reported no arrival time or an impossible one. The message is then assumed to have
+	// arrived at the moment it was sent.
 	known bool
 }
 
-// clocks converts the times of all servers to one time line. Differences between the times of
-// one server are right. Between two servers only the order is certain: a message arrives after
-// it was sent, and before its trace comes back.
+// clocks maps the timestamps of all servers onto one timeline. Differences between timestamps of the same server are
+// reliable. Between two servers only the order is certain: a message arrives after it was sent, and before its trace
+// is received.
 type clocks struct {
-	start    time.Time                // at the first server
-	returned map[string]time.Duration // by hop: from publishing until the server's trace was here
+	start    time.Time                // arrival time at the first server
+	returned map[string]time.Duration // time from the publish until each server's trace arrived, by hop ID
 	arrivals map[*link.Node]arrival
-	differ   []*link.Node // servers whose clock is wrong, as seen from the first
+	differ   []*link.Node // servers whose clocks disagree with the first server's
 }
 
 func readClocks(root *link.Node, returned map[string]time.Duration) *clocks {
 	c := &clocks{start: root.Message.Ingress().Time, returned: returned, arrivals: make(map[*link.Node]arrival)}
-	root.Walk(c.noteArrival) // parents first
+	root.Walk(c.noteArrival) // Walk visits parents before their children
 	return c
 }
 
@@ -58,12 +59,12 @@ func (c *clocks) noteArrival(n *link.Node) {
 	c.arrivals[n] = a
 }
 
-// at returns when something happened at a server.
+// at returns the time of the event e at server n, on the common timeline.
 func (c *clocks) at(n *link.Node, e *trace.Event) time.Duration {
 	return c.arrivals[n].at + since(n, e)
 }
 
-// since returns the time from the arrival at a server to one of its events.
+// since returns the time between the message's arrival at server n and the event e on that server.
 func since(n *link.Node, e *trace.Event) time.Duration {
 	in := n.Message.Ingress().Time
 	if in.IsZero() || e.Time.IsZero() {

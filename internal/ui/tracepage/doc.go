@@ -1,10 +1,10 @@
-// Package tracepage shows the path of a traced message as a web page in one file, and as a
-// picture: the servers that it passed, each hop, and what happened when.
+// Package tracepage renders the path of a traced message as a self-contained web page or as an SVG image. It shows
+// the servers that the message passed through, each hop, and a timeline of events.
 //
-// It is made from a [link.Node] tree. The clocks of servers differ, and the page shows no
-// impossible times: see clocks.
+// The input is a [link.Node] tree. Server clocks may disagree, so timestamps are adjusted to avoid showing impossible
+// times; see the clocks type.
 //
-// Names, subjects and headers are untrusted text. The templates escape them, and Clean removes
-// characters that could change the text around them. The page allows no script and no style
-// but its own, and loads nothing.
+// Names, subjects and headers are untrusted text. The templates escape them, and Clean removes characters that could
+// affect how the surrounding text is displayed. The page allows only its own script and style, and loads no external
+// resources.
 package tracepage

@@ -8,14 +8,14 @@ import (
 	"github.com/midge-nats/midge/internal/ui/diagram"
 )
 
-// Measures of a card, in pixels.
+// Dimensions of a card (the box that represents a server), in pixels.
 const (
 	fontSize   = 12
 	lineHeight = 18
 	headHeight = 30
-	cardEdge   = 10 // left and right of its text
+	cardEdge   = 10 // padding to the left and right of the text
 	iconWidth  = 18
-	mostLines  = 8 // further lines are only in the waterfall
+	mostLines  = 8 // lines per card; further steps appear only in the timeline table
 )
 
 // The sizes of drawings: for a screen or a sheet of paper, and for a phone.
@@ -24,7 +24,7 @@ var (
 	narrowSpace = diagram.Space{BoxWidth: 150, Width: 370}
 )
 
-// icons are the SVG paths of the icons in front of lines, centred on 0,0.
+// icons holds the SVG path of each icon that can precede a line of text on a card. The paths are centred on 0,0.
 var icons = map[string]string{
 	"mapping": "M-5 0h9M1-3l3 3-3 3",
 	"account": "M-5-4h6v8h-6zM-1 0h6M3-2l2 2-2 2",
@@ -34,34 +34,34 @@ var icons = map[string]string{
 	"fault":   "M-4-4l8 8M4-4l-8 8",
 }
 
-// line is a line of a card.
+// line is one line of text on a card.
 type line struct {
 	X, Y       int
-	Icon, Path string // class and shape
+	Icon, Path string // the icon's CSS class and SVG path
 	Text, Full string
 }
 
-// card is a server on the drawing, or the program that published.
+// card is a box in the drawing. It represents a server or the publishing client.
 type card struct {
 	diagram.Rect
 	Class      string
 	Name, Full string
 	Time       string
-	Visits     string // to the server, by their numbers
-	Target     string // the step that it links to
+	Visits     string // space-separated indexes of the visits to this server
+	Target     string // HTML ID of the timeline row that the card links to
 	Lines      []line
-	id         string // of the server, "" if unknown
+	id         string // server ID, or "" if unknown
 }
 
 // hop is a line on the drawing from one card to another.
 type hop struct {
-	Visit, From int // From is the visit before
+	Visit, From int // indexes of the visits at the hop's end and start
 	Class       string
 	Path, Arrow string
 	Full        string
 }
 
-// frame is a cluster.
+// frame is the labelled rectangle drawn around the servers of a cluster.
 type frame struct {
 	diagram.Rect
 	Name string
@@ -72,13 +72,13 @@ type drawing struct {
 	Width, Height int
 	Title         string
 	Class         string
-	Linked        bool // cards lead to steps of the page
+	Linked        bool // cards are hyperlinks to rows of the timeline table
 	Frames        []frame
 	Hops          []hop
 	Cards         []card
 }
 
-// artist makes a drawing of a waterfall.
+// artist holds the state for building a drawing from the visits and steps of a waterfall.
 type artist struct {
 	*waterfall
 	space  diagram.Space
@@ -87,10 +87,10 @@ type artist struct {
 	links  []diagram.Link
 	byID   map[string]int
 	byName map[string]int
-	cardOf []int // by visit
+	cardOf []int // card index, by visit index
 }
 
-// draw returns the drawing for a screen of this size.
+// draw returns the drawing of the message's path, laid out to fit the given space.
 func (w *waterfall) draw(r *Report, space diagram.Space) *drawing {
 	a := &artist{waterfall: w, space: space, byID: make(map[string]int), byName: make(map[string]int)}
 	in := r.Root.Message.Ingress()
@@ -113,7 +113,7 @@ func (a *artist) addCard(c card, cluster string) int {
 	return len(a.cards) - 1
 }
 
-// drawVisit adds the hop to a server, and a card for the server if it has none.
+// drawVisit adds the hop for visit i to the drawing, and a card for the visited server if it does not have one yet.
 func (a *artist) drawVisit(i int) {
 	v := &a.visits[i]
 	id, name := "", v.server()
@@ -145,7 +145,8 @@ func (a *artist) drawVisit(i int) {
 	a.links = append(a.links, link)
 }
 
-// findCard returns the card of a server, by its name if its trace is missing.
+// findCard returns the index of a server's card. It matches by server ID, or by name if the ID is unknown because the
+// server's trace is missing.
 func (a *artist) findCard(id, name string) (int, bool) {
 	if box, ok := a.byID[id]; ok && id != "" {
 		return box, true
@@ -169,7 +170,7 @@ func (a *artist) addStep(s step) {
 	}
 }
 
-// layOut fits the texts of a card into its width, and returns its height.
+// layOut truncates the texts of a card to fit its width, positions its lines, and returns the card's height.
 func (a *artist) layOut(c *card) int {
 	width := float64(a.space.BoxWidth - 2*cardEdge)
 	if c.Time != "" {
@@ -197,7 +198,7 @@ func (a *artist) layOut(c *card) int {
 	return headHeight + len(c.Lines)*lineHeight + 6
 }
 
-// placeAll makes the drawing, with everything at the place that the diagram gives it.
+// placeAll builds the final drawing, using the positions in the layout d for the cards, frames and hops.
 func (a *artist) placeAll(d *diagram.Drawing) *drawing {
 	out := &drawing{Width: d.Width, Height: d.Height, Cards: a.cards}
 	for _, f := range d.Frames {
@@ -248,8 +249,8 @@ func curve(way []diagram.Point, down bool) string {
 	return b.String()
 }
 
-// toward returns the point between a corner and another one that is far away from the first,
-// but at most half way.
+// toward returns the point reached by moving from corner in the direction of other. The move is limited to far
+// pixels, and to half the distance between the two points.
 func toward(corner, other diagram.Point, far int) diagram.Point {
 	step := func(from, to int) int {
 		d := to - from
@@ -266,7 +267,7 @@ func arrow(end diagram.Point, down bool) string {
 	return fmt.Sprintf("M%d %dl-%d-4.5v9z", end.X, end.Y, tipLength)
 }
 
-// plain returns a phrase as text.
+// plain returns a phrase as plain text, with its words joined by spaces.
 func plain(phrase []word) string {
 	var parts []string
 	for _, w := range phrase {

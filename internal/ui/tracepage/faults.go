@@ -9,14 +9,14 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// fault is why something did not happen, in the words of midge explain.
+// fault describes why a message was not delivered, forwarded or stored. It uses the same terms as midge explain.
 type fault struct {
-	Rule  explain.Rule // that decided, "" if it was not the configuration
-	Short string       // for the drawing
+	Rule  explain.Rule // the kind of rule responsible, or "" if no rule was the cause
+	Short string       // short label for the drawing
 	Text  string
 }
 
-// faults explains the fixed error texts of servers and their streams. [T-31]
+// faults maps the known error texts in trace events, from servers and streams, to their explanations. [T-31]
 var faults = map[string]fault{
 	trace.NotDeliveredSubscriptionDenied:    {explain.ByPermission, "not permitted", explain.MayNotReceive},
 	trace.NotDeliveredPublishDenied:         {explain.ByPermission, "not permitted", "the connection to this server may not have the subject"},
@@ -35,8 +35,8 @@ var faults = map[string]fault{
 	trace.MaxPayload:                        {explain.ByLimit, "too large", "the message is larger than its sender may send"},
 }
 
-// faultOf returns the fault that an event's error means, nil if there is none. An error that
-// only says that the next server is too old to trace is none.
+// faultOf returns the fault that corresponds to an event's error, or nil if there is none. An error that only says
+// that the next server is too old to support tracing is not a fault.
 func faultOf(e *trace.Event) *fault {
 	if e.Error == "" || trace.IsWarning(e.Error) || e.Error == link.Missing {
 		return nil
@@ -49,10 +49,11 @@ func faultOf(e *trace.Event) *fault {
 			return &fault{explain.ByPermission, "not permitted", "its sender may not publish to " + strconv.Quote(Clean(subject))}
 		}
 	}
-	return &fault{"", e.Error, Clean(e.Error)} // from a stream, or a newer server
+	return &fault{"", e.Error, Clean(e.Error)} // an unknown error from a stream or a newer server
 }
 
-// deadEnd returns why a message did not leave its first server, nil if it did.
+// deadEnd returns the reason why a message got no further than its first server. It returns nil if that server passed
+// the message to a connection or a stream.
 func deadEnd(root *link.Node) *fault {
 	in := root.Message.Ingress()
 	if in.Error != "" || root.Missing {

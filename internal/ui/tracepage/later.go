@@ -5,26 +5,27 @@ import (
 	"time"
 )
 
-// Later is something that happened to the message after a stream had stored it.
+// Later is an event that happened to the message after a stream stored it, such as a delivery or an acknowledgement.
 type Later struct {
 	Time       time.Time // by the clock of the server
-	Type       string    // as in the trace message, such as deliver
+	Type       string    // event type from the trace message, such as "deliver"
 	Server     string
 	Stream     string
 	Seq        uint64
-	Consumer   string // "" if none took part
+	Consumer   string // "" if no consumer was involved
 	Deliveries uint64
 }
 
-// laterStep is the line about a Later.
+// laterStep is the table row that shows one stream event.
 type laterStep struct {
 	At      string
 	Phrase  []word
-	Message []word // which one it is there
+	Message []word // identifies the message by sequence, stream and server
 	Bad     bool
 }
 
-// laterSteps returns the lines, and how many are left out because they do not fit on a page.
+// laterSteps returns the table rows for the stream events in list, and the number of events omitted because they
+// exceed MaxSteps.
 func laterSteps(list []Later) (steps []laterStep, more int) {
 	shown := list[:min(len(list), MaxSteps)]
 	for i := range shown {
@@ -37,7 +38,7 @@ func laterSteps(list []Later) (steps []laterStep, more int) {
 	return steps, len(list) - len(shown)
 }
 
-// phrase returns what happened, in words for the page.
+// phrase returns the description of the event that the page shows.
 func (l *Later) phrase() []word {
 	switch l.Type {
 	case "deliver":
@@ -62,7 +63,7 @@ func (l *Later) phrase() []word {
 	return say("", l.Type, "by consumer", l.Consumer) // an unknown type, from a newer server
 }
 
-// ordinal returns a number as 1st, 2nd, 3rd.
+// ordinal formats n as an English ordinal, such as 1st, 2nd or 3rd.
 func ordinal(n uint64) string {
 	end := "th"
 	if tens := n / 10 % 10; tens != 1 {

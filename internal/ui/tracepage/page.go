@@ -15,7 +15,7 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// The parts of the page. drawing.css is also part of the SVG file.
+// The embedded files that make up the page. drawing.css is also included in the standalone SVG image.
 var (
 	//go:embed drawing.css
 	drawingCSS string
@@ -31,7 +31,7 @@ var (
 
 var templates = template.Must(template.New("page").Parse(pageHTML + drawingSVG))
 
-// Style returns the page's style sheet, for other pages that show the same things.
+// Style returns the page's style sheet, so that other pages can have the same look.
 func Style() string { return drawingCSS + pageCSS }
 
 // Policy returns the content security policy of the page: its own style and script, and nothing
@@ -40,11 +40,11 @@ func Policy() string {
 	return fmt.Sprintf("default-src 'none'; style-src '%s'; script-src '%s'", hash(Style()), hash(pageJS))
 }
 
-// Mark is in the first bytes of each page and picture, by which midge recognizes its own
-// files.
+// Mark is a string that appears near the beginning of every generated page and SVG image. midge uses it to recognize
+// files that it wrote.
 const Mark = "midge-trace"
 
-// page is what the template shows.
+// page is the data passed to the HTML template.
 type page struct {
 	Mark, Policy string
 	Style        template.CSS
@@ -58,20 +58,20 @@ type page struct {
 	Drawings     []*drawing
 	Legend       []key
 	Steps        []step
-	End          string // of the time that is shown
+	End          string // label for the end of the time axis
 	Later        []laterStep
-	MoreLater    int // than are shown
+	MoreLater    int // number of stream events that are not shown
 	Headers      []header
 	Made         string
 }
 
-// header is one of the message.
+// header is one header of the traced message.
 type header struct{ Name, Value string }
 
 // key is an entry of the drawing's legend.
 type key struct{ Class, Way, Path, Text string }
 
-// HTML writes the page.
+// HTML writes the report to w as a self-contained HTML page.
 func HTML(w io.Writer, r *Report) error {
 	if err := r.check(); err != nil {
 		return err
@@ -105,7 +105,7 @@ func HTML(w io.Writer, r *Report) error {
 	return execute(w, "page", p)
 }
 
-// madeBy returns the program with its version, where that is known.
+// madeBy returns "midge", followed by the build version if it is known.
 func (r *Report) madeBy() string {
 	if r.Build == "" || r.Build == "unknown" {
 		return "midge"
@@ -113,15 +113,15 @@ func (r *Report) madeBy() string {
 	return "midge " + r.Build
 }
 
-// Conclusion is what became of a message.
+// Conclusion summarizes the outcome of a traced message.
 type Conclusion struct {
-	Text    string   // in a sentence
-	Lost    bool     // some receivers did not get it, or there were none
-	Errors  []string // why not, in a word or two each
-	Servers []string // that it passed
+	Text    string   // the outcome, as a sentence
+	Lost    bool     // a receiver did not get the message, or there were no receivers
+	Errors  []string // short reasons for the failed deliveries
+	Servers []string // the servers that the message passed through
 }
 
-// Conclude returns what became of the message. All texts are cleaned.
+// Conclude returns the outcome of the traced message. All strings in the result have been sanitized with Clean.
 func Conclude(r *Report) Conclusion {
 	w := newWaterfall(r)
 	v := w.conclude(r)
@@ -138,7 +138,7 @@ func Conclude(r *Report) Conclusion {
 	return c
 }
 
-// about describes the message.
+// about returns the page's subtitle: the size of the message, when it was published, and whether it was trace-only.
 func about(r *Report) string {
 	text := count(r.Size, "byte", "bytes")
 	if !r.Published.IsZero() {
@@ -183,7 +183,7 @@ func SVG(w io.Writer, r *Report) error {
 	}{d, Mark, template.CSS(drawingCSS)})
 }
 
-// execute writes the result of a template, or nothing if it fails.
+// execute renders the named template to w. If rendering fails, nothing is written.
 func execute(w io.Writer, name string, data any) error {
 	var b bytes.Buffer
 	if err := templates.ExecuteTemplate(&b, name, data); err != nil {

@@ -9,13 +9,13 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// Limits of a page and of a picture, below which browsers show them without delay.
+// Size limits for a page or an SVG image. Browsers can display traces up to these sizes without noticeable delay.
 const (
 	MaxServers = 300
 	MaxSteps   = 5000
 )
 
-// Report is what is known of a traced message.
+// Report holds the data about a traced message from which a page is rendered.
 type Report struct {
 	Root      *link.Node
 	Subject   string // as published
@@ -23,14 +23,14 @@ type Report struct {
 	Delivered bool   // false if it was only traced
 	Published time.Time
 
-	// Returned is how long after publishing the trace of each server came back, by its hop.
+	// Returned is the time from the publish until each server's trace was received, by hop ID.
 	Returned map[string]time.Duration
 
-	Later    []Later         // what became of the message in streams
+	Later    []Later         // events that occurred after a stream stored the message
 	Unlinked int             // number of traces that are not in the tree
-	Why      *explain.Answer // of a server or configuration, nil if none was asked
-	Build    string          // of midge
-	Framed   bool            // the page is shown within another one, not saved as a file
+	Why      *explain.Answer // result of midge explain, or nil if it was not requested
+	Build    string          // midge's build version
+	Framed   bool            // the page is shown in an iframe, not saved as a file
 }
 
 // errTooLarge returns the error for a message with too many servers or events to be shown.
@@ -41,7 +41,7 @@ func errTooLarge(servers, steps int) error {
 	return fmt.Errorf("the trace has %d events, and a page shows %d at most", steps, MaxSteps)
 }
 
-// check returns why a message cannot be shown, nil if it can.
+// check returns an error if the trace has too many servers or events to be shown.
 func (r *Report) check() error {
 	servers, steps := 0, 0
 	r.Root.Walk(func(n *link.Node) {
@@ -59,7 +59,7 @@ func (r *Report) check() error {
 	return nil
 }
 
-// isForward reports whether an event is the way to another server.
+// isForward reports whether e records that the message was forwarded to another server.
 func isForward(e *trace.Event) bool {
 	return e.Type == trace.EgressType && (e.Kind == trace.Route || e.Kind == trace.Gateway || e.Kind == trace.Leaf)
 }

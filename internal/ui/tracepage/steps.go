@@ -16,8 +16,8 @@ type word struct {
 	Name bool
 }
 
-// say makes a phrase of alternating words and names, beginning with a word. A word whose name
-// is empty is left out.
+// say builds a phrase from arguments that alternate between fixed text and names from the trace, beginning with fixed
+// text. If a name is empty, the fixed text before it is omitted too.
 func say(parts ...string) (phrase []word) {
 	for i := 0; i < len(parts); i += 2 {
 		if i+1 == len(parts) {
@@ -30,30 +30,30 @@ func say(parts ...string) (phrase []word) {
 	return phrase
 }
 
-// bar is a period of time in the waterfall, in thousandths of the whole.
+// bar is a time span in the waterfall chart. From and Width are in thousandths of the chart's total duration.
 type bar struct {
 	Class       string
 	From, Width int
 }
 
-// step is a line of the waterfall.
+// step is one row of the waterfall chart.
 type step struct {
-	Visit   int    // that it is part of
-	Arrival bool   // at a server
-	Icon    string // what happened
-	Label   string // in the drawing, which has less space
+	Visit   int    // index of the visit that the step belongs to
+	Arrival bool   // the step is the message's arrival at a server
+	Icon    string // kind of step, such as "client" or "stream"
+	Label   string // short form of Phrase, for the drawing
 	Phrase  []word
 	Fault   *fault
 	Depth   int
-	Hop     string // how long the message took to get there
-	At      string // when, since it entered the first server
+	Hop     string // transit time from the previous server
+	At      string // time since the message entered the first server
 	Bars    []bar
 }
 
-// Indent returns the step's level of indentation, for which the page has styles.
+// Indent returns the step's indentation level, capped at the deepest level that the style sheet defines.
 func (s *step) Indent() int { return min(s.Depth, 5) }
 
-// mark returns the class of the step's icon.
+// mark returns the CSS class of the step's icon.
 func (s *step) mark() string {
 	if s.Fault != nil {
 		return "fault"
@@ -61,11 +61,12 @@ func (s *step) mark() string {
 	return s.Icon
 }
 
-// waterfall is the list of steps, made from the visits.
+// waterfall is the timeline chart of a trace. It has a step for each arrival at a server and for each event on that
+// server.
 type waterfall struct {
 	*clocks
 	visits    []visit
-	end       time.Duration // of the last event
+	end       time.Duration // time of the last event
 	traceOnly bool
 	why       *explain.Answer
 	steps     []step
@@ -89,8 +90,8 @@ func newWaterfall(r *Report) *waterfall {
 	return w
 }
 
-// addEvents adds steps for what a server did with the message, except forwarding it, in order
-// of time.
+// addEvents adds a step for each event of visit i, in chronological order. Forwards to other servers are skipped,
+// because they appear as arrival steps.
 func (w *waterfall) addEvents(i int) {
 	v := &w.visits[i]
 	if v.node == nil {
@@ -108,7 +109,7 @@ func (w *waterfall) addEvents(i int) {
 		s.Visit, s.Depth = i, v.depth+1
 		at, from := w.at(v.node, e), w.at(v.node, e)
 		if e.Type == trace.JetStreamType {
-			from = v.at // storing takes from the arrival until the event
+			from = v.at // the bar for storing spans from the arrival to the event
 		}
 		s.At = w.timeText(v, at)
 		s.Bars = []bar{w.bar(s.mark(), from, at)}
@@ -118,14 +119,15 @@ func (w *waterfall) addEvents(i int) {
 		return
 	}
 	if f := deadEnd(v.node); f != nil {
-		if w.why != nil && w.why.Because != nil { // it knows more than the trace
+		// Prefer the reason given by midge explain, which has more information than the trace.
+		if w.why != nil && w.why.Because != nil {
 			f = &fault{w.why.Rule, string(w.why.Rule), Clean(w.why.Because.Text)}
 		}
 		w.steps = append(w.steps, step{Visit: i, Icon: "fault", Label: "goes nowhere", Phrase: say("went no further"), Fault: f, Depth: 1})
 	}
 }
 
-// addArrival adds the arrival at a server.
+// addArrival adds the step for the message's arrival at the server of visit i.
 func (w *waterfall) addArrival(i int) {
 	v := &w.visits[i]
 	s := step{Visit: i, Arrival: true, Icon: "server", Label: v.server(), Depth: v.depth, Fault: v.fault}
@@ -162,8 +164,8 @@ func (w *waterfall) addArrival(i int) {
 	w.steps = append(w.steps, s)
 }
 
-// timeText returns when something happened at a visit. If the server's clock is wrong, that is
-// the time since the message arrived there, and for the arrival an upper bound.
+// timeText formats the time of an event during visit v. If the server's clock is wrong, it shows an event's time
+// relative to the arrival at that server, and an upper bound for the time of the arrival itself.
 func (w *waterfall) timeText(v *visit, at time.Duration) string {
 	if v.known {
 		return duration(at)
@@ -180,7 +182,7 @@ func (w *waterfall) timeText(v *visit, at time.Duration) string {
 	return "?"
 }
 
-// bar returns the bar for a period. It is wide enough to be seen, however short the period is.
+// bar returns the chart bar for a time span. Bars have a minimum width, so that very short spans remain visible.
 func (w *waterfall) bar(class string, from, to time.Duration) bar {
 	const whole, least = 1000, 5
 	if w.end <= 0 {
@@ -191,7 +193,7 @@ func (w *waterfall) bar(class string, from, to time.Duration) bar {
 	return bar{class, min(scale(from), whole-width), width}
 }
 
-// eventStep returns the step for an event that is not the forwarding to a server.
+// eventStep returns the step for an event. The event must not be a forward to another server.
 func (w *waterfall) eventStep(e *trace.Event) step {
 	s := step{Fault: faultOf(e)}
 	switch e.Type {
@@ -207,7 +209,7 @@ func (w *waterfall) eventStep(e *trace.Event) step {
 	return s
 }
 
-// storedPhrase returns what a stream did.
+// storedPhrase describes what a stream did with the message.
 func (w *waterfall) storedPhrase(e *trace.Event) []word {
 	switch {
 	case e.Error != "":
@@ -222,7 +224,7 @@ func (w *waterfall) storedPhrase(e *trace.Event) []word {
 	return say("stored in stream", e.Stream, "as", e.StoredSubject)
 }
 
-// addReceiver describes the delivery to a client.
+// addReceiver fills in s with the description of a delivery to a client.
 func (w *waterfall) addReceiver(s *step, e *trace.Event) {
 	name := e.Name
 	if name == "" {

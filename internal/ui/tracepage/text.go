@@ -8,11 +8,11 @@ import (
 	"unicode"
 )
 
-// longestText bounds untrusted texts, in characters.
+// longestText is the maximum length of an untrusted string, in characters.
 const longestText = 500
 
-// Clean returns an untrusted text, shortened, and without characters that are invisible or
-// change the order of the text around them.
+// Clean sanitizes an untrusted string for display. It truncates long strings, and replaces characters that are
+// invisible or that change the direction of the surrounding text.
 func Clean(s string) string {
 	var b strings.Builder
 	n := 0
@@ -21,7 +21,7 @@ func Clean(s string) string {
 			b.WriteRune('…')
 			break
 		}
-		const nonJoiner, joiner = '\u200c', '\u200d' // some languages need them
+		const nonJoiner, joiner = '\u200c', '\u200d' // invisible, but required by some languages
 		if !unicode.IsPrint(r) && r != nonJoiner && r != joiner {
 			r = unicode.ReplacementChar
 		}
@@ -30,15 +30,15 @@ func Clean(s string) string {
 	return b.String()
 }
 
-// Widths of letters relative to the font size. They are on the large side, since the reader's
-// browser chooses the font.
+// Estimated widths of letters, relative to the font size. The estimates are generous, because the actual font depends
+// on the browser.
 const (
 	narrowLetter, usualLetter, broadLetter, wideLetter = 0.4, 0.64, 0.86, 1.1
 
-	bold = 1.12 // times as wide
+	bold = 1.12 // width factor for bold text
 )
 
-// fit shortens text that may be wider than width, in pixels.
+// fit truncates s with an ellipsis if its estimated width exceeds the given width in pixels.
 func fit(s string, width float64) string {
 	at, room := 0.0, width/fontSize
 	for i, r := range s {
@@ -59,7 +59,7 @@ func fit(s string, width float64) string {
 	return s
 }
 
-// duration returns a time with three digits and a unit.
+// duration formats d with three significant digits and a unit.
 func duration(d time.Duration) string {
 	value, unit := float64(d), "ns"
 	switch {
@@ -85,7 +85,7 @@ func duration(d time.Duration) string {
 	return text + " " + unit
 }
 
-// count returns a number with the right form of a noun.
+// count formats n followed by the singular or plural form of a noun.
 func count(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one

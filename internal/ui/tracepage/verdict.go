@@ -13,14 +13,14 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// verdict is what became of the message, in a sentence.
+// verdict is the one-sentence outcome of the message, shown at the top of the page.
 type verdict struct {
 	Class string // "good", "partly" or "bad"
 	Text  string
-	At    string // the place in the configuration that decided
+	At    string // position of the responsible rule in the configuration file
 }
 
-// conclude returns what became of the message.
+// conclude returns the verdict: how many clients and streams received the message, or why none did.
 func (w *waterfall) conclude(r *Report) verdict {
 	clients, streams, lost := 0, 0, 0
 	for _, s := range w.steps {
@@ -58,7 +58,7 @@ func (w *waterfall) conclude(r *Report) verdict {
 	return v
 }
 
-// whyLost returns why nobody got the message.
+// whyLost returns the verdict for a message that nobody received, with the reason if it is known.
 func (w *waterfall) whyLost(r *Report) verdict {
 	if why := r.Why; why != nil && why.Because != nil {
 		return verdict{Class: "bad", Text: sentence(why.Rule, why.Because.Text), At: Clean(why.Because.At)}
@@ -66,7 +66,8 @@ func (w *waterfall) whyLost(r *Report) verdict {
 	for _, s := range w.steps {
 		switch {
 		case s.Fault == nil:
-		case s.Fault.Rule == "" && !s.Arrival && len(s.Phrase) > 0: // the phrase names who refused it
+		// Include the step's phrase, because it names the receiver that did not get the message.
+		case s.Fault.Rule == "" && !s.Arrival && len(s.Phrase) > 0:
 			return verdict{Class: "bad", Text: capital(plain(s.Phrase)) + ": " + s.Fault.Text + "."}
 		default:
 			return verdict{Class: "bad", Text: sentence(s.Fault.Rule, s.Fault.Text)}
@@ -83,11 +84,11 @@ func sentence(rule explain.Rule, text string) string {
 	return capital(head) + ": " + Clean(text) + "."
 }
 
-// capital returns s with a capital first letter, which must be ASCII.
+// capital returns s with its first letter in upper case. That letter must be ASCII.
 func capital(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
 
-// rules returns the parts of the configuration that decided about the message. The reason in
-// the verdict is repeated only if other steps led to it.
+// rules returns the configuration rules that affected the message's delivery. The final reason, which the verdict
+// already shows, is included only if other steps led up to it.
 func rules(why *explain.Answer) (list []explain.Step) {
 	list = slices.Clone(why.Steps)
 	for _, r := range why.Receivers {
@@ -109,7 +110,8 @@ func rules(why *explain.Answer) (list []explain.Step) {
 	return list
 }
 
-// atLeast returns the words before a count of receivers that a cut trace has made too low.
+// atLeast returns the prefix for the number of receivers: "at least " if a server omitted events from its trace, so
+// that the number may be too low, and "" otherwise.
 func atLeast(r *Report) (words string) {
 	r.Root.Walk(func(n *link.Node) {
 		if n.Message.OmittedEvents > 0 {
@@ -119,7 +121,7 @@ func atLeast(r *Report) (words string) {
 	return words
 }
 
-// notes returns remarks about wrong clocks, and about traces that are missing or cut.
+// notes returns warnings about clock skew and about missing or truncated traces.
 func (w *waterfall) notes(r *Report) (notes []string) {
 	if len(w.differ) > 0 {
 		var names []string
@@ -152,7 +154,8 @@ func (w *waterfall) notes(r *Report) (notes []string) {
 	return notes
 }
 
-// shorten returns the first few names, and how many more there are.
+// shorten sorts and deduplicates names. If the list is long, it replaces all but the first few names with an entry
+// such as "3 more".
 func shorten(names []string) []string {
 	const most = 5
 	slices.Sort(names)
@@ -163,7 +166,8 @@ func shorten(names []string) []string {
 	return names
 }
 
-// secret matches names of headers whose values are not shown, since pages are passed on.
+// secret matches the names of headers whose values are hidden, because trace pages are often shared with other
+// people.
 var secret = regexp.MustCompile(`(?i)auth|cookie|key|pass|secret|token`)
 
 // headers returns the headers of the message, except those that request the trace.

@@ -7,18 +7,19 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// visit is the arrival of a copy of the message at a server, with or without a trace from there.
+// visit is the arrival of a copy of the message at a server, whether or not that server sent a trace.
 type visit struct {
-	node  *link.Node   // nil if no trace comes from there
-	via   *trace.Event // the forwarding there, nil at the first server
-	from  int          // the visit before, -1 at the first server
+	node  *link.Node   // nil if no trace is expected from this server
+	via   *trace.Event // the previous server's egress event; nil at the first server
+	from  int          // index of the previous visit; -1 at the first server
 	depth int
 	arrival
-	fault   *fault // why the message did not get there
-	cluster string // "" for a server that stands alone
+	fault   *fault // why the message did not reach the server, or nil
+	cluster string // "" for a server that is not in a cluster
 }
 
-// visitAll returns the visits of a message, each after the one that it came from.
+// visitAll returns all visits of the message in depth-first order, so each visit comes after the visit that forwarded
+// the message to it.
 func visitAll(root *link.Node, c *clocks) []visit {
 	var all []visit
 	var add func(n *link.Node, from, depth int)
@@ -55,9 +56,9 @@ func (v *visit) server() string {
 	return v.via.Name
 }
 
-// clusterOf returns the cluster of a visited server, "" if it has none: a single server may
-// give its own name as its cluster. A server without a trace is in the cluster of the one before
-// if the message came by a route.
+// clusterOf returns the cluster of a visited server, or "" if it has none. A cluster name equal to the server name
+// counts as none, because a standalone server may report itself that way. If the server sent no trace but was reached
+// over a route, it is in the same cluster as the previous server.
 func clusterOf(all []visit, v *visit) string {
 	if v.node != nil && !v.node.Missing {
 		if s := &v.node.Message.Server; s.Cluster != s.Name {
@@ -72,5 +73,6 @@ func clusterOf(all []visit, v *visit) string {
 // silent reports whether the server got the message but sent no trace.
 func (v *visit) silent() bool { return v.fault == nil && (v.node == nil || v.node.Missing) }
 
-// travel returns how long the message took to get there, and false if the clocks do not allow that.
+// travel returns the message's transit time from the previous server. It returns false if the timestamps do not allow
+// computing that time.
 func (v *visit) travel() (time.Duration, bool) { return v.at - v.sent, v.via != nil && v.known }

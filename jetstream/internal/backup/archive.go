@@ -22,11 +22,11 @@ import (
 //	+-------------+------------+-------------+----------------+-----------------+------+--------+---------+
 //	  uvarint       varint ns    uvarint       uvarint          uvarint
 //
-// A message's name is its subject. Entries without a sequence are "state.json", first,
-// and "consumers/<name>", before the messages. [jetstream-api.md 11]
+// The name of a message's entry is the message's subject. The other entries have sequence 0 and precede the messages:
+// first "state.json", then "consumers/<name>" for each consumer. [jetstream-api.md 11]
 //
-// Two other forms are read as well: the archives of midge's first releases, which begin with the configuration
-// and end with the consumers, and what nats-server made before 2.15, a tar archive of the stream's directory.
+// Two other formats can be read as well. The archives of midge's first releases begin with the stream configuration
+// and end with the consumers. Before 2.15, nats-server wrote a tar archive of the stream's directory.
 const archiveMagic = "NATSARC1"
 
 // Names of entries that are not messages.
@@ -34,11 +34,12 @@ const (
 	archiveState     = "state.json"
 	archiveConsumers = "consumers/"
 
-	firstStream = "stream" // of midge's first releases
+	// These names occur only in the archives of midge's first releases.
+	firstStream = "stream"
 	firstState  = "state"
 )
 
-// archiveEntry is one entry.
+// archiveEntry is one entry of an archive: a message, a consumer or the stream's state.
 type archiveEntry struct {
 	name            string
 	time            int64
@@ -59,8 +60,8 @@ func (e *archiveEntry) append(b []byte) []byte {
 	return append(append(append(b, e.name...), e.header...), e.payload...)
 }
 
-// readEntry reads one entry; io.EOF is the end of the archive. It calls reserve for the memory that
-// the entry takes.
+// readEntry reads the next entry, or returns io.EOF at the end of the input. It calls reserve before allocating
+// memory for the entry.
 func readEntry(r *bufio.Reader, reserve func(bytes int) error) (*archiveEntry, error) {
 	nameLen, err := binary.ReadUvarint(r)
 	if err != nil {
@@ -89,14 +90,15 @@ func readEntry(r *bufio.Reader, reserve func(bytes int) error) (*archiveEntry, e
 	return e, nil
 }
 
-// beginsAsJSON reports whether a JSON object begins after the next skip bytes. Every consumer name fits into
-// the reader's buffer.
+// beginsAsJSON reports whether a JSON object begins after the next skip bytes, without consuming any input. The
+// skipped bytes must fit into the buffer of r, as the entry name of any valid consumer does.
 func beginsAsJSON(r *bufio.Reader, skip int) bool {
 	b, err := r.Peek(skip + 1)
 	return err == nil && b[skip] == '{'
 }
 
-// readN reads n bytes, allocating no more than twice what has arrived and 1 MiB.
+// readN reads exactly n bytes. Because n is untrusted, the buffer grows as the data arrives: it is never larger than
+// twice the bytes read so far plus 1 MiB.
 func readN(r io.Reader, n int, reserve func(bytes int) error) ([]byte, error) {
 	var b []byte
 	for len(b) < n {

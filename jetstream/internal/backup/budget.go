@@ -11,33 +11,34 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// An archive's messages count against the storage limits, and its consumers against the limits of
-// consumers. The rest is bounded here.
+// During a restore, an archive's messages count against the storage limits and its consumers against the consumer
+// limits. These constants limit the time and memory that the rest of an archive can cost.
 const (
-	// Decompression costs time, so its output is bounded in proportion to the bytes that the client has sent:
-	// S2 compresses a megabyte of zeros into 20 bytes, but a real index to no less than a fortieth.
-	// freeUnpacked covers the largest message or consumer, which is decompressed before it is recognized as
-	// one.
+	// Decompression costs time, so its output may be at most maxRatio times the bytes that the client has sent. S2
+	// compresses a megabyte of zeros into 20 bytes, but shrinks a real index by a factor of 40 at most. Messages and
+	// consumers are exempt from the limit, but are recognized only after they have been decompressed, so freeUnpacked
+	// adds an allowance for the largest of them.
 	maxRatio     = 128
 	freeUnpacked = 2 * store.MaxRecordBytes
 
-	// Memory for indexes, consumer state files, and pending messages that the stream does not have: a fixed
-	// allowance for each archive, and more for each stored message, in bytes.
+	// The memory, in bytes, that a restore may use for indexes, for consumer state files, and for pending entries
+	// beyond the number of messages in the stream. Each archive is allowed freeMemory, plus messageMemory for each
+	// stored message.
 	freeMemory    = 16 << 20
 	messageMemory = 64
 
-	// unpackerBytes is the memory of the S2 reader: one block, compressed and decompressed.
+	// unpackerBytes is the memory that the S2 reader needs for one block in both compressed and decompressed form.
 	unpackerBytes = 8 << 20
 
-	// consumerBytes is what a consumer takes beside its configuration and its state, in memory or as
-	// headers in a tar archive.
+	// consumerBytes is the fixed overhead of a consumer in addition to its configuration and state, both in memory
+	// and as file headers in a tar archive.
 	consumerBytes = 4 << 10
 
-	// pendingTextBytes is the most that a pending message takes in an archive.
+	// pendingTextBytes is the maximum size of the entry for one pending message in an archived consumer state.
 	pendingTextBytes = 96
 )
 
-// Errors for an archive that has more than a stream of its size can have.
+// Errors for an archive that costs more decompression or memory than a real stream of its size would.
 var (
 	ErrTooLarge = fmt.Errorf("snapshot unpacks to more than %d times its size beside its messages and consumers: "+
 		"make a new backup, or copy the stream with a mirror", maxRatio)
@@ -45,23 +46,24 @@ var (
 		"back up the stream without its consumers, or copy it with a mirror", freeMemory>>20)
 )
 
-// budget decompresses an archive, and accounts for the time and memory that takes. It implements
-// natsstore.Memory.
+// budget decompresses an archive, and enforces the limits on the decompressed size and on the memory used for
+// reading. It implements natsstore.Memory.
 type budget struct {
 	packed   countingReader
 	unpacker *s2.Reader
-	unpacked int64 // bytes that were not part of a message or an accepted consumer
+	unpacked int64 // decompressed bytes, excluding those of messages and accepted consumers
 
 	share     *Share
-	stored    func() uint64 // messages in the stream
-	announced uint64        // messages that are to follow the consumers, and fit the storage limits
+	stored    func() uint64 // returns the number of messages stored so far
+	announced uint64        // message count that the archive declares, checked against the storage limits
 
-	// The memory that the current file or entry takes, and that of the consumers before it.
+	// current is the memory reserved for the file or entry being read. kept is the memory that stays in use: that of
+	// the S2 reader and of the consumers read so far.
 	current, kept usage
 }
 
-// usage is memory in bytes. All of it is taken from the pool; limited is the part that also counts
-// against freeMemory.
+// usage is an amount of memory in bytes. total is taken from the server's Pool. limited is the part of total that
+// also counts against the freeMemory allowance.
 type usage struct{ total, limited int64 }
 
 func newBudget(packed io.Reader, share *Share, stored func() uint64) *budget {
@@ -70,7 +72,8 @@ func newBudget(packed io.Reader, share *Share, stored func() uint64) *budget {
 	return b
 }
 
-// Read implements io.Reader over the unpacked archive.
+// Read implements io.Reader. It returns the decompressed archive, or ErrTooLarge once the decompression limit is
+// exceeded.
 func (b *budget) Read(p []byte) (int, error) {
 	if b.unpacked > freeUnpacked+maxRatio*b.packed.bytes {
 		return 0, ErrTooLarge
@@ -85,8 +88,9 @@ func (b *budget) noteMessage(m *store.Record) {
 	b.unpacked -= int64(store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload)))
 }
 
-// noteConsumer replaces the memory reserved for reading a consumer by the memory that it keeps. The consumer
-// has passed the checks of a create request; config is the text of its configuration.
+// noteConsumer accounts for a consumer that has been read and has passed the checks of a create request. It releases
+// the memory reserved for parsing the consumer, and reserves the memory that the decoded consumer occupies. config is
+// the consumer's configuration as JSON.
 func (b *budget) noteConsumer(config []byte, state *store.ConsumerState) error {
 	var entries int64
 	if state != nil {
@@ -95,17 +99,19 @@ func (b *budget) noteConsumer(config []byte, state *store.ConsumerState) error {
 	b.unpacked -= consumerBytes + int64(len(config)) + entries*pendingTextBytes
 	b.current = usage{}
 	b.kept.total += int64(consumerBytes+configMemory(config)) + entries*natsstore.PendingBytes
-	b.kept.limited += max(entries-2*b.messages(), 0) * natsstore.PendingBytes // each may be pending and redelivered
+	// Two entries per message are exempt from the limit, because each message may be both pending and redelivered.
+	b.kept.limited += max(entries-2*b.messages(), 0) * natsstore.PendingBytes
 	return b.take(0, 0)
 }
 
-// configMemory returns about how many bytes a decoded configuration takes. Each filter or key takes
-// more than its text.
+// configMemory estimates the memory, in bytes, of a consumer configuration after decoding its JSON text. Each filter
+// subject or metadata key adds an overhead to the size of the text.
 func configMemory(text []byte) int {
 	return len(text) + bytes.Count(text, []byte(`",`))*natsstore.PendingBytes
 }
 
-// messages returns how many messages a consumer can be waiting for.
+// messages returns the number of messages in the stream, stored or declared by the archive. No consumer can have more
+// pending messages than that.
 func (b *budget) messages() int64 { return int64(max(b.stored(), b.announced)) }
 
 // Reserve implements natsstore.Memory.
@@ -117,15 +123,17 @@ func (b *budget) ReserveBuffer(n int) error { return b.take(int64(n), 0) }
 // ReservePending implements natsstore.Memory.
 func (b *budget) ReservePending(n int) error { return b.reserveState(int64(n), natsstore.PendingBytes) }
 
-// reserveState reserves n bytes for a consumer's state, of which each message accounts for perMessage.
+// reserveState reserves n bytes for a consumer's state. Of these, perMessage bytes for each message in the stream are
+// exempt from the freeMemory allowance.
 func (b *budget) reserveState(n, perMessage int64) error {
 	return b.take(n, max(n-perMessage*b.messages(), 0))
 }
 
-// Release implements natsstore.Memory. The share shrinks with the next reservation.
+// Release implements natsstore.Memory. The memory is returned to the pool only at the next reservation.
 func (b *budget) Release() { b.current = usage{} }
 
-// take adds to the memory of the current file or entry.
+// take reserves total more bytes for the current file or entry, of which limited bytes count against the freeMemory
+// allowance. It returns an error if the allowance or the pool is exhausted.
 func (b *budget) take(total, limited int64) error {
 	b.current.total += total
 	b.current.limited += limited

@@ -13,11 +13,12 @@ import (
 type Consumer struct {
 	Name    string
 	Created time.Time
-	// Start is the first sequence that it may deliver, 0 if a nats-server has written the archive. Resume is
-	// where a consumer that delivers the last message of each subject continues afterwards.
+	// Start is the first stream sequence that the consumer may deliver, or 0 if nats-server wrote the archive. Resume
+	// applies to the deliver policy last_per_subject: up to this sequence the consumer delivers only the last message
+	// of each subject, and after it every message.
 	Start, Resume uint64
 	Config        *api.ConsumerConfig
-	State         *store.ConsumerState // nil if the archive has none
+	State         *store.ConsumerState // nil if the archive has no state for the consumer
 }
 
 // archivedConsumer is the JSON form of a consumer in an archive. nats-server ignores the fields that it does
@@ -30,8 +31,8 @@ type archivedConsumer struct {
 	State   archivedPosition    `json:"state"`
 }
 
-// archivedPosition is a consumer's state. Redelivered counts deliveries after the
-// first.
+// archivedPosition is the JSON form of a consumer's state in an archive. The counts in Redelivered exclude a
+// message's first delivery.
 type archivedPosition struct {
 	Delivered   archivedPair               `json:"delivered"`
 	AckFloor    archivedPair               `json:"ack_floor"`
@@ -45,7 +46,7 @@ type archivedPair struct {
 }
 
 type archivedPending struct {
-	Sequence  uint64 // of the consumer
+	Sequence  uint64 // consumer sequence
 	Timestamp int64  // nanoseconds
 }
 
@@ -71,7 +72,7 @@ func (c *Consumer) archived() *archivedConsumer {
 	return a
 }
 
-// state converts the position to the store's form.
+// state converts the archived state to a store.ConsumerState.
 func (p *archivedPosition) state() *store.ConsumerState {
 	pending := make([]store.Pending, 0, len(p.Pending))
 	for seq, w := range p.Pending {
@@ -80,18 +81,17 @@ func (p *archivedPosition) state() *store.ConsumerState {
 	return natsstore.NewState(store.SeqPair(p.Delivered), store.SeqPair(p.AckFloor), pending, p.Redelivered)
 }
 
-// firstArchived is a consumer in an archive of midge's first releases.
+// firstArchived is the JSON form of a consumer in the archives that midge's first releases wrote.
 type firstArchived struct {
 	Name    string              `json:"name"`
 	Created time.Time           `json:"created"`
 	Start   uint64              `json:"start"`
 	Resume  uint64              `json:"resume,omitempty"`
 	Config  *api.ConsumerConfig `json:"config"`
-	State   []byte              `json:"state"` // store.ConsumerState
+	State   []byte              `json:"state"` // an encoded store.ConsumerState
 }
 
-// readFirst reads the entry of a consumer that one of midge's first releases has
-// written.
+// readFirst decodes a consumer entry in the format of midge's first releases.
 func readFirst(text []byte) (*Consumer, error) {
 	var a firstArchived
 	if err := json.Unmarshal(text, &a); err != nil {
@@ -107,7 +107,8 @@ func readFirst(text []byte) (*Consumer, error) {
 	return &Consumer{Name: a.Name, Created: a.Created, Start: a.Start, Resume: a.Resume, Config: a.Config, State: st}, nil
 }
 
-// readConsumer reads a consumer's entry. config decodes its configuration.
+// readConsumer decodes a consumer entry in the current format. It calls config to decode the consumer's
+// configuration.
 func readConsumer(name string, text []byte, config ConfigDecoder) (*Consumer, error) {
 	var a struct {
 		archivedConsumer

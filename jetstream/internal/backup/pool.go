@@ -5,17 +5,18 @@ import (
 	"sync/atomic"
 )
 
-// PoolBytes is the memory that all restores of a server may hold together.
+// PoolBytes is the maximum memory that all concurrent restores on a server may use together.
 const PoolBytes = 1 << 30
 
-// ErrNoMemory means that the restores of a server have reached PoolBytes.
+// ErrNoMemory means that the restores on this server would together use more than PoolBytes of memory.
 var ErrNoMemory = fmt.Errorf("the restores on this server need more than %d MiB of memory together: "+
 	"retry when the others have ended, or back up the stream without its consumers", PoolBytes>>20)
 
-// Pool counts the memory of a server's restores. The zero value is ready for concurrent use.
+// Pool tracks the memory that the restores on a server use. The zero value is an empty pool, and is safe for
+// concurrent use.
 type Pool struct{ bytes atomic.Int64 }
 
-// Share is one restore's part of a pool.
+// Share is the memory that one restore has reserved from a Pool.
 type Share struct {
 	pool  *Pool
 	bytes int64
@@ -24,7 +25,8 @@ type Share struct {
 // NewShare returns an empty share, which the caller has to release.
 func (p *Pool) NewShare() *Share { return &Share{pool: p} }
 
-// Resize sets the size of the share in bytes, or returns ErrNoMemory and leaves it as it is.
+// Resize sets the size of the share in bytes. If the pool would exceed PoolBytes, it returns ErrNoMemory and leaves
+// the share unchanged.
 func (s *Share) Resize(bytes int64) error {
 	for {
 		used, more := s.pool.bytes.Load(), bytes-s.bytes

@@ -14,44 +14,46 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// MaxSeq is the highest sequence that an archive may have. A stream can begin at api.MaxSeq and grow from
-// there, and sequences must remain above that.
+// MaxSeq is the highest sequence that an archive may contain. It is above api.MaxSeq, because a stream can begin at
+// api.MaxSeq and grow from there. It is below the maximum uint64, so that the restored stream has sequences left for
+// new messages.
 const MaxSeq uint64 = api.MaxSeq + 1<<61
 
-// maxAnnounced is more messages than any disk holds; it keeps products of their number in range.
+// maxAnnounced caps the message count that an archive declares, so that multiplying the count by a size cannot
+// overflow. No disk can store that many messages.
 const maxAnnounced = 1 << 48
 
-// ConfigDecoder decodes the configuration of a consumer as a nats-server stores it.
+// ConfigDecoder decodes the configuration of the named consumer from the JSON form in which nats-server stores it.
 type ConfigDecoder func(text []byte, name string) (*api.ConsumerConfig, error)
 
 // Visitor receives the contents of an archive. An error from any of its functions ends the reading.
 type Visitor struct {
-	// Tar is called first for an archive of nats-server before 2.15. Only that format contains deleted
-	// messages.
+	// Tar is called before the other functions if the archive is in the tar format of nats-server before 2.15. Only
+	// that format contains deleted messages.
 	Tar func()
-	// Message is called for each message, in order. The record is valid until it returns.
+	// Message is called for each message, in order. The record is valid only during the call.
 	Message func(*store.Record) error
 	// Stored returns how many messages the stream has so far.
 	Stored func() uint64
-	// Expect is called with the number of messages that an archive announces, and returns an error if they
-	// cannot fit.
+	// Expect is called with the number of messages that the archive declares. It returns an error if that many
+	// messages cannot fit into the storage limits.
 	Expect func(messages uint64) error
 	// Deleted is called with the sequence of a message that must be removed.
 	Deleted func(seq uint64) error
-	// Index is called after the messages if the archive has an index of them: those that are not live must be
-	// removed.
+	// Index is called after all messages if the archive contains an index. It must remove the messages for which live
+	// returns false.
 	Index func(live func(seq uint64, time int64) bool) error
-	// Consumer is called for each consumer, possibly before the messages. It must refuse those that exceed the
-	// consumer limits.
+	// Consumer is called for each consumer, possibly before the messages. It must return an error for a consumer that
+	// exceeds the consumer limits.
 	Consumer func(*Consumer) error
-	// Config decodes their configurations.
+	// Config decodes the configuration of each consumer.
 	Config ConfigDecoder
-	// Note is called with a description of what is damaged or left out.
+	// Note is called with a description of each part of the archive that is damaged or was skipped.
 	Note func(text string)
 }
 
-// Read reads an archive of any format to its end, and returns the last sequence that the stream had. It takes
-// its memory, and that of the consumers, from share.
+// Read reads a whole archive in any supported format, passes its contents to v, and returns the last sequence of the
+// archived stream. The memory for reading and for the decoded consumers is reserved from share.
 func Read(from io.Reader, share *Share, v *Visitor) (last uint64, err error) {
 	rd := &reader{Visitor: v, budget: newBudget(from, share, v.Stored)}
 	if err := share.Resize(unpackerBytes); err != nil {
@@ -70,29 +72,31 @@ func Read(from io.Reader, share *Share, v *Visitor) (last uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	_, err = io.Copy(io.Discard, r) // up to the last chunk, which gets the response
+	// Read on to the client's final chunk, whose reply subject receives the result of the restore.
+	_, err = io.Copy(io.Discard, r)
 	return rd.last, err
 }
 
-// reader is the state of reading an archive.
+// reader holds the state of one call of Read.
 type reader struct {
 	*Visitor
 	budget *budget
 	last   uint64
 }
 
-// message passes a message on.
+// message accounts for a message in the budget and passes it to the visitor.
 func (rd *reader) message(m *store.Record) error {
 	rd.budget.noteMessage(m)
 	return rd.Message(m)
 }
 
-// readEntries reads an archive of entries.
+// readEntries reads an archive that begins with archiveMagic, as opposed to a tar archive.
 func (rd *reader) readEntries(r *bufio.Reader) error {
 	if _, err := r.Discard(len(archiveMagic)); err != nil {
 		return err
 	}
-	first := false // written by one of midge's first releases: nothing marks the end
+	// first is set if one of midge's first releases wrote the archive. Such an archive has no end marker.
+	first := false
 	for {
 		rd.budget.Release()
 		e, err := readEntry(r, rd.budget.ReserveBuffer)
@@ -110,7 +114,8 @@ func (rd *reader) readEntries(r *bufio.Reader) error {
 		case e.seq > 0:
 			rd.last = max(rd.last, e.seq)
 			err = rd.message(&store.Record{Seq: e.seq, Time: e.time, Subject: []byte(e.name), Header: e.header, Payload: e.payload})
-		case e.name == firstStream: // the configuration in the request counts
+		// The archived stream configuration is ignored in favor of the one in the restore request.
+		case e.name == firstStream:
 			first = true
 		case e.name == archiveState || e.name == firstState && first:
 			err = rd.readState(e.payload)
@@ -142,8 +147,9 @@ func (rd *reader) readState(text []byte) error {
 }
 
 func (rd *reader) readConsumer(name string, text []byte, first bool) error {
-	// A pending message has three colons and a redelivered one has one. In the first format each takes
-	// 4 bytes or more, and the two no more than 64.
+	// Estimate the number of state entries from the text, to reserve their memory before decoding. In JSON, a pending
+	// entry has three colons and a redelivered entry has one. In the format of midge's first releases, an entry takes
+	// at least 4 bytes, and the two entries of one message take at most 64 bytes together.
 	entries, perMessage := bytes.Count(text, []byte(":")), int64(4)
 	if first {
 		entries, perMessage = len(text)/4, 16
@@ -153,7 +159,8 @@ func (rd *reader) readConsumer(name string, text []byte, first bool) error {
 	}
 	var c *Consumer
 	var err error
-	config := text // the first format does not separate it from the state
+	// For the format of midge's first releases, the whole entry is accounted as configuration.
+	config := text
 	if first {
 		c, err = readFirst(text)
 	} else {
@@ -168,7 +175,8 @@ func (rd *reader) readConsumer(name string, text []byte, first bool) error {
 	return rd.consumer(c, config)
 }
 
-// consumer passes a consumer on. config is the text of its configuration.
+// consumer passes a consumer to the visitor and accounts for its memory. config is the consumer's configuration as
+// JSON.
 func (rd *reader) consumer(c *Consumer, config []byte) error {
 	if err := rd.Consumer(c); err != nil {
 		return err

@@ -11,10 +11,10 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// receiveTimeout is how long the client may be silent.
+// receiveTimeout is how long a restore waits for the client's next chunk.
 const receiveTimeout = 5 * time.Second
 
-// maxWaiting is how many chunks may wait.
+// maxWaiting is the maximum number of received chunks that are queued for reading.
 const maxWaiting = 16
 
 var (
@@ -25,12 +25,12 @@ var (
 	ErrStopped = errors.New("server shutdown")
 )
 
-// chunk is one message of the client's.
+// chunk is one message from the client, carrying a part of the archive.
 type chunk struct {
 	reply, data []byte
 }
 
-// Receiver receives an archive from a client: it is the reader that Read reads from.
+// Receiver receives an archive from a client in chunks. It is the io.Reader to pass to the function Read.
 type Receiver struct {
 	// Immutable after construction.
 	account *core.Account
@@ -47,8 +47,8 @@ type Receiver struct {
 	unfinished bool   // the restore has failed, and the client has more to send
 }
 
-// NewReceiver returns a receiver that listens on a subject of its own for the chunks
-// of a stream's archive. It stops when quit is closed.
+// NewReceiver returns a Receiver that subscribes to a new, unique subject for the chunks of the named stream's
+// archive. The Receiver stops when quit is closed.
 func NewReceiver(acc *core.Account, stream string, quit <-chan struct{}) (rc *Receiver, err error) {
 	rc = &Receiver{account: acc, subject: "$JS.SNAPSHOT.RESTORE." + stream + "." + nuid.Next(), quit: quit, chunks: make(chan chunk, maxWaiting)}
 	rc.sub, err = acc.Handle(rc.subject, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
@@ -56,13 +56,15 @@ func NewReceiver(acc *core.Account, stream string, quit <-chan struct{}) (rc *Re
 		case rc.chunks <- chunk{bytes.Clone(m.Reply), bytes.Clone(m.Payload())}:
 			return true
 		default:
-			return false // a client must wait for a response before it sends more
+			// The queue is full, so drop the chunk. A client must wait for the response to a chunk before it sends
+			// the next.
+			return false
 		}
 	})
 	return rc, err
 }
 
-// Subject returns where the client sends its chunks.
+// Subject returns the subject to which the client must send its chunks.
 func (rc *Receiver) Subject() string { return rc.subject }
 
 // Bytes returns how many bytes have arrived.
@@ -71,7 +73,8 @@ func (rc *Receiver) Bytes() int64 { return rc.bytes }
 // Read implements io.Reader over the chunks. It acknowledges each chunk when it starts to read it.
 func (rc *Receiver) Read(b []byte) (int, error) {
 	select {
-	case <-rc.quit: // one chunk can unpack to gigabytes
+	// Check for shutdown on every call, not only between chunks: one chunk can decompress to gigabytes.
+	case <-rc.quit:
 		return 0, ErrStopped
 	default:
 	}
@@ -97,12 +100,13 @@ func (rc *Receiver) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// Close stops listening. If the restore has failed before the client has sent all, Close waits for
-// its next chunk first: the client gets the error then, not only at the end. The caller has to call
-// Answer and then RefuseRest.
+// Close ends the subscription, unless the restore has failed and the client still has chunks to send. If the restore
+// failed before the final chunk, Close first waits for the client's next chunk, so that the error can be sent as the
+// response to that chunk rather than only at the end. The caller must then call Respond, followed by RefuseRest.
 func (rc *Receiver) Close(failed bool) {
 	if failed && len(rc.end) == 0 {
-		c, _ := rc.next() // without one there is nobody to respond to
+		// If no chunk arrives, the reply subject is empty and no response is sent.
+		c, _ := rc.next()
 		rc.end, rc.unfinished = c.reply, len(c.data) > 0
 	}
 	if !rc.unfinished {
@@ -110,8 +114,8 @@ func (rc *Receiver) Close(failed bool) {
 	}
 }
 
-// RefuseRest repeats the error to a client that keeps sending, up to its last chunk: some clients look only at
-// the response to that.
+// RefuseRest responds with the error in body to every further chunk of a failed restore, up to and including the
+// final chunk. Some clients check only the response to the final chunk.
 func (rc *Receiver) RefuseRest(body []byte) {
 	for rc.unfinished {
 		rc.end = nil
@@ -135,15 +139,15 @@ func (rc *Receiver) next() (chunk, error) {
 	}
 }
 
-// Respond sends the result to every reply subject that waits for a response. at is the position of the restored
-// stream, zero for none.
+// Respond sends the result of the restore to the reply subjects of the last chunk that was read and of all queued
+// chunks. The parameter at is the position of the restored stream, or the zero Position if there is none.
 func (rc *Receiver) Respond(at core.Position, body []byte) {
 	for reply := rc.end; len(reply) > 0; reply = rc.nextReply() {
 		rc.Publisher.PublishAck(core.IntentOutput, at, rc.account, reply, nil, body)
 	}
 }
 
-// nextReply returns the reply subject of the next chunk that waits, nil for none.
+// nextReply removes the next chunk from the queue and returns its reply subject, or nil if the queue is empty.
 func (rc *Receiver) nextReply() []byte {
 	select {
 	case c := <-rc.chunks:

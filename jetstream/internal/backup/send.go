@@ -30,21 +30,21 @@ var (
 	errStreamGone  = errors.New("stream is gone")
 )
 
-// Sender sends an archive to a client: it is the writer that Write writes to.
+// Sender sends an archive to a client in chunks. It is the io.Writer to pass to the function Write.
 type Sender struct {
 	// Immutable after construction.
 	stream string
 	id     string
 	to     []byte
 	quit   <-chan struct{}
-	window int           // chunks that may wait for an acknowledgement
-	acks   chan struct{} // one for each acknowledgement received
+	window int           // maximum number of unacknowledged chunks
+	acks   chan struct{} // one element for each acknowledgement received
 
 	account   *core.Account
 	publisher *core.Publisher
-	buf       []byte // the current chunk; its capacity is a chunk's size
-	open      int    // chunks that are not acknowledged
-	sent      int    // full chunks
+	buf       []byte // the chunk being filled; its capacity is the chunk size
+	open      int    // number of unacknowledged chunks
+	sent      int    // number of full chunks sent
 }
 
 // NewSender returns a sender for a client's snapshot request. It stops when quit is closed.
@@ -57,7 +57,7 @@ func NewSender(stream string, q *api.SnapshotRequest, quit <-chan struct{}) *Sen
 	}
 }
 
-// clamp returns v within its limits, or the default for a value that is not set.
+// clamp returns v limited to the range from low to high, or def if v is not positive.
 func clamp(v, def, low, high int) int {
 	if v <= 0 {
 		return def
@@ -65,15 +65,16 @@ func clamp(v, def, low, high int) int {
 	return min(max(v, low), high)
 }
 
-// Send waits for the client to subscribe, calls write to write the archive to the sender, and sends the final
-// message with the status. After a failure, interrupted reports whether the stream was closed here and still
-// exists, so that the client can ask again.
+// Send waits for the client to subscribe, calls write to write the archive to the Sender, and sends a final message
+// with the status. After a failure it calls interrupted, which reports whether the stream was closed on this server
+// but still exists. In that case the status is "409 Leadership Change", so that the client can repeat its request.
 func (sn *Sender) Send(p *core.Publisher, acc *core.Account, write func() error, interrupted func() bool) error {
 	sn.publisher, sn.account = p, acc
 	sub, err := acc.Handle("$JS.SNAPSHOT.ACK."+sn.stream+"."+sn.id+".*.*", "", func(*core.Publisher, *core.Subscription, *core.Msg) bool {
 		select {
 		case sn.acks <- struct{}{}:
-		default: // more than was sent
+		// The channel is full only if the client sends more acknowledgements than chunks.
+		default:
 		}
 		return true
 	})
@@ -107,9 +108,9 @@ func (sn *Sender) status(err error) []byte {
 	return nil
 }
 
-// waitForInterest waits until the client has subscribed. A wildcard subscription for all its inboxes may
-// already match, although the client subscribes to this inbox only when it has the response: such interest
-// counts only after inboxTimeout.
+// waitForInterest waits until the client has subscribed to the deliver subject. The client subscribes only after it
+// has received the API response, but its wildcard subscription for all inboxes may match the subject before then. So
+// a wildcard match is accepted only after inboxTimeout.
 func (sn *Sender) waitForInterest() error {
 	inbox := time.NewTimer(inboxTimeout)
 	defer inbox.Stop()
@@ -131,7 +132,7 @@ func (sn *Sender) waitForInterest() error {
 	return nil
 }
 
-// subscribed reports whether there is a subscription to exactly the subject of the chunks.
+// subscribed reports whether the deliver subject has a subscription without wildcards.
 func (sn *Sender) subscribed() bool {
 	for _, sub := range sn.account.Index().Match(sn.to).Plain {
 		if sub.Subject() == string(sn.to) {
@@ -157,7 +158,7 @@ func (sn *Sender) Write(b []byte) (int, error) {
 	return n, nil
 }
 
-// sendChunk sends a full chunk when there is space in the window.
+// sendChunk waits until fewer than window chunks are unacknowledged, and then sends the full chunk in buf.
 func (sn *Sender) sendChunk() error {
 	timeout := time.NewTimer(chunkAckTimeout)
 	defer timeout.Stop()

@@ -14,15 +14,16 @@ import (
 
 // Contents is the input of Write.
 type Contents struct {
-	// Shown is the stream's state as users see it.
+	// Shown is the stream's state as the API reports it. It is written to the archive.
 	Shown *api.StreamState
-	// State is the store's at the same moment: messages after it are left out.
+	// State is the state of the store, taken at the same moment as Shown. Messages after its last sequence are left
+	// out of the archive.
 	State     store.State
 	Consumers []Consumer
 	Messages  store.Stream
 }
 
-// Write writes an archive of a stream, which may keep changing meanwhile.
+// Write writes an archive of a stream. The stream may keep changing during the call.
 func Write(to io.Writer, c *Contents) error {
 	w := s2.NewWriter(to, s2.WriterConcurrency(1))
 	if _, err := w.Write([]byte(archiveMagic)); err != nil {
@@ -64,7 +65,7 @@ func Write(to io.Writer, c *Contents) error {
 // Verify reads every message, so that damage is found before anything is sent.
 func (c *Contents) Verify() error { return c.eachMessage(func(*store.Record) error { return nil }) }
 
-// eachMessage reads the messages up to the last one of the state.
+// eachMessage calls fn for each message up to the sequence c.State.LastSeq.
 func (c *Contents) eachMessage(fn func(*store.Record) error) error {
 	var rec store.Record
 	for seq := c.State.FirstSeq; seq <= c.State.LastSeq && c.State.Messages > 0; seq++ {

@@ -1,6 +1,7 @@
 package catchup
 
-// What replicas exchange outside the log, so that a change of leader does not interrupt clients.
+// This file defines the messages that replicas exchange outside the Raft log, so that a change of leader does not
+// interrupt clients.
 
 // Publish is a message for a stream that no replica has stored yet.
 type Publish struct {
@@ -10,10 +11,10 @@ type Publish struct {
 	Payload []byte `json:"p,omitempty"`
 }
 
-// Size returns the bytes of all parts.
+// Size returns the total size of the subject, reply subject, header and payload, in bytes.
 func (m *Publish) Size() int { return len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload) }
 
-// Forwarding is one step in passing publishes from a leader to its successor. [JC-40]
+// Forwarding is one message of the protocol by which an outgoing leader forwards publishes to its successor. [JC-40]
 type Forwarding struct {
 	Step Step `json:"step"`
 	// ID is the same in all steps of one leadership transfer.
@@ -27,19 +28,21 @@ type Forwarding struct {
 // Step is the kind of a Forwarding.
 type Step string
 
-// The steps. All but StepReady go from the leader to its successor.
+// The steps of the forwarding protocol. StepReady is sent by the successor to the leader, and all other steps by the
+// leader to the successor.
 const (
-	StepExpect Step = "expect" // the leader stores no more, and is about to transfer leadership
-	StepReady  Step = "ready"  // all servers send their publishes to the successor too
-	StepMore   Step = "more"   // some of the publishes that the leader has held
-	StepLast   Step = "last"   // the rest of them
-	StepCancel Step = "cancel" // the leader stays
+	StepExpect Step = "expect" // the leader has stopped storing publishes, and is about to transfer leadership
+	StepReady  Step = "ready"  // the successor has subscribed, so all servers send it publishes too
+	StepMore   Step = "more"   // carries some of the publishes that the leader has held back
+	StepLast   Step = "last"   // carries the last of the publishes that the leader has held back
+	StepCancel Step = "cancel" // the transfer failed, and the leader keeps leading
 )
 
-// Pulls tells a follower which pull requests wait at its leader. [JC-52]
+// Pulls informs a follower of the pull requests that are waiting at its leader, by their reply subjects. [JC-52]
 type Pulls struct {
-	Term    uint64   `json:"term"` // of the sender
+	Term    uint64   `json:"term"` // the sender's Raft term
 	Replies [][]byte `json:"replies,omitempty"`
-	// Collect requests the pulls of an earlier leader instead, which the follower then forgets.
+	// Collect is set by a new leader to request the pulls that an earlier leader reported to the follower. The
+	// follower returns them and then forgets them.
 	Collect bool `json:"collect,omitempty"`
 }

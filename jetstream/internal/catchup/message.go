@@ -11,47 +11,49 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// Request asks another replica for a message that is damaged here, or whether it differs from its leader's.
+// Request is a request from one replica of a stream to another. By default it fetches a message that is damaged on
+// the sender's disk. The optional fields select other operations: comparing replicas, or handling a change of leader.
 type Request struct {
-	Group  string `json:"group"` // of the replicas
+	Group  string `json:"group"` // the name of the stream's Raft group
 	Seq    uint64 `json:"seq"`
 	Offset int    `json:"offset,omitempty"` // where in the response the next piece begins
 
-	// Compared requests the result of the replica's comparison with its leader at this index instead.
+	// Compared, if not zero, requests the result of the receiver's comparison with its leader at this log index.
 	Compared uint64 `json:"compared,omitempty"`
-	// Wrong informs the replica that led at the comparison that it differs from the majority.
+	// Wrong informs the receiver, which was the leader during a comparison, that its replica differs from the
+	// majority.
 	Wrong bool `json:"wrong,omitempty"`
 
-	// These are about a change of leader instead (leader.go). Earlier versions ignore them, and answer
-	// that they have no message 0.
+	// Forwarding and Pulls are used during a change of leader (leader.go). Earlier versions ignore these fields,
+	// treat the request as one for sequence 0, and respond that they have no such message.
 	Forwarding *Forwarding `json:"relay,omitempty"`
 	Pulls      *Pulls      `json:"pulls,omitempty"`
 }
 
-// Response answers a Request with the message and some that follow it. It is empty if the replica may have the
-// message but cannot read it now.
+// Response is the response to a Request. For a fetch it contains the requested message and some of the messages that
+// follow it. It is empty if the responding replica may have the message but cannot currently read it.
 type Response struct {
-	Size    int    `json:"size,omitempty"` // of all pieces
+	Size    int    `json:"size,omitempty"` // the total size of all pieces
 	Piece   []byte `json:"piece,omitempty"`
 	Removed bool   `json:"removed,omitempty"`
-	Lost    bool   `json:"lost,omitempty"` // it is damaged there too
+	Lost    bool   `json:"lost,omitempty"` // the message is damaged on the responding replica too
 
-	Compared bool    `json:"compared,omitempty"` // the replica has done that comparison
-	Differs  *Totals `json:"differs,omitempty"`  // its totals, nil if they equal its leader's
+	Compared bool    `json:"compared,omitempty"` // the responding replica has done the requested comparison
+	Differs  *Totals `json:"differs,omitempty"`  // the responding replica's totals, or nil if they equal its leader's
 
-	Accepted bool     `json:"accepted,omitempty"` // the replica takes part in the Forwarding
+	Accepted bool     `json:"accepted,omitempty"` // the responding replica takes part in the Forwarding
 	Replies  [][]byte `json:"replies,omitempty"`  // reply subjects of the collected Pulls
 }
 
 const (
-	// responseBytes bounds one piece of a response.
+	// responseBytes is the maximum size of one piece of a response.
 	responseBytes = 512 << 10
-	// followBytes is the size up to which a response is filled with the following messages, since whole
-	// segments may be damaged.
+	// followBytes is the size up to which a response is filled with the messages after the requested one. They are
+	// likely to be needed too, since damage may affect a whole segment.
 	followBytes = 64 << 10
 )
 
-// Serve responds to a request for a message from the local replica.
+// Serve responds to another replica's request for a message, by reading the message from the local store.
 func Serve(from *file.Store, q *Request) *Response {
 	var r store.Record
 	switch err := from.LoadCommitted(q.Seq, &r); {
@@ -76,20 +78,22 @@ func Serve(from *file.Store, q *Request) *Response {
 	return &Response{Size: len(b), Piece: b[q.Offset:min(len(b), q.Offset+responseBytes)]}
 }
 
-// Fetcher reads messages that are damaged here from other replicas. Any goroutine may use it.
+// Fetcher fetches messages from other replicas when they are damaged on this server. Any goroutine may use it.
 type Fetcher struct {
 	Group string
 	// Servers returns the other servers that have a replica.
 	Servers func() ([]string, error)
-	// Ask sends a request to the replica on one of them.
+	// Ask sends a request to the replica on the named server, and waits for the response.
 	Ask func(server string, q *Request, a *Response) error
 
-	mu   sync.Mutex
-	more []byte // the messages that followed the last one fetched; messages never change
+	mu sync.Mutex
+	// more contains the encoded messages that followed the last fetched message. They cannot become stale, because
+	// stored messages never change.
+	more []byte
 }
 
-// Fetch reads a message. The error is store.ErrDeleted if it was removed, store.ErrLost if it is damaged in
-// all replicas, and store.ErrAway if one that does not answer may have it.
+// Fetch reads a message from another replica. It returns store.ErrDeleted if the message was removed, store.ErrLost
+// if it is damaged in all replicas, and store.ErrReplicasUnavailable if a replica that did not respond may have it.
 func (f *Fetcher) Fetch(seq uint64, into *store.Record) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -117,7 +121,7 @@ func (f *Fetcher) Fetch(seq uint64, into *store.Record) error {
 	return store.ErrReplicasUnavailable
 }
 
-// askFor gets the whole response of one server.
+// askFor requests a message from one server, and collects all pieces of the response in f.more.
 func (f *Fetcher) askFor(server string, seq uint64) error {
 	f.more = nil
 	for {
@@ -139,7 +143,8 @@ func (f *Fetcher) askFor(server string, seq uint64) error {
 	}
 }
 
-// findResponse looks for a message in what has already been received.
+// findResponse looks for a message among the messages already received, and reports whether it was found. It discards
+// the messages before it.
 func (f *Fetcher) findResponse(seq uint64, into *store.Record) bool {
 	for len(f.more) > 0 {
 		v := store.Varints{Rest: f.more}
@@ -164,7 +169,8 @@ func appendMessage(to []byte, r *store.Record) []byte {
 	return append(append(u(to, uint64(len(head)+len(r.Payload))), head...), r.Payload...)
 }
 
-// readMessage decodes what appendMessage wrote, without the length, and reports whether it is valid.
+// readMessage decodes a message that was encoded by appendMessage, and reports whether it is valid. b must not
+// include the leading length field.
 func readMessage(b []byte, into *store.Record) bool {
 	v := store.Varints{Rest: b}
 	seq, at, ttl := v.Uint(), v.Int(), v.Int()

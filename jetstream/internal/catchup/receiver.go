@@ -13,17 +13,17 @@ var (
 	errUncommitted = errors.New("this replica has messages that the other one does not have")
 )
 
-// Receiver brings a replica up to date with the responses of a [Sender]. Its zero value is ready. The store's
-// writer uses it.
+// Receiver brings a replica up to date with the responses of a [Sender]. Its zero value is ready to use. Only the
+// goroutine that writes to the store may use it.
 type Receiver struct {
 	request  snapshotRequest
-	response []byte // the pieces so far
+	response []byte // the pieces of the current response received so far
 	next     uint64 // the stream's next sequence once the replica is complete
 }
 
-// InstallSnapshot installs a part of the snapshot at an index. It returns the request for the next part, or
-// nil once the replica has reached that index. seen is called with each message received. It does the work of
-// raft.StateMachine.InstallSnapshot.
+// InstallSnapshot implements raft.StateMachine.InstallSnapshot for a stream's store: it installs one part of the
+// snapshot at index. It returns the request for the next part, or nil once the replica has reached that index. It
+// calls the function seen with each message that it receives.
 func (t *Receiver) InstallSnapshot(into *file.Store, index uint64, part []byte, first bool, seen func(m *store.Record)) (ask []byte, err error) {
 	if first {
 		*t = Receiver{}
@@ -52,10 +52,11 @@ func (t *Receiver) InstallSnapshot(into *file.Store, index uint64, part []byte, 
 	return t.request.encode(), nil
 }
 
-// ExpectsMessages reports whether the next part has messages.
+// ExpectsMessages reports whether the next part of the snapshot will contain messages.
 func (t *Receiver) ExpectsMessages() bool { return t.request.phase == messages }
 
-// maxResponseBytes is more than the largest message takes, or the state of 100,000 consumers.
+// maxResponseBytes is the maximum size of a response with all its pieces. It is enough for the largest message, or
+// for the state of 100,000 consumers.
 const maxResponseBytes = 2 * store.MaxRecordBytes
 
 // applyResponse applies a response to the store, and sets the next request.

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// partBytes bounds the messages of one response, unless a single message is larger.
+	// partBytes limits the total size of the messages in one response, unless a single message is larger.
 	partBytes = 128 << 10
-	// maxPieceBytes bounds what Sender.Snapshot returns.
+	// maxPieceBytes is the maximum size of a result of Sender.Snapshot.
 	maxPieceBytes = 1 << 20
 )
 
@@ -29,8 +29,8 @@ const (
 // snapshotRequest asks for a part of a snapshot.
 type snapshotRequest struct {
 	phase       phase
-	from, below uint64 // sequences
-	offset      uint64 // in the response
+	from, below uint64 // the range of stream sequences
+	offset      uint64 // where in the response the requested piece begins
 }
 
 func (q *snapshotRequest) encode() []byte {
@@ -43,16 +43,17 @@ var (
 	errNoSnapshot = errors.New("the state of the stream as of that change is not there any more")
 )
 
-// Sender answers the requests of replicas that catch up. Its zero value is ready. The store's writer uses it.
+// Sender serves snapshots to replicas that are catching up. Its zero value is ready to use. Only the goroutine that
+// writes to the store may use it.
 type Sender struct {
 	snapshot *file.Snapshot
-	index    uint64          // of the snapshot
-	request  snapshotRequest // the last one, with offset 0
+	index    uint64          // the Raft index of the snapshot
+	request  snapshotRequest // the last request, with its offset set to 0
 	response []byte
 }
 
-// Snapshot returns a part of a stream's snapshot at an index. If ask is nil it takes a new snapshot and
-// returns its first part. It does the work of raft.StateMachine.Snapshot.
+// Snapshot implements raft.StateMachine.Snapshot for a stream's store: it returns the requested part of the snapshot
+// at index. If the request is nil, it takes a new snapshot and returns its first part.
 func (s *Sender) Snapshot(from *file.Store, index uint64, ask []byte) ([]byte, error) {
 	var q snapshotRequest
 	if ask == nil {
@@ -86,7 +87,8 @@ func (s *Sender) Snapshot(from *file.Store, index uint64, ask []byte) ([]byte, e
 	return append([]byte{byte(q.phase), more}, piece...), nil
 }
 
-// prepareResponse builds the whole response to a request, unless that was done for an earlier piece.
+// prepareResponse builds the whole response to a request, unless it is still cached from the request for an earlier
+// piece.
 func (s *Sender) prepareResponse(q snapshotRequest) error {
 	q.offset = 0
 	if s.response != nil && s.request == q {
@@ -99,7 +101,8 @@ func (s *Sender) prepareResponse(q snapshotRequest) error {
 	case messages:
 		data, next, err = s.snapshot.Messages(q.from, partBytes)
 	case end:
-		data, s.response = s.snapshot.End(), nil // the Sender may live long: free large buffers
+		// This is the last phase. Release the response buffer, which may be large, because the Sender may live long.
+		data, s.response = s.snapshot.End(), nil
 	}
 	if err != nil {
 		return err

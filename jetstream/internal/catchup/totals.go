@@ -9,7 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Totals are figures that are equal on all replicas of a stream that have applied the same entries.
+// Totals summarizes the content of a replica. All replicas of a stream that have applied the same entries must have
+// equal Totals.
 type Totals struct {
 	Messages uint64 `json:"messages"`
 	Bytes    uint64 `json:"bytes"`
@@ -20,8 +21,8 @@ type Totals struct {
 	Consumers uint64 `json:"consumers"`
 }
 
-// TotalsOf returns the totals of a replica, and whether they can be compared. They cannot while the replica
-// has damaged messages that other replicas have yet to replace.
+// TotalsOf returns the totals of a replica. The result ok is false if they must not be compared, as when the replica
+// has damaged messages that have not yet been repaired from other replicas.
 func TotalsOf(s store.Stream) (t Totals, ok bool) {
 	st := s.State()
 	t = Totals{Messages: st.Messages, Bytes: st.Bytes + st.Overhead, First: st.FirstSeq, Last: st.LastSeq, Subjects: uint64(st.Subjects)}

@@ -7,29 +7,27 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Clock is the time of a stream. Messages are stamped with it and all waits are measured by it, so it
-// never goes back. If the wall clock is set back, this clock runs 1/8 slower until the wall clock has
-// caught up. So timers are not delayed by the whole correction, and timestamps are eventually correct
-// again.
+// Clock is a stream's source of time. It provides the timestamps of messages and measures all timeouts, so it must
+// never go backwards. If the wall clock is set back, this clock runs 1/8 slower until the wall clock has caught up.
+// That way timers are not delayed by the whole correction, and timestamps eventually become correct again.
 //
-// It belongs to the stream's goroutine, which advances it at the start of each turn.
+// A Clock is owned by the stream's goroutine, which advances it at the start of each turn.
 type Clock struct {
-	wall  func(time.Time) int64 // the time of day, Unix nanoseconds
+	wall  func(time.Time) int64 // returns the wall-clock time in Unix nanoseconds
 	last  time.Time             // time of the last Read, with a monotonic reading
 	shown int64                 // result of the last Read, Unix nanoseconds
-	now   int64                 // at the start of this turn
+	now   int64                 // the time at the start of this turn, Unix nanoseconds
 
 	timers timerHeap
 }
 
-// New returns a clock that follows the time of day as wall returns it, in Unix
-// nanoseconds.
+// New returns a clock that follows the wall-clock time, which the function wall returns in Unix nanoseconds.
 func New(wall func(time.Time) int64) Clock { return Clock{wall: wall, last: time.Now()} }
 
 // Now returns the time at the start of this turn, in Unix nanoseconds.
 func (c *Clock) Now() int64 { return c.now }
 
-// Advance begins a turn.
+// Advance updates the time that Now returns. It is called at the start of each turn.
 func (c *Clock) Advance() { c.now = c.Read() }
 
 // Read returns the time at this moment, in Unix nanoseconds.
@@ -41,12 +39,13 @@ func (c *Clock) Read() int64 {
 	return c.shown
 }
 
-// Until returns what the clock will show when the time of day is t, as far as is
-// known now.
+// Until converts the wall-clock time t to this clock's time, in Unix nanoseconds. The result is an estimate, because
+// the wall clock may be adjusted before t.
 func (c *Clock) Until(t time.Time) int64 {
 	wall := c.wall(time.Now())
 	left := max(store.Nanos(t), 0) - wall
-	if c.now > wall+int64(time.Second) { // the clock is running slow
+	// If this clock is ahead of the wall clock, it is running 1/8 slower and will advance less until t.
+	if c.now > wall+int64(time.Second) {
 		left -= left / 8
 	}
 	return store.Later(c.now, time.Duration(left))

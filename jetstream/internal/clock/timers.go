@@ -12,7 +12,7 @@ type Timer struct {
 	place int   // index in the heap + 1; 0 while it is stopped
 }
 
-// Set makes t fire at the given time, replacing any earlier setting.
+// Set makes t fire at the given time, whether or not t was already set.
 func (c *Clock) Set(t *Timer, at int64) {
 	t.at = at
 	if t.place > 0 {
@@ -44,7 +44,7 @@ func (c *Clock) StopAll() {
 	c.timers = nil
 }
 
-// Next returns when the first timer fires, 0 for never.
+// Next returns when the earliest timer fires, or 0 if no timer is set.
 func (c *Clock) Next() int64 {
 	if len(c.timers) == 0 {
 		return 0

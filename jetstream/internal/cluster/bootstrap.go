@@ -11,15 +11,16 @@ import (
 // majority returns the smallest number that is more than half of size.
 func majority(size int) int { return size/2 + 1 }
 
-// chooseBootstrapServer returns the server that should bootstrap the meta group, in the view of a server
-// without one: a server that has already bootstrapped one, or else the first by name. It returns "" while too
-// few servers are present, or if a meta group is already in use.
+// chooseBootstrapServer returns the server that should bootstrap the meta group, as seen by a server that has no meta
+// group. It prefers a server that has already bootstrapped a group, and otherwise picks the name that sorts first. It
+// returns "" while too few servers are present, or if a meta group is already in use.
 func chooseBootstrapServer(self *Peer, others []*Peer) string {
 	free, bootstrapped := []string{self.Server}, []string(nil)
 	for _, o := range others {
 		switch {
 		case o.Usable:
-			return "" // this server will be added to that meta group
+			// A meta group is in use already, and its leader will add this server.
+			return ""
 		case o.Size != self.Size:
 		case o.MetaGroup == "":
 			free = append(free, o.Server)
@@ -50,19 +51,20 @@ func mayBootstrap(self *Peer, others []*Peer) bool {
 	return votes >= majority(self.Size)
 }
 
-// mayJoin reports whether a server without a meta group may join the given one: the group must be in use, or
-// belong to the chosen bootstrap server.
+// mayJoin reports whether a server without a meta group may join the named meta group. The group must either be in
+// use, or be the group of the bootstrap server that this server has chosen.
 func mayJoin(self *Peer, others []*Peer, group string) bool {
 	return slices.ContainsFunc(others, func(o *Peer) bool {
 		return o.MetaGroup == group && (o.Usable || o.Server == self.BootstrapServer)
 	})
 }
 
-// isUsable reports whether the members include a majority of all servers as voters.
+// isUsable reports whether a meta group may be used: its voters must be a majority of the expected number of servers.
 func isUsable(size int, members []raft.Member) bool { return countVoters(members) >= majority(size) }
 
-// isUsedByOthers reports whether another server uses this server's meta group, with no more voters than this
-// one knows of. After removals those may be fewer than a majority of the configured servers.
+// isUsedByOthers reports whether another server announces that this server's meta group is in use, and counts no more
+// voters in it than this server does. This check is needed after servers were removed, when the voters may be fewer
+// than a majority of the configured cluster size.
 func isUsedByOthers(self *Peer, members []raft.Member, others []*Peer) bool {
 	return slices.ContainsFunc(others, func(o *Peer) bool {
 		return o.Usable && o.MetaGroup == self.MetaGroup && o.Members > 0 && o.Members <= countVoters(members)
@@ -86,10 +88,15 @@ func allAreVoters(members []raft.Member, others []*Peer) bool {
 	})
 }
 
-// isAbandoned reports whether a server must leave its meta group because the group cannot make progress. A
-// majority of all servers knows every committed entry, and also that the group is in use. So nothing is lost
-// if no server of a majority knows it to be in use, if most of its members have moved to another meta group,
-// or if it never had another member.
+// isAbandoned reports whether a server must leave its meta group because the group cannot make progress. The argument
+// led reports whether the group has recently had a leader.
+//
+// In any majority of all servers, some server has each committed entry and knows that the group is in use. So leaving
+// loses nothing in these cases:
+//
+//   - A majority is present, and none of its servers knows the group to be in use.
+//   - Most members of the group have moved to another meta group.
+//   - The group never had another member.
 func isAbandoned(self *Peer, others []*Peer, members []raft.Member, led bool) bool {
 	if !self.Usable && self.BootstrapServer == self.Server && self.Members == 1 && slices.ContainsFunc(others, self.yieldsTo) {
 		return true
@@ -112,15 +119,16 @@ func isAbandoned(self *Peer, others []*Peer, members []raft.Member, led bool) bo
 	return !led && 1+len(others) >= majority(self.Size)
 }
 
-// yieldsTo reports whether a server that has bootstrapped a meta group, and is its only member, leaves it for
-// the one that o has bootstrapped at the same time.
+// yieldsTo resolves the case that peer and o have each bootstrapped a meta group at the same time. It reports whether
+// peer, which is the only member of its group, must leave that group for the group of o.
 func (peer *Peer) yieldsTo(o *Peer) bool {
 	return o.BootstrapServer == o.Server && o.MetaGroup != "" && o.MetaGroup != peer.MetaGroup && (o.Members > 1 || o.Members == 1 && o.Server < peer.Server)
 }
 
-// isSmaller reports whether this server must leave its meta group for a larger one, both being in use. That
-// happens when two systems each bootstrapped one before they were linked. A leaderless group does not count:
-// most of its members may have lost it and bootstrapped this server's group.
+// isSmaller reports whether this server's meta group is in use, but must be left for a larger meta group that is also
+// in use. That happens when two systems each bootstrapped a meta group before they were linked. A larger group
+// without a leader is ignored, because most of its members may have lost their data for it and then bootstrapped this
+// server's group.
 func isSmaller(self *Peer, others []*Peer) bool {
 	return self.Usable && slices.ContainsFunc(others, func(o *Peer) bool {
 		if !o.Usable || o.Leaderless || o.MetaGroup == "" || o.MetaGroup == self.MetaGroup {
@@ -136,15 +144,15 @@ const metaPrefix = "list-"
 func isMetaGroup(group string) bool { return strings.HasPrefix(group, metaPrefix) }
 
 const (
-	// metaPollInterval is how often AwaitMeta checks.
+	// metaPollInterval is how often AwaitMeta checks the state of the meta group.
 	metaPollInterval = time.Second / 10
-	// metaTimeout is how long it waits for a server.
+	// metaTimeout is how long AwaitMeta waits for a named server.
 	metaTimeout = time.Minute
 )
 
-// AwaitMeta waits until the meta group has a leader and, unless server is empty, that server has been present
-// long enough for its streams to be assigned. It gives up after a timeout, and returns false only if stop is
-// closed.
+// AwaitMeta waits until the meta group has a leader. If server is not empty, it also waits until that server has been
+// present long enough for its streams to be assigned. It gives up after a timeout, but still returns true then. It
+// returns false only if stop is closed.
 func (node *Node) AwaitMeta(server string, stop <-chan struct{}) bool {
 	tick := time.NewTicker(metaPollInterval)
 	defer tick.Stop()

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// maxEvents is how many events may wait for the groups' goroutine before frames from other servers
-	// are dropped. This server's own events are never dropped: a caller waits for each.
+	// maxEvents is how many events may be queued for the groups' goroutine before frames from other servers are
+	// dropped. Events that originate on this server are never dropped, because a caller waits for each of them.
 	maxEvents = 64 << 10
 	// fullPause is the pause before a write to a full disk is retried.
 	fullPause = time.Second
@@ -37,23 +37,24 @@ var errStopped = errors.New("the groups of this server have ended")
 type driverOptions struct {
 	server  string
 	journal *journal.Journal
-	// boot, unsynced and allCurrent are those of raft.Options.
+	// These four fields are passed on to raft.Options, as Boot, Unsynced, PeersUpToDate and Join.
 	boot       uint64
 	unsynced   bool
 	allCurrent func() bool
 	join       func(group string) raft.StateMachine
-	// send sends a message to another server without waiting, and borrows it for the call.
+	// send sends a message to another server without blocking. It must not retain the slice.
 	send func(server string, message []byte)
 	// tick is called with each tick on the groups' goroutine.
 	tick func()
-	// after is called when something may have changed, on the same goroutine.
+	// after is called on the groups' goroutine after each round of work, when the state of the groups may have
+	// changed.
 	after func()
 	logf  func(format string, v ...any) // logs a warning
 }
 
-// driver runs the groups of a server, and writes their journal on a goroutine of its own. A goroutine
-// that brings work for the groups runs them itself, unless another one is doing so: waking a
-// goroutine takes longer than the work, and a replicated publish would wait for ten such wake-ups.
+// driver runs the groups of a server, and writes their journal on a separate goroutine. A goroutine that has work for
+// the groups runs them itself, unless another goroutine is already running them. This is faster than a handoff:
+// waking a goroutine takes longer than the work, and a replicated publish would wait for ten such wake-ups.
 type driver struct {
 	opt  driverOptions
 	run  uint64 // random ID of this run of the server
@@ -64,8 +65,8 @@ type driver struct {
 	clock   *time.Ticker
 	stop    chan struct{}
 	workers group.Group
-	stalled atomic.Pointer[time.Time] // since when the journal waits for space, nil if it does not
-	failing bool                      // the last maintainJournal failed; owned by its goroutine
+	stalled atomic.Pointer[time.Time] // when the journal began to wait for disk space; nil if it is not waiting
+	failing bool                      // the last maintainJournal call failed; owned by the goroutine that calls it
 
 	busy sync.Mutex // held by the goroutine that runs the groups; guards all below
 
@@ -73,11 +74,11 @@ type driver struct {
 	message  []byte           // buffer for the next message
 	batch    []func()         // buffer for events
 	notified []raft.Listener  // state machines that got work from their groups in this turn
-	stride   int              // Raft ticks for each tick of clock
+	stride   int              // the number of Raft ticks to run each time the ticker fires
 	stopped  bool
 }
 
-// newDriver opens the groups' host; start starts it.
+// newDriver creates a driver and opens its raft.Host. Call start to run it.
 func newDriver(opt driverOptions) (*driver, error) {
 	d := &driver{
 		opt: opt, run: rand.Uint64(), events: queue.New[func()](math.MaxInt), writes: make(chan *raft.Batch, 1),
@@ -99,7 +100,8 @@ func (d *driver) start() {
 // maintainJournal frees the disk space of compacted log entries.
 func (d *driver) maintainJournal() {
 	err := d.opt.journal.Maintain()
-	if err != nil && !d.failing && !errors.Is(err, store.ErrFull) { // writeBatch reports a full disk
+	// Do not log a full disk here, because writeBatch reports it.
+	if err != nil && !d.failing && !errors.Is(err, store.ErrFull) {
 		d.opt.logf("JetStream cluster: free space in the journal: %v", err)
 	}
 	d.failing = err != nil
@@ -136,8 +138,8 @@ func (d *driver) findWire(server string) *wire {
 	return w
 }
 
-// receive queues a message from another server, and keeps the slice. If later is set, the caller
-// calls Work soon.
+// receive queues a message from another server, and takes ownership of the slice. By setting the argument later, the
+// caller promises to call Work soon, so no other goroutine has to be woken.
 func (d *driver) receive(message []byte, later bool) error {
 	h, frame, err := parseMessage(message)
 	if err != nil || d.isOverrun() {
@@ -156,11 +158,11 @@ func (d *driver) receive(message []byte, later bool) error {
 	return nil
 }
 
-// isOverrun reports whether the event queue is too long to accept frames from other servers, which will resend
-// them.
+// isOverrun reports whether the event queue is too long to accept frames from other servers. Dropping frames is safe,
+// because the senders retransmit their content.
 func (d *driver) isOverrun() bool { return d.events.Len() >= maxEvents }
 
-// call runs f on the goroutine of the groups and waits for it. f itself must not wait for anything.
+// call runs f as the groups' goroutine, that is, while holding the lock on the groups. f must not block.
 func (d *driver) call(f func()) error {
 	defer exitOnPanic()
 	d.busy.Lock()
@@ -168,16 +170,19 @@ func (d *driver) call(f func()) error {
 		d.busy.Unlock()
 		return errStopped
 	}
-	d.runEvents() // earlier events come first
+	// Run the queued events first, so that f keeps its place in the order of events.
+	d.runEvents()
 	f()
 	d.endTurn(raft.Listener.Notify)
 	return nil
 }
 
-// Work implements core.Worker: the goroutine that received frames processes them.
+// Work implements core.Worker. It lets the goroutine that received frames process them itself, if no other goroutine
+// is running the groups.
 func (d *driver) Work() {
 	if !d.busy.TryLock() {
-		return // whoever runs the groups sees the new frames, too
+		// Another goroutine is running the groups, and will see the new frames too.
+		return
 	}
 	if d.stopped {
 		d.busy.Unlock()
@@ -186,8 +191,8 @@ func (d *driver) Work() {
 	d.endTurn(raft.Listener.Work)
 }
 
-// loop is the groups' own goroutine: it drives their clock, and does the work that other goroutines
-// leave.
+// loop is the groups' own goroutine. It drives their clock, and processes the events that other goroutines have
+// queued but not run themselves.
 func (d *driver) loop() {
 	defer d.clock.Stop()
 	for {
@@ -211,14 +216,15 @@ func (d *driver) loop() {
 	}
 }
 
-// tickGroups advances the groups' clock, and slows the ticker when all of them are quiesced: waking up is most
-// of what an idle server does.
+// tickGroups advances the groups' clock. It slows the ticker when all groups are quiesced, because timer wake-ups are
+// most of an idle server's work.
 func (d *driver) tickGroups() {
 	for range d.stride {
 		d.host.Tick()
 		d.opt.tick()
 		if !d.host.Quiesced() {
-			return // a group that has just woken gets its ticks one by one
+			// A group is awake, so skip the remaining ticks: an awake group must get its ticks one at a time.
+			return
 		}
 	}
 	d.setStride(raft.QuiescedTicks)
@@ -238,14 +244,15 @@ func (d *driver) runEvents() {
 	}
 }
 
-// endTurn does all pending work of the groups, unlocks them, and calls wake for each state machine that has
-// work.
+// endTurn does all pending work of the groups, releases d.busy, and calls the function wake for each state machine
+// that has work.
 func (d *driver) endTurn(wake func(raft.Listener)) {
 	b := d.workOnGroups()
 	for n := 0; n < maxInlineWrites && b != nil && b.IsQuick(); n++ {
 		err := b.Write()
 		if errors.Is(err, store.ErrFull) {
-			break // writeBatches waits for space, on its own goroutine
+			// Pass the batch to writeBatches, which waits for disk space on its own goroutine.
+			break
 		}
 		d.host.Written(b, err)
 		b = d.workOnGroups()
@@ -256,8 +263,8 @@ func (d *driver) endTurn(wake func(raft.Listener)) {
 	d.unlockAndNotify(wake)
 }
 
-// workOnGroups runs the groups and returns the batch to write, nil if there is none or one is being
-// written.
+// workOnGroups runs the queued events and the groups' pending work. It returns the next batch to write, or nil if
+// there is nothing to write or another batch is still being written.
 func (d *driver) workOnGroups() *raft.Batch {
 	d.runEvents()
 	b := d.host.Work()
@@ -272,7 +279,8 @@ func (d *driver) unlockAndNotify(wake func(raft.Listener)) {
 	listeners := d.notified
 	d.notified = nil
 	d.busy.Unlock()
-	d.events.Signal() // for events of callers that have found the groups busy
+	// Wake the loop for any events that were queued while the lock was held.
+	d.events.Signal()
 	for _, l := range listeners {
 		wake(l)
 	}
@@ -285,7 +293,8 @@ func (d *driver) notify(l raft.Listener) {
 	}
 }
 
-// writeBatches writes the journal.
+// writeBatches is the journal's goroutine. It writes each batch that it receives on d.writes, and any batches that
+// follow from it.
 func (d *driver) writeBatches() {
 	for b := range d.writes {
 		for b != nil {
@@ -298,18 +307,21 @@ func (d *driver) writeBatches() {
 			}
 			wake := raft.Listener.Work
 			if b = d.workOnGroups(); b != nil {
-				wake = raft.Listener.Notify // others wait for the disk
+				// Another batch is waiting to be written, so leave the state machines' work to their own goroutines.
+				wake = raft.Listener.Notify
 			}
 			d.unlockAndNotify(wake)
 		}
 	}
 }
 
-// writeBatch writes a batch. On a full disk the groups wait here until there is space.
+// writeBatch writes a batch. If the disk is full, it retries until there is space or the driver stops; the groups
+// wait meanwhile.
 func (d *driver) writeBatch(b *raft.Batch) error {
 	err := b.Write()
 	if errors.Is(err, store.ErrFull) {
-		err = b.Write() // on a retry the store allocates no more space than it needs
+		// Retry once immediately, because on a retry the store allocates no more space than it needs.
+		err = b.Write()
 	}
 	defer d.stalled.Store(nil)
 	for ; errors.Is(err, store.ErrFull); err = b.Write() {

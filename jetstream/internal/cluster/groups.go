@@ -15,18 +15,19 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
 )
 
-// PeerID returns the ID under which a server appears in groups. [JC-6]
+// PeerID returns the peer ID that identifies a server in API and monitoring responses about Raft groups. [JC-6]
 func PeerID(server string) string { return token.ShortName(server, 8) }
 
-// localGroup is a Raft group on this server: a stream's or, if stream is nil, the meta group.
+// localGroup describes a Raft group on this server. It is the meta group if the field stream is nil, and otherwise
+// that stream's group.
 type localGroup struct {
 	account string
-	name    string // in the journal
+	name    string // the group's name in the journal
 	stream  *meta.Record
 	status  raft.Status
 }
 
-// eachGroup calls f for the groups of this server that are open, on their goroutine.
+// eachGroup calls f for each group that is open on this server. f runs on the groups' goroutine.
 func (node *Node) eachGroup(f func(g *raft.Group, l localGroup)) error {
 	return node.driver.call(func() {
 		if node.group != nil {
@@ -43,7 +44,7 @@ func (node *Node) eachGroup(f func(g *raft.Group, l localGroup)) error {
 	})
 }
 
-// displayName returns the name of a group as users see it, and that of its stream.
+// displayName returns the name of the group as users see it, and the name of its stream, if it has one.
 func (l *localGroup) displayName() (group, stream string) {
 	if l.stream == nil {
 		return api.ListGroup, ""
@@ -61,7 +62,8 @@ func (node *Node) Raftz(o api.RaftzOptions) api.Raftz {
 		o.Account = node.opt.System
 	}
 	var list []localGroup
-	_ = node.eachGroup(func(g *raft.Group, l localGroup) { // a server that is shutting down has none
+	// The error can be ignored: it means that the server is shutting down, and then no groups are reported.
+	_ = node.eachGroup(func(g *raft.Group, l localGroup) {
 		if o.Account == "" || o.Account == l.account {
 			l.status = g.Status()
 			list = append(list, l)
@@ -82,7 +84,7 @@ func (node *Node) Raftz(o api.RaftzOptions) api.Raftz {
 	return z
 }
 
-// describeGroup converts a member's status to the form of the monitoring page.
+// describeGroup converts a member's status to the format of the raftz monitoring endpoint.
 func (node *Node) describeGroup(st *raft.Status, stream string) *api.RaftGroup {
 	g := &api.RaftGroup{
 		ID: PeerID(node.opt.Server), State: st.State, Size: st.Voters, Needed: majority(st.Voters), Committed: st.Committed, Applied: st.Applied,

@@ -5,8 +5,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
-// metaMachine is the meta group's state machine. It tracks the commit index, and completes the changes and
-// reads that wait for it.
+// metaMachine is the meta group's state machine. It tracks the commit index, and completes pending changes and reads
+// when the group commits or confirms them.
 type metaMachine struct {
 	*meta.StateMachine
 	node      *Node
@@ -15,7 +15,8 @@ type metaMachine struct {
 	reads []pendingRead
 }
 
-// The group finds optional interfaces by type assertion, so a changed method would go unnoticed.
+// The group finds optional interfaces by type assertion, so without these compile-time checks a changed method would
+// go unnoticed.
 var (
 	_ raft.StateMachine = (*metaMachine)(nil)
 	_ raft.ReadIndexer  = (*metaMachine)(nil)

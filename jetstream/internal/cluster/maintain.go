@@ -12,7 +12,8 @@ import (
 
 // This file finds or bootstraps the meta group of this server, and maintains it.
 
-// fastTicks is for how many ticks after its start a server looks for the others more often.
+// fastTicks is the length of the startup phase, in ticks. During that phase checkMeta runs more often, until the meta
+// group is in use.
 const fastTicks = 600
 
 // tick is called ten times a second.
@@ -67,8 +68,8 @@ func (node *Node) findMeta(others []*Peer) {
 	node.maintainMeta(others)
 }
 
-// maintainMeta syncs the meta group, and leaves it if it is abandoned or superseded. The meta leader also adds
-// all JetStream servers as members.
+// maintainMeta periodically syncs the meta store, and leaves the meta group if the group is abandoned or superseded.
+// On the meta leader it also adds all JetStream servers as members.
 func (node *Node) maintainMeta(others []*Peer) {
 	if node.ticks%10 == 0 {
 		node.leaderlessFor++
@@ -102,7 +103,9 @@ func (node *Node) maintainMeta(others []*Peer) {
 		node.syncMeta()
 	}
 	if node.group != nil && node.group.Leads() && !node.self.Usable {
-		node.self.BootstrapServer = node.opt.Server // also after a restart
+		// The leader of a meta group that is not in use yet announces itself as the bootstrap server. This also
+		// restores the announcement after a restart.
+		node.self.BootstrapServer = node.opt.Server
 	}
 	for _, o := range others {
 		if o.MetaGroup == node.self.MetaGroup {
@@ -152,7 +155,8 @@ var (
 func (node *Node) leaveMeta(why error) {
 	name := node.self.MetaGroup
 	node.opt.Log.Warnf("JetStream cluster: leave %s: %v", name, why)
-	node.driver.host.Forget(name) // ends the group, and the state machine calls noteEnd
+	// Forget ends the group, which makes its state machine call noteEnd.
+	node.driver.host.Forget(name)
 }
 
 // noteEnd is called when the meta group has ended on this server.
@@ -189,13 +193,16 @@ func (node *Node) syncMeta() {
 	sm, g, at := node.meta, node.group, node.meta.committed
 	node.driver.workers.Go("sync meta store", func() {
 		if _, err := sm.Sync(); err != nil {
-			return // the next sync retries
+			// The next periodic sync retries.
+			return
 		}
 		node.driver.events.Push(func() {
 			if node.meta == sm {
-				_ = g.Synced(at) // an error has ended the group
+				// The error can be ignored: it means that the group has ended.
+				_ = g.Synced(at)
 			}
 		})
-		_ = sm.Maintain() // retried likewise
+		// The error can be ignored, because the next periodic sync calls Maintain again.
+		_ = sm.Maintain()
 	})
 }

@@ -13,14 +13,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
-// Every server with JetStream that is present becomes a voter of the meta group, unless an operator has
-// removed it. A removed server that still runs follows the group without a vote: it has to learn which
-// replicas to give up, and it serves the streams that only it has. [JC-37]
+// Every JetStream server that is present becomes a voter of the meta group, unless an operator has removed it. A
+// removed server that is still running follows the group without a vote, because it has to learn which replicas to
+// give up, and it still serves the streams that exist only on it. [JC-37]
 
-// Memberships are the meta group's records of servers, by name. They are immutable.
+// Memberships contains the meta group's record of each server, by server name. The map must not be modified.
 type Memberships map[string]meta.Membership
 
-// CurrentName returns the name that a server has now.
+// CurrentName returns the name that a server was renamed to, or the given name if it was not renamed.
 func (ms Memberships) CurrentName(server string) string { return cmp.Or(ms[server].RenamedTo, server) }
 
 // CurrentNames returns the current names of servers, in the same order and without duplicates.
@@ -54,8 +54,8 @@ func (node *Node) noteCommitted(k meta.Key, st *meta.Record) {
 	}
 }
 
-// Remove records that a server is removed. This server must lead the meta group. The server loses its
-// vote soon after, and stays removed until Admit is called or it has a new disk, under whatever name.
+// Remove records in the meta group that a server is removed. This server must be the meta leader. The removed server
+// loses its vote soon after. Renaming the server does not undo the removal; only Admit or a new disk does.
 func (node *Node) Remove(server string) error {
 	return node.Change(func(sm *meta.StateMachine) error {
 		record, known := node.memberships[server]
@@ -95,13 +95,14 @@ func (node *Node) Admit(server string) error {
 	})
 }
 
-// manageMembers tells the meta group which members it should have, if this server leads it.
+// manageMembers sets the voters and observers that the meta group should have, if this server is the meta leader.
 func (node *Node) manageMembers() {
 	if node.group == nil {
 		return
 	}
 	var voters, observers []string
-	if node.group.Leads() { // a follower wants nothing: its choice would be outdated by the time it leads
+	// A follower requests no members, because its choice would be outdated by the time it became the leader.
+	if node.group.Leads() {
 		present := node.describePresent()
 		voters, observers = node.memberships.chooseMembers(node.group.Members(), present)
 		node.recordMembers(present)
@@ -110,8 +111,8 @@ func (node *Node) manageMembers() {
 	node.group.WantObservers(observers)
 }
 
-// describePresent returns the servers that may belong to this meta group, this one too. Disk is 0 where
-// it is not known yet.
+// describePresent returns a membership record for each present server that is not in another meta group, including
+// this server. A record's Disk is 0 if the server's disk ID is not known yet.
 func (node *Node) describePresent() Memberships {
 	present := make(Memberships)
 	for _, o := range append(node.others.present(time.Now()), &node.self) {
@@ -132,7 +133,9 @@ func (ms Memberships) chooseMembers(members []raft.Member, present Memberships) 
 	var servers []string
 	removals := slices.ContainsFunc(slices.Collect(maps.Values(ms)), func(r meta.Membership) bool { return r.Removed })
 	for server, m := range present {
-		if m.Disk != 0 || !removals { // otherwise it may be a removed server under a new name
+		// If any server was removed, skip servers whose disk ID is still unknown: one of them may be the removed
+		// server under a new name.
+		if m.Disk != 0 || !removals {
 			servers = append(servers, server)
 		}
 	}
@@ -153,7 +156,8 @@ func (ms Memberships) chooseMembers(members []raft.Member, present Memberships) 
 // recordMembers proposes the membership records of the present servers that have changed. It does not wait for
 // the result: a record that is not committed is proposed again.
 func (node *Node) recordMembers(present Memberships) {
-	if !node.self.Usable || len(node.waiting) > 0 { // a pending change may be to the same record
+	// Wait while other changes are pending, because one of them may modify the same record.
+	if !node.self.Usable || len(node.waiting) > 0 {
 		return
 	}
 	records := node.memberships.findChanges(present)
@@ -166,7 +170,9 @@ func (node *Node) recordMembers(present Memberships) {
 				node.opt.Log.Noticef("JetStream cluster: server %q has the store of %q, and takes its place", r.RenamedTo, r.Server)
 			}
 			if err := sm.PutMembership(r); err != nil {
-				node.opt.Log.Warnf("JetStream cluster: %v", err) // the others are staged, and have to be proposed
+				// Only log the error: the other records are staged and have to be proposed, so this function must not
+				// fail.
+				node.opt.Log.Warnf("JetStream cluster: %v", err)
 			}
 		}
 		return nil
@@ -186,13 +192,14 @@ func (node *Node) listAdmitted() []*Peer {
 	return slices.DeleteFunc(node.others.present(time.Now()), func(o *Peer) bool { return node.memberships[o.Server].Removed })
 }
 
-// isRemoved reports whether this server was removed, rather than a predecessor of the same name.
+// isRemoved reports whether an operator has removed this server. It looks up the disk ID, so the removal of an
+// earlier server with the same name does not count.
 func (node *Node) isRemoved() bool {
 	disk, _ := node.driver.host.DiskOf(node.opt.Server)
 	return node.memberships.findDisk(disk).Removed
 }
 
-// excludeRemoved marks a removed server as one that gets no new replicas.
+// excludeRemoved returns peer, with the tag meta.NoNewReplicas added if the server was removed.
 func (ms Memberships) excludeRemoved(peer Peer) Peer {
 	if ms[peer.Server].Removed {
 		peer.Place.Tags = append(slices.Clip(peer.Place.Tags), meta.NoNewReplicas)
@@ -202,12 +209,13 @@ func (ms Memberships) excludeRemoved(peer Peer) Peer {
 
 // RemovedText returns the advice for the operator of a removed server.
 func RemovedText(server string) string {
-	text, _ := json.Marshal(server) // a string always has a JSON form
+	// Marshaling a string cannot fail.
+	text, _ := json.Marshal(server)
 	return fmt.Sprintf(`this server was removed from the cluster: stop it, or admit it again with a request of the system account to $JS.API.SERVER.ADMIT with {"peer":%s}`, text)
 }
 
-// ExpectedServers returns how many servers with JetStream the system should have, by the configuration
-// or the members of the meta group.
+// ExpectedServers returns how many JetStream servers the system should have: the number of members of the meta group,
+// or the largest cluster size that a present server announces, whichever is higher.
 func (s *State) ExpectedServers() int {
 	n := len(s.Members)
 	for i := range s.Present {

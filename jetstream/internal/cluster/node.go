@@ -25,33 +25,35 @@ import (
 type Options struct {
 	// Server is the name of this server, System the name of the system account.
 	Server, System string
-	// Size is how many JetStream servers the system should have. If it is 0, Count is called instead,
-	// repeatedly until there is a meta group, since its result may improve.
+	// Size is how many JetStream servers the system should have. If it is 0, the number comes from Count instead.
+	// Count is called repeatedly until there is a meta group, since its result may become more accurate.
 	Size  int
 	Count func() int
-	// Store gives the node's directory and the keys; the node sets the other fields.
+	// Store gives the node's directory and the encryption keys; the node sets the other fields.
 	Store file.Options
-	// Unsynced is set if replicated streams may acknowledge what is not synced yet.
+	// Unsynced is set if replicated streams may acknowledge messages before they are synced.
 	Unsynced bool
-	// Place returns what other servers need to know to place streams here.
+	// Place returns this server's resources and tags, which other servers use to decide whether to place streams
+	// here.
 	Place func() Place
-	// Send sends a message to another server's Receive, and Tell to the NotePeer of all others,
-	// without waiting. Send borrows the message for the call.
+	// Send delivers a message to Node.Receive on the named server, and must not retain the slice. Broadcast delivers
+	// a message to Node.NotePeer on all other servers. Neither may block.
 	Send      func(server string, message []byte)
 	Broadcast func(message []byte)
 	// Committed is called for each stream that was added, changed or deleted. It runs on the groups'
 	// goroutine and must not block.
 	Committed func(k meta.Key, rec *meta.Record)
-	// LeftMeta is called on the same goroutine when this server leaves its meta group: what Committed has reported
-	// no longer holds. It may be nil.
+	// LeftMeta is called on the groups' goroutine when this server leaves its meta group. The assignments that
+	// Committed has reported are then no longer valid. It may be nil.
 	LeftMeta func()
-	// BecameLeader is called on the same goroutine when this server becomes the meta leader. It may be nil.
+	// BecameLeader is called on the groups' goroutine when this server becomes the meta leader. It may be nil.
 	BecameLeader func(*State)
-	// Join returns a new state machine for a stream's group that has added this server, or nil if the group
-	// must not be here. Join may be nil if there are no such groups.
+	// Join returns a new state machine for a stream's group that has added this server as a member, or nil if this
+	// server must not join the group. Join may be nil if there are no replicated streams.
 	Join func(group string) raft.StateMachine
-	// SetBack is called when this server's disk turns out to be an outdated copy, such as a restored backup:
-	// the node must be closed and reopened, as a new member. SetBack must not wait for that.
+	// SetBack is called when this server's disk turns out to be outdated, for example because it was restored from a
+	// backup. The node must then be closed and reopened, and rejoins as a new member. SetBack must not wait for the
+	// node to close.
 	SetBack func()
 	Log     core.Logger
 }
@@ -62,7 +64,7 @@ type Node struct {
 	opt             Options
 	journal         *journal.Journal
 	driver          *driver
-	startedWithMeta bool // with a meta group that is in use; immutable after Open
+	startedWithMeta bool // whether Open found a meta group that is in use; immutable afterwards
 	state           atomic.Pointer[State]
 
 	// Owned by the groups' goroutine.
@@ -74,15 +76,15 @@ type Node struct {
 	leaderlessFor int             // seconds without a meta leader
 	waitedFor     int             // likewise, while this server is not in the meta group
 	sinceSync     int             // seconds since the meta store was synced
-	otherSize     map[string]bool // servers that expect another size
+	otherSize     map[string]bool // servers that were already logged for having a different cluster_size
 	waiting       []*change
-	stale         bool // state must be rebuilt
+	stale         bool // the published State is outdated and must be rebuilt
 	closing       bool // the store of a meta group that this server has left is still open
 
-	memberships Memberships // as committed
+	memberships Memberships // the committed membership records
 }
 
-// State is an immutable view of what a server knows of the meta group.
+// State is an immutable snapshot of this server's view of the meta group.
 type State struct {
 	// Leader is the meta leader, "" if none is known.
 	Leader string
@@ -92,21 +94,23 @@ type State struct {
 	Usable bool
 	// CaughtUp is set once this server has applied all committed entries of the meta group.
 	CaughtUp bool
-	// Members are the members of the meta group, sorted. Present are the other JetStream servers that are
-	// present, sorted, followed by this one.
+	// Members lists the members of the meta group, sorted by name. Present lists the JetStream servers that are
+	// online: first the other servers, sorted by name, and then this server.
 	Members []string
 	Present []Peer
-	// Memberships has the servers that are or were members. Removed is set if this server was removed.
+	// Memberships has a record for each server that is or was a member. Removed is set if an operator has removed
+	// this server.
 	Memberships Memberships
 	Removed     bool
-	// Misnamed is set if this server has the name of a member that joined while it was offline.
+	// Misnamed is an error if this server has been renamed to the name of another member, which joined while this
+	// server was offline. Otherwise it is nil.
 	Misnamed error
 }
 
 // change is a change to the meta group's state that a caller waits for.
 type change struct {
 	do     func(sm *meta.StateMachine) error
-	index  uint64 // 0 until it is proposed
+	index  uint64 // the log index, 0 until the change is proposed
 	result chan error
 }
 
@@ -144,14 +148,15 @@ func Open(opt Options) (*Node, error) {
 	}
 	alone := node.meta == nil && node.self.Size == 1
 	node.driver.start()
-	if alone { // there is nobody to wait for
+	// A single server need not wait for announcements from others, so bootstrap the meta group right away.
+	if alone {
 		return node, node.driver.call(node.checkMeta)
 	}
 	return node, nil
 }
 
-// restartMeta reopens the meta group from disk. A damaged meta store is quarantined, together with the
-// journal: the other servers have both, and add this server again.
+// restartMeta reopens the meta group from disk. If the meta store is damaged, it is quarantined together with the
+// journal. The other servers have the same data, and add this server again as a new member.
 func (node *Node) restartMeta(name string) error {
 	sm, err := node.openMeta(name)
 	if errors.Is(err, store.ErrLost) {
@@ -182,28 +187,30 @@ func (node *Node) countServers() {
 	node.self.Counted, node.self.Size = true, max(node.opt.Count(), 1)
 	for _, o := range node.others.present(time.Now()) {
 		if o.Counted {
-			node.self.Size = max(node.self.Size, o.Size) // a server that expects more knows of some that the others do not
+			// Use the highest count, because a server that expects more servers knows of some that the others do not.
+			node.self.Size = max(node.self.Size, o.Size)
 		}
 	}
 }
 
-// usableName is the file that holds the name of the meta group in use.
+// usableName is the name of the file that records which meta group is in use.
 const usableName = "usable"
 
-// wasUsable reports whether a meta group has been in use. If so it still is, however few servers are present.
+// wasUsable reports whether the named meta group was in use before this server restarted. Such a group remains in
+// use, however few servers are present.
 func (node *Node) wasUsable(group string) bool {
 	m, err := metafile.Read(node.opt.Store.FS, node.opt.Store.Dir, usableName)
 	return err == nil && string(m.Data) == group
 }
 
-// HasMeta reports whether the node in a directory has had a meta group that was in use.
+// HasMeta reports whether the node stored in dir has ever belonged to a meta group that was in use.
 func HasMeta(fs vfs.FS, dir string) bool {
 	_, err := metafile.Read(fs, dir, usableName)
 	return err == nil
 }
 
-// StartedWithMeta reports whether the node was opened with a meta group that is in use. If not, it is not
-// known yet which streams there are.
+// StartedWithMeta reports whether the node was opened with a meta group that is in use. If not, the node had no
+// stream assignments at startup, so it could not know which streams exist.
 func (node *Node) StartedWithMeta() bool { return node.startedWithMeta }
 
 // noteUsable records on disk that the meta group is in use.
@@ -216,7 +223,8 @@ func (node *Node) noteUsable() {
 	})
 }
 
-// setBackName is the file in the journal's directory that marks the journal as an outdated copy.
+// setBackName is the name of a marker file in the journal's directory. If the file exists, the journal is outdated
+// and must be quarantined.
 const setBackName = "set-back"
 
 // markSetBack marks the journal to be quarantined when it is next opened.
@@ -225,7 +233,8 @@ func (node *Node) markSetBack() error {
 	return metafile.Write(o.FS, path.Join(o.Dir, "journal"), setBackName, []byte(raft.ErrSetBack.Error()))
 }
 
-// noteSetBack marks the journal as outdated, and asks for the node to be reopened without it.
+// noteSetBack marks the journal as outdated, and calls Options.SetBack so that the node is reopened with a new
+// journal.
 func (node *Node) noteSetBack() {
 	if err := node.markSetBack(); err != nil {
 		node.opt.Log.Errorf("JetStream cluster: %v", err)
@@ -234,8 +243,8 @@ func (node *Node) noteSetBack() {
 	node.opt.SetBack()
 }
 
-// openJournal opens the groups' journal. One that is damaged or outdated is quarantined: this server
-// comes back as another member.
+// openJournal opens the groups' journal. A damaged or outdated journal is quarantined and replaced by an empty one,
+// with which this server rejoins its groups as a new member.
 func (node *Node) openJournal() error {
 	o := node.opt.Store
 	o.Dir = path.Join(node.opt.Store.Dir, "journal")
@@ -244,7 +253,8 @@ func (node *Node) openJournal() error {
 		_, err := metafile.Read(o.FS, o.Dir, setBackName)
 		if err == nil {
 			err = raft.ErrSetBack
-		} else if !vfs.IsShortage(err) { // after a resource shortage it is unknown whether the mark exists
+			// If the read failed for lack of resources, the marker file may exist, so the journal must not be opened.
+		} else if !vfs.IsShortage(err) {
 			j, err = journal.Open(journal.Options{Store: o, Unsynced: node.opt.Unsynced})
 		}
 		if (errors.Is(err, journal.ErrDamaged) || errors.Is(err, raft.ErrSetBack)) && !quarantined {
@@ -291,7 +301,8 @@ func (node *Node) Close() error {
 		node.self.Leaving = true
 		node.announceSelf()
 		if node.group != nil && node.group.Leads() {
-			_ = node.group.TransferLeadership("") // fails if there is no other member
+			// The error can be ignored: the transfer fails if there is no other member.
+			_ = node.group.TransferLeadership("")
 		}
 	})
 	deadline := time.After(time.Second)
@@ -305,7 +316,9 @@ func (node *Node) Close() error {
 		break
 	}
 	node.driver.close()
-	for _, name := range node.driver.host.Saved() { // otherwise a leader would wait for the others forever
+	// Close the streams' groups. Otherwise a stream that leads would wait forever for the other replicas to commit
+	// its entries.
+	for _, name := range node.driver.host.Saved() {
 		if !isMetaGroup(name) {
 			node.driver.host.Close(name)
 		}
@@ -317,13 +330,13 @@ func (node *Node) Close() error {
 	return errors.Join(err, node.driver.host.End(), node.journal.Close())
 }
 
-// Receive queues a message from another server, and keeps the slice. If later is set, the caller
-// calls Work soon, which saves waking another goroutine.
+// Receive queues a message from another server, and takes ownership of the slice. By setting the argument later, the
+// caller promises to call Work soon, which saves waking another goroutine.
 func (node *Node) Receive(message []byte, later bool) error {
 	return node.driver.receive(message, later)
 }
 
-// Work implements core.Worker: it processes what was received.
+// Work implements core.Worker. It processes the messages that Receive has queued.
 func (node *Node) Work() { node.driver.Work() }
 
 // NotePeer handles another server's announcement.
@@ -335,7 +348,9 @@ func (node *Node) NotePeer(message []byte) error {
 	if peer.Server != "" && peer.Server != node.opt.Server && !node.driver.isOverrun() {
 		node.driver.events.Push(func() {
 			if node.others.notePeer(peer, time.Now()) {
-				node.announceSelf() // it has just started or returned, and should not wait a second for this
+				// The peer has just started or reconnected. Respond right away, so that it need not wait up to a
+				// second for the next announcement.
+				node.announceSelf()
 			}
 			node.stale = true
 		})
@@ -343,8 +358,8 @@ func (node *Node) NotePeer(message []byte) error {
 	return nil
 }
 
-// NoteGone records that the connections to another server are closed. The groups that it led elect
-// a new leader at once. If it is still running, it is heard again within a second.
+// NoteGone records that the connections to another server are closed. The groups that the server led elect a new
+// leader immediately. If the server is still running, its next announcement makes it present again within a second.
 func (node *Node) NoteGone(server string) {
 	node.driver.events.Push(func() {
 		delete(node.others, server)
@@ -359,11 +374,11 @@ func (node *Node) Call(f func()) error { return node.driver.call(f) }
 // Enqueue runs f on the groups' goroutine, without waiting for it.
 func (node *Node) Enqueue(f func()) { node.driver.events.Push(f) }
 
-// Notify wakes a state machine with its own goroutine at the end of the groups' turn. Only the groups'
-// goroutine may call it.
+// Notify schedules a state machine that has its own goroutine to be woken at the end of the groups' current turn.
+// Only the groups' goroutine may call it.
 func (node *Node) Notify(l raft.Listener) { node.driver.notify(l) }
 
-// Host returns the groups of this server. Only the groups' goroutine may use them.
+// Host returns the raft.Host that runs this server's groups. Only the groups' goroutine may use it.
 func (node *Node) Host() *raft.Host { return node.driver.host }
 
 // State returns the current view of the meta group.
@@ -407,7 +422,8 @@ func (node *Node) proposeWaiting() {
 			err = node.proposeOne(c)
 		}
 		if errors.Is(err, raft.ErrTooManyUncommitted) {
-			return // until others are committed
+			// finishChanges calls proposeWaiting again when earlier changes are committed.
+			return
 		}
 		if i := slices.Index(node.waiting, c); i >= 0 && (err != nil || c.index == 0) {
 			c.result <- err
@@ -434,7 +450,7 @@ func (node *Node) proposeOne(c *change) error {
 	return errors.Join(err, failed)
 }
 
-// finishChanges sends err to the callers that wait for changes up to an index.
+// finishChanges completes the proposed changes with a log index up to index, by sending err to their waiting callers.
 func (node *Node) finishChanges(index uint64, err error) {
 	node.waiting = slices.DeleteFunc(node.waiting, func(c *change) bool {
 		if c.index == 0 || c.index > index {
@@ -444,11 +460,13 @@ func (node *Node) finishChanges(index uint64, err error) {
 		return true
 	})
 	if len(node.waiting) > 0 {
-		node.driver.events.Push(node.proposeWaiting) // the group must not be called now
+		// Propose the remaining changes later, because this runs in a state machine callback, which must not call the
+		// group.
+		node.driver.events.Push(node.proposeWaiting)
 	}
 }
 
-// joinGroup returns the state machine for a group that has added this server, nil to refuse.
+// joinGroup returns the state machine for a group that has added this server, or nil if this server refuses to join.
 func (node *Node) joinGroup(group string) raft.StateMachine {
 	if !isMetaGroup(group) && node.opt.Join != nil {
 		return node.opt.Join(group)
@@ -465,7 +483,7 @@ func (node *Node) joinGroup(group string) raft.StateMachine {
 	return sm
 }
 
-// announceSelf sends this server's Peer to the others.
+// announceSelf broadcasts this server's announcement to the other servers.
 func (node *Node) announceSelf() {
 	node.self.Place, node.self.Leaderless = node.opt.Place(), node.group == nil || node.group.Leader() == ""
 	text, err := json.Marshal(&node.self)
@@ -493,7 +511,8 @@ func (node *Node) publishState() {
 	}
 	if node.group != nil {
 		list, others := node.listMembers(), node.listAdmitted()
-		// Add all present servers first: a meta group with two of three could not survive losing one.
+		// During startup, delay use of the meta group until all present servers are voters: a group with only two of
+		// three servers could not survive the loss of one.
 		if !node.self.Usable && (isUsable(node.self.Size, list) || isUsedByOthers(&node.self, list, others)) && (node.ticks > fastTicks || allAreVoters(list, others)) {
 			node.self.Usable = true
 			node.noteUsable()

@@ -5,39 +5,39 @@ import (
 	"time"
 )
 
-// Peer is what a JetStream server announces to the others, each second.
+// Peer is the announcement that each JetStream server sends to the others every second.
 type Peer struct {
 	Server string `json:"server"`
-	// Size is how many JetStream servers it expects in the system.
+	// Size is how many JetStream servers the announcing server expects in the system.
 	Size int `json:"size"`
 	// Counted is set if Size was counted rather than configured, and so may change.
 	Counted bool `json:"counted,omitempty"`
-	// MetaGroup is the name of its meta group, "" for none. Usable is set once a majority of all servers has
-	// joined that group.
+	// MetaGroup is the name of the server's meta group, or "" if it has none. Usable is set once a majority of all
+	// servers has joined that group.
 	MetaGroup string `json:"list,omitempty"`
 	Usable    bool   `json:"usable,omitempty"`
-	// Members is the number of voters in that group.
+	// Members is the number of voters in the server's meta group.
 	Members int `json:"members,omitempty"`
-	// Leaderless is set while it knows of no leader of that meta group.
+	// Leaderless is set while the server knows of no leader of its meta group.
 	Leaderless bool `json:"leaderless,omitempty"`
-	// BootstrapServer is the server that it has chosen to bootstrap the meta group.
+	// BootstrapServer is the server that the announcing server has chosen to bootstrap the meta group.
 	BootstrapServer string `json:"founder,omitempty"`
-	// Leaving is set when it shuts down cleanly.
+	// Leaving is set when the server is shutting down cleanly.
 	Leaving bool `json:"leaving,omitempty"`
-	// Compares is set if it supports comparing replicas, which earlier versions do not.
+	// Compares is set if the server supports comparing replicas, which earlier versions do not.
 	Compares bool `json:"compares,omitempty"`
 	// Confirms is set if it knows meta.Record.Forming, which earlier versions ignore.
 	Confirms bool `json:"confirms,omitempty"`
-	// Level is the version of the protocol that its groups understand.
+	// Level is the version of the protocol between Raft groups that the server supports.
 	Level int `json:"level,omitempty"`
-	// Place describes its resources, for placing streams.
+	// Place describes the server's resources, for placing streams.
 	Place Place `json:"place"`
-	// Heard is when this server received its last announcement.
+	// Heard is when the local server received this announcement.
 	Heard time.Time `json:"-"`
 }
 
-// level is the Level of this version. From 1 on, groups understand members that may have lost entries in a
-// power failure, and read index requests.
+// level is the Peer.Level that this version announces. Level 1 adds support for read index requests, and for the
+// recovery of members that may have lost entries in a power failure.
 const level = 1
 
 // Place describes a server's resources for streams.
@@ -48,36 +48,38 @@ type Place struct {
 	Memory    int64    `json:"memory"` // bytes that streams may still reserve
 	File      int64    `json:"file"`
 	Streams   int      `json:"streams"`
-	Led       int      `json:"led"` // how many replicated streams it leads
-	// Waiting is how many replicas migrated from a nats-server cluster it has that are not served yet.
+	Led       int      `json:"led"` // how many replicated streams the server leads
+	// Waiting is the number of the server's replicas that were migrated from a nats-server cluster and are not being
+	// served yet.
 	Waiting int `json:"waiting,omitempty"`
-	// Full is set if it has more groups than max_ha_assets allows.
+	// Full is set if the server has more Raft groups than max_ha_assets allows.
 	Full bool `json:"full,omitempty"`
-	// DiskFull is set while it refuses messages for lack of disk space.
+	// DiskFull is set while the server refuses messages for lack of disk space.
 	DiskFull bool `json:"disk_full,omitempty"`
-	// Draining is set in lame duck mode: it gets no new replicas and no leaderships.
+	// Draining is set while the server is in lame duck mode. It is then not chosen for new replicas or as a leader.
 	Draining bool `json:"draining,omitempty"`
-	// Obstacles are some of the reasons why it lacks replicas that are assigned to it.
+	// Obstacles explains why the server has not opened replicas that are assigned to it. The list may be incomplete.
 	Obstacles []Obstacle `json:"obstacles,omitempty"`
 }
 
-// Obstacle is why a server lacks the replica of a stream or, if Stream is "", those of an account.
+// Obstacle is the reason why a server lacks its replica of a stream. If Stream is "", the reason applies to all
+// streams of the account.
 type Obstacle struct {
 	Account string `json:"account"`
 	Stream  string `json:"stream,omitempty"`
 	Why     string `json:"why"`
 }
 
-// peerTimeout is how long a server may be silent before it counts as gone.
+// peerTimeout is how long a server may send no announcement before it counts as offline.
 const peerTimeout = 3500 * time.Millisecond
 
-// maxPeers bounds the servers that are remembered.
+// maxPeers is the maximum number of servers whose announcements are remembered.
 const maxPeers = 1000
 
-// peers are the other JetStream servers that were heard, by name.
+// peers contains the latest announcement of each other JetStream server, by server name.
 type peers map[string]*Peer
 
-// notePeer records a server's announcement, and reports whether it is the first one of that server.
+// notePeer records a server's announcement, and reports whether the server was unknown until then.
 func (m peers) notePeer(x *Peer, now time.Time) (first bool) {
 	if first = m[x.Server] == nil; first && len(m) >= maxPeers {
 		return false
@@ -87,7 +89,8 @@ func (m peers) notePeer(x *Peer, now time.Time) (first bool) {
 	return first
 }
 
-// present returns the servers that are present, sorted by name.
+// present returns the servers that have announced themselves within peerTimeout and are not shutting down, sorted by
+// name.
 func (m peers) present(now time.Time) []*Peer {
 	var list []*Peer
 	for _, h := range m {

@@ -17,19 +17,19 @@ import (
 type Placer struct {
 	mu     sync.Mutex // guards the fields below
 	placed map[meta.Key]placement
-	known  map[string]Place // by server, as last announced
+	known  map[string]Place // each server's last announced Place, by server name
 
-	saved map[string]Place // owned by the caller of Remember
+	saved map[string]Place // the places as last written to disk; owned by the goroutine that calls SavePlaces
 }
 
-// placement is where a stream is being created.
+// placement records the servers that were chosen for a stream that is being created.
 type placement struct {
-	servers []string // the first one creates it
+	servers []string // the first server creates the stream
 	needs   needs
 	until   time.Time
 }
 
-// needs is the part of a stream's configuration that decides where it may be.
+// needs is the part of a stream's configuration that determines on which servers the stream may be placed.
 type needs struct {
 	replicas int
 	storage  api.Storage
@@ -41,12 +41,15 @@ func needsOf(c *api.StreamConfig) needs {
 	return needs{max(c.Replicas, 1), c.Storage, c.MaxBytes, fmt.Sprintf("%q", c.Placement)}
 }
 
-// placementAge is how long the creation of a stream may take.
+// placementAge is how long the servers chosen for a new stream are remembered, and so how long its creation may take.
 const placementAge = 3 * time.Second
 
-// Choose returns the servers for a new stream, the creating server first. A stream that is already
-// being created keeps its servers, unless the creating one has left or the request needs others: the
-// client may have asked twice. near is the client's cluster.
+// Choose returns the servers for a new stream; the first of them is to create the stream. The argument near is the
+// name of the client's cluster.
+//
+// A client may send its request twice, so Choose returns the same servers again for a stream that is already being
+// created. It chooses new servers only if the creating server has gone offline, or if the placement requirements have
+// changed.
 func (p *Placer) Choose(st *State, k meta.Key, c *api.StreamConfig, near string) ([]string, *api.Error) {
 	now := time.Now()
 	p.mu.Lock()
@@ -101,7 +104,7 @@ func (p *Placer) candidatesLocked(st *State) (list []meta.Server) {
 	return list
 }
 
-// listAbsentLocked returns the members of the meta group that are offline.
+// listAbsentLocked returns the offline members of the meta group as candidates for placement.
 func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
 	p.rememberLocked(st)
 	for server, place := range p.known {
@@ -114,7 +117,7 @@ func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
 	return list
 }
 
-// toServer returns a server as meta.Place sees it.
+// toServer converts p to the placement candidate that meta.Place takes for the named server.
 func (p *Place) toServer(server string) meta.Server {
 	return meta.Server{Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTag: p.UniqueTag, Memory: p.Memory, File: p.File, Streams: p.Streams, Offline: p.Draining, Full: p.Full, DiskFull: p.DiskFull}
 }
@@ -134,16 +137,16 @@ func (p *Placer) countLedLocked(st *State, server string) (n int) {
 	return n
 }
 
-// IsPresent reports whether a server is present.
+// IsPresent reports whether a server is present: it has announced itself recently and is not shutting down.
 func (s *State) IsPresent(server string) bool { return s.findPresent(server) != nil }
 
-// isOnline reports whether a server is present and not about to leave. [JC-12]
+// isOnline reports whether a server is present and not in lame duck mode. [JC-12]
 func (s *State) isOnline(server string) bool {
 	peer := s.findPresent(server)
 	return peer != nil && !peer.Place.Draining
 }
 
-// findPresent returns a server that is present, nil for any other.
+// findPresent returns the announcement of the named server, or nil if the server is not present.
 func (s *State) findPresent(server string) *Peer {
 	for i := range s.Present {
 		if s.Present[i].Server == server {
@@ -153,7 +156,7 @@ func (s *State) findPresent(server string) *Peer {
 	return nil
 }
 
-// allCurrent reports whether all present servers understand what this server's groups send.
+// allCurrent reports whether all present servers support this version's protocol level for Raft groups.
 func (s *State) allCurrent() bool {
 	return len(s.Present) > 0 && !slices.ContainsFunc(s.Present, func(peer Peer) bool { return peer.Level < level })
 }
@@ -163,8 +166,8 @@ func (s *State) CanCompare() bool {
 	return !slices.ContainsFunc(s.Present, func(peer Peer) bool { return !peer.Compares })
 }
 
-// CheckPreferred returns an error if leadership cannot be transferred from this server to the preferred one.
-// "" means no preference. [JC-41]
+// CheckPreferred returns an error if leadership cannot be transferred from this server to the preferred server. An
+// empty preferred name means that there is no preference, which is always valid. [JC-41]
 func (s *State) CheckPreferred(own, server string) *api.Error {
 	switch {
 	case server == "":
@@ -177,10 +180,12 @@ func (s *State) CheckPreferred(own, server string) *api.Error {
 	return nil
 }
 
-// RespondsForLeaderless reports whether this server answers for a stream without a leader. The first present server with
-// a replica does, or the meta leader if there is none.
+// RespondsForLeaderless reports whether this server must respond to requests for a stream that has no leader. Of the
+// present servers that have a replica, the one whose name sorts first responds. If no such server is present, the
+// meta leader responds.
 func (s *State) RespondsForLeaderless(own string, members []string) bool {
-	for _, peer := range s.Present { // sorted, except that this server is last
+	// Present is sorted by name, except that this server is last.
+	for _, peer := range s.Present {
 		if peer.Server < own && slices.Contains(members, peer.Server) {
 			return false
 		}
@@ -215,8 +220,8 @@ func (node *Node) StepDown(q *api.StepDownRequest) *api.Error {
 	return api.ErrClusterNoPeers.With("no replacement peer connected")
 }
 
-// Successor returns the server that should lead a stream next: the one with the least lag among
-// those that the request allows, "" if there is none.
+// Successor returns the server that should lead a stream next: the replica with the least lag among the replicas that
+// the request allows. It returns "" if there is none.
 func (s *State) Successor(replicas []raft.Progress, q *api.StepDownRequest) (best string) {
 	placement, lag := &q.Placement, uint64(0)
 	for _, c := range replicas {
@@ -302,8 +307,8 @@ func (p *Placer) placeOnAny(st *State, r *meta.Request) ([]string, *api.Error) {
 	return chosen, nil
 }
 
-// PlaceMoved returns the servers for a stream that the system account moves off a server. They are
-// in another cluster if the stream's own has too few. [JC-39]
+// PlaceMoved returns the servers for a stream that the system account moves off a server. If the stream's current
+// cluster has too few suitable servers, the servers are chosen from another cluster. [JC-39]
 func (p *Placer) PlaceMoved(st *State, a *meta.Assignment, q *api.MoveRequest) ([]string, *api.Error) {
 	switch {
 	case !slices.Contains(st.Members, q.Server), q.Cluster != "" && q.Cluster != p.ClusterOf(st, []string{q.Server}):
@@ -318,7 +323,8 @@ func (p *Placer) PlaceMoved(st *State, a *meta.Assignment, q *api.MoveRequest) (
 	return meta.Place(servers, &meta.Request{Config: a.StreamConfig, Cluster: p.ClusterOf(st, a.Members), Has: stay, NeedsSpace: true})
 }
 
-// ClusterOf returns the cluster of the servers that have a stream, "" if none of them was heard.
+// ClusterOf returns the cluster name of the first of the given servers whose cluster is known, or "" if none is
+// known.
 func (p *Placer) ClusterOf(st *State, servers []string) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -331,7 +337,8 @@ func (p *Placer) ClusterOf(st *State, servers []string) string {
 	return ""
 }
 
-// MatchServer returns a function that reports whether the request names a server.
+// MatchServer returns a function that reports whether a server is the one that the request identifies, by name or by
+// peer ID.
 func MatchServer(q *api.PeerRequest) func(server string) bool {
 	return func(server string) bool {
 		return server == q.Peer || PeerID(server) == q.Peer || q.ID != "" && PeerID(server) == q.ID

@@ -8,12 +8,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
-// placesName is the file with the last Place of each member of the meta group. Without it, a server that
-// restarts while another one is offline could not assign replicas to that one.
+// placesName is the name of the file that stores the last announced Place of each member of the meta group. Without
+// it, a server that restarts while another server is offline could not assign replicas to the offline server.
 const placesName = "places"
 
-// LoadPlaces reads the places that Remember has saved. Call it before any other method. The file is only
-// a hint, so one that is missing or damaged is ignored.
+// LoadPlaces reads the file that SavePlaces has written. Call it before any other method. The file is only a hint, so
+// it is ignored if it is missing or damaged.
 func (p *Placer) LoadPlaces(node *Node) {
 	m, err := metafile.Read(node.opt.Store.FS, node.opt.Store.Dir, placesName)
 	var known map[string]Place
@@ -25,8 +25,8 @@ func (p *Placer) LoadPlaces(node *Node) {
 	p.known, p.saved = known, maps.Clone(known)
 }
 
-// SavePlaces records the places of the servers, so that they are still known when the servers are offline, and
-// saves them when they change. One goroutine calls it.
+// SavePlaces remembers the Place that each server has announced, so that it is still known when the server is
+// offline, and writes the places to disk when they change. It must always be called from the same goroutine.
 func (p *Placer) SavePlaces(node *Node) {
 	p.mu.Lock()
 	p.rememberLocked(node.State())
@@ -39,18 +39,20 @@ func (p *Placer) SavePlaces(node *Node) {
 	if err == nil {
 		err = metafile.WriteHint(node.opt.Store.FS, node.opt.Store.Dir, placesName, text)
 	}
-	if err == nil { // otherwise the next call retries
+	// After an error p.saved stays outdated, so the next call retries the write.
+	if err == nil {
 		p.saved = known
 	}
 }
 
-// encodePlace returns the place for a server's membership record. recorded is the record's current value,
-// which is kept unless the configuration has changed.
+// encodePlace returns the encoding of p for a server's membership record. The argument recorded is the value that is
+// currently in the record; it is returned unchanged unless the server's cluster or tags have changed.
 func encodePlace(recorded string, p Place) string {
 	if old, ok := decodePlace(recorded); ok && isSamePlace(old, p) {
 		return recorded
 	}
-	text, _ := json.Marshal(Place{Cluster: p.Cluster, Tags: p.Tags, UniqueTag: p.UniqueTag, Memory: p.Memory, File: p.File}) // strings and numbers cannot fail
+	// Marshaling strings and numbers cannot fail.
+	text, _ := json.Marshal(Place{Cluster: p.Cluster, Tags: p.Tags, UniqueTag: p.UniqueTag, Memory: p.Memory, File: p.File})
 	return string(text)
 }
 
@@ -59,7 +61,8 @@ func decodePlace(recorded string) (p Place, ok bool) {
 	return p, ok
 }
 
-// isSamePlace ignores what changes all the time, such as the free space.
+// isSamePlace reports whether a and b have the same cluster and tags. It ignores fields that change all the time,
+// such as the free space.
 func isSamePlace(a, b Place) bool {
 	return a.Cluster == b.Cluster && a.UniqueTag == b.UniqueTag && slices.Equal(a.Tags, b.Tags)
 }
@@ -68,7 +71,9 @@ func (p *Placer) rememberLocked(st *State) {
 	if p.known == nil {
 		p.known = make(map[string]Place)
 	}
-	if st.CaughtUp { // until then Members may be outdated
+	// Forget servers that are no longer members, but only once this server has caught up: until then st.Members may
+	// be outdated.
+	if st.CaughtUp {
 		maps.DeleteFunc(p.known, func(server string, _ Place) bool { return !slices.Contains(st.Members, server) })
 	}
 	for _, server := range st.Members {

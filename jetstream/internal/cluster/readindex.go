@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// readIndexTimeout bounds ReadIndex. A leader without a majority steps down sooner.
+// readIndexTimeout is how long ReadIndex waits for a majority. A leader that has lost its majority steps down before
+// this timeout expires.
 const readIndexTimeout = 3 * time.Second
 
 // pendingRead is a call of ReadIndex that waits for a majority.
@@ -14,8 +15,8 @@ type pendingRead struct {
 	result chan error
 }
 
-// ReadIndex returns nil if a majority confirms that this server leads the meta group: it has then applied
-// everything that was committed before the call.
+// ReadIndex returns nil if a majority confirms that this server is the meta leader. In that case this server has
+// applied every change that was committed before the call.
 func (node *Node) ReadIndex() error {
 	result := make(chan error, 1)
 	if err := node.driver.call(func() { node.requestReadIndex(result) }); err != nil {
@@ -39,7 +40,8 @@ func (node *Node) requestReadIndex(result chan error) {
 	switch id, err := node.group.ReadIndex(); {
 	case err != nil:
 		result <- ErrNoLeader
-	case id == 0: // an earlier version does not support read index requests
+	// Some server runs an earlier version that does not support read index requests, so skip the check.
+	case id == 0:
 		result <- nil
 	default:
 		node.meta.reads = append(node.meta.reads, pendingRead{id, result})
@@ -49,7 +51,7 @@ func (node *Node) requestReadIndex(result chan error) {
 // ReadIndexConfirmed implements raft.ReadIndexer.
 func (sm *metaMachine) ReadIndexConfirmed(id uint64) { sm.finishReads(id, nil) }
 
-// finishReads sends err to the pending reads up to a request ID.
+// finishReads completes the pending reads with a request ID up to id, by sending them err.
 func (sm *metaMachine) finishReads(id uint64, err error) {
 	sm.reads = slices.DeleteFunc(sm.reads, func(c pendingRead) bool {
 		if c.id <= id {

@@ -18,10 +18,10 @@ import (
 // ElectionTimeout is how long a request waits for a leader. [JC-23]
 const ElectionTimeout = 2 * time.Second
 
-// Methods of the requests that servers send to the meta leader.
+// The RPC method names of the requests that servers send to the meta leader.
 const (
-	AssignMethod   = "list"   // assignRequest
-	UnassignMethod = "strike" // unassignRequest
+	AssignMethod   = "list"   // carries an assignRequest
+	UnassignMethod = "strike" // carries an unassignRequest
 	FormedMethod   = "formed" // formedRequest
 )
 
@@ -36,35 +36,37 @@ type Registrar struct {
 	Placer  *Placer
 	Dedupe  *rpc.Dedupe
 	Log     core.Logger
-	// Blocks reports whether a stream migrated from a nats-server cluster is about to take the name of a new
-	// one.
+	// Blocks reports whether a new stream must be refused because a stream with the same name is being migrated from
+	// a nats-server cluster.
 	Blocks func(k meta.Key, id string) bool
-	// Admit returns an error if an account's limits leave no space for a new stream.
+	// Admit returns an error if a new stream would exceed the account's limits.
 	Admit func(account string, c *api.StreamConfig) *api.Error
 
 	changes sync.Mutex // held while the leader checks and assigns a stream
 
-	// Owned by the caller of Maintain.
+	// Owned by the goroutine that calls Maintain.
 	reassignedFor Memberships
 	reassignedAt  time.Time
 	present       int // servers, at that time
 }
 
-// assignRequest asks the meta leader to assign a stream that a server has.
+// assignRequest asks the meta leader to record the assignment of a stream that exists on the requesting server.
 type assignRequest struct {
 	Account string      `json:"account"`
 	Stream  string      `json:"stream"`
 	Entry   meta.Record `json:"entry"`
-	// Offered is set if the server has found the stream on its disk: it may already be assigned elsewhere.
+	// Offered is set if the server found the stream on its disk, instead of creating it. Such a stream may already be
+	// assigned to other servers.
 	Offered bool `json:"offered,omitempty"`
 }
 
-// unassignRequest names a stream that a server is about to delete.
+// unassignRequest asks the meta leader to remove the assignment of a stream that the requesting server is about to
+// delete.
 type unassignRequest struct {
 	Account string `json:"account"`
 	Stream  string `json:"stream"`
 	ID      string `json:"id"`
-	// Reply is the reply subject of the API request that the server is handling, "" for none.
+	// Reply is the reply subject of the API request that the server is handling, or "" if there is none.
 	Reply string `json:"reply,omitempty"`
 }
 
@@ -95,8 +97,8 @@ var errOutdated = &api.Error{
 	Code: api.ErrClusterNotAvail.Code, ErrCode: api.ErrClusterNotAvail.ErrCode, Description: "the stream has changed meanwhile",
 }
 
-// Unassign marks a stream as deleted in the meta group, and returns when this server has applied that too.
-// reply is the reply subject of the API request that deletes it, "" for none.
+// Unassign marks a stream as deleted in the meta group, and returns once this server has applied the change. reply is
+// the reply subject of the API request that deletes the stream, or "" if there is none.
 func (r *Registrar) Unassign(account, name, id, reply string) *api.Error {
 	q := &unassignRequest{account, name, id, reply}
 	err := r.callLeader(UnassignMethod, q, func() *api.Error { return r.unassignStream(q) })
@@ -106,7 +108,8 @@ func (r *Registrar) Unassign(account, name, id, reply string) *api.Error {
 	return err
 }
 
-// callLeader sends a request to the meta leader, or calls here if this server is the leader.
+// callLeader sends a request to the meta leader. If this server is the meta leader, it calls the given function
+// instead. It retries for up to ElectionTimeout while no leader is available.
 func (r *Registrar) callLeader(method string, q any, here func() *api.Error) *api.Error {
 	for deadline := time.Now().Add(ElectionTimeout); ; <-time.After(raft.TickInterval / 10) {
 		err := api.ErrClusterNotAvail
@@ -118,8 +121,8 @@ func (r *Registrar) callLeader(method string, q any, here func() *api.Error) *ap
 		if err != nil && *err == *errOutdated {
 			return api.ErrClusterNotAvail
 		}
-		// During a change of leader neither server accepts changes, so retry. That is safe: the requests are
-		// idempotent.
+		// During a change of leader, neither the old nor the new leader accepts changes, so retry. That is safe
+		// because the requests are idempotent.
 		if err == nil || err.ErrCode != api.ErrClusterNotAvail.ErrCode || time.Now().After(deadline) {
 			return err
 		}
@@ -172,8 +175,11 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 	} else if r.Blocks(meta.Key{Account: q.Account, Stream: q.Stream}, q.Entry.ID) {
 		return api.ErrClusterNotAvail
 	} else if old := r.Streams.Get(q.Account, q.Stream); old != nil && !q.Offered && !q.Entry.Created.After(old.Created) {
-		return api.ErrClusterNotAvail // its server's clock is behind, and it has not seen the deletion yet [JC-83]
-	} else if !q.Offered { // a stream that is on a disk already is never refused for a limit
+		// The new stream is dated no later than the deleted stream of the same name: the creating server's clock is
+		// behind, and that server has not seen the deletion yet. [JC-83]
+		return api.ErrClusterNotAvail
+		// Account limits apply only to new streams. A stream that was found on a disk is never refused because of them.
+	} else if !q.Offered {
 		if err := r.Admit(q.Account, config); err != nil {
 			return err
 		}
@@ -198,7 +204,8 @@ func (r *Registrar) checkRepeated(change, current *meta.Record) *api.Error {
 	return errOutdated
 }
 
-// assignFound assigns a stream that a server has on disk, in place of older ones that conflict with it.
+// assignFound assigns a stream that a server found on its disk. The stream replaces the older assignments that
+// conflict with it.
 func (r *Registrar) assignFound(q *assignRequest, older []*meta.Assignment) *api.Error {
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
 	if r.Streams.Live(k.Account, k.Stream) == nil && r.Blocks(k, q.Entry.ID) {
@@ -214,7 +221,9 @@ func (r *Registrar) assignFound(q *assignRequest, older []*meta.Assignment) *api
 				continue
 			}
 			if err := sm.Withdraw(meta.Key{Account: q.Account, Stream: o.StreamConfig.Name}, q.Entry.ID); err != nil {
-				r.Log.Warnf("JetStream: %v", err) // the first change is staged, and has to be proposed
+				// Only log the error: the Put above is already staged and has to be proposed, so this function must
+				// not fail.
+				r.Log.Warnf("JetStream: %v", err)
 			}
 		}
 		return nil
@@ -233,7 +242,9 @@ func (r *Registrar) unassignStream(q *unassignRequest) *api.Error {
 	case a == nil || a.ID != q.ID:
 		return nil
 	}
-	r.Dedupe.Admit(q.Reply, q.Stream, false) // the API request may reach this server only now, and would get "not found"
+	// Mark the API request as handled. It may still reach this server after the deletion, and would then get a "not
+	// found" response.
+	r.Dedupe.Admit(q.Reply, q.Stream, false)
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
 	return r.changeError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Delete(k) }))
 }

@@ -15,30 +15,33 @@ import (
 // which a server with an outdated view may have made.
 const reassignInterval = 10 * time.Second
 
-// RemoveServer removes a server from the meta group, which this server must lead, and gives its replicas
-// to others. [JC-37]
+// RemoveServer removes a server from the meta group, and reassigns its replicas to other servers. This server must be
+// the meta leader. [JC-37]
 func (r *Registrar) RemoveServer(matches func(server string) bool) *api.Error {
 	st := r.Node.State()
 	server := findServer(st, matches)
 	if st.Memberships[server].RenamedTo != "" && !slices.Contains(st.Members, server) {
 		r.reassignAll()
-		return nil // its new name has taken its place
+		// The server was renamed and is a member under its new name, so there is nothing to remove.
+		return nil
 	}
 	if err := r.membershipError(r.Node.Remove(server)); err != nil {
 		return err
 	}
 	r.await(func(st *State) bool { return st.Memberships[server].Removed })
 	r.reassignAll()
-	r.await(func(st *State) bool { return !slices.Contains(st.Members, server) }) // the caller may stop it next
+	// Wait until the server has lost its vote, because the caller may shut it down next.
+	r.await(func(st *State) bool { return !slices.Contains(st.Members, server) })
 	return nil
 }
 
-// AdmitServer lets a removed server join the meta group again, which this server must lead.
+// AdmitServer lets a removed server join the meta group again. This server must be the meta leader.
 func (r *Registrar) AdmitServer(matches func(server string) bool) *api.Error {
 	return r.membershipError(r.Node.Admit(findServer(r.Node.State(), matches)))
 }
 
-// findServer returns a server that is or was a member of the meta group, "" if none matches.
+// findServer returns the name of the first current or former member of the meta group that matches, or "" if none
+// does.
 func findServer(st *State, matches func(server string) bool) string {
 	servers := slices.Concat(st.Members, slices.Sorted(maps.Keys(st.Memberships)))
 	if i := slices.IndexFunc(servers, matches); i >= 0 {
@@ -136,8 +139,8 @@ func (r *Registrar) replaceUnknown(st *State, a *meta.Assignment) []string {
 	return a.Members
 }
 
-// DeleteAll unassigns the streams of an account, and returns how many there were. The servers that have them
-// remove their files when they apply the change. [JC-63]
+// DeleteAll unassigns all streams of an account, and returns their number. Each server removes the files of its
+// replicas when it applies the change. [JC-63]
 func (r *Registrar) DeleteAll(account string) (deleted int, err *api.Error) {
 	for k, a := range r.Streams.All() {
 		if k.Account != account {

@@ -8,11 +8,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 )
 
-// A server is identified by its disk, but assignments refer to servers by name. So a known disk under a new
-// name is a rename, and the assignments are updated. A rename to the name of another member is refused: the
-// assignments of the two could no longer be told apart. [JC-37]
+// A server is identified by its disk, but assignments refer to servers by name. So when a known disk appears under a
+// new name, the server has been renamed, and its assignments are updated. A rename to the name of another member is
+// refused, because the assignments of the two servers could no longer be told apart. [JC-37]
 
-// findDisk returns the record of the name that a disk has now, the zero value if there is none.
+// findDisk returns the membership record for a disk ID, ignoring the records of the server's former names. It returns
+// the zero value if there is none.
 func (ms Memberships) findDisk(disk uint64) meta.Membership {
 	for _, r := range ms {
 		if r.Disk == disk && r.RenamedTo == "" {
@@ -22,8 +23,9 @@ func (ms Memberships) findDisk(disk uint64) meta.Membership {
 	return meta.Membership{}
 }
 
-// findChanges returns the records that have to be written, given the present servers. A new disk ends the
-// removal of a name. A removed disk stays removed.
+// findChanges returns the membership records that have to be written to reflect the present servers. Removal applies
+// to a disk rather than a name: a removed server that returns with a new disk is admitted, whereas a removed disk
+// stays removed under any name.
 func (ms Memberships) findChanges(present Memberships) (records []meta.Membership) {
 	for _, server := range slices.Sorted(maps.Keys(present)) {
 		now, old := present[server], ms[server]
@@ -33,7 +35,9 @@ func (ms Memberships) findChanges(present Memberships) (records []meta.Membershi
 		if now.Removed = ms.findDisk(now.Disk).Removed; now != old {
 			records = append(records, now)
 		}
-		if old.Removed && old.Disk != now.Disk && !present.hasDisk(old.Disk) { // keep the removal under a name that no server can have
+		// A new disk has taken the name of a removed server. Keep the old disk's removal on record, under a name that
+		// no server can have.
+		if old.Removed && old.Disk != now.Disk && !present.hasDisk(old.Disk) {
 			records = append(records, meta.Membership{Server: fmt.Sprintf("%s (disk %x)", server, old.Disk), Disk: old.Disk, Removed: true})
 		}
 		for _, r := range ms {
@@ -47,8 +51,9 @@ func (ms Memberships) findChanges(present Memberships) (records []meta.Membershi
 
 func (ms Memberships) hasDisk(disk uint64) bool { return ms.findDisk(disk).Server != "" }
 
-// checkName returns an error if the disk is a member under another name, and server is the name of a different
-// member. assigned means that streams are assigned to that name; then a former member counts too.
+// checkName returns an error if a member's disk appears under the name of a different member. Normally the name of a
+// removed or renamed member may be reused. If the argument assigned is set, streams are still assigned to the name,
+// and reusing it is an error too.
 func (ms Memberships) checkName(server string, disk uint64, assigned bool) error {
 	own, other := ms.findDisk(disk), ms[server]
 	if own.Server == "" || other.Server == "" || other.Disk == disk || !assigned && (other.Removed || other.RenamedTo != "") {
@@ -57,7 +62,7 @@ func (ms Memberships) checkName(server string, disk uint64, assigned bool) error
 	return fmt.Errorf("this is the store of server %q, and %q is the name of another member of the cluster: set server_name back, or to a name that no member has", own.Server, server)
 }
 
-// checkOwnName is checkName for this server.
+// checkOwnName calls checkName with this server's name and disk ID.
 func (node *Node) checkOwnName(assigned bool) error {
 	disk, _ := node.driver.host.DiskOf(node.opt.Server)
 	return node.memberships.checkName(node.opt.Server, disk, assigned)
@@ -72,7 +77,7 @@ func (node *Node) HadName(server string) (yes bool) {
 	return yes
 }
 
-// isAssigned reports whether a stream is assigned to a server.
+// isAssigned reports whether any stream is assigned to the named server.
 func (node *Node) isAssigned(server string) (yes bool) {
 	if node.meta != nil {
 		node.meta.Each(func(_ meta.Key, st *meta.Record) { yes = yes || slices.Contains(st.Members, server) })

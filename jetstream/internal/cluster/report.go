@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
-// Others returns the other JetStream servers that are present.
+// Others returns the names of the JetStream servers that are present, except for the given name of this server.
 func (s *State) Others(own string) (list []string) {
 	for _, peer := range s.Present {
 		if peer.Server != own {
@@ -23,7 +23,9 @@ func (s *State) Others(own string) (list []string) {
 // MetaGroup describes the meta group as a server of the given cluster sees it. [JC-100]
 func (s *State) MetaGroup(own, cluster string) *api.MetaGroup {
 	g := &api.MetaGroup{Name: cluster, Leader: s.Leader, Size: max(len(s.Members), 1)}
-	if n := len(s.Present); !s.Usable && n > 0 { // the last one is this server
+	// Until the meta group is in use, report at least the cluster size that this server expects. This server is the
+	// last element of Present.
+	if n := len(s.Present); !s.Usable && n > 0 {
 		g.Size = max(g.Size, s.Present[n-1].Size)
 	}
 	g.Needed = majority(g.Size)
@@ -56,8 +58,8 @@ func (s *State) listLeftOut() []string {
 	})
 }
 
-// Replicas describes the other replicas of a stream as this server knows them, whether or not it leads. If all
-// is set, its own replica is included.
+// Replicas describes the other replicas of a stream from this server's view, whether or not this server leads the
+// stream. If the argument all is set, the list includes this server's own replica.
 func (s *State) Replicas(own string, others []raft.Progress, leader string, all bool) (list []*api.Replica) {
 	if all {
 		list = append(list, &api.Replica{Name: own, Current: true, Peer: PeerID(own)})
@@ -66,15 +68,16 @@ func (s *State) Replicas(own string, others []raft.Progress, leader string, all 
 		here := s.isOnline(x.Server)
 		list = append(list, &api.Replica{
 			Name: x.Server, Peer: PeerID(x.Server), Active: x.Silent, Lag: x.Lag, Offline: !here, Pending: x.IsLearner(),
-			Current: (leader == own || leader == x.Server) && here && !x.Gone && !x.IsLearner() && x.Lag == 0, // only the leader knows the state of the others
+			// Only the leader tracks the progress of followers, so a follower can report only the leader as current.
+			Current: (leader == own || leader == x.Server) && here && !x.Gone && !x.IsLearner() && x.Lag == 0,
 		})
 	}
 	return list
 }
 
-// AddLost adds to a stream's replicas the assigned servers that are offline and not members of its group, as
-// after a rescue. Operators must see them to replace them: the nats command refuses to remove a peer from a
-// stream without replicas.
+// AddLost appends to replicas the servers that are assigned to the stream but are offline and not members of its
+// group, as happens after a rescue. Operators must see those servers in order to replace them, because the nats
+// command refuses to remove a peer from a stream that lists no replicas.
 func (s *State) AddLost(replicas []*api.Replica, a *meta.Assignment) []*api.Replica {
 	if a == nil {
 		return replicas
@@ -87,7 +90,7 @@ func (s *State) AddLost(replicas []*api.Replica, a *meta.Assignment) []*api.Repl
 	return replicas
 }
 
-// Obstacle returns what keeps a server from having a stream's replica, "" if nothing is known.
+// Obstacle returns the reason why a server lacks its replica of a stream, or "" if no reason is known.
 func (s *State) Obstacle(server string, k meta.Key) string {
 	peer := s.findPresent(server)
 	if peer == nil {
@@ -101,15 +104,16 @@ func (s *State) Obstacle(server string, k meta.Key) string {
 	return ""
 }
 
-// Desired returns where the replicas of a stream should be, and what the change is waiting for. [JC-14]
+// Desired describes the desired placement of a stream's replicas for an API response. The arguments typ and text
+// describe what the move to that placement is waiting for. [JC-14]
 func (p *Placer) Desired(st *State, a *meta.Assignment, typ, text string) *api.Desired {
 	d := a.Desired(PeerID, typ, text)
 	d.Name = p.ClusterOf(st, a.Members)
 	return d
 }
 
-// DescribeOffline returns the stream list entry for a stream whose servers are all offline, nil if one is
-// present. [JC-49]
+// DescribeOffline returns the entry in a stream list response for a stream whose servers are all offline. It returns
+// nil if any of the stream's servers is present. [JC-49]
 func (p *Placer) DescribeOffline(st *State, a *meta.Assignment) *api.StreamInfo {
 	if a == nil || slices.ContainsFunc(a.Members, st.IsPresent) {
 		return nil

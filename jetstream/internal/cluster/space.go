@@ -21,8 +21,8 @@ func (s *State) HasFullDisk() bool {
 	return false
 }
 
-// LacksSpace reports whether full disks leave a group on some servers without a majority that can
-// store messages.
+// LacksSpace reports whether a group on the given servers cannot store messages because of full disks: at least one
+// disk is full, and the servers that are present and have space are not a majority.
 func (s *State) LacksSpace(servers []string) bool {
 	able := 0
 	for _, server := range servers {
@@ -33,7 +33,8 @@ func (s *State) LacksSpace(servers []string) bool {
 	return able < majority(len(servers)) && slices.ContainsFunc(servers, s.IsDiskFull)
 }
 
-// Announce sends this server's Place to the other servers now, rather than within a second.
+// Announce sends this server's announcement to the other servers immediately, instead of waiting up to a second for
+// the periodic one.
 func (node *Node) Announce() {
 	node.driver.events.Push(func() {
 		node.announceSelf()
@@ -41,7 +42,7 @@ func (node *Node) Announce() {
 	})
 }
 
-// Stalled returns for how long the journal has been waiting for space on the disk, 0 if it is not.
+// Stalled returns how long the journal has been waiting for disk space, or 0 if it is not waiting.
 func (node *Node) Stalled() time.Duration {
 	if since := node.driver.stalled.Load(); since != nil {
 		return time.Since(*since)

@@ -6,15 +6,16 @@ import (
 	"slices"
 )
 
-// A message between two servers carries a frame of their groups, and acknowledges what the sender has received
-// from the other side. Numbers are little endian.
+// A message between two servers carries one frame of their Raft groups, and acknowledges the frames that the sender
+// has received from the other server. Field sizes are in bytes, and numbers are little endian.
 //
 //	version 1 | length 1, name of the sender | run 8 | sent 8 | their run 8 | taken 8 | frame
 //
-// sent counts the bytes of all frames to that server, this one included, and taken the bytes of its
-// frames that were processed or lost. So a slow server is not sent more than it can handle: a frame
-// that does not fit into the window is dropped, which the groups survive. Small frames are always
-// sent, because they carry the acknowledgements that open the window.
+// The field "sent" counts the bytes of all frames sent to the receiver, this frame included. The field "taken" counts
+// the bytes of the receiver's frames that the sender has processed or that were lost. These counters provide flow
+// control, so that a slow server is not sent more than it can handle: a frame that does not fit into the window is
+// dropped, which the groups tolerate. Small frames are always sent, because they carry the acknowledgements that open
+// the window.
 const (
 	messageVersion = 1
 	messageHead    = 2 + 4*8
@@ -27,12 +28,12 @@ const (
 
 var errMessage = errors.New("malformed Raft message from another server")
 
-// wire counts what passes between this server and another one.
+// wire is the flow control state for the messages between this server and one other server.
 type wire struct {
-	sent  uint64 // bytes
-	acked uint64 // bytes of sent that were acknowledged
+	sent  uint64 // bytes of frames sent
+	acked uint64 // how many of the sent bytes were acknowledged
 	run   uint64 // the other server's run ID
-	taken uint64 // bytes received or lost in that run
+	taken uint64 // bytes that the other server has sent in its current run, whether received or lost
 }
 
 // wrapFrame appends to b the message that carries a frame to the other server. It returns nil if the
@@ -57,7 +58,7 @@ type header struct {
 	run, sent, theirRun, taken uint64
 }
 
-// parseMessage splits a message. The frame is a part of it.
+// parseMessage splits a message into its header and its frame. The frame aliases b.
 func parseMessage(b []byte) (h header, frame []byte, err error) {
 	if len(b) < 2 || b[0] != messageVersion || b[1] == 0 || len(b) < messageHead+int(b[1]) {
 		return h, nil, errMessage
@@ -70,8 +71,8 @@ func parseMessage(b []byte) (h header, frame []byte, err error) {
 	return h, b[4*8:], nil
 }
 
-// noteHeader updates the counters from a received header. Its acknowledgement counts only if it is
-// for run, the current run of this server.
+// noteHeader updates the counters from a received header. The argument run is this server's current run ID; an
+// acknowledgement that is meant for another run is ignored.
 func (w *wire) noteHeader(h *header, run uint64) {
 	w.run, w.taken = h.run, h.sent
 	if h.theirRun == run && h.taken <= w.sent {

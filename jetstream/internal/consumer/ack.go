@@ -30,7 +30,7 @@ var (
 // sequence.
 type AckTokens struct{ Count, Stream, Consumer uint64 }
 
-// ParseAck reads the numbers in an ack subject of either form. [J-36]
+// ParseAck parses the numbers in an ack subject, with or without the domain and account tokens. [J-36]
 func ParseAck(subj []byte) (t AckTokens, ok bool) {
 	const names, plainTokens, fullNames, fullTokens = 4, 9, 6, 11
 	skip, least := names, plainTokens
@@ -56,10 +56,10 @@ func ParseAck(subj []byte) (t AckTokens, ok bool) {
 
 var dot = []byte(".")
 
-// ackAddresses returns the two forms of the tokens that follow $JS.ACK. and $JS.FC. The plain form
-// is stream and consumer. The full form puts domain and account first, to distinguish consumers of
-// the same name where accounts or domains are joined. Deliveries use one form; acknowledgements are
-// accepted in both. [J-110]
+// ackAddresses returns the two forms of the tokens that identify the consumer after "$JS.ACK." and "$JS.FC.". The
+// plain form is <stream>.<consumer>. The full form puts the domain and account first, to distinguish consumers with
+// the same name in connected accounts or domains. Deliveries use one form; acknowledgements are accepted in both.
+// [J-110]
 func (c *Consumer) ackAddresses() (plain, full string) {
 	plain = c.env.Stream + "." + c.name
 	return plain, cmp.Or(c.env.Domain, "_") + "." + token.ShortName(c.env.Account.Name(), 8) + "." + plain
@@ -71,7 +71,8 @@ func (c *Consumer) handleAck(m *Message) {
 	if !ok {
 		return
 	}
-	undelivered := t.Stream > c.state.State().Delivered.Stream // never delivered, or not since a reset
+	// The message counts as undelivered if it was never delivered, or not since the consumer was reset.
+	undelivered := t.Stream > c.state.State().Delivered.Stream
 	switch p := m.Payload; {
 	case len(p) == 0, string(p) == "+ACK", string(p) == "+OK":
 		if undelivered {
@@ -105,9 +106,9 @@ func (c *Consumer) handleAck(m *Message) {
 	}
 }
 
-// confirmIfGone confirms the acknowledgement of an undelivered message if the stream no longer has it,
-// since it can never be delivered. Other undelivered messages get no response, because they will still
-// be delivered.
+// confirmIfGone handles the acknowledgement of a message that has not been delivered. If the message was removed from
+// the stream, it can never be delivered, so the acknowledgement is confirmed. Otherwise the client gets no response,
+// because the message will still be delivered.
 func (c *Consumer) confirmIfGone(seq uint64, reply []byte) {
 	if len(reply) > 0 && seq <= c.env.Messages.State().LastSeq && c.isRemoved(seq) {
 		c.stream.ConfirmAck(reply)
@@ -119,7 +120,7 @@ func (c *Consumer) acksAll() bool {
 	return c.cfg.AckPolicy == api.AckAll || c.cfg.AckPolicy == api.AckFlowControl
 }
 
-// ack acknowledges a message, or with AckAll everything up to it.
+// ack acknowledges a message. With AckAll it also acknowledges all earlier messages.
 func (c *Consumer) ack(t AckTokens) {
 	all := c.acksAll()
 	p, pending := c.state.State().GetPending(t.Stream)
@@ -148,7 +149,9 @@ func (c *Consumer) ack(t AckTokens) {
 	}
 	c.acked = time.Unix(0, c.env.Clock.Now())
 	if pending && c.sample > 0 && rand.IntN(100) < c.sample {
-		c.adviseAck(t, count, time.Duration(max(c.env.Clock.Now()-p.Time, 0))) // a postponed delivery has a future time
+		// Postponing a redelivery can move the stored delivery time into the future, so the duration could be
+		// negative.
+		c.adviseAck(t, count, time.Duration(max(c.env.Clock.Now()-p.Time, 0)))
 	}
 	if c.stream.Config().Retention != api.LimitsRetention {
 		for _, seq := range released {
@@ -160,9 +163,10 @@ func (c *Consumer) ack(t AckTokens) {
 	}
 }
 
-// ackLate handles the acknowledgement of a message that was already given up or skipped by a reset:
-// a work queue must not keep finished work. An interest stream keeps messages from before the
-// consumer's start, which belong to other consumers.
+// ackLate handles the acknowledgement of a message that is not pending, for example because it reached max_deliver or
+// was skipped by a reset. The message is still released, since a work queue must not keep finished work. On an
+// interest stream, messages before the consumer's start sequence are left alone, because they belong to other
+// consumers.
 func (c *Consumer) ackLate(seq uint64) {
 	retention := c.stream.Config().Retention
 	if retention == api.LimitsRetention || retention == api.InterestRetention && seq < c.start {
@@ -183,8 +187,8 @@ func (c *Consumer) adviseAck(t AckTokens, count uint64, took time.Duration) {
 	})
 }
 
-// nak schedules a redelivery, at once or after a delay. It ignores deliveries from before a reset,
-// since those messages have been delivered again.
+// nak schedules a redelivery, at once or after a delay. It ignores a NAK for a delivery that was made before the
+// consumer was reset, because that message has been delivered again since.
 func (c *Consumer) nak(t AckTokens, arg []byte) {
 	st := c.state.State()
 	if _, ok := st.GetPending(t.Stream); !ok || t.Consumer > st.Delivered.Consumer {
@@ -206,7 +210,7 @@ func (c *Consumer) nak(t AckTokens, arg []byte) {
 	c.stream.Wake(c)
 }
 
-// nakDelay parses the delay of a NAK; a malformed one means no delay.
+// nakDelay parses the delay in a NAK. It returns 0 if the delay is missing or malformed.
 func nakDelay(arg []byte) time.Duration {
 	if len(arg) == 0 {
 		return 0
@@ -240,7 +244,8 @@ func (c *Consumer) extendAckWait(t AckTokens) {
 func (c *Consumer) term(t AckTokens, reason string) {
 	if _, pending := c.state.State().GetPending(t.Stream); !pending {
 		c.adviseTerminated(t.Stream, t.Consumer, c.countDeliveries(t.Stream), reason)
-		c.propose(Change{Kind: Ack, Seq: t.Stream}) // clears its given-up state
+		// If the message had reached max_deliver, this removes the record of its deliveries.
+		c.propose(Change{Kind: Ack, Seq: t.Stream})
 		c.ackLate(t.Stream)
 		return
 	}
@@ -270,7 +275,7 @@ func (c *Consumer) Terminate(seq uint64, reason string) {
 	}
 }
 
-// adviseTerminated publishes the advisory that dead-letter handlers listen for.
+// adviseTerminated publishes the MSG_TERMINATED advisory, which dead-letter handlers subscribe to.
 func (c *Consumer) adviseTerminated(seq, consumerSeq, count uint64, reason string) {
 	c.stream.Advise(events.AdvisoryPrefix+"CONSUMER.MSG_TERMINATED."+c.env.Stream+"."+c.name, "advisory.v1.terminated", func(ev events.Advisory) any {
 		return &events.ConsumerAdvisory{

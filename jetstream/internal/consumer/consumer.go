@@ -18,23 +18,25 @@ type Consumer struct {
 	env     *Env
 	name    string
 	created time.Time
-	start   uint64 // the first sequence it may deliver
-	resume  uint64 // last_per_subject: ordinary delivery starts after this sequence
-	address string // see ackAddresses
+	start   uint64 // the first stream sequence that the consumer may deliver
+	resume  uint64 // for last_per_subject: every message after this sequence is delivered
+	address string // identifies the consumer in ack and flow control subjects
 
 	cfg           *api.ConsumerConfig
 	state         store.Consumer
 	filter        *store.Filter
 	subs          []*core.Subscription
 	sample        int // percent of acknowledgements published as metrics
-	maxAckPending int // how many deliveries may wait for acknowledgement, 0 for any number
+	maxAckPending int // maximum number of unacknowledged deliveries, or 0 for no limit
 
-	next    uint64 // the next sequence to look at
+	next    uint64 // the stream sequence at which the search for the next message starts
 	last    lastSeqs
 	pending pendingCount
 	closed  bool
-	stored  bool // the state is in the stream's store in spite of mem_storage
-	moving  bool // both directories may have its metadata, because an update has changed isPassing
+	stored  bool // the state is in the stream's store even though mem_storage is set
+	// moving is set when an update has moved the metadata between the directories for short-lived and for other
+	// consumers, and the old file may still exist.
+	moving bool
 
 	// Runnable is set by the stream while the consumer is in its run queue.
 	Runnable bool
@@ -44,31 +46,31 @@ type Consumer struct {
 	push       push
 	replay     replay
 
-	delivered, acked time.Time   // last activity, zero for none
-	idle             clock.Timer // inactivity
+	delivered, acked time.Time   // times of the last delivery and ack; zero if there was none
+	idle             clock.Timer // deletes the consumer after its inactive threshold
 	used             int64       // time of last use, Unix nanoseconds
-	pause            clock.Timer // automatic resume
-	readRetry        clock.Timer // retry after a failed read
+	pause            clock.Timer // ends a pause
+	readRetry        clock.Timer // retries delivery after a failed read
 	record           store.Record
-	text, wire       []byte // scratch
+	text, wire       []byte // reusable buffers for the ack subject and the header block
 }
 
 // Name returns the consumer's name.
 func (c *Consumer) Name() string { return c.name }
 
-// Config returns the configuration in force, which is immutable.
+// Config returns the consumer's current configuration, which the caller must not modify.
 func (c *Consumer) Config() *api.ConsumerConfig { return c.cfg }
 
-// State returns the position, which belongs to the stream's goroutine.
+// State returns the consumer's delivery and acknowledgement state. It may be used only on the stream's goroutine.
 func (c *Consumer) State() *store.ConsumerState { return c.state.State() }
 
 // Filters returns the filter subjects, or ">" if there are none.
 func (c *Consumer) Filters() []string { return filtersOrAll(c.cfg) }
 
-// Closed reports whether the consumer has ended.
+// Closed reports whether the consumer has been closed.
 func (c *Consumer) Closed() bool { return c.closed }
 
-// Next returns the sequence after the last one that was delivered or skipped.
+// Next returns the stream sequence that follows the last message which was delivered or skipped.
 func (c *Consumer) Next() uint64 { return max(c.state.State().Delivered.Stream+1, c.start) }
 
 // Rewind resets the consumer to its stored state after a commit was rolled back. Deliveries that
@@ -79,13 +81,13 @@ func (c *Consumer) Rewind() {
 	c.stream.Wake(c)
 }
 
-// resumeFromState takes the position from the state.
+// resumeFromState sets the consumer's in-memory position from its stored state.
 func (c *Consumer) resumeFromState() {
 	c.next, c.pending = c.Next(), pendingCount{}
 	c.findLastSeqs()
 }
 
-// openState opens the state: with the stream's messages, or in memory.
+// openState opens the consumer's state in the stream's store or, for a volatile consumer, creates it in memory.
 func (c *Consumer) openState() (err error) {
 	if c.IsVolatile() {
 		c.state = memory.NewConsumer(c.name)
@@ -103,7 +105,8 @@ func (c *Consumer) configure(cfg *api.ConsumerConfig) error {
 	}
 	c.cfg, c.sample, c.maxAckPending = cfg, sample, cfg.MaxAckPending
 	if c.maxAckPending < 0 {
-		c.maxAckPending = c.env.MaxAckPending() // unlimited means the server's or account's limit
+		// A consumer with unlimited max_ack_pending is still subject to the server's or account's limit.
+		c.maxAckPending = c.env.MaxAckPending()
 	}
 	c.filter = store.NewFilter(cfg.Filters()...)
 	c.pending = pendingCount{}
@@ -118,8 +121,8 @@ func filtersOrAll(cfg *api.ConsumerConfig) []string {
 	return []string{">"}
 }
 
-// Advise publishes the advisory that the consumer was created or deleted. past is the subject token,
-// such as "DELETED", and action the advisory's field, such as "delete".
+// Advise publishes the advisory that the consumer was created or deleted. The first argument is the token in the
+// advisory's subject, such as "DELETED". The second is the value of its action field, such as "delete".
 func (c *Consumer) Advise(past, action string) {
 	if c.cfg.Direct {
 		return
@@ -129,7 +132,7 @@ func (c *Consumer) Advise(past, action string) {
 	})
 }
 
-// Info describes the consumer. [J-33]
+// Info returns the consumer's configuration and state as the API reports them. [J-33]
 func (c *Consumer) Info() *api.ConsumerInfo {
 	st := c.state.State()
 	now := time.Now().UTC()

@@ -29,7 +29,8 @@ func (c *Consumer) armPause() {
 
 // endPause resumes delivery after a pause.
 func (c *Consumer) endPause() {
-	if c.Paused() { // the time of day was set back
+	// If the wall clock was set back, the pause is not over yet.
+	if c.Paused() {
 		c.env.Clock.Set(&c.pause, c.env.Clock.Until(*c.cfg.PauseUntil))
 		return
 	}
@@ -47,7 +48,7 @@ func (c *Consumer) advisePause(paused bool) {
 	})
 }
 
-// SetPause pauses the consumer, or resumes it if until has passed.
+// SetPause pauses the consumer until the given time. If that time is zero or has passed, it resumes the consumer.
 func (c *Consumer) SetPause(until time.Time) error {
 	next := *c.cfg
 	next.PauseUntil = nil
@@ -69,7 +70,7 @@ func (c *Consumer) SetPause(until time.Time) error {
 	return nil
 }
 
-// idleJitter is the minimum time that an inactive consumer outlives its threshold.
+// idleJitter is the minimum extra delay between the end of a consumer's inactive threshold and its deletion.
 const idleJitter = 100 * time.Millisecond
 
 // deleteRetry is the delay before the deletion of an inactive consumer is retried after a disk error.
@@ -82,7 +83,8 @@ func (c *Consumer) noteActivity() {
 	if c.closed {
 		return
 	}
-	if t <= 0 || c.cfg.Push() && c.push.bound { // it had a threshold before an update
+	// No timer is needed. Stop it, since it may still be set, for example for a threshold that an update has removed.
+	if t <= 0 || c.cfg.Push() && c.push.bound {
 		c.env.Clock.Stop(&c.idle)
 		return
 	}
@@ -93,8 +95,8 @@ func (c *Consumer) noteActivity() {
 	c.env.Clock.Set(&c.idle, store.Later(store.Later(c.env.Clock.Now(), t), jitter))
 }
 
-// checkIdle deletes the consumer if it has been inactive for its threshold: no valid pull is
-// waiting, and no delivery is within its ack wait.
+// checkIdle deletes the consumer if it has been inactive for its inactive threshold. A pull consumer still counts as
+// active while a valid pull request is waiting or a delivery is within its ack wait.
 func (c *Consumer) checkIdle() {
 	if c.cfg.Push() {
 		if c.push.checkInterest(); c.push.bound {
@@ -132,12 +134,13 @@ func (c *Consumer) flowAck(header []byte) {
 	if err != nil {
 		return
 	}
-	// After a restart the consumer may be behind the client.
+	// After a restart the consumer may be behind the client, so acknowledge no further than the last delivered
+	// sequence.
 	c.ack(AckTokens{Stream: min(seq, c.state.State().Delivered.Stream)})
 }
 
-// Reset restarts delivery at a sequence, or after the ack floor if seq is 0, and returns the
-// sequence. [J-105]
+// Reset restarts delivery at seq or, if seq is 0, after the ack floor. It returns the sequence at which delivery
+// restarts. [J-105]
 func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 	st := c.state.State()
 	if seq == 0 {
@@ -159,10 +162,13 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 	}
 	start, resume := c.start, c.resume
 	if c.start = min(c.start, seq); seq > c.stream.LastSeq()+1 {
-		c.start = seq // saved, so it survives a restart
+		// The sequence is beyond the end of the stream. Make it the start sequence, which is saved, so that it
+		// survives a restart.
+		c.start = seq
 	}
 	if c.cfg.DeliverPolicy == api.DeliverLastPerSubject {
-		c.resume = c.env.Messages.State().LastSeq // last per subject as of now
+		// Deliver the messages that are the last on their subjects at the time of the reset.
+		c.resume = c.env.Messages.State().LastSeq
 	}
 	if start != c.start || resume != c.resume {
 		if err := c.saveMeta(); err != nil {
@@ -172,7 +178,8 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 	}
 	c.restart(seq)
 	if c.stream.Config().Retention == api.InterestRetention {
-		c.stream.ReleaseAll(c.Filters()) // the skipped messages may no longer be needed
+		// Remove the messages that the reset has skipped, unless other consumers need them.
+		c.stream.ReleaseAll(c.Filters())
 	}
 	return seq, nil
 }
@@ -192,7 +199,8 @@ func (c *Consumer) restart(seq uint64) {
 // Update replaces the configuration of the consumer. [J-32]
 func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 	old := c.cfg
-	next.PauseUntil = old.PauseUntil // only PAUSE changes it
+	// Only a pause request can change PauseUntil, so an update keeps the old value.
+	next.PauseUntil = old.PauseUntil
 	next.Stamp()
 	if err := api.CheckConsumerUpdate(old, next); err != nil {
 		return err
@@ -209,7 +217,9 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 		return api.ErrConsumerCreate.With(err)
 	}
 	if filtered {
-		c.resumeFromState() // after the last delivery: the new filters may match what the old ones skipped
+		// Search again from the last delivery, because the new filters may match messages that the old filters
+		// skipped.
+		c.resumeFromState()
 	}
 	if moved || old.DeliverGroup != next.DeliverGroup {
 		c.push.stop()
@@ -220,10 +230,12 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 	if moved {
 		c.redelivery.queueAll(c)
 	}
-	c.redelivery.expire(c, c.env.Clock.Now()) // the ack waits may have changed
+	// Recompute the redelivery times, because the update may have changed the ack wait.
+	c.redelivery.expire(c, c.env.Clock.Now())
 	c.stream.ReleaseAll(filtersOrAll(old))
 	if filtered {
-		c.skipRemoved(0) // what only the old filters matched may have left the stream
+		// Pending messages that only the old filters matched may have just been removed from the stream.
+		c.skipRemoved(0)
 	}
 	c.noteActivity()
 	c.stream.Wake(c)

@@ -14,8 +14,8 @@ import (
 
 // Hot path.
 
-// pendingCount is how many messages are still to be delivered for the first
-// time, if that is known.
+// pendingCount caches the number of messages that have yet to be delivered for the first time. n is valid only if
+// known is true.
 type pendingCount struct {
 	known bool
 	n     uint64
@@ -34,21 +34,22 @@ func (c *Consumer) numPending() uint64 {
 	return c.pending.n
 }
 
-// countFirstDelivery notes that one message has been delivered for the first time.
+// countFirstDelivery decrements the cached pending count after a message was delivered for the first time.
 func (c *Consumer) countFirstDelivery() {
 	if c.pending.known && c.pending.n > 0 {
 		c.pending.n--
 	}
 }
 
-// delivery is one message on its way to a client.
+// delivery identifies a message that is being delivered to a client.
 type delivery struct {
 	seq   uint64
-	count uint64 // 1 for the first time
+	count uint64 // the delivery count; 1 for the first delivery
 }
 
-// needsCommit reports whether a delivery must be replicated before it is sent: redeliveries carry
-// their count, and max_deliver limits it.
+// needsCommit reports whether a delivery must be replicated before it is sent. That is the case if the delivery count
+// has to survive a leader change: for a redelivery, which reports the count to the client, and if max_deliver limits
+// the count.
 func (c *Consumer) needsCommit(d delivery) bool { return d.count > 1 || c.cfg.MaxDeliver > 0 }
 
 // Deliver delivers up to budget messages and reports whether there may be more.
@@ -142,9 +143,11 @@ func (c *Consumer) peekNext() (uint64, error) {
 		}
 		err := st.Load(seq, &c.record)
 		if !errors.Is(err, store.ErrDeleted) && !errors.Is(err, store.ErrNotFound) {
-			return seq, err // a read error does not mean that it is gone
+			// After a read error the message may still exist, so it stays in the list.
+			return seq, err
 		}
-		c.last.dropBefore(seq + 1) // it was removed meanwhile
+		// The message has been removed since the list was built.
+		c.last.dropBefore(seq + 1)
 		c.pending.known = false
 	}
 	if c.next > c.stream.LastSeq() {
@@ -157,7 +160,7 @@ func (c *Consumer) peekNext() (uint64, error) {
 	return seq, err
 }
 
-// skipTo advances the consumer to next.
+// skipTo advances the consumer to sequence next without delivering the messages before it.
 func (c *Consumer) skipTo(next uint64) {
 	c.last.dropBefore(next)
 	c.next = next
@@ -172,7 +175,8 @@ func (c *Consumer) recordDelivery(d delivery, consumerSeq uint64) {
 	}})
 	c.delivered, c.used = time.Unix(0, c.env.Clock.Now()), c.env.Clock.Now()
 	switch {
-	case FeedsStream(c.cfg): // the mirror or source traces it itself
+	// The mirror or source that receives the message reports its own lifecycle event.
+	case FeedsStream(c.cfg):
 	case d.count == 1:
 		c.stream.TraceMessage(events.Deliver, &c.record, c.name, 1)
 	default:
@@ -209,7 +213,7 @@ func (c *Consumer) ackSubject(d delivery, consumerSeq, pending uint64) []byte {
 	return b
 }
 
-// body returns header block and payload as they are delivered. [jetstream-consumers.md
+// body returns the header block and the payload with which the loaded message is delivered. [jetstream-consumers.md
 // 7: headers_only]
 func (c *Consumer) body() (header, payload []byte) {
 	h := c.record.Header
@@ -228,7 +232,7 @@ func (c *Consumer) body() (header, payload []byte) {
 	return c.wire, nil
 }
 
-// Wants reports whether a subject passes the filters.
+// Wants reports whether subj matches the consumer's filter subjects.
 func (c *Consumer) Wants(subj []byte) bool {
 	filters := c.cfg.Filters()
 	if len(filters) == 0 {
@@ -254,9 +258,10 @@ func (c *Consumer) handleDrained() {
 // Recount invalidates the pending count after messages were removed.
 func (c *Consumer) Recount() { c.pending.known = false }
 
-// CountAppended adds the messages appended after sequence last to the pending count. If the append
-// removed messages, the count is invalidated unless all of them had been delivered; some is set if
-// new messages may be among those removed.
+// CountAppended updates the cached pending count after recs were appended to the stream. last is the stream's last
+// sequence before the append, and removed is the number of messages that the append removed. The final argument
+// reports whether some of the new messages may be among those removed. If any removed message may have been
+// undelivered, the count is invalidated instead.
 func (c *Consumer) CountAppended(recs []store.Record, last, removed uint64, some bool) {
 	if !c.pending.known {
 		return

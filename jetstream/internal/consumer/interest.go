@@ -7,14 +7,14 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// Interest notifies push consumers when the interest in their deliver subjects changes. All
-// consumers of a server share one; its zero value is ready for use.
+// Interest notifies push consumers when their deliver subjects gain or lose subscribers. All consumers of a server
+// share one Interest. Its zero value is ready to use.
 type Interest struct {
 	mu      sync.RWMutex // guards watched
 	watched map[deliverSubject][]*Consumer
 }
 
-// deliverSubject is where consumers of an account send their messages.
+// deliverSubject identifies the deliver subject of push consumers within an account.
 type deliverSubject struct{ account, subject string }
 
 // watch notifies a consumer of subscriptions to its deliver subject, until stop is called.
@@ -39,13 +39,13 @@ func (i *Interest) watch(c *Consumer) (stop func()) {
 	}
 }
 
-// SubscriptionChanged is called when a subscription of a client or a link begins or ends.
+// SubscriptionChanged is called when a client or another server adds or removes a subscription.
 func (i *Interest) SubscriptionChanged(s *core.Subscription) {
 	i.FarInterestChanged(s.Account().Name(), s.Subject())
 }
 
-// FarInterestChanged is called when another cluster gains or loses interest in a subject of an
-// account. An empty subject stands for any.
+// FarInterestChanged is called when another cluster gains or loses interest in a subject of an account. An empty
+// subject means that the interest in any subject may have changed.
 func (i *Interest) FarInterestChanged(account, subject string) {
 	for _, c := range i.consumers(account, subject) {
 		c.stream.Enqueue(c.push.checkInterest)

@@ -6,22 +6,22 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// lastSeqs lists the last message of each subject, which a last_per_subject consumer delivers
-// before any later message.
+// lastSeqs lists the sequence of the last message of each subject. A last_per_subject consumer delivers these
+// messages before any later message.
 type lastSeqs struct {
-	seqs    []uint64 // sorted; removed ones have the bit removedBit
-	removed int      // how many of them are removed
+	seqs    []uint64 // sorted; removedBit is set in the sequences of removed messages
+	removed int      // number of entries in seqs that have removedBit set
 }
 
 const removedBit = 1 << 63
 
-// len returns how many are left at or after from.
+// len drops the sequences lower than its argument, and returns how many messages remain to be delivered.
 func (l *lastSeqs) len(from uint64) uint64 {
 	l.dropBefore(from)
 	return uint64(len(l.seqs) - l.removed)
 }
 
-// first returns the next one to be delivered, 0 if there is none.
+// first returns the next sequence to deliver, or 0 if there is none.
 func (l *lastSeqs) first() uint64 {
 	for len(l.seqs) > 0 && l.seqs[0]&removedBit != 0 {
 		l.seqs = l.seqs[1:]
@@ -33,7 +33,7 @@ func (l *lastSeqs) first() uint64 {
 	return l.seqs[0]
 }
 
-// dropBefore forgets the sequences before next.
+// dropBefore removes the sequences that are lower than next from the list.
 func (l *lastSeqs) dropBefore(next uint64) {
 	for len(l.seqs) > 0 && l.seqs[0]&^removedBit < next {
 		if l.seqs[0]&removedBit != 0 {
@@ -43,9 +43,8 @@ func (l *lastSeqs) dropBefore(next uint64) {
 	}
 }
 
-// remove marks the sequences from first to last as removed, and reports whether any was listed.
-// They are not deleted, because the list may be long and publishers may replace its messages one by
-// one.
+// remove marks the sequences in [first, last] as removed, and reports whether any of them was in the list. It marks
+// entries instead of deleting them, because the list may be long and publishers may replace its messages one by one.
 func (l *lastSeqs) remove(first, last uint64) (some bool) {
 	at, _ := slices.BinarySearchFunc(l.seqs, first, func(have, want uint64) int { return int(int64(have&^removedBit) - int64(want)) })
 	for ; at < len(l.seqs) && l.seqs[at]&^removedBit <= last; at++ {
@@ -67,7 +66,7 @@ func (c *Consumer) findLastSeqs() {
 	}
 }
 
-// ForgetDeleted marks deleted messages in the last_per_subject list.
+// ForgetDeleted marks the messages that were deleted from the stream as removed in the last_per_subject list.
 func (c *Consumer) ForgetDeleted() {
 	if len(c.last.seqs) == 0 {
 		return

@@ -8,19 +8,21 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// Meta returns what is stored about the consumer.
+// Meta returns the consumer's metadata in the form in which it is stored on disk.
 func (c *Consumer) Meta() *layout.ConsumerMeta {
 	return &layout.ConsumerMeta{Name: c.name, Created: c.created, Start: c.start, Resume: c.resume, Config: c.cfg, Stored: c.stored}
 }
 
-// IsVolatile reports whether the consumer is in memory while its stream is on disk. On a replicated
-// stream mem_storage does not have that effect: the next leader needs the consumer. A direct consumer
-// is always volatile: it has no metadata, so nothing would remove its state after a restart. [JC-52]
+// IsVolatile reports whether the consumer's state is kept only in memory although its stream is on disk. On a
+// replicated stream, mem_storage does not make a consumer volatile, because the next leader needs the consumer. A
+// direct consumer is always volatile: it has no metadata file, so nothing would remove its stored state after a
+// restart. [JC-52]
 func (c *Consumer) IsVolatile() bool {
 	return (c.cfg.MemoryStorage || c.cfg.Direct) && c.env.Dir != "" && !c.stored
 }
 
-// StoreState puts a volatile consumer into the store of its stream, which is about to be replicated.
+// StoreState moves the state of a volatile consumer from memory into the stream's store. It is called when the stream
+// is about to be replicated.
 func (c *Consumer) StoreState() error {
 	if !c.IsVolatile() {
 		return nil
@@ -34,9 +36,9 @@ func (c *Consumer) StoreState() error {
 	return c.saveFirst(&was)
 }
 
-// saveFirst stores a consumer's first state and its metadata. A state that an earlier consumer of the
-// same name has left on disk is replaced before the metadata is written: after a crash in between, the
-// new consumer would continue where the earlier one ended, and skip messages. [J-73]
+// saveFirst stores a consumer's initial state and its metadata. If an earlier consumer with the same name has left
+// its state on disk, that state is replaced before the metadata is written. Otherwise, after a crash between the two
+// writes, the new consumer would continue where the earlier one ended, and skip messages. [J-73]
 func (c *Consumer) saveFirst(st *store.ConsumerState) error {
 	found := c.state.State().Delivered != store.SeqPair{}
 	c.propose(Change{Kind: Reset, State: st})
@@ -48,8 +50,8 @@ func (c *Consumer) saveFirst(st *store.ConsumerState) error {
 	return c.saveMeta()
 }
 
-// FitReplicas lowers the consumer's num_replicas to that of its stream. On interest and work queue streams,
-// which allow no other number, it raises it too. [JC-33]
+// FitReplicas lowers the consumer's num_replicas if it exceeds the stream's. Interest and work queue streams require
+// the two numbers to be equal, so on those streams it also raises a lower value. [JC-33]
 func (c *Consumer) FitReplicas(stream *api.StreamConfig) error {
 	fits := c.cfg.Replicas == stream.Replicas || c.cfg.Replicas < stream.Replicas && stream.Retention == api.LimitsRetention
 	if c.cfg.Replicas == 0 || fits {
@@ -57,12 +59,13 @@ func (c *Consumer) FitReplicas(stream *api.StreamConfig) error {
 	}
 	next := *c.cfg
 	next.Replicas = stream.Replicas
-	c.cfg = &next // it must match the stream even if saving fails
+	// Keep the new configuration even if saving fails, because it must match the stream's.
+	c.cfg = &next
 	return c.saveMeta()
 }
 
-// RemoveMeta removes what is stored about the consumer, unless it is closed: another consumer may have
-// its name by then.
+// RemoveMeta removes the consumer's metadata file. It does nothing if the consumer is closed, because a new consumer
+// may be using the same name by then.
 func (c *Consumer) RemoveMeta() error {
 	if c.closed || !c.survivesRestart() && !c.savesVolatileMeta() {
 		return nil
@@ -78,8 +81,9 @@ func (c *Consumer) survivesRestart() bool {
 	return c.env.Dir != "" && !c.IsVolatile()
 }
 
-// savesVolatileMeta reports whether an in-memory consumer saves its metadata anyway, so that after a
-// restart its interest stream releases the messages that it retained.
+// savesVolatileMeta reports whether the consumer saves its metadata although its state is only in memory. It does so
+// on an interest stream: after a restart the file shows the stream that a consumer was lost, so that it removes the
+// messages which only that consumer needed.
 func (c *Consumer) savesVolatileMeta() bool {
 	return c.IsVolatile() && !c.cfg.Direct && c.stream.Config().Retention == api.InterestRetention
 }
@@ -99,8 +103,8 @@ func (c *Consumer) saveMeta() error {
 	return c.finishMove()
 }
 
-// saveConfig saves a new configuration, and installs it if that succeeds. Otherwise a client that
-// tries again would be told that it has nothing to change.
+// saveConfig saves a new configuration, and installs it only if saving succeeds. If it were installed after a
+// failure, the client's retry would look like an update that changes nothing.
 func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
 	old, passing := c.cfg, c.isPassing()
 	c.cfg = next
@@ -112,11 +116,12 @@ func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
 	return err
 }
 
-// isPassing reports whether the consumer may be gone after a power cut.
+// isPassing reports whether the consumer's metadata belongs in the directory for short-lived consumers, whose files
+// may be lost in a power loss.
 func (c *Consumer) isPassing() bool { return c.cfg.MemoryStorage || layout.IsShortLived(c.cfg) }
 
-// finishMove removes the metadata from the directory that the configuration does not select, if it may
-// be there.
+// finishMove removes the consumer's old metadata file, if an update has moved the metadata to the other consumer
+// directory.
 func (c *Consumer) finishMove() error {
 	if !c.moving {
 		return nil

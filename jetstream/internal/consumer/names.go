@@ -1,9 +1,9 @@
 package consumer
 
-// maxNames is how many names a Names holds.
+// maxNames is the maximum number of names that a Names set stores.
 const maxNames = 1024
 
-// Names is a set of consumers' names in bounded memory. Its zero value is empty.
+// Names is an approximate set of consumer names that uses bounded memory. Its zero value is empty.
 type Names struct{ set map[string]bool }
 
 // Add adds a name.
@@ -16,5 +16,5 @@ func (n *Names) Add(name string) {
 	}
 }
 
-// MayHave reports whether a name may have been added. Once the set is full, any may.
+// MayHave reports whether name may have been added. Once the set is full, it returns true for every name.
 func (n *Names) MayHave(name string) bool { return n.set[name] || len(n.set) == maxNames }

@@ -66,7 +66,7 @@ func (c *Consumer) prepare(cfg *api.ConsumerConfig) error {
 // resetBefore resets the state so that everything before seq is delivered and acknowledged.
 func (c *Consumer) resetBefore(seq uint64) { c.propose(Change{Kind: Reset, State: stateBefore(seq)}) }
 
-// stateBefore returns the state of a consumer that begins at seq.
+// stateBefore returns the initial state of a consumer whose first message is at seq.
 func stateBefore(seq uint64) *store.ConsumerState {
 	before := store.SeqPair{Stream: seq - 1}
 	return &store.ConsumerState{Delivered: before, AckFloor: before}
@@ -101,7 +101,7 @@ func (c *Consumer) begin() error {
 	return nil
 }
 
-// MessageKind is what a client sends to a consumer.
+// MessageKind is the kind of message that a client sends to a consumer.
 type MessageKind uint8
 
 // The kinds of messages.
@@ -118,7 +118,7 @@ type Message struct {
 	Subject, Reply, Header, Payload []byte
 }
 
-// subscribe listens for acknowledgements, pulls and flow control.
+// subscribe subscribes to the consumer's subjects for acknowledgements, pull requests and flow control responses.
 func (c *Consumer) subscribe() error {
 	plain, full := c.ackAddresses()
 	if c.address = plain; c.env.FullAddresses {
@@ -159,7 +159,7 @@ func (c *Consumer) Handle(m Message) {
 	}
 }
 
-// Close stops the consumer and ends its waiting pulls. It reports whether it was open.
+// Close stops the consumer and ends its waiting pull requests. It returns false if the consumer was already closed.
 func (c *Consumer) Close() bool {
 	if c.closed {
 		return false
@@ -178,5 +178,6 @@ func (c *Consumer) Close() bool {
 	return true
 }
 
-// EndPulls ends all pulls with a status. If pending is set, it includes their remaining counts.
+// EndPulls ends all waiting pull requests with the given status. If the parameter pending is true, each status
+// message includes how many messages and bytes the request had left.
 func (c *Consumer) EndPulls(status string, pending bool) { c.pulls.end(c, status, pending) }

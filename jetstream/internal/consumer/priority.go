@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// pin is the one client of a group that is served while others wait.
-// [jetstream-consumers.md 10]
+// pin tracks the pinned client of a priority group. Only that client's pull requests are served, while the other
+// clients wait. [jetstream-consumers.md 10]
 type pin struct {
 	id    string
 	since time.Time
@@ -27,8 +27,8 @@ func (n *pin) stop(c *Consumer) { c.env.Clock.Stop(&n.idle) }
 // lowestPriority is the lowest priority that a pull can have; the highest is 0.
 const lowestPriority = 9
 
-// rank orders the pulls of a prioritized consumer. A pull without a group, whose body is a number or
-// empty, ranks after all others.
+// rank returns the sort key of a pull request under the prioritized policy; a lower rank is served first. A request
+// whose body is empty or just a number has no group, and ranks after all others.
 func (p *pull) rank() int {
 	if p.Group == "" {
 		return lowestPriority + 1
@@ -36,7 +36,8 @@ func (p *pull) rank() int {
 	return p.Priority
 }
 
-// checkPriority returns the status for a pull with invalid priority options, or "". [J-103]
+// checkPriority returns the error status for a pull request with invalid priority options, or "" if they are valid.
+// [J-103]
 func (c *Consumer) checkPriority(r *pullRequest) string {
 	p := c.cfg.PriorityPolicy
 	switch {
@@ -80,10 +81,11 @@ func (n *pin) noteRequest(c *Consumer, p *pull) {
 	}
 }
 
-// markMessage adds the pin id to the header of a delivery, and returns the id: a new one if this
-// message pins the client, "" if nobody is pinned.
+// markMessage adds the Nats-Pin-Id header to a delivery, and returns the pin id and the new header block. It
+// generates a new id if this delivery pins the client. The id is "" if no client is or becomes pinned.
 func (n *pin) markMessage(c *Consumer, p *pull, header []byte) (id string, marked []byte) {
-	if c.cfg.PriorityPolicy != api.PriorityPinned || n.id == "" && p.Group == "" { // a pull whose body is a number has no group
+	// A pull request whose body is just a number has no group, and cannot become pinned.
+	if c.cfg.PriorityPolicy != api.PriorityPinned || n.id == "" && p.Group == "" {
 		return "", header
 	}
 	if id = n.id; id == "" {
@@ -95,7 +97,7 @@ func (n *pin) markMessage(c *Consumer, p *pull, header []byte) (id string, marke
 	return id, append(append([]byte{}, header[:len(header)-2]...), "Nats-Pin-Id: "+id+"\r\n\r\n"...)
 }
 
-// noteServed pins the first client that is served.
+// noteServed is called after a delivery to p with the given pin id. If the id is new, it pins the client that sent p.
 func (n *pin) noteServed(c *Consumer, p *pull, id string) {
 	if id == n.id {
 		return
@@ -106,8 +108,8 @@ func (n *pin) noteServed(c *Consumer, p *pull, id string) {
 	n.advise(c, "PINNED", "pinned", id, "")
 }
 
-// clear ends the pin; the next pull that is served gets it. reason is "timeout"
-// or "admin".
+// clear unpins the pinned client, so that the client of the next pull request served becomes pinned. reason is
+// "timeout" or "admin".
 func (n *pin) clear(c *Consumer, reason string) {
 	if n.id == "" {
 		return
@@ -137,7 +139,7 @@ func (n *pin) advise(c *Consumer, subj, typ, id, reason string) {
 	})
 }
 
-// priorityGroup returns the first priority group, the only one in use.
+// priorityGroup returns the consumer's first priority group, or "" if it has none. Further groups are not used.
 func (c *Consumer) priorityGroup() string {
 	if len(c.cfg.PriorityGroups) == 0 {
 		return ""
@@ -153,5 +155,5 @@ func (q *pulls) groups(c *Consumer) []api.PriorityGroupState {
 	return []api.PriorityGroupState{{Group: c.priorityGroup(), PinnedID: q.pin.id, PinnedTS: q.pin.since.UTC()}}
 }
 
-// Unpin ends the pin of a group's client; the next one that is served gets it.
+// Unpin unpins the pinned client on an administrator's request. The next client that is served becomes pinned.
 func (c *Consumer) Unpin() { c.pulls.pin.clear(c, "admin") }

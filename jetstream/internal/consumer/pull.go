@@ -29,23 +29,23 @@ type pullRequest struct {
 	MinAcks    uint64        `json:"min_ack_pending"`
 }
 
-// minPullHeartbeat is the minimum time between a pull's heartbeats. With a nanosecond the stream would
-// do nothing else.
+// minPullHeartbeat is the minimum interval between the heartbeats of a pull request. Without it, a request for a
+// heartbeat every nanosecond would keep the stream from doing anything else.
 const minPullHeartbeat = 10 * time.Millisecond
 
-// pull is a request that waits for messages.
+// pull is a pull request that is waiting for messages.
 type pull struct {
 	pullRequest
 	reply   []byte
-	left    int   // messages
-	bytes   int   // bytes left of MaxBytes
+	left    int   // messages still to deliver
+	bytes   int   // bytes still allowed by MaxBytes
 	got     int   // messages delivered
 	expires int64 // Unix nanoseconds, 0 for never
-	beat    int64 // next heartbeat, 0 for never
-	seen    bool  // by EachLongPull
+	beat    int64 // time of the next heartbeat, or 0 if none is sent
+	seen    bool  // a call of EachLongPull has seen this request
 }
 
-// pulls are the requests of a consumer, in the order in which they are served.
+// pulls is the queue of a consumer's waiting pull requests, in the order in which they are served.
 type pulls struct {
 	list   []*pull
 	expiry clock.Timer
@@ -61,7 +61,8 @@ func (q *pulls) begin(c *Consumer) {
 
 func (q *pulls) len() int { return len(q.list) }
 
-// parsePull parses the body of a pull: JSON or a batch size. Anything else asks for one message.
+// parsePull parses the body of a pull request, which is a JSON object or a batch size. Any other body requests one
+// message. The result plain reports whether the body is not a JSON object.
 func parsePull(body []byte) (r pullRequest, plain bool, err error) {
 	body = bytes.TrimSpace(body)
 	plain = true
@@ -72,7 +73,8 @@ func parsePull(body []byte) (r pullRequest, plain bool, err error) {
 		err = json.Unmarshal(body, &r)
 		var typ *json.UnmarshalTypeError
 		if errors.As(err, &typ) {
-			typ.Struct = "JSApiConsumerGetNextRequest" // its name in nats-server's error text
+			// Use the type name that appears in nats-server's error text.
+			typ.Struct = "JSApiConsumerGetNextRequest"
 		}
 	default:
 		if n, e := strconv.Atoi(string(body)); e == nil {
@@ -129,8 +131,9 @@ func (c *Consumer) handlePull(m *Message) {
 	c.stream.Wake(c)
 }
 
-// checkNoWait returns the status for a no_wait pull if there are no messages, or fewer than earlier
-// pulls wait for; otherwise "".
+// checkNoWait returns the status with which a no_wait pull request is rejected at once, or "" if it is accepted. A
+// request without an expiry is rejected if there are no messages. Any no_wait request is rejected if there are
+// messages, but fewer than the earlier requests are waiting for.
 func (c *Consumer) checkNoWait(r *pullRequest) string {
 	if !r.NoWait {
 		return ""
@@ -155,7 +158,7 @@ func (q *pulls) numRequested() uint64 {
 	return n
 }
 
-// checkPull returns the status for an invalid pull, or "".
+// checkPull returns the error status for an invalid pull request, or "" if the request is valid.
 func (c *Consumer) checkPull(m *Message, r *pullRequest, plain bool, err error) string {
 	cfg := c.cfg
 	switch {
@@ -190,7 +193,7 @@ func (c *Consumer) finishPull(p *pull, line string) {
 		api.HeaderVersion, line, p.left, max(p.bytes, 0)), nil)
 }
 
-// ready reports whether a waiting pull may be served. If none may, it ends the no_wait pulls.
+// ready reports whether any waiting pull request can be served. If none can, it ends the no_wait requests.
 func (q *pulls) ready(c *Consumer) bool {
 	if q.nextToServe(c) >= 0 {
 		return true
@@ -199,8 +202,8 @@ func (q *pulls) ready(c *Consumer) bool {
 	return false
 }
 
-// nextToServe returns the index of the pull whose turn it is, -1 for none. [J-39]
-// [jetstream-consumers.md 10]
+// nextToServe returns the index of the pull request that gets the next message, or -1 if no request is eligible.
+// [J-39] [jetstream-consumers.md 10]
 func (q *pulls) nextToServe(c *Consumer) int {
 	best := -1
 	for i, p := range q.list {
@@ -217,13 +220,14 @@ func (q *pulls) nextToServe(c *Consumer) int {
 	return best
 }
 
-// send sends a message to the pull whose turn it is.
+// send delivers the loaded message to the pull request that is next in line.
 func (q *pulls) send(c *Consumer, d delivery) {
 	i := q.nextToServe(c)
 	p := q.list[i]
 	if c.cfg.PriorityPolicy == api.PriorityPinned && q.pin.id == "" && p.ID != "" {
 		q.remove(i)
-		c.finishPull(p, "423 Nats-Wrong-Pin-Id") // the client must pull again without the id
+		// The request has a pin id but no client is pinned. The client must pull again without the id.
+		c.finishPull(p, "423 Nats-Wrong-Pin-Id")
 		return
 	}
 	seq := c.state.State().Delivered.Consumer + 1
@@ -241,7 +245,8 @@ func (q *pulls) send(c *Consumer, d delivery) {
 		return
 	}
 	if !c.stream.Deliver(c.needsCommit(d), p.reply, reply, c.record.Subject, header, payload) {
-		q.remove(i) // the requester is gone; the next pull gets the message [J-40]
+		// The requester has unsubscribed, so the next pull request gets the message. [J-40]
+		q.remove(i)
 		return
 	}
 	q.pin.noteServed(c, p, id)
@@ -255,7 +260,9 @@ func (q *pulls) send(c *Consumer, d delivery) {
 	if p.Heartbeat > 0 {
 		p.beat = store.Later(c.env.Clock.Now(), p.Heartbeat)
 	}
-	if p.left == 0 || p.MaxBytes > 0 && p.bytes == 0 { // no status: the client counts too
+	// The request is complete. It needs no status message, because the client counts too, unless it has bytes of
+	// max_bytes left.
+	if p.left == 0 || p.MaxBytes > 0 && p.bytes == 0 {
 		q.remove(len(q.list) - 1)
 		if p.MaxBytes > 0 && p.bytes > 0 {
 			c.finishPull(p, "409 Batch Completed")
@@ -328,8 +335,7 @@ func (q *pulls) expire(c *Consumer, now int64) {
 	}
 }
 
-// sendHeartbeat sends a heartbeat with the consumer's position, and reports whether it had a
-// receiver.
+// sendHeartbeat sends a heartbeat with the consumer's position, and reports whether the heartbeat had a receiver.
 func (c *Consumer) sendHeartbeat(to []byte, stalled string) bool {
 	st := c.state.State()
 	b := fmt.Appendf(nil, "%s 100 Idle Heartbeat\r\nNats-Last-Consumer: %d\r\nNats-Last-Stream: %d\r\n", api.HeaderVersion, st.Delivered.Consumer, st.Delivered.Stream)
@@ -339,7 +345,7 @@ func (c *Consumer) sendHeartbeat(to []byte, stalled string) bool {
 	return c.stream.Send(to, nil, nil, append(b, "\r\n"...), nil)
 }
 
-// end answers all pulls with a status.
+// end ends all waiting pull requests with the given status line.
 func (q *pulls) end(c *Consumer, line string, pending bool) {
 	c.env.Clock.Stop(&q.expiry)
 	q.pin.stop(c)
@@ -354,15 +360,16 @@ func (q *pulls) end(c *Consumer, line string, pending bool) {
 	q.list = nil
 }
 
-// noteChange reports to Env.PullsChanged, if set, that a pull was added or removed.
+// noteChange calls Env.PullsChanged, if it is set, after a pull request was added or removed.
 func (q *pulls) noteChange() {
 	if changed := q.env.PullsChanged; changed != nil {
 		changed()
 	}
 }
 
-// EachLongPull calls f with the reply subject, which is immutable, of each pull that was already
-// waiting at the previous call. It reports whether there are newer ones. [JC-52]
+// EachLongPull calls f with the reply subject of each pull request that was already waiting at the previous call. The
+// subject is immutable, so f may keep it. The result reports whether there are also newer requests, which were
+// skipped. [JC-52]
 func (c *Consumer) EachLongPull(f func(reply []byte)) (newer bool) {
 	for _, p := range c.pulls.list {
 		if p.seen {

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// The window of flow control, in bytes. [jetstream-consumers.md 8]
+// The initial and the maximum size of the flow control window, in bytes. [jetstream-consumers.md 8]
 const (
 	firstWindow = 2 << 20
 	maxWindow   = 32 << 20
@@ -20,17 +20,18 @@ type push struct {
 	c       *Consumer
 	subject []byte
 	bound   bool        // the deliver subject has a subscriber
-	unwatch func()      // ends the watch for subscriptions, nil if there is none
-	beatAt  clock.Timer // the next heartbeat
-	rate    clock.Timer // until more may be sent
-	allowed int64       // Unix nanoseconds until which the rate limit is used up
+	unwatch func()      // stops watching the deliver subject's subscriptions; may be nil
+	beatAt  clock.Timer // sends the next heartbeat
+	rate    clock.Timer // resumes delivery when the rate limit allows it
+	// allowed is the time, in Unix nanoseconds, until which the bytes already sent use up the rate limit.
+	allowed int64
 
 	// Flow control.
 	window       int
-	out          int    // bytes sent and not confirmed
-	request      string // subject of the open request, "" for none
-	requestBytes int    // bytes that its response confirms
-	requestSeq   uint64 // the last consumer sequence then
+	out          int    // bytes sent that no flow control response has confirmed yet
+	request      string // reply subject of the outstanding request, or "" if there is none
+	requestBytes int    // bytes that the response to the outstanding request confirms
+	requestSeq   uint64 // the last consumer sequence when that request was sent
 }
 
 func (p *push) begin(c *Consumer) {
@@ -39,7 +40,7 @@ func (p *push) begin(c *Consumer) {
 	p.rate.Fire = func(int64) { c.stream.Wake(c) }
 }
 
-// watch begins to listen for interest in the deliver subject.
+// watch starts to track whether the deliver subject has a subscriber.
 func (p *push) watch() {
 	if !p.c.cfg.Push() {
 		return
@@ -57,9 +58,9 @@ func (p *push) stop() {
 	}
 }
 
-// checkInterest updates bound. Only subscriptions to exactly the deliver subject count, in the
-// deliver group if there is one: a subscriber to `>` would otherwise take the messages of an absent
-// worker. [jetstream-consumers.md 8]
+// checkInterest updates p.bound, which records whether the deliver subject has a subscriber. Only subscriptions to
+// exactly that subject count, and only those in the deliver group if the consumer has one. Otherwise a wildcard
+// subscriber such as `>` would consume the messages while the intended client is absent. [jetstream-consumers.md 8]
 func (p *push) checkInterest() {
 	c := p.c
 	if c.closed || !c.cfg.Push() {
@@ -85,7 +86,7 @@ func (p *push) armHeartbeat() {
 	}
 }
 
-// heartbeat sends a heartbeat when nothing was delivered.
+// heartbeat sends an idle heartbeat. It is called when nothing was delivered for the heartbeat interval.
 func (p *push) heartbeat() {
 	p.armHeartbeat()
 	if !p.bound {
@@ -96,18 +97,22 @@ func (p *push) heartbeat() {
 		stalled = p.request
 	}
 	p.c.sendHeartbeat(p.subject, stalled)
-	p.requestSeq = 0 // the last request may have been lost with a link
+	// Allow the flow control request to be repeated, because the previous one may have been lost when a connection
+	// between servers closed.
+	p.requestSeq = 0
 	p.requestAcks()
 }
 
 // isWindowFull reports whether flow control holds the consumer back.
 func (p *push) isWindowFull() bool { return p.c.cfg.FlowControl && p.out >= p.window }
 
-// responsesAreAcks reports whether flow control responses are acknowledgements. [J-106]
+// responsesAreAcks reports whether the consumer's ack policy treats flow control responses as acknowledgements.
+// [J-106]
 func (p *push) responsesAreAcks() bool { return p.c.cfg.AckPolicy == api.AckFlowControl }
 
-// requestAcks sends a flow control request if its reply is the only way to get pending messages
-// acknowledged. No further delivery may come soon to trigger one, or be allowed before then.
+// requestAcks sends a flow control request if there are pending messages that only a flow control response can
+// acknowledge. Normally a delivery triggers the request, but there may be no further delivery soon, or none may be
+// allowed until those messages are acknowledged.
 func (p *push) requestAcks() {
 	st := p.c.state.State()
 	if p.responsesAreAcks() && p.request == "" && st.NumPending() > 0 && p.requestSeq != st.Delivered.Consumer {
@@ -118,8 +123,8 @@ func (p *push) requestAcks() {
 // ready reports whether a message may be sent now.
 func (p *push) ready() bool { return p.bound && !p.isWindowFull() }
 
-// isTooEarly reports whether the rate limit holds back a message of size bytes. If so, it wakes the
-// consumer when the message may be sent.
+// isTooEarly reports whether the rate limit forbids sending a message of size bytes at this time. If so, it sets a
+// timer that wakes the consumer when the message may be sent. If not, it charges the message to the rate limit.
 func (p *push) isTooEarly(size int) bool {
 	now := p.c.env.Clock.Now()
 	if p.c.cfg.RateLimit == 0 {
@@ -134,13 +139,12 @@ func (p *push) isTooEarly(size int) bool {
 	return false
 }
 
-// sendTime returns how long sending that many bytes takes at the rate limit, in
-// nanoseconds.
+// sendTime returns how many nanoseconds it takes to send the given number of bytes at the rate limit.
 func (p *push) sendTime(bytes int64) int64 {
 	return int64(float64(bytes*8) / float64(p.c.cfg.RateLimit) * float64(time.Second))
 }
 
-// burst returns how many bytes may be sent at once: the largest message.
+// burst returns how many bytes the rate limit allows to be sent at once, which is the maximum message size.
 // [jetstream-consumers.md 8]
 func (p *push) burst() int64 {
 	if size := p.c.stream.Config().MaxMsgSize; size > 0 {
@@ -149,7 +153,7 @@ func (p *push) burst() int64 {
 	return p.c.env.MaxPayload
 }
 
-// send sends the loaded message and reports whether it could.
+// send delivers the loaded message and reports whether it was sent.
 func (p *push) send(d delivery) bool {
 	c := p.c
 	seq := c.state.State().Delivered.Consumer + 1
@@ -178,7 +182,8 @@ func (p *push) send(d delivery) bool {
 	return true
 }
 
-// countSent adds a delivery to the window, and sends a flow control request if one is due.
+// countSent counts a delivery of size bytes against the flow control window, and sends a flow control request if one
+// is due.
 func (p *push) countSent(size int) {
 	p.out += size
 	if p.request == "" && (p.out > p.window/2 || p.responsesAreAcks() && 2*p.c.state.State().NumPending() >= p.c.maxAckPending) {

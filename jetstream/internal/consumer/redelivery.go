@@ -11,11 +11,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// redelivery tracks the ack waits of a consumer and its queue of redeliveries. [J-45]
+// redelivery tracks when a consumer's unacknowledged messages time out, and queues them for redelivery. [J-45]
 // [jetstream-consumers.md 12]
 type redelivery struct {
 	timer  clock.Timer
-	queue  []uint64 // to be delivered again, in this order
+	queue  []uint64 // stream sequences to redeliver, in order
 	queued map[uint64]struct{}
 }
 
@@ -33,7 +33,7 @@ func (r *redelivery) recover(c *Consumer) {
 	}
 }
 
-// ackWait returns how long a message may be worked on after its nth delivery.
+// ackWait returns how long the consumer waits for an acknowledgement after the nth delivery of a message.
 func (c *Consumer) ackWait(n uint64) time.Duration {
 	if b := c.cfg.BackOff; len(b) > 0 {
 		return b[min(int(max(n, 1))-1, len(b)-1)]
@@ -41,7 +41,7 @@ func (c *Consumer) ackWait(n uint64) time.Duration {
 	return c.cfg.AckWait
 }
 
-// countDeliveries returns how often a pending message has been delivered.
+// countDeliveries returns how many times a pending message has been delivered.
 func (c *Consumer) countDeliveries(seq uint64) uint64 {
 	if n := c.state.State().Redelivered[seq]; n > 0 {
 		return n
@@ -49,15 +49,15 @@ func (c *Consumer) countDeliveries(seq uint64) uint64 {
 	return 1
 }
 
-// watch waits for the acknowledgement of a delivery.
+// watch makes sure that the redelivery timer fires when the ack wait of delivery d ends.
 func (r *redelivery) watch(c *Consumer, d delivery, now int64) {
 	if w := c.ackWait(d.count); w > 0 {
 		c.env.Clock.SetBefore(&r.timer, store.Later(now, w))
 	}
 }
 
-// postpone moves a pending message's redelivery to at. It shifts the stored delivery time, so the
-// change survives a restart.
+// postpone reschedules the redelivery of a pending message for the given time. It does so by shifting the stored
+// delivery time, so the change survives a restart.
 func (r *redelivery) postpone(c *Consumer, seq uint64, at int64) {
 	n := c.countDeliveries(seq)
 	c.propose(Change{Kind: Deliver, Delivery: store.Delivery{
@@ -66,7 +66,7 @@ func (r *redelivery) postpone(c *Consumer, seq uint64, at int64) {
 	c.env.Clock.SetBefore(&r.timer, at)
 }
 
-// dueAt returns when a pending message is to be delivered again, 0 for never.
+// dueAt returns when a pending message is due for redelivery, or 0 if it is never redelivered.
 func (r *redelivery) dueAt(c *Consumer, p store.Pending) int64 {
 	if w := c.ackWait(c.countDeliveries(p.StreamSeq)); w > 0 {
 		return store.Later(p.Time, w)
@@ -74,7 +74,8 @@ func (r *redelivery) dueAt(c *Consumer, p store.Pending) int64 {
 	return 0
 }
 
-// expire queues what has not been acknowledged in time.
+// expire queues the messages whose ack wait has ended for redelivery, and sets the timer for the next ack wait to
+// end.
 func (r *redelivery) expire(c *Consumer, now int64) {
 	var due []uint64
 	next := int64(0)
@@ -102,7 +103,8 @@ func (r *redelivery) expire(c *Consumer, now int64) {
 	}
 }
 
-// queueAgain queues a message for redelivery, or gives it up if it has reached max_deliver.
+// queueAgain queues a message for redelivery. If the message has reached max_deliver, it stops redelivering the
+// message instead.
 func (r *redelivery) queueAgain(c *Consumer, seq uint64) {
 	if limit := c.cfg.MaxDeliver; limit > 0 && c.countDeliveries(seq) >= uint64(limit) {
 		c.giveUp(seq)
@@ -118,7 +120,9 @@ func (r *redelivery) queueAgain(c *Consumer, seq uint64) {
 // giveUp stops the redelivery of a message that has reached max_deliver.
 func (c *Consumer) giveUp(seq uint64) {
 	n := c.countDeliveries(seq)
-	remember := n > 1 || c.stream.Config().Retention != api.LimitsRetention // such streams keep the message for dead-letter handlers
+	// Interest and work queue streams keep the message for dead-letter handlers, so on those streams its delivery
+	// count is always kept.
+	remember := n > 1 || c.stream.Config().Retention != api.LimitsRetention
 	if c.propose(Change{Kind: GiveUp, Seq: seq, Flag: remember}) == 0 {
 		return
 	}
@@ -126,10 +130,11 @@ func (c *Consumer) giveUp(seq uint64) {
 		return &events.ConsumerAdvisory{Advisory: ev, Stream: c.env.Stream, Consumer: c.name, StreamSeq: seq, Deliveries: n}
 	})
 	c.stream.TraceSeq(events.MaxDeliveries, seq, c.name, n)
-	c.stream.Wake(c) // max_ack_pending allows another delivery
+	// One message fewer is pending, so max_ack_pending may allow another delivery.
+	c.stream.Wake(c)
 }
 
-// pick loads the next message that is to be delivered again.
+// pick loads the next message that is queued for redelivery into c.record, and reports whether there is one.
 func (r *redelivery) pick(c *Consumer) (delivery, bool) {
 	for len(r.queue) > 0 {
 		seq := r.queue[0]
@@ -151,8 +156,8 @@ func (r *redelivery) pick(c *Consumer) (delivery, bool) {
 	return delivery{}, false
 }
 
-// countQueued returns how many messages are to be delivered again, without those that were
-// acknowledged while they were queued.
+// countQueued returns the number of messages that are queued for redelivery, not counting those that were
+// acknowledged after they were queued.
 func (r *redelivery) countQueued(c *Consumer) (n uint64) {
 	for _, seq := range r.queue {
 		if _, ok := c.state.State().GetPending(seq); ok {
@@ -162,14 +167,15 @@ func (r *redelivery) countQueued(c *Consumer) (n uint64) {
 	return n
 }
 
-// dequeue removes a message from the queue when it has been delivered.
+// dequeue removes a message from the front of the redelivery queue after it has been delivered.
 func (r *redelivery) dequeue(seq uint64) {
 	if len(r.queue) > 0 && r.queue[0] == seq {
 		r.pop()
 	}
 }
 
-// unqueue removes a message whose redelivery is postponed from the queue.
+// unqueue removes a message from any position in the redelivery queue. It is called when the message's redelivery is
+// postponed.
 func (r *redelivery) unqueue(seq uint64) {
 	if _, ok := r.queued[seq]; ok {
 		delete(r.queued, seq)
@@ -185,7 +191,7 @@ func (r *redelivery) pop() {
 	}
 }
 
-// queueAll queues all pending messages at once, after the deliver subject has changed.
+// queueAll queues all pending messages for immediate redelivery. It is called after the deliver subject has changed.
 func (r *redelivery) queueAll(c *Consumer) {
 	var seqs []uint64
 	c.state.State().EachPending(func(p store.Pending) bool {

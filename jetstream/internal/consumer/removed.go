@@ -9,7 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// WaitsFor returns the sequences below before that are unacknowledged or given up.
+// WaitsFor returns, in ascending order, the sequences of the messages that are unacknowledged or have reached
+// max_deliver. It returns only sequences that are lower than its argument.
 func (c *Consumer) WaitsFor(before uint64) (list []uint64) {
 	st := c.state.State()
 	st.EachPending(func(w store.Pending) bool {
@@ -33,8 +34,9 @@ func (c *Consumer) wantsOnly(filter string) bool {
 	return !slices.ContainsFunc(filtersOrAll(c.cfg), func(f string) bool { return !subject.IsSubset(f, filter) })
 }
 
-// NotePurge updates the consumer after a purge by filter, "" for all. left is the first remaining
-// message that matches the filter, first is the stream's first. [jetstream-api.md 6.3]
+// NotePurge updates the consumer after the stream was purged. filter is the purge's subject filter, or "" if it had
+// none. left is the first remaining sequence that matches the filter, and first is the stream's first sequence.
+// [jetstream-api.md 6.3]
 func (c *Consumer) NotePurge(filter string, left, first uint64) {
 	c.Recount()
 	c.ForgetDeleted()
@@ -48,13 +50,13 @@ func (c *Consumer) NotePurge(filter string, left, first uint64) {
 	}
 }
 
-// filtersOverlap reports whether one of several filters may match what another does.
+// filtersOverlap reports whether any of filters can match a subject that the other filter matches too.
 func filtersOverlap(filters []string, with string) bool {
 	return slices.ContainsFunc(filters, func(f string) bool { return subject.Overlaps(f, with) })
 }
 
-// skipRemoved forgets pending messages that were removed, and advances the consumer to first,
-// before which it has no messages. If first is 0 the position stays.
+// skipRemoved forgets the pending messages that were removed from the stream. It then advances the consumer to the
+// sequence first, before which no matching message is left. If first is 0, the consumer's position does not change.
 func (c *Consumer) skipRemoved(first uint64) {
 	for _, seq := range c.WaitsFor(math.MaxUint64) {
 		if c.isRemoved(seq) {
@@ -72,14 +74,14 @@ func (c *Consumer) skipRemoved(first uint64) {
 	c.stream.Wake(c)
 }
 
-// TracksRemovals reports whether the consumer must be notified of single removals.
+// TracksRemovals reports whether the consumer must be notified when an individual message is removed.
 func (c *Consumer) TracksRemovals() bool {
 	st := c.state.State()
 	return st.NumPending() > 0 || len(st.Redelivered) > 0 || len(c.last.seqs) > 0
 }
 
-// NoteRemoved forgets a removed message, whether it was pending, given up or in the
-// last_per_subject list.
+// NoteRemoved updates the consumer after a message was removed from the stream. The message may have been pending,
+// may have reached max_deliver, or may have been in the last_per_subject list.
 func (c *Consumer) NoteRemoved(seq uint64) {
 	if c.last.remove(seq, seq) {
 		c.Recount()
@@ -92,10 +94,11 @@ func (c *Consumer) NoteRemoved(seq uint64) {
 	}
 }
 
-// Needs reports whether a message is undelivered, unacknowledged or given up for this consumer.
+// Needs reports whether the stream must keep a message for this consumer. That is the case if the message matches the
+// filters and is undelivered, is unacknowledged or has reached max_deliver.
 func (c *Consumer) Needs(seq uint64, subj []byte) bool { return c.Wants(subj) && c.MayNeed(seq) }
 
-// MayNeed reports whether the consumer needs a message, provided that it wants its subject.
+// MayNeed is like Needs, but assumes that the message's subject matches the consumer's filters.
 func (c *Consumer) MayNeed(seq uint64) bool {
 	st := c.state.State()
 	if seq < c.start {
@@ -107,11 +110,13 @@ func (c *Consumer) MayNeed(seq uint64) bool {
 	if _, ok := st.GetPending(seq); ok {
 		return true
 	}
-	_, gaveUp := st.Redelivered[seq] // such a message stays [jetstream-consumers.md 12]
+	// A message that has reached max_deliver stays in the stream. [jetstream-consumers.md 12]
+	_, gaveUp := st.Redelivered[seq]
 	return gaveUp
 }
 
-// IsDone reports whether the consumer wanted a message and no longer needs it.
+// IsDone reports whether the consumer has finished with a message: the message matches its filters and is not before
+// its start, but the consumer does not need it any more.
 func (c *Consumer) IsDone(seq uint64, subj []byte) bool {
 	return c.Wants(subj) && seq >= c.start && !c.Needs(seq, subj)
 }

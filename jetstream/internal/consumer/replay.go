@@ -5,10 +5,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 )
 
-// replay spaces deliveries by the intervals at which the messages were stored. [J-49]
+// replay implements the replay policy "original": it delivers messages at the same intervals at which they were
+// stored. [J-49]
 type replay struct {
-	until  uint64 // the last message that is spaced; later ones are live
-	last   int64  // time of the previous message, Unix nanoseconds
+	until  uint64 // the last sequence to replay; later messages are delivered without delay
+	last   int64  // timestamp of the previous message, in Unix nanoseconds
 	sentAt int64
 	held   bool // the loaded message is not due yet
 	timer  clock.Timer
@@ -23,8 +24,8 @@ func (r *replay) begin(c *Consumer) {
 
 func (r *replay) stop(c *Consumer) { c.env.Clock.Stop(&r.timer) }
 
-// isDue reports whether the loaded message may be delivered now. If not, it wakes the consumer when
-// it may.
+// isDue reports whether the loaded message may be delivered now. If not, it sets a timer that wakes the consumer when
+// the message is due.
 func (r *replay) isDue(c *Consumer) bool {
 	if c.record.Seq > r.until {
 		return true

@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// startOf returns the first sequence that a consumer delivers. For last_per_subject it also sets
-// resume. [J-34] [jetstream-consumers.md 6]
+// startOf returns the first sequence that a consumer with configuration cfg delivers. For the deliver policy
+// last_per_subject, it also sets *resume to the stream's last sequence. [J-34] [jetstream-consumers.md 6]
 func (c *Consumer) startOf(cfg *api.ConsumerConfig, resume *uint64) uint64 {
 	st := c.env.Messages.State()
 	first, last := max(st.FirstSeq, 1), st.LastSeq
@@ -26,12 +26,14 @@ func (c *Consumer) startOf(cfg *api.ConsumerConfig, resume *uint64) uint64 {
 		if ones := c.lastPerSubject(store.NewFilter(cfg.Filters()...), last); len(ones) > 0 {
 			return ones[0]
 		}
-		return max(last, first) // no match: delivery continues after it
+		// No message matches, so delivery begins with the first matching message that is stored later.
+		return max(last, first)
 	}
 	return first
 }
 
-// lastMatching returns the sequence of the last message that matches f, or first if there is none.
+// lastMatching returns the sequence of the last message that matches f. If no message matches, it returns the
+// argument first.
 func (c *Consumer) lastMatching(f *store.Filter, first, last uint64) uint64 {
 	if len(f.Subjects()) == 0 {
 		return max(last, first)
@@ -45,7 +47,8 @@ func (c *Consumer) lastMatching(f *store.Filter, first, last uint64) uint64 {
 	return found
 }
 
-// lastPerSubject returns the last sequence of each subject of a filter.
+// lastPerSubject returns the sequence of the last message of each subject that matches f, ignoring messages after
+// upTo.
 func (c *Consumer) lastPerSubject(f *store.Filter, upTo uint64) []uint64 {
 	if upTo == 0 {
 		return nil

@@ -12,101 +12,108 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Stream is what a consumer needs of its stream. All methods but Receive and Enqueue are called on
-// the stream's goroutine.
+// Stream is the interface through which a consumer uses its stream. All methods except Receive and Enqueue are called
+// on the stream's goroutine.
 type Stream interface {
-	// Config returns the configuration in force.
+	// Config returns the stream's current configuration.
 	Config() *api.StreamConfig
-	// LastSeq returns the sequence of the last message, LastCommitted that of the last one which
-	// may be delivered.
+	// LastSeq returns the sequence of the stream's last message. LastCommitted returns the sequence of the last
+	// committed message; later messages must not be delivered yet.
 	LastSeq() uint64
 	LastCommitted() uint64
 
-	// Propose applies a change to a consumer's state as part of this turn, and returns its count; see
-	// ChangeKind.
+	// Propose applies a change to a consumer's state as part of the current turn. It returns the result of
+	// Change.Apply.
 	Propose(state store.Consumer, ch Change) (count uint64)
-	// SyncReusedName commits and syncs the turn so far, if the disk may still have the state of an
-	// earlier consumer with the same name. found is set if the store had such a state.
+	// SyncReusedName commits the current turn and syncs the store, if the state of an earlier consumer with the same
+	// name may still be on disk. The parameter found reports whether the caller found such a state in the store.
 	SyncReusedName(name string, found bool) error
 	// SaveConsumer writes or removes a consumer's metadata.
 	SaveConsumer(n layout.ConsumerNote) error
-	// ConfirmAck sends an empty message when all changes of this turn are durable.
+	// ConfirmAck confirms a client's acknowledgement: it sends an empty message to reply once all changes of the
+	// current turn are durable.
 	ConfirmAck(reply []byte)
-	// Release removes a message that a consumer is done with, unless another one needs it. subj may be
-	// nil if it is not known.
+	// Release removes a message that a consumer has finished with, unless another consumer needs the message. subj is
+	// the message's subject, or nil if the caller does not know it.
 	Release(by *Consumer, seq uint64, subj []byte)
-	// ReleaseAll does the same for all messages that filters match, after a consumer's filters or
-	// position have changed.
+	// ReleaseAll removes the messages that match filters and that no consumer needs. It is called after a consumer's
+	// filters or position have changed.
 	ReleaseAll(filters []string)
 
-	// Send publishes a message and reports whether it had a receiver. shown is the
-	// subject that the receiver sees, nil for to.
+	// Send publishes a message on the subject "to" and reports whether it had a receiver. If shown is not nil, the
+	// receiver sees it as the message's subject instead.
 	Send(to, reply, shown, header, payload []byte) bool
-	// Deliver is like Send for a stored message. If counts is set, the message is held until the
-	// stream's Raft group has committed the delivery.
+	// Deliver is like Send, for the delivery of a stored message. If the parameter counts is true, the message is
+	// held back until the stream's Raft group has committed the delivery.
 	Deliver(counts bool, to, reply, shown, header, payload []byte) bool
 	// Advise publishes an advisory; see events.Publish.
 	Advise(subj, typ string, body func(events.Advisory) any)
-	// TraceMessage reports a lifecycle event of a traced message; see events.Lifecycle. TraceSeq does
-	// so once the turn is durable.
+	// TraceMessage reports a lifecycle event of a traced message; see events.Lifecycle. TraceSeq does the same for
+	// the message at seq, once the turn is durable.
 	TraceMessage(what string, m *store.Record, consumer string, deliveries uint64)
 	TraceSeq(what string, seq uint64, consumer string, deliveries uint64)
 
-	// Receive queues a client's message for the consumer's Handle in the stream's next turn. It
-	// reports whether there was space.
+	// Receive queues a client's message, which the stream passes to the consumer's Handle method in its next turn. It
+	// reports whether the queue had space.
 	Receive(c *Consumer, kind MessageKind, p *core.Publisher, m *core.Msg) bool
 	// Enqueue runs fn in the stream's next turn.
 	Enqueue(fn func())
-	// Wake schedules the consumer's Deliver for the end of this turn or the next.
+	// Wake schedules a call of the consumer's Deliver method at the end of this turn or the next.
 	Wake(c *Consumer)
-	// Delete ends and deletes the consumer. After a disk error the consumer keeps running.
+	// Delete closes and deletes the consumer. If that fails with a disk error, the consumer keeps running.
 	Delete(c *Consumer) error
 }
 
-// Env is what the consumers of one stream have in common. It is immutable.
+// Env holds the dependencies and settings that all consumers of one stream share. It is immutable.
 type Env struct {
-	Stream     string // its name
+	Stream     string // the stream's name
 	Created    time.Time
 	Account    *core.Account
 	Messages   store.Stream
 	Clock      *clock.Clock
 	Log        core.Logger
 	FS         vfs.FS
-	Dir        string // the stream's directory, "" if it is in memory
+	Dir        string // the stream's directory, or "" for a memory stream
 	Replicated bool   // the stream is replicated
 	Interest   *Interest
 	Traced     bool // lifecycle tracing is on; see events.Lifecycle
 
 	Domain        string
-	FullAddresses bool  // subjects of acknowledgements name domain and account
+	FullAddresses bool  // acknowledgement subjects include the domain and account
 	MaxPayload    int64 // the server's max_payload, in bytes
-	// MaxAckPending returns the server's or account's limit for consumers, 0 for none.
+	// MaxAckPending returns the server's or account's limit on a consumer's max_ack_pending, or 0 if there is no
+	// limit.
 	MaxAckPending func() int
-	// PullsChanged, unless nil, is called when a pull starts or stops waiting. It must be very cheap.
+	// PullsChanged, if not nil, is called when a pull request starts or stops waiting. It must be very cheap.
 	PullsChanged func()
 }
 
-// Change is a change of a consumer's state.
+// Change describes one modification of a consumer's state, such as a delivery or an acknowledgement.
 type Change struct {
 	Kind     ChangeKind
-	Flag     bool                 // see the kind
-	Seq      uint64               // of the message, in the stream
-	Delivery store.Delivery       // for Deliver
-	State    *store.ConsumerState // for Reset
+	Flag     bool                 // its meaning depends on Kind; see ChangeKind
+	Seq      uint64               // the message's stream sequence
+	Delivery store.Delivery       // used if Kind is Deliver
+	State    *store.ConsumerState // used if Kind is Reset
 }
 
-// ChangeKind is what a change does.
+// ChangeKind selects the operation that a Change performs.
 type ChangeKind uint8
 
-// The kinds of changes, with the fields of Change that each uses.
+// The kinds of changes.
 const (
-	Deliver ChangeKind = iota // Delivery; Flag: no acknowledgement is expected
-	Ack                       // Seq; Flag: all below too. Counts 1 if anything was pending
-	GiveUp                    // Seq; Flag: keep the number of deliveries. Counts 1 if it was pending
-	Reset                     // State
+	// Deliver records Change.Delivery. Flag means that no acknowledgement is expected.
+	Deliver ChangeKind = iota
+	// Ack acknowledges the message at Change.Seq. Flag means that all earlier messages are acknowledged too.
+	Ack
+	// GiveUp stops the redelivery of the message at Change.Seq. Flag means that its delivery count is kept.
+	GiveUp
+	// Reset replaces the whole state with Change.State.
+	Reset
 )
 
-// Apply applies the change to a state and returns its count; see ChangeKind.
+// Apply applies the change to a consumer's state. It returns 1 if the change is an Ack or GiveUp that affected a
+// pending message, and 0 otherwise.
 func (ch *Change) Apply(to store.Consumer) (count uint64) {
 	done := false
 	switch ch.Kind {

@@ -7,10 +7,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// AdvisoryPrefix begins the subjects of advisories.
+// AdvisoryPrefix is the prefix of all advisory subjects.
 const AdvisoryPrefix = "$JS.EVENT.ADVISORY."
 
-// Advisory is what all advisories and metrics have in common. [jetstream-api.md 10]
+// Advisory has the fields that all advisories and metrics share. [jetstream-api.md 10]
 type Advisory struct {
 	Type   string    `json:"type"`
 	ID     string    `json:"id"`
@@ -38,7 +38,7 @@ type PauseAdvisory struct {
 	Stream   string    `json:"stream"`
 	Consumer string    `json:"consumer"`
 	Paused   bool      `json:"paused"`
-	Until    time.Time `json:"pause_until"` // zero for none
+	Until    time.Time `json:"pause_until"` // zero if no pause time is set
 }
 
 // PinAdvisory reports that a client was pinned or unpinned.
@@ -71,7 +71,7 @@ type MessagesLostAdvisory struct {
 // ElectionAdvisory reports the new leader of a stream or consumer, or the loss of its quorum. [JC-70] [JC-71]
 type ElectionAdvisory struct {
 	Advisory
-	Account  string         `json:"account,omitempty"` // in the system account
+	Account  string         `json:"account,omitempty"` // set only when published in the system account
 	Stream   string         `json:"stream"`
 	Consumer string         `json:"consumer,omitempty"`
 	Leader   string         `json:"leader,omitempty"`
@@ -95,7 +95,7 @@ type StreamAdvisory struct {
 	Action string `json:"action"`
 }
 
-// SnapshotAdvisory describes a snapshot or a restore.
+// SnapshotAdvisory reports the start or the end of a stream's backup (snapshot) or restore.
 type SnapshotAdvisory struct {
 	Advisory
 	Stream string           `json:"stream"`
@@ -107,7 +107,7 @@ type SnapshotAdvisory struct {
 	Error  string           `json:"error,omitempty"`
 }
 
-// LimitAdvisory reports API requests that were dropped.
+// LimitAdvisory reports that an overloaded server has dropped API requests.
 type LimitAdvisory struct {
 	Advisory
 	Server  string `json:"server"`
@@ -117,7 +117,7 @@ type LimitAdvisory struct {
 // DomainAdvisory reports the new meta leader. [JC-72]
 type DomainAdvisory struct {
 	Advisory
-	Leader   string         `json:"leader"` // its peer id
+	Leader   string         `json:"leader"` // the leader's peer id
 	Replicas []*api.Replica `json:"replicas"`
 	Cluster  string         `json:"cluster"`
 }

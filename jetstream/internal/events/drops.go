@@ -8,7 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// DropReason returns the drop reason for a refused publish. A nil why means a duplicate.
+// DropReason returns the drop reason for a publish that was refused with the given error. A nil error means that the
+// message was a duplicate.
 func DropReason(why *api.Error) drops.Reason {
 	switch {
 	case why == nil:

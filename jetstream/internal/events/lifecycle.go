@@ -10,15 +10,16 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// TraceHeader is the header of a stored message that holds its trace destination, if lifecycle tracing
-// is on. Clients never see it: it is stripped from everything except deliveries to another stream of
-// the account, and from what publishers send.
+// TraceHeader is the header in which a stored message keeps its trace destination, if lifecycle tracing is on.
+// Clients never see it: it is stripped from all outgoing messages except deliveries to another stream of the account.
+// It is also stripped from the messages that publishers send.
 const TraceHeader = "Midge-Trace-Dest"
 
-// spanHeader holds the stream's span in the same way, if spans are exported. [O-46]
+// spanHeader is the header in which a stored message keeps the stream's span, if spans are exported. It is stripped
+// wherever TraceHeader is. [O-46]
 const spanHeader = "Midge-Trace-Parent"
 
-// lifecycleHeaderPrefix is the common prefix of both headers.
+// lifecycleHeaderPrefix is the common prefix of TraceHeader and spanHeader.
 var lifecycleHeaderPrefix = []byte("Midge-Trace-")
 
 // The types of lifecycle events: what can happen to a traced message after it is stored.
@@ -81,7 +82,8 @@ func (r *Lifecycle) Report(what string, m *store.Record, consumer string, delive
 	text, err := json.Marshal(&lifecycleJSON{
 		Type: what, Time: now, Account: r.Account.Name(), Stream: r.Stream, Seq: m.Seq, Subject: string(m.Subject), Consumer: consumer, Deliveries: deliveries,
 	})
-	if err != nil { // never: strings and numbers always encode
+	// This cannot happen, because strings and numbers always encode.
+	if err != nil {
 		return
 	}
 	body := block.AppendJSON([]byte(`{"server":`), r.Broker.NextSeq(), now)

@@ -8,9 +8,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// WithSpanHeader replaces the previous server's span in an exported message's header with the
-// stream's. Later lifecycle events become its children, also after a restart and in a mirror.
-// [O-46]
+// WithSpanHeader returns the header block to store with a message whose trace is exported as spans. It sets the
+// parent span header to the stream's span, replacing the span of the previous server. Later lifecycle events become
+// children of the stream's span, even after a restart or in a mirror. [O-46]
 func WithSpanHeader(hdr []byte, r *trace.Recorder, stored *trace.JetStreamEvent) []byte {
 	e := r.Export()
 	if e == nil {
@@ -21,8 +21,9 @@ func WithSpanHeader(hdr []byte, r *trace.Recorder, stored *trace.JetStreamEvent)
 	return protocol.AppendWithHeader(nil, hdr, trace.ParentHeader, a.String())
 }
 
-// Export exports an event as a span, if the message itself was exported. acknowledged is whether the
-// consumer expects acknowledgements; the other arguments are those of Report. [otel.md 10]
+// Export exports a lifecycle event as a span, if the message's own trace was exported. The parameter acknowledged
+// reports whether the consumer expects acknowledgements; the other parameters are the same as for Report. [otel.md
+// 10]
 func (r *Lifecycle) Export(what string, m *store.Record, consumer string, deliveries uint64, at int64, acknowledged bool) {
 	value := protocol.HeaderValue(m.Header, trace.ParentHeader)
 	if len(value) == 0 {

@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// Publish publishes an advisory or metric if subj has interest. typ is its type after
-// "io.nats.jetstream.", and body builds the event from the common fields.
+// Publish publishes an advisory or metric if subj has interest. typ is the event's type without the prefix
+// "io.nats.jetstream.". The function body builds the event from the common fields.
 func Publish(p *core.Publisher, acc *core.Account, domain, subj, typ string, body func(Advisory) any) error {
 	if !acc.HasInterest([]byte(subj)) {
 		return nil
@@ -27,7 +27,8 @@ func Publish(p *core.Publisher, acc *core.Account, domain, subj, typ string, bod
 	return nil
 }
 
-// ShownAccount returns an account's name for a batch advisory: "" for the global account, as on nats-server.
+// ShownAccount returns the account name to put in a batch advisory. It returns "" for the global account, as
+// nats-server does.
 func ShownAccount(acc *core.Account) string {
 	if acc.Name() == core.GlobalAccount {
 		return ""
@@ -35,8 +36,8 @@ func ShownAccount(acc *core.Account) string {
 	return acc.Name()
 }
 
-// Publish publishes an election event in the stream's account and in the system account. what is
-// LEADER_ELECTED or QUORUM_LOST.
+// Publish publishes an election advisory in the stream's account and in the system account. The last argument is the
+// kind of event: LEADER_ELECTED or QUORUM_LOST.
 func (ev *ElectionAdvisory) Publish(p *core.Publisher, owner, system *core.Account, domain, what string) (err error) {
 	defer p.EndBatch()
 	subj, kind := AdvisoryPrefix+"STREAM."+what+"."+ev.Stream, "stream_"

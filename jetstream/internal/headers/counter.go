@@ -7,7 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// maxCounterDigits bounds the size of a number, and so the work that one message can cause.
+// maxCounterDigits limits the length of a counter value or increment, and thus the CPU time that one message can
+// cost.
 const maxCounterDigits = 1 << 16
 
 // ParseCounter parses a decimal integer of up to maxCounterDigits digits.
@@ -18,8 +19,8 @@ func ParseCounter(text string) (*big.Int, bool) {
 	return new(big.Int).SetString(text, 10)
 }
 
-// CheckIncrement returns the error for a message whose increment is not allowed. It returns nil for a
-// valid increment, or for none. [J-99]
+// CheckIncrement validates the message's Nats-Incr header against the stream configuration c. It returns nil if the
+// increment is allowed or if the message has no such header. [J-99]
 func (h *Publish) CheckIncrement(c *api.StreamConfig, payload []byte) *api.Error {
 	if h.Increment == nil {
 		return nil
@@ -49,9 +50,10 @@ func ParseCounterPayload(payload []byte) (*big.Int, bool) {
 	return ParseCounter(body.Value)
 }
 
-// UpdateCounterSource records a source's total in text, the value of a Nats-Counter-Sources header: a JSON
-// object by stream and subject. It returns the updated object and the difference from the previous
-// total, or nil if text is malformed.
+// UpdateCounterSource records the new total of one source of a counter. The parameter text is the value of a
+// Nats-Counter-Sources header: a JSON object of totals, keyed by stream and then by subject. The results are the
+// updated header value and the difference from that source's previous total. The difference is nil if text is
+// malformed.
 func UpdateCounterSource(text, stream, subject string, total *big.Int) (next string, grown *big.Int) {
 	sources := make(map[string]map[string]string)
 	if text != "" && (json.Unmarshal([]byte(text), &sources) != nil || sources == nil) {

@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// FastSuffix ends the reply subjects of fast batches.
+// FastSuffix is the suffix that marks the reply subject of a message in a fast batch.
 var FastSuffix = []byte(".$FI")
 
 // The operations of a fast batch. [jetstream-api.md 8.12]
@@ -23,7 +23,7 @@ const (
 type FastReply struct {
 	ID   string
 	Flow uint64
-	Fail bool // a gap ends the batch
+	Fail bool // the gap mode is "fail": a missing message ends the batch
 	Seq  uint64
 	Op   int
 }

@@ -1,5 +1,5 @@
-// Package headers parses the message headers that streams understand. A new header gets a field in
-// Publish, and a case in its field method.
+// Package headers parses the message headers that streams understand. To support a new header, add a field to Publish
+// and a case to the method Publish.field.
 package headers
 
 import (
@@ -18,8 +18,9 @@ import (
 
 // Hot path.
 
-// Publish holds the headers that a stream reads. Absent ones are nil, and so are empty ones, except
-// for the time zone. Names are case-sensitive. [jetstream-api.md 8.2]
+// Publish holds the values of the headers that a stream interprets in a published message. A field is nil if its
+// header is absent or empty, except that an empty time zone header yields an empty, non-nil ScheduleZone. Header
+// names are case-sensitive. [jetstream-api.md 8.2]
 type Publish struct {
 	MsgID, ExpectedStream, ExpectedLast, ExpectedLastSubject, LastSubject, ExpectedLastID []byte
 	Rollup, TTL, Increment, Source                                                        []byte
@@ -27,11 +28,11 @@ type Publish struct {
 	Schedule, ScheduleTarget, ScheduleSource, ScheduleTTL, ScheduleRollup, ScheduleZone   []byte
 	ScheduleNext, Scheduler                                                               []byte
 
-	RequestInfo bool // there is a Nats-Request-Info header, which is not stored
-	Status      bool // there is a status on the first line, which is not stored
+	RequestInfo bool // the message has a Nats-Request-Info header, which streams do not store
+	Status      bool // the first line has a status code, which streams do not store
 }
 
-// Parse reads a header block. The values are slices of it.
+// Parse fills in h from the header block hdr. The values point into hdr and are not copied.
 func (h *Publish) Parse(hdr []byte) {
 	first, rest, _ := bytes.Cut(hdr, crlf)
 	h.Status = len(first) > len(api.HeaderVersion)
@@ -60,7 +61,8 @@ func (h *Publish) Parse(hdr []byte) {
 // crlf ends a line.
 var crlf = []byte("\r\n")
 
-// field returns the field for a header name without "Nats-", nil if streams do not read it.
+// field returns a pointer to the field for the named header, or nil if Publish stores no value for that header. The
+// name is given without the prefix "Nats-".
 func (h *Publish) field(name string) *[]byte {
 	switch name {
 	case "Msg-Id":
@@ -118,30 +120,31 @@ func (h *Publish) Expects() bool {
 	return h.ExpectedStream != nil || h.ExpectedLast != nil || h.ExpectedLastSubject != nil || h.LastSubject != nil || h.ExpectedLastID != nil
 }
 
-// Scheduled reports whether the message is a schedule, or ends one.
+// Scheduled reports whether the message has a header that defines a schedule or cancels one.
 func (h *Publish) Scheduled() bool {
 	return h.Schedule != nil || h.ScheduleNext != nil || h.Scheduler != nil
 }
 
-// StripStatus removes what follows the version on the first line.
+// StripStatus returns a copy of a header block without the status that follows the version on its first line.
 func StripStatus(hdr []byte) []byte {
 	_, rest, _ := bytes.Cut(hdr, crlf)
 	return append([]byte(api.HeaderVersion+"\r\n"), rest...)
 }
 
-// DisableTrace returns the header block of a traced message with trace.DestDisabled in place of its
-// trace destination. Only the first destination header is replaced: any others are the sender's data.
+// DisableTrace returns a copy of a traced message's header block in which the trace destination is replaced by
+// trace.DestDisabled. Only the first destination header is replaced: any further ones count as the sender's own data.
 // [T-5]
 func DisableTrace(hdr []byte) []byte {
 	h := protocol.AppendReplacingHeader(nil, hdr, trace.DestHeader, trace.DestDisabled)
-	if _, traced := trace.Scan(h); traced { // by a malformed line that only trace.Scan takes for a header
+	// The message may still count as traced, because of a malformed line that only trace.Scan accepts as a header.
+	if _, traced := trace.Scan(h); traced {
 		h = protocol.AppendWithHeader(nil, hdr, trace.DestHeader, trace.DestDisabled)
 	}
 	return h
 }
 
-// ParseTTL parses a message's TTL: a duration or seconds, at least one second, or "never". It
-// returns 0 for a header without a value. [J-97]
+// ParseTTL parses the value of a TTL header: a Go duration, a number of seconds, or "never". A TTL below one second
+// is invalid. An empty value is valid and yields 0. [J-97]
 func ParseTTL(v []byte) (time.Duration, bool) {
 	text := string(v)
 	if text == "" {
@@ -152,7 +155,7 @@ func ParseTTL(v []byte) (time.Duration, bool) {
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil {
-		n, err := strconv.ParseUint(text, 10, 64) // which takes no sign
+		n, err := strconv.ParseUint(text, 10, 64) // ParseUint rejects a leading sign
 		if err != nil || n > math.MaxInt64/uint64(time.Second) {
 			return 0, false
 		}
@@ -161,8 +164,8 @@ func ParseTTL(v []byte) (time.Duration, bool) {
 	return d, d >= time.Second
 }
 
-// AppendLinesWithout appends the lines of a header block that begin with none of
-// the prefixes, without the first line and the empty one at the end.
+// AppendLinesWithout appends the lines of the header block hdr to b, except the lines that begin with one of the
+// prefixes. The version line at the start and the empty line at the end are left out too.
 func AppendLinesWithout(b, hdr []byte, prefixes [][]byte) []byte {
 	_, rest, _ := bytes.Cut(hdr, crlf)
 	for len(rest) > 0 {

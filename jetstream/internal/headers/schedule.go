@@ -8,16 +8,16 @@ import (
 	"github.com/robfig/cron/v3"
 )
 
-// Schedule is when a scheduled message is due.
+// Schedule determines the times at which a scheduled message is due.
 type Schedule interface {
-	// Next returns the first time after t, zero for never again.
+	// Next returns the first due time after t, or the zero time if there is none.
 	Next(t time.Time) time.Time
 }
 
-// Once is a schedule with a single time.
+// Once is a schedule that fires once, at a fixed time.
 type Once struct{ at time.Time }
 
-// Every is a schedule with a period that begins when it last fired.
+// Every is a schedule that fires at a fixed interval, measured from the time it last fired.
 type Every struct{ every time.Duration }
 
 type cronSchedule struct{ cron cron.Schedule }
@@ -48,7 +48,8 @@ var (
 // minPeriod is the shortest period of a schedule.
 const minPeriod = time.Second
 
-// ParseSchedule parses the pattern of a schedule. zone is nil if none is named.
+// ParseSchedule parses a schedule pattern: "@at", "@every" or a cron expression. zone is the value of the time zone
+// header, or nil if the message has no such header.
 func ParseSchedule(text string, zone []byte) (Schedule, error) {
 	location := time.UTC
 	if zone != nil {
@@ -91,7 +92,8 @@ func parseCron(text string, location *time.Location) (Schedule, error) {
 		spec.Location = location
 	}
 	if c.Next(time.Now()).IsZero() {
-		return nil, errPattern // no such date
+		// The expression matches no date, such as February 30.
+		return nil, errPattern
 	}
 	return cronSchedule{c}, nil
 }

@@ -6,12 +6,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// notScheduled are the headers of a schedule that are removed from the messages it produces.
+// notScheduled lists the prefixes of the header lines that are not copied to the messages that a schedule produces.
 var notScheduled = [][]byte{
 	[]byte("Nats-Schedule"), []byte("Nats-Expected-"), []byte("Nats-Msg-Id:"), []byte("Nats-TTL:"), []byte("Nats-Rollup:"),
 }
 
-// Scheduled returns the header block of a message that a schedule produces.
+// Scheduled returns the header block for a message that a schedule produces, based on the header block from.
+// scheduler is the subject of the schedule and h holds its parsed headers. next is the time at which the schedule
+// fires again, or the zero time if it does not.
 func Scheduled(from []byte, scheduler string, next time.Time, h *Publish) []byte {
 	b := append([]byte{}, api.HeaderVersion+"\r\n"...)
 	b = AppendLinesWithout(b, from, notScheduled)

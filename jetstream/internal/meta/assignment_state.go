@@ -9,6 +9,6 @@ func (a *Assignment) IsLive() bool { return a != nil && a.StreamConfig != nil }
 // IsDeleted reports whether the meta group has recorded the stream's deletion.
 func (a *Assignment) IsDeleted() bool { return a != nil && a.StreamConfig == nil }
 
-// IsReplicated reports whether the stream is live and has a Raft group. A stream that is configured with
-// one replica has one too while it is being moved or scaled down.
+// IsReplicated reports whether the stream is live and has a Raft group. A stream that is configured with one replica
+// also has a group while it is being moved or scaled down.
 func (a *Assignment) IsReplicated() bool { return a.IsLive() && a.Group != "" }

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Assignments holds the committed assignments of all streams of the system, as this server has applied them.
-// Any goroutine may call its methods.
+// Assignments contains the committed assignments of all streams in the system, as far as this server has applied
+// them. It is safe for concurrent use.
 type Assignments struct {
 	// Warn is called for an entry that cannot be read.
 	Warn func(format string, v ...any)
@@ -19,16 +19,17 @@ type Assignments struct {
 	accounts map[string]map[string]*Assignment
 }
 
-// Assignment is a stream's record with its decoded configuration. It is immutable: a change makes a new one.
+// Assignment is a stream's record with its decoded configuration. It is immutable: a change creates a new Assignment.
 type Assignment struct {
 	*Record
-	StreamConfig *api.StreamConfig // nil for one that was deleted
+	StreamConfig *api.StreamConfig // nil if the stream was deleted
 	// Replaces is the ID of the deleted stream that had the name before, if this server saw that deletion.
 	Replaces string
 	replaced time.Time // when that stream was deleted
 }
 
-// Deletes reports whether the stream with an ID is known to be deleted: only then may its data be removed.
+// Deletes reports whether the assignment shows that the stream with the given ID was deleted. A stream's data may be
+// removed only if it does.
 func (a *Assignment) Deletes(id string) bool {
 	return a.StreamConfig == nil && a.ID == id || a.Replaces != "" && a.Replaces == id || slices.Contains(a.Deletions, id)
 }
@@ -82,7 +83,7 @@ func (as *Assignments) Get(account, stream string) *Assignment {
 	return as.accounts[account][stream]
 }
 
-// Live returns a stream that has not been deleted, nil if there is none.
+// Live returns the assignment of a stream, or nil if there is none or the stream was deleted.
 func (as *Assignments) Live(account, stream string) *Assignment {
 	if a := as.Get(account, stream); a != nil && a.StreamConfig != nil {
 		return a
@@ -131,7 +132,7 @@ func (as *Assignments) Each(account string, f func(name string, a *Assignment) b
 	}
 }
 
-// All returns all streams that have not been deleted.
+// All returns the assignments of all streams that have not been deleted.
 func (as *Assignments) All() map[Key]*Assignment {
 	as.mu.RLock()
 	defer as.mu.RUnlock()
@@ -146,7 +147,8 @@ func (as *Assignments) All() map[Key]*Assignment {
 	return all
 }
 
-// LacksReplica reports whether a server should have a replica of a replicated stream that is not open there.
+// LacksReplica reports whether any replicated stream is assigned to server but, according to isOpen, is not open
+// there.
 func (as *Assignments) LacksReplica(server string, isOpen func(k Key) bool) bool {
 	for k, a := range as.All() {
 		if a.Group != "" && slices.Contains(a.Members, server) && !isOpen(k) {
@@ -156,15 +158,15 @@ func (as *Assignments) LacksReplica(server string, isOpen func(k Key) bool) bool
 	return false
 }
 
-// Clear forgets all streams, before the server joins another meta group.
+// Clear removes all assignments. It is called before the server joins another meta group.
 func (as *Assignments) Clear() {
 	as.mu.Lock()
 	defer as.mu.Unlock()
 	as.accounts = nil
 }
 
-// Desired returns where the replicas should be, and what the change is waiting for. id returns the peer ID of
-// a server.
+// Desired returns the API's description of a move in progress: the servers that should have the replicas, and a
+// status of the given type and text. The function id returns the peer ID of a server.
 func (a *Assignment) Desired(id func(server string) string, typ, text string) *api.Desired {
 	d := &api.Desired{Status: api.DesiredStatus{Type: typ, Description: text}}
 	if o := a.Origin; o != nil {

@@ -5,13 +5,14 @@ import (
 	"time"
 )
 
-// A server that was offline must be certain before it removes data. These records show what was removed on
-// purpose.
+// A server that was offline may remove a stream's data only if it is certain that the data is obsolete. The records
+// in this file show which streams and Raft groups were removed deliberately.
 
 // maxRemembered bounds Record.Deletions and Record.Dissolved.
 const maxRemembered = 16
 
-// remember returns a copy of list that ends with name, without the oldest beyond maxRemembered.
+// remember returns a copy of list with name appended. It drops the oldest elements, so that at most maxRemembered
+// remain.
 func remember(list []string, name string) []string {
 	return append(slices.Clone(list[max(len(list)+1-maxRemembered, 0):]), name)
 }
@@ -31,18 +32,19 @@ func (rec *Record) inherit(old *Record) *Record {
 	return &next
 }
 
-// NoteDissolved records that the stream's group has ended, and that its last member has all that was
-// ever acknowledged.
+// NoteDissolved records that the stream's Raft group has been dissolved, and that its last member has every message
+// that was ever acknowledged.
 func (rec *Record) NoteDissolved() { rec.Dissolved = remember(rec.Dissolved, rec.Group) }
 
-// Drops reports whether a server's replica in a group of this stream is obsolete: the group was dissolved, and
-// the stream continued on another server.
+// Drops reports whether the replica that server has in the given Raft group is obsolete, because that group was
+// dissolved and the stream continued on another server.
 func (rec *Record) Drops(group, server string) bool {
 	kept := rec.BootstrapServer == server || rec.Group == "" && slices.Contains(rec.Members, server)
 	return !kept && group != rec.Group && slices.Contains(rec.Dissolved, group)
 }
 
-// purgeName is the name of the tombstone that records an account's purge. Stream names have no slash.
+// purgeName is the stream name under which the tombstone for an account's purge is stored. It cannot collide with a
+// real stream, because stream names contain no slash.
 const purgeName = "account/purged"
 
 // IsPurge reports whether the record is the tombstone of an account's purge. Deleted is then the time of the

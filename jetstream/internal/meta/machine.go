@@ -6,7 +6,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Applied returns the index of the last entry in the store.
+// Applied returns the index of the last Raft log entry that has been applied to the store.
 func (sm *StateMachine) Applied() uint64 { return sm.store.State().Applied }
 
 // Apply applies a committed entry that another server proposed.
@@ -19,7 +19,8 @@ func (sm *StateMachine) Apply(index uint64, entry []byte) error {
 	return err
 }
 
-// applyWith calls do, which adds records to the store, and applies and returns the changes in them.
+// applyWith calls do, which adds records to the store and passes each of them to seen. It applies the changes in
+// those records to sm.streams, and returns the changes.
 func (sm *StateMachine) applyWith(do func(seen func(*store.Record)) error) (list []change, err error) {
 	var bad error
 	err = do(func(r *store.Record) {
@@ -32,7 +33,8 @@ func (sm *StateMachine) applyWith(do func(seen func(*store.Record)) error) (list
 		list = append(list, c)
 	})
 	if err = errors.Join(err, bad); err == nil && sm.store.State().Messages != uint64(len(sm.streams)) {
-		err = sm.loadAll() // old tombstones were removed
+		// The counts differ if the leader has removed old tombstones, so reload the records.
+		err = sm.loadAll()
 	}
 	return list, err
 }
@@ -61,12 +63,13 @@ func (sm *StateMachine) Committed(index uint64) error {
 // Lead is called when this server becomes the meta leader.
 func (sm *StateMachine) Lead(uint64) {
 	sm.leads = true
-	// Setting the limit removes nothing: every replica already has one message for each stream.
+	// Setting the limit removes no messages at this point, because every replica already has only one message per
+	// stream.
 	sm.failed = errors.Join(sm.failed, sm.store.SetLimits(store.Limits{MaxMsgsPerSubject: 1}))
 }
 
-// Follow is called when this server does not lead, and rolls back what was not committed. If that fails, so
-// does the next entry, which ends the group on this server.
+// Follow is called when this server is a follower. If the server was the leader, Follow rolls back its uncommitted
+// changes. If the rollback fails, applying the next entry fails too, which stops the meta group on this server.
 func (sm *StateMachine) Follow(string) {
 	if !sm.leads {
 		return
@@ -75,7 +78,8 @@ func (sm *StateMachine) Follow(string) {
 	sm.failed = errors.Join(sm.failed, sm.store.SetLimits(store.Limits{}), sm.store.Rollback(), sm.loadAll())
 }
 
-// Snapshot returns a part of the state, for a replica that needs entries which the log has compacted.
+// Snapshot returns one part of a snapshot of the state, for a replica that needs entries which have been compacted
+// out of the log.
 func (sm *StateMachine) Snapshot(index uint64, ask []byte) ([]byte, error) {
 	return sm.sender.Snapshot(sm.store, index, ask)
 }
@@ -90,13 +94,14 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 	return ask, err
 }
 
-// Sync syncs the store and returns the index that it covers, up to which the group's log may be compacted.
+// Sync syncs the store to disk and returns the applied index that is now durable. The group's log may be compacted up
+// to that index.
 func (sm *StateMachine) Sync() (applied uint64, err error) {
 	applied = sm.Applied()
 	return applied, sm.store.Sync()
 }
 
-// Maintain frees the disk space of what later changes have replaced. Any goroutine may call it.
+// Maintain frees the disk space of records that later changes have replaced. Any goroutine may call it.
 func (sm *StateMachine) Maintain() error {
 	_, err := sm.store.Maintain(0)
 	return err

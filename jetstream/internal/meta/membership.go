@@ -8,26 +8,27 @@ import (
 // Membership is the meta group's record of a server name. [JC-37]
 type Membership struct {
 	Server string `json:"server"`
-	// Disk identifies the journal that the server had last. It distinguishes a replacement from the server
-	// that was removed, and a renamed server from a new one.
+	// Disk identifies the journal that the server used most recently. It distinguishes a replacement server from the
+	// removed server of the same name, and a renamed server from a new server.
 	Disk uint64 `json:"disk"`
-	// Removed is set if an operator has removed the server with that disk.
+	// Removed is set if an operator has removed the server with this name and Disk from the cluster.
 	Removed bool `json:"removed,omitempty"`
-	// RenamedTo is the name under which the disk is in use now, "" if it has not changed.
+	// RenamedTo is the new name of the server that uses this Disk, or "" if the server has not been renamed.
 	RenamedTo string `json:"renamed_to,omitempty"`
 	// Place is the server's cluster, tags and limits as JSON, for assigning replicas to it while it is
 	// offline.
 	Place string `json:"place,omitempty"`
 }
 
-// A membership is stored as the tombstone of a stream that cannot exist, so that earlier versions
-// replicate it and otherwise ignore it.
+// A Membership is stored as the tombstone of a stream whose name is invalid, so that older versions of midge
+// replicate the record but otherwise ignore it.
 const (
 	membershipAccount = "$SERVERS"
-	membershipPrefix  = "server/" // stream names have no slash
+	membershipPrefix  = "server/" // real stream names contain no slash
 )
 
-// neverExpires is the deletion time of such a tombstone. The others are dropped after deletedAge.
+// neverExpires is the deletion time in the tombstone of a Membership. It lies far in the future, because tombstones
+// are dropped tombstoneLifetime after their deletion time.
 var neverExpires = time.Date(9999, time.January, 1, 0, 0, 0, 0, time.UTC)
 
 // PutMembership adds or replaces the record of a server. Only the leader may call it.

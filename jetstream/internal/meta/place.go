@@ -8,20 +8,22 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Server is a candidate for placement, as the other servers know it.
+// Server describes a server that is a candidate for placement, as the other servers see it.
 type Server struct {
 	Name    string
 	Cluster string
-	Tags    []string // of the configuration; letter case does not matter
-	// UniqueTag is the prefix of a tag that no two replicas of a stream may share, "" for none.
+	Tags    []string // the configured tags; compared case-insensitively
+	// UniqueTag is a tag prefix: no two replicas of a stream may be on servers that have the same tag with this
+	// prefix. It is "" if there is no such restriction.
 	UniqueTag string
-	// Memory and File are how many bytes streams may still reserve there.
+	// Memory and File are how many bytes of each storage type streams may still reserve on the server.
 	Memory, File int64
-	// Streams is how many replicas it has.
+	// Streams is the number of stream replicas on the server.
 	Streams int
-	// Offline is set while it cannot be reached. It gets a replica only if there are too few others.
+	// Offline is set while the server is unreachable. Such a server gets a replica only if there are too few other
+	// candidates.
 	Offline bool
-	// Full is set if it has more replicated streams than max_ha_assets allows.
+	// Full is set if the server has more replicated streams than max_ha_assets allows.
 	Full bool
 	// DiskFull is set while it refuses messages. It gets a replica only if there are too few others; see also
 	// Request.NeedsSpace.
@@ -36,17 +38,20 @@ type Request struct {
 	Config *api.StreamConfig
 	// Cluster is the cluster of the requesting client.
 	Cluster string
-	// Has lists the servers that already have a replica: they keep it if possible.
+	// Has lists the servers that already have a replica. They keep their replicas if possible.
 	Has []string
-	// Keeps is the server in Has that has priority for keeping its replica, "" for any.
+	// Keeps is the server in Has that is preferred for keeping its replica, or "" if there is no preference.
 	Keeps string
 	// NeedsSpace is set if a server with a full disk must not get a new replica, even if there is no other.
 	NeedsSpace bool
 }
 
-// Place returns the servers for the replicas of a stream, sorted by name. It prefers servers that already have
-// the stream, then those with the fewest streams. All are in one cluster: the one that the placement names, or
-// else the client's if it has space, or else another one. [JC-30] [JC-31]
+// Place returns the servers for the replicas of a stream, sorted by name. It prefers servers that already have the
+// stream, then servers with the fewest streams.
+//
+// All chosen servers are in one cluster. If the stream's placement names a cluster, that cluster is used. Otherwise
+// Place tries the cluster that already has the stream, then the client's cluster, and then the other clusters.
+// [JC-30] [JC-31]
 func Place(servers []Server, r *Request) ([]string, *api.Error) {
 	placement := r.Config.Placement
 	if placement == nil {
@@ -58,13 +63,14 @@ func Place(servers []Server, r *Request) ([]string, *api.Error) {
 			return chosen, nil
 		}
 	}
-	if why.obstacles&tooManyGroups != 0 && len(r.Has) > 0 && len(r.Has) < r.Config.Replicas { // the stream is to grow
+	// Scaling up an existing stream has its own error if max_ha_assets prevents it.
+	if why.obstacles&tooManyGroups != 0 && len(r.Has) > 0 && len(r.Has) < r.Config.Replicas {
 		return nil, api.ErrInsufficientResources
 	}
 	return nil, api.ErrClusterNoPeers.With(why.String())
 }
 
-// rankClusters returns the clusters that may have the stream, the best one first.
+// rankClusters returns the clusters in which the stream may be placed, in order of preference.
 func rankClusters(servers []Server, named string, r *Request) []string {
 	if named != "" {
 		return []string{named}
@@ -94,8 +100,8 @@ func compareBool(a, b bool) int {
 	return -1
 }
 
-// chooseServers returns servers of one cluster, nil if there are not enough. It adds to why the reasons for
-// rejecting the others.
+// chooseServers chooses the servers for a stream's replicas within one cluster, or returns nil if the cluster has too
+// few suitable servers. It adds the reason for each rejected server to the parameter why.
 func chooseServers(servers []Server, cluster string, tags []string, r *Request, why *refusal) (chosen []string) {
 	var fit []*Server
 	for i := range servers {
@@ -114,7 +120,7 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Request, 
 			compareBool(slices.Contains(r.Has, b.Name), slices.Contains(r.Has, a.Name)), compareBool(a.Offline, b.Offline),
 			compareBool(a.DiskFull, b.DiskFull), cmp.Compare(a.Streams, b.Streams), cmp.Compare(a.Name, b.Name))
 	})
-	taken := make(map[string]bool) // unique tags
+	taken := make(map[string]bool) // the unique tags of the servers chosen so far
 	absent := 0
 	for _, s := range fit {
 		if s.Offline && !slices.Contains(r.Has, s.Name) {
@@ -123,7 +129,9 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Request, 
 				break
 			}
 		}
-		if s.UniqueTag != "" && !slices.ContainsFunc(tags, s.isUniqueTag) { // a placement in one zone overrides it
+		// The uniqueness rule is waived if the placement itself requires such a tag, for example to keep all replicas
+		// in one zone.
+		if s.UniqueTag != "" && !slices.ContainsFunc(tags, s.isUniqueTag) {
 			tag, ok := s.uniqueTag()
 			if !ok || taken[tag] {
 				why.add(tagNotUnique, "")
@@ -139,8 +147,8 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Request, 
 	return nil
 }
 
-// findObstacle returns the first reason why a server cannot have a replica, regardless of the other servers
-// chosen, and the placement's tag if that is the reason.
+// findObstacle returns the first reason why a server cannot have a replica, regardless of which other servers are
+// chosen. If the reason is one of the placement's tags, it returns that tag too.
 func (s *Server) findObstacle(tags []string, r *Request) (o obstacle, tag string) {
 	has := slices.Contains(r.Has, s.Name)
 	if !has && s.hasTag(NoNewReplicas) {
@@ -162,7 +170,8 @@ func (s *Server) findObstacle(tags []string, r *Request) (o obstacle, tag string
 	return none, ""
 }
 
-// matchTags returns the first tag of a placement that a server lacks, or has although it is excluded.
+// matchTags checks the server's tags against the tags of a placement. It returns the first required tag that the
+// server lacks, or the first excluded tag ("!tag") that the server has.
 func (s *Server) matchTags(tags []string) (o obstacle, tag string) {
 	for _, t := range tags {
 		switch name, unwanted := strings.CutPrefix(t, "!"); {
@@ -175,8 +184,8 @@ func (s *Server) matchTags(tags []string) (o obstacle, tag string) {
 	return none, ""
 }
 
-// MatchesPlacement reports whether a server with the given cluster and tags matches a placement. Letter case matters in
-// the name of the cluster only. [JC-30]
+// MatchesPlacement reports whether a server with the given cluster and tags matches a placement. The cluster name is
+// case-sensitive, but the tags are not. [JC-30]
 func MatchesPlacement(cluster string, tags []string, p *api.Placement) bool {
 	s := Server{Tags: tags}
 	o, _ := s.matchTags(p.Tags)
@@ -187,7 +196,7 @@ func (s *Server) hasTag(tag string) bool {
 	return slices.ContainsFunc(s.Tags, func(t string) bool { return strings.EqualFold(t, tag) })
 }
 
-// uniqueTag returns the server's tag of the kind that no two replicas may share.
+// uniqueTag returns the server's first tag that starts with the UniqueTag prefix, in lower case.
 func (s *Server) uniqueTag() (tag string, ok bool) {
 	for _, t := range s.Tags {
 		if s.isUniqueTag(t) {

@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-// obstacle is why a server does not get a replica.
+// obstacle is a reason why a replica cannot be placed on a server.
 type obstacle uint8
 
 const none obstacle = 0
 
-// The obstacles are bits, in the order in which a refusal names them.
+// Each obstacle is one bit. They are declared in the order in which the error description lists them.
 const (
 	offline obstacle = 1 << iota
 	excluded
@@ -28,10 +28,10 @@ var obstacleTexts = [...]string{
 // refusal collects the obstacles of all servers that were considered for a stream.
 type refusal struct {
 	obstacles obstacle
-	tags      map[obstacle][]string // of the placement, for tagMissing and tagUnwanted
+	tags      map[obstacle][]string // the placement tags that caused tagMissing or tagUnwanted
 }
 
-// add notes the obstacle of one server. tag counts for tagMissing and tagUnwanted only.
+// add records the obstacle of one server. tag is used only if o is tagMissing or tagUnwanted.
 func (r *refusal) add(o obstacle, tag string) {
 	r.obstacles |= o
 	if o != tagMissing && o != tagUnwanted || slices.Contains(r.tags[o], tag) {
@@ -43,7 +43,7 @@ func (r *refusal) add(o obstacle, tag string) {
 	r.tags[o] = append(r.tags[o], tag)
 }
 
-// String returns the description of error 10005. [JC-31]
+// String returns the description for API error 10005, "no suitable peers for placement". [JC-31]
 func (r *refusal) String() string {
 	parts := []string{"no suitable peers for placement"}
 	for i, text := range obstacleTexts {

@@ -14,10 +14,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// Key names a stream in a system.
+// Key identifies a stream by its account and its name.
 type Key struct{ Account, Stream string }
 
-// subject returns the subject of a stream's record in the store. Stream names have no dots; account names may.
+// subject returns the subject of a stream's record in the store. The stream name comes first because it cannot
+// contain dots, whereas an account name can.
 func (k Key) subject() string { return k.Stream + "." + k.Account }
 
 func parseKey(subject []byte) (k Key, ok bool) {
@@ -25,11 +26,11 @@ func parseKey(subject []byte) (k Key, ok bool) {
 	return k, ok && k.Stream != "" && k.Account != ""
 }
 
-// Record is the meta group's entry for a stream. It is immutable: a change makes a new one.
+// Record is the meta group's entry for a stream. It is immutable: a change creates a new Record.
 type Record struct {
-	// ID distinguishes it from earlier streams of the same name.
+	// ID distinguishes the stream from earlier streams of the same name.
 	ID string `json:"id"`
-	// Config is the configuration, as the API has it.
+	// Config is the stream's configuration, in the JSON format of the API.
 	Config json.RawMessage `json:"config,omitempty"`
 	// Revision is incremented with each change of the entry.
 	Revision uint64 `json:"revision,omitempty"`
@@ -39,12 +40,12 @@ type Record struct {
 	Created time.Time `json:"created,omitzero"`
 	// Origin is the stream's placement before its last move, nil if it was never moved.
 	Origin *Origin `json:"origin,omitempty"`
-	// Group names the stream's Raft group, and Identity is the identity of its replicas' stores: "" and 0 for
-	// an unreplicated stream.
+	// Group is the name of the stream's Raft group. Identity is the store identity that all its replicas share. Both
+	// are zero for an unreplicated stream.
 	Group    string `json:"group,omitempty"`
 	Identity uint64 `json:"identity,omitempty"`
-	// BootstrapServer is the server that has the stream when the group is created: only it may bootstrap the
-	// group.
+	// BootstrapServer is the server that has the stream's data when the group is created. Only that server may
+	// bootstrap the group.
 	BootstrapServer string `json:"holder,omitempty"`
 	// Forming is set until the group of a new stream can outlive its bootstrap server. Nothing is acknowledged
 	// before, not even the create, so the stream may be deleted if that server is lost. Put never sets it again.
@@ -52,13 +53,14 @@ type Record struct {
 	// Migrated is the position of the nats-server replica from which the group was bootstrapped, nil for other
 	// streams.
 	Migrated *layout.Migrated `json:"former,omitempty"`
-	// Found is when it was assigned because a server had it on disk, zero if it was created in this meta group.
+	// Found is when the stream was assigned because a server found it on its disk. It is zero if the stream was
+	// created through this meta group.
 	Found time.Time `json:"found,omitzero"`
-	// Deleted is when it was deleted, zero for a live stream.
+	// Deleted is when the stream was deleted, or zero for a live stream.
 	Deleted time.Time `json:"deleted,omitzero"`
-	// Deletions are the IDs of the last streams that had its name and were deleted. Put sets them.
+	// Deletions are the IDs of the most recently deleted streams of the same name. StateMachine.Put fills them in.
 	Deletions []string `json:"deletions,omitempty"`
-	// Dissolved are its most recent groups that ended without losing anything.
+	// Dissolved are the names of the stream's most recent Raft groups that were dissolved without losing data.
 	Dissolved []string `json:"dissolved,omitempty"`
 	// Membership is set if this is the record of a server rather than a stream.
 	Membership *Membership `json:"membership,omitempty"`
@@ -78,15 +80,15 @@ const deletedAge = 30 * 24 * time.Hour
 
 // Options configure a StateMachine.
 type Options struct {
-	// Store gives the directory and the keys; Open sets the other fields.
+	// Store specifies the directory and the encryption keys. Open sets its other fields.
 	Store file.Options
 	// Committed is called with each committed change, in order. Open calls it with the latest change of each
 	// stream.
 	Committed func(k Key, rec *Record)
 }
 
-// StateMachine is one server's replica of the meta group's state. Its methods belong to the groups' goroutine.
-// It implements raft.StateMachine except for End.
+// StateMachine is one server's replica of the meta group's state. Its methods must be called on the goroutine that
+// drives the Raft groups. It implements all methods of raft.StateMachine except End.
 type StateMachine struct {
 	store     *file.Store
 	committed func(Key, *Record)
@@ -97,7 +99,7 @@ type StateMachine struct {
 	leads       bool
 	staged      []change   // the leader's changes that are not proposed yet
 	uncommitted []proposal // proposed, not committed yet
-	failed      error      // a fatal error, returned for the next entry
+	failed      error      // a fatal error, which is returned when the next entry is applied or committed
 }
 
 type change struct {
@@ -116,7 +118,8 @@ const identity = 1
 // Open opens or creates the meta store.
 func Open(opt Options) (*StateMachine, error) {
 	o := opt.Store
-	o.Identity, o.Limits = identity, store.Limits{} // followers remove only what the leader has removed
+	// A follower has no limits, because it must remove only the messages that the leader has removed.
+	o.Identity, o.Limits = identity, store.Limits{}
 	o.Sync, o.Replicated = file.SyncInterval, true
 	st, err := file.Open(o)
 	if err != nil {
@@ -164,7 +167,8 @@ func parseChange(r *store.Record) (c change, err error) {
 	return change{k, rec}, nil
 }
 
-// Get returns a stream, nil if there is none. On the leader that includes changes not yet committed.
+// Get returns the record of a live stream, or nil if there is none. On the leader, the result includes changes that
+// are not committed yet.
 func (sm *StateMachine) Get(k Key) *Record {
 	if rec := sm.streams[k]; rec != nil && rec.Deleted.IsZero() {
 		return rec
@@ -172,7 +176,7 @@ func (sm *StateMachine) Get(k Key) *Record {
 	return nil
 }
 
-// Deleted reports whether the stream with an ID was deleted: only then may its data be removed.
+// Deleted reports whether the stream with the given ID was deleted. A stream's data may be removed only if it was.
 func (sm *StateMachine) Deleted(k Key, id string) bool {
 	rec := sm.streams[k]
 	return rec != nil && rec.ID == id && !rec.Deleted.IsZero()
@@ -212,7 +216,8 @@ func (sm *StateMachine) Put(k Key, rec *Record) error {
 	return nil
 }
 
-// Delete deletes a stream, and forgets those that were deleted long ago. Only the leader may call it.
+// Delete replaces a stream's record with a tombstone, and removes the tombstones that are older than
+// tombstoneLifetime. Only the leader may call it.
 func (sm *StateMachine) Delete(k Key) error {
 	rec := sm.Get(k)
 	if rec == nil {
@@ -230,8 +235,8 @@ func (sm *StateMachine) Delete(k Key) error {
 	return sm.Put(k, &Record{ID: rec.ID, Members: rec.Members, Created: rec.Created, Found: rec.Found, Deleted: now})
 }
 
-// Changes returns the changes since the last call as the entry for an index, nil if there are none.
-// It is called from a group's Propose.
+// Changes returns the changes made since the last call, encoded as the Raft log entry for index, or nil if there are
+// none. It is called from the group's Propose.
 func (sm *StateMachine) Changes(index uint64) ([]byte, error) {
 	entry, err := sm.store.Changes(index)
 	if err != nil || entry == nil {

@@ -6,12 +6,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Deletions are lost with the meta group's files, so a stream that was deleted while its server was offline is
-// found on disk again, and may be assigned before the stream that took its name or subjects. Two such streams
-// cannot have existed together, so the older one is the deleted one. [JC-98]
+// If the meta group's files are lost, its tombstones are lost with them. A stream that was deleted while its server
+// was offline is then found on that server's disk again. It may even be assigned before the newer stream that has
+// taken over its name or subjects. Two conflicting streams cannot have existed at the same time, so the older of the
+// two must be the one that was deleted. [JC-98]
 
-// YieldsTo reports whether a stream created at the given time is the successor of rec: it is newer, and
-// already existed when rec was found on a disk.
+// YieldsTo reports whether a conflicting stream with the given creation time supersedes the stream of rec. It does if
+// it is newer, and already existed when the stream of rec was found on a disk.
 func (rec *Record) YieldsTo(created time.Time) bool {
 	return rec.Created.Before(created) && created.Before(rec.Found)
 }
@@ -27,8 +28,9 @@ func (as *Assignments) Conflicts(account string, c *api.StreamConfig) (list []*A
 	return list
 }
 
-// Predecessors returns the streams that conflict with one that was found on a disk, and whether all of them
-// yield to it. A replicated stream yields only its name.
+// Predecessors returns the assigned streams that conflict with a stream that was found on a disk, which has the
+// configuration c and the given creation time. The result ok reports whether the found stream supersedes all of them.
+// A replicated stream is superseded only by a stream of the same name, never because of overlapping subjects.
 func (as *Assignments) Predecessors(account string, c *api.StreamConfig, created time.Time) (list []*Assignment, ok bool) {
 	list = as.Conflicts(account, c)
 	for _, a := range list {
@@ -39,8 +41,9 @@ func (as *Assignments) Predecessors(account string, c *api.StreamConfig, created
 	return list, true
 }
 
-// HasSuccessor reports whether a newer stream has the name of a stream or, if it was found on a disk, one
-// of its subjects.
+// HasSuccessor reports whether the stream with the configuration c and the given creation time is superseded by a
+// newer assigned stream. The newer stream must either have the same name, or have an overlapping subject and have
+// been found on a disk.
 func (as *Assignments) HasSuccessor(account string, c *api.StreamConfig, created time.Time) bool {
 	for _, a := range as.Conflicts(account, c) {
 		if a.Created.After(created) && (a.StreamConfig.Name == c.Name || !a.Found.IsZero()) {
@@ -50,8 +53,9 @@ func (as *Assignments) HasSuccessor(account string, c *api.StreamConfig, created
 	return false
 }
 
-// Withdraw unassigns a stream in favour of its successor, without deleting it: the tombstone has the
-// successor's ID. Only the leader may call it.
+// Withdraw unassigns a stream in favour of the newer stream whose ID is successor. The tombstone carries the
+// successor's ID rather than the stream's own, so the stream does not count as deleted and its data is kept. Only the
+// leader may call it.
 func (sm *StateMachine) Withdraw(k Key, successor string) error {
 	return sm.Put(k, &Record{ID: successor, Deleted: time.Now().UTC()})
 }

@@ -13,26 +13,27 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A server that belonged to a cluster has replicas of streams that others have too, and perhaps of streams
-// that were deleted while it was offline. Which replica counts is decided when the servers are together again
-// (see Regrouper). This file records what that needs: the position of each replica, and which streams the
-// cluster had.
+// A server that belonged to a nats-server cluster has replicas of streams that other servers have too, and perhaps of
+// streams that were deleted while it was offline. The replica to continue from is chosen once the servers have formed
+// a cluster again (see Regrouper). This file saves the information needed for that choice: the log position of each
+// replica, and which streams the cluster had.
 
-// natsMeta is the state of a nats-server cluster's meta group, as one of its servers had it.
+// natsMeta is the state of a nats-server cluster's meta group, as stored on one of its servers.
 type natsMeta struct {
-	// Term and Index are the position of its log, which orders the states of different servers.
+	// Term and Index identify the newest entry of the meta log. They determine which server has the newest state.
 	Term  uint64 `json:"term"`
 	Index uint64 `json:"index"`
 	// Servers is the size of the meta group.
 	Servers int `json:"servers"`
-	// IDs are midge's ids of the streams and of their consumers.
+	// IDs is the sorted list of the IDs that midge derives for the cluster's streams and consumers.
 	IDs []string `json:"ids"`
 }
 
-// natsMetaName is the file with the natsMeta, beside the records of imported streams.
+// natsMetaName is the name of the file that stores the natsMeta, in the directory of the import records.
 const natsMetaName = "list"
 
-// readNATSMeta returns the natsMeta that was migrated into a server's directory, nil if there is none.
+// readNATSMeta reads the natsMeta that the migration has saved in the store directory dir. It returns nil if there is
+// none.
 func readNATSMeta(disk vfs.FS, dir string) (*natsMeta, error) {
 	m, err := metafile.Read(disk, path.Join(dir, importedDir), natsMetaName)
 	if errors.Is(err, vfs.ErrNotExist) {
@@ -73,9 +74,10 @@ func (imp *importer) openCluster(root fs.FS) error {
 	return err
 }
 
-// settleWaiting handles a replica that was migrated earlier and waits for those of other servers. It reports
-// whether the stream must be migrated again: because the replica is unused and the original has changed, or
-// because it is to be served alone and is missing.
+// settleWaiting handles a stream that was migrated earlier and whose replica may still be waiting for those of other
+// servers. If the original has changed, the waiting replica is removed. Otherwise, if Options.Alone names the stream,
+// the replica stops waiting. The result renew reports whether the stream must be migrated again: either the replica
+// was removed here, or the stream is to be served alone and has no replica.
 func (imp *importer) settleWaiting(ref natsstore.Ref, changed bool) (renew bool, err error) {
 	alone := slices.Contains(imp.Alone, ref.Name)
 	dir, there, err := imp.findPlace(ref)
@@ -87,7 +89,8 @@ func (imp *importer) settleWaiting(ref natsstore.Ref, changed bool) (renew bool,
 		return false, err
 	}
 	if changed {
-		delete(imp.present, ref.Account) // and is read again
+		// Drop the cached configurations, which include the replica that is removed here.
+		delete(imp.present, ref.Account)
 		if err := metafile.Rename(imp.FS, dir, layout.StreamFile, layout.DeletedFile); err != nil {
 			return false, err
 		}

@@ -12,11 +12,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// nats-server stores the configuration of a stream or consumer as in the API, with a few more fields. A field
-// that midge does not know may change what the stream does, so such a stream is not migrated unless the
-// operator supplies a configuration.
+// nats-server stores the configuration of a stream or consumer in the JSON form of the API, with a few more fields. A
+// field that midge does not recognize may change the stream's behavior, so a stream with such a field is not migrated
+// unless the operator supplies a configuration.
 
-// decodeStored reads a stored configuration. Unknown fields must be empty.
+// decodeStored decodes a configuration that nats-server has stored. It returns an error for an unknown field, unless
+// the field's value is empty or zero.
 func decodeStored(text []byte, into any) error {
 	var members map[string]json.RawMessage
 	if err := json.Unmarshal(text, &members); err != nil {
@@ -45,7 +46,7 @@ func decodeStored(text []byte, into any) error {
 	}
 }
 
-// storedStream is meta.inf of a stream.
+// storedStream is the content of a stream's meta.inf file in nats-server.
 type storedStream struct {
 	api.StreamConfig
 	Created time.Time
@@ -53,8 +54,8 @@ type storedStream struct {
 	Template string `json:"template_owner"`
 }
 
-// readStream converts a stored configuration to an unreplicated one of midge's, and returns how many replicas
-// the stream had.
+// readStream converts a stream configuration stored by nats-server to a midge configuration without replication. It
+// also returns the number of replicas in the stored configuration.
 func readStream(text []byte, name string) (c *api.StreamConfig, replicas int, err error) {
 	var s storedStream
 	if err := decodeStored(text, &s); err != nil {
@@ -67,7 +68,8 @@ func readStream(text []byte, name string) (c *api.StreamConfig, replicas int, er
 	for i := range c.Subjects {
 		c.Subjects[i] = strings.TrimSpace(c.Subjects[i])
 	}
-	if c.Mirror != nil { // old releases accepted these
+	// Old releases of nats-server accepted subjects and a duplicate window for a mirror. Drop both.
+	if c.Mirror != nil {
 		c.Subjects, c.Duplicates = nil, 0
 	}
 	replicas = max(c.Replicas, 1)
@@ -79,11 +81,13 @@ func readStream(text []byte, name string) (c *api.StreamConfig, replicas int, er
 	if err := c.Prepare(&api.StreamEnv{Account: api.Unlimited, Origin: func(string) *api.StreamConfig { return nil }}, false); err != nil {
 		return nil, 0, err
 	}
-	c.Duplicates = window // keep even 0, which Prepare replaces by a default
+	// Prepare replaces a duplicate window of 0 by the default. Restore the original value.
+	c.Duplicates = window
 	return c, replicas, nil
 }
 
-// storedConsumer is meta.inf of a consumer. Its name is that of the directory, since the file may have none.
+// storedConsumer is the content of a consumer's meta.inf file in nats-server. The file may lack the consumer's name,
+// so the name is taken from the directory.
 type storedConsumer struct {
 	api.ConsumerConfig
 	Created time.Time

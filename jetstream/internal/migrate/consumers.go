@@ -14,7 +14,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
-// copyConsumers copies the consumers. One that cannot be read is left out, with a note.
+// copyConsumers copies the consumers and the positions of the stream's sources. A consumer that cannot be read is
+// skipped, and a note is added.
 func (si *streamImport) copyConsumers() error {
 	for i := range si.from.Consumers {
 		from := &si.from.Consumers[i]
@@ -78,14 +79,15 @@ func (si *streamImport) copyConsumer(from *natsstore.Consumer) error {
 // metaOf returns a consumer's metadata: everything that midge stores besides its position.
 func (si *streamImport) metaOf(from *natsstore.Consumer, cfg *api.ConsumerConfig) layout.ConsumerMeta {
 	meta := layout.ConsumerMeta{Name: from.Name, Created: from.Created, Config: cfg}
-	if from.Created.Year() < 2 { // ephemeral ones lose it at a restart
+	// nats-server loses the creation time of an ephemeral consumer when it restarts.
+	if from.Created.Year() < 2 {
 		meta.Created = si.from.Created
 	}
 	return meta
 }
 
-// positionOf returns where a nats-server consumer continues in its stream, and sets the matching
-// fields of meta. Without a state the consumer starts as its configuration says.
+// positionOf returns the state with which a nats-server consumer continues in the stream s, and sets meta.Start and
+// meta.Resume to match. If state is nil, the consumer starts according to its deliver policy.
 func positionOf(s store.Stream, state *store.ConsumerState, meta *layout.ConsumerMeta, now time.Time) store.ConsumerState {
 	st, cfg := s.State(), meta.Config
 	meta.Start = max(cfg.OptStartSeq, 1)
@@ -99,7 +101,8 @@ func positionOf(s store.Stream, state *store.ConsumerState, meta *layout.Consume
 		return *state
 	}
 	switch cfg.DeliverPolicy {
-	case api.DeliverNew: // from when it was created, not from now
+	// Start at the first message after the consumer's creation, not at the current end of the stream.
+	case api.DeliverNew:
 		meta.Start = max(s.SeqByTime(meta.Created.UnixNano()), 1)
 	case api.DeliverLast:
 		meta.Start = max(st.LastSeq, 1)
@@ -112,8 +115,8 @@ func positionOf(s store.Stream, state *store.ConsumerState, meta *layout.Consume
 	return store.ConsumerState{Delivered: before, AckFloor: before}
 }
 
-// restartLastWait restarts the ack_wait of messages on their last delivery: midge drops such a
-// message when the wait ends, while old releases of nats-server keep it.
+// restartLastWait restarts the ack_wait of each pending message that has reached max_deliver. midge gives up on such
+// a message when its wait ends, whereas old releases of nats-server keep it pending.
 func restartLastWait(s *store.ConsumerState, maxDeliver int, now time.Time) {
 	if maxDeliver <= 0 {
 		return
@@ -141,7 +144,7 @@ func (si *streamImport) resetConsumer(name string, state store.ConsumerState) er
 	return nil
 }
 
-// compareConsumers compares the positions of the consumers.
+// compareConsumers verifies that each consumer's state in the copy equals the state derived from the original.
 func (si *streamImport) compareConsumers() error {
 	return si.eachPosition(func(name string, want store.ConsumerState) error {
 		got, err := si.store.Consumer(name)
@@ -152,7 +155,7 @@ func (si *streamImport) compareConsumers() error {
 	})
 }
 
-// eachPosition calls f with the position of each consumer that is not left out.
+// eachPosition calls f with the name and the converted state of each consumer that can be migrated.
 func (si *streamImport) eachPosition(f func(name string, state store.ConsumerState) error) error {
 	for i := range si.from.Consumers {
 		from := &si.from.Consumers[i]
@@ -161,7 +164,8 @@ func (si *streamImport) eachPosition(f func(name string, state store.ConsumerSta
 		}
 		cfg, err := readConsumer(from.Config, from.Name)
 		if err != nil {
-			continue // it was left out
+			// copyConsumer has skipped this consumer and added a note.
+			continue
 		}
 		meta := si.metaOf(from, cfg)
 		if err := f(from.Name, positionOf(si.store, from.State, &meta, si.checkpoint.Began)); err != nil {

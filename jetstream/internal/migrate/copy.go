@@ -21,14 +21,14 @@ import (
 // checkpoint is the saved progress of a stream's migration, so that a restart continues after the last
 // finished block.
 type checkpoint struct {
-	// Original is the fingerprint of the original that is copied.
+	// Original is the fingerprint of the nats-server stream that is being copied.
 	Original string    `json:"original"`
 	Began    time.Time `json:"began"`
-	// Copied and Compared count blocks.
+	// Copied and Compared are the numbers of blocks that have been copied, and compared with the copy.
 	Copied   int `json:"copied"`
 	Compared int `json:"compared"`
-	// Same counts the messages that compared equal. Missing are those that the copy lacks, which a later block
-	// must mark as deleted.
+	// Same counts the messages that are equal in the original and the copy. Missing holds the sequences of original
+	// messages that the copy lacks. A later block must mark each of these as deleted, or the comparison fails.
 	Same    uint64              `json:"same"`
 	Missing map[uint64]struct{} `json:"missing,omitempty"`
 	Last    uint64              `json:"last"`
@@ -36,37 +36,38 @@ type checkpoint struct {
 	Damage  damage              `json:"damage,omitzero"`
 }
 
-// How often the checkpoint is written, and how many missing messages it may list: with more it is not written,
-// and a restart compares from further back.
+// checkpointInterval is how often the checkpoint is written. While the checkpoint lists more than
+// maxCheckpointMissing missing sequences it is not written, and a restart resumes the comparison from an older
+// checkpoint.
 const (
 	checkpointInterval   = 5 * time.Second
 	maxCheckpointMissing = 100_000
 )
 
-// errStopped is the error when the server stops while it migrates streams.
+// errStopped is returned when the migration is interrupted, for example because the server is stopping.
 var errStopped = errors.New("the server is stopping: the copy goes on at its next start")
 
-// streamImport copies one nats-server stream into a directory of midge's.
+// streamImport copies one nats-server stream into a midge stream directory.
 type streamImport struct {
 	imp    *importer
 	from   *natsstore.Stream
 	config *api.StreamConfig
-	// replicas is how many replicas the stream had.
+	// replicas is the number of replicas that the stream had in nats-server.
 	replicas     int
-	dir          string // where the copy is made
+	dir          string // temporary directory of the copy
 	store        *file.Store
 	checkpoint   checkpoint
 	checkpointed time.Time
-	resumed      bool           // an earlier attempt had begun the copy
-	recs         []store.Record // of the current block
+	resumed      bool           // the copy was resumed from the checkpoint of an earlier attempt
+	recs         []store.Record // messages of the current block that are not stored yet
 	deleted      []uint64
 	result       store.State
-	migrated     *layout.Migrated // nil for a server that belonged to no cluster
+	migrated     *layout.Migrated // nil if the stream need not wait for replicas on other servers
 }
 
-// openStore opens the copy's store. Limits apply only when the stream is served: until then it has
-// every message of the original. As in a mirror, messages that a crash has cut from the end are
-// stored again.
+// openStore opens the copy's store. It sets no limits, so that the copy keeps every message of the original until the
+// stream is served. The store is opened as a mirror's, so that recovery skips no sequences and the messages that a
+// crash has cut from the end can be stored again.
 func (si *streamImport) openStore() error {
 	o := &si.imp.Options
 	s, err := file.Open(file.Options{
@@ -77,7 +78,8 @@ func (si *streamImport) openStore() error {
 	return err
 }
 
-// copyAndCompare copies what is not copied yet, opens the copy again, and compares it.
+// copyAndCompare copies the remaining blocks, reopens the copy's store, and compares it with the original. It then
+// applies the tail of the stream's Raft log, and checks for acknowledged messages that have reappeared.
 func (si *streamImport) copyAndCompare() error {
 	if err := si.openStore(); err != nil {
 		return err
@@ -138,7 +140,9 @@ func (si *streamImport) copyContents() error {
 	if err != nil {
 		return err
 	}
-	if si.imp.cluster == nil { // otherwise the stream's Raft log may have those messages
+	// Skip the sequences of lost messages at the end. In a cluster this is left to applyLogTail, because the stream's
+	// Raft log may still have those messages.
+	if si.imp.cluster == nil {
 		si.checkpoint.Last = max(si.checkpoint.Last, si.checkpoint.Damage.Last)
 	}
 	if err := si.skipThrough(si.checkpoint.Last); err != nil {
@@ -150,7 +154,7 @@ func (si *streamImport) copyContents() error {
 	return si.writeCheckpoint()
 }
 
-// skipThrough skips the sequences up to last that the copy has not used yet.
+// skipThrough advances the copy's last sequence to last, unless it is already that high.
 func (si *streamImport) skipThrough(last uint64) error {
 	if last <= si.store.State().LastSeq {
 		return nil
@@ -158,7 +162,7 @@ func (si *streamImport) skipThrough(last uint64) error {
 	return si.store.Skip(last + 1)
 }
 
-// withTTL sets the TTL of a message from its header.
+// withTTL returns m with its TTL set from its Nats-TTL header, if the stream allows message TTLs.
 func (si *streamImport) withTTL(m store.Record) store.Record {
 	if v := protocol.HeaderValue(m.Header, "Nats-TTL"); v != nil && si.config.AllowMsgTTL {
 		m.TTL, _ = headers.ParseTTL(v)
@@ -187,8 +191,8 @@ func (si *streamImport) storeBlock() error {
 	return si.store.Commit(0)
 }
 
-// noteProgress reports progress and periodically writes the checkpoint. It returns errStopped when the server
-// stops.
+// noteProgress reports the progress and periodically writes the checkpoint. If the migration has been told to stop,
+// it writes the checkpoint and returns errStopped.
 func (si *streamImport) noteProgress() error {
 	si.imp.showProgress(si.from, 50*(si.checkpoint.Copied+si.checkpoint.Compared)/max(si.from.Blocks(), 1))
 	stopped := si.imp.stopped()
@@ -204,7 +208,7 @@ func (si *streamImport) noteProgress() error {
 	return nil
 }
 
-// writeCheckpoint syncs what has been copied, and then writes the checkpoint.
+// writeCheckpoint syncs the copy's store to disk, and then writes the checkpoint.
 func (si *streamImport) writeCheckpoint() error {
 	si.checkpointed = time.Now()
 	if len(si.checkpoint.Missing) > maxCheckpointMissing {
@@ -225,7 +229,8 @@ func (si *streamImport) writeCheckpoint() error {
 
 var errDiffers = errors.New("the copy differs from the original")
 
-// compareWithOriginal reads original and copy once more, side by side.
+// compareWithOriginal reads the original again and verifies that the copy has the same messages and consumer
+// positions.
 func (si *streamImport) compareWithOriginal() error {
 	m := &si.checkpoint
 	if m.Missing == nil {

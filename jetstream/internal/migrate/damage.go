@@ -1,12 +1,13 @@
 package migrate
 
-// damage counts the messages that the original's blocks have lost. The blocks must be read in order.
+// damage counts the messages that were lost to damage in the original's blocks. The blocks must be read in order.
 type damage struct {
-	// Missing counts the sequences between damage and the next intact message.
+	// Missing counts the sequences that were skipped between the intact messages on either side of each damaged
+	// range.
 	Missing uint64 `json:"missing,omitempty"`
 	// Last is the highest sequence that is known to be lost.
 	Last uint64 `json:"last,omitempty"`
-	// Intact is the last intact message, and Open is set if damage has followed it.
+	// Intact is the sequence of the last intact message. Open is set if damage was found after that message.
 	Intact uint64 `json:"sound,omitempty"`
 	Open   bool   `json:"open,omitempty"`
 }

@@ -1,18 +1,20 @@
-// Package migrate turns streams that others have stored into midge streams: those in the files of a
-// nats-server, before the server serves any (Import, Startup), and those in backups (Restore).
+// Package migrate converts streams that were stored elsewhere into midge streams. Import and Startup convert the
+// files of a nats-server, before midge serves any stream. Restore converts a backup. The nats-server stream is called
+// the original, and the midge stream made from it is called the copy.
 //
 // # Streams of a cluster
 //
-// A replica migrated from a nats-server cluster is not served by itself: another replica may have more,
-// and the stream may have been deleted while its server was offline. It waits, and its server's Regrouper
-// reports its position to the meta leader. The leader chooses as soon as it knows
+// A replica migrated from a nats-server cluster is not served right away: another replica may have more messages, and
+// the stream may have been deleted while this server was offline. The replica waits, and its server's Regrouper
+// reports its log position to the meta leader. The leader chooses a replica as soon as it has reports of
 //
-//   - the meta state of a majority of the nats-server cluster: the newest one determines which streams
+//   - the meta state of a majority of the nats-server cluster: the newest state determines which streams
 //     exist, and
-//   - a majority of the replicas that a stream had: one of them has everything that was committed.
+//   - a majority of the replicas that the stream had: one of them has every committed entry.
 //
-// The replica with the newest log bootstraps the stream's group, which gives the other servers new replicas.
-// If that one has lost messages, the replica with the most does. A server's old replica is quarantined
-// until its new one has everything. A replica that may have more than the chosen one, or whose stream the
-// nats-server cluster had deleted, is kept permanently.
+// The replica with the newest Raft log bootstraps the stream's Raft group, which creates new replicas on the other
+// servers. If that replica has lost messages, the replica with the most messages is chosen instead. Each other server
+// quarantines its migrated replica, and removes it once its new replica has caught up. A migrated replica is kept
+// permanently if it may have messages that the chosen replica lacks, or if the nats-server cluster had deleted its
+// stream.
 package migrate

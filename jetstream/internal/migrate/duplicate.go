@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Duplicate fills a new stream with the messages, message ids, consumers and source positions of one
-// that has stopped.
+// Duplicate copies the messages, message IDs, consumers and source positions of the stopped stream from into the new
+// stream s.
 func Duplicate(s, from *stream.Stream) error {
 	if err := s.BeginRestore(); err != nil {
 		return err

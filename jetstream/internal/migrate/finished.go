@@ -9,11 +9,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// reader is the position of a consumer of the copy.
+// reader holds the filters and the state of one migrated consumer, to determine which messages the consumer still
+// needs.
 type reader struct {
-	filters []string // none for everything
+	filters []string // empty if the consumer has no filter
 	state   *store.ConsumerState
-	once    bool // max_deliver is 1: a message that ran out of deliveries looks like an acknowledged one
+	// once is set if max_deliver is 1. A message that has used up its deliveries then cannot be told from an
+	// acknowledged one.
+	once bool
 }
 
 // wants reports whether the message matches the consumer's filters.
@@ -31,7 +34,9 @@ func (r *reader) finished(m *store.Record) bool {
 	return !pending && !gaveUp
 }
 
-// findReaders returns the consumers, or nil if one was left out, since its needs are unknown.
+// findReaders returns the stream's consumers, and the highest stream sequence that any of them has delivered. It
+// returns no consumers if any consumer could not be migrated, because the messages which that consumer needs are
+// unknown.
 func (si *streamImport) findReaders() (list []reader, last uint64, err error) {
 	for i := range si.from.Consumers {
 		from := &si.from.Consumers[i]
@@ -52,7 +57,8 @@ func (si *streamImport) findReaders() (list []reader, last uint64, err error) {
 	return list, last, nil
 }
 
-// eachFinished calls do for the messages that a consumer wanted and none needs any more.
+// eachFinished calls do for each message that matches at least one consumer and has been acknowledged by all
+// consumers that it matches.
 func (si *streamImport) eachFinished(do func(seq uint64) error) error {
 	readers, last, err := si.findReaders()
 	if err != nil || len(readers) == 0 {
@@ -74,15 +80,16 @@ func (si *streamImport) eachFinished(do func(seq uint64) error) error {
 	return nil
 }
 
-// findReturned looks for messages that have reappeared although all consumers have finished with
-// them: releases before 2.10 lose the last deletes in a crash. As when such a server starts, they
-// are removed from an interest stream and stay in a work queue.
+// findReturned looks for messages that are in an interest or work queue stream although all consumers have
+// acknowledged them. Such messages reappear because nats-server before 2.10 loses its most recent deletions in a
+// crash. They are treated as that server treats them at startup: they are removed from an interest stream, and left
+// in a work queue. In both cases a note is added.
 func (si *streamImport) findReturned() error {
 	if si.config.Retention == api.LimitsRetention {
 		return nil
 	}
 	queue := si.config.Retention == api.WorkQueueRetention
-	count, first := 0, "" // of many sequences
+	count, first := 0, "" // first lists up to ten sequences, for the note
 	err := si.eachFinished(func(seq uint64) error {
 		if count++; count <= 10 {
 			first += fmt.Sprint(" ", seq)

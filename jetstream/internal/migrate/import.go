@@ -18,16 +18,16 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// The files of nats-server are beside midge's own streams:
+// The files of nats-server share the store directory with midge's own streams:
 //
 //	<dir>/jetstream/<account>/streams/<stream>/     the original, which is only read
-//	<dir>/jetstream/<account>/.importing-<stream>/  the copy, until it is complete and compared
-//	<dir>/jetstream/<account>/<stream>/             the copy, as any stream
-//	<dir>/imported/*.meta                           one for each stream that was migrated
+//	<dir>/jetstream/<account>/.importing-<stream>/  the copy, until it is complete and verified
+//	<dir>/jetstream/<account>/<stream>/             the finished copy, an ordinary midge stream
+//	<dir>/imported/*.meta                           an import record for each migrated stream
 //
-// One rename makes the copy a stream. Its directory contains the checkpoint, so that after a crash right after
-// the rename the stream is not mistaken for midge's own. The record in imported outlives the stream: a stream
-// that was deleted here does not come back.
+// A single rename turns the finished copy into a stream. The checkpoint file stays in the renamed directory, so that
+// after a crash right after the rename the stream is still recognized as migrated rather than created in midge. The
+// import record outlives the stream, so that a stream that was deleted in midge is not migrated again.
 const (
 	importingName = "importing"
 	importedDir   = "imported"
@@ -35,35 +35,37 @@ const (
 
 // Options select the streams to migrate, and their destination.
 type Options struct {
-	// FS is where the server's streams are; nil is the disk.
+	// FS is the file system that holds midge's streams. If it is nil, the operating system's is used.
 	FS vfs.FS
 	// Dir is the directory of the server's streams.
 	Dir string
-	// Originals is where the nats-server has kept its accounts; nil means Dir on the disk.
+	// Originals is the directory in which nats-server has stored its accounts. If it is nil, the originals are looked
+	// for under Dir on the disk.
 	Originals fs.FS
-	// Free returns the free bytes on a directory's disk; nil if that is not known.
+	// Free returns the number of free bytes on the disk that contains dir. If Free is nil, free space is not checked.
 	Free func(dir string) int64
-	// Cipher, Key and PreviousKey are those of midge's streams. The originals are read
-	// with the same keys.
+	// Cipher, Key and PreviousKey are the encryption settings of midge's streams. The same keys are used to decrypt
+	// the originals.
 	Cipher           file.Cipher
 	Key, PreviousKey []byte
 
 	// DryRun reads everything and writes nothing.
 	DryRun bool
-	// Configs are the configurations of streams whose own cannot be read or used,
-	// as JSON, by the streams' names.
+	// Configs maps stream names to JSON configurations that replace the stored ones. It is meant for streams whose
+	// stored configuration cannot be read or used.
 	Configs map[string][]byte
 	// Again names already migrated streams to migrate once more. They must have been deleted from midge.
 	Again []string
-	// Alone names streams of a cluster whose local replica is served without waiting for the other replicas,
-	// even if they were migrated before.
+	// Alone names streams of a nats-server cluster whose local replica is to be served without waiting for the other
+	// replicas. It also applies to streams that were migrated earlier.
 	Alone []string
-	// Stop ends the migration between two blocks. The next call resumes from there.
+	// Closing Stop interrupts the migration after the current message block. The next call of Import resumes from
+	// there.
 	Stop <-chan struct{}
 	// Progress is called with a text that describes the progress.
 	Progress func(text string)
 
-	standBy <-chan struct{} // closed when another server leads; acts like Stop
+	standBy <-chan struct{} // closed when this server becomes a standby; has the same effect as Stop
 }
 
 // Result is the outcome of migrating one stream.
@@ -71,32 +73,32 @@ type Result struct {
 	Account, Stream string
 	Messages, Bytes uint64
 	Consumers       int
-	// Done is set if midge has the stream now, or would have it after a dry run.
+	// Done is set if the stream has been migrated or, in a dry run, if it could be migrated.
 	Done bool
-	// Before is set if it was migrated earlier.
+	// Before is set if an earlier run had already migrated the stream.
 	Before bool
-	// Err is why it was not migrated.
+	// Err is the reason why the stream was not migrated.
 	Err error
-	// Notes describe what is different or damaged.
+	// Notes describe damage in the original, and ways in which the migrated stream differs from it.
 	Notes []string
 
-	original string // the fingerprint that it had
+	original string // fingerprint of the original before it was read
 }
 
-// importer migrates what nats-server has stored in this server's directory.
+// importer migrates the streams that nats-server has stored in this server's directory.
 type importer struct {
 	Options
 	keys    natsstore.Keys
-	present map[string][]*api.StreamConfig // midge's streams, by account
-	cluster *natsstore.Cluster             // that the server belonged to, nil for none
+	present map[string][]*api.StreamConfig // configurations of midge's existing streams, by account
+	cluster *natsstore.Cluster             // the nats-server cluster that the server belonged to, or nil
 
-	number, total int // of streams
+	number, total int // number of the current stream, from 1, and the number of streams
 	percent       int
-	planned       int64 // bytes of the disk that a dry run would have used
+	planned       int64 // disk space in bytes that the streams of a dry run would have used so far
 }
 
-// Import migrates the streams that a nats-server has stored in a server's directory, which no server may use
-// meanwhile. The originals are only read, and are kept.
+// Import migrates the streams that a nats-server has stored in the directory o.Dir. No server may use the directory
+// during the call. The originals are only read, never changed or removed.
 func Import(o Options) (list []Result, err error) {
 	if o.FS == nil {
 		o.FS = vfs.OS{}
@@ -142,7 +144,8 @@ func Import(o Options) (list []Result, err error) {
 			break
 		}
 	}
-	if o.DryRun { // the server may still run
+	// The nats-server may still be running during a dry run, so do not report changes to the originals.
+	if o.DryRun {
 		return list, errors.Join(listErr, clusterErr)
 	}
 	for i := range list {
@@ -154,8 +157,9 @@ func Import(o Options) (list []Result, err error) {
 	return list, errors.Join(listErr, clusterErr)
 }
 
-// originals returns where nats-server keeps its accounts: it adds "jetstream" to a store_dir that does not end
-// in it. root is nil if there is no such place; dir is "" if root is not a directory on the disk.
+// originals returns the directory in which nats-server stores its accounts, as a file system and as a path.
+// nats-server appends "jetstream" to a store_dir that does not already end in it. The result root is nil if there is
+// nowhere to look for originals, and dir is "" if root is not a directory on the disk.
 func (o *Options) originals() (root fs.FS, dir string) {
 	if o.Originals != nil {
 		return o.Originals, ""
@@ -172,10 +176,10 @@ func (o *Options) originals() (root fs.FS, dir string) {
 	return diskDir{dir}, dir
 }
 
-// keys returns the keys that nats-server may have used.
+// keys returns the encryption keys that nats-server may have used.
 func (o *Options) keys() natsstore.Keys { return natsstore.Keys{string(o.Key), string(o.PreviousKey)} }
 
-// diskDir is a directory on the disk whose errors have the whole path.
+// diskDir is an fs.FS like os.DirFS, except that its errors contain the full path of the file.
 type diskDir struct{ dir string }
 
 func (d diskDir) Open(name string) (fs.File, error) {
@@ -198,7 +202,7 @@ func (d diskDir) withFullPath(err error) error {
 
 func (imp *importer) stopped() bool {
 	select {
-	case <-imp.Stop: // never, if it is nil
+	case <-imp.Stop: // never ready if Stop is nil
 		return true
 	case <-imp.standBy:
 		return true
@@ -207,7 +211,7 @@ func (imp *importer) stopped() bool {
 	}
 }
 
-// showProgress reports a stream's progress, once for each percent.
+// showProgress passes a stream's progress to the Progress callback, unless the percentage is unchanged.
 func (imp *importer) showProgress(s *natsstore.Stream, percent int) {
 	if percent == imp.percent || imp.Progress == nil {
 		return
@@ -257,7 +261,8 @@ func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) erro
 		return si.countMessages(r)
 	}
 	err = si.copyAndCompare()
-	if errors.Is(err, errDiffers) && si.resumed { // a power cut may have damaged the earlier attempt
+	// A power loss may have damaged the part that the earlier attempt had copied, so start over once.
+	if errors.Is(err, errDiffers) && si.resumed {
 		if err = layout.Clear(imp.FS, si.dir, importingName); err == nil {
 			si = &streamImport{imp: imp, from: s, config: cfg, replicas: replicas, dir: si.dir}
 			err = si.prepareDir(now)
@@ -282,7 +287,8 @@ var (
 	errOwn     = errors.New("midge has a stream of that name already, which stays as it is")
 )
 
-// withAdvice adds what to do to an error about files that cannot be read or written.
+// withAdvice adds advice for the operator to an error caused by missing permissions or a wrong encryption key. It
+// returns other errors unchanged.
 func withAdvice(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrPermission):
@@ -293,8 +299,8 @@ func withAdvice(err error) error {
 	return err
 }
 
-// chooseConfig returns the stream's configuration, the operator's or else its own, and how many replicas it
-// had.
+// chooseConfig returns the configuration for the migrated stream and the number of replicas that the original had. A
+// configuration that the operator has supplied takes precedence over the stored one.
 func (imp *importer) chooseConfig(s *natsstore.Stream) (cfg *api.StreamConfig, replicas int, err error) {
 	text, err := s.Config, s.ConfigErr
 	if named, ok := imp.Configs[s.Name]; ok {
@@ -309,7 +315,8 @@ func (imp *importer) chooseConfig(s *natsstore.Stream) (cfg *api.StreamConfig, r
 	return cfg, replicas, nil
 }
 
-// checkSpace returns an error if the disk has no space for what is not copied yet.
+// checkSpace returns an error if the disk lacks the space for the remaining blocks of s. The parameter copied is the
+// number of blocks that are already copied.
 func (imp *importer) checkSpace(s *natsstore.Stream, copied int) error {
 	if imp.Free == nil {
 		return nil
@@ -326,7 +333,9 @@ func (imp *importer) checkSpace(s *natsstore.Stream, copied int) error {
 	return nil
 }
 
-// prepareDir resumes from the checkpoint of an earlier attempt, or else creates an empty directory.
+// prepareDir prepares the directory for the copy. If an earlier attempt has left a checkpoint for the same
+// fingerprint of the original, the migration resumes from that checkpoint. Otherwise prepareDir creates an empty
+// directory.
 func (si *streamImport) prepareDir(original string) error {
 	si.checkpoint = checkpoint{Original: original, Began: time.Now().UTC()}
 	if si.imp.DryRun {
@@ -356,7 +365,8 @@ func (si *streamImport) prepareDir(original string) error {
 	return nil
 }
 
-// giveUp removes the copy, unless it was only interrupted or this is a dry run.
+// giveUp removes the unfinished copy after the error err, and returns the error to report. It removes nothing if the
+// migration was only interrupted, or in a dry run.
 func (si *streamImport) giveUp(err error) error {
 	if errors.Is(err, errStopped) || si.imp.DryRun {
 		return err
@@ -367,14 +377,16 @@ func (si *streamImport) giveUp(err error) error {
 	return errors.Join(withAdvice(err), layout.Clear(si.imp.FS, si.dir, importingName))
 }
 
-// installCopy makes the copy a stream.
+// installCopy turns the finished copy into a stream: it writes the stream's metadata, renames the directory to its
+// final name, and saves the import record.
 func (si *streamImport) installCopy(original string) error {
 	fs, ref := si.imp.FS, si.from.Ref
 	created := si.from.Created
 	if cl := si.imp.cluster; cl != nil && cl.Streams[ref] != nil {
 		created = cl.Streams[ref].Created
 	}
-	if created.IsZero() { // it was lost with the configuration
+	// The creation time is stored in the original's configuration file, which may be lost.
+	if created.IsZero() {
 		created = si.checkpoint.Began
 	}
 	target, taken, err := si.imp.findPlace(ref)
@@ -395,7 +407,8 @@ func (si *streamImport) installCopy(original string) error {
 	if err != nil {
 		return si.giveUp(err)
 	}
-	if err := layout.Clear(fs, target); err != nil { // a crash may have left it, with nothing in it
+	// A crash may have left an empty directory under the target name.
+	if err := layout.Clear(fs, target); err != nil {
 		return si.giveUp(err)
 	}
 	if err := fs.Rename(si.dir, target); err != nil {
@@ -408,7 +421,7 @@ func (si *streamImport) installCopy(original string) error {
 	return si.imp.saveRecord(ref, original)
 }
 
-// countMessages reads the messages without copying them.
+// countMessages counts the original's messages and bytes for a dry run, without copying them.
 func (si *streamImport) countMessages(r *Result) error {
 	t, err := si.from.Count(func(done, total int) error {
 		si.imp.showProgress(si.from, 100*done/total)

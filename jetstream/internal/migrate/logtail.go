@@ -15,8 +15,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// applyLogTail applies the entries of the stream's Raft log that follow its blocks: other servers may have
-// them, and they may have been acknowledged. It also records the replica's position.
+// applyLogTail applies to the copy the entries of the stream's Raft log that are newer than the original's blocks.
+// These entries must not be lost: other servers may have them, and they may have been acknowledged to publishers.
+// applyLogTail also records the replica's log position in si.migrated.
 func (si *streamImport) applyLogTail() error {
 	if si.imp.cluster == nil {
 		return nil
@@ -27,7 +28,8 @@ func (si *streamImport) applyLogTail() error {
 		si.from.Notes = append(si.from.Notes, fmt.Sprintf("up to %d messages are neither in its files nor in its Raft log", log.Missing))
 	}
 	if err != nil {
-		missing++ // at least
+		// The unreadable part of the log counts as at least one missing message.
+		missing++
 		si.from.Notes = append(si.from.Notes, fmt.Sprintf("its Raft log cannot be read to its end: %v", err))
 	}
 	if err := si.finishLastMessage(); err != nil {
@@ -39,10 +41,13 @@ func (si *streamImport) applyLogTail() error {
 		}
 	}
 	missing += si.checkpoint.Damage.countMissing(si.store.State().LastSeq)
-	if err := si.skipThrough(si.checkpoint.Damage.Last); err != nil { // if the log did not have them
+	// Skip the sequences of lost messages that the log did not supply.
+	if err := si.skipThrough(si.checkpoint.Damage.Last); err != nil {
 		return err
 	}
-	if err := si.eachPosition(si.resetConsumer); err != nil { // a position may be beyond what was the newest message
+	// Set the consumer positions again. They were clamped to the last sequence of the blocks, which the log may have
+	// advanced.
+	if err := si.eachPosition(si.resetConsumer); err != nil {
 		return err
 	}
 	if err := si.copyCursors(); err != nil {
@@ -69,7 +74,8 @@ func (si *streamImport) applyChange(x *natsstore.Change) (err error) {
 	return err
 }
 
-// storeLogged stores a message of the log, unless its publisher was refused.
+// storeLogged stores a message from the Raft log, unless nats-server would have rejected it on applying the entry.
+// For the parameter checked, see natsstore.Change.Checked.
 func (si *streamImport) storeLogged(m *store.Record, checked bool) error {
 	if !si.isSourced(m) && (!si.meetsExpectations(m, checked) || si.isFull(m, checked)) {
 		return nil
@@ -89,8 +95,9 @@ func (si *streamImport) isSourced(m *store.Record) bool {
 	return si.config.Mirror != nil || protocol.HeaderValue(m.Header, "Nats-Stream-Source") != nil
 }
 
-// finishLastMessage purges what the last message of the blocks replaces: its tombstones are written after it,
-// and may have been cut off. A sourced message may be older than the setting that allows rollups.
+// finishLastMessage repeats the rollup or schedule purge of the last message in the blocks. nats-server writes the
+// tombstones of such a purge after the message, so a crash may have cut them off. A sourced message is skipped,
+// because it may have been stored before the stream allowed rollups.
 func (si *streamImport) finishLastMessage() error {
 	var m store.Record
 	if si.store.Load(si.store.State().LastSeq, &m) != nil || si.isSourced(&m) {
@@ -99,7 +106,8 @@ func (si *streamImport) finishLastMessage() error {
 	return si.purgeReplaced(&m)
 }
 
-// purgeReplaced purges what a stored message rolls up, and the schedule that ends with it.
+// purgeReplaced purges the earlier messages that the stored message m rolls up. If m ends a message schedule, it
+// purges the schedule too.
 func (si *streamImport) purgeReplaced(m *store.Record) error {
 	var h headers.Publish
 	h.Parse(m.Header)
@@ -125,9 +133,9 @@ func (si *streamImport) purgeReplaced(m *store.Record) error {
 	return nil
 }
 
-// meetsExpectations reports whether m meets those Nats-Expected headers that were not checked before it was
-// logged. If the expectation names another subject it is not checked, since releases that do not know that
-// header may have checked nothing.
+// meetsExpectations reports whether m satisfies the Nats-Expected headers that nats-server had not checked before it
+// wrote m to the Raft log. An expected subject sequence is not checked if the message names a different subject for
+// it, because releases that do not support that header may have checked nothing.
 func (si *streamImport) meetsExpectations(m *store.Record, checked bool) bool {
 	var h headers.Publish
 	h.Parse(m.Header)
@@ -139,8 +147,9 @@ func (si *streamImport) meetsExpectations(m *store.Record, checked bool) bool {
 		(checked || h.LastSubject != nil || holds(h.ExpectedLastSubject, si.store.SubjectState(string(m.Subject)).Last))
 }
 
-// isFull reports whether a stream that discards new messages has no space for m. A checked message counts as
-// accepted if anything other than the log may have freed space.
+// isFull reports whether a stream with the discard policy "new" has no space for m. If the leader checked m before
+// logging it, and messages may have been removed without a log entry (by acknowledgement, expiry or a per-subject
+// limit), m is assumed to have fit.
 func (si *streamImport) isFull(m *store.Record, checked bool) bool {
 	cfg, st := si.config, si.store.State()
 	removes := cfg.Retention != api.LimitsRetention || cfg.AllowMsgTTL || cfg.MaxAge > 0 || cfg.MaxMsgsPerSubject > 0
@@ -148,7 +157,8 @@ func (si *streamImport) isFull(m *store.Record, checked bool) bool {
 		return false
 	}
 	if limit := cfg.MaxMsgsPerSubject; limit > 0 && si.store.SubjectState(string(m.Subject)).Messages >= uint64(limit) {
-		return cfg.DiscardNewPerSubject // or it replaces another one
+		// Without discard_new_per_subject, m replaces the oldest message of its subject and so fits.
+		return cfg.DiscardNewPerSubject
 	}
 	size := store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload))
 	return cfg.MaxMsgs > 0 && st.Messages >= uint64(cfg.MaxMsgs) || cfg.MaxBytes > 0 && st.Bytes+size > uint64(cfg.MaxBytes)

@@ -13,18 +13,18 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// NATSConsumer is a consumer in a nats-server cluster, as one of its servers had it. A consumer has its own
-// Raft log, so the server with the newest messages of a stream may have an older position.
+// NATSConsumer is a consumer of a nats-server cluster, as stored on one of its servers. Each consumer has its own
+// Raft log, so the server with a stream's newest messages may not have the newest consumer state.
 type NATSConsumer struct {
-	// ID distinguishes it from earlier consumers of the same name.
+	// ID distinguishes the consumer from earlier consumers with the same name.
 	ID     string          `json:"id"`
 	Name   string          `json:"name"`
 	Config json.RawMessage `json:"config"`
-	// Created is when it was created.
+	// Created is the consumer's creation time.
 	Created time.Time `json:"created"`
-	// State is its position as store.ConsumerState encodes it, nil if nothing was delivered.
+	// State is the encoded store.ConsumerState, or nil if the consumer has delivered nothing.
 	State []byte `json:"state,omitempty"`
-	// Term and Index are those of the newest entry in its log.
+	// Term and Index identify the newest entry in the consumer's Raft log.
 	Term  uint64 `json:"term,omitempty"`
 	Index uint64 `json:"index,omitempty"`
 }
@@ -34,7 +34,7 @@ func consumerID(stream natsstore.Ref, name string, created time.Time) string {
 	return layout.Identity(stream.Account, stream.Name+" "+name, created)
 }
 
-// Consumers returns the consumers that a stream had in the nats-server cluster, as this server had them.
+// Consumers reads the consumers of a stream of a nats-server cluster from the nats-server files on this server.
 func (s *Startup) Consumers(account, stream string) (list []NATSConsumer, err error) {
 	root, _ := s.options.originals()
 	if root == nil {
@@ -56,7 +56,8 @@ func (s *Startup) Consumers(account, stream string) (list []NATSConsumer, err er
 	for i := range from.Consumers {
 		x := &from.Consumers[i]
 		if x.Err != nil {
-			continue // it was left out, and that was logged
+			// This consumer was not migrated, which was logged at the time.
+			continue
 		}
 		c := NATSConsumer{ID: consumerID(from.Ref, x.Name, x.Created), Name: x.Name, Config: x.Config, Created: x.Created, Term: x.Term, Index: x.Index}
 		if x.State != nil {
@@ -69,8 +70,8 @@ func (s *Startup) Consumers(account, stream string) (list []NATSConsumer, err er
 
 var errNoOriginals = errors.New("the files of the nats-server are gone")
 
-// SetConsumers replaces the consumers of a migrated replica that is not open by those in list, and removes the
-// deleted ones.
+// SetConsumers updates the consumers of the migrated replica in dir, which must not be open. It removes the consumers
+// named in deleted, and adds or overwrites the consumers in list.
 func (s *Startup) SetConsumers(account, dir string, cfg *api.StreamConfig, list []NATSConsumer, deleted []string) error {
 	from := &natsstore.Stream{Ref: natsstore.Ref{Account: account, Name: cfg.Name}}
 	for _, x := range list {
@@ -89,7 +90,8 @@ func (s *Startup) SetConsumers(account, dir string, cfg *api.StreamConfig, list 
 	}
 	err := si.setConsumers(deleted)
 	if err == nil {
-		from.Notes = nil // they were logged before
+		// Discard the notes about the consumers, which were already logged during the migration.
+		from.Notes = nil
 		err = si.findReturned()
 	}
 	for _, n := range from.Notes {

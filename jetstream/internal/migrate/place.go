@@ -17,23 +17,25 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// importRecord is what is remembered of a stream that was migrated.
+// importRecord is saved for each migrated stream, so that the stream is not migrated a second time.
 type importRecord struct {
 	Account  string    `json:"account"`
 	Stream   string    `json:"stream"`
 	Time     time.Time `json:"time"`
-	Original string    `json:"original"` // its fingerprint
+	Original string    `json:"original"` // fingerprint of the original at that time
 }
 
-// accountDir returns the directory of an account's streams, as the server finds it.
+// accountDir returns the directory of midge's streams in the named account. It resolves the name in the same way as
+// the server does.
 func (imp *importer) accountDir(name string) string {
 	dir := path.Join(imp.Dir, "jetstream")
-	names, _ := imp.FS.List(dir) // there may be none yet
+	// The error is ignored because the directory may not exist yet.
+	names, _ := imp.FS.List(dir)
 	return path.Join(dir, layout.AccountDir(names, name))
 }
 
-// findRecord returns the import record of a stream, if any, and its file name. Streams whose names
-// differ only in case get separate records on every file system.
+// findRecord returns the import record of a stream, or nil if there is none, and the name of the file for that
+// record. Streams whose names differ only in case get separate records, even on a case-insensitive file system.
 func (imp *importer) findRecord(ref natsstore.Ref) (rec *importRecord, name string, err error) {
 	dir, full := path.Join(imp.Dir, importedDir), ref.Account+"/"+ref.Name
 	for _, name = range []string{layout.FileName(full), layout.DistinctFileName(full)} {
@@ -55,13 +57,14 @@ func (imp *importer) findRecord(ref natsstore.Ref) (rec *importRecord, name stri
 	return nil, name, fmt.Errorf("the notes about %s are those of another stream", full)
 }
 
-// IsMigrated reports whether midge has migrated a stream of the nats-server whose directory is dir.
+// IsMigrated reports whether midge has migrated the nats-server stream ref in the store directory dir.
 func IsMigrated(disk vfs.FS, dir string, ref natsstore.Ref) bool {
 	rec, _, err := (&importer{Options: Options{FS: disk, Dir: dir}}).findRecord(ref)
 	return err == nil && rec != nil
 }
 
-// findEarlier reports whether a stream was migrated earlier, or is midge's own.
+// findEarlier reports whether an earlier run has already migrated the stream, and if so updates r. It returns errOwn
+// if midge has a different stream with that name. The parameter original is the original's current fingerprint.
 func (imp *importer) findEarlier(ref natsstore.Ref, original string, r *Result) (bool, error) {
 	rec, _, err := imp.findRecord(ref)
 	if err != nil {
@@ -85,7 +88,8 @@ func (imp *importer) findEarlier(ref natsstore.Ref, original string, r *Result) 
 	if _, err := metafile.Read(imp.FS, target, importingName); err != nil || again {
 		return false, errOwn
 	}
-	r.Before = true // a crash came before the record was written
+	// The stream was migrated, but a crash occurred before its import record was written.
+	r.Before = true
 	return true, imp.saveRecord(ref, original)
 }
 
@@ -94,7 +98,8 @@ func (imp *importer) describeChange(stream string, taken time.Time) string {
 	return fmt.Sprintf("nats-server has written to it since midge took it over on %s: midge does not have that. Delete the stream in midge, and \"midge store import %s --again %s\" takes it over anew", taken.Format(time.DateTime), imp.Dir, stream)
 }
 
-// findPlace returns the directory of a stream, or a free one for it. taken reports whether the stream exists.
+// findPlace returns the directory of midge's stream with the name in ref, or an unused directory name if there is no
+// such stream. The result taken reports whether the stream exists.
 func (imp *importer) findPlace(ref natsstore.Ref) (dir string, taken bool, err error) {
 	parent := imp.accountDir(ref.Account)
 	for i := range layout.MaxCandidates {
@@ -114,7 +119,7 @@ func (imp *importer) findPlace(ref natsstore.Ref) (dir string, taken bool, err e
 	return "", false, fmt.Errorf("no folder in %s is free for stream %s: other files have all its possible names", parent, ref.Name)
 }
 
-// saveRecord notes that a stream was migrated.
+// saveRecord writes the import record that marks a stream as migrated.
 func (imp *importer) saveRecord(ref natsstore.Ref, original string) error {
 	if imp.DryRun {
 		return nil
@@ -134,7 +139,7 @@ func (imp *importer) saveRecord(ref natsstore.Ref, original string) error {
 	return metafile.Write(imp.FS, dir, name, text)
 }
 
-// checkSubjects returns an error if another stream of the account has one of the stream's subjects.
+// checkSubjects returns an error if a subject in cfg overlaps a subject of an existing midge stream in the account.
 func (imp *importer) checkSubjects(ref natsstore.Ref, cfg *api.StreamConfig) error {
 	others, err := imp.configs(ref.Account)
 	if err != nil {
@@ -152,8 +157,8 @@ func (imp *importer) checkSubjects(ref natsstore.Ref, cfg *api.StreamConfig) err
 	return nil
 }
 
-// configs returns the configurations of midge's streams in an account. They are cached: with thousands of
-// streams, rereading them would take longer than the copying.
+// configs returns the configurations of midge's streams in an account. The result is cached: with thousands of
+// streams, rereading the configurations for each stream would take longer than copying the messages.
 func (imp *importer) configs(account string) ([]*api.StreamConfig, error) {
 	if list, ok := imp.present[account]; ok {
 		return list, nil

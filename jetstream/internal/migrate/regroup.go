@@ -23,21 +23,21 @@ import (
 type RegroupOptions struct {
 	Server string // the name of this server
 	FS     vfs.FS
-	Dir    string // of its streams
+	Dir    string // the directory of this server's streams
 	Log    core.Logger
-	// State returns the current view of the meta group, and Streams has its assignments.
+	// State returns this server's current view of the meta group. Streams holds the meta group's stream assignments.
 	State   func() *cluster.State
 	Streams *meta.Assignments
 	RPC     *rpc.Endpoint
-	// Bootstrap bootstraps a stream from a migrated replica on this server.
+	// Bootstrap starts a stream, and its Raft group if it is replicated, from a migrated replica on this server.
 	Bootstrap func(b *BootstrapOrder) error
-	// Consumers returns the consumers of a stream as this server had them in its nats-server cluster.
+	// Consumers returns a stream's consumers as stored in the nats-server files on this server.
 	Consumers func(account, stream string) ([]NATSConsumer, error)
 	// Reconcile reconciles this server's replica of a stream with its assignment.
 	Reconcile func(k meta.Key)
 	// Ready reports whether HoldBack has been called for all streams on the disk.
 	Ready func() bool
-	// Has reports whether this server's replica of a stream is complete, at least up to a sequence.
+	// Has reports whether this server's new replica of a stream is complete at least up to the sequence last.
 	Has func(k meta.Key, last uint64) bool
 }
 
@@ -45,22 +45,22 @@ type RegroupOptions struct {
 // migrated replicas. Any goroutine may call its methods.
 type Regrouper struct {
 	opt      RegroupOptions
-	natsMeta *natsMeta // nil if the server has none
+	natsMeta *natsMeta // nil if this server did not belong to a nats-server cluster
 
 	mu          sync.Mutex // guards the fields below
 	waiting     map[meta.Key]*MigratedReplica
 	quarantined []*MigratedReplica
 	keptLogged  map[string]bool // directories that logKept has logged
-	// awaited has the streams with a waiting replica on any server, and the reason. Only the meta leader has
-	// it, once it has collected the offers; it is nil otherwise.
+	// awaited holds the streams that have a waiting replica on any server, each with the reason for the wait. It is
+	// nil except on the meta leader, once the leader has collected the offers of all servers.
 	awaited map[meta.Key]awaited
 
-	// Owned by Run, on the meta leader.
+	// These fields are used only by Run, and only on the meta leader.
 	since  time.Time // when replicas began to wait
-	logged time.Time // when the reason was last logged
+	logged time.Time // when the reasons for waiting were last logged
 }
 
-// awaited is a stream that has not been bootstrapped yet.
+// awaited holds the ID of a stream that has not been bootstrapped yet, and the reason why it is waiting.
 type awaited struct{ id, why string }
 
 // NewRegrouper returns a Regrouper.
@@ -74,8 +74,8 @@ func NewRegrouper(opt RegroupOptions) *Regrouper {
 	return p
 }
 
-// HoldBack reports whether a stream on disk must not be served, because it is a migrated replica that waits
-// for others or was quarantined, and if so keeps track of it.
+// HoldBack reports whether a stream on disk must not be served, because it is a migrated replica that is waiting for
+// the other replicas or has been quarantined. If so, the Regrouper starts tracking the replica.
 func (p *Regrouper) HoldBack(account, dir string, m *layout.PlacedMeta) bool {
 	if m.Migrated == nil {
 		return false
@@ -83,7 +83,8 @@ func (p *Regrouper) HoldBack(account, dir string, m *layout.PlacedMeta) bool {
 	c := &MigratedReplica{Account: account, Stream: m.Name, ID: layout.Identity(account, m.Name, m.Created), Migrated: *m.Migrated, Dir: dir}
 	quarantined := layout.IsQuarantined(dir)
 	if a := p.opt.Streams.Live(account, m.Name); !quarantined && a != nil && a.ID == c.ID && a.BootstrapServer == p.opt.Server {
-		return false // it was chosen
+		// This replica was chosen to bootstrap the stream, so it can be served.
+		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -95,7 +96,7 @@ func (p *Regrouper) HoldBack(account, dir string, m *layout.PlacedMeta) bool {
 	return true
 }
 
-// RemoveWaiting notes that a replica does not wait any more.
+// RemoveWaiting removes c from the set of waiting replicas.
 func (p *Regrouper) RemoveWaiting(c *MigratedReplica) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -104,7 +105,8 @@ func (p *Regrouper) RemoveWaiting(c *MigratedReplica) {
 	}
 }
 
-// CountWaiting returns how many replicas on this server wait for a choice, as far as it knows them.
+// CountWaiting returns the number of migrated replicas on this server whose streams have no assignment yet. While a
+// server from a nats-server cluster is still loading its streams, the number is unknown and CountWaiting returns 1.
 func (p *Regrouper) CountWaiting() int {
 	if p.natsMeta != nil && !p.opt.Ready() {
 		return 1
@@ -112,7 +114,7 @@ func (p *Regrouper) CountWaiting() int {
 	return len(p.unassignedReplicas())
 }
 
-// waitingReplicas returns the replicas that wait.
+// waitingReplicas returns the migrated replicas on this server that are waiting for a replica to be chosen.
 func (p *Regrouper) waitingReplicas() []*MigratedReplica {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -129,16 +131,17 @@ func (p *Regrouper) unassignedReplicas() (list []MigratedReplica) {
 	return list
 }
 
-// WaitReason returns why a stream has not been bootstrapped yet, "" if it is not known to be waiting. Only the
-// meta leader knows.
+// WaitReason returns the reason why a stream has not been bootstrapped yet, or "" if the stream is not known to be
+// waiting. On servers other than the meta leader it always returns "".
 func (p *Regrouper) WaitReason(k meta.Key) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.awaited[k].why
 }
 
-// BlocksStream reports whether a new stream must not be assigned now, because replicas of another one with its
-// name wait on some server.
+// BlocksStream reports whether the assignment of a new stream with the given key and ID must be postponed, because a
+// different stream with the same name has migrated replicas waiting on some server. Until the waiting streams are
+// known, any waiting replica blocks all new streams.
 func (p *Regrouper) BlocksStream(k meta.Key, id string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -149,15 +152,16 @@ func (p *Regrouper) BlocksStream(k meta.Key, id string) bool {
 	return ok && a.id != id
 }
 
-// HasWaiting reports whether a replica of a stream waits here. If it was chosen, Run bootstraps the stream
-// from it, even if the first attempt failed after the stream was assigned.
+// HasWaiting reports whether this server has a waiting replica of the stream. If that replica is the chosen one, Run
+// bootstraps the stream from it, even if an earlier attempt failed after the stream was assigned.
 func (p *Regrouper) HasWaiting(k meta.Key) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.waiting[k] != nil
 }
 
-// Quarantine moves a stream's waiting replica, if any, out of the way because another replica was chosen.
+// Quarantine moves this server's waiting replica of a stream, if there is one, to a quarantine directory. It is
+// called when another server's replica was chosen.
 func (p *Regrouper) Quarantine(k meta.Key) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -199,24 +203,27 @@ func (p *Regrouper) Run(stop <-chan struct{}) {
 	})
 }
 
-// reconcile acts on the assignment of a waiting replica's stream.
+// reconcile looks up the assignment of the stream of the waiting replica c. Depending on the assignment, the replica
+// keeps waiting, bootstraps the stream, is replaced by a new replica, or is removed.
 func (p *Regrouper) reconcile(c *MigratedReplica) {
 	a := p.opt.Streams.Get(c.Account, c.Stream)
 	var err error
 	switch {
 	case a == nil || a.StreamConfig == nil && a.ID != c.ID:
-		return // not chosen yet
+		return // no replica has been chosen yet
 	case a.StreamConfig == nil:
 		p.RemoveWaiting(c)
 		err = p.removeReplica(c)
 	case a.ID != c.ID || a.Group == "":
 		p.logKept(c, "another server has a stream of its name")
 	case a.BootstrapServer == p.opt.Server && a.Migrated != nil && c.Compare(a.Migrated) == 0:
-		err = p.opt.Bootstrap(&BootstrapOrder{Replica: c, Servers: a.Members}) // a crash interrupted the first attempt
+		// This replica was chosen, but a crash interrupted the first attempt to bootstrap the stream.
+		err = p.opt.Bootstrap(&BootstrapOrder{Replica: c, Servers: a.Members})
 	case slices.Contains(a.Members, p.opt.Server):
 		p.opt.Reconcile(c.key())
 		p.mu.Lock()
-		if p.waiting[c.key()] == c { // this server has created its new replica beside it
+		// If c is still waiting, Reconcile has created the new replica in another directory. Treat c as quarantined.
+		if p.waiting[c.key()] == c {
 			delete(p.waiting, c.key())
 			p.quarantined = append(p.quarantined, c)
 		}
@@ -238,7 +245,7 @@ func (p *Regrouper) logKept(c *MigratedReplica, why string) {
 	}
 }
 
-// removeReplaced removes replicas that were quarantined, once this server's new replica has all their
+// removeReplaced removes each quarantined replica once this server's new replica of the stream has all of its
 // messages.
 func (p *Regrouper) removeReplaced() {
 	p.mu.Lock()
@@ -268,7 +275,7 @@ func (p *Regrouper) removeReplaced() {
 	}
 }
 
-// removeReplica removes midge's replica. The files of the nats-server stay.
+// removeReplica deletes the directory of a migrated replica. The original nats-server files are left in place.
 func (p *Regrouper) removeReplica(c *MigratedReplica) error {
 	err := metafile.Rename(p.opt.FS, c.Dir, layout.StreamFile, layout.DeletedFile)
 	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
@@ -277,11 +284,12 @@ func (p *Regrouper) removeReplica(c *MigratedReplica) error {
 	return layout.Clear(p.opt.FS, c.Dir, layout.DeletedFile)
 }
 
-// regroupRequest is a request from the meta leader. An empty one requests the server's offer.
+// regroupRequest is a request from the meta leader to a server. A request with no field set asks for the server's
+// offer, which lists its waiting replicas.
 type regroupRequest struct {
-	// Assigned requests those of these stream and consumer IDs that are in the server's natsMeta.
+	// Assigned lists stream and consumer IDs. The server responds with the IDs among them that are in its natsMeta.
 	Assigned []string `json:"listed,omitempty"`
-	// Consumers requests the consumers that the replica of a stream had.
+	// Consumers identifies a stream. The server responds with the stream's consumers from its nats-server files.
 	Consumers *MigratedReplica `json:"consumers,omitempty"`
 	// Begin orders the server to bootstrap a stream from its replica.
 	Begin *BootstrapOrder `json:"begin,omitempty"`
@@ -289,7 +297,7 @@ type regroupRequest struct {
 	Gone *MigratedReplica `json:"gone,omitempty"`
 }
 
-// RegroupMethod is the method of this package's requests between servers.
+// RegroupMethod is the RPC method name of the requests that Regroupers send to each other.
 const RegroupMethod = "regroup"
 
 // Serve handles another server's request.
@@ -337,7 +345,7 @@ func (p *Regrouper) serveRequest(q *regroupRequest) any {
 	return o
 }
 
-// findReplica returns the local replica that x refers to, nil if it is not waiting any more.
+// findReplica returns this server's waiting replica of the same stream as x, or nil if there is none.
 func (p *Regrouper) findReplica(x *MigratedReplica) *MigratedReplica {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -347,7 +355,8 @@ func (p *Regrouper) findReplica(x *MigratedReplica) *MigratedReplica {
 	return nil
 }
 
-// keepDeletedReplica keeps a replica whose stream the nats-server cluster had deleted.
+// keepDeletedReplica quarantines a replica whose stream the nats-server cluster had deleted. The replica is kept on
+// disk but never served.
 func (p *Regrouper) keepDeletedReplica(c *MigratedReplica) {
 	dir, err := layout.Quarantine(p.opt.FS, c.Dir)
 	if err != nil {

@@ -5,24 +5,28 @@ import (
 	"slices"
 )
 
-// BootstrapOrder instructs the server with the chosen replica of a stream to bootstrap it.
+// BootstrapOrder instructs the server that has the chosen replica of a stream to bootstrap the stream from that
+// replica.
 type BootstrapOrder struct {
 	Replica *MigratedReplica `json:"copy"`
-	// Servers are the servers to assign the stream to, this one first.
+	// Servers are the servers to assign the stream to. The first is the server that receives the order.
 	Servers []string `json:"servers"`
-	// Consumers are all consumers of the stream, and Deleted the names of those that the nats-server cluster
-	// had deleted. Both are empty if the chosen replica's consumers are already the newest.
+	// Consumers holds the newest version of each of the stream's consumers, and Deleted the names of the consumers
+	// that the nats-server cluster had deleted. Both are empty if the chosen replica's consumers are already up to
+	// date.
 	Consumers []NATSConsumer `json:"consumers,omitempty"`
 	Deleted   []string       `json:"deleted,omitempty"`
 }
 
-// replicaConsumers are a stream's consumers as one server had them.
+// replicaConsumers is a server's response with the consumers of a stream in its nats-server files.
 type replicaConsumers struct {
-	Known bool           `json:"known"` // the files of the nats-server are still there
+	Known bool           `json:"known"` // false if the server could not read its nats-server files
 	List  []NATSConsumer `json:"list,omitempty"`
 }
 
-// planBootstrap returns the instruction to bootstrap a stream. newest is the server with the newest natsMeta.
+// planBootstrap builds the BootstrapOrder for the choice c. It collects the stream's consumers from all of the
+// stream's servers to find the newest version of each. The parameter newest names the server with the newest
+// natsMeta.
 func (p *Regrouper) planBootstrap(c *choice, newest string) (*BootstrapOrder, error) {
 	b := &BootstrapOrder{Replica: &c.MigratedReplica, Servers: c.servers}
 	if len(c.servers) == 1 {
@@ -59,8 +63,9 @@ func (p *Regrouper) planBootstrap(c *choice, newest string) (*BootstrapOrder, er
 	return b, nil
 }
 
-// compareConsumers returns the newest version of each consumer, and the names of those that were
-// deleted. same reports whether own needs no change; in a tie own wins.
+// compareConsumers merges the consumers of the chosen replica (own) with those of the other replicas (others). It
+// returns the newest version of each consumer whose ID is in assigned, preferring the version in own in a tie, and
+// the names of the consumers in own that are not assigned. The result same reports whether own is already up to date.
 func compareConsumers(own, others []NATSConsumer, assigned map[string]bool) (newest []NATSConsumer, deleted []string, same bool) {
 	for _, x := range own {
 		if assigned[x.ID] {

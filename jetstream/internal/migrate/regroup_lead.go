@@ -12,18 +12,20 @@ import (
 )
 
 const (
-	// maxBootstraps bounds the streams that are bootstrapped in one round.
+	// maxBootstraps limits the number of streams that one call of planStreams bootstraps.
 	maxBootstraps = 200
-	// gracePeriod is how long a stream waits for its remaining replicas once enough are present: servers that
-	// start together are not equally fast, and a consumer may have only one replica.
+	// gracePeriod is how long a stream waits for its remaining replicas even though a majority of them is present.
+	// Servers that are started together do not become ready at the same time, and a consumer with a single replica
+	// may exist only on a late server.
 	gracePeriod = 10 * time.Second
-	// regroupTimeout is how long replicas may wait before the reason is logged; it is logged again after
-	// regroupPause.
+	// regroupTimeout is how long replicas may wait before the reason is logged. regroupPause is the interval at which
+	// that log message is repeated.
 	regroupTimeout = 30 * time.Second
 	regroupPause   = 5 * time.Minute
 )
 
-// planStreams bootstraps the streams of which enough replicas are present. It runs on the meta leader.
+// planStreams bootstraps each waiting stream for which a majority of its replicas has been reported, and has the
+// replicas of deleted streams quarantined. It runs on the meta leader.
 func (p *Regrouper) planStreams(st *cluster.State) {
 	if !anyWaits(st) {
 		p.noteAwaited(map[meta.Key]awaited{})
@@ -61,12 +63,13 @@ func (p *Regrouper) planStreams(st *cluster.State) {
 	p.quarantineDeleted(offers, assigned)
 }
 
-// anyWaits reports whether any server has replicas that wait.
+// anyWaits reports whether any server that is present has waiting migrated replicas.
 func anyWaits(st *cluster.State) bool {
 	return slices.ContainsFunc(st.Present, func(peer cluster.Peer) bool { return peer.Place.Waiting > 0 })
 }
 
-// noteAwaited records the streams that are waited for, nil if this server does not know them.
+// noteAwaited replaces the set of streams that are waiting to be bootstrapped. A nil map means that the set is
+// unknown on this server.
 func (p *Regrouper) noteAwaited(now map[meta.Key]awaited) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -79,7 +82,7 @@ func (p *Regrouper) knowsAwaited() bool {
 	return p.awaited != nil
 }
 
-// logAwaited logs what streams wait for, when that takes long.
+// logAwaited logs the reason why each stream is waiting, once the wait has lasted for regroupTimeout.
 func (p *Regrouper) logAwaited(now map[meta.Key]awaited) {
 	if time.Since(p.since) < regroupTimeout || time.Since(p.logged) < regroupPause {
 		return
@@ -91,8 +94,8 @@ func (p *Regrouper) logAwaited(now map[meta.Key]awaited) {
 	}
 }
 
-// collectOffers requests the offers of all servers, and reports whether all have responded with a complete
-// one.
+// collectOffers requests the offers of all servers. The result whole reports whether every server has responded with
+// a complete offer.
 func (p *Regrouper) collectOffers(st *cluster.State) (list []offer, whole bool) {
 	var mu sync.Mutex
 	own := p.serveRequest(&regroupRequest{}).(offer)
@@ -110,8 +113,8 @@ func (p *Regrouper) collectOffers(st *cluster.State) (list []offer, whole bool) 
 	return list, whole
 }
 
-// findAssigned returns which of these streams and consumers are in a server's natsMeta. If server is "",
-// because none has one, all count as assigned.
+// findAssigned returns the subset of the stream and consumer IDs in ids that are in the named server's natsMeta. If
+// server is "", which means that no server has a natsMeta, it returns all IDs.
 func (p *Regrouper) findAssigned(server string, ids []string) (map[string]bool, error) {
 	if server != "" && len(ids) > 0 {
 		q := &regroupRequest{Assigned: slices.Clone(ids)}
@@ -127,8 +130,8 @@ func (p *Regrouper) findAssigned(server string, ids []string) (map[string]bool, 
 	return has, nil
 }
 
-// bootstrapStreams orders the servers with the chosen replicas to bootstrap their streams. newest is the
-// server with the newest natsMeta.
+// bootstrapStreams orders the servers with the chosen replicas to bootstrap their streams. The parameter newest names
+// the server with the newest natsMeta.
 func (p *Regrouper) bootstrapStreams(streams map[string]*choice, assigned map[string]bool, newest string) {
 	begun := 0
 	for _, c := range streams {

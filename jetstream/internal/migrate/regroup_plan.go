@@ -9,26 +9,27 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// MigratedReplica is a replica migrated from a nats-server cluster that waits for the other replicas.
+// MigratedReplica describes a stream replica that was migrated from a nats-server cluster and is waiting for the
+// stream's other replicas.
 type MigratedReplica struct {
 	Account string `json:"account"`
 	Stream  string `json:"stream"`
-	ID      string `json:"id"` // as in the stream's assignment
+	ID      string `json:"id"` // the stream's ID, as used in its assignment
 	layout.Migrated
 	Dir string `json:"-"`
 }
 
 func (c *MigratedReplica) key() meta.Key { return meta.Key{Account: c.Account, Stream: c.Stream} }
 
-// countKept returns how many sequences the replica accounts for.
+// countKept returns the replica's last sequence minus the number of messages that it has lost to damage.
 func (c *MigratedReplica) countKept() uint64 { return c.Last - min(c.Missing, c.Last) }
 
-// offer is what a server has migrated from its nats-server cluster.
+// offer is a server's report to the meta leader: its waiting migrated replicas, and the log position of its natsMeta.
 type offer struct {
 	Server   string            `json:"server"`
 	Replicas []MigratedReplica `json:"copies,omitempty"`
-	Partial  bool              `json:"part,omitempty"` // the server may have more replicas
-	// Term, Index and Servers are those of its natsMeta, 0 if it has none.
+	Partial  bool              `json:"part,omitempty"` // the server is still loading streams, so Replicas may be incomplete
+	// Term, Index and Servers are copied from the server's natsMeta, or are 0 if it has none.
 	Term    uint64 `json:"term,omitempty"`
 	Index   uint64 `json:"index,omitempty"`
 	Servers int    `json:"servers,omitempty"`
@@ -39,8 +40,9 @@ func (o *offer) compareMeta(x *offer) int {
 	return cmp.Or(cmp.Compare(o.Term, x.Term), cmp.Compare(o.Index, x.Index))
 }
 
-// newestMeta returns the server with the newest natsMeta, and how many more are needed to be sure that there
-// is no newer one. If no server has one, none is needed.
+// newestMeta returns the server with the newest natsMeta among the offers. The result missing is the number of
+// further servers that must report a natsMeta to make a majority of the nats-server cluster, which guarantees that
+// there is no newer state. If no offer has a natsMeta, newestMeta returns "" and 0.
 func newestMeta(offers []offer) (server string, missing int) {
 	var best offer
 	states := 0
@@ -65,11 +67,11 @@ func majority(n int) int { return n/2 + 1 }
 type choice struct {
 	MigratedReplica
 	bootstrapServer string
-	servers         []string // the bootstrap server first
-	missing         int      // how many more replicas are needed to choose
+	servers         []string // the bootstrap server is the first
+	missing         int      // number of further replicas that must be reported to make a majority
 }
 
-// chooseReplicas finds the most complete replica of each stream.
+// chooseReplicas chooses the most up-to-date replica of each stream in the offers. The result is keyed by stream ID.
 func chooseReplicas(offers []offer) map[string]*choice {
 	type held struct {
 		MigratedReplica
@@ -84,9 +86,12 @@ func chooseReplicas(offers []offer) map[string]*choice {
 	all := make(map[string]*choice)
 	for id, list := range replicas {
 		slices.SortFunc(list, func(a, b held) int {
-			return cmp.Or(b.Compare(&a.Migrated), b.compareMeta(a.offer), cmp.Compare(a.Server, b.Server)) // the server with the newer natsMeta may have a newer configuration
+			// Sort the newest log first. In a tie prefer the server with the newer natsMeta, which may have a newer
+			// stream configuration.
+			return cmp.Or(b.Compare(&a.Migrated), b.compareMeta(a.offer), cmp.Compare(a.Server, b.Server))
 		})
-		if list[0].Missing > 0 { // the newest log does not help then
+		// The replica with the newest log has lost messages, so prefer the replica that has kept the most.
+		if list[0].Missing > 0 {
 			slices.SortStableFunc(list, func(a, b held) int { return cmp.Compare(b.countKept(), a.countKept()) })
 		}
 		best := &choice{MigratedReplica: list[0].MigratedReplica, bootstrapServer: list[0].Server}
@@ -99,7 +104,7 @@ func chooseReplicas(offers []offer) map[string]*choice {
 	return all
 }
 
-// waitReason returns what a stream waits for.
+// waitReason returns a text for operators that explains why the stream has not been bootstrapped yet.
 func (c *choice) waitReason() string {
 	if c.missing == 0 {
 		return "it begins in a moment"

@@ -18,38 +18,40 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Limits are those of the account and the server that a stream is restored in.
+// Limits checks a restore against the limits of the account and the server that the stream is restored into.
 type Limits interface {
 	// AdmitBytes returns an error if there is no space for size more bytes, which may be negative.
 	AdmitBytes(size int64) error
-	// PrepareConsumer fills in a consumer's defaults. It returns an error if a create request would refuse the
-	// configuration, or if the limits allow no consumer in addition to others.
+	// PrepareConsumer fills in a consumer's defaults. It returns an error if a create request would reject the
+	// configuration, or if the limits do not allow another consumer. The parameter others is the number of consumers
+	// that the stream already has.
 	PrepareConsumer(cfg *api.ConsumerConfig, others int) error
-	// AdmitConsumer returns an error if a prepared consumer cannot be added to those of the stream.
+	// AdmitConsumer returns an error if a consumer that has passed PrepareConsumer cannot be added to the stream's
+	// existing consumers.
 	AdmitConsumer(name string, cfg *api.ConsumerConfig) error
 }
 
-// deadBytes is how far a backup in tar form may exceed the storage limits while it is read. It contains
-// deleted messages, and identifies them only after all messages.
+// deadBytes is the number of bytes by which a tar backup may exceed the storage limits while it is being read. Such a
+// backup contains deleted messages, which can be identified and removed only after all messages have been read.
 const deadBytes = 16 << 20
 
 // minMessageBytes is a lower bound for the accounted size of a stored message.
 const minMessageBytes = 16
 
-// restore is the state of reading an archive into a stream.
+// restore holds the state of one call of Restore.
 type restore struct {
 	stream    *stream.Stream
 	config    *api.StreamConfig
 	limits    Limits
-	overdraft int64 // bytes that may be stored beyond the limits for now
+	overdraft int64 // bytes by which the storage limits may be exceeded while reading
 	sources   sourcePositions
-	consumers []func() error // each adds a consumer, once the messages are stored
-	visible   int            // how many of them count against max_consumers
+	consumers []func() error // functions that each add one consumer; called after the messages are stored
+	visible   int            // number of consumers that count against max_consumers
 }
 
-// Restore reads an archive into a stream that is not yet visible to others. The stream's limits apply only at
-// the end: an archive may contain messages that it marks as deleted later. For the same reason the caller must
-// check the storage limits once more afterwards.
+// Restore reads an archive into a stream that is not yet visible to clients. The stream's own limits are applied only
+// at the end, because an archive may contain messages that a later part of it marks as deleted. For the same reason
+// the storage limits may be exceeded temporarily, so the caller must check them again afterwards.
 func Restore(s *stream.Stream, archive io.Reader, limits Limits, pool *backup.Pool) error {
 	share := pool.NewShare()
 	defer share.Release()
@@ -76,7 +78,7 @@ func Restore(s *stream.Stream, archive io.Reader, limits Limits, pool *backup.Po
 	return r.finishRestore(last)
 }
 
-// noteConsumer notes a consumer to be added after the messages.
+// noteConsumer validates a consumer from the archive and queues it, to be added once the messages are stored.
 func (r *restore) noteConsumer(c *backup.Consumer) error {
 	if c.Config == nil || !api.ValidName(c.Name) {
 		return backup.ErrMalformed
@@ -92,7 +94,8 @@ func (r *restore) noteConsumer(c *backup.Consumer) error {
 		if err := r.limits.AdmitConsumer(meta.Name, meta.Config); err != nil {
 			return fmt.Errorf("consumer %.255q: %w", meta.Name, err)
 		}
-		if meta.Start == 0 { // of nats-server
+		// Start is 0 only in an archive written by nats-server.
+		if meta.Start == 0 {
 			return r.addNATSConsumer(meta, c.State)
 		}
 		return r.stream.RestoreConsumer(meta, *c.State)
@@ -100,8 +103,8 @@ func (r *restore) noteConsumer(c *backup.Consumer) error {
 	return nil
 }
 
-// finishRestore applies the limits and adds the consumers. last is the last sequence that the
-// stream had.
+// finishRestore applies the stream's limits, adds the consumers and source positions, and commits the result. last is
+// the last sequence of the archived stream.
 func (r *restore) finishRestore(last uint64) error {
 	s := r.stream
 	if err := s.EndRestored(last); err != nil {
@@ -126,8 +129,8 @@ func (r *restore) finishRestore(last uint64) error {
 	return s.CommitRestored()
 }
 
-// checkDiscardNew returns an error if the stream exceeds its limits. That is possible only with discard new,
-// where no message may be removed to make it fit.
+// checkDiscardNew returns an error if the restored stream exceeds max_msgs or max_bytes. That can happen only with
+// the discard policy "new", which forbids removing old messages to meet the limits.
 func (r *restore) checkDiscardNew() error {
 	const remedy = "%w: raise %s to %d in the configuration that is restored"
 	switch c, have := r.config, r.stream.Messages.State(); {
@@ -161,7 +164,7 @@ func (r *restore) removeDead(live func(seq uint64, time int64) bool) error {
 	}
 }
 
-// addMessage stores one message.
+// addMessage validates a message from the archive, checks it against the storage limits, and stores it.
 func (r *restore) addMessage(m *store.Record) error {
 	if m.Seq > backup.MaxSeq || !subject.Valid(string(m.Subject)) {
 		return fmt.Errorf("message %d: %w", m.Seq, backup.ErrMalformed)
@@ -181,7 +184,7 @@ func (r *restore) addMessage(m *store.Record) error {
 	return r.stream.StoreRestored(rec)
 }
 
-// addNATSConsumer adds a consumer of nats-server's.
+// addNATSConsumer adds a consumer from an archive that nats-server wrote.
 func (r *restore) addNATSConsumer(meta *layout.ConsumerMeta, state *store.ConsumerState) error {
 	if meta.Created.Year() < 2 {
 		meta.Created = r.stream.Created

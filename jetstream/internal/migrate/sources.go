@@ -11,23 +11,23 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// sourcePositions record how far other streams have been sourced into this one, keyed as in the headers of
-// sourced messages: stream, filters and destinations.
+// sourcePositions holds, for each source of a stream, the last origin sequence that was sourced. A key consists of
+// the origin's name, the filters and the destinations, as they appear in the Nats-Stream-Source header.
 type sourcePositions map[string]sourcePosition
 
 type sourcePosition struct {
 	Seq  uint64 `json:"seq"`
-	From uint64 `json:"from"` // headers of messages before this sequence are older
+	From uint64 `json:"from"` // local sequence at which Seq was recorded; earlier messages do not override it
 }
 
-// Limits on the positions that headers can add: their number, and the size of their keys.
+// Limits on the number of source positions and on the total size of their keys, which come from message headers.
 const (
 	maxSourcePositions = 10_000
 	maxSourceKeyBytes  = 16 << 20
 )
 
-// addSaved adds the positions that nats-server saves since 2.15. They are all that is left when the sourced
-// messages have been removed, as in a work queue.
+// addSaved adds the source positions that nats-server 2.15 and later save in a file. That file is the only record of
+// a position once the sourced messages have been removed, as happens in a work queue.
 func (p *sourcePositions) addSaved(s *natsstore.Stream) {
 	for _, src := range s.Sources {
 		p.set(src.Name, sourcePosition{src.Seq, s.SourcesUntil})
@@ -40,13 +40,15 @@ func (p *sourcePositions) set(name string, at sourcePosition) {
 	}
 	fits := len(*p) < maxSourcePositions && len(*p)*len(name) < maxSourceKeyBytes
 	if old, ok := (*p)[name]; ok && at.From >= old.From || !ok && fits {
-		(*p)[strings.Clone(name)] = at // do not retain the whole header
+		// Clone the name, so that the key does not keep the whole header in memory.
+		(*p)[strings.Clone(name)] = at
 	}
 }
 
-// noteMessage reads a message's source header: stream and sequence, since 2.10 also filter and
-// destination, since 2.15 subject and origin, separated by blanks. Several filters or destinations
-// are separated by form feeds. [jetstream-api.md 9]
+// noteMessage records the position in a message's Nats-Stream-Source header, if it has one. The header's fields are
+// separated by spaces: the origin's name and sequence; since nats-server 2.10 also the filter and destination; since
+// 2.15 also the subject and the origin's identity. Multiple filters or destinations are separated by form feeds.
+// [jetstream-api.md 9]
 func (p *sourcePositions) noteMessage(m *store.Record) {
 	v := protocol.HeaderValue(m.Header, "Nats-Stream-Source")
 	if v == nil {
@@ -67,8 +69,8 @@ func (p *sourcePositions) noteMessage(m *store.Record) {
 	p.set(name, sourcePosition{seq, m.Seq})
 }
 
-// state returns the position from which a source resumes. If two servers both have a stream of that name,
-// their positions cannot be told apart and the lower one is used: a duplicate is better than a gap.
+// state returns the cursor state from which the source cfg resumes. If several external origins have the same stream
+// name, their positions cannot be told apart and the lowest is used: duplicate messages are better than lost ones.
 func (p sourcePositions) state(cfg *api.StreamSource) store.ConsumerState {
 	filters, dests := cmp.Or(cfg.FilterSubject, ">"), ">"
 	if len(cfg.SubjectTransforms) > 0 {
@@ -79,7 +81,8 @@ func (p sourcePositions) state(cfg *api.StreamSource) store.ConsumerState {
 		filters, dests = strings.Join(from, "\f"), strings.Join(to, "\f")
 	}
 	lowest := uint64(0)
-	for _, rest := range []string{" " + filters + " " + dests, ""} { // the second is that of 2.9
+	// Try the key with filters and destinations first, and then the bare name that nats-server 2.9 writes.
+	for _, rest := range []string{" " + filters + " " + dests, ""} {
 		for key, at := range p {
 			name, ok := strings.CutSuffix(key, rest)
 			name, _, external := strings.Cut(name, ":")

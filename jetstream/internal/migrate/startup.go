@@ -13,22 +13,22 @@ import (
 	"github.com/midge-nats/midge/jetstream/natsstore"
 )
 
-// Startup migrates streams when a server starts, before it serves any.
+// Startup migrates the streams of a nats-server at startup, before the server serves any stream.
 type Startup struct {
 	broker  *core.Broker
 	options Options
-	text    atomic.Pointer[string]              // the progress, nil if there is nothing to do
+	text    atomic.Pointer[string]              // progress text; nil while no migration is running
 	left    atomic.Pointer[[]api.HealthProblem] // streams that were not migrated
 
-	openCluster sync.Once          // initializes the fields below, for Consumers
-	cluster     *natsstore.Cluster // that the server belonged to
+	openCluster sync.Once          // initializes the fields below on the first call of Consumers
+	cluster     *natsstore.Cluster // the nats-server cluster that the server belonged to, or nil
 	clusterErr  error
 }
 
 // NewStartup returns the startup migration of a server.
 func NewStartup(b *core.Broker, o Options) *Startup { return &Startup{broker: b, options: o} }
 
-// Progress describes the progress of the migration, "" if none is running.
+// Progress returns a description of the migration's progress, or "" if no migration is running.
 func (s *Startup) Progress() string {
 	if text := s.text.Load(); text != nil {
 		return *text
@@ -44,8 +44,9 @@ func (s *Startup) HealthProblems() []api.HealthProblem {
 	return nil
 }
 
-// Run migrates all streams, and logs those that it cannot. It returns early when the server stops, or becomes
-// a standby for another one, and reports whether it finished.
+// Run migrates all streams and logs the result for each. It returns early if stop is closed, because the server is
+// stopping, or if standBy is closed, because the server has become a standby. It reports whether the migration ran to
+// its end.
 func (s *Startup) Run(stop, standBy <-chan struct{}) bool {
 	log, logged := s.broker.Log(), time.Time{}
 	o := s.options
@@ -90,14 +91,16 @@ func (s *Startup) Run(stop, standBy <-chan struct{}) bool {
 	return !stopped
 }
 
-// The first pause between checks of the originals, and the bound on the pauses, which double.
+// watchOriginals first waits for firstCheck and doubles the wait after each check. It ends when the wait reaches
+// lastCheck.
 const (
 	firstCheck = 15 * time.Second
 	lastCheck  = time.Hour
 )
 
-// watchOriginals reports when a nats-server still writes to streams that were migrated. A server on another
-// host, or on macOS, cannot be detected earlier.
+// watchOriginals periodically checks whether a nats-server is still writing to the originals of the migrated streams,
+// and if so logs an error and reports a health problem. Such a server cannot be detected before the migration if it
+// runs on another host or on macOS.
 func (s *Startup) watchOriginals(taken []Result, stop <-chan struct{}) {
 	root, _ := s.options.originals()
 	for wait := firstCheck; wait < lastCheck && len(taken) > 0; wait *= 2 {

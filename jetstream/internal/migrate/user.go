@@ -13,9 +13,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// userOf names another process that uses nats-server's streams, "" if none is seen. Linux reveals the
-// processes that this one may inspect, even idle ones. Linux and Windows also know which files other processes
-// on this host have open; macOS offers neither.
+// userOf returns a description of another process that is using nats-server's streams in dir, or "" if it finds none.
+// On Linux it finds even an idle nats-server, provided that this process may inspect it. On Linux and Windows it also
+// finds files that another process on this host has open. On macOS it can detect neither.
 func userOf(dir string, root fs.FS, refs []natsstore.Ref) string {
 	if name := processWith(dir); name != "" {
 		return name
@@ -31,7 +31,8 @@ func userOf(dir string, root fs.FS, refs []natsstore.Ref) string {
 	return ""
 }
 
-// processWith names a process that has files of streams below a directory open.
+// processWith returns a description of another process that has a stream file below dir open, or "" if /proc shows
+// none.
 func processWith(dir string) string {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -50,7 +51,8 @@ func processWith(dir string) string {
 		}
 		files, err := os.ReadDir(filepath.Join("/proc", p.Name(), "fd"))
 		if err != nil {
-			continue // it has ended, or is another user's
+			// The process has exited, or belongs to another user.
+			continue
 		}
 		for _, f := range files {
 			name, err := os.Readlink(filepath.Join("/proc", p.Name(), "fd", f.Name()))

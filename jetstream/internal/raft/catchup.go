@@ -12,35 +12,36 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A replica that lacks entries which the leader has compacted gets a snapshot instead. etcd/raft decides when.
-// Its MsgSnap carries no data here: it only prompts the replica to request the snapshot, part by part and at
-// its own pace. Once the replica has all parts, etcd/raft is given a snapshot at that index.
+// A replica that needs entries which the leader has compacted gets a snapshot instead. etcd/raft decides when that is
+// necessary, but its MsgSnap carries no data here: the message only prompts the replica to request the snapshot, part
+// by part and at its own pace. Once the replica has installed all parts, it passes its local etcd/raft node a
+// snapshot message with the snapshot's index.
 
 const (
-	// maxCatchUps bounds how many groups of a server fetch a snapshot at the same time.
+	// maxCatchUps is the maximum number of groups on a server that fetch a snapshot at the same time.
 	maxCatchUps = 2
-	// responseTicks is the timeout of the request for one part.
+	// responseTicks is how long a replica waits for a requested part of a snapshot.
 	responseTicks = 20
 )
 
 // catchUp tracks a replica's progress in fetching a snapshot.
 type catchUp struct {
-	// needed is set while the state machine lacks compacted entries, or has only part of a snapshot. Nothing
-	// is applied, and this member does not campaign.
+	// needed is set while the state machine is missing entries that were compacted, or contains only part of a
+	// snapshot. Meanwhile no entries are applied, and this member does not campaign.
 	needed      bool
-	silentTicks int // since the leader was heard, while needed
+	silentTicks int // ticks since the last message from the leader
 
-	queued      uint64 // the leader whose message came while too many groups were busy, 0 for none
+	queued      uint64 // the leader whose MsgSnap was deferred because of maxCatchUps, or 0
 	busy        bool
-	tries       int    // how often it has started a transfer
+	tries       int    // how many transfers this replica has started
 	from        uint64 // the member that serves the snapshot
-	number      uint64 // of the last request
-	answered    uint64 // number of the last request that was answered
+	number      uint64 // the number of the last request
+	answered    uint64 // the number of the last request that got a response
 	ask         []byte
-	waitedTicks int // since the last request
+	waitedTicks int // ticks since the last request
 	at          journal.Mark
 	members     members
-	// done is set once the snapshot is installed; etcd/raft may not know yet.
+	// done is set once the state machine has installed the snapshot. etcd/raft may not have been informed yet.
 	done bool
 }
 
@@ -76,11 +77,13 @@ func (h *Host) countCatchUps() (n int) {
 	return n
 }
 
-// startCatchUps starts transfers for groups that wait for a snapshot, up to maxCatchUps at a time.
+// startCatchUps starts transfers for groups that need a snapshot, so that up to maxCatchUps run at a time.
 func (h *Host) startCatchUps() {
 	free := maxCatchUps - h.countCatchUps()
 	for i := 0; i < len(h.awake) && free > 0; i++ {
-		g := h.awake[(i+h.ticks)%len(h.awake)] // rotate, so that an unanswered group does not always block the same others
+		// Rotate the starting point, so that a group whose requests get no response cannot starve the groups after
+		// it.
+		g := h.awake[(i+h.ticks)%len(h.awake)]
 		if from := g.chooseSource(); from != etcdraft.None {
 			g.requestSnapshot(g.findPeer(from), from)
 			free--
@@ -97,10 +100,12 @@ func (g *Group) chooseSource() uint64 {
 	}
 	from := g.node.BasicStatus().Lead
 	if !c.needed && from != c.queued {
-		c.queued = 0 // the next leader decides whether its log is enough
+		// The leader has changed. The new leader decides whether this replica still needs a snapshot.
+		c.queued = 0
 		return etcdraft.None
 	}
-	// Without a leader any member will do: it also knows if this one was removed.
+	// If there is no leader, try the members in rotation. Any member can serve the snapshot, or respond that this
+	// member was removed.
 	if n := len(g.members.list); from == etcdraft.None && n > 0 {
 		from = g.members.list[g.host.ticks%n].ID
 	}
@@ -110,8 +115,8 @@ func (g *Group) chooseSource() uint64 {
 	return from
 }
 
-// requestSnapshot starts a snapshot transfer. Every second attempt goes to a follower: a busy leader applies
-// uncommitted entries, and may never be in a state that it can send.
+// requestSnapshot starts a snapshot transfer. Every second attempt is sent to a follower, because a busy leader may
+// always have uncommitted entries applied to its state machine, and cannot take a snapshot while it does.
 func (g *Group) requestSnapshot(p *peer, from uint64) {
 	c := &g.catchUp
 	if c.tries++; c.tries%2 == 0 {
@@ -146,14 +151,17 @@ func (g *Group) requestNextPart(p *peer) {
 type snapshotRequest struct {
 	from  *peer
 	part  part
-	until int // the tick up to which a leader with uncommitted entries retries
+	until int // a leader with uncommitted entries retries the request until this tick
 }
 
-// sendSnapshot sends a part of a snapshot to a replica that is catching up. Any member can do so, even one
-// that was elected and does not lead yet: it may need this very replica before it can lead. asked is the
-// applied index at the time when the state machine was asked for the part.
+// sendSnapshot sends a part of a snapshot to a replica that is catching up. Any member can do so, even a newly
+// elected leader that is not serving yet: it may need the requesting replica in order to commit its first entry. The
+// argument appliedAtRequest is the applied index at the time when the part was first requested from the state
+// machine.
 func (g *Group) sendSnapshot(r snapshotRequest, asked uint64) {
-	if g.catchUp.needed || g.recovery != nil || g.applied < g.installed { // after a restart the log may have to catch up with the state machine
+	// Serve nothing while this replica is incomplete, or while replay of the log after a restart has not yet reached
+	// the state machine's index.
+	if g.catchUp.needed || g.recovery != nil || g.applied < g.installed {
 		return
 	}
 	x := &r.part
@@ -163,23 +171,28 @@ func (g *Group) sendSnapshot(r snapshotRequest, asked uint64) {
 	}
 	term, ok := g.log.Term(index)
 	if !ok {
-		return // the log was compacted meanwhile, and the replica starts over
+		// The log was compacted past the snapshot's index. The requesting replica will time out and start over.
+		return
 	}
 	data, err := g.machine.Snapshot(index, ask)
 	if errors.Is(err, ErrPending) {
 		if x.at.Index, x.data = index, ask; ask == nil {
-			x.data = []byte{} // not nil: the first part of the snapshot at this index
+			// An empty, non-nil request asks for the first part of the snapshot that was already taken at this index.
+			x.data = []byte{}
 		}
 		g.retries = append(g.retries, func() { g.sendSnapshot(r, asked) })
 		return
 	}
 	if errors.Is(err, store.ErrUncommitted) && g.host.ticks < r.until {
 		if len(ask) == 0 {
-			x.at.Index, x.data = 0, nil // the first part, of a snapshot that is taken at the retry
+			// This was a request for the first part, so let the retry take a new snapshot.
+			x.at.Index, x.data = 0, nil
 		}
 		g.snapshotRequests = append(g.snapshotRequests, r)
 		if g.applied != asked && len(g.uncommitted) == 0 {
-			g.serveSnapshotRequests() // its entries were committed meanwhile, and it pauses until the retry
+			// The leader's entries were committed while the state machine handled the request. Retry immediately,
+			// because the state machine pauses until the retry.
+			g.serveSnapshotRequests()
 		}
 		return
 	}
@@ -205,11 +218,14 @@ func (g *Group) receiveSnapshot(x *part) {
 		c.at, c.members = x.at, x.members
 	}
 	if x.at != c.at || x.at.Index < max(g.log.Base().Index, g.applied) {
-		c.busy = false // the log would not continue where the snapshot ends
+		// Abandon the transfer: the part belongs to another snapshot, or the log would not continue where the
+		// snapshot ends.
+		c.busy = false
 		return
 	}
 	if !c.needed && x.at.Index <= g.installed {
-		c.busy, c.done = false, true // the state machine has it already; only the log must be reset
+		// The state machine already contains everything in the snapshot, so only the log must be reset.
+		c.busy, c.done = false, true
 		g.reportInstalled()
 		return
 	}
@@ -218,8 +234,8 @@ func (g *Group) receiveSnapshot(x *part) {
 		g.installPart(x, first)
 		return
 	}
-	// Persist the flag first: a replica that is killed during the transfer must not restart from a partial
-	// snapshot.
+	// Persist the unusable flag before installing anything: a replica that is killed during the transfer must not
+	// restart from a partial snapshot.
 	g.saved.unusable = true
 	g.writeSaved()
 	g.host.staged.installs = append(g.host.staged.installs, func() { g.installPart(x, first) })
@@ -254,7 +270,9 @@ func (g *Group) installPart(x *part, first bool) {
 		return
 	}
 	if err != nil {
-		c.busy = errors.Is(err, store.ErrFull) // startCatchUps begins again, on a full disk after responseTicks
+		// startCatchUps will restart the transfer. If the disk is full, stay busy, which delays the restart by
+		// responseTicks.
+		c.busy = errors.Is(err, store.ErrFull)
 		return
 	}
 	if ask != nil {
@@ -289,8 +307,8 @@ func (g *Group) Retry() {
 	g.scheduleWork()
 }
 
-// reportInstalled tells etcd/raft of the installed snapshot. etcd/raft accepts a snapshot only as a message
-// from the leader.
+// reportInstalled informs etcd/raft that the state machine has installed a snapshot. etcd/raft accepts a snapshot
+// only in a message from the leader, so reportInstalled constructs such a message.
 func (g *Group) reportInstalled() {
 	if g.err != nil {
 		return
@@ -298,13 +316,14 @@ func (g *Group) reportInstalled() {
 	g.processReady()
 	st := g.node.BasicStatus()
 	if st.Lead == etcdraft.None || st.Lead == g.id {
-		return // the next leader's MsgSnap repeats this call
+		// There is no other leader yet. The next leader's MsgSnap will trigger this call again.
+		return
 	}
 	term := st.GetTerm()
 	g.step(&pb.Message{Type: pb.MsgSnap.Enum(), From: &st.Lead, To: &g.id, Term: &term, Snapshot: snapshot(g.catchUp.at, &g.catchUp.members)})
 }
 
-// replaceLog restarts the log after a snapshot that etcd/raft has accepted.
+// replaceLog resets the log so that it begins after a snapshot that etcd/raft has accepted.
 func (g *Group) replaceLog(s *pb.Snapshot) error {
 	at := journal.Mark{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
 	g.members, g.saved.members, g.changes = g.catchUp.members, g.catchUp.members, nil
@@ -335,8 +354,8 @@ func (g *Group) tickCatchUp() {
 	}
 }
 
-// tickIncomplete is the tick of a member that is incomplete and must not campaign: it only forgets a leader
-// that has been silent for too long.
+// tickIncomplete replaces etcd/raft's tick for a member that must not campaign, because it needs a snapshot or is
+// recovering. All it does is forget a leader that has been silent for too long.
 func (g *Group) tickIncomplete() {
 	if g.catchUp.silentTicks++; g.catchUp.silentTicks > electionTicks {
 		g.catchUp.silentTicks = 0

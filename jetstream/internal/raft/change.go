@@ -12,13 +12,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Want sets which servers should have a replica. It is called on every replica, and the leader makes the
-// changes one at a time: a new server joins as a learner, and once all wanted servers have caught up, a single
-// change promotes them and removes the others. So the number of replicas never drops along the way, and a
-// majority of both the old and the new members agrees to the change.
+// Want sets which servers should have a replica. It is called on every replica, and the leader makes the changes one
+// at a time: a new server joins as a learner, and once all wanted servers have caught up, a single membership change
+// promotes them and removes the unwanted members. So the number of replicas never drops along the way, and the change
+// needs a majority of both the old and the new members.
 //
-// A group that has fewer voters than wanted does not wait for a server that is unreachable or whose
-// learner is silent: it promotes those that have caught up, and removes nobody.
+// A group that has fewer voters than wanted does not wait for a server that is unreachable or whose learner does not
+// respond. It promotes the learners that have caught up, and removes no member.
 //
 // A server whose disk has changed counts as a new server, and its former member is removed.
 func (g *Group) Want(servers []string) {
@@ -35,7 +35,8 @@ func (g *Group) isGrowing() bool {
 	return len(g.members.list) < len(g.wanted) || g.members.countVoters() < len(g.members.list)
 }
 
-// changeNextMember takes the next step towards the servers that are wanted.
+// changeNextMember proposes the next membership change that is needed to reach the set of servers passed to
+// SetDesiredServers.
 func (g *Group) changeNextMember() {
 	if len(g.wanted) == 0 || g.members.isJoint() || g.applied < g.changeIndex || g.successor != 0 || !g.membersKnowChange() {
 		return
@@ -45,7 +46,7 @@ func (g *Group) changeNextMember() {
 	}
 	var wanted []uint64
 	var promote, remove []uint64
-	absent := false // a wanted server is not a voter yet, and does not respond
+	absent := false // whether some wanted server is not a voter yet and does not respond
 	for _, server := range g.wanted {
 		disk, here := g.host.diskOf(server)
 		m := g.members.findOnDisk(server, disk)
@@ -54,7 +55,8 @@ func (g *Group) changeNextMember() {
 		case here:
 			g.addLearner(Member{ID: g.members.highestID + 1, Server: server, Disk: disk})
 			return
-		default: // it may come back as the same member
+		// The server is unreachable. Keep its existing member, if any, because it may return with the same disk.
+		default:
 			i := slices.IndexFunc(g.members.list, func(x Member) bool { return x.Server == server })
 			if i < 0 {
 				absent = true
@@ -68,12 +70,14 @@ func (g *Group) changeNextMember() {
 		case g.isSilent(m):
 			absent = true
 		case !g.isCaughtUp(m.ID):
-			return // it is still catching up
+			// Wait for this learner to catch up before making any further change.
+			return
 		default:
 			promote = append(promote, m.ID)
 		}
 	}
-	if absent { // remove nobody until all are present, but promote learners if the group lacks voters
+	// Remove no member until all wanted servers respond, but promote learners if the group has too few voters.
+	if absent {
 		if len(promote) > 0 && g.members.countVoters() < len(g.wanted) {
 			g.proposeVoters(promote, nil)
 		}
@@ -88,7 +92,8 @@ func (g *Group) changeNextMember() {
 	switch {
 	case len(promote)+len(remove) > 0:
 		g.proposeVoters(promote, remove)
-	case !slices.Contains(wanted, g.id): // the next leader removes this member
+	// The leader itself is not wanted. Transfer leadership, so that the next leader removes this member.
+	case !slices.Contains(wanted, g.id):
 		if r, ok := g.machine.(Transferrer); ok {
 			r.PrepareTransfer()
 		} else {
@@ -97,16 +102,17 @@ func (g *Group) changeNextMember() {
 	}
 }
 
-// leaveJointMembers leaves a joint configuration. etcd/raft does that by itself when it applies an entry, but
-// not during a leadership transfer; if the transfer fails, an idle group applies nothing more.
+// leaveJointMembers proposes to leave a joint configuration. etcd/raft normally does that by itself when it applies
+// an entry, but not during a leadership transfer. If the transfer then fails and the group is idle, no further entry
+// is applied, and the group would stay in the joint configuration.
 func (g *Group) leaveJointMembers() {
 	if g.members.isJoint() && g.applied == g.last && g.transferTicks == 0 {
 		g.proposeChange(&pb.ConfChangeV2{})
 	}
 }
 
-// membersKnowChange reports whether all reachable members have the last membership change in their
-// logs. Until then another change, or a lost disk, might leave no member that can be elected.
+// membersKnowChange reports whether all reachable voters have the last membership change in their logs. Until they
+// do, another change or a lost disk might leave no member that can be elected.
 func (g *Group) membersKnowChange() bool {
 	at := g.log.Base().Index
 	if n := len(g.changes); n > 0 {
@@ -135,12 +141,12 @@ func (g *Group) isCaughtUp(id uint64) (ok bool) {
 	return ok
 }
 
-// silentTicks is how long a learner may be silent before others are promoted without it. Its server may be up
-// all the same, and unable to open its state machine.
+// silentTicks is how long a learner may send nothing before other learners are promoted without it. A learner can be
+// silent even though its server is up, if the server cannot open the state machine.
 const silentTicks = 10
 
-// isSilent reports whether a learner is unreachable, or has sent nothing for silentTicks. The first
-// call starts its clock.
+// isSilent reports whether a learner is unreachable, or has sent nothing for silentTicks. If no message from the
+// learner is on record, the silence is measured from the first call.
 func (g *Group) isSilent(m *Member) bool {
 	if _, known := g.learnerHeard[m.ID]; !known {
 		g.noteLearner(m.ID)
@@ -148,7 +154,7 @@ func (g *Group) isSilent(m *Member) bool {
 	return !g.host.reaches(m) || g.host.ticks-g.learnerHeard[m.ID] >= silentTicks
 }
 
-// noteLearner records that a learner was heard just now.
+// noteLearner records the current tick as the time of a learner's last message.
 func (g *Group) noteLearner(id uint64) {
 	if g.learnerHeard == nil {
 		g.learnerHeard = make(map[uint64]int)
@@ -180,7 +186,8 @@ func (g *Group) proposeVoters(promote, remove []uint64) {
 func (g *Group) proposeChange(c *pb.ConfChangeV2) {
 	g.callRaft(func() error { return g.node.ProposeConfChange(c) })
 	g.processReady()
-	g.changeIndex = g.last // or an empty entry, if etcd/raft has refused it
+	// If etcd/raft refused the change, it has appended an empty entry at this index instead.
+	g.changeIndex = g.last
 }
 
 // applyChange applies a committed membership change.
@@ -215,18 +222,20 @@ func (g *Group) applyChange(e *pb.Entry) error {
 	g.members = m
 	g.changes = append(g.changes, change{e.GetIndex(), m})
 	g.host.addPeers(&m)
-	if m.find(g.id) == nil && g.id <= m.highestID { // a higher ID is yet to be added
+	// An ID above highestID was not removed: the entry that adds it has yet to be applied.
+	if m.find(g.id) == nil && g.id <= m.highestID {
 		g.end(ErrRemoved)
 		return nil
 	}
-	// etcd/raft derives the members from the entries it knows to be committed. After a restart those must
-	// include this change: the removed members may no longer be there to ask.
+	// Persist the commit index. After a restart, etcd/raft derives the membership from the entries that it knows to
+	// be committed. Those must include this change, because the members that it removes may no longer be available
+	// for an election.
 	g.saved.commit = max(g.saved.commit, e.GetIndex())
 	g.log.SetState(appendSaved(nil, &g.saved))
 	return g.log.Append(nil)
 }
 
-// membersAt returns the members as of an entry that the log has.
+// membersAt returns the membership as of index, which must not be before the base of the log.
 func (g *Group) membersAt(index uint64) members {
 	m := g.saved.members
 	for _, c := range g.changes {

@@ -22,18 +22,19 @@ const (
 var (
 	// ErrNotLeader means that this server does not lead the group, or not yet.
 	ErrNotLeader = errors.New("not the leader of the group")
-	// ErrTooManyUncommitted means that the leader has too many uncommitted entries: retry after a call of
-	// Committed.
+	// ErrTooManyUncommitted means that the leader has too many uncommitted entries. Retry after the next call of
+	// StateMachine.Committed.
 	ErrTooManyUncommitted = errors.New("too much is not agreed on yet")
 	// ErrTransferring means that the leader is about to transfer leadership.
 	ErrTransferring = errors.New("the leader of the group is handing over")
 )
 
-// Propose calls entry with the next index and appends the result to the log, unless it is nil. The state
-// machine must have applied the entry by the time entry returns. It later gets Committed if the entry is
-// committed, or Follow if it is not.
+// Propose calls the function entry with the next log index, and appends the returned data to the log unless it is
+// nil. The state machine must have applied the entry by the time the function returns. Later, StateMachine.Committed
+// is called if the entry is committed, and StateMachine.Follow if leadership is lost first.
 func (g *Group) Propose(entry func(index uint64) []byte) error {
-	g.processReady() // etcd/raft may add entries of its own
+	// etcd/raft may have appended entries of its own, which change the next index.
+	g.processReady()
 	switch {
 	case !g.leads:
 		return ErrNotLeader
@@ -96,7 +97,9 @@ func (g *Group) processReady() {
 func (g *Group) noteLeader() {
 	st := g.node.BasicStatus()
 	if g.recovery != nil && st.RaftState == etcdraft.StateLeader {
-		g.endRecovery() // enough other members have reported that their logs are no longer
+		// A recovering member campaigns only after enough other members have reported logs that are not ahead of its
+		// own, so winning the election ends its recovery.
+		g.endRecovery()
 	}
 	if g.leads && st.RaftState == etcdraft.StateLeader && st.GetTerm() == g.term {
 		return
@@ -108,13 +111,14 @@ func (g *Group) noteLeader() {
 	if g.leads || leader != g.leader {
 		g.leads, g.leader, g.leaderSince, g.uncommitted, g.uncommittedBytes, g.successor, g.transferTicks = false, leader, g.host.ticks, nil, 0, 0, 0
 		g.readConfirmed = g.readRequested
-		g.changeIndex = 0 // another leader may have replaced that entry
+		// Another leader may have overwritten the proposed membership change.
+		g.changeIndex = 0
 		g.machine.Follow(leader)
 	}
 }
 
-// writeLog appends entries, votes and an installed snapshot to the log. etcd/raft's responses to them are sent
-// once they are durable.
+// writeLog handles a storage request from etcd/raft: it adds entries, the vote and an installed snapshot to the log.
+// The responses attached to the request are delivered once that data is durable.
 func (g *Group) writeLog(m *pb.Message) {
 	h := g.host
 	needed := len(m.GetEntries()) > 0 || m.GetSnapshot() != nil
@@ -174,7 +178,8 @@ func (g *Group) step(m *pb.Message) {
 		g.announced = m.GetCommit()
 	}
 	g.callRaft(func() error {
-		_ = g.node.Step(m) // a message that it refuses counts as lost
+		// A message that etcd/raft refuses is treated as lost in transit.
+		_ = g.node.Step(m)
 		return nil
 	})
 	g.scheduleWork()
@@ -255,7 +260,8 @@ func (g *Group) send(m *pb.Message) {
 		if d := g.recovery; d != nil && m.GetTerm() == d.term && m.GetIndex() >= d.enough {
 			g.endRecovery()
 		}
-		// etcd/raft also confirms messages that only carry the commit index. Nobody waits for those replies.
+		// etcd/raft also acknowledges messages that only carry the commit index. Such an acknowledgement reports no
+		// new entries, so it can wait for the next frame.
 		at := journal.Mark{Index: m.GetIndex(), Term: m.GetTerm()}
 		if at.Term == g.confirmed.Term && at.Index <= g.confirmed.Index {
 			g.host.sendLater(p, x)
@@ -266,9 +272,9 @@ func (g *Group) send(m *pb.Message) {
 	g.host.send(p, x)
 }
 
-// mustSendCommit reports whether a message without entries, which only carries the commit index, must be sent
-// at once: because the replica serves reads, because the members have changed, or because the message probes
-// for where the replica's log diverges.
+// mustSendCommit reports whether a MsgApp without entries, which only carries the commit index, must be sent
+// immediately. That is the case if followers serve reads, if the message commits a membership change, or if the
+// leader is still probing for the point where the follower's log diverges.
 func (g *Group) mustSendCommit(m *pb.Message) bool {
 	if r, ok := g.machine.(Reader); !ok || r.ServesReads() || g.memberChange > 0 && m.GetCommit() >= g.memberChange {
 		return true
@@ -280,8 +286,8 @@ func (g *Group) mustSendCommit(m *pb.Message) bool {
 	return !follows
 }
 
-// Synced records that the state machine has everything up to an index on disk, so the log may be compacted up
-// to there. A replica that lacks some of those entries then gets a snapshot instead.
+// Synced records that the state machine has everything up to index on disk, and compacts the log up to there as far
+// as possible. A replica that needs compacted entries gets a snapshot instead.
 func (g *Group) Synced(index uint64) error {
 	index = min(index, g.applied, g.lastUnneeded())
 	if g.err != nil || index <= g.log.Base().Index || g.recovery != nil && g.recovery.waiting {
@@ -292,11 +298,11 @@ func (g *Group) Synced(index uint64) error {
 	return g.log.Compact(index, appendSaved(nil, &g.saved))
 }
 
-// maxKeptBytes is the size up to which a log is kept for replicas that are behind.
+// maxKeptBytes is the log size above which compaction no longer waits for replicas that are behind.
 const maxKeptBytes = 512 << 20
 
-// lastUnneeded returns the last entry that no reachable replica still needs from this log. A replica that is
-// receiving a snapshot needs all entries after it: under load it would never finish otherwise.
+// lastUnneeded returns the highest index up to which no reachable replica needs this log any more. A replica that is
+// receiving a snapshot needs all entries after the snapshot's index; without them it would never catch up under load.
 func (g *Group) lastUnneeded() uint64 {
 	index := g.applied
 	if g.err != nil || g.log.Bytes() > maxKeptBytes {

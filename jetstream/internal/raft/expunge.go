@@ -1,5 +1,5 @@
 package raft
 
-// Expunge schedules the removal of the entries up to an index from the journal's files, and reports whether
-// that is possible. It is not until Synced has compacted them.
+// Expunge schedules the entries up to index to be physically removed from the journal's files. It returns false if
+// that is not possible yet, because NoteSynced has not compacted those entries.
 func (g *Group) Expunge(index uint64) bool { return g.err == nil && g.log.Expunge(index) }

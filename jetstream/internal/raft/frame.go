@@ -11,18 +11,18 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// The format of a frame between two servers. Numbers are uvarints where no size is given; fixed ones are
-// little endian.
+// The format of a frame between two servers. A number after a field name is its size in bytes; such fields are little
+// endian. All other numbers are uvarints.
 //
 //	version 1 | disk 8 | run 8 | place 8 | to 8 | parts...
 //
-// disk, run and place identify the sender and the position of its journal, see peer.go. to is the
-// sum of the receiver's disk and run: a server that has lost its disk accepts nothing that was
+// The fields disk, run and place identify the sender and the position of its journal; see peer.go. The field "to" is
+// the sum of the receiver's disk ID and run ID, so that a server that has lost its disk accepts nothing that was
 // meant for its former member. A part is
 //
 //	kind 1 | group: length, name | to | from | ...
 //
-// with the members' IDs and, by its kind:
+// where "to" and "from" are member IDs, and the rest depends on the kind:
 //
 //	message: type 1 | flags 1 | term | log term | index | commit | hint | entries: n, (term, kind 1, length, bytes)...
 //	quiesce: term | index
@@ -30,26 +30,28 @@ import (
 //	snapshot request: number | index | length, bytes
 //	snapshot: number | index | term | members | length, bytes
 //	recovering: last term | last index | committed term | committed index | term | known 1
-//	log end: last term | last index | term, 0 if it does not lead | known 1
+//	log end: last term | last index | term, 0 if the sender does not lead | known 1
 //	heard:   disk 8 | run 8 | place 8       (without group)
 //	confirmed: disk 8 | run 8 | place 8     (without group)
 //
-// All input is checked against these limits, and for anything that would make etcd/raft panic.
+// All input is checked against the limits below, and for anything that would make etcd/raft panic.
 const (
 	frameVersion = 1
 	frameHead    = 1 + 4*8
 
-	// frameBytes is the size at which a frame is sent and a new one begun.
+	// frameBytes is the size at which a frame is sent immediately, and a new frame is started.
 	frameBytes = 1 << 20
 	// KeptFrameBytes is the size up to which a frame's buffer is reused.
 	KeptFrameBytes = 256 << 10
-	// MaxPartBytes bounds a part of a snapshot.
+	// MaxPartBytes is the maximum size of one part of a snapshot.
 	MaxPartBytes = 1 << 20
-	// maxEntryBytes bounds an entry.
+	// maxEntryBytes is the maximum size of a log entry.
 	maxEntryBytes = journal.MaxEntryBytes
-	// maxEntries bounds the entries of one message, which take more space in memory than on the wire.
+	// maxEntries is the maximum number of entries in one message. The size limit alone is not enough, because entries
+	// take more space in memory than on the wire.
 	maxEntries = 1 << 14
-	// maxFrameBytes bounds a frame: one entry of the largest size, after other parts.
+	// maxFrameBytes is the maximum size of a frame. It allows for an entry of the maximum size that follows other
+	// parts.
 	maxFrameBytes = maxEntryBytes + 2*frameBytes
 )
 
@@ -57,14 +59,14 @@ type partKind uint8
 
 const (
 	partMessage         partKind = 1 + iota // an etcd/raft message
-	partQuiesce                             // the group quiesces: no more heartbeats
-	partRemoved                             // the receiver is no longer a member
+	partQuiesce                             // the leader quiesces the group and stops sending heartbeats
+	partRemoved                             // the receiver was removed from the group
 	partSnapshotRequest                     // requests a part of a snapshot
 	partSnapshot                            // a part of a snapshot
-	partHeard                               // the last mark heard from the receiver
-	partConfirmed                           // the sender has that mark in its journal
-	partLeftOut                             // the receiver is no longer a member, and its data may differ (rescue.go)
-	partAlive                               // the sender believes it is a member; the receiver answers if it is not
+	partHeard                               // the receiver's last known journal position, which it must confirm
+	partConfirmed                           // the response to partHeard: the sender's journal contains that position
+	partLeftOut                             // the receiver was left out of a rescue, and its data may differ (rescue.go)
+	partAlive                               // the sender believes it is a member; the receiver responds only if that is wrong
 	partRecovering                          // the sender may have lost entries, and asks where the receiver's log ends
 	partLogEnd                              // the response to partRecovering
 )
@@ -75,12 +77,13 @@ const (
 	flagTransfer // the vote request is part of a leadership transfer
 )
 
-// campaignTransfer is the context by which etcd/raft recognizes such vote requests.
+// campaignTransfer is the message context by which etcd/raft recognizes the vote requests of a leadership transfer.
 const campaignTransfer = "CampaignTransfer"
 
 var errFrame = errors.New("frame is malformed")
 
-// mark is the position of the journal on a disk in one run of its server.
+// mark is the position of a server's journal: the disk ID, the ID of the server's current run, and the number of the
+// last durable record. See peer.go.
 type mark struct{ disk, run, place uint64 }
 
 func appendMark(b []byte, m mark) []byte {
@@ -97,19 +100,21 @@ func readMark(v *store.Varints) (m mark) {
 	return m
 }
 
-// part is one part of a frame.
+// part is one message within a frame. Which fields are used depends on its kind.
 type part struct {
 	kind      partKind
 	group     string
 	to, from  uint64
-	message   *pb.Message  // message
-	at        journal.Mark // quiesce, snapshot request, snapshot, recovering, log end
-	committed journal.Mark // recovering: the last entry that the sender knows to be committed
-	known     bool         // recovering: the sender accepts the receiver's messages; log end: it has that entry
-	number    uint64       // snapshot request, snapshot: of the request; recovering, log end: a term
-	members   members      // snapshot
-	data      []byte       // snapshot request, snapshot
-	mark      mark         // heard, confirmed
+	message   *pb.Message  // for partMessage
+	at        journal.Mark // for partQuiesce, partSnapshotRequest, partSnapshot, partRecovering and partLogEnd
+	committed journal.Mark // for partRecovering: the last entry that the sender knows to be committed
+	// In a partRecovering, known means that the sender already accepts the receiver as its leader. In a partLogEnd,
+	// it means that the sender has the entry that the request reported as committed.
+	known   bool
+	number  uint64  // the number of a snapshot request; in partRecovering and partLogEnd, a term
+	members members // for partSnapshot
+	data    []byte  // for partSnapshotRequest and partSnapshot
+	mark    mark    // for partHeard and partConfirmed
 }
 
 func appendPart(b []byte, p *part) []byte {
@@ -194,8 +199,8 @@ func checkPart(v *store.Varints, ok bool) error {
 	return nil
 }
 
-// validName reports whether name is valid for a group. Names that begin with a dollar sign are the
-// host's own logs.
+// validName reports whether name is valid for a group. Names that begin with a dollar sign are reserved for the
+// host's own logs in the journal.
 func validName(name string) bool {
 	return name != "" && len(name) <= journal.MaxNameBytes && name[0] != '$'
 }
@@ -209,8 +214,8 @@ var fromPeers = map[pb.MessageType]bool{
 	pb.MsgHeartbeat: true, pb.MsgHeartbeatResp: true, pb.MsgTimeoutNow: true, pb.MsgSnap: true,
 }
 
-// isHeartbeat reports whether a message is a heartbeat or its response. Their hint carries etcd/raft's counter
-// of read index requests, 0 if none is open.
+// isHeartbeat reports whether a message is a heartbeat or a heartbeat response. In these messages the hint field of
+// the wire format carries etcd/raft's counter of read index requests, or 0 if no request is pending.
 func isHeartbeat(kind pb.MessageType) bool {
 	return kind == pb.MsgHeartbeat || kind == pb.MsgHeartbeatResp
 }

@@ -15,7 +15,7 @@ import (
 // ErrRemoved is the error with which a group ends on a server that was removed from it.
 var ErrRemoved = errors.New("server was removed from the group")
 
-// Group is one server's member of a group.
+// Group is a Raft group as one server runs it: that server's member, with its log and its state machine.
 type Group struct {
 	host    *Host
 	name    string
@@ -23,49 +23,54 @@ type Group struct {
 	machine StateMachine
 	node    *etcdraft.RawNode
 	log     *journal.Log
-	saved   saved // the last state of the log; its members are those at the log's base
-	err     error
+	// saved is the latest persistent state of the log. Its member list is as of the log's base.
+	saved saved
+	err   error
 
-	dirty    bool   // in Host.dirty
-	quiesced bool   // not in Host.awake
-	writes   *Batch // the last batch with data of this group, until it is written
-	idle     int    // ticks since the last change
-	// confirmed is the last log position that this member has confirmed to the leader.
+	dirty    bool   // whether the group is in Host.dirty
+	quiesced bool   // if set, the group is not in Host.awake
+	writes   *Batch // the latest unwritten batch with data of this group, or nil
+	idle     int    // ticks since the group last appended an entry or woke
+	// confirmed is the last log position that this member has acknowledged to the leader.
 	confirmed journal.Mark
 
-	// What has been applied.
+	// The state of applying entries.
 	applied   uint64
-	members   members       // as of applied
-	changes   []change      // those after the base of the log
-	installed uint64        // the state machine has everything up to here, applied or not
-	announced uint64        // the leader's last commit index; etcd/raft caps it at the end of the local log
+	members   members  // the membership at the applied index
+	changes   []change // the applied membership changes after the base of the log
+	installed uint64   // the last index that the state machine contains; may be ahead of applied
+	// announced is the commit index in the leader's last MsgApp. It is kept here because etcd/raft caps its own
+	// commit index at the end of the local log.
+	announced uint64
 	waiting   []*pb.Message // committed entries to apply once the snapshot is installed
 
 	// Leadership.
-	leader           string // as last reported to the state machine
-	leaderSince      int    // the tick when that began
+	leader           string // the leader's server, as last reported to the state machine
+	leaderSince      int    // the tick at which leader last changed
 	leads            bool
 	term             uint64
-	last             uint64 // the last entry of the log
+	last             uint64 // the index of the last entry in the log
 	uncommitted      []int  // sizes of this leader's uncommitted entries
 	uncommittedBytes int
 	readRequested    uint64   // the number of the last read index request
-	readConfirmed    uint64   // the last one that was confirmed or abandoned
+	readConfirmed    uint64   // the number of the last read index request that was confirmed or abandoned
 	wanted           []string // servers that should have a replica
 	observers        []string // servers that should follow without a vote
-	changeIndex      uint64   // index of the last membership change that it has proposed
-	memberChange     uint64   // index of a membership change whose commit others may not know of, 0 for none
-	successor        uint64   // the target of a leadership transfer
-	transferTicks    int      // until the transfer times out
-	transferRead     uint64   // the last read index request before the transfer
+	changeIndex      uint64   // index of the last membership change that this leader has proposed
+	// memberChange is the index of a membership change that followers may not yet know to be committed, or 0 if there
+	// is none.
+	memberChange  uint64
+	successor     uint64 // the target of a leadership transfer
+	transferTicks int    // ticks until the leadership transfer times out
+	transferRead  uint64 // the last read index request before the transfer
 
-	learnerHeard map[uint64]int // by member: the tick when a learner last sent something
+	learnerHeard map[uint64]int // by learner ID: the tick at which its last message arrived
 
 	snapshotSentAt    int    // the tick when a replica was last sent a part of a snapshot
-	snapshotSentIndex uint64 // the index of that snapshot
+	snapshotSentIndex uint64 // the index of the snapshot that was last sent
 
-	campaignTicks int    // ticks left for campaignSoon
-	newcomer      Member // the last sender that this replica does not know as a member yet
+	campaignTicks int    // ticks for which campaignSoon keeps trying to start an election
+	newcomer      Member // the latest sender that is not yet in this replica's member list
 
 	recovery         *recovery // nil unless this member is recovering
 	catchUp          catchUp
@@ -73,7 +78,7 @@ type Group struct {
 	snapshotRequests []snapshotRequest // deferred while the leader has uncommitted entries
 }
 
-// change records the members from an index on.
+// change records the membership that is in effect from a log index on.
 type change struct {
 	index   uint64
 	members members
@@ -82,13 +87,13 @@ type change struct {
 // Name returns the name of the group.
 func (g *Group) Name() string { return g.name }
 
-// Err returns why the group has ended here, nil while it has not.
+// Err returns the error with which the group ended on this server, or nil if it is still running.
 func (g *Group) Err() error { return g.err }
 
 // Leads reports whether this server leads the group.
 func (g *Group) Leads() bool { return g.leads }
 
-// Leader returns the server that leads, "" if none is known.
+// Leader returns the name of the leader's server, or "" if no leader is known.
 func (g *Group) Leader() string { return g.leader }
 
 // Members returns all members, sorted by their IDs.
@@ -100,8 +105,9 @@ func (g *Group) IsVoter() bool {
 	return m != nil && m.Role&Learner == 0
 }
 
-// Current reports whether this member has a leader and has applied everything that it knows to be committed. A
-// heartbeat does not reveal how far behind a member is; a MsgApp does. [JC-91]
+// Current reports whether this member has a leader and has applied every entry that it knows to be committed. A
+// follower compares with the commit index of the last MsgApp, because a heartbeat does not reveal how far behind the
+// follower is. [JC-91]
 func (g *Group) Current() bool {
 	if !g.leads && g.applied < max(g.announced, 1) {
 		return false
@@ -110,21 +116,21 @@ func (g *Group) Current() bool {
 	return g.err == nil && st.Lead != etcdraft.None && !g.catchUp.needed && g.recovery == nil && g.applied == st.GetCommit()
 }
 
-// Progress is what a leader knows of another member.
+// Progress describes the replication state of another member, as the leader sees it.
 type Progress struct {
 	Member
-	// Lag is how many entries it has not confirmed.
+	// Lag is the number of entries that the member has not acknowledged.
 	Lag uint64
-	// Silent is an upper bound on the time since it was last heard from.
+	// Silent is an upper bound on the time since the last frame from the member's server.
 	Silent time.Duration
-	// Gone is set while its server cannot be reached.
+	// Gone is set while the member's server cannot be reached.
 	Gone bool
 }
 
-// IsLearner reports whether the member is a learner, and so may be incomplete.
+// IsLearner reports whether the member is a learner, whose replica may still be incomplete.
 func (c *Progress) IsLearner() bool { return c.Role&Learner != 0 }
 
-// Progress returns the other members, sorted by their IDs.
+// Progress returns the progress of the other members, sorted by member ID.
 func (g *Group) Progress() (list []Progress) {
 	for i := range g.members.list {
 		m := &g.members.list[i]
@@ -146,8 +152,8 @@ func (g *Group) Progress() (list []Progress) {
 // BootstrapID is the ID of the member that bootstraps a group.
 const BootstrapID = 1
 
-// Bootstrap creates a new group with one member, on this server. Want adds others. The log begins after the
-// last entry that the state machine has applied.
+// Bootstrap creates a new group whose only member is on this server. Use Group.SetDesiredServers to add members. The
+// log begins after the last entry that the state machine has applied.
 func (h *Host) Bootstrap(name string, machine StateMachine) (*Group, error) {
 	if h.err != nil {
 		return nil, h.err
@@ -167,7 +173,7 @@ func (h *Host) Bootstrap(name string, machine StateMachine) (*Group, error) {
 	return g, g.start()
 }
 
-// Restart opens a group that is in the journal.
+// Restart reopens a group whose log is already in the journal.
 func (h *Host) Restart(name string, machine StateMachine) (*Group, error) {
 	l := h.opt.Journal.Log(name)
 	if h.err != nil || l == nil || !validName(name) || h.Group(name) != nil {
@@ -187,7 +193,8 @@ func (h *Host) Restart(name string, machine StateMachine) (*Group, error) {
 	return g, g.start()
 }
 
-// joinGroup creates this server's member of a group that has added it.
+// joinGroup creates the local member of a group when a leader that has added this server first contacts it. It
+// returns nil if x is not such a message, or if this server must not join.
 func (h *Host) joinGroup(x *part) *Group {
 	if x.kind != partMessage || x.message.GetType() != pb.MsgApp && x.message.GetType() != pb.MsgHeartbeat {
 		return nil
@@ -223,8 +230,8 @@ func (h *Host) newGroup(name string, machine StateMachine, s saved) (*Group, err
 	return &Group{host: h, name: name, id: s.id, machine: machine, log: l, saved: s, installed: machine.Applied()}, nil
 }
 
-// start opens the Raft node at the base of the log. Entries that the state machine already has are skipped,
-// except for membership changes.
+// start opens the Raft node at the base of the log. When the log is replayed, entries that the state machine already
+// contains are skipped, except for membership changes.
 func (g *Group) start() error {
 	base := g.log.Base()
 	g.applied, g.last, g.members = base.Index, g.log.Last().Index, g.saved.members
@@ -254,7 +261,8 @@ func (g *Group) start() error {
 	g.scheduleWork()
 	g.host.addPeers(&g.members)
 	if len(g.members.list) == 1 && g.members.list[0].ID == g.id && g.recovery == nil {
-		g.callRaft(g.node.Campaign) // there is nobody to wait for
+		// The only member of a group need not wait for the election timeout.
+		g.callRaft(g.node.Campaign)
 	}
 	return g.err
 }
@@ -275,8 +283,8 @@ func (g *Group) callRaft(f func() error) {
 	}
 }
 
-// end stops the group on this server and keeps its log. For a removed member only the ID is kept;
-// the same goes for one that was left out, after AbandonMember.
+// end stops the group on this server. The log is normally kept, but for a removed member it is reduced to the
+// member's ID. The log of a member that was left out of a rescue is kept until AbandonMember reduces it likewise.
 func (g *Group) end(err error) {
 	if g.err != nil {
 		return
@@ -298,7 +306,7 @@ func (g *Group) end(err error) {
 	g.machine.End(err)
 }
 
-// scheduleWork queues the group for the next Work.
+// scheduleWork queues the group for the next call of Host.Work.
 func (g *Group) scheduleWork() {
 	if !g.dirty {
 		g.dirty = true

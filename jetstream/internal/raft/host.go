@@ -17,17 +17,17 @@ import (
 // TickInterval is how often Tick is to be called.
 const TickInterval = 100 * time.Millisecond
 
-// QuiescedTicks is how many ticks a quiesced host may run at once. It is far enough below goneTicks for a
-// heartbeat to be late by most of a second.
+// QuiescedTicks is how many ticks the owner may run in one go while all groups of the host are quiesced. It is so far
+// below goneTicks that a heartbeat can be most of a second late without the server being considered unreachable.
 const QuiescedTicks = 3
 
 // Intervals and timeouts, in ticks.
 const (
-	electionTicks  = 10 // without a leader, and up to twice that
+	electionTicks  = 10 // the election timeout, which is randomized up to twice this value
 	heartbeatTicks = 1
-	goneTicks      = 15 // without a frame, until a server counts as gone
-	quiesceTicks   = 20 // of idleness, until a group quiesces
-	heardTicks     = 10 // between writes of the other servers' marks
+	goneTicks      = 15 // how long a server may send no frame before it counts as unreachable
+	quiesceTicks   = 20 // how long a group must be idle before it quiesces
+	heardTicks     = 10 // how often the journal positions of other servers are persisted
 )
 
 // Options configure a Host. All are required.
@@ -35,12 +35,14 @@ type Options struct {
 	Server    string // the name of this server
 	Journal   *journal.Journal
 	Transport Transport
-	// Join returns a new state machine for a group that has added this server, or nil if the group must not be
-	// here, or not yet.
+	// Join returns a new state machine for a group that has added this server as a member. It returns nil if this
+	// server must not join the group, or not yet.
 	Join func(group string) StateMachine
-	// Boot is a number that changes when the computer restarts and unsynced data is lost, 0 if unknown.
+	// Boot identifies the current boot of the operating system, or is 0 if that is unknown. A change of Boot means
+	// that unsynced data may have been lost.
 	Boot uint64
-	// Unsynced is set if entries may be confirmed before they are synced, in a journal that allows it.
+	// Unsynced allows entries to be acknowledged before they are synced. The journal must have been opened with its
+	// own Unsynced option.
 	Unsynced bool
 	// PeersUpToDate reports whether the other servers support recovery (recovery.go) and read index requests
 	// (readindex.go). Earlier versions do not.
@@ -52,37 +54,37 @@ type Host struct {
 	opt          Options
 	self         mark // the current position of this server's journal
 	runs         []run
-	heard        []mark // of other disks
+	heard        []mark // the last known journal positions of other servers, one per disk
 	heardChanged bool   // heard has changes that are not in the journal yet
 	heardLog     *journal.Log
 	bootLog      *journal.Log
-	placeIsStale bool // groups have written something that self.place does not cover yet
-	lostPower    bool // the power has failed since this server confirmed unsynced entries
+	placeIsStale bool // groups have written records beyond self.place
+	lostPower    bool // the power may have failed after this server acknowledged unsynced entries
 
 	names        map[uint64]string // of servers, by disk; see NoteName
 	namesChanged bool              // names has changes that the groups do not have yet
 
-	groups  []*Group // by name
-	awake   []*Group // those that are not quiesced
-	dirty   []*Group // those with something to do
-	peers   []*peer  // by name
-	staged  *Batch   // collects the next batch
-	writing *Batch   // the one being written
+	groups  []*Group // sorted by name
+	awake   []*Group // the groups that are not quiesced
+	dirty   []*Group // the groups with pending work
+	peers   []*peer  // sorted by name
+	staged  *Batch   // the next batch, which is still being filled
+	writing *Batch   // the batch that is being written, or nil
 	ticks   int
 	err     error
-	// requests numbers the requests for parts of a snapshot. It starts at a random value, so that a late
-	// response to an earlier run is not mistaken for a response to this one.
+	// requests is the counter that numbers snapshot requests. It starts at a random value, so that a late response to
+	// a request from before a restart is not mistaken for the response to a new request.
 	requests uint64
 }
 
-// Batch is data that must be on disk before other servers hear of it.
+// Batch is a set of journal writes, together with the messages that may be sent only after those writes are on disk.
 type Batch struct {
 	journal *journal.Batch
 	groups  []*Group
 	replies []reply
-	// restarted are the groups whose logs this batch resets. They are reopened once it is written.
+	// restarted lists the groups whose logs this batch resets. They are reopened once the batch is written.
 	restarted []*Group
-	installs  []func() // snapshot parts to install once it is written
+	installs  []func() // each installs a snapshot part once the batch is written
 }
 
 // reply is a group's message that may be sent only after a batch is written.
@@ -102,8 +104,8 @@ const quickBytes = 256 << 10
 // another goroutine: no group sends or answers heartbeats while the host's own is busy.
 func (b *Batch) IsQuick() bool { return !b.journal.WaitsForDisk() && b.journal.Bytes() <= quickBytes }
 
-// Open opens the groups' host on a journal, and writes a record that distinguishes this run of the
-// server from others. The groups in the journal are opened by Restart.
+// Open creates a Host on a journal, and writes a record that distinguishes this run of the server (from startup to
+// exit) from other runs. It does not open the groups that are in the journal; call Restart for each.
 func Open(opt Options) (*Host, error) {
 	h := &Host{opt: opt, staged: &Batch{}, names: make(map[uint64]string), requests: random() >> 32}
 	if err := h.startRun(); err != nil {
@@ -145,14 +147,14 @@ func (h *Host) startRun() error {
 	return nil
 }
 
-// random returns a random number that is never 0, for use as an identity.
+// random returns a random, nonzero number for use as an ID.
 func random() uint64 {
 	var b [8]byte
 	_, _ = rand.Read(b[:]) // never fails
 	return binary.LittleEndian.Uint64(b[:]) | 1
 }
 
-// Err returns why the host has ended, nil while it has not.
+// Err returns the error that stopped the host, or nil if it is still running.
 func (h *Host) Err() error { return h.err }
 
 // fail ends all groups on this server.
@@ -166,7 +168,7 @@ func (h *Host) fail(err error) {
 	}
 }
 
-// Group returns a group by its name, nil if it is not open here.
+// Group returns the named group, or nil if it is not open on this server.
 func (h *Host) Group(name string) *Group {
 	if i, ok := h.findGroup(name); ok {
 		return h.groups[i]
@@ -186,7 +188,8 @@ func (h *Host) findGroup(name string) (int, bool) {
 	})
 }
 
-// Saved returns the names of the groups in the journal, sorted: those to restart.
+// Saved returns the sorted names of the groups that can be restarted from the journal. It omits groups from which
+// this server was removed.
 func (h *Host) Saved() []string {
 	names := slices.DeleteFunc(h.opt.Journal.Names(), func(name string) bool {
 		if !validName(name) {
@@ -199,18 +202,18 @@ func (h *Host) Saved() []string {
 	return names
 }
 
-// ErrClosed is why a group ends on a server that closes it.
+// ErrClosed is the error with which a group ends when Host.Close is called.
 var ErrClosed = errors.New("group was closed on this server")
 
-// Close ends a group on this server, which stays a member. Restart opens it again.
+// Close stops a group on this server without giving up the server's membership. Restart opens the group again.
 func (h *Host) Close(name string) {
 	if g := h.Group(name); g != nil {
 		g.end(ErrClosed)
 	}
 }
 
-// Forget removes a group that was deleted on all servers from the journal. From then on Options.Join must
-// refuse it.
+// Forget removes a group's log from the journal, after the group was deleted on all servers. From then on
+// Options.Join must refuse the group.
 func (h *Host) Forget(name string) {
 	if g := h.Group(name); g != nil {
 		g.end(ErrRemoved)
@@ -239,7 +242,8 @@ func (h *Host) Tick() {
 			h.handleServerLost(p)
 		}
 		if !p.sent && len(p.out) == 0 {
-			h.beginFrame(p) // a heartbeat
+			// An empty frame serves as a heartbeat between servers.
+			h.beginFrame(p)
 		}
 		p.sent, p.urgent = false, true
 	}
@@ -249,11 +253,11 @@ func (h *Host) Tick() {
 	h.startCatchUps()
 }
 
-// Quiesced reports whether there are groups, and all of them are quiesced. Until one wakes, the owner may run
-// QuiescedTicks ticks at once: the other servers then get one heartbeat for all of them.
+// Quiesced reports whether the host has groups and all of them are quiesced. Until a group wakes, the owner may run
+// QuiescedTicks ticks in one go; the other servers then get only one heartbeat for all of those ticks.
 func (h *Host) Quiesced() bool { return len(h.awake) == 0 && len(h.groups) > 0 }
 
-// Receive handles a frame from another server, and keeps the slice. Malformed input is dropped with
+// Receive handles a frame from another server, and takes ownership of the slice. It drops malformed input and returns
 // an error.
 func (h *Host) Receive(from string, frame []byte) error {
 	if h.err != nil {
@@ -292,15 +296,17 @@ func (h *Host) Receive(from string, frame []byte) error {
 	return nil
 }
 
-// heardFrom records that a frame has come from a server.
+// heardFrom records that a frame has arrived from p. now is the journal position in the frame's header.
 func (h *Host) heardFrom(p *peer, now mark) {
 	p.silent = 0
 	if p.run != now.run {
-		p.run, p.out = now.run, nil // the pending frame was for the previous run
+		// The server is in a new run. Drop the unsent frame, which was meant for its previous run.
+		p.run, p.out = now.run, nil
 	}
 	before := p.disk
 	if p.disk = now.disk; before != 0 && before != now.disk {
-		h.handleServerLost(p) // it never fell silent, but its members are gone with its journal
+		// The server has a new journal, so its former members are lost even though it never timed out.
+		h.handleServerLost(p)
 	}
 	if before != now.disk {
 		h.noteRename(p)
@@ -310,7 +316,7 @@ func (h *Host) heardFrom(p *peer, now mark) {
 	}
 }
 
-// dispatch passes a part to its group.
+// dispatch passes a part of a frame to the group that it is addressed to.
 func (h *Host) dispatch(p *peer, x *part) {
 	g := h.Group(x.group)
 	if g == nil {
@@ -320,26 +326,30 @@ func (h *Host) dispatch(p *peer, x *part) {
 	case g == nil || g.err != nil:
 	case g.id == x.to:
 		g.receivePart(p, x)
-	case x.kind == partAlive && x.to == x.from: // see AskIfRemoved
+	case x.kind == partAlive && x.to == x.from: // a request sent by AskIfRemoved
 		if x.from <= g.members.highestID && g.members.find(x.from) == nil {
 			g.rejectFormerMember(p, x.from)
 		}
-	case g.id < x.to: // this server was added again under a new ID: announce the old one, to be told that it is removed
+	// This server was added again under a new member ID. Send a message under the old ID, so that the sender responds
+	// that the old member was removed.
+	case g.id < x.to:
 		h.send(p, &part{kind: partAlive, group: g.name, to: x.from, from: g.id})
 	case x.from < g.members.rescued && g.members.find(x.from) == nil:
-		g.rejectFormerMember(p, x.from) // the sender knows this member by an older ID
+		// The sender was left out of a rescue, and addresses this member by its ID from before the rescue.
+		g.rejectFormerMember(p, x.from)
 	}
 }
 
-// Work processes what the earlier calls have queued, and returns the batch that must be written
-// next, or nil if there is none or one is being written.
+// Work does the work that earlier calls have queued. It returns the next batch to write, or nil if there is nothing
+// to write or another batch is still being written.
 func (h *Host) Work() *Batch {
 	for len(h.dirty) > 0 {
 		g := h.dirty[0]
 		h.dirty = h.dirty[1:]
 		g.dirty = false
 		if g.processReady(); g.leads && g.isGrowing() {
-			g.changeNextMember() // without waiting for a tick: a client may be waiting for a new stream
+			// Add members without waiting for a tick, because a client may be waiting for a new stream.
+			g.changeNextMember()
 		}
 	}
 	for _, p := range h.peers {

@@ -2,18 +2,19 @@ package raft
 
 import pb "go.etcd.io/raft/v3/raftpb"
 
-// Limiter is a state machine whose server may have no space for some entries.
+// Limiter is a state machine that can refuse entries when its server is short of disk space.
 type Limiter interface {
-	// Accepts reports whether a follower may append an entry to its log. If not, the entry counts as lost
-	// on its way, and the leader sends it again.
+	// Accepts reports whether a follower may append an entry to its log. A refused entry is treated as lost in
+	// transit, so the leader sends it again.
 	Accepts(entry []byte) bool
-	// IsFull reports whether another server is known to be short of space. A leader does not keep its log for
-	// that server, which could not store the entries that precede a later removal.
+	// IsFull reports whether another server is known to be short of disk space. The leader does not delay log
+	// compaction for such a server: the server could not catch up from the log anyway, because it would have to store
+	// the entries that add data before it reached one that removes data.
 	IsFull(server string) bool
 }
 
-// limitEntries truncates a MsgApp before the first new entry that the state machine does not accept, and
-// reports whether anything is left of it.
+// limitEntries truncates a MsgApp before the first new entry that the state machine does not accept. It returns false
+// if that was the message's first entry, in which case the message must be dropped.
 func (g *Group) limitEntries(m *pb.Message) bool {
 	l, ok := g.machine.(Limiter)
 	if !ok {

@@ -14,17 +14,17 @@ import (
 
 // saved is the persistent state of a group's log: Raft's hard state, and the members at the log's base.
 type saved struct {
-	id      uint64 // of this server's member
+	id      uint64 // the ID of this server's member
 	term    uint64
 	vote    uint64
-	commit  uint64 // may be behind
+	commit  uint64 // may lag behind the actual commit index
 	members members
-	// removed: this member was removed, and a leader that does not know that must not bring it back.
-	// Without its log it would vote for anybody.
+	// removed is set if this member was removed from the group. It stops a leader that has not learned of the removal
+	// from re-creating the member, which without its log would vote for any candidate.
 	removed bool
-	// recovering: this member may have lost entries that it has confirmed (recovery.go).
+	// recovering is set if this member may have lost entries that it has acknowledged (recovery.go).
 	recovering bool
-	// unusable: the state machine's data must not be used, because it is a partial snapshot or differs from
+	// unusable is set if the state machine's data must not be used, because it is a partial snapshot or differs from
 	// the other replicas.
 	unusable bool
 }
@@ -39,7 +39,8 @@ const (
 
 var errSaved = errors.New("state of the group is malformed")
 
-// appendSaved writes version 1 | flags 1 | id | term | vote | commit | members.
+// appendSaved appends the encoding of s to b: version (1 byte) | flags (1 byte) | id | term | vote | commit |
+// members.
 func appendSaved(b []byte, s *saved) []byte {
 	flags := byte(0)
 	if s.removed {
@@ -72,8 +73,8 @@ func parseSaved(b []byte) (s saved, err error) {
 	return s, nil
 }
 
-// storage presents a group's log to etcd/raft. It includes entries that are still on their way to disk:
-// etcd/raft asks for them only when it knows that they are written.
+// storage adapts a group's log to etcdraft.Storage. The log includes entries that are not on disk yet, which is safe
+// because etcd/raft requests entries only after it has been told that they are written.
 type storage struct{ *Group }
 
 // InitialState implements etcdraft.Storage.
@@ -115,7 +116,8 @@ func (s storage) LastIndex() (uint64, error) { return s.log.Last().Index, nil }
 // FirstIndex implements etcdraft.Storage.
 func (s storage) FirstIndex() (uint64, error) { return s.log.Base().Index + 1, nil }
 
-// Snapshot implements etcdraft.Storage. The snapshot has no data: its receiver requests that (catchup.go).
+// Snapshot implements etcdraft.Storage. The snapshot contains only metadata; the receiving replica requests the data
+// separately (catchup.go).
 func (s storage) Snapshot() (*pb.Snapshot, error) {
 	term, ok := s.log.Term(s.applied)
 	if !ok {
@@ -137,7 +139,8 @@ func fromRaft(e *pb.Entry) journal.Entry {
 	return journal.Entry{Mark: journal.Mark{Index: e.GetIndex(), Term: e.GetTerm()}, Kind: byte(e.GetType()), Data: e.Data}
 }
 
-// logger discards etcd/raft's log lines. Its panics end the group concerned, see Group.callRaft.
+// logger discards etcd/raft's log lines. Fatal and Panic calls panic, which ends only the affected group; see
+// Group.callRaft.
 type logger struct{}
 
 func (logger) Debug(...any)              {}

@@ -17,42 +17,43 @@ const (
 
 // Member is one replica of a group.
 type Member struct {
-	// ID is never used again in this group: a server that has lost its disk comes back as
-	// another member.
+	// ID is never reused within the group: a server that has lost its disk rejoins as a new member with a new ID.
 	ID     uint64
 	Server string
-	Disk   uint64 // the identity of the disk that it is on
+	Disk   uint64 // the ID of the disk that stores the member's log
 	Role   Role
 }
 
-// Role says in which majorities a member counts. During a membership change it may have two roles.
+// Role is a set of flags that determine in which majorities a member's vote counts. During a membership change a
+// member may have two roles.
 type Role uint8
 
 // The roles.
 const (
-	Voter    Role = 1 << iota // in the current configuration
-	Outgoing                  // in the outgoing half of a joint configuration
+	Voter    Role = 1 << iota // votes in the current configuration
+	Outgoing                  // votes in the outgoing half of a joint configuration
 	Learner                   // receives entries, and has no vote
-	Demoted                   // becomes a learner when the change is over
+	Demoted                   // becomes a learner when the group leaves the joint configuration
 	allRoles = Voter | Outgoing | Learner | Demoted
 )
 
-// members is the membership of a group as of one entry.
+// members is the membership of a group at one log index.
 type members struct {
 	highestID uint64 // the highest ID that a member ever had
-	// rescued is the ID of the member that was rescued last, 0 for none. Members with lower IDs are
-	// left out.
+	// rescued is the ID of the member that continued alone in the last rescue, or 0 if the group was never rescued.
+	// Members with lower IDs were left out of the group by that rescue.
 	rescued uint64
 	list    []Member
 }
 
 var errMembers = errors.New("list of members is malformed")
 
-// rescuedFlag is added to the count of members when the ID of the rescued member follows.
+// rescuedFlag is added to the encoded member count to indicate that the ID of the rescued member follows the count.
 const rescuedFlag = 64
 
-// appendMembers writes members as highest id | n | rescued, if any | (id, server: length, bytes,
-// disk 8, role 1)...
+// appendMembers appends the encoding of m to b:
+//
+//	highest id | count | rescued id, if any | (id, server: length, bytes, disk: 8 bytes, role: 1 byte)...
 func appendMembers(b []byte, m *members) []byte {
 	u := binary.AppendUvarint
 	if b = u(b, m.highestID); m.rescued > 0 {
@@ -68,7 +69,7 @@ func appendMembers(b []byte, m *members) []byte {
 	return b
 }
 
-// readMembers reads what appendMembers has written.
+// readMembers decodes a membership that was encoded by appendMembers.
 func readMembers(v *store.Varints) (m members, err error) {
 	m.highestID = v.Uint()
 	n := v.Uint()
@@ -96,7 +97,7 @@ func readMembers(v *store.Varints) (m members, err error) {
 	return m, nil
 }
 
-// find returns the member with an ID, nil if there is none.
+// find returns the member with the given ID, or nil if there is none.
 func (m *members) find(id uint64) *Member {
 	for i := range m.list {
 		if m.list[i].ID == id {
@@ -106,7 +107,7 @@ func (m *members) find(id uint64) *Member {
 	return nil
 }
 
-// findOnDisk returns the member on a disk, nil if there is none.
+// findOnDisk returns the member with the given server name and disk ID, or nil if there is none.
 func (m *members) findOnDisk(server string, disk uint64) *Member {
 	for i := range m.list {
 		if x := &m.list[i]; x.Server == server && x.Disk == disk {
@@ -116,7 +117,7 @@ func (m *members) findOnDisk(server string, disk uint64) *Member {
 	return nil
 }
 
-// countVoters returns how many members count for a majority.
+// countVoters returns the number of voters in the current configuration.
 func (m *members) countVoters() (n int) {
 	for i := range m.list {
 		if m.list[i].Role&Voter != 0 {
@@ -149,12 +150,14 @@ func (m *members) confState() *pb.ConfState {
 		}
 	}
 	if len(c.VotersOutgoing) > 0 {
-		c.AutoLeave = new(true) // no other kind is proposed
+		// This package proposes only joint configurations that etcd/raft leaves automatically.
+		c.AutoLeave = new(true)
 	}
 	return c
 }
 
-// withChange returns the members after a change: c has the resulting roles, added the new members.
+// withChange returns the membership after a change. The argument c gives the resulting roles, and the argument added
+// gives the servers and disks of any new members.
 func (m *members) withChange(c *pb.ConfState, added *members) (members, error) {
 	n := members{highestID: max(m.highestID, added.highestID), rescued: max(m.rescued, added.rescued)}
 	for _, set := range []struct {

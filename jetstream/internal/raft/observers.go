@@ -6,8 +6,9 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// WantObservers sets which servers should follow the group without a vote. They are learners that are
-// never promoted, and are members only while they can be reached. None of them may be passed to Want.
+// WantObservers sets which servers should follow the group without a vote. Observers are learners that are never
+// promoted, and they remain members only while they can be reached. A server must not be passed to both WantObservers
+// and SetDesiredServers.
 func (g *Group) WantObservers(servers []string) {
 	if slices.Equal(g.observers, servers) {
 		return
@@ -17,13 +18,14 @@ func (g *Group) WantObservers(servers []string) {
 	g.scheduleWork()
 }
 
-// isObserver reports whether a member stays although it is not wanted as a voter.
+// isObserver reports whether a member is a reachable observer, and so stays in the group although it is not wanted as
+// a voter.
 func (g *Group) isObserver(m *Member) bool {
 	return slices.Contains(g.observers, m.Server) && g.host.reaches(m)
 }
 
-// changeNextObserver adds or demotes one observer, and reports whether there was one. The leader is
-// demoted by its successor.
+// changeNextObserver proposes to add one missing observer, or to demote one voter to an observer, and reports whether
+// it proposed a change. The leader never demotes itself; the next leader does that.
 func (g *Group) changeNextObserver() bool {
 	for _, server := range g.observers {
 		disk, here := g.host.diskOf(server)
@@ -40,8 +42,8 @@ func (g *Group) changeNextObserver() bool {
 	return false
 }
 
-// hasMajorityWithout reports whether most of the other voters can be reached. If not, those that are gone
-// have to be removed first.
+// hasMajorityWithout reports whether a majority of the voters other than id can be reached. If not, the unreachable
+// voters have to be removed before that member can be demoted.
 func (g *Group) hasMajorityWithout(id uint64) bool {
 	voters, reached := 0, 0
 	for i := range g.members.list {

@@ -10,51 +10,53 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A member that has lost entries which it once confirmed must not vote any more: the others rely on what it
-// confirmed. A disk can lose entries without any sign of damage, when somebody restores a backup of it or of
-// the whole computer. So each server remembers how far the journals of the others had advanced.
+// A member that has lost entries which it once acknowledged must not vote any more, because the other members rely on
+// those acknowledgements. A disk can lose entries without any sign of damage, when somebody restores the disk or the
+// whole computer from a backup. To detect that, each server remembers how far the journals of the other servers had
+// advanced.
 //
-// Each journal has an identity (the disk) and a list of its server's runs, with the place where
-// each run began. Each frame names the disk and the run of its sender, and the place that its
-// journal has reached. When a server gets a frame from a new run, it ignores the frame and answers
-// with the last mark that it knows. If the sender finds that mark in its journal, it confirms it,
-// and its frames are accepted from then on. If not, its disk was set back, and all its groups end
-// with ErrSetBack. Each frame also names the run of its receiver, because a frame for an earlier
-// run may rely on entries that the receiver has lost since.
+// Each journal has a random ID (the "disk") and a list of its server's runs, from startup to exit, with the record
+// number (the "place") at which each run began. Each frame carries its sender's journal position: disk, run and
+// current place. When a server receives a frame from a new run, it ignores the frame and responds with the last
+// position that it knows for that disk. If the sender's journal contains that position, the sender confirms it, and
+// its frames are accepted from then on. If not, its disk was reverted to an earlier state, and all its groups end
+// with ErrSetBack. Each frame also identifies the run of its receiver, because a frame for an earlier run may rely on
+// entries that the receiver has lost since.
 //
-// The marks of other servers are persisted each second. So a disk that was set back goes unnoticed only if the
-// other servers, too, were killed within a second.
+// The positions of other servers are persisted each second. So a reverted disk goes unnoticed only if the other
+// servers, too, were killed within a second.
 
-// ErrSetBack means that the journal has gone back in time and must not be used any more. Call
-// journal.Quarantine and open a new journal, with which the server joins its groups as a new member.
+// ErrSetBack means that the journal was reverted to an earlier state, for example from a backup, and must not be used
+// any more. Call journal.Quarantine and open a new journal, with which the server joins its groups as a new member.
 var ErrSetBack = errors.New("journal has less than other servers have heard of it")
 
 const (
-	diskLog  = "$disk"  // this journal's identity and runs
-	heardLog = "$heard" // the marks of other servers
+	diskLog  = "$disk"  // the log that stores this journal's disk ID and runs
+	heardLog = "$heard" // the log that stores the journal positions of other servers
 
-	// maxRuns and maxHeard bound what is remembered. A mark of an older run counts as lost, which
-	// is safe.
+	// maxRuns limits how many runs of this server are remembered, and maxHeard how many disks of other servers. A
+	// position in a run that is no longer remembered is treated as lost, which errs on the safe side.
 	maxRuns  = 1000
 	maxHeard = 1000
 )
 
-// run is one run of this server.
+// run is one run of this server, from startup to exit: its random ID, and the journal's record number at which it
+// began.
 type run struct{ id, place uint64 }
 
 // peer is another server.
 type peer struct {
 	name   string
-	disk   uint64 // its current disk, 0 if unknown
-	run    uint64 // the last one that was accepted
+	disk   uint64 // the ID of the server's current disk, 0 if unknown
+	run    uint64 // the ID of the server's last accepted run
 	out    []byte // the frame that is being filled
-	urgent bool   // out must be sent by the next Work
-	sent   bool   // since the last tick
-	silent int    // ticks since its last frame
+	urgent bool   // the next call of Work must send the frame in out
+	sent   bool   // a frame was sent since the last tick
+	silent int    // ticks since the last frame from the server
 	gone   bool
 }
 
-// identity returns what diskLog holds: disk | (run id, place)...; 8 bytes each.
+// identity encodes the state that is stored in diskLog: disk | (run id, place)...; 8 bytes each.
 func (h *Host) identity() []byte {
 	b := binary.LittleEndian.AppendUint64(nil, h.self.disk)
 	for _, r := range h.runs {
@@ -74,10 +76,12 @@ func (h *Host) readIdentity(b []byte) error {
 	return nil
 }
 
-// hasMark reports whether the journal still has everything up to a mark that another server knows.
+// hasMark reports whether this server's journal still contains everything up to m, a position of it that another
+// server has recorded.
 func (h *Host) hasMark(m mark) bool {
 	if m.disk != h.self.disk {
-		return true // the mark is of an earlier disk
+		// The position belongs to an earlier disk of this server, so it says nothing about this journal.
+		return true
 	}
 	i := slices.IndexFunc(h.runs, func(r run) bool { return r.id == m.run })
 	if i < 0 {
@@ -90,8 +94,8 @@ func (h *Host) hasMark(m mark) bool {
 	return m.place <= end
 }
 
-// acceptRun reports whether to accept frames from a server whose journal is at the mark now. If
-// not, it sends the server the mark that it has to confirm first.
+// acceptRun reports whether to accept a frame from p, given the journal position in the frame's header. If the run is
+// new or the position has gone backwards, acceptRun sends p the last recorded position, which p has to confirm first.
 func (h *Host) acceptRun(p *peer, now mark) bool {
 	i := slices.IndexFunc(h.heard, func(m mark) bool { return m.disk == now.disk })
 	switch {
@@ -111,7 +115,8 @@ func (h *Host) acceptRun(p *peer, now mark) bool {
 	return true
 }
 
-// confirmRun accepts a server's new run after the server has found the known mark in its journal.
+// confirmRun accepts a server's new run, after the server has confirmed that its journal contains the position that
+// was recorded for it here.
 func (h *Host) confirmRun(p *peer, now, known mark) {
 	i := slices.IndexFunc(h.heard, func(m mark) bool { return m == known })
 	if i < 0 || known.disk != now.disk || known.run == now.run {
@@ -119,11 +124,12 @@ func (h *Host) confirmRun(p *peer, now, known mark) {
 	}
 	h.heard[i] = now
 	h.heardChanged = true
-	h.handleServerLost(p) // it has restarted, so it leads nothing
+	// The server has restarted, so it no longer leads any group.
+	h.handleServerLost(p)
 	h.handleServerBack(p)
 }
 
-// writeHeard queues the marks of other servers for the next batch.
+// writeHeard adds the journal positions of the other servers to the next batch, if they have changed.
 func (h *Host) writeHeard() {
 	if !h.heardChanged {
 		return
@@ -148,7 +154,7 @@ func (h *Host) readHeard(b []byte) error {
 	return nil
 }
 
-// peer returns what is known of a server.
+// peer returns the state kept for the named server, creating it if necessary.
 func (h *Host) peer(name string) *peer {
 	i, ok := slices.BinarySearchFunc(h.peers, name, func(p *peer, name string) int { return cmp.Compare(p.name, name) })
 	if !ok {
@@ -157,8 +163,8 @@ func (h *Host) peer(name string) *peer {
 	return h.peers[i]
 }
 
-// addPeers adds the servers of all members to the peers: they get heartbeats, and are noticed when
-// they fall silent.
+// addPeers registers the servers of all members as peers, so that this server sends them heartbeats and notices when
+// they stop sending.
 func (h *Host) addPeers(m *members) {
 	h.updateNames(m)
 	for _, x := range m.list {
@@ -168,13 +174,13 @@ func (h *Host) addPeers(m *members) {
 	}
 }
 
-// send adds a part to the frame for a server, which is sent by the next Work.
+// send adds a part to the outgoing frame for a server, and makes the next call of Work send that frame.
 func (h *Host) send(p *peer, x *part) {
 	p.urgent = true
 	h.sendLater(p, x)
 }
 
-// sendLater adds a part to the next frame for a server, which is sent within a tick.
+// sendLater adds a part to the outgoing frame for a server, but lets the frame wait until the next tick.
 func (h *Host) sendLater(p *peer, x *part) {
 	if len(p.out) == 0 {
 		h.beginFrame(p)
@@ -185,12 +191,13 @@ func (h *Host) sendLater(p *peer, x *part) {
 	}
 }
 
-// beginFrame starts a frame. sendFrame fills in the place and the receiver.
+// beginFrame starts an outgoing frame. sendFrame later fills in the header fields for the journal's record number and
+// the receiver.
 func (h *Host) beginFrame(p *peer) {
 	p.out = append(appendMark(append(p.out, frameVersion), h.self), make([]byte, 8)...)
 }
 
-// sendFrame sends off the frame for a server.
+// sendFrame sends the outgoing frame for a server, if there is one.
 func (h *Host) sendFrame(p *peer) {
 	if len(p.out) == 0 {
 		return
@@ -203,15 +210,16 @@ func (h *Host) sendFrame(p *peer) {
 	}
 }
 
-// handleServerLost wakes the groups that a lost server belongs to. Those that it led elect a new
-// leader.
+// handleServerLost wakes the groups that have a member on a server which became unreachable or restarted. Groups that
+// the server led elect a new leader.
 func (h *Host) handleServerLost(p *peer) {
 	for _, g := range slices.Clone(h.groups) {
 		g.handleServerLost(p.name)
 	}
 }
 
-// handleServerBack wakes the groups that a server is in, because it may lack something.
+// handleServerBack marks a server as reachable again. It wakes the groups that are led here and include that server,
+// because its replicas may have missed entries.
 func (h *Host) handleServerBack(p *peer) {
 	p.gone, p.silent = false, 0
 	for _, g := range h.groups {
@@ -221,8 +229,8 @@ func (h *Host) handleServerBack(p *peer) {
 	}
 }
 
-// NoteGone records that a server cannot be reached: its connection is closed, and it accepts no new
-// one. Without this call that is noticed after goneTicks.
+// NoteGone records that a server cannot be reached: its connection is closed, and it accepts no new connection.
+// Without this call the host notices the loss only after goneTicks.
 func (h *Host) NoteGone(server string) {
 	if server == h.opt.Server {
 		return

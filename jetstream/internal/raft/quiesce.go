@@ -8,9 +8,10 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// An idle group quiesces: it stops ticking and sends nothing. Its leader decides that when all replicas have
-// all entries, and notifies them. The group wakes with the next message, or when one of its servers is lost. A
-// member that missed the notice then misses the heartbeats, campaigns, and so wakes the others.
+// An idle group quiesces: it stops ticking and sends nothing. The leader decides to quiesce when all replicas have
+// all entries, and notifies the followers. The group wakes with the next message, or when one of its servers becomes
+// unreachable. A follower that missed the notification times out for lack of heartbeats and campaigns, which wakes
+// the others.
 
 // tick advances the clock of a group that is awake by a tenth of a second.
 func (g *Group) tick() {
@@ -42,7 +43,8 @@ func (g *Group) tick() {
 func (g *Group) tickLeader() {
 	g.endTransfer()
 	g.changeNextMember()
-	g.processReady() // so that the heartbeat is sent before partQuiesce
+	// Queue this tick's heartbeat first: it would wake the followers again if it arrived after partQuiesce.
+	g.processReady()
 	if g.leads {
 		g.leaveJointMembers()
 	}
@@ -60,8 +62,8 @@ func (g *Group) tickLeader() {
 	}
 }
 
-// endTransfer resumes leading when a leadership transfer times out. It notifies the state machine, which could
-// not propose anything meanwhile.
+// endTransfer counts down the timeout of a leadership transfer, and cancels the transfer when the timeout expires. It
+// then notifies the state machine, whose proposals were refused during the transfer.
 func (g *Group) endTransfer() {
 	if g.transferTicks == 0 {
 		return
@@ -70,14 +72,16 @@ func (g *Group) endTransfer() {
 		return
 	}
 	g.successor = 0
-	if g.node.BasicStatus().LeadTransferee != etcdraft.None { // etcd/raft has not given up yet
+	// If etcd/raft has not aborted the transfer yet, check again at the next tick.
+	if g.node.BasicStatus().LeadTransferee != etcdraft.None {
 		g.transferTicks = 1
 	} else if r, ok := g.machine.(Transferrer); ok {
 		r.CancelTransfer()
 	}
 }
 
-// mayQuiesce reports whether all members that can be reached have everything.
+// mayQuiesce reports whether the leader may quiesce the group: the group is idle, a majority is reachable, and every
+// reachable member has all entries.
 func (g *Group) mayQuiesce() bool {
 	if !g.leads || g.idle < quiesceTicks || len(g.uncommitted) > 0 || g.readConfirmed < g.readRequested || g.applied != g.last || g.members.isJoint() || g.transferTicks != 0 {
 		return false
@@ -90,7 +94,8 @@ func (g *Group) mayQuiesce() bool {
 		if !g.host.reaches(g.members.find(id)) {
 			return
 		}
-		equal = equal && pr.Match == g.last && kind == etcdraft.ProgressTypePeer // a learner is yet to be promoted
+		// A reachable learner keeps the group awake, because it has yet to be promoted.
+		equal = equal && pr.Match == g.last && kind == etcdraft.ProgressTypePeer
 		if kind == etcdraft.ProgressTypePeer {
 			living++
 		}
@@ -107,7 +112,7 @@ func (h *Host) reaches(m *Member) bool {
 	return ok && disk == m.Disk
 }
 
-// diskOf returns the disk that a server has now, if it can be reached.
+// diskOf returns the ID of a server's current disk, and whether the server can be reached.
 func (h *Host) diskOf(server string) (disk uint64, ok bool) {
 	if server == h.opt.Server {
 		return h.self.disk, true
@@ -116,13 +121,14 @@ func (h *Host) diskOf(server string) (disk uint64, ok bool) {
 	return p.disk, p.disk != 0 && !p.gone
 }
 
-// quiesce stops the group's clock.
+// quiesce stops ticking the group.
 func (g *Group) quiesce() {
 	g.quiesced = true
 	g.host.awake = slices.DeleteFunc(g.host.awake, func(x *Group) bool { return x == g })
 }
 
-// quiesceWithLeader follows the leader's notice to quiesce, if this replica has all of the leader's entries.
+// quiesceWithLeader handles the leader's partQuiesce: the group quiesces here too, provided that this replica has
+// applied all of the leader's entries.
 func (g *Group) quiesceWithLeader(x *part) {
 	st := g.node.BasicStatus()
 	if st.Lead == x.from && st.GetTerm() == x.at.Term && st.GetCommit() == x.at.Index && g.applied == x.at.Index && g.log.Last() == x.at &&
@@ -131,7 +137,7 @@ func (g *Group) quiesceWithLeader(x *part) {
 	}
 }
 
-// wake starts the group's clock.
+// wake resumes ticking a quiesced group.
 func (g *Group) wake() {
 	if g.quiesced && g.err == nil {
 		g.quiesced, g.idle = false, 0
@@ -140,8 +146,8 @@ func (g *Group) wake() {
 	}
 }
 
-// wakeOthers sends a last heartbeat when this member ends while it leads. It starts the clocks of the others,
-// which in a quiesced group would never notice that their leader is gone.
+// wakeOthers sends a last heartbeat when the group ends on its leader. The heartbeat wakes the followers, which in a
+// quiesced group would otherwise never notice that they have lost their leader.
 func (g *Group) wakeOthers() {
 	term := g.term
 	for i := range g.members.list {
@@ -152,12 +158,13 @@ func (g *Group) wakeOthers() {
 	}
 }
 
-// hasServer reports whether a server has a member of the group, or is wanted as one.
+// hasServer reports whether a server is a member of the group, or should become one according to SetDesiredServers.
 func (g *Group) hasServer(server string) bool {
 	return slices.Contains(g.wanted, server) || slices.ContainsFunc(g.members.list, func(m Member) bool { return m.Server == server })
 }
 
-// handleServerLost reacts to a server that is gone or has restarted.
+// handleServerLost wakes the group when one of its servers becomes unreachable or restarts, and starts an election if
+// that server was the leader.
 func (g *Group) handleServerLost(server string) {
 	if !g.hasServer(server) || g.err != nil {
 		return
@@ -173,8 +180,8 @@ func (g *Group) handleServerLost(server string) {
 	g.scheduleWork()
 }
 
-// campaignSoon campaigns without waiting for the election timeout after the leader was lost. The remaining
-// members take turns, to avoid split votes.
+// campaignSoon starts an election after the leader was lost, without waiting for the election timeout. To avoid split
+// votes, the remaining voters campaign in rotation, one per tick.
 func (g *Group) campaignSoon() {
 	if g.campaignTicks == 0 || g.err != nil {
 		return
@@ -201,7 +208,7 @@ func (g *Group) campaignSoon() {
 	}
 }
 
-// receivePart handles a part from another member.
+// receivePart handles a part of a frame that another member has sent to this group.
 func (g *Group) receivePart(p *peer, x *part) {
 	if m := g.members.find(x.from); m != nil && (m.Server != p.name || m.Disk != p.disk) {
 		return
@@ -210,14 +217,16 @@ func (g *Group) receivePart(p *peer, x *part) {
 			g.rejectFormerMember(p, x.from)
 			return
 		}
-		g.newcomer = Member{ID: x.from, Server: p.name, Disk: p.disk} // this replica has not heard of it yet
+		// The sender was added by a membership change that this replica has not applied yet.
+		g.newcomer = Member{ID: x.from, Server: p.name, Disk: p.disk}
 	} else if g.leads && m.Role&Learner != 0 {
 		g.noteLearner(m.ID)
 	}
 	switch x.kind {
 	case partMessage:
 		if g.quiesced && x.message.GetType() == pb.MsgHeartbeatResp {
-			return // it responds to a heartbeat from before the group quiesced
+			// This is a late response to a heartbeat from before the group quiesced, and must not wake the group.
+			return
 		}
 		g.wake()
 		g.receiveMessage(p, x.message)
@@ -263,7 +272,9 @@ func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 			g.processReady()
 		}
 		if m.GetCommit() > g.last && m.GetTerm() >= g.node.BasicStatus().GetTerm() {
-			g.host.fail(ErrSetBack) // the leader knows that this member had it
+			// The leader's commit index shows that this member once acknowledged entries that are missing from its
+			// log.
+			g.host.fail(ErrSetBack)
 			return
 		}
 	}
@@ -273,14 +284,15 @@ func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 	g.step(m)
 }
 
-// findPeer returns the server that a member is on, nil if there is none, or if it has
-// another disk now and so is not that member any more.
+// findPeer returns the remote server that hosts a member, or nil if there is none. It also returns nil if the
+// server's disk has changed, because the member was lost with the old disk.
 func (g *Group) findPeer(id uint64) *peer {
 	m := g.members.find(id)
 	if m == nil && g.newcomer.ID == id && id != 0 {
 		m = &g.newcomer
 	}
-	if m == nil || m.Server == g.host.opt.Server { // this member, or its predecessor on another disk
+	// A member on this server is either this member or its predecessor on an earlier disk.
+	if m == nil || m.Server == g.host.opt.Server {
 		return nil
 	}
 	if p := g.host.peer(m.Server); p.disk == m.Disk {

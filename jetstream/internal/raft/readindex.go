@@ -6,13 +6,14 @@ import (
 	etcdraft "go.etcd.io/raft/v3"
 )
 
-// A leader that was cut off or paused learns only later that it has been replaced, and what it reads from its
-// state machine meanwhile may be stale. A committed entry proves that it still led. With nothing to propose,
-// it asks the others in a round of heartbeats, without touching the disk (Raft's read index).
+// A leader that was partitioned or paused learns only later that it has been replaced, and meanwhile reads from its
+// state machine may be stale. Committing an entry proves that it was still the leader. When it has nothing to
+// propose, it gets the same proof from a round of heartbeats, without touching the disk (Raft's read index).
 
-// ReadIndex asks the other members whether this one still leads, and returns the number of the request. The
-// state machine, a ReadIndexer, gets ReadIndexConfirmed when a majority confirms it, and Follow otherwise.
-// ReadIndex returns 0 if some servers run an earlier version, which does not support this.
+// ReadIndex asks the other members to confirm that this member is still the leader, and returns the number of the
+// request. If a majority confirms it, ReadIndexConfirmed is called on the state machine, which must be a ReadIndexer;
+// otherwise Follow is called. ReadIndex returns 0 if some servers run an earlier version that does not support read
+// index requests.
 func (g *Group) ReadIndex() (request uint64, err error) {
 	if g.processReady(); !g.leads {
 		return 0, ErrNotLeader
@@ -30,7 +31,7 @@ func (g *Group) ReadIndex() (request uint64, err error) {
 	return g.readRequested, g.err
 }
 
-// noteReadIndex reports the last read index request that a majority has confirmed to the state machine.
+// noteReadIndex notifies the state machine of the latest read index request that a majority has confirmed.
 func (g *Group) noteReadIndex(answers []etcdraft.ReadState) {
 	if len(answers) == 0 || !g.leads {
 		return

@@ -12,51 +12,52 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
 )
 
-// If the operator allows it (sync_interval), members confirm entries that are written but not yet synced, and
-// lose the last of them when the power fails. Such a member must not vote as if nothing had happened: two of
-// three members that have lost an entry could elect one of themselves, and the third would have to discard the
-// entry. So after a power loss a member is recovering until it has regained what it may have lost:
+// If the operator allows it (sync_interval), members acknowledge entries that are written but not yet synced, and
+// lose the most recent ones when the power fails. Such a member must not vote as if nothing had happened: two of
+// three members that have lost an entry could elect one of themselves, and the third would have to discard the entry.
+// So after a power loss a member is "recovering" until it has regained any entries it may have lost:
 //
-//   - It asks all others where their logs end (partRecovering), and ignores its leader, which still
-//     relies on the earlier confirmations. The leader resets its progress for the member, says so
-//     (partLogEnd), and continues from where the logs agree. Recovery ends when the member has all
-//     that the leader had at that moment.
-//   - If there is no leader, too many members are recovering. They wait until they have heard from
-//     all others, and vote only for a member with the longest log. Acknowledged entries that no
-//     member has are lost, which the operator has accepted for the case that many servers lose
-//     power at once. After a minute, hearing from more than half of the members is enough.
-//   - A replica that has a different entry at the same index, because the others continued without it
-//     after such a loss, gets a snapshot from its leader instead.
+//   - It asks all other members where their logs end (partRecovering), and ignores its leader, which
+//     still relies on the earlier acknowledgements. The leader resets its progress for the member,
+//     reports that (partLogEnd), and resumes replication from the last index at which the logs match.
+//     Recovery ends when the member has every entry that the leader had at that moment.
+//   - If there is no leader, too many members are recovering. They wait for responses from all other
+//     members, and vote only for a member with the longest log. Acknowledged entries that no member
+//     has are lost; the operator has accepted that risk for the case that many servers lose power at
+//     once. After a minute they stop waiting for all members, and settle for responses from a majority.
+//   - If the other members continued without a replica after such a loss, that replica may have a
+//     different entry at the same index. It then gets a snapshot from its leader instead.
 
 const (
-	bootLog = "$boot" // the boot number under which entries may not be synced
+	bootLog = "$boot" // the log that stores Options.Boot while the journal may have unsynced entries
 
 	recoveryTicks        = 2   // between two partRecovering requests
-	logEndTicks          = 30  // how long a response stays valid
-	recoveryTimeoutTicks = 600 // until more than half of the members are enough
+	logEndTicks          = 30  // how long a partLogEnd response stays valid
+	recoveryTimeoutTicks = 600 // how long to wait for responses from all members before settling for a majority
 )
 
 // recovery is the state of a member that may have lost entries in a power failure.
 type recovery struct {
-	before  uint64 // the last term in which it may have confirmed entries that it has lost
+	before  uint64 // the last term in which this member may have acknowledged entries and lost them
 	ticks   int
-	logEnds map[uint64]logEnd // by member
+	logEnds map[uint64]logEnd // by member ID
 
-	leader  uint64 // the leader that has reset its progress for this replica, 0 for none
-	term    uint64 // in which it leads
-	enough  uint64 // the index up to which the logs have to agree
-	waiting bool   // for the reset of the log to be written
-	asked   int    // the last tick in which it asked a leader whose message it ignored
+	leader  uint64 // the ID of the leader that has reset its progress for this member, or 0
+	term    uint64 // the term of that leader
+	enough  uint64 // recovery ends when the log matches the leader's up to this index
+	waiting bool   // set while a reset of the log is waiting to be written
+	asked   int    // the last tick at which an ignored message triggered a partRecovering request
 }
 
-// logEnd is where another member has said that its log ends.
+// logEnd is the last log position that another member has reported.
 type logEnd struct {
 	last journal.Mark
-	at   int // tick
+	at   int // the value of recovery.ticks when the report arrived
 }
 
-// beginRecovery marks all groups in the journal as recovering if the power has failed, and records whether the
-// next start has to check for that.
+// beginRecovery marks all groups in the journal as recovering if the power may have failed since the last run. It
+// also records whether this run may leave entries unsynced, so that the next startup knows to check for a power
+// failure.
 func (h *Host) beginRecovery() (err error) {
 	if h.bootLog, err = h.opt.Journal.Create(bootLog); err != nil {
 		return err
@@ -87,7 +88,8 @@ func (h *Host) beginRecovery() (err error) {
 	return h.bootLog.Compact(0, now)
 }
 
-// MayHaveLostEntries reports whether the groups were recovering when the host was opened.
+// MayHaveLostEntries reports whether Open detected a possible power failure, in which acknowledged entries may have
+// been lost.
 func (h *Host) MayHaveLostEntries() bool { return h.lostPower }
 
 // End records that this run of the server has ended cleanly, with everything on disk. No method may
@@ -107,7 +109,7 @@ func (h *Host) End() error {
 	return nil
 }
 
-// isUnsynced reports whether entries of the group can be confirmed before they are synced.
+// isUnsynced reports whether the given entries may be acknowledged before they are synced.
 func (g *Group) isUnsynced(entries []*pb.Entry) bool {
 	if f, ok := g.machine.(UnsyncedAcker); !ok || !g.host.opt.Unsynced || !f.AcksBeforeSync() || !g.host.opt.PeersUpToDate() {
 		return false
@@ -120,14 +122,16 @@ func (g *Group) isUnsynced(entries []*pb.Entry) bool {
 	return true
 }
 
-// lastMark returns the last entry that this member has. The state machine may have been ahead of the log when
-// the power failed, and then the term is unknown. The term of the log's last entry is used, which is never too
-// high, so that this member cannot outrank one whose log is more recent.
+// lastMark returns the position of the last entry that this member has, in its log or its state machine. After a
+// power failure the state machine may be ahead of the log, and the term of its last entry is then unknown. In that
+// case lastMark uses the term of the log's last entry, which is never too high, so that this member cannot outrank a
+// member with a more recent log.
 func (g *Group) lastMark() journal.Mark {
 	last := g.log.Last()
 	switch {
 	case g.catchUp.needed:
-		return journal.Mark{} // it cannot lead
+		// A member that needs a snapshot cannot lead, so it reports an empty log.
+		return journal.Mark{}
 	case g.recovery != nil && g.catchUp.done && g.catchUp.at.Index > last.Index:
 		return g.catchUp.at
 	case g.recovery != nil && g.installed > last.Index:
@@ -136,12 +140,12 @@ func (g *Group) lastMark() journal.Mark {
 	return last
 }
 
-// isBehind reports whether a log that ends with a has less than one that ends with b.
+// isBehind reports whether a log that ends at position a is less up to date than a log that ends at position b.
 func isBehind(a, b journal.Mark) bool {
 	return a.Term < b.Term || a.Term == b.Term && a.Index < b.Index
 }
 
-// tickRecovery is the tick of a recovering member.
+// tickRecovery advances a recovering member by one tick.
 func (g *Group) tickRecovery() {
 	d := g.recovery
 	d.ticks++
@@ -168,7 +172,8 @@ func (g *Group) tickRecovery() {
 	}
 	if g.installed > g.log.Last().Index {
 		g.processReady()
-		if g.catchUp.done { // the installed snapshot came with its members
+		// An installed snapshot brings its own member list.
+		if g.catchUp.done {
 			g.members = g.catchUp.members
 		}
 		g.saved.unusable = false
@@ -178,9 +183,9 @@ func (g *Group) tickRecovery() {
 	}
 }
 
-// hasLeadersLog reports whether a recovering member has written all that its leader had. Usually recovery ends
-// when the member confirms that. But it may have done so while it knew of no leader, and an idle leader sends
-// nothing more to confirm.
+// hasLeadersLog reports whether a recovering member has written every entry that its leader had. Usually recovery
+// ends when the member acknowledges the last of those entries. This check covers the case that the member sent that
+// acknowledgement while it knew of no leader: an idle leader sends nothing more to acknowledge.
 func (g *Group) hasLeadersLog() bool {
 	d, last := g.recovery, g.log.Last()
 	return d.leader != 0 && last.Term == d.term && last.Index >= max(d.enough, g.installed) && g.writes == nil && !g.catchUp.needed
@@ -197,15 +202,16 @@ func (g *Group) askForLogEnd(id uint64) {
 	if last := g.log.Last(); committed.Index <= last.Index {
 		committed.Term, _ = g.log.Term(committed.Index)
 	} else if last.Term == g.recovery.before {
-		committed.Term = last.Term // there was no later term
+		// This member has seen no later term, so the lost entry has the same term as the last entry in the log.
+		committed.Term = last.Term
 	}
 	g.host.send(p, &part{
 		kind: partRecovering, group: g.name, to: id, from: g.id, at: g.lastMark(), committed: committed, number: g.recovery.before, known: g.recovery.leader == id,
 	})
 }
 
-// mayLead reports whether this member may campaign. A recovering member may only if it has heard of no leader
-// and of no longer log.
+// mayLead reports whether this member may campaign. A recovering member may campaign only if it knows of no leader,
+// and enough other members have reported logs that are not ahead of its own.
 func (g *Group) mayLead() bool {
 	if g.catchUp.needed || g.recovery == nil {
 		return !g.catchUp.needed
@@ -217,8 +223,8 @@ func (g *Group) mayLead() bool {
 	return ok && g.recovery.leader == 0 && !isBehind(g.lastMark(), best)
 }
 
-// findLongest returns the end of the longest log among the other members, and whether enough of
-// them have answered to be sure.
+// findLongest returns the last position of the longest log among the other members. The result ok reports whether
+// enough members have responded to rely on that position.
 func (g *Group) findLongest() (best journal.Mark, ok bool) {
 	d := g.recovery
 	for _, role := range []Role{Voter, Outgoing} {
@@ -244,7 +250,7 @@ func (g *Group) findLongest() (best journal.Mark, ok bool) {
 	return best, true
 }
 
-// isTrusted reports whether a recovering member accepts a message.
+// isTrusted reports whether a recovering member may pass a message to etcd/raft.
 func (g *Group) isTrusted(m *pb.Message) bool {
 	d := g.recovery
 	if d.waiting {
@@ -255,28 +261,34 @@ func (g *Group) isTrusted(m *pb.Message) bool {
 		known := m.GetFrom() == d.leader && m.GetTerm() == d.term
 		if !known && d.asked != g.host.ticks {
 			d.asked = g.host.ticks
-			g.askForLogEnd(m.GetFrom()) // the sender may be a member that this one does not know yet
+			// Ask the sender directly, because it may not be in this member's list yet.
+			g.askForLogEnd(m.GetFrom())
 		}
 		return known
 	case pb.MsgVote, pb.MsgPreVote:
 		best, ok := g.findLongest()
-		if !ok { // all members that it knows may have left since
+		// Too few members have responded. Vote anyway after the timeout, because all members that this one knows of
+		// may have left the group since.
+		if !ok {
 			return d.ticks >= recoveryTimeoutTicks && d.leader == 0
 		}
 		return d.leader == 0 && !isBehind(journal.Mark{Index: m.GetIndex(), Term: m.GetLogTerm()}, best)
 	case pb.MsgTimeoutNow:
 		return false
 	default:
-		return true // replies to its own requests
+		// The remaining message types are responses to this member's own requests.
+		return true
 	}
 }
 
-// serveRecovery sends a recovering member the end of this member's log, and whether this member leads.
+// serveRecovery responds to a recovering member's partRecovering with the last position of this member's log, and
+// with whether this member leads.
 func (g *Group) serveRecovery(p *peer, x *part) {
 	w := &part{kind: partLogEnd, group: g.name, to: x.from, from: g.id, at: g.lastMark()}
 	st := g.node.BasicStatus()
 	if st.RaftState == etcdraft.StateLeader {
-		// If the leader's term is later, the member has confirmed nothing in it that it could have lost.
+		// The leader need not reset its progress if it has already done so, or if its term began after the member's
+		// power failure: the member cannot have lost entries that it acknowledged in this term.
 		forgotten := x.known || x.number < st.GetTerm()
 		if !forgotten && !g.members.isJoint() {
 			g.forgetProgress(x.from)
@@ -290,16 +302,16 @@ func (g *Group) serveRecovery(p *peer, x *part) {
 	g.host.send(p, w)
 }
 
-// hasEntry reports whether the log has an entry, or had it before it was compacted. An entry of unknown term
-// does not match: it may be a different one.
+// hasEntry reports whether the log contains the entry m, or contained it before compaction. If the term of m is
+// unknown (zero), m does not match an entry in the log, because it may be a different entry at the same index.
 func (g *Group) hasEntry(m journal.Mark) bool {
 	term, ok := g.log.Term(m.Index)
 	return m.Index <= g.log.Last().Index && (!ok || term == m.Term)
 }
 
-// forgetProgress makes etcd/raft on the leader probe a member's log again. It does that only for new
-// members, so the member is removed and added back, on this server only. Meanwhile an unused ID holds its
-// place, so that the majority does not shrink.
+// forgetProgress makes etcd/raft on the leader probe a member's log again. etcd/raft does that only for new members,
+// so the member is removed and added back, on this server only. Meanwhile a placeholder member with an unused ID
+// keeps the size of the majority from shrinking.
 func (g *Group) forgetProgress(id uint64) {
 	m := g.members.find(id)
 	if m == nil {
@@ -322,7 +334,7 @@ func (g *Group) forgetProgress(id uint64) {
 	g.scheduleWork()
 }
 
-// receiveLogEnd handles another member's answer to askForLogEnd.
+// receiveLogEnd handles another member's response to askForLogEnd.
 func (g *Group) receiveLogEnd(x *part) {
 	d := g.recovery
 	if d == nil || d.waiting {
@@ -334,19 +346,23 @@ func (g *Group) receiveLogEnd(x *part) {
 		if d.leader == x.from {
 			d.leader, d.term = 0, 0
 		}
-		if x.number > 0 { // etcd/raft tells an old leader that there is a later term
+		// The sender leads in an outdated term. Pass etcd/raft a heartbeat from it, so that etcd/raft responds with
+		// the current term.
+		if x.number > 0 {
 			g.step(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: &x.from, To: &g.id, Term: &x.number})
 		}
 	case x.number == d.term:
 	case !x.known:
 		g.saved.unusable = true
-		g.restartLog(journal.Mark{}, 0) // no leader's log goes back that far, so it sends a snapshot
+		// Empty the log. No leader's log reaches back to index 0, so the leader will send a snapshot.
+		g.restartLog(journal.Mark{}, 0)
 	default:
 		d.leader, d.term, d.enough = x.from, x.number, x.at.Index
 	}
 }
 
-// restartLog resets the log to begin after a mark, and reopens the group once that is written.
+// restartLog resets the log so that it begins after the given position, and reopens the group once the reset is
+// written.
 func (g *Group) restartLog(at journal.Mark, installed uint64) {
 	g.saved.members, g.saved.commit, g.installed, g.recovery.waiting = g.members, at.Index, installed, true
 	if err := g.log.Reset(at, appendSaved(nil, &g.saved)); err != nil {

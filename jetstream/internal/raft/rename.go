@@ -4,10 +4,11 @@ package raft
 // one run of it is accepted at a time. The server's name is only its address. So a server that restarts
 // under another name stays the same member, and each host corrects the name on its own, without an entry.
 
-// DiskOf returns the identity of the disk that a server has now, and whether it can be reached.
+// DiskOf returns the ID of a server's current disk, and whether the server can be reached.
 func (h *Host) DiskOf(server string) (disk uint64, ok bool) { return h.diskOf(server) }
 
-// AddPeer starts exchanging heartbeats with another server, which may be a member under a former name.
+// AddPeer starts exchanging heartbeats with another server. That reveals whether the server is an existing member
+// that has been renamed.
 func (h *Host) AddPeer(server string) { h.peer(server) }
 
 // NoteName records the name that a disk had last. The logs keep the name under which a member was added, so a
@@ -19,7 +20,8 @@ func (h *Host) NoteName(disk uint64, server string) {
 	}
 }
 
-// noteRename is called when a peer is first heard with its disk, which may have had another name.
+// noteRename is called when a peer first reports a disk ID. If that disk was known under another server name,
+// noteRename updates the name in all groups.
 func (h *Host) noteRename(p *peer) {
 	for _, former := range h.peers {
 		if former != p && former.disk == p.disk {

@@ -11,29 +11,30 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
 )
 
-// A group that has permanently lost more than half of its members cannot elect a leader. Rescue lets a
-// surviving member continue alone, with everything in its log, committed or not. It appends an entry after
-// which the group has one member, whose ID is higher than all earlier ones.
+// A group that has permanently lost its majority cannot elect a leader. Rescue lets a surviving member continue
+// alone, with every entry in its log, committed or not. It appends an entry after which the group has a single
+// member, whose ID is higher than all earlier IDs.
 //
-// Members with a lower ID are left out: their state machines may have different data at the same index. Such a
-// member learns that as soon as it contacts a current member, and so before it can be elected, because it
-// needs that member's vote. Its group ends with ErrLeftOut and stays in the journal, so that it cannot be
-// added again until its state machine is out of the way (AbandonMember).
+// Members with a lower ID are "left out" of the group, because their state machines may have different data at the
+// same index. A left-out member learns of the rescue as soon as it contacts a current member, and therefore before it
+// can be elected, because it needs that member's vote. Its group ends with ErrLeftOut but stays in the journal, so
+// that the server cannot be added again until the data of its state machine has been moved away (AbandonMember).
 //
-// Two members that cannot hear each other may both be rescued. When they meet, the one with the higher ID
-// stays.
+// Two members that cannot reach each other may both be rescued. When they reconnect, the member with the higher ID
+// stays, and the other is left out.
 
-// ErrLeftOut is the error with which a group ends on a server after another member was rescued. It wraps
-// ErrRemoved, but the state machine's data must not be used in the group again.
+// ErrLeftOut is the error with which a group ends on a server when the group was rescued on another server, without
+// this member. It wraps ErrRemoved, and means in addition that the state machine's data must not be used in the group
+// again.
 var ErrLeftOut = fmt.Errorf("%w, which has gone on without its copy", ErrRemoved)
 
 var errRescuing = errors.New("the group is about to go on alone")
 
-// rescueSpread is the range from which the ID of a rescued member is drawn.
+// rescueSpread is the size of the range from which the new ID of a rescued member is chosen at random.
 const rescueSpread = 1 << 20
 
-// Rescue lets this server's member of a group continue alone. It is refused while the group has a leader or
-// could elect one. The member leads soon after the next batch is written.
+// Rescue makes this server the only member of the named group. It fails while the group has a leader or could elect
+// one. The member becomes the leader soon after the next batch is written.
 func (h *Host) Rescue(name string) error {
 	g := h.Group(name)
 	if g == nil || h.err != nil {
@@ -43,7 +44,8 @@ func (h *Host) Rescue(name string) error {
 	if err := g.checkRescue(); err != nil {
 		return err
 	}
-	id := g.members.highestID + maxMembers + random()%rescueSpread // the log may add members in uncommitted entries
+	// Skip maxMembers IDs, because uncommitted entries in the log may add members beyond highestID.
+	id := g.members.highestID + maxMembers + random()%rescueSpread
 	if !validMember(id + rescueSpread) {
 		return fmt.Errorf("group %s has no numbers left for members", name)
 	}
@@ -59,13 +61,15 @@ func (h *Host) Rescue(name string) error {
 	if err := g.log.Append([]journal.Entry{e}); err != nil {
 		return fmt.Errorf("rescue group %s: %w", name, err)
 	}
-	g.err, g.saved = errRescuing, s // the error suspends the group until the entry is written
+	// Setting g.err suspends the group until the rescue entry is written.
+	g.err, g.saved = errRescuing, s
 	h.staged.restarted = append(h.staged.restarted, g)
 	return nil
 }
 
-// LostPartner returns the server of the other voter if the group has two and that one is lost, or else "".
-// A majority of two is both, so this member has every committed entry, and a Rescue loses nothing.
+// LostPartner returns the name of the other voter's server if the group has exactly two voters and the other voter is
+// lost. Otherwise it returns "". In such a group both voters are needed to commit an entry, so this member has every
+// committed entry, and a Rescue loses nothing.
 func (g *Group) LostPartner() string {
 	voters := slices.DeleteFunc(slices.Clone(g.members.list), func(m Member) bool { return m.Role == Learner })
 	own := slices.IndexFunc(voters, func(m Member) bool { return m.ID == g.id })
@@ -75,8 +79,8 @@ func (g *Group) LostPartner() string {
 	return voters[1-own].Server
 }
 
-// mayHaveMoreVoters reports whether the log adds a voter in an entry that is not applied. Others may know that
-// it is committed, and have continued without this member.
+// mayHaveMoreVoters reports whether the log contains an unapplied entry that adds a voter. If so, other members may
+// know that the entry is committed, and may have formed a majority without this member.
 func (g *Group) mayHaveMoreVoters() bool {
 	addsVoter := func(c *pb.ConfChangeSingle) bool { return c.GetType() == pb.ConfChangeAddNode }
 	for next, last := g.applied+1, g.log.Last().Index; next <= last; {
@@ -98,7 +102,7 @@ func (g *Group) mayHaveMoreVoters() bool {
 // WasRescued reports whether the group has ever been rescued.
 func (g *Group) WasRescued() bool { return g.members.rescued > 0 }
 
-// checkRescue returns why the group must not be rescued by this member, nil if it may.
+// checkRescue returns an error if this member must not rescue the group.
 func (g *Group) checkRescue() error {
 	if leader := g.node.BasicStatus().Lead; g.err != nil || leader != 0 {
 		server := ""
@@ -120,8 +124,8 @@ func (g *Group) checkRescue() error {
 // merely restarts is back sooner.
 const lostTicks = 50
 
-// lacksMajority reports whether too many members are lost to elect a leader: half of them, or half of
-// those before a change that is not over.
+// lacksMajority reports whether too many members are lost to elect a leader: at least half of the voters or, in a
+// joint configuration, at least half of the outgoing voters.
 func (g *Group) lacksMajority() bool {
 	for _, role := range []Role{Voter, Outgoing} {
 		all, lost := 0, 0
@@ -141,7 +145,7 @@ func (g *Group) lacksMajority() bool {
 	return false
 }
 
-// isLost reports whether a member has been silent for lostTicks, or its server has another disk.
+// isLost reports whether a member's server has been silent for lostTicks, or no longer has the member's disk.
 func (h *Host) isLost(m *Member) bool {
 	if m.Server == h.opt.Server {
 		return m.Disk != h.self.disk
@@ -166,7 +170,8 @@ func (g *Group) restartAsRescued() {
 func (g *Group) applyRescue(alone uint64) (now *pb.ConfState) {
 	steps := []*pb.ConfChangeV2{{Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeAddNode.Enum(), NodeId: &alone}}}}
 	if g.members.isJoint() {
-		steps = slices.Insert(steps, 0, &pb.ConfChangeV2{}) // ends the change that was half done
+		// First leave the joint configuration of the unfinished membership change.
+		steps = slices.Insert(steps, 0, &pb.ConfChangeV2{})
 	}
 	for i := range g.members.list {
 		steps = append(steps, &pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeRemoveNode.Enum(), NodeId: &g.members.list[i].ID}}})
@@ -181,8 +186,8 @@ func (g *Group) applyRescue(alone uint64) (now *pb.ConfState) {
 	return now
 }
 
-// rejectFormerMember tells a server that its member does not belong to the group any more, and whether
-// it was removed or left out.
+// rejectFormerMember notifies a server that its member no longer belongs to the group, because the member was either
+// removed or left out of a rescue.
 func (g *Group) rejectFormerMember(p *peer, from uint64) {
 	kind := partRemoved
 	if from < g.members.rescued {
@@ -191,8 +196,8 @@ func (g *Group) rejectFormerMember(p *peer, from uint64) {
 	g.host.send(p, &part{kind: kind, group: g.name, to: from, from: g.id})
 }
 
-// AskIfRemoved asks servers whether this member still belongs to the group. Their member IDs are not known
-// here, so the request is addressed to this member's own ID. They respond only if it was removed.
+// AskIfRemoved asks the given servers whether this member still belongs to the group. Their member IDs are not known
+// here, so the request is addressed to this member's own ID. They respond only if this member was removed.
 func (g *Group) AskIfRemoved(servers []string) {
 	for _, server := range servers {
 		if server != g.host.opt.Server && g.err == nil {
@@ -201,14 +206,15 @@ func (g *Group) AskIfRemoved(servers []string) {
 	}
 }
 
-// endLeftOut ends the group because another member was rescued. The state machine first gets all entries of
-// the log: some of them may have been acknowledged.
+// endLeftOut ends the group because it was rescued without this member. It first passes all remaining entries of the
+// log to the state machine, because some of them may have been acknowledged.
 func (g *Group) endLeftOut() {
 	from := max(g.applied, g.installed) + 1
 	for g.err == nil && !g.catchUp.needed && from <= g.last {
 		list, err := g.log.Entries(from, g.last, maxUncommittedBytes)
 		if err != nil {
-			break // the state machine keeps what it has got so far
+			// Give up on the remaining entries; the state machine keeps those that it has already applied.
+			break
 		}
 		for i := range list {
 			if e := &list[i]; e.Kind == byte(pb.EntryNormal) && len(e.Data) > 0 && err == nil {
@@ -227,8 +233,8 @@ func (g *Group) endLeftOut() {
 	g.end(ErrLeftOut)
 }
 
-// AbandonMember records that the state machine of this server's member is gone permanently. The others may add
-// the server again, as a new member with a new state machine.
+// AbandonMember records that this server has permanently discarded its state machine for the named group. The group
+// may then add the server again, as a new member with a new state machine.
 func (h *Host) AbandonMember(name string) error {
 	l := h.opt.Journal.Log(name)
 	if l == nil || h.Group(name) != nil || !validName(name) {

@@ -8,26 +8,26 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
 )
 
-// Status is what a member knows of its group, for monitoring.
+// Status is a member's view of its group, for monitoring.
 type Status struct {
 	State      string // LEADER, FOLLOWER or CANDIDATE
 	Term       uint64
-	Vote       string        // the server that got this one's vote in the term
+	Vote       string        // the server that this member voted for in the current term
 	Leader     string        // "" if none is known
-	Led        time.Duration // since Leader last changed
+	Led        time.Duration // time since Leader last changed
 	EverLed    bool
 	Committed  uint64
 	Applied    uint64
-	First      uint64       // in this member's log
-	Last       journal.Mark // in this member's log
+	First      uint64       // the first index in this member's log
+	Last       journal.Mark // the last entry in this member's log
 	CatchingUp bool
 	Voters     int
-	Changing   bool       // members are being changed
+	Changing   bool       // a membership change is in progress
 	Stuck      bool       // there is no leader, and too many members are lost to elect one
-	Progress   []Progress // of the others
+	Progress   []Progress // the progress of the other members
 }
 
-// Status returns what this member knows of the group.
+// Status returns this member's view of the group.
 func (g *Group) Status() Status {
 	st := g.node.BasicStatus()
 	s := Status{

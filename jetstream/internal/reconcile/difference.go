@@ -12,8 +12,8 @@ type Member struct {
 	Learner bool
 }
 
-// Difference describes how the members of a group differ from the assigned servers, "" if they do not.
-// obstacle returns what keeps a server from having its replica, "" if nothing is known.
+// Difference describes how the members of a Raft group differ from the assigned servers, or returns "" if they match.
+// The function obstacle returns the reason why a server cannot open its replica, or "" if no reason is known.
 func Difference(assigned []string, members []Member, obstacle func(server string) string) string {
 	var list []string
 	for _, server := range assigned {

@@ -15,14 +15,14 @@ const (
 	maxDelay = 10 * time.Second
 )
 
-// State is how far a stream is from matching its assignment.
+// State says whether a stream matches its assignment and, if it does not, why.
 type State uint8
 
 // The states.
 const (
 	InSync   State = iota
-	Starting       // the server cannot tell yet
-	Waiting        // for another server, an account or an operator
+	Starting       // the server is starting, and cannot tell yet whether the stream matches
+	Waiting        // the stream is waiting for another server, an account or an operator
 	Failed         // a step has failed on this server
 )
 
@@ -30,7 +30,8 @@ const (
 type Result struct {
 	State State
 	Why   string
-	// Missing is set if the stream is not open on this server, and NoAccount if that is for lack of its account.
+	// Missing is set if the stream is not open on this server. NoAccount is set if the reason is that its account is
+	// not loaded or has no JetStream.
 	Missing, NoAccount bool
 }
 
@@ -38,35 +39,36 @@ type Result struct {
 type Status struct {
 	meta.Key
 	Result
-	Since time.Time // when State began
+	Since time.Time // when the stream entered its current State
 }
 
-// Loop reconciles streams until they match their assignments. Each account has its own goroutine while it has
-// work, so one that waits delays no other. Its methods never wait, and any goroutine may call them.
+// Loop reconciles streams until they match their assignments. Each account with queued streams has its own goroutine,
+// so an account that blocks does not delay the others. The methods of Loop never block, and are safe for concurrent
+// use.
 type Loop struct {
 	// Immutable after construction; both are required.
 	Go func(name string, f func())
 	// Reconcile takes all steps that are possible now, and returns a result for each stream.
 	Reconcile func(account string, streams []string) []Result
 
-	mu       sync.Mutex // guards the fields below, and the accounts
+	mu       sync.Mutex // guards the fields below, and the fields of each account
 	running  bool
-	accounts map[string]*account // those with work or a status
+	accounts map[string]*account // the accounts with queued or out-of-sync streams, by name
 }
 
-// account is the work for the streams of one account.
+// account is the reconciliation state of one account's streams.
 type account struct {
 	queue   []string
 	queued  map[string]bool
-	changed bool // the queue has a stream from Add
-	working bool // it has a goroutine
-	busy    bool // the goroutine is working on a stream from Add
+	changed bool // the queue contains a stream that was queued by Add rather than Retry
+	working bool // a goroutine is running for the account
+	busy    bool // the goroutine is reconciling a stream that was queued by Add
 	pending map[string]Status
 	delay   time.Duration
-	timer   *time.Timer // nil unless it is set
+	timer   *time.Timer // the retry timer; nil if no retry is scheduled
 }
 
-// Start begins the work. Until then streams are only queued.
+// Start starts reconciling. Until it is called, streams are only queued.
 func (l *Loop) Start() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -76,7 +78,7 @@ func (l *Loop) Start() {
 	}
 }
 
-// Stop ends the retries. It does not wait for a Reconcile that is under way.
+// Stop stops reconciling and cancels the scheduled retries. It does not wait for a running call of Reconcile.
 func (l *Loop) Stop() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -89,7 +91,7 @@ func (l *Loop) Stop() {
 // Add queues a stream whose assignment or local state has changed.
 func (l *Loop) Add(k meta.Key) { l.enqueue(k, true) }
 
-// Retry queues a stream that is not known to have changed: IsSettled ignores it.
+// Retry queues a stream that is not known to have changed. Unlike Add, it does not affect the result of IsSettled.
 func (l *Loop) Retry(k meta.Key) { l.enqueue(k, false) }
 
 func (l *Loop) enqueue(k meta.Key, changed bool) {
@@ -164,7 +166,7 @@ func (a *account) record(k meta.Key, r Result) {
 	}
 }
 
-// scheduleLocked sets the timer for the streams that are out of sync, unless it is set.
+// scheduleLocked starts the retry timer for an account's out-of-sync streams, unless the timer is already running.
 func (l *Loop) scheduleLocked(name string, a *account) {
 	if len(a.pending) == 0 {
 		a.stopTimer()
@@ -178,7 +180,7 @@ func (l *Loop) scheduleLocked(name string, a *account) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if a.timer != timer {
-			return // it was stopped too late
+			return // the timer was stopped after it had already fired
 		}
 		a.timer = nil
 		for stream := range a.pending {
@@ -189,7 +191,8 @@ func (l *Loop) scheduleLocked(name string, a *account) {
 	a.timer = timer
 }
 
-// IsSettled reports whether each change has been reconciled once, and no stream is Starting.
+// IsSettled reports whether every stream queued by Add has been reconciled at least once, and no stream is in the
+// state Starting.
 func (l *Loop) IsSettled() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

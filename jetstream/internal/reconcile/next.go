@@ -9,38 +9,40 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 )
 
-// Local is what a server has under the name of a stream.
+// Local is the state that this server has locally for one stream name.
 type Local struct {
 	Server string // the name of this server
 	// MetaCurrent is set if the meta group has a leader and this server has caught up with it.
 	MetaCurrent bool
 	// Account is set if the account is loaded and has JetStream. Its streams are open only then.
 	Account bool
-	// ID is that of the open stream, "" if there is none. Without Account it is that of a deleted
-	// stream whose files are still here.
+	// ID is the ID of the open stream, or "" if no stream is open. If Account is false, it is instead the ID of a
+	// deleted stream whose files are still on this server.
 	ID string
 	// Replica is set if the open stream is replicated.
 	Replica *Replica
-	// Offline is why a stream on disk is not open, and Cause classifies that.
+	// Offline is the reason why a stream on disk is not open, and Cause classifies that reason.
 	Offline string
 	Cause   Cause
 	// OfflineID is the ID of that stream if Cause is NameTaken.
 	OfflineID string
-	// Superseded is set if a newer stream has the name or subjects of the one that is open or offline here.
+	// Superseded is set if a newer stream has taken the name or the subjects of the stream that is open or offline on
+	// this server.
 	Superseded bool
 	// Outlived is set if the open stream has stored messages after its deletion, which this server did not know of.
 	Outlived bool
-	// Remains is set if quarantined or offline data is here that is known to be deleted.
+	// Remains is set if this server still has quarantined or offline files of a stream that is known to be deleted.
 	Remains bool
 	// Unconfirmed is set if a stream on disk is held back, since it may be left over from a failed create.
 	Unconfirmed bool
-	// Withdrawn is set if the assignment is that of a create which this server has given up.
+	// Withdrawn is set if the assignment belongs to a stream whose creation this server has abandoned.
 	Withdrawn bool
-	// Migrated is set if a replica of a nats-server cluster waits here (jetstream/internal/migrate).
+	// Migrated is set if this server has a replica that was migrated from a nats-server cluster and is waiting to be
+	// opened (see jetstream/internal/migrate).
 	Migrated bool
 }
 
-// Cause is why a stream is offline, as far as the reconciler can do something about it.
+// Cause classifies why a stream is offline. It distinguishes only the causes that the reconciler can remedy.
 type Cause uint8
 
 // The causes.
@@ -53,22 +55,23 @@ const (
 // Replica is the state of an open replica.
 type Replica struct {
 	Group   string
-	Members []string // the servers that its group was told to have
-	Removed bool     // from its group
-	LeftOut bool     // the group has continued without it, so its data may differ
-	Failed  bool     // and is due to be reopened
+	Members []string // the servers that the Raft group was last told to have as members
+	Removed bool     // the replica was removed from its group
+	LeftOut bool     // the group has continued without the replica, whose data may therefore differ
+	Failed  bool     // the replica has failed and is due to be reopened
 	Leads   bool
 	// Unjoined is set if it is empty, and its group has not added it.
 	Unjoined bool
-	// Leaderless is set if it has known no leader for longer than an election takes.
+	// Leaderless is set if the replica has had no leader for longer than an election takes.
 	Leaderless bool
-	// PartnerRemoved is set if it is one of two voters, and the other is lost and removed from the cluster.
+	// PartnerRemoved is set if the replica is one of two voters, and the other voter is lost and its server has been
+	// removed from the cluster.
 	PartnerRemoved bool
 	// BootstrapLost is set if the stream is forming, this replica is empty and knows no other leader, and the
 	// group's first member is offline or has lost its disk.
 	BootstrapLost bool
-	// Alone and Difference are set on a leader: for how long it has been the only member, and the result of
-	// the function Difference.
+	// Alone and Difference are set only on a leader. Alone is how long the leader has been the only member of its
+	// group. Difference is the result of the function Difference.
 	Alone      time.Duration
 	Difference string
 }
@@ -80,32 +83,32 @@ type Action uint8
 const (
 	Done               Action = iota // the local state matches the assignment
 	Wait                             // only another server or an operator can make progress
-	LoadAccount                      // from the resolver, if there is one
-	Delete                           // the open stream and its files
-	DeleteFiles                      // of a stream that is not open
-	DeleteRemains                    // see Local.Remains
-	Drop                             // the replica of a group that was dissolved without it
+	LoadAccount                      // load the account from the resolver, if there is one
+	Delete                           // delete the open stream and its files
+	DeleteFiles                      // delete the files of a stream that is not open
+	DeleteRemains                    // delete leftover files; see LocalState.Remains
+	Drop                             // remove a replica whose group was dissolved in its absence
 	Discard                          // an unjoined replica
 	Settle                           // serve or discard an unconfirmed stream
-	Unassign                         // a stream whose create was given up
+	Unassign                         // delete the assignment of a stream whose creation was abandoned
 	Withdraw                         // a stream that is forming, unless it is confirmed first
-	ContinueAlone                    // as the only member of the group, which loses nothing
-	Create                           // an empty replica, for the group to add
-	Recreate                         // an unreplicated memory stream that has ended with its server
+	ContinueAlone                    // continue as the only member of the group, which loses no data
+	Create                           // create an empty replica, which the group then adds as a member
+	Recreate                         // recreate an unreplicated memory stream that was lost when its server stopped
 	Recover                          // open an offline stream
-	Reopen                           // a failed replica
-	Replace                          // quarantine the replica, and create one if it is assigned here
-	Quarantine                       // the directory of an offline stream
-	Retire                           // quarantine a stream that has a successor
+	Reopen                           // close and reopen a failed replica
+	Replace                          // quarantine the replica, and create a new one if the stream is assigned here
+	Quarantine                       // quarantine the directory of an offline stream
+	Retire                           // quarantine a stream that a newer stream has replaced
 	QuarantineDeleted                // see Local.Outlived
-	QuarantineMigrated               // a nats-server cluster's replica, since another one was chosen
-	Bootstrap                        // the group, from the unreplicated stream
+	QuarantineMigrated               // quarantine a migrated replica, because another server's replica was chosen
+	Bootstrap                        // bootstrap the Raft group from the unreplicated stream
 	SetMembers                       // tell the group which servers it should have
 	Complete                         // assign the missing replicas to other servers
-	Dissolve                         // the group, and continue unreplicated
+	Dissolve                         // dissolve the Raft group, and continue as an unreplicated stream
 )
 
-// Step is what to do next. Why describes the mismatch that remains until it is done.
+// Step is the next action to take. Why describes the mismatch that persists until the action has been taken.
 type Step struct {
 	Action Action
 	Why    string
@@ -114,8 +117,8 @@ type Step struct {
 // dissolveDelay gives the most recently removed members time to learn of their removal from the group.
 const dissolveDelay = 200 * time.Millisecond
 
-// Next returns the next step for a stream. want is its assignment, nil if there is none: that never
-// deletes anything, since the meta group's files may have been lost.
+// Next returns the next step for a stream. want is the stream's assignment, or nil if there is none. A missing
+// assignment never causes data to be deleted, because the meta group's files may have been lost.
 func Next(want *meta.Assignment, have *Local) Step {
 	deleted := want != nil && have.ID != "" && want.Deletes(have.ID)
 	switch {
@@ -141,7 +144,8 @@ func Next(want *meta.Assignment, have *Local) Step {
 		return Step{Retire, "a newer stream has its name or subjects"}
 	case have.Superseded:
 		return Step{Wait, "a newer stream has its name or subjects, as far as is known without a meta leader"}
-	case want != nil && have.Cause == Unassigned: // also if it is assigned elsewhere, or deleted: opening it settles that
+	// Recover the stream even if it is assigned to other servers or deleted: opening it handles those cases too.
+	case want != nil && have.Cause == Unassigned:
 		return Step{Recover, "it is offline: " + have.Offline}
 	case want == nil || want.StreamConfig == nil:
 		return Step{}
@@ -153,7 +157,9 @@ func Next(want *meta.Assignment, have *Local) Step {
 	case have.OfflineID == want.ID && want.BootstrapServer == have.Server: // it was assigned to a former name
 		return Step{Recover, "it is offline: " + have.Offline}
 	case !assigned && (have.ID != want.ID || want.BootstrapServer != have.Server || want.Group == ""):
-		return Step{} // a stream that is moving away still has to bootstrap its group
+		// The stream is not assigned here. The condition exempts a stream that is moving away from this server, which
+		// still has to bootstrap the stream's group.
+		return Step{}
 	case !have.Account:
 		return Step{LoadAccount, "its account is unknown or has no JetStream"}
 	case have.ID != "":
@@ -166,10 +172,11 @@ func Next(want *meta.Assignment, have *Local) Step {
 func nextForMissing(want *meta.Assignment, have *Local) Step {
 	switch {
 	case have.Migrated && (want.Group == "" || want.BootstrapServer == have.Server):
-		return Step{} // jetstream/internal/migrate opens it
+		return Step{} // package migrate opens the stream
 	case have.Migrated:
 		return Step{QuarantineMigrated, "a replica of a nats-server cluster is in its place"}
-	case have.Cause == NameTaken && want.Group == "": // it may have been assigned to this server's former name
+	// The stream may have been assigned to this server under the server's previous name, so try to open it again.
+	case have.Cause == NameTaken && want.Group == "":
 		return Step{Recover, "it is offline: " + have.Offline}
 	case have.Cause == NameTaken && want.Group != "":
 		return Step{Quarantine, "another stream's directory is in its place"}
@@ -179,7 +186,8 @@ func nextForMissing(want *meta.Assignment, have *Local) Step {
 		return Step{Create, "its replica is missing"}
 	case want.StreamConfig.Storage != api.MemoryStorage:
 		return Step{Wait, "it is not on the disk: restore the directory, or delete the stream"}
-	case !have.MetaCurrent: // it may have been deleted meanwhile
+	// The stream may have been deleted by a change that this server has not applied yet.
+	case !have.MetaCurrent:
 		return Step{Wait, "it was in memory, and cannot be created again without a meta leader"}
 	}
 	return Step{Recreate, "it was in memory and has ended"}
@@ -189,7 +197,8 @@ func nextForMissing(want *meta.Assignment, have *Local) Step {
 func nextForUnreplicated(want *meta.Assignment, have *Local) Step {
 	switch {
 	case have.ID != want.ID:
-		return Step{Wait, "another stream of its name is open"} // until the meta leader has refused that one
+		// Wait until the meta leader has refused to assign the stream that is open here.
+		return Step{Wait, "another stream of its name is open"}
 	case want.Group == "":
 		return Step{}
 	case want.BootstrapServer == have.Server:
@@ -202,7 +211,8 @@ func nextForUnreplicated(want *meta.Assignment, have *Local) Step {
 func nextForReplica(want *meta.Assignment, have *Local, assigned bool) Step {
 	r := have.Replica
 	switch {
-	case want.ID != have.ID && r.Leaderless && have.MetaCurrent && !r.Removed: // its peers have lost their disks
+	// The name belongs to another stream and this replica has no leader: its peers have lost their disks.
+	case want.ID != have.ID && r.Leaderless && have.MetaCurrent && !r.Removed:
 		return Step{Replace, "another stream has taken its name"}
 	case want.Group == "" && assigned:
 		return nextForLeader(want, have) // the group was being dissolved
@@ -226,7 +236,7 @@ func nextForReplica(want *meta.Assignment, have *Local, assigned bool) Step {
 	return nextForLeader(want, have)
 }
 
-// nextForLeader returns what is left to do for a group, which only its leader does.
+// nextForLeader returns the remaining steps for a Raft group, which only the group's leader takes.
 func nextForLeader(want *meta.Assignment, have *Local) Step {
 	r := have.Replica
 	single := want.StreamConfig.Replicas <= 1 && slices.Equal(want.Members, []string{have.Server})

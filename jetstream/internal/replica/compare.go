@@ -10,23 +10,25 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// Replicas that have applied the same entries have the same content. If a bug or a memory fault changed one of
-// them, nobody would notice until it led. So a leader writes its totals into the log, when it begins to lead
-// and then each minute, and each replica compares them with its own at that entry. The majority is right: a
-// replica that differs from it is quarantined and replaced by a new one.
+// Replicas that have applied the same entries should have the same content. If a bug or a memory fault changed a
+// follower, nobody would notice until it became the leader. So a leader writes its totals (catchup.Totals) into the
+// log when it begins to lead, and then each minute, and each follower compares them with its own totals at that
+// entry. The majority is taken to be right: a replica that differs from the majority is quarantined and replaced by a
+// new one.
 
 // difference describes how this replica differs from the leader at a comparison.
 type difference struct {
 	stream.TotalsMismatch
-	leader  string    // the server
-	until   time.Time // when others have had time to compare
+	leader  string    // the leader's server
+	until   time.Time // when the other replicas should have finished their comparison
 	settled bool      // the verdict is final and logged
 }
 
-// compareTimeout is how long the other replicas get to reach the same entry.
+// compareTimeout is how long a replica that found a mismatch waits for the other replicas to apply the same entry and
+// compare.
 const compareTimeout = 5 * time.Second
 
-// noteDifference records err if it is a stream.TotalsMismatch, and returns any other error.
+// noteDifference records err and returns nil if err is a stream.TotalsMismatch. It returns any other error unchanged.
 func (rep *Replica) noteDifference(err error) error {
 	var d *stream.TotalsMismatch
 	if !errors.As(err, &d) {
@@ -38,7 +40,8 @@ func (rep *Replica) noteDifference(err error) error {
 	return nil
 }
 
-// serveComparison responds with this replica's result of a comparison with its leader.
+// serveComparison responds to a request for the result of this replica's comparison with its leader, or records the
+// verdict that this replica must be replaced.
 func (rep *Replica) serveComparison(q *catchup.Request) *catchup.Response {
 	if q.Wrong {
 		rep.wrong.Store(true)
@@ -50,12 +53,12 @@ func (rep *Replica) serveComparison(q *catchup.Request) *catchup.Response {
 	return &catchup.Response{Compared: rep.Stream.Messages.State().Applied >= q.Compared}
 }
 
-// HasDiverged reports whether this replica differs from the majority. The server stays a member of the group,
-// whose log is not at fault.
+// HasDiverged reports whether this replica differs from the majority. The server stays a member of the group, because
+// only the stream's data is wrong, not the Raft log.
 func (rep *Replica) HasDiverged() bool { return rep.wrong.Load() }
 
-// settleDifference arranges for a replica that differs from the majority to be replaced. One goroutine calls
-// it periodically.
+// settleDifference arranges for a replica that differs from the majority to be replaced. It is called periodically,
+// always from the same goroutine.
 func (rep *Replica) settleDifference() {
 	if d := rep.differs.Load(); d != nil && !d.settled && time.Now().After(d.until) {
 		rep.judgeDifference(d)
@@ -71,9 +74,11 @@ func (rep *Replica) settleDifference() {
 	}
 }
 
-// judgeDifference asks the other voters to find out which is wrong, this replica or its leader's.
+// judgeDifference asks the other voters for their totals, to decide whether this replica or the leader differs from
+// the majority.
 func (rep *Replica) judgeDifference(d *difference) {
-	voters, asLeader, asThis, silent := 2, 1, 1, 0 // counting the leader and this replica
+	// The counts start with the leader and this replica, each of which matches itself.
+	voters, asLeader, asThis, silent := 2, 1, 1, 0
 	for _, c := range rep.Progress() {
 		if c.Role&raft.Voter == 0 || c.Server == d.leader {
 			continue
@@ -96,7 +101,8 @@ func (rep *Replica) judgeDifference(d *difference) {
 	case 2*asThis > voters:
 		rep.warn("most replicas match the local one: that of %s is replaced", d.leader)
 		if rep.opt.Ask(d.leader, &catchup.Request{Group: rep.opt.Group, Wrong: true}, new(catchup.Response)) != nil {
-			return // retried by the next call
+			// The leader was not informed. Leave the difference unsettled, so that the next call retries.
+			return
 		}
 	case silent > 0:
 		return

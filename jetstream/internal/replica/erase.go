@@ -5,23 +5,25 @@ import (
 	"time"
 )
 
-// The entry that stored a message is still in the group's log when the message is erased. So each server saves
-// its replica early, compacts the log past the erasure, and has the journal rewrite its files. [J-14]
+// When a message is erased, its content is still in the group's log, in the entry that stored it. To remove it from
+// there too, each server saves its replica early, compacts the log past the erasure, and has the journal rewrite its
+// files. [J-14]
 
 const (
 	// eraseCheckInterval is how often the replicas are checked for erasures.
 	eraseCheckInterval = time.Second
-	// erasePause follows a round that has saved replicas, so that many erasures share the next one.
+	// erasePause is the delay after a check that found erasures and saved replicas. It lets the next check handle
+	// many erasures at once.
 	erasePause = 3 * time.Second
 )
 
 // erasures tracks the erasures whose messages may still be in the journal.
 type erasures struct {
-	pending map[*Replica]uint64 // the index of the entry that erases
-	next    time.Time           // of the next round
+	pending map[*Replica]uint64 // the log index of each replica's pending erasure
+	next    time.Time           // when to check for erasures next
 }
 
-// expungeIfDue runs a round when it is time. r.saving is held.
+// expungeIfDue calls expunge if the next check for erasures is due. The caller must hold r.saving.
 func (r *Registry) expungeIfDue() {
 	e := &r.erasures
 	if time.Now().Before(e.next) {
@@ -32,15 +34,16 @@ func (r *Registry) expungeIfDue() {
 	}
 }
 
-// expungeNow runs a round at once.
+// expungeNow calls expunge immediately, whether or not a check is due.
 func (r *Registry) expungeNow() {
 	r.saving.Lock()
 	defer r.saving.Unlock()
 	r.expunge()
 }
 
-// expunge runs one round, and reports whether there were erasures. A later erasure waits until the pending one
-// is done: on a busy stream the newest entries can never be compacted.
+// expunge tries to remove each replica's erased messages from the journal, and reports whether any replica had an
+// erasure. A replica's pending erasure is finished before a later one is started. Always moving on to the latest
+// erasure might never finish, because on a busy stream the newest entries can never be compacted.
 func (r *Registry) expunge() (found bool) {
 	e := &r.erasures
 	maps.DeleteFunc(e.pending, func(rep *Replica, _ uint64) bool { return r.OfStream(rep.Stream) != rep })
@@ -65,13 +68,14 @@ func (r *Registry) expunge() (found bool) {
 	return found
 }
 
-// expunge schedules the removal of the entries up to an index from the journal, and reports whether it could.
-// A leader keeps them while a reachable follower lacks them.
+// expunge saves the replica and schedules the entries up to index for removal from the journal. It returns false if
+// that is not possible yet, for example because this replica leads and a reachable follower still needs the entries.
 func (rep *Replica) expunge(index uint64) (done bool) {
 	if err := rep.saveChanges(); err != nil {
 		rep.Stream.Env.Log.Debugf("JetStream: save stream %s: %v", rep.Stream.Name, err)
 		return false
 	}
-	_ = rep.opt.Groups.Call(func() { done = rep.group != nil && rep.group.Expunge(index) }) // after the compaction, which is queued
+	// This call runs after the log compaction that saveChanges has queued.
+	_ = rep.opt.Groups.Call(func() { done = rep.group != nil && rep.group.Expunge(index) })
 	return done
 }

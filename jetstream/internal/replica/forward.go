@@ -8,17 +8,18 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 )
 
-// The steps of a leadership transfer that the leader and its successor have in common (transfer.go).
+// This file contains the parts of a leadership transfer that the outgoing leader and its successor share. See
+// transfer.go for the protocol.
 
-// newForwarding returns a forwarding whose buffers are sized so that what both replicas hold fits into one
-// inbox.
+// newForwarding returns the state for a new leadership transfer. Each buffer is limited to half the size of the
+// stream's inbox, so that the publishes held back by both replicas fit into the successor's inbox.
 func (rep *Replica) newForwarding(id uint64, isLeader bool) *forwarding {
 	half := publishBuffer{maxMsgs: rep.Stream.Env.MaxBufferedMsgs/2 + 1, maxBytes: rep.Stream.Env.MaxBufferedBytes/2 + 1}
 	return &forwarding{id: id, isLeader: isLeader, settled: make(chan struct{}, 1), heard: make(chan struct{}, 1), held: half, forwarded: half}
 }
 
-// closeGate makes a leader hold publishes, and returns its term, 0 if it does not lead. It runs on the
-// stream's goroutine.
+// closeGate makes the leader hold publishes back instead of storing them. It returns the leader's term, or 0 if this
+// replica does not lead. It runs on the stream's goroutine.
 func (rep *Replica) closeGate(r *forwarding) (term uint64) {
 	if rep.lead != 0 {
 		rep.gate.change(func() { rep.gate.forwarding = r })
@@ -27,8 +28,9 @@ func (rep *Replica) closeGate(r *forwarding) (term uint64) {
 	return rep.lead
 }
 
-// openGate ends a forwarding and returns the publishes that it has held. If then is not nil, it gets them
-// instead, between the stream's turns and under the gate's lock, before any later publish passes.
+// openGate ends a leadership transfer's hold on publishes, and returns the publishes that were held back. If a
+// callback is given, the publishes are passed to it instead. The callback runs between the stream's turns and under
+// the gate's lock, before the stream processes any later publish.
 func (rep *Replica) openGate(r *forwarding, then func(held []catchup.Publish)) (held []catchup.Publish) {
 	rep.awaitTurn(func() {
 		rep.gate.change(func() {
@@ -44,15 +46,15 @@ func (rep *Replica) openGate(r *forwarding, then func(held []catchup.Publish)) (
 	return held
 }
 
-// removeIdleGate removes a gate that has nothing to do from the publish path. It runs on the stream's
-// goroutine, under the gate's lock.
+// removeIdleGate takes the gate out of the publish path if no transfer is in progress and no duplicates are expected.
+// It runs on the stream's goroutine, under the gate's lock.
 func (rep *Replica) removeIdleGate() {
 	if rep.gate.forwarding == nil && len(rep.gate.twins) == 0 {
 		rep.machine.Divert(nil)
 	}
 }
 
-// unsubscribe ends the subscriptions of a forwarding.
+// unsubscribe removes the subscriptions that were kept for a leadership transfer.
 func (rep *Replica) unsubscribe(r *forwarding) {
 	var subs []*core.Subscription
 	rep.gate.change(func() { subs, r.subs = r.subs, nil })
@@ -61,14 +63,15 @@ func (rep *Replica) unsubscribe(r *forwarding) {
 	}
 }
 
-// sendStep sends a step to the other server, and reports whether that takes part in the forwarding.
+// sendStep sends a step of the forwarding protocol to the other server of a leadership transfer, and reports whether
+// that server accepted the step.
 func (rep *Replica) sendStep(server string, step *catchup.Forwarding) bool {
 	var a catchup.Response
 	return rep.opt.Ask(server, &catchup.Request{Group: rep.opt.Group, Forwarding: step}, &a) == nil && a.Accepted
 }
 
-// serveForwarding handles a step from the other server, and reports whether this one takes part in the
-// forwarding. It does not block.
+// serveForwarding handles a step of the forwarding protocol from the other server of a leadership transfer, and
+// reports whether this replica accepts the step. It does not block.
 func (rep *Replica) serveForwarding(step *catchup.Forwarding) bool {
 	if step.Step == catchup.StepExpect {
 		return rep.beginTakingLead(step)
@@ -100,7 +103,7 @@ func (rep *Replica) awaitTurn(f func()) {
 	}
 }
 
-// await receives from c, and reports whether it did so before late fired or the stream ended.
+// await waits to receive from c. It returns false if the timeout channel fires or the stream stops first.
 func (rep *Replica) await(c <-chan struct{}, late <-chan time.Time) bool {
 	select {
 	case <-c:

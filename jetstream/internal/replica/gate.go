@@ -10,36 +10,37 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 )
 
-// gate holds publishes back during a leadership transfer (transfer.go). For a moment two servers subscribe to
-// the stream's subjects, so the successor may get a publish twice: from the former leader, and directly. The
-// second is its twin, which the gate drops.
+// gate holds publishes back during a leadership transfer (transfer.go). For a moment two servers subscribe to the
+// stream's subjects, so the successor may receive a publish twice: forwarded by the former leader, and directly. The
+// gate drops the duplicate that was received directly.
 type gate struct {
-	mu         sync.Mutex  // guards the fields below, and the mutable ones of forwarding
-	forwarding *forwarding // nil while publishes pass
+	mu         sync.Mutex  // guards the fields below, and the mutable fields of *forwarding
+	forwarding *forwarding // the transfer in progress, or nil if publishes are not held back
 	twins      []*twins
 }
 
 // forwarding is this replica's state in one leadership transfer.
 type forwarding struct {
 	id       uint64
-	isLeader bool          // this replica is the leader, not the successor
+	isLeader bool          // whether this replica is the outgoing leader, rather than the successor
 	settled  chan struct{} // signaled once this replica has begun or ceased to lead, or the transfer is canceled
 	heard    chan struct{} // signaled for each step of the other replica
 
 	held      publishBuffer
 	forwarded publishBuffer        // on the successor: the publishes that the leader has forwarded
 	step      catchup.Step         // the other replica's latest; StepLast once all of them are forwarded
-	subs      []*core.Subscription // to the stream's subjects, while this replica does not lead
+	subs      []*core.Subscription // subscriptions to the stream's subjects, kept while this replica does not lead
 }
 
-// publishBuffer holds publishes in order. What does not fit is dropped, as in a full inbox.
+// publishBuffer stores publishes in order of arrival. When it is full, further publishes are dropped, as they are
+// when the stream's inbox is full.
 type publishBuffer struct {
 	list              []catchup.Publish
 	bytes             int
 	maxMsgs, maxBytes int
 }
 
-// add appends a clone of a publish, and reports whether it fitted.
+// add appends a copy of a publish, and reports whether the buffer had space for it.
 func (p *publishBuffer) add(m catchup.Publish) bool {
 	if len(p.list) >= p.maxMsgs || p.bytes >= p.maxBytes {
 		return false
@@ -55,7 +56,8 @@ func (p *publishBuffer) takeAll() (list []catchup.Publish) {
 	return list
 }
 
-// divert is a stream.Diverter.
+// divert is the gate's stream.Diverter. It drops duplicates of forwarded publishes, and holds back all other
+// publishes while a transfer is in progress. It returns false for a publish that the stream should process.
 func (g *gate) divert(m catchup.Publish, again bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -68,14 +70,14 @@ func (g *gate) divert(m catchup.Publish, again bool) bool {
 	return g.forwarding != nil
 }
 
-// change runs f under the lock.
+// change runs f with the gate's mutex held.
 func (g *gate) change(f func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	f()
 }
 
-// noteSettled wakes the forwarding, if there is one, because it is decided who leads.
+// noteSettled signals the leadership transfer in progress, if any, that its outcome is decided.
 func (g *gate) noteSettled() {
 	g.change(func() {
 		if g.forwarding != nil {
@@ -91,8 +93,9 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// twins counts the publishes that a former leader has forwarded, by their fingerprints. Identical publishes
-// cannot be told from twins: one of those may be lost, without an acknowledgement, but none is stored twice.
+// twins counts the publishes that a former leader has forwarded, by fingerprint, so that their directly received
+// duplicates can be dropped. A separate publish with identical content is indistinguishable from such a duplicate. It
+// may be dropped, without an acknowledgement, but no publish is ever stored twice.
 type twins struct {
 	hash   maphash.Hash
 	counts map[uint64]int
@@ -106,7 +109,8 @@ func newTwins(passed []catchup.Publish) *twins {
 	return t
 }
 
-// consume reports whether a publish is a twin, and if so counts it off: each forwarded publish has only one.
+// consume reports whether m duplicates a forwarded publish. If so it decrements the count, because each forwarded
+// publish has at most one duplicate.
 func (t *twins) consume(m *catchup.Publish) bool {
 	key := t.fingerprint(m)
 	if t.counts[key] == 0 {
@@ -116,8 +120,8 @@ func (t *twins) consume(m *catchup.Publish) bool {
 	return true
 }
 
-// fingerprint hashes the parts of a publish that do not depend on its path. Servers change headers on the way,
-// so those count only where there is no reply subject to tell publishes apart.
+// fingerprint hashes the parts of a publish that are the same on every path through the cluster. Servers change
+// headers in transit, so headers are included only if there is no reply subject to distinguish publishes.
 func (t *twins) fingerprint(m *catchup.Publish) uint64 {
 	t.hash.Reset()
 	write := func(b []byte) {
@@ -137,7 +141,7 @@ func (t *twins) fingerprint(m *catchup.Publish) uint64 {
 	return t.hash.Sum64()
 }
 
-// serverHeaderPrefixes begin the header lines that servers may add or change.
+// serverHeaderPrefixes are the prefixes of the header lines that servers may add or change.
 var serverHeaderPrefixes = [][]byte{[]byte("NATS/"), []byte("Nats-Trace-"), []byte("Midge-Trace-"), []byte("traceparent"), []byte("Nats-Request-Info")}
 
 // isPublisherHeader reports whether a header line is one that servers leave as the publisher sent it.

@@ -8,20 +8,22 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 )
 
-// The successor's part in an orderly leadership transfer; transfer.go describes the steps.
+// This file implements the successor's side of an orderly leadership transfer. See transfer.go for the protocol.
 
 const (
-	// twinTimeout is how long a twin may be on its way over a route.
+	// twinTimeout is how long the successor waits for duplicates of forwarded publishes that may still be in flight
+	// on a route.
 	twinTimeout = time.Minute
-	// twinMargin is for a twin that its server has not yet queued for the route.
+	// twinMargin is extra waiting time for a duplicate that the publisher's server has not yet queued for the route.
 	twinMargin = time.Second
 )
 
-// takeLead holds publishes until this replica leads and has those of the leader before it.
+// takeLead runs the successor's side of a leadership transfer. It holds publishes back until this replica leads and
+// has received the publishes that the former leader held back, and then queues both sets for the stream.
 func (rep *Replica) takeLead(r *forwarding, from *catchup.Forwarding) {
 	broker := rep.Stream.Env.Broker
-	// Publishes that are already in flight to this server, for other subscribers, may have been stored by the
-	// leader.
+	// Wait for the publishes that are already in flight to this server for other subscribers, and discard any that
+	// were held back so far: the leader may have stored them already.
 	broker.AwaitRoutes(routeTimeout)
 	_ = rep.Stream.Inspect(func() {
 		rep.gate.change(func() { r.held.takeAll() })
@@ -50,7 +52,7 @@ func (rep *Replica) takeLead(r *forwarding, from *catchup.Forwarding) {
 	})
 }
 
-// isSuccessor reports whether this replica is the successor in a forwarding.
+// isSuccessor reports whether this replica is the successor in a leadership transfer that is in progress.
 func (g *gate) isSuccessor() (takes bool) {
 	g.change(func() { takes = g.forwarding != nil && !g.forwarding.isLeader })
 	return takes
@@ -73,13 +75,15 @@ func (rep *Replica) subscribe(r *forwarding) {
 		return
 	}
 	for _, subject := range rep.Stream.Config().Subjects {
-		if sub, err := rep.Stream.Subscribe(subject); err == nil { // an error recurs when the replica leads
+		// An error can be ignored here, because it occurs again when the replica subscribes as the leader.
+		if sub, err := rep.Stream.Subscribe(subject); err == nil {
 			rep.gate.change(func() { r.subs = append(r.subs, sub) })
 		}
 	}
 }
 
-// takeSubscriptions removes and returns the forwarding's subscriptions, for a replica that begins to lead.
+// takeSubscriptions returns the subscriptions that the successor made during a leadership transfer, and removes them
+// from the transfer's state. It is called when the replica begins to lead, so that the stream can adopt them.
 func (rep *Replica) takeSubscriptions() (subs []*core.Subscription) {
 	rep.gate.change(func() {
 		if r := rep.gate.forwarding; r != nil {
@@ -89,7 +93,8 @@ func (rep *Replica) takeSubscriptions() (subs []*core.Subscription) {
 	return rep.keepSubjects(subs)
 }
 
-// beginTakingLead makes this replica the successor, and reports whether it can be.
+// beginTakingLead handles StepExpect by starting the successor's side of a leadership transfer. It returns false if
+// the stream is not running yet, or if another transfer is in progress.
 func (rep *Replica) beginTakingLead(from *catchup.Forwarding) bool {
 	if !rep.follows.Load() {
 		return false
@@ -101,7 +106,8 @@ func (rep *Replica) beginTakingLead(from *catchup.Forwarding) bool {
 	}
 	r := rep.newForwarding(from.ID, false)
 	rep.gate.change(func() { rep.gate.forwarding = r })
-	rep.Stream.RunBetweenTurns(false, func() { rep.machine.Divert(rep.gate.divert) }) // before it hears that it leads
+	// Queue this first, so that the gate is installed before the stream learns that it leads.
+	rep.Stream.RunBetweenTurns(false, func() { rep.machine.Divert(rep.gate.divert) })
 	rep.Stream.Env.Broker.Go("stream becomes leader", func() { rep.takeLead(r, from) })
 	return true
 }

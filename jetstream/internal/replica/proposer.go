@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
-// proposer is the group as the stream's goroutine uses it.
+// proposer implements stream.Proposer: it lets the stream's goroutine call the replica's Raft group.
 type proposer struct{ *Replica }
 
 // Propose implements stream.Proposer.
@@ -28,13 +28,15 @@ func (p proposer) ReadIndex() (request uint64) {
 		return err
 	})
 	if err != nil {
-		return math.MaxUint64 // is never confirmed: the stream is about to hear that it follows
+		// Return a request number that is never confirmed. The stream is about to learn that it is no longer the
+		// leader.
+		return math.MaxUint64
 	}
 	return request
 }
 
-// runAsLeader runs f on the groups' goroutine, unless the replica has lost the leadership and the stream does
-// not know yet.
+// runAsLeader runs f on the groups' goroutine. It returns raft.ErrNotLeader instead if the replica has lost the
+// leadership, even if the stream has not been notified of that yet.
 func (p proposer) runAsLeader(f func() error) error {
 	err := raft.ErrNotLeader
 	ended := p.opt.Groups.Call(func() {

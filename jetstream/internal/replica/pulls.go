@@ -12,33 +12,36 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 )
 
-// A leader that is killed cannot end the pull requests that wait on it, so the next leader does. For that the
-// leader sends its followers the reply subjects of pulls that have waited a while. It does so outside the log:
-// nothing is written, and a quiesced group stays quiesced. What followers know may be stale, which is
-// harmless: a client that is notified needlessly pulls once more. [JC-48] [JC-52]
+// A leader that is killed cannot terminate the pull requests that are waiting on it, so the next leader does that. To
+// make this possible, the leader sends its followers the reply subjects of pulls that have waited for a while. It
+// sends them outside the Raft log, so nothing is written to disk and a quiesced group stays quiesced. A follower's
+// list may be stale, which is harmless: a client that is notified needlessly just pulls again. [JC-48] [JC-52]
 
 const (
-	// scanInterval is the time between two scans while pulls change. Followers hear of a pull that two scans
-	// have seen, so never of those of a busy consumer.
+	// scanInterval is the time between two scans of the waiting pulls, while they keep changing. A pull is reported
+	// to followers only after two scans have seen it, so the short-lived pulls of a busy consumer are never reported.
 	scanInterval = 100 * time.Millisecond
-	// scanDelayPerPull is added to it for each pull that they know of, which bounds the traffic.
+	// scanDelayPerPull is added to scanInterval for each pull that was last reported to the followers. This limits
+	// the traffic for long lists.
 	scanDelayPerPull = time.Millisecond
-	// remindInterval is how often an unchanged list is sent again: a follower may have restarted.
+	// remindInterval is how often an unchanged list of pulls is sent again, in case a follower has restarted and lost
+	// it.
 	remindInterval = 5 * time.Second
-	// maxPulls and maxPullBytes bound the list for one stream.
+	// maxPulls and maxPullBytes limit the list of pulls that is reported for one stream.
 	maxPulls     = 4096
 	maxPullBytes = 256 << 10
 )
 
 var leadershipChange = []byte(api.HeaderVersion + " " + api.LeadershipChange + "\r\n\r\n")
 
-// pulls holds the waiting pull requests that a replica has reported to others, or has received from its leader.
+// pulls tracks the waiting pull requests that a replica has reported to its followers, or has received from its
+// leader.
 type pulls struct {
 	timer    *time.Timer               // starts a scan
-	changed  atomic.Bool               // since the last scan
-	scanning atomic.Bool               // the timer or its scan is running
-	toldAt   atomic.Pointer[time.Time] // nil if the followers know of no pulls
-	told     catchup.Pulls             // owned by the goroutine that has set scanning
+	changed  atomic.Bool               // the pulls have changed since the last scan
+	scanning atomic.Bool               // a scan is scheduled or running
+	toldAt   atomic.Pointer[time.Time] // when the pulls were last reported; nil if that list was empty
+	told     catchup.Pulls             // the last reported list; owned by the goroutine that has set scanning
 
 	mu    sync.Mutex // guards the field below
 	heard catchup.Pulls
@@ -51,7 +54,8 @@ func (rep *Replica) watchPulls() {
 	rep.machine.WatchPulls(rep.pulls.noteChange)
 }
 
-// noteChange schedules a scan. For a busy consumer it only reads a flag.
+// noteChange schedules a scan of the waiting pulls. If a change is already noted, as is usual for a busy consumer, it
+// costs only an atomic load.
 func (p *pulls) noteChange() {
 	if !p.changed.Load() {
 		p.changed.Store(true)
@@ -65,23 +69,25 @@ func (p *pulls) scheduleScan() {
 	}
 }
 
-// isDue reports whether the followers are due for a reminder.
+// isDue reports whether remindInterval has passed since a nonempty list of pulls was last sent to the followers.
 func (p *pulls) isDue() bool {
 	at := p.toldAt.Load()
 	return at != nil && time.Since(*at) >= remindInterval
 }
 
-// remindOfPulls schedules a scan if a reminder is due.
+// remindOfPulls schedules a scan if it is time to send the list of pulls to the followers again.
 func (rep *Replica) remindOfPulls() {
 	if rep.pulls.isDue() {
 		rep.pulls.noteChange()
 	}
 }
 
-// scanPulls sends the followers the list of waiting pulls, if it has changed or a reminder is due.
+// scanPulls sends the followers the list of waiting pulls, if the list has changed or is due to be sent again.
 func (rep *Replica) scanPulls() {
 	p := &rep.pulls
-	now, size := catchup.Pulls{Term: p.told.Term}, 0 // a former leader has ended its pulls
+	// Start from the term of the last report, so that a replica that no longer leads can still report that it has
+	// terminated its pulls.
+	now, size := catchup.Pulls{Term: p.told.Term}, 0
 	rep.awaitTurn(func() {
 		now.Term = max(now.Term, rep.lead)
 		p.changed.Store(rep.machine.EachLongPull(func(reply []byte) {
@@ -107,7 +113,8 @@ func (rep *Replica) scanPulls() {
 	}
 }
 
-// askAboutPulls sends q to all reachable replicas concurrently, and calls answered with each response.
+// askAboutPulls sends q to all reachable replicas concurrently, passes the reply subjects in each response to the
+// callback, and waits until all requests have finished.
 func (rep *Replica) askAboutPulls(q *catchup.Pulls, answered func(replies [][]byte)) {
 	var asking group.Group
 	for _, c := range rep.Progress() {
@@ -124,7 +131,8 @@ func (rep *Replica) askAboutPulls(q *catchup.Pulls, answered func(replies [][]by
 	asking.Wait()
 }
 
-// serve records a leader's list of pulls or, for a Collect request, returns that of the previous leader.
+// serve handles a Pulls request. It stores the leader's list of pulls or, for a Collect request, returns the list
+// that was stored for the previous leader.
 func (p *pulls) serve(q *catchup.Pulls) (former [][]byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -137,9 +145,10 @@ func (p *pulls) serve(q *catchup.Pulls) (former [][]byte) {
 	return former
 }
 
-// endFormerPulls ends the pulls that waited on the previous leader, so that their clients pull again, unless
-// that leader has transferred leadership and ended them itself. It asks the other replicas too, since this one
-// may have restarted. It runs on the stream's goroutine, once the consumers accept pulls.
+// endFormerPulls terminates the pull requests that were waiting on the previous leader, so that their clients pull
+// again. It sends clients nothing after an orderly leadership transfer, in which the previous leader terminates the
+// pulls itself. It also collects the lists of the other replicas, since this replica may have restarted and lost its
+// own. It runs on the stream's goroutine, once the consumers accept pulls.
 func (rep *Replica) endFormerPulls(term uint64) {
 	s, orderly := rep.Stream, rep.gate.isSuccessor()
 	ended := make(map[string]bool)

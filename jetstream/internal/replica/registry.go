@@ -13,12 +13,12 @@ import (
 
 // Registry holds this server's replicas of replicated streams. Any goroutine may use it.
 type Registry struct {
-	// Urgent reports whether logs have to be compacted soon, because a disk is full. It may be nil, and is set
-	// before SaveAll.
+	// Urgent reports whether logs have to be compacted soon, because a disk is full. It is optional, and must be set
+	// before SaveAll is called.
 	Urgent func() bool
 
-	// unsaved is about the sum of Replica.unsaved, which takes too long to add up four times a second. SaveAll
-	// corrects it.
+	// unsaved approximates the sum of Replica.unsaved over all replicas, which would take too long to compute four
+	// times a second. SaveAll recomputes it after each round of saves.
 	unsaved atomic.Int64
 
 	saving   sync.Mutex // held while replicas are saved; guards erasures
@@ -50,14 +50,14 @@ func (r *Registry) Remove(rep *Replica) {
 	delete(r.byStream, rep.Stream)
 }
 
-// OfStream returns the Replica of a stream, nil if the stream is not replicated.
+// OfStream returns the Replica of a stream, or nil if the stream is not replicated.
 func (r *Registry) OfStream(s *stream.Stream) *Replica {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.byStream[s]
 }
 
-// OfGroup returns the replica that belongs to a group, nil if there is none.
+// OfGroup returns the replica that belongs to the named group, or nil if there is none.
 func (r *Registry) OfGroup(group string) *Replica {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -77,7 +77,7 @@ func (r *Registry) Join(group string) raft.StateMachine {
 	return rep
 }
 
-// All returns all replicas, in no order.
+// All returns all replicas, in no particular order.
 func (r *Registry) All() []*Replica {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -104,13 +104,14 @@ func (r *Registry) CountLed() (n int) {
 // transferTimeout is how long a server that shuts down waits for its leadership transfers.
 const transferTimeout = 2 * time.Second
 
-// TransferLeadership prepares a shutdown: it transfers the leadership of all streams to other servers, and
+// TransferLeadership prepares for a shutdown: it transfers the leadership of all streams to other servers, and
 // expunges erased messages from the journal.
 func (r *Registry) TransferLeadership() {
 	defer r.expungeNow()
 	for _, rep := range r.All() {
 		if rep.Leadership().Leads {
-			rep.PrepareTransfer() // where nobody can lead, the stream waits for this server
+			// If no other replica can lead, the stream stays unavailable until this server returns.
+			rep.PrepareTransfer()
 		}
 	}
 	deadline := time.Now().Add(transferTimeout)
@@ -119,5 +120,6 @@ func (r *Registry) TransferLeadership() {
 	}
 }
 
-// isNeeded reports whether this replica leads, or has publishes to forward to its successor.
+// isNeeded reports whether a shutdown should wait for this replica, because it still leads or has publishes to
+// forward to its successor.
 func (rep *Replica) isNeeded() bool { return rep.Leadership().Leads || rep.givers.Load() > 0 }

@@ -44,10 +44,11 @@ func (rep *Replica) reportFetched() {
 	}
 }
 
-// PeerMethod is the RPC method of the requests that AskPeers sends.
+// PeerMethod is the RPC method name of requests between replicas (catchup.Request).
 const PeerMethod = "message"
 
-// AskPeers returns an Options.Ask for the servers that are present.
+// AskPeers returns an implementation of Options.Ask that sends requests through ep. A request is abandoned when
+// isPresent reports that its server is offline.
 func AskPeers(ep *rpc.Endpoint, isPresent func(server string) bool) func(string, *catchup.Request, *catchup.Response) error {
 	return func(server string, q *catchup.Request, a *catchup.Response) error {
 		return ep.Call(server, PeerMethod, q, a, func() bool { return !isPresent(server) })
@@ -63,8 +64,8 @@ func (r *Registry) ServePeer(c *rpc.Request) (any, *api.Error) {
 	return r.serveRequest(&q), nil
 }
 
-// serveRequest handles another server's request: for a message that is damaged there, for the result of a
-// comparison, or about a change of leader.
+// serveRequest handles a request from a replica on another server. The request fetches a message that is damaged on
+// that server, concerns a comparison of replicas, or is part of a change of leader.
 func (r *Registry) serveRequest(q *catchup.Request) *catchup.Response {
 	rep := r.OfGroup(q.Group)
 	if rep != nil && (q.Compared > 0 || q.Wrong) {

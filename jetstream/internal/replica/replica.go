@@ -20,12 +20,12 @@ import (
 
 // Groups gives access to the goroutine that runs this server's groups (jetstream/internal/cluster).
 type Groups interface {
-	// Call runs a function on that goroutine and waits for it; Enqueue does not wait.
+	// Call runs f on the groups' goroutine and waits for it to finish. Enqueue does the same without waiting.
 	Call(f func()) error
 	Enqueue(f func())
-	// Host returns the groups. Only that goroutine may use them.
+	// Host returns the raft.Host that runs the groups. Only the groups' goroutine may use it.
 	Host() *raft.Host
-	// Notify wakes a stream at the end of the groups' turn. Only that goroutine may call it.
+	// Notify wakes a stream at the end of the groups' current turn. Only the groups' goroutine may call it.
 	Notify(l raft.Listener)
 }
 
@@ -34,7 +34,7 @@ type Options struct {
 	Server string // the name of this server
 	Group  string // the name of the stream's group
 	Groups Groups
-	// Ask sends a request to the replica on another server.
+	// Ask sends a request to the replica on another server, and waits for the response.
 	Ask func(server string, q *catchup.Request, a *catchup.Response) error
 	// CanCompare reports whether the other servers support comparing replicas.
 	CanCompare func() bool
@@ -43,18 +43,17 @@ type Options struct {
 	Confirm func() bool
 	// Led is called when this server begins to lead the stream, on the stream's goroutine.
 	Led func()
-	// Ended is called when this server does not belong to the group any more. It must not wait for
-	// anything.
+	// Ended is called when this server is no longer a member of the group. It must not block.
 	Ended func()
-	// HasSpace reports whether this server's disk has space for size bytes of messages, and IsFull whether
+	// HasSpace reports whether this server's disk has space for size bytes of messages. IsFull reports whether
 	// another server's disk is known to be full.
 	HasSpace func(size int) bool
 	IsFull   func(server string) bool
 }
 
-// Replica connects a stream on this server to its Raft group. The methods of raft.StateMachine are called on
-// the groups' goroutine. That goroutine never waits for the stream's, because the stream waits for it when
-// proposing a turn's changes. Any goroutine may call the other methods.
+// Replica connects a stream on this server to its Raft group. The methods of raft.StateMachine are called on the
+// groups' goroutine. They must never wait for the stream's goroutine, which would deadlock: the stream waits for the
+// groups' goroutine when it proposes a turn's changes. Any goroutine may call the other methods.
 type Replica struct {
 	Stream *stream.Stream
 
@@ -62,59 +61,62 @@ type Replica struct {
 	elected chan struct{} // signaled once this replica has been elected
 	machine *stream.StateMachine
 	state   atomic.Pointer[Leadership]
-	held    atomic.Bool // it leads, and the stream does not know yet
+	held    atomic.Bool // this replica leads its group, but the stream has not been told to serve yet
 	ended   atomic.Bool
 	// leftOut is set along with ended if the group was rescued without this replica.
 	leftOut atomic.Bool
 	// failed is when the replica failed, nil if it has not.
 	failed atomic.Pointer[time.Time]
-	// servesDirect is set while the replica answers direct gets, or leads.
+	// servesDirect is set while the replica leads, or is current enough to respond to direct gets.
 	servesDirect atomic.Bool
-	// unsaved counts the bytes of entries and snapshots since the replica was last saved. It starts at 1.
+	// unsaved counts the bytes of entries and snapshots received since the replica was last saved. It starts at 1, so
+	// that the first save is never skipped.
 	unsaved atomic.Int64
-	// registry is nil until the replica is added to one.
+	// registry is nil until the replica is added to a Registry.
 	registry atomic.Pointer[Registry]
-	// saved is the index up to which the replica is on disk.
+	// saved is the log index up to which the replica is synced to disk.
 	saved atomic.Uint64
-	// fetched counts the reads that other replicas have answered since the last log line about them.
+	// fetched counts the damaged messages that were fetched from other replicas since that was last logged.
 	fetched atomic.Int64
 
-	told  atomic.Pointer[[]string]  // see Wanted
-	alone atomic.Pointer[time.Time] // see AloneFor
+	told  atomic.Pointer[[]string]  // the servers passed to the last call of SetDesiredServers
+	alone atomic.Pointer[time.Time] // since when the group has had no other members; see AloneFor
 
-	// differs is how the replica differed from its leader's when they were compared last, nil if it did not;
-	// wrong is set if it must be replaced.
+	// differs describes the last mismatch between this replica and its leader, or is nil if there was none. The flag
+	// diverged is set once this replica is known to differ from the majority, and so must be replaced.
 	differs atomic.Pointer[difference]
 	wrong   atomic.Bool
 
 	// Owned by the goroutine of the groups.
-	group    *raft.Group              // nil until there is one
-	term     uint64                   // in which this replica leads, 0 if it follows
+	group    *raft.Group              // nil while the group is not open on this server
+	term     uint64                   // the term in which this replica leads, 0 if it follows
 	wanted   []string                 // servers that should have a replica
 	err      error                    // why the replica has failed
-	results  map[string]*streamResult // by requestKey
+	results  map[string]*streamResult // keyed by the result of requestKey
 	stall    stall
-	survived bool // ContinueAlone was the first rescue of the group
-	left     bool // see Leave
+	survived bool // the group's first rescue was by ContinueAlone, which loses nothing
+	left     bool // set once Leave has run
 
 	confirming bool // Options.Confirm is running
 
-	lead uint64 // the term that the stream knows of; owned by its goroutine
+	// lead is the term in which the stream acts as the leader, or 0 while it follows. It is updated later than term,
+	// and is owned by the stream's goroutine.
+	lead uint64
 
 	pulls pulls
 	gate  gate
-	// follows is set once the stream has heard of a leader, so it has a goroutine.
+	// follows is set once the stream has handled a call of Follow, which shows that its goroutine is running.
 	follows atomic.Bool
 	// forwarding is a semaphore, held during a leadership transfer from or to this replica.
 	forwarding   chan struct{}
-	givers       atomic.Int32 // calls of giveLead that have not ended
-	transferring atomic.Bool  // one of them is for PrepareTransferTo
+	givers       atomic.Int32 // the number of giveLead calls in progress
+	transferring atomic.Bool  // set while a transfer started by PrepareTransferTo is in progress
 
-	lost time.Time // when ShouldReportLeaderless last returned true; owned by its caller
+	lost time.Time // when ShouldReportLeaderless last returned true; owned by the goroutine that calls it
 }
 
-// The group finds the optional interfaces by type assertion, so a renamed method would go unnoticed without
-// these.
+// The group finds the optional interfaces by type assertion, so without these compile-time checks a renamed method
+// would go unnoticed.
 var (
 	_ raft.StateMachine  = (*Replica)(nil)
 	_ raft.Recaller      = (*Replica)(nil)
@@ -125,9 +127,9 @@ var (
 	_ raft.Limiter       = (*Replica)(nil)
 )
 
-// Leadership is who leads the stream, as this replica knows.
+// Leadership is this replica's view of who leads the stream.
 type Leadership struct {
-	Leader string    // "" if that is not known
+	Leader string    // the leader's server, or "" if it is unknown
 	Leads  bool      // this server leads, and serves the stream
 	Since  time.Time // when this state began
 }
@@ -139,7 +141,7 @@ type streamResult struct {
 	done bool
 }
 
-// New makes an open stream, which has not been started, a replica of its group.
+// New turns a stream into a replica of its Raft group. The stream must be open, but not started yet.
 func New(s *stream.Stream, opt Options) (*Replica, error) {
 	rep := &Replica{Stream: s, opt: opt, elected: make(chan struct{}, 1), forwarding: make(chan struct{}, 1), results: make(map[string]*streamResult)}
 	rep.state.Store(&Leadership{Since: time.Now().UTC()})
@@ -166,12 +168,13 @@ func (rep *Replica) Bootstrap() error {
 	})
 }
 
-// Restart reopens the group if this server belongs to it, and reports whether it does. Otherwise
-// the other members have to add this server.
+// Restart reopens the group if this server is already a member, and reports whether it is. If it is not, the group's
+// leader has to add this server.
 func (rep *Replica) Restart() (found bool, err error) {
 	err = rep.runOnGroups(func() (err error) {
 		h := rep.opt.Groups.Host()
-		rep.group = h.Group(rep.opt.Group) // its leader may have added this replica meanwhile
+		// The group may be open already, if its leader has added this replica in the meantime.
+		rep.group = h.Group(rep.opt.Group)
 		if found = rep.group != nil || slices.Contains(h.Saved(), rep.opt.Group); found && rep.group == nil {
 			rep.group, err = h.Restart(rep.opt.Group, rep)
 		}
@@ -192,7 +195,8 @@ func (rep *Replica) runOnGroups(f func() error) error {
 func (rep *Replica) findGroup() {
 	if rep.group == nil {
 		rep.group = rep.opt.Groups.Host().Group(rep.opt.Group)
-		rep.ended.Store(rep.ended.Load() && rep.group == nil) // it may have been removed before
+		// Clear the ended flag if the group exists: this server may have been removed earlier and added again.
+		rep.ended.Store(rep.ended.Load() && rep.group == nil)
 		rep.passWanted()
 	}
 }
@@ -206,7 +210,7 @@ func (rep *Replica) Want(servers []string) {
 	})
 }
 
-// Wanted returns the servers of the last call of Want.
+// Wanted returns the servers that were passed to the last call of SetDesiredServers.
 func (rep *Replica) Wanted() []string {
 	if servers := rep.told.Load(); servers != nil {
 		return *servers
@@ -214,7 +218,8 @@ func (rep *Replica) Wanted() []string {
 	return nil
 }
 
-// AloneFor returns for how long its callers have found no other members. others is the result of Progress.
+// AloneFor returns how long the group has had no other members, measured from the first call that found none. The
+// argument others must be the result of Progress.
 func (rep *Replica) AloneFor(others []raft.Progress) time.Duration {
 	since := rep.alone.Load()
 	switch {
@@ -234,14 +239,15 @@ func (rep *Replica) passWanted() {
 	}
 }
 
-// Ended reports whether this server does not belong to the group any more.
+// Ended reports whether this server is no longer a member of the group.
 func (rep *Replica) Ended() bool { return rep.ended.Load() }
 
-// LeftOut reports whether the group has ended here because it was rescued without this replica. The replica
-// may differ from the others: it must be kept, but not used.
+// LeftOut reports whether the group has ended on this server because it was rescued without this replica. The
+// replica's data may differ from that of the other replicas, so it must be kept but not used.
 func (rep *Replica) LeftOut() bool { return rep.leftOut.Load() }
 
-// RejoinEmpty abandons this server's former member, so that the group can add a new, empty replica.
+// RejoinEmpty gives up this server's former membership, so that the group can add the server again with a new, empty
+// replica.
 func (rep *Replica) RejoinEmpty() error {
 	return rep.runOnGroups(func() error { return rep.opt.Groups.Host().AbandonMember(rep.opt.Group) })
 }
@@ -256,8 +262,8 @@ func (rep *Replica) AwaitLeader(timeout time.Duration) bool {
 	return rep.Leadership().Leads
 }
 
-// AwaitBootstrapped is AwaitLeader for a group that Bootstrap has created: it returns when the group is on
-// disk, and does not wait for other servers.
+// AwaitBootstrapped waits up to timeout for this replica to be elected in a group that Bootstrap has created, and
+// reports whether it was. The group is then on disk. Unlike AwaitLeader, it does not wait for other servers to join.
 func (rep *Replica) AwaitBootstrapped(timeout time.Duration) bool {
 	select {
 	case <-rep.elected:
@@ -267,7 +273,7 @@ func (rep *Replica) AwaitBootstrapped(timeout time.Duration) bool {
 	}
 }
 
-// Progress returns the other members of the group.
+// Progress returns the replication progress of the other members of the group.
 func (rep *Replica) Progress() (list []raft.Progress) {
 	_ = rep.runOnGroups(func() error {
 		if rep.group != nil {
@@ -278,8 +284,8 @@ func (rep *Replica) Progress() (list []raft.Progress) {
 	return list
 }
 
-// Leave rolls back what was not committed, and closes the group on this server. If forget is set, the group is
-// gone everywhere and is removed from the journal.
+// Leave rolls back uncommitted changes, and closes the group on this server. Set forget if the group was deleted on
+// all servers; its log is then also removed from the journal.
 func (rep *Replica) Leave(forget bool) error {
 	return rep.runOnGroups(func() error {
 		rep.opt.Ended, rep.left = func() {}, true
@@ -292,10 +298,11 @@ func (rep *Replica) Leave(forget bool) error {
 	})
 }
 
-// NumFollowerConsumers returns how many consumers the replica has while another server leads, 0 for a nil Replica.
+// NumFollowerConsumers returns the number of names that FollowerConsumers returns. It may be called on a nil Replica.
 func (rep *Replica) NumFollowerConsumers() int { return len(rep.FollowerConsumers()) }
 
-// FollowerConsumers returns the names of those consumers.
+// FollowerConsumers returns the names of the stream's consumers if this replica is a follower. It returns nil if the
+// replica leads or is nil.
 func (rep *Replica) FollowerConsumers() []string {
 	if rep == nil || rep.Leadership().Leads {
 		return nil
@@ -303,14 +310,15 @@ func (rep *Replica) FollowerConsumers() []string {
 	return slices.DeleteFunc(slices.Clone(rep.Stream.Messages.Consumers()), store.OfAnotherStream)
 }
 
-// Compare asks the other replicas to compare themselves with this one, if it leads.
+// Compare makes the followers compare their totals with those of this replica. It does nothing unless this replica
+// leads.
 func (rep *Replica) Compare() {
 	if rep.Leadership().Leads && rep.opt.CanCompare() {
 		rep.Stream.RunBetweenTurns(false, rep.machine.CompareTotals)
 	}
 }
 
-// closeFailed closes the group on this server after a failure of the replica, which Failed then reports.
+// closeFailed records that the replica has failed, so that FailedAt reports it, and closes the group on this server.
 func (rep *Replica) closeFailed(err error) {
 	if rep.err == nil {
 		rep.err = err
@@ -324,8 +332,9 @@ func (rep *Replica) closeFailed(err error) {
 // Failed returns when the replica failed, nil if it has not. A failed replica has to be reopened.
 func (rep *Replica) Failed() *time.Time { return rep.failed.Load() }
 
-// runInTurn runs f between the stream's turns. If quick is set, f may run on the goroutine that runs the
-// groups. It reports whether f fitted into the stream's queue.
+// runInTurn queues f to run between the stream's turns, and reports whether the stream's queue had space for it. If
+// quick is set, f is short enough to be run by the goroutine that runs the groups. An error from f, or a full queue,
+// fails the replica.
 func (rep *Replica) runInTurn(quick bool, f func() error) bool {
 	ok := rep.Stream.RunBetweenTurns(quick, func() {
 		if err := f(); err != nil {
@@ -346,16 +355,20 @@ var errOverrun = errors.New("the stream does not keep up with its group")
 // Applied implements raft.StateMachine.
 func (rep *Replica) Applied() uint64 { return rep.machine.Applied() }
 
-// quickBytes is the size up to which an entry counts as quick to apply.
+// quickBytes is the size up to which an entry may be applied by the goroutine that runs the groups, instead of the
+// stream's own.
 const quickBytes = 16 << 10
 
 // Apply implements raft.StateMachine.
 func (rep *Replica) Apply(index uint64, text []byte) error {
 	rep.noteUnsaved(len(text))
 	if !rep.runInTurn(len(text) <= quickBytes, func() error { return rep.noteDifference(rep.machine.Apply(index, text)) }) {
-		return errOverrun // fail at once, or the next entry might be queued after a gap
+		// Fail immediately. Otherwise the next entry might be queued although this one was dropped.
+		return errOverrun
 	}
-	rep.serveDirect() // the leader may be gone before Maintain runs
+	// Start serving direct gets as soon as the replica is current. By the next call of Maintain the leader may be
+	// lost, and without a leader a replica does not count as current.
+	rep.serveDirect()
 	return rep.err
 }
 
@@ -379,15 +392,14 @@ func (rep *Replica) ReadIndexConfirmed(request uint64) {
 	})
 }
 
-// AcksBeforeSync implements raft.UnsyncedAcker: with a sync_interval acknowledgements do not wait for the
-// disk.
+// AcksBeforeSync implements raft.UnsyncedAcker. If sync_interval is set, acknowledgements do not wait for a sync.
 func (rep *Replica) AcksBeforeSync() bool { return rep.Stream.SyncLevel() != file.SyncAlways }
 
-// ServesReads implements raft.Reader: replicas answer direct gets, where those are allowed.
+// ServesReads implements raft.Reader. Followers serve direct gets if the stream's configuration allows them.
 func (rep *Replica) ServesReads() bool { return rep.Stream.Config().AllowDirect }
 
-// Lead implements raft.StateMachine. A new stream is served only once a second replica has joined, so that
-// nothing is acknowledged that only one server has.
+// Lead implements raft.StateMachine. A new stream is served only once a second replica has joined, so that no message
+// is acknowledged while only one server has it.
 func (rep *Replica) Lead(term uint64) {
 	rep.term = term
 	select {
@@ -399,14 +411,14 @@ func (rep *Replica) Lead(term uint64) {
 	rep.serveHeld()
 }
 
-// HasAll reports whether this replica has everything that was committed, at least up to the sequence last. It
-// returns false for a nil Replica.
+// HasAll reports whether this replica is current and has stored the messages at least up to the sequence number given
+// as last. It returns false for a nil Replica.
 func (rep *Replica) HasAll(last uint64) bool {
 	return rep != nil && rep.servesDirect.Load() && rep.Stream.Messages.State().LastSeq >= last
 }
 
-// Maintain does a replica's periodic work: it starts serving as soon as it may, logs damage, and has the
-// replica replaced if it differs from the others. One goroutine calls it.
+// Maintain does a replica's periodic work: it starts serving as soon as that is allowed, logs damaged messages, and
+// has the replica replaced if it differs from the majority. It must always be called from the same goroutine.
 func (rep *Replica) Maintain() {
 	rep.ServeHeld()
 	rep.reportFetched()
@@ -416,15 +428,15 @@ func (rep *Replica) Maintain() {
 	rep.askIfRemoved()
 }
 
-// serveDirect lets a replica that is current start answering direct gets.
+// serveDirect makes the replica start serving direct gets, if it is current and does not serve them yet.
 func (rep *Replica) serveDirect() {
 	if !rep.servesDirect.Load() {
 		rep.opt.Groups.Enqueue(func() { rep.beginServingDirect(false) })
 	}
 }
 
-// beginServingDirect lets a follower answer direct gets if it is current or has just been the leader.
-// It runs on the groups' goroutine. [JC-46]
+// beginServingDirect makes a follower serve direct gets if it is current, or if it has just stopped being the leader,
+// which the argument reports. It runs on the groups' goroutine. [JC-46]
 func (rep *Replica) beginServingDirect(led bool) {
 	if rep.group == nil || rep.term != 0 || !led && !rep.group.Current() {
 		return
@@ -433,10 +445,11 @@ func (rep *Replica) beginServingDirect(led bool) {
 	rep.runInTurn(false, rep.machine.ServeDirect)
 }
 
-// IsHeld reports whether this replica leads its group, and waits for a second one before it serves.
+// IsHeld reports whether this replica leads its group, but is waiting for a second replica to join before it serves
+// the stream.
 func (rep *Replica) IsHeld() bool { return rep.held.Load() }
 
-// ServeHeld starts serving the stream if that was held back and no longer needs to be.
+// ServeHeld starts serving the stream if this leader was waiting for a second replica, and no longer needs to wait.
 func (rep *Replica) ServeHeld() {
 	if rep.held.Load() {
 		rep.opt.Groups.Enqueue(rep.serveHeld)
@@ -465,8 +478,8 @@ func (rep *Replica) serveHeld() {
 	})
 }
 
-// isIncomplete reports whether a stream that never had a message still lacks its second replica. A rescued
-// stream needs none.
+// isIncomplete reports whether a replicated stream that has never stored a message is still waiting for its second
+// replica. A rescued stream does not wait.
 func (rep *Replica) isIncomplete() bool {
 	voters, bootstrapped := 0, false
 	for _, x := range rep.group.Members() {
@@ -524,7 +537,9 @@ func (rep *Replica) confirm() bool {
 func (rep *Replica) Follow(leader string) {
 	if rep.term != 0 {
 		rep.servesDirect.Store(false)
-		rep.opt.Groups.Enqueue(func() { rep.beginServingDirect(true) }) // there may be no leader to confirm it as current
+		// A former leader serves direct gets right away, because there may be no new leader to confirm that it is
+		// current.
+		rep.opt.Groups.Enqueue(func() { rep.beginServingDirect(true) })
 	}
 	rep.term = 0
 	rep.held.Store(false)
@@ -563,7 +578,9 @@ func (rep *Replica) End(err error) {
 // Snapshot implements raft.StateMachine.
 func (rep *Replica) Snapshot(index uint64, ask []byte) ([]byte, error) {
 	if ask != nil && len(ask) == 0 && rep.results[requestKey("state", index, nil)] == nil {
-		return nil, errGone // another replica took the result, and the stream has changed since
+		// This is a retry, but the result was already returned for another replica's request, and the stream has
+		// changed since.
+		return nil, errGone
 	}
 	return rep.askStream("state", index, ask, func() ([]byte, error) { return rep.machine.Snapshot(index, ask) })
 }
@@ -579,14 +596,15 @@ func (rep *Replica) InstallSnapshot(index uint64, part []byte, first bool) ([]by
 
 var requestSeed = maphash.MakeSeed()
 
-// requestKey returns the key of a request in Replica.results. about may be a whole part of a snapshot, so the
-// key has only its hash.
+// requestKey returns the key of a request in Replica.results. The request's data may be a whole part of a snapshot,
+// so the key contains only a hash of the data.
 func requestKey(what string, index uint64, about []byte) string {
 	return fmt.Sprintf("%s %d %x", what, index, maphash.Bytes(requestSeed, about))
 }
 
-// askStream runs find on the stream's goroutine and returns raft.ErrLater. The result is returned when the
-// group repeats the call.
+// askStream runs a function on the stream's goroutine without waiting for it. The first call for a request queues the
+// function and returns raft.ErrPending. When the function has finished, the group repeats the call, and askStream
+// returns the function's result.
 func (rep *Replica) askStream(what string, index uint64, about []byte, find func() ([]byte, error)) ([]byte, error) {
 	key := requestKey(what, index, about)
 	if a := rep.results[key]; a != nil {

@@ -7,15 +7,16 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// A replica's store is written without a sync, since the group's log has the same entries. The log can be
-// compacted once the replica has been saved.
+// A replica's store is written without a sync, since the group's log contains the same changes. Saving a replica
+// syncs its store, after which the log can be compacted.
 
 const (
 	// saveInterval is how often replicas are compared and saved.
 	saveInterval = time.Minute
-	// saveBytes is how much all groups together may log before replicas are saved early.
+	// saveBytes is how many bytes all groups together may add to their logs before replicas are saved ahead of
+	// saveInterval.
 	saveBytes = 64 << 20
-	// saveShare limits early saves to 1/saveShare of the time.
+	// saveShare limits the time spent on saves ahead of saveInterval to the fraction 1/saveShare.
 	saveShare = 4
 	// urgentInterval is how often replicas are saved while a disk is full.
 	urgentInterval = 2 * time.Second
@@ -23,7 +24,8 @@ const (
 	saveCheckInterval = time.Second / 4
 )
 
-// SaveAll saves all replicas whenever it is time, until stop is closed.
+// SaveAll saves all replicas periodically, and earlier if their logs have grown large or a disk is full. It runs
+// until stop is closed.
 func (r *Registry) SaveAll(stop <-chan struct{}) {
 	regular, earliest, last := time.Now().Add(saveInterval), time.Time{}, time.Time{}
 	group.Every(saveCheckInterval, stop, func() {
@@ -62,7 +64,7 @@ func (r *Registry) countUnsaved() (n int64) {
 	return n
 }
 
-// noteUnsaved counts bytes that the replica has received.
+// noteUnsaved adds size to the number of bytes that the replica has received since it was last saved.
 func (rep *Replica) noteUnsaved(size int) {
 	rep.unsaved.Add(int64(size))
 	if r := rep.registry.Load(); r != nil {
@@ -70,10 +72,11 @@ func (rep *Replica) noteUnsaved(size int) {
 	}
 }
 
-// saveChanges is Save, but leaves the disk alone if the replica has not changed.
+// saveChanges is like Save, but skips the sync if the replica has not changed since the last save.
 func (rep *Replica) saveChanges() error {
 	if rep.unsaved.Load() == 0 && rep.saved.Load() == rep.machine.Applied() {
-		rep.compactLog() // it may have been kept for a replica that was behind
+		// Compact anyway, because the last compaction may have kept entries for a replica that was behind.
+		rep.compactLog()
 		return nil
 	}
 	return rep.Save()
@@ -100,7 +103,8 @@ func (rep *Replica) compactLog() {
 	index := rep.saved.Load()
 	rep.opt.Groups.Enqueue(func() {
 		if rep.group != nil {
-			_ = rep.group.Synced(index) // an error has ended the group
+			// The error can be ignored: it means that the group has ended.
+			_ = rep.group.Synced(index)
 		}
 	})
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
-// A replica on a full disk takes no messages, so the journal stays writable for the meta group and for
-// entries that remove messages. It falls behind, and catches up from a snapshot, in which removals
-// come first. [J-70]
+// A replica on a full disk refuses entries that contain messages, so that the journal stays writable for the meta
+// group and for entries that remove messages. The replica falls behind, and later catches up from a snapshot, which
+// applies removals before it adds messages. [J-70]
 
 // hasSpace reports whether the disk has space for size bytes of messages.
 func (rep *Replica) hasSpace(size int) bool { return rep.opt.HasSpace == nil || rep.opt.HasSpace(size) }
@@ -22,7 +22,8 @@ func (rep *Replica) Accepts(text []byte) bool {
 		return true
 	}
 	_, changes, err := stream.ParseEntry(text)
-	return err != nil || !format.HasMessages(changes) // Apply reports a malformed entry
+	// Accept a malformed entry here, so that Apply reports the error.
+	return err != nil || !format.HasMessages(changes)
 }
 
 // IsFull implements raft.Limiter.
@@ -30,10 +31,13 @@ func (rep *Replica) IsFull(server string) bool {
 	return rep.opt.IsFull != nil && rep.opt.IsFull(server)
 }
 
-// installPart installs a part of a snapshot on the stream's goroutine. Without space for its messages the
-// transfer begins again, and so learns of later removals.
+// installPart installs a part of a snapshot on the stream's goroutine. If the disk has no space for the part's
+// messages, it returns store.ErrFull. The transfer then restarts with a newer snapshot, which includes any removals
+// made in the meantime.
 func (rep *Replica) installPart(index uint64, part []byte, first bool) ([]byte, error) {
-	if !first && rep.machine.ExpectsMessages() && !rep.hasSpace(len(part)/2) { // it bypasses the journal
+	// Ask for only half the space that an entry of this size needs, because a snapshot is not also written to the
+	// journal.
+	if !first && rep.machine.ExpectsMessages() && !rep.hasSpace(len(part)/2) {
 		return nil, store.ErrFull
 	}
 	return rep.machine.InstallSnapshot(index, part, first)
@@ -42,22 +46,23 @@ func (rep *Replica) installPart(index uint64, part []byte, first bool) ([]byte, 
 const (
 	// stallTimeout is how long a leader waits for followers that have no space for its entries.
 	stallTimeout = 3 * time.Second
-	// electedStallTimeout replaces stallTimeout for a leader that does not serve yet. It outlasts the
-	// reopening of the previous leader, which has those entries.
+	// electedStallTimeout replaces stallTimeout for a newly elected leader that does not serve the stream yet. It is
+	// long enough for the previous leader, which has the waiting entries, to be reopened.
 	electedStallTimeout = 15 * time.Second
 )
 
 var errStalled = errors.New("most servers of the stream have no space for the messages that it has accepted as their leader")
 
-// stall is a leader's commit index, and since when later entries have been waiting.
+// stall records a leader's commit index, and since when the entries after that index have been waiting to be
+// committed.
 type stall struct {
 	index uint64
-	since time.Time // zero while none wait
+	since time.Time // zero while no entries are waiting
 }
 
-// YieldIfStalled closes a leader whose entries are not committed, since no purge could pass them. The
-// others then elect a leader without those entries. It is called each second while most replicas are on
-// full disks.
+// YieldIfStalled closes this replica if it leads and cannot get its entries committed. Such entries block all later
+// ones, including a purge that would free space. The other replicas then elect a leader that does not have those
+// entries. YieldIfStalled is called each second while most replicas are on full disks.
 func (rep *Replica) YieldIfStalled() {
 	rep.opt.Groups.Enqueue(func() {
 		if rep.group == nil {

@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// LostPartner returns the server of the other replica if this is one of two and that one is lost, or else "".
+// LostPartner returns the name of the other replica's server if the stream has exactly two replicas and the other
+// replica is lost. Otherwise it returns "".
 func (rep *Replica) LostPartner() (server string) {
 	_ = rep.runOnGroups(func() error {
 		if rep.group != nil {
@@ -16,7 +17,8 @@ func (rep *Replica) LostPartner() (server string) {
 	return server
 }
 
-// ContinueAlone makes a replica that has a LostPartner the only member of its group.
+// ContinueAlone makes this replica the only member of its group. It fails unless LostPartner reports that the other
+// of two replicas is lost.
 func (rep *Replica) ContinueAlone() error {
 	return rep.runOnGroups(func() error {
 		if rep.group == nil || rep.group.LostPartner() == "" {
@@ -27,15 +29,16 @@ func (rep *Replica) ContinueAlone() error {
 	})
 }
 
-// HasAllAcknowledged reports whether no former member can have an acknowledged message that the group
-// lacks, as one may after a rescue.
+// HasAllAcknowledged reports whether the group is certain to have every acknowledged message. After a rescue it may
+// not, because a former member may have acknowledged messages that the rescued member lacked.
 func (rep *Replica) HasAllAcknowledged() (yes bool) {
 	_ = rep.opt.Groups.Call(func() { yes = rep.group != nil && (rep.survived || !rep.group.WasRescued()) })
 	return yes
 }
 
-// askIfRemoved lets a replica that is assigned elsewhere learn of its removal, even if none of the
-// members that it knows is left.
+// askIfRemoved handles a leaderless replica whose stream is no longer assigned to this server: it asks the assigned
+// servers whether the replica was removed from the group. That works even if all the members that this replica knows
+// of have left.
 func (rep *Replica) askIfRemoved() {
 	if servers := rep.Wanted(); len(servers) == 0 || slices.Contains(servers, rep.opt.Server) || rep.Leadership().Leader != "" {
 		return

@@ -11,30 +11,33 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
-// A leadership transfer loses no publish, because the stream's subjects always have a subscriber, and
-// publishes that arrive meanwhile are forwarded: [JC-40] [JC-92] [JC-93]
+// A leadership transfer loses no publish, because the stream's subjects always have a subscriber, and publishes that
+// arrive during the transfer are forwarded: [JC-40] [JC-92] [JC-93]
 //
-//  1. The leader holds publishes instead of storing them, tells its successor, and starts the transfer.
-//  2. The successor subscribes, holds publishes too, and reports when all servers know of that.
-//  3. The former leader waits for publishes in flight, unsubscribes, and forwards what it has held.
-//  4. The successor stores that, and then what it has held itself, except for twins (gate.go).
+//  1. The leader holds publishes back instead of storing them, notifies its successor, and starts the
+//     Raft transfer.
+//  2. The successor subscribes and holds publishes back too. It reports to the leader when all servers
+//     know of its subscriptions.
+//  3. The former leader waits for publishes in flight, unsubscribes, and forwards its held publishes.
+//  4. The successor stores the forwarded publishes, and then its own held publishes, except for
+//     duplicates of the forwarded ones (gate.go).
 //
-// So the publishes of one client keep their order. No step is repeated, and a successor that misses
-// one drops all that it holds: a failure leaves publishes unanswered, but stores none twice.
+// So the publishes of one client keep their order. No step is retried, and a successor that misses a step drops all
+// its held publishes. A failure therefore leaves publishes unacknowledged, but never stores one twice.
 
 const (
-	// routeTimeout is how long a step waits for a server that does not answer on its routes.
+	// routeTimeout is how long a step of the transfer waits for a round trip on the routes to other servers.
 	routeTimeout = 500 * time.Millisecond
 	// forwardTimeout is how long a leader and its successor wait for each other's next step.
 	forwardTimeout = 3 * time.Second
-	// forwardBytes is roughly how much is forwarded in one step.
+	// forwardBytes is the approximate size of the publishes that are forwarded in one request.
 	forwardBytes = 512 << 10
 )
 
 var errBusy = errors.New("the stream has too much to do to hand over")
 
-// TransferLeadership transfers leadership to the named server or, if server is empty, to the one with the
-// longest log, once the replicas know of everything that this one has delivered.
+// TransferLeadership transfers leadership to the named server or, if server is empty, to the voter with the longest
+// log. The transfer begins only after all of this leader's consumer deliveries have been proposed to the group.
 func (rep *Replica) TransferLeadership(server string) error {
 	if !rep.Leadership().Leads {
 		return raft.ErrNotLeader
@@ -53,7 +56,8 @@ func (rep *Replica) TransferLeadership(server string) error {
 // PrepareTransfer implements raft.Transferrer.
 func (rep *Replica) PrepareTransfer() { rep.PrepareTransferTo("") }
 
-// PrepareTransferTo is TransferLeadership without waiting. It does nothing while an earlier call is at work.
+// PrepareTransferTo is like TransferLeadership, but does not wait. It does nothing while the transfer from an earlier
+// call is still in progress.
 func (rep *Replica) PrepareTransferTo(server string) {
 	if rep.transferring.Swap(true) {
 		return
@@ -73,8 +77,8 @@ func (rep *Replica) CancelTransfer() {
 	})
 }
 
-// giveLead runs the leader's side of a transfer. begun receives nil once the Raft transfer has begun, or the
-// error.
+// giveLead runs the outgoing leader's side of a leadership transfer. It sends one result on the channel begun: nil
+// once the Raft transfer has started, or the error that prevented it.
 func (rep *Replica) giveLead(server string, begun chan<- error) {
 	defer rep.givers.Add(-1)
 	led := rep.Leadership()
@@ -84,7 +88,8 @@ func (rep *Replica) giveLead(server string, begun chan<- error) {
 		begun <- raft.ErrNotLeader
 		return
 	}
-	if led.Leads && rep.Leadership() != led { // an earlier call has done it
+	// If leadership changed while this call waited for the semaphore, an earlier call has already done the transfer.
+	if led.Leads && rep.Leadership() != led {
 		<-rep.forwarding
 		begun <- nil
 		return
@@ -95,8 +100,11 @@ func (rep *Replica) giveLead(server string, begun chan<- error) {
 		rep.awaitTurn(func() { term = rep.closeGate(r) })
 	}
 	if term == 0 || !rep.sendStep(successor, &catchup.Forwarding{Step: catchup.StepExpect, ID: r.id, Leader: rep.opt.Server, Term: term}) {
-		rep.resumeStoring(r, term)        // no forwarding, as with an earlier version
-		_ = rep.Stream.Inspect(func() {}) // what was held is stored first
+		// Forwarding is not possible, for example because the successor runs an earlier version. Transfer leadership
+		// without it.
+		rep.resumeStoring(r, term)
+		// Inspect acts as a barrier: the publishes that were held back are stored before the transfer begins.
+		_ = rep.Stream.Inspect(func() {})
 		begun <- rep.transferLead(server)
 		return
 	}
@@ -113,12 +121,13 @@ func (rep *Replica) giveLead(server string, begun chan<- error) {
 	rep.await(r.heard, time.After(forwardTimeout))
 	rep.Stream.Env.Broker.AwaitRoutes(routeTimeout)
 	rep.unsubscribe(r)
-	_ = rep.Stream.Inspect(func() {}) // the inbox has passed the gate
+	// Inspect acts as a barrier: when it returns, every publish that was in the inbox has been held back by the gate.
+	_ = rep.Stream.Inspect(func() {})
 	rep.forwardHeld(successor, r.id, rep.openGate(r, nil))
 }
 
-// chooseSuccessor returns the voter with the longest log, among those on a server if one is named.
-// It returns "" if none can be reached.
+// chooseSuccessor returns the server of the reachable voter with the longest log, or "" if there is none. If server
+// is not empty, only that server is considered.
 func (rep *Replica) chooseSuccessor(server string) string {
 	var best raft.Progress
 	for _, c := range rep.Progress() {
@@ -129,7 +138,7 @@ func (rep *Replica) chooseSuccessor(server string) string {
 	return best.Server
 }
 
-// transferLead starts the group's leadership transfer.
+// transferLead starts the Raft leadership transfer, once the stream has proposed all its deliveries.
 func (rep *Replica) transferLead(server string) error {
 	done := make(chan error, 1)
 	queued := rep.Stream.RunBetweenTurns(false, func() {
@@ -155,7 +164,8 @@ func (rep *Replica) transferLead(server string) error {
 	}
 }
 
-// resumeStoring ends a forwarding, and stores the held publishes here if this replica still leads in term.
+// resumeStoring stops holding publishes back. If this replica still leads in the given term, the held publishes are
+// requeued for the local stream; otherwise they are dropped.
 func (rep *Replica) resumeStoring(r *forwarding, term uint64) {
 	rep.openGate(r, func(held []catchup.Publish) {
 		if term != 0 && rep.lead == term {
@@ -164,7 +174,7 @@ func (rep *Replica) resumeStoring(r *forwarding, term uint64) {
 	})
 }
 
-// forwardHeld sends the successor the publishes that this replica has held.
+// forwardHeld sends the successor the publishes that this replica has held back.
 func (rep *Replica) forwardHeld(successor string, id uint64, held []catchup.Publish) {
 	for {
 		n := 0
@@ -191,7 +201,8 @@ func (rep *Replica) keepSubscriptions() {
 	})
 }
 
-// keepSubjects returns the subscriptions that are to the stream's subjects, and ends the others.
+// keepSubjects returns those of subs that are subscriptions to the stream's configured subjects, and unsubscribes the
+// others.
 func (rep *Replica) keepSubjects(subs []*core.Subscription) []*core.Subscription {
 	return slices.DeleteFunc(subs, func(sub *core.Subscription) bool {
 		other := !slices.Contains(rep.Stream.Config().Subjects, sub.Subject())

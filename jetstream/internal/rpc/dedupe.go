@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Dedupe remembers for a few seconds which requests this server has accepted, so that it does not execute one
-// twice that was repeated, or held on another server.
+// Dedupe remembers for a few seconds which requests this server has accepted. It keeps the server from executing a
+// request twice when the request is repeated, or is forwarded by another server that had held it.
 type Dedupe struct {
 	mu          sync.Mutex // guards the fields below
 	rotated     time.Time
@@ -22,9 +22,12 @@ type requestKey struct{ reply, scope string }
 // dedupeWindow is the minimum time for which a request is remembered.
 const dedupeWindow = 5 * time.Second
 
-// Admit reports whether to handle a request: not if it was admitted before in the same scope, such as its
-// stream. A client may use one reply subject for many requests, so duplicates are rejected only if an import
-// has generated the subject, or if again is set because another server has held the request.
+// Admit reports whether a request should be handled. It returns false for a duplicate: a request whose reply subject
+// was already admitted in the same scope, such as the same stream.
+//
+// A client may reuse one reply subject for many requests, so a repeated reply subject counts as a duplicate in only
+// two cases: if a service import generated the subject, or if the parameter again is true, which means that another
+// server has held and then forwarded the request.
 func (d *Dedupe) Admit(reply, scope string, again bool) bool {
 	if reply == "" {
 		return true

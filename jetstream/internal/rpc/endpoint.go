@@ -20,7 +20,7 @@ const (
 	prefix = core.ReplicationPrefix
 	// AnnounceSubject is the subject for each server's announcement.
 	AnnounceSubject = prefix + "ALL"
-	// UsageSubject is the subject for what accounts have stored on a server.
+	// UsageSubject is the subject on which each server reports the storage usage of its accounts.
 	UsageSubject = prefix + "USE"
 
 	groups    = ".GROUPS"
@@ -49,19 +49,21 @@ type Options struct {
 	Serve func(p *core.Publisher, c *Request) (any, *api.Error)
 }
 
-// Endpoint exchanges messages with the other servers. Its methods may be called by any goroutine.
+// Endpoint exchanges messages with the other servers. It is safe for concurrent use.
 type Endpoint struct {
 	opt     Options
 	outbox  *queue.Queue[outgoing]
 	inbox   chan *Request
-	subs    []*core.Subscription // owned by whoever opens and closes
+	subs    []*core.Subscription // accessed only by Open and Close
 	stop    chan struct{}
 	workers group.Group
 
 	groupPublisher *core.Publisher // used by SendGroups
 
-	mu      sync.Mutex // guards the fields below
-	last    uint64     // ID of the last request; starts at random, so that no late response from before a restart matches
+	mu sync.Mutex // guards the fields below
+	// last is the ID of the last request. It starts at a random value, so that a late response to a request from
+	// before a restart matches no new request.
+	last    uint64
 	waiting map[uint64]chan *response
 }
 
@@ -103,13 +105,14 @@ func NewEndpoint(opt Options) *Endpoint {
 
 // Groups receives the messages of other servers' Raft groups.
 type Groups interface {
-	// Receive queues a message and keeps the slice. Work processes those that were queued with later set.
+	// Receive queues a message, and retains the slice. If later is true, the message is not processed until the
+	// caller calls Work.
 	Receive(message []byte, later bool) error
 	core.Worker
 }
 
-// Open subscribes to the other servers' messages: all is called with those sent to All, and use
-// with those sent to Use.
+// Open subscribes to the messages of the other servers. It calls onAnnouncement with each message on AnnounceSubject,
+// calls onUsage with each message on UsageSubject, and passes Raft messages to g.
 func (ep *Endpoint) Open(all, use func(message []byte) error, g Groups) error {
 	alone := func(handle func([]byte) error) func(*core.Publisher, []byte) error {
 		return func(_ *core.Publisher, b []byte) error { return handle(b) }
@@ -145,10 +148,11 @@ func (ep *Endpoint) Close() {
 	ep.workers.Wait()
 }
 
-// subscribe passes what other servers send to a subject to handle.
+// subscribe subscribes to subject, and calls handle with each message that another server sends to it.
 func (ep *Endpoint) subscribe(subject string, handle func(from *core.Publisher, payload []byte) error) error {
 	sub, err := ep.opt.System.Handle(subject, "", func(from *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-		if !m.From.IsLink() { // this server's own announcement
+		// Ignore messages that this server has published itself, such as its own announcement.
+		if !m.From.IsLink() {
 			return true
 		}
 		if err := handle(from, bytes.Clone(m.Payload())); err != nil {
@@ -175,17 +179,17 @@ func (ep *Endpoint) sendAll() {
 	}
 }
 
-// SendGroups sends a message of this server's groups to another server's, at once: a publish waits
-// for it. One goroutine at a time may call it.
+// SendGroups sends a message from this server's Raft groups to those of another server. It bypasses the outbox,
+// because a client's publish may be waiting for the message. Only one goroutine at a time may call it.
 func (ep *Endpoint) SendGroups(server string, message []byte) {
 	ep.groupPublisher.PublishFor(core.IntentServer, ep.opt.System, []byte(subjectOf(server, groups)), nil, nil, message)
 	ep.groupPublisher.EndBatch()
 }
 
-// Send sends a message to a subject that all servers hear.
+// Send queues a message for the other servers that subscribe to subject.
 func (ep *Endpoint) Send(subject string, message []byte) { ep.outbox.Push(outgoing{subject, message}) }
 
-// Publish sends body as JSON.
+// Publish is like Send, but encodes body as JSON.
 func (ep *Endpoint) Publish(subject string, body any) {
 	text, err := json.Marshal(body)
 	if err != nil {
@@ -198,8 +202,8 @@ func (ep *Endpoint) Publish(subject string, body any) {
 // ErrNoResponse means that another server did not respond in time.
 var ErrNoResponse = errors.New("the other server does not answer")
 
-// Call sends the request q to another server and waits for the response, which is decoded into a unless a is
-// nil. It gives up early when canceled, which may be nil, returns true.
+// Call sends req to another server and waits for the response, which it decodes into resp unless resp is nil. If
+// canceled is not nil, Call polls it and gives up as soon as it returns true.
 func (ep *Endpoint) Call(server, method string, q, a any, canceled func() bool) error {
 	body, err := json.Marshal(q)
 	if err != nil {
@@ -280,7 +284,8 @@ func (ep *Endpoint) receiveResponse(b []byte) error {
 	ep.mu.Lock()
 	defer ep.mu.Unlock()
 	if w := ep.waiting[a.ID]; w != nil {
-		w <- a // buffered for the one response
+		// This send cannot block: the channel has a buffer for the single response.
+		w <- a
 		delete(ep.waiting, a.ID)
 	}
 	return nil
@@ -306,7 +311,8 @@ func (ep *Endpoint) serveRequests() {
 				continue
 			}
 			a := &response{ID: c.ID, Error: err}
-			if a.Body, _ = json.Marshal(body); err != nil { // results always have a JSON form
+			// The error from Marshal is ignored, because every result can be encoded as JSON.
+			if a.Body, _ = json.Marshal(body); err != nil {
 				a.Body = nil
 			}
 			ep.Publish(subjectOf(c.From, responses), a)

@@ -8,8 +8,9 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// Caller identifies a sender whose requests are kept in order: a connection and, for a link or the server's
-// own publishers, also the inbox of the response.
+// Caller identifies a sender whose requests are kept in order. A client is identified by its connection. Requests
+// that arrive over a link, or from the server's own publishers, have many senders, which are told apart by the inbox
+// of the reply subject.
 type Caller struct {
 	from  *core.Publisher
 	inbox string
@@ -23,21 +24,22 @@ func CallerOf(p *core.Publisher, m *core.Msg) Caller {
 	return Caller{p, inboxOf(m.Reply)}
 }
 
-// CallerAt returns the caller of a request that another server has forwarded, by its reply subject.
+// CallerAt returns the caller of a request that another server has forwarded. Such a caller is identified only by the
+// inbox of the reply subject.
 func CallerAt(reply []byte) Caller { return Caller{inbox: inboxOf(reply)} }
 
 func inboxOf(reply []byte) string { return string(reply[:max(bytes.LastIndexByte(reply, '.'), 0)]) }
 
-// Queue distributes requests to workers: those of one caller in order of arrival, those of different callers
-// concurrently. So the requests of a client that does not wait for responses are executed in order, as on
-// nats-server.
+// Queue distributes requests to workers. The requests of one caller are handled in order of arrival, and the requests
+// of different callers are handled concurrently. As on nats-server, a client's requests are thus executed in order
+// even if the client does not wait for the responses.
 type Queue[T any] struct {
 	// Immutable after construction.
 	limit int
-	first chan queued[T] // the next request of each idle caller; its capacity is limit
+	first chan queued[T] // requests that are ready for a worker, at most one per caller; its capacity is limit
 
 	mu     sync.Mutex     // guards the fields below
-	behind map[Caller][]T // requests that wait for an earlier one of the same caller
+	behind map[Caller][]T // requests that wait for an earlier request from the same caller
 	count  int
 }
 
@@ -46,7 +48,7 @@ type queued[T any] struct {
 	request T
 }
 
-// NewQueue returns a queue in which limit requests may wait.
+// NewQueue returns a queue that holds at most limit requests.
 func NewQueue[T any](limit int) *Queue[T] {
 	return &Queue[T]{limit: limit, first: make(chan queued[T], limit), behind: make(map[Caller][]T)}
 }
@@ -92,13 +94,13 @@ func (q *Queue[T]) Drop(unwanted func(T) bool) (n int) {
 				e.request, q.behind[e.who] = waiting[0], waiting[1:]
 			}
 			q.first <- e
-		default: // the workers were faster
+		default: // a worker has taken the request in the meantime
 		}
 	}
 	return n
 }
 
-// next finishes a caller's current request, and returns its next one.
+// next marks a caller's current request as finished, and returns the caller's next request, if there is one.
 func (q *Queue[T]) next(who Caller) (request T, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

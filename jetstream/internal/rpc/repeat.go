@@ -7,16 +7,18 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// Each server decides by itself whether it is the one to respond to a request. While a server leaves or a
-// leader changes they disagree, and nobody may respond. So the server where a request entered the system
-// publishes it again until it is answered. [JC-23]
+// Each server decides on its own whether it should respond to a request. While a server is leaving or a leader is
+// changing, the servers can disagree, so that none of them responds. The server at which a request entered the system
+// therefore publishes the request again until there is a response. [JC-23]
 
 const (
-	// firstRepeat is how long a request waits for its first repetition. Each wait is twice the last.
+	// firstRepeat is the delay before a request is first repeated. The delay doubles with each repetition.
 	firstRepeat = 200 * time.Millisecond
-	// maxRepeats puts the last repetition at three seconds: clients give up after five.
+	// maxRepeats is how many times a request is repeated at most. The last repetition happens after three seconds,
+	// and clients give up after five.
 	maxRepeats = 4
-	// maxRepeated bounds the requests that are being repeated, which add to the load of slow servers.
+	// maxRepeated is the maximum number of requests that are being repeated at the same time. It is limited because
+	// repetitions add to the load of servers that are already slow.
 	maxRepeated = 256
 )
 
@@ -26,19 +28,19 @@ type Message struct {
 	Header, Payload []byte
 }
 
-// Repeater republishes requests that nobody has answered. Any goroutine may use it.
+// Repeater republishes requests that have received no response. It is safe for concurrent use.
 type Repeater struct {
 	// Immutable after construction; all are required.
 	Broker *core.Broker
 	System *core.Account
-	Stop   <-chan struct{} // closed when nothing is to be repeated any more
+	Stop   <-chan struct{} // closed to stop all repetitions
 
-	repeated atomic.Int32 // requests that were repeated and are still watched
+	repeated atomic.Int32 // number of requests that are currently being repeated
 }
 
-// Watch repeats a request that an import has brought into the system account until it is answered. The request
-// must be harmless if two servers execute it. A repetition takes the same path as the original, so it does not
-// overtake it. Watch keeps m and does not wait.
+// Watch repeats a request until it receives a response. The request must have entered the system account through a
+// service import, and must be harmless if two servers execute it. A repetition takes the same path as the original
+// request, so it cannot overtake the original. Watch retains m and does not block.
 func (r *Repeater) Watch(m Message) {
 	time.AfterFunc(firstRepeat, func() {
 		defer r.repeated.Add(-1)

@@ -11,15 +11,16 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// An account's limits apply to all servers together, so each server reports to the others what
-// accounts have stored on it: the changes each second, and everything now and then, for servers
-// that have missed a report. A limit may be exceeded by what arrives in one second. [JC-60]
+// An account's limits apply to all servers together, so each server reports its accounts' storage usage to the other
+// servers. It reports changes every second, and sends a full report periodically for servers that have missed a
+// report. An account can therefore exceed a limit by the amount that it stores in one second. [JC-60]
 
 const (
-	// useRounds is the number of rounds between two full reports.
+	// useRounds is the number of rounds between two full reports. A round is one call of StoredElsewhere.Publish.
 	useRounds = 15
-	// expiryRounds is for how many rounds a figure counts without being repeated. Earlier versions do not mark
-	// full reports, and never retract what they had before a restart.
+	// expiryRounds is the number of rounds after which reported usage expires unless it is reported again. Expiry is
+	// needed for older versions of midge, which do not mark their full reports, and never retract the usage that they
+	// reported before a restart.
 	expiryRounds = 3 * useRounds
 )
 
@@ -36,19 +37,19 @@ func indexOf(kind api.Storage) int {
 	return 1
 }
 
-// Meter counts what an account has stored on this server: the total in tier 0, and by number of replicas in
-// the other tiers. Any goroutine may use it.
+// Meter counts the bytes that an account has stored on this server. Tier 0 is the total, and tier n counts the
+// streams with n replicas. It is safe for concurrent use.
 type Meter struct {
 	tiers [api.MaxReplicas + 1][2]atomic.Int64
 }
 
-// Add counts bytes that a stream has stored or, if negative, freed.
+// Add adds to the count the bytes that a stream has stored. A negative number means that bytes were freed.
 func (m *Meter) Add(c *api.StreamConfig, by int64) {
 	m.tiers[0][indexOf(c.Storage)].Add(by)
 	m.tiers[min(max(c.Replicas, 1), api.MaxReplicas)][indexOf(c.Storage)].Add(by)
 }
 
-// Here returns what is stored in a tier.
+// Here returns the bytes stored on this server in a tier.
 func (m *Meter) Here(tier int) Stored {
 	t := &m.tiers[min(tier, api.MaxReplicas)]
 	return Stored{t[0].Load(), t[1].Load()}
@@ -71,36 +72,37 @@ type accountTier struct {
 	tier    int
 }
 
-// useMessage is one server's report.
+// useMessage is one server's report of its accounts' storage usage.
 type useMessage struct {
 	From string            `json:"from"`
 	Use  map[string]Stored `json:"use"` // by account
-	// Full is set if Use replaces all that the server has reported before.
+	// Full is set if Use replaces all earlier reports from the server.
 	Full bool `json:"full,omitempty"`
 	// Ask is set if the server wants a full report from the others.
 	Ask bool `json:"ask,omitempty"`
 }
 
-// reportedUse is what another server has reported for a tier of an account.
+// reportedUse is the usage that another server has reported for one tier of an account.
 type reportedUse struct {
 	stored Stored
 	round  int // this server's round when the report arrived
 }
 
-// StoredElsewhere is what accounts have stored on the other servers that are online.
+// StoredElsewhere tracks how many bytes each account has stored on the other servers that are online.
 type StoredElsewhere struct {
 	// Owned by the caller of Publish.
-	reported map[string]Stored // last reported by this server
-	online   []string          // the other servers, in the last round
+	reported map[string]Stored // the usage that this server reported in the last round
+	online   []string          // the other servers that were online in the last round
 
 	mu      sync.RWMutex // guards the fields below
 	round   int
 	asked   bool                                   // another server wants a full report
-	servers map[accountTier]map[string]reportedUse // by account and server
+	servers map[accountTier]map[string]reportedUse // the reported usage, by account and tier, then by server name
 }
 
-// Publish reports to the other servers what accounts have stored here, and forgets the reports of servers
-// that are not online: streams are purged, moved and deleted without them.
+// Publish reports the accounts' usage on this server to the other servers. It also discards the reports of servers
+// that are not online. Those reports may be outdated, because streams can be purged, moved and deleted while a server
+// is offline.
 func (x *StoredElsewhere) Publish(ep *Endpoint, here map[string]Stored, online []string) {
 	if m := x.nextReport(here, online); m != nil {
 		m.From = ep.opt.Server
@@ -108,7 +110,7 @@ func (x *StoredElsewhere) Publish(ep *Endpoint, here map[string]Stored, online [
 	}
 }
 
-// nextReport runs one round and returns its report, nil if there is nothing to report.
+// nextReport runs one round and returns the report to send, or nil if there is nothing to report.
 func (x *StoredElsewhere) nextReport(here map[string]Stored, online []string) *useMessage {
 	m := &useMessage{Use: make(map[string]Stored)}
 	m.Ask = slices.ContainsFunc(online, func(server string) bool { return !slices.Contains(x.online, server) })
@@ -171,7 +173,7 @@ func (x *StoredElsewhere) NoteUsage(b []byte) error {
 	return nil
 }
 
-// OfAccount returns what an account has on other servers in a tier, or in all for tier 0.
+// OfAccount returns the bytes that an account has stored on other servers in a tier. For tier 0 it returns the total.
 func (x *StoredElsewhere) OfAccount(account string, tier int) (sum Stored) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
@@ -181,20 +183,20 @@ func (x *StoredElsewhere) OfAccount(account string, tier int) (sum Stored) {
 	return sum
 }
 
-// UsageMethod asks a server for the Usage of an account, by its name.
+// UsageMethod requests the Usage of an account from a server. The body is the account's name.
 const UsageMethod = "usage"
 
-// Usage is what a server holds for an account.
+// Usage is an account's usage on one server.
 type Usage struct {
 	api.Usage
-	// Tiers has the same for R1, R2 and so on, if the account has tiers.
+	// Tiers is the usage in each tier, starting with R1. It is empty if the account has no tiers.
 	Tiers []api.Usage `json:"tiers,omitempty"`
 }
 
 // UsageByTier is the usage of a whole account at index 0, followed by that of each tier.
 type UsageByTier [api.MaxReplicas + 1]api.Usage
 
-// RequestUsage adds up the bytes and consumers that servers hold for an account.
+// RequestUsage requests an account's usage from the given servers, and returns the sums of their bytes and consumers.
 func (ep *Endpoint) RequestUsage(servers []string, account string) (sums UsageByTier) {
 	var mu sync.Mutex
 	ep.CallAll(servers, func(server string) error {

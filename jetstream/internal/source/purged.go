@@ -14,24 +14,24 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// A marker that purges a subject may expire in the origin before a disconnected mirror or source has
-// seen it. Its only trace is then a missing sequence, and the purged messages stay here. So a stream
-// that obeys markers asks, when it reconnects, which subjects the origin still has, and logs those that
-// exist only here. [J-94] [J-97]
+// A delete marker that purges a subject may expire in the origin before a disconnected mirror or source has received
+// it. The only sign of the marker is then a gap in the sequences, and the purged messages remain in the local stream.
+// So when a stream that allows rollups reconnects, it requests the list of subjects that the origin still has, and
+// logs a warning about subjects that exist only locally. [J-94] [J-97]
 //
-// It purges nothing by itself: the origin may as well have lost its disk, and then this is
-// the last copy.
+// The check never purges anything: the origin may instead have lost its disk, and then the local stream has the last
+// copy of those messages.
 
 // purgeCheck is the state of the check for missed purges.
 type purgeCheck struct {
 	request originRequest // the pending STREAM.INFO request
-	seq     uint64        // the last origin sequence stored here at that time
-	pending uint64        // messages after seq that the origin had
+	seq     uint64        // last origin sequence that was stored when the check began
+	pending uint64        // number of messages after seq that the origin had then
 }
 
 const (
-	minMarkerTTL = time.Second // the minimum TTL of a marker
-	maxCompared  = 100_000     // subjects; the most that one response holds
+	minMarkerTTL = time.Second // minimum TTL of a delete marker
+	maxCompared  = 100_000     // maximum number of subjects in one STREAM.INFO response
 )
 
 // originStream holds the relevant fields of the response to STREAM.INFO.
@@ -64,23 +64,25 @@ func (src *Source) checkForPurges(pending uint64) {
 			return
 		}
 	}
-	if src.purgeCheck.request.sub == nil { // otherwise an earlier request is still pending
+	// If an earlier check is still pending, keep the position at which it began.
+	if src.purgeCheck.request.sub == nil {
 		src.purgeCheck.seq, src.purgeCheck.pending = src.seq, pending
 	}
 	src.requestSubjects("")
 }
 
-// requestSubjects asks for the origin's state, with the subjects that a filter matches.
+// requestSubjects sends a STREAM.INFO request to the origin. Unless filter is empty, the response also lists the
+// origin's subjects that match it.
 func (src *Source) requestSubjects(filter string) {
 	src.endPurgeCheck()
 	var body []byte
 	if filter != "" {
-		body, _ = json.Marshal(&api.StreamInfoRequest{SubjectsFilter: filter}) // a string always encodes
+		body, _ = json.Marshal(&api.StreamInfoRequest{SubjectsFilter: filter}) // cannot fail: a string always encodes
 	}
 	id := nuid.Next()
 	sub, err := src.handleWith("$JSC.R."+id, id, true)
 	if err != nil {
-		return // never: the subject is valid
+		return // cannot happen: the subject is valid
 	}
 	src.purgeCheck.request = originRequest{id, sub}
 	src.sendRequest("STREAM.INFO."+src.config.Name, []byte("$JSC.R."+id), body)
@@ -119,8 +121,9 @@ func (src *Source) compareSubjects(body []byte) {
 	}
 }
 
-// findGone returns the subjects that only this stream has, and that no limit can have removed from the
-// origin. It reports false if there are too many to tell.
+// findGone returns the subjects that the local stream has and the origin lacks, leaving out subjects that a limit or
+// a TTL may have removed from the origin. The result ok is false if there are too many subjects to compare, or if a
+// message cannot be read.
 func (src *Source) findGone(is *originStream) (list []string, ok bool) {
 	if is.State.NumSubjects > len(is.State.Subjects) {
 		return nil, false
@@ -140,8 +143,11 @@ func (src *Source) findGone(is *originStream) (list []string, ok bool) {
 		}
 		at := src.originSeq(&rec)
 		switch {
-		case at == 0, at > src.purgeCheck.seq: // not from this origin, or newer than the response
-		case c.MaxAge > 0 && (!src.mirror || rec.Time+int64(c.MaxAge) <= src.env.Clock.Now()): // a source does not know how old it was
+		// Skip a message that is not from this origin, or that was stored after the check began.
+		case at == 0, at > src.purgeCheck.seq:
+		// Skip a message that may have expired in the origin. For a source that is any message, since it does not
+		// store the origin's timestamps.
+		case c.MaxAge > 0 && (!src.mirror || rec.Time+int64(c.MaxAge) <= src.env.Clock.Now()):
 		case (c.MaxMsgs > 0 || c.MaxBytes > 0) && at < is.State.FirstSeq:
 		case protocol.HeaderValue(rec.Header, "Nats-TTL") != nil:
 		default:
@@ -151,7 +157,8 @@ func (src *Source) findGone(is *originStream) (list []string, ok bool) {
 	return list, ok
 }
 
-// originSeq returns the sequence that a message has in the origin, 0 if it is not from there.
+// originSeq returns the sequence that a stored message has in the origin, or 0 if the message did not come from this
+// origin.
 func (src *Source) originSeq(rec *store.Record) uint64 {
 	if src.mirror {
 		return rec.Seq
@@ -160,6 +167,7 @@ func (src *Source) originSeq(rec *store.Record) uint64 {
 	if len(f) != 6 || string(f[0]) != src.config.Name || string(f[4]) != string(rec.Subject) || string(f[5]) != src.originHash() {
 		return 0
 	}
-	seq, _ := strconv.ParseUint(string(f[1]), 10, 64) // 0 for what a client has written
+	// A client may have published this header with any text. A sequence that does not parse yields 0.
+	seq, _ := strconv.ParseUint(string(f[1]), 10, 64)
 	return seq
 }

@@ -15,12 +15,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Readers deletes durable consumers at origins that none of an account's mirrors and sources uses any
-// more. An origin keeps messages for such a consumer, so it must be deleted with its mirror or source,
-// even if the origin cannot be reached just then: pending deletions are kept in a file.
+// Readers tracks the durable consumers that an account's mirrors and sources have created on their origins, and
+// deletes the consumers that are no longer used. An origin retains messages for such a consumer, so the consumer must
+// be deleted when its mirror or source is removed. The origin may be unreachable at that time, so pending deletions
+// are saved in a file.
 //
-// A memory stream ends with its server, which may stop without warning. So its consumers are in the
-// file from the beginning.
+// A memory stream is lost when its server stops, which may happen without warning. The consumers of its mirror or
+// sources are therefore added to the file as soon as they are created.
 type Readers struct {
 	// Immutable after construction.
 	account *core.Account
@@ -30,30 +31,30 @@ type Readers struct {
 	mu      sync.Mutex // guards the fields below
 	loaded  bool
 	begun   bool           // all existing mirrors and sources have registered their consumers
-	users   map[string]int // how many use each consumer, by its key
-	list    []*reader      // the file's contents: to be deleted if no mirror or source uses them
+	users   map[string]int // number of mirrors and sources that use each consumer, by its key
+	list    []*reader      // consumers to delete once they are unused; saved in the file
 	publish *core.Publisher
 }
 
-// ReadersFile persists the pending deletions. Load returns no bytes if nothing was saved.
+// ReadersFile persists the pending consumer deletions. Load returns an empty slice if nothing was saved.
 type ReadersFile interface {
 	Load() ([]byte, error)
 	Save(text []byte) error
 }
 
-// reader is a durable consumer at an origin.
+// reader describes a durable consumer that a mirror or source has created on its origin.
 type reader struct {
 	API      string            `json:"api"` // subject prefix of the origin's API
 	Stream   string            `json:"stream"`
 	Name     string            `json:"name"`
-	Metadata map[string]string `json:"metadata"` // distinguishes it from consumers that others have made
+	Metadata map[string]string `json:"metadata"` // distinguishes the consumer from one that another client has created
 
 	next     time.Time // when to send the next request
 	wait     time.Duration
-	sub      *core.Subscription // for the response to the last request, nil for none
+	sub      *core.Subscription // receives the response to the pending request; nil if there is none
 	response chan *readerResponse
-	bound    int  // how often another client was found bound to it
-	logged   bool // its pending deletion has been logged
+	bound    int  // number of responses that showed a subscriber bound to the consumer
+	logged   bool // the pending deletion has been logged
 }
 
 // readerResponse holds the relevant fields of the responses to CONSUMER.INFO and CONSUMER.DELETE.
@@ -68,18 +69,19 @@ type readerResponse struct {
 }
 
 const (
-	maxReaders = 1000 // in the file
+	// maxReaders limits the number of pending deletions in the file.
+	maxReaders = 1000
 	maxBound   = 10
 )
 
-// NewReaders returns the readers of an account's mirrors and sources.
+// NewReaders returns the tracker for the consumers of an account's mirrors and sources.
 func NewReaders(account *core.Account, b *core.Broker, file ReadersFile) *Readers {
 	return &Readers{account: account, log: b.Log(), file: file, publish: b.NewPublisher(core.KindJetStream), users: make(map[string]int)}
 }
 
 func (e *reader) key() string { return e.API + " " + e.Stream + " " + e.Name }
 
-// loadLocked reads the file, once.
+// loadLocked reads the pending deletions from the file, unless they are already loaded.
 func (r *Readers) loadLocked() {
 	if r.loaded {
 		return
@@ -93,7 +95,8 @@ func (r *Readers) loadLocked() {
 		r.log.Errorf("JetStream account %q: the list of consumers to delete at other streams cannot be read: %v", r.account.Name(), err)
 	}
 	r.list = slices.DeleteFunc(r.list, func(e *reader) bool { return e == nil })
-	if err == nil && len(text) > 0 && len(r.list) == 0 { // earlier versions leave an empty list in the file
+	// Earlier versions of midge leave a file with an empty list. Saving the list removes that file.
+	if err == nil && len(text) > 0 && len(r.list) == 0 {
 		r.saveLocked()
 	}
 }
@@ -101,7 +104,8 @@ func (r *Readers) loadLocked() {
 func (r *Readers) saveLocked() {
 	text, err := json.Marshal(r.list)
 	if len(r.list) == 0 {
-		text = nil // so no file is left
+		// Saving no bytes removes the file.
+		text = nil
 	}
 	if err == nil {
 		err = r.file.Save(text)
@@ -111,8 +115,8 @@ func (r *Readers) saveLocked() {
 	}
 }
 
-// addUser records that a mirror or source uses a consumer. A file stream is found again after a restart, so
-// its consumer is taken out of the file.
+// addUser records that a mirror or source uses the consumer e. If onDisk is true, the local stream will be recovered
+// after a restart and will still need the consumer, so any pending deletion of the consumer is canceled.
 func (r *Readers) addUser(e *reader, onDisk bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -141,7 +145,8 @@ func (r *Readers) scheduleDeletion(e *reader) {
 	r.saveLocked()
 }
 
-// removeUser records that a mirror or source no longer uses a consumer, and reports whether it was the last.
+// removeUser records that a mirror or source has stopped using a consumer, and reports whether the consumer has no
+// users left.
 func (r *Readers) removeUser(e *reader) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -169,16 +174,16 @@ func (r *Readers) giveUpLocked(i int, why string) {
 	r.removeLocked(i)
 }
 
-// Begin is called when all existing mirrors and sources have begun. From then on DeleteUnused
-// deletes.
+// Begin enables DeleteUnused. It must be called only after all existing mirrors and sources have registered their
+// consumers, which would otherwise appear to be unused.
 func (r *Readers) Begin() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.begun = true
 }
 
-// DeleteUnused asks the origins that can be reached to delete the consumers that no mirror or source uses. It
-// is called about once a second.
+// DeleteUnused advances the pending deletion of each consumer that no mirror or source uses: it handles the origin's
+// response if one has arrived, and otherwise sends a request when one is due. It is called about once a second.
 func (r *Readers) DeleteUnused() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -202,7 +207,8 @@ func (r *Readers) DeleteUnused() {
 	r.publish.EndBatch()
 }
 
-// handleResponseLocked acts on the response about a consumer.
+// handleResponseLocked handles the response to a CONSUMER.INFO or CONSUMER.DELETE request for the consumer of the
+// pending deletion with index i.
 func (r *Readers) handleResponseLocked(i int, a *readerResponse) {
 	e := r.list[i]
 	r.endRequest(e)
@@ -216,7 +222,9 @@ func (r *Readers) handleResponseLocked(i int, a *readerResponse) {
 	case a.Error != nil:
 	case !a.Config.Sourcing || !maps.Equal(e.Metadata, commonEntries(a.Config.Metadata, e.Metadata)):
 		r.giveUpLocked(i, "another client created it")
-	case a.PushBound: // perhaps just the deleted source's interest, whose end has not propagated yet
+	// The consumer has a subscriber. That may only be the removed source, whose unsubscribe has not reached the
+	// origin yet, so check several times before giving up.
+	case a.PushBound:
 		if e.bound++; e.bound >= maxBound {
 			r.giveUpLocked(i, "another client uses it")
 		}
@@ -225,14 +233,15 @@ func (r *Readers) handleResponseLocked(i int, a *readerResponse) {
 	}
 }
 
-// commonEntries returns the entries of m that other has too.
+// commonEntries returns the entries of m whose keys are also in other.
 func commonEntries(m, other map[string]string) map[string]string {
 	m = maps.Clone(m)
 	maps.DeleteFunc(m, func(k, _ string) bool { _, ok := other[k]; return !ok })
 	return m
 }
 
-// checkReader asks, when it is due, whether a consumer still exists and is still the same.
+// checkReader sends a CONSUMER.INFO request, to verify before the deletion that the consumer still exists and was not
+// replaced by another client's. Repeated requests back off exponentially.
 func (r *Readers) checkReader(e *reader) {
 	now := time.Now()
 	if now.Before(e.next) {
@@ -247,7 +256,8 @@ func (r *Readers) checkReader(e *reader) {
 	r.sendRequest(e, "INFO")
 }
 
-// sendRequest sends an API request about a consumer. The next DeleteUnused picks up the response, if any.
+// sendRequest sends the API request CONSUMER.<what> for the consumer e. If a response arrives, the next call of
+// DeleteUnused handles it.
 func (r *Readers) sendRequest(e *reader, what string) {
 	r.endRequest(e)
 	reply := "$JSC.R." + nuid.Next()
@@ -264,7 +274,7 @@ func (r *Readers) sendRequest(e *reader, what string) {
 		return true
 	})
 	if err != nil {
-		return // never: the subject is valid
+		return // cannot happen: the subject is valid
 	}
 	e.sub, e.response = sub, response
 	to := apiSubject(r.account, e.API, "CONSUMER."+what+"."+e.Stream+"."+e.Name)
@@ -291,7 +301,8 @@ func apiPrefix(cfg *api.StreamSource) string {
 // apiSubject returns the subject of a request to the API with the given prefix.
 func apiSubject(account *core.Account, prefix, endpoint string) []byte {
 	to := []byte(prefix + "." + endpoint)
-	if m := account.Mappings(); m != nil { // of a domain, which may be this one
+	// The prefix may name this server's own JetStream domain, which the account's subject mappings resolve.
+	if m := account.Mappings(); m != nil {
 		to, _, _ = m.Map(nil, to)
 	}
 	return to

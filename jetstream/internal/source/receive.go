@@ -17,9 +17,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// incoming is one message of an origin.
+// incoming is a message that the consumer on the origin has delivered.
 type incoming struct {
-	consumer, stream         uint64 // its sequences
+	consumer, stream         uint64 // consumer sequence and stream sequence in the origin
 	time                     int64
 	subject, header, payload []byte
 }
@@ -55,16 +55,16 @@ func (src *Source) handleStatus(it *Message) {
 		src.requestMissing()
 		return
 	}
-	// nats-server 2.9 may never resume a consumer whose subscriber was away for a moment:
-	// it sends heartbeats and no messages.
+	// nats-server 2.9 may never resume a consumer whose subscriber was briefly disconnected: the consumer then sends
+	// heartbeats but no messages. So recreate a consumer that has delivered nothing for a long time.
 	if !src.durable && !src.waiting.hasMessages() && src.env.Clock.Now()-src.activeAt > int64(originStall) {
 		src.Begin()
 	}
 }
 
-// answerFlowControl answers a flow control request, or a heartbeat that reports one as unanswered,
-// once all earlier messages are durable here. While the stream has no space the response waits, so the
-// origin sends no more than its window.
+// answerFlowControl responds to a flow control request once all earlier messages are durable in the local stream. It
+// is also called for a heartbeat that reports the consumer as stalled on such a request. While messages are waiting
+// for space, the response is postponed, so that the origin sends no more than one flow control window.
 func (src *Source) answerFlowControl(reply []byte) {
 	reply = bytes.Clone(reply)
 	switch {
@@ -79,7 +79,8 @@ func (src *Source) answerFlowControl(reply []byte) {
 		})
 		return
 	case src.fresh:
-		return // the request is from before the reset
+		// Ignore the request: the consumer sent it before it was reset.
+		return
 	}
 	header := fmt.Appendf(nil, "%s\r\nNats-Last-Consumer: %d\r\nNats-Last-Stream: %d\r\n\r\n", api.HeaderVersion, src.done.Consumer, src.done.Stream)
 	src.stream.RequireCommit()
@@ -90,12 +91,14 @@ func (src *Source) answerFlowControl(reply []byte) {
 	})
 }
 
-// requestMissing asks the origin to send the missing messages again.
+// requestMissing makes the origin resend messages that were lost in transit, by recreating or resetting the consumer.
 func (src *Source) requestMissing() {
 	switch {
 	case !src.durable:
 		src.Begin()
-	case !src.fresh || src.env.Clock.Now()-src.requestedAt > int64(originSilence): // otherwise a reset is pending, and this was sent before it
+	// Do not reset again while a recent reset is pending: the message that revealed the gap was sent before that
+	// reset.
+	case !src.fresh || src.env.Clock.Now()-src.requestedAt > int64(originSilence):
 		src.resetConsumer(0)
 	}
 }
@@ -114,10 +117,12 @@ func (src *Source) handleMessage(it *Message) {
 		src.requestMissing()
 		return
 	case src.durable && !src.exact && src.seq > 0 && t.Stream > src.seq+1:
-		// The messages in between may be deleted, or somebody may have reset the consumer past them.
+		// The first message skips origin sequences. Either the skipped messages were deleted, or another client has
+		// reset the consumer past them. Reset it to the next expected sequence, so that no message is lost.
 		src.resetConsumer(src.seq + 1)
 		return
-	default: // the consumer was reset, by this stream or by somebody else
+	// This is the first message since the consumer was created or reset, by this stream or by another client.
+	default:
 		src.fresh, src.exact = false, false
 	}
 	src.lastConsumerSeq, src.pending = t.Consumer, pending
@@ -126,7 +131,8 @@ func (src *Source) handleMessage(it *Message) {
 	}
 }
 
-// parseDelivery reads a message's reply subject, in either form.
+// parseDelivery parses the ack subject of a delivered message, in either of its two formats. It returns the
+// sequences, the message's timestamp and the number of pending messages.
 func parseDelivery(reply []byte) (t consumer.AckTokens, at int64, pending uint64, ok bool) {
 	if t, ok = consumer.ParseAck(reply); !ok {
 		return t, 0, 0, false
@@ -141,8 +147,8 @@ func parseDelivery(reply []byte) (t consumer.AckTokens, at int64, pending uint64
 	return t, at, pending, err == nil
 }
 
-// storeMessage stores a message, unless it is filtered out or already stored. It returns false when
-// there is no space for it now.
+// storeMessage stores a message, unless it is filtered out or already stored. It returns false if the stream
+// currently has no space for the message.
 func (src *Source) storeMessage(m *incoming) bool {
 	if m.stream > src.seq && !src.sourceMessage(m) {
 		return false
@@ -190,7 +196,9 @@ func (src *Source) mapSubject(subj []byte) ([]byte, bool) {
 		case !ok:
 			return nil, false
 		case src.env.Account.Broker().Outgrows(subj, []byte(to)):
-			return subj, true // rather than lose the message, or hold up all later ones
+			// The transformed subject is too long. Keep the original subject, rather than lose the message or block
+			// all later ones.
+			return subj, true
 		}
 		return []byte(to), true
 	}
@@ -208,11 +216,11 @@ func (src *Source) notePosition(seq uint64) {
 	}})
 }
 
-// notSourced are the headers that are removed from a sourced message.
+// notSourced lists the prefixes of the header lines that are removed from a sourced message.
 var notSourced = [][]byte{[]byte("Nats-Expected-"), []byte("Nats-Batch-"), []byte("Nats-Stream-Source:")}
 
-// keepTrace returns the header block to store. A trace destination is trusted only from streams of the
-// same account.
+// keepTrace returns the header block to store for a message. If the origin is external, the lifecycle trace headers
+// are removed, because a trace destination is trusted only from streams of the same account.
 func (src *Source) keepTrace(header []byte) []byte {
 	if src.config.External == nil {
 		return header
@@ -220,7 +228,8 @@ func (src *Source) keepTrace(header []byte) []byte {
 	return events.StripLifecycleHeaders(header)
 }
 
-// sourceHeader returns a sourced message's header block, with the header that names its source.
+// sourceHeader returns the header block to store for a sourced message: the message's own headers, except those in
+// notSourced, followed by a header that identifies the origin:
 //
 //	Nats-Stream-Source: <stream> <seq> <filter> <dest> <original subject> <origin>
 func (src *Source) sourceHeader(m *incoming) []byte {
@@ -242,8 +251,8 @@ func (src *Source) sourceHeader(m *incoming) []byte {
 	return fmt.Appendf(b, "Nats-Stream-Source: %s %d %s %s %s %s\r\n\r\n", src.config.Name, m.stream, filter, dest, m.subject, src.originHash())
 }
 
-// originHash returns eight letters that distinguish streams of the same name: they stand for
-// the stream itself or, if its server does not identify it, for how it is reached.
+// originHash returns eight characters that distinguish origins with the same name. They are the origin's identity if
+// its server reports one, and otherwise a hash of its name and its account or API prefix.
 func (src *Source) originHash() string {
 	if src.identity != "" {
 		return src.identity
@@ -256,9 +265,10 @@ func (src *Source) originHash() string {
 	return base64.RawURLEncoding.EncodeToString(sum[:6])
 }
 
-// updateDirectGets lets a mirror answer direct gets for its origin once it is close enough and has
-// all messages that existed before it began, so that it never reports an old message as missing. A
-// mirror that filters or transforms subjects never answers. [J-94]
+// updateDirectGets makes a mirror start serving direct gets for its origin once two conditions hold. Its lag must be
+// below mirrorLag. It must also have stored all messages that existed when its consumer was created, so that it never
+// reports an old message as not found. A mirror that filters or transforms subjects never serves these direct gets.
+// [J-94]
 func (src *Source) updateDirectGets() {
 	if src.config.FilterSubject != "" || len(src.config.SubjectTransforms) > 0 {
 		return
@@ -267,7 +277,8 @@ func (src *Source) updateDirectGets() {
 		return
 	}
 	src.stream.RequireCommit()
-	src.stream.AfterTurn(func(err error) { // when it is stored
+	// Start serving only after the messages of this turn are committed.
+	src.stream.AfterTurn(func(err error) {
 		if err != nil || src.direct != nil || src.messages == nil {
 			return
 		}

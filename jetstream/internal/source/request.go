@@ -20,8 +20,8 @@ type originRequest struct {
 	sub *core.Subscription
 }
 
-// Begin asks the origin for a consumer that starts after the last message stored here, or resets the
-// consumer that the configuration names.
+// Begin requests a consumer on the origin that starts after the last message that the local stream has stored. If the
+// configuration names an existing consumer, that consumer is reset instead.
 func (src *Source) Begin() {
 	if !src.durable {
 		src.subscribeTo("")
@@ -35,7 +35,7 @@ func (src *Source) Begin() {
 		src.deliver = src.newDeliver()
 	}
 	body, err := json.Marshal(&api.ConsumerRequest{Stream: src.config.Name, Config: src.consumerConfig()})
-	if err != nil { // a configuration always encodes
+	if err != nil { // cannot happen: a configuration always encodes
 		return
 	}
 	src.exact = false
@@ -84,7 +84,8 @@ func (src *Source) consumerConfig() api.ConsumerConfig {
 	return c
 }
 
-// metadata returns the metadata that shows operators of the origin whose consumer this is.
+// metadata returns the consumer metadata that names the local stream, account and domain, so that operators of the
+// origin can see who owns the consumer.
 func (src *Source) metadata() map[string]string {
 	prefix := "_nats.src."
 	if src.mirror {
@@ -97,25 +98,27 @@ func (src *Source) metadata() map[string]string {
 	return m
 }
 
-// resetConsumer restarts a durable consumer at seq or, if seq is 0, after what it knows to be
-// stored here.
+// resetConsumer requests that the durable consumer restart at the origin sequence seq. If seq is 0, the consumer
+// restarts after the last message that was acknowledged to it.
 func (src *Source) resetConsumer(seq uint64) {
 	var body []byte
 	if src.exact = seq > 0; src.exact {
-		body, _ = json.Marshal(&api.ResetRequest{Seq: seq}) // a number always encodes
+		body, _ = json.Marshal(&api.ResetRequest{Seq: seq}) // cannot fail: a number always encodes
 	}
 	src.requestOrigin("CONSUMER.RESET."+src.config.Name+"."+src.consumer, body)
 }
 
-// requestOrigin sends a request to the origin's API once all sourced messages are durable: the origin
-// treats the requested position as an acknowledgement of all earlier messages.
+// requestOrigin sends a create or reset request to the origin's API. The request is sent only after the current turn
+// has committed the sourced messages, because the origin treats the requested position as an acknowledgement of all
+// earlier messages.
 func (src *Source) requestOrigin(endpoint string, body []byte) {
 	src.endRequest()
 	src.pending, src.lastConsumerSeq, src.done = src.lag(), 0, store.SeqPair{}
 	src.fresh, src.requestedAt, src.activeAt = true, src.env.Clock.Now(), src.env.Clock.Now()
 	src.waiting.clear()
 	id := nuid.Next()
-	reply := "$JSC.R." + id // servers accept no responses below $JS. but their own
+	// The reply subject is not below $JS., because servers accept only their own responses there.
+	reply := "$JSC.R." + id
 	sub, err := src.handleWith(reply, id, true)
 	if err != nil {
 		src.retryLater()
@@ -129,30 +132,35 @@ func (src *Source) requestOrigin(endpoint string, body []byte) {
 			return
 		}
 		if src.sendRequest(endpoint, []byte(reply), body) {
-			src.mayExist = true // until the response says that it is not
+			// Assume that the request creates a durable consumer, until the response shows otherwise.
+			src.mayExist = true
 			return
 		}
 		if src.unheard = src.isResetRequest(endpoint); src.unheard {
 			src.env.Clock.Set(&src.retry, src.env.Clock.Now())
 			return
 		}
-		src.env.Clock.Set(&src.retry, src.env.Clock.Now()+int64(originRetry)) // no responders
+		// The request had no responders, so retry soon.
+		src.env.Clock.Set(&src.retry, src.env.Clock.Now()+int64(originRetry))
 	})
 }
 
-// isResetRequest reports whether a request resets the origin's consumer. Another account may export
-// only the request that creates one, which has the same effect.
+// isResetRequest reports whether endpoint resets a consumer that this Source has created itself. If such a request
+// has no responders, a create request is sent instead, which has the same effect: the origin's account may export
+// only the create endpoint.
 func (src *Source) isResetRequest(endpoint string) bool {
 	return src.config.Consumer == nil && strings.HasPrefix(endpoint, "CONSUMER.RESET.")
 }
 
-// sendRequest publishes a request to the origin's API and reports whether it had a receiver.
+// sendRequest publishes a request to the origin's API and reports whether any subscriber received it.
 func (src *Source) sendRequest(endpoint string, reply, body []byte) bool {
 	to := apiSubject(src.env.Account, apiPrefix(src.config), endpoint)
 	var header []byte
 	if !src.plain {
 		header = []byte(api.HeaderVersion + "\r\n" + api.StreamIdentityHeader + ": ")
-		if !src.mirror { // a mirror may continue with a restored stream: see findMismatch
+		// A mirror sends no identity, because it may continue with a restored origin, whose identity differs. See
+		// findMismatch.
+		if !src.mirror {
 			header = append(header, src.identity...)
 		}
 		header = append(header, "\r\n\r\n"...)
@@ -160,7 +168,7 @@ func (src *Source) sendRequest(endpoint string, reply, body []byte) bool {
 	return src.stream.SendFor(core.IntentSourcing, to, reply, header, body)
 }
 
-// endRequest stops waiting for a response.
+// endRequest stops waiting for the response to the pending request, if there is one.
 func (src *Source) endRequest() {
 	if src.request.sub != nil {
 		src.env.Account.Unhandle(src.request.sub)
@@ -168,7 +176,8 @@ func (src *Source) endRequest() {
 	src.request = originRequest{}
 }
 
-// subscribeTo replaces the subscription for the consumer's messages, or ends it if deliver is "".
+// subscribeTo subscribes to the consumer's deliver subject, replacing any subscription to a different subject. If
+// deliver is "", it only unsubscribes.
 func (src *Source) subscribeTo(deliver string) {
 	if src.messages != nil && deliver == src.deliver {
 		return
@@ -190,7 +199,8 @@ func (src *Source) subscribeTo(deliver string) {
 	src.messages = sub
 }
 
-// handleWith subscribes to a subject and passes its messages to the stream's goroutine.
+// handleWith subscribes to subj and passes each message to the stream's goroutine, tagged with id. The parameter
+// response is true if subj is the reply subject of an API request.
 func (src *Source) handleWith(subj, id string, response bool) (*core.Subscription, error) {
 	return src.env.Account.HandleImporting(subj, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		shown := m.Subject
@@ -201,7 +211,8 @@ func (src *Source) handleWith(subj, id string, response bool) (*core.Subscriptio
 	})
 }
 
-// checkAlive is called when the origin has sent nothing for a while.
+// checkAlive runs when the retry timer fires. It requests the consumer again if the last request failed or if the
+// origin has been silent for too long.
 func (src *Source) checkAlive() {
 	now := src.env.Clock.Now()
 	if src.unheard {
@@ -215,12 +226,13 @@ func (src *Source) checkAlive() {
 		return
 	}
 	if src.config.Consumer != nil && src.err == nil {
-		src.err = api.ErrConsumerNotFound // a missing consumer sends no response
+		// A reset request for a consumer that does not exist gets no response, so report the silence as that error.
+		src.err = api.ErrConsumerNotFound
 	}
 	src.Begin()
 }
 
-// retryLater schedules another attempt, with a growing delay.
+// retryLater schedules another consumer request, with exponential backoff.
 func (src *Source) retryLater() {
 	src.endRequest()
 	src.alive = false
@@ -228,7 +240,8 @@ func (src *Source) retryLater() {
 	src.wait = min(2*src.wait, originTimeout)
 }
 
-// noteAlive notes that the origin has sent something.
+// noteAlive records that a message has arrived from the origin. It clears the error and the backoff, and restarts the
+// timer that detects silence.
 func (src *Source) noteAlive() {
 	src.contact, src.alive, src.wait, src.err = src.env.Clock.Now(), true, originRetry, nil
 	src.env.Clock.Set(&src.retry, src.contact+int64(originSilence))
@@ -267,12 +280,15 @@ func (src *Source) handleResponse(header, body []byte) {
 	if src.mayExist = src.durable; src.durable && src.env.InMemory {
 		src.ScheduleConsumerDeletion()
 	}
-	if src.fresh { // the first messages may arrive before the response
+	// Messages may arrive before the response. Their pending count is then more recent than the response's, and is
+	// kept.
+	if src.fresh {
 		src.pending = r.NumPending
 	}
 	src.missing = r.NumPending - min(src.done.Consumer, r.NumPending)
 	from := r.Delivered.Stream
-	if src.durable { // its deliveries may never have arrived
+	// Messages that a durable consumer has delivered may never have arrived here, so use its ack floor.
+	if src.durable {
 		from = r.AckFloor.Stream
 	}
 	if src.mirror && src.stream.LastSeq() == 0 && from > 0 && from < api.MaxSeq {
@@ -287,8 +303,8 @@ func (src *Source) handleResponse(header, body []byte) {
 	src.updateDirectGets()
 }
 
-// findMismatch returns why sourcing cannot continue with the consumer or stream that answered, nil if it
-// can.
+// findMismatch checks that sourcing can continue with the consumer and the stream that the response describes. It
+// returns the error if not, and nil otherwise.
 func (src *Source) findMismatch(identity string, r *originResponse) *api.Error {
 	if src.config.Consumer != nil && r.Config.AckPolicy != api.AckFlowControl {
 		if src.mirror {
@@ -302,8 +318,9 @@ func (src *Source) findMismatch(identity string, r *originResponse) *api.Error {
 	return nil
 }
 
-// isOtherStream reports whether the origin has been recreated under the same name. A mirror can
-// continue with one that has reached the same sequence, such as a restored stream.
+// isOtherStream reports whether the origin has been deleted and recreated under the same name. For a mirror, a
+// recreated origin counts as the same stream if it has reached the mirror's last sequence, as a stream restored from
+// a backup may have.
 func (src *Source) isOtherStream(identity string, is *api.OriginInfo) bool {
 	behind := is != nil && is.LastSeq < src.seq
 	if identity == "" || src.identity == "" {
@@ -312,11 +329,13 @@ func (src *Source) isOtherStream(identity string, is *api.OriginInfo) bool {
 	return identity != src.identity && (behind || !src.mirror)
 }
 
-// handleRefusal handles an error response.
+// handleRefusal handles an error response to a consumer create or reset request.
 func (src *Source) handleRefusal(err *api.Error) {
 	switch {
 	case errors.Is(err, api.ErrConsumerInvalidReset) && src.exact:
-		src.resetConsumer(0) // the consumer refuses a start sequence, so trust its own position
+		// The consumer has rejected the start sequence. Reset it without one, and accept the position that it resumes
+		// from.
+		src.resetConsumer(0)
 		src.exact = true
 		return
 	case errors.Is(err, api.ErrConsumerStreamIdentityMismatch):
@@ -326,13 +345,15 @@ func (src *Source) handleRefusal(err *api.Error) {
 		}
 		err = api.ErrConsumerStreamIdentityMismatch.With("the mirror has messages of another stream of this name")
 	case errors.Is(err, api.ErrInvalidJSON), errors.Is(err, api.ErrRequiredAPILevel):
-		src.plain = !src.plain // the server is an older one
+		// The origin's server may be too old for the newer consumer options, so try the other form of the request.
+		src.plain = !src.plain
 	}
 	src.err = err
 	src.retryLater()
 }
 
-// restart sources a recreated origin from its beginning.
+// restart discards the saved position and sources the origin from its first message. It is called when the origin has
+// been recreated.
 func (src *Source) restart() {
 	src.env.Log.Noticef("JetStream stream '%s > %s' sources a new stream %q from its beginning", src.env.Account.Name(), src.env.Stream, src.config.Name)
 	src.stream.RequireCommit()
@@ -345,7 +366,8 @@ func (src *Source) restart() {
 	src.Begin()
 }
 
-// beginAt starts an empty mirror after a sequence of the origin. [J-92]
+// beginAt makes an empty mirror skip all sequences up to and including from, so that it continues where the origin's
+// consumer starts. [J-92]
 func (src *Source) beginAt(from uint64) {
 	src.stream.Skip(from)
 	src.seq = from

@@ -16,14 +16,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Source is a stream's mirror or one of its sources. It reads the origin through a consumer, using the
-// API like any client, so the origin may be in another account or domain. [jetstream-api.md 9]
+// Source is a stream's mirror or one of its sources. It reads the origin through a consumer, using the API like any
+// client, so the origin may be in another account or domain. [jetstream-api.md 9]
 //
-// An origin that removes acknowledged messages has a durable consumer for each mirror or source. The
-// responses to flow control acknowledge what is stored here and nothing else, so each message is always
-// in at least one of the two streams. [J-106] [ADR-60]
+// An origin that removes acknowledged messages (a work queue or interest stream) has a durable consumer for each
+// mirror or source. The responses to that consumer's flow control requests acknowledge only messages that the local
+// stream has stored, so each message is always in at least one of the two streams. [J-106] [ADR-60]
 //
-// It belongs to the stream's goroutine.
+// A Source must be used only on the local stream's goroutine.
 type Source struct {
 	// Immutable after construction.
 	stream   Stream
@@ -31,45 +31,46 @@ type Source struct {
 	config   *api.StreamSource
 	mirror   bool
 	maps     []originMap
-	consumer string // name of the consumer that reads
+	consumer string // name of the consumer on the origin
 
 	// The position in the origin.
-	cursor   store.Consumer // of a source, and of a mirror that knows its origin's identity
-	identity string         // of the origin stream, "" if it never reported one
-	seq      uint64         // the last sequence of the origin that is stored here, or need not be
-	sourced  int64          // when that was, or later; Unix nanoseconds
+	cursor   store.Consumer // persists seq; nil for a mirror, whose position is the stream's last sequence
+	identity string         // identity of the origin stream, or "" if the origin never reported one
+	seq      uint64         // last origin sequence that was stored or filtered out
+	sourced  int64          // when seq last advanced, or a later time; in Unix nanoseconds
 
-	// The exchange with the origin's consumer.
+	// The state of the communication with the consumer on the origin.
 	request         originRequest
 	messages        *core.Subscription
-	feed            string // distinguishes the current subscription's messages from an older one's
-	deliver         string // their subject
-	durable         bool   // the consumer waits for acknowledgements
-	mayExist        bool   // such a consumer may exist, possibly from an earlier attempt
-	fresh           bool   // the consumer begins again: the next message is its first
-	exact           bool   // and was given a start sequence
-	unheard         bool   // nobody received the reset request
+	feed            string // ID of the current subscription, to recognize messages from an older one
+	deliver         string // deliver subject of the consumer
+	durable         bool   // the consumer is durable and expects acknowledgements
+	mayExist        bool   // a durable consumer may exist on the origin, possibly from an earlier attempt
+	fresh           bool   // a create or reset was requested, and the first message has not arrived yet
+	exact           bool   // a gap before the first message is accepted without another reset
+	unheard         bool   // the last reset request had no responders
 	requestedAt     int64  // when the last request was sent, Unix nanoseconds
-	activeAt        int64  // when it last sent more than a heartbeat, or was asked
+	activeAt        int64  // time of the last delivered message or the last request, in Unix nanoseconds
 	lastConsumerSeq uint64 // the consumer sequence of the last message received
 	done            store.SeqPair
-	retry           clock.Timer // the next attempt, or the next checkAlive
+	retry           clock.Timer // runs checkAlive, which also retries failed requests
 	wait            time.Duration
 	alive           bool
-	plain           bool // the origin's server is too old for the newer consumer options
+	plain           bool // omit the newer consumer options, which the origin's server does not support
 
-	waiting    originQueue // what the stream has no space for
+	waiting    originQueue // received messages for which the stream has no space yet
 	purgeCheck purgeCheck
 
-	// Shown in the stream's information.
-	pending uint64 // messages after the last one received
-	missing uint64 // messages that the origin had when the consumer was created, and that have not arrived
-	contact int64  // Unix nanoseconds, 0 for never
+	// The progress and status, as reported in the stream info.
+	pending uint64 // number of origin messages after the last one received
+	missing uint64 // number of messages that existed when the consumer was created and are not stored yet
+	contact int64  // when the origin last sent anything, in Unix nanoseconds; 0 if never
 	err     *api.Error
-	direct  []*core.Subscription // direct gets of a mirror
+	direct  []*core.Subscription // subscriptions through which a mirror serves direct gets for its origin
 }
 
-// originMap maps subjects of the origin; the first that matches applies. A nil transform only filters.
+// originMap is one subject transform of a mirror or source. The first transform whose source matches a message's
+// subject applies. If the field to is nil, the transform only filters and leaves the subject unchanged.
 type originMap struct {
 	source, dest string
 	to           *subject.Transform
@@ -77,17 +78,20 @@ type originMap struct {
 
 const (
 	originHeartbeat = time.Second
-	originSilence   = 3 * originHeartbeat // after this much silence the consumer is presumed gone
-	originRetry     = time.Second
-	originTimeout   = 15 * time.Second
-	originStall     = 5 * time.Minute // of heartbeats alone, see handleStatus
-	mirrorLag       = 10              // a mirror answers direct gets only below this lag
-	cursorPrefix    = "$source "
-	mirrorPrefix    = "$mirror "
+	// If the consumer sends nothing for this long, it is presumed lost.
+	originSilence = 3 * originHeartbeat
+	originRetry   = time.Second
+	originTimeout = 15 * time.Second
+	// An ephemeral consumer that sends only heartbeats for this long is recreated; see handleStatus.
+	originStall = 5 * time.Minute
+	// A mirror starts to serve direct gets only when it lags by fewer messages than this.
+	mirrorLag    = 10
+	cursorPrefix = "$source "
+	mirrorPrefix = "$mirror "
 )
 
-// New returns a source, or a mirror if mirror is set. lastTime is the time of the last message
-// that is stored, in Unix nanoseconds.
+// New returns a Source for the stream s. It acts as a mirror if the parameter mirror is true. lastTime is the time of
+// the last message stored in s, in Unix nanoseconds.
 func New(s Stream, env *Env, cfg *api.StreamSource, mirror bool, lastTime int64) (*Source, error) {
 	src := &Source{stream: s, env: env, config: cfg, mirror: mirror, wait: originRetry, sourced: lastTime}
 	src.retry.Fire = func(int64) { src.checkAlive() }
@@ -116,28 +120,31 @@ func New(s Stream, env *Env, cfg *api.StreamSource, mirror bool, lastTime int64)
 	if err := src.openCursor(); err != nil {
 		return nil, err
 	}
-	src.mayExist = src.identity != "" // it was there before
+	// A saved identity shows that the origin was reached before, so it may still have the consumer.
+	src.mayExist = src.identity != ""
 	if cfg.Consumer == nil {
 		env.Readers.addUser(src.reader(), !env.InMemory)
 	}
 	return src, nil
 }
 
-// reader describes the consumer that the origin has for this mirror or source.
+// reader describes the consumer that this mirror or source has on its origin, so that the consumer can be tracked for
+// deletion.
 func (src *Source) reader() *reader {
 	return &reader{API: apiPrefix(src.config), Stream: src.config.Name, Name: src.consumer, Metadata: src.metadata()}
 }
 
-// ScheduleConsumerDeletion records that the origin's consumer is to be deleted when no mirror or source uses it, even after a
-// restart of this server.
+// ScheduleConsumerDeletion records that the consumer on the origin must be deleted once no mirror or source uses it.
+// The record survives a restart of this server.
 func (src *Source) ScheduleConsumerDeletion() {
 	if src.mayExist && src.config.Consumer == nil {
 		src.env.Readers.scheduleDeletion(src.reader())
 	}
 }
 
-// openCursor reads the position from its cursor, and the origin's identity from the cursor's
-// name.
+// openCursor loads the saved position in the origin. A source keeps the position in a cursor, which is a consumer
+// state in the local store, whereas a mirror uses the stream's last sequence. For both, the origin's identity is read
+// from the end of the cursor's name.
 func (src *Source) openCursor() (err error) {
 	name := src.cursorName("")
 	for _, known := range src.env.Messages.Consumers() {
@@ -156,7 +163,8 @@ func (src *Source) openCursor() (err error) {
 	return nil
 }
 
-// cursorName returns the name of the cursor for the stream with an identity.
+// cursorName returns the name under which the cursor is stored. The origin's identity, unless it is empty, is the
+// last part of the name.
 func (src *Source) cursorName(identity string) string {
 	name := cursorPrefix + src.key()
 	if src.mirror {
@@ -168,7 +176,8 @@ func (src *Source) cursorName(identity string) string {
 	return name + " " + identity
 }
 
-// rememberIdentity records durably which stream the origin is.
+// rememberIdentity persists the identity of the origin stream, by moving the cursor to a name that includes the
+// identity.
 func (src *Source) rememberIdentity(identity string) {
 	if identity == "" || identity == src.identity {
 		return
@@ -200,15 +209,16 @@ func (src *Source) key() string {
 	if err == nil {
 		_, err = h.Write(text)
 	}
-	if err != nil { // never: strings always encode, and a hash accepts any write
+	// This cannot happen: strings always encode, and writing to a hash never fails.
+	if err != nil {
 		return src.config.Name
 	}
 	return src.config.Name + " " + strconv.FormatUint(h.Sum64(), 36)
 }
 
-// Rewind resets the position to what the store has, after a commit was rolled back. The messages that
-// are now missing are requested again. Until then nothing is confirmed, and no response to an earlier
-// request can make the origin skip them.
+// Rewind resets the position to the one in the store, after a commit was rolled back. The messages that the rollback
+// removed are requested again after a delay. Until then no message is acknowledged, and responses to earlier requests
+// are ignored, so that the origin cannot skip the removed messages.
 func (src *Source) Rewind() {
 	had := src.seq
 	src.seq = src.stream.LastSeq()
@@ -222,7 +232,8 @@ func (src *Source) Rewind() {
 	src.env.Clock.Set(&src.retry, src.env.Clock.Now()+int64(originRetry))
 }
 
-// Stop ends sourcing permanently, so that the origin no longer keeps messages for it.
+// Stop ends sourcing permanently. It has the durable consumer on the origin deleted, unless the user created it, so
+// that the origin stops retaining messages for this mirror or source.
 func (src *Source) Stop() {
 	src.ScheduleConsumerDeletion()
 	if src.config.Consumer == nil && src.env.Readers.removeUser(src.reader()) && src.durable {
@@ -231,7 +242,8 @@ func (src *Source) Stop() {
 	src.endSourcing()
 }
 
-// Leave ends sourcing on this server; the next leader continues with the same consumer.
+// Leave ends sourcing on this server but keeps the consumer on the origin, so that the stream's next leader can
+// continue with it.
 func (src *Source) Leave() {
 	if src.config.Consumer == nil {
 		src.env.Readers.removeUser(src.reader())
@@ -265,7 +277,7 @@ func (src *Source) Info() *api.SourceInfo {
 	return i
 }
 
-// lag returns how many messages of the origin are not stored here, as far as is known.
+// lag returns the number of origin messages that are known to exist and that the local stream has not stored yet.
 func (src *Source) lag() uint64 { return src.pending + src.lastConsumerSeq - src.done.Consumer }
 
 // IsMirror reports whether the stream is a mirror of the origin.
@@ -274,5 +286,5 @@ func (src *Source) IsMirror() bool { return src.mirror }
 // Config returns the configuration of the mirror or source.
 func (src *Source) Config() *api.StreamSource { return src.config }
 
-// CursorName returns the name of the state that holds a source's position in its origin.
+// CursorName returns the name of the consumer state in which the local store keeps a source's position in its origin.
 func CursorName(cfg *api.StreamSource) string { return (&Source{config: cfg}).cursorName("") }

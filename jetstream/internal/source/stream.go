@@ -8,57 +8,57 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Stream is what a Source needs from the stream that it stores into. All methods but ReceiveFrom are
-// called on the stream's goroutine.
+// Stream is the interface through which a Source uses the local stream, which stores the messages. All methods except
+// ReceiveFrom are called on the stream's goroutine.
 type Stream interface {
-	// Config returns the configuration in force.
+	// Config returns the stream's current configuration.
 	Config() *api.StreamConfig
 	// LastSeq returns the sequence of the last message.
 	LastSeq() uint64
 
-	// StoreMirrored stores a message under the sequence and time that it has, and
-	// StoreSourced stores one as the stream's own. They report false if there is no space
-	// for it now.
+	// StoreMirrored stores a message with the sequence and time that it has in the origin. StoreSourced stores a
+	// message under a new sequence, like a published one. Both return false if the stream currently has no space for
+	// the message.
 	StoreMirrored(m store.Record) bool
 	StoreSourced(from Sourced, subj, header, payload []byte) bool
-	// Skip makes an empty stream continue after a sequence.
+	// Skip advances the last sequence of an empty stream to seq, so that the next message gets seq+1.
 	Skip(seq uint64)
 
-	// Propose changes the state that holds the position in the origin; RemoveState removes
-	// it.
+	// Propose applies a change to a cursor, the consumer state in which a source keeps its position in the origin.
+	// RemoveState removes the named cursor.
 	Propose(state store.Consumer, ch consumer.Change) (count uint64)
 	RemoveState(name string)
-	// RequireCommit makes this turn commit all its changes at its end.
+	// RequireCommit requests that all changes be committed at the end of the current turn.
 	RequireCommit()
 	// AfterTurn calls fn at the end of this turn, with the result of the commit if there was one.
 	AfterTurn(fn func(err error))
 
-	// SendFor publishes a message at once and reports whether it had a receiver.
+	// SendFor publishes a message immediately and reports whether any subscriber received it.
 	SendFor(intent core.Intent, to, reply, header, payload []byte) bool
-	// ReceiveFrom queues a message from the origin for src.Handle, in the stream's next turn. shown is
-	// the message's subject.
+	// ReceiveFrom queues a message from the origin, to be passed to src.Handle in the stream's next turn. The
+	// parameters attempt, response and shown become the fields Attempt, Response and Subject of the Message.
 	ReceiveFrom(src *Source, attempt string, response bool, shown []byte, m *core.Msg) bool
-	// ServeDirectFor serves the direct gets that are addressed to the named origin.
+	// ServeDirectFor makes the stream serve the direct get requests that are addressed to the named origin stream.
 	ServeDirectFor(name string) ([]*core.Subscription, error)
 }
 
-// Env is what the sources of one stream have in common. It is immutable.
+// Env holds the dependencies that all sources of one stream share. It is immutable.
 type Env struct {
-	Stream   string // its name
+	Stream   string // name of the local stream
 	Account  *core.Account
 	Messages store.Stream
 	Clock    *clock.Clock
 	Log      core.Logger
 	Domain   string
-	Readers  *Readers // of the account
-	InMemory bool     // the stream ends with the server
+	Readers  *Readers // shared by all streams of the account
+	InMemory bool     // the stream has no directory, so it is lost when the server stops
 }
 
 // Message is one message from an origin. Its slices are valid until the end of the
 // stream's turn.
 type Message struct {
-	Attempt                         string // which request or feed it belongs to
-	Response                        bool   // it is the response to a request
+	Attempt                         string // ID of the request or subscription that received the message
+	Response                        bool   // true for an API response, false for a message from the consumer
 	Subject, Reply, Header, Payload []byte
 }
 

@@ -14,20 +14,20 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// maxBatchID is the length of the longest batch id.
+// maxBatchID is the maximum length of a batch id.
 const maxBatchID = 64
 
-// atomicBatch is an atomic batch that is being staged: in memory, since nothing
-// is promised before the commit. [J-101] [jetstream-api.md 8.11]
+// atomicBatch is an atomic batch whose messages are still arriving. They are kept in memory only, because the
+// publisher is guaranteed nothing until the batch is committed. [J-101] [jetstream-api.md 8.11]
 type atomicBatch struct {
 	id    string
 	msgs  []publication
-	bytes int // of msgs
+	bytes int // total size of msgs
 	idle  clock.Timer
 }
 
-// staging records what the earlier messages of a committing batch would change, so that the later
-// ones can be checked against it.
+// staging is used while an atomic batch is checked before its commit. It records the changes that the earlier
+// messages of the batch would make, so that the later messages can be checked against them.
 type staging struct {
 	subjects map[string]bool
 	ids      map[string]bool
@@ -81,8 +81,9 @@ func (s *Stream) handleAtomic(p *publication) {
 	s.commitBatch(b, p)
 }
 
-// tryAtomic records in a message's trace what the batch would do with it, without changing the
-// batch. why is the error that the message has already failed with, if any. [T-41]
+// tryAtomic handles a trace-only message of an atomic batch: it records in the trace what would happen to the
+// message, without changing the batch. The parameter why is the error from the earlier checks, or nil if the message
+// passed them. [T-41]
 func (s *Stream) tryAtomic(b *atomicBatch, p *publication, why *api.Error) {
 	if why != nil {
 		s.refuse(p, &refusal{err: why})
@@ -119,7 +120,7 @@ func (s *Stream) admitBatch(p *publication) *api.Error {
 	return nil
 }
 
-// admitFirst returns why a message may not begin a batch.
+// admitFirst returns an error if a message may not begin a new atomic batch.
 func (s *Stream) admitFirst(p *publication, seq uint64) *api.Error {
 	l := &s.Env.Limits
 	switch {
@@ -131,7 +132,7 @@ func (s *Stream) admitFirst(p *publication, seq uint64) *api.Error {
 	return nil
 }
 
-// openBatch begins a batch.
+// openBatch registers a new atomic batch.
 func (s *Stream) openBatch(b *atomicBatch) {
 	b.idle.Fire = func(int64) { s.dropBatch(b, "timeout") }
 	if s.batches == nil {
@@ -143,8 +144,8 @@ func (s *Stream) openBatch(b *atomicBatch) {
 
 var batchEOB = []byte("eob")
 
-// admitNext returns the error with which a message ends its batch, if it does, and the reason for
-// the advisory, "" for no advisory.
+// admitNext checks whether a message may be added to batch b. If not, the batch must be abandoned: admitNext returns
+// the error for the publisher and the reason for the advisory. An empty reason means that no advisory is published.
 func (s *Stream) admitNext(b *atomicBatch, p *publication, seq uint64) (*api.Error, string) {
 	h := &p.headers
 	commit := h.BatchCommit
@@ -170,7 +171,8 @@ func (s *Stream) admitNext(b *atomicBatch, p *publication, seq uint64) (*api.Err
 	return nil, ""
 }
 
-// stage adds a message to its batch.
+// stage adds a copy of a message to its batch. An end-of-batch marker is not added; it marks the previous message as
+// the commit instead.
 func (s *Stream) stage(b *atomicBatch, p *publication) {
 	if bytes.Equal(p.headers.BatchCommit, batchEOB) {
 		last := &b.msgs[len(b.msgs)-1]
@@ -228,7 +230,7 @@ func (s *Stream) commitBatch(b *atomicBatch, p *publication) {
 	s.finish(p, &effect{kind: effectStored, seq: s.last, batch: b.id, count: len(b.msgs), value: last.value}, trace.Outcome{Subject: string(last.subject)})
 }
 
-// checkBatch checks each message against the store and those before it.
+// checkBatch checks each message of a batch against the store and against the earlier messages of the batch.
 func (s *Stream) checkBatch(b *atomicBatch) *refusal {
 	s.countUsage()
 	s.staged = &staging{subjects: map[string]bool{}, ids: map[string]bool{}, counters: map[string]*big.Int{}}
@@ -257,7 +259,7 @@ func (s *Stream) checkBatch(b *atomicBatch) *refusal {
 	return nil
 }
 
-// closeBatch forgets a batch.
+// closeBatch removes an atomic batch from the open batches, and stops its timer.
 func (s *Stream) closeBatch(b *atomicBatch) {
 	if s.batches[b.id] != b {
 		return
@@ -293,7 +295,7 @@ func (s *Stream) adviseAbandoned(id, reason string) {
 	})
 }
 
-// reconfigureBatches drops the open batches that a new configuration no longer allows.
+// reconfigureBatches drops the open batches of any kind that the new configuration c does not allow.
 func (s *Stream) reconfigureBatches(c *api.StreamConfig) {
 	if !c.AllowAtomicPublish {
 		for _, b := range s.batches {

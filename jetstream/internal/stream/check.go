@@ -18,11 +18,11 @@ import (
 
 var errSubjectTooLong = errors.New("subject is too long")
 
-// refusal is why a message is not stored. A nil err means that it is a duplicate.
+// refusal is the reason why a message is not stored. If err is nil, the message is a duplicate.
 type refusal struct {
 	err   *api.Error
-	trace string // for its trace; "" is the error's own text
-	seq   uint64 // of the message that it is a duplicate of
+	trace string // error text for the message's trace; if empty, the text of err is used
+	seq   uint64 // for a duplicate, the sequence of the original message
 }
 
 // check runs all checks that are possible before a message is stored, in the same order as nats-server.
@@ -50,8 +50,8 @@ func (s *Stream) check(p *publication) *refusal {
 	return nil
 }
 
-// checkRecordSize refuses a message that the store, the log of a replicated stream or a control
-// line cannot hold.
+// checkRecordSize refuses a message that is too large for the store or for the log of a replicated stream, or whose
+// subject is too long for a protocol control line.
 func (s *Stream) checkRecordSize(p *publication, replicated bool) *refusal {
 	if n := len(p.subject) + len(p.header) + len(p.payload); n > store.MaxRecordBytes || n > maxMessageBytes && replicated {
 		return &refusal{err: api.ErrStreamStoreFailed.With(store.ErrTooLarge)}
@@ -104,12 +104,13 @@ func (s *Stream) admit(p *publication) *refusal {
 	return nil
 }
 
-// checkSpace adds a message to this turn's usage, or returns the server or account limit that it
-// would exceed. [J-25]
+// checkSpace returns an error if storing a message would exceed a server or account limit. Otherwise it adds the
+// message's size to the bytes accepted in this turn. [J-25]
 func (s *Stream) checkSpace(p *publication) *api.Error {
 	cfg, size := s.Config(), int64(store.FileMsgBytes(len(p.subject), len(p.header), len(p.payload)))
 	why := s.checkLimits(cfg, s.uncounted+size)
-	if why != nil && s.staged == nil { // checkBatch has just counted
+	// Update the usage and check again, unless this is an atomic batch, for which checkBatch has just updated it.
+	if why != nil && s.staged == nil {
 		s.appendAccepted()
 		s.countUsage() // the append may have evicted messages
 		why = s.checkLimits(cfg, size)
@@ -120,7 +121,8 @@ func (s *Stream) checkSpace(p *publication) *api.Error {
 	return why
 }
 
-// checkHeaders checks what the message's headers ask for.
+// checkHeaders validates a message's JetStream headers and checks the conditions that they state, such as an expected
+// last sequence.
 func (s *Stream) checkHeaders(p *publication, c *api.StreamConfig) *refusal {
 	h := &p.headers
 	if err := h.CheckIncrement(c, p.payload); err != nil {
@@ -146,12 +148,14 @@ func (s *Stream) checkHeaders(p *publication, c *api.StreamConfig) *refusal {
 		return &refusal{err: api.ErrMessageSourceHdrNotAllowed}
 	}
 	if h.MsgID != nil {
-		if seq, ok := s.findDuplicate(h.MsgID); ok && !tooLarge(p, c) { // a refused message is not a duplicate
+		// A message that is too large gets the size error, even if its id is a duplicate.
+		if seq, ok := s.findDuplicate(h.MsgID); ok && !tooLarge(p, c) {
 			return &refusal{seq: seq, trace: "msgid is duplicate"}
 		}
 	}
 	if h.ExpectedLastID != nil {
-		s.appendAccepted() // the store may still refuse the last accepted message
+		// Append the accepted messages first: the store may refuse the last of them, which changes the last id.
+		s.appendAccepted()
 		if last := s.dedupe.lastID; string(h.ExpectedLastID) != last {
 			return &refusal{err: api.ErrStreamWrongLastMsgID.With(last), trace: fmt.Sprintf("last msgid mismatch: %q vs %q", h.ExpectedLastID, last)}
 		}
@@ -165,7 +169,8 @@ func (s *Stream) checkHeaders(p *publication, c *api.StreamConfig) *refusal {
 	return nil
 }
 
-// checkExpected checks the last sequences that the publisher expects. [J-24]
+// checkExpected checks the headers in which a publisher states the expected last sequence of the stream or of a
+// subject. [J-24]
 func (s *Stream) checkExpected(p *publication) *refusal {
 	h := &p.headers
 	if h.ExpectedLastSubject != nil {
@@ -197,8 +202,8 @@ func (s *Stream) checkExpected(p *publication) *refusal {
 	return nil
 }
 
-// parseExpected parses an expected sequence. A malformed one becomes MaxUint64, which never matches
-// and appears in traces as it does on nats-server.
+// parseExpected parses the value of an expected-sequence header. A malformed value yields MaxUint64, which matches no
+// sequence and is the number that nats-server shows in traces.
 func parseExpected(value []byte) uint64 {
 	n, err := strconv.ParseUint(string(value), 10, 64)
 	if err != nil {
@@ -207,7 +212,8 @@ func parseExpected(value []byte) uint64 {
 	return n
 }
 
-// lastFor returns the last sequence of a subject, which may be a filter, 0 for none.
+// lastFor returns the sequence of the last message on subj, which may contain wildcards, or 0 if there is no such
+// message.
 func (s *Stream) lastFor(subj []byte) uint64 {
 	text := string(subj)
 	if !subject.HasWildcard(text) {
@@ -220,7 +226,8 @@ func (s *Stream) lastFor(subj []byte) uint64 {
 		return 0
 	}
 	last := uint64(0)
-	for sub := range s.Messages.Subjects(store.NewFilter(text)) { // slower, but needs no message to be readable
+	// The last message could not be read. Scanning the subjects is slower, but reads no messages.
+	for sub := range s.Messages.Subjects(store.NewFilter(text)) {
 		last = max(last, sub.Last)
 	}
 	return last
@@ -251,13 +258,13 @@ func checkRollup(p *publication, c *api.StreamConfig) *refusal {
 	return nil
 }
 
-// traceError returns how a trace shows an error of the API. [T-41]
+// traceError formats an API error for a message trace. [T-41]
 func traceError(e *api.Error) string {
 	return fmt.Sprintf("%s (%d)", e.Description, e.ErrCode)
 }
 
-// parseTTL parses the TTL of a message that arrives now. It rejects one whose expiry time would
-// overflow.
+// parseTTL parses the TTL of a message that is being stored in this turn. It rejects a TTL for which the expiry time
+// would overflow.
 func (s *Stream) parseTTL(v []byte) (time.Duration, bool) {
 	d, ok := headers.ParseTTL(v)
 	return d, ok && int64(d) <= math.MaxInt64-s.clock.Now()

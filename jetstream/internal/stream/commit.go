@@ -8,12 +8,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// lazyCommit is how long deliveries and unconfirmed acknowledgements may wait
-// for a commit of their own: losing them means redelivery. [J-71]
+// lazyCommit is the longest time for which a change stays uncommitted if no reply waits for it. Such changes are
+// deliveries, and acknowledgements without a reply subject; losing them in a crash only causes redelivery. [J-71]
 const lazyCommit = 100 * time.Millisecond
 
-// change returns the store for modification. The change is committed with the next turn that
-// requires a commit, or after lazyCommit. If it fails on disk, that commit fails too.
+// change returns the store so that the caller can modify it, and marks the stream as changed. The modification is
+// committed with the next turn that requires a commit, or after lazyCommit. If the modification causes a disk error,
+// that commit fails too.
 func (s *Stream) change() store.Stream {
 	s.changed = true
 	if !s.mustCommit {
@@ -22,14 +23,14 @@ func (s *Stream) change() store.Stream {
 	return s.Messages
 }
 
-// remove removes a message, skipTo sets the next sequence, and forgetState removes the stored state
-// of a consumer, source or schedule. Disk errors surface in the next commit.
+// remove removes a message, skipTo sets the next sequence, and forgetState removes the stored state of a consumer,
+// source or schedule. All three ignore disk errors, because the next commit reports them.
 func (s *Stream) remove(seq uint64)       { _, _ = s.change().Remove(seq, false) }
 func (s *Stream) skipTo(next uint64)      { _ = s.change().Skip(next) }
 func (s *Stream) forgetState(name string) { _ = s.change().RemoveConsumer(name) }
 
-// commit makes the turn's changes durable and reports whether the turn is over. On failure the
-// queued effects get the error. [J-70]
+// commit makes the turn's changes durable and reports whether the turn is finished. If the commit fails, the queued
+// effects are completed with the error. [J-70]
 func (s *Stream) commit() (done bool) {
 	if s.broken != nil && s.isLeading() {
 		return false
@@ -41,7 +42,8 @@ func (s *Stream) commit() (done bool) {
 	if err != nil && s.isReplicated() {
 		s.broken = err
 		s.stepDown(err)
-		return false // becoming a follower will roll the turn back
+		// The turn is rolled back when this replica becomes a follower.
+		return false
 	}
 	s.mustCommit = false
 	s.clock.Stop(&s.lazy)
@@ -72,11 +74,11 @@ func (s *Stream) commitChanges() error {
 	return err
 }
 
-// flushDelay is how long an async stream keeps in memory what it has
-// acknowledged. [J-62]
+// flushDelay is how long a stream with asynchronous persistence keeps acknowledged messages in memory before it
+// writes them. [J-62]
 const flushDelay = 5 * time.Millisecond
 
-// flushNow writes what an async stream has committed to the operating system.
+// flushNow passes the committed changes of a stream with asynchronous persistence to the operating system.
 func (s *Stream) flushNow() {
 	if f := s.FileStore(); f != nil && s.failed.Load() == nil {
 		s.noteMaintenance(f.Flush())

@@ -41,7 +41,7 @@ func (s *Stream) register(c *consumer.Consumer) error {
 	return nil
 }
 
-// addFilters notes which subjects a consumer is interested in.
+// addFilters adds a consumer's filter subjects to the stream's index of consumers by subject.
 func (s *Stream) addFilters(c *consumer.Consumer) error {
 	for _, f := range c.Filters() {
 		if err := s.byFilter.Insert(f, "", c); err != nil {
@@ -70,8 +70,8 @@ func (s *Stream) UpdateConsumer(c *consumer.Consumer, next *api.ConsumerConfig) 
 	return nil
 }
 
-// RemoveConsumer closes a consumer. If deleted is set, it also removes the consumer's state; the caller
-// must have called RemoveMeta.
+// RemoveConsumer closes a consumer and removes it from the stream. If the parameter deleted is true, it also removes
+// the consumer's stored state; the caller must then have called Consumer.RemoveMeta first.
 func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleted bool) {
 	if !c.Close() {
 		return
@@ -109,19 +109,21 @@ func (s *Stream) Delete(c *consumer.Consumer) error {
 	return nil
 }
 
-// UndoConsumer removes a consumer whose creation could not be committed, even if its file stays.
+// UndoConsumer removes a consumer whose creation could not be committed. It does so even if the consumer's metadata
+// file cannot be removed.
 func (s *Stream) UndoConsumer(c *consumer.Consumer) error {
 	var kept error
 	failed := s.Call(func() { kept = c.RemoveMeta(); s.RemoveConsumer(c, true) })
 	return errors.Join(kept, failed)
 }
 
-// DeleteConsumers deletes all consumers with their stream.
+// DeleteConsumers deletes all consumers of a stream that is being deleted.
 func (s *Stream) DeleteConsumers() {
 	s.ending = true
 	for _, c := range s.SortedConsumers() {
 		c.Advise("DELETED", "delete")
-		s.RemoveConsumer(c, false) // its files are removed atomically with the stream's [J-73]
+		// The consumer's files are removed later, atomically with the stream's directory. [J-73]
+		s.RemoveConsumer(c, false)
 	}
 }
 
@@ -130,8 +132,8 @@ func (s *Stream) SortedConsumers() []*consumer.Consumer {
 	return slices.SortedFunc(maps.Values(s.consumers), func(a, b *consumer.Consumer) int { return cmp.Compare(a.Name(), b.Name()) })
 }
 
-// Backlog returns how many messages are undelivered or unacknowledged, over all consumers except
-// those that feed other streams. Call it on the stream's goroutine.
+// Backlog returns the total number of messages that the consumers have yet to deliver or to get acknowledged. It
+// leaves out direct consumers, which feed other streams. Call it on the stream's goroutine.
 func (s *Stream) Backlog() (waiting uint64) {
 	for _, c := range s.consumers {
 		if !c.Config().Direct {
@@ -168,7 +170,7 @@ func (s *Stream) Receive(c *consumer.Consumer, kind consumer.MessageKind, p *cor
 // Enqueue implements consumer.Stream.
 func (s *Stream) Enqueue(fn func()) { s.inbox.push(item{kind: itemCall, call: fn}) }
 
-// messagesAppended updates the consumers' counts after an append and wakes them.
+// messagesAppended updates the consumers' counts of pending messages after an append, and wakes the consumers.
 func (s *Stream) messagesAppended(before store.State, recs []store.Record) {
 	after := s.Messages.State()
 	stored := uint64(0)
@@ -183,7 +185,8 @@ func (s *Stream) messagesAppended(before store.State, recs []store.Record) {
 	removed := before.Messages + stored - after.Messages
 	s.countEvicted(recs)
 	limit := uint64(max(s.Config().MaxMsgsPerSubject, 0))
-	some := removed > before.Messages || limit > 0 && stored > limit // they may have replaced one another
+	// Determine whether the append may have removed some of the new messages, because they replaced one another.
+	some := removed > before.Messages || limit > 0 && stored > limit
 	early := false
 	for _, c := range s.consumers {
 		c.CountAppended(recs, before.LastSeq, removed, some)
@@ -206,7 +209,7 @@ func (s *Stream) messagesRemoved(before store.State) {
 	}
 }
 
-// EndPulls answers all waiting pulls with "Server Shutdown". [J-48]
+// EndPulls ends all waiting pull requests with the status "409 Server Shutdown". [J-48]
 func (s *Stream) EndPulls() {
 	s.logFailure(s.Inspect(func() {
 		for _, c := range s.consumers {
@@ -225,7 +228,7 @@ func (s *Stream) FreeConsumerName() string {
 	}
 }
 
-// VisibleConsumers returns the consumers that users see.
+// VisibleConsumers returns the consumers that are visible to users, which are all except direct consumers.
 func (s *Stream) VisibleConsumers() []*consumer.Consumer {
 	return slices.DeleteFunc(s.SortedConsumers(), func(c *consumer.Consumer) bool { return c.Config().Direct })
 }
@@ -233,8 +236,9 @@ func (s *Stream) VisibleConsumers() []*consumer.Consumer {
 // Consumer returns the named consumer, or nil if there is none.
 func (s *Stream) Consumer(name string) *consumer.Consumer { return s.consumers[name] }
 
-// OfflineReason returns why a consumer is offline, "" if it is not.
+// OfflineReason returns the error text for a consumer that could not be opened, or "" if the named consumer is not
+// offline.
 func (s *Stream) OfflineReason(name string) string { return s.offline[layout.FileName(name)] }
 
-// NumVisible returns the number of consumers that users see. Any goroutine may call it.
+// NumVisible returns the number of consumers that are visible to users. Any goroutine may call it.
 func (s *Stream) NumVisible() int { return int(s.numVisible.Load()) }

@@ -12,7 +12,8 @@ import (
 
 const counterSources = "Nats-Counter-Sources"
 
-// addIncrement adds the increment to the counter of the subject.
+// addIncrement adds the value of a message's Nats-Incr header to the counter on its subject, and makes the new total
+// the message's payload.
 func (s *Stream) addIncrement(p *publication) *refusal {
 	if p.headers.Increment == nil {
 		return &refusal{err: api.ErrMessageIncrMissing}
@@ -33,12 +34,13 @@ func (s *Stream) addIncrement(p *publication) *refusal {
 	return s.setCounter(p, value.Add(value, now))
 }
 
-// readCounter returns the value of a subject's counter and its Nats-Counter-Sources header, which
-// every message of the counter carries forward. [ADR-49]
+// readCounter returns the current value of a subject's counter and the Nats-Counter-Sources header of its last
+// message. Each new message of the counter must copy that header. [ADR-49]
 func (s *Stream) readCounter(subj string) (value *big.Int, sources string, err *api.Error) {
 	s.appendAccepted()
 	switch missing := s.Messages.LastFor(subj, 0, &s.scratch); {
-	case store.ReadFailure(missing) != nil: // counting from 0 would confirm a wrong value
+	// The last message exists but cannot be read. Treating the counter as 0 would acknowledge a wrong value.
+	case store.ReadFailure(missing) != nil:
 		return nil, "", api.ErrStreamStoreFailed.With(store.ReadFailure(missing))
 	case missing != nil:
 		value = new(big.Int)
@@ -73,8 +75,9 @@ func (s *Stream) setCounter(p *publication, v *big.Int) *refusal {
 	return nil
 }
 
-// countSource adds to a counter the growth of its source's counter since the last message from
-// there. Values are totals, so adding them whole would count twice. [jetstream-api.md 8.9]
+// countSource applies a sourced message to a counter stream, and reports whether the message is to be stored. The
+// message carries the total of the origin's counter, so only the difference from the origin's previous total is
+// added; adding the whole value would count increments twice. [jetstream-api.md 8.9]
 func (s *Stream) countSource(of source.Sourced, p *publication) bool {
 	value, ok := headers.ParseCounterPayload(p.payload)
 	if !ok {

@@ -17,19 +17,21 @@ func (s *Stream) findDuplicate(id []byte) (uint64, bool) {
 	if _, ok := s.dedupe.findSeq(id, s.clock.Now()); !ok {
 		return 0, false
 	}
-	s.appendAccepted() // it may be from this turn, with no final sequence yet
+	// The original message may have been accepted in this turn, and gets its final sequence only when it is appended.
+	s.appendAccepted()
 	return s.dedupe.findSeq(id, s.clock.Now())
 }
 
 const (
 	dedupeName = "dedupe"
-	// dedupeEvery is the number of messages after which the ids are saved again.
+	// dedupeEvery is the number of new messages after which the message ids are saved to disk again.
 	dedupeEvery = 100_000
 )
 
 // saveDedupe saves the message ids of the duplicate window to disk.
 func (s *Stream) saveDedupe() {
-	if s.Dir == "" || s.failed.Load() != nil || s.savedIDs.Load() == s.last || s.isReplicated() { // replicas save them with a Mark
+	// A replicated stream saves its ids in StateMachine.Save instead.
+	if s.Dir == "" || s.failed.Load() != nil || s.savedIDs.Load() == s.last || s.isReplicated() {
 		return
 	}
 	s.dedupe.expire(s.clock.Now())
@@ -41,7 +43,7 @@ func (s *Stream) saveDedupe() {
 	s.savedIDs.Store(s.last)
 }
 
-// writeIDs encodes, encrypts and writes saved ids.
+// writeIDs encodes and encrypts message ids, and writes them to the stream's directory.
 func (s *Stream) writeIDs(m *savedIDs) error {
 	o := s.Env
 	text, err := json.Marshal(m)
@@ -54,8 +56,8 @@ func (s *Stream) writeIDs(m *savedIDs) error {
 	return metafile.WriteHint(o.FS, s.Dir, dedupeName, text)
 }
 
-// saveDedupeLater calls saveDedupe after the turn is committed. If a saved id's message were rolled
-// back, the id would point to another message after a restart.
+// saveDedupeLater calls saveDedupe once the current turn is committed. Saving earlier would be unsafe: if a message
+// were rolled back after its id was saved, the id would refer to another message after a restart.
 func (s *Stream) saveDedupeLater() {
 	s.AfterTurn(func(err error) {
 		if err == nil {
@@ -64,7 +66,8 @@ func (s *Stream) saveDedupeLater() {
 	})
 }
 
-// loadDedupe reads what saveDedupe wrote and returns the last sequence it covers, 0 for none.
+// loadDedupe loads the message ids that were saved on disk. It returns the last sequence that they cover, or 0 if
+// there are no usable saved ids.
 func (s *Stream) loadDedupe() (uint64, error) {
 	if s.Dir == "" {
 		return 0, nil
@@ -72,7 +75,8 @@ func (s *Stream) loadDedupe() (uint64, error) {
 	o := s.Env
 	meta, err := metafile.Read(o.FS, s.Dir, dedupeName)
 	if err != nil || meta.Damaged {
-		return 0, vfs.Shortage(err) // else the ids are recovered from the messages
+		// Only a resource shortage is an error. In all other cases the caller recovers the ids from the messages.
+		return 0, vfs.Shortage(err)
 	}
 	var m savedIDs
 	text, err := format.Unseal(o.Cipher, [][]byte{o.Key, o.PreviousKey}, meta.Data)
@@ -86,9 +90,9 @@ func (s *Stream) loadDedupe() (uint64, error) {
 	return m.Seq, nil
 }
 
-// recoverDedupe restores the ids in the duplicate window and that of the last message, from the saved
-// ids and from the messages stored after them. It fails only on a temporary resource shortage
-// (vfs.Short).
+// recoverDedupe restores the message ids in the duplicate window and the id of the last message. It loads the ids
+// saved on disk, and reads the rest from the messages stored since. It fails only on a temporary resource shortage
+// (see vfs.IsShortage).
 func (s *Stream) recoverDedupe(now int64) error {
 	s.dedupe = msgIDs{window: s.Config().Duplicates}
 	known, err := s.loadDedupe()
@@ -118,7 +122,7 @@ func (s *Stream) recoverDedupe(now int64) error {
 	return nil
 }
 
-// rewindIDs resets s.last and forgets the ids of the rolled-back messages after it.
+// rewindIDs resets the stream's last sequence to last after a rollback, and forgets the ids of the later messages.
 func (s *Stream) rewindIDs(last uint64) {
 	before := s.last
 	s.last = last
@@ -126,14 +130,16 @@ func (s *Stream) rewindIDs(last uint64) {
 	if s.last == before {
 		return
 	}
-	s.dedupe.lastID, _ = s.lastID()              // on error, the duplicate window may still have it
-	if id := s.dedupe.findID(s.last); id != "" { // the message itself may be gone
+	// An error is ignored, because the duplicate window may still have the last message's id.
+	s.dedupe.lastID, _ = s.lastID()
+	// Prefer the id in the duplicate window, because the message itself may have been removed.
+	if id := s.dedupe.findID(s.last); id != "" {
 		s.dedupe.lastID = id
 	}
 }
 
-// lastID returns the id of the last message, "" if it has none or is gone. It fails only on a temporary
-// resource shortage.
+// lastID returns the id of the last message, or "" if that message has no id or was removed. It fails only on a
+// temporary resource shortage.
 func (s *Stream) lastID() (string, error) {
 	if err := s.Messages.Load(s.Messages.State().LastSeq, &s.scratch); err != nil {
 		return "", vfs.Shortage(err)

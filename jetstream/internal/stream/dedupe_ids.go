@@ -12,9 +12,9 @@ import (
 type msgIDs struct {
 	window time.Duration
 	ids    map[string]seenID
-	order  []agedID // by time; entries of ids that were replaced are skipped
+	order  []agedID // oldest first; an entry is stale if ids has another time for its id
 	head   int
-	lastID string // id of the last message that has a sequence, "" if it has none
+	lastID string // id of the message with the stream's last sequence, or "" if it has no id
 }
 
 type seenID struct {
@@ -39,7 +39,8 @@ func (d *msgIDs) add(id string, seq uint64, now int64) {
 	d.order = append(d.order, agedID{id, now})
 }
 
-// addAll records the ids of messages that were stored elsewhere, in sequence order.
+// addAll sorts rows by sequence and records their ids. It is used for ids that come from log entries or from another
+// stream, rather than directly from publishers.
 func (d *msgIDs) addAll(rows []idRow) {
 	slices.SortStableFunc(rows, func(a, b idRow) int { return cmp.Compare(a.Seq, b.Seq) })
 	for _, r := range rows {
@@ -49,7 +50,7 @@ func (d *msgIDs) addAll(rows []idRow) {
 	}
 }
 
-// setSeq corrects the sequence of an id that was just added.
+// setSeq replaces the provisional sequence of an id with the sequence that the store has assigned.
 func (d *msgIDs) setSeq(id string, seq uint64) {
 	if s, ok := d.ids[id]; ok {
 		s.seq = seq
@@ -57,7 +58,7 @@ func (d *msgIDs) setSeq(id string, seq uint64) {
 	}
 }
 
-// remove forgets an id whose message was not stored after all.
+// remove forgets an id because the store has refused its message.
 func (d *msgIDs) remove(id string) { delete(d.ids, id) }
 
 // removeAfter forgets the ids of the messages after sequence last, which were rolled back.
@@ -69,7 +70,7 @@ func (d *msgIDs) removeAfter(last uint64) {
 	}
 }
 
-// findSeq returns the sequence stored under an id within the window.
+// findSeq returns the sequence of the message with the given id, and whether that id is in the duplicate window.
 func (d *msgIDs) findSeq(id []byte, now int64) (uint64, bool) {
 	s, ok := d.ids[string(id)]
 	if !ok || now-s.at >= int64(d.window) {
@@ -103,7 +104,8 @@ type idRow struct {
 
 // rows returns all ids, the oldest first.
 func (d *msgIDs) rows() (list []idRow) {
-	listed := make(map[string]bool, len(d.ids)) // a rolled-back id may have been added again with the same time
+	// An id can be in d.order twice with the same time, if it was rolled back and added again. List it only once.
+	listed := make(map[string]bool, len(d.ids))
 	for _, a := range d.order[d.head:] {
 		if known, ok := d.ids[a.id]; ok && known.at == a.at && !listed[a.id] {
 			listed[a.id] = true
@@ -113,7 +115,7 @@ func (d *msgIDs) rows() (list []idRow) {
 	return list
 }
 
-// findID returns the id of a message, "" if it is not known.
+// findID returns the id of the message at seq, or "" if the id is not known.
 func (d *msgIDs) findID(seq uint64) string {
 	for id, known := range d.ids {
 		if known.seq == seq {
@@ -123,8 +125,8 @@ func (d *msgIDs) findID(seq uint64) string {
 	return ""
 }
 
-// savedIDs is the on-disk form of the message ids up to a sequence. It saves reading those messages
-// after a restart. [J-74]
+// savedIDs is the on-disk form of the message ids up to sequence Seq. With it, a restart does not have to read those
+// messages to find their ids. [J-74]
 type savedIDs struct {
 	Seq  uint64  `json:"seq"`
 	Last string  `json:"last,omitempty"`

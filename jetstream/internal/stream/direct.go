@@ -15,16 +15,18 @@ import (
 // DirectQueueGroup is the queue group in which a stream's replicas and mirrors share its direct gets.
 const DirectQueueGroup = "_sys_"
 
-// maxMultiLast bounds the subjects that one request may have resolved. [J-20]
+// maxMultiLast is the maximum number of subjects that one multi_last request may match. [J-20]
 const maxMultiLast = 1024
 
 // DirectRequest is a direct get as a client has sent it.
 type DirectRequest struct {
-	Last   []byte `json:"last,omitempty"` // the subject whose last message is wanted, if the request's subject names one
+	// Last is set if the request's subject ends in a message subject. It asks for the last message on that subject.
+	Last   []byte `json:"last,omitempty"`
 	Reply  []byte `json:"reply"`
 	Header []byte `json:"header,omitempty"`
 	Body   []byte `json:"body,omitempty"`
-	// Needs is how far the client's connection has written to the stream, zero if it has not.
+	// Needs is the position of the last write to the stream that was acknowledged to the client's connection. The
+	// replica that responds must have reached it. It is zero if the connection has not written to the stream.
 	Needs core.Position `json:"needs"`
 }
 
@@ -33,14 +35,14 @@ type DirectGet struct {
 	DirectRequest
 	Stream *Stream
 	Caller rpc.Caller
-	Held   bool // it has already waited for a replica that has what it needs
+	Held   bool // the request has already waited once for a replica to catch up
 
-	snapshots uint32 // of the stream when Serve began
+	snapshots uint32 // the result of Stream.Snapshots when Serve began
 	refused   bool
 }
 
-// Serve answers one direct get. It returns false, and sends nothing, if the replica is behind what the
-// get needs. [J-18] [JC-83] [jetstream-api.md 7]
+// Serve responds to the direct get. It returns false, and sends nothing, if this replica has not reached the position
+// that the request requires. [J-18] [JC-83] [jetstream-api.md 7]
 func (g *DirectGet) Serve(p *core.Publisher) bool {
 	if g.hasNeeds() {
 		if g.snapshots = g.Stream.Snapshots(); !g.Stream.HasReached(g.Needs) {
@@ -91,10 +93,11 @@ func (g *DirectGet) parse(q *api.MsgGetRequest) string {
 	return ""
 }
 
-// Fail answers with an error of the server.
+// Fail responds with status 500 and the text of err.
 func (g *DirectGet) Fail(p *core.Publisher, err error) { g.sendStatus(p, "500 "+err.Error()) }
 
-// Refuse ends a get that no replica can answer now. Clients treat the status as "no responders".
+// Refuse responds with status 503, because no replica can serve the request at the moment. Clients treat that status
+// as "no responders".
 func (g *DirectGet) Refuse(p *core.Publisher) {
 	if !g.refused {
 		g.refused = true
@@ -106,7 +109,8 @@ func (g *DirectGet) sendStatus(p *core.Publisher, line string) { g.publish(p, st
 
 func statusHeader(line string) []byte { return []byte(api.HeaderVersion + " " + line + "\r\n\r\n") }
 
-// publish sends a part of the response, unless a snapshot has begun to replace what it was read from.
+// publish sends one message of the response. If the request requires a position and the replica has begun to install
+// a snapshot since Serve began, the data read may be incomplete, so publish refuses the request instead.
 func (g *DirectGet) publish(p *core.Publisher, header, payload []byte) {
 	if g.hasNeeds() && g.snapshots != g.Stream.Snapshots() {
 		g.Refuse(p)
@@ -119,7 +123,8 @@ func (g *DirectGet) publish(p *core.Publisher, header, payload []byte) {
 func (g *DirectGet) sendOne(p *core.Publisher, q *api.MsgGetRequest) {
 	var rec store.Record
 	err := FindMessage(g.Stream.Messages, q, &rec)
-	if g.Stream.AwaitCommitted() != nil { // it may have been rolled back
+	// If the commit fails, the message that was just read may have been rolled back, so read again.
+	if g.Stream.AwaitCommitted() != nil {
 		err = FindMessage(g.Stream.Messages, q, &rec)
 	}
 	if failure := store.ReadFailure(err); failure != nil {
@@ -133,7 +138,8 @@ func (g *DirectGet) sendOne(p *core.Publisher, q *api.MsgGetRequest) {
 	g.send(p, q, &rec, "")
 }
 
-// send sends a message, with the header lines in more after the standard ones.
+// send sends a stored message to the client. The parameter more has extra header lines, which follow the standard
+// headers.
 func (g *DirectGet) send(p *core.Publisher, q *api.MsgGetRequest, rec *store.Record, more string) {
 	var header []byte
 	if !q.NoHeaders {
@@ -151,10 +157,12 @@ func directByteBudget(q *api.MsgGetRequest) int {
 	return defaultDirectBytes
 }
 
-// defaultDirectBytes is the budget of a request without max_bytes: as much as may be pending for a client.
+// defaultDirectBytes limits the response to a request without max_bytes. It equals the amount of data that may be
+// pending for a client.
 const defaultDirectBytes = 64 << 20
 
-// sendBatch sends consecutive messages. [J-20]
+// sendBatch responds to a batch request with consecutive matching messages, followed by an end-of-batch status.
+// [J-20]
 func (g *DirectGet) sendBatch(p *core.Publisher, q *api.MsgGetRequest) {
 	s, f := g.Stream, requestFilter(q)
 	var rec store.Record
@@ -194,7 +202,7 @@ func (g *DirectGet) endUnreadable(p *core.Publisher, err error) bool {
 	return unreadable
 }
 
-// sendMultiLast sends the last message of each subject.
+// sendMultiLast responds to a multi_last request with the last message of each matching subject.
 func (g *DirectGet) sendMultiLast(p *core.Publisher, q *api.MsgGetRequest) {
 	s := g.Stream
 	upTo := q.UpToSeq
@@ -245,7 +253,8 @@ func (g *DirectGet) sendAll(p *core.Publisher, q *api.MsgGetRequest, seqs []uint
 		if err := s.Messages.Load(seq, &rec); g.endUnreadable(p, err) {
 			return
 		} else if err != nil {
-			continue // removed meanwhile, or damaged
+			// The message was removed in the meantime, or is damaged.
+			continue
 		}
 		g.send(p, q, &rec, fmt.Sprintf("Nats-Num-Pending: %d\r\nNats-Last-Sequence: %d\r\n", len(seqs)-i-1, last))
 		last = seq
@@ -254,7 +263,8 @@ func (g *DirectGet) sendAll(p *core.Publisher, q *api.MsgGetRequest, seqs []uint
 	g.sendStatus(p, fmt.Sprintf("204 EOB\r\nNats-Num-Pending: %d\r\nNats-Last-Sequence: %d\r\nNats-UpTo-Sequence: %d", len(seqs)-sent, last, upTo))
 }
 
-// HaveSameMessages reports whether a mirror has the messages of its origin and no others.
+// HaveSameMessages reports whether a mirror has exactly the messages of its origin, judging by the totals of both
+// stores.
 func HaveSameMessages(mirror, origin *Stream) bool {
 	a, b := mirror.Messages.State(), origin.Messages.State()
 	return a.Messages == b.Messages && a.Bytes == b.Bytes && a.Subjects == b.Subjects && a.FirstSeq == b.FirstSeq && a.LastSeq == b.LastSeq

@@ -5,14 +5,15 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/headers"
 )
 
-// Diverter sees each publish before the stream does, and reports whether it takes the publish. m is
-// valid during the call only. again is set for a publish that PutBack has requeued.
+// Diverter intercepts each publish before the stream processes it, and reports whether it has taken the publish over.
+// m is valid only during the call. The parameter again is true for a publish that PutBack has requeued.
 type Diverter func(m catchup.Publish, again bool) bool
 
-// Divert installs a Diverter, nil for none. [JC-40]
+// Divert installs a Diverter, or removes the current one if d is nil. [JC-40]
 func (sm *StateMachine) Divert(d Diverter) { sm.stream.divert = d }
 
-// isDiverted offers a publish to the Diverter. Its trace does not go with it.
+// isDiverted passes a publish to the Diverter and reports whether the Diverter took it. Tracing is disabled in the
+// copy that the Diverter gets.
 func (s *Stream) isDiverted(it *item) bool {
 	m := catchup.Publish{Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload}
 	if it.trace != nil && len(m.Header) > 0 {
@@ -21,7 +22,7 @@ func (s *Stream) isDiverted(it *item) bool {
 	return (it.trace == nil || !it.trace.Only()) && s.divert(m, it.again)
 }
 
-// PutBack queues publishes that were diverted, in front of all that have arrived since.
+// PutBack requeues diverted publishes at the front of the inbox, ahead of the items that have arrived since.
 func (sm *StateMachine) PutBack(list []catchup.Publish) {
 	b, items := sm.stream.inbox, make([]item, len(list))
 	b.mu.Lock()

@@ -5,15 +5,16 @@ import (
 	"time"
 )
 
-// drain lets another goroutine stop a leader until all its changes are committed. A busy leader never
-// reaches that state by itself, and its store can free disk space only then. The zero value is ready.
+// drain lets another goroutine keep a leader from starting new turns until all its changes are committed. The store
+// can free disk space only while nothing is uncommitted, and a busy leader never reaches that state by itself. The
+// zero value is ready to use.
 type drain struct {
 	done atomic.Pointer[chan struct{}] // nil while no drain is requested
 }
 
-// await asks the leader to stop, calls wake so that it notices, and returns when nothing is
-// uncommitted, the stream has ended, or pauseTimeout has passed. The leader continues when resume is
-// called. One goroutine at a time may call it.
+// await asks the leader to start no new turns, and calls wake so that the leader sees the request. It returns when
+// all changes are committed, the stream has ended, or pauseTimeout has passed. The leader continues when the caller
+// calls resume. Only one goroutine at a time may call await.
 func (d *drain) await(wake func(), ended <-chan struct{}) (resume func()) {
 	done := make(chan struct{}, 1)
 	d.done.Store(&done)
@@ -29,7 +30,7 @@ func (d *drain) await(wake func(), ended <-chan struct{}) (resume func()) {
 	}
 }
 
-// isRequested reports whether the leader has to stop.
+// isRequested reports whether a drain is in progress, during which the leader must not start a turn.
 func (d *drain) isRequested() bool { return d.done.Load() != nil }
 
 // signalDone signals that the leader has stopped and has no uncommitted changes.

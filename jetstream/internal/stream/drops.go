@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// countDropped counts messages of the account that the stream discards; subject is the subject of one
-// of them, or nil if unknown.
+// countDropped adds n messages that the stream has discarded to the account's drop statistics. subject is the subject
+// of one of the messages, or nil if it is not known.
 func (s *Stream) countDropped(r drops.Reason, n int64, subject []byte) {
 	s.Env.Account.Drop(r, n, func() drops.Example {
 		x := drops.Example{Subject: string(subject), To: &drops.Party{Kind: "Stream", Name: s.Name}}
@@ -20,18 +20,18 @@ func (s *Stream) countDropped(r drops.Reason, n int64, subject []byte) {
 	})
 }
 
-// countRefused counts a message that is not stored. A nil why means a duplicate.
+// countRefused counts a refused publish as dropped. A nil error means that the message was a duplicate.
 func (s *Stream) countRefused(p *publication, why *api.Error) {
 	if !p.traceOnly {
 		s.countDropped(events.DropReason(why), 1, p.subject)
 	}
 }
 
-// countUnwanted counts a message that no consumer of an interest stream waits for.
+// countUnwanted counts a message as dropped because no consumer of an interest stream is interested in it.
 func (s *Stream) countUnwanted(p *publication) { s.countDropped(drops.StreamNoInterest, 1, p.subject) }
 
-// countUnstored counts a message that the store has refused. Mirrored and sourced messages are
-// retried, so they do not count.
+// countUnstored counts a message that the store has refused as dropped. Mirrored and sourced messages are not
+// counted, because they are retried.
 func (s *Stream) countUnstored(r *store.Record, o *owner) {
 	if o.item == nil {
 		return
@@ -39,8 +39,8 @@ func (s *Stream) countUnstored(r *store.Record, o *owner) {
 	s.countDropped(events.StoreDropReason(r.Err), 1, r.Subject)
 }
 
-// countEvicted counts the messages that limits removed to make space for recs. One replaced by a
-// newer message on its subject does not count.
+// countEvicted counts as dropped the messages that the stream's limits removed to make space for recs. A message that
+// was replaced by a newer message on the same subject is not counted.
 func (s *Stream) countEvicted(recs []store.Record) {
 	n, subject := 0, []byte(nil)
 	for i := range recs {
@@ -53,8 +53,8 @@ func (s *Stream) countEvicted(recs []store.Record) {
 	}
 }
 
-// countEnded counts a message that has expired or reached a consumer's max_deliver. event is a
-// lifecycle event; all others, such as acknowledgements, are not losses.
+// countEnded counts a message as dropped if the lifecycle event says that it has expired or reached a consumer's
+// max_deliver. Other events, such as acknowledgements, are not losses and are ignored.
 func (s *Stream) countEnded(event string, seq uint64, consumer string) {
 	switch event {
 	case events.Expire:
@@ -64,7 +64,8 @@ func (s *Stream) countEnded(event string, seq uint64, consumer string) {
 	}
 }
 
-// example returns a stored message as a drop example; kind and name identify what dropped it.
+// example describes the stored message at seq as an example for the drop statistics. kind and name identify the
+// stream or consumer that dropped it.
 func (s *Stream) example(seq uint64, kind, name string) drops.Example {
 	x := drops.Example{To: &drops.Party{Kind: kind, Name: name}}
 	var m store.Record

@@ -10,53 +10,54 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// ErrStreamGone reports that a stream stopped before it could run a call.
+// ErrStreamGone is returned if a stream stops before it can run a function that was queued for it.
 var ErrStreamGone = errors.New("stream is gone")
 
-// effect is something that a turn sends once it is durable, and never earlier. [J-60]
+// effect is an output of a turn, such as an acknowledgement or a callback. It is sent or run once the turn is
+// durable, and never earlier. [J-60]
 type effect struct {
-	reply []byte // reply subject; empty for none
+	reply []byte // reply subject, or empty if no reply is sent
 	kind  effectKind
 
-	// Of a publish.
+	// The fields below describe the result of a publish.
 	seq     uint64
-	value   string // of a counter
+	value   string // the new value, on a counter stream
 	err     *api.Error
 	batch   string // id of an atomic batch
-	count   int    // of its messages
+	count   int    // number of messages in the batch
 	trace   *trace.Recorder
 	event   *trace.JetStreamEvent
 	outcome trace.Outcome
 
-	message *message        // to send
-	record  *store.Record   // to republish
-	fn      func(err error) // run with the result of the commit
+	message *message        // the message to send, for effectMessage
+	record  *store.Record   // the stored message, for effectRepublish
+	fn      func(err error) // if not nil, called with the result of the commit
 }
 
-// effectKind is what is sent.
+// effectKind selects the message that an effect sends.
 type effectKind uint8
 
 const (
-	effectNothing   effectKind = iota // fn and trace only
+	effectNothing   effectKind = iota // no message; only calls fn and finishes the trace
 	effectStored                      // publish acknowledgement
-	effectDuplicate                   // the message was stored before
-	effectRefused                     // err
-	effectEmpty                       // an empty message: a confirmed acknowledgement
-	effectRepublish                   // record
-	effectMessage                     // message
+	effectDuplicate                   // publish acknowledgement for a duplicate
+	effectRefused                     // error response with effect.err
+	effectEmpty                       // empty reply, such as the confirmation of a consumer's ack
+	effectRepublish                   // republishes effect.record
+	effectMessage                     // sends effect.message
 )
 
 // message is an outgoing message, held until the changes it depends on are committed.
 type message struct{ to, reply, shown, header, payload []byte }
 
-// outcome holds the effects of a turn until its index is committed.
+// outcome is a finished turn whose effects are held back until its log index is committed.
 type outcome struct {
 	index     uint64
-	readIndex uint64 // read index request that must be confirmed too, 0 for none
+	readIndex uint64 // read index request that must also be confirmed, or 0 if there is none
 	last      uint64 // the stream's last sequence after the turn
 	notes     []note
 	turnMemory
-	chunks [][]byte // of the inbox, which effects point to
+	chunks [][]byte // the inbox chunks that the effects point to
 }
 
 // turnMemory is a turn's effects and the records they point to. Later turns reuse it.
@@ -66,8 +67,8 @@ type turnMemory struct {
 }
 
 const (
-	keptTurns   = 4    // turnMemory values kept for reuse
-	keptEffects = 4096 // larger ones are not kept
+	keptTurns   = 4    // maximum number of turnMemory values kept for reuse
+	keptEffects = 4096 // a turnMemory with a larger capacity is not kept
 )
 
 // finishEffects sends the turn's effects, or queues them if the turn is not committed yet.
@@ -92,8 +93,8 @@ func (s *Stream) finishEffects() {
 	s.effects = s.effects[:0]
 }
 
-// release finalizes the leader's turns up to a committed index: it writes their notes, sends their
-// effects and releases them in the store.
+// release completes the leader's turns up to a committed index. It writes their notes to disk, sends their effects,
+// and then has the store write their changes.
 func (s *Stream) release(index uint64) error {
 	for i := range s.waiting {
 		if o := &s.waiting[i]; o.index <= index {
@@ -104,7 +105,8 @@ func (s *Stream) release(index uint64) error {
 	}
 	committed, last := s.committed, s.lastCommitted
 	s.noteCommitted(index)
-	s.publisher.EndBatch() // the journal has it, so replies need not wait for the file
+	// The entries are already in the journal, so send the replies before the store writes its own file.
+	s.publisher.EndBatch()
 	if err := s.FileStore().WriteCommitted(index); err != nil {
 		s.committed, s.lastCommitted = committed, last
 		return err
@@ -123,8 +125,8 @@ func (s *Stream) noteCommitted(index uint64) {
 	}
 }
 
-// finishWaiting sends the effects of the waiting turns, oldest first, as far as they are committed and
-// their read index is confirmed.
+// finishWaiting sends the effects of the waiting turns, oldest first. It stops at the first turn that is not
+// committed yet or whose read index request is not confirmed yet.
 func (s *Stream) finishWaiting() {
 	for len(s.waiting) > 0 {
 		o := &s.waiting[0]
@@ -145,7 +147,7 @@ func (s *Stream) finishWaiting() {
 	}
 }
 
-// finishEffect sends one effect; err is that of the commit.
+// finishEffect sends one effect. err is the result of the turn's commit.
 func (s *Stream) finishEffect(e *effect, err error) {
 	if e.fn != nil {
 		e.fn(err)
@@ -167,7 +169,8 @@ func (s *Stream) finishEffect(e *effect, err error) {
 	case e.kind == effectEmpty:
 		if s.Config().Retention == api.LimitsRetention {
 			s.SendNow(e.reply, nil, nil, nil, nil)
-		} else { // a consumer's acknowledgement may have removed the message
+			// A consumer's acknowledgement may have removed the message, so the reply is sent as the response to a write.
+		} else {
 			s.acknowledge(e.reply, nil)
 		}
 	default:
@@ -180,15 +183,17 @@ func (s *Stream) finishEffect(e *effect, err error) {
 	}
 }
 
-// commitFailed turns the turn's replies into errors. A full disk has rolled back the whole turn, so
-// its messages are refused. After any other error the state on disk is unknown: the stream becomes
-// read only and does not reply. [J-22: 23] [J-70]
+// commitFailed completes the effects of a turn whose commit has failed. If the disk is full, the store has rolled
+// back the whole turn, so its publishes get an error response. After any other error the state on disk is unknown:
+// the stream becomes read only and does not reply. [J-22: 23] [J-70]
 func (s *Stream) commitFailed(err error) {
 	full := errors.Is(err, store.ErrFull)
 	if !full {
 		s.fail(err)
 	}
-	last := min(s.Messages.State().LastSeq, s.lastCommitted) // a store that cannot read its files yet still shows the turn
+	// A store that cannot read its files yet still reports the failed turn's last sequence, so do not go beyond the
+	// last committed one.
+	last := min(s.Messages.State().LastSeq, s.lastCommitted)
 	for i := range s.effects {
 		e := &s.effects[i]
 		undone := e.kind == effectStored || e.kind == effectDuplicate && (!full || e.seq > last)
@@ -212,7 +217,7 @@ func (s *Stream) commitFailed(err error) {
 	}
 }
 
-// fail makes the stream read only, once.
+// fail makes the stream read only and logs the error. Only the first call has an effect.
 func (s *Stream) fail(err error) {
 	if s.failed.CompareAndSwap(nil, &err) {
 		s.Env.Log.Errorf("JetStream stream '%s > %s' is read only: %v", s.Env.Account.Name(), s.Name, err)

@@ -11,10 +11,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// note is state of a replicated stream that is not in its store. The store has the messages and the
-// positions of consumers. Notes carry everything else, and are committed with the changes of their turn:
-// configurations, which are files beside the store, and the ids of messages that no consumer
-// wanted. Each turn of the leader is one entry of the stream's log:
+// note is a record in a log entry that replicates state which is kept outside the stream's store. The store has the
+// messages and the positions of consumers. Notes carry everything else: the configurations, which are files beside
+// the store, and the ids of messages that were not stored because no consumer was interested. Notes are committed
+// together with the changes of their turn.
+//
+// Each turn of the leader is one entry of the stream's log, in this format:
 //
 //	version 1 | notes: n, (kind 1, ...)... | changes of the store
 //
@@ -30,13 +32,13 @@ type note struct {
 	Totals   catchup.Totals
 }
 
-// noteKind is what a note is about.
+// noteKind identifies the kind of state that a note carries.
 type noteKind byte
 
 // The kinds of notes.
 const (
 	noteConsumer noteKind = 1 + iota // a consumer's configuration
-	noteID                           // the id of a message that no consumer wanted
+	noteID                           // the id of a message that was skipped for lack of interest
 	noteConfig                       // the stream's configuration
 	noteTotals                       // the leader's totals after this entry, for followers to compare
 )
@@ -48,10 +50,11 @@ const (
 	flagForgotten = 2
 )
 
-// errMalformedEntry is the error for an entry that cannot be read.
+// errMalformedEntry is returned for a log entry that cannot be decoded.
 var errMalformedEntry = errors.New("entry of the stream's log is malformed")
 
-// encodeEntry returns an entry, nil if there is nothing in it.
+// encodeEntry encodes notes and the store's changes as a log entry. It returns nil if there are neither notes nor
+// changes.
 func encodeEntry(notes []note, changes []byte) ([]byte, error) {
 	if len(notes) == 0 && changes == nil {
 		return nil, nil
@@ -127,7 +130,8 @@ func ParseEntry(b []byte) (notes []note, changes []byte, err error) {
 	return notes, v.Rest, nil
 }
 
-// idsInNotes returns the ids in notes: those of messages skipped for lack of interest.
+// idsInNotes returns the message ids in notes. They belong to messages that were not stored because no consumer was
+// interested.
 func idsInNotes(notes []note) (list []idRow) {
 	for _, n := range notes {
 		if n.Kind == noteID {
@@ -140,8 +144,8 @@ func idsInNotes(notes []note) (list []idRow) {
 // packBytes is roughly how many bytes of notes packNotes puts into an entry.
 const packBytes = 256 << 10
 
-// packNotes encodes about packBytes of notes, starting at from, as an entry. next is the index of the
-// first note that is left, or 0 if there is none.
+// packNotes encodes about packBytes of notes, starting at notes[from], as a log entry. The result next is the index
+// of the first note that was not encoded, or 0 if no notes remain.
 func packNotes(notes []note, from int) (text []byte, next int, err error) {
 	size, to := 0, from
 	for ; to < len(notes) && size < packBytes; to++ {

@@ -12,31 +12,33 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// The store overwrites a message that it erases. A replicated stream can have it in two more places: in
-// the log of its group, and in the store of a replica that missed the erasure. A snapshot tells that
-// replica what was removed but not how, so afterwards it sweeps all removed messages from its files.
-// [J-14]
+// When a message is erased, the store overwrites it. In a replicated stream the message can remain in two more
+// places: in the Raft log, and in the store of a replica that missed the erasure. A snapshot shows that replica which
+// messages were removed, but not which of them were erased. So after installing a snapshot, a replica runs a sweep,
+// which clears all removed messages from its files. [J-14]
 
-// sweepFile is in the stream's directory until that sweep is done, so that a restart resumes it.
+// sweepFile is the name of a marker file that stays in the stream's directory until a sweep is done, so that the
+// sweep is resumed after a restart.
 const sweepFile = "sweep"
 
-// erased tracks the erased messages that may be left on this server. Any goroutine may use it.
+// erased tracks erased messages whose data may still be on this server's disk. Any goroutine may use it.
 type erased struct {
-	index atomic.Uint64 // of the last entry that erases a message; 0 once it is taken
+	index atomic.Uint64 // last log entry that erases a message; reset to 0 by TakeErasure
 
 	mu     sync.Mutex  // guards the fields below, and sweepFile
-	looked bool        // sweepFile has been looked for since the stream was opened
-	sweep  *file.Sweep // nil if none is due; only RunMaintenance advances it
+	looked bool        // the directory has been checked for sweepFile since the stream was opened
+	sweep  *file.Sweep // the sweep in progress, or nil; only RunMaintenance advances it
 }
 
-// noteErasures notes the index of a committed entry if its changes erase a message.
+// noteErasures records the index of a committed entry for TakeErasure, if the entry's changes erase a message.
 func (s *Stream) noteErasures(index uint64, changes []byte) {
 	if format.Erases(changes) {
 		s.maintenance.erased.index.Store(index)
 	}
 }
 
-// noteOwnErasure is noteErasures for the leader's current turn.
+// noteOwnErasure is called when the leader erases a message in the current turn. Once the turn is committed, it
+// records the index for TakeErasure.
 func (s *Stream) noteOwnErasure() {
 	s.effects = append(s.effects, effect{fn: func(err error) {
 		if err == nil {
@@ -45,11 +47,11 @@ func (s *Stream) noteOwnErasure() {
 	}})
 }
 
-// TakeErasure returns the index of the last entry that has erased a message since the previous call,
-// 0 for none. Any goroutine may call it.
+// TakeErasure returns the index of the last log entry that erased a message, or 0 if no message was erased since the
+// previous call. Any goroutine may call it.
 func (s *Stream) TakeErasure() uint64 { return s.maintenance.erased.index.Swap(0) }
 
-// scheduleSweep begins a sweep after a snapshot was installed, unless the files hold nothing removed.
+// scheduleSweep starts a sweep after a snapshot was installed, unless the store's files contain no removed messages.
 func (s *Stream) scheduleSweep() error {
 	if !s.FileStore().HoldsRemoved() {
 		return nil
@@ -61,7 +63,7 @@ func (s *Stream) scheduleSweep() error {
 	return metafile.Write(s.Env.FS, s.Dir, sweepFile, []byte("removed messages may still be in the files"))
 }
 
-// dueSweep returns the sweep to continue, nil for none.
+// dueSweep returns the sweep that is in progress, or nil if there is none.
 func (s *Stream) dueSweep() *file.Sweep {
 	e := &s.maintenance.erased
 	e.mu.Lock()
@@ -75,7 +77,7 @@ func (s *Stream) dueSweep() *file.Sweep {
 	return e.sweep
 }
 
-// sweepIfDue does the next part of a sweep.
+// sweepIfDue runs the next step of the sweep that is in progress, if any.
 func (s *Stream) sweepIfDue() {
 	if !s.Replicated {
 		return

@@ -37,7 +37,9 @@ func (s *Stream) expire() {
 		s.clock.Stop(&s.expiry)
 	}
 	for _, seq := range due {
-		s.expireOne(seq, c) // after the timer is set: a marker may move it up
+		// This must follow the setting of the timer above, because storing a delete marker may set the timer to an
+		// earlier time.
+		s.expireOne(seq, c)
 	}
 	if len(due) > 0 {
 		s.mustCommit = true
@@ -45,7 +47,8 @@ func (s *Stream) expire() {
 	}
 }
 
-// expireOne removes one message.
+// expireOne removes one expired message. If it was the last message on its subject, expireOne stores a delete marker
+// when the stream is configured to.
 func (s *Stream) expireOne(seq uint64, c *api.StreamConfig) {
 	marker := false
 	subj := ""

@@ -20,10 +20,10 @@ const (
 // fastBatch is a batch whose messages are stored as they arrive.
 type fastBatch struct {
 	id    string
-	next  uint64 // sequence in the batch
+	next  uint64 // the next expected sequence within the batch
 	every uint64 // messages per acknowledgement
-	count int    // stored
-	last  uint64 // stream sequence of the last one
+	count int    // number of messages stored
+	last  uint64 // stream sequence of the last stored message
 	idle  clock.Timer
 }
 
@@ -67,7 +67,7 @@ func (s *Stream) handleFast(p *publication) {
 	s.storeFastMessage(p, b, &r)
 }
 
-// admitFast returns why a message of a fast batch is refused, or nil.
+// admitFast returns an error if a message of a fast batch must be refused.
 func (s *Stream) admitFast(r *headers.FastReply, parsed bool) *api.Error {
 	switch {
 	case !s.Config().AllowBatchPublish:
@@ -105,7 +105,8 @@ func (s *Stream) closeFast(b *fastBatch) {
 	s.clock.Stop(&b.idle)
 }
 
-// reportGap reports missing messages to the publisher; in fail mode that ends the batch.
+// reportGap notifies the publisher that messages of a fast batch are missing. If the publisher chose the gap mode
+// "fail", it also ends the batch.
 func (s *Stream) reportGap(p *publication, b *fastBatch, r *headers.FastReply) {
 	text := `{"type":"gap","last_seq":` + strconv.FormatUint(b.next, 10) + `,"seq":` + strconv.FormatUint(r.Seq, 10) + `}`
 	s.respondWhenDurable(p, text)
@@ -115,8 +116,8 @@ func (s *Stream) reportGap(p *publication, b *fastBatch, r *headers.FastReply) {
 	}
 }
 
-// storeFastMessage stores the message, unless it only ends the batch, and sends the reply that is
-// due.
+// storeFastMessage stores a message of a fast batch, unless the message is only an end marker. It then queues a
+// flow-control acknowledgement or the final acknowledgement, if either is due.
 func (s *Stream) storeFastMessage(p *publication, b *fastBatch, r *headers.FastReply) {
 	b.next = r.Seq + 1
 	if r.Op == headers.FastEnd {
@@ -200,7 +201,7 @@ func (s *Stream) respondWhenDurable(p *publication, body string) {
 	}})
 }
 
-// endFast acknowledges the whole batch.
+// endFast closes a fast batch and queues the acknowledgement for the whole batch.
 func (s *Stream) endFast(p *publication, b *fastBatch) {
 	s.closeFast(b)
 	s.mustCommit = true

@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// FindMessage reads the message that a request selects. A search for the next message skips damaged
-// ones.
+// FindMessage loads the message that request q selects into rec. A search for the next matching message skips damaged
+// messages.
 func FindMessage(messages store.Stream, q *api.MsgGetRequest, rec *store.Record) error {
 	switch {
 	case q.LastFor != "":
@@ -24,7 +24,7 @@ func FindMessage(messages store.Stream, q *api.MsgGetRequest, rec *store.Record)
 	return messages.Load(q.Seq, rec)
 }
 
-// requestFilter returns the subject filter of a request, nil for none.
+// requestFilter returns the subject filter of a request, or nil if it has none.
 func requestFilter(q *api.MsgGetRequest) *store.Filter {
 	if q.NextFor == "" {
 		return nil

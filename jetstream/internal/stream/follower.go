@@ -9,16 +9,18 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
-// FollowerConsumers returns the consumers of a follower, sorted by name, and nothing for a leader. What
-// only the leader knows, such as num_pending and num_waiting, is zero. [JC-101]
+// FollowerConsumers describes the consumers of a follower, sorted by name. It returns nil on the leader. Fields that
+// only the leader maintains, such as num_pending and num_waiting, are zero. [JC-101]
 func (s *Stream) FollowerConsumers() (list []*api.ConsumerInfo) {
 	follows := false
 	if s.Inspect(func() { follows = !s.isLeading() }) != nil || !follows {
 		return nil
 	}
-	stored := s.readConsumers() // not on the stream's goroutine, which has entries to apply
+	// Read the files on the caller's goroutine, so that the stream's goroutine can keep applying entries.
+	stored := s.readConsumers()
 	now := time.Now().UTC()
-	_ = s.Inspect(func() { // a stream that has ended has no consumers
+	// Inspect fails only if the stream has stopped, and the empty list is correct then.
+	_ = s.Inspect(func() {
 		for _, name := range s.Messages.Consumers() {
 			meta := stored[name]
 			if meta == nil || s.isLeading() {
@@ -41,8 +43,8 @@ func (s *Stream) FollowerConsumers() (list []*api.ConsumerInfo) {
 	return list
 }
 
-// readConsumers returns the stored configurations by consumer name, without those that cannot be read:
-// they may have been deleted just now.
+// readConsumers reads the consumers' metadata files and returns their contents by consumer name. It skips files that
+// cannot be read, because their consumers may have just been deleted.
 func (s *Stream) readConsumers() map[string]*layout.ConsumerMeta {
 	stored := make(map[string]*layout.ConsumerMeta)
 	for _, dir := range []string{path.Join(s.Dir, layout.ShortLivedDir), path.Join(s.Dir, layout.ConsumersDir)} {

@@ -1,12 +1,11 @@
 package stream
 
-// A panic in a turn may leave the stream, its consumers and its store half changed. So the stream
-// halts as if the process had been killed: nothing more is committed, nothing that waits is
-// acknowledged, and the store is closed without a write. The host then opens it from disk, where
-// there are only whole commits.
+// A panic in a turn may leave the stream, its consumers and its store in an inconsistent state. So the stream halts
+// as if the process had been killed: nothing more is committed, no pending request is acknowledged, and the store is
+// closed without writing. The server then reopens the stream from disk, which contains only complete commits.
 
-// guard runs a turn while busy is held, and reports whether it ended without a panic. After a panic
-// busy is still held, and the stream must halt.
+// guard runs a turn, recovers from a panic in it, and reports whether the turn ended normally. The caller holds
+// s.busy. After a panic s.busy is still held, and the stream must halt.
 func (s *Stream) guard(turn func()) bool {
 	err := s.publisher.Guard("JetStream stream", s.Name, turn)
 	if err == nil {
@@ -21,13 +20,14 @@ func (s *Stream) guard(turn func()) bool {
 	return false
 }
 
-// halt ends the stream's work after a panic. It runs on the stream's goroutine, which then ends, so
-// that callers who wait get ErrStreamGone.
+// halt shuts the stream down after a panic. It runs on the stream's goroutine, which exits afterwards, so that
+// waiting callers get ErrStreamGone.
 func (s *Stream) halt() {
 	s.inbox.close()
 	s.unsubscribe()
 	s.effects, s.waiting = nil, nil
-	// The steps below only release resources, but their state may be corrupt, so each is guarded.
+	// The steps below only release resources, but they work on state that may be corrupt, so each step recovers from
+	// its own panic.
 	release := func(f func()) { _ = s.publisher.Guard("halted JetStream stream", s.Name, f) }
 	for _, c := range s.consumers {
 		release(func() { c.EndPulls("409 Server Shutdown", true) })
@@ -40,7 +40,8 @@ func (s *Stream) halt() {
 	s.publisher.EndBatch()
 	switch {
 	case s.stepDown != nil:
-		s.stepDown(s.halted) // another replica leads, and this one is reopened like any that has failed
+		// Another replica becomes the leader, and this replica is reopened as after any other failure.
+		s.stepDown(s.halted)
 	case s.Env.Halted != nil:
 		s.Env.Halted(s)
 	}

@@ -15,28 +15,29 @@ import (
 // until the end of the turn that takes the item.
 type item struct {
 	kind     itemKind
-	again    bool // a publish that was diverted before
+	again    bool // the publish was diverted and has been requeued
 	subject  []byte
 	reply    []byte
 	header   []byte
 	payload  []byte
 	consumer *consumer.Consumer
-	message  consumer.MessageKind // for the consumer
+	message  consumer.MessageKind // the kind of message, for an itemConsumer
 	call     func()
 
-	// For a message from an origin: the attempt that it belongs to, and whether it is the reply to the
+	// These fields are set for a message from the origin of a mirror or source. attempt identifies the attempt to
+	// read from the origin that the message belongs to. response is set if the message is the response to the
 	// consumer create request.
 	source   *source.Source
 	attempt  string
 	response bool
 
-	// Of a traced publish: its recorder, held for this stream, and the
-	// stream's event in it.
+	// These fields are set for a traced publish. trace is the recorder, which the stream holds open until it has
+	// handled the message. event is this stream's event in the trace.
 	trace *trace.Recorder
 	event *trace.JetStreamEvent
 }
 
-// size returns how many bytes the item takes in the inbox's blocks.
+// size returns how many bytes the item occupies in the inbox's chunks.
 func (it *item) size() int { return len(it.subject) + len(it.reply) + len(it.header) + len(it.payload) }
 
 // itemKind selects the handler of an item.
@@ -46,41 +47,41 @@ const (
 	itemPublish  itemKind = iota // a message for the stream
 	itemConsumer                 // a message for a consumer
 	itemSource                   // a message from the origin of a mirror or source
-	itemCall                     // run call
+	itemCall                     // a function to run on the stream's goroutine
 )
 
-// limitOf is each kind's limit as a multiple of the limit for publishes: acknowledgements must
-// still fit when publishes no longer do, and calls are effectively unlimited.
+// limitOf is the inbox limit for each kind of item, as a multiple of the limit for publishes. Acknowledgements must
+// still be accepted when the inbox is too full for publishes, and function calls are effectively unlimited.
 var limitOf = [...]int{itemPublish: 1, itemConsumer: 4, itemSource: 4, itemCall: 1 << 20}
 
 const (
-	// chunkBytes is the size of the blocks that items are copied to.
+	// chunkBytes is the size of the memory chunks into which the inbox copies messages.
 	chunkBytes = 256 << 10
-	// keptChunks bounds the blocks kept for the next turn.
+	// keptChunks is the maximum number of free chunks that are kept for reuse.
 	keptChunks = 16
-	// fewItems is how many items are cheaper to process inline than to wake the goroutine for.
+	// fewItems is the largest number of items that a client's goroutine processes itself, because that is cheaper
+	// than waking the stream's goroutine.
 	fewItems = 8
 )
 
-// inbox is a stream's queue: many producers copy into it, the stream's goroutine
-// takes everything at once. Messages are copied into shared blocks, which are
-// used again after the turn: a publish allocates nothing.
+// inbox is a stream's input queue. Many goroutines add items, and the stream's goroutine takes all items at once.
+// Messages are copied into shared chunks of memory, which are reused after the turn, so a publish allocates nothing.
 type inbox struct {
 	// Immutable after construction.
 	ready              chan struct{}
-	maxItems, maxBytes int // of publishes; see limitOf
+	maxItems, maxBytes int // limits for publishes; other kinds of items get a multiple
 
 	throttleOnce sync.Once // creates throttle, which most streams never need
-	throttle     *Throttle // of the publishers on this server
+	throttle     *Throttle // slows down the publishers on this server
 
 	mu       sync.Mutex // guards the fields below
 	items    []item
-	chunks   [][]byte // in use by items; the last one is being filled
+	chunks   [][]byte // memory that the items point to; the last chunk is being filled
 	free     [][]byte
 	bytes    int
 	received int64 // bytes ever enqueued
-	most     int   // most blocks taken by one turn since the last shrink
-	woken    bool  // the goroutine has been signalled for these items
+	most     int   // most chunks used by one turn since the last call of shrink
+	woken    bool  // the stream's goroutine has been woken for the queued items
 	closed   bool
 }
 
@@ -91,8 +92,8 @@ func newInbox(maxItems, maxBytes int) *inbox {
 // push copies an item into the inbox, wakes the stream's goroutine, and reports whether there was space.
 func (b *inbox) push(it item) bool { return b.enqueue(it, false) }
 
-// enqueue is like push. If later is set, the caller promises to call Stream.Work, and the goroutine
-// is woken only when more than fewItems wait.
+// enqueue is like push, but can skip the wake-up. By setting the parameter later, the caller promises to call
+// Stream.Work; the stream's goroutine is then woken only if more than fewItems items are queued.
 func (b *inbox) enqueue(it item, later bool) bool {
 	n := it.size()
 	b.mu.Lock()
@@ -119,14 +120,14 @@ func (b *inbox) enqueue(it item, later bool) bool {
 	return true
 }
 
-// backlog returns how far the stream is behind its publishers, and false once the inbox is closed.
+// backlog returns how far the stream is behind its publishers. The second result is false once the inbox is closed.
 func (b *inbox) backlog() (Backlog, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return Backlog{Received: b.received, Queued: int64(b.bytes), Limit: int64(b.maxBytes)}, !b.closed
 }
 
-// copyInto copies b to the front of mem and returns the copy and the rest.
+// copyInto copies b to the front of mem. It returns the copy and the unused rest of mem.
 func copyInto(b, mem []byte) (kept, rest []byte) {
 	if len(b) == 0 {
 		return nil, mem
@@ -135,7 +136,7 @@ func copyInto(b, mem []byte) (kept, rest []byte) {
 	return mem[:n:n], mem[n:]
 }
 
-// allocLocked returns n bytes of a block.
+// allocLocked allocates n bytes from the current chunk, or from a new chunk if they do not fit.
 func (b *inbox) allocLocked(n int) []byte {
 	last := len(b.chunks) - 1
 	if last < 0 || cap(b.chunks[last])-len(b.chunks[last]) < n {
@@ -162,16 +163,17 @@ func (b *inbox) signal() {
 	}
 }
 
-// work is the input of one turn.
+// work is the input of one turn: the items taken from the inbox and the chunks that they point to.
 type work struct {
 	items  []item
 	chunks [][]byte
 }
 
-// takeAll returns everything that waits. t is the previous turn's memory, which is reused.
+// takeAll removes and returns all queued items. t is the input of the previous turn, whose memory is reused.
 func (b *inbox) takeAll(t work) work { return b.take(t, math.MaxInt) }
 
-// take is takeAll for the oldest items that fit into maxBytes, and at least one.
+// take is like takeAll, but takes only the oldest items that fit into maxBytes. It takes at least one item if the
+// inbox is not empty.
 func (b *inbox) take(t work, maxBytes int) work {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -185,14 +187,14 @@ func (b *inbox) take(t work, maxBytes int) work {
 	clear(t.items)
 	b.keepLocked(t.chunks)
 	items := b.items[:n:n]
-	// The items that stay may share blocks with these, so none is used again.
+	// The remaining items may share chunks with the items taken, so none of the current chunks is reused.
 	b.items, b.chunks, b.bytes, b.woken = b.items[n:], nil, b.bytes-size, true
 	b.signal()
 	return work{items: items}
 }
 
-// takeFew is takeAll for a caller that enqueued with later. It takes nothing and returns false if
-// the goroutine has already been woken.
+// takeFew is the variant of takeAll for a client that enqueued its items without waking the stream's goroutine. If
+// that goroutine has been woken since, takeFew takes nothing and returns false.
 func (b *inbox) takeFew(t work) (work, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -212,7 +214,7 @@ func (b *inbox) takeLocked(t work) work {
 	return work{items, chunks}
 }
 
-// recycle returns unreferenced blocks to the free list.
+// recycle returns chunks that are not referenced any more to the free list.
 func (b *inbox) recycle(chunks [][]byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -227,9 +229,9 @@ func (b *inbox) keepLocked(chunks [][]byte) {
 	}
 }
 
-// shrink frees the memory that no turn has needed since the last call, and reports whether the
-// stream was idle. One block still counts as idle, since mirrors and sources get a heartbeat every
-// second. The caller holds Stream.busy and passes the previous turn's memory as t.
+// shrink frees the memory that no turn has needed since the previous call, and reports whether the stream was idle
+// during that time. A stream that used a single chunk counts as idle, because mirrors and sources receive a heartbeat
+// every second. The caller holds Stream.busy and passes the previous turn's input as t.
 func (b *inbox) shrink(t work) (work, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -250,7 +252,7 @@ func (b *inbox) shrink(t work) (work, bool) {
 	return t, false
 }
 
-// close makes push refuse from now on.
+// close closes the inbox, so that it refuses all further items.
 func (b *inbox) close() {
 	b.mu.Lock()
 	b.closed = true

@@ -23,7 +23,7 @@ func (s *Stream) Describe(info *api.StreamInfo, q *api.StreamInfoRequest, page *
 	return nil
 }
 
-// ShownState returns the stream's state in the API's form.
+// ShownState returns the stream's state as the API reports it.
 func (s *Stream) ShownState(q *api.StreamInfoRequest, page *api.Paged) api.StreamState {
 	st := s.Messages.State()
 	out := api.StreamState{
@@ -50,7 +50,7 @@ func (s *Stream) ShownState(q *api.StreamInfoRequest, page *api.Paged) api.Strea
 	return out
 }
 
-// maxDeletedDetails bounds the deleted sequences in a stream info response.
+// maxDeletedDetails is the maximum number of deleted sequences in a stream info response.
 const maxDeletedDetails = 1 << 20
 
 // subjectCounts returns one page of subjects and how many messages each has.
@@ -70,10 +70,10 @@ func (s *Stream) subjectCounts(filter string, offset int, page *api.Paged) map[s
 	return counts
 }
 
-// SyncLevel returns what an acknowledgement promises. [J-62]
+// SyncLevel returns the durability that the stream's publish acknowledgements guarantee. [J-62]
 func (s *Stream) SyncLevel() file.SyncLevel { return s.Env.syncLevel(s.Config()) }
 
-// SyncInfo returns how durable a file stream is, nil for a memory stream.
+// SyncInfo returns the sync level and the time of the last sync of a file stream, or nil for a memory stream.
 func (s *Stream) SyncInfo() *api.SyncInfo {
 	if s.Dir == "" {
 		return nil
@@ -81,7 +81,8 @@ func (s *Stream) SyncInfo() *api.SyncInfo {
 	return &api.SyncInfo{Level: s.SyncLevel().String(), Last: s.Messages.State().LastSync.UTC()}
 }
 
-// HealthProblems returns what is wrong with a stream.
+// HealthProblems returns the stream's problems for a health check: being read only, offline consumers and damaged
+// messages.
 func (s *Stream) HealthProblems() []api.HealthProblem {
 	var list []api.HealthProblem
 	if err := s.failed.Load(); err != nil {

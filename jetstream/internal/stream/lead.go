@@ -13,60 +13,61 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// leading is the state that only a stream's leader has, apart from its subscriptions. It is all
-// derived from the store, so it can be discarded and rebuilt between any two turns.
+// leading is the state that only a stream's leader has, apart from its subscriptions. All of this state is derived
+// from the store, so it can be discarded and rebuilt between any two turns.
 type leading struct {
-	recs       []store.Record // accepted publishes that are not appended yet
-	owners     []owner        // of recs
-	appended   int            // how many of recs have been appended
-	uncounted  int64          // accepted bytes not yet included in used
+	recs       []store.Record // the publishes accepted in this turn
+	owners     []owner        // owners[i] is the publisher of recs[i]
+	appended   int            // how many of recs have been appended to the store
+	uncounted  int64          // accepted bytes not yet counted in the account's usage
 	restored   uint64         // bytes that a restore has stored since its last commit
-	last       uint64         // the last sequence, those in recs included
-	lastTime   int64          // of the last message, Unix nanoseconds
+	last       uint64         // the stream's last sequence, including the messages in recs
+	lastTime   int64          // timestamp of the last message, in Unix nanoseconds
 	mustCommit bool           // the turn must be committed before it ends
-	pause      pause          // holds back all turns
+	pause      pause          // stops new turns while a follower waits for a snapshot
 	lazy       clock.Timer    // commits changes that no reply waits for
-	flush      clock.Timer    // of an async stream
-	expiry     clock.Timer    // max_age and TTLs
-	replan     clock.Timer    // loads the schedules again if some could not be read
+	flush      clock.Timer    // flushes a stream with asynchronous persistence
+	expiry     clock.Timer    // removes messages that exceed max_age or their TTL
+	replan     clock.Timer    // retries loading the schedules after a read error
 
-	notes         []note       // of this turn
-	effects       []effect     // to send when the turn is committed
+	notes         []note       // the notes of the current turn
+	effects       []effect     // the effects of the current turn, sent when it is committed
 	waiting       []outcome    // turns that are not committed yet
 	spare         []turnMemory // memory of finished turns, for reuse
 	lastCommitted uint64       // the last sequence that is committed
 
-	// A response to a read is correct only if this replica is still the leader. Committing the next
-	// entry proves that, and so does a read index request.
-	hasRead   bool   // this turn has such a response
-	readIndex uint64 // the last read index request since the last entry, 0 for none
-	confirmed uint64 // the last request that the group has confirmed
+	// A response to a read is correct only if this replica is still the leader. The commit of the next entry proves
+	// that it is, and so does a confirmed read index request.
+	hasRead   bool   // the current turn responds to a read
+	readIndex uint64 // the last read index request since the last entry, or 0 if there is none
+	confirmed uint64 // the last read index request that the Raft group has confirmed
 
 	consumers     map[string]*consumer.Consumer
-	offline       map[string]string                    // file names of consumers that cannot be opened, and why
+	offline       map[string]string                    // why a consumer could not be opened, by file name
 	byFilter      *sublist.Sublist[*consumer.Consumer] // consumers by filter subject
-	runnable      []*consumer.Consumer                 // may deliver more
-	spareRunnable []*consumer.Consumer                 // memory for the next runnable
+	runnable      []*consumer.Consumer                 // consumers that may have messages to deliver
+	spareRunnable []*consumer.Consumer                 // reusable buffer for runnable
 	numSourcing   int                                  // number of consumers that feed mirrors or sources
-	deleted       consumer.Names                       // of consumers whose state the disk may still have
+	deleted       consumer.Names                       // deleted consumers whose state may still be on disk
 
 	sources    []*source.Source
 	batches    map[string]*atomicBatch
-	batchBytes int // of what is staged in them
+	batchBytes int // total size of the messages staged in atomic batches
 	fast       map[string]*fastBatch
-	staged     *staging             // while a batch is checked
+	staged     *staging             // non-nil only while an atomic batch is being checked
 	schedules  map[string]*schedule // by subject
 	replanned  bool                 // schedules have changed since the last commit
 }
 
-// ErrNotLeader is the error of a turn that was not committed, because another server leads.
+// ErrNotLeader is returned for a turn that was not committed because another server is the leader.
 var ErrNotLeader = api.ErrLeaderLost
 
-// isLeading reports whether this replica leads the stream. An unreplicated stream always does.
+// isLeading reports whether this replica is the stream's leader. It is always true for an unreplicated stream.
 func (s *Stream) isLeading() bool { return s.consumers != nil }
 
-// LeadThen is RunThen for an fn that needs the leader's state. On a follower it calls neither function and
-// returns ErrNotLeader: the leader may change while the call waits in the inbox.
+// LeadThen is like RunThen, for a function that needs the leader's state. On a follower it calls neither function and
+// returns ErrNotLeader. The check is made on the stream's goroutine, because the leader may change while fn is queued
+// in the inbox.
 func (s *Stream) LeadThen(fn, then func()) error {
 	led := false
 	err := s.RunThen(func() {
@@ -84,8 +85,8 @@ func (s *Stream) LeadThen(fn, then func()) error {
 	return err
 }
 
-// lead initializes the leader's state from the store. RecoverConsumers, Serve, Resume and
-// StartSources complete it.
+// lead initializes the leader's state from the store. The caller completes the setup by calling RecoverConsumers,
+// Serve, Resume and StartSources.
 func (s *Stream) lead() {
 	s.leading = leading{consumers: make(map[string]*consumer.Consumer), offline: make(map[string]string), byFilter: sublist.New[*consumer.Consumer]()}
 	s.lazy.Fire = func(int64) { s.mustCommit = true }
@@ -106,8 +107,10 @@ func (s *Stream) lead() {
 // Clients waiting for those changes get no reply, and retry.
 func (s *Stream) stopLeading(rollback func() error) error {
 	s.unsubscribe()
-	s.waiting = append(s.waiting, outcome{turnMemory: turnMemory{effects: s.effects}}) // of a turn that could not be proposed
-	defer s.committedIndex.Store(math.MaxUint64)                                       // a follower has only committed entries
+	// Include the effects of the current turn, which remain if the turn could not be proposed.
+	s.waiting = append(s.waiting, outcome{turnMemory: turnMemory{effects: s.effects}})
+	// A follower applies only committed entries, so it needs no upper bound on what is committed.
+	defer s.committedIndex.Store(math.MaxUint64)
 	for _, o := range s.waiting {
 		for i := range o.effects {
 			e := &o.effects[i]
@@ -115,7 +118,8 @@ func (s *Stream) stopLeading(rollback func() error) error {
 			s.finishEffect(e, ErrNotLeader)
 		}
 	}
-	s.waiting, s.effects = nil, nil // from here on, messages are sent at once
+	// With no effects queued, Send publishes at once, so the pull requests below get their status immediately.
+	s.waiting, s.effects = nil, nil
 	for _, c := range s.consumers {
 		c.EndPulls(api.LeadershipChange, false)
 		c.Close()
@@ -137,14 +141,15 @@ func (s *Stream) stopLeading(rollback func() error) error {
 	return err
 }
 
-// unlessBroken runs do unless the replica has failed, and marks the replica as failed if do returns an
-// error. The group learns of the failure only later. Until then nothing may build on the store, which
-// lacks an entry or has rolled back turns.
+// unlessBroken calls the given function unless the replica has already failed, and marks the replica as failed if the
+// function returns an error. The Raft group is notified of the failure only later. Until then no further change may
+// be applied to the store, because it lacks an entry or has rolled back turns.
 func (s *Stream) unlessBroken(do func() error) error {
 	if s.broken == nil {
 		s.broken = do()
 	}
-	s.mustCommit = s.mustCommit || s.broken != nil && s.isLeading() // so no turn ends, and none begins
+	// On a failed leader, require a commit. It never succeeds, so the current turn cannot end and no new turn begins.
+	s.mustCommit = s.mustCommit || s.broken != nil && s.isLeading()
 	return s.broken
 }
 
@@ -152,7 +157,9 @@ func (s *Stream) unlessBroken(do func() error) error {
 func (s *Stream) applyEntry(index uint64, text []byte) ([]note, error) {
 	notes, changes, err := ParseEntry(text)
 	if err == nil {
-		err = s.writeNotes(notes) // first: the entry is replayed if the store does not get it
+		// Write the notes before the store's changes: if the replica stops in between, the whole entry is applied
+		// again.
+		err = s.writeNotes(notes)
 	}
 	var ids []idRow
 	if err == nil && len(changes) > 0 {
@@ -171,7 +178,8 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]note, error) {
 	return notes, nil
 }
 
-// appendID appends a message's id. Of consecutive messages without an id, only the last one matters.
+// appendID appends the id of message m to rows. A message without an id gets a row with an empty id, which the next
+// row replaces: it is needed only to show that the last message has no id.
 func appendID(rows []idRow, m *store.Record) []idRow {
 	if n := len(rows); n > 0 && rows[n-1].ID == "" {
 		rows = rows[:n-1]

@@ -10,26 +10,29 @@ import (
 // entryLog records each turn's changes to the store. Turns are numbered, and a turn's effects wait until
 // its index is committed.
 type entryLog interface {
-	// Commit ends a turn's changes, if any, with notes if the stream is replicated. It returns the
-	// index of the last turn that changed something, and whether that is committed already; if not,
-	// the stream is notified later. After errNotProposed the turn stays open, and is committed together
-	// with the next changes.
+	// Commit ends the current turn and records its changes, if any. On a replicated stream it also records the notes.
+	// It returns the index of the last turn that changed something, and whether that index is committed already. If
+	// it is not, the stream is notified when it is.
+	//
+	// If Commit returns errNotProposed, the turn stays open and is committed together with the next changes.
 	Commit(last uint64, changed bool, notes []note) (index uint64, committed bool, err error)
-	// ReadIndex asks the group to confirm that this replica is still the leader, for a read-only turn.
-	// It returns the number of the request, which is confirmed later, or 0 if no confirmation is
-	// needed.
+	// ReadIndex asks the Raft group to confirm that this replica is still the leader, which a turn that only reads
+	// needs before it responds. It returns a request number, which the group confirms later, or 0 if no confirmation
+	// is needed.
 	ReadIndex() (request uint64)
 }
 
 // An entry holds the changes of one turn, and must fit into a record of the journal.
 const (
-	// maxTurnBytes is how much queued input one turn of a replicated stream takes.
+	// maxTurnBytes is the maximum number of bytes that one turn of a replicated stream takes from the inbox.
 	maxTurnBytes = 1 << 20
-	// maxMessageBytes bounds a message of such a stream, and all messages of an atomic batch together.
+	// maxMessageBytes is the maximum size of a message of a replicated stream. It also limits the total size of an
+	// atomic batch on such a stream.
 	maxMessageBytes = 24 << 20
 )
 
-// errNotProposed means that the turn stays open until it can be proposed.
+// errNotProposed means that the Raft group does not accept a proposal at the moment. The turn stays open until its
+// changes can be proposed.
 var errNotProposed = errors.New("the changes of this turn cannot be proposed yet")
 
 // localLog is the log of an unreplicated stream: a turn is committed as soon as its store has written it.
@@ -46,11 +49,11 @@ func (l localLog) Commit(last uint64, changed bool, _ []note) (index uint64, com
 // ReadIndex implements entryLog.
 func (localLog) ReadIndex() uint64 { return 0 }
 
-// Proposer is a stream's Raft group, as the leader uses it.
+// Proposer is the part of a stream's Raft group that the leader uses.
 type Proposer interface {
 	// Propose proposes an entry for the next index, like raft.Group.Propose.
 	Propose(next func(index uint64) []byte) error
-	// ReadIndex is the same as in entryLog.
+	// ReadIndex requests a confirmation of the leadership; see entryLog.ReadIndex.
 	ReadIndex() (request uint64)
 }
 
@@ -87,7 +90,8 @@ func (l groupLog) Commit(last uint64, changed bool, notes []note) (index uint64,
 	if failed != nil {
 		return last, false, failed
 	}
-	if err != nil { // another replica leads or is about to, or too many entries are uncommitted
+	// The proposal was refused: another replica is or is becoming the leader, or too many entries are uncommitted.
+	if err != nil {
 		return last, false, errNotProposed
 	}
 	return index, false, nil

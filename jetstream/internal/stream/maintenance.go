@@ -10,18 +10,18 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// maintenance is the state of a stream's background work. It is owned by the caller of RunMaintenance,
-// except for pace and erased.
+// maintenance is the state of a stream's background work. It is owned by the goroutine that calls RunMaintenance,
+// except for the pace and the record of erased messages, which any goroutine may use.
 type maintenance struct {
 	pace     maintenancePace
 	scrub    scrub
-	reported int       // lost messages already reported
-	seen     time.Time // when more were found, which other replicas may still repair
+	reported int       // number of lost messages already reported
+	seen     time.Time // when unreported losses were first seen; replicas may still repair them
 	erased   erased
 }
 
-// RunMaintenance does the stream's background work for a tick, if any is due. It reads about scrubBytes at
-// most to look for damage, and returns how many it has read.
+// RunMaintenance does the stream's background work for one maintenance tick, if any is due. It reads up to about
+// scrubBytes bytes of messages to check for damage, and returns the number of bytes read.
 func (s *Stream) RunMaintenance(tick, scrubBytes int) (read int) {
 	c := &s.maintenance
 	if !c.pace.isDue(tick) {
@@ -40,14 +40,16 @@ func (s *Stream) RunMaintenance(tick, scrubBytes int) (read int) {
 	return read
 }
 
-// repairTimeout is how long a damaged replica has to be repaired from the others before its loss is reported.
+// repairTimeout is how long a replica waits for its damaged messages to be repaired from other replicas before it
+// reports them as lost.
 const repairTimeout = 10 * time.Second
 
 // reportLost logs the messages that were found to be damaged since the last call.
 func (s *Stream) reportLost() {
 	lost, c := s.Messages.State().Lost, &s.maintenance
 	if s.Replicated && lost.Count > 0 {
-		c.pace.noteActive() // the store counts ticks until it tries to repair them again
+		// Keep maintenance running on every tick, because the store counts ticks until it retries the repair.
+		c.pace.noteActive()
 	}
 	if int(lost.Count) <= c.reported {
 		c.reported, c.seen = int(lost.Count), time.Time{}
@@ -71,7 +73,7 @@ func (s *Stream) reportLost() {
 // maintainBytes is how much one stream may compact per maintenance tick.
 const maintainBytes = 4 << 20
 
-// Sync syncs what has been acknowledged.
+// Sync syncs all acknowledged changes to disk.
 func (s *Stream) Sync() { s.noteMaintenance(s.Messages.Sync()) }
 
 // Maintain frees memory and runs the store's deferred work.
@@ -81,20 +83,21 @@ func (s *Stream) Maintain() {
 	if s.noteMaintenance(err); more {
 		s.maintenance.pace.noteActive()
 	}
-	if s.events == nil && s.Messages.State().LastSeq > s.savedIDs.Load()+dedupeEvery { // replicas save them with a Mark
+	// Save the message ids from time to time. A replicated stream does that in StateMachine.Save instead.
+	if s.events == nil && s.Messages.State().LastSeq > s.savedIDs.Load()+dedupeEvery {
 		s.inbox.push(item{kind: itemCall, call: s.saveDedupeLater})
 	}
 }
 
-// noteMaintenance makes the stream read only after an error in background work. A full disk and a lack
-// of file descriptors do not count, since both may be temporary. [J-70]
+// noteMaintenance makes the stream read only if background work has failed with err. It ignores a full disk and a
+// lack of file descriptors, because both may be temporary. [J-70]
 func (s *Stream) noteMaintenance(err error) {
 	if err != nil && !errors.Is(err, store.ErrClosed) && !errors.Is(err, store.ErrFull) && !vfs.IsShortage(err) && !s.stopping.Load() {
 		s.fail(err)
 	}
 }
 
-// logFailure logs an error that has no caller to return to.
+// logFailure logs err, if it is not nil, at debug level. It is for errors that cannot be returned to a caller.
 func (s *Stream) logFailure(err error) {
 	if err != nil {
 		s.Env.Log.Debugf("JetStream stream '%s > %s': %v", s.Env.Account.Name(), s.Name, err)

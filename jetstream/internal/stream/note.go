@@ -7,7 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// writeNotes writes committed notes to disk. A replica that stops halfway writes them again on restart.
+// writeNotes writes committed notes to disk. If the replica stops before all are written, it writes them again after
+// the restart.
 func (s *Stream) writeNotes(notes []note) error {
 	for i := range notes {
 		n := &notes[i]
@@ -36,8 +37,8 @@ func (s *Stream) SaveConsumer(n layout.ConsumerNote) error {
 	return nil
 }
 
-// SyncReusedName implements consumer.Stream. On a replicated stream, metadata and state are in one
-// entry of the log.
+// SyncReusedName implements consumer.Stream. A replicated stream needs no sync, because a consumer's metadata and
+// state are committed atomically in one log entry.
 func (s *Stream) SyncReusedName(name string, found bool) (err error) {
 	if s.isReplicated() || !found && !s.deleted.MayHave(name) {
 		return nil

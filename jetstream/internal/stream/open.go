@@ -17,8 +17,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/memory"
 )
 
-// New returns a stream that has no store yet. dir is its directory, "" for a stream in
-// memory.
+// New returns a stream whose store is not open yet. dir is the stream's directory, or "" for a memory stream.
 func New(env *Env, cfg *api.StreamConfig, created time.Time, dir string) *Stream {
 	s := &Stream{
 		Env: env, Name: cfg.Name, quoted: api.QuoteJSON(cfg.Name), Created: created, Dir: dir,
@@ -74,7 +73,8 @@ func (s *Stream) open(cfg *api.StreamConfig) (store.Stream, error) {
 		DiskFull: s.isDiskFull, MemorySizes: cfg.Storage == api.MemoryStorage,
 		Compress: cfg.Compression == api.S2Compression, Cipher: o.Cipher, Key: o.Key, PreviousKey: o.PreviousKey,
 	}
-	if s.Replicated { // the log of the group has what is not synced here
+	// A replica's store need not sync each commit, because the Raft log has the changes that are not synced yet.
+	if s.Replicated {
 		opt.Replicated, opt.Sync, opt.Identity = true, file.SyncInterval, s.Identity
 		opt.Drain = func() func() { return s.drain.await(s.inbox.signal, s.done) }
 	}
@@ -115,11 +115,11 @@ func (s *Stream) configure(cfg *api.StreamConfig) error {
 	return nil
 }
 
-// Start starts the goroutine.
+// Start starts the stream's goroutine.
 func (s *Stream) Start() { s.Env.Broker.Go("stream", s.loop) }
 
-// Serve subscribes to the stream's subjects and to direct gets. It reuses the subscriptions in
-// before, so that no message on an unchanged subject is missed or stored twice.
+// Serve subscribes to the stream's subjects and to direct gets. The arguments are existing subscriptions, which Serve
+// reuses where the subject is unchanged, so that no message on such a subject is missed or stored twice.
 func (s *Stream) Serve(before ...*core.Subscription) error {
 	s.subsMu.Lock()
 	defer s.subsMu.Unlock()
@@ -148,7 +148,7 @@ func (s *Stream) Subscribe(subj string) (*core.Subscription, error) {
 	return s.Env.Account.HandleImporting(subj, "", s.ingest)
 }
 
-// StopServing ends the subscriptions.
+// StopServing marks the stream as stopping and ends its subscriptions.
 func (s *Stream) StopServing() {
 	s.stopping.Store(true)
 	s.unsubscribe()
@@ -160,7 +160,8 @@ func (s *Stream) unsubscribe() {
 	}
 }
 
-// TakeSubscriptions returns the stream's subscriptions and forgets them. The caller must end them.
+// TakeSubscriptions removes the subscriptions from the stream and returns them. They are still active, and the caller
+// must unsubscribe them.
 func (s *Stream) TakeSubscriptions() (subs []*core.Subscription) {
 	s.subsMu.Lock()
 	defer s.subsMu.Unlock()
@@ -168,14 +169,15 @@ func (s *Stream) TakeSubscriptions() (subs []*core.Subscription) {
 	return subs
 }
 
-// Stop stops the goroutine after it has drained the inbox.
+// Stop stops the stream's goroutine, and waits until it has processed the items left in the inbox.
 func (s *Stream) Stop() {
 	s.inbox.close()
 	close(s.quit)
 	<-s.done
 }
 
-// IsStopped reports whether the stream has been stopped or has halted. Calls then fail with ErrStreamGone.
+// IsStopped reports whether the stream has been stopped, or has halted after a panic. Call and similar methods then
+// fail with ErrStreamGone.
 func (s *Stream) IsStopped() bool {
 	_, open := s.inbox.backlog()
 	return !open

@@ -8,19 +8,20 @@ import (
 )
 
 const (
-	// pauseTimeout is how long a stream pauses for a follower that does not repeat its snapshot request.
+	// pauseTimeout is the longest time for which a leader pauses. It ends the pause if the follower does not repeat
+	// its snapshot request.
 	pauseTimeout = time.Second
-	// pauseInterval is how long the stream then runs before it may pause again.
+	// pauseInterval is how long a leader runs after a pause has timed out before it may pause again.
 	pauseInterval = 10 * time.Second
 )
 
-// pause keeps a busy leader from starting new work until all its changes are committed, since only
-// then can it send a snapshot. The zero value does not pause. The store's writer uses it.
+// pause keeps a busy leader from starting new turns until all its changes are committed, because it can send a
+// snapshot only then. The zero value is not paused. It is owned by the goroutine that writes to the store.
 type pause struct{ until time.Time }
 
-// update records the result of an attempt to read a snapshot, and reports whether the leader is paused.
-// After store.ErrUncommitted it pauses until the next snapshot request; wake is called after
-// pauseTimeout in case none arrives.
+// update records the result of an attempt to read a snapshot, and reports whether the leader is paused. If err is
+// store.ErrUncommitted, the leader pauses until the next snapshot request. In case no such request arrives, wake is
+// called after pauseTimeout.
 func (p *pause) update(err error, wake func()) bool {
 	if !errors.Is(err, store.ErrUncommitted) {
 		p.until = time.Time{}

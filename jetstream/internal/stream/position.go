@@ -2,20 +2,23 @@ package stream
 
 import "github.com/midge-nats/midge/core"
 
-// Position returns how far this replica has the committed changes of the stream. Any goroutine may
-// call it.
+// Position returns the position in the stream's history up to which this replica has the committed changes. Any
+// goroutine may call it.
 func (s *Stream) Position() core.Position {
 	if s.events == nil {
 		return s.positionAt(s.Messages.State().Applied)
 	}
-	// In this order: a former leader raises committedIndex when it has rolled back what it had beyond it.
+	// Load committedIndex before the applied index. A leader that steps down first rolls back its uncommitted changes
+	// and then raises committedIndex, so the opposite order could count them as committed.
 	committed := s.committedIndex.Load()
 	return s.positionAt(min(committed, s.Messages.State().Applied))
 }
 
 func (s *Stream) positionAt(index uint64) core.Position {
 	if s.Dir == "" {
-		index = min(index, 1) // the index restarts when the stream moves to disk to be replicated
+		// The log index starts over when a memory stream is moved to disk to be replicated, so never report an index
+		// above 1.
+		index = min(index, 1)
 	}
 	if s.key.Load() == 0 {
 		s.key.Store(core.StreamKey(s.Env.Account.Name(), []byte(s.Name)))
@@ -23,19 +26,21 @@ func (s *Stream) positionAt(index uint64) core.Position {
 	return core.Position{Stream: s.key.Load(), Created: s.Created.UnixNano(), Index: index}
 }
 
-// HasReached reports whether a direct get that must not miss a position may be answered from this
-// replica: it has the changes up to there, or is of a stream that has replaced that one. Any goroutine
-// may call it. [JC-83]
+// HasReached reports whether this replica may serve a direct get that must see all writes up to the given position.
+// It may if it has the changes up to that position, or if the stream has been recreated since. Any goroutine may call
+// it. [JC-83]
 func (s *Stream) HasReached(at core.Position) bool { return !s.Position().Before(at) }
 
-// Snapshots returns how many snapshots this replica has begun to install. What is read while the
-// number changes may lack messages.
+// Snapshots returns how many snapshots this replica has begun to install. If the number changes during a read, the
+// read may have missed messages.
 func (s *Stream) Snapshots() uint32 { return s.snapshots.Load() }
 
 // acknowledge sends the response to a write whose turn is committed.
 func (s *Stream) acknowledge(reply, body []byte) {
 	var at core.Position
-	if s.Env.Clustered && s.Config().AllowDirect { // a replica that begins to answer later has this write
+	// Attach the position whenever direct gets are allowed. Otherwise none is needed: a replica that starts to serve
+	// them later already has this write.
+	if s.Env.Clustered && s.Config().AllowDirect {
 		at = s.positionAt(s.committed)
 	}
 	s.publisher.PublishAck(core.IntentOutput, at, s.Env.Account, reply, nil, body)

@@ -20,20 +20,20 @@ import (
 // maxHeaderBytes is the size of the largest header block that is stored. [J-25]
 const maxHeaderBytes = 65535
 
-// publication is a message on its way into the stream.
+// publication is a message that is being checked and stored.
 type publication struct {
 	subject, reply, header, payload []byte
 
 	headers   headers.Publish
 	ttl       time.Duration
 	rollup    store.Rollup
-	value     string // of a counter, for the acknowledgement
-	item      *item  // nil if the stream itself publishes
-	sourced   bool   // from another stream: its headers are this server's
-	traceOnly bool   // trace-only: check, and change nothing [T-41]
+	value     string // the new value on a counter stream, for the acknowledgement
+	item      *item  // the inbox item, or nil if the stream itself produced the message
+	sourced   bool   // copied by a mirror or source, so the server's own headers are kept
+	traceOnly bool   // the message is only checked and traced, not stored [T-41]
 }
 
-// owner is the publisher of the record at the same index in recs.
+// owner describes the publish that produced a record: it has the data needed to respond once the record is appended.
 type owner struct {
 	reply []byte
 	value string
@@ -41,7 +41,7 @@ type owner struct {
 	item  *item
 }
 
-// ingest is the handler of the stream's subjects. It runs on the publisher's goroutine and only copies
+// ingest is the subscription handler for the stream's subjects. It runs on the publisher's goroutine and only copies
 // the message into the inbox. [T-39]
 func (s *Stream) ingest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	it := item{kind: itemPublish, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload()}
@@ -115,7 +115,8 @@ func (s *Stream) storeOrRefuse(p *publication) {
 	case p.traceOnly:
 		o := trace.Outcome{Subject: string(p.subject), NoInterest: unwanted}
 		if !unwanted && p.item != nil && p.item.trace.AsksForRoom() {
-			s.appendAccepted() // earlier messages of this turn may use up the space
+			// Append the earlier messages of this turn first, because they may use up the remaining space.
+			s.appendAccepted()
 			if err := s.Messages.CheckRoom(&store.Record{Subject: p.subject, Header: p.header, Payload: p.payload, Rollup: p.rollup}); err != nil {
 				o = trace.Outcome{Error: err.Error()}
 			}
@@ -128,7 +129,7 @@ func (s *Stream) storeOrRefuse(p *publication) {
 	}
 }
 
-// refuse answers a message that is not stored.
+// refuse queues the response to a message that is not stored: an error, or the acknowledgement of a duplicate.
 func (s *Stream) refuse(p *publication, why *refusal) {
 	s.countRefused(p, why.err)
 	e := effect{kind: effectRefused, err: why.err, seq: why.seq}
@@ -141,7 +142,8 @@ func (s *Stream) refuse(p *publication, why *refusal) {
 	s.finish(p, &e, trace.Outcome{Error: text})
 }
 
-// finish queues the reply to a message, and completes its trace if that is still open.
+// finish queues the reply to a message. If the message's trace has not been completed yet, the same effect completes
+// it with outcome o.
 func (s *Stream) finish(p *publication, e *effect, o trace.Outcome) {
 	if !s.Config().NoAck {
 		e.reply = p.reply
@@ -162,7 +164,8 @@ func (s *Stream) finishTraced(p *publication, o trace.Outcome) {
 	}
 }
 
-// skip uses up a sequence for a message that no consumer is interested in. [J-27]
+// skip assigns a sequence to a message that no consumer is interested in, and acknowledges the message without
+// storing it. [J-27]
 func (s *Stream) skip(p *publication) {
 	s.appendAccepted()
 	s.countUnwanted(p)
@@ -171,7 +174,7 @@ func (s *Stream) skip(p *publication) {
 	case store.RollupSubject:
 		_, _ = s.purge(store.Purge{Filter: string(p.subject)}) // the commit reports any error
 	case store.RollupAll:
-		_, _ = s.purge(store.Purge{}) // likewise
+		_, _ = s.purge(store.Purge{}) // the commit reports any error
 	}
 	s.last++
 	s.skipTo(s.last + 1)
@@ -185,7 +188,7 @@ func (s *Stream) skip(p *publication) {
 	s.finish(p, &effect{kind: effectStored, seq: s.last}, trace.Outcome{Subject: string(p.subject), NoInterest: true})
 }
 
-// accept queues a checked message for appendAccepted.
+// accept queues a message that has passed all checks. appendAccepted later appends it to the store.
 func (s *Stream) accept(p *publication) {
 	s.raiseTTL(p)
 	s.mustCommit = true
@@ -207,8 +210,8 @@ func (s *Stream) nextTime() int64 {
 	return s.lastTime
 }
 
-// storedHeader returns the header block to store: without an inline status or headers added by this
-// server, and with tracing disabled so that deliveries are not traced again. [T-40]
+// storedHeader returns the header block to store with a message. It removes an inline status and the headers that
+// this server added, and disables tracing so that deliveries of the message are not traced again. [T-40]
 func (s *Stream) storedHeader(p *publication) []byte {
 	hdr := p.header
 	if len(hdr) == 0 {
@@ -218,7 +221,8 @@ func (s *Stream) storedHeader(p *publication) []byte {
 	if h.RequestInfo {
 		hdr = protocol.AppendWithoutHeader(nil, hdr, api.RequestInfoHeader)
 		if len(hdr) == len(api.HeaderVersion+"\r\n\r\n") {
-			return nil // the publisher had sent none
+			// Only the server's header was present: the publisher had sent no headers.
+			return nil
 		}
 	}
 	if p.item != nil && p.item.trace != nil {
@@ -254,7 +258,8 @@ func (s *Stream) appendAccepted() {
 	s.notifyReplaced(before, recs, displaced)
 }
 
-// finishAppended queues the acknowledgement or the refusal of one appended message.
+// finishAppended queues the acknowledgement for a record that was passed to the store, or the error response if the
+// store refused it.
 func (s *Stream) finishAppended(r *store.Record, o *owner, err error) {
 	p := publication{reply: o.reply, item: o.item}
 	if r.Err == nil && err != nil {
@@ -283,7 +288,7 @@ func (s *Stream) finishAppended(r *store.Record, o *owner, err error) {
 	s.noteStored(r)
 }
 
-// refusedBy returns the response to a message that the store has refused.
+// refusedBy returns the API error for a message that the store has refused with err.
 func refusedBy(err error) *api.Error {
 	if errors.Is(err, store.ErrFull) {
 		return api.ErrInsufficientResources
@@ -291,8 +296,8 @@ func refusedBy(err error) *api.Error {
 	return api.ErrStreamStoreFailed.With(err)
 }
 
-// findPrevious returns the previous sequence on the subject of each record, for republishing; nil
-// if the stream does not republish. [J-91]
+// findPrevious returns, for each record, the sequence of the previous message on the same subject, which republished
+// messages carry in a header. It returns nil if the stream does not republish. [J-91]
 func (s *Stream) findPrevious(recs []store.Record) []uint64 {
 	if s.republish == nil {
 		return nil

@@ -54,8 +54,9 @@ func (s *Stream) Resubscribe() error {
 	return nil
 }
 
-// findViolation returns an error naming the consumers that would exceed new limits. Consumers
-// without a limit of their own do not count, since they could also be created under the new limits.
+// findViolation returns an error that names the consumers whose settings exceed the new consumer limits l, or nil if
+// there are none. A consumer that sets no limit itself is not a violation, because it could also be created under the
+// new limits.
 func (s *Stream) findViolation(l api.StreamConsumerLimits) *api.Error {
 	var names []string
 	for _, c := range s.VisibleConsumers() {
@@ -92,7 +93,7 @@ func (s *Stream) DeleteMsg(seq uint64, erase bool) *api.Error {
 	return nil
 }
 
-// Purge removes the messages that users ask for, and returns their number.
+// Purge runs a purge request and returns the number of messages removed.
 func (s *Stream) Purge(p store.Purge) (purged uint64, err error) {
 	var failed error
 	if err = s.Call(func() { purged, failed = s.purge(p) }); err == nil {
@@ -101,10 +102,11 @@ func (s *Stream) Purge(p store.Purge) (purged uint64, err error) {
 	return purged, err
 }
 
-// purge is Purge on the stream's goroutine.
+// purge implements Purge. It runs on the stream's goroutine.
 func (s *Stream) purge(p store.Purge) (purged uint64, err error) {
 	purged, err = s.change().Purge(p)
-	if p.Filter == "" && p.Seq > s.last+1 && s.Config().Mirror == nil { // the stream continues from there, as on nats-server
+	// A purge up to a sequence beyond the end makes the stream continue at that sequence, as on nats-server.
+	if p.Filter == "" && p.Seq > s.last+1 && s.Config().Mirror == nil {
 		s.skipTo(p.Seq)
 		s.last = p.Seq - 1
 	}

@@ -27,10 +27,10 @@ func (s *Stream) Resume() {
 	}
 }
 
-// damageLogged is how many damaged regions of a stream are logged one by one.
+// damageLogged is the maximum number of damaged regions of a stream that are logged individually.
 const damageLogged = 20
 
-// logRecovery logs what was found when the store was opened. [J-66]
+// logRecovery logs the damage and the incomplete writes that the store found when it was opened. [J-66]
 func (s *Stream) logRecovery(r file.Recovery) {
 	log, name := s.Env.Log, fmt.Sprintf("JetStream stream '%s > %s'", s.Env.Account.Name(), s.Name)
 	for i, d := range r.Damage {
@@ -61,7 +61,8 @@ func (s *Stream) RecoverConsumers() error {
 	s.clock.Advance()
 	for _, n := range names {
 		if err := s.recoverConsumer(dir, n); vfs.IsShortage(err) && s.isReplicated() {
-			return err // another replica leads, and serves the consumer
+			// Fail instead of taking the consumer offline, so that another replica becomes the leader and serves it.
+			return err
 		} else if err != nil {
 			s.Env.Log.Errorf("JetStream consumer '%s > %s > %s' is offline: %v", s.Env.Account.Name(), s.Name, n, err)
 			s.offline[n] = err.Error()
@@ -75,9 +76,10 @@ func (s *Stream) RecoverConsumers() error {
 	for _, n := range names {
 		if err := s.recoverConsumer(dir, n); vfs.IsShortage(err) {
 			return err
-		} else if err != nil { // lost in a power cut, or it was in memory
-			// Messages that only an in-memory consumer retained may be removed. An unreadable file is
-			// no reason to remove any.
+			// The consumer is lost: its file did not survive a power loss, or its state was in memory.
+		} else if err != nil {
+			// If the consumer was in memory, the messages that only it needed may be removed. If its file is merely
+			// unreadable, all messages are kept.
 			s.orphaned = s.orphaned || errors.Is(err, layout.ErrInMemory)
 			s.Env.Log.Debugf("JetStream consumer '%s > %s > %s' is gone: %v", s.Env.Account.Name(), s.Name, n, err)
 			if err := metafile.Remove(fs, dir, n); err != nil {

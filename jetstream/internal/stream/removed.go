@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A message may be removed while consumers wait for its acknowledgement. They must be notified, or
-// it would keep counting against max_ack_pending. [J-42]
+// A message may be removed while consumers wait for its acknowledgement. Those consumers must be notified, or the
+// message would keep counting against their max_ack_pending. [J-42]
 
 // isRemoved reports whether a message was removed.
 func (s *Stream) isRemoved(seq uint64) bool {
@@ -17,13 +17,14 @@ func (s *Stream) isRemoved(seq uint64) bool {
 	return errors.Is(err, store.ErrDeleted) || errors.Is(err, store.ErrNotFound)
 }
 
-// hasWaitingConsumers reports whether any consumer must be notified of single removals.
+// hasWaitingConsumers reports whether any consumer must be notified when an individual message is removed.
 func (s *Stream) hasWaitingConsumers() bool {
 	return s.anyConsumer((*consumer.Consumer).TracksRemovals)
 }
 
-// findDisplaced returns the sequences that the per-subject limit may remove when recs are appended,
-// if any consumer tracks removals. They cannot be identified after the append.
+// findDisplaced returns the sequences of the messages that the per-subject limit may remove when recs are appended.
+// It must be called before the append, because those messages cannot be identified afterwards. It returns nil if no
+// consumer tracks removals.
 func (s *Stream) findDisplaced(recs []store.Record) (list []uint64) {
 	limit := s.Config().MaxMsgsPerSubject
 	if limit <= 0 || !s.hasWaitingConsumers() {
@@ -50,8 +51,8 @@ func (s *Stream) findDisplaced(recs []store.Record) (list []uint64) {
 	return list
 }
 
-// notifyReplaced notifies the consumers of the messages that appended records have removed:
-// by rolling up, which is a purge, or by the limits.
+// notifyReplaced notifies the consumers of the messages that were removed by appending recs, either through a rollup,
+// which counts as a purge, or through the stream's limits.
 func (s *Stream) notifyReplaced(before store.State, recs []store.Record, displaced []uint64) {
 	for i := range recs {
 		switch r := &recs[i]; {
@@ -78,7 +79,8 @@ func (s *Stream) notifyReplaced(before store.State, recs []store.Record, displac
 	}
 }
 
-// notifyLimits notifies the consumers of new limits, which may have removed any message.
+// notifyLimits updates the consumers after the stream's limits have changed, because the new limits may have removed
+// any message.
 func (s *Stream) notifyLimits() {
 	for _, c := range s.SortedConsumers() {
 		c.ForgetDeleted()
@@ -100,8 +102,8 @@ func (s *Stream) notifyRemoved(seq uint64) {
 	}
 }
 
-// notifyPurged notifies the consumers of a purge, which moves them to the first message also
-// when there was nothing left to remove. [jetstream-api.md 6.3]
+// notifyPurged notifies the consumers of a purge. The purge advances them to the first remaining message, even if it
+// removed nothing. [jetstream-api.md 6.3]
 func (s *Stream) notifyPurged(p *store.Purge) {
 	after := s.Messages.State()
 	left := after.FirstSeq // first remaining sequence that matches the filter

@@ -26,8 +26,8 @@ func newRepublishRule(r *api.RePublish) (*republishRule, error) {
 	return &republishRule{to: t, headersOnly: r.HeadersOnly}, nil
 }
 
-// apply returns the message to publish for one that a stream has stored; subj is nil if there is
-// none. before is the previous sequence on its subject.
+// apply builds the message to republish for the stored message m. It returns a nil subj if m is not to be
+// republished. The parameter before is the sequence of the previous message on the subject of m.
 func (r *republishRule) apply(stream string, m *store.Record, before uint64) (subj, header, payload []byte) {
 	to, ok := r.to.Apply(string(m.Subject))
 	if !ok || !subject.ValidLiteral(to) {
@@ -43,8 +43,8 @@ func (r *republishRule) apply(stream string, m *store.Record, before uint64) (su
 	return []byte(to), append(header, "\r\n"...), payload
 }
 
-// appendStoredHeader appends a message's headers, followed by its stream, subject, sequence and
-// timestamp. [J-18]
+// appendStoredHeader appends a header block to b. The block has the headers of m, followed by headers for its stream,
+// subject, sequence and timestamp. [J-18]
 func appendStoredHeader(b []byte, stream string, m *store.Record) []byte {
 	if h := events.StripLifecycleHeaders(m.Header); len(h) > 2 {
 		b = append(b, h[:len(h)-2]...)

@@ -10,20 +10,20 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// A stream is restored before its goroutine starts, while no other code can reach it. Its limits
-// are lifted during the restore.
+// A stream is restored from a backup before its goroutine starts, while no other code can reach it. Its limits are
+// disabled during the restore.
 
-// uncommittedBytes is how much is restored between two commits.
+// uncommittedBytes is how many bytes of messages a restore stores between two commits.
 const uncommittedBytes = 16 << 20
 
-// BeginRestore lifts the limits of a stream that is to be restored.
+// BeginRestore prepares the stream for a restore by disabling its limits.
 func (s *Stream) BeginRestore() error {
 	s.clock.Advance()
 	return s.change().SetLimits(store.Limits{})
 }
 
-// addedHeaderBytes allows for the headers that a server adds to a message after it has checked its
-// size, such as that of a source.
+// addedHeaderBytes is the allowance for headers that a server adds to a message after checking its size, such as the
+// header that names the origin of a sourced message.
 const addedHeaderBytes = 4 << 10
 
 // CheckRestored returns an error if a message of a backup is too large to have been published.
@@ -50,7 +50,7 @@ func (s *Stream) CheckRestored(rec *store.Record) error {
 	}
 }
 
-// StoreRestored stores a message under its own sequence, and counts it against the limits.
+// StoreRestored stores a message from a backup under its original sequence, and adds its size to the account's usage.
 func (s *Stream) StoreRestored(rec store.Record) error {
 	if err := s.jumpTo(rec.Seq); err != nil {
 		return err
@@ -71,15 +71,16 @@ func (s *Stream) StoreRestored(rec store.Record) error {
 	if err := s.commitChanges(); err != nil {
 		return err
 	}
-	// No maintenance runs yet, and what the backup has deleted again must not fill the disk.
+	// Background maintenance does not run during a restore. Run it here, so that messages which the backup marks as
+	// deleted do not fill the disk.
 	for more := true; more && err == nil; {
 		more, err = s.Messages.Maintain(0)
 	}
 	return err
 }
 
-// jumpTo begins a new segment at a sequence that is far beyond the last one. A backup may state any
-// sequences, and those within one segment take memory.
+// jumpTo starts a new segment at sequence next if that is far beyond the last sequence. A backup may contain
+// arbitrarily large gaps, and a gap within a segment takes memory.
 func (s *Stream) jumpTo(next uint64) error {
 	f := s.FileStore()
 	if f == nil || next <= f.State().LastSeq+file.MaxGap {
@@ -101,7 +102,8 @@ func (s *Stream) RemoveRestored(seq uint64) error {
 	return err
 }
 
-// EndRestored advances the stream to its original last sequence and reinstates its limits.
+// EndRestored finishes restoring the messages: it advances the stream to last, the last sequence of the original
+// stream, and enables the limits again.
 func (s *Stream) EndRestored(last uint64) error {
 	if err := s.jumpTo(last + 1); err != nil {
 		return err
@@ -129,7 +131,7 @@ func (s *Stream) RestoreConsumer(meta *layout.ConsumerMeta, st store.ConsumerSta
 	return s.register(c)
 }
 
-// CommitRestored makes durable what was restored.
+// CommitRestored makes the restored messages and consumers durable.
 func (s *Stream) CommitRestored() error {
 	if err := s.commitChanges(); err != nil {
 		return err
@@ -138,5 +140,5 @@ func (s *Stream) CommitRestored() error {
 	return s.recoverDedupe(s.clock.Now())
 }
 
-// RestoreIDs adopts the message ids of a stream that has stopped.
+// RestoreIDs copies the message ids in the duplicate window from another stream, which must have stopped.
 func (s *Stream) RestoreIDs(from *Stream) { s.dedupe.addAll(from.dedupe.rows()) }

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// nobodyWants reports whether a message of an interest stream need not be stored.
-// [J-27] [T-42]
+// nobodyWants reports whether this is an interest stream and no consumer is interested in subj, so that a message on
+// that subject need not be stored. [J-27] [T-42]
 func (s *Stream) nobodyWants(subj []byte) bool {
 	return s.Config().Retention == api.InterestRetention && len(s.offline) == 0 && !s.byFilter.HasInterest(subj)
 }
@@ -26,8 +26,8 @@ func (s *Stream) sharesMessages() bool {
 	return s.Config().Retention == api.InterestRetention || s.hasSourcingConsumers()
 }
 
-// Release implements consumer.Stream: it removes a message that a consumer is done with, unless
-// another one needs it. [jetstream-api.md 8.7]
+// Release implements consumer.Stream. It removes a message that a consumer has finished with, unless another consumer
+// needs the message. [jetstream-api.md 8.7]
 func (s *Stream) Release(by *consumer.Consumer, seq uint64, subj []byte) {
 	if s.keepsEverything() {
 		return
@@ -39,15 +39,16 @@ func (s *Stream) Release(by *consumer.Consumer, seq uint64, subj []byte) {
 		if subj == nil && s.Messages.Load(seq, &s.scratch) == nil {
 			subj = s.scratch.Subject
 		}
-		return subj == nil || c.Wants(subj) // keep it if its subject is unknown
+		// If the message's subject is not known, assume that the consumer needs the message.
+		return subj == nil || c.Wants(subj)
 	}
 	if !s.sharesMessages() || !s.anyConsumer(needs) {
 		s.remove(seq)
 	}
 }
 
-// dropEarly removes appended messages of an interest stream that precede every consumer's start
-// sequence: they would never be acknowledged.
+// dropEarly removes newly appended messages from an interest stream if they precede the start sequence of every
+// consumer, because they would never be acknowledged.
 func (s *Stream) dropEarly(recs []store.Record) {
 	if s.Config().Retention != api.InterestRetention || s.keepsEverything() {
 		return
@@ -73,9 +74,8 @@ func (s *Stream) anyConsumer(is func(c *consumer.Consumer) bool) bool {
 	return false
 }
 
-// ReleaseAll removes the messages matching filters that are no longer needed, after a consumer was
-// deleted or changed its filters. A work queue removes only those that a worker has already
-// processed.
+// ReleaseAll removes the messages that match filters and that no consumer needs. It is called after a consumer was
+// deleted or changed its filters. On a work queue it removes only messages that a consumer has already processed.
 func (s *Stream) ReleaseAll(filters []string) {
 	if s.Config().Retention == api.LimitsRetention || s.ending {
 		return
@@ -86,16 +86,17 @@ func (s *Stream) ReleaseAll(filters []string) {
 	})
 }
 
-// releaseDone removes the messages that all interested consumers are done with. It runs when a
-// limits stream becomes an interest stream, and when in-memory consumers were lost in a restart.
-// Messages that no consumer matches stay, for consumers created later. [J-12] [J-27]
+// releaseDone removes the messages that all interested consumers have finished with. It runs when a limits stream
+// becomes an interest stream, and when in-memory consumers were lost in a restart. Messages that match no consumer's
+// filters are kept for consumers that are created later. [J-12] [J-27]
 func (s *Stream) releaseDone() {
 	s.removeUnneeded(nil, func(seq uint64, subj []byte) bool {
 		return s.anyConsumer(func(c *consumer.Consumer) bool { return c.Wants(subj) }) && !s.isNeeded(seq, subj)
 	})
 }
 
-// removeUnneeded removes the messages matching f (nil for all) for which useless returns true.
+// removeUnneeded removes the messages that match f and for which the callback returns true. A nil f matches all
+// messages.
 func (s *Stream) removeUnneeded(f *store.Filter, useless func(seq uint64, subj []byte) bool) {
 	before := s.Messages.State()
 	if s.keepsEverything() || before.Messages == 0 {
@@ -114,8 +115,8 @@ func (s *Stream) removeUnneeded(f *store.Filter, useless func(seq uint64, subj [
 	s.messagesRemoved(before)
 }
 
-// ReleaseSourced releases the messages in [from, to), which a mirror or source has stored but not
-// acknowledged.
+// ReleaseSourced calls Release for the messages of sourcing consumer c with sequences in [from, to). The mirror or
+// source has stored those messages but has not acknowledged them.
 func (s *Stream) ReleaseSourced(c *consumer.Consumer, from, to uint64) {
 	var rec store.Record
 	filter := store.NewFilter(c.Config().Filters()...)
@@ -132,9 +133,9 @@ func (s *Stream) ReleaseSourced(c *consumer.Consumer, from, to uint64) {
 	s.messagesRemoved(before)
 }
 
-// releaseSourced is ReleaseAll for a deleted sourcing consumer. A work queue without workers also
-// removes the messages that another sourcing consumer is done with, as it would have with that one
-// alone.
+// releaseSourced is the variant of ReleaseAll for a deleted sourcing consumer. If a work queue has only sourcing
+// consumers, it also removes the messages that one of the remaining consumers has finished with. Those messages would
+// already have been removed if the deleted consumer had never existed.
 func (s *Stream) releaseSourced(filters []string) {
 	list := s.SortedConsumers()
 	if s.Config().Retention != api.WorkQueueRetention || s.ending || slices.ContainsFunc(list, func(c *consumer.Consumer) bool { return !c.Config().Sourcing }) {
@@ -146,10 +147,11 @@ func (s *Stream) releaseSourced(filters []string) {
 	})
 }
 
-// hasSourcingConsumers reports whether the stream has sourcing consumers.
+// hasSourcingConsumers reports whether the stream has sourcing consumers, which feed a mirror or source.
 func (s *Stream) hasSourcingConsumers() bool { return s.numSourcing > 0 }
 
-// isProcessed reports whether a worker is done with a message of a work queue.
+// isProcessed reports whether an ordinary consumer of a work queue, as opposed to one that feeds a mirror or source,
+// has finished with a message.
 func (s *Stream) isProcessed(seq uint64, subj []byte) bool {
 	return slices.ContainsFunc(s.VisibleConsumers(), func(c *consumer.Consumer) bool {
 		return !c.Config().Sourcing && c.IsDone(seq, subj)

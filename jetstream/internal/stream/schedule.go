@@ -18,24 +18,25 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// schedule is a stored message that publishes others at set times. [J-100] [jetstream-api.md 8.10]
+// schedule is a message schedule: a stored message that makes the stream produce other messages at set times. [J-100]
+// [jetstream-api.md 8.10]
 type schedule struct {
 	subject string
-	seq     uint64 // of the message
+	seq     uint64 // sequence of the message that defines the schedule
 	when    headers.Schedule
-	at      time.Time // the next time
+	at      time.Time // when the schedule fires next
 	timer   clock.Timer
-	state   store.Consumer // keeps the next time of one that recurs; nil for others
+	state   store.Consumer // persists the next firing time of a recurring schedule; otherwise nil
 }
 
-// scheduleStatePrefix, followed by a schedule's sequence, names the consumer state that holds its next
-// time.
+// scheduleStatePrefix is the name prefix of the consumer states in which recurring schedules store their next firing
+// time. It is followed by the sequence of the schedule's message.
 const scheduleStatePrefix = "$schedule "
 
 // scheduleStep is the minimum delay before a schedule fires.
 const scheduleStep = 250 * time.Millisecond
 
-// checkSchedule checks a schedule, or the end of one.
+// checkSchedule validates the headers of a message that defines or cancels a schedule.
 func (s *Stream) checkSchedule(p *publication, c *api.StreamConfig) *api.Error {
 	h := &p.headers
 	if !c.AllowMsgSchedules {
@@ -74,8 +75,8 @@ func (s *Stream) checkSchedule(p *publication, c *api.StreamConfig) *api.Error {
 	return nil
 }
 
-// checkScheduleSubjects checks a schedule's target and source: first that each is valid, then that
-// the stream has it. [J-100]
+// checkScheduleSubjects checks a schedule's target and source subjects: first that each is valid, then that each
+// belongs to the stream. The parameter own is the subject of the schedule itself. [J-100]
 func (s *Stream) checkScheduleSubjects(own string, h *headers.Publish) *api.Error {
 	target, source := string(h.ScheduleTarget), string(h.ScheduleSource)
 	hasSource := h.ScheduleSource != nil
@@ -92,7 +93,7 @@ func (s *Stream) checkScheduleSubjects(own string, h *headers.Publish) *api.Erro
 	return nil
 }
 
-// hasSubject reports whether a literal subject is one of the stream's.
+// hasSubject reports whether a literal subject matches one of the stream's subjects.
 func (s *Stream) hasSubject(subj string) bool {
 	return slices.ContainsFunc(s.Config().Subjects, func(own string) bool { return subject.Matches(subj, own) })
 }
@@ -111,7 +112,8 @@ func (s *Stream) checkScheduleEnd(p *publication) *api.Error {
 	return nil
 }
 
-// noteSchedule notes a stored message that is a schedule, or ends one.
+// noteSchedule updates the schedules for a newly stored message. The message replaces any schedule on its subject,
+// and may define a new schedule or end another one.
 func (s *Stream) noteSchedule(r *store.Record) {
 	subj := string(r.Subject)
 	s.forgetSchedule(subj)
@@ -138,7 +140,8 @@ func (s *Stream) endSchedule(subj string) {
 	}
 }
 
-// forgetSchedule ends the schedule of a subject, if there is one.
+// forgetSchedule stops the schedule on a subject, if there is one, and removes its stored firing time. It does not
+// remove the schedule's message.
 func (s *Stream) forgetSchedule(subj string) {
 	old := s.schedules[subj]
 	if old == nil {
@@ -152,15 +155,18 @@ func (s *Stream) forgetSchedule(subj string) {
 	}
 }
 
-// addSchedule waits for a schedule's next time; one that has passed fires at
-// once.
+// addSchedule registers the schedule that a stored message defines, and sets its timer. If the firing time has
+// already passed, the schedule fires at once.
 func (s *Stream) addSchedule(subj string, seq uint64, from time.Time, h *headers.Publish) {
 	when, err := headers.ParseSchedule(string(h.Schedule), h.ScheduleZone)
 	if err != nil {
-		return // stored by a server that knows more patterns
+		// Ignore the schedule: it was stored by a server that supports more schedule patterns.
+		return
 	}
 	if !subject.ValidLiteral(h.ScheduleTarget) || len(h.ScheduleTarget) > s.Env.Broker.MaxSubject() {
-		return // restored from a backup, or stored before the stream allowed schedules
+		// Ignore the schedule. Its target was never validated, because the message was restored from a backup or
+		// stored before the stream allowed schedules.
+		return
 	}
 	sc := &schedule{subject: subj, seq: seq, when: when}
 	sc.timer.Fire = func(int64) { s.fireSchedule(sc) }
@@ -179,9 +185,10 @@ func (s *Stream) addSchedule(subj string, seq uint64, from time.Time, h *headers
 	s.wakeSchedule(sc, at)
 }
 
-// findNextTime returns the next time of a recurring schedule: the stored one if any, otherwise at.
-// Schedules migrated from nats-server have none stored. If at has passed, they take it from the
-// last message they produced, or else continue from now.
+// findNextTime returns the next firing time of a recurring schedule. It returns the stored time if there is one;
+// schedules migrated from nats-server have none. Otherwise it uses the proposed time at, unless that has passed. In
+// that case it takes the time from the last message that the schedule produced or, failing that, computes it from the
+// current time.
 func (s *Stream) findNextTime(sc *schedule, at time.Time, h *headers.Publish) time.Time {
 	var err error
 	if sc.state, err = s.Messages.Consumer(scheduleStatePrefix + strconv.FormatUint(sc.seq, 10)); err != nil {
@@ -205,7 +212,7 @@ func (s *Stream) findNextTime(sc *schedule, at time.Time, h *headers.Publish) ti
 	return at
 }
 
-// storeNextTime stores the next time of a schedule that recurs.
+// storeNextTime stores the next firing time of a recurring schedule.
 func (s *Stream) storeNextTime(sc *schedule, at time.Time) {
 	if sc.state != nil {
 		s.Propose(sc.state, consumer.Change{Kind: consumer.Deliver, Flag: true, Delivery: store.Delivery{
@@ -226,7 +233,8 @@ func (s *Stream) fireSchedule(sc *schedule) {
 		return
 	}
 	if _, every := sc.when.(headers.Every); !every && s.clock.Until(sc.at) > s.clock.Now()+int64(scheduleStep) {
-		s.wakeSchedule(sc, sc.at) // the time of day was set back
+		// The wall clock was set back, so the schedule is not due yet.
+		s.wakeSchedule(sc, sc.at)
 		return
 	}
 	if err := s.Messages.Load(sc.seq, &s.scratch); s.retryUnreadable(&sc.timer, err) {
@@ -269,8 +277,8 @@ func (s *Stream) fireSchedule(sc *schedule) {
 	s.appendAccepted()
 }
 
-// retryUnreadable sets a timer to a second from now if err is a temporary read failure, and reports
-// whether it did.
+// retryUnreadable sets the timer retry to fire in one second if err is a temporary read failure, and reports whether
+// it did.
 func (s *Stream) retryUnreadable(retry *clock.Timer, err error) bool {
 	unreadable := errors.Is(store.ReadFailure(err), store.ErrUnreadable)
 	if unreadable {
@@ -291,7 +299,8 @@ func (s *Stream) rewindSchedules() {
 	s.recoverSchedules()
 }
 
-// recoverSchedules loads the stored schedules. One that missed several times fires once.
+// recoverSchedules loads the schedules from the store. A schedule that has missed several firing times fires only
+// once.
 func (s *Stream) recoverSchedules() {
 	if !s.Config().AllowMsgSchedules {
 		return
@@ -303,7 +312,9 @@ func (s *Stream) recoverSchedules() {
 	kept := s.Messages.Consumers()
 	for _, seq := range last {
 		if err := s.Messages.Load(seq, &s.scratch); s.retryUnreadable(&s.replan, err) {
-			return // it is not known yet which stored next times are obsolete
+			// Skip the cleanup below: until all schedules are loaded, it is not known which stored firing times are
+			// obsolete.
+			return
 		} else if err != nil || len(s.scratch.Header) == 0 {
 			continue
 		}
@@ -313,7 +324,8 @@ func (s *Stream) recoverSchedules() {
 			s.addSchedule(string(s.scratch.Subject), seq, clock.UnixTime(s.scratch.Time), &h)
 		}
 	}
-	for _, name := range kept { // forget the next times of schedules whose messages were removed
+	// Remove the stored firing times of schedules whose messages were removed.
+	for _, name := range kept {
 		belongs := func(sc *schedule) bool { return sc.state != nil && sc.state.Name() == name }
 		if strings.HasPrefix(name, scheduleStatePrefix) && !slices.ContainsFunc(slices.Collect(maps.Values(s.schedules)), belongs) {
 			s.forgetState(name)

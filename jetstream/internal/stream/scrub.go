@@ -9,23 +9,23 @@ import (
 
 const (
 	scrubEvery = 7 * 24 * time.Hour // from the end of one pass to the next
-	scrubDelay = time.Hour          // after the start
+	scrubDelay = time.Hour          // from startup to the first pass
 )
 
-// ScrubBytes is how much is read per tick, over all streams.
+// ScrubBytes is how many bytes all streams together read per maintenance tick to check for damaged messages.
 const ScrubBytes = 1 << 20
 
-// scrub reads all messages of a store once a week, so that the store finds those that are damaged.
-// Otherwise messages that are not read for years could be damaged unnoticed, until the other replicas
-// are lost too. [J-66] [J-129]
+// scrub reads all messages of a store once a week, so that the store detects damaged messages. Without it, damage to
+// a message that is not read for years could go unnoticed until the other replicas have lost the message too. [J-66]
+// [J-129]
 type scrub struct {
-	due  time.Time // the next pass, zero before the first tick
-	next uint64    // sequence
+	due  time.Time // when the next pass begins; zero before the first tick
+	next uint64    // the next sequence to read
 	last store.Record
 }
 
-// advance reads about budget bytes if a pass is due, and returns how many it has read. An error
-// ends the pass; damage is no error.
+// advance continues the current pass, if one is due, by reading about budget bytes. It returns the number of bytes
+// read. A read error ends the pass, but a damaged message is skipped and is not an error.
 func (c *scrub) advance(messages store.Stream, budget int) (read int, err error) {
 	now := time.Now()
 	if c.due.IsZero() {

@@ -7,9 +7,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/events"
 )
 
-// A replicated stream holds back outgoing messages until the changes they depend on are committed,
-// because a new leader might not have those changes. An unreplicated stream sends at once, and
-// replies after the commit.
+// A replicated stream holds back outgoing messages until the changes they depend on are committed, because a new
+// leader might not have those changes. An unreplicated stream sends most messages at once; only its replies wait for
+// the commit.
 
 // isReplicated reports whether turns are committed through a Raft group.
 func (s *Stream) isReplicated() bool {
@@ -27,7 +27,7 @@ func (s *Stream) SendFor(intent core.Intent, subj, reply, header, payload []byte
 	return s.publisher.PublishFor(intent, s.Env.Account, subj, reply, header, payload)
 }
 
-// SendNow publishes a message at once. deliver is the subject shown where it differs, nil otherwise.
+// SendNow publishes a message at once. deliver is the subject that subscribers see, or nil if that is subj.
 func (s *Stream) SendNow(subj, reply, deliver, header, payload []byte) bool {
 	return s.publisher.PublishAs(s.Env.Account, subj, reply, deliver, header, payload)
 }
@@ -49,8 +49,8 @@ func (s *Stream) Deliver(counts bool, subj, reply, deliver, header, payload []by
 	return s.sendLater(subj, reply, deliver, header, payload)
 }
 
-// sendLater publishes a message when this turn is committed. It reports whether the subject has
-// interest now.
+// sendLater queues a message to be published when the current turn is committed. If the subject has no interest at
+// the time of the call, it queues nothing and returns false.
 func (s *Stream) sendLater(subj, reply, deliver, header, payload []byte) bool {
 	if !s.Env.Account.HasInterest(subj) {
 		return false

@@ -8,22 +8,25 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// A part of a stream's snapshot is
+// A stream's snapshot is sent in parts. Each part has one of two formats:
 //
-//	'n' | where the next notes begin, 0 for no more | an entry with notes only
+//	'n' | index of the first note of the next part, or 0 at the end | an entry with notes only
 //	's' | a part of the store's snapshot, from package catchup
 //
-// and a request for one is the same letter, then where the notes begin or a request of package catchup.
+// A request for a part begins with the same letter. 'n' is followed by the index of the first note, and 's' by a
+// request of package catchup.
 const (
 	partNotes = 'n'
 	partStore = 's'
 )
 
-// Snapshot returns a part of a snapshot, for a replica that needs entries that the group's log no
-// longer has. request is nil for the first part.
+// Snapshot returns one part of a snapshot, for a replica that needs entries which have been truncated from the Raft
+// log. request is nil for the first part.
 func (sm *StateMachine) Snapshot(index uint64, request []byte) (part []byte, err error) {
 	s, messages := sm.stream, sm.stream.FileStore()
-	defer func() { s.mustCommit = s.pause.update(err, s.inbox.signal) || s.mustCommit }() // a pause commits lazy changes too
+	// If the snapshot has to wait for uncommitted changes, pause the leader and commit at once, including the changes
+	// that would be committed lazily.
+	defer func() { s.mustCommit = s.pause.update(err, s.inbox.signal) || s.mustCommit }()
 	switch {
 	case request == nil:
 		if sm.first, err = sm.source.Snapshot(messages, index, nil); err == nil {
@@ -46,13 +49,13 @@ func (sm *StateMachine) Snapshot(index uint64, request []byte) (part []byte, err
 	return append([]byte{partStore}, part...), err
 }
 
-// packNotes returns a part with notes.
+// packNotes returns the snapshot part that has the notes starting at sm.notes[from].
 func (sm *StateMachine) packNotes(from int) ([]byte, error) {
 	text, next, err := packNotes(sm.notes, from)
 	return append(binary.AppendUvarint([]byte{partNotes}, uint64(next)), text...), err
 }
 
-// allNotes returns all of the stream's state that is not in its store.
+// allNotes returns, as notes, all of the stream's state that is kept outside its store.
 func (s *Stream) allNotes() ([]note, error) {
 	notes := []note{{Kind: noteConfig, Config: s.committedConfig}}
 	err := layout.EachConsumer(s.Env.FS, s.Dir, func(n layout.ConsumerNote) {
@@ -76,7 +79,9 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 		sm.target, sm.begun, sm.current = catchup.Receiver{}, false, false
 		s.dedupe = msgIDs{window: s.dedupe.window}
 		if err = s.FileStore().BeginSnapshot(); err == nil {
-			s.snapshots.Add(1) // its position is 0 by now, and nothing is removed yet
+			// Increment the counter after BeginSnapshot has reset the replica's position to 0 and before anything is
+			// removed, so that direct gets notice the snapshot.
+			s.snapshots.Add(1)
 			err = layout.ClearConsumers(s.Env.FS, s.Dir)
 		}
 		if err != nil {
@@ -98,10 +103,11 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 	if err := s.scheduleSweep(); err != nil {
 		return nil, err
 	}
-	return nil, sm.Save(new(sm.Mark())) // with the ids, whose messages may be gone
+	// Save a checkpoint with the message ids. They cannot be recovered from the store if their messages were removed.
+	return nil, sm.Save(new(sm.Mark()))
 }
 
-// installNotes installs a part with notes.
+// installNotes installs a snapshot part that contains notes, and returns the request for the next part.
 func (sm *StateMachine) installNotes(part []byte) (request []byte, err error) {
 	s := sm.stream
 	next, n := binary.Uvarint(part)

@@ -50,14 +50,16 @@ func (s *Stream) syncSources() {
 	}
 	for _, src := range old {
 		if src != nil {
-			src.Stop() // after the new ones have begun, so interest never lapses
+			// Stop the old sources only after the new ones have started, so that there is no gap in interest.
+			src.Stop()
 		}
 	}
 	s.sourceCount.Store(int64(len(s.sources)))
 }
 
-// RecordDroppedSources records the sources that next drops, before it takes effect, so that their
-// consumers are deleted even if the server is killed in between.
+// RecordDroppedSources schedules the deletion of the consumers of those sources that the configuration next does not
+// have. It is called before that configuration takes effect, so that the consumers are deleted even if the server is
+// killed during the update.
 func (s *Stream) RecordDroppedSources(next *api.StreamConfig) error {
 	if s.sourceCount.Load() == 0 {
 		return nil
@@ -106,23 +108,24 @@ func (s *Stream) isDuplicate(id []byte) bool {
 	return dup
 }
 
-// admitsSourced applies the TTL and rollup headers of a mirrored or sourced message, where this stream
-// allows them, and reports whether there is space for it. [J-28] [J-97]
+// admitsSourced reports whether a mirrored or sourced message can be stored at the moment. It also applies the
+// message's TTL and rollup headers, if this stream allows them. [J-28] [J-97]
 func (s *Stream) admitsSourced(p *publication) bool {
 	c := s.Config()
 	p.headers.Parse(p.header)
 	if p.headers.TTL != nil && c.AllowMsgTTL {
 		p.ttl, _ = headers.ParseTTL(p.headers.TTL)
 	}
-	checkRollup(p, c) // where rollups are not allowed, it is an ordinary message
+	// The result is ignored: if the stream does not allow rollups, the message is stored as an ordinary message.
+	checkRollup(p, c)
 	if s.failed.Load() != nil || c.Sealed || tooLarge(p, c) {
 		return false
 	}
 	return s.checkSpace(p) == nil
 }
 
-// appendSourced appends the mirrored or sourced message queued last, and reports whether the store
-// accepted it.
+// appendSourced appends the mirrored or sourced message that was just queued, and reports whether the store accepted
+// it.
 func (s *Stream) appendSourced() bool {
 	s.appendAccepted()
 	return s.recs[len(s.recs)-1].Err == nil
@@ -154,7 +157,8 @@ func (s *Stream) StoreMirrored(m store.Record) bool {
 	return true
 }
 
-// StoreSourced implements source.Stream: it stores a message as this stream's own. [J-93]
+// StoreSourced implements source.Stream: it stores a message from a source under a new sequence and timestamp of this
+// stream. [J-93]
 func (s *Stream) StoreSourced(from source.Sourced, subj, header, payload []byte) bool {
 	p := publication{subject: bytes.Clone(s.transformSubject(subj)), header: header, payload: payload, sourced: true}
 	if !s.admitsSourced(&p) {

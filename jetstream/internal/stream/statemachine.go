@@ -20,19 +20,19 @@ import (
 type StateMachine struct {
 	stream *Stream
 
-	current bool // it may answer direct gets while it follows
+	current bool // this replica may serve direct gets while it is a follower
 
 	// Used while sending a snapshot to another replica.
 	source catchup.Sender
 	first  []byte // the first part of the store's snapshot
-	notes  []note // the state that is not in the store
+	notes  []note // the snapshot's state that is kept outside the store
 
 	saving   sync.Mutex // held by Save
-	compared uint64     // the last entry that asked followers to compare their totals
+	compared uint64     // index of the last entry that asked followers to compare their totals
 
 	// Used while receiving a snapshot.
 	target catchup.Receiver
-	begun  bool // the store's part of the snapshot has begun
+	begun  bool // the first part of the store's snapshot has been received
 }
 
 // Replicate makes an open stream a replica in its Raft group. The stream is a follower until Lead is
@@ -44,7 +44,7 @@ func (s *Stream) Replicate(group Proposer, onFailure func(error)) (*StateMachine
 	return &StateMachine{stream: s}, err
 }
 
-// SaveGroup notes on disk that the stream belongs to a group, "" for none.
+// SaveGroup records on disk which Raft group the stream belongs to. An empty name means that it belongs to none.
 func (s *Stream) SaveGroup(group string) error {
 	var err error
 	gone := s.Inspect(func() {
@@ -54,11 +54,12 @@ func (s *Stream) SaveGroup(group string) error {
 	return errors.Join(gone, err)
 }
 
-// maxEvents bounds the events that a group has queued for its stream.
+// maxEvents is the maximum number of callbacks that a Raft group may queue for its stream.
 const maxEvents = 1 << 20
 
-// RunBetweenTurns queues do to run between the turns of a replicated stream, before any work for
-// clients. It reports whether there was space. If later is set, the caller calls Work or Notify soon.
+// RunBetweenTurns queues a function to run between the turns of a replicated stream, before any work for clients. It
+// reports whether the queue had space. If the parameter later is true, the stream's goroutine is not woken, and the
+// caller must call Work or Notify soon.
 func (s *Stream) RunBetweenTurns(later bool, do func()) bool {
 	if later {
 		return s.events.PushQuietly(do)
@@ -73,13 +74,14 @@ func (s *Stream) Notify() { s.inbox.signal() }
 // Applied returns the index of the last entry that the replica has applied.
 func (sm *StateMachine) Applied() uint64 { return sm.stream.Messages.State().Applied }
 
-// Mark is the position of a replica. Once it is saved, the group's log may be truncated up to it.
+// Mark is a checkpoint of a replica: a log index and the message ids up to it. Once a mark is saved, the Raft log may
+// be truncated up to its index.
 type Mark struct {
 	Index uint64
 	ids   savedIDs
 }
 
-// Mark returns the committed position of the replica. A leader may have applied more than that.
+// Mark returns a checkpoint at the replica's last committed entry. A leader may already have applied later entries.
 func (sm *StateMachine) Mark() Mark {
 	s := sm.stream
 	m := Mark{Index: sm.Applied(), ids: savedIDs{Seq: s.Messages.State().LastSeq}}
@@ -96,17 +98,20 @@ func (sm *StateMachine) Mark() Mark {
 	return m
 }
 
-// Save makes the replica durable up to a mark. Any goroutine may call it.
+// Save makes the replica's state durable up to the checkpoint m. Any goroutine may call it.
 func (sm *StateMachine) Save(m *Mark) error {
 	sm.saving.Lock()
 	defer sm.saving.Unlock()
-	if err := sm.stream.Messages.Sync(); err != nil || m.Index == 0 { // a snapshot that is being installed may lack ids
+	// The index is 0 while a snapshot is being installed. The message ids may be incomplete then, so they are not
+	// saved.
+	if err := sm.stream.Messages.Sync(); err != nil || m.Index == 0 {
 		return err
 	}
 	if err := sm.stream.writeIDs(&m.ids); !errors.Is(err, store.ErrTooLarge) {
 		return err
 	}
-	return nil // after a restart the ids are read from the messages
+	// The ids are too large to save. After a restart they are recovered from the messages.
+	return nil
 }
 
 // Apply applies a committed entry that another replica has proposed.
@@ -124,8 +129,8 @@ func (sm *StateMachine) Apply(index uint64, text []byte) error {
 	return compareTotals(index, notes, sm.stream.Messages)
 }
 
-// Recall restores the message ids from an entry that the replica has already applied: the saved ids
-// may be older, and the messages themselves may be gone.
+// Recall restores the message ids from a log entry that the replica applied before a restart. This is needed because
+// the ids saved on disk may predate the entry, and its messages may have been removed from the store.
 func (sm *StateMachine) Recall(text []byte) error {
 	notes, changes, err := ParseEntry(text)
 	var ids []idRow
@@ -133,18 +138,19 @@ func (sm *StateMachine) Recall(text []byte) error {
 		err = format.EachMessage(changes, func(m *store.Record) { ids = appendID(ids, m) })
 	}
 	sm.stream.dedupe.addAll(append(ids, idsInNotes(notes)...))
-	sm.stream.noteErasures(sm.Applied(), changes) // the log still has the message
+	// If the entry erases a message, the Raft log still has that message, so the erasure must be recorded again.
+	sm.stream.noteErasures(sm.Applied(), changes)
 	return err
 }
 
-// Committed is called when the leader's own entries are committed up to index. The next turn proposes
-// the changes that had to wait for that.
+// Committed is called when the entries that this leader proposed are committed up to index. Changes that could not be
+// proposed before this commit are proposed by the next turn.
 func (sm *StateMachine) Committed(index uint64) error {
 	return sm.stream.unlessBroken(func() error { return sm.stream.release(index) })
 }
 
-// CompareTotals asks the followers to compare their totals with this replica's, if it is the leader and has
-// changed since the last comparison.
+// CompareTotals proposes an entry that makes the followers compare their totals (message count, bytes and so on) with
+// the leader's. It does nothing on a follower, or if the stream has not changed since the last comparison.
 func (sm *StateMachine) CompareTotals() {
 	if s := sm.stream; s.isLeading() && s.Messages.State().LastSeq > 0 && sm.Applied() > sm.compared {
 		sm.compared = sm.Applied() + 1
@@ -152,13 +158,14 @@ func (sm *StateMachine) CompareTotals() {
 	}
 }
 
-// Lead makes this replica the leader: the stream serves, and its consumers deliver. It adopts the
-// subscriptions in before, which are to its subjects.
+// Lead makes this replica the leader: the stream accepts publishes, and its consumers deliver. The arguments are
+// existing subscriptions to the stream's subjects, which the stream takes over.
 func (sm *StateMachine) Lead(before ...*core.Subscription) error {
 	s := sm.stream
 	s.unsubscribe()
 	s.lead()
-	failed := errors.Join(s.adoptLimits(), s.RecoverConsumers(), s.Serve(before...)) // even if it is broken: Follow ends these subscriptions
+	// Take over the subscriptions even if the replica has failed, so that Follow ends them.
+	failed := errors.Join(s.adoptLimits(), s.RecoverConsumers(), s.Serve(before...))
 	if err := s.unlessBroken(func() error { return failed }); err != nil {
 		return fmt.Errorf("lead stream %s: %w", s.Name, err)
 	}
@@ -167,32 +174,36 @@ func (sm *StateMachine) Lead(before ...*core.Subscription) error {
 	return nil
 }
 
-// adoptLimits gives the store the limits of the configuration. A follower's store only repeats the
-// leader's removals, and still has the limits that it was opened with.
+// adoptLimits applies the limits of the current configuration to the store of a new leader. A follower's store only
+// repeats the leader's removals, so it still has the limits that it was opened with.
 func (s *Stream) adoptLimits() error {
 	before := s.Messages.State().Messages
 	err := s.Messages.SetLimits(layout.LimitsOf(s.Config()))
-	if s.Messages.State().Messages != before { // the last leader did not enforce them
+	// If the limits removed messages, the previous leader had not enforced them, and the removals must be committed.
+	if s.Messages.State().Messages != before {
 		s.change()
 	}
 	return err
 }
 
-// BeginTransfer calls next, which transfers the leadership, once all deliveries have been proposed.
-// Nothing is delivered after that, unless this replica remains the leader.
+// BeginTransfer proposes all outstanding changes, including deliveries, and then calls next, which transfers the
+// leadership. This replica delivers nothing after that, unless it remains the leader.
 func (sm *StateMachine) BeginTransfer(next func() error) {
 	s := sm.stream
 	if s.mustCommit = s.mustCommit || s.isLeading(); s.mustCommit {
 		s.commitTurn()
 	}
-	if s.mustCommit { // too many entries are uncommitted: retry when some are committed
+	// The turn could not be proposed because too many entries are uncommitted. Retry when some have been committed.
+	if s.mustCommit {
 		s.events.Push(func() { sm.BeginTransfer(next) })
 	} else if next() == nil && s.isLeading() {
-		s.changed, s.mustCommit = true, true // so the next turn waits
+		// Require another commit. It cannot be proposed during the transfer, which keeps the next turn from starting.
+		s.changed, s.mustCommit = true, true
 	}
 }
 
-// WatchPulls sets the consumers' Env.PullsChanged. Call it before the stream starts.
+// WatchPulls registers a function that is called whenever a pull request starts or stops waiting; see
+// consumer.Env.PullsChanged. Call it before the stream starts.
 func (sm *StateMachine) WatchPulls(changed func()) { sm.stream.consumerEnv.PullsChanged = changed }
 
 // EachLongPull calls Consumer.EachLongPull on all consumers.
@@ -203,8 +214,8 @@ func (sm *StateMachine) EachLongPull(f func(reply []byte)) (newer bool) {
 	return newer
 }
 
-// ServeDirect lets a follower answer direct gets, which it keeps doing when its leader is gone. From
-// then on it starts and stops as allow_direct changes.
+// ServeDirect lets a follower serve direct gets, even after it has lost its leader. From then on, the follower starts
+// and stops serving them whenever the allow_direct setting changes.
 func (sm *StateMachine) ServeDirect() error {
 	s := sm.stream
 	if sm.current = true; !s.isLeading() && !s.Config().AllowDirect {
@@ -228,8 +239,8 @@ func (sm *StateMachine) ReadIndexConfirmed(request uint64) {
 	}
 }
 
-// AwaitCommitted returns when all that can be read from the stream now is committed. It does not wait
-// if the stream is not replicated, or if nothing is uncommitted.
+// AwaitCommitted waits until all changes that can currently be read from the store are committed. It returns at once
+// if the stream is not replicated or has no uncommitted changes.
 func (s *Stream) AwaitCommitted() error {
 	if s.events == nil || s.Messages.State().Applied <= s.committedIndex.Load() {
 		return nil

@@ -19,82 +19,87 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Stream is one stream. Its turns run in loop, or in Work on a client's goroutine.
+// Stream is one JetStream stream. Its turns normally run on its own goroutine (see loop); a short turn may run on a
+// client's goroutine instead (see Work).
 type Stream struct {
 	// Immutable after construction.
 	Env        *Env
 	Name       string
-	quoted     []byte // the name as JSON
-	Dir        string // of a file stream; "" for a memory stream
+	quoted     []byte // Name as a JSON string
+	Dir        string // the stream's directory, or "" for a memory stream
 	Created    time.Time
 	Replicated bool // the stream is replicated, or about to be
-	// Identity is given to a new store, and is the same on all replicas; 0 generates one.
+	// Identity is the id that a newly created store is given. It is the same on all replicas. If it is 0, the store
+	// generates an id.
 	Identity uint64
 	inbox    *inbox
-	quit     chan struct{} // closed to end the loop
-	done     chan struct{} // closed when it has ended
+	quit     chan struct{} // closed to stop the stream's goroutine
+	done     chan struct{} // closed when the stream's goroutine has exited
 	Messages store.Stream
 	log      entryLog // immutable once the store is open
-	// events are callbacks from the stream's Raft group, nil if it has none. The field is immutable
-	// once the goroutine runs.
+	// events queues callbacks from the stream's Raft group. It is nil if the stream has no group. The field is
+	// immutable once the stream's goroutine runs.
 	events   *queue.Queue[func()]
-	stepDown func(error) // makes a replicated stream step down
+	stepDown func(error) // gives up the Raft leadership after an error
 
-	config         atomic.Pointer[api.StreamConfig] // immutable once stored
-	failed         atomic.Pointer[error]            // why the stream is read only, nil if it is not
-	used           atomic.Int64                     // bytes that count for the account
-	numVisible     atomic.Int64                     // consumers that users see
-	committedIndex atomic.Uint64                    // index of the last turn that is committed, if the stream is replicated
-	unopened       atomic.Pointer[[]string]         // the keys of offline, for health checks; nil for none
-	key            atomic.Uint64                    // the name in a core.Position; 0 until it is needed
-	snapshots      atomic.Uint32                    // see Snapshots
+	config         atomic.Pointer[api.StreamConfig] // replaced on update, never modified in place
+	failed         atomic.Pointer[error]            // the error that made the stream read only, or nil
+	used           atomic.Int64                     // stored bytes counted in the account's usage
+	numVisible     atomic.Int64                     // number of consumers that are visible to users
+	committedIndex atomic.Uint64                    // index of the last committed turn of a replicated stream
+	unopened       atomic.Pointer[[]string]         // file names of offline consumers, for health checks; may be nil
+	key            atomic.Uint64                    // the stream's key in a core.Position; 0 until first use
+	snapshots      atomic.Uint32                    // number of snapshot installations begun; see Snapshots
 	stopping       atomic.Bool
 	sourceCount    atomic.Int64
-	savedIDs       atomic.Uint64 // the last sequence whose message id was saved
-	drain          drain         // lets maintenance stop a leader briefly
+	savedIDs       atomic.Uint64 // last sequence covered by the message ids saved on disk
+	drain          drain         // lets maintenance briefly stop the leader's turns
 	maintenance    maintenance
 
-	busy sync.Mutex // held by whoever runs a turn, and so owns all below
+	busy sync.Mutex // held by the goroutine that runs a turn; guards the fields below
 
-	// Group names the stream's Raft group as saved with the configuration: "" until that is on disk.
-	// It may be set before the goroutine runs.
+	// Group is the name of the stream's Raft group, as saved on disk with the configuration. It is "" until a group
+	// has been saved. It may be set before the stream's goroutine starts.
 	Group string
 
 	publisher *core.Publisher
 	clock     clock.Clock
-	work      work // of this turn
+	work      work // the inbox items of the current turn
 	timer     *time.Timer
-	armed     int64        // when timer fires, Unix nanoseconds; 0 for never
-	scratch   store.Record // for loading
-	ack       []byte       // scratch for publish acknowledgements
+	armed     int64        // when timer fires, in Unix nanoseconds; 0 if it is not set
+	scratch   store.Record // reusable buffer for loading a message
+	ack       []byte       // reusable buffer for publish acknowledgements
 
-	changed   bool   // something is staged in the store
-	index     uint64 // of the last turn that has changed anything
-	committed uint64 // of the last turn that is committed
-	dedupe    msgIDs // message ids, those of messages that are gone too
+	changed   bool   // the store has staged changes that are not in the log yet
+	index     uint64 // log index of the last turn that changed anything
+	committed uint64 // log index of the last committed turn
+	dedupe    msgIDs // message ids in the duplicate window, including those of removed messages
 
-	broken error    // why this replica has failed; see unlessBroken
-	halted error    // set by a panic, see guard
-	divert Diverter // nil except around a change of leader
+	broken error    // the error with which this replica failed; see unlessBroken
+	halted error    // set after a turn has panicked; see halt.go
+	divert Diverter // intercepts publishes during a leader change; otherwise nil
 
 	subsMu    sync.Mutex           // guards subs if the stream is replicated
-	subs      []*core.Subscription // of the stream's subjects
-	transform *subject.Transform   // of incoming subjects, nil for none
-	republish *republishRule       // nil for none
-	// committedConfig is the configuration that all replicas have or will have.
+	subs      []*core.Subscription // subscriptions to the stream's subjects and direct gets
+	transform *subject.Transform   // applied to incoming subjects; nil if not configured
+	republish *republishRule       // nil if republishing is not configured
+	// committedConfig is the last committed configuration, which all replicas have or will have. Config may return a
+	// newer one on the leader.
 	committedConfig *api.StreamConfig
-	orphaned        bool         // a restart lost consumers that may have retained messages
-	ending          bool         // the stream is being deleted
-	consumerEnv     consumer.Env // of the consumers; immutable once the store is open
-	sourceEnv       source.Env   // of the mirror or sources; immutable once the store is open
+	// orphaned is set if in-memory consumers were lost in a restart. An interest stream may still have messages that
+	// only those consumers needed.
+	orphaned    bool
+	ending      bool         // the stream is being deleted
+	consumerEnv consumer.Env // shared by all consumers; immutable once the store is open
+	sourceEnv   source.Env   // shared by the mirror or sources; immutable once the store is open
 
 	leading
 }
 
-// Config returns the configuration in force.
+// Config returns the stream's current configuration.
 func (s *Stream) Config() *api.StreamConfig { return s.config.Load() }
 
-// loop runs until quit is closed.
+// loop is the body of the stream's goroutine. It runs turns until quit is closed or a turn panics.
 func (s *Stream) loop() {
 	defer close(s.done)
 	defer s.timer.Stop()
@@ -104,7 +109,8 @@ func (s *Stream) loop() {
 	}
 }
 
-// runTurns is the body of loop. It begins and ends with busy held.
+// runTurns runs turns until the stream is told to stop. The mutex s.busy is held when it is called and when it
+// returns.
 func (s *Stream) runTurns() {
 	if s.halted != nil {
 		return
@@ -125,7 +131,8 @@ func (s *Stream) runTurns() {
 	if s.halted != nil {
 		return
 	}
-	s.work = s.inbox.takeAll(s.freeWork()) // what was pushed before the inbox closed
+	// Process the items that were queued before the inbox was closed.
+	s.work = s.inbox.takeAll(s.freeWork())
 	s.runTurn()
 	if s.commit() {
 		s.finishEffects()
@@ -137,8 +144,8 @@ func (s *Stream) runTurns() {
 	s.closeBatches()
 }
 
-// awaitWork waits for work and locks busy. It returns false when the stream is to stop; busy then
-// stays locked for good.
+// awaitWork waits until the inbox has items or the timer fires, and then locks s.busy. It returns false if the stream
+// must stop; s.busy is then locked and never unlocked again.
 func (s *Stream) awaitWork() bool {
 	select {
 	case <-s.inbox.ready:
@@ -153,19 +160,21 @@ func (s *Stream) awaitWork() bool {
 	return true
 }
 
-// freeWork returns the part of the previous turn's memory that no effect still points to.
+// freeWork returns the buffers of the previous turn that the next turn may reuse. It leaves out buffers that unsent
+// effects still point to.
 func (s *Stream) freeWork() work {
 	if len(s.effects) > 0 && s.isReplicated() {
 		return work{}
 	}
-	if n := len(s.waiting); n > 0 { // the chunks are returned once it is committed
+	// The last turn is still waiting for its commit, so its chunks are recycled only after that.
+	if n := len(s.waiting); n > 0 {
 		s.waiting[n-1].chunks = append(s.waiting[n-1].chunks, s.work.chunks...)
 		return work{items: s.work.items}
 	}
 	return s.work
 }
 
-// endTurn flushes what the turn has sent, arranges the next wake-up and unlocks busy.
+// endTurn flushes the messages that the turn has sent, schedules the next wake-up and unlocks s.busy.
 func (s *Stream) endTurn() {
 	s.maintenance.pace.noteActive()
 	s.publisher.EndBatch()
@@ -179,9 +188,9 @@ func (s *Stream) endTurn() {
 	s.busy.Unlock()
 }
 
-// Work implements core.Worker: it runs a turn on the goroutine of a client that has published a few
-// messages to an idle stream, which is faster than waking the stream's own. A turn that would make
-// the client wait for the disk or for other work is left to the stream's goroutine.
+// Work implements core.Worker. It runs a turn on the goroutine of a client that has published a few messages to an
+// idle stream, which is faster than waking the stream's goroutine. If the turn would make the client wait for the
+// disk or for other work, Work leaves it to the stream's goroutine.
 func (s *Stream) Work() {
 	if !s.busy.TryLock() {
 		s.inbox.signal()
@@ -189,11 +198,12 @@ func (s *Stream) Work() {
 	}
 	if s.halted != nil || !s.guard(s.runQuickTurn) {
 		s.busy.Unlock()
-		s.inbox.signal() // the stream's goroutine halts
+		// A turn has panicked. Wake the stream's goroutine so that it halts the stream.
+		s.inbox.signal()
 	}
 }
 
-// runQuickTurn is the body of Work. It unlocks busy.
+// runQuickTurn is the body of Work. It is called with s.busy held, and unlocks it.
 func (s *Stream) runQuickTurn() {
 	if !s.Messages.Quick() || !s.runQuietEvents() {
 		s.busy.Unlock()
@@ -214,7 +224,8 @@ func (s *Stream) runQuickTurn() {
 	s.endTurn()
 }
 
-// runEvents runs the callbacks queued by the stream's Raft group. They come before the inbox.
+// runEvents runs the callbacks that the stream's Raft group has queued. They take precedence over the items in the
+// inbox.
 func (s *Stream) runEvents() {
 	if s.events == nil {
 		return
@@ -224,7 +235,8 @@ func (s *Stream) runEvents() {
 	}
 }
 
-// runQuietEvents is runEvents for Work. It reports whether Work may go on to run a turn.
+// runQuietEvents is the variant of runEvents that Work uses: it runs the Raft group's callbacks only if they were
+// queued without waking the stream's goroutine. It reports whether Work may go on to run a turn.
 func (s *Stream) runQuietEvents() bool {
 	if s.events == nil {
 		return true
@@ -233,12 +245,16 @@ func (s *Stream) runQuietEvents() bool {
 	for _, do := range events {
 		do()
 	}
-	return ok && !s.mustCommit && !s.pause.isActive() && !s.drain.isRequested() // otherwise isStuck must decide
+	// If a commit is outstanding or the leader is paused or draining, the stream's goroutine must decide whether a
+	// turn may begin.
+	return ok && !s.mustCommit && !s.pause.isActive() && !s.drain.isRequested()
 }
 
-// isStuck reports whether a replicated stream must not begin a turn: the previous one could not be
-// proposed yet, or a follower waiting for a snapshot, the store's maintenance or its next segment needs all
-// turns to be committed. Meanwhile the inbox is not read, so it fills and publishers are refused.
+// isStuck reports whether a replicated stream must wait before it begins another turn. That is the case if the
+// previous turn could not be proposed yet. It is also the case while something needs all turns to be committed: a
+// snapshot for a follower, the store's maintenance, or the start of a new segment.
+//
+// While the stream waits, the inbox is not read, so it fills up and publishes are refused.
 func (s *Stream) isStuck() bool {
 	if s.events == nil {
 		return false
@@ -253,8 +269,8 @@ func (s *Stream) isStuck() bool {
 	return s.mustCommit || draining || s.pause.isActive() || s.committed < s.index && s.FileStore().IsSegmentFull()
 }
 
-// waitForGroup unlocks busy for a stream that is stuck. Its timers and consumers wait too: the next event of
-// the group wakes it.
+// waitForGroup unlocks s.busy when a replicated stream cannot begin a turn. The stream's timers and consumers do not
+// run either until the next event from the Raft group wakes the stream.
 func (s *Stream) waitForGroup() {
 	s.publisher.EndBatch()
 	s.armed = 0
@@ -262,7 +278,8 @@ func (s *Stream) waitForGroup() {
 	s.busy.Unlock()
 }
 
-// turnBytes returns how much of the inbox a turn takes, at least one item.
+// turnBytes returns the maximum number of bytes that one turn takes from the inbox. A turn takes at least one item,
+// even if that item is larger.
 func (s *Stream) turnBytes() int {
 	if s.events == nil {
 		return math.MaxInt
@@ -294,11 +311,12 @@ func (s *Stream) runTurn() {
 	s.commitTurn()
 }
 
-// commitBytes roughly bounds one commit. Behind a slow disk, the inbox can hold more than should be
-// in memory twice.
+// commitBytes is the approximate maximum size of one commit. If the disk is slow, the inbox can grow so large that a
+// second copy of all its messages would take too much memory.
 const commitBytes = 8 << 20
 
-// commitTurn makes durable what was done so far, and sends the responses.
+// commitTurn commits the changes that the turn has made so far, and sends the responses that were waiting for the
+// commit.
 func (s *Stream) commitTurn() {
 	s.appendAccepted()
 	if s.mustCommit && !s.commit() {
@@ -313,7 +331,8 @@ func (s *Stream) commitTurn() {
 func (s *Stream) handle(it *item) {
 	switch it.kind {
 	case itemPublish:
-		if s.divert != nil && s.isDiverted(it) || !s.isLeading() { // it is stored later, or the client retries
+		// A diverted publish is stored later. A publish that reaches a follower is dropped, and the client retries.
+		if s.divert != nil && s.isDiverted(it) || !s.isLeading() {
 			s.finishTraced(&publication{item: it}, trace.Outcome{Error: ErrNotLeader.Error()})
 			return
 		}
@@ -323,7 +342,8 @@ func (s *Stream) handle(it *item) {
 		it.source.Handle(&source.Message{Attempt: it.attempt, Response: it.response, Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload})
 		return
 	}
-	s.appendAccepted() // the item must see earlier publishes
+	// Append the accepted publishes first, so that this item sees them in the store.
+	s.appendAccepted()
 	switch it.kind {
 	case itemConsumer:
 		it.consumer.Handle(consumer.Message{Kind: it.message, Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload})
@@ -354,8 +374,8 @@ func (s *Stream) commitDeliveries() {
 	}
 }
 
-// deliveryBudget is how many messages one consumer delivers before the others
-// and the inbox have their turn.
+// deliveryBudget is the maximum number of messages that one consumer delivers before the stream serves the other
+// consumers and the inbox.
 const deliveryBudget = 256
 
 // Wake implements consumer.Stream: it schedules a consumer to deliver in this turn or the next.
@@ -391,8 +411,8 @@ func (s *Stream) countUsage() {
 	}
 }
 
-// Call runs fn on the stream's goroutine and returns when its changes are durable. It returns
-// ErrNotLeader on a follower, ErrStreamGone if the stream stops first, or the commit's error.
+// Call runs fn on the stream's goroutine and returns when the changes that fn made are durable. It returns
+// ErrNotLeader on a follower, ErrStreamGone if the stream stops first, or the error of the commit.
 func (s *Stream) Call(fn func()) error {
 	return s.Read(func() {
 		s.mustCommit = true
@@ -400,8 +420,8 @@ func (s *Stream) Call(fn func()) error {
 	})
 }
 
-// Read runs fn on the leader's goroutine, and returns once the group has confirmed that this replica
-// was still the leader, so that fn has read nothing stale.
+// Read runs fn on the stream's goroutine if this replica is the leader. It returns once the Raft group has confirmed
+// that this replica was still the leader, which proves that fn read no stale data.
 func (s *Stream) Read(fn func()) error {
 	err := ErrNotLeader
 	if failed := s.RunThen(func() {
@@ -415,7 +435,7 @@ func (s *Stream) Read(fn func()) error {
 	return err
 }
 
-// Inspect is like Call for an fn that changes nothing. It also works on a read-only stream.
+// Inspect is like Call, for a function that makes no changes. It also works on a read-only stream.
 func (s *Stream) Inspect(fn func()) error {
 	if err := s.RunThen(fn, nil); errors.Is(err, ErrStreamGone) {
 		return err
@@ -423,8 +443,8 @@ func (s *Stream) Inspect(fn func()) error {
 	return nil
 }
 
-// RunThen runs fn on the stream's goroutine and returns the turn's error. On success it first calls
-// then, if not nil, on that goroutine before the stream does anything else.
+// RunThen runs fn on the stream's goroutine, waits for the turn to finish, and returns the turn's error. If the turn
+// succeeds, the optional callback "then" is called on the same goroutine before the stream does anything else.
 func (s *Stream) RunThen(fn, then func()) error {
 	finished := make(chan error, 1)
 	ok := s.inbox.push(item{kind: itemCall, call: func() {
@@ -455,7 +475,7 @@ func (s *Stream) RunThen(fn, then func()) error {
 // Now returns the time of this turn, in Unix nanoseconds.
 func (s *Stream) Now() int64 { return s.clock.Now() }
 
-// Quit returns a channel that is closed when the stream is to end.
+// Quit returns a channel that is closed when the stream is told to stop.
 func (s *Stream) Quit() <-chan struct{} { return s.quit }
 
 // ReturnQuota subtracts the stream's bytes from the account's usage.

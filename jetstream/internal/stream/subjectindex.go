@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 
-// SubjectIndex finds a stream by subject on the server where a message enters the system, whether or
-// not that server has a replica. It implements core.Streams. Any goroutine may use it.
+// SubjectIndex maps subjects to streams. It is used on the server where a message enters the system, whether or not
+// that server has a replica of the stream. It implements core.Streams. Any goroutine may use it.
 type SubjectIndex struct {
 	// NewThrottle returns the throttle of a stream. It is immutable.
 	NewThrottle func(account, stream string) *Throttle
@@ -19,7 +19,7 @@ type SubjectIndex struct {
 	accounts map[string]*accountIndex
 }
 
-// accountIndex is the streams of one account.
+// accountIndex indexes the streams of one account.
 type accountIndex struct {
 	byName    map[string]*indexEntry
 	bySubject *sublist.Sublist[*indexEntry]
@@ -30,15 +30,15 @@ type indexEntry struct {
 	name     string
 	subjects []string // guarded by SubjectIndex.mu
 	throttle *Throttle
-	// lacksLeader is immutable.
+	// lacksLeader reports whether the stream is known to have no leader. The field is immutable.
 	lacksLeader func() bool
 }
 
-// Remove forgets a stream.
+// Remove removes a stream from the index.
 func (x *SubjectIndex) Remove(account, stream string) { x.Set(account, stream, nil, nil) }
 
-// Set records the subjects of a stream. lacksLeader reports whether it is known to have no leader; only
-// the function from the first call is kept.
+// Set records the subjects of a stream. The function lacksLeader reports whether the stream is known to have no
+// leader. It is stored by the first call for a stream, and later calls do not replace it.
 func (x *SubjectIndex) Set(account, stream string, subjects []string, lacksLeader func() bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -55,7 +55,8 @@ func (x *SubjectIndex) Set(account, stream string, subjects []string, lacksLeade
 	}
 	e.subjects = slices.Clone(subjects)
 	for _, subj := range subjects {
-		_ = a.bySubject.Insert(subj, "", e) // an invalid subject matches no message
+		// Insert fails only for an invalid subject, which would match no message anyway.
+		_ = a.bySubject.Insert(subj, "", e)
 	}
 	if a.byName[stream] = e; len(subjects) == 0 && lacksLeader == nil {
 		delete(a.byName, stream)
@@ -68,14 +69,15 @@ func (x *SubjectIndex) Set(account, stream string, subjects []string, lacksLeade
 	}
 }
 
-// Clear forgets all streams.
+// Clear removes all streams from the index.
 func (x *SubjectIndex) Clear() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.accounts = nil
 }
 
-// find returns the stream that has a subject, nil if none has. The subjects of streams do not overlap.
+// find returns the stream whose subjects match subject, or nil if there is none. At most one stream matches, because
+// the subjects of streams do not overlap.
 func (x *SubjectIndex) find(account string, subject []byte) *indexEntry {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
@@ -92,7 +94,8 @@ func (x *SubjectIndex) Find(acc *core.Account, subject []byte) string {
 	if e := x.find(acc.Name(), subject); e != nil {
 		return e.name
 	}
-	// A consumer's subject also lacks subscribers if the consumer does not exist, so check the leader.
+	// A pull request or acknowledgement also finds no subscriber if its consumer does not exist. So attribute it to
+	// the stream only if the stream has no leader.
 	if e := x.findByName(acc.Name(), consumerStream(subject)); e != nil && e.lacksLeader() {
 		return e.name
 	}
@@ -111,11 +114,11 @@ func (x *SubjectIndex) findByName(account string, stream []byte) *indexEntry {
 	return nil
 }
 
-// fullAckDots is how many dots follow the prefix of an acknowledgement's subject if it includes a
-// domain and an account.
+// fullAckDots is the minimum number of dots after "$JS.ACK." in an acknowledgement subject that includes a domain and
+// an account.
 const fullAckDots = 8
 
-// consumerStream returns the stream that the subject of a pull request or an acknowledgement names, nil for
+// consumerStream returns the stream name in the subject of a pull request or an acknowledgement. It returns nil for
 // other subjects.
 func consumerStream(subject []byte) []byte {
 	dot := []byte{'.'}

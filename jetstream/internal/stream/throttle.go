@@ -8,20 +8,21 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// Backlog is the state of the inbox of a stream's leader, in bytes.
+// Backlog describes the inbox of a stream's leader. All sizes are in bytes.
 type Backlog struct {
 	Server   string `json:"server,omitempty"`
-	Received int64  `json:"received"` // since the stream was opened on that server
+	Received int64  `json:"received"` // total queued since the stream was opened on Server
 	Queued   int64  `json:"queued"`
-	Limit    int64  `json:"limit"` // above which publishes are refused
+	Limit    int64  `json:"limit"` // publishes are refused when Queued would exceed this
 }
 
 const (
-	// A leader may be behind by 1/queueShare of its limit before publishers wait, and each server may
-	// send 1/windowShare of the limit on top. So 14 servers can publish at full speed at once.
+	// Publishers wait once the leader's inbox is filled to 1/queueShare of its limit. Beyond that, each server may
+	// send a window of 1/windowShare of the limit. The inbox therefore has space for 14 servers that publish at full
+	// speed at once.
 	queueShare  = 8
 	windowShare = 16
-	// A server asks the leader when 1/pollShare of its window is used, so that the response usually
+	// A server requests the leader's backlog when 1/pollShare of its window is used, so that the response usually
 	// arrives before any publisher has to wait.
 	pollShare = 4
 
@@ -33,14 +34,15 @@ const (
 // IsShort reports whether the queue is so short that publishers need not wait.
 func (b *Backlog) IsShort() bool { return b.hasReached(b.Received) }
 
-// hasReached reports whether the stream has processed nearly all of its first received bytes. Waiting
-// for a position rather than for a short queue is fair: later publishers cannot starve earlier ones.
+// hasReached reports whether the stream has processed its input nearly up to a byte position, which is an earlier
+// value of b.Received. Waiting for a position rather than for a short queue is fair: later publishers cannot starve
+// earlier ones.
 func (b *Backlog) hasReached(received int64) bool { return b.taken()+b.Limit/queueShare >= received }
 
 func (b *Backlog) taken() int64 { return b.Received - b.Queued }
 
-// ErrNoBacklog means that asking again is pointless: the stream is gone, or its leader has a version
-// that does not report a backlog.
+// ErrNoBacklog means that the backlog cannot be obtained and that retrying will not help: the stream has stopped, or
+// its leader runs a version that does not report a backlog.
 var ErrNoBacklog = errors.New("the stream reports no backlog")
 
 // Throttle limits how far the publishers of one server get ahead of one stream. It implements
@@ -51,17 +53,17 @@ type Throttle struct {
 	window       int64
 	fetchBacklog func() (Backlog, error)
 
-	last Backlog // the latest response; owned by the goroutine that asks
+	last Backlog // the latest backlog fetched; owned by the polling goroutine
 
 	mu      sync.Mutex // guards the fields below
-	sent    int64      // bytes that the stream is not known to have space for
+	sent    int64      // bytes sent for which the stream has not confirmed space yet
 	polling bool
-	stalled bool          // waiting does not help, so publishers continue and may be refused
-	relief  chan struct{} // nil while nobody waits
+	stalled bool          // the stream makes no progress, so publishers do not wait and may be refused
+	relief  chan struct{} // closed to wake waiting publishers; nil if there are none
 }
 
-// NewThrottle returns the throttle of a stream whose inbox holds limit bytes. ask returns the backlog
-// of its leader, and may block for a few seconds.
+// NewThrottle returns a throttle for a stream whose inbox holds up to limit bytes. The function request fetches the
+// backlog of the stream's leader, and may block for a few seconds.
 func NewThrottle(b *core.Broker, limit int, request func() (Backlog, error)) *Throttle {
 	return &Throttle{broker: b, window: max(int64(limit)/windowShare, 1), fetchBacklog: request}
 }
@@ -94,7 +96,8 @@ func (t *Throttle) Relief() <-chan struct{} {
 	return t.relief
 }
 
-// confirm frees the window as the stream catches up. It ends when little of the window is in use.
+// confirm polls the stream's backlog and frees the send window as the stream catches up. It runs on its own
+// goroutine, and returns when at most 1/pollShare of the window is in use.
 func (t *Throttle) confirm() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -112,8 +115,8 @@ func (t *Throttle) confirm() {
 	t.polling = false
 }
 
-// awaitStream waits until the stream has processed nearly all that it has received so far. It returns
-// false if the stream makes no progress, or has no leader, for stallTimeout.
+// awaitStream waits until the stream has processed nearly all the bytes that it has received so far. It returns false
+// if the stream makes no progress, or has no leader, for stallTimeout.
 func (t *Throttle) awaitStream() bool {
 	var goal *Backlog
 	for deadline := time.Now().Add(stallTimeout); time.Now().Before(deadline); <-time.After(backlogPollInterval) {

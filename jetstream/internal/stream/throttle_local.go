@@ -6,8 +6,8 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// throttle slows down a publisher on this server, whose message of size bytes has just been queued,
-// if the stream is behind. [J-30]
+// throttle slows down a publisher on this server if the stream is falling behind. size is the size in bytes of the
+// message that the publisher has just queued. [J-30]
 func (s *Stream) throttle(p *core.Publisher, size int) {
 	in := s.inbox
 	if b, _ := in.backlog(); b.IsShort() {

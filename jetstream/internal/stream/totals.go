@@ -8,10 +8,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// TotalsMismatch is the error of a replica that has applied the same entries as its leader but has
-// different totals.
+// TotalsMismatch is the error for a replica that has diverged: it has applied the same entries as its leader, but its
+// totals (message count, bytes and so on) differ.
 type TotalsMismatch struct {
-	Index       uint64 // of the entry after which they differ
+	Index       uint64 // the log entry after which the totals differ
 	Leader, Own catchup.Totals
 }
 
@@ -20,8 +20,8 @@ func (d *TotalsMismatch) Error() string {
 	return fmt.Sprintf("replica has %v, and the leader %v", d.Own, d.Leader)
 }
 
-// withTotals fills in the leader's totals where a note asks for them, or drops that note if they
-// cannot be compared.
+// withTotals fills the totals of store s into the noteTotals note, if notes has one. If the totals cannot be compared
+// at the moment, it returns notes without that note.
 func withTotals(notes []note, s store.Stream) []note {
 	for i := range notes {
 		if notes[i].Kind == noteTotals {
@@ -34,8 +34,8 @@ func withTotals(notes []note, s store.Stream) []note {
 	return notes
 }
 
-// compareTotals returns a TotalsMismatch if a replica that has applied an entry has totals that differ
-// from the leader's.
+// compareTotals compares the leader's totals in the notes of an entry with the totals of store s, which has just
+// applied that entry. It returns a TotalsMismatch if they differ.
 func compareTotals(index uint64, notes []note, s store.Stream) error {
 	for i := range notes {
 		if notes[i].Kind != noteTotals {

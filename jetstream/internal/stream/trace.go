@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// rememberTrace adds the trace destination to a message's header block, if the destination is in
-// the stream's account.
+// rememberTrace adds the headers for lifecycle tracing to the header block of a traced message that is about to be
+// stored. It adds the trace destination only if that is in the stream's account.
 func (s *Stream) rememberTrace(p *publication, hdr []byte) []byte {
 	if !s.Env.Lifecycle || p.item == nil || p.item.trace == nil {
 		return hdr

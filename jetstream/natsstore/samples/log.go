@@ -6,7 +6,8 @@ import (
 	"testing/fstest"
 )
 
-// AppendWork appends an entry to the log of a group, as a server of term 3 writes it.
+// AppendWork appends to the block b of a Raft group's log a record with one state machine entry, whose data is work.
+// The record is written as by a leader in term 3.
 func AppendWork(b []byte, group string, index uint64, work string) []byte {
 	p := []byte("leaderID")
 	for _, n := range []uint64{3, index - 1, 3, index - 1} {
@@ -17,8 +18,8 @@ func AppendWork(b []byte, group string, index uint64, work string) []byte {
 	return AppendRecord(b, group+"-1", index, 1, "", "", string(p)+work)
 }
 
-// StoreWork returns the entry that stores a message behind the number before, as releases before 2.11
-// write it. Later ones add a byte of flags.
+// StoreWork returns a log entry that stores a message, in the format of releases before 2.11. Later releases append a
+// byte of flags. The parameter before is the number of the previous message in the log.
 func StoreWork(before uint64, at int64, subject, header, payload string) string {
 	b := binary.LittleEndian.AppendUint64([]byte{4}, before)
 	b = binary.LittleEndian.AppendUint64(b, uint64(at))
@@ -28,7 +29,8 @@ func StoreWork(before uint64, at int64, subject, header, payload string) string 
 	return string(append(binary.LittleEndian.AppendUint32(b, uint32(len(payload))), payload...))
 }
 
-// BatchWork makes the entry of a message that of an atomic batch, whose last message commits it.
+// BatchWork wraps an entry from StoreWork as the message at position place of an atomic batch. The parameter commit
+// marks the batch's last message, which commits the batch.
 func BatchWork(place byte, commit bool, message string) string {
 	kind := byte(16)
 	if commit {
@@ -37,8 +39,8 @@ func BatchWork(place byte, commit bool, message string) string {
 	return string([]byte{kind, 1, 0, 'B', place}) + message
 }
 
-// AddLog makes a stream one of a cluster of three servers, with a snapshot, which may be empty, and the
-// entries that follow it in the log of its copies.
+// AddLog adds the files that make a stream a replicated stream in a cluster of three servers: its assignment in the
+// meta group, its Raft snapshot, which may be empty, and a Raft log with the entries that follow the snapshot.
 func AddLog(to fstest.MapFS, account, stream, snapshot string, entries ...string) {
 	assigned := fmt.Sprintf(`{"client":{"acc":%q},"created":"2026-01-02T03:04:05Z","stream":{"name":%q},"group":{"name":"G"}}`, account, stream)
 	to["SYS/_js_/_meta_/msgs/1.blk"] = &fstest.MapFile{Data: AppendWork(nil, "_meta_", 1, "\x00"+assigned)}

@@ -1,4 +1,4 @@
-// Package samples makes small stores as nats-server writes them, for tests.
+// Package samples builds small stores in the on-disk format of nats-server, for tests.
 package samples
 
 import (
@@ -11,20 +11,20 @@ import (
 	"github.com/minio/highwayhash"
 )
 
-// Bits of a sequence.
+// Flag bits in the sequence field of a record.
 const (
 	Erased    = 1 << 63
 	Tombstone = 1 << 62
 )
 
-// Sum returns the checksum of data under a name.
+// Sum returns nats-server's checksum of data, keyed with the digest of name.
 func Sum(name string, data []byte) uint64 {
 	key := sha256.Sum256([]byte(name))
 	return highwayhash.Sum64(data, key[:])
 }
 
-// AppendRecord appends a record to a block, whose name is that of its stream, a
-// hyphen and its number.
+// AppendRecord appends a message record to the block b. The parameter block is the name that keys the checksum: the
+// stream's name, a hyphen and the block's number.
 func AppendRecord(b []byte, block string, seq uint64, at int64, subject, header, payload string) []byte {
 	start := len(b)
 	length := uint32(30 + len(subject) + len(payload))
@@ -43,8 +43,8 @@ func AppendRecord(b []byte, block string, seq uint64, at int64, subject, header,
 	return binary.LittleEndian.AppendUint64(append(b, payload...), Sum(block, sealed))
 }
 
-// AddStream adds a stream to the folder of a server's accounts. config is a JSON
-// object with its name; the blocks are numbered from 1.
+// AddStream adds a stream to the file system to, which represents a server's directory of accounts. config is the
+// stream's configuration as JSON, and must include its name. The blocks are numbered from 1.
 func AddStream(to fstest.MapFS, account, name, config string, blocks ...[]byte) {
 	dir := path.Join(account, "streams", name)
 	addMeta(to, dir, name, config)
@@ -53,8 +53,7 @@ func AddStream(to fstest.MapFS, account, name, config string, blocks ...[]byte) 
 	}
 }
 
-// AddConsumer adds a consumer to a stream, with the content of the file that says how far
-// it is.
+// AddConsumer adds a consumer to a stream. state is the content of the consumer's state file, o.dat.
 func AddConsumer(to fstest.MapFS, account, stream, name, config string, state []byte) {
 	dir := path.Join(account, "streams", stream, "obs", name)
 	addMeta(to, dir, stream+"/"+name, config)

@@ -6,19 +6,23 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A memory stream with replicas is kept in a file store, but its messages count as in memory: for its
-// state, its limits and its account (Options.MemorySizes). The totals stay those of a file stream,
-// since replicas compare them with earlier versions, and are converted where they are shown or
-// limited. That takes the number of messages with headers. It may be too low, for segments that an
-// earlier version has written or that were damaged, so nothing but sizes may depend on it.
+// A replicated memory stream is kept in a file store, but its state, its limits and its account usage must count
+// message sizes as a memory stream does (Options.MemorySizes). Internally the store still keeps the totals of a file
+// stream, because replicas compare their totals with replicas that run earlier versions. The totals are converted
+// wherever they are reported or compared with limits.
+//
+// The conversion needs the number of messages that have headers. That number may be too low for segments that were
+// damaged or written by an earlier version, so it must be used only to compute sizes.
 
-// What a file stream counts in addition, for each message and for each header block. [J-25]
+// The extra bytes that a file stream counts, compared with a memory stream, for each message and for each header
+// block. [J-25]
 var (
 	messageOverhead = store.FileMsgBytes(0, 0, 0) - store.MemoryMsgBytes(0, 0, 0)
 	headerOverhead  = store.FileMsgBytes(0, 1, 0) - store.MemoryMsgBytes(0, 1, 0) - messageOverhead
 )
 
-// accountedSize returns what a message counts for, given its size in a file stream.
+// accountedSize converts a message's size as a file stream counts it to the size used for this stream's state and
+// limits.
 func (s *Store) accountedSize(size uint64, hasHeader bool) uint64 {
 	if !s.opt.MemorySizes {
 		return size
@@ -26,7 +30,7 @@ func (s *Store) accountedSize(size uint64, hasHeader bool) uint64 {
 	return size - min(size, messageOverhead+headerOverhead*bit(hasHeader))
 }
 
-// accountedLocked returns the totals that are shown, and compared with limits.
+// accountedLocked returns the totals that are reported in the stream's state and compared with its limits.
 func (s *Store) accountedLocked() store.Totals {
 	t := s.totals
 	if s.opt.MemorySizes {
@@ -41,7 +45,8 @@ func (s *Store) setWithHeadersLocked(g *segment, n uint64) {
 	g.withHeaders = n
 }
 
-// appendWithHeadersLocked appends the optional end of a checkpoint, which only such stores have.
+// appendWithHeadersLocked appends the optional last section of a checkpoint: the number of messages with headers in
+// each segment. Only stores with Options.MemorySizes write this section.
 func (s *Store) appendWithHeadersLocked(b []byte) []byte {
 	if !s.opt.MemorySizes || s.withHeaders == 0 {
 		return b
@@ -52,7 +57,7 @@ func (s *Store) appendWithHeadersLocked(b []byte) []byte {
 	return b
 }
 
-// decodeWithHeaders reads what appendWithHeadersLocked has written, if the checkpoint has it.
+// decodeWithHeaders decodes the section written by appendWithHeadersLocked, if the checkpoint has one.
 func (s *Store) decodeWithHeaders(v *store.Varints, table []*segment) {
 	if len(v.Rest) == 0 {
 		return

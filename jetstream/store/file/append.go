@@ -14,18 +14,17 @@ import (
 // Hot path.
 
 const (
-	// fillBytes is how far the active segment is filled with zeros in advance at
-	// SyncAlways: writing into filled space makes the sync a third cheaper,
-	// because the file's size and extents do not change. A stream in which little is
-	// written gets as much as it has written, and at least fillLeast.
+	// fillBytes is the most that the active segment is preallocated with zeros in one step at SyncAlways. Writing
+	// into preallocated space makes the sync a third cheaper, because the file's size and extents do not change. A
+	// stream that writes little preallocates only as much as it has written so far, but at least fillLeast.
 	fillBytes = 1 << 20
 	fillLeast = 24 << 10
 	// paddingBytes is the minimum number of zero bytes after the log in a segment's file.
 	paddingBytes = 8
-	// batchSlack is space for what a batch holds besides messages.
+	// batchSlack is the space reserved for a batch's frames other than messages.
 	batchSlack = 4 << 10
-	// A tail up to smallTailBytes grows by what it needs. One that has grown to keptTailBytes for a large
-	// batch is kept for the next.
+	// While the in-memory tail of the log is smaller than smallTailBytes, its buffer grows only as needed. A buffer
+	// that has grown for a large batch is kept for the next batch if its capacity is at most keptTailBytes.
 	smallTailBytes = 16 << 10
 	keptTailBytes  = 8 << 20
 )
@@ -63,8 +62,8 @@ func (s *Store) Append(recs []store.Record, atomic bool) (int, error) {
 	return stored, s.writable()
 }
 
-// checkAtomicLocked checks whether an atomic batch fits as a whole. It gives no credit for messages that
-// replace others within the batch, so near a limit it may refuse a batch that would just fit.
+// checkAtomicLocked checks whether an atomic batch fits within the limits as a whole. It ignores the space that is
+// freed when one message of the batch replaces another, so near a limit it may refuse a batch that would just fit.
 func (s *Store) checkAtomicLocked(recs []store.Record) error {
 	have, before := s.accountedLocked(), map[string]uint64{}
 	for i := range recs {
@@ -91,8 +90,9 @@ func (s *Store) CheckRoom(r *store.Record) error {
 	return err
 }
 
-// admitLocked checks one message against limits and returns its size in a file stream. before is the number
-// of earlier messages of its batch on the same subject, which are not stored yet.
+// admitLocked checks one message against the limits, given the stream's totals in have, and returns the message's
+// size as a file stream counts it. The parameter before is the number of earlier messages in the same batch that have
+// the same subject and are not stored yet.
 func (s *Store) admitLocked(r *store.Record, have store.Totals, before uint64) (size uint64, err error) {
 	if len(r.Subject)+len(r.Header)+len(r.Payload) > store.MaxRecordBytes || len(r.Subject) > math.MaxUint16 {
 		return 0, store.ErrTooLarge
@@ -121,7 +121,7 @@ func (s *Store) admitLocked(r *store.Record, have store.Totals, before uint64) (
 	return size, s.limits.Refuse(have, &a)
 }
 
-// appendLocked stages one message and everything it displaces.
+// appendLocked stages one message, along with the removals that its rollup or the limits cause.
 func (s *Store) appendLocked(r *store.Record) error {
 	size, err := s.admitLocked(r, s.accountedLocked(), 0)
 	if err != nil {
@@ -133,7 +133,7 @@ func (s *Store) appendLocked(r *store.Record) error {
 		s.skipLocked(r.Seq)
 	}
 	if r.Seq-s.active.base > math.MaxInt32 {
-		return store.ErrSequence // prepare starts a new segment after a jump
+		return store.ErrSequence // too far for this segment; the next batch starts a new one
 	}
 	off := s.encodeMessage(r)
 	s.addLocked(s.active, r, off, int64(len(s.tail.buf))+s.tail.off-off, size)
@@ -148,7 +148,7 @@ func (s *Store) appendLocked(r *store.Record) error {
 	return nil
 }
 
-// addLocked adds the stream's newest message, which is in g, to the state.
+// addLocked adds a message that is stored in segment g to the in-memory state, as the stream's newest message.
 func (s *Store) addLocked(g *segment, r *store.Record, off, frame int64, size uint64) {
 	id := s.subjects.Intern(r.Subject)
 	s.subjects.Add(id, r.Seq)
@@ -199,7 +199,7 @@ func (s *Store) pack(r *store.Record) []byte {
 	return format.Pack(r, &s.scratch)
 }
 
-// begin marks the batch as begun.
+// begin starts a batch at the end of the active segment, unless a batch is already open.
 func (s *Store) begin() {
 	if !s.batch.dirty {
 		s.batch.dirty = true
@@ -207,8 +207,8 @@ func (s *Store) begin() {
 	}
 }
 
-// openFrame begins a small frame. The caller appends its body to what it returns and passes that to
-// closeFrame.
+// openFrame begins a frame other than a message. The caller appends the frame's body to the returned slice and passes
+// the result to closeFrame.
 func (s *Store) openFrame(k format.Kind, flags byte) []byte {
 	s.begin()
 	return s.active.codec.Begin(s.tail.buf, k, flags)
@@ -239,13 +239,13 @@ func (s *Store) Skip(next uint64) error {
 	return nil
 }
 
-// skipLocked uses up the sequences below next.
+// skipLocked stages a skip frame and advances the stream's next sequence to next.
 func (s *Store) skipLocked(next uint64) {
 	s.closeFrame(binary.LittleEndian.AppendUint64(s.openFrame(format.KindSkip, 0), next))
 	s.advanceLocked(next)
 }
 
-// advanceLocked advances the next sequence without logging it.
+// advanceLocked sets the stream's next sequence in memory, without staging a frame.
 func (s *Store) advanceLocked(next uint64) {
 	s.next = next
 	s.used = true
@@ -254,9 +254,8 @@ func (s *Store) advanceLocked(next uint64) {
 	}
 }
 
-// prepare makes sure that size bytes can be staged: there is an active segment
-// with space on disk for them. It may do I/O. An error has changed nothing.
-// REQUIRES: wmu.
+// prepare makes sure that there is an active segment with space on disk for size more bytes, so that they can be
+// staged. It may do I/O. If it fails, the stream is unchanged. REQUIRES: wmu.
 func (s *Store) prepare(size int64) error {
 	if err := s.writable(); err != nil {
 		return err
@@ -277,8 +276,8 @@ func (s *Store) prepare(size int64) error {
 	return s.fill(size)
 }
 
-// fill preallocates zeros after the log, so that at SyncAlways the file is always longer than the log in
-// it. A file that is not has been truncated. REQUIRES: wmu.
+// fill preallocates at least size zero bytes after the end of the log. At SyncAlways a segment file is therefore
+// always longer than the log in it, and recovery can treat a file without trailing zeros as truncated. REQUIRES: wmu.
 func (s *Store) fill(size int64) error {
 	need := s.active.end + size
 	if s.opt.Sync != SyncAlways || need <= s.allocated {
@@ -298,7 +297,7 @@ func (s *Store) fill(size int64) error {
 	if to-from <= fillBytes {
 		_, err = f.WriteAt(zeros[:to-from], from)
 	} else {
-		err = f.Truncate(to) // the batch will write nearly all of it
+		err = f.Truncate(to) // extend without writing zeros: the batch will fill nearly all of the space
 	}
 	if err != nil {
 		return full(err)
@@ -307,7 +306,8 @@ func (s *Store) fill(size int64) error {
 	return nil
 }
 
-// full wraps ErrFull around the error of a full disk or of another resource shortage.
+// full wraps err in ErrFull if err reports a full disk or another resource shortage. It returns other errors
+// unchanged.
 func full(err error) error {
 	if vfs.IsShortage(err) && !errors.Is(err, store.ErrFull) {
 		return fmt.Errorf("%w: %w", store.ErrFull, err)
@@ -334,8 +334,8 @@ func (s *Store) trimTail() {
 	}
 }
 
-// growTail makes space in memory for size more bytes of the log. It takes large steps: append would
-// copy a busy stream's tail twenty times, each time to pages that the system has yet to provide.
+// growTail makes space in the in-memory tail for size more bytes of the log. It grows the buffer in large steps,
+// because append would copy a busy stream's tail twenty times, each time into fresh memory that causes page faults.
 func (s *Store) growTail(size int) {
 	need := len(s.tail.buf) + size
 	if need <= cap(s.tail.buf) || len(s.tail.buf) < smallTailBytes {

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// maxOpenFiles bounds the files that one stream keeps open for reading; more
-// are open only while they are all being read.
+// maxOpenFiles limits the number of files that one stream keeps open. The limit is exceeded only while all open files
+// are in use.
 const maxOpenFiles = 64
 
 // fileCache opens the files of a directory on demand, and closes those that have been idle longest.
@@ -27,7 +27,7 @@ type fileCache struct {
 // newFileCache returns a cache for the files in dir.
 func newFileCache(fs vfs.FS, dir string) *fileCache { return &fileCache{fs: fs, dir: dir} }
 
-// cachedFile is one file that may or may not be open.
+// cachedFile is a handle to a file that the fileCache opens on demand and may close while it is idle.
 type cachedFile struct {
 	Name string // immutable after construction
 
@@ -38,7 +38,8 @@ type cachedFile struct {
 	retired bool
 }
 
-// Acquire returns the open file; Release must follow.
+// Acquire returns the file of a handle, opening it if necessary. The caller must call Release when it is done with
+// the file.
 func (p *fileCache) Acquire(h *cachedFile) (vfs.File, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -54,7 +55,7 @@ func (p *fileCache) Acquire(h *cachedFile) (vfs.File, error) {
 	return h.file, nil
 }
 
-// Adopt sets the file of a handle, which is open already.
+// Adopt adds the already open file f to the cache, as the file of the handle h.
 func (p *fileCache) Adopt(h *cachedFile, f vfs.File) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -88,7 +89,8 @@ func (p *fileCache) closeLocked(h *cachedFile) {
 		p.open = p.open[:len(p.open)-1]
 	}
 	if h.file != nil {
-		// Everything that matters was synced, and reported, before.
+		// The error from Close can be ignored: all data that matters was synced earlier, and the sync reported any
+		// write error.
 		_ = h.file.Close()
 		h.file = nil
 	}
@@ -135,7 +137,7 @@ func (p *fileCache) ReadAt(h *cachedFile, b []byte, off int64) (int, error) {
 	return n, err
 }
 
-// Tidy closes the files that nobody has read since the last call.
+// Tidy closes the files that have not been used since the previous call.
 func (p *fileCache) Tidy() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -6,22 +6,23 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
-// pageCache keeps index pages, the recently used ones: a second chance clock
-// over a fixed number of slots. Pages are immutable, so a reader may go on using
-// one that has been evicted.
+// pageCache caches recently used index pages in a limited number of slots, using the second-chance (clock) eviction
+// algorithm. Pages are immutable, so a reader may keep using a page after it has been evicted.
 type pageCache struct {
-	mu    sync.Mutex
-	limit int // of slots, which are made when they are needed: most stores of a server are idle
+	mu sync.Mutex
+	// limit is the maximum number of slots. Slots are allocated on demand, because most of a server's stores are
+	// idle.
+	limit int
 	slots []pageSlot
 	where map[pageKey]int
 	hand  int
-	// wanted is set when a page is requested, and cleared by Tidy.
+	// wanted is set when a page is requested, and cleared by DropIfIdle.
 	wanted bool
 }
 
-// pageKey names a page.
+// pageKey identifies a page in the cache.
 type pageKey struct {
-	Index uint64 // unique, also after the index was rebuilt
+	Index uint64 // ID of the index; a rebuilt index gets a new ID
 	Page  uint32
 }
 
@@ -31,12 +32,12 @@ type pageSlot struct {
 	used bool
 }
 
-// newPageCache returns a cache for about so many bytes.
+// newPageCache returns a cache with a capacity of about the given number of bytes.
 func newPageCache(bytes int) *pageCache {
 	return &pageCache{limit: max(16, bytes/format.PageBytes), where: map[pageKey]int{}}
 }
 
-// Get returns a page, nil if it is not there.
+// Get returns a cached page, or nil if the page is not in the cache.
 func (c *pageCache) Get(k pageKey) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -79,7 +80,7 @@ func (c *pageCache) Drop() {
 	c.slots, c.hand = nil, 0
 }
 
-// Tidy drops all pages if none was requested since the last call.
+// Tidy drops all pages if no page has been requested since the previous call.
 func (c *pageCache) Tidy() {
 	c.mu.Lock()
 	wanted := c.wanted

@@ -13,27 +13,27 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// CheckReport is what Check has found in a stream directory.
+// CheckReport is the result of running Check on a stream directory.
 type CheckReport struct {
 	Segments int
 	Messages uint64
 	Bytes    int64
-	// Torn is the unfinished batch at the end: normal after a crash.
+	// Torn describes the incomplete batch at the end of the log, if any. A torn batch is normal after a crash.
 	Torn *Torn
-	// Problems have lost messages or need Repair.
+	// Problems lists the damage that has caused message loss or requires Repair.
 	Problems []Damage
-	// Notes are harmless: Open rebuilds indexes and checkpoints.
+	// Notes lists harmless findings: damaged indexes and checkpoints, which Open rebuilds.
 	Notes []string
 }
 
 // Healthy reports whether nothing needs an operator's attention.
 func (r *CheckReport) Healthy() bool { return len(r.Problems) == 0 }
 
-// Progress is called with the progress of a check or a repair, in bytes. It may be nil.
+// Progress is a callback that reports how far Check (in bytes) or Repair (in segments) has got. It may be nil.
 type Progress func(done, total int64)
 
-// Check reads every byte of a stream that is not open, and changes nothing. Only
-// FS, Dir and the keys of the options matter. [midge store check] [J-129]
+// Check verifies every byte of a stream's files without changing them. The stream must not be open. Of the options,
+// only FS, Dir and the encryption keys are used. [midge store check] [J-129]
 func Check(opt Options, progress Progress) (*CheckReport, error) {
 	c, err := newChecker(opt, progress)
 	if err != nil {
@@ -60,7 +60,7 @@ type checker struct {
 	done     int64
 	total    int64
 	unlock   func() error
-	last     uint64 // number of the segment before
+	last     uint64 // number of the previously checked segment
 }
 
 func newChecker(opt Options, progress Progress) (*checker, error) {
@@ -98,7 +98,7 @@ func (c *checker) close() {
 	for _, g := range c.r.order {
 		c.s.files.Retire(g.file)
 	}
-	_ = c.unlock() // nothing was written
+	_ = c.unlock() // the error does not matter, since nothing was written
 }
 
 // segment checks every frame of one segment.
@@ -142,7 +142,7 @@ func (c *checker) segment(i int, g *segment) error {
 	return nil
 }
 
-// frames counts the messages of a segment and reports what its damaged parts held.
+// frames counts the messages of a segment, and reports each damaged region with the sequences that were lost in it.
 func (c *checker) frames(g *segment, b []byte, sc *format.Scanned, name string) {
 	var m store.Record
 	last := g.base - 1
@@ -223,7 +223,7 @@ func (c *checker) checkpoint() {
 	}
 }
 
-// readOnly keeps a check from changing anything.
+// readOnly is a file system that refuses to create, remove or rename files, so that Check cannot change the stream.
 type readOnly struct{ vfs.FS }
 
 var errReadOnly = errors.New("a check changes nothing")
@@ -237,18 +237,18 @@ func (readOnly) Remove(string) error { return errReadOnly }
 // Rename implements vfs.FS.
 func (readOnly) Rename(string, string) error { return errReadOnly }
 
-// RepairReport is what Repair has done.
+// RepairReport is the result of Repair.
 type RepairReport struct {
 	Recovery Recovery
 	// Lost are the sequences that cannot be read. The stream has recorded them as lost.
 	Lost store.Lost
-	// Kept are the damaged files, which stay beside the stream as lost-*.
+	// Kept lists the original damaged files, which stay in the stream's directory under lost-* names.
 	Kept []string
 }
 
-// Repair repairs a stream that is not open: it recovers it from the log alone, records what is lost,
-// rewrites damaged segments without their damaged parts and keeps the originals under another name.
-// [midge store repair]
+// Repair repairs a stream, which must not be open. It recovers the stream from the log without using the checkpoint,
+// records the lost messages, and rewrites damaged segments without their damaged regions. The original files are kept
+// under lost-* names. [midge store repair]
 func Repair(opt Options, progress Progress) (*RepairReport, error) {
 	if progress == nil {
 		progress = func(int64, int64) {}

@@ -14,21 +14,21 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// The checkpoint holds the state as of a position in the log, so that Open replays only what follows it. It
-// is replaced atomically by a rename, and holds nothing that the log does not: a damaged one only costs a
-// scan of the log.
+// The checkpoint contains the state as of a position in the log, so that Open has to replay only the frames after
+// that position. It is replaced atomically by a rename. Everything in it can also be derived from the log, so a
+// damaged checkpoint only costs a scan of the whole log.
 //
-// Its body is uvarints, signed ones zigzag:
+// The body consists of uvarints; the values marked ± are signed (zigzag) varints:
 //
 //	position: segment, offset | next | floor | last time± | applied | messages | bytes | used | age from
 //	snapshot at | logged | lost bytes | ranges: n, (first, length-1)...
 //	segments: n, (id, last, generation, base, last sequence-base+1, end, live, live bytes, accounted bytes,
-//	              first time±, last time±, kept, words: n, 8 bytes each)...
+//	              first time±, last time±, damaged, bitmap of removed sequences: n, 8 bytes each)...
 //	subjects: n, (length, name, messages, first, last-first, stale)...
 //	ttls:     n, (expires±, sequence)...
 //	consumers: n, (length, name, state)...
-//	missed:    n, (length, name, sequence)...
-//	optional:  for each segment, its messages with headers (accounting.go)
+//	subjects whose newest message is lost: n, (length, name, sequence)...
+//	optional:  for each segment, the number of its messages with headers (accounting.go)
 
 // encodeCheckpointLocked encodes the whole state, leaving space for the header in front. REQUIRES: wmu and
 // mu, nothing staged, no active segment.
@@ -97,7 +97,7 @@ func bit(v bool) uint64 {
 	return 0
 }
 
-// endLocked returns where the log ends when everything is sealed.
+// endLocked returns the position of the end of the log. It assumes that there is no active segment.
 func (s *Store) endLocked() logPosition {
 	if n := len(s.segs); n > 0 {
 		g := s.segs[n-1]
@@ -110,7 +110,8 @@ func (s *Store) endLocked() logPosition {
 	return s.checkpoint
 }
 
-// sealCheckpoint returns the checkpoint, where the log ends, and how many segments are in the trash.
+// sealCheckpoint returns the contents of a checkpoint file for the current state, the log position that it covers,
+// and the number of segments in s.trash.
 func (s *Store) sealCheckpoint() (b []byte, at logPosition, trash int, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -137,8 +138,8 @@ func (s *Store) writeCheckpoint() error {
 	return nil
 }
 
-// readCheckpoint fills the state from the checkpoint and the segments that the recovery has found. On an
-// error the state is left partly filled.
+// readCheckpoint loads the state from the checkpoint and matches it with the segment files that r has found. On an
+// error the state is left partly filled in.
 func (s *Store) readCheckpoint(r *recoverer) error {
 	h := &cachedFile{Name: format.CheckpointName}
 	f, err := s.files.Acquire(h)
@@ -244,8 +245,8 @@ func (s *Store) decodeRest(v *store.Varints) {
 	}
 }
 
-// attach matches the segments of the checkpoint with those on disk, which a
-// compaction may have merged since.
+// attach matches the segments listed in the checkpoint with the segment files on disk, and opens their indexes. A
+// compaction may have merged several listed segments into one file since the checkpoint was written.
 func (r *recoverer) attach(table []*segment) error {
 	s := r.s
 	var again []*segment
@@ -260,7 +261,7 @@ func (r *recoverer) attach(table []*segment) error {
 			g = t
 		}
 		if g == nil {
-			t.file = nil // finish reports it
+			t.file = nil // recoverer.finish reports the segment as missing
 			s.segs = append(s.segs, t)
 			continue
 		}
@@ -286,7 +287,7 @@ func (r *recoverer) attach(table []*segment) error {
 		if next := r.after(g); next > s.floor {
 			return fmt.Errorf("%w: it does not know segment %d", format.ErrCheckpoint, g.id)
 		}
-		s.trash = append(s.trash, g) // its removal did not get to disk
+		s.trash = append(s.trash, g) // the file was to be deleted, but the deletion did not reach the disk
 	}
 	for _, g := range s.segs {
 		if g.file == nil {
@@ -302,7 +303,9 @@ func (r *recoverer) attach(table []*segment) error {
 		if err := s.reindexLocked(g); err != nil {
 			return err
 		}
-		if s.opt.Replicated && s.lacksMessagesLocked(g) { // the log ends there, and other replicas send the rest
+		// On a replica, reject the checkpoint. The replay then ends the log at this segment, and other replicas send
+		// the rest.
+		if s.opt.Replicated && s.lacksMessagesLocked(g) {
 			return fmt.Errorf("%w: segment %d and its index are damaged", format.ErrCheckpoint, g.id)
 		}
 		r.rebuilt = append(r.rebuilt, g)
@@ -310,13 +313,14 @@ func (r *recoverer) attach(table []*segment) error {
 	return nil
 }
 
-// cutShort reports whether a segment's file ends before its log.
+// cutShort reports whether a segment's file is shorter than the log that it should contain.
 func (s *Store) cutShort(g *segment) bool {
 	size, err := s.files.Size(g.file)
 	return err != nil || size < g.end
 }
 
-// covering finds the segment on disk that holds what was number id.
+// covering returns the segment on disk that has the number id, or into which that segment was merged. It returns nil
+// if there is none.
 func (r *recoverer) covering(id uint64) *segment {
 	for _, g := range r.order {
 		if g.id <= id && id <= g.head.Last {
@@ -326,7 +330,8 @@ func (r *recoverer) covering(id uint64) *segment {
 	return nil
 }
 
-// after returns the first sequence after a segment.
+// after returns the first sequence after segment g: the base of the next segment or, if g is the last, the stream's
+// next sequence.
 func (r *recoverer) after(g *segment) uint64 {
 	if i := slices.Index(r.order, g); i+1 < len(r.order) {
 		return r.order[i+1].base
@@ -334,8 +339,8 @@ func (r *recoverer) after(g *segment) uint64 {
 	return r.s.next
 }
 
-// mergeSegment adds what the checkpoint knows of a segment that has been merged
-// into g.
+// mergeSegment adds the totals and removed sequences of t, a segment listed in the checkpoint, to g, into which a
+// compaction has merged t.
 func mergeSegment(g, t *segment) {
 	g.lastSeq = max(g.lastSeq, t.lastSeq)
 	g.addTotals(t)

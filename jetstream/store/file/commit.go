@@ -15,7 +15,7 @@ import (
 
 // Hot path.
 
-// asyncBytes is how much an async stream keeps unwritten.
+// asyncBytes is how many committed bytes a SyncAsync stream may keep in memory before a commit writes them.
 const asyncBytes = 1 << 20
 
 // Commit implements store.Stream.
@@ -24,8 +24,9 @@ const asyncBytes = 1 << 20
 // any other error it is read only. [J-70]
 func (s *Store) Commit(applied uint64) error { return s.CommitAt(applied, s.opt.Sync) }
 
-// CommitAt is Commit at another sync level than the store's. The store's own level must allow unsynced data
-// too, because recovery uses it to decide what a power loss may have dropped.
+// CommitAt is like Commit, but uses the given sync level instead of the store's. A level that leaves data unsynced
+// may be used only if the store's own level does so too, because recovery goes by the store's level to decide what a
+// power loss may have dropped.
 func (s *Store) CommitAt(applied uint64, level SyncLevel) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -52,7 +53,7 @@ func (s *Store) Quick() bool {
 	return s.active != nil && s.active.end < s.opt.SegmentBytes
 }
 
-// commit ends the batch and makes it as durable as the level says.
+// commit ends the batch, and writes and syncs it as the sync level requires.
 func (s *Store) commit(applied uint64, level SyncLevel) error {
 	if len(s.uncommitted) > 0 {
 		return store.ErrUncommitted
@@ -77,13 +78,14 @@ func (s *Store) commit(applied uint64, level SyncLevel) error {
 	return s.writeBatch(s.batch.start, level)
 }
 
-// writeBatch makes what has been committed from an offset on as durable as the level says.
+// writeBatch writes and syncs the finished batches as the sync level requires, and then overwrites erased messages.
+// The parameter from is the offset of the first of these batches.
 func (s *Store) writeBatch(from int64, level SyncLevel) error {
 	if level == SyncAsync && s.active.end-s.written < asyncBytes && len(s.batch.erase) == 0 {
 		return nil
 	}
-	// What was staged since prepare may have used up the space after the log, and without any the file
-	// would look as if it had been cut.
+	// The staged frames may have used up the zeros that were preallocated after the log. Restore the padding, because
+	// recovery treats a file without it as truncated.
 	err := s.noteShortage(s.fill(paddingBytes))
 	if errors.Is(err, store.ErrFull) {
 		return s.undo(err)
@@ -103,9 +105,10 @@ func (s *Store) writeBatch(from int64, level SyncLevel) error {
 	return s.eraseNow()
 }
 
-// finishBatchLocked appends the removals and the commit frame.
+// finishBatchLocked appends the frames that list the batch's removed, erased and lost messages, followed by the
+// commit frame.
 func (s *Store) finishBatchLocked(applied uint64) {
-	// What the floor implies need not be listed.
+	// Removals below the stream's first sequence need not be listed: the Floor in the commit frame implies them.
 	removed := slices.DeleteFunc(s.batch.removed, func(seq uint64) bool { return seq < s.floor })
 	if len(removed) > 0 {
 		slices.Sort(removed)
@@ -132,8 +135,8 @@ func (s *Store) finishBatchLocked(applied uint64) {
 	s.batch.dirty = false
 }
 
-// flush writes what has been committed, in one piece. What is staged and not committed, here or by Raft,
-// stays in memory. REQUIRES: wmu.
+// flush writes all committed batches to the active segment in one write. Changes that are only staged, or that Raft
+// has not committed yet, stay in memory. REQUIRES: wmu.
 func (s *Store) flush() error {
 	if s.active == nil {
 		return nil
@@ -168,9 +171,9 @@ func (s *Store) writeActive(end int64) error {
 	return err
 }
 
-// undo reloads the state from disk after the disk has turned out to be full. Nothing of the batch was
-// acknowledged, and the next one starts a new segment after the partial write. If the reload fails for lack
-// of file descriptors, the next commit retries it. REQUIRES: wmu.
+// undo discards all unwritten changes by reloading the state from disk, typically because the disk is full. None of
+// these changes was acknowledged. The next batch starts a new segment, which leaves any partial write behind. If the
+// reload fails for lack of file descriptors, the next commit retries it. REQUIRES: wmu.
 func (s *Store) undo(cause error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -191,8 +194,9 @@ func (s *Store) undo(cause error) error {
 	return full(cause)
 }
 
-// fail makes the stream read only. Its error is never ErrFull or a shortage, even if one has led to it:
-// those tell the caller that the batch is undone, and that the stream stays usable.
+// fail makes the stream read-only and returns err wrapped in ErrFailed. The result never matches ErrFull or
+// vfs.IsShortage, even if a shortage caused the failure, because callers take those errors to mean that the batch was
+// undone and the stream is still usable.
 func (s *Store) fail(err error) error {
 	if errors.Is(err, store.ErrFull) || vfs.IsShortage(err) {
 		err = errors.New(err.Error())
@@ -201,9 +205,9 @@ func (s *Store) fail(err error) error {
 	return fmt.Errorf("%w: %w", store.ErrFailed, err)
 }
 
-// sync makes what is written durable. A sync that fails because of the disk is
-// final: the kernel may have dropped the pages, and a second one would succeed without
-// them. ErrFull has changed nothing. [J-70] REQUIRES: wmu.
+// sync writes all committed data to stable storage. If the sync fails with an I/O error, the stream becomes
+// read-only: the kernel may have dropped the dirty pages, and a second sync would succeed without them. ErrFull means
+// that nothing has changed and the call can be retried. [J-70] REQUIRES: wmu.
 func (s *Store) sync() error {
 	if err := s.flush(); err != nil {
 		return err
@@ -225,9 +229,8 @@ func (s *Store) sync() error {
 	return nil
 }
 
-// emptyTrash removes the files of the first n segments in the trash, which the
-// checkpoint on disk does not need any more. A file that cannot be removed is
-// harmless and tried again after the next one.
+// emptyTrash removes the files of the first n segments in s.trash, which the checkpoint on disk no longer refers to.
+// Failing to remove a file is harmless; the removal is retried after the next checkpoint.
 func (s *Store) emptyTrash(n int) {
 	for ; n > 0; n-- {
 		g := s.trash[0]
@@ -240,7 +243,7 @@ func (s *Store) emptyTrash(n int) {
 		if err != nil && !errors.Is(err, vfs.ErrNotExist) {
 			return
 		}
-		_ = s.opt.FS.Remove(s.path(format.IndexName(g.id))) // it may never have been written
+		_ = s.opt.FS.Remove(s.path(format.IndexName(g.id))) // the index may never have been written
 		s.retire(g)
 		s.mu.Lock()
 		s.trash = slices.Delete(s.trash, 0, 1)
@@ -248,8 +251,8 @@ func (s *Store) emptyTrash(n int) {
 	}
 }
 
-// Flush writes to the operating system what an async stream has committed. The
-// engine calls it every few milliseconds. [J-62]
+// Flush writes the committed data of a SyncAsync stream to the operating system. The engine calls it every few
+// milliseconds. [J-62]
 func (s *Store) Flush() error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -259,8 +262,7 @@ func (s *Store) Flush() error {
 	return s.flush()
 }
 
-// Sync implements store.Stream. It may be called while a batch is being staged,
-// which it leaves alone.
+// Sync implements store.Stream. It may be called while a batch is being staged, and does not write that batch.
 func (s *Store) Sync() error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -270,8 +272,9 @@ func (s *Store) Sync() error {
 	return s.sync()
 }
 
-// eraseStagedLocked blanks messages of this very batch before they get to disk.
-// Done afterwards, in place, a crash could tear the batch that is being kept.
+// eraseStagedLocked overwrites, in memory, the erased messages that were appended in the current batch, so that their
+// contents never reach the disk. If they were overwritten on disk afterwards, a crash during that write could make
+// the whole batch look torn.
 func (s *Store) eraseStagedLocked() {
 	s.batch.erase = slices.DeleteFunc(s.batch.erase, func(e erasure) bool {
 		if e.seg != s.active || e.off < s.batch.start {
@@ -283,9 +286,9 @@ func (s *Store) eraseStagedLocked() {
 	})
 }
 
-// eraseNow blanks messages whose removal is durable: each frame becomes a void one of the same size, so
-// that nothing around it is disturbed. An erasure that fails for lack of space or descriptors is retried
-// with the next batch. [J-14: erase]
+// eraseNow overwrites the erased messages whose removal is durable. Each message frame is replaced by a void frame of
+// the same size, so the neighbouring frames are not affected. An erasure that fails for lack of disk space or file
+// descriptors is retried with the next batch. [J-14: erase]
 func (s *Store) eraseNow() error {
 	for len(s.batch.erase) > 0 {
 		e := &s.batch.erase[0]
@@ -301,9 +304,9 @@ func (s *Store) eraseNow() error {
 	return nil
 }
 
-// finishErasures blanks the messages whose erasure recovery has replayed. It runs before any checkpoint,
-// since the next recovery needs those frames if this one is interrupted too. Where the log could not be
-// synced, the next batch does it.
+// finishErasures overwrites the messages whose erase frames recovery has replayed. It must run before a checkpoint is
+// written, because the next recovery has to replay those frames again if this one is interrupted too. If the log
+// could not be synced, the erasures are left to the next batch.
 func (s *Store) finishErasures() error {
 	s.batch.erase = slices.DeleteFunc(s.batch.erase, func(e erasure) bool { return !slices.Contains(s.segs, e.seg) })
 	if len(s.unsyncedParts) > 0 {
@@ -320,13 +323,13 @@ func (s *Store) eraseOne(e *erasure) error {
 	defer s.files.Release(e.seg.file)
 	var head [format.MinMessageSize]byte
 	if _, err := f.ReadAt(head[:], e.off); errors.Is(err, io.EOF) {
-		return nil // the file was cut, and has nothing to erase
+		return nil // the file was truncated before the message, so there is nothing to erase
 	} else if err != nil {
 		return err
 	}
 	n := format.FrameLen(head[:])
 	if n < format.MinMessageSize || !e.again && !format.IsMessage(head[:], e.void.Seq) {
-		return nil // damaged or erased already
+		return nil // the frame is damaged or has already been erased
 	}
 	blank := e.seg.codec.VoidFrame(n, e.off, &e.void)
 	if _, err := f.WriteAt(blank, e.off); err != nil {

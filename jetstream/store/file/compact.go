@@ -16,14 +16,14 @@ import (
 
 func subjectID(id int) subjects.ID { return subjects.ID(id) }
 
-// defaultBudget is what one Maintain copies at most.
+// defaultBudget is the default limit on the bytes that one call of Maintain copies.
 const defaultBudget = 16 << 20
 
 // Maintain implements store.Stream.
 //
-// A compaction may drop only messages that the checkpoint on disk knows to be removed, since recovery reads
-// every message whose removal is logged after the checkpoint. So the plan is made together with a
-// checkpoint.
+// A compaction may drop a message only if the checkpoint on disk already records it as removed, because recovery
+// reads every message whose removal is logged after the checkpoint. Maintain therefore writes a checkpoint whenever
+// it plans a compaction.
 func (s *Store) Maintain(budget int64) (bool, error) {
 	s.maintainMu.Lock()
 	defer s.maintainMu.Unlock()
@@ -54,8 +54,7 @@ func (s *Store) Maintain(budget int64) (bool, error) {
 	return true, nil
 }
 
-// compactionInput is one segment to compact, with the removals that the checkpoint
-// knows.
+// compactionInput is one segment to compact, with a copy of its removed sequences as of the latest checkpoint.
 type compactionInput struct {
 	seg    *segment
 	dead   []uint64
@@ -83,9 +82,9 @@ func (s *Store) planMaintenance(budget int64) ([]compactionInput, error) {
 	if !due {
 		return nil, nil
 	}
-	// The checkpoint includes consumer changes that are not committed yet, which is harmless unless they
-	// can be rolled back. An unreplicated stream does not wait for a moment without any, since busy
-	// consumers leave none.
+	// The checkpoint includes consumer changes that are not committed yet. That is harmless unless they can be rolled
+	// back, so only a replicated stream waits until there are none. An unreplicated stream does not wait, because
+	// with busy consumers there are always uncommitted changes.
 	if s.batch.dirty || len(s.uncommitted) > 0 || s.opt.Replicated && len(s.changed) > 0 {
 		return nil, store.ErrUncommitted
 	}
@@ -107,8 +106,8 @@ func (s *Store) planMaintenance(budget int64) ([]compactionInput, error) {
 // maxRunSpan bounds the sequences of segments that are merged: positions in a segment have 32 bits for them.
 const maxRunSpan = 1 << 30
 
-// chooseRunLocked finds adjacent segments worth rewriting as one: they are half garbage, or small. It
-// leaves damaged segments alone, unless other replicas can repair them.
+// chooseRunLocked returns adjacent segments that are worth rewriting as one segment, because each is small or at
+// least half garbage. A damaged segment is chosen only if other replicas can repair it, and is then returned alone.
 func (s *Store) chooseRunLocked(budget int64) []*segment {
 	if g := s.chooseDamagedLocked(); g != nil {
 		return []*segment{g}
@@ -146,26 +145,26 @@ func (s *Store) chooseRunLocked(budget int64) []*segment {
 	return nil
 }
 
-// compaction is a segment under construction.
+// compaction is the state of one compaction, which builds a new segment in memory.
 type compaction struct {
 	s    *Store
 	g    *segment
-	buf  []byte // frames; the first belongs at format.DataStart
+	buf  []byte // frames of the new segment, starting at offset format.DataStart
 	ents []format.Position
 	rec  store.Record
-	// names of the messages' subjects, one after the other.
+	// names has the subjects of the copied messages, concatenated. subjectLens has their lengths.
 	names []byte
 	lens  []uint16
 	last  format.Commit
 	found bool
-	older bool // there are older segments
-	// repairing is set if damaged parts are dropped instead of ending the compaction.
+	older bool // the log has segments before those being compacted
+	// repairing makes the compaction skip damaged regions instead of aborting.
 	repairing bool
 	repairState
 }
 
-// compact rewrites a run of segments as one. It writes a temporary file, which atomically takes the name of
-// the first segment. REQUIRES: maintainMu.
+// compact rewrites adjacent segments as one segment. It writes a temporary file and atomically renames it to the name
+// of the first segment. REQUIRES: maintainMu.
 func (s *Store) compact(run []compactionInput) error {
 	c, err := s.newCompaction(run)
 	if err == nil && run[0].repair {
@@ -180,8 +179,8 @@ func (s *Store) compact(run []compactionInput) error {
 			return err
 		}
 		if damaged {
-			// The damage is new: mark the segment, so that it is kept and reads of its lost messages report
-			// them.
+			// The compaction has found new damage. Mark the segment as damaged, so that its file is kept and reads of
+			// the affected messages report them as lost.
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if e.seg.damaged = true; s.opt.Replicated {
@@ -223,7 +222,8 @@ func (s *Store) newCompaction(run []compactionInput) (*compaction, error) {
 	return &compaction{s: s, g: g, older: older}, nil
 }
 
-// copySegment copies what is still needed of one segment.
+// copySegment copies the frames of one segment that are still needed into the new segment. Unless c.repairing is set,
+// it stops and reports if the segment is damaged.
 func (c *compaction) copySegment(e compactionInput) (damaged bool, err error) {
 	s := c.s
 	b := make([]byte, e.seg.end-format.DataStart)
@@ -236,7 +236,7 @@ func (c *compaction) copySegment(e compactionInput) (damaged bool, err error) {
 		return true, nil
 	}
 	if e.repair && len(sc.Damage)+int(sc.Rest.Size)+len(b)-n > 0 {
-		c.frame(format.KindLost, 0, nil) // see endAtDamage
+		c.frame(format.KindLost, 0, nil) // an empty KindLost frame marks repaired damage; see endAtDamage
 	}
 	s.mu.RLock()
 	snapshotAt := s.snapshotAt
@@ -279,8 +279,9 @@ func (c *compaction) copyMessage(from *segment, frame format.Frame, off int64) b
 	return true
 }
 
-// copyVoid keeps the position of an erased message that still counts. If damage has ended the log before
-// its removal, the removal is applied again and takes it out of the totals.
+// copyVoid copies the void frame of an erased message that the state still counts as live. That happens if damage has
+// ended the log before the message's erase frame. The position is kept so that the removal, when it is applied again,
+// can subtract the message from the totals.
 func (c *compaction) copyVoid(from *segment, v *format.Void) bool {
 	if v.Seq < c.g.base {
 		return false
@@ -291,7 +292,8 @@ func (c *compaction) copyVoid(from *segment, v *format.Void) bool {
 	return true
 }
 
-// subjectOf returns the subject of a message that cannot be read, nil if it is not known.
+// subjectOf looks up the subject of an unreadable message in the segment's index. It returns nil if the subject is
+// unknown.
 func (c *compaction) subjectOf(g *segment, seq uint64) []byte {
 	s := c.s
 	s.mu.RLock()
@@ -302,14 +304,15 @@ func (c *compaction) subjectOf(g *segment, seq uint64) []byte {
 	return nil
 }
 
-// writeMessage writes the message in c.rec, whose header and payload may be one compressed block.
+// writeMessage appends the message in c.rec to the new segment. If packed is not nil, it is the message's compressed
+// header and payload.
 func (c *compaction) writeMessage(packed []byte) {
 	r, at := &c.rec, format.DataStart+int64(len(c.buf))
 	c.buf = c.g.codec.AppendMessage(c.buf, at, r, packed)
 	c.note(r.Seq, r.Subject, at, store.FileMsgBytes(len(r.Subject), len(r.Header), len(r.Payload)))
 }
 
-// note records the position and the accounted size of a message.
+// note records the position, subject and accounted size of a message in the new segment.
 func (c *compaction) note(seq uint64, subject []byte, at int64, size uint64) {
 	c.ents = append(c.ents, format.MakePosition(uint32(seq-c.g.base), at))
 	c.names = append(c.names, subject...)
@@ -333,8 +336,8 @@ func (c *compaction) copyFrame(e compactionInput, frame format.Frame, off int64,
 		c.found = true
 		return ok
 	case format.KindRemove:
-		// Of messages in this run nothing is left; older segments may still
-		// hold theirs.
+		// Removed messages of the compacted segments are not copied, so their removals can be dropped. Keep only the
+		// removals of messages in older segments, whose files may still contain them.
 		var seqs []uint64
 		ok = format.EachRange(b, func(first, last uint64) bool {
 			for seq := max(first, e.floor); seq <= last && seq < c.g.base; seq++ {
@@ -371,7 +374,7 @@ func (c *compaction) frame(k format.Kind, flags byte, b []byte) {
 	c.buf = c.g.codec.Append(c.buf, format.DataStart+int64(len(c.buf)), k, flags, b)
 }
 
-// finish writes the commit that makes the segment one batch.
+// finish appends a commit frame, so that the whole new segment is a single batch, and records the segment's end.
 func (c *compaction) finish() {
 	if c.found {
 		c.last.Start = format.DataStart
@@ -381,8 +384,8 @@ func (c *compaction) finish() {
 	c.g.head.End = c.g.end
 }
 
-// swap puts the new segment in the place of the old ones, unless they have
-// changed in a way that the new one does not know.
+// swap replaces the old segments with the new segment. If an old segment was dropped, had a message erased or was
+// found damaged during the compaction, the new segment is out of date and is discarded instead.
 func (c *compaction) swap(run []compactionInput, tmp string) error {
 	s := c.s
 	s.wmu.Lock()
@@ -395,12 +398,13 @@ func (c *compaction) swap(run []compactionInput, tmp string) error {
 		ok = s.segs[at+i] == run[i].seg && run[i].seg.erased == run[i].erased && (c.repairing || !run[i].seg.damaged)
 	}
 	if !ok {
-		return s.opt.FS.Remove(s.path(tmp)) // dropped, erased or lost meanwhile: next time
+		return s.opt.FS.Remove(s.path(tmp)) // the new segment is out of date; a later compaction retries
 	}
 	if err := s.opt.FS.Rename(s.path(tmp), s.path(format.SegmentName(c.g.id))); err != nil {
 		return err
 	}
-	// From here on the name means the new file, whatever else goes wrong.
+	// The rename has replaced the first old file, so the in-memory state must switch to the new segment even if a
+	// later step fails.
 	err := s.opt.FS.SyncDir(s.opt.Dir)
 	s.replaced(run)
 	c.inherit(run)
@@ -408,7 +412,7 @@ func (c *compaction) swap(run []compactionInput, tmp string) error {
 	s.segs = slices.Replace(s.segs, at, at+len(run), c.g)
 	for i, e := range run {
 		if i > 0 && err == nil {
-			_ = s.opt.FS.Remove(s.path(format.SegmentName(e.seg.id))) // recovery does it too
+			_ = s.opt.FS.Remove(s.path(format.SegmentName(e.seg.id))) // on failure, recovery removes the file
 			_ = s.opt.FS.Remove(s.path(format.IndexName(e.seg.id)))
 		}
 		s.retire(e.seg)
@@ -421,14 +425,16 @@ func (c *compaction) swap(run []compactionInput, tmp string) error {
 	return err
 }
 
-// inherit computes what is known of the new segment from the old ones.
+// inherit computes the new segment's totals, positions and removed sequences from the current state of the old
+// segments.
 func (c *compaction) inherit(run []compactionInput) {
 	g := c.g
 	for _, e := range run {
 		g.addTotals(e.seg)
 	}
 	g.overhead = g.end - format.DataStart - g.liveBytes
-	// A sequence is dead if it is not in the file, or was removed meanwhile.
+	// A sequence counts as removed if it was not copied, or if it was removed during the compaction. Mark all as
+	// removed, then unmark the live messages.
 	g.setAllDead()
 	g.ents = c.ents
 	name, k := 0, 0

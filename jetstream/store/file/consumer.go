@@ -17,20 +17,20 @@ var errConsumerName = errors.New("consumer name must have 1 to 255 bytes")
 
 // consumer is the state of one consumer and its changes since the last commit.
 //
-// The body of a frame about a consumer begins with its name:
+// The bodies of the consumer frames (KindConsumer, KindSnapshot, KindForget and KindConsumers) are:
 //
 //	consumer  | len 1 | name | delivered consumer seq | delivered stream seq | changes |
 //	snapshot  | len 1 | name | whole state |
 //	forget    | len 1 | name |
 //	consumers | (empty) |
 //
-// The changes are those of store.ConsumerOp, relative to the two uvarints before them: a frame can be
-// decoded even if the previous one is damaged.
+// The changes are encoded as described at store.ConsumerOp. Deliveries are relative to the two delivered sequences
+// (uvarints) in the same frame, so a frame can be decoded even if the previous frame is damaged.
 type consumer struct {
 	s     *Store
 	name  string
 	state store.ConsumerState
-	from  store.SeqPair // delivered when the first change was staged
+	from  store.SeqPair // state.Delivered before the first staged change
 	log   []byte
 	gone  bool
 }
@@ -81,8 +81,8 @@ func (s *Store) RemoveConsumer(name string) error {
 	return nil
 }
 
-// change runs one change of the state under the locks. A change that cannot be
-// staged because the stream has failed is not made: Commit will say so.
+// change calls fn, which changes the consumer's state, with the store's locks held. If the consumer was removed or
+// the store is not writable, fn is not called; the next Commit reports the store's error.
 func (c *consumer) change(fn func()) {
 	c.s.wmu.Lock()
 	defer c.s.wmu.Unlock()
@@ -135,11 +135,10 @@ func (s *Store) stageConsumersLocked() {
 	s.changed = s.changed[:0]
 }
 
-// snapshotConsumers puts the whole state of every consumer at the front of a new
-// segment, so that what older segments say about them is not needed any more:
-// they can be dropped with their messages. With many consumers it waits until
-// the log has grown to four times the size of that. REQUIRES: wmu, a segment
-// just started.
+// snapshotConsumers stages the whole state of every consumer at the start of a new segment. This makes the consumer
+// frames in older segments obsolete, so those segments can be deleted once their messages are removed. To limit the
+// cost with many consumers, it does nothing until the log has grown by four times the snapshot's estimated size since
+// the previous snapshot. REQUIRES: wmu, a segment just started.
 func (s *Store) snapshotConsumers() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -154,7 +153,7 @@ func (s *Store) snapshotConsumers() error {
 	for _, name := range slices.Sorted(maps.Keys(s.consumers)) {
 		c := s.consumers[name]
 		s.closeFrame(c.state.AppendState(format.AppendName(s.openFrame(format.KindSnapshot, 0), name)))
-		c.log = c.log[:0] // it is in the snapshot
+		c.log = c.log[:0] // the snapshot includes these changes
 	}
 	s.snapshotAt, s.logged = s.active.id, 0
 	s.raiseFloorLocked(s.floor)

@@ -8,12 +8,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A power loss drops unsynced writes in any order. The Raft log of a replicated stream still has them, so
-// such a store ends its log before the first part that does not verify, and the rest is applied again.
+// A power loss can drop any subset of the unsynced writes. For a replicated stream those changes are still in the
+// Raft log. Recovery therefore ends the store's log before the first part that fails verification, and the later
+// changes are applied again from the Raft log.
 
-// endAtDamage ends the log before the first damaged part of a segment, and reports whether there is one. An
-// empty KindLost frame marks repaired damage and counts as damage here: the messages came from other
-// replicas, but only a checkpoint knows what else was there.
+// endAtDamage ends the log before the first damaged region of a segment, and reports whether there is such a region.
+//
+// An empty KindLost frame, which marks a segment that was repaired, also counts as damage here. The repair restored
+// the messages from other replicas, but the other frames in the damaged region are reflected only in a checkpoint.
 func (r *recoverer) endAtDamage(g *segment, sc *format.Scanned, name string) bool {
 	for _, f := range sc.Frames {
 		if f.Kind == format.KindLost && f.Size == format.FrameOverhead {
@@ -34,13 +36,13 @@ func (r *recoverer) endAtDamage(g *segment, sc *format.Scanned, name string) boo
 		g.end = sc.Frames[n-1].End()
 	}
 	sc.Frames, sc.Damage = sc.Frames[:n], nil
-	g.damaged = true // until it has been rewritten
+	g.damaged = true // the mark stays until the segment is rewritten
 	r.report.Torn = &Torn{File: name, Offset: g.end, Bytes: end - g.end}
 	return true
 }
 
-// startOver discards the whole log, because its first segments are missing and their messages would count
-// as removed. Other replicas send the whole stream.
+// startOver discards the whole log of a replica whose first segments are missing. Otherwise the messages in those
+// segments would appear to have been removed. Other replicas then send the whole stream.
 func (r *recoverer) startOver() error {
 	s := r.s
 	r.damage(Damage{File: format.SegmentName(r.order[0].head.Previous), What: "segment is missing"})
@@ -56,7 +58,8 @@ func (s *Store) resetState() {
 	s.subjects.Seed = s.stream
 }
 
-// quarantineFrom ends the log before the ith segment, and quarantines that one and all later ones.
+// quarantineFrom ends the log before the ith segment, and quarantines that segment and all later ones by renaming
+// their files to lost-*.
 func (r *recoverer) quarantineFrom(i int) error {
 	s := r.s
 	for _, g := range r.order[i:] {

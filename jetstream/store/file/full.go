@@ -7,7 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// minGarbageBytes is the least garbage for which a store on a full disk writes a checkpoint.
+// minGarbageBytes is how much reclaimable space the active segment must have before a store on a full disk writes a
+// checkpoint to reclaim it.
 const minGarbageBytes = 32 << 10
 
 // isDiskFull reports whether the disk is short of space. REQUIRES: wmu.
@@ -19,19 +20,19 @@ func (s *Store) hasGarbageLocked() bool {
 	return len(s.trash) > 0 || g != nil && g.end-g.liveBytes >= max(g.liveBytes, minGarbageBytes)
 }
 
-// noteShortage makes the next Maintain free what it can if err is that of a full disk. It returns err.
-// REQUIRES: wmu.
+// noteShortage records whether err reports a full disk, in which case the next Maintain frees as much space as it
+// can. It returns err. REQUIRES: wmu.
 func (s *Store) noteShortage(err error) error {
 	s.diskFull = s.diskFull || err != nil && vfs.IsNoSpace(err)
 	return err
 }
 
-// prepareToRemove is prepare for everything but new messages. REQUIRES: wmu.
+// prepareToRemove makes sure that a change other than a new message, such as a removal, can be staged. REQUIRES: wmu.
 func (s *Store) prepareToRemove() error { return s.noteShortage(s.prepare(batchSlack)) }
 
-// spoil makes the next Commit discard the whole batch, because one of its changes could not be staged, and
-// returns the error. Changes that belong together, such as an acknowledgement and the removal of its
-// message, are kept all or none, even if the disk works again by then.
+// spoil handles the failure to stage one change, and returns the error. After ErrFull the next Commit discards the
+// whole batch, even if the disk has space again by then; any other error makes the stream read-only. This keeps
+// related changes atomic, such as an acknowledgement and the removal of its message.
 func (s *Store) spoil(err error) error {
 	if errors.Is(err, store.ErrFull) {
 		s.spoiled = err

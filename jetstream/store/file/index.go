@@ -12,13 +12,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// indexCount is how many indexes were opened.
+// indexCount counts the indexes opened so far, to give each a unique ID in the page cache.
 var indexCount atomic.Uint64
 
 // index reads the index file of one segment through the page cache. It is
 // immutable after construction.
 type index struct {
-	unique uint64 // identity in the page cache
+	unique uint64 // identifies this index in the page cache
 	file   *cachedFile
 	files  *fileCache
 	cache  *pageCache
@@ -47,7 +47,7 @@ func (x *index) page(n int) ([]byte, error) {
 // entry returns the ith position.
 func (x *index) entry(i int) (format.Position, error) { return x.position(x.EntryAt(i)) }
 
-// post returns the ith post.
+// post returns the ith message position in the index's posts section, which is grouped by subject.
 func (x *index) post(i int) (format.Position, error) { return x.position(x.PostAt(i)) }
 
 func (x *index) position(page, off int) (format.Position, error) {
@@ -58,7 +58,8 @@ func (x *index) position(page, off int) (format.Position, error) {
 	return format.ParsePosition(p[off:]), nil
 }
 
-// row returns the ith subject: its hash and its run of posts.
+// row returns the hash of the ith subject in the index, and the range of posts (message positions) that belong to
+// that subject.
 func (x *index) row(i int) (hash uint64, first, count int, err error) {
 	page, off := x.RowAt(i)
 	p, err := x.page(page)
@@ -72,9 +73,11 @@ func (x *index) row(i int) (hash uint64, first, count int, err error) {
 	return r.Hash, first, count, nil
 }
 
-// find returns the run of posts of a subject, count 0 if it has none here. Hashes are spread evenly, so the
-// row is guessed first; the search continues from there in growing steps until it has passed the place,
-// then by halves.
+// find returns the range of posts (message positions) of the subject with the given hash. The count is 0 if the
+// segment has no message on that subject.
+//
+// Hashes are evenly distributed, so the search starts at the row estimated from the hash. From there it takes growing
+// steps until it has passed the hash, and then bisects.
 func (x *index) find(hash uint64) (first, count int, err error) {
 	lo, hi := 0, x.Rows
 	mid := min(int(float64(hash)/(1<<64)*float64(x.Rows)), x.Rows-1)
@@ -100,7 +103,8 @@ func (x *index) find(hash uint64) (first, count int, err error) {
 	return 0, 0, nil
 }
 
-// openIndex opens the index of a segment if it is the right one.
+// openIndex opens a segment's index file. It fails with ErrIndex if the file is unreadable or does not match the
+// current contents of the segment.
 func (s *Store) openIndex(g *segment) (*index, error) {
 	h := &cachedFile{Name: format.IndexName(g.id)}
 	b := make([]byte, format.PageBytes)
@@ -134,8 +138,8 @@ type indexBuilder struct {
 	posts []format.Position
 }
 
-// build fills rows and posts. Messages without a subject (ID None) are left
-// out: they were removed before the segment was sealed.
+// build fills w.rows and w.posts from the positions and subjects of a segment's messages. It leaves out messages
+// whose subject ID is None, which were removed before the segment was sealed.
 func (w *indexBuilder) build(ents []format.Position, ids []subjects.ID, t *subjects.Table) {
 	if len(w.rowOf) < t.Len() {
 		w.rowOf = make([]uint32, t.Len())
@@ -151,7 +155,7 @@ func (w *indexBuilder) build(ents []format.Position, ids []subjects.ID, t *subje
 		if w.rowOf[id] == 0 {
 			w.ids = append(w.ids, id)
 		}
-		w.rowOf[id]++ // a count for now
+		w.rowOf[id]++ // temporarily the subject's message count
 	}
 	slices.SortFunc(w.ids, func(a, b subjects.ID) int {
 		ha, hb := t.Entry(a).Hash, t.Entry(b).Hash
@@ -167,7 +171,7 @@ func (w *indexBuilder) build(ents []format.Position, ids []subjects.ID, t *subje
 	for _, id := range w.ids {
 		hash, count := t.Entry(id).Hash, w.rowOf[id]
 		if k := len(w.rows); k > 0 && w.rows[k-1].Hash == hash {
-			w.rows[k-1].Count += count // two subjects, one hash: readers check names
+			w.rows[k-1].Count += count // hash collision: the subjects share a row, and readers compare names
 		} else {
 			w.rows = append(w.rows, format.IndexRow{Hash: hash, First: start, Count: count})
 		}
@@ -191,8 +195,8 @@ func (w *indexBuilder) build(ents []format.Position, ids []subjects.ID, t *subje
 	}
 }
 
-// writeIndex makes the index file of a segment from what build has sorted. It does not sync: an index that
-// does not verify, or belongs to another state of the segment, is rebuilt.
+// writeIndex writes a segment's index file from the rows and posts in w. It does not sync the file, because an index
+// that is damaged or out of date is simply rebuilt.
 func (s *Store) writeIndex(g *segment, w *indexBuilder, ents []format.Position) error {
 	h := format.IndexHeader{Cipher: s.opt.Cipher, Generation: g.head.Generation, Stream: g.head.Stream, Segment: g.id, End: g.end, Base: g.base}
 	b, err := format.EncodeIndex(h, s.opt.Key, ents, w.rows, w.posts)

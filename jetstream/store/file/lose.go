@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// loseLocked records an unreadable message as lost, and takes it out of the state. In a replicated stream
-// it stays in the state, since other replicas have it.
+// loseLocked records an unreadable message as lost, and removes it from the in-memory state. In a replicated stream
+// the message stays in the state, because other replicas have it.
 func (s *Store) loseLocked(g *segment, seq uint64, off int64) {
 	if s.lost.Has(seq) {
 		return
@@ -17,7 +17,7 @@ func (s *Store) loseLocked(g *segment, seq uint64, off int64) {
 	g.damaged, g.missed, s.lastRepaired = true, s.opt.Replicated, 0
 	f := s.guessLocked(g, seq, off)
 	s.lost.Add(seq, seq)
-	s.batch.lost.Add(seq, seq) // the next batch logs it
+	s.batch.lost.Add(seq, seq) // the next batch logs the loss
 	s.lostBytes += uint64(f.frame)
 	if s.opt.Replicated {
 		return
@@ -28,8 +28,8 @@ func (s *Store) loseLocked(g *segment, seq uint64, off int64) {
 	s.unlinkLocked(seq, &f)
 }
 
-// guessLocked returns what is known of a message that cannot be read: its subject from the
-// index, and its accounted size from its frame.
+// guessLocked returns the messageInfo of a message that cannot be read. It takes the subject from the index, and
+// estimates the accounted size from the size of the frame.
 func (s *Store) guessLocked(g *segment, seq uint64, off int64) messageInfo {
 	f := messageInfo{seg: g, off: off, frame: s.frameSizeLocked(g, off), seq: seq, id: s.subjectOfLocked(g, seq)}
 	if f.id == subjects.None && g.idx != nil && s.opt.Replicated && !s.loadingLocked() {
@@ -39,8 +39,8 @@ func (s *Store) guessLocked(g *segment, seq uint64, off int64) messageInfo {
 	return f
 }
 
-// missLocked records that the newest message of a subject is lost, so that a read of a key does not return
-// its previous value. [J-66]
+// missLocked records the loss of the message seq if it is the newest on its subject, so that a key-value read reports
+// the loss instead of returning the key's previous value. [J-66]
 func (s *Store) missLocked(id subjects.ID, seq uint64) {
 	name := string(s.subjects.Name(id))
 	if s.subjects.Entry(id).Last != seq || seq < s.missed[name] || len(s.missed) >= store.LostListed {
@@ -52,8 +52,8 @@ func (s *Store) missLocked(id subjects.ID, seq uint64) {
 	s.missed[name] = seq
 }
 
-// settleLocked stops listing messages as lost: a client that removes them, or removes newer ones, no longer
-// needs them.
+// settleLocked takes the sequences from first to last off the list of lost messages, and stages that change. It is
+// called when these messages or newer ones are removed, after which their loss no longer matters.
 func (s *Store) settleLocked(first, last uint64) {
 	for _, r := range s.lost.Ranges {
 		s.batch.settled.Add(max(r.First, first), min(r.Last, last))
@@ -73,7 +73,8 @@ func (s *Store) forgetLostLocked(first, last uint64) {
 	}
 }
 
-// frameSizeLocked returns the distance from a position to the next one.
+// frameSizeLocked estimates the size of the message frame at offset off as the distance to the next message, or to
+// the end of the segment. It returns 0 if the index cannot be read.
 func (s *Store) frameSizeLocked(g *segment, off int64) int64 {
 	next := g.end
 	for i := range g.count() {
@@ -88,7 +89,8 @@ func (s *Store) frameSizeLocked(g *segment, off int64) int64 {
 	return next - off
 }
 
-// subjectOfLocked finds the subject of a position without reading the message.
+// subjectOfLocked looks up the subject of the message seq without reading the message. It returns subjects.None if
+// the subject is unknown.
 func (s *Store) subjectOfLocked(g *segment, seq uint64) subjects.ID {
 	if g.idx == nil {
 		if i, err := g.seek(seq); err == nil && i < len(g.ids) {

@@ -13,16 +13,18 @@ import (
 
 // Hot path.
 
-// cursor is what a Filter remembers: its subjects, where its messages are in the
-// segment that it reads at the moment, and a window of that segment's file. A
-// message costs a step in the plan and, mostly, no read; a segment costs one
-// lookup for each subject that it may hold. Neither depends on the length of the
-// stream or on how many messages do not match.
+// cursor is the state that the store caches in a Filter: the matching subjects, the positions of the matching
+// messages in the segment being read, and a read-ahead window over that segment's file.
+//
+// Reading a message takes one step through these positions and usually no disk read. Moving to another segment takes
+// one index lookup for each matching subject that the segment may contain. Neither cost depends on the length of the
+// stream or on the number of messages that do not match.
 type cursor struct {
 	match *subjects.Match
 
-	// seg and posts are the plan: all matching messages of one segment. Of the
-	// active one, the first scanned positions have been looked at.
+	// seg is the segment being read, and posts lists the positions of its matching messages. scanned is the number of
+	// the segment's positions that have been examined, so that only new messages of the active segment need to be
+	// examined later.
 	seg     *segment
 	posts   []format.Position
 	scanned int
@@ -42,7 +44,8 @@ func (s *Store) cursor(f *store.Filter) *cursor {
 	return c
 }
 
-// nextLocal finds the next message on this server.
+// nextLocal is like Next, but reads only this server's files and never fetches a damaged message from another
+// replica.
 func (s *Store) nextLocal(f *store.Filter, from uint64, into *store.Record) (uint64, error) {
 	c := s.cursor(f)
 	for {
@@ -68,12 +71,12 @@ func (s *Store) nextLocal(f *store.Filter, from uint64, into *store.Record) (uin
 		if c.match.All() || c.match.Has(into.Subject) {
 			return seq, nil
 		}
-		from = seq + 1 // another subject with the same hash
+		from = seq + 1 // hash collision: the message is on a different subject
 	}
 }
 
-// locateNext is like locate for the next message of a cursor. With an error seq is 0, unless the
-// message is lost.
+// locateNext finds the cursor's next matching message at or after the sequence from, and reads it if it is still in
+// memory. On an error seq is 0, except that with ErrLost it is the sequence of the lost message.
 func (s *Store) locateNext(c *cursor, from uint64, into *store.Record) (seq uint64, at location, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -96,8 +99,9 @@ func (s *Store) locateNext(c *cursor, from uint64, into *store.Record) (seq uint
 	return seq, at, nil
 }
 
-// loadWindow reads a message through the cursor's window, which moves along when the reads are close
-// together. What follows end is still in memory, and perhaps not written yet.
+// loadWindow reads a message through the cursor's read-ahead window. If prefetch is set and the message is shortly
+// after the previous read, the window is refilled at the message's offset. The window never extends past the offset
+// end, because later data is in memory and may not have been written yet.
 func (s *Store) loadWindow(c *cursor, g *segment, off, end int64, prefetch bool, into *store.Record) error {
 	w := &c.window
 	f := w.frame(g, off)
@@ -145,8 +149,8 @@ func (s *Store) nextLocked(c *cursor, from uint64) (uint64, *segment, int64, err
 	return 0, nil, 0, store.ErrNotFound
 }
 
-// boundsLocked returns the sequences between which messages of these subjects
-// are. With many subjects looking at each would cost more than it saves.
+// boundsLocked returns a range of sequences that contains all messages on the matching subjects. If many subjects
+// match, it returns the whole stream, because examining each subject would cost more than it saves.
 func (s *Store) boundsLocked(m *subjects.Match) (first, last uint64) {
 	if m.Update(&s.subjects) > 16 {
 		return 0, s.next - 1
@@ -187,7 +191,7 @@ func (s *Store) nextInLocked(c *cursor, g *segment, from uint64) (format.Positio
 	return 0, false, nil
 }
 
-// planLocked updates the plan of a cursor for a segment. The cursor's match must be up to date.
+// planLocked updates c.posts to list the positions of all matching messages in segment g. c.match must be up to date.
 func (s *Store) planLocked(c *cursor, g *segment) error {
 	if c.seg != g {
 		c.seg, c.scanned, c.posts = g, 0, c.posts[:0]
@@ -212,8 +216,8 @@ func (s *Store) planLocked(c *cursor, g *segment) error {
 	return nil
 }
 
-// planIndexLocked collects the posts of a sealed segment: subject by subject if
-// there are few, row by row otherwise.
+// planIndexLocked collects the positions of the matching messages from a sealed segment's index. If few subjects
+// match, it looks up each of them; otherwise it scans all subjects in the index.
 func (s *Store) planIndexLocked(c *cursor, g *segment) error {
 	runs := 0
 	add := func(first, count int) error {
@@ -266,7 +270,8 @@ func (s *Store) planIndexLocked(c *cursor, g *segment) error {
 	return nil
 }
 
-// searchPosts finds the first post of a run at or after seq.
+// searchPosts searches one subject's positions in the index of g, the count posts starting at first. It returns the
+// index of the first post whose sequence is at least seq.
 func searchPosts(g *segment, first, count int, seq uint64) (int, error) {
 	var err error
 	i := sort.Search(count, func(i int) bool {
@@ -279,8 +284,8 @@ func searchPosts(g *segment, first, count int, seq uint64) (int, error) {
 	return first + i, err
 }
 
-// firstOfLocked returns the first sequence of a subject that has messages, and
-// remembers it. REQUIRES: mu for writing.
+// firstOfLocked returns the first sequence of a subject, which must have messages. If the subject table has only a
+// lower bound, it searches for the sequence and caches it. REQUIRES: mu for writing.
 func (s *Store) firstOfLocked(id subjects.ID) (uint64, error) {
 	e := s.subjects.Entry(id)
 	if !e.FirstStale {
@@ -296,7 +301,7 @@ func (s *Store) firstOfLocked(id subjects.ID) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	e = s.subjects.Entry(id) // a rebuilt index may have moved it
+	e = s.subjects.Entry(id) // rebuilding an index may have reallocated the subject table
 	e.First, e.FirstStale = seq, false
 	return seq, nil
 }

@@ -8,22 +8,22 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// SyncLevel is what Commit promises. [J-62]
+// SyncLevel specifies how durable a batch is when Commit returns. [J-62]
 type SyncLevel uint8
 
-// The levels.
+// The sync levels.
 const (
-	// SyncAlways: committed is on stable storage. The default.
+	// SyncAlways means that committed data is on stable storage. It is the default.
 	SyncAlways SyncLevel = iota
-	// SyncInterval: committed is written to the operating system; the engine
-	// calls Sync every sync_interval.
+	// SyncInterval means that committed data has been written to the operating system. The engine calls Sync every
+	// sync_interval.
 	SyncInterval
-	// SyncAsync: committed is in memory; the engine calls Flush every few
-	// milliseconds and Sync every sync_interval. [persist_mode: async]
+	// SyncAsync means that committed data may still be only in memory. The engine calls Flush every few milliseconds
+	// and Sync every sync_interval. [persist_mode: async]
 	SyncAsync
 )
 
-// String names the level.
+// String returns the name of the sync level.
 func (l SyncLevel) String() string {
 	switch l {
 	case SyncInterval:
@@ -51,63 +51,63 @@ type Options struct {
 	Dir string
 
 	Limits store.Limits
-	// Identity identifies a new stream; 0 picks a random one. All replicas of a stream have the same.
+	// Identity is the ID given to a new stream; 0 picks a random ID. All replicas of a stream have the same ID.
 	Identity uint64
-	// FirstSeq is the sequence of the first message of a new stream, 0 = 1.
+	// FirstSeq is the sequence of the first message of a new stream. The default is 1.
 	FirstSeq uint64
 	Sync     SyncLevel
-	// Mirror is set if the sequences are those of an origin stream, which sends a lost tail again. So
-	// recovery skips no sequences after a crash. [J-92]
+	// Mirror is set if the stream takes its sequences from an origin stream. The origin can resend messages that a
+	// crash has dropped from the end of the log, so recovery does not skip any sequences. [J-92]
 	Mirror bool
 
-	// Replicated is set if the stream's Raft log has what is not synced. Recovery then ends the log at the
-	// first gap that a power loss has left, and skips no sequences.
+	// Replicated is set if unsynced data can be restored from the stream's Raft log. Recovery then ends the store's
+	// log at the first gap left by a power loss, and does not skip any sequences.
 	Replicated bool
 
-	// MemorySizes: messages count for as many bytes as in a memory stream.
+	// MemorySizes makes the store count message sizes as a memory stream does (store.MemoryMsgBytes).
 	MemorySizes bool
 
-	// EndAtGap makes recovery after a power loss drop all unsynced data after the first missing part.
-	// Without it that data is kept, and the gap is reported as lost.
+	// EndAtGap makes recovery after a power loss drop all unsynced data that follows the first gap in the log.
+	// Without EndAtGap that data is kept, and the messages in the gap are reported as lost.
 	EndAtGap bool
 
-	// DiskFull reports whether the disk is short of space. The store then frees what it can at once, and
-	// preallocates nothing. It may be nil. [J-70]
+	// DiskFull reports whether the disk is low on space. While it is, the store frees space as early as it can and
+	// does not preallocate. DiskFull may be nil. [J-70]
 	DiskFull func() bool
 
-	// Drain stops the writer of a Replicated store until resume is called, and returns when nothing is
-	// uncommitted or staged, or it has waited long enough. Without it Maintain does nothing for a busy
+	// Drain pauses the writer of a Replicated store until resume is called. It returns once no changes are staged or
+	// uncommitted, or after a timeout. Maintain needs such a pause, so without Drain it makes no progress on a busy
 	// leader.
 	Drain func() (resume func())
 
-	// Compress stores headers and payload in S2 where that saves space.
+	// Compress compresses each message's headers and payload with S2, if that saves space.
 	Compress bool
-	// Cipher encrypts what is written from now on with Key; what was written
-	// with PreviousKey, or in the clear, stays readable and is converted as
-	// segments are compacted. [J-127]
+	// Cipher is used with Key to encrypt newly written data. Data that was written with PreviousKey or without
+	// encryption stays readable, and is converted when its segment is compacted. [J-127]
 	Cipher      Cipher
 	Key         []byte
 	PreviousKey []byte
 
-	// SegmentBytes is where a segment ends, 0 = 8 MiB. The disk space of one
-	// removed message comes back when its segment is compacted.
+	// SegmentBytes is the size at which a new segment is started. The default is 8 MiB. The disk space of an
+	// individually removed message is freed when its segment is compacted.
 	SegmentBytes int64
-	// CacheBytes bounds the index pages kept in memory, 0 = 2 MiB.
+	// CacheBytes limits the memory used for cached index pages. The default is 2 MiB.
 	CacheBytes int
-	// TailBytes bounds the newest part of the log kept in memory, from which
-	// consumers that keep up are served, 0 = 1 MiB.
+	// TailBytes limits how much of the newest part of the log is kept in memory. Consumers that keep up with the
+	// stream are served from there. The default is 1 MiB.
 	TailBytes int
-	// CheckpointBytes is how much log there may be after the checkpoint before Maintain writes a new one, 0
-	// = 64 MiB. It bounds what a restart after a crash reads. [J-74]
+	// CheckpointBytes is how far the log may grow past the checkpoint before Maintain writes a new checkpoint. It
+	// limits how much a restart after a crash has to read. The default is 64 MiB. [J-74]
 	CheckpointBytes int64
 }
 
 const (
 	minSegmentBytes = 4 << 10
-	maxSegmentBytes = 1 << 30 // offsets are 32 bit, and a batch may go beyond
+	// Offsets have 32 bits, and the last batch of a segment may extend beyond this limit.
+	maxSegmentBytes = 1 << 30
 )
 
-// defaults fills in what is zero.
+// defaults validates the options and sets the default for each field that is zero.
 func (o *Options) defaults() error {
 	if o.FS == nil || o.Dir == "" {
 		return errors.New("file store: FS and Dir are required")
@@ -130,5 +130,5 @@ func setDefault[T int | int64](v *T, value T) {
 	}
 }
 
-// keys lists those that may open a file.
+// keys returns the encryption keys to try when opening a file.
 func (o *Options) keys() [][]byte { return [][]byte{o.Key, o.PreviousKey} }

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// Purge removes messages by filter, by sequence, or all but the newest few, and
-// returns their number. Nothing of it is durable before Commit.
+// Purge removes messages by filter, by sequence, or all but the newest p.Keep, and returns the number removed. The
+// removal is not durable until Commit.
 func (s *Store) Purge(p store.Purge) (uint64, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -46,20 +46,21 @@ func (s *Store) Purge(p store.Purge) (uint64, error) {
 	return before - s.totals.Messages, s.writable()
 }
 
-// keepBoundLocked returns the sequence at which the newest keep matching messages begin.
+// keepBoundLocked returns the sequence below which matching messages must be purged so that only the newest keep of
+// them remain.
 func (s *Store) keepBoundLocked(filter string, keep uint64) uint64 {
 	f := store.NewFilter()
 	if filter != "" {
 		f = store.NewFilter(filter)
 	}
-	have, err := s.numPendingLocked(s.cursor(f), s.floor) // needs no index
+	have, err := s.numPendingLocked(s.cursor(f), s.floor) // counting from the first sequence reads no index
 	if err != nil {
 		return s.floor
 	}
 	if have <= keep {
 		return s.floor
 	}
-	// Walk from the end that is closer.
+	// Step over the oldest matching messages until only keep of them are left.
 	c := s.cursor(f)
 	seq := s.floor
 	for range have - keep {
@@ -70,7 +71,7 @@ func (s *Store) keepBoundLocked(filter string, keep uint64) uint64 {
 			}
 		}
 		if err != nil {
-			_ = s.markBroken(err) // there are more than that
+			_ = s.markBroken(err) // the count above showed that more messages match
 			break
 		}
 		seq = at + 1
@@ -78,17 +79,18 @@ func (s *Store) keepBoundLocked(filter string, keep uint64) uint64 {
 	return seq
 }
 
-// purgeSubjectLocked removes and logs what is below a sequence on one subject.
+// purgeSubjectLocked performs a subject rollup: it removes the subject's messages before the given sequence, and
+// stages a purge frame for them.
 func (s *Store) purgeSubjectLocked(name []byte, below uint64) {
 	id, ok := s.subjects.Get(name)
 	if !ok || s.subjects.Entry(id).Messages < 2 {
-		return // only the message that replaces them
+		return // the subject has only the rollup message itself
 	}
 	s.closeFrame(format.AppendPurge(s.openFrame(format.KindPurge, format.FlagLiteral), below, name))
 	s.purgeIDLocked(id, below)
 }
 
-// purgeIDLocked removes what is below a sequence on one subject.
+// purgeIDLocked removes the messages of one subject before the given sequence. It does not log the removals.
 func (s *Store) purgeIDLocked(id subjects.ID, below uint64) {
 	for s.subjects.Entry(id).Messages > 0 {
 		first, err := s.firstOfLocked(id)
@@ -101,8 +103,8 @@ func (s *Store) purgeIDLocked(id subjects.ID, below uint64) {
 	}
 }
 
-// dropBelowLocked removes everything below a sequence: whole segments by their
-// index, the rest one by one. The floor in the commit frame implies it.
+// dropBelowLocked removes all messages before the given sequence: whole segments by means of their index, and the
+// remaining messages one by one. The removals need no frame, because the Floor in the commit frame implies them.
 func (s *Store) dropBelowLocked(below uint64) {
 	if below >= s.next {
 		s.dropAllLocked()
@@ -126,7 +128,7 @@ func (s *Store) dropBelowLocked(below uint64) {
 	}
 }
 
-// dropAllLocked removes every message without looking at any.
+// dropAllLocked removes all messages without reading any of them.
 func (s *Store) dropAllLocked() {
 	s.subjects.Reset()
 	s.ttls = nil
@@ -142,9 +144,9 @@ func (s *Store) dropAllLocked() {
 	s.raiseFloorLocked(s.next)
 }
 
-// dropSegmentLocked takes all messages of a sealed segment out of the state by
-// its index. They must be the first of their subjects. It reports whether the
-// index could be read.
+// dropSegmentLocked removes all messages of a sealed segment from the in-memory state, reading only the segment's
+// index. No earlier segment may have live messages on the same subjects. It returns false, and changes nothing, if
+// the index cannot be read.
 func (s *Store) dropSegmentLocked(g *segment) bool {
 	if g.idx == nil {
 		return false

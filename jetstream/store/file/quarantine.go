@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// rewriteDamaged rewrites one damaged segment without its damaged parts, which a compaction
-// leaves alone. A copy of the file is kept.
+// rewriteDamaged rewrites a damaged segment without its damaged regions, which an ordinary compaction does not do. It
+// keeps a copy of the original file.
 func (s *Store) rewriteDamaged(g *segment) error {
 	if !g.damaged || g.file == nil {
 		return nil
@@ -23,7 +23,7 @@ func (s *Store) rewriteDamaged(g *segment) error {
 	s.wmu.Lock()
 	err := s.prepare(batchSlack)
 	if err == nil {
-		// The lost sequences go into the log before the damage disappears.
+		// Log the lost sequences first, because the rewrite removes the damaged regions that show them to be lost.
 		s.mu.Lock()
 		for _, x := range s.lost.Ranges {
 			if x.Last >= g.base && x.First <= g.lastSeq {
@@ -62,7 +62,7 @@ func (s *Store) rewriteDamaged(g *segment) error {
 	return c.swap(run, tmp)
 }
 
-// keepCopy puts a copy of a segment's file beside it.
+// keepCopy saves a copy of a segment's file in the same directory, under an unused lost-* name.
 func (s *Store) keepCopy(g *segment) error {
 	f, err := s.files.Acquire(g.file)
 	if err != nil {
@@ -93,8 +93,8 @@ func lostName(id uint64, n int) string {
 	return fmt.Sprintf("%s%d-%s", format.LostPrefix, n, format.SegmentName(id))
 }
 
-// quarantine renames a damaged segment that is no longer needed. Files of the same segment that were
-// quarantined earlier stay.
+// quarantine renames the file of a damaged segment that is no longer needed to an unused lost-* name. It does not
+// overwrite files that were quarantined earlier for the same segment.
 func (s *Store) quarantine(id uint64) error {
 	names, err := s.opt.FS.List(s.opt.Dir)
 	if err != nil {

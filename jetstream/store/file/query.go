@@ -16,8 +16,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// retryIndex runs a query under the read lock; when it meets a damaged index,
-// all indexes are checked and rebuilt and it runs once more.
+// retryIndex runs query under the read lock. If the query fails because of a damaged index, retryIndex rebuilds all
+// damaged indexes and runs the query once more.
 func (s *Store) retryIndex(query func() error) error {
 	var err error
 	s.readLocked(func() { err = query() })
@@ -175,7 +175,7 @@ func (s *Store) countInLocked(c *cursor, g *segment, from uint64) (n uint64, err
 // SubjectState implements store.Stream.
 func (s *Store) SubjectState(name string) store.SubjectState {
 	st := store.SubjectState{Subject: name}
-	_ = s.retryIndex(func() error { // without an index the first is a lower bound
+	_ = s.retryIndex(func() error { // on an index error, st.First is only a lower bound
 		st.Last = s.missed[name]
 		id, ok := s.subjects.GetString(name)
 		if !ok {
@@ -212,7 +212,7 @@ func (s *Store) Subjects(f *store.Filter) iter.Seq[store.SubjectState] {
 				continue
 			}
 			st := store.SubjectState{Subject: string(s.subjects.Name(id))}
-			_ = s.subjectStateLocked(id, &st) // without an index the first is a lower bound
+			_ = s.subjectStateLocked(id, &st) // on an index error, st.First is only a lower bound
 			if !yield(st) {
 				return
 			}
@@ -252,7 +252,7 @@ func (s *Store) SeqByTime(unixNano int64) uint64 {
 		i := 0
 		if g.firstTime < unixNano {
 			i = sort.Search(g.count(), func(i int) bool {
-				for ; i < g.count(); i++ { // a removed message counts as the next live one
+				for ; i < g.count(); i++ { // for a removed message, use the time of the next live message
 					if _, at, ok := s.timeAtLocked(g, i, &r); ok {
 						return at >= unixNano
 					}
@@ -269,9 +269,9 @@ func (s *Store) SeqByTime(unixNano int64) uint64 {
 	return s.next
 }
 
-// timeAtLocked returns the sequence and the time of the ith message of a segment. It
-// reports false for one that is removed, whose time may be erased, or is damaged.
-// In a shortage it returns the latest time there is, so that no message is passed over.
+// timeAtLocked returns the sequence and timestamp of the ith message of a segment. It returns ok false if the message
+// is damaged or removed; the timestamp of a removed message may have been erased. If a resource shortage prevents the
+// read, it returns the maximum timestamp, so that a search by time does not skip the message.
 func (s *Store) timeAtLocked(g *segment, i int, r *store.Record) (seq uint64, unixNano int64, ok bool) {
 	e, err := g.entry(i)
 	if err != nil {
@@ -304,7 +304,7 @@ func (s *Store) Expired(now int64, limit int, into []uint64) ([]uint64, int64) {
 	return store.Aged(now, s.limits.MaxAge, &s.ageFrom, s.nextReadableLocked, limit, into, next)
 }
 
-// nextReadableLocked returns the first message at or after a sequence that can be read.
+// nextReadableLocked returns the first live message at or after seq, skipping lost messages.
 func (s *Store) nextReadableLocked(seq uint64) (store.AgedMessage, bool) {
 	for seq, ok := s.firstLiveLocked(max(seq, s.floor)); ok; seq, ok = s.firstLiveLocked(seq + 1) {
 		if f, err := s.inspectLocked(seq); !errors.Is(err, store.ErrLost) {
@@ -332,7 +332,7 @@ func (s *Store) State() store.State {
 	}
 	st.Overhead = s.totals.Bytes - st.Bytes
 	if !s.used && s.opt.FirstSeq == 1 {
-		st.FirstSeq = 0 // never used [J-13]
+		st.FirstSeq = 0 // a stream that was never used reports 0 [J-13]
 	}
 	if s.lastTime != 0 {
 		st.LastTime = time.Unix(0, s.lastTime)
@@ -348,13 +348,14 @@ func (s *Store) State() store.State {
 	return st
 }
 
-// firstTime returns the time of the first message, read once for each of them.
+// firstTime returns the timestamp of the stream's first message, whose sequence is seq. The result is cached until
+// the first message changes.
 func (s *Store) firstTime(seq uint64) time.Time {
 	s.firstSeen.mu.Lock()
 	defer s.firstSeen.mu.Unlock()
 	if undone := s.undone.Load(); s.firstSeen.seq != seq || s.firstSeen.undone != undone {
 		if err := s.loadLocal(seq, &s.firstSeen.rec); err != nil {
-			return time.Time{} // removed or lost meanwhile
+			return time.Time{} // the message was removed or lost in the meantime
 		}
 		s.firstSeen.undone = undone
 		s.firstSeen.seq, s.firstSeen.time = seq, time.Unix(0, s.firstSeen.rec.Time)

@@ -11,11 +11,12 @@ import (
 
 // Hot path.
 
-// firstRead is how much of a message is read when its size is unknown: most
-// messages are smaller, and one read call costs more than a few kilobytes.
+// firstRead is the number of bytes to read for a message whose size is not known yet. Most messages are smaller, and
+// a second system call would cost more than reading a few extra kilobytes.
 const firstRead = 1024
 
-// loadLocal reads one message from this server.
+// loadLocal is like Load, but reads only this server's files and never fetches a damaged message from another
+// replica.
 func (s *Store) loadLocal(seq uint64, into *store.Record) error {
 	for {
 		at, err := s.locate(seq, into)
@@ -44,8 +45,8 @@ func (s *Store) loadLocal(seq uint64, into *store.Record) error {
 type location struct {
 	seg    *segment
 	off    int64
-	end    int64 // of what is written of seg; set by locateNext
-	loaded bool  // it was still in memory, and has been read with the result err
+	end    int64 // offset up to which seg's file may be read; set by locateNext
+	loaded bool  // the message was read from memory, and err is the result
 	err    error
 }
 
@@ -89,8 +90,9 @@ func (s *Store) missingErrorLocked(seq uint64) error {
 	return store.ErrDeleted
 }
 
-// readError returns the error for a failed read. nil means retry: the segment was replaced or the message
-// removed meanwhile.
+// readError handles a failed read of the message seq, and marks the message as lost if its frame is damaged. It
+// returns the error to report, or nil if the caller should retry because the segment was replaced or the message was
+// removed in the meantime.
 func (s *Store) readError(g *segment, seq uint64, off int64, err error) error {
 	if err != nil && !errors.Is(err, format.ErrFrame) {
 		s.mu.RLock()
@@ -121,7 +123,8 @@ func (s *Store) readError(g *segment, seq uint64, off int64, err error) error {
 	return store.ErrLost
 }
 
-// loadTailLocked reads a message that is still in memory.
+// loadTailLocked reads a message from the in-memory tail of the log. The result done is false if the message is not
+// in the tail.
 func (s *Store) loadTailLocked(g *segment, off int64, into *store.Record) (done bool, err error) {
 	if g != s.active || off < s.tail.off {
 		return false, nil
@@ -175,17 +178,18 @@ func (s *Store) readFrame(g *segment, off int64, into *store.Record) (format.Fra
 	return b[:size], nil
 }
 
-// readAheadBytes is the window of a sequential reader.
+// readAheadBytes is the size of a sequential reader's read-ahead window.
 const readAheadBytes = 64 << 10
 
-// readAhead is the window of one sequential reader over one segment's file.
+// readAhead is a buffered window of one segment's file, used by one sequential reader.
 type readAhead struct {
 	seg *segment
 	off int64
 	buf []byte
 }
 
-// frame returns the verified frame at off if it lies in the window.
+// frame returns the frame at offset off of segment g, or nil if the window does not contain a complete, valid frame
+// there.
 func (r *readAhead) frame(g *segment, off int64) format.Frame {
 	if r.seg != g || off < r.off || off >= r.off+int64(len(r.buf)) {
 		return nil
@@ -193,13 +197,14 @@ func (r *readAhead) frame(g *segment, off int64) format.Frame {
 	return g.codec.Check(r.buf[off-r.off:], off)
 }
 
-// near reports whether a read at off continues where the window ends.
+// near reports whether offset off of segment g is in the window or shortly after it, which indicates sequential
+// reading.
 func (r *readAhead) near(g *segment, off int64) bool {
 	return r.seg == g && off >= r.off && off < r.off+2*readAheadBytes
 }
 
-// move reads the window at off. Only the written part of the active segment
-// may be read.
+// move refills the window from offset off of segment g, reading no further than the offset end. For the active
+// segment, end must not exceed the part that has been written.
 func (r *readAhead) move(s *Store, g *segment, off, end int64) {
 	if cap(r.buf) < readAheadBytes {
 		r.buf = make([]byte, readAheadBytes)
@@ -212,13 +217,13 @@ func (r *readAhead) move(s *Store, g *segment, off, end int64) {
 	}
 	got, err := s.files.ReadAt(g.file, r.buf[:n], off)
 	if err != nil && !errors.Is(err, io.EOF) {
-		got = 0 // the exact read that follows reports the error
+		got = 0 // the caller falls back to a direct read, which reports the error
 	}
 	r.buf = r.buf[:got]
 }
 
-// mark remembers a position without reading: the next read shortly after it makes the reader a sequential
-// one.
+// mark records the position of a read without filling the window. If the next read is shortly after this position,
+// the reader is considered sequential and the window is filled.
 func (r *readAhead) mark(g *segment, off int64) {
 	r.seg, r.off, r.buf = g, off, r.buf[:0]
 }

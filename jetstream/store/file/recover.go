@@ -15,33 +15,33 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Recovery is what opening a stream has found. Damage and Torn are logged verbatim; the engine turns Damage
-// into its advisory and a red /healthz.
+// Recovery reports what Open found while recovering a stream. The engine logs Damage and Torn verbatim. It also
+// reports Damage in an advisory and as an error in /healthz.
 type Recovery struct {
-	// Clean: the checkpoint was at the end of the log, no message was read.
+	// Clean is set if the checkpoint covered the whole log, so that no message had to be read.
 	Clean bool
-	// Rebuilt: there was no usable checkpoint, the whole log was read. Why says
-	// what was wrong with it.
+	// Rebuilt is set if there was no usable checkpoint, so that the whole log was read. The field Why then describes
+	// the problem with the checkpoint.
 	Rebuilt bool
 	Why     string
-	// BytesRead is how much log was read.
+	// BytesRead is the number of log bytes that were read.
 	BytesRead int64
-	// Torn is the unfinished batch at the end, if any: it was never
-	// acknowledged, unless the disk has damaged what it had promised to keep.
+	// Torn describes the incomplete batch at the end of the log, if any. That batch was never acknowledged, unless
+	// the disk has damaged data that it had reported as synced.
 	Torn *Torn
-	// Skipped sequences after the last message are not assigned again, in case they were acknowledged.
-	// [J-67]
+	// Skipped is the number of sequences after the last message that will not be assigned, because they may have been
+	// acknowledged before the crash. [J-67]
 	Skipped uint64
-	// Damage lists everything that did not verify.
+	// Damage lists everything that failed verification.
 	Damage []Damage
 }
 
-// Torn is what was cut off the end of the log.
+// Torn describes the incomplete data that recovery dropped from the end of the log.
 type Torn struct {
 	File   string
 	Offset int64
 	Bytes  int64
-	// Cut is set if the file ends with the log, without the zeros that should follow it.
+	// Cut is set if the file seems to be truncated: it lacks the zeros that should follow the log.
 	Cut bool
 }
 
@@ -50,7 +50,7 @@ type Damage struct {
 	File   string
 	Offset int64
 	Bytes  int64
-	// Lost are the sequences it held, as far as they are known.
+	// Lost lists the sequences that were stored in the damaged region, as far as they are known.
 	Lost []store.SeqRange
 	What string
 }
@@ -64,26 +64,26 @@ func (d Damage) String() string {
 	return fmt.Sprintf("%s: %s at offset %d, %d bytes%s", d.File, d.What, d.Offset, d.Bytes, lost.String())
 }
 
-// maxBatch is an upper bound on the messages of a batch that starts below the segment size and ends beyond
-// it.
+// maxBatch is an upper bound on the number of messages in a segment's last batch, which may extend beyond the
+// configured segment size.
 const maxBatch = 1 << 16
 
 // recoverer is the state of one recovery.
 type recoverer struct {
 	s        *Store
 	report   *Recovery
-	files    map[uint64]*segment // by number
+	files    map[uint64]*segment // by segment number
 	order    []*segment
-	suspect  seqSet  // damaged, unless it turns out to have been removed
-	hole     *Damage // the damage whose sequences are not known yet
-	single   bool    // it is one message
-	rawFloor uint64  // floor of the last commit
-	// rebuilt are the segments of the checkpoint whose index was rebuilt: when the log has been replayed,
-	// they are compared with what should be in them.
+	suspect  seqSet  // sequences that are lost, unless a later frame shows that they were removed
+	hole     *Damage // the latest damaged region, while its sequences are still unknown
+	single   bool    // the latest damaged region is exactly one message
+	rawFloor uint64  // Floor of the last commit frame
+	// rebuilt lists the segments in the checkpoint whose index had to be rebuilt. After the log has been replayed,
+	// they are checked for messages that the checkpoint counts but the file lacks.
 	rebuilt  []*segment
 	replayed bool
 	trusted  bool
-	ended    bool // the log was ended before the end of the files
+	ended    bool // recovery ended the log early and discarded the data that follows
 	buf      []byte
 }
 
@@ -94,8 +94,8 @@ func (s *Store) load() error {
 	return s.reloadLocked(false)
 }
 
-// reloadLocked fills the state from disk. With trusted, nothing at the end of the
-// log was acknowledged: there is no sequence to keep from being used again.
+// reloadLocked rebuilds the in-memory state from disk. The caller sets trusted if it knows that no incomplete data at
+// the end of the log was acknowledged; recovery then does not skip any sequences.
 func (s *Store) reloadLocked(trusted bool) error {
 	old := s.consumers
 	s.state = state{consumers: map[string]*consumer{}, limits: store.Limits{}, next: s.opt.FirstSeq, floor: s.opt.FirstSeq}
@@ -106,18 +106,21 @@ func (s *Store) reloadLocked(trusted bool) error {
 	s.recovery = Recovery{}
 	r := &recoverer{s: s, report: &s.recovery, files: map[uint64]*segment{}}
 	r.trusted = trusted
-	if err := r.run(); errors.Is(err, errMissingMessages) { // found after the checkpoint, and recorded by now
+	// If the replay finds a segment that lacks messages, it removes that segment's index. Start again: the next
+	// attempt notices the missing index while it reads the checkpoint.
+	if err := r.run(); errors.Is(err, errMissingMessages) {
 		s.consumers = old
 		return s.reloadLocked(trusted)
 	} else if err != nil {
 		return err
 	}
-	// Handles that the engine holds stay valid, if their consumers exist.
+	// Carry over the old consumer objects, so that the engine's handles stay valid for the consumers that still
+	// exist.
 	for name, c := range old {
 		c.log = nil
 		n := s.consumers[name]
 		if n == nil {
-			c.state, c.gone = store.ConsumerState{}, true // created by a batch that was undone
+			c.state, c.gone = store.ConsumerState{}, true // the consumer was created by a batch that has been undone
 			continue
 		}
 		c.state = n.state
@@ -148,7 +151,7 @@ func (r *recoverer) run() error {
 			r.report.Rebuilt, r.report.Why = true, err.Error()
 		}
 		r.rebuilt = nil
-		for _, g := range r.order { // the checkpoint may have been applied to some of them
+		for _, g := range r.order { // reset the segments, which the bad checkpoint may have partly filled in
 			if g.idx != nil {
 				s.files.Retire(g.idx.file)
 			}
@@ -180,7 +183,8 @@ func (r *recoverer) damage(d Damage) *Damage {
 	return &r.report.Damage[len(r.report.Damage)-1]
 }
 
-// readHeaders opens every segment and sorts out which are in the log.
+// readHeaders reads the header of every segment file and determines which segments make up the log. It also removes
+// leftover files.
 func (r *recoverer) readHeaders() error {
 	s := r.s
 	names, err := s.opt.FS.List(s.opt.Dir)
@@ -189,7 +193,7 @@ func (r *recoverer) readHeaders() error {
 	}
 	for _, name := range names {
 		if strings.HasSuffix(name, format.TempSuffix) {
-			_ = metafile.RemoveOwn(s.opt.FS, s.path(name)) // never in use
+			_ = metafile.RemoveOwn(s.opt.FS, s.path(name)) // a leftover from an interrupted write
 			continue
 		}
 		id, ok := format.ParseName(name, format.SegmentSuffix)
@@ -209,7 +213,7 @@ func (r *recoverer) readHeaders() error {
 	for _, g := range r.order {
 		if n := len(kept); n > 0 && g.id <= kept[n-1].head.Last {
 			s.files.Retire(g.file)
-			_ = s.opt.FS.Remove(s.path(format.SegmentName(g.id))) // tried again next time
+			_ = s.opt.FS.Remove(s.path(format.SegmentName(g.id))) // on failure, the next recovery retries
 			_ = s.opt.FS.Remove(s.path(format.IndexName(g.id)))
 			continue
 		}
@@ -220,7 +224,8 @@ func (r *recoverer) readHeaders() error {
 	return nil
 }
 
-// readHeader opens one segment; nil if it is not part of the log.
+// readHeader opens one segment and decodes its header. If the header is damaged or belongs to another segment or
+// stream, it reports the damage and returns a nil segment.
 func (r *recoverer) readHeader(id uint64, name string) (*segment, error) {
 	s := r.s
 	h := &cachedFile{Name: name}
@@ -240,7 +245,7 @@ func (r *recoverer) readHeader(id uint64, name string) (*segment, error) {
 		err = fmt.Errorf("%w: it belongs to another stream", format.ErrHeader)
 	}
 	if err != nil {
-		// It stays where it is, and its number is not used again.
+		// Leave the unusable file in place, and make sure that its segment number is not reused.
 		s.files.Retire(h)
 		s.maxUnusableID = max(s.maxUnusableID, id)
 		r.damage(Damage{File: name, Bytes: int64(n), What: err.Error()})
@@ -271,7 +276,7 @@ func (r *recoverer) replayAll() error {
 	last := s.checkpoint
 	for i, g := range r.order {
 		if g.head.Last <= s.checkpoint.segment {
-			continue // attached or dropped by readCheckpoint
+			continue // readCheckpoint has already handled this segment
 		}
 		if s.opt.Replicated && (r.ended || g.head.Previous > last.segment && last.segment > 0) {
 			return r.quarantineFrom(i)
@@ -288,12 +293,13 @@ func (r *recoverer) replayAll() error {
 	return nil
 }
 
-// checkChain notices a missing segment before g.
+// checkChain reports damage if a segment is missing between the position last and the segment g, and advances the
+// next sequence to the base of g.
 func (r *recoverer) checkChain(g *segment, last logPosition) {
 	s := r.s
 	missing := g.head.Previous > last.segment
 	if last.segment == 0 && g.head.Previous != 0 {
-		return // the front was dropped; finish compares with the floor
+		return // earlier segments may have been deleted normally; finish checks that
 	}
 	if missing {
 		r.hole, r.single = r.damage(Damage{File: format.SegmentName(g.head.Previous), What: "segment is missing"}), false
@@ -304,8 +310,9 @@ func (r *recoverer) checkChain(g *segment, last logPosition) {
 	}
 }
 
-// endOf returns where the log ends in the ith segment, if that is known: its own
-// header or that of the next one.
+// endOf returns the offset at which the log ends in the ith segment, taken from the segment's own header or from the
+// next segment's header. If neither has it, end is 0. The result known is false only for the last segment, whose end
+// must then be found by scanning.
 func (r *recoverer) endOf(i int) (end int64, known bool) {
 	g := r.order[i]
 	if g.head.End > 0 {
@@ -353,7 +360,7 @@ func (r *recoverer) replaySegment(g *segment, end int64, known bool) error {
 			sc.Damage = append(sc.Damage, format.Span{Off: size, Size: end - size})
 		}
 		if end == 0 {
-			// No header says where it ends: at its last frame.
+			// No header records where the log ends in this segment, so use the end of its last frame.
 			if n := len(sc.Frames); n > 0 {
 				g.end = sc.Frames[n-1].End()
 			}
@@ -368,10 +375,12 @@ func (r *recoverer) replaySegment(g *segment, end int64, known bool) error {
 	return nil
 }
 
-// syncFound syncs a replayed segment. A killed process may have left it unsynced, and from now on
-// acknowledgements and newer segments rely on it. If that fails, the next sync rewrites it. [J-60]
+// syncFound syncs a segment that has just been replayed. A killed process may have left it unsynced, and future
+// acknowledgements and newer segments depend on its contents. If the sync fails, the segment's data is written again
+// by the store's next sync. [J-60]
 func (r *recoverer) syncFound(g *segment, f vfs.File) {
-	if r.trusted || g.end <= format.DataStart { // this process knows what it has not synced
+	// A reload within the running process needs no sync, because unsyncedParts already lists the unsynced data.
+	if r.trusted || g.end <= format.DataStart {
 		return
 	}
 	if f.Sync() != nil {
@@ -379,8 +388,9 @@ func (r *recoverer) syncFound(g *segment, f vfs.File) {
 	}
 }
 
-// lacksFront reports whether messages may have been in a segment before the first existing one. With a
-// checkpoint it is false: missing segments are then found by the checkpoint's list.
+// lacksFront reports whether a segment that may have had live messages is missing before the first segment on disk.
+// It returns false if there is a checkpoint, because missing segments are then detected from the checkpoint's segment
+// list.
 func (r *recoverer) lacksFront() bool {
 	if r.s.checkpoint.segment > 0 || len(r.order) == 0 || r.order[0].head.Previous == 0 {
 		return false
@@ -388,7 +398,8 @@ func (r *recoverer) lacksFront() bool {
 	return r.rawFloor < r.order[0].base && (r.rawFloor != 0 || r.s.opt.Replicated)
 }
 
-// finish draws the conclusions that need the whole log.
+// finish completes the recovery after the whole log has been replayed: it determines which messages are lost and how
+// many sequences to skip.
 func (r *recoverer) finish() {
 	s := r.s
 	for _, g := range r.rebuilt {
@@ -406,7 +417,8 @@ func (r *recoverer) finish() {
 		r.suspect.Add(r.rawFloor, first.base-1)
 	}
 	if n := len(r.order); s.maxUnusableID > 0 && (n == 0 || s.maxUnusableID > r.order[n-1].head.Last) {
-		// What it held is not known: no more than fits in.
+		// The newest segment is unusable and its contents are unknown, so skip as many sequences as a segment can
+		// hold.
 		r.report.Skipped += uint64(s.opt.SegmentBytes)/format.MinMessageSize + 1
 	}
 	if r.trusted || s.opt.Mirror || s.opt.Replicated {
@@ -429,7 +441,8 @@ func (r *recoverer) finish() {
 	r.report.Clean = !r.replayed && !r.report.Rebuilt && len(r.report.Damage) == 0
 }
 
-// compare records as lost the messages that the checkpoint counts in a segment and the segment lacks.
+// compare checks a segment whose index was rebuilt. Messages that the checkpoint counts in that segment but that the
+// file lacks are recorded as lost.
 func (r *recoverer) compare(g *segment) {
 	s := r.s
 	if !slices.Contains(s.segs, g) || !s.lacksMessagesLocked(g) {
@@ -449,8 +462,8 @@ func (r *recoverer) compare(g *segment) {
 	}
 }
 
-// dropErasedDamage drops from the report the damage that turned out to be a message whose erasure was
-// interrupted: its removal came later in the log.
+// dropErasedDamage removes false alarms from the damage report. An interrupted erasure leaves a half-overwritten
+// message that looks like damage, but a later frame in the log shows that the message was removed.
 func (r *recoverer) dropErasedDamage() {
 	bad := map[string]bool{}
 	r.report.Damage = slices.DeleteFunc(r.report.Damage, func(d Damage) bool {
@@ -469,8 +482,8 @@ func (r *recoverer) dropErasedDamage() {
 	}
 }
 
-// markDead marks lost sequences as removed in their segments, in case an older index
-// still has positions of them.
+// markDead marks lost sequences as removed in their segments, because an index written before the damage may still
+// list them.
 func (r *recoverer) markDead(x store.SeqRange) {
 	s := r.s
 	for i := s.findSegment(x.First); i < len(s.segs) && s.segs[i].base <= x.Last; i++ {
@@ -481,7 +494,7 @@ func (r *recoverer) markDead(x store.SeqRange) {
 	}
 }
 
-// loseSegment counts as lost a segment that the checkpoint knows and the disk does not.
+// loseSegment records as lost the messages of a segment that is listed in the checkpoint but missing on disk.
 func (r *recoverer) loseSegment(g *segment) {
 	s := r.s
 	d := Damage{File: format.SegmentName(g.id), Bytes: g.end, What: "segment is missing"}
@@ -504,6 +517,6 @@ func (r *recoverer) loseSegment(g *segment) {
 	s.totals.Messages -= g.live
 	s.totals.Bytes -= g.msgBytes
 	s.setWithHeadersLocked(g, 0)
-	// Which subjects they were on is not known any more: recount.
+	// The subjects of the lost messages are unknown, so recount the messages of all subjects.
 	s.recountLocked()
 }

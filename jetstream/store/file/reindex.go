@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// reindexLocked reads a sealed segment again to rebuild its index. Messages that
-// the state counts and the segment does not hold are lost.
+// reindexLocked rebuilds a sealed segment's index from the segment's file. Messages that the state counts as live but
+// that the file lacks are recorded as lost.
 func (s *Store) reindexLocked(g *segment) error {
 	if err := s.rebuildLocked(g); err != nil {
 		return err
@@ -23,14 +23,13 @@ func (s *Store) reindexLocked(g *segment) error {
 	return nil
 }
 
-// lacksMessagesLocked reports whether a segment has fewer positions of live messages
-// than it counts.
+// lacksMessagesLocked reports whether a segment's positions include fewer live messages than its counter g.live.
 func (s *Store) lacksMessagesLocked(g *segment) bool {
 	live := uint64(0)
 	for i := range g.count() {
 		e, err := g.entry(i)
 		if err != nil {
-			return false // found when it is used
+			return false // the damaged index is dealt with when it is next used
 		}
 		if seq := g.seqOf(e); seq >= s.floor && !g.isDead(seq) {
 			live++
@@ -39,15 +38,19 @@ func (s *Store) lacksMessagesLocked(g *segment) bool {
 	return live < g.live
 }
 
-// loadingLocked reports whether the state is being read from disk. Apply sets recovering, too.
+// loadingLocked reports whether the state is being loaded from disk. s.recovering alone does not show that, because
+// Apply sets it too.
 func (s *Store) loadingLocked() bool { return s.recovering && s.active == nil }
 
-// errMissingMessages means that a replica cannot continue with the files that it has.
+// errMissingMessages means that a segment's index and some of its messages are both damaged, so that the replica must
+// be reopened.
 var errMissingMessages = errors.New("index and messages are damaged")
 
-// rebuildLocked reads a sealed segment and writes its index. A replica does not continue with a segment
-// that lacks messages, which would count as removed. When it is reopened, its log ends where the index is
-// missing, and it gets the rest from other replicas.
+// rebuildLocked scans a sealed segment and writes a new index for it.
+//
+// If the stream is replicated and the segment lacks messages, a new index would make them appear to have been
+// removed. So rebuildLocked deletes the index and marks the store as broken instead. When the replica is reopened,
+// recovery ends the log at the segment without an index, and the other replicas send the rest.
 func (s *Store) rebuildLocked(g *segment) error {
 	ents, names, err := s.surveyLocked(g)
 	if err != nil {
@@ -77,8 +80,9 @@ func (s *Store) rebuildLocked(g *segment) error {
 	return nil
 }
 
-// surveyLocked lists the messages of a sealed segment with their subjects, erased
-// ones too. It uses s.meta, which wmu guards, or mu alone: see reindex.
+// surveyLocked scans a sealed segment's file and returns the positions and subjects of its messages, including erased
+// messages. It uses the store's scratch record. Although wmu normally guards that record, some callers hold only mu;
+// see reindex.
 func (s *Store) surveyLocked(g *segment) ([]format.Position, []subjects.ID, error) {
 	b := make([]byte, max(0, g.end-format.DataStart))
 	n, err := s.files.ReadAt(g.file, b, format.DataStart)
@@ -104,8 +108,9 @@ func (s *Store) surveyLocked(g *segment) ([]format.Position, []subjects.ID, erro
 	return ents, ids, nil
 }
 
-// loseMissingLocked records as lost the messages that a segment's counters include and its rebuilt
-// positions do not. Their subjects are unknown, so the subjects are recounted from the remaining messages.
+// loseMissingLocked records as lost the messages that a segment should contain but that are missing from its rebuilt
+// index. Their subjects are unknown, so the message counts of all subjects are recomputed from the remaining
+// messages.
 func (s *Store) loseMissingLocked(g *segment) {
 	g.damaged = true
 	have := map[uint64]bool{}
@@ -127,7 +132,8 @@ func (s *Store) loseMissingLocked(g *segment) {
 	s.recountLocked()
 }
 
-// recountLocked computes the subject table from all positions.
+// recountLocked recomputes each subject's message count and its first and last sequence from the positions in all
+// segments.
 func (s *Store) recountLocked() {
 	type sum struct{ n, first, last uint64 }
 	sums := make([]sum, s.subjects.Len())
@@ -155,7 +161,7 @@ func (s *Store) recountLocked() {
 		for i := range g.idx.Rows {
 			hash, first, n, err := g.idx.row(i)
 			if err != nil {
-				break // found and rebuilt when it is used next
+				break // the damaged index is rebuilt when it is next used
 			}
 			s.subjects.ByHash(hash, func(id subjects.ID) bool {
 				for k := first; k < first+n; k++ {

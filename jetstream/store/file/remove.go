@@ -11,23 +11,23 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// messageInfo is what has to be known of a message to remove it.
+// messageInfo is the information about a message that is needed to remove it.
 type messageInfo struct {
 	seg     *segment
 	off     int64
-	frame   int64 // bytes
+	frame   int64 // size of the message's frame in bytes
 	account uint64
 	seq     uint64
-	id      subjects.ID // of its subject, None if that is unknown
+	id      subjects.ID // the message's subject, or None if it is unknown
 	time    int64
 	ttl     time.Duration
 
-	hasHeader bool // false if that is unknown
+	hasHeader bool // false if unknown
 }
 
-// inspectLocked reads a live message to remove it. It may read the disk under
-// mu, in windows of 64 KiB at the front of the stream, where limits remove.
-// REQUIRES: wmu.
+// inspectLocked reads a live message and returns the information needed to remove it. It may read from disk while mu
+// is held. To make that cheap for limits, which remove the oldest messages in order, it reads ahead in windows of 64
+// KiB. REQUIRES: wmu.
 func (s *Store) inspectLocked(seq uint64) (messageInfo, error) {
 	g, off, err := s.findLocked(seq)
 	if g != nil && errors.Is(err, format.ErrIndex) {
@@ -37,7 +37,7 @@ func (s *Store) inspectLocked(seq uint64) (messageInfo, error) {
 	}
 	if err != nil {
 		if !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrDeleted) && !errors.Is(err, store.ErrLost) {
-			_ = s.markBroken(err) // it is returned
+			_ = s.markBroken(err) // err is returned below
 		}
 		return messageInfo{}, err
 	}
@@ -60,7 +60,8 @@ func (s *Store) inspectLocked(seq uint64) (messageInfo, error) {
 	return messageInfo{}, s.markBroken(fmt.Errorf("read message %d: %w", seq, err))
 }
 
-// peekFrameLocked reads and verifies a frame into the buffer of m.
+// peekFrameLocked reads and verifies the frame at offset off of segment g, from memory or through the read-ahead
+// window if possible. The result aliases the buffer of m.
 func (s *Store) peekFrameLocked(g *segment, off int64, m *store.Record) (format.Frame, error) {
 	var f format.Frame
 	if g == s.active && off >= s.tail.off {
@@ -84,8 +85,7 @@ func (s *Store) peekFrameLocked(g *segment, off int64, m *store.Record) (format.
 	return b, nil
 }
 
-// messageInfoLocked returns what a message frame, or what is left of an erased one, has about
-// its message.
+// messageInfoLocked decodes the messageInfo from a message frame, or from the void frame of an erased message.
 func (s *Store) messageInfoLocked(g *segment, frame format.Frame, off int64) (messageInfo, error) {
 	f := messageInfo{seg: g, off: off, frame: int64(len(frame)), id: subjects.None}
 	if frame.Kind() == format.KindVoid {
@@ -100,14 +100,15 @@ func (s *Store) messageInfoLocked(g *segment, frame format.Frame, off int64) (me
 	if err := g.codec.DecodeMessage(frame, off, m); err != nil {
 		return f, err
 	}
-	// Interned, so that an index has it even if all its messages are gone.
+	// Add the subject to the table if necessary, so that a rebuilt index can list it even if all its messages have
+	// been removed.
 	f.id = s.subjects.Intern(m.Subject)
 	f.seq, f.time, f.ttl, f.hasHeader = m.Seq, m.Time, m.TTL, len(m.Header) > 0
 	f.account = store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload))
 	return f, nil
 }
 
-// unlinkLocked takes one message out of the state. It does not log it.
+// unlinkLocked removes one message from the in-memory state. It does not log the removal.
 func (s *Store) unlinkLocked(seq uint64, f *messageInfo) {
 	if s.opt.Replicated && s.lost.Has(seq) { // a removed message is not reported as lost
 		s.clearLostLocked(seq, seq)
@@ -125,21 +126,24 @@ func (s *Store) unlinkLocked(seq uint64, f *messageInfo) {
 	}
 }
 
-// uncountLocked takes one message out of the totals.
+// uncountLocked marks one message as removed, and subtracts it from the totals of its segment and of the stream.
 func (s *Store) uncountLocked(g *segment, seq uint64, frame int64, account uint64) {
 	g.setDead(seq)
 	g.live--
 	s.setWithHeadersLocked(g, min(g.withHeaders, g.live))
 	g.liveBytes = max(0, g.liveBytes-frame)
 	if account = min(account, g.msgBytes); g.live == 0 {
-		account = g.msgBytes // corrects the estimated sizes of damaged messages
+		// With the segment's last message, subtract all remaining bytes. This corrects any error from the estimated
+		// sizes of damaged messages.
+		account = g.msgBytes
 	}
 	g.msgBytes -= account
 	s.totals.Messages--
 	s.totals.Bytes -= account
 }
 
-// unsubjectLocked takes one message off its subject.
+// unsubjectLocked updates a subject's message count and its first and last sequence after the removal of the message
+// seq.
 func (s *Store) unsubjectLocked(id subjects.ID, seq uint64) {
 	e := s.subjects.Entry(id)
 	first, last := e.First, e.Last
@@ -147,7 +151,8 @@ func (s *Store) unsubjectLocked(id subjects.ID, seq uint64) {
 		return
 	}
 	if e.Messages == 1 && seq == first && last != seq {
-		e.First, e.FirstStale = last, false // typical of key-value buckets, and needs no search
+		// Only the subject's last message remains, so no search is needed. This case is typical of key-value buckets.
+		e.First, e.FirstStale = last, false
 		return
 	}
 	if seq == first {
@@ -161,7 +166,7 @@ func (s *Store) unsubjectLocked(id subjects.ID, seq uint64) {
 			}
 		}
 		if err != nil && !errors.Is(err, store.ErrNotFound) {
-			_ = s.markBroken(err) // the count is right, the last sequence is not
+			_ = s.markBroken(err) // the subject's last sequence could not be updated
 		}
 		if err == nil {
 			s.subjects.Entry(id).Last = prev
@@ -169,8 +174,8 @@ func (s *Store) unsubjectLocked(id subjects.ID, seq uint64) {
 	}
 }
 
-// raiseFloorLocked moves the floor to the first live message at or after seq and
-// removes segments that hold no messages any more.
+// raiseFloorLocked advances s.floor, the stream's first sequence, to the first live message at or after seq. Leading
+// segments that are no longer needed are moved to s.trash.
 func (s *Store) raiseFloorLocked(seq uint64) {
 	floor := s.next
 	if s.totals.Messages > 0 {
@@ -211,17 +216,17 @@ func (s *Store) firstLiveLocked(seq uint64) (uint64, bool) {
 		}
 		if err != nil {
 			if rerr := s.reindexLocked(g); rerr != nil {
-				_ = s.markBroken(rerr) // what follows is not the first
+				_ = s.markBroken(rerr) // without the index the first live message cannot be determined
 				return 0, false
 			}
-			i-- // once more, with a new index
+			i-- // retry this segment with the rebuilt index
 		}
 	}
 	return 0, false
 }
 
-// removeLocked removes one message for good; logged says that the frames of the
-// batch already imply it.
+// removeLocked removes one message and adds it to the batch's list of removals. The caller sets logged if another
+// frame of the batch already implies the removal, in which case it is not listed.
 func (s *Store) removeLocked(seq uint64, logged bool) (messageInfo, error) {
 	f, err := s.inspectLocked(seq)
 	if s.opt.Replicated && errors.Is(err, store.ErrLost) {
@@ -241,13 +246,13 @@ func (s *Store) removeLocked(seq uint64, logged bool) (messageInfo, error) {
 	return f, nil
 }
 
-// dropFirstLocked removes the first message. The floor in the commit frame
-// implies it. It returns its subject, and whether there was one.
+// dropFirstLocked removes the stream's first message. The removal needs no frame, because the Floor in the commit
+// frame implies it. dropFirstLocked returns the message's subject and reports whether there was a message to remove.
 func (s *Store) dropFirstLocked() (subjects.ID, bool) {
 	if s.totals.Messages == 0 {
 		return subjects.None, false
 	}
-	if s.active != nil { // not during recovery
+	if s.active != nil { // there is no active segment during recovery
 		s.begin()
 		s.settleLocked(1, s.floor)
 	}
@@ -258,8 +263,8 @@ func (s *Store) dropFirstLocked() (subjects.ID, bool) {
 	return f.id, true
 }
 
-// enforceLocked removes from the front until the limits hold. It returns how many, and the
-// subject of the last one.
+// enforceLocked removes the oldest messages until the stream is within its limits. It returns the number of removed
+// messages and the subject of the last one.
 func (s *Store) enforceLocked() (removed int, subject []byte) {
 	for s.limits.Exceeded(s.accountedLocked()) {
 		id, ok := s.dropFirstLocked()
@@ -273,7 +278,7 @@ func (s *Store) enforceLocked() (removed int, subject []byte) {
 	return removed, subject
 }
 
-// enforceSubjectLocked removes the oldest of a subject until its limit holds.
+// enforceSubjectLocked removes the oldest messages of a subject until the subject is within MaxMsgsPerSubject.
 func (s *Store) enforceSubjectLocked(name []byte) {
 	if s.limits.MaxMsgsPerSubject <= 0 {
 		return
@@ -283,7 +288,7 @@ func (s *Store) enforceSubjectLocked(name []byte) {
 	}
 }
 
-// trimSubjectLocked leaves the newest keep messages of a subject.
+// trimSubjectLocked removes the oldest messages of a subject until at most keep messages remain.
 func (s *Store) trimSubjectLocked(id subjects.ID, keep uint64) {
 	for s.subjects.Entry(id).Messages > keep {
 		first, err := s.firstOfLocked(id)
@@ -310,9 +315,10 @@ func (s *Store) Remove(seq uint64, secure bool) (bool, error) {
 		return true, nil
 	}
 	if seq == s.floor && s.limits.MaxAge > 0 {
-		s.settleLocked(1, seq) // they are as old as this one
+		// Lost messages before this one are at least as old, so treat them as expired too.
+		s.settleLocked(1, seq)
 	}
-	f, err := s.removeLocked(seq, secure) // erasing has a frame of its own
+	f, err := s.removeLocked(seq, secure) // a secure removal is logged by its erase frame instead
 	switch {
 	case errors.Is(err, store.ErrNotFound) || errors.Is(err, store.ErrDeleted) || errors.Is(err, store.ErrLost):
 		return false, nil
@@ -330,8 +336,8 @@ func (s *Store) Remove(seq uint64, secure bool) (bool, error) {
 	return true, nil
 }
 
-// anySubjectAboveLocked reports whether any subject has more than keep messages. A stream that
-// is opened with the limits that it had before has nothing to write.
+// anySubjectAboveLocked reports whether any subject has more than keep messages. SetLimits checks this first, so that
+// opening a stream with unchanged limits writes nothing.
 func (s *Store) anySubjectAboveLocked(keep uint64) bool {
 	for id := range subjects.ID(s.subjects.Len()) {
 		if s.subjects.Entry(id).Messages > keep {

@@ -9,13 +9,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
-// A message that is damaged on one replica still counts in its totals: otherwise that replica would decide
-// differently from the others as leader. A read of the message fetches it from another replica, and
-// Maintain rewrites its segment with the fetched messages. A message that no replica has stays recorded as
-// lost.
+// A message that is damaged on one replica still counts in that replica's totals. Otherwise, if that replica became
+// leader, it would make different decisions than the other replicas would. A read of the message fetches it from
+// another replica, and Maintain rewrites the damaged segment with the fetched messages. A message that no replica has
+// stays recorded as lost.
 
-// RepairFrom sets the function that reads a damaged message from other replicas. fetch fails with
-// store.ErrLost if none of them has the message either. It must be set before the store is used.
+// RepairFrom sets the function that reads a damaged message from other replicas. The function must fail with
+// store.ErrLost if no other replica has the message either. RepairFrom must be called before the store is used.
 func (s *Store) RepairFrom(fetch func(seq uint64, into *store.Record) error) { s.fetch = fetch }
 
 // Load implements store.Stream.
@@ -42,9 +42,9 @@ func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, 
 	}
 }
 
-// LoadCommitted reads a message from this server's files on behalf of another replica. It fails with
-// store.ErrNotFound if the result would be uncommitted or uncertain: a failed store may have removed a
-// message in memory that still exists.
+// LoadCommitted reads a message from this server's files on behalf of another replica. It returns store.ErrNotFound
+// if the message, or its removal, may not be committed. That includes removals in a failed store, which may have
+// removed a message in memory that still exists.
 func (s *Store) LoadCommitted(seq uint64, into *store.Record) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -61,7 +61,8 @@ func (s *Store) LoadCommitted(seq uint64, into *store.Record) error {
 // repairRounds is the number of Maintain calls after which a failed repair is retried.
 const repairRounds = 60
 
-// chooseDamagedLocked returns a segment to repair, nil if there is none that was not tried lately.
+// chooseDamagedLocked returns a damaged segment whose repair has not been attempted recently, or nil if there is
+// none.
 func (s *Store) chooseDamagedLocked() *segment {
 	for _, g := range s.segs {
 		if s.fetch != nil && g.damaged && g.id > s.lastRepaired {
@@ -71,15 +72,16 @@ func (s *Store) chooseDamagedLocked() *segment {
 	return nil
 }
 
-// repairState is what the compaction of a damaged segment knows of its messages.
+// repairState tracks the messages of a damaged segment while a compaction repairs it.
 type repairState struct {
-	wanted  []uint64 // live ones that are not written yet
-	gaps    []uint64 // those that no replica has supplied
+	wanted  []uint64 // sequences of the live messages that are still to be written
+	gaps    []uint64 // sequences of the messages that no replica could supply
 	fetched int
-	sizes   []uint64 // what each message counts for
+	sizes   []uint64 // accounted size of each message in the new segment
 }
 
-// beginRepair makes a compaction fetch from other replicas what a segment lacks.
+// beginRepair turns the compaction into a repair, which fetches the segment's unreadable messages from other
+// replicas.
 func (c *compaction) beginRepair(e *compactionInput) error {
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
@@ -93,7 +95,7 @@ func (c *compaction) beginRepair(e *compactionInput) error {
 	return err
 }
 
-// wantLocked lists the live messages of a segment.
+// wantLocked lists the sequences of the segment's live messages, all of which the repaired segment must contain.
 func (c *compaction) wantLocked(e *compactionInput) error {
 	dead := segment{base: e.seg.base, dead: e.dead}
 	c.wanted = nil
@@ -109,7 +111,8 @@ func (c *compaction) wantLocked(e *compactionInput) error {
 	return nil
 }
 
-// fetchMissing fetches and writes the messages below a sequence that a damaged segment lacks.
+// fetchMissing fetches from other replicas the live messages before the given sequence that could not be copied from
+// the damaged segment, and writes them to the new segment. A message that no replica supplies is recorded as lost.
 func (c *compaction) fetchMissing(g *segment, below uint64) bool {
 	s := c.s
 	for len(c.wanted) > 0 && c.wanted[0] < below {
@@ -127,13 +130,13 @@ func (c *compaction) fetchMissing(g *segment, below uint64) bool {
 		s.mu.Unlock()
 		c.gaps = append(c.gaps, seq)
 		c.note(seq, c.subjectOf(g, seq), int64(format.DataStart+len(c.buf)), 0)
-		c.buf = append(c.buf, make([]byte, format.MinMessageSize)...) // it keeps its place
+		c.buf = append(c.buf, make([]byte, format.MinMessageSize)...) // zeros as a placeholder, so that the message keeps a position
 	}
 	return true
 }
 
-// hasRepaired reports whether the new segment is better than the old one. If messages are still missing, it
-// keeps a copy of the old file.
+// hasRepaired reports whether the new segment should replace the old segment g. It should not if messages are missing
+// and none could be fetched. After a partial repair, hasRepaired first saves a copy of the old file.
 func (c *compaction) hasRepaired(g *segment) (bool, error) {
 	if len(c.gaps) == 0 {
 		return true, nil
@@ -145,14 +148,16 @@ func (c *compaction) hasRepaired(g *segment) (bool, error) {
 	return err == nil, err
 }
 
-// clearLostLocked stops listing as lost the sequences that were repaired or removed.
+// clearLostLocked removes the sequences from first to last from the lost messages, because they were repaired or
+// removed.
 func (s *Store) clearLostLocked(first, last uint64) {
 	s.forgetLostLocked(first, last)
 	s.batch.lost.Remove(first, last)
 }
 
-// finishRepairLocked stops listing the repaired messages as lost, and recounts the segment's bytes: a
-// message that was removed while damaged had only an estimated size.
+// finishRepairLocked removes the repaired messages from the list of lost messages. If the repair is complete, it also
+// recomputes the segment's byte count, because only an estimated size was subtracted for each message that was
+// removed while damaged.
 func (c *compaction) finishRepairLocked() {
 	s, g, sum := c.s, c.g, uint64(0)
 	if s.fetch == nil || !c.repairing {
@@ -173,8 +178,8 @@ func (c *compaction) finishRepairLocked() {
 	}
 }
 
-// createPlaceholder creates an empty file in place of a segment that is missing or whose header is damaged. Its index
-// lists the messages, and other replicas supply them.
+// createPlaceholder creates an empty file for a segment that is missing or whose header is damaged, so that the
+// segment can be repaired: the segment's index still lists the messages, and other replicas supply their contents.
 func (r *recoverer) createPlaceholder(g *segment) {
 	s := r.s
 	r.damage(Damage{File: format.SegmentName(g.id), Bytes: g.end, What: "segment is missing"})
@@ -182,5 +187,5 @@ func (r *recoverer) createPlaceholder(g *segment) {
 	if n := len(s.segs); n > 0 {
 		g.head.Previous, g.head.PreviousEnd = s.segs[n-1].head.Last, s.segs[n-1].end
 	}
-	_ = metafile.CreateFile(s.opt.FS, s.path(g.file.Name), nil, false) // it may be there
+	_ = metafile.CreateFile(s.opt.FS, s.path(g.file.Name), nil, false) // the file exists already if only its header is damaged
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// applyAll applies the frames of a scanned region and finds out what the
-// damaged parts between them held.
+// applyAll applies the valid frames of a scanned segment, and records the damaged regions between them along with the
+// sequences that they contained.
 func (r *recoverer) applyAll(g *segment, sc *format.Scanned, name string) {
 	const from = int64(format.DataStart)
 	s := r.s
@@ -37,23 +37,24 @@ func (r *recoverer) applyAll(g *segment, sc *format.Scanned, name string) {
 	s.logged += g.end - from
 }
 
-// eraseFirst replays the erasures at the end of a batch before its purges, which would mistake a message
-// that a kill has left half blanked for a damaged one. It returns how many frames are left of the batch.
+// eraseFirst replays the erase frames of a batch ahead of its purge frames, although they come later in the log.
+// Otherwise a purge could read a message whose overwriting was interrupted by a kill, and mistake it for a damaged
+// message. The result is the number of frames before the batch's commit frame.
 func (r *recoverer) eraseFirst(frames []format.Found) (n int) {
 	for ; n < len(frames) && frames[n].Kind != format.KindCommit; n++ {
 		if f := frames[n]; f.Kind == format.KindErase {
 			v, ok := format.ParseVoid(format.Frame(r.buf[f.Off-format.DataStart : f.End()-format.DataStart]).Body())
 			if ok && v.Seq < r.s.next && !r.suspect.Has(v.Seq) {
-				r.replayErase(&v) // which does nothing the second time
+				r.replayErase(&v) // has no effect when the frame is replayed again in log order
 			}
 		}
 	}
 	return n
 }
 
-// openHole records a damaged region. The sequences that it held are known from an index that predates the
-// damage, or else from the next frame that names a sequence. An index that was built later does not list
-// them.
+// openHole records a damaged region of a segment. If the segment has an index that predates the damage, the lost
+// sequences are taken from it; an index built after the damage does not list them. Otherwise they are determined
+// later, from the next frame that contains a sequence.
 func (r *recoverer) openHole(g *segment, d format.Span, name string) {
 	s := r.s
 	g.damaged = true
@@ -75,7 +76,7 @@ func (r *recoverer) openHole(g *segment, d format.Span, name string) {
 			r.lose(seq, seq)
 			known = true
 			if seq >= s.next {
-				s.next = seq + 1 // settle must not count it again
+				s.next = seq + 1 // so that this sequence is not recorded as lost a second time
 			}
 		}
 	}
@@ -84,8 +85,9 @@ func (r *recoverer) openHole(g *segment, d format.Span, name string) {
 	}
 }
 
-// isOneMessage reports whether a damaged region is a single message, going by its frame header. That header
-// is intact if a kill has interrupted an erasure, since the void frame has the same length.
+// isOneMessage reports whether a damaged region is a single message, judging by the frame header at its start. That
+// header is usable even if a kill has interrupted an erasure, because the void frame has the same length as the
+// message that it overwrites.
 func (r *recoverer) isOneMessage(d format.Span) bool {
 	at := d.Off - format.DataStart
 	if at < 0 || at+format.FrameHead > int64(len(r.buf)) {
@@ -95,7 +97,7 @@ func (r *recoverer) isOneMessage(d format.Span) bool {
 	return int64(format.FrameLen(head)) == d.Size && (format.Frame(head).Kind() == format.KindMessage || format.Frame(head).Kind() == format.KindVoid)
 }
 
-// lose adds sequences to the latest damage.
+// lose adds the sequences from first to last to the lost sequences of the most recently reported damage.
 func (r *recoverer) lose(first, last uint64) {
 	d := &r.report.Damage[len(r.report.Damage)-1]
 	if r.hole != nil {
@@ -109,7 +111,8 @@ func (r *recoverer) lose(first, last uint64) {
 	r.suspect.Add(first, last)
 }
 
-// settle closes a hole: the next sequence in the log is seq, so the hole held those before it.
+// settle determines the sequences of the latest damaged region, if they are still unknown. seq is the first sequence
+// that the log shows after the region, so the sequences from s.next up to seq-1 are recorded as lost.
 func (r *recoverer) settle(seq uint64) {
 	s := r.s
 	if r.hole != nil && seq > s.next {
@@ -155,8 +158,8 @@ func (r *recoverer) apply(g *segment, frame format.Frame, off int64) bool {
 			return false
 		}
 		next := binary.LittleEndian.Uint64(b)
-		// A hole before a skip may have held anything below the skip's start,
-		// which is not known, unless it was one message.
+		// The skip frame does not record where the skip began. So if a damaged region precedes it, the lost sequences
+		// cannot be told from the skipped ones, unless the region was exactly one message.
 		if r.hole != nil && r.single {
 			r.settle(s.next + 1)
 		}
@@ -199,9 +202,9 @@ func (r *recoverer) applyMessage(g *segment, frame format.Frame, off int64) bool
 	return true
 }
 
-// applyVoid adds an erased message as a removed one. Its removal follows in the log and has nothing left to
-// do. This way the positions of a segment, and so its index, are the same wherever and whenever they are
-// computed.
+// applyVoid replays a void frame, which has overwritten an erased message, by adding a position that is already
+// marked as removed. The erase frame that follows in the log then has no effect. Keeping the position ensures that a
+// segment's positions, and so its index, are the same whenever they are computed.
 func (r *recoverer) applyVoid(g *segment, v *format.Void, off int64) bool {
 	s := r.s
 	if v.Seq < s.next || v.Seq-g.base > 1<<31 {
@@ -220,19 +223,19 @@ func (r *recoverer) replayRemove(first, last uint64) bool {
 	s := r.s
 	r.suspect.Remove(first, last)
 	for seq := first; seq <= last && seq < s.next; seq++ {
-		_, _ = s.removeLocked(seq, true) // it fails only for one that is removed already, or recorded as lost
+		_, _ = s.removeLocked(seq, true) // fails only if the message is already removed or lost
 	}
 	s.forgetLostLocked(first, last)
 	return true
 }
 
-// replayErase removes a message by what the frame says of it, since there may be
-// nothing left of it in its place, or only half of it.
+// replayErase removes an erased message using only the information in its erase frame, because the message itself may
+// already be partly or fully overwritten.
 func (r *recoverer) replayErase(v *format.Void) {
 	s := r.s
 	if r.suspect.Has(v.Seq) {
 		r.suspect.Remove(v.Seq, v.Seq)
-		r.markDead(store.SeqRange{First: v.Seq, Last: v.Seq}) // a power loss may undo the partial blanking
+		r.markDead(store.SeqRange{First: v.Seq, Last: v.Seq}) // a power loss may bring back the half-overwritten message
 		return
 	}
 	i := s.findSegment(v.Seq)
@@ -245,9 +248,9 @@ func (r *recoverer) replayErase(v *format.Void) {
 	}
 	off, err := g.locate(v.Seq)
 	if err == nil && off == 0 && g.id > s.checkpoint.segment {
-		return // a compaction has left it out, so it was not counted either
+		return // a compaction dropped the message, so the replay has not counted it
 	}
-	if err == nil && off > 0 && !r.trusted { // the process may have ended before it blanked the message
+	if err == nil && off > 0 && !r.trusted { // the process may have ended before it overwrote the message
 		s.batch.erase = append(s.batch.erase, erasure{seg: g, off: off, void: *v})
 	}
 	s.unlinkLocked(v.Seq, &messageInfo{seg: g, account: v.Account, id: s.subjectByHash(v.Hash)})
@@ -266,7 +269,7 @@ func (r *recoverer) replayPurge(below uint64, filter string, literal bool) {
 	}
 }
 
-// replayLost records as lost the sequences that were found unreadable earlier.
+// replayLost replays a KindLost frame: it marks as lost the sequences that were found unreadable before the restart.
 func (r *recoverer) replayLost(first, last uint64) {
 	s := r.s
 	for seq := first; seq <= last && seq < s.next; seq++ {
@@ -299,12 +302,12 @@ func (r *recoverer) replayCommit(c *format.Commit) {
 	s.batch.removed = s.batch.removed[:0]
 }
 
-// reindex rebuilds the index of a segment that turned out to be damaged.
+// reindex rebuilds a segment's index after the index was found to be damaged.
 func (s *Store) reindex(g *segment) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !slices.Contains(s.segs, g) {
-		return nil // replaced meanwhile: the caller looks again
+		return nil // the segment was replaced in the meantime; the caller repeats its lookup
 	}
 	return s.reindexLocked(g)
 }

@@ -10,18 +10,18 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
-// A replicated stream changes only by committed Raft entries. The leader applies each change in memory at
-// once, as any stream does, but ends a batch with Changes instead of Commit. The result is proposed to the
-// followers, which Apply it. Nothing reaches a file before WriteCommitted reports that Raft has committed
-// it, so Rollback only has to reload the files. A follower decides nothing: the changes list even the
-// messages that a limit removes.
+// A replicated stream is changed only by committed Raft entries. The leader applies each change in memory
+// immediately, like an unreplicated stream, but ends a batch by calling Changes instead of Commit. The result is
+// proposed to the Raft group, and the followers pass it to Apply. The leader writes nothing to its files until
+// WriteCommitted reports that Raft has committed the batch, so Rollback only has to reload the state from the files.
+// Followers make no decisions of their own: the changes even list the messages that a limit removes.
 
 // uncommittedBatch is a batch that has been proposed, and that Raft has not committed yet.
 type uncommittedBatch struct {
 	before  uint64 // the applied index before this batch
 	applied uint64
-	start   int64     // in the active segment
-	erase   []erasure // to be blanked once it is committed
+	start   int64     // offset of the batch in the active segment
+	erase   []erasure // messages to overwrite once the batch is committed
 }
 
 // Changes ends the batch as Commit does, but writes nothing: it returns the encoded changes, or nil if
@@ -33,7 +33,7 @@ func (s *Store) Changes(applied uint64) ([]byte, error) {
 	if err := s.writable(); err != nil {
 		return nil, err
 	}
-	if s.spoiled != nil { // until Rollback
+	if s.spoiled != nil { // the error persists until Rollback
 		return nil, s.spoiled
 	}
 	if !s.batch.dirty {
@@ -56,8 +56,8 @@ func (s *Store) Changes(applied uint64) ([]byte, error) {
 	return s.encodeChangesLocked(s.batch.start)
 }
 
-// Begin starts a batch that takes a log index even if the stream does not change, for an entry that changes
-// only state outside the store.
+// Begin starts a batch even if the stream has not changed, so that the store records the batch's log index. It is for
+// Raft entries that change only state kept outside the store.
 func (s *Store) Begin() error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -70,8 +70,8 @@ func (s *Store) Begin() error {
 	return s.writable()
 }
 
-// encodeChangesLocked returns the frames of the log from an offset on, without the commit
-// at their end.
+// encodeChangesLocked encodes the frames from the given offset to the end of the log as changes for the other
+// replicas. It leaves out the commit frame.
 func (s *Store) encodeChangesLocked(from int64) ([]byte, error) {
 	log := s.tail.buf[from-s.tail.off:]
 	b := format.AppendChangesHead(make([]byte, 0, len(log)+64), s.stream, &format.Commit{Next: s.next, Floor: s.floor, Time: s.lastTime})
@@ -90,15 +90,16 @@ func (s *Store) encodeChangesLocked(from int64) ([]byte, error) {
 	return b, nil
 }
 
-// IsSegmentFull reports whether the next batch would start a new segment. That is possible only while no
-// batch is uncommitted, so a leader should wait for such a moment.
+// IsSegmentFull reports whether the active segment has reached its size limit. A new segment can be started only
+// while no batch is uncommitted, so the leader should then wait for its proposals to be committed.
 func (s *Store) IsSegmentFull() bool {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	return s.active != nil && s.active.end >= s.opt.SegmentBytes
 }
 
-// endSegment seals the active segment or, while a part of it is uncommitted, lets it grow.
+// endSegment seals the active segment. If the segment contains uncommitted batches, it is left to grow instead, until
+// it reaches maxSegmentBytes and ErrUncommitted is returned.
 func (s *Store) endSegment() error {
 	if len(s.uncommitted) == 0 {
 		return s.seal()
@@ -109,8 +110,8 @@ func (s *Store) endSegment() error {
 	return nil
 }
 
-// WriteCommitted writes the uncommitted batches up to an index that Raft has committed. After ErrFull the store
-// has dropped all uncommitted batches, and must be given them again with Apply.
+// WriteCommitted writes the pending batches up to the log index applied, which Raft has committed. If it returns
+// ErrFull, the store has dropped all pending batches, and the caller must pass them to Apply again.
 func (s *Store) WriteCommitted(applied uint64) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -137,8 +138,8 @@ func (s *Store) WriteCommitted(applied uint64) error {
 	return nil
 }
 
-// Rollback discards the uncommitted batches and the staged changes. The limits stay as they are. After
-// ErrFull it must be called again.
+// Rollback discards the uncommitted batches and the staged changes. The limits stay as they are. If Rollback returns
+// ErrFull, it must be called again.
 func (s *Store) Rollback() error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -153,8 +154,9 @@ func (s *Store) Rollback() error {
 	return s.rollback()
 }
 
-// rollback continues in a new segment. It syncs the old one first: otherwise a power loss could drop its
-// end and keep the later segment.
+// rollback discards all uncommitted changes by reloading the state from disk, after which writing continues in a new
+// segment. It first syncs the old segment; otherwise a power loss could drop the end of the old segment but keep the
+// new one.
 func (s *Store) rollback() error {
 	committed := s.applied
 	if len(s.uncommitted) > 0 {
@@ -171,13 +173,16 @@ func (s *Store) rollback() error {
 	if err := s.shortage(); err != nil || s.applied >= committed || !s.opt.Replicated {
 		return err
 	}
-	// The Raft group learns of the loss only when the replica is reopened.
+	// Committed changes are missing from the files. Fail the store, because the Raft group learns of the loss only
+	// when the replica is reopened.
 	return s.fail(fmt.Errorf("of %d committed changes, %d can be read back", committed, s.applied))
 }
 
-// Apply applies and commits what Changes has returned on another server. Nothing may be staged or
-// uncommitted. After an error nothing has changed. seen is called with each added message, including those
-// that the same changes remove; it borrows the message, and must not call the store.
+// Apply applies and commits changes that Changes has returned on another server. The store must have no staged or
+// uncommitted changes. If Apply fails, the store is unchanged.
+//
+// The function seen is called for each added message, including messages that the same changes remove again. It must
+// not retain the message or call the store.
 func (s *Store) Apply(applied uint64, changes []byte, seen func(m *store.Record)) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -190,7 +195,7 @@ func (s *Store) Apply(applied uint64, changes []byte, seen func(m *store.Record)
 		return format.ErrChanges
 	}
 	if err := s.prepareFor(c.Next, int64(len(changes))); err != nil {
-		return errors.Join(err, s.rollback()) // it may have begun a segment
+		return errors.Join(err, s.rollback()) // starting a new segment may have staged frames
 	}
 	r := &applier{recoverer: recoverer{s: s, report: &Recovery{}, trusted: true}, next: c.Next, seen: seen}
 	s.locked(func() {
@@ -211,7 +216,8 @@ func (s *Store) Apply(applied uint64, changes []byte, seen func(m *store.Record)
 	return s.writeBatch(s.batch.start, s.opt.Sync)
 }
 
-// prepareFor makes space for changes after which the next sequence is next.
+// prepareFor makes sure that size bytes of changes can be staged. The parameter next is the stream's next sequence
+// after the changes; if it is too far from the active segment's base, a new segment is started.
 func (s *Store) prepareFor(next uint64, size int64) error {
 	if s.active != nil && next-s.active.base > math.MaxInt32/2 {
 		if err := s.seal(); err != nil {
@@ -221,7 +227,7 @@ func (s *Store) prepareFor(next uint64, size int64) error {
 	return s.prepare(size + batchSlack)
 }
 
-// applier applies changes the way recovery replays the log.
+// applier applies the changes from a leader, using the code with which recovery replays the log.
 type applier struct {
 	recoverer
 	next uint64 // the next sequence after the changes
@@ -262,8 +268,9 @@ func (r *applier) applyChange(k format.Kind, flags byte, b []byte) bool {
 	return ok
 }
 
-// removeRangeLocked removes the messages from first to last. A replica that has installed the snapshot of a
-// later state may lack most of them. It logs nothing: the batch has a frame for the range.
+// removeRangeLocked removes the messages with sequences from first to last. Most of them may already be missing, if
+// the replica has installed a snapshot of a later state. It stages no frame, because the caller stages the leader's
+// frame for the range.
 func (s *Store) removeRangeLocked(first, last uint64) bool {
 	for seq := first; seq <= last && seq < s.next; seq++ {
 		if _, err := s.removeLocked(seq, true); err != nil && last-seq > 64 {
@@ -278,7 +285,8 @@ func (s *Store) removeRangeLocked(first, last uint64) bool {
 	return true
 }
 
-// applyErase removes a message that is going to be blanked on this replica, too.
+// applyErase applies the leader's erase frame: it removes the message and schedules it to be overwritten on this
+// replica too.
 func (r *applier) applyErase(b []byte) bool {
 	s := r.s
 	if len(b) != format.VoidBody {
@@ -289,13 +297,14 @@ func (r *applier) applyErase(b []byte) bool {
 		s.unlinkLocked(v.Seq, &f)
 		s.batch.erase = append(s.batch.erase, erasure{seg: f.seg, off: f.off, void: v})
 	} else if errors.Is(err, store.ErrLost) {
-		_, _ = s.removeLocked(v.Seq, true) // the remains are dropped when its segment is repaired
+		_, _ = s.removeLocked(v.Seq, true) // the damaged bytes are dropped when the segment is repaired
 	}
-	return true // it was blanked in the batch that brought it
+	// A missing message is not an error: the leader may have overwritten it in the same batch that appended it.
+	return true
 }
 
-// adoptLocked appends a frame to the log in this replica's encoding. It returns the frame to apply, or nil
-// if the frame is malformed.
+// adoptLocked appends a frame from the leader to the log, with this replica's encryption and checksum. It returns the
+// frame to apply and its offset, or nil if the frame is malformed.
 func (s *Store) adoptLocked(k format.Kind, flags byte, b []byte) (frame format.Frame, off int64) {
 	start := len(s.tail.buf)
 	off = s.tail.off + int64(start)
@@ -307,7 +316,7 @@ func (s *Store) adoptLocked(k format.Kind, flags byte, b []byte) (frame format.F
 	s.active.end = s.tail.off + int64(len(s.tail.buf))
 	frame = s.tail.buf[start:]
 	if frame.Encrypted() {
-		frame = slices.Clone(frame) // it is decrypted in place
+		frame = slices.Clone(frame) // applying the frame decrypts it in place
 	}
 	return frame, off
 }

@@ -11,11 +11,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A sync may fail for lack of space, on file systems that allocate late. The kernel then marks the pages as
-// clean although they are not on disk: they can still be read, and another sync would succeed without them.
-// So the data is written again.
+// On file systems with delayed allocation, a sync may fail for lack of space. The kernel then marks the pages as
+// clean although they are not on disk: they can still be read, and a second sync would succeed without writing them.
+// The store therefore writes the data again before it retries the sync.
 
-// unsynced is a part of a segment that has to be written again.
+// unsynced is a part of a segment that is not known to be on stable storage, and must be written again before it is
+// synced.
 type unsynced struct {
 	name     string
 	codec    format.Codec
@@ -55,8 +56,8 @@ func (s *Store) noteUnsynced() {
 	s.stale = false
 }
 
-// replaced drops the pending syncs and erasures of segments that a compaction has rewritten: the new file
-// is synced, and lacks the removed messages.
+// replaced drops the pending syncs and erasures of segments that a compaction has replaced. They are unnecessary,
+// because the new file is synced and does not contain the removed messages.
 func (s *Store) replaced(run []compactionInput) {
 	s.unsyncedParts = slices.DeleteFunc(s.unsyncedParts, func(u unsynced) bool {
 		return slices.ContainsFunc(run, func(c compactionInput) bool { return u.name == format.SegmentName(c.seg.id) })
@@ -66,7 +67,7 @@ func (s *Store) replaced(run []compactionInput) {
 	})
 }
 
-// writeAgain writes a part of a segment once more, as it is read, and syncs it.
+// writeAgain reads an unsynced part of a segment, verifies it, writes it back to the same offset and syncs the file.
 func (s *Store) writeAgain(u *unsynced) error {
 	f, err := s.opt.FS.Open(s.path(u.name))
 	if err != nil {
@@ -88,8 +89,8 @@ func (s *Store) writeAgain(u *unsynced) error {
 	return errors.Join(err, f.Close())
 }
 
-// undoWrite undoes the writes from an offset on, which could not be synced. It zeroes them, so that later
-// reads do not see them. REQUIRES: wmu.
+// undoWrite undoes the batches that were written from the given offset on but could not be synced. It overwrites them
+// with zeros, so that later reads do not see them, and reloads the state. REQUIRES: wmu.
 func (s *Store) undoWrite(cause error, from int64) error {
 	f, err := s.files.Acquire(s.active.file)
 	if err == nil {

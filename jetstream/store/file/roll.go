@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// MaxGap is the longest run of unused sequences that is worth having inside a segment, which keeps
-// a bit for each of its sequences once a message is removed.
+// MaxGap is the longest run of unused sequences that should be allowed within one segment. Longer gaps waste memory,
+// because once a message is removed, a segment keeps a bitmap with one bit for every sequence in its range.
 const MaxGap = 1 << 16
 
 // EndSegment makes the next change start a new segment. It does nothing while changes are uncommitted.
@@ -23,8 +23,8 @@ func (s *Store) EndSegment() error {
 	return s.endSegment()
 }
 
-// roll starts a new segment: header on disk and its name in the directory
-// before anything in it can be acknowledged. [J-63] REQUIRES: wmu, no active.
+// roll starts a new segment. It syncs the segment's header and directory entry, which must be durable before any data
+// in the segment is acknowledged. [J-63] REQUIRES: wmu, no active segment.
 func (s *Store) roll() error {
 	h := format.Header{
 		Cipher: s.opt.Cipher, Level: uint8(s.opt.Sync), Stream: s.stream, ID: 1, Base: s.next,
@@ -52,8 +52,8 @@ func (s *Store) roll() error {
 	return s.snapshotConsumers()
 }
 
-// createSegment makes the file of a segment. It gets its name when its header is
-// on disk, so that a segment without a header has been damaged.
+// createSegment creates the file of a segment. The file is renamed to its final name only after the header is synced,
+// so a segment file without a valid header can only be the result of damage.
 func (s *Store) createSegment(h *format.Header, name string) (*segment, error) {
 	codec, err := h.NewCodec(s.opt.Key)
 	if err != nil {
@@ -80,15 +80,15 @@ func (s *Store) createSegment(h *format.Header, name string) (*segment, error) {
 	}
 	if err != nil {
 		_ = f.Close()
-		_ = s.opt.FS.Remove(tmp) // the error that matters is the first
+		_ = s.opt.FS.Remove(tmp) // report the first error instead
 		return nil, err
 	}
 	s.files.Adopt(g.file, f)
 	return g, nil
 }
 
-// seal ends the active segment: its index goes to disk and out of memory.
-// REQUIRES: wmu, nothing staged.
+// seal closes the active segment to further writes. It syncs the segment, writes its index file and frees the
+// in-memory positions. REQUIRES: wmu, nothing staged.
 func (s *Store) seal() error {
 	g := s.active
 	if g == nil {
@@ -102,8 +102,8 @@ func (s *Store) seal() error {
 	s.active = nil
 	s.tail.buf = s.tail.buf[:0]
 	if s.allocated > g.end {
-		// Only space is at stake: the end is known without it. Some padding stays, by which a truncated
-		// segment is recognized.
+		// Release the preallocated space. Errors are ignored, because the end of the log can be found regardless of
+		// the file's size. Some padding is kept, because recovery treats a file without padding as truncated.
 		if f, err := s.files.Acquire(g.file); err == nil {
 			_ = f.Truncate(g.end + paddingBytes)
 			s.files.Release(g.file)
@@ -116,12 +116,11 @@ func (s *Store) seal() error {
 	return nil
 }
 
-// indexLocked writes the index of a segment whose positions are in memory. If
-// that fails they stay there: an index is never worth failing for.
+// indexLocked writes the index file of a segment whose positions are in memory, and frees them. If writing fails, the
+// positions stay in memory and no error is reported, since the store works without the index.
 //
-// Removed messages are in it too. Which are removed depends on the time of
-// looking: a recovery from a checkpoint that is older than the index must find
-// what was there when the checkpoint was written.
+// The index also lists removed messages. Recovery may start from a checkpoint that is older than the index, and must
+// then find the messages that were live when that checkpoint was written.
 func (s *Store) indexLocked(g *segment) {
 	s.builder.build(g.ents, g.ids, &s.subjects)
 	if err := s.writeIndex(g, &s.builder, g.ents); err != nil {
@@ -134,7 +133,8 @@ func (s *Store) indexLocked(g *segment) {
 	g.idx, g.ents, g.ids = x, nil, nil
 }
 
-// compactSubjectsLocked forgets subjects without messages.
+// compactSubjectsLocked removes the subjects that have no messages from the subject table, and updates the subject
+// IDs in the segments.
 func (s *Store) compactSubjectsLocked() {
 	ids := s.subjects.Compact()
 	for _, g := range s.segs {

@@ -8,11 +8,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// segment is one segment in memory. The newest has its positions and subjects in
-// slices; a sealed one reads them from its index file, so it costs memory only
-// for the sequences that were removed out of order.
+// segment is the in-memory state of one segment file. The newest segment keeps the positions and subjects of its
+// messages in slices. A sealed segment reads them from its index file, so it uses memory only to track the sequences
+// that were removed out of order.
 //
-// Everything but the first group is guarded by Store.mu.
+// All fields except the first group are guarded by Store.mu.
 type segment struct {
 	// Immutable after construction.
 	head  format.Header
@@ -21,38 +21,40 @@ type segment struct {
 	file  *cachedFile
 	codec format.Codec
 
-	// end is where the log ends in it, staged frames included.
+	// end is the offset at which the log ends in this segment, including staged frames.
 	end int64
-	// lastSeq is the highest sequence in it, base-1 without one.
+	// lastSeq is the highest sequence in the segment, or base-1 if it has no messages.
 	lastSeq uint64
-	// live, liveBytes, msgBytes: messages not removed, the size of their
-	// frames, and what they count for in the stream's state.
+	// live is the number of messages that have not been removed. liveBytes is the size of their frames, and msgBytes
+	// is their size as counted in the stream's state.
 	live      uint64
 	liveBytes int64
 	msgBytes  uint64
 	// withHeaders counts the live messages that have headers (accounting.go).
 	withHeaders uint64
-	// firstTime and lastTime are of its first and last message.
+	// firstTime and lastTime are the timestamps of the segment's first and last message.
 	firstTime int64
 	lastTime  int64
-	// dead has a bit for each removed sequence from base on; nil without any.
+	// dead is a bitmap of the removed sequences, in which bit 0 stands for base. It is nil if none was removed.
 	dead []uint64
-	// ents and ids are positions and subjects of the messages, by sequence, as
-	// long as there is no index.
+	// ents has the position of each message, in sequence order, and subjectIDs has the subject of each. Both are used
+	// only while the segment has no index.
 	ents []format.Position
 	ids  []subjects.ID
 	idx  *index
-	// damaged is set when a part does not verify. The file is then quarantined instead of being removed.
+	// damaged is set if a part of the file fails verification. When the segment is no longer needed, its file is then
+	// quarantined instead of deleted.
 	damaged bool
-	// missed is set when a message could not be read that other replicas have.
+	// missed is set if the stream is replicated and one of the segment's messages could not be read on this replica.
 	missed bool
-	// overhead is what a compaction had to keep besides messages, bytes.
+	// overhead is the number of bytes other than live messages that the last compaction had to keep in the segment.
 	overhead int64
-	// erased counts messages blanked in place, so that a compaction notices.
+	// erased counts the messages that were overwritten in place. A compaction compares it to detect an erasure that
+	// happened while it was copying.
 	erased int
 }
 
-// level returns what commits promised when the segment was begun.
+// level returns the sync level with which the segment was created.
 func (g *segment) level() SyncLevel { return SyncLevel(g.head.Level) }
 
 // addTotals adds the counts of a later segment that is merged into this one.
@@ -81,8 +83,8 @@ func (g *segment) setDead(seq uint64) {
 	g.dead[d>>6] |= 1 << (d & 63)
 }
 
-// setAllDead marks every sequence up to the last one as removed, and none above:
-// the segment may be active.
+// setAllDead marks every sequence up to lastSeq as removed. It leaves the higher bits clear, because the segment may
+// be active and receive more messages.
 func (g *segment) setAllDead() {
 	if g.lastSeq < g.base {
 		return
@@ -114,8 +116,8 @@ func (g *segment) entry(i int) (format.Position, error) {
 	return g.ents[i], nil
 }
 
-// seek finds the first position at or after a sequence, count() if none. In a
-// segment without gaps the first guess is right.
+// seek returns the index of the first position whose sequence is at least seq, or count() if there is none. It first
+// tries the index that seq would have in a segment without gaps, and falls back to binary search.
 func (g *segment) seek(seq uint64) (int, error) {
 	n := g.count()
 	if n == 0 || seq <= g.base {
@@ -140,7 +142,7 @@ func (g *segment) seek(seq uint64) (int, error) {
 		if e.Delta() == delta {
 			return guess, nil
 		}
-		n = guess // positions are at most as dense as sequences
+		n = guess // gaps can only make the index lower than the guess
 	}
 	i := sort.Search(n, func(i int) bool {
 		e, eerr := g.entry(i)
@@ -152,8 +154,7 @@ func (g *segment) seek(seq uint64) (int, error) {
 	return i, err
 }
 
-// locate returns the offset of a live message, 0 if it is not in this segment any
-// more.
+// locate returns the offset of a live message, or 0 if the segment has no live message with this sequence.
 func (g *segment) locate(seq uint64) (off int64, err error) {
 	if seq < g.base || seq > g.lastSeq || g.isDead(seq) {
 		return 0, nil
@@ -169,8 +170,8 @@ func (g *segment) locate(seq uint64) (off int64, err error) {
 	return e.Off(), nil
 }
 
-// findSegment returns the place of the segment that holds seq, or of the first one after it; len(segs) if
-// there is none.
+// findSegment returns the index in s.segs of the segment that covers seq or, failing that, of the first later
+// segment. It returns len(s.segs) if there is neither.
 func (s *Store) findSegment(seq uint64) int {
 	return sort.Search(len(s.segs), func(i int) bool { return s.segs[i].lastSeq >= seq })
 }

@@ -7,14 +7,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// seqSet is a set of sequences, such as those of lost messages. It keeps them as sorted, disjoint ranges,
-// of which it expects few. The zero value is empty.
+// seqSet is a set of sequences, such as those of lost messages. It stores them as sorted, disjoint ranges, and is
+// meant for a small number of ranges. The zero value is an empty set.
 type seqSet struct {
 	Ranges []store.SeqRange
-	Count  uint64 // of sequences
+	Count  uint64 // number of sequences in the set
 }
 
-// At finds the first range that ends at or after seq.
+// At returns the index of the first range that ends at or after seq, or len(s.Ranges) if there is none.
 func (s *seqSet) At(seq uint64) int {
 	return sort.Search(len(s.Ranges), func(i int) bool { return s.Ranges[i].Last >= seq })
 }
@@ -25,7 +25,7 @@ func (s *seqSet) Has(seq uint64) bool {
 	return i < len(s.Ranges) && s.Ranges[i].First <= seq
 }
 
-// Add puts in a range; what is there already is not counted again.
+// Add adds the sequences from first to last to the set. Sequences that are already in the set are not counted twice.
 func (s *seqSet) Add(first, last uint64) {
 	if first > last || first == 0 {
 		return
@@ -41,7 +41,7 @@ func (s *seqSet) Add(first, last uint64) {
 	s.Count += last - first + 1
 }
 
-// Remove takes a range out.
+// Remove removes the sequences from first to last from the set.
 func (s *seqSet) Remove(first, last uint64) {
 	for i := s.At(first); i < len(s.Ranges) && s.Ranges[i].First <= last; {
 		r := s.Ranges[i]
@@ -58,7 +58,7 @@ func (s *seqSet) Remove(first, last uint64) {
 	}
 }
 
-// List enumerates at most n sequences.
+// List returns the lowest n sequences of the set, or all of them if there are fewer.
 func (s *seqSet) List(n int) (seqs []uint64) {
 	for _, r := range s.Ranges {
 		for seq := r.First; len(seqs) < n; seq++ {

@@ -11,28 +11,29 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
-// A replica that was offline for long needs log entries that the others have dropped. It still has some of
-// the messages, which never change, so another replica's Snapshot only tells it which of them were removed,
-// and sends the later ones. The last part, Snapshot.End, gives it an applied index again. Until then its
-// applied index is 0, and an interrupted transfer resumes from what it has received.
+// A replica that was offline for a long time needs Raft log entries that the other replicas have already discarded,
+// so it catches up from another replica's Snapshot. Messages never change, so the replica keeps those that it has:
+// the snapshot only lists which of them were removed, and then sends the newer messages. The last part, Snapshot.End,
+// gives the replica an applied index again. Until then its applied index is 0, and an interrupted transfer resumes
+// after the messages already received.
 
-// maxSnapshotSpan is how many sequences one part may stretch over: the positions in a
-// segment are relative.
+// maxSnapshotSpan is the largest range of sequences that one part of a snapshot may cover. The limit is needed
+// because a segment stores sequences as 32-bit offsets from its base.
 const maxSnapshotSpan = 1 << 28
 
-// Snapshot is the state of a stream at one log index, for a replica that is behind. Messages that are removed
-// afterwards are missing from it; the entry that removes them, which the replica applies later, has nothing
-// left to do.
+// Snapshot is the state of a stream at one log index, to be sent to a replica that is behind. Messages are read on
+// demand, so a message that is removed after the snapshot was taken is missing from it. This is harmless: the replica
+// later applies the entry that removes the message, which then has no effect.
 type Snapshot struct {
 	s         *Store
 	state     format.Commit
-	consumers []byte // as in changes
+	consumers []byte // state of all consumers, encoded as changes
 
-	frames, changes []byte // memory of Messages, until End
+	frames, changes []byte // buffers that Messages reuses; End releases them
 }
 
-// Snapshot returns the state as of the last change. It fails with ErrUncommitted while changes are
-// uncommitted, and with ErrLost if a message is damaged here: another replica has it intact.
+// Snapshot returns a snapshot of the current state. It fails with ErrUncommitted while there are uncommitted changes.
+// It fails with ErrLost if this replica has a damaged message, since another replica has that message intact.
 func (s *Store) Snapshot() (*Snapshot, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -63,11 +64,11 @@ func (s *Store) checkShareable() error {
 	return nil
 }
 
-// Next returns the sequence that the next message would have had.
+// Next returns the stream's next sequence at the time of the snapshot.
 func (x *Snapshot) Next() uint64 { return x.state.Next }
 
-// Removed returns the encoded ranges of sequences in [from, below) that hold no message, and the sequence to
-// continue with. The receiver passes them to ApplyRemoved.
+// Removed returns the encoded ranges of sequences in [from, below) that have no message. It may cover only a part of
+// that interval; next is the sequence at which to continue. The receiving replica passes the ranges to ApplyRemoved.
 func (x *Snapshot) Removed(from, below uint64) (gone []byte, next uint64, err error) {
 	s := x.s
 	s.wmu.Lock()
@@ -98,11 +99,13 @@ func (x *Snapshot) Removed(from, below uint64) (gone []byte, next uint64, err er
 	return gone, min(from, below), nil
 }
 
-// maxScanned bounds the messages that one call of Removed visits, since it holds the locks.
+// maxScanned limits the number of messages that one call of Snapshot.Removed visits, because the call holds the
+// store's locks.
 const maxScanned = 1 << 15
 
-// BeginSnapshot durably sets the applied index to 0. It is called before state that is kept outside the store
-// is removed, so that after a crash the replica does not resume without that state.
+// BeginSnapshot durably sets the applied index to 0 before a snapshot is installed. It must be called before any
+// state kept outside the store is removed, so that after a crash the replica does not resume from its old index
+// without that state.
 func (s *Store) BeginSnapshot() error {
 	if err := s.ApplyRemoved(nil); err != nil {
 		return err
@@ -146,11 +149,12 @@ func (s *Store) removeGoneLocked(gone []byte) error {
 	return s.writable()
 }
 
-// Messages returns the messages from a sequence on, as changes of about size bytes, and the sequence to
-// continue with. One message may be larger. The changes are valid until the next call.
+// Messages returns about size bytes of messages, starting at the sequence from and encoded as changes, and the
+// sequence at which to continue. A single large message may exceed size. The result is valid until the next call.
 //
-// While changes are uncommitted it fails with ErrUncommitted, but only at a gap: messages never change,
-// whereas a removal may be rolled back.
+// While there are uncommitted changes, Messages fails with ErrUncommitted if it reaches a gap in the sequences,
+// because the removal that left the gap may be rolled back. Existing messages never change, so they can always be
+// sent.
 func (x *Snapshot) Messages(from uint64, size int) (changes []byte, next uint64, err error) {
 	s := x.s
 	s.wmu.Lock()
@@ -184,7 +188,7 @@ func (x *Snapshot) Messages(from uint64, size int) (changes []byte, next uint64,
 	return x.changes, next, nil
 }
 
-// End returns the last part of the snapshot, which holds the consumers.
+// End returns the last part of the snapshot, which contains the state of the consumers.
 func (x *Snapshot) End() []byte {
 	x.frames, x.changes = nil, nil
 	return append(format.AppendChangesHead(nil, x.s.stream, &x.state), x.consumers...)

@@ -22,8 +22,8 @@ type Store struct {
 
 	lastSync atomic.Int64 // Unix nanoseconds
 	compress atomic.Bool  // see SetCompress
-	// broken is why the state in memory cannot be trusted for writing: a read that a removal needed has
-	// failed.
+	// broken is the error that has made the in-memory state unsafe to write to disk, such as the failure of a read
+	// that a removal needed. It is nil while the state is sound.
 	broken     atomic.Pointer[error]
 	recovery   Recovery
 	maintainMu sync.Mutex // one Maintain at a time
@@ -33,123 +33,123 @@ type Store struct {
 		time time.Time
 		rec  store.Record // scratch
 
-		undone uint64 // of the store, when it was read
+		undone uint64 // the store's undo count when time was read
 	}
 	undone atomic.Uint64 // how often changes were rolled back
 
-	// Guarded by wmu: the writing side.
+	// The writer's state, guarded by wmu.
 	wmu     sync.Mutex
 	failed  error
 	closed  bool
-	written int64 // up to here the active segment is written
-	synced  int64 // up to here it is on stable storage
-	stale   bool  // a sync has failed: the unsynced part must be written again
+	written int64 // offset up to which the active segment has been written
+	synced  int64 // offset up to which the active segment is on stable storage
+	stale   bool  // a sync has failed, so the unsynced part must be written again
 	// unsyncedParts are the parts of earlier segments that are not synced.
 	unsyncedParts []unsynced
-	allocated     int64 // up to here it is filled with zeros in advance
+	allocated     int64 // offset up to which the active segment is preallocated with zeros
 	batch         batch
-	uncommitted   []uncommittedBatch // not committed by Raft, oldest first
+	uncommitted   []uncommittedBatch // batches that Raft has not committed yet, oldest first
 	builder       indexBuilder
-	scratch       []byte // compression
+	scratch       []byte // buffer for compression
 	meta          store.Record
-	peek          readAhead // of the messages at the front, which limits remove
+	peek          readAhead // read-ahead window over the oldest messages, which limits remove
 
-	diskFull bool  // the disk was full: the next checkpoint frees what it can
-	spoiled  error // why a change of this batch could not be made, see spoil
+	diskFull bool  // the disk was found full, so the next checkpoint frees as much as it can
+	spoiled  error // set if a change could not be staged; the next Commit discards the batch
 
-	// shortened: recovery has ended the log before the end of what is on disk.
+	// shortened is set if recovery ended the log early and discarded data that follows on disk.
 	shortened bool
 
-	// fetch reads a message from another replica. It is immutable once the store is used, and nil without
-	// replicas.
+	// fetch reads a message from another replica. It is nil if the stream is not replicated, and does not change once
+	// the store is in use.
 	fetch  func(seq uint64, into *store.Record) error
 	rounds int // calls of Maintain; guarded by maintainMu
 
 	loggedTotal  int64 // bytes logged since Open
-	loggedAtTidy int64 // loggedTotal at the last call of tidy
+	loggedAtTidy int64 // loggedTotal when the store last checked whether it is idle
 
-	// recovering: the log is being replayed, and what is missing may yet turn out
-	// to have been removed.
+	// recovering is set while the log is being replayed. A message that is missing during the replay is not yet
+	// considered lost, because a later frame may show that it was removed.
 	recovering bool
 
-	// Guarded by mu: what is stored. Changed only with wmu held too, except
-	// that a reader may find a message to be lost.
+	// The stream's contents, guarded by mu. Changing them also requires wmu, except when a reader marks a message as
+	// lost.
 	mu sync.RWMutex
 	state
 }
 
 // state is everything that recovery rebuilds.
 type state struct {
-	stream   uint64 // identity
+	stream   uint64 // random ID that all replicas share
 	limits   store.Limits
-	segs     []*segment // by number, and so by sequence; the last may be active
+	segs     []*segment // sorted by number, and so by sequence; the last may be the active segment
 	active   *segment   // nil until something is staged
 	tail     tail
 	subjects subjects.Table
 	ttls     store.ExpiryHeap
 	totals   store.Totals
 	next     uint64 // sequence of the next message
-	floor    uint64 // first live sequence, next without any
+	floor    uint64 // sequence of the first live message; equal to next if there is none
 	lastTime int64
 	applied  uint64
 
-	withHeaders uint64 // the sum over segs
+	withHeaders uint64 // number of live messages with headers, in all segments
 
 	lost      seqSet
 	lostBytes uint64
-	missed    map[string]uint64 // the newest message of a subject, where that is lost
+	missed    map[string]uint64 // by subject: the sequence of its newest message, if that message is lost
 
 	consumers map[string]*consumer
-	changed   []*consumer // since the last commit; some may be listed twice
-	// snapshotAt is the first segment whose consumer frames are still needed,
-	// logged how much log there is since.
+	changed   []*consumer // consumers changed since the last commit; may contain duplicates
+	// snapshotAt is the number of the segment with the latest snapshot of all consumers; consumer frames in earlier
+	// segments are obsolete. loggedSinceSnapshot counts the bytes logged since that snapshot.
 	snapshotAt      uint64
 	logged          int64
-	ageFrom         uint64 // no message below has to be looked at for max_age
+	ageFrom         uint64 // sequence at which the search for messages older than max_age begins
 	checkpoint      logPosition
 	sinceCheckpoint int64      // bytes of log after the checkpoint
-	trash           []*segment // without a live message; the next checkpoint frees them
+	trash           []*segment // segments without live messages; the next checkpoint deletes them
 	maxUnusableID   uint64     // highest number of an unusable segment, which must not be reused
-	used            bool       // something was ever stored or skipped
-	lastRepaired    uint64     // the last segment whose repair was tried, 0 to start over
-	miscounted      bool       // a damaged message was removed, and its subject was not known
+	used            bool       // a message was stored or a sequence skipped at some time
+	lastRepaired    uint64     // number of the last segment whose repair was attempted; 0 retries all
+	miscounted      bool       // a damaged message with an unknown subject was removed
 }
 
-// logPosition is a place in the log.
+// logPosition is a position in the log: a segment number and an offset in that segment.
 type logPosition struct {
 	segment uint64
 	off     int64
 }
 
-// tail is the newest part of the active segment in memory: what is staged and
-// some of what is written.
+// tail is an in-memory copy of the end of the active segment. It contains the staged frames and the most recently
+// written frames.
 type tail struct {
 	buf []byte
-	off int64 // of buf[0] in the segment
+	off int64 // offset of buf[0] in the segment
 }
 
-// batch is what has been staged since the last commit.
+// batch describes the changes that have been staged since the last commit.
 type batch struct {
-	start   int64 // where its first frame is
+	start   int64 // offset of the batch's first frame in the active segment
 	dirty   bool
 	removed []uint64
 	erase   []erasure
-	lost    seqSet // found unreadable since the last commit
-	settled seqSet // no longer to be listed as lost
+	lost    seqSet // sequences found unreadable since the last commit
+	settled seqSet // sequences to take off the list of lost messages
 }
 
-// erasure is a message to blank once its removal is durable.
+// erasure is a securely deleted message whose bytes must be overwritten once its removal is durable.
 type erasure struct {
 	seg  *segment
 	off  int64
 	void format.Void
-	// again is set if an earlier attempt has failed, and may not have reached the disk.
+	// again is set if an earlier attempt to overwrite the message failed, so that its write may not have reached the
+	// disk.
 	again bool
 }
 
-// Open opens or creates the store of a stream. What recovery has found is in
-// Recovery; damage to data is no error. It fails if the directory is in use or
-// cannot be read, or if no key fits.
+// Open opens or creates the store of a stream. Damaged data does not make Open fail; Store.Recovery reports it. Open
+// fails if the directory is in use or cannot be read, or if none of the keys decrypts the stream.
 func Open(opt Options) (*Store, error) {
 	if err := opt.defaults(); err != nil {
 		return nil, err
@@ -172,14 +172,16 @@ func Open(opt Options) (*Store, error) {
 		err = s.finishErasures()
 	}
 	if err == nil && s.shortened {
-		err = s.writeCheckpoint() // later ones must not look at it again
+		err = s.writeCheckpoint() // so that later recoveries do not replay the discarded data
 	}
 	if err != nil {
 		s.retireAll()
-		_ = unlock() // the error that matters is the first
+		_ = unlock() // report the first error instead
 		return nil, fmt.Errorf("open stream store %s: %w", opt.Dir, err)
 	}
-	if opt.MemorySizes && opt.Replicated { // it may count more than its leader, and must not remove messages for that
+	// A replica of a memory stream may count more bytes than its leader (see accounting.go), and must not remove
+	// messages because of that. So the limits are set without being enforced.
+	if opt.MemorySizes && opt.Replicated {
 		s.limits = opt.Limits
 	} else if err := s.SetLimits(opt.Limits); err != nil {
 		s.retireAll()
@@ -189,7 +191,7 @@ func Open(opt Options) (*Store, error) {
 	return s, nil
 }
 
-// Recovery returns what Open has found and done.
+// Recovery returns the report of the recovery that Open performed.
 func (s *Store) Recovery() Recovery { return s.recovery }
 
 // retireAll closes all files.
@@ -204,7 +206,7 @@ func (s *Store) retireAll() {
 
 // retire closes the files of one segment when their readers are done.
 func (s *Store) retire(g *segment) {
-	if g.file != nil { // it may be missing
+	if g.file != nil { // nil if the segment is missing on disk
 		s.files.Retire(g.file)
 	}
 	if g.idx != nil {
@@ -222,14 +224,14 @@ func (s *Store) Identity() uint64 {
 	return s.stream
 }
 
-// writable returns why nothing can be staged, nil if it can. REQUIRES: wmu.
+// writable returns nil if changes can be staged, and otherwise the error that prevents it. REQUIRES: wmu.
 func (s *Store) writable() error {
 	if s.closed {
 		return store.ErrClosed
 	}
 	if s.failed == nil {
 		if err := s.shortage(); err != nil {
-			return err // until the next commit
+			return err // temporary: the next commit reloads the state
 		}
 		if b := s.broken.Load(); b != nil {
 			s.failed = *b
@@ -247,11 +249,11 @@ func (s *Store) markBroken(err error) error {
 	return err
 }
 
-// Abandon makes the store write nothing more, not even when it is closed: what is staged or in
-// memory cannot be trusted. Opening it again finds the last commit.
+// Abandon stops all further writes, including those that Close would make. It is for callers that can no longer trust
+// the staged or in-memory state. Reopening the store restores the state of the last commit.
 func (s *Store) Abandon(why error) { s.broken.Store(&why) }
 
-// locked calls f with mu held, and readLocked with mu held for reading. A panic in f releases it.
+// locked calls f with mu held, and releases mu even if f panics. readLocked does the same with mu held for reading.
 func (s *Store) locked(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -264,8 +266,8 @@ func (s *Store) readLocked(f func()) {
 	f()
 }
 
-// Close implements store.Stream. After a failed commit it leaves the disk as it is: recovery decides what
-// counts. That is an error only if more was staged since.
+// Close implements store.Stream. After a failed commit it writes nothing, and leaves it to the next recovery to
+// decide which data is valid. In that case it returns an error only if more changes were staged after the failure.
 func (s *Store) Close() error {
 	s.maintainMu.Lock()
 	defer s.maintainMu.Unlock()
@@ -313,8 +315,8 @@ func (s *Store) closeClean() error {
 	return s.writeCheckpoint()
 }
 
-// unchanged reports whether the checkpoint on disk is up to date, so that a server with many idle streams
-// stops and starts without writing.
+// unchanged reports whether the checkpoint on disk is up to date. Close then does not rewrite it, so a server with
+// many idle streams stops and starts without writing.
 func (s *Store) unchanged() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -8,24 +8,24 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Sweep is one pass over a store that takes every removed message out of its files. A compaction does
-// that only where it frees much space. The zero value begins a pass.
+// Sweep is the progress of one pass over a store that deletes every removed message from the store's files. Ordinary
+// compaction, in contrast, rewrites a file only if that frees much space. The zero value starts a new pass.
 type Sweep struct {
 	// Rewritten is the size of the segments that were rewritten so far, in bytes.
 	Rewritten int64
 
-	from  uint64 // the sequences below are done
-	below uint64 // the next sequence when the pass began, 0 before
+	from  uint64 // sequences below this one have been swept
+	below uint64 // the stream's next sequence when the pass began; 0 until then
 }
 
-// HoldsRemoved reports whether a file may still hold a removed message.
+// HoldsRemoved reports whether any of the store's files may still contain a removed message.
 func (s *Store) HoldsRemoved() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return len(s.trash) > 0 || slices.ContainsFunc(s.segs, (*segment).holdsRemoved)
 }
 
-// holdsRemoved reports whether the file has more messages than are live.
+// holdsRemoved reports whether the segment's file still contains removed messages.
 func (g *segment) holdsRemoved() bool {
 	if g.idx != nil {
 		return uint64(g.idx.Entries) > g.live
@@ -33,9 +33,9 @@ func (g *segment) holdsRemoved() bool {
 	return uint64(len(g.ents)) > g.live
 }
 
-// Sweep continues a pass by about defaultBudget bytes. It reports whether no file has a message any
-// more that was removed before the pass began, except for damaged files. After an error it may be
-// called again.
+// Sweep continues the pass w by rewriting about defaultBudget bytes of segments. The result done reports that the
+// pass is complete: no file, except for damaged files, still contains a message that was removed before the pass
+// began. Sweep may be called again after an error.
 func (s *Store) Sweep(w *Sweep) (done bool, err error) {
 	s.maintainMu.Lock()
 	defer s.maintainMu.Unlock()
@@ -57,7 +57,9 @@ func (s *Store) Sweep(w *Sweep) (done bool, err error) {
 		unchanged := slices.Contains(s.segs, g)
 		next, size := g.lastSeq+1, g.end
 		s.mu.RUnlock()
-		if unchanged { // found damaged, or a message was erased meanwhile: the next plan decides
+		// The segment was not replaced, because it turned out to be damaged or a message was erased during the
+		// rewrite. The next call plans again.
+		if unchanged {
 			break
 		}
 		w.from, w.Rewritten = next, w.Rewritten+size
@@ -65,8 +67,9 @@ func (s *Store) Sweep(w *Sweep) (done bool, err error) {
 	return len(plan) == 0, nil
 }
 
-// planSweep returns the next segments to rewrite, and writes a checkpoint for the same reason as Maintain.
-// The checkpoint also removes the segments in the trash.
+// planSweep returns the next segments to rewrite. Like Maintain, it first writes a checkpoint, because a compaction
+// may drop only messages that the checkpoint records as removed. Writing the checkpoint also deletes the segments in
+// s.trash.
 func (s *Store) planSweep(w *Sweep) ([]compactionInput, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -104,7 +107,7 @@ func (s *Store) planSweep(w *Sweep) ([]compactionInput, error) {
 	return plan, nil
 }
 
-// wants reports whether the pass has yet to rewrite a segment.
+// wants reports whether this pass still has to rewrite the segment g.
 func (w *Sweep) wants(g *segment) bool {
 	return g.lastSeq >= w.from && g.base < w.below && !g.damaged && g.holdsRemoved()
 }

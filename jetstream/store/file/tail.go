@@ -6,7 +6,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
-// trailingZeros counts the zeros at the end.
+// trailingZeros returns the number of zero bytes at the end of b.
 func trailingZeros(b []byte) int64 {
 	n := len(b)
 	for n > 0 && b[n-1] == 0 {
@@ -15,15 +15,15 @@ func trailingZeros(b []byte) int64 {
 	return int64(len(b) - n)
 }
 
-// cutTail finds the end of the log in its last segment: after the last commit. What follows was never
-// acknowledged. It is not applied, and it stays on disk, because the next batch starts a new segment.
-// [J-65] [J-67]
+// cutTail finds the end of the log in the last segment, which is the end of the last intact batch, and works out how
+// many sequences recovery must skip. Data after the end was never acknowledged, so it is not applied. It can stay on
+// disk, because the next batch starts a new segment. [J-65] [J-67]
 func (r *recoverer) cutTail(g *segment, sc *format.Scanned, size int64, name string) {
 	n := lastCommit(sc.Frames)
 	if n > 0 && r.tornBatch(sc, n-1) {
-		// The commit frame got to disk before other parts of its batch. At
-		// SyncAlways this can happen to the last batch only: the one before was
-		// synced first, so if that is not whole, it is damaged.
+		// The commit frame reached the disk before other parts of its batch, so drop that batch. At SyncAlways only
+		// the last batch can be torn like this: the previous batch was synced first, so any invalid part of it is
+		// damage.
 		n = lastCommit(sc.Frames[:n-1])
 		for g.level() != SyncAlways && n > 0 && r.tornBatch(sc, n-1) {
 			n = lastCommit(sc.Frames[:n-1])
@@ -63,16 +63,17 @@ func (r *recoverer) cutTail(g *segment, sc *format.Scanned, size int64, name str
 	sameBoot := r.isSameBoot(g)
 	switch {
 	case cut:
-		// The log was followed by zeros when it was written. Either the file was truncated, losing
-		// acknowledged messages, or the final batch was not synced and reached the disk without those
-		// zeros. [J-67]
+		// The file lacks the zeros that followed the log when it was written. Either the file was truncated, losing
+		// acknowledged messages, or the final batch was not synced and reached the disk without those zeros. Skip as
+		// many sequences as the rest of the segment could have held. [J-67]
 		skip += capacity
 	case g.level() != SyncAlways && !sameBoot:
-		// Power was lost: messages that were acknowledged early may be gone,
-		// and their sequences must not be used again. [J-67]
+		// The system may have lost power. Messages that were acknowledged before they were synced may be missing, and
+		// their sequences must not be reused. [J-67]
 		skip += capacity + maxBatch
 	case g.level() == SyncAsync:
-		// The process was killed with acknowledged messages in memory. [J-67]
+		// The process may have been killed while acknowledged messages were only in memory, and their sequences must
+		// not be reused. [J-67]
 		skip += asyncBytes/format.MinMessageSize + maxBatch
 	case sameBoot && whole && r.interrupted(tornEnd, sc.Rest):
 		skip = 0
@@ -93,10 +94,9 @@ func (r *recoverer) isSameBoot(g *segment) bool {
 // boundary.
 const memoryPage = 4096
 
-// interrupted reports whether the log ends as a kill in the middle of a write leaves
-// it: at the end of a page, within a frame. Nothing was acknowledged in that batch, so
-// its sequences are free. A damaged batch, which may have been acknowledged, ends with
-// its last frame, the commit.
+// interrupted reports whether the log looks as if the process was killed in the middle of a write: it ends at a page
+// boundary, inside a frame. Nothing in that batch was acknowledged, so its sequences can be reused. In contrast, a
+// batch that was fully written and damaged later may have been acknowledged; such a batch ends with its commit frame.
 func (r *recoverer) interrupted(end int64, rest format.Span) bool {
 	if rest.Size == 0 {
 		rest.Off = end
@@ -126,7 +126,7 @@ func (r *recoverer) cutOff(rest format.Span, end, size int64) bool {
 	return rest.Off+int64(n) > size
 }
 
-// lastCommit returns the number of frames up to the last commit.
+// lastCommit returns the number of frames up to and including the last commit frame, or 0 if there is none.
 func lastCommit(frames []format.Found) int {
 	n := len(frames)
 	for n > 0 && frames[n-1].Kind != format.KindCommit {
@@ -135,8 +135,7 @@ func lastCommit(frames []format.Found) int {
 	return n
 }
 
-// tornBatch reports whether something is damaged in the batch that the ith frame
-// commits.
+// tornBatch reports whether any part is invalid in the batch that ends with the commit frame sc.Frames[i].
 func (r *recoverer) tornBatch(sc *format.Scanned, i int) bool {
 	f := sc.Frames[i]
 	c, ok := format.ParseCommit(format.Frame(r.buf[f.Off-format.DataStart : f.End()-format.DataStart]).Body())

@@ -2,12 +2,12 @@ package file
 
 import "github.com/midge-nats/midge/jetstream/store"
 
-// idleBytes is the most log that a stream may write between two calls of tidy and still count as idle.
+// idleBytes is the most that a stream may log between two calls of Maintain and still count as idle.
 const idleBytes = 64 << 10
 
-// tidy frees what a busy stream keeps in memory, when it has been quiet since the last
-// call: its newest messages, scratch space, cached pages, open files. A server may have
-// thousands of streams, of which few are busy at a time.
+// tidy releases the resources of a stream that has been idle since the previous call: the in-memory tail of the log,
+// scratch buffers, cached index pages and open files. A server may have thousands of streams, of which only a few are
+// busy at a time.
 func (s *Store) tidy() {
 	s.cache.Tidy()
 	s.firstSeen.mu.Lock()
@@ -29,7 +29,8 @@ func (s *Store) tidy() {
 		s.tail = tail{off: s.written}
 	}
 	s.mu.Unlock()
-	if s.synced == s.written { // otherwise the next sync needs the open file to see write errors
+	// Keep the files open while data is unsynced: the next sync needs the same open file to learn of write errors.
+	if s.synced == s.written {
 		s.files.Tidy()
 	}
 }
@@ -38,7 +39,8 @@ func (s *Store) tidy() {
 func (s *Store) CloseIdleFiles() {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if s.synced == s.written { // as for tidy
+	// Keep the files open while data is unsynced: the next sync needs the same open file to learn of write errors.
+	if s.synced == s.written {
 		s.files.Tidy()
 		s.files.Tidy()
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// ConsumerNote is the content of a consumer's metadata file.
+// ConsumerNote holds the content to write to a consumer's metadata file, or that was read from it.
 type ConsumerNote struct {
 	Name string
 	// Passing is set for a short-lived consumer, whose file is not synced and may be lost in a power loss.
@@ -35,7 +35,7 @@ func (n *ConsumerNote) Write(fs vfs.FS, dir string) error {
 	return write(fs, dirName, name, n.Text)
 }
 
-// EachConsumer calls f for each consumer that is in a stream's directory.
+// EachConsumer calls f for each consumer that has a metadata file in a stream's directory.
 func EachConsumer(fs vfs.FS, streamDir string, f func(n ConsumerNote)) error {
 	for _, dirName := range []string{ConsumersDir, ShortLivedDir} {
 		dir := path.Join(streamDir, dirName)
@@ -54,10 +54,10 @@ func EachConsumer(fs vfs.FS, streamDir string, f func(n ConsumerNote)) error {
 	return nil
 }
 
-// ErrInMemory is the error of ReadConsumer for an in-memory consumer, which ended with its server.
+// ErrInMemory is returned by ReadConsumer for an in-memory consumer, whose state was lost when its server stopped.
 var ErrInMemory = errors.New("it was in memory")
 
-// ReadConsumer reads the file of a consumer that is to be opened.
+// ReadConsumer reads a consumer's metadata file and checks that the consumer can be opened from it.
 func ReadConsumer(fs vfs.FS, dirName, name string) (*ConsumerMeta, error) {
 	meta, _, err := readConsumer(fs, dirName, name)
 	switch {

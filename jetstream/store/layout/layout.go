@@ -19,19 +19,21 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A file stream's directory:
+// The names in a file stream's directory, which is laid out as follows:
 //
-//	<dir>/jetstream/<account>/<stream>/stream.meta      its configuration
-//	                                  /restoring.meta   until a restore is complete
+//	<dir>/jetstream/<account>/<stream>/stream.meta      the stream's configuration
+//	                                  /restoring.meta   exists until a restore is complete
 //	                                  /deleted.meta     the configuration of a stream that is being deleted
-//	                                  /msgs/            its messages
-//	                                  /consumers/*.meta its consumers' configurations
-//	                                  /passing/*.meta   those of consumers that soon end by themselves, or with the server
+//	                                  /msgs/            the messages
+//	                                  /consumers/*.meta the consumers' configurations
+//	                                  /passing/*.meta   the configurations of short-lived and in-memory consumers
 //
-// Other programs keep their data here too: a nats-server has its streams in <account>/streams/. So only
-// files that midge has made are removed, one by one, and a directory only when it is empty. If a stream's
-// name is taken by something else, its directory gets a number, such as ORDERS.1. The configuration must
-// record that name; otherwise the directory is a copy that somebody has made.
+// Other programs may keep their data here too; nats-server, for example, has its streams in <account>/streams/.
+// Therefore midge removes only files that it has created, one by one, and removes a directory only when it is empty.
+//
+// If a stream's name is already taken by another file or directory, the stream's directory gets a numeric suffix,
+// such as ORDERS.1, and the configuration records that directory name. A directory whose name does not match its
+// configuration is treated as a copy that somebody made by hand.
 const (
 	StreamFile    = "stream"
 	RestoringFile = "restoring"
@@ -39,17 +41,19 @@ const (
 	MsgsDir       = "msgs"
 	ConsumersDir  = "consumers"
 	ShortLivedDir = "passing"
-	DeletedPrefix = ".deleted-" // of directories that format 1 was deleting when it crashed
+	// DeletedPrefix marks a directory that a server using storage format 1 was deleting when it crashed.
+	DeletedPrefix = ".deleted-"
 
-	ImportingPrefix = ".importing-" // of the unfinished copy of a nats-server's stream
+	// ImportingPrefix marks the directory of a stream whose import from nats-server has not finished.
+	ImportingPrefix = ".importing-"
 )
 
-// maxFileName bounds the part of a file name that comes from a name, in bytes. With the suffixes that
-// stores add it stays within the 255 that file systems allow.
+// maxFileName is the maximum length in bytes of the part of a file name that is derived from an account, stream or
+// consumer name. It leaves space for the suffixes that stores add, within the 255 bytes that file systems allow.
 const maxFileName = 200
 
-// FileName makes a file name of an account's or consumer's name. A name that is too long is cut and ends in
-// a digest, after a mark that no other file name has.
+// FileName escapes an account or consumer name for use as a file name. A name that is too long is truncated, and ends
+// in a separator and a digest of the full name. The separator cannot occur in an escaped name.
 func FileName(name string) string {
 	e := strings.ReplaceAll(url.PathEscape(name), ".", "%2E")
 	if len(e) > maxFileName {
@@ -59,10 +63,11 @@ func FileName(name string) string {
 	return e
 }
 
-// DistinctFileName is FileName for a name that differs only in case from an existing one.
+// DistinctFileName returns FileName with a digest of the name appended. It is used for a name that differs only in
+// case from an existing name, so that the two do not collide on a case-insensitive file system.
 func DistinctFileName(name string) string { return FileName(name) + foldedMark + digest(name)[:16] }
 
-// foldedMark precedes the digest of a name. No escaped name contains it.
+// foldedMark separates a file name from the digest that is appended to it. It cannot occur in an escaped name.
 const foldedMark = "%~"
 
 func digest(name string) string {
@@ -70,7 +75,7 @@ func digest(name string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// AccountDir returns the name of an account's directory, given the names of the existing ones.
+// AccountDir returns the name of an account's directory, given the names of all existing account directories.
 func AccountDir(names []string, account string) string {
 	name, apart := FileName(account), DistinctFileName(account)
 	if !slices.Contains(names, name) && slices.ContainsFunc(names, func(other string) bool { return other == apart || strings.EqualFold(other, name) }) {
@@ -79,10 +84,12 @@ func AccountDir(names []string, account string) string {
 	return name
 }
 
-// Accounts returns the accounts that have a directory in dir, by the names of the directories.
+// Accounts returns the names of the accounts that have a subdirectory in dir. It derives them from the
+// subdirectories' names.
 func Accounts(fs vfs.FS, dir string) (list []string) {
 	names, err := fs.List(dir)
-	if err != nil { // there is none yet
+	// The directory may not exist yet.
+	if err != nil {
 		return nil
 	}
 	for _, n := range names {
@@ -93,24 +100,26 @@ func Accounts(fs vfs.FS, dir string) (list []string) {
 	return list
 }
 
-// StreamMeta is what is stored about a stream.
+// StreamMeta is the metadata that is stored for a stream.
 type StreamMeta struct {
 	Name    string            `json:"name"`
 	Created time.Time         `json:"created"`
 	Config  *api.StreamConfig `json:"config"`
 }
 
-// PlacedMeta is a StreamMeta that also says in which directory the stream is.
+// PlacedMeta is the content of a stream's metadata file: a StreamMeta plus the stream's directory name and Raft
+// group.
 type PlacedMeta struct {
 	StreamMeta
-	DirName string `json:"folder,omitempty"` // its name, unless that is the stream's
+	DirName string `json:"folder,omitempty"` // the directory's name, or "" if it equals the stream's name
 	Group   string `json:"group,omitempty"`  // the stream's Raft group, "" if it is not replicated
-	// Migrated is set while the replica waits for the other replicas of a migrated nats-server cluster.
+	// Migrated is set while this replica, which was migrated from a nats-server cluster, waits for the stream's other
+	// migrated replicas.
 	Migrated *Migrated `json:"former,omitempty"`
 }
 
-// WriteStream saves what is stored about a stream in its directory dir. group is its Raft group, "" for
-// none.
+// WriteStream writes a stream's metadata file in dir. The parameter group is the stream's Raft group, or "" if the
+// stream is not replicated.
 func WriteStream(fs vfs.FS, dir string, stream StreamMeta, group string) error {
 	meta := PlacedMeta{StreamMeta: stream, Group: group}
 	if dirName := path.Base(dir); dirName != stream.Name {
@@ -123,8 +132,8 @@ func WriteStream(fs vfs.FS, dir string, stream StreamMeta, group string) error {
 	return metafile.Write(fs, dir, StreamFile, text)
 }
 
-// ReadPlaced reads the configuration of a stream, and reports whether one of its two generations is
-// damaged.
+// ReadPlaced reads the metadata file of the stream in dir. The result damaged reports whether one of the file's two
+// generations (see package metafile) is damaged.
 func ReadPlaced(fs vfs.FS, dir string) (m *PlacedMeta, damaged bool, err error) {
 	text, err := metafile.Read(fs, dir, StreamFile)
 	if err != nil {
@@ -140,23 +149,24 @@ func ReadPlaced(fs vfs.FS, dir string) (m *PlacedMeta, damaged bool, err error) 
 	return m, text.Damaged, nil
 }
 
-// Content is what an account's directory holds under a name.
+// Content classifies an entry in an account's directory by what it contains.
 type Content int
 
-// What a directory may hold.
+// The kinds of Content.
 const (
-	HoldsStream  Content = iota // a stream of midge's, damaged or not
-	HoldsRemains                // of a deletion or a restore that a crash has interrupted [J-73]
-	HoldsNothing                // an empty directory, as a crash leaves it when a stream is created
+	HoldsStream  Content = iota // a midge stream, possibly damaged
+	HoldsRemains                // leftovers of a deletion or restore that a crash interrupted [J-73]
+	HoldsNothing                // an empty directory, as left by a crash during stream creation
 	HoldsOthers                 // anything else
 )
 
-// Inspect returns what a directory holds. Only files that midge has written prove that the directory is
-// midge's.
+// Inspect classifies the content of a directory. A directory counts as midge's only if it contains files that midge
+// has written.
 func Inspect(fs vfs.FS, dir string) Content {
 	names, err := fs.List(dir)
 	switch {
-	case err != nil: // a file, or not for us to read
+	// The path is a regular file, or a directory that this process may not read.
+	case err != nil:
 		return HoldsOthers
 	case IsHollow(fs, dir, names):
 		if slices.ContainsFunc(names, func(n string) bool { return metafile.IsUnfinished(fs, dir, n) }) {
@@ -184,8 +194,9 @@ func Inspect(fs vfs.FS, dir string) Content {
 	return HoldsOthers
 }
 
-// IsHollow reports whether a directory with these entries holds only what a power loss leaves while a stream
-// is created or removed: empty subdirectories and unfinished metadata.
+// IsHollow reports whether dir, whose entries are given in names, is effectively empty. It may contain only what a
+// power loss can leave behind while a stream is being created or removed: empty subdirectories and unfinished
+// metadata files.
 func IsHollow(fs vfs.FS, dir string, names []string) bool {
 	for _, n := range names {
 		if metafile.IsUnfinished(fs, dir, n) {
@@ -199,11 +210,12 @@ func IsHollow(fs vfs.FS, dir string, names []string) bool {
 	return true
 }
 
-// ErrOtherFiles is the error of Clear for a directory that also holds files of other programs.
+// ErrOtherFiles is returned by Clear for a directory that also contains files of other programs.
 var ErrOtherFiles = errors.New("holds files that are not midge's")
 
-// Clear removes midge's files from a stream's directory, the metadata named in marks last, and then the
-// directory. If other files are there, they stay and it returns ErrOtherFiles.
+// Clear removes midge's files from a stream's directory, and then the directory itself. The metadata files named in
+// marks are removed last. If the directory contains other programs' files, Clear leaves them in place and returns
+// ErrOtherFiles.
 func Clear(fs vfs.FS, dir string, marks ...string) error {
 	for _, sub := range []string{MsgsDir, ConsumersDir, ShortLivedDir} {
 		if err := metafile.ClearOwn(fs, path.Join(dir, sub)); err != nil {
@@ -222,11 +234,12 @@ func Clear(fs vfs.FS, dir string, marks ...string) error {
 	return nil
 }
 
-// NATSDirs are the names of nats-server's own directories within that of an account.
+// NATSDirs lists the subdirectories that nats-server creates in an account's directory.
 var NATSDirs = []string{"streams", "templates", "__snapshots__", "_js_"}
 
-// FreeDir returns the first candidate for a stream's directory in parent that holds nothing, is not
-// one of NATSDirs, and for whose name inUse returns false.
+// FreeDir returns the path of an available directory in parent for a new stream. It picks the first name from
+// Candidate that is not one of NATSDirs, for which inUse returns false, and whose directory is missing or effectively
+// empty.
 func FreeDir(fs vfs.FS, parent, stream string, inUse func(name string) bool) (dir string, err error) {
 	for i := range MaxCandidates {
 		name := Candidate(stream, i)
@@ -242,11 +255,11 @@ func FreeDir(fs vfs.FS, parent, stream string, inUse func(name string) bool) (di
 	return "", fmt.Errorf("no folder in %s is free for stream %s: other files have all its possible names", parent, stream)
 }
 
-// MaxCandidates is how many directories are tried for one stream.
+// MaxCandidates is the maximum number of directory names that are tried for one stream.
 const MaxCandidates = 1000
 
-// Candidate returns the nth name that a stream's directory may have: the stream's own, and
-// then others with a number.
+// Candidate returns the nth possible name for a stream's directory: the stream's name for n == 0, and otherwise the
+// stream's name with n as a suffix.
 func Candidate(stream string, n int) string {
 	if n == 0 {
 		return stream
@@ -254,27 +267,28 @@ func Candidate(stream string, n int) string {
 	return fmt.Sprintf("%s.%d", strings.ToValidUTF8(stream[:min(len(stream), maxFileName)], ""), n)
 }
 
-// ConsumerMeta is what is stored about a consumer.
+// ConsumerMeta is the metadata that is stored for a consumer.
 type ConsumerMeta struct {
 	Name    string              `json:"name"`
 	Created time.Time           `json:"created"`
 	Start   uint64              `json:"start"`
 	Resume  uint64              `json:"resume,omitempty"`
 	Config  *api.ConsumerConfig `json:"config"`
-	// Stored is set if a consumer with mem_storage has its state in the stream's store, which is
-	// replicated.
+	// Stored is set if the consumer keeps its state in the store of a replicated stream, although it is configured
+	// with mem_storage.
 	Stored bool `json:"stored,omitempty"`
 }
 
-// ConsumerFile returns the name of a consumer's file in a directory. If a case-insensitive file system maps
-// that name to another consumer's file, a digest tells them apart.
+// ConsumerFile returns the name of a consumer's metadata file in a directory. If a case-insensitive file system maps
+// the plain name to another consumer's file, ConsumerFile returns the name with a digest appended.
 func ConsumerFile(fs vfs.FS, dirName, consumer string) (string, error) {
 	name, apart := FileName(consumer), DistinctFileName(consumer)
 	if _, err := metafile.Read(fs, dirName, apart); !errors.Is(err, vfs.ErrNotExist) {
 		return apart, err
 	}
 	m, err := metafile.Read(fs, dirName, name)
-	if vfs.IsShortage(err) { // it may be the other's
+	// The file cannot be read at the moment, so it is unknown whether it belongs to another consumer.
+	if vfs.IsShortage(err) {
 		return "", err
 	}
 	var meta struct{ Name string }
@@ -284,9 +298,9 @@ func ConsumerFile(fs vfs.FS, dirName, consumer string) (string, error) {
 	return name, nil
 }
 
-// ShortLivedThreshold is the longest inactive threshold of a short-lived consumer: one that expires before a
-// machine is back from a power loss. Its file is not synced, so it survives the end of the process but
-// perhaps not a power loss.
+// ShortLivedThreshold is the longest inactive threshold for which an ephemeral consumer counts as short-lived. Such a
+// consumer would expire before a machine has restarted after a power loss, so its file is not synced. The file
+// survives the end of the process, but may not survive a power loss.
 const ShortLivedThreshold = time.Minute
 
 // IsShortLived reports whether a consumer is ephemeral and expires soon when it is not used.

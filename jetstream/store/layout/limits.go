@@ -5,7 +5,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// LimitsOf returns what the store enforces.
+// LimitsOf returns the limits in a stream's configuration that the store enforces.
 func LimitsOf(c *api.StreamConfig) store.Limits {
 	return store.Limits{
 		MaxMsgs: c.MaxMsgs, MaxBytes: c.MaxBytes, MaxMsgsPerSubject: c.MaxMsgsPerSubject, MaxAge: c.MaxAge,

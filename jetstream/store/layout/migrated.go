@@ -15,28 +15,31 @@ func Identity(account, stream string, created time.Time) string {
 	return token.ShortName(account+" "+stream+" "+strconv.FormatInt(created.UnixNano(), 10), 8)
 }
 
-// Migrated describes a replica as it was in the nats-server cluster that it was migrated from. A replica
-// that has it in its configuration waits until one of the stream's replicas has been chosen.
+// Migrated describes the state that a replica had in the nats-server cluster from which it was migrated. While a
+// replica's metadata has a Migrated, the replica waits until one of the stream's replicas has been chosen to continue
+// the stream.
 type Migrated struct {
 	// Replicas is how many replicas the stream had.
 	Replicas int `json:"replicas"`
-	// Term and Index are those of the newest entry in this replica's Raft log, 0 if that could not be read.
+	// Term and Index identify the newest entry in this replica's Raft log. They are 0 if the log could not be read.
 	Term  uint64 `json:"term,omitempty"`
 	Index uint64 `json:"index,omitempty"`
-	// Last is the last sequence of the replica.
+	// Last is the last stream sequence in this replica.
 	Last uint64 `json:"last"`
-	// Missing is about how many messages the replica lacks because its files were damaged or cut short.
+	// Missing is the approximate number of messages that the replica lacks because its files were damaged or
+	// truncated.
 	Missing uint64 `json:"missing,omitempty"`
 }
 
-// Compare returns a positive number if m is more up to date than o, and a negative one if it is less. Among
-// a majority of replicas, the one with the newest log entry has all committed entries.
+// Compare returns a positive number if m is more up to date than o, a negative number if it is less up to date, and 0
+// otherwise. In any majority of the replicas, the most up-to-date replica has all committed entries.
 func (m *Migrated) Compare(o *Migrated) int {
 	return cmp.Or(cmp.Compare(m.Term, o.Term), cmp.Compare(m.Index, o.Index), cmp.Compare(m.Last, o.Last))
 }
 
-// quarantineMark is in the name of a quarantined directory.
+// quarantineMark is the substring that marks the name of a quarantined directory.
 const quarantineMark = ".aside-"
 
-// IsQuarantined reports whether a directory is quarantined: it is not served, whatever it holds.
+// IsQuarantined reports whether dir has the name of a quarantined directory. A stream in such a directory is never
+// served.
 func IsQuarantined(dir string) bool { return strings.Contains(dir, quarantineMark) }

@@ -8,8 +8,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// ReadersFile stores the consumers on origin streams that an account still has to delete. It is in a
-// directory next to those of the streams, and has the name of the account's directory.
+// ReadersFile is the file that lists the consumers that an account's mirrors and sources have created on origin
+// streams, and that the account still has to delete. The file is in Dir, outside the stream directories, and is named
+// after the account's directory.
 type ReadersFile struct {
 	FS         vfs.FS
 	Dir        string

@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// SalvageSubjects finds the subjects of a stream in its configuration, even if that does not verify: they
-// are only used to refuse requests.
+// SalvageSubjects extracts a stream's subjects from its metadata file, even if the file fails its checksum. The
+// result may be wrong, so it is used only to reject publishes to an offline stream.
 func SalvageSubjects(fs vfs.FS, dir string) []string {
 	for _, text := range metafile.Salvage(fs, dir, StreamFile) {
 		_, list, ok := bytes.Cut(text, []byte(`"subjects":`))

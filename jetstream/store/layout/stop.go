@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// stoppedFile is in a store_dir from an orderly stop until the next start.
+// stoppedFile is the marker file that a clean shutdown leaves in the store_dir. The next startup removes it.
 const stoppedFile = "stopped"
 
 // Disk is a file system that remembers whether a directory sync has failed.
@@ -31,28 +31,33 @@ func (d *Disk) noteFailure(err error) error {
 	return err
 }
 
-// NoteStopped records that all directories of a store_dir are synced, if they are, so that the next start
-// can skip SyncAfterKill. Without streams there is nothing to skip, and it writes nothing.
+// NoteStopped writes the marker of a clean shutdown to a store_dir, so that SyncAfterKill can skip its syncs at the
+// next startup. It writes nothing if a directory sync has failed, or if there are no streams and so no syncs to skip.
 func (d *Disk) NoteStopped(storeDir string) {
 	if !d.failed.Load() && len(Accounts(d, path.Join(storeDir, "jetstream"))) > 0 {
-		_ = metafile.Write(d, storeDir, stoppedFile, nil) // without it the next start only takes longer
+		// An error is harmless: without the marker, the next startup is only slower.
+		_ = metafile.Write(d, storeDir, stoppedFile, nil)
 	}
 }
 
-// NoteRunning undoes NoteStopped. It must be called before any directory of the store_dir changes.
+// NoteRunning removes the marker that NoteStopped wrote. It must be called before any directory in the store_dir
+// changes.
 func NoteRunning(fs vfs.FS, storeDir string) error { return metafile.Remove(fs, storeDir, stoppedFile) }
 
-// SyncAfterKill syncs the directories of a store_dir, unless its last server stopped cleanly. A killed
-// server may have left directory entries unsynced, which the next one is about to serve and rely on. [J-63]
+// SyncAfterKill syncs the directories of a store_dir, unless the previous server shut down cleanly. A killed server
+// may have left directory entries unsynced, and the new server must make them durable before it relies on them.
+// [J-63]
 func SyncAfterKill(fs vfs.FS, storeDir string) error {
 	_, unread := metafile.Read(fs, storeDir, stoppedFile)
-	failed := NoteRunning(fs, storeDir) // which syncs storeDir
+	// NoteRunning also syncs storeDir itself.
+	failed := NoteRunning(fs, storeDir)
 	if unread == nil {
 		return failed
 	}
 	sync := func(dir string) []string {
 		names, err := fs.List(dir)
-		if err == nil { // else it is missing, a file, or not for us to read
+		// Skip a path that is missing, is a regular file, or may not be read by this process.
+		if err == nil {
 			failed = errors.Join(failed, fs.SyncDir(dir))
 		}
 		return names

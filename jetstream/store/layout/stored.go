@@ -12,16 +12,18 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Stored is a stream on disk, as its configuration describes it.
+// Stored identifies a stream on disk, based on its metadata file.
 type Stored struct {
 	Name, Dir string
 	ID        string // see Identity
-	Group     string // "" if it is not replicated
+	Group     string // the stream's Raft group, or "" if it is not replicated
 }
 
-// ListStored returns the streams of an account. root has the directories of all accounts.
+// ListStored returns the streams that an account has on disk. The parameter root is the parent of all account
+// directories.
 func ListStored(fs vfs.FS, root, account string) (list []Stored) {
-	accounts, _ := fs.List(root) // there may be none
+	// Errors are ignored, because the directories may not exist.
+	accounts, _ := fs.List(root)
 	dir := path.Join(root, AccountDir(accounts, account))
 	names, _ := fs.List(dir)
 	for _, name := range names {
@@ -32,8 +34,8 @@ func ListStored(fs vfs.FS, root, account string) (list []Stored) {
 	return list
 }
 
-// ReadStored returns the stream in a directory. It returns false for a directory whose configuration
-// cannot be read, and for one that was quarantined or that somebody has copied.
+// ReadStored identifies the stream in a directory. It returns false if the metadata cannot be read, or if the
+// directory's name does not match the metadata because the directory was quarantined or copied.
 func ReadStored(fs vfs.FS, dir, account string) (s Stored, ok bool) {
 	m, _, err := ReadPlaced(fs, dir)
 	if err != nil || cmp.Or(m.DirName, m.Name) != path.Base(dir) {
@@ -42,15 +44,17 @@ func ReadStored(fs vfs.FS, dir, account string) (s Stored, ok bool) {
 	return Stored{Name: m.Name, Dir: dir, ID: Identity(account, m.Name, m.Created), Group: m.Group}, true
 }
 
-// Quarantined is a directory that was quarantined. Its Name and ID are "" if its configuration cannot be read.
+// Quarantined describes a quarantined stream directory. Name and ID are "" if its metadata cannot be read.
 type Quarantined struct {
 	Stored
 	Since time.Time
 }
 
-// ListQuarantined returns the directories of an account that Quarantine has made, and that still have their names.
+// ListQuarantined returns an account's quarantined stream directories. It recognizes them by the names that
+// Quarantine gave them, so it omits any that were renamed later.
 func ListQuarantined(fs vfs.FS, root, account string) (list []Quarantined) {
-	accounts, _ := fs.List(root) // there may be none
+	// Errors are ignored, because the directories may not exist.
+	accounts, _ := fs.List(root)
 	dir := path.Join(root, AccountDir(accounts, account))
 	names, _ := fs.List(dir)
 	for _, name := range names {
@@ -71,11 +75,13 @@ func ListQuarantined(fs vfs.FS, root, account string) (list []Quarantined) {
 	return list
 }
 
-// Discard removes the files of a stream whose store is closed. A crash leaves either the whole stream or
-// HoldsRemains. If other files are there, they stay and it returns ErrOtherFiles.
+// Discard removes the files of a stream whose store is closed. A crash during Discard leaves either the whole stream,
+// or a directory that Inspect classifies as HoldsRemains. If the directory contains other programs' files, Discard
+// leaves them in place and returns ErrOtherFiles.
 func Discard(fs vfs.FS, dir string) error {
 	err := metafile.Rename(fs, dir, StreamFile, DeletedFile)
-	if err != nil && !errors.Is(err, vfs.ErrNotExist) { // it has no configuration yet
+	// ErrNotExist only means that the stream's metadata file has not been written yet.
+	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
 		return err
 	}
 	return Clear(fs, dir, RestoringFile, DeletedFile)

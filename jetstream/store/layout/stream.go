@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// OtherDirError is the error for a directory that holds the stream of another directory:
-// somebody has renamed or copied it.
+// OtherDirError reports that a stream's metadata names a different directory than the one it was found in. Somebody
+// has renamed or copied the directory.
 type OtherDirError struct{ Stream, DirName string }
 
 // Error implements error.
@@ -18,9 +18,9 @@ func (e *OtherDirError) Error() string {
 	return fmt.Sprintf("the configuration is that of stream %q, whose folder is called %q", e.Stream, e.DirName)
 }
 
-// ReadStream reads the metadata of the stream in a directory, and checks that it can be served from there.
-// With an OtherDirError it also returns what was read. It reports whether one of the metadata's two
-// generations is damaged.
+// ReadStream reads the metadata of the stream in dir, and checks that this server can serve the stream from that
+// directory. If the error is an OtherDirError, the metadata is returned as well. The result damaged reports whether
+// one of the metadata file's two generations is damaged.
 func ReadStream(fs vfs.FS, dir string) (meta *PlacedMeta, damaged bool, err error) {
 	if meta, damaged, err = ReadPlaced(fs, dir); err != nil {
 		return nil, damaged, err

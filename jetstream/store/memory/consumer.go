@@ -52,6 +52,5 @@ func (c *consumer) GiveUp(streamSeq uint64, keep bool) bool { return c.state.Giv
 // Reset implements store.Consumer.
 func (c *consumer) Reset(n store.ConsumerState) { c.state = n.Clone() }
 
-// NewConsumer returns the state of a consumer that is kept in memory only,
-// whatever its stream is.
+// NewConsumer returns a consumer state that is kept only in memory, regardless of the storage type of its stream.
 func NewConsumer(name string) store.Consumer { return &consumer{name: name} }

@@ -1,10 +1,9 @@
-// Package memory is the store of a stream that does not outlive the process: the
-// same behaviour as store/file, tested by the same suite, without its promises
-// about a disk. [J-76]
+// Package memory implements the store for streams with memory storage, which do not outlive the process. It behaves
+// like store/file and is tested by the same suite, but gives no durability guarantees. [J-76]
 //
-// Messages are kept in blocks of a fixed number of sequences, each message one slice of bytes; a subject
-// has the sorted list of its sequences. Blocks and lists release their memory as their front is removed.
-// One mutex guards everything: no call waits for anything.
+// Messages are kept in blocks that each cover a fixed number of sequences, with one byte slice per message. Each
+// subject has a sorted list of its sequences. Blocks and lists release their memory as the oldest messages are
+// removed. A single mutex guards all state, and no call blocks while it holds the mutex.
 package memory
 
 import (
@@ -47,7 +46,7 @@ type block struct {
 	msgs [blockMessages]message
 }
 
-// message is one message; data is nil if there is none.
+// message is one slot of a block. Its data is nil if no message is stored at that sequence.
 type message struct {
 	data    []byte // subject, header, payload
 	time    int64
@@ -57,13 +56,13 @@ type message struct {
 	header  uint32
 }
 
-// postings are the live sequences of one subject. Those before head are gone.
+// postings is the sorted list of one subject's sequences. The entries before index head belong to removed messages.
 type postings struct {
 	seqs []uint64
 	head int
 }
 
-// Open makes an empty stream. firstSeq 0 is 1.
+// Open returns an empty store whose first message will get sequence firstSeq. A firstSeq of 0 is treated as 1.
 func Open(limits store.Limits, firstSeq uint64) *Store {
 	firstSeq = max(firstSeq, 1)
 	return &Store{
@@ -134,8 +133,8 @@ func (s *Store) CheckRoom(r *store.Record) error {
 	return err
 }
 
-// admit checks one message against the limits and returns its accounted size. before is the number of
-// earlier messages of its batch on the same subject, which are not stored yet.
+// admit checks whether a message may be stored under the limits, and returns its accounted size. The parameter before
+// is the number of messages on the same subject that precede it in its batch and are not stored yet.
 func (s *Store) admit(r *store.Record, have store.Totals, before uint64) (uint64, error) {
 	if len(r.Subject)+len(r.Header)+len(r.Payload) > store.MaxRecordBytes || len(r.Subject) > 1<<16-1 {
 		return 0, store.ErrTooLarge
@@ -197,7 +196,7 @@ func (s *Store) append(r *store.Record) error {
 	return nil
 }
 
-// remove takes one message out.
+// remove removes the message at seq, and reports whether there was one.
 func (s *Store) remove(seq uint64) bool {
 	m := s.at(seq)
 	if m == nil {
@@ -233,7 +232,7 @@ func (s *Store) remove(seq uint64) bool {
 	return true
 }
 
-// firstLive finds the first message at or after seq, next if there is none.
+// firstLive returns the sequence of the first stored message at or after seq, or s.next if there is none.
 func (s *Store) firstLive(seq uint64) uint64 {
 	if s.totals.Messages == 0 {
 		return s.next
@@ -252,8 +251,9 @@ func (s *Store) firstLive(seq uint64) uint64 {
 	return s.next
 }
 
-// nextBlock returns the first sequence of the next block that exists. After a long gap, scanning the
-// existing blocks is faster than looking up each number.
+// nextBlock returns the first sequence of the next existing block after seq, or s.next if there is none. If the
+// adjacent block is missing, it scans all existing blocks, which for a long gap is faster than looking up each block
+// number.
 func (s *Store) nextBlock(seq uint64) uint64 {
 	next := (seq/blockMessages + 1) * blockMessages
 	if s.blocks[next/blockMessages] != nil {
@@ -268,8 +268,8 @@ func (s *Store) nextBlock(seq uint64) uint64 {
 	return best
 }
 
-// enforce removes from the front until the limits hold. It returns how many, and the subject of
-// the last one.
+// enforce removes the oldest messages until the stream is within its limits. It returns the number of messages
+// removed, and the subject of the last removed message.
 func (s *Store) enforce() (removed int, subject []byte) {
 	for s.limits.Exceeded(s.totals) {
 		if m := s.at(s.floor); m != nil {
@@ -322,7 +322,8 @@ func (s *Store) Skip(next uint64) error {
 	return nil
 }
 
-// Remove implements store.Stream. A secure removal does no more than drop the reference to the message.
+// Remove implements store.Stream. Even a secure removal only drops the reference to the message; it does not
+// overwrite the data.
 func (s *Store) Remove(seq uint64, _ bool) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -370,7 +371,7 @@ func filters(filter string) []string {
 	return []string{filter}
 }
 
-// sequences returns the sorted sequences of subjects.
+// sequences returns the sequences of all messages on the given subjects, in ascending order.
 func (s *Store) sequences(ids []subjects.ID) (seqs []uint64) {
 	for _, id := range ids {
 		if int(id) < len(s.posts) {
@@ -413,7 +414,7 @@ func (s *Store) Commit(applied uint64) error {
 // Sync implements store.Stream: there is nothing to sync.
 func (s *Store) Sync() error { return nil }
 
-// Maintain implements store.Stream: it forgets subjects without messages.
+// Maintain implements store.Stream. It compacts the subject table once most of its subjects have no messages.
 func (s *Store) Maintain(int64) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// cursor is what a Filter remembers: its subjects.
+// cursor is the state that this store caches in a store.Filter: the filter's compiled subject patterns.
 type cursor struct{ match *subjects.Match }
 
 func match(f *store.Filter) *subjects.Match {
@@ -45,8 +45,8 @@ func (s *Store) Load(seq uint64, into *store.Record) error {
 	return nil
 }
 
-// Next implements store.Stream. With few subjects it searches their lists; with many it scans forward,
-// since a match is near.
+// Next implements store.Stream. If the filter matches few subjects, Next searches the sequence list of each subject.
+// If it matches many, Next scans the messages in order, since a match is likely to be near.
 func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -61,7 +61,7 @@ func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, 
 	return seq, nil
 }
 
-// nextSeq finds the next matching sequence, 0 if there is none.
+// nextSeq returns the sequence of the first message at or after from that matches m, or 0 if there is none.
 func (s *Store) nextSeq(m *subjects.Match, from uint64) uint64 {
 	from = max(from, s.floor)
 	if m.All() {
@@ -117,7 +117,7 @@ func (s *Store) LastFor(filter string, upTo uint64, into *store.Record) error {
 	return nil
 }
 
-// lastUpTo returns the last sequence of a subject at or below upTo, 0 if none.
+// lastUpTo returns a subject's last sequence at or below upTo, or 0 if there is none. An upTo of 0 means no bound.
 func (s *Store) lastUpTo(id subjects.ID, upTo uint64) uint64 {
 	if int(id) >= len(s.posts) || s.table.Entry(id).Messages == 0 {
 		return 0
@@ -174,7 +174,8 @@ func (s *Store) SeqByTime(unixNano int64) uint64 {
 	if s.totals.Messages == 0 {
 		return s.next
 	}
-	// Search over sequences; one without a message counts as the next with one.
+	// Do a binary search over the sequences. A sequence whose message was removed counts as the next sequence that
+	// has a message.
 	n := sort.Search(int(s.next-s.floor), func(i int) bool {
 		seq := s.firstLive(s.floor + uint64(i))
 		return seq == s.next || s.at(seq).time >= unixNano
@@ -256,7 +257,8 @@ func (s *Store) State() store.State {
 		Subjects: s.table.Live(), Applied: s.applied,
 	}
 	if !s.used && s.first == 1 {
-		st.FirstSeq = 0 // never used [J-13]
+		// A stream that has never been used reports 0 as its first sequence. [J-13]
+		st.FirstSeq = 0
 	}
 	if s.lastTime != 0 {
 		st.LastTime = time.Unix(0, s.lastTime)

@@ -1,9 +1,9 @@
-// Package metafile keeps small checksummed files beside a stream or consumer, such as its configuration. It
-// also replaces files atomically, and tells midge's files from those of other programs.
+// Package metafile stores small checksummed metadata files, such as the configuration of a stream or consumer. It
+// also replaces files atomically, and distinguishes midge's files from those of other programs.
 //
-// There are two of each, NAME.meta and NAME.meta.old, the newest generation and the
-// one before. Writing replaces the older one, so that whatever happens one good
-// generation stays; reading takes the newest that verifies. [J-68]
+// Each piece of metadata is kept in two files, NAME.meta and NAME.meta.old, which hold its two most recent
+// generations. A write replaces the older generation, so that one intact generation remains even if the write is
+// interrupted. A read returns the newest generation whose checksum is valid. [J-68]
 package metafile
 
 import (
@@ -21,23 +21,22 @@ import (
 
 const maxBytes = 64 << 20
 
-// Meta is one metadata file as it was read.
+// Meta is the result of reading a metadata file.
 type Meta struct {
 	Data       []byte
 	Generation uint64
-	// Damaged: one of the two generations did not verify. Data is the other one,
-	// and may be the older.
+	// Damaged is set if one of the two generations could not be read or failed its checksum. Data then comes from the
+	// intact generation, which may be the older one.
 	Damaged bool
 }
 
-// Write stores metadata durably under a name in a directory, which it makes
-// if needed.
+// Write durably stores data as the named metadata in dir. It creates dir if necessary.
 func Write(fs vfs.FS, dir, name string, data []byte) error {
 	return write(fs, dir, name, data, true)
 }
 
-// WriteHint is Write for data that only saves time and can be recomputed. It does not sync, so a power loss
-// may damage the file or bring back the previous generation.
+// WriteHint is like Write, but does not sync, so a power loss may damage the file or bring back the previous
+// generation. It is meant for data that only saves time and can be recomputed.
 func WriteHint(fs vfs.FS, dir, name string, data []byte) error {
 	return write(fs, dir, name, data, false)
 }
@@ -51,7 +50,8 @@ func write(fs vfs.FS, dir, name string, data []byte, sync bool) error {
 	}
 	cur, curErr := read(fs, path.Join(dir, name+format.MetaSuffix))
 	old, oldErr := read(fs, path.Join(dir, name+format.MetaOldSuffix))
-	if err := cmp.Or(vfs.Shortage(curErr), vfs.Shortage(oldErr)); err != nil { // which is newer is not known
+	// If a resource shortage prevents reading a generation, it is unknown which of the two is safe to overwrite.
+	if err := cmp.Or(vfs.Shortage(curErr), vfs.Shortage(oldErr)); err != nil {
 		return fmt.Errorf("metadata %s: %w: %w", name, store.ErrFull, err)
 	}
 	generation := max(cur.Generation, old.Generation) + 1
@@ -66,7 +66,9 @@ func write(fs vfs.FS, dir, name string, data []byte, sync bool) error {
 		return !made
 	}
 	curNotOurs, oldNotOurs := notOurs(curErr, format.MetaSuffix), notOurs(oldErr, format.MetaOldSuffix)
-	if unknown != nil { // it may be the newer one, and be readable again
+	// A file that cannot be read at the moment may hold the newer generation and become readable again, so write
+	// nothing.
+	if unknown != nil {
 		return fmt.Errorf("metadata %s: %w", name, unknown)
 	}
 	suffix := format.MetaSuffix
@@ -85,9 +87,9 @@ func write(fs vfs.FS, dir, name string, data []byte, sync bool) error {
 	return nil
 }
 
-// Read reads the newest metadata that verifies. ErrNotExist means that there never was any, ErrMeta that
-// there is and it cannot be read: the asset must stay offline and keep its data. Any other error is a
-// temporary resource shortage, see vfs.Short.
+// Read returns the newest generation of the named metadata whose checksum is valid. It returns ErrNotExist if neither
+// generation exists. It returns store.ErrMeta if the metadata exists but cannot be read; the stream or consumer must
+// then stay offline and keep its data. Any other error is a temporary resource shortage; see vfs.IsShortage.
 func Read(fs vfs.FS, dir, name string) (Meta, error) {
 	cur, curErr := read(fs, path.Join(dir, name+format.MetaSuffix))
 	old, oldErr := read(fs, path.Join(dir, name+format.MetaOldSuffix))
@@ -95,7 +97,9 @@ func Read(fs vfs.FS, dir, name string) (Meta, error) {
 	switch {
 	case missing(curErr) && missing(oldErr):
 		return Meta{}, fmt.Errorf("metadata %s: %w", name, vfs.ErrNotExist)
-	case vfs.IsShortage(curErr) || vfs.IsShortage(oldErr): // the other one may be out of date
+	// If a resource shortage prevents reading one generation, do not fall back to the other, which may be out of
+	// date.
+	case vfs.IsShortage(curErr) || vfs.IsShortage(oldErr):
 		return Meta{}, fmt.Errorf("metadata %s: %w", name, cmp.Or(vfs.Shortage(curErr), vfs.Shortage(oldErr)))
 	case curErr != nil && oldErr != nil:
 		return Meta{}, fmt.Errorf("metadata %s: %w: %w", name, store.ErrMeta, errors.Join(curErr, oldErr))
@@ -108,8 +112,8 @@ func Read(fs vfs.FS, dir, name string) (Meta, error) {
 	return m, nil
 }
 
-// Salvage returns what may be the data of each generation, whether it verifies or
-// not: to be shown, not to be used.
+// Salvage returns the raw data of each generation without verifying its checksum. The data may be corrupt, so it is
+// suitable for reporting but must not be relied on.
 func Salvage(fs vfs.FS, dir, name string) (list [][]byte) {
 	for _, suffix := range []string{format.MetaSuffix, format.MetaOldSuffix} {
 		f, err := fs.Open(path.Join(dir, name+suffix))
@@ -122,7 +126,7 @@ func Salvage(fs vfs.FS, dir, name string) (list [][]byte) {
 				list = append(list, b[min(n, format.MetaHead):n])
 			}
 		}
-		_ = f.Close() // it was only read
+		_ = f.Close() // a Close error is harmless after reading
 	}
 	return list
 }
@@ -132,7 +136,7 @@ func read(fs vfs.FS, name string) (Meta, error) {
 	if err != nil {
 		return Meta{}, err
 	}
-	defer func() { _ = f.Close() }() // it was only read
+	defer func() { _ = f.Close() }() // a Close error is harmless after reading
 	size, err := f.Size()
 	if err != nil {
 		return Meta{}, err
@@ -151,7 +155,7 @@ func read(fs vfs.FS, name string) (Meta, error) {
 	return Meta{Data: data, Generation: generation}, nil
 }
 
-// List returns the sorted names that have metadata in a directory, readable or not.
+// List returns the sorted names of all metadata in a directory, including metadata that cannot be read.
 func List(fs vfs.FS, dir string) ([]string, error) {
 	files, err := fs.List(dir)
 	if errors.Is(err, vfs.ErrNotExist) {
@@ -173,8 +177,8 @@ func List(fs vfs.FS, dir string) ([]string, error) {
 	return names, nil
 }
 
-// Rename renames metadata, durably and in one step: it needs no disk space. The generation before is left
-// under the old name.
+// Rename renames metadata durably and atomically, without needing free disk space. Only the newest generation is
+// renamed; the previous generation stays under the old name.
 func Rename(fs vfs.FS, dir, from, to string) error {
 	newest, newestErr := read(fs, path.Join(dir, from+format.MetaSuffix))
 	old, oldErr := read(fs, path.Join(dir, from+format.MetaOldSuffix))
@@ -192,8 +196,8 @@ func Rename(fs vfs.FS, dir, from, to string) error {
 	return nil
 }
 
-// Remove deletes metadata durably. The newest generation goes last, so that a crash does not bring
-// the one before it back.
+// Remove deletes metadata durably. The newest generation is removed last, so that a crash in between does not make
+// the previous generation current again.
 func Remove(fs vfs.FS, dir, name string) error {
 	first, last := path.Join(dir, name+format.MetaOldSuffix), path.Join(dir, name+format.MetaSuffix)
 	old, oldErr := read(fs, first)

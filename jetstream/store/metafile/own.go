@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// HoldsOwn reports whether a directory has files that only a file.Store makes: segments,
-// whole or damaged. It changes nothing.
+// HoldsOwn reports whether a directory contains segment files, intact or damaged, which only a file.Store creates. It
+// does not modify the directory.
 func HoldsOwn(fs vfs.FS, dir string) bool {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -28,9 +28,9 @@ func HoldsOwn(fs vfs.FS, dir string) bool {
 	return false
 }
 
-// ClearOwn removes the files that a file.Store and Write have made in a directory, except for the metadata
-// named in keep, and then the directory if it is empty. What else is in it stays. The removals are durable
-// when it returns, if anything is left; a directory that does not exist is no error.
+// ClearOwn removes the files that a file.Store or Write created in dir, except for the metadata named in keep. Other
+// programs' files are left in place. If dir is then empty, ClearOwn removes it too. The removal of the files is
+// durable on return, but the removal of dir is not synced. It is not an error if dir does not exist.
 func ClearOwn(fs vfs.FS, dir string, keep ...string) error {
 	names, err := fs.List(dir)
 	if errors.Is(err, vfs.ErrNotExist) {
@@ -72,13 +72,14 @@ func isOwn(fs vfs.FS, dir, name string) (bool, error) {
 	if err == nil || errors.Is(err, vfs.ErrNotExist) || errors.Is(err, os.ErrPermission) {
 		return made, nil
 	}
-	if _, listErr := fs.List(path.Join(dir, name)); listErr == nil { // a directory
+	// A directory cannot be read as a file, and is not one of midge's files.
+	if _, listErr := fs.List(path.Join(dir, name)); listErr == nil {
 		return false, nil
 	}
 	return false, err
 }
 
-// recognize is isOwn, but returns every error of reading the file.
+// recognize implements isOwn. Unlike isOwn, it returns every error that occurs while reading the file.
 func recognize(fs vfs.FS, dir, name string) (bool, error) {
 	base := strings.TrimSuffix(name, format.TempSuffix)
 	if isStoreFile(trimLostPrefix(base)) {
@@ -104,14 +105,15 @@ func trimLostPrefix(name string) string {
 	return name
 }
 
-// IsUnfinished reports whether a file is metadata that Write had not completed when the system stopped, and
-// that was therefore never in effect.
+// IsUnfinished reports whether a file is a temporary file that an interrupted Write left behind. The metadata in such
+// a file never took effect.
 func IsUnfinished(fs vfs.FS, dir, name string) bool {
 	whole, unfinished := strings.CutSuffix(name, format.TempSuffix)
 	if !unfinished || !strings.HasSuffix(whole, format.MetaSuffix) && !strings.HasSuffix(whole, format.MetaOldSuffix) {
 		return false
 	}
-	made, _ := isOwn(fs, dir, name) // if that is unknown it is left alone
+	// A file that cannot be read is treated as another program's, so that it is left alone.
+	made, _ := isOwn(fs, dir, name)
 	return made
 }
 
@@ -122,28 +124,28 @@ func isStoreFile(name string) bool {
 	return segment || index
 }
 
-// lockName is the file by which vfs.OS locks a directory.
+// lockName is the name of the file that vfs.OS uses to lock a directory.
 const lockName = "LOCK"
 
-// isEmpty reports whether there is nothing in a file.
+// isEmpty reports whether a file has size zero.
 func isEmpty(fs vfs.FS, name string) (bool, error) {
 	f, err := fs.Open(name)
 	if err != nil {
 		return false, err
 	}
 	size, err := f.Size()
-	_ = f.Close() // it was only looked at
+	_ = f.Close() // a Close error is harmless, as nothing was written
 	return err == nil && size == 0, err
 }
 
-// RemoveOwn removes a file if midge has made it. Any other file stays, since people keep all kinds of
-// things in a server's directory.
+// RemoveOwn removes a file only if midge created it. Other files are left in place, because users and other programs
+// may keep their own files in a server's directory.
 func RemoveOwn(fs vfs.FS, name string) error {
 	_, err := removeOwn(fs, name)
 	return err
 }
 
-// removeOwn is RemoveOwn, and reports whether the file was midge's.
+// removeOwn is like RemoveOwn, but also reports whether the file was midge's.
 func removeOwn(fs vfs.FS, name string) (bool, error) {
 	made, err := isOwn(fs, path.Dir(name), path.Base(name))
 	if made {
@@ -155,14 +157,14 @@ func removeOwn(fs vfs.FS, name string) (bool, error) {
 	return made, nil
 }
 
-// beginsWith reports whether a file begins with a mark. A power loss may have left
-// zeros in its place, or nothing, and damage may have changed a byte.
+// beginsWith reports whether a file begins with the given magic bytes. It also accepts an empty file or a header of
+// zeros, which a power loss can leave, and a header with one damaged byte.
 func beginsWith(fs vfs.FS, name string, mark [8]byte) (bool, error) {
 	f, err := fs.Open(name)
 	if err != nil {
 		return false, err
 	}
-	defer func() { _ = f.Close() }() // it was only read
+	defer func() { _ = f.Close() }() // a Close error is harmless after reading
 	var b [8]byte
 	n, err := f.ReadAt(b[:], 0)
 	if err != nil && !errors.Is(err, io.EOF) {

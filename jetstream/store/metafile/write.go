@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// ReplaceFile replaces a file atomically. With sync the new one is durable afterwards, and the old one
-// stays complete until then.
+// ReplaceFile replaces a file atomically, by writing a temporary file and renaming it. If sync is set, the new
+// content is durable on return, and a crash before then leaves either the old or the new content intact.
 func ReplaceFile(fs vfs.FS, name string, data []byte, sync bool) error {
 	tmp := name + format.TempSuffix
 	if err := RemoveOwn(fs, tmp); err != nil {
@@ -23,14 +23,15 @@ func ReplaceFile(fs vfs.FS, name string, data []byte, sync bool) error {
 		err = fs.SyncDir(path.Dir(name))
 	}
 	if err != nil {
-		_ = fs.Remove(tmp) // the error that matters is the first
+		_ = fs.Remove(tmp) // best effort; the earlier error is the one to report
 		return fmt.Errorf("write %s: %w", name, err)
 	}
 	return nil
 }
 
-// CreateFile writes a file that must not exist yet. With sync it is durable, except for its name. A partly
-// written file is removed: on a full disk it would only take up space.
+// CreateFile writes a file that must not exist yet. If sync is set, the content is durable on return, but the
+// directory entry is not. After an error the partly written file is removed, so that it does not take up space on a
+// full disk.
 func CreateFile(fs vfs.FS, name string, data []byte, sync bool) error {
 	f, err := fs.Create(name)
 	if err != nil {
@@ -44,7 +45,7 @@ func CreateFile(fs vfs.FS, name string, data []byte, sync bool) error {
 		err = cerr
 	}
 	if err != nil {
-		_ = fs.Remove(name) // the error that matters is the first
+		_ = fs.Remove(name) // best effort; the earlier error is the one to report
 	}
 	return err
 }

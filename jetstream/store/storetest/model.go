@@ -1,5 +1,5 @@
-// Package storetest is the test suite of both stores: scenarios, and a random comparison with a model so
-// simple that it is obviously correct.
+// Package storetest is the test suite for both the file store and the memory store. It runs fixed scenarios, and
+// compares a store under random operations with a model that is simple enough to be obviously correct.
 package storetest
 
 import (
@@ -23,14 +23,14 @@ type Message struct {
 	Payload string
 }
 
-// Model is a stream as a slice of messages.
+// Model is a reference implementation of a stream store, which keeps all messages in a slice.
 type Model struct {
 	Limits   store.Limits
-	Msgs     []Message // by sequence
+	Msgs     []Message // sorted by sequence
 	Next     uint64
 	LastTime int64
 	Applied  uint64
-	// Size is the accounting formula of the store under test.
+	// Size computes the accounted size of a message in the same way as the store under test.
 	Size      func(subject, header, payload int) uint64
 	Consumers map[string]*store.ConsumerState
 }
@@ -65,7 +65,7 @@ func (m *Model) Totals() (t store.Totals) {
 	return t
 }
 
-// Matching returns the messages that one of the filters matches; all without one.
+// Matching returns the messages that match any of the filters, or all messages if no filter is given.
 func (m *Model) Matching(filters ...string) (list []Message) {
 	for _, x := range m.Msgs {
 		if len(filters) == 0 || slices.ContainsFunc(filters, func(f string) bool { return subject.Matches(x.Subject, f) }) {
@@ -88,7 +88,7 @@ func (m *Model) onSubject(name string) (list []Message) {
 	return list
 }
 
-// Append stores one message or returns why not.
+// Append stores one message, or returns the error that the store under test should return for it.
 func (m *Model) Append(r *store.Record) error {
 	x := Message{Seq: r.Seq, Time: r.Time, TTL: r.TTL, Subject: string(r.Subject), Header: string(r.Header), Payload: string(r.Payload)}
 	if x.Seq == 0 {
@@ -155,7 +155,7 @@ func (m *Model) Remove(seq uint64) bool {
 	return len(m.Msgs) < n
 }
 
-// Purge deletes what a purge names and returns how many.
+// Purge removes the messages that p selects, and returns their number.
 func (m *Model) Purge(p store.Purge) uint64 {
 	before := len(m.Msgs)
 	var filters []string
@@ -174,7 +174,7 @@ func (m *Model) Purge(p store.Purge) uint64 {
 	return uint64(before - len(m.Msgs))
 }
 
-// Check compares a store with the model and describes the first difference.
+// Check compares a store with the model, and returns an error that describes the first difference.
 func (m *Model) Check(s store.Stream) error {
 	if err := m.checkState(s); err != nil {
 		return err

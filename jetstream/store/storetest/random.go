@@ -10,19 +10,19 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Runner applies random operations to a store and to a model at once.
+// Runner applies the same random operations to a store and to a model.
 type Runner struct {
 	Rand   *rand.Rand
 	Stream store.Stream
 	Model  *Model
 	// Clock is the time of the next message.
 	Clock int64
-	// NoAtomic leaves operations out that a test does not want.
+	// NoAtomic has no effect: the Runner never appends atomic batches.
 	NoAtomic bool
 	applied  uint64
 }
 
-// NewRunner starts with an empty store.
+// NewRunner returns a Runner for the store s and the model m, which must both be empty.
 func NewRunner(seed uint64, s store.Stream, m *Model) *Runner {
 	return &Runner{Rand: rand.New(rand.NewPCG(seed, 7)), Stream: s, Model: m, Clock: 1_700_000_000_000_000_000}
 }
@@ -66,7 +66,7 @@ func (r *Runner) record() store.Record {
 	return rec
 }
 
-// Step does one random operation and reports a difference.
+// Step performs one random operation, and returns an error if the results of the store and the model differ.
 func (r *Runner) Step() error {
 	switch k := r.Rand.IntN(100); {
 	case k < 60:
@@ -86,7 +86,7 @@ func (r *Runner) Step() error {
 	}
 }
 
-// Commit commits, and the model remembers the index.
+// Commit commits the store with the next applied index, and records that index in the model.
 func (r *Runner) Commit() error {
 	r.applied++
 	r.Model.Applied = r.applied

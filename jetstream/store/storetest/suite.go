@@ -7,11 +7,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Open opens a store for one test. Called again with the same place it opens the
-// same stream; a store that keeps nothing sets Forgets.
+// Open opens a store for one test. A second call with the same place must reopen the same stream, unless
+// Options.Forgets declares that the store keeps nothing after Close.
 type Open func(t testing.TB, place string, limits store.Limits, first uint64) store.Stream
 
-// Options say what is under test.
+// Options describes the store under test.
 type Options struct {
 	Open    Open
 	Size    func(subject, header, payload int) uint64
@@ -81,7 +81,7 @@ func testRandom(t *testing.T, o Options) {
 	}
 }
 
-// msg makes a record.
+// msg returns a record with the given subject, payload and timestamp.
 func msg(subject, payload string, time int64) store.Record {
 	r := store.Record{Time: time}
 	r.SetBody([]byte(subject), nil, []byte(payload))
@@ -99,7 +99,7 @@ func mustAppend(t testing.TB, s store.Stream, recs ...store.Record) {
 	}
 }
 
-// testEmpty looks at streams without messages. [J-13: A 6.1]
+// testEmpty checks the state that a stream without messages reports. [J-13: A 6.1]
 func testEmpty(t *testing.T, o Options) {
 	s := o.Open(t, "never", store.Limits{}, 1)
 	if st := s.State(); st.FirstSeq != 0 || st.LastSeq != 0 || !st.FirstTime.IsZero() || !st.LastTime.IsZero() {
@@ -130,7 +130,7 @@ func closeStore(t testing.TB, s store.Stream) {
 	}
 }
 
-// testAtomic: an atomic batch is stored as a whole or not at all. [J-101]
+// testAtomic checks that an atomic batch is stored either completely or not at all. [J-101]
 func testAtomic(t *testing.T, o Options) {
 	s := o.Open(t, "atomic", store.Limits{MaxMsgs: 3, DiscardNew: true}, 1)
 	defer closeStore(t, s)
@@ -147,8 +147,8 @@ func testAtomic(t *testing.T, o Options) {
 	}
 }
 
-// testDiscardNew: lower limits remove nothing, and admit only messages that replace others. [J-12] [J-25]
-// [J-28]
+// testDiscardNew checks that lowering the limits of a DiscardNew stream removes no messages, and that the overfull
+// stream then accepts only rollups that replace existing messages. [J-12] [J-25] [J-28]
 func testDiscardNew(t *testing.T, o Options) {
 	s := o.Open(t, "full", store.Limits{DiscardNew: true}, 1)
 	defer closeStore(t, s)
@@ -168,7 +168,7 @@ func testDiscardNew(t *testing.T, o Options) {
 	for _, step := range []struct {
 		name string
 		msg  store.Record
-		left uint64 // 0 if it is refused
+		left uint64 // messages in the stream afterwards, or 0 if msg is rejected
 	}{
 		{"one more", msg("b", "5", 5), 0},
 		{"a rollup of nothing", rollup("d", store.RollupSubject), 0},
@@ -191,7 +191,8 @@ func testDiscardNew(t *testing.T, o Options) {
 	}
 }
 
-// testExpired: TTLs and max_age name what is due and when to call again. [J-26] [J-97]
+// testExpired checks that Expired returns the messages whose TTL or max_age has passed, and the time of the next
+// expiry. [J-26] [J-97]
 func testExpired(t *testing.T, o Options) {
 	s := o.Open(t, "expired", store.Limits{MaxAge: 100}, 1)
 	defer closeStore(t, s)
@@ -216,7 +217,7 @@ func testExpired(t *testing.T, o Options) {
 	}
 }
 
-// testByTime: start by time finds the first message at or after it. [J-34]
+// testByTime checks that SeqByTime finds the first message at or after a given time. [J-34]
 func testByTime(t *testing.T, o Options) {
 	s := o.Open(t, "bytime", store.Limits{}, 1)
 	defer closeStore(t, s)
@@ -228,7 +229,8 @@ func testByTime(t *testing.T, o Options) {
 			t.Fatal(err)
 		}
 	}
-	for seq := uint64(60); seq < 190; seq += 2 { // erased, with their times
+	// Remove these messages securely, which erases their timestamps too.
+	for seq := uint64(60); seq < 190; seq += 2 {
 		if _, err := s.Remove(seq, true); err != nil {
 			t.Fatal(err)
 		}
@@ -243,7 +245,7 @@ func testByTime(t *testing.T, o Options) {
 	}
 }
 
-// testErrors: a read reports why there is no message. [J-66]
+// testErrors checks that a failed read returns the specific error for why the message is unavailable. [J-66]
 func testErrors(t *testing.T, o Options) {
 	s := o.Open(t, "errors", store.Limits{}, 1)
 	mustAppend(t, s, msg("a", "1", 1), msg("b", "2", 2), msg("c", "3", 3))

@@ -8,27 +8,27 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// Match is a set of filters resolved against one table: which IDs they match.
-// It catches up by itself with subjects that have been added, testing each once,
-// and starts over after Compact. It is used by one goroutine at a time.
+// Match is a set of subject filters, together with the IDs of the subjects in one Table that they match. Update tests
+// only the subjects that were added since its last call, and starts over after Table.Compact. A Match is not safe for
+// concurrent use.
 type Match struct {
 	patterns []string
-	literals int // how many of them, from the front, have no wildcard
+	literals int // the first this many patterns have no wildcard
 	all      bool
 
 	epoch uint32
-	seen  int // IDs below have been tested
-	count int // of them match
+	seen  int // all IDs below this value have been tested
+	count int // number of tested IDs that match
 
-	// The matching IDs, in the smallest form: all of them while listed is false; otherwise ids, ascending,
-	// or bits if there are many. A thousand consumers of a million subjects should cost kilobytes each.
+	// The matching IDs are stored in the most compact of three forms. While listed is false, every tested ID matches
+	// and nothing is stored. Otherwise they are in the ascending list ids or, if there are many, in the bitmap bits.
+	// The aim is that a thousand consumers on a million subjects cost only kilobytes each.
 	listed bool
 	ids    []ID
 	bits   []uint64
 }
 
-// NewMatch compiles filters, which must be valid; without any, everything
-// matches.
+// NewMatch compiles subject filters, which must be valid. If there are no filters, every subject matches.
 func NewMatch(patterns []string) *Match {
 	m := &Match{all: len(patterns) == 0}
 	for _, p := range patterns {
@@ -48,10 +48,10 @@ func NewMatch(patterns []string) *Match {
 	return m
 }
 
-// All reports whether every subject matches: nothing needs to be resolved.
+// All reports whether the filters match every possible subject, in which case no IDs need to be looked up.
 func (m *Match) All() bool { return m.all }
 
-// Has reports whether the filters match a subject by its name.
+// Has reports whether the filters match the given subject.
 func (m *Match) Has(name []byte) bool {
 	if m.all {
 		return true
@@ -64,11 +64,11 @@ func (m *Match) Has(name []byte) bool {
 	return false
 }
 
-// Every reports whether all subjects that Update has seen match.
+// Every reports whether the filters match all subjects that Update has tested so far.
 func (m *Match) Every() bool { return m.all || !m.listed && m.seen > 0 }
 
-// Update catches up with the table and returns the number of matching IDs.
-// Subjects without messages may be among them.
+// Update tests the subjects that were added to the table since the last call, and returns the total number of
+// matching IDs. The count may include subjects that have no messages.
 func (m *Match) Update(t *Table) int {
 	if m.epoch != t.epoch || m.seen > t.Len() {
 		m.epoch, m.seen, m.count, m.listed, m.ids, m.bits = t.epoch, 0, 0, false, m.ids[:0], nil
@@ -93,7 +93,8 @@ func (m *Match) Update(t *Table) int {
 	return m.count
 }
 
-// updateLiterals looks the filters up instead of testing every subject.
+// updateLiterals implements Update for filters without wildcards. It looks up each filter in the table instead of
+// testing every subject.
 func (m *Match) updateLiterals(t *Table) {
 	m.listed = true
 	if m.seen < t.Len() && m.count < len(m.patterns) {
@@ -108,7 +109,7 @@ func (m *Match) updateLiterals(t *Table) {
 	m.seen = t.Len()
 }
 
-// list switches to an explicit list, which starts with all IDs below end.
+// list switches to storing the matching IDs explicitly. It begins with all IDs below end, which are known to match.
 func (m *Match) list(end ID) {
 	m.listed, m.count = true, 0
 	for id := range end {
@@ -116,7 +117,7 @@ func (m *Match) list(end ID) {
 	}
 }
 
-// add records a matching ID, which is above all others.
+// add records a matching ID, which must be greater than all IDs recorded before.
 func (m *Match) add(id ID) {
 	m.count++
 	switch {
@@ -142,7 +143,7 @@ func (m *Match) set(id ID) {
 	m.bits[id>>6] |= 1 << (id & 63)
 }
 
-// HasID reports whether an ID that Update has seen matches.
+// HasID reports whether the subject with the given ID matches. Update must already have tested the ID.
 func (m *Match) HasID(id ID) bool {
 	switch {
 	case m.all:
@@ -156,8 +157,7 @@ func (m *Match) HasID(id ID) bool {
 	return ok
 }
 
-// Each calls yield for the matching IDs that Update has seen, in order of
-// appearance, until it returns false.
+// Each calls yield for each matching ID that Update has found, in ascending order, until yield returns false.
 func (m *Match) Each(yield func(ID) bool) {
 	switch {
 	case !m.listed:
@@ -183,13 +183,13 @@ func (m *Match) Each(yield func(ID) bool) {
 	}
 }
 
-// Resolve is Update and Each in one.
+// Resolve calls Update and returns an iterator over the matching IDs.
 func (m *Match) Resolve(t *Table) iter.Seq[ID] {
 	m.Update(t)
 	return m.Each
 }
 
-// GetString finds a subject by a string, without allocating.
+// GetString is like Get, but takes a string. It does not allocate for subjects of up to 256 bytes.
 func (t *Table) GetString(name string) (ID, bool) {
 	var buf [256]byte
 	if len(name) > len(buf) {

@@ -11,20 +11,20 @@ import (
 	"math/bits"
 )
 
-// ID numbers a subject within one table, from 0. IDs are given out in order and
-// stay until Compact.
+// ID identifies a subject within one Table. IDs are assigned consecutively from 0, and remain valid until Compact.
 type ID uint32
 
-// None is no subject.
+// None is the ID that stands for no subject.
 const None ID = 1<<32 - 1
 
-// Entry is what is known of one subject. Messages is 0 when its last message
-// has gone; such an entry keeps its ID until Compact.
+// Entry is the state of one subject. Messages is 0 once the subject's last message has been removed; such an entry
+// keeps its ID until Compact.
 type Entry struct {
 	Hash     uint64
 	Messages uint64
-	// First is the lowest sequence of the subject, or a lower bound of it if FirstStale is set: finding the
-	// next one costs an index lookup, which is deferred until it is needed.
+	// First is the subject's lowest sequence. If FirstStale is set, First is only a lower bound: after the first
+	// message is removed, finding its successor costs an index lookup, which is deferred until the exact value is
+	// needed.
 	First uint64
 	Last  uint64
 
@@ -41,33 +41,36 @@ type Table struct {
 
 	names   []byte
 	entries []Entry
-	slots   []uint32 // ID+1 by hash, 0 = free; a power of two, at most 3/4 full
-	live    int
-	epoch   uint32
+	// slots is an open-addressing hash table. Each slot holds an ID plus 1, or 0 if it is free. The length is a power
+	// of two, and at most 3/4 of the slots are in use.
+	slots []uint32
+	live  int
+	epoch uint32
 }
 
 // Live returns the number of subjects with at least one message.
 func (t *Table) Live() int { return t.live }
 
-// Len returns the number of IDs given out: all are below it.
+// Len returns the number of assigned IDs. Every valid ID is less than Len.
 func (t *Table) Len() int { return len(t.entries) }
 
 // Entry returns the entry of an ID. The pointer is valid until the next Intern.
 func (t *Table) Entry(id ID) *Entry { return &t.entries[id] }
 
-// Name returns the subject of an ID. It must not be changed.
+// Name returns the subject of an ID. The caller must not modify the returned slice.
 func (t *Table) Name(id ID) []byte {
 	e := &t.entries[id]
 	return t.names[e.nameAt : e.nameAt+uint32(e.nameBytes)]
 }
 
-// Get finds a subject.
+// Get returns the ID of a subject, and reports whether the subject is in the table.
 func (t *Table) Get(name []byte) (ID, bool) {
 	id, _ := t.find(Hash(t.Seed, name), name)
 	return id, id != None
 }
 
-// find returns the ID of a subject, or None and the slot where it belongs.
+// find returns the ID of a subject and its slot. If the subject is not in the table, find returns None and the free
+// slot in which to insert it.
 func (t *Table) find(hash uint64, name []byte) (ID, int) {
 	if len(t.slots) == 0 {
 		return None, 0
@@ -84,8 +87,8 @@ func (t *Table) find(hash uint64, name []byte) (ID, int) {
 	}
 }
 
-// ByHash calls yield for each subject with this hash, practically one, until
-// it returns false.
+// ByHash calls yield for each subject with the given hash, until yield returns false. In practice at most one subject
+// has a given hash.
 func (t *Table) ByHash(hash uint64, yield func(ID) bool) {
 	if len(t.slots) == 0 {
 		return
@@ -98,8 +101,8 @@ func (t *Table) ByHash(hash uint64, yield func(ID) bool) {
 	}
 }
 
-// Intern finds a subject or gives it the next ID. A new one costs its name and
-// 50 bytes.
+// Intern returns the ID of a subject, and assigns the next ID if the subject is new. A new subject takes about 50
+// bytes of memory plus the length of its name.
 func (t *Table) Intern(name []byte) ID {
 	if 4*(len(t.entries)+1) > 3*len(t.slots) {
 		t.grow()
@@ -128,7 +131,7 @@ func (t *Table) grow() {
 	}
 }
 
-// Add counts a message of the subject. Sequences only grow.
+// Add records a new message on a subject. Its sequence must be higher than the subject's earlier sequences.
 func (t *Table) Add(id ID, seq uint64) {
 	e := &t.entries[id]
 	if e.Messages == 0 {
@@ -139,8 +142,9 @@ func (t *Table) Add(id ID, seq uint64) {
 	e.Last = seq
 }
 
-// Drop counts n messages of the subject as gone and reports whether others are
-// left. The caller sets First or FirstStale and Last when they were among them.
+// Drop subtracts n removed messages from a subject's count, and reports whether the subject still has messages. If
+// the subject's first message was removed, the caller must update First or set FirstStale. If its last message was
+// removed, the caller must update Last.
 func (t *Table) Drop(id ID, n uint64) bool {
 	e := &t.entries[id]
 	if e.Messages == 0 {
@@ -155,14 +159,14 @@ func (t *Table) Drop(id ID, n uint64) bool {
 	return true
 }
 
-// Wasteful reports whether most entries are of subjects without messages and Compact is worth its cost,
-// which is that of the whole table.
+// Wasteful reports whether Compact, which rebuilds the whole table, is worthwhile: the table is large, and most of
+// its subjects have no messages.
 func (t *Table) Wasteful() bool {
 	return len(t.entries) > 1024 && len(t.entries) > 2*t.live
 }
 
-// Compact forgets the subjects without messages. It returns the new ID of each
-// old one, None for those forgotten.
+// Compact removes the subjects that have no messages, and renumbers the rest. It returns a slice that maps each old
+// ID to its new ID, or to None if the subject was removed.
 func (t *Table) Compact() []ID {
 	next := Table{Seed: t.Seed, epoch: t.epoch + 1}
 	ids := make([]ID, len(t.entries))
@@ -192,10 +196,11 @@ func (t *Table) Restore(name []byte, messages, first, last uint64, stale bool) {
 	e.Messages, e.First, e.Last, e.FirstStale = messages, first, last, stale
 }
 
-// Reset forgets everything.
+// Reset removes all subjects from the table.
 func (t *Table) Reset() { *t = Table{Seed: t.Seed, epoch: t.epoch + 1} }
 
-// Hash returns the hash that index files hold. It is part of their format and must never change.
+// Hash returns the hash of a subject. Index files store these hashes, so the function is part of their format and
+// must never change.
 func Hash(seed uint64, name []byte) uint64 {
 	const (
 		k0 = 0xa0761d6478bd642f

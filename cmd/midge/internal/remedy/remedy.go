@@ -1,4 +1,4 @@
-// Package remedy attaches advice to errors, which the command prints below the error.
+// Package remedy attaches advice to errors. The midge command prints the advice below the error message.
 package remedy
 
 import "fmt"
@@ -14,7 +14,7 @@ func (e *Error) Unwrap() error {
 	return e.error
 }
 
-// With adds advice to err: what the user can do about it.
+// With wraps err with advice that tells the user how to fix the problem.
 func With(err error, format string, args ...any) error {
 	return &Error{err, fmt.Sprintf(format, args...)}
 }

@@ -8,17 +8,17 @@ import (
 )
 
 const (
-	defaultSlack = 50 * time.Microsecond // of Linux
+	defaultSlack = 50 * time.Microsecond // the Linux default
 	wideSlack    = 500 * time.Microsecond
 )
 
-// Widen lets the kernel end the timed sleeps of all threads up to half a millisecond late
-// (prctl(2), PR_SET_TIMERSLACK). Go's monitor thread sleeps for 20 µs at a time while anything runs,
-// and a server that waits for its disk at each message spends a fifth of its processor time on those
-// wake-ups. Sockets and disks wake a thread as soon as before.
+// Widen lets the kernel end the timed sleeps of all threads up to half a millisecond late (prctl(2),
+// PR_SET_TIMERSLACK). The Go runtime's monitor thread (sysmon) sleeps for 20 µs at a time while any goroutine runs,
+// and a server that waits for its disk on every message spends a fifth of its CPU time on those wake-ups. Wake-ups by
+// socket and disk I/O are not delayed.
 //
-// A slack that the operator has chosen stays. So does the default where the call is not available,
-// as in a binary that is linked with cgo: that costs only speed.
+// Widen does nothing if the operator has set a non-default slack. It also does nothing if the system call is not
+// available, as in a binary linked with cgo; that affects only performance.
 func Widen() {
 	slack, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
 	if err == nil && time.Duration(slack) == defaultSlack {

@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// StreamEvent is one event in the life of a message after a stream has stored it, such as a
-// delivery. A server with trace { jetstream: lifecycle } sends it to the trace's
-// destination.
+// StreamEvent reports something that happened to a message after a stream stored it, such as a delivery to a
+// consumer. A server configured with trace { jetstream: lifecycle } sends these events to the trace destination.
 type StreamEvent struct {
 	Server struct{ Name string }
 	JS     struct {

@@ -19,14 +19,13 @@ import (
 )
 
 const (
-	// firstWait is the time between the first two probes; it doubles with each probe.
+	// firstWait is the delay between the first two probes (see Tracer.Trace). The delay doubles with each probe.
 	firstWait = 50 * time.Millisecond
 
-	// propagation is how long a subscription typically takes to be known behind
-	// gateways. [trace.md 15]
+	// propagation is the typical time for a new subscription to propagate across gateways. [trace.md 15]
 	propagation = 250 * time.Millisecond
 
-	// probing is the longest time for probes before a message that is delivered.
+	// probing is the maximum time spent on probes before sending a message that is to be delivered.
 	probing = time.Second
 )
 
@@ -35,12 +34,12 @@ type Request struct {
 	Subject, Reply string
 	Payload        []byte
 	Header         nats.Header
-	Deliver        bool // deliver it too, instead of tracing only
+	Deliver        bool // deliver the message as well as tracing it
 	Compress       bool // let servers compress their traces
 }
 
-// HasEffects reports whether even a message that is only traced has effects: services
-// inside a server carry it out. [trace.md 13]
+// HasEffects reports whether the message may have side effects even if it is trace-only. That is the case for $JS.
+// and $SYS. subjects, because the server's internal services execute such requests anyway. [trace.md 13]
 func (r *Request) HasEffects() bool {
 	return strings.HasPrefix(r.Subject, "$JS.") || strings.HasPrefix(r.Subject, "$SYS.")
 }
@@ -50,13 +49,13 @@ type Message struct {
 	dest      string // trace destination, used for this message only
 	Published time.Time
 	Collector link.Collector
-	Returned  map[string]time.Duration // by hop: the time from publishing until its trace arrived
+	Returned  map[string]time.Duration // time from the publish until each server's trace arrived, by hop ID
 	Raw       []json.RawMessage        // the trace messages, unless they were compressed
-	Events    []StreamEvent            // what happened to it after a stream had stored it
+	Events    []StreamEvent            // events that occurred after a stream stored the message
 }
 
-// shape describes which servers reported and which are missing. It is the same for two
-// probes that found the same subscriptions.
+// shape returns a string that lists the hops of the message and marks those whose trace is missing. Two probes that
+// reached the same subscriptions have the same shape.
 func (s *Message) shape() string {
 	root := s.Collector.Root()
 	if root == nil {
@@ -67,29 +66,29 @@ func (s *Message) shape() string {
 	return b.String()
 }
 
-// Tracer sends messages with a trace destination and collects the traces. It
-// has no goroutine: one method at a time reads what the connection delivers.
+// Tracer sends messages with a trace destination and collects the traces. It has no goroutine of its own: incoming
+// traces are read by whichever method is running, and only one method may run at a time.
 type Tracer struct {
 	// Immutable after construction.
 	nc      *nats.Conn
 	request Request
-	inbox   string // destinations are below it
+	inbox   string // prefix of all trace destinations
 	traces  chan *nats.Msg
 	refused <-chan error // asynchronous errors of the connection
 
-	// Owned by the running method.
+	// Accessed only by the method that is currently running.
 	sent    []*Message
 	byDest  map[string]*Message
-	refusal error // a permission violation that concerns the message, reported if no trace comes
+	refusal error // permission violation for the message; reported if no trace arrives
 }
 
-// New subscribes to a new inbox. refused delivers the connection's asynchronous errors.
-// It returns an error if the server does not support tracing.
+// New returns a Tracer that is subscribed to a new inbox. The channel refused must deliver the connection's
+// asynchronous errors. New returns an error if the server does not support tracing.
 func New(nc *nats.Conn, request Request, refused <-chan error) (*Tracer, error) {
 	if err := canTrace(nc); err != nil {
 		return nil, err
 	}
-	const backlog = 1024 // a trace per server and probe
+	const backlog = 1024 // each probe yields one trace per server
 	t := &Tracer{nc: nc, request: request, inbox: nc.NewInbox(), traces: make(chan *nats.Msg, backlog),
 		refused: refused, byDest: make(map[string]*Message)}
 	if _, err := nc.ChanSubscribe(t.inbox+".*", t.traces); err != nil {
@@ -98,14 +97,14 @@ func New(nc *nats.Conn, request Request, refused <-chan error) (*Tracer, error) 
 	return t, nil
 }
 
-// Trace publishes the message and returns when the traces of all servers have come. When
-// ctx ends it returns the traces so far, or an error if there are none.
+// Trace publishes the message and returns when the traces of all servers have arrived. If ctx ends first, it returns
+// the traces received so far, or an error if there are none.
 //
-// Each server must know the subscription to the inbox before the message arrives, or its
-// trace is lost. A fixed wait would be too long for one server and too short for a slow
-// gateway. So it sends probes, copies that are only traced, each with its own destination,
-// until every server that one of them reached has sent its trace. That probe is the result,
-// unless the message is to be delivered or has a reply subject.
+// The inbox subscription must have propagated to each server before the message arrives there, or that server's trace
+// is lost. A fixed delay would be too long for a single server and too short for a slow gateway. Trace therefore
+// first sends probes: trace-only copies of the message, each with its own trace destination. It stops when a probe
+// has a trace from every server that it reached. That probe is returned as the result, unless the message is to be
+// delivered or has a reply subject; then the real message is sent next.
 func (t *Tracer) Trace(ctx context.Context) (*Message, error) {
 	if t.request.HasEffects() {
 		if err := t.await(ctx, propagation, func() bool { return false }); err != nil {
@@ -137,7 +136,8 @@ func (t *Tracer) Trace(ctx context.Context) (*Message, error) {
 func (t *Tracer) Repeat(count int, interval, timeout time.Duration) ([]*Message, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	if _, err := t.Trace(ctx); err != nil { // afterwards all servers know the inbox
+	// This initial trace ensures that the inbox subscription has reached all servers.
+	if _, err := t.Trace(ctx); err != nil {
 		return nil, err
 	}
 	var list []*Message
@@ -157,8 +157,8 @@ func (t *Tracer) Repeat(count int, interval, timeout time.Duration) ([]*Message,
 	return list, t.await(context.Background(), timeout, complete)
 }
 
-// Follow keeps adding stream events to the messages that were sent, until d has passed or done
-// returns true. It calls done at the start, and after each message that arrives.
+// Follow keeps receiving stream events and adding them to the sent messages, until d has passed or done returns true.
+// It calls done once before waiting, and again after each message that it receives.
 func (t *Tracer) Follow(d time.Duration, done func() bool) error {
 	return t.await(context.Background(), d, done)
 }
@@ -166,9 +166,9 @@ func (t *Tracer) Follow(d time.Duration, done func() bool) error {
 // Conn returns the connection that was passed to New.
 func (t *Tracer) Conn() *nats.Conn { return t.nc }
 
-// sendProbes sends probes until one is complete. If the message is to be delivered,
-// two incomplete ones of the same shape in a row are enough: a server that never
-// responds must not delay the message.
+// sendProbes sends probes until one of them has all its traces. If the message is to be delivered, it also stops
+// after two consecutive incomplete probes with the same shape, so that a server that never responds does not delay
+// the message.
 func (t *Tracer) sendProbes(ctx context.Context) (*Message, error) {
 	limited := ctx
 	if t.request.Deliver || t.request.Reply != "" {
@@ -197,7 +197,7 @@ func (t *Tracer) sendProbes(ctx context.Context) (*Message, error) {
 	}
 }
 
-// complete returns a message that every server it reached has reported.
+// complete returns a sent message for which all traces have arrived, or nil if there is none.
 func (t *Tracer) complete() *Message {
 	for _, s := range t.sent {
 		if s.Collector.Complete() {
@@ -207,7 +207,7 @@ func (t *Tracer) complete() *Message {
 	return nil
 }
 
-// mostTraced returns the message with the most traces, the latest of several.
+// mostTraced returns the sent message with the most traces. In a tie, the latest message wins.
 func (t *Tracer) mostTraced() (*Message, error) {
 	var best *Message
 	for _, s := range t.sent {
@@ -221,7 +221,7 @@ func (t *Tracer) mostTraced() (*Message, error) {
 	return best, nil
 }
 
-// send publishes the message with a destination of its own.
+// send publishes the message with a new, unique trace destination.
 func (t *Tracer) send(deliver bool, reply string) (*Message, error) {
 	s := &Message{dest: t.inbox + "." + strconv.Itoa(len(t.sent)+1), Published: time.Now(), Returned: map[string]time.Duration{}}
 	m := &nats.Msg{Subject: t.request.Subject, Reply: reply, Data: t.request.Payload, Header: nats.Header{}}
@@ -247,8 +247,9 @@ func (t *Tracer) send(deliver bool, reply string) (*Message, error) {
 	return s, nil
 }
 
-// await handles incoming traces until done returns true, d has passed or ctx ends. It returns an
-// error only if the server refuses the message or the inbox.
+// await handles incoming traces until done returns true, d has passed or ctx ends. It returns an error if the server
+// denies access to the inbox or the connection reports another error. A permission violation for the message itself
+// is only recorded.
 func (t *Tracer) await(ctx context.Context, d time.Duration, done func() bool) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -270,8 +271,8 @@ func (t *Tracer) await(ctx context.Context, d time.Duration, done func() bool) e
 	return nil
 }
 
-// addTrace adds a trace or a stream event to the message it is about. Anyone may publish to the
-// inbox: anything else is ignored.
+// addTrace adds a received trace or stream event to the sent message that it belongs to. Other messages are ignored,
+// since any client may publish to the inbox.
 func (t *Tracer) addTrace(m *nats.Msg) {
 	s := t.byDest[m.Subject]
 	if s == nil {
@@ -295,7 +296,8 @@ func (t *Tracer) addTrace(m *nats.Msg) {
 	}
 }
 
-// explain adds the permissions that the user needs to a refusal.
+// explain wraps an error from the server. For a permission violation it adds advice on which permissions the user
+// needs.
 func (t *Tracer) explain(err error) error {
 	if errors.Is(err, nats.ErrPermissionViolation) {
 		return remedy.With(fmt.Errorf("the server refused: %w", err),
@@ -305,7 +307,7 @@ func (t *Tracer) explain(err error) error {
 	return fmt.Errorf("the server refused: %w", err)
 }
 
-// errNoTrace returns the error if no trace came back.
+// errNoTrace returns the error to report when no trace was received.
 func (t *Tracer) errNoTrace() error {
 	if t.refusal != nil {
 		return t.explain(t.refusal)
@@ -318,8 +320,8 @@ func (t *Tracer) errNoTrace() error {
 		"the server needs a system account, and the user permission to publish to the trace's destination;\nor try a longer --timeout")
 }
 
-// canTrace refuses servers without message tracing, which would deliver a message
-// that is only to be traced.
+// canTrace returns an error if the connected server does not support message tracing. Such a server would deliver a
+// trace-only message like any other.
 func canTrace(nc *nats.Conn) error {
 	v := nc.ConnectedServerVersion()
 	var major, minor int

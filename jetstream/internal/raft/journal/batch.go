@@ -9,34 +9,35 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// Batch holds what was appended to all logs since the last batch, and the records to remove.
+// Batch contains the records that were appended to any log since the previous batch, and the requests to remove old
+// records.
 type Batch struct {
 	journal *Journal
 	writes  []write
 	purges  []purge
-	sync    bool // it has to be durable
-	sweep   bool // once its purges are done, no file may keep what was purged
+	sync    bool // whether the batch must be synced
+	sweep   bool // whether to sweep the purged records from the files afterwards
 }
 
-// write is one record on its way to the store.
+// write is one record that a batch will append to the store.
 type write struct {
 	log string
-	// content has its own slice of entries: the record may be truncated before it is written, which a later
-	// record then states.
+	// content has its own slice of the entries, because the in-memory record may be truncated before it is written.
+	// The entries are still written in full, and a later record expresses the truncation.
 	content content
-	record  *record // nil if there is only a state
+	record  *record // nil if the write contains only the log's state
 	seq     uint64  // assigned by the store
 }
 
-// purge removes the records of a log that come before keep or, if keep is nil, before the nth write
-// of the batch.
+// purge is a request to remove a log's old records from the store. It removes the records before the one in the field
+// keep or, if that field is nil, before the batch's write at position nth.
 type purge struct {
 	log  string
 	keep *record
 	nth  int
-	seq  uint64 // the bound, if it is known already
+	seq  uint64 // the sequence to purge below, if an earlier batch has computed it
 
-	below uint64 // the bound as last computed
+	below uint64 // the sequence to purge below, as computed by Batch.Write
 	done  bool
 }
 
@@ -51,8 +52,8 @@ func (j *Journal) stageWrite(l *Log, r *record, sync bool) {
 	j.staged.sync = j.staged.sync || sync
 }
 
-// stagePurge makes the next batch remove the records that a log no longer needs. A record with the
-// log's state must be staged next.
+// stagePurge makes the next batch remove the records that a log no longer needs. The caller must then stage a record
+// with the log's state.
 func (j *Journal) stagePurge(l *Log) {
 	p := purge{log: l.name, nth: len(j.staged.writes)}
 	if len(l.records) > 0 {
@@ -61,8 +62,8 @@ func (j *Journal) stagePurge(l *Log) {
 	j.staged.purges = append(j.staged.purges, p)
 }
 
-// Take returns the batch to write, nil if there is nothing to write. The previous batch must be
-// finished.
+// Take returns the next batch to write, or nil if there is nothing to write. Finish must have been called for the
+// previous batch.
 func (j *Journal) Take() *Batch {
 	if len(j.staged.writes) == 0 && len(j.staged.purges) == 0 && !j.staged.sync {
 		return nil
@@ -73,8 +74,8 @@ func (j *Journal) Take() *Batch {
 	return &b
 }
 
-// WaitsForDisk reports whether Write makes this batch and all earlier ones durable. A batch with
-// only entries from AppendUnsynced is left to the operating system.
+// WaitsForDisk reports whether Write syncs, which makes this batch and all earlier ones durable. A batch that only
+// has entries from AppendUnsynced is written without a sync.
 func (b *Batch) WaitsForDisk() bool { return b.sync }
 
 // Bytes returns an upper bound on the size of the batch's records.
@@ -116,7 +117,8 @@ func (b *Batch) Write() error {
 		if err != nil && !errors.Is(err, store.ErrFull) {
 			return fmt.Errorf("cut journal: %w", err)
 		}
-		p.done = err == nil // else the next batch does it
+		// If the disk was full, the next batch retries the purge.
+		p.done = err == nil
 	}
 	level := file.SyncInterval
 	if b.sync {
@@ -124,7 +126,8 @@ func (b *Batch) Write() error {
 	}
 	err := s.CommitAt(s.State().LastSeq, level)
 	if err == nil && b.sync && len(b.writes) == 0 {
-		err = s.Sync() // there may have been nothing to commit
+		// CommitAt may have had nothing to commit, so sync explicitly.
+		err = s.Sync()
 	}
 	if err != nil {
 		return fmt.Errorf("write journal: %w", err)
@@ -150,7 +153,7 @@ func (b *Batch) purgeBound(p *purge) uint64 {
 	return b.journal.store.State().LastSeq + 1
 }
 
-// Finish notes that a batch is written.
+// Finish updates the journal after a batch has been written successfully.
 func (j *Journal) Finish(b *Batch) {
 	for i := range b.writes {
 		w := &b.writes[i]

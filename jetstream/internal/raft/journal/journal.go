@@ -12,54 +12,58 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// ErrDamaged means that a journal may have lost something that was durable. The wrapped
-// error is the cause.
+// ErrDamaged means that a journal may have lost data that had been synced. Errors that wrap it describe the cause.
 var ErrDamaged = errors.New("journal is damaged")
 
-// MaxNameBytes bounds the name of a log.
+// MaxNameBytes is the maximum length of a log's name.
 const MaxNameBytes = 255
 
-// tailBytes is small, since the journal keeps its newest entries in memory itself.
+// tailBytes is the store's TailBytes option, which sets how much recently written data the store keeps in memory. It
+// is small because the journal caches its newest entries itself.
 const tailBytes = 32 << 10
 
 // Options configure a Journal.
 type Options struct {
-	// Store gives the directory, the keys and the sizes. The journal sets the limits and the sync level.
+	// Store gives the directory, the encryption keys and the size settings of the underlying store. The journal
+	// overrides the limits and the sync level.
 	Store file.Options
-	// RecentBytes of the newest entries stay in memory, 0 = 16 MiB.
+	// RecentBytes is how many bytes of the newest entries are kept in memory. 0 means 16 MiB.
 	RecentBytes int
 	// Unsynced allows AppendUnsynced.
 	Unsynced bool
 }
 
-// Journal is many logs in one store. See the package comment for who may call what.
+// Journal keeps many logs in one file store. See the package comment for the concurrency rules.
 type Journal struct {
 	store  *file.Store
 	logs   map[string]*Log
 	staged Batch
 	// scratch is the buffer for the records of a batch, owned by the goroutine that writes it.
 	scratch []byte
-	place   uint64 // the last record that is durable
-	// written is the last record that survives a killed process, in an Unsynced journal.
+	place   uint64 // the store sequence of the last durable record
+	// written is the store sequence of the last written record. In an Unsynced journal that record survives a crash
+	// of the process, but not necessarily a power loss.
 	written  uint64
 	unsynced bool // Options.Unsynced; immutable
 
-	recent      list.List // *record: those with their data in memory, oldest first
+	recent      list.List // the *record values whose data is in memory, oldest first
 	recentBytes int
 	maxRecent   int
 
-	writing sync.Mutex // held while a batch is written: the store frees space only between batches
+	writing sync.Mutex // held while a batch is written, so that the store frees space only between batches
 	sweeper sweeper
 }
 
-// Open opens or makes a journal, and reads it.
+// Open opens or creates a journal, and loads its records.
 func Open(opt Options) (*Journal, error) {
 	o := opt.Store
 	o.Limits, o.Sync = store.Limits{}, file.SyncAlways
 	if opt.Unsynced {
 		o.Sync = file.SyncInterval
 	}
-	o.Mirror = true // the place stays where it is after a crash
+	// In mirror mode the store skips no sequences when it recovers from a crash, so the journal's position does not
+	// jump ahead.
+	o.Mirror = true
 	o.EndAtGap = true
 	o.TailBytes = tailBytes
 	j := &Journal{logs: map[string]*Log{}, maxRecent: opt.RecentBytes, unsynced: opt.Unsynced}
@@ -80,13 +84,15 @@ func Open(opt Options) (*Journal, error) {
 // load reads all records.
 func (j *Journal) load() error {
 	for _, d := range j.store.Recovery().Damage {
-		if d.File != "checkpoint" { // which is rebuilt from the other files
+		// A damaged checkpoint is harmless, because the store rebuilds it from the other files.
+		if d.File != "checkpoint" {
 			return fmt.Errorf("%w: %s", ErrDamaged, d)
 		}
 	}
 	all := store.NewFilter()
 	for from := uint64(1); ; {
-		var rec store.Record // not reused: entries alias its bytes
+		// Use a new Record each time, because the parsed entries alias its bytes.
+		var rec store.Record
 		seq, err := j.store.Next(all, from, &rec)
 		if errors.Is(err, store.ErrNotFound) {
 			break
@@ -112,7 +118,7 @@ func (j *Journal) load() error {
 	return nil
 }
 
-// ensureLog returns a log, and creates it if there is none.
+// ensureLog returns the named log, creating it if it does not exist.
 func (j *Journal) ensureLog(name string) *Log {
 	l := j.logs[name]
 	if l == nil {
@@ -122,11 +128,11 @@ func (j *Journal) ensureLog(name string) *Log {
 	return l
 }
 
-// Log returns the log with a name, nil if there is none.
+// Log returns the named log, or nil if there is none.
 func (j *Journal) Log(name string) *Log { return j.logs[name] }
 
-// Create returns the named log, creating an empty one if there is none. It reaches the disk with the first
-// append.
+// Create returns the named log, creating an empty one if there is none. A new log is not written to disk until the
+// first append.
 func (j *Journal) Create(name string) (*Log, error) {
 	if !validName(name) {
 		return nil, fmt.Errorf("log %q: not a name", name)
@@ -134,7 +140,7 @@ func (j *Journal) Create(name string) (*Log, error) {
 	return j.ensureLog(name), nil
 }
 
-// Names returns the names of all logs, in no order.
+// Names returns the names of all logs, in no particular order.
 func (j *Journal) Names() []string {
 	names := make([]string, 0, len(j.logs))
 	for name := range j.logs {
@@ -155,36 +161,36 @@ func (j *Journal) Remove(name string) {
 	j.stageSweep()
 }
 
-// Sync makes the next batch sync what AppendUnsynced has appended.
+// Sync makes the next batch sync the entries that AppendUnsynced has left unsynced.
 func (j *Journal) Sync() { j.staged.sync = j.staged.sync || j.written > j.place }
 
-// Place returns the number of the last durable record. It never decreases, unless the disk has gone
-// back in time.
+// Place returns the sequence number of the last durable record. It never decreases, unless the disk is reverted to an
+// earlier state.
 func (j *Journal) Place() uint64 { return j.place }
 
-// Bytes returns how much the journal has stored.
+// Bytes returns the size of the records in the journal's store.
 func (j *Journal) Bytes() uint64 { return j.store.State().Bytes }
 
-// Maintain frees the disk space of what was compacted, a part of it with each call, and rewrites the files
-// that hold expunged entries. Any goroutine may call it, about once a second.
+// Maintain frees some of the disk space of compacted entries with each call, and rewrites the files that contain
+// expunged entries. It should be called about once a second, from any goroutine.
 func (j *Journal) Maintain() error {
 	_, err := j.store.Maintain(0)
 	return errors.Join(err, j.sweepIfDue())
 }
 
-// Close closes the journal. What Take has not returned is lost.
+// Close closes the journal. Changes that TakeBatch has not yet returned in a batch are lost.
 func (j *Journal) Close() error {
 	j.sweepBeforeClose()
 	return j.store.Close()
 }
 
-// cacheRecord adds a record to those whose data is in memory.
+// cacheRecord adds a record to the list of records whose data is in memory.
 func (j *Journal) cacheRecord(r *record) {
 	r.recent = j.recent.PushBack(r)
 	j.recentBytes += r.bytes
 }
 
-// uncacheRecord removes a record from those whose data is in memory.
+// uncacheRecord removes a record from the list of records whose data is in memory.
 func (j *Journal) uncacheRecord(r *record) {
 	if r.recent != nil {
 		j.recent.Remove(r.recent)
@@ -193,22 +199,24 @@ func (j *Journal) uncacheRecord(r *record) {
 	}
 }
 
-// evictOldest drops the data of the oldest written records from memory, down to maxRecent.
+// evictOldest drops the data of the oldest written records from memory, until at most maxRecent bytes remain.
 func (j *Journal) evictOldest() {
 	for j.recentBytes > j.maxRecent {
 		r := j.recent.Front().Value.(*record)
 		if r.seq == 0 {
-			return // not written yet
+			// The record is not on disk yet, so its data must stay in memory.
+			return
 		}
 		j.uncacheRecord(r)
-		r.entries = slices.Clone(r.entries) // others may be reading them
+		// Copy the entries before clearing their data, because the old slice may still be in use.
+		r.entries = slices.Clone(r.entries)
 		for i := range r.entries {
 			r.entries[i].Data = nil
 		}
 	}
 }
 
-// readEntries returns the entries of a record with their data.
+// readEntries returns the entries of a record, reading their data from disk if it is not in memory.
 func (j *Journal) readEntries(r *record) ([]Entry, error) {
 	if r.recent != nil {
 		return r.entries, nil
@@ -230,8 +238,8 @@ func (j *Journal) readEntries(r *record) ([]Entry, error) {
 	return c.entries[:len(r.entries)], nil
 }
 
-// Quarantine renames the directory of a journal that must not be used any more, so that a new one can be made
-// there. It returns the new name.
+// Quarantine renames the directory of a journal that must not be used any more, so that a new journal can be created
+// at the old path. It returns the directory's new name.
 func Quarantine(fs vfs.FS, dir string) (string, error) {
 	for n := 1; ; n++ {
 		to := fmt.Sprintf("%s.old-%d", dir, n)

@@ -11,7 +11,7 @@ import (
 // ErrCompacted is returned for entries that were compacted from the log.
 var ErrCompacted = errors.New("entries were cut from the log")
 
-// Log is one log of a journal. It belongs to the journal's goroutine.
+// Log is one log of a journal. Only the goroutine that owns the journal may use it.
 type Log struct {
 	journal *Journal
 	name    string
@@ -21,17 +21,17 @@ type Log struct {
 	records []*record
 }
 
-// record holds at least one entry of a log. The entries are consecutive, and continue in the next
-// record.
+// record is the in-memory form of a journal record with at least one entry. Its entries have consecutive indexes, and
+// the log's next record starts at the following index.
 type record struct {
-	entries []Entry       // without data, if that is only on disk
-	bytes   int           // what they take in memory
-	recent  *list.Element // in Journal.recent, nil if the data is only on disk
-	seq     uint64        // in the store, 0 until it is written
+	entries []Entry       // their Data is nil once it has been evicted from memory
+	bytes   int           // the memory size of the entries, including their data
+	recent  *list.Element // the element in Journal.recent, or nil if the data is only on disk
+	seq     uint64        // the sequence in the store, 0 until the record is written
 	start   uint64        // the index of the first entry on disk, which compaction does not change
 }
 
-// entryCost is what an entry takes in memory besides its data.
+// entryCost is the memory overhead of an entry, in bytes, in addition to its data.
 const entryCost = 64
 
 func newRecord(entries []Entry) *record {
@@ -51,10 +51,10 @@ func (l *Log) Name() string { return l.name }
 // State returns the last state that was set.
 func (l *Log) State() []byte { return l.state }
 
-// Base returns the last entry that was compacted, zero if none was.
+// Base returns the position of the last compacted entry, or the zero Mark if nothing was compacted.
 func (l *Log) Base() Mark { return l.base }
 
-// Last returns the last entry, which is the base of a log without any.
+// Last returns the position of the last entry, or the base if the log has no entries.
 func (l *Log) Last() Mark {
 	if n := len(l.records); n > 0 {
 		return l.records[n-1].last()
@@ -83,7 +83,7 @@ func (l *Log) Term(index uint64) (uint64, bool) {
 	return l.records[r].entries[index-l.records[r].first()].Term, true
 }
 
-// findRecord returns the first record that ends at index or later.
+// findRecord returns the position in l.records of the first record whose last entry is at index or later.
 func (l *Log) findRecord(index uint64) int {
 	i, _ := slices.BinarySearchFunc(l.records, index, func(r *record, index uint64) int {
 		if r.last().Index < index {
@@ -94,8 +94,8 @@ func (l *Log) findRecord(index uint64) int {
 	return i
 }
 
-// Entries returns the entries from first to last, as many as fit into maxBytes and at
-// least one. Their data must not be changed.
+// Entries returns the entries from index first through index last. It stops early at maxBytes, but returns at least
+// one entry. The caller must not modify their data.
 func (l *Log) Entries(first, last, maxBytes uint64) ([]Entry, error) {
 	if first <= l.base.Index {
 		return nil, ErrCompacted
@@ -124,15 +124,15 @@ func (l *Log) Entries(first, last, maxBytes uint64) ([]Entry, error) {
 	return list, nil
 }
 
-// SetState changes the state. It is written with what is appended next.
+// SetState sets the log's state. The state is written to disk with the next append.
 func (l *Log) SetState(state []byte) { l.state = state }
 
-// Append adds entries, which replace everything from the first one's index on. With no entries only
-// the state is written. The log keeps the slice.
+// Append adds entries to the log, replacing any existing entries from the first new index on. If entries is empty,
+// only the state is written. The log takes ownership of the slice.
 func (l *Log) Append(entries []Entry) error { return l.appendEntries(entries, true) }
 
-// AppendUnsynced is Append for entries that may be lost in a power failure, in a journal that
-// allows it. If they are lost, so is everything appended later.
+// AppendUnsynced is like Append, but does not require a sync if the journal has the Unsynced option. A power failure
+// may then lose the entries, together with everything appended after them.
 func (l *Log) AppendUnsynced(entries []Entry) error { return l.appendEntries(entries, false) }
 
 func (l *Log) appendEntries(entries []Entry, sync bool) error {
@@ -196,7 +196,7 @@ func (l *Log) dropRecords(i, j int) {
 	l.records = slices.Delete(l.records, i, j)
 }
 
-// Compact forgets the entries up to an index, and sets the state.
+// Compact drops the entries up to and including index, and sets the state.
 func (l *Log) Compact(index uint64, state []byte) error {
 	term, ok := l.Term(index)
 	if !ok {
@@ -208,7 +208,7 @@ func (l *Log) Compact(index uint64, state []byte) error {
 	return l.Append(nil)
 }
 
-// dropThrough drops the entries up to and including a mark.
+// dropThrough drops the entries up to and including base, which becomes the log's new base.
 func (l *Log) dropThrough(base Mark) {
 	l.dropRecords(0, l.findRecord(base.Index+1))
 	l.base = base
@@ -218,10 +218,12 @@ func (l *Log) dropThrough(base Mark) {
 	}
 }
 
-// Reset drops all entries, restarts the log after a mark, and sets the state.
+// Reset drops all entries, makes the log continue after base, and sets the state.
 func (l *Log) Reset(base Mark, state []byte) error {
 	if l.Last().Index > 0 {
-		l.journal.stageSweep() // this log will never get the entries that erased messages since
+		// The dropped entries may contain messages that have been erased since. This log will never receive the
+		// entries that erased them, so remove the data from the files now.
+		l.journal.stageSweep()
 	}
 	l.dropRecords(0, len(l.records))
 	l.base, l.state = base, state
@@ -245,7 +247,8 @@ func (l *Log) replayRecord(c *content, seq uint64) error {
 		l.dropThrough(c.base)
 	}
 	if len(l.records) == 0 && first > l.base.Index+1 {
-		// The entries in between were compacted since. A later record has the new base, with its term.
+		// The records between the base and this record were removed by a later compaction. A later record contains
+		// the new base, including its term.
 		l.base = Mark{Index: first - 1}
 	}
 	if len(c.entries) == 0 {

@@ -8,30 +8,31 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Record, the payload of one message in the store. All numbers are uvarints.
+// The format of a journal record, which is the payload of one message in the store. The fields marked 1 take one
+// byte; all other numbers are uvarints.
 //
 //	version 1 | reset 1 | base: index, term | state: length, bytes | first index | entries: n, (term, kind 1, length, bytes)...
 //
-// The base is the last compacted entry. If reset is set, all earlier records of the log are discarded. The
-// entries have consecutive indexes.
+// The base is the last compacted entry. If reset is set, all earlier records of the log are discarded. The entries
+// have consecutive indexes.
 const (
 	recordVersion = 1
 
-	// maxStateBytes bounds the state of a log.
+	// maxStateBytes is the maximum size of a log's state.
 	maxStateBytes = 64 << 10
-	// MaxEntryBytes bounds an entry, so that it fits into a record of the store with
-	// everything else that is in one.
+	// MaxEntryBytes is the maximum size of an entry's data. It leaves enough space in a store record for the log's
+	// state and the other fields.
 	MaxEntryBytes = store.MaxRecordBytes - maxStateBytes - 4<<10
 
-	// splitBytes is the size at which the entries of one write continue in another record.
+	// splitBytes is the size above which the entries of one append are split across several records.
 	splitBytes = 4 << 20
-	// minEntryBytes is the size of an entry without data in a record.
+	// minEntryBytes is the encoded size of an entry that has no data.
 	minEntryBytes = 3
 )
 
 var errRecord = errors.New("record is malformed")
 
-// Mark is a place in a log: an index, and the term of the entry there.
+// Mark is a position in a log: an index, and the term of the entry at that index.
 type Mark struct{ Index, Term uint64 }
 
 // Entry is one entry of a log. Its data is never changed.
@@ -49,7 +50,7 @@ type content struct {
 	entries []Entry
 }
 
-// maxRecordBytes returns an upper bound on the size of c's record.
+// maxRecordBytes returns an upper bound on the encoded size of c.
 func maxRecordBytes(c *content) int {
 	size := 2 + 5*binary.MaxVarintLen64 + len(c.state)
 	for i := range c.entries {
@@ -58,7 +59,7 @@ func maxRecordBytes(c *content) int {
 	return size
 }
 
-// appendRecord appends the record of c to b.
+// appendRecord appends the encoding of c to b.
 func appendRecord(b []byte, c *content) []byte {
 	u := binary.AppendUvarint
 	b = append(b, recordVersion, 0)
@@ -80,7 +81,7 @@ func appendRecord(b []byte, c *content) []byte {
 	return b
 }
 
-// parseRecord decodes what appendRecord has written. The state and the data alias b.
+// parseRecord decodes a record that was encoded by appendRecord. The state and the entries' data alias b.
 func parseRecord(b []byte) (content, error) {
 	if len(b) == 0 || b[0] != recordVersion {
 		return content{}, errRecord

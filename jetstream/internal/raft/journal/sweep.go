@@ -10,25 +10,25 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// sweeper takes purged records out of the journal's files, so that an erased message cannot be read
-// there. [J-14]
+// sweeper physically removes purged records from the journal's files, so that an erased message can no longer be read
+// from them. [J-14]
 type sweeper struct {
 	wanted atomic.Bool
 
 	mu          sync.Mutex // held during a sweep; guards the fields below
-	interrupted bool       // the previous process may have ended before a sweep that was wanted
-	pause       int64      // calls of Maintain to skip
+	interrupted bool       // set by Open: the previous process may have exited with a sweep pending
+	pause       int64      // how many calls of Maintain must still skip sweeping
 }
 
-// After a sweep, one call of Maintain is skipped for each pauseBytes that it has rewritten, up to maxPause:
-// applications that erase all the time must not keep the disk busy.
+// After a sweep, one call of Maintain skips sweeping for each pauseBytes that the sweep has rewritten, up to maxPause
+// calls. That stops applications that constantly erase messages from keeping the disk busy.
 const (
 	pauseBytes = 4 << 20
 	maxPause   = 15
 )
 
-// Expunge schedules the removal of the entries up to an index from all files, and reports whether that is
-// possible. It is not until they are compacted, together with all entries that share a record with them.
+// Expunge schedules the entries up to index to be physically removed from all files. It returns false if that is not
+// possible yet: those entries must first be compacted, and so must all entries that share a record with them.
 func (l *Log) Expunge(index uint64) bool {
 	if l.base.Index < index || len(l.records) > 0 && l.records[0].start <= index {
 		return false
@@ -37,10 +37,10 @@ func (l *Log) Expunge(index uint64) bool {
 	return true
 }
 
-// stageSweep asks for a sweep once the next batch, and so every purge so far, is durable.
+// stageSweep requests a sweep that runs once the next batch is durable, and with it every purge staged so far.
 func (j *Journal) stageSweep() { j.staged.sweep, j.staged.sync = true, true }
 
-// sweepIfDue sweeps if that was requested and the pause after the last sweep is over.
+// sweepIfDue runs a sweep if one was requested and the pause after the previous sweep is over.
 func (j *Journal) sweepIfDue() error {
 	w := &j.sweeper
 	w.mu.Lock()
@@ -56,12 +56,13 @@ func (j *Journal) sweepIfDue() error {
 	return j.sweepLocked()
 }
 
-// sweepBeforeClose does a sweep that is still wanted.
+// sweepBeforeClose runs any pending sweep, ignoring the pause.
 func (j *Journal) sweepBeforeClose() {
 	j.sweeper.mu.Lock()
 	defer j.sweeper.mu.Unlock()
 	if j.sweeper.wanted.Swap(false) {
-		_ = j.sweepLocked() // the next Open tries again
+		// An error can be ignored, because the journal sweeps again after the next Open.
+		_ = j.sweepLocked()
 	}
 }
 
@@ -75,7 +76,8 @@ func (j *Journal) sweepLocked() (err error) {
 		return nil
 	}
 	j.sweeper.wanted.Store(true)
-	if errors.Is(err, store.ErrUncommitted) { // a batch waits for space on the disk
+	// A batch is waiting for disk space. That is not a failure of the sweep, which is retried later.
+	if errors.Is(err, store.ErrUncommitted) {
 		return nil
 	}
 	return fmt.Errorf("sweep journal: %w", err)

@@ -8,23 +8,24 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Changes of one batch, as the leader sends them to the other replicas. All numbers are uvarints.
+// Encoding of one batch's changes, as the leader sends them to the other replicas. All numbers are uvarints.
 //
 //	version 1 | stream | next sequence | floor | last time | frames: (length of the body, kind 1, flags 1, body)...
 //
-// The frames are those of the log, but neither encrypted nor bound to an offset.
+// The frames are the same as in the log, except that they are not encrypted and have no offset-dependent checksum.
 const changesVersion = 1
 
 // ErrChanges is the error for changes that cannot be applied.
 var ErrChanges = errors.New("changes are malformed, or of another stream")
 
-// AppendChangesHead appends the header of the changes, which has the stream's state after them.
+// AppendChangesHead appends the header of encoded changes. The header contains the stream's ID and the stream's state
+// after the changes.
 func AppendChangesHead(b []byte, stream uint64, after *Commit) []byte {
 	u := binary.AppendUvarint
 	return u(u(u(u(append(b, changesVersion), stream), after.Next), after.Floor), uint64(after.Time))
 }
 
-// ReadChangesHead reads what AppendChangesHead has written.
+// ReadChangesHead decodes a header written by AppendChangesHead.
 func ReadChangesHead(v *store.Varints) (stream uint64, after Commit, ok bool) {
 	version := v.Byte()
 	stream = v.Uint()
@@ -32,15 +33,16 @@ func ReadChangesHead(v *store.Varints) (stream uint64, after Commit, ok bool) {
 	return stream, after, !v.Bad && version == changesVersion
 }
 
-// AppendChange appends one frame.
+// AppendChange appends one frame to encoded changes.
 func AppendChange(b []byte, k Kind, flags byte, body []byte) []byte {
 	return append(append(binary.AppendUvarint(b, uint64(len(body))), byte(k), flags), body...)
 }
 
-// AppendLogged appends a frame of the log, decrypted.
+// AppendLogged decrypts the log frame f, which is stored at offset off, and appends it to the encoded changes in b.
+// It reports whether the frame could be decoded.
 func (c *Codec) AppendLogged(b []byte, f Frame, off int64) ([]byte, bool) {
 	if f.Kind() == KindVoid {
-		return AppendChange(b, KindVoid, f[5], f.Body()[:messageFixed]), true // the rest is zeros
+		return AppendChange(b, KindVoid, f[5], f.Body()[:messageFixed]), true // the rest of the body is zeros
 	}
 	area := clearBytes(f.Kind(), f[5])
 	if len(f) < area+frameSum {
@@ -53,12 +55,12 @@ func (c *Codec) AppendLogged(b []byte, f Frame, off int64) ([]byte, bool) {
 	return AppendChange(b, f.Kind(), f[5]&^flagEncrypted, f[FrameHead:area+len(plain)]), err == nil
 }
 
-// AppendMessageChange appends a message; packed is as for AppendMessage.
+// AppendMessageChange appends a message to encoded changes. packed is the result of Pack for the message, or nil.
 func AppendMessageChange(b []byte, r *store.Record, packed []byte) []byte {
 	return AppendChange(b, KindMessage, messageFlags(r, packed), appendMessageBody(nil, r, packed))
 }
 
-// ReadChange reads one frame.
+// ReadChange decodes the next frame of encoded changes.
 func ReadChange(v *store.Varints) (k Kind, flags byte, body []byte, ok bool) {
 	n := v.Uint()
 	k, flags = Kind(v.Byte()), v.Byte()
@@ -68,7 +70,7 @@ func ReadChange(v *store.Varints) (k Kind, flags byte, body []byte, ok bool) {
 	return k, flags, v.Bytes(int(n)), true
 }
 
-// HasMessages reports whether changes add any message.
+// HasMessages reports whether the encoded changes add any message.
 func HasMessages(changes []byte) bool {
 	v := store.Varints{Rest: changes}
 	ReadChangesHead(&v)
@@ -80,8 +82,8 @@ func HasMessages(changes []byte) bool {
 	return false
 }
 
-// EachMessage calls seen with each message in changes, including those that the same changes remove. seen
-// borrows the message.
+// EachMessage calls the function seen for each message that the encoded changes add, including messages that the same
+// changes remove again. The callback must not retain the message.
 func EachMessage(changes []byte, seen func(m *store.Record)) error {
 	v := store.Varints{Rest: changes}
 	ReadChangesHead(&v)

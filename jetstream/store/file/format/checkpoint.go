@@ -7,26 +7,27 @@ import (
 	"hash/crc32"
 )
 
-// Checkpoint file, little endian.
+// Layout of the checkpoint file, little endian.
 //
 //	 0 magic 8 "MIDGECKP" | 8 version 2 | 10 cipher 1 | 11 zero 1 | 12 stream 8 | 20 salt 16 | 36 check 32
 //	68 body length 8 | 76 checksum 4
-//	80 body, sealed if encrypted | checksum 4
+//	80 body, encrypted if there is a cipher | checksum 4
 
-// Sizes in bytes: of what is before the body, and of all that is not the body.
+// CheckpointHead is the size in bytes of the header before a checkpoint's body. CheckpointOverhead is the size of
+// everything except the body.
 const (
 	CheckpointHead     = 80
 	CheckpointOverhead = CheckpointHead + tagBytes + frameSum
 )
 
-// CheckpointMagic is what the file begins with.
+// CheckpointMagic is the magic number at the start of a checkpoint file.
 var CheckpointMagic = [8]byte{'M', 'I', 'D', 'G', 'E', 'C', 'K', 'P'}
 
 // ErrCheckpoint is the error for a checkpoint that does not verify or contradicts itself.
 var ErrCheckpoint = errors.New("checkpoint is damaged")
 
-// SealCheckpoint completes a checkpoint in place, since with a million subjects it has 40 MB.
-// The body is b[CheckpointHead:].
+// SealCheckpoint turns b into a checkpoint file: it encrypts the body, b[CheckpointHead:], if there is a cipher, and
+// adds the header and checksum. It works in place because a checkpoint can be large (40 MB with a million subjects).
 func SealCheckpoint(b []byte, stream uint64, c Cipher, key []byte) ([]byte, error) {
 	a, hint, err := newFileKey(c, key, "checkpoint")
 	if err != nil {
@@ -47,7 +48,7 @@ func SealCheckpoint(b []byte, stream uint64, c Cipher, key []byte) ([]byte, erro
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(body, castagnoli)), nil
 }
 
-// OpenCheckpoint undoes SealCheckpoint.
+// OpenCheckpoint verifies and decrypts a file written by SealCheckpoint, and returns the stream's ID and the body.
 func OpenCheckpoint(b []byte, keys [][]byte) (stream uint64, body []byte, err error) {
 	if len(b) < CheckpointHead+frameSum || [8]byte(b[:8]) != CheckpointMagic ||
 		binary.LittleEndian.Uint32(b[CheckpointHead-4:]) != crc32.Checksum(b[:CheckpointHead-4], castagnoli) {

@@ -17,7 +17,7 @@ import (
 // Cipher is how a stream is encrypted at rest. [J-127]
 type Cipher uint8
 
-// The ciphers, by the names of the cipher option.
+// The ciphers. The comments give their names in the cipher configuration option.
 const (
 	NoCipher Cipher = iota
 	AESGCM          // "aes"
@@ -32,18 +32,19 @@ const (
 	checkBytes = 16 + tagBytes
 )
 
-// keyHint is what a file stores about its key: salt 16 | check 32. The check is zeros sealed with the key,
-// and detects a wrong key. It is all zeros without a cipher.
+// keyHint is the information that a file stores about its encryption key: a 16-byte salt and a 32-byte check value.
+// The check value is a block of zeros encrypted with the key, and detects a wrong key. The keyHint of an unencrypted
+// file is all zeros.
 type keyHint [saltBytes + checkBytes]byte
 
-// newFileKey derives the key of a new file, nil without a cipher. Every file has its own, so
-// that the offset in it can serve as the nonce: no offset of a file is sealed twice, because a
-// segment whose write failed is not written again.
+// newFileKey derives the encryption key of a new file, or returns nil for NoCipher. Every file has its own key, so
+// the file offset can serve as the nonce. No offset of a file is encrypted twice, because a segment is never written
+// to again after a write has failed.
 func newFileKey(c Cipher, key []byte, use string) (a cipher.AEAD, hint keyHint, err error) {
 	if c == NoCipher {
 		return nil, hint, nil
 	}
-	_, _ = rand.Read(hint[:saltBytes]) // never fails: it ends the process instead
+	_, _ = rand.Read(hint[:saltBytes]) // rand.Read never returns an error; it crashes the process instead
 	if a, err = newAEAD(c, key, hint[:saltBytes], use); err != nil {
 		return nil, hint, err
 	}
@@ -52,7 +53,8 @@ func newFileKey(c Cipher, key []byte, use string) (a cipher.AEAD, hint keyHint, 
 	return a, hint, nil
 }
 
-// openFileKey finds the key of a file among those given, nil without a cipher.
+// openFileKey returns the cipher of an existing file, derived from whichever of keys matches the file's hint. It
+// returns nil for NoCipher.
 func openFileKey(c Cipher, keys [][]byte, hint keyHint, use string) (cipher.AEAD, error) {
 	if c == NoCipher {
 		return nil, nil
@@ -61,7 +63,8 @@ func openFileKey(c Cipher, keys [][]byte, hint keyHint, use string) (cipher.AEAD
 	return a, err
 }
 
-// openSealed opens what was sealed at an offset with one of the keys.
+// openSealed tries each of keys to decrypt data that was encrypted with the nonce for offset off. It returns the
+// matching cipher and the plaintext, or ErrKey.
 func openSealed(c Cipher, keys [][]byte, salt []byte, use string, off uint64, sealed []byte) (cipher.AEAD, []byte, error) {
 	var n [nonceBytes]byte
 	for _, key := range keys {
@@ -79,7 +82,7 @@ func openSealed(c Cipher, keys [][]byte, salt []byte, use string, off uint64, se
 	return nil, nil, store.ErrKey
 }
 
-// newAEAD derives the key of one file.
+// newAEAD derives one file's key from key and salt, and returns the cipher for it.
 func newAEAD(c Cipher, key []byte, salt []byte, use string) (cipher.AEAD, error) {
 	if len(key) == 0 {
 		return nil, store.ErrKey
@@ -102,17 +105,17 @@ func newAEAD(c Cipher, key []byte, salt []byte, use string) (cipher.AEAD, error)
 	}
 }
 
-// nonceAt returns the nonce of what is sealed at an offset or page.
+// nonceAt returns the nonce for the data at a file offset or page number, using n as the buffer.
 func nonceAt(n *[nonceBytes]byte, off uint64) []byte {
 	binary.LittleEndian.PutUint64(n[4:], off)
 	return n[:]
 }
 
-// noOffset is an offset that no data in a file has.
+// noOffset is an offset at which no file has data. It provides the nonce for the check value in a keyHint.
 const noOffset = 1 << 63
 
-// Seal encrypts data that is stored outside a stream's store and reveals something about its messages.
-// Without a cipher it returns data unchanged.
+// Seal encrypts data that is kept outside a stream's store but reveals something about the stream's messages. With
+// NoCipher it returns data unchanged.
 func Seal(c Cipher, key, data []byte) ([]byte, error) {
 	if c == NoCipher {
 		return data, nil
@@ -127,8 +130,8 @@ func Seal(c Cipher, key, data []byte) ([]byte, error) {
 	return a.Seal(salt[:], n[:], data, nil), nil
 }
 
-// Unseal opens what Seal has sealed with one of the keys. ErrKey means that it was
-// sealed with another one, or not at all.
+// Unseal decrypts data that Seal has encrypted with one of keys. It returns ErrKey if the data was encrypted with a
+// different key, or is not encrypted.
 func Unseal(c Cipher, keys [][]byte, sealed []byte) ([]byte, error) {
 	if c == NoCipher {
 		return sealed, nil

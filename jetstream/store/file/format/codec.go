@@ -16,8 +16,8 @@ var ErrFrame = errors.New("frame does not verify")
 // Codec writes and reads the frames of one segment. Offsets are those in the segment's file. The zero Codec
 // is for unencrypted frames outside a segment.
 type Codec struct {
-	seed uint32      // of the checksums
-	aead cipher.AEAD // nil: in the clear
+	seed uint32      // initial value of the frame checksums
+	aead cipher.AEAD // nil if the segment is not encrypted
 }
 
 // Begin appends the head of a frame. The caller appends the body, and then calls End.
@@ -28,8 +28,8 @@ func (c *Codec) Begin(b []byte, k Kind, flags byte) []byte {
 	return append(b, 0, 0, 0, 0, byte(k), flags)
 }
 
-// End completes the frame b[start:], which is going to be at an offset: it encrypts the body
-// in place, and fills in length and checksum.
+// End completes the frame b[start:], which will be stored at offset off. It encrypts the body in place if required,
+// and fills in the length and checksum.
 func (c *Codec) End(b []byte, start int, off int64) []byte {
 	if flags := b[start+5]; flags&flagEncrypted != 0 {
 		area := start + clearBytes(Kind(b[start+4]), flags)
@@ -42,7 +42,8 @@ func (c *Codec) End(b []byte, start int, off int64) []byte {
 	return binary.LittleEndian.AppendUint32(b, sumAt(c.seed, off, b[start:]))
 }
 
-// Append appends a whole frame, nil if the body is too short for its kind.
+// Append appends a whole frame that will be stored at offset off. It returns nil if the body is too short for the
+// frame's kind.
 func (c *Codec) Append(b []byte, off int64, k Kind, flags byte, body []byte) []byte {
 	if FrameHead+len(body) < clearBytes(k, flags) {
 		return nil
@@ -50,7 +51,8 @@ func (c *Codec) Append(b []byte, off int64, k Kind, flags byte, body []byte) []b
 	return c.End(append(c.Begin(b, k, flags), body...), len(b), off)
 }
 
-// Check returns the valid frame at the front of b, which is from an offset, or nil.
+// Check verifies the frame at the front of b, which was read from offset off. It returns the frame, or nil if it is
+// not valid.
 func (c *Codec) Check(b []byte, off int64) Frame {
 	if len(b) < FrameOverhead {
 		return nil
@@ -72,7 +74,8 @@ func (c *Codec) Open(f Frame, off int64) ([]byte, bool) {
 	return b, err == nil
 }
 
-// open returns the plaintext of a frame from area on; the bytes before area are not encrypted.
+// open decrypts in place the part of a frame that starts at index area, and returns the plaintext. The bytes before
+// that index are never encrypted.
 func (c *Codec) open(f Frame, area int, off int64) ([]byte, error) {
 	b := f[area : len(f)-frameSum]
 	if f[5]&flagEncrypted == 0 {

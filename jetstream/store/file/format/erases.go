@@ -2,7 +2,7 @@ package format
 
 import "github.com/midge-nats/midge/jetstream/store"
 
-// Erases reports whether changes erase a message.
+// Erases reports whether the encoded changes include the secure erasure of a message.
 func Erases(changes []byte) bool {
 	v := store.Varints{Rest: changes}
 	ReadChangesHead(&v)

@@ -7,7 +7,7 @@ import (
 
 // Hot path.
 
-// Frame is one frame, little endian. A segment is a sequence of them without gaps.
+// Frame is one encoded record of the log. A segment is a sequence of frames without gaps. Integers are little endian.
 //
 //	0        4      5       6
 //	+--------+------+-------+--------- ... ---------+----------+
@@ -15,12 +15,12 @@ import (
 //	+--------+------+-------+--------- ... ---------+----------+
 //	  4        1      1       length-10               4
 //
-// length counts the whole frame. checksum is CRC-32C of everything before it, started from a value that
-// depends on the segment and the offset, so that a frame is valid only where it was written: stale or
-// misplaced sectors do not pass. A length of zero is space that has not been written. [J-64]
+// The length covers the whole frame. The checksum is the CRC-32C of everything before it. Its initial value depends
+// on the segment and the offset, so a frame is valid only where it was written, and stale or misplaced sectors fail
+// verification. A length of zero marks space that has not been written. [J-64]
 type Frame []byte
 
-// Sizes in bytes: of a frame's header, of its checksum, of both, and of the largest frame.
+// Sizes in bytes of a frame's header, its checksum, the two together, and the largest allowed frame.
 const (
 	FrameHead     = 6
 	frameSum      = 4
@@ -28,23 +28,23 @@ const (
 	maxFrame      = 64 << 20
 )
 
-// Kind is what a frame is about.
+// Kind is the type of a frame.
 type Kind byte
 
 // The kinds of frames.
 const (
 	KindMessage   Kind = 1 + iota // one message
 	KindRemove                    // removed sequences
-	KindPurge                     // removal of all that match below a sequence
-	KindSkip                      // sequences that hold nothing
+	KindPurge                     // removal of all messages below a sequence that match a filter
+	KindSkip                      // sequences that were skipped without storing a message
 	KindConsumer                  // changes of one consumer's state
-	KindConsumers                 // forget all consumers: snapshots of all of them follow
+	KindConsumers                 // clears all consumers; a snapshot of each consumer follows
 	KindSnapshot                  // whole state of one consumer
-	KindForget                    // one consumer is gone
+	KindForget                    // removal of one consumer
 	KindLost                      // sequences known to be damaged
 	KindCommit                    // end of a batch
-	KindVoid                      // in the place of an erased message
-	KindErase                     // removal of a message that is going to be blanked
+	KindVoid                      // filler that overwrites an erased message
+	KindErase                     // removal of a message whose bytes are to be overwritten
 	kindEnd
 )
 
@@ -52,12 +52,12 @@ const (
 const (
 	flagTTL       = 1 << iota // message: has a TTL field
 	flagS2                    // message: headers and payload are compressed
-	flagEncrypted             // body is sealed, as far as its kind says
-	FlagLiteral               // purge: wildcards in the subject have no meaning
+	flagEncrypted             // the body is encrypted, except for the prefix given by clearBytes
+	FlagLiteral               // purge: the subject is literal, even if it contains wildcard characters
 	flagAll       = flagTTL | flagS2 | flagEncrypted | FlagLiteral
 )
 
-// Kind returns what the frame is about.
+// Kind returns the type of the frame.
 func (f Frame) Kind() Kind { return Kind(f[4]) }
 
 // Flags returns the frame's flags.
@@ -66,11 +66,11 @@ func (f Frame) Flags() byte { return f[5] }
 // Encrypted reports whether a part of the frame is encrypted.
 func (f Frame) Encrypted() bool { return f[5]&flagEncrypted != 0 }
 
-// Body returns what is between head and checksum.
+// Body returns the bytes between the frame's header and its checksum.
 func (f Frame) Body() []byte { return f[FrameHead : len(f)-frameSum] }
 
-// FrameLen returns the length that the head of a frame states, 0 if it cannot be
-// the head of one. b needs FrameHead bytes.
+// FrameLen returns the length stated in the frame header at the start of b, or 0 if those bytes are not a valid frame
+// header. b must have at least FrameHead bytes.
 func FrameLen(b []byte) int {
 	n := binary.LittleEndian.Uint32(b)
 	if n < FrameOverhead || n > maxFrame || b[4] == 0 || b[4] >= byte(kindEnd) || b[5]&^flagAll != 0 {
@@ -79,8 +79,8 @@ func FrameLen(b []byte) int {
 	return int(n)
 }
 
-// hasNames reports whether frames of this kind name subjects or consumers: an encrypted segment
-// encrypts them.
+// hasNames reports whether frames of this kind contain subjects or consumer names. Only such frames are encrypted in
+// an encrypted segment.
 func (k Kind) hasNames() bool {
 	switch k {
 	case KindMessage, KindPurge, KindConsumer, KindSnapshot, KindForget:
@@ -90,8 +90,8 @@ func (k Kind) hasNames() bool {
 	}
 }
 
-// clearBytes returns how much of a frame stays readable in an encrypted segment. It is
-// authenticated with the rest.
+// clearBytes returns how many leading bytes of a frame stay unencrypted in an encrypted segment. These bytes are
+// authenticated together with the encrypted part.
 func clearBytes(k Kind, flags byte) int {
 	switch {
 	case k != KindMessage:
@@ -105,7 +105,8 @@ func clearBytes(k Kind, flags byte) int {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// sumAt returns the checksum of a frame (without its last four bytes) at an offset.
+// sumAt returns the checksum of a frame that is stored at offset off. The argument frame excludes the four checksum
+// bytes.
 func sumAt(seed uint32, off int64, frame []byte) uint32 {
 	return crc32.Update(seed^uint32(off)*0x9E3779B1, castagnoli, frame)
 }

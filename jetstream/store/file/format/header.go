@@ -7,33 +7,33 @@ import (
 	"hash/crc32"
 )
 
-// Segment header, little endian, at offset 0 and once more after it, so that damage to one copy costs
-// nothing.
+// Layout of the segment header, little endian. The header is stored twice in a row, starting at offset 0, so that no
+// data is lost if one copy is damaged.
 //
 //	  0  magic        8   "MIDGESEG"
 //	  8  version      2   1
 //	 10  cipher       1
-//	 11  level        1   sync level when it was made, see file.SyncLevel
-//	 12  generation   4   how often it was compacted
-//	 16  stream       8   identity of the stream, random
-//	 24  id           8   number in the log, and file name
-//	 32  last         8   last number that it replaces; id unless compacted
-//	 40  base         8   no message in it has a lower sequence
-//	 48  previous     8   number of the segment before, 0 = none
-//	 56  previousEnd  8   where the log ends in it
+//	 11  level        1   sync level when the segment was created, see file.SyncLevel
+//	 12  generation   4   how often the segment was compacted
+//	 16  stream       8   random ID of the stream
+//	 24  id           8   segment number, which is also the file name
+//	 32  last         8   highest segment number that this segment replaces; id unless compacted
+//	 40  base         8   lower bound on the sequences of the segment's messages
+//	 48  previous     8   number of the previous segment, 0 = none
+//	 56  previousEnd  8   offset at which the log ends in the previous segment
 //	 64  created      8   Unix nanoseconds
-//	 72  end          8   where the log ends in this one, 0 = see the next
+//	 72  end          8   offset at which the log ends in this segment, 0 = see the next segment's previousEnd
 //	 80  salt        16
-//	 96  check       32   sealed zeros, to tell a wrong key
-//	128  boot         8   boot of the system it was made in
-//	136  segmentBytes 8   segment size in bytes it was made for
+//	 96  check       32   encrypted zeros, to detect a wrong key
+//	128  boot         8   boot ID of the system when the segment was created
+//	136  segmentBytes 8   configured segment size when the segment was created
 //	144  reserved    12   zero
 //	156  checksum     4   CRC-32C of everything before it
 const (
-	// HeaderBytes is the size of one copy.
+	// HeaderBytes is the size of one copy of the segment header.
 	HeaderBytes  = 160
 	headerCopies = 2
-	// DataStart is where the frames begin.
+	// DataStart is the offset of the first frame in a segment.
 	DataStart = HeaderBytes * headerCopies
 	version1  = 1
 )
@@ -64,7 +64,7 @@ var (
 	ErrVersion = errors.New("format version is not supported")
 )
 
-// Encode returns both copies.
+// Encode returns the header as it is stored: two identical copies.
 func (h *Header) Encode() []byte {
 	b := make([]byte, 0, DataStart)
 	b = append(b, segmentMagic[:]...)
@@ -83,7 +83,8 @@ func (h *Header) Encode() []byte {
 	return append(b, b...)
 }
 
-// DecodeHeader reads the first valid copy; healthy reports whether both are valid.
+// DecodeHeader decodes the first valid copy of a segment header. The result healthy reports whether both copies are
+// valid.
 func DecodeHeader(b []byte) (h Header, healthy bool, err error) {
 	valid := 0
 	for i := headerCopies - 1; i >= 0; i-- {
@@ -128,14 +129,15 @@ func decodeHeaderCopy(b []byte) (h Header, err error) {
 	return h, nil
 }
 
-// NewCodec gives a segment that is going to be written a key of its own, and returns its codec.
+// NewCodec derives a unique encryption key for a new segment from key, records the key's salt in h, and returns the
+// segment's codec.
 func (h *Header) NewCodec(key []byte) (c Codec, err error) {
 	c.seed = h.seed()
 	c.aead, h.key, err = newFileKey(h.Cipher, key, "segment")
 	return c, err
 }
 
-// OpenCodec returns the codec of a segment that was written with one of the keys.
+// OpenCodec returns the codec of an existing segment. If the segment is encrypted, one of keys must match it.
 func (h *Header) OpenCodec(keys [][]byte) (c Codec, err error) {
 	c.seed = h.seed()
 	c.aead, err = openFileKey(h.Cipher, keys, h.key, "segment")

@@ -8,16 +8,16 @@ import (
 	"hash/crc32"
 )
 
-// Index file of a sealed segment, little endian: pages of 4096 bytes, so that a
-// lookup reads one or two of them and not the index.
+// Layout of a sealed segment's index file, little endian. The file consists of pages of 4096 bytes, so that a lookup
+// reads one or two pages rather than the whole index.
 //
 //	page 0     header
 //	then       entries   position of each message, by sequence
-//	then       rows      subjects by hash, each with its run of posts
-//	then       posts     positions again, grouped by subject
+//	then       rows      subjects sorted by hash, each with its range of posts
+//	then       posts     the positions again, grouped by subject (posting lists)
 //
-// Every section starts on a page. A page ends with the CRC-32C of its number and
-// contents; in an encrypted stream its contents are sealed first.
+// Every section starts on a page boundary. A page ends with the CRC-32C of its page number and contents. In an
+// encrypted stream the contents are encrypted before the checksum is computed.
 //
 //	header:  0 magic 8 "MIDGEIDX" | 8 version 2 | 10 cipher 1 | 11 zero 1 | 12 generation 4 | 16 stream 8
 //	        24 segment 8 | 32 end 8 | 40 base 8 | 48 entries 4 | 52 rows 4 | 56 posts 4 | 60 zero 4
@@ -38,8 +38,8 @@ var indexMagic = [8]byte{'M', 'I', 'D', 'G', 'E', 'I', 'D', 'X'}
 // ErrIndex is the error for an index that does not verify or belongs to another segment.
 var ErrIndex = errors.New("segment index is damaged")
 
-// Position packs where a message is: sequence relative to the segment's base in
-// the upper half, offset in the lower. Sorting positions sorts by sequence.
+// Position is the location of a message in a segment. The upper 32 bits are the sequence relative to the segment's
+// base, and the lower 32 bits are the file offset, so positions sort by sequence.
 type Position uint64
 
 // MakePosition returns the position of a message.
@@ -47,19 +47,21 @@ func MakePosition(delta uint32, off int64) Position {
 	return Position(uint64(delta)<<32 | uint64(uint32(off)))
 }
 
-// Delta returns the sequence, less the segment's base.
+// Delta returns the message's sequence minus the segment's base sequence.
 func (p Position) Delta() uint32 { return uint32(p >> 32) }
 
 // Off returns the offset in the segment's file.
 func (p Position) Off() int64 { return int64(uint32(p)) }
 
-// IndexRow is a subject in an index: its hash, and its run of posts.
+// IndexRow is the index record of one subject: the subject's hash, and the range of the index's posts (message
+// positions) that belong to the subject.
 type IndexRow struct {
 	Hash         uint64
 	First, Count uint32
 }
 
-// IndexHeader describes which segment an index belongs to, and how much is in it.
+// IndexHeader identifies the segment that an index belongs to, and gives the number of items in each section of the
+// index.
 type IndexHeader struct {
 	Cipher     Cipher
 	Generation uint32
@@ -91,7 +93,7 @@ func (h *IndexHeader) encode() []byte {
 	return b
 }
 
-// DecodeIndexHeader reads the first page.
+// DecodeIndexHeader decodes the header page of an index file.
 func DecodeIndexHeader(b []byte) (h IndexHeader, err error) {
 	if len(b) < PageBytes || [8]byte(b[:8]) != indexMagic || binary.LittleEndian.Uint16(b[8:]) != version1 {
 		return h, ErrIndex
@@ -132,7 +134,7 @@ func (h *IndexHeader) PostAt(i int) (page, off int) {
 	return 1 + pagesFor(h.Entries, entsPage) + pagesFor(h.Rows, rowsPage) + i/entsPage, i % entsPage * entBytes
 }
 
-// ParsePosition reads an entry or a post.
+// ParsePosition decodes a message position from the entries or posts section of an index.
 func ParsePosition(b []byte) Position { return Position(binary.LittleEndian.Uint64(b)) }
 
 // ParseRow reads a row.
@@ -160,7 +162,8 @@ func OpenPage(b []byte, n int, a cipher.AEAD) ([]byte, error) {
 	return p, nil
 }
 
-// sealPage finishes the page b[:pageData] as page n.
+// sealPage completes page n, whose contents are b[:pageData]: it encrypts them if a is not nil, and writes the
+// checksum.
 func sealPage(b []byte, n int, a cipher.AEAD) {
 	if a != nil {
 		var nonce [nonceBytes]byte
@@ -169,7 +172,8 @@ func sealPage(b []byte, n int, a cipher.AEAD) {
 	binary.LittleEndian.PutUint32(b[PageBytes-frameSum:], pageSum(b, n))
 }
 
-// EncodeIndex returns the index file of a segment. It fills in the counts of h; the caller sets the rest.
+// EncodeIndex returns the contents of a segment's index file. It fills in the Entries, Rows and Posts counts of h;
+// the caller sets the other fields.
 func EncodeIndex(h IndexHeader, key []byte, ents []Position, rows []IndexRow, posts []Position) ([]byte, error) {
 	h.Entries, h.Rows, h.Posts = len(ents), len(rows), len(posts)
 	a, hint, err := newFileKey(h.Cipher, key, "index")
@@ -190,7 +194,7 @@ func EncodeIndex(h IndexHeader, key []byte, ents []Position, rows []IndexRow, po
 	}), nil
 }
 
-// appendPages appends one section to the pages before it.
+// appendPages encodes list as one section of an index, with perPage items on each page, and appends the pages to out.
 func appendPages[T any](out []byte, a cipher.AEAD, perPage int, list []T, put func([]byte, T) []byte) []byte {
 	for len(list) > 0 {
 		n := len(out) / PageBytes

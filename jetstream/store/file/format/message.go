@@ -12,8 +12,8 @@ import (
 
 // Hot path.
 
-// Message body. The sequence and the sizes stay readable in an encrypted frame
-// and are authenticated with it.
+// Layout of a message frame's body. In an encrypted frame the fields before the subject are not encrypted, but are
+// authenticated.
 //
 //	0     2     10     18     22     26         26 or 34
 //	+-----+-----+------+------+------+- - - - -+---------+--------+---------+- - - +
@@ -21,14 +21,14 @@ import (
 //	+-----+-----+------+------+------+- - - - -+---------+--------+---------+- - - +
 //	  2     8     8      4      4      8         sub       hdr      pay       16
 //
-// sub, hdr, pay: lengths in bytes of what was published. time: Unix nanoseconds.
-// ttl: nanoseconds, -1 never ends; only with flagTTL. With flagS2 header and
-// payload are one S2 block; with flagEncrypted everything from subject on is
-// sealed and followed by the tag.
+// sub, hdr and pay are the uncompressed lengths of the subject, header and payload in bytes. time is in Unix
+// nanoseconds. ttl is present only with flagTTL; it is in nanoseconds, and -1 means that the message never expires.
+// With flagS2, the header and payload are one S2 block. With flagEncrypted, everything from the subject on is
+// encrypted and followed by the authentication tag.
 const messageFixed = 26
 
-// Sizes of the frame of a message in bytes: the least, and the most that it has besides
-// subject, header and payload.
+// MinMessageSize is the smallest size of a message frame in bytes. MessageOverhead is the most that a message frame
+// adds to the subject, header and payload.
 const (
 	MinMessageSize  = FrameOverhead + messageFixed
 	MessageOverhead = MinMessageSize + 8 + tagBytes
@@ -44,8 +44,8 @@ type messageHead struct {
 	payload int
 }
 
-// AppendMessage appends the frame of a message, which is going to be at an offset. packed is
-// what Pack has made of it, or nil.
+// AppendMessage appends the frame of a message that will be stored at offset off. packed is the result of Pack for
+// the message, or nil to store it uncompressed.
 func (c *Codec) AppendMessage(b []byte, off int64, r *store.Record, packed []byte) []byte {
 	start := len(b)
 	return c.End(appendMessageBody(c.Begin(b, KindMessage, messageFlags(r, packed)), r, packed), start, off)
@@ -77,8 +77,8 @@ func appendMessageBody(b []byte, r *store.Record, packed []byte) []byte {
 	return append(append(b, r.Header...), r.Payload...)
 }
 
-// parseMessageHead reads the fixed part of a message frame and checks that the
-// sizes agree with that of the frame, as far as they can.
+// parseMessageHead decodes the fixed part of a message frame. It checks that the lengths in it agree with the size of
+// the frame; for a compressed message only a partial check is possible.
 func parseMessageHead(f Frame) (h messageHead, ok bool) {
 	b, flags := f.Body(), f[5]
 	rest := len(f) - frameSum - clearBytes(KindMessage, flags)
@@ -111,14 +111,13 @@ func MessageSeq(f Frame) (seq uint64, ok bool) {
 	return h.seq, ok
 }
 
-// IsMessage reports whether the first MinMessageSize bytes of a frame are those of a message
-// with this sequence.
+// IsMessage reports whether head, the first MinMessageSize bytes of a frame, begins a message with the sequence seq.
 func IsMessage(head []byte, seq uint64) bool {
 	return Kind(head[4]) == KindMessage && binary.LittleEndian.Uint64(head[FrameHead+2:]) == seq
 }
 
-// DecodeMessage fills a record from a verified frame, which must be in the record's own buffer:
-// uncompressed data is not copied again.
+// DecodeMessage decodes a verified message frame into a record. The frame must be in the record's own buffer, because
+// the record's slices alias the frame unless the message is compressed.
 func (c *Codec) DecodeMessage(f Frame, off int64, into *store.Record) error {
 	if f.Kind() != KindMessage {
 		return ErrFrame
@@ -153,10 +152,11 @@ func (c *Codec) Packed(f Frame, off int64) []byte {
 	return area[h.subject:]
 }
 
-// compressMin is the size in bytes from which S2 pays off.
+// compressMin is the smallest size in bytes for which S2 compression is worthwhile.
 const compressMin = 128
 
-// Pack compresses headers and payload as one block, nil if it saves too little. The block aliases scratch.
+// Pack compresses a message's headers and payload into one S2 block, which aliases scratch. It returns nil if
+// compression would save too little.
 func Pack(r *store.Record, scratch *[]byte) []byte {
 	n := len(r.Header) + len(r.Payload)
 	if n < compressMin {
@@ -176,8 +176,8 @@ func Pack(r *store.Record, scratch *[]byte) []byte {
 
 var unpackPool = sync.Pool{New: func() any { return new([]byte) }}
 
-// unpack fills a record from an area with a compressed rest. The area is moved
-// out of the record's buffer first.
+// unpack fills a record from area, which is the subject followed by the compressed header and payload. Because area
+// aliases the record's buffer, it is first copied to a temporary buffer.
 func unpack(h *messageHead, area []byte, into *store.Record) error {
 	if n, err := s2.DecodedLen(area[h.subject:]); err != nil || n != h.header+h.payload {
 		return ErrFrame

@@ -5,8 +5,8 @@ import (
 	"hash/crc32"
 )
 
-// Metadata file, little endian: the configuration of a stream or consumer, in
-// whatever form the engine gives it.
+// Layout of a metadata file, little endian. The data is the configuration of a stream or consumer, in an encoding
+// that the engine chooses.
 //
 //	0        8         10         14          22
 //	+--------+---------+----------+-----------+------+----------+
@@ -18,10 +18,10 @@ const (
 	MetaOverhead = MetaHead + frameSum
 )
 
-// MetaMagic is what the file begins with.
+// MetaMagic is the magic number at the start of a metadata file.
 var MetaMagic = [8]byte{'M', 'I', 'D', 'G', 'E', 'M', 'E', 'T'}
 
-// EncodeMeta returns the whole file.
+// EncodeMeta returns the contents of a metadata file with the given generation and data.
 func EncodeMeta(generation uint64, data []byte) []byte {
 	b := append(make([]byte, 0, MetaOverhead+len(data)), MetaMagic[:]...)
 	b = binary.LittleEndian.AppendUint16(b, version1)
@@ -30,7 +30,7 @@ func EncodeMeta(generation uint64, data []byte) []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// DecodeMeta undoes EncodeMeta, if the file verifies.
+// DecodeMeta decodes a file written by EncodeMeta. The result ok is false if the file fails verification.
 func DecodeMeta(b []byte) (generation uint64, data []byte, ok bool) {
 	end := len(b) - frameSum
 	if end < MetaHead || [8]byte(b[:8]) != MetaMagic || binary.LittleEndian.Uint16(b[8:]) != version1 ||

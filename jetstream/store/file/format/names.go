@@ -12,7 +12,7 @@ const (
 	IndexSuffix   = ".idx"
 	MetaSuffix    = ".meta"
 	MetaOldSuffix = ".meta.old"
-	TempSuffix    = ".tmp" // not completed yet
+	TempSuffix    = ".tmp" // a file that is still being written
 )
 
 // The name of the checkpoint, and the prefix of quarantined segments.
@@ -27,7 +27,7 @@ func SegmentName(id uint64) string { return fmt.Sprintf("%016x%s", id, SegmentSu
 // IndexName returns the name of the file with a segment's index.
 func IndexName(id uint64) string { return fmt.Sprintf("%016x%s", id, IndexSuffix) }
 
-// ParseName returns the number in the name of a segment or index.
+// ParseName returns the segment number in the name of a segment or index file, and reports whether the name is valid.
 func ParseName(name, suffix string) (uint64, bool) {
 	hex, ok := strings.CutSuffix(name, suffix)
 	if !ok || len(hex) != 16 {

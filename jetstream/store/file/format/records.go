@@ -7,10 +7,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Void is what is left of an erased message: enough to remove it again when recovering from a checkpoint
-// that predates the removal. It is written twice: first to the log, as the erase frame that removes the
-// message, and then over the message, padded with zeros to its size. A crash may tear the second write; the
-// first is on disk by then.
+// Void is the information that is kept about an erased message. It is enough to repeat the removal when recovering
+// from a checkpoint that predates the removal. A Void is written twice: first to the log, as the erase frame that
+// removes the message, and then over the message itself, padded with zeros to the message's size. A crash may tear
+// the second write, but the first is on disk by then.
 //
 //	0     8         16
 //	+-----+---------+------+- - -
@@ -19,8 +19,8 @@ import (
 //	  8     8         8
 type Void struct {
 	Seq     uint64
-	Account uint64 // bytes it counted for
-	Hash    uint64 // of its subject
+	Account uint64 // bytes that the message counted toward the stream's size
+	Hash    uint64 // hash of the message's subject
 }
 
 // VoidBody is the size of the body of an erase frame.
@@ -33,7 +33,7 @@ func AppendVoid(b []byte, v *Void) []byte {
 	return binary.LittleEndian.AppendUint64(b, v.Hash)
 }
 
-// ParseVoid reads the body of an erase frame, or of what is in the place of the message.
+// ParseVoid decodes the body of an erase frame, or of the void frame that has overwritten an erased message.
 func ParseVoid(b []byte) (v Void, ok bool) {
 	if len(b) < VoidBody {
 		return v, false
@@ -41,7 +41,7 @@ func ParseVoid(b []byte) (v Void, ok bool) {
 	return Void{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:]), binary.LittleEndian.Uint64(b[16:])}, true
 }
 
-// VoidFrame makes the frame of n bytes that takes the place of an erased message.
+// VoidFrame returns the frame of n bytes that overwrites an erased message at offset off.
 func (c *Codec) VoidFrame(n int, off int64, v *Void) []byte {
 	blank := make([]byte, n-frameSum, n)
 	binary.LittleEndian.PutUint32(blank, uint32(n))
@@ -50,7 +50,7 @@ func (c *Codec) VoidFrame(n int, off int64, v *Void) []byte {
 	return binary.LittleEndian.AppendUint32(blank, sumAt(c.seed, off, blank))
 }
 
-// Commit is the last frame of a batch. A batch takes effect only if it has one.
+// Commit is the body of the commit frame, which ends a batch. A batch without a commit frame has no effect.
 //
 //	0       4         12     20      28
 //	+-------+---------+------+-------+------+
@@ -61,8 +61,8 @@ type Commit struct {
 	Start   uint32 // offset of the batch's first frame
 	Applied uint64 // index of the last log entry in the batch
 	Next    uint64 // sequence that the next message will get
-	Floor   uint64 // every sequence below holds nothing any more
-	Time    int64  // of the last message, Unix nanoseconds
+	Floor   uint64 // all lower sequences have no message
+	Time    int64  // timestamp of the last message, in Unix nanoseconds
 }
 
 const commitBody = 4 + 4*8
@@ -93,8 +93,8 @@ func ParseCommit(b []byte) (c Commit, ok bool) {
 	}, true
 }
 
-// AppendPurge appends the body of a purge frame: a sequence, below which messages are removed,
-// and the subject that they match.
+// AppendPurge appends the body of a purge frame, which removes the messages that match filter and have a sequence
+// lower than below.
 func AppendPurge(b []byte, below uint64, filter []byte) []byte {
 	return append(binary.LittleEndian.AppendUint64(b, below), filter...)
 }
@@ -107,13 +107,13 @@ func ParsePurge(b []byte) (below uint64, filter string, ok bool) {
 	return binary.LittleEndian.Uint64(b), string(b[8:]), true
 }
 
-// AppendName appends the name of a consumer, with which the frames about it begin: its length
-// in one byte, and the name.
+// AppendName appends a consumer's name, preceded by its length in one byte. Every frame about a single consumer
+// begins this way.
 func AppendName(b []byte, name string) []byte {
 	return append(append(b, byte(len(name))), name...)
 }
 
-// CutName splits a name off the front of a body.
+// CutName splits a consumer name written by AppendName off the front of a frame body.
 func CutName(b []byte) (name string, rest []byte, ok bool) {
 	if len(b) < 1 || len(b) < 1+int(b[0]) || b[0] == 0 {
 		return "", nil, false
@@ -122,8 +122,8 @@ func CutName(b []byte) (name string, rest []byte, ok bool) {
 	return string(b[1:n]), b[n:], true
 }
 
-// AppendRanges encodes sorted sequences as runs: distance to the end of the run
-// before, and length less one, both uvarint.
+// AppendRanges encodes sorted sequences as ranges of consecutive sequences. Each range is two uvarints: its distance
+// from the end of the previous range, and its length minus one.
 func AppendRanges(b []byte, seqs []uint64) []byte {
 	prev := uint64(0)
 	for i := 0; i < len(seqs); {
@@ -139,8 +139,8 @@ func AppendRanges(b []byte, seqs []uint64) []byte {
 	return b
 }
 
-// EachRange decodes what AppendRanges wrote, until yield returns false; ok is false
-// if it is malformed.
+// EachRange calls yield for each range that AppendRanges has encoded in b, until yield returns false. The result is
+// false if b is malformed.
 func EachRange(b []byte, yield func(first, last uint64) bool) (ok bool) {
 	prev := uint64(0)
 	for v := (store.Varints{Rest: b}); len(v.Rest) > 0; {

@@ -8,23 +8,23 @@ type Span struct{ Off, Size int64 }
 // End returns the offset after the region.
 func (s Span) End() int64 { return s.Off + s.Size }
 
-// Found is a verified frame in a scanned region.
+// Found is the location and kind of a valid frame that Scan has found.
 type Found struct {
 	Span
 	Kind Kind
 }
 
-// Scanned is what a region of a segment holds.
+// Scanned is the result of scanning a region of a segment: its valid frames and its invalid parts.
 type Scanned struct {
 	Frames []Found
-	// Damage are regions between frames that do not verify, Rest is what
-	// follows the last frame, without zeros at its end.
+	// Damage lists the invalid regions that are followed by a valid frame. Rest is the region after the last valid
+	// frame, excluding trailing zeros.
 	Damage []Span
 	Rest   Span
 }
 
-// Scan walks over the frames of a region, which starts at offset base. At bytes that are no valid frame it
-// resumes at the next offset where one begins: a damaged record is never taken for the end of the log.
+// Scan finds the frames in b, a region of a segment that starts at offset base. When it meets bytes that are not a
+// valid frame, it resumes at the next valid frame, so a damaged record is never mistaken for the end of the log.
 // [J-66]
 func (c *Codec) Scan(b []byte, base int64) (out Scanned) {
 	used := len(bytes.TrimRight(b, "\x00"))
@@ -45,8 +45,9 @@ func (c *Codec) Scan(b []byte, base int64) (out Scanned) {
 	return out
 }
 
-// resync finds the next offset at or after at where a valid frame begins, or -1. Of random bytes one offset
-// in 100,000 looks like the head of a frame, and only those are checksummed.
+// resync returns the index in b of the next valid frame, searching from the index at, or -1 if there is none. The
+// search is cheap: in random data only one offset in 100,000 looks like a frame header, and only those offsets are
+// checksummed.
 func (c *Codec) resync(b []byte, at int, base int64) int {
 	for ; at+FrameOverhead <= len(b); at++ {
 		if b[at+4] == 0 || b[at+4] >= byte(kindEnd) || b[at+3] > maxFrame>>24 {

@@ -1,5 +1,5 @@
-// Command threads prints the timer slacks that its threads have after slack.Widen. An argument is the
-// slack that they have before, in nanoseconds.
+// Command threads prints the distinct timer slack values of its threads after calling slack.Widen. Its argument is
+// the slack to set before that call, in nanoseconds.
 package main
 
 import (
@@ -29,10 +29,10 @@ func main() {
 	slack.Widen()
 	found, slacks := make(chan int), make(map[int]bool)
 	var threads group.Group
-	for range 20 { // the threads that there are, and new ones
+	for range 20 { // enough to use up the existing threads and start new ones
 		threads.Go("thread", func() {
 			runtime.LockOSThread()
-			n, _ := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0) // an error shows as -1
+			n, _ := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0) // n is -1 on error
 			found <- n
 			select {}
 		})
