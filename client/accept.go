@@ -15,7 +15,7 @@ const requireCert = tls.RequireAndVerifyClientCert
 
 // Serve serves a client connection on the caller's goroutine until the connection closes.
 func (s *Server) Serve(nc net.Conn) {
-	if s.handshakes.exceeds(s.Settings().TLSRate) {
+	if s.handshakes.countAndCheck(s.Settings().TLSRate) {
 		s.Refuse(nc, protocol.ErrThrottled)
 		return
 	}

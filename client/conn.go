@@ -28,9 +28,9 @@ type Conn struct {
 	scratch      []byte
 
 	// Safe to read from any goroutine.
-	proxy     *netx.ProxyConn // the socket, if it may begin with a PROXY protocol header
-	ponged    atomic.Bool     // whether the client's first PING after CONNECT has been answered
-	authTimer atomic.Pointer[time.Timer]
+	proxy         *netx.ProxyConn // the socket, if it may begin with a PROXY protocol header
+	firstPongSent atomic.Bool     // whether the client's first PING after CONNECT has been answered
+	authTimer     atomic.Pointer[time.Timer]
 }
 
 // nonceBytes is the number of random bytes in a nonce. They encode to 15 characters. [P-22]
@@ -58,19 +58,19 @@ func (c *Conn) applyLimits(s *Settings) {
 	payload := s.MaxPayload
 	if g := c.conn.Grant(); g != nil {
 		l := g.Account.Limits()
-		subs = smaller(subs, l.Subscriptions)
-		subs = smaller(subs, g.Limits.Subscriptions)
-		payload = smaller(payload, l.PayloadBytes)
-		payload = smaller(payload, g.Limits.PayloadBytes)
+		subs = stricterLimit(subs, l.Subscriptions)
+		subs = stricterLimit(subs, g.Limits.Subscriptions)
+		payload = stricterLimit(payload, l.PayloadBytes)
+		payload = stricterLimit(payload, g.Limits.PayloadBytes)
 	}
 	c.conn.SetLimits(s.MaxPending, s.WriteDeadline, subs)
-	c.conn.RetryWrites(s.RetryWrites)
+	c.conn.SetRetryWrites(s.RetryWrites)
 	c.conn.SetInputLimits(payload, s.MaxControlLine)
 	c.conn.StartPing(s.PingInterval, s.PingMax, false)
 }
 
-// smaller returns the stricter of two limits, where zero or a negative value means unlimited.
-func smaller[T int | int64](a, b T) T {
+// stricterLimit returns the stricter of two limits, where zero or a negative value means unlimited.
+func stricterLimit[T int | int64](a, b T) T {
 	switch {
 	case b <= 0:
 		return a
@@ -118,7 +118,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 func (c *Conn) handlePing() {
 	c.conn.AnswerPing()
 	c.conn.LogSent("PONG")
-	if o := c.conn.Connect(); o == nil || o.Protocol < 1 || c.ponged.Swap(true) {
+	if o := c.conn.Connect(); o == nil || o.Protocol < 1 || c.firstPongSent.Swap(true) {
 		return
 	}
 	info := c.newInfo()

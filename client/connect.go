@@ -37,27 +37,27 @@ func (c *Conn) admit(o *protocol.Connect) error {
 	g, err := c.server.auth.Authenticate(c.conn, o)
 	if err != nil {
 		if e, ok := errors.AsType[*protocol.Error](err); ok {
-			return c.logged(e)
+			return c.logError(e)
 		}
-		c.server.broker.Log().Errorf("%s - authentication error%s", c.conn, describe(o))
+		c.server.broker.Log().Errorf("%s - authentication error%s", c.conn, describeUser(o))
 		c.server.broker.Log().Debugf("%s - %v", c.conn, err)
 		return protocol.ErrAuthorization
 	}
 	if err := c.conn.Admit(g); err != nil {
-		return c.logged(err)
+		return c.logError(err)
 	}
 	c.applyLimits(c.server.Settings())
 	c.Parser.MaxPayload = c.conn.MaxPayload()
 	return nil
 }
 
-// describe names the user who failed to authenticate, for the log.
-func describe(o *protocol.Connect) string {
+// describeUser names the user who failed to authenticate, for the log.
+func describeUser(o *protocol.Connect) string {
 	switch {
 	case o.NKey != "":
-		return " - Nkey " + quoted(redact.Keys(o.NKey))
+		return " - Nkey " + quote(redact.Keys(o.NKey))
 	case o.ShownUser() != "":
-		return " - User " + quoted(redact.Keys(o.User))
+		return " - User " + quote(redact.Keys(o.User))
 	}
 	return ""
 }
@@ -73,7 +73,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 	}
 	stopTimer(&c.authTimer)
 	if o.NamesAccount() {
-		return c.logged(protocol.ErrAuthorization)
+		return c.logError(protocol.ErrAuthorization)
 	}
 	c.conn.SetConnect(o)
 	c.conn.SetName(o.Name)
@@ -81,18 +81,18 @@ func (c *Conn) handleConnect(arg []byte) error {
 		return err
 	}
 	if o.Protocol < 0 || o.Protocol > 1 {
-		return c.logged(protocol.ErrInvalidProtocol)
+		return c.logError(protocol.ErrInvalidProtocol)
 	}
 	c.verbose, c.pedantic = o.Verbose, o.Pedantic
 	c.headers = o.Headers && !c.server.Settings().NoHeaders
 	c.noResponders = o.NoResponders
 	if c.noResponders && !c.headers {
-		return c.logged(protocol.ErrNoRespondersHeaders)
+		return c.logError(protocol.ErrNoRespondersHeaders)
 	}
 	c.Parser.ConnectFirst = false
 	c.Parser.Headers = c.headers
 	c.conn.SetDelivery(c.headers, o.Echo)
-	c.ponged.Store(false)
+	c.firstPongSent.Store(false)
 	if !c.connected {
 		c.connected = true
 		c.conn.EstimateRTT()
@@ -115,12 +115,12 @@ func (c *Conn) parseConnect(arg []byte) (o *protocol.Connect, err error) {
 	return o, err
 }
 
-var okay = []byte(protocol.OKLine)
+var okLine = []byte(protocol.OKLine)
 
 // replyOK sends +OK to a verbose client for an accepted operation.
 func (c *Conn) replyOK() {
 	if c.verbose {
-		c.conn.Reply(okay)
+		c.conn.Reply(okLine)
 		c.conn.LogSent("OK")
 	}
 }

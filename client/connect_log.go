@@ -40,10 +40,10 @@ func isCredential(key string, o *protocol.Connect) bool {
 	case "jwt", "sig", "proxy_sig":
 		return true
 	case "nkey", "headers":
-		// These names look secret to redact.SecretName, but nkey is a public key and headers is a flag.
+		// These names look secret to redact.IsSecretName, but nkey is a public key and headers is a flag.
 		return false
 	case "user":
 		return o.User != o.ShownUser()
 	}
-	return redact.SecretName(key)
+	return redact.IsSecretName(key)
 }

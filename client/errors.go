@@ -26,8 +26,8 @@ func (c *Conn) logRefused(err error, p *protocol.Parser) {
 	}
 }
 
-// logged logs an error of an operation and returns it.
-func (c *Conn) logged(err error) error {
+// logError logs an error of an operation and returns it.
+func (c *Conn) logError(err error) error {
 	c.server.broker.Log().Errorf("%s - %v", c.conn, err)
 	return err
 }

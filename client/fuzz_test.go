@@ -21,7 +21,7 @@ func FuzzClient(f *testing.F) {
 		quiet + "SUB a 1\r\nPUB a 2\r\nhi\r\nPING\r\n",
 		"CONNECT {\"protocol\":1,\"echo\":false}\r\nPING\r\nSUB > q 1\r\nUNSUB 1 3\r\nPUB a..b r 1\r\nx\r\n",
 		quiet + hpub("a r", []string{"Nats-Trace-Dest: tr", "Nats-Trace-Only: true", "Accept-Encoding: snappy"}, "x"),
-		quiet + hpub("m.a", []string{"traceparent: " + sampled}, "x"),
+		quiet + hpub("m.a", []string{"traceparent: " + shouldSample}, "x"),
 		quiet + "HPUB a 1000 5000\r\nNATS/1.0\r\nNats-Trace-Dest: tr\r\n",
 		"CONNECT {}\r\nCONNECT {\"user\":\"p\"}\r\nSUB s.* 1\r\nPUB s.no 0\r\n\r\n",
 		"+OK\r\nINFO {}\r\nPONG\r\n-ERR 'x'\r\n",

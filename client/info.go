@@ -13,19 +13,19 @@ type infoLine struct {
 	line []byte
 }
 
-var infos = sync.Pool{New: func() any { return new(infoLine) }}
+var infoPool = sync.Pool{New: func() any { return new(infoLine) }}
 
 // newInfo returns the server's INFO for this client. The caller must free it.
 func (c *Conn) newInfo() *infoLine {
 	s := c.server.Settings()
-	i := infos.Get().(*infoLine)
+	i := infoPool.Get().(*infoLine)
 	c.server.info(&i.Info)
 	i.Proto = 1
 	i.Headers = !s.NoHeaders
 	i.MaxPayload = c.conn.MaxPayload()
 	i.ClientID = c.conn.ID()
 	// Behind a proxy, the client's IP address is not known until the PROXY header has been read. [V-20]
-	if i.ClientIP = ""; c.proxy == nil || c.proxy.Decided() {
+	if i.ClientIP = ""; c.proxy == nil || c.proxy.HeaderDone() {
 		i.ClientIP, _ = c.conn.RemoteHost()
 	}
 	i.Nonce = c.conn.Nonce()
@@ -45,4 +45,4 @@ func (i *infoLine) text() []byte {
 }
 
 // free returns the INFO to the pool; neither it nor its line may be used afterwards.
-func (i *infoLine) free() { infos.Put(i) }
+func (i *infoLine) free() { infoPool.Put(i) }

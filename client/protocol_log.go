@@ -14,16 +14,16 @@ func (c *Conn) logOperation(t *core.ProtocolLog, op protocol.Op, p *protocol.Par
 	log := c.server.broker.Log()
 	switch op {
 	case protocol.OpPub, protocol.OpHPub:
-		log.Tracef("%s - <<- [%s]", c.conn, joined(op.String(), p.Subject, p.Reply, p.HdrText, p.SizeText))
+		log.Tracef("%s - <<- [%s]", c.conn, joinWords(op.String(), p.Subject, p.Reply, p.HdrText, p.SizeText))
 		t.LogPayload(log, c.conn, "<<-", p.Wire[:len(p.Wire)-len("\r\n")], p.HdrLen)
 	case protocol.OpSub:
-		log.Tracef("%s - <<- [%s]", c.conn, joined("SUB", p.Subject, p.Queue, p.SID))
+		log.Tracef("%s - <<- [%s]", c.conn, joinWords("SUB", p.Subject, p.Queue, p.SID))
 	case protocol.OpUnsub:
 		max := []byte(nil)
 		if p.HasMax {
 			max = strconv.AppendInt(nil, int64(p.Max), 10)
 		}
-		log.Tracef("%s - <<- [%s]", c.conn, joined("UNSUB", p.SID, max))
+		log.Tracef("%s - <<- [%s]", c.conn, joinWords("UNSUB", p.SID, max))
 	case protocol.OpConnect:
 		log.Tracef("%s - <<- [CONNECT %s]", c.conn, redactConnect(p.Arg))
 	default:
@@ -31,8 +31,8 @@ func (c *Conn) logOperation(t *core.ProtocolLog, op protocol.Op, p *protocol.Par
 	}
 }
 
-// joined joins verb and the non-empty words with spaces.
-func joined(verb string, words ...[]byte) string {
+// joinWords joins verb and the non-empty words with spaces.
+func joinWords(verb string, words ...[]byte) string {
 	all := [][]byte{[]byte(verb)}
 	for _, w := range words {
 		if len(w) > 0 {
@@ -42,4 +42,4 @@ func joined(verb string, words ...[]byte) string {
 	return string(bytes.Join(all, []byte(" ")))
 }
 
-func quoted(s string) string { return fmt.Sprintf("%q", s) }
+func quote(s string) string { return fmt.Sprintf("%q", s) }

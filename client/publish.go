@@ -65,7 +65,7 @@ func (c *Conn) applyMappings(maps *subject.Mappings, m *core.Msg) (why drops.Rea
 	if !matched {
 		return why, false
 	}
-	if c.server.broker.Outgrows(m.Subject, to) {
+	if c.server.broker.SubjectGrewTooLong(m.Subject, to) {
 		return drops.SubjectTooLong, true
 	}
 	if !lost {
@@ -81,14 +81,14 @@ func (c *Conn) applyMappings(maps *subject.Mappings, m *core.Msg) (why drops.Rea
 // checkPublish returns an error if the client may not publish m, because of its subject or its reply subject. If m is
 // traced, the error is recorded in the trace, which ends there. [T-22]
 func (c *Conn) checkPublish(pub *core.Publisher, m *core.Msg) *protocol.Error {
-	if c.reservedSubject(m.Subject) || !pub.MayPublish(m.Subject) {
+	if c.isReservedSubject(m.Subject) || !pub.MayPublish(m.Subject) {
 		if m.Trace != nil {
 			m.Trace.Fail(trace.PublishDenied(string(m.Subject)))
 		}
 		c.server.broker.Log().Errorf("%s - Publish Violation - Subject %q", c.conn, m.Subject)
 		return protocol.PublishViolation(m.Subject)
 	}
-	if reservedReply(m.Reply) {
+	if isReservedReply(m.Reply) {
 		if m.Trace != nil {
 			m.Trace.Fail(trace.ReplyDenied(string(m.Reply)))
 		}
@@ -98,18 +98,18 @@ func (c *Conn) checkPublish(pub *core.Publisher, m *core.Msg) *protocol.Error {
 	return nil
 }
 
-// reservedSubject reports whether s is a reserved subject, to which the client may not publish regardless of its
+// isReservedSubject reports whether s is a reserved subject, to which the client may not publish regardless of its
 // permissions. Nearly all subjects are ruled out by their first bytes. [P-20] [P-32]
-func (c *Conn) reservedSubject(s []byte) bool {
+func (c *Conn) isReservedSubject(s []byte) bool {
 	if len(s) < 5 || s[0] != '_' && s[0] != '$' || s[1] == 'I' {
 		return false
 	}
 	acc := c.conn.Account()
-	return protocol.ForGateways(s) || subject.HasPrefix(s, protocol.GroupPrefix) && acc != c.server.system() || acc.ForServersOnly(s)
+	return protocol.ForGateways(s) || subject.HasPrefix(s, protocol.GroupPrefix) && acc != c.server.system() || acc.IsServerOnlySubject(s)
 }
 
-// reservedReply reports whether a reply subject is reserved.
-func reservedReply(s []byte) bool {
+// isReservedReply reports whether a reply subject is reserved.
+func isReservedReply(s []byte) bool {
 	if len(s) < 4 || s[0] != '_' && s[0] != '$' || s[1] == 'I' {
 		return false
 	}

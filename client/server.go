@@ -44,7 +44,7 @@ func (s *Server) Apply(next *Settings) {
 // they get an INFO after that PONG. [P-27]
 func (s *Server) SendInfo() {
 	s.eachConn(func(c *Conn) {
-		if o := c.conn.Connect(); o != nil && o.Protocol >= 1 && c.ponged.Load() {
+		if o := c.conn.Connect(); o != nil && o.Protocol >= 1 && c.firstPongSent.Load() {
 			info := c.newInfo()
 			c.conn.Send(info.text())
 			info.free()

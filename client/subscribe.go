@@ -14,7 +14,7 @@ func (c *Conn) subscribe(p *protocol.Parser) error {
 	}
 	if err := c.conn.Subscribe(p.Subject, p.Queue, p.SID); err != nil {
 		if errors.Is(err, protocol.ErrMaxSubscriptions) {
-			return c.logged(err)
+			return c.logError(err)
 		}
 		return err
 	}

@@ -10,20 +10,20 @@ import (
 type handshakeThrottle struct {
 	mu     sync.Mutex
 	second time.Time
-	begun  int64
+	count  int64
 }
 
-// exceeds counts a handshake and reports whether the count for the current second exceeds limit. A limit of 0 means
+// countAndCheck counts a handshake and reports whether the count for the current second exceeds limit. A limit of 0 means
 // unlimited.
-func (t *handshakeThrottle) exceeds(limit int64) bool {
+func (t *handshakeThrottle) countAndCheck(limit int64) bool {
 	if limit <= 0 {
 		return false
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if now := time.Now().Truncate(time.Second); !now.Equal(t.second) {
-		t.second, t.begun = now, 0
+		t.second, t.count = now, 0
 	}
-	t.begun++
-	return t.begun > limit
+	t.count++
+	return t.count > limit
 }

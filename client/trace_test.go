@@ -107,7 +107,7 @@ func (l *lab) trace() (msg, *trace.Message) {
 	return m, tm
 }
 
-const sampled = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
+const shouldSample = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 
 // Whether a message is traced and whether it arrives, row by row of the
 // decision procedure. [trace.md 2.4]
@@ -127,24 +127,24 @@ func TestTraceDecision(t *testing.T) {
 	}{
 		"nothing":        {headers: []string{"A: b"}}, // T-1
 		"ad hoc":         {headers: []string{"Nats-Trace-Dest: tr"}, traced: "tr"},
-		"case":           {headers: []string{"nats-trace-dest: tr"}},                                                                                              // T-2
-		"only":           {headers: []string{"Nats-Trace-Dest: tr", "Nats-Trace-Only: On"}, traced: "tr", dropped: true},                                          // T-7
-		"not only":       {headers: []string{"Nats-Trace-Dest: tr", "Nats-Trace-Only: yes"}, traced: "tr"},                                                        // T-7
-		"only case":      {headers: []string{"Nats-Trace-Dest: tr", "nats-trace-only: true"}, traced: "tr"},                                                       // T-2
-		"empty value":    {headers: []string{"Nats-Trace-Dest: "}},                                                                                                // T-4
-		"empty and only": {headers: []string{"Nats-Trace-Dest: ", "Nats-Trace-Only: true"}},                                                                       // T-4 T-8
-		"only alone":     {headers: []string{"Nats-Trace-Only: true"}},                                                                                            // T-8
-		"sentinel":       {headers: []string{disabled, "Nats-Trace-Only: true", "traceparent: " + sampled}, account: acct},                                        // T-5
-		"both":           {headers: []string{"traceparent: " + sampled, "Nats-Trace-Dest: tr", "Nats-Trace-Only: 1"}, account: acct, traced: "tr", dropped: true}, // T-6
-		"external":       {headers: []string{"TraceParent: " + sampled}, account: acct, traced: "acct.tr"},                                                        // T-2 T-9 T-10
-		"external only":  {headers: []string{"traceparent: " + sampled, "Nats-Trace-Only: true"}, account: acct, traced: "acct.tr"},                               // T-7
-		"not sampled":    {headers: []string{"traceparent: 00-a-b-00"}, account: acct},                                                                            // T-9
-		"no account":     {headers: []string{"traceparent: " + sampled}},                                                                                          // T-10
-		"invalid":        {headers: []string{"Nats-Trace-Dest: a..b"}, log: `Destination "a..b" is not valid, won't be able to trace events`},                     // T-13 T-31
-		"invalid only":   {headers: []string{"Nats-Trace-Dest: a.*", "Nats-Trace-Only: true"}, dropped: true},                                                     // T-13
+		"case":           {headers: []string{"nats-trace-dest: tr"}},                                                                                                   // T-2
+		"only":           {headers: []string{"Nats-Trace-Dest: tr", "Nats-Trace-Only: On"}, traced: "tr", dropped: true},                                               // T-7
+		"not only":       {headers: []string{"Nats-Trace-Dest: tr", "Nats-Trace-Only: yes"}, traced: "tr"},                                                             // T-7
+		"only case":      {headers: []string{"Nats-Trace-Dest: tr", "nats-trace-only: true"}, traced: "tr"},                                                            // T-2
+		"empty value":    {headers: []string{"Nats-Trace-Dest: "}},                                                                                                     // T-4
+		"empty and only": {headers: []string{"Nats-Trace-Dest: ", "Nats-Trace-Only: true"}},                                                                            // T-4 T-8
+		"only alone":     {headers: []string{"Nats-Trace-Only: true"}},                                                                                                 // T-8
+		"sentinel":       {headers: []string{disabled, "Nats-Trace-Only: true", "traceparent: " + shouldSample}, account: acct},                                        // T-5
+		"both":           {headers: []string{"traceparent: " + shouldSample, "Nats-Trace-Dest: tr", "Nats-Trace-Only: 1"}, account: acct, traced: "tr", dropped: true}, // T-6
+		"external":       {headers: []string{"TraceParent: " + shouldSample}, account: acct, traced: "acct.tr"},                                                        // T-2 T-9 T-10
+		"external only":  {headers: []string{"traceparent: " + shouldSample, "Nats-Trace-Only: true"}, account: acct, traced: "acct.tr"},                               // T-7
+		"not sampled":    {headers: []string{"traceparent: 00-a-b-00"}, account: acct},                                                                                 // T-9
+		"no account":     {headers: []string{"traceparent: " + shouldSample}},                                                                                          // T-10
+		"invalid":        {headers: []string{"Nats-Trace-Dest: a..b"}, log: `Destination "a..b" is not valid, won't be able to trace events`},                          // T-13 T-31
+		"invalid only":   {headers: []string{"Nats-Trace-Dest: a.*", "Nats-Trace-Only: true"}, dropped: true},                                                          // T-13
 		"denied": {headers: []string{"Nats-Trace-Dest: x.deny"}, rules: deny, dropped: true,
 			err: `Permissions Violation for Publish to "x.deny"`, log: `Publish Violation - Subject "x.deny"`}, // T-14
-		"denied external": {headers: []string{"traceparent: " + sampled}, account: acct, rules: deny, dropped: true,
+		"denied external": {headers: []string{"traceparent: " + shouldSample}, account: acct, rules: deny, dropped: true,
 			err: `Permissions Violation for Publish to "acct.tr"`}, // T-14
 		"reserved":       {headers: []string{"Nats-Trace-Dest: $NRG.x"}, dropped: true, err: `Permissions Violation for Publish to "$NRG.x"`}, // T-15
 		"reserved reply": {headers: []string{"Nats-Trace-Dest: _GR_.x"}, dropped: true, err: `Permissions Violation for Publish to "_GR_.x"`}, // T-15
@@ -307,10 +307,10 @@ func TestTraceOfTooLargeMessage(t *testing.T) {
 		"forbidden":         {"", "NATS/1.0\r\nNats-Trace-Dest: $NRG.x\r\n\r\n", false, `-ERR 'Permissions Violation for Publish to "$NRG.x"'|`},
 		"invalid":           {"", "NATS/1.0\r\nNats-Trace-Dest: a..b\r\n\r\n", false, ""},
 		"origin account":    {"", "NATS/1.0\r\nNats-Trace-Dest: tr\r\nNats-Trace-Origin-Account: B\r\n\r\n", false, ""},
-		"external":          {"", "NATS/1.0\r\ntraceparent: " + sampled + "\r\n\r\n", true, ""},
+		"external":          {"", "NATS/1.0\r\ntraceparent: " + shouldSample + "\r\n\r\n", true, ""},
 		"external unlucky":  {"", "NATS/1.0\r\ntraceparent: 00-a-b-00\r\n\r\n", false, ""},
 		"no trace wanted":   {"", "NATS/1.0\r\nA: b\r\n\r\n", false, ""},
-		"sentinel and more": {"", "NATS/1.0\r\nNats-Trace-Dest: trace disabled\r\ntraceparent: " + sampled + "\r\n\r\n", false, ""},
+		"sentinel and more": {"", "NATS/1.0\r\nNats-Trace-Dest: trace disabled\r\ntraceparent: " + shouldSample + "\r\n\r\n", false, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t, func(s *client.Settings) { s.MaxPayload = 100 }, &core.Tracing{Dest: "acct.tr", Sampling: 100}, "")
@@ -434,14 +434,14 @@ func TestTraceCompression(t *testing.T) {
 func TestTraceSampling(t *testing.T) {
 	const total = 2000
 	l := newLab(t, nil, &core.Tracing{Dest: "acct.tr", Sampling: 25}, "")
-	l.pub.send(strings.Repeat(hpub("foo", []string{"traceparent: " + sampled, "A: b"}, ""), total) + "PING\r\n")
+	l.pub.send(strings.Repeat(hpub("foo", []string{"traceparent: " + shouldSample, "A: b"}, ""), total) + "PING\r\n")
 	l.pub.wants("PONG")
 	traced := 0
 	for range total {
 		switch m := l.sub.readMsg(); m.header {
-		case "NATS/1.0\r\ntraceparent: " + sampled + "\r\nA: b\r\n\r\n":
+		case "NATS/1.0\r\ntraceparent: " + shouldSample + "\r\nA: b\r\n\r\n":
 			traced++
-		case "NATS/1.0\r\ntraceparent: " + sampled + "\r\nA: b\r\nNats-Trace-Dest: trace disabled\r\n\r\n":
+		case "NATS/1.0\r\ntraceparent: " + shouldSample + "\r\nA: b\r\nNats-Trace-Dest: trace disabled\r\n\r\n":
 		default:
 			t.Fatalf("arrived with %q", m.header)
 		}

@@ -12,13 +12,13 @@ import (
 
 // startTrace decides whether a message with tracing headers is traced.
 func (c *Conn) startTrace(m *core.Msg) (process bool) {
-	return c.conn.StartTrace(m, core.TraceRules{Sampled: sampled, MayTrace: c.mayTrace})
+	return c.conn.StartTrace(m, core.TraceRules{Sampled: shouldSample, MayTrace: c.mayTrace})
 }
 
 // mayTrace reports whether the client may itself publish to the trace destination dest, and sends the client an error
 // if not. The check keeps clients from using traces to bypass their permissions. [T-14] [T-15]
 func (c *Conn) mayTrace(dest string) bool {
-	if c.reservedSubject([]byte(dest)) || !c.conn.Publisher().MayPublishTraces([]byte(dest)) {
+	if c.isReservedSubject([]byte(dest)) || !c.conn.Publisher().MayPublishTraces([]byte(dest)) {
 		c.conn.ReplyErr(protocol.PublishViolation(dest))
 		return false
 	}
@@ -42,12 +42,12 @@ func (c *Conn) Refused(err error, p *protocol.Parser) {
 		return
 	}
 	if t := acc.Tracing(); h.External {
-		if t == nil || !sampled(t.Sampling) {
+		if t == nil || !shouldSample(t.Sampling) {
 			return
 		}
 		h.Dest = t.Dest
 	}
-	if h.Dest != "" && (len(h.Dest) > c.server.broker.MaxSubject() || !subject.ValidLiteral(h.Dest) || !c.mayTrace(h.Dest)) {
+	if h.Dest != "" && (len(h.Dest) > c.server.broker.MaxSubjectLen() || !subject.ValidLiteral(h.Dest) || !c.mayTrace(h.Dest)) {
 		return
 	}
 	export := c.conn.AdmitExport(acc, p.Reply, &h)
@@ -60,8 +60,8 @@ func (c *Conn) Refused(err error, p *protocol.Parser) {
 	c.conn.Publisher().FinishTrace(r)
 }
 
-// sampled decides at random, with the given probability in percent, whether a message with a traceparent header is
+// shouldSample decides at random, with the given probability in percent, whether a message with a traceparent header is
 // traced.
-func sampled(percent int) bool {
+func shouldSample(percent int) bool {
 	return trace.Sampled(percent, func() int { return rand.IntN(100) })
 }

@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// changes returns the log lines that describe a reload from old to next, in the order in which nats-server logs them.
+// describeChanges returns the log lines that describe a reload from old to next, in the order in which nats-server logs them.
 // [C-20]
-func changes(old, next *Options) *Changes {
+func describeChanges(old, next *Options) *Changes {
 	c := new(Changes)
 	c.compareLog(old, next)
 	c.compareUsers(old, next)
@@ -19,7 +19,9 @@ func changes(old, next *Options) *Changes {
 }
 
 // differ reports whether the option values a and b differ, ignoring their positions in the configuration file.
-func differ[T any](a, b T) bool { return !same(reflect.ValueOf(&a).Elem(), reflect.ValueOf(&b).Elem()) }
+func differ[T any](a, b T) bool {
+	return !sameValue(reflect.ValueOf(&a).Elem(), reflect.ValueOf(&b).Elem())
+}
 
 // addIf adds a log line for the named option if changed is true. If a value is given, the line includes it.
 func (c *Changes) addIf(changed bool, name string, value ...any) {

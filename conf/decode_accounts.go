@@ -7,7 +7,7 @@ type accountEntry struct {
 	*Account
 	users   []*User
 	nkeys   []*NkeyUser
-	usersAt place
+	usersAt position
 }
 
 var accountFields block[accountEntry]
@@ -16,7 +16,7 @@ func init() {
 	type A = accountEntry
 	accountFields = block[A]{
 		"nkey": func(d *decoder, a *A, f *field) {
-			if v, ok := typed[string](d, f); ok {
+			if v, ok := typedValue[string](d, f); ok {
 				if !validAccountKey(v) {
 					d.fail(f.Pos, "Not a valid public nkey for an account: %q", v)
 				}
@@ -46,16 +46,16 @@ const GlobalAccount = "$G"
 // decodeAccounts decodes the accounts option, which is either a list of account names or a map from names to account
 // settings.
 func decodeAccounts(d *decoder, o *Options, f *field) {
-	d.accounts = f.Pos
+	d.accountsPos = f.Pos
 	before := len(d.problems)
-	defer func() { d.brokenAccounts = len(d.problems) > before }()
+	defer func() { d.accountsHaveErrors = len(d.problems) > before }()
 	switch v := f.Node.Value.(type) {
 	case []*node:
-		for _, w := range d.words(f) {
+		for _, w := range d.stringsWithPos(f) {
 			d.addAccount(o, w.pos, w.text)
 		}
 	case *tree:
-		for _, e := range v.Last() {
+		for _, e := range v.EffectiveFields() {
 			t, ok := e.Node.Value.(*tree)
 			if !ok {
 				if !e.Used {
@@ -68,11 +68,11 @@ func decodeAccounts(d *decoder, o *Options, f *field) {
 				continue
 			}
 			entry := &accountEntry{Account: a}
-			decodeBlock(d, accountFields, entry, t, unknownTop)
-			applyDefaults(entry.users, entry.nkeys, a.DefaultPermissions)
+			decodeBlock(d, accountFields, entry, t, unknownField)
+			applyDefaultPermissions(entry.users, entry.nkeys, a.DefaultPermissions)
 			d.refuseDuplicates(entry.usersAt, entry.users, entry.nkeys)
-			if len(entry.users)+len(entry.nkeys) > 0 && d.accountUsers.Line == 0 {
-				d.accountUsers = entry.usersAt
+			if len(entry.users)+len(entry.nkeys) > 0 && d.accountUsersPos.Line == 0 {
+				d.accountUsersPos = entry.usersAt
 			}
 			o.Users = append(o.Users, entry.users...)
 			o.Nkeys = append(o.Nkeys, entry.nkeys...)
@@ -82,19 +82,19 @@ func decodeAccounts(d *decoder, o *Options, f *field) {
 	}
 }
 
-func (d *decoder) addAccount(o *Options, at place, name string) *Account {
+func (d *decoder) addAccount(o *Options, at position, name string) *Account {
 	switch {
 	case name == GlobalAccount:
 		d.fail(at, "%q is a Reserved Account", name)
 		return nil
-	case d.names[name]:
+	case d.accountNames[name]:
 		d.fail(at, "Duplicate Account Entry: %s", name)
 		return nil
 	}
-	if d.names == nil {
-		d.names = make(map[string]bool)
+	if d.accountNames == nil {
+		d.accountNames = make(map[string]bool)
 	}
-	d.names[name] = true
+	d.accountNames[name] = true
 	a := &Account{Name: name, Pos: Pos(at)}
 	o.Accounts = append(o.Accounts, a)
 	return a
@@ -105,10 +105,10 @@ var limitFields block[AccountLimits]
 func init() {
 	type L = AccountLimits
 	limitFields = block[L]{
-		"max_connections":   number(func(l *L) *int { return &l.MaxConn }),
-		"max_subscriptions": number(func(l *L) *int { return &l.MaxSubs }),
-		"max_payload":       number(func(l *L) *int64 { return &l.MaxPayload }),
-		"max_leafnodes":     number(func(l *L) *int { return &l.MaxLeafs }),
+		"max_connections":   intOption(func(l *L) *int { return &l.MaxConn }),
+		"max_subscriptions": intOption(func(l *L) *int { return &l.MaxSubs }),
+		"max_payload":       intOption(func(l *L) *int64 { return &l.MaxPayload }),
+		"max_leafnodes":     intOption(func(l *L) *int { return &l.MaxLeafs }),
 	}
 	limitFields.alias("max_connections", "max_conn")
 	limitFields.alias("max_subscriptions", "max_subs")
@@ -120,7 +120,7 @@ func init() {
 func (d *decoder) accountLimits(f *field) *AccountLimits {
 	t, ok := f.Node.Value.(*tree)
 	if !ok {
-		d.fail(f.Pos, "Expected account limits to be a map/struct, got %v", f.Node.Plain())
+		d.fail(f.Pos, "Expected account limits to be a map/struct, got %v", f.Node.PlainValue())
 		return nil
 	}
 	l := &AccountLimits{MaxConn: -1, MaxLeafs: -1, MaxSubs: -1, MaxPayload: -1}
@@ -128,15 +128,15 @@ func (d *decoder) accountLimits(f *field) *AccountLimits {
 	return l
 }
 
-// traceSampling is both the default and the maximum sampling percentage for an account's message traces.
-const traceSampling = 100
+// maxTraceSampling is both the default and the maximum sampling percentage for an account's message traces.
+const maxTraceSampling = 100
 
 // msgTrace decodes an account's trace destination and sampling. [T-12]
 func (d *decoder) msgTrace(a *Account, f *field) {
 	switch v := f.Node.Value.(type) {
 	case string:
 		d.traceDest(a, f, v)
-		a.TraceSampling = traceSampling
+		a.TraceSampling = maxTraceSampling
 	case *tree:
 		sampled := false
 		decodeBlock(d, block[Account]{
@@ -157,7 +157,7 @@ func (d *decoder) msgTrace(a *Account, f *field) {
 			d.warn(f.Pos, "Trace destination sampling ignored since no destination was set")
 			a.TraceSampling = 0
 		case a.TraceDest != "" && !sampled:
-			a.TraceSampling = traceSampling
+			a.TraceSampling = maxTraceSampling
 		}
 	default:
 		d.fail(f.Pos, "Expected account message trace %q to be a string or a map/struct, got %s", f.Key, typeName(v))
@@ -178,7 +178,7 @@ func (d *decoder) traceSampling(f *field) int {
 	case int64:
 		n = v
 	case string:
-		p, err := percent(v)
+		p, err := parsePercent(v)
 		if err != nil {
 			d.fail(f.Pos, "Invalid trace destination sampling value %q", v)
 			return 0
@@ -188,7 +188,7 @@ func (d *decoder) traceSampling(f *field) int {
 		d.fail(f.Pos, "Trace destination sampling field %q should be an integer or a percentage, got %s", f.Key, typeName(v))
 		return 0
 	}
-	if n <= 0 || n > traceSampling {
+	if n <= 0 || n > maxTraceSampling {
 		// The typo "Ttrace" is deliberate: it matches nats-server's error text.
 		d.fail(f.Pos, "Ttrace destination sampling value %d is invalid, needs to be [1..100]", n)
 		return 0
@@ -213,7 +213,7 @@ func (d *decoder) accountJetStream(f *field) *JetStreamLimits {
 			d.fail(f.Pos, "Expected 'enabled' or 'disabled' for string value, got '%s'", v)
 		}
 	case *tree:
-		decodeBlock(d, jsLimitFields, l, v, unknownTop)
+		decodeBlock(d, jsLimitFields, l, v, unknownField)
 	default:
 		d.fail(f.Pos, "Expected map, bool or string to define JetStream, got %s", typeName(v))
 	}
@@ -225,15 +225,15 @@ var jsLimitFields block[JetStreamLimits]
 func init() {
 	type L = JetStreamLimits
 	jsLimitFields = block[L]{
-		"max_memory":              size(func(l *L) *int64 { return &l.MaxMemory }),
-		"max_store":               size(func(l *L) *int64 { return &l.MaxStore }),
-		"max_streams":             number(func(l *L) *int { return &l.MaxStreams }),
-		"max_consumers":           number(func(l *L) *int { return &l.MaxConsumers }),
-		"max_bytes_required":      flag(func(l *L) *bool { return &l.MaxBytesRequired }),
-		"memory_max_stream_bytes": size(func(l *L) *int64 { return &l.MemoryMaxStreamBytes }),
-		"store_max_stream_bytes":  size(func(l *L) *int64 { return &l.StoreMaxStreamBytes }),
-		"max_ack_pending":         number(func(l *L) *int { return &l.MaxAckPending }),
-		"cluster_traffic":         withoutEffect(text(func(l *L) *string { return &l.ClusterTraffic }), "replication always uses the system account"),
+		"max_memory":              sizeOption(func(l *L) *int64 { return &l.MaxMemory }),
+		"max_store":               sizeOption(func(l *L) *int64 { return &l.MaxStore }),
+		"max_streams":             intOption(func(l *L) *int { return &l.MaxStreams }),
+		"max_consumers":           intOption(func(l *L) *int { return &l.MaxConsumers }),
+		"max_bytes_required":      boolOption(func(l *L) *bool { return &l.MaxBytesRequired }),
+		"memory_max_stream_bytes": sizeOption(func(l *L) *int64 { return &l.MemoryMaxStreamBytes }),
+		"store_max_stream_bytes":  sizeOption(func(l *L) *int64 { return &l.StoreMaxStreamBytes }),
+		"max_ack_pending":         intOption(func(l *L) *int { return &l.MaxAckPending }),
+		"cluster_traffic":         withNoEffectNote(stringOption(func(l *L) *string { return &l.ClusterTraffic }), "replication always uses the system account"),
 	}
 	jsLimitFields.alias("max_memory", "max_mem", "mem", "memory")
 	jsLimitFields.alias("max_store", "max_file", "max_disk", "store", "disk")

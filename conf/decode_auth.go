@@ -9,12 +9,12 @@ type authBlock struct {
 	users                 []*User
 	nkeys                 []*NkeyUser
 	hasUsers              bool
-	proxied               bool // the user must connect through a trusted proxy
-	defaults              *Permissions
+	proxyRequired         bool // the user must connect through a trusted proxy
+	defaultPermissions    *Permissions
 	callout               *AuthCallout
 	account, nkey         string   // leafnodes only
 	passwords             []string // passwords and others are used only for routes and gateways
-	others                []LinkUser
+	otherUsers            []LinkUser
 }
 
 // The decoders for authorization blocks. Each kind of listener accepts a different set of options.
@@ -28,17 +28,17 @@ var (
 func init() {
 	type A = authBlock
 	authFields = block[A]{
-		"user":     text(func(a *A) *string { return &a.user }),
-		"password": text(func(a *A) *string { return &a.password }),
-		"token":    text(func(a *A) *string { return &a.token }),
+		"user":     stringOption(func(a *A) *string { return &a.user }),
+		"password": stringOption(func(a *A) *string { return &a.password }),
+		"token":    stringOption(func(a *A) *string { return &a.token }),
 		"timeout":  decodeAuthTimeout,
 		"users": func(d *decoder, a *A, f *field) {
 			a.hasUsers = true
 			a.users, a.nkeys = d.userList(f, nil)
 		},
-		"default_permissions": func(d *decoder, a *A, f *field) { a.defaults = d.permissions(f) },
+		"default_permissions": func(d *decoder, a *A, f *field) { a.defaultPermissions = d.permissions(f) },
 		"auth_callout":        func(d *decoder, a *A, f *field) { a.callout = d.callout(f) },
-		"proxy_required":      flag(func(a *A) *bool { return &a.proxied }),
+		"proxy_required":      boolOption(func(a *A) *bool { return &a.proxyRequired }),
 	}
 	authFields.alias("user", "username")
 	authFields.alias("password", "pass")
@@ -49,7 +49,7 @@ func init() {
 	linkAuthFields.alias("password", "pass")
 	webAuthFields = authFields.only("user", "username", "password", "pass", "token", "timeout")
 	leafAuthFields = authFields.only("user", "username", "password", "pass", "timeout", "proxy_required")
-	leafAuthFields["account"] = text(func(a *A) *string { return &a.account })
+	leafAuthFields["account"] = stringOption(func(a *A) *string { return &a.account })
 	leafAuthFields["nkey"] = decodeLeafKey
 	leafAuthFields["users"] = func(d *decoder, a *A, f *field) { a.hasUsers, a.users = true, d.leafUsers(f) }
 }
@@ -58,7 +58,7 @@ func init() {
 const longAuthTimeout = 60
 
 func decodeAuthTimeout(d *decoder, a *authBlock, f *field) {
-	seconds(func(a *authBlock) *float64 { return &a.timeout })(d, a, f)
+	secondsOption(func(a *authBlock) *float64 { return &a.timeout })(d, a, f)
 	if a.timeout > longAuthTimeout {
 		d.warn(f.Pos, "invalid use of field %q: timeout of %v (%f seconds) is high, consider keeping it below 60 seconds", f.Key, f.Node.Value, a.timeout)
 	}
@@ -73,29 +73,29 @@ func (d *decoder) authorization(f *field, fields block[authBlock]) *authBlock {
 		return nil
 	}
 	a := new(authBlock)
-	decodeBlock(d, fields, a, t, unknownTop)
+	decodeBlock(d, fields, a, t, unknownField)
 	return a
 }
 
 // linkAuthorization decodes the authorization block inside a cluster or gateway block. The last argument is "Cluster"
 // or "Gateway" and is used in error messages.
-func (d *decoder) linkAuthorization(f *field, who string) *authBlock {
+func (d *decoder) linkAuthorization(f *field, blockName string) *authBlock {
 	a := d.authorization(f, linkAuthFields)
 	if a == nil {
 		return nil
 	}
-	d.collectLinkUsers(a, f.Pos, who)
+	d.collectLinkUsers(a, f.Pos, blockName)
 	if a.token != "" {
-		d.fail(f.Pos, "%s authorization does not support tokens", who)
+		d.fail(f.Pos, "%s authorization does not support tokens", blockName)
 	}
-	if a.defaults != nil {
+	if a.defaultPermissions != nil {
 		d.warn(f.Pos, "invalid use of field %q: setting \"permissions\" within cluster authorization block is deprecated", f.Key)
 	}
 	return a
 }
 
-// applyDefaults assigns the default permissions p to each user that has no permissions of its own.
-func applyDefaults(users []*User, nkeys []*NkeyUser, p *Permissions) {
+// applyDefaultPermissions assigns the default permissions p to each user that has no permissions of its own.
+func applyDefaultPermissions(users []*User, nkeys []*NkeyUser, p *Permissions) {
 	for _, u := range users {
 		if u.Permissions == nil {
 			u.Permissions = p
@@ -121,10 +121,10 @@ func decodeAuthorization(d *decoder, o *Options, f *field) {
 	case a.token != "" && a.hasUsers:
 		d.fail(f.Pos, "Can not have a token and a users array")
 	}
-	applyDefaults(a.users, a.nkeys, a.defaults)
+	applyDefaultPermissions(a.users, a.nkeys, a.defaultPermissions)
 	o.AuthorizationBlock = true
 	o.Username, o.Password, o.Authorization, o.AuthTimeout = a.user, a.password, a.token, a.timeout
-	o.DefaultPermissions, o.AuthCallout, o.ProxyRequired = a.defaults, a.callout, a.proxied
+	o.DefaultPermissions, o.AuthCallout, o.ProxyRequired = a.defaultPermissions, a.callout, a.proxyRequired
 	o.Users = append(a.users, o.Users...)
 	o.Nkeys = append(a.nkeys, o.Nkeys...)
 	d.refuseDuplicates(f.Pos, a.users, a.nkeys)
@@ -132,7 +132,7 @@ func decodeAuthorization(d *decoder, o *Options, f *field) {
 
 // refuseDuplicates reports an error for each user name or nkey that is already defined, even if in a different
 // account.
-func (d *decoder) refuseDuplicates(at place, users []*User, nkeys []*NkeyUser) {
+func (d *decoder) refuseDuplicates(at position, users []*User, nkeys []*NkeyUser) {
 	if d.users == nil {
 		d.users, d.nkeys = make(map[string]bool), make(map[string]bool)
 	}
@@ -152,12 +152,12 @@ func (d *decoder) refuseDuplicates(at place, users []*User, nkeys []*NkeyUser) {
 
 // callout decodes the auth_callout block.
 func (d *decoder) callout(f *field) *AuthCallout {
-	t, ok := typed[*tree](d, f)
+	t, ok := typedValue[*tree](d, f)
 	if !ok {
 		return nil
 	}
 	c := &AuthCallout{Account: GlobalAccount}
-	decodeBlock(d, calloutFields, c, t, unknownTop)
+	decodeBlock(d, calloutFields, c, t, unknownField)
 	if c.Issuer == "" {
 		d.fail(f.Pos, "Authorization callouts require an issuer to be specified")
 	}
@@ -172,11 +172,11 @@ var calloutFields block[AuthCallout]
 func init() {
 	type C = AuthCallout
 	calloutFields = block[C]{
-		"issuer":           text(func(c *C) *string { return &c.Issuer }),
-		"account":          text(func(c *C) *string { return &c.Account }),
-		"auth_users":       texts(func(c *C) *[]string { return &c.AuthUsers }),
-		"xkey":             text(func(c *C) *string { return &c.XKey }),
-		"allowed_accounts": texts(func(c *C) *[]string { return &c.AllowedAccounts }),
+		"issuer":           stringOption(func(c *C) *string { return &c.Issuer }),
+		"account":          stringOption(func(c *C) *string { return &c.Account }),
+		"auth_users":       stringListOption(func(c *C) *[]string { return &c.AuthUsers }),
+		"xkey":             stringOption(func(c *C) *string { return &c.XKey }),
+		"allowed_accounts": stringListOption(func(c *C) *[]string { return &c.AllowedAccounts }),
 	}
 	calloutFields.alias("account", "acc")
 	calloutFields.alias("auth_users", "users")
@@ -187,18 +187,18 @@ func init() {
 // their accounts.
 func (d *decoder) finish() {
 	o := d.o
-	if !d.brokenAccounts {
+	if !d.accountsHaveErrors {
 		for _, p := range CheckImports(o.Accounts) {
-			p.Pos = Pos(d.accounts)
+			p.Pos = Pos(d.accountsPos)
 			d.problems = append(d.problems, p)
 		}
 	}
 	switch {
-	case d.accountUsers.Line == 0:
+	case d.accountUsersPos.Line == 0:
 	case o.Username != "":
-		d.fail(d.accountUsers, "Can not have a single user/pass and accounts")
+		d.fail(d.accountUsersPos, "Can not have a single user/pass and accounts")
 	case o.Authorization != "":
-		d.fail(d.accountUsers, "Can not have a token and accounts")
+		d.fail(d.accountUsersPos, "Can not have a token and accounts")
 	}
 	for _, u := range o.LeafNode.Users {
 		i := slices.IndexFunc(o.Accounts, func(a *Account) bool { return a.Name == u.AccountName })

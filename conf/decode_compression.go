@@ -17,39 +17,39 @@ var compressionModes = map[string]string{
 	"best": "s2_best", "s2_best": "s2_best",
 }
 
-// rttThresholds is the number of round-trip time thresholds that separate the four compression levels of s2_auto:
+// maxRTTThresholds is the number of round-trip time thresholds that separate the four compression levels of s2_auto:
 // uncompressed, fast, better and best.
-const rttThresholds = 3
+const maxRTTThresholds = 3
 
-// compression returns a decoder for a compression option, whose value is a mode name, a boolean or a map. The last
+// compressionOption returns a decoder for a compression option, whose value is a mode name, a boolean or a map. The last
 // argument is the mode that true or "on" selects.
-func compression[T any](parts func(*T) (mode *string, rtt *[]time.Duration), yes string) decodeField[T] {
+func compressionOption[T any](parts func(*T) (mode *string, rtt *[]time.Duration), onMode string) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		mode, rtt := parts(to)
 		t, ok := f.Node.Value.(*tree)
 		if !ok {
-			d.compressionMode(f, mode, yes)
+			d.compressionMode(f, mode, onMode)
 			return
 		}
 		decodeBlock(d, block[T]{
-			"mode":           func(d *decoder, _ *T, f *field) { d.compressionMode(f, mode, yes) },
-			"rtt_thresholds": func(d *decoder, _ *T, f *field) { *rtt = d.thresholds(f) },
-		}, to, t, unknownTop)
+			"mode":           func(d *decoder, _ *T, f *field) { d.compressionMode(f, mode, onMode) },
+			"rtt_thresholds": func(d *decoder, _ *T, f *field) { *rtt = d.rttThresholds(f) },
+		}, to, t, unknownField)
 	}
 }
 
-func (d *decoder) compressionMode(f *field, mode *string, yes string) {
+func (d *decoder) compressionMode(f *field, mode *string, onMode string) {
 	switch v := f.Node.Value.(type) {
 	case bool:
 		if *mode = "off"; v {
-			*mode = yes
+			*mode = onMode
 		}
 	case string:
 		word := strings.ToLower(v)
 		if known, ok := compressionModes[word]; ok {
 			*mode = known
 		} else if word == "on" || word == "enabled" || word == "true" {
-			*mode = yes
+			*mode = onMode
 		} else {
 			d.fail(f.Pos, "unsupported compression mode %q", v)
 		}
@@ -58,12 +58,12 @@ func (d *decoder) compressionMode(f *field, mode *string, yes string) {
 	}
 }
 
-// thresholds decodes rtt_thresholds, the round-trip times at which s2_auto moves to the next compression level. The
+// rttThresholds decodes rtt_thresholds, the round-trip times at which s2_auto moves to the next compression level. The
 // times must increase, except that a zero skips a level.
-func (d *decoder) thresholds(f *field) (list []time.Duration) {
+func (d *decoder) rttThresholds(f *field) (list []time.Duration) {
 	last := time.Duration(0)
-	for _, w := range d.words(f) {
-		t, ok := d.time(w.pos, f.Key, w.text)
+	for _, w := range d.stringsWithPos(f) {
+		t, ok := d.parseDuration(w.pos, f.Key, w.text)
 		switch {
 		case !ok:
 			return nil
@@ -74,8 +74,8 @@ func (d *decoder) thresholds(f *field) (list []time.Duration) {
 		last = max(last, t)
 		list = append(list, t)
 	}
-	if len(list) > rttThresholds {
-		d.fail(f.Pos, "%s can have at most %d values, got %d", f.Key, rttThresholds, len(list))
+	if len(list) > maxRTTThresholds {
+		d.fail(f.Pos, "%s can have at most %d values, got %d", f.Key, maxRTTThresholds, len(list))
 		return nil
 	}
 	return list
@@ -89,22 +89,22 @@ const (
 	WriteRetry   = "retry"
 )
 
-// linkWriteTimeout returns the decoder of write_timeout for routes, gateways and leafnodes. The value "close" has no
+// linkWriteTimeoutOption returns the decoder of write_timeout for routes, gateways and leafnodes. The value "close" has no
 // effect on these connections, so the decoder adds a note for it.
-func linkWriteTimeout[T any](target func(*T) *string) decodeField[T] {
-	decode := writeTimeout(target)
+func linkWriteTimeoutOption[T any](target func(*T) *string) decodeField[T] {
+	decode := writeTimeoutOption(target)
 	return func(d *decoder, to *T, f *field) {
 		decode(d, to, f)
 		if *target(to) == WriteClose {
-			d.unused(f, "links are closed only if they take nothing within the write deadline")
+			d.noteNoEffect(f, "links are closed only if they take nothing within the write deadline")
 		}
 	}
 }
 
-// writeTimeout returns a decoder for the write_timeout option.
-func writeTimeout[T any](target func(*T) *string) decodeField[T] {
+// writeTimeoutOption returns a decoder for the write_timeout option.
+func writeTimeoutOption[T any](target func(*T) *string) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
-		v, ok := typed[string](d, f)
+		v, ok := typedValue[string](d, f)
 		if !ok {
 			return
 		}

@@ -10,7 +10,7 @@ import (
 // exportEntry holds the state of an export that is being decoded.
 type exportEntry struct {
 	Export
-	response, threshold, latency, trace place // positions of the keys that are valid only for service exports
+	responsePos, thresholdPos, latencyPos, tracePos position // positions of the keys that are valid only for service exports
 }
 
 var exportFields block[exportEntry]
@@ -33,16 +33,16 @@ func init() {
 			d.exportSubject(f, &e.Service)
 		},
 		"accounts":               func(d *decoder, e *E, f *field) { e.Accounts = d.strings(f) },
-		"account_token_position": number(func(e *E) *int { return &e.TokenPosition }),
-		"response_type":          func(d *decoder, e *E, f *field) { e.response = f.Pos; d.responseType(&e.Export, f) },
+		"account_token_position": intOption(func(e *E) *int { return &e.TokenPosition }),
+		"response_type":          func(d *decoder, e *E, f *field) { e.responsePos = f.Pos; d.responseType(&e.Export, f) },
 		"response_threshold": func(d *decoder, e *E, f *field) {
-			e.threshold = f.Pos
+			e.thresholdPos = f.Pos
 			e.ResponseThreshold = d.responseThreshold(f)
 		},
-		"latency": func(d *decoder, e *E, f *field) { e.latency = f.Pos; e.Latency = d.latency(f) },
+		"latency": func(d *decoder, e *E, f *field) { e.latencyPos = f.Pos; e.Latency = d.latency(f) },
 		"allow_trace": func(d *decoder, e *E, f *field) {
-			e.trace = f.Pos
-			flag(func(e *E) *bool { return &e.AllowTrace })(d, e, f)
+			e.tracePos = f.Pos
+			boolOption(func(e *E) *bool { return &e.AllowTrace })(d, e, f)
 		},
 	}
 	exportFields.alias("response_type", "response")
@@ -50,7 +50,7 @@ func init() {
 }
 
 func (d *decoder) exportSubject(f *field, to *string) {
-	v, ok := typed[string](d, f)
+	v, ok := typedValue[string](d, f)
 	if ok && !subject.Valid(v) {
 		d.fail(f.Pos, "subject %q is not a valid subject", v)
 	}
@@ -95,9 +95,9 @@ func (d *decoder) latency(f *field) *Latency {
 		l.Subject = v
 	case *tree:
 		decodeBlock(d, block[Latency]{
-			"subject":  text(func(l *Latency) *string { return &l.Subject }),
+			"subject":  stringOption(func(l *Latency) *string { return &l.Subject }),
 			"sampling": func(d *decoder, l *Latency, f *field) { l.Sampling = d.latencySampling(f) },
-		}, l, v, unknownTop)
+		}, l, v, unknownField)
 	default:
 		d.fail(f.Pos, "Expected latency entry to be a map/struct or string, got %s", typeName(v))
 		return nil
@@ -117,7 +117,7 @@ func (d *decoder) latencySampling(f *field) int {
 		if v == "headers" || v == "header" {
 			return 0
 		}
-		p, err := percent(v)
+		p, err := parsePercent(v)
 		if err != nil {
 			d.fail(f.Pos, "Failed to parse latency sample: %v", err)
 			return 0
@@ -137,10 +137,10 @@ func (d *decoder) latencySampling(f *field) int {
 // exports decodes an account's list of exports.
 func (d *decoder) exports(f *field) []*Export {
 	var list []*Export
-	for _, n := range d.maps(f, "Exports should", "export entry") {
+	for _, n := range d.mapList(f, "Exports should", "export entry") {
 		e := &exportEntry{Export: Export{Pos: Pos(n.Pos)}}
 		before := len(d.problems)
-		decodeBlock(d, exportFields, e, n.Value.(*tree), unknownTop)
+		decodeBlock(d, exportFields, e, n.Value.(*tree), unknownField)
 		d.checkExport(e)
 		if len(d.problems) == before && (e.Stream != "" || e.Service != "") {
 			list = append(list, &e.Export)
@@ -154,9 +154,9 @@ func (d *decoder) exports(f *field) []*Export {
 func (d *decoder) checkExport(e *exportEntry) {
 	if e.Stream != "" {
 		for _, only := range []struct {
-			at   place
+			at   position
 			what string
-		}{{e.response, "response"}, {e.threshold, "response"}, {e.latency, "latency"}, {e.trace, "allow_trace"}} {
+		}{{e.responsePos, "response"}, {e.thresholdPos, "response"}, {e.latencyPos, "latency"}, {e.tracePos, "allow_trace"}} {
 			if only.at.Line > 0 {
 				d.fail(only.at, "Detected %s directive on non-service", only.what)
 			}
@@ -174,5 +174,5 @@ func (d *decoder) checkExport(e *exportEntry) {
 	default:
 		return
 	}
-	d.fail(d.accounts, "Error adding service latency sampling for %q on subject %q: %s", e.Service, e.Latency.Subject, why)
+	d.fail(d.accountsPos, "Error adding service latency sampling for %q on subject %q: %s", e.Service, e.Latency.Subject, why)
 }

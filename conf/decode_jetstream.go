@@ -17,38 +17,38 @@ func init() {
 	type J = jetStreamEntry
 	jetStreamFields = block[J]{
 		"store_dir":        func(d *decoder, j *J, f *field) { decodeStoreDir(d, j.Options, f) },
-		"max_memory_store": size(func(j *J) *int64 { return &j.JetStreamMaxMemory }),
-		"max_file_store":   size(func(j *J) *int64 { return &j.JetStreamMaxStore }),
-		"domain":           text(func(j *J) *string { return &j.JetStreamDomain }),
+		"max_memory_store": sizeOption(func(j *J) *int64 { return &j.JetStreamMaxMemory }),
+		"max_file_store":   sizeOption(func(j *J) *int64 { return &j.JetStreamMaxStore }),
+		"domain":           stringOption(func(j *J) *string { return &j.JetStreamDomain }),
 		"sync_interval":    decodeSyncInterval,
-		"enabled":          flag(func(j *J) *bool { return &j.JetStream }),
-		"strict":           flag(func(j *J) *bool { return &j.JetStreamStrict }),
-		"unique_tag":       text(func(j *J) *string { return &j.JetStreamUniqueTag }),
+		"enabled":          boolOption(func(j *J) *bool { return &j.JetStream }),
+		"strict":           boolOption(func(j *J) *bool { return &j.JetStreamStrict }),
+		"unique_tag":       stringOption(func(j *J) *string { return &j.JetStreamUniqueTag }),
 		"key": func(d *decoder, j *J, f *field) {
-			if v, ok := typed[string](d, f); ok {
+			if v, ok := typedValue[string](d, f); ok {
 				// The key can be empty by accident, for example if it comes from an unset variable.
 				if j.JetStreamKey = v; v == "" {
 					d.fail(f.Pos, "%q is empty: streams would be stored unencrypted; set a key, or remove the option", f.Key)
 				}
 			}
 		},
-		"prev_key":     text(func(j *J) *string { return &j.JetStreamOldKey }),
+		"prev_key":     stringOption(func(j *J) *string { return &j.JetStreamOldKey }),
 		"cipher":       decodeCipher,
-		"limits":       section(&jetStreamLimits, func(j *J) *JSLimitOpts { return &j.JetStreamLimits }, unknownTop),
-		"cluster_size": number(func(j *J) *int { return &j.JetStreamClusterSize }),
-		"tpm":          refused[J](remedyTPM),
+		"limits":       blockOption(&jetStreamLimits, func(j *J) *JSLimitOpts { return &j.JetStreamLimits }, unknownField),
+		"cluster_size": intOption(func(j *J) *int { return &j.JetStreamClusterSize }),
+		"tpm":          unsupportedOption[J](remedyTPM),
 
 		"extension_hint":      decodeExtensionHint,
-		"request_queue_limit": number(func(j *J) *int64 { return &j.JetStreamRequestQueueLimit }),
-		"info_queue_limit":    number(func(j *J) *int64 { return &j.JetStreamInfoQueueLimit }),
-		"max_buffered_msgs":   number(func(j *J) *int { return &j.StreamMaxBufferedMsgs }),
-		"max_buffered_size":   size(func(j *J) *int64 { return &j.StreamMaxBufferedSize }),
+		"request_queue_limit": intOption(func(j *J) *int64 { return &j.JetStreamRequestQueueLimit }),
+		"info_queue_limit":    intOption(func(j *J) *int64 { return &j.JetStreamInfoQueueLimit }),
+		"max_buffered_msgs":   intOption(func(j *J) *int { return &j.StreamMaxBufferedMsgs }),
+		"max_buffered_size":   sizeOption(func(j *J) *int64 { return &j.StreamMaxBufferedSize }),
 	}
 	for _, name := range []string{
 		"no_extend", "will_extend", "max_outstanding_catchup", "meta_compact", "meta_compact_size",
 		"meta_compact_sync", "max_concurrent_io",
 	} {
-		jetStreamFields[name] = ignored[J](whyInternal)
+		jetStreamFields[name] = ignoredOption[J](whyNotApplicable)
 	}
 	for name, others := range map[string][]string{
 		"store_dir": {"store", "storedir"}, "max_memory_store": {"max_mem_store", "max_mem"}, "max_file_store": {"max_file"},
@@ -74,14 +74,14 @@ func decodeJetStream(d *decoder, o *Options, f *field) {
 		}
 	case *tree:
 		o.JetStream = true
-		decodeBlock(d, jetStreamFields, &jetStreamEntry{o}, v, unknownTop)
+		decodeBlock(d, jetStreamFields, &jetStreamEntry{o}, v, unknownField)
 	default:
 		d.fail(f.Pos, "Expected map, bool or string to define JetStream, got %s", typeName(v))
 	}
 }
 
 func decodeCipher(d *decoder, j *jetStreamEntry, f *field) {
-	v, ok := typed[string](d, f)
+	v, ok := typedValue[string](d, f)
 	if !ok {
 		return
 	}
@@ -98,18 +98,18 @@ var jetStreamLimits, batchLimits block[JSLimitOpts]
 func init() {
 	type L = JSLimitOpts
 	jetStreamLimits = block[L]{
-		"max_ack_pending":       number(func(l *L) *int { return &l.MaxAckPending }),
-		"max_ha_assets":         number(func(l *L) *int { return &l.MaxHAAssets }),
-		"max_request_batch":     number(func(l *L) *int { return &l.MaxRequestBatch }),
-		"duplicate_window":      duration(func(l *L) *time.Duration { return &l.Duplicates }),
-		"default_max_consumers": number(func(l *L) *int { return &l.DefaultMaxConsumers }),
-		"batch":                 section(&batchLimits, func(l *L) *L { return l }, unknownTop),
+		"max_ack_pending":       intOption(func(l *L) *int { return &l.MaxAckPending }),
+		"max_ha_assets":         intOption(func(l *L) *int { return &l.MaxHAAssets }),
+		"max_request_batch":     intOption(func(l *L) *int { return &l.MaxRequestBatch }),
+		"duplicate_window":      durationOption(func(l *L) *time.Duration { return &l.Duplicates }),
+		"default_max_consumers": intOption(func(l *L) *int { return &l.DefaultMaxConsumers }),
+		"batch":                 blockOption(&batchLimits, func(l *L) *L { return l }, unknownField),
 	}
 	batchLimits = block[L]{
-		"max_inflight_per_stream": number(func(l *L) *int { return &l.MaxBatchInflightPerStream }),
-		"max_inflight_total":      number(func(l *L) *int { return &l.MaxBatchInflightTotal }),
-		"max_msgs":                number(func(l *L) *int { return &l.MaxBatchSize }),
-		"timeout":                 duration(func(l *L) *time.Duration { return &l.MaxBatchTimeout }),
+		"max_inflight_per_stream": intOption(func(l *L) *int { return &l.MaxBatchInflightPerStream }),
+		"max_inflight_total":      intOption(func(l *L) *int { return &l.MaxBatchInflightTotal }),
+		"max_msgs":                intOption(func(l *L) *int { return &l.MaxBatchSize }),
+		"timeout":                 durationOption(func(l *L) *time.Duration { return &l.MaxBatchTimeout }),
 	}
 }
 
@@ -119,18 +119,18 @@ func decodeStoreDir(d *decoder, o *Options, f *field) {
 		d.fail(f.Pos, "Duplicate 'store_dir' configuration")
 		return
 	}
-	text(func(o *Options) *string { return &o.StoreDir })(d, o, f)
+	stringOption(func(o *Options) *string { return &o.StoreDir })(d, o, f)
 }
 
-// size returns a decoder for a number of bytes, written as an integer or as a string such as "1G" or "1GB". The
+// sizeOption returns a decoder for a number of bytes, written as an integer or as a string such as "1G" or "1GB". The
 // quoted string "1K" means 1024, whereas 1K without quotes means 1000.
-func size[T any](target func(*T) *int64) decodeField[T] {
+func sizeOption[T any](target func(*T) *int64) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		switch v := f.Node.Value.(type) {
 		case int64:
 			*target(to) = v
 		case string:
-			number, unit, ok := conflang.Integer(strings.TrimSpace(v))
+			number, unit, ok := conflang.SplitInteger(strings.TrimSpace(v))
 			if !ok || unit != "" && !strings.Contains("kmgt", unit[:1]) || strings.HasPrefix(number, "-") {
 				d.fail(f.Pos, "%s sizes defined as strings must end in K, M, G, T", f.Key)
 				return
@@ -146,7 +146,7 @@ func size[T any](target func(*T) *int64) decodeField[T] {
 			}
 			*target(to) = n << shift
 		default:
-			d.mistyped(f.Pos, f.Key, f.Node, kindNumber)
+			d.failWrongType(f.Pos, f.Key, f.Node, kindNumber)
 		}
 	}
 }
@@ -156,5 +156,5 @@ func decodeSyncInterval(d *decoder, j *jetStreamEntry, f *field) {
 		j.SyncAlways = true
 		return
 	}
-	duration(func(j *jetStreamEntry) *time.Duration { return &j.SyncInterval })(d, j, f)
+	durationOption(func(j *jetStreamEntry) *time.Duration { return &j.SyncInterval })(d, j, f)
 }

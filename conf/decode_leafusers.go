@@ -9,11 +9,11 @@ var leafUserFields block[User]
 func init() {
 	type U = User
 	leafUserFields = block[U]{
-		"user":     text(func(u *U) *string { return &u.Username }),
-		"password": text(func(u *U) *string { return &u.Password }),
-		"account":  text(func(u *U) *string { return &u.AccountName }),
+		"user":     stringOption(func(u *U) *string { return &u.Username }),
+		"password": stringOption(func(u *U) *string { return &u.Password }),
+		"account":  stringOption(func(u *U) *string { return &u.AccountName }),
 
-		"proxy_required": flag(func(u *U) *bool { return &u.ProxyRequired }),
+		"proxy_required": boolOption(func(u *U) *bool { return &u.ProxyRequired }),
 	}
 	leafUserFields.alias("user", "username")
 	leafUserFields.alias("password", "pass")
@@ -23,18 +23,18 @@ func init() {
 func (d *decoder) leafUsers(f *field) []*User {
 	list, ok := f.Node.Value.([]*node)
 	if !ok {
-		d.fail(f.Pos, "Expected users field to be an array, got %v", shownUser(f.Node))
+		d.fail(f.Pos, "Expected users field to be an array, got %v", redactedUserValue(f.Node))
 		return nil
 	}
 	var users []*User
 	for _, n := range list {
 		t, ok := n.Value.(*tree)
 		if !ok {
-			d.fail(n.At(), "Expected user entry to be a map/struct, got %v", shownUser(n))
+			d.fail(n.ErrorPos(), "Expected user entry to be a map/struct, got %v", redactedUserValue(n))
 			continue
 		}
 		u, before := &User{Pos: Pos(n.Pos)}, len(d.problems)
-		decodeBlock(d, leafUserFields, u, t, unknownTop)
+		decodeBlock(d, leafUserFields, u, t, unknownField)
 		switch {
 		case len(d.problems) > before:
 		case u.Username == "":
@@ -47,7 +47,7 @@ func (d *decoder) leafUsers(f *field) []*User {
 }
 
 func decodeLeafKey(d *decoder, a *authBlock, f *field) {
-	v, ok := typed[string](d, f)
+	v, ok := typedValue[string](d, f)
 	if ok && !validUserKey(v) {
 		d.fail(f.Pos, "Not a valid public nkey for a user")
 	}
@@ -71,30 +71,30 @@ func decodeLeafAuth(d *decoder, l *LeafNodeOpts, f *field) {
 		seen[u.Username] = true
 	}
 	l.Username, l.Password, l.AuthTimeout, l.Account, l.Nkey, l.Users = a.user, a.password, a.timeout, a.account, a.nkey, a.users
-	l.ProxyRequired = a.proxied
+	l.ProxyRequired = a.proxyRequired
 }
 
-// oldestLeaf is the lowest version that the leafnode option min_version accepts, encoded with ten bits per component.
-const oldestLeaf = 2<<20 | 8<<10 // 2.8.0
+// minLeafVersion is the lowest version that the leafnode option min_version accepts, encoded with ten bits per component.
+const minLeafVersion = 2<<20 | 8<<10 // 2.8.0
 
 // decodeLeafVersion decodes min_version, the oldest release that may connect as a leafnode.
 func decodeLeafVersion(d *decoder, l *LeafNodeOpts, f *field) {
-	v, ok := typed[string](d, f)
+	v, ok := typedValue[string](d, f)
 	if !ok {
 		return
 	}
-	number, ok := version(v)
+	number, ok := parseVersion(v)
 	switch {
 	case !ok:
 		d.fail(f.Pos, "invalid leafnode's minimum version: invalid semver")
-	case number < oldestLeaf:
+	case number < minLeafVersion:
 		d.fail(f.Pos, "the minimum version should be at least 2.8.0")
 	}
 	l.MinVersion = v
 }
 
-// version parses a version of the form major.minor.patch into a single integer, so that versions can be compared.
-func version(s string) (number int, ok bool) {
+// parseVersion parses a version of the form major.minor.patch into a single integer, so that versions can be compared.
+func parseVersion(s string) (number int, ok bool) {
 	s, _, _ = strings.Cut(strings.TrimPrefix(s, "v"), "-")
 	s, _, _ = strings.Cut(s, "+")
 	parts := strings.Split(s, ".")

@@ -16,20 +16,20 @@ var (
 	gatewayBlock        block[GatewayOpts]
 	remoteGatewayFields block[RemoteGatewayOpts]
 	leafBlock           block[LeafNodeOpts]
-	leafRemotes         block[RemoteLeafOpts]
+	leafRemoteFields    block[RemoteLeafOpts]
 	proxyFields         block[ProxyOpts]
 )
 
-// tlsParts points to the fields that a tls block sets.
-type tlsParts struct {
+// tlsTargets points to the fields that a tls block sets.
+type tlsTargets struct {
 	config  **tls.Config
 	timeout *float64 // seconds
 	block   **TLS
 }
 
-// tlsSection returns a decoder for a tls block. The decoder stores its results in the fields that the function parts
+// tlsOption returns a decoder for a tls block. The decoder stores its results in the fields that the function parts
 // selects.
-func tlsSection[T any](parts func(*T) tlsParts, fields *block[tlsEntry]) decodeField[T] {
+func tlsOption[T any](parts func(*T) tlsTargets, fields *block[tlsEntry]) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		if t, cfg := d.tlsBlock(f, *fields); t != nil {
 			p := parts(to)
@@ -38,11 +38,11 @@ func tlsSection[T any](parts func(*T) tlsParts, fields *block[tlsEntry]) decodeF
 	}
 }
 
-// urls returns a decoder for a URL or a list of URLs. Duplicate URLs are skipped with a warning.
-func urls[T any](target func(*T) *[]*url.URL, what string) decodeField[T] {
+// urlListOption returns a decoder for a URL or a list of URLs. Duplicate URLs are skipped with a warning.
+func urlListOption[T any](target func(*T) *[]*url.URL, what string) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		seen := make(map[string]bool)
-		for _, w := range d.words(f) {
+		for _, w := range d.stringsWithPos(f) {
 			u, err := url.Parse(strings.TrimSpace(w.text))
 			switch {
 			case err != nil || u.Host == "":
@@ -57,75 +57,75 @@ func urls[T any](target func(*T) *[]*url.URL, what string) decodeField[T] {
 	}
 }
 
-// subjects returns a decoder for a list of subjects.
-func subjects[T any](target func(*T) *[]string) decodeField[T] {
+// subjectListOption returns a decoder for a list of subjects.
+func subjectListOption[T any](target func(*T) *[]string) decodeField[T] {
 	return func(d *decoder, to *T, f *field) { *target(to) = d.subjectList(f, false) }
 }
 
 func init() {
 	type C = ClusterOpts
 	clusterBlock = block[C]{
-		"name":   func(d *decoder, c *C, f *field) { d.name(f, &c.Name, "cluster name") },
-		"listen": func(d *decoder, c *C, f *field) { d.listen(f, &c.Host, &c.Port) },
-		"port":   port(func(c *C) *int { return &c.Port }),
-		"host":   text(func(c *C) *string { return &c.Host }),
+		"name":   func(d *decoder, c *C, f *field) { d.decodeName(f, &c.Name, "cluster name") },
+		"listen": func(d *decoder, c *C, f *field) { d.decodeAddress(f, &c.Host, &c.Port) },
+		"port":   portOption(func(c *C) *int { return &c.Port }),
+		"host":   stringOption(func(c *C) *string { return &c.Host }),
 		"routes": func(d *decoder, _ *C, f *field) {
-			urls(func(o *Options) *[]*url.URL { return &o.Routes }, "route")(d, d.o, f)
+			urlListOption(func(o *Options) *[]*url.URL { return &o.Routes }, "route")(d, d.o, f)
 		},
 		"authorization": func(d *decoder, c *C, f *field) {
 			if a := d.linkAuthorization(f, "Cluster"); a != nil {
-				c.Username, c.Password, c.OtherUsers, c.AuthTimeout = a.user, a.password, a.others, a.timeout
+				c.Username, c.Password, c.OtherUsers, c.AuthTimeout = a.user, a.password, a.otherUsers, a.timeout
 				// Permissions inside the authorization block are deprecated. The cluster's own permissions option
 				// takes precedence.
-				c.Permissions = cmp.Or(c.Permissions, a.defaults)
+				c.Permissions = cmp.Or(c.Permissions, a.defaultPermissions)
 			}
 		},
 		"permissions":     func(d *decoder, c *C, f *field) { c.Permissions = d.permissions(f) },
-		"tls":             tlsSection(func(c *C) tlsParts { return tlsParts{&c.TLSConfig, &c.TLSTimeout, &c.TLSBlock} }, &linkTLSFields),
-		"advertise":       text(func(c *C) *string { return &c.Advertise }),
-		"no_advertise":    flag(func(c *C) *bool { return &c.NoAdvertise }),
-		"connect_retries": number(func(c *C) *int { return &c.ConnectRetries }),
-		"connect_backoff": flag(func(c *C) *bool { return &c.ConnectBackoff }),
-		"pool_size":       number(func(c *C) *int { return &c.PoolSize }),
-		"accounts":        texts(func(c *C) *[]string { return &c.PinnedAccounts }),
-		"compression":     compression(func(c *C) (*string, *[]time.Duration) { return &c.Compression, &c.CompressionRTT }, "s2_fast"),
-		"ping_interval":   duration(func(c *C) *time.Duration { return &c.PingInterval }),
-		"ping_max":        number(func(c *C) *int { return &c.MaxPingsOut }),
-		"write_deadline":  duration(func(c *C) *time.Duration { return &c.WriteDeadline }),
-		"write_timeout":   linkWriteTimeout(func(c *C) *string { return &c.WriteTimeout }),
+		"tls":             tlsOption(func(c *C) tlsTargets { return tlsTargets{&c.TLSConfig, &c.TLSTimeout, &c.TLSBlock} }, &linkTLSFields),
+		"advertise":       stringOption(func(c *C) *string { return &c.Advertise }),
+		"no_advertise":    boolOption(func(c *C) *bool { return &c.NoAdvertise }),
+		"connect_retries": intOption(func(c *C) *int { return &c.ConnectRetries }),
+		"connect_backoff": boolOption(func(c *C) *bool { return &c.ConnectBackoff }),
+		"pool_size":       intOption(func(c *C) *int { return &c.PoolSize }),
+		"accounts":        stringListOption(func(c *C) *[]string { return &c.PinnedAccounts }),
+		"compression":     compressionOption(func(c *C) (*string, *[]time.Duration) { return &c.Compression, &c.CompressionRTT }, "s2_fast"),
+		"ping_interval":   durationOption(func(c *C) *time.Duration { return &c.PingInterval }),
+		"ping_max":        intOption(func(c *C) *int { return &c.MaxPingsOut }),
+		"write_deadline":  durationOption(func(c *C) *time.Duration { return &c.WriteDeadline }),
+		"write_timeout":   linkWriteTimeoutOption(func(c *C) *string { return &c.WriteTimeout }),
 	}
 	clusterBlock.alias("host", "net")
 	clusterBlock.alias("advertise", "cluster_advertise")
 	initGateways()
-	initLeafs()
+	initLeafnodes()
 }
 
 func initGateways() {
 	type G = GatewayOpts
 	gatewayBlock = block[G]{
-		"name":   func(d *decoder, g *G, f *field) { d.name(f, &g.Name, "gateway name") },
-		"listen": func(d *decoder, g *G, f *field) { d.listen(f, &g.Host, &g.Port) },
-		"port":   port(func(g *G) *int { return &g.Port }),
-		"host":   text(func(g *G) *string { return &g.Host }),
+		"name":   func(d *decoder, g *G, f *field) { d.decodeName(f, &g.Name, "gateway name") },
+		"listen": func(d *decoder, g *G, f *field) { d.decodeAddress(f, &g.Host, &g.Port) },
+		"port":   portOption(func(g *G) *int { return &g.Port }),
+		"host":   stringOption(func(g *G) *string { return &g.Host }),
 		"authorization": func(d *decoder, g *G, f *field) {
 			if a := d.linkAuthorization(f, "Gateway"); a != nil {
-				g.Username, g.Password, g.OtherUsers, g.AuthTimeout = a.user, a.password, a.others, a.timeout
-				if a.defaults != nil {
+				g.Username, g.Password, g.OtherUsers, g.AuthTimeout = a.user, a.password, a.otherUsers, a.timeout
+				if a.defaultPermissions != nil {
 					d.fail(f.Pos, `"permissions" is not supported for gateways: restrict the users or accounts instead`)
 				}
 			}
 		},
-		"tls":             tlsSection(func(g *G) tlsParts { return tlsParts{&g.TLSConfig, &g.TLSTimeout, &g.TLSBlock} }, &linkTLSFields),
-		"advertise":       text(func(g *G) *string { return &g.Advertise }),
-		"connect_retries": number(func(g *G) *int { return &g.ConnectRetries }),
-		"connect_backoff": flag(func(g *G) *bool { return &g.ConnectBackoff }),
-		"reject_unknown":  flag(func(g *G) *bool { return &g.RejectUnknown }),
-		"write_deadline":  duration(func(g *G) *time.Duration { return &g.WriteDeadline }),
-		"write_timeout":   linkWriteTimeout(func(g *G) *string { return &g.WriteTimeout }),
+		"tls":             tlsOption(func(g *G) tlsTargets { return tlsTargets{&g.TLSConfig, &g.TLSTimeout, &g.TLSBlock} }, &linkTLSFields),
+		"advertise":       stringOption(func(g *G) *string { return &g.Advertise }),
+		"connect_retries": intOption(func(g *G) *int { return &g.ConnectRetries }),
+		"connect_backoff": boolOption(func(g *G) *bool { return &g.ConnectBackoff }),
+		"reject_unknown":  boolOption(func(g *G) *bool { return &g.RejectUnknown }),
+		"write_deadline":  durationOption(func(g *G) *time.Duration { return &g.WriteDeadline }),
+		"write_timeout":   linkWriteTimeoutOption(func(g *G) *string { return &g.WriteTimeout }),
 		"gateways": func(d *decoder, g *G, f *field) {
-			for _, n := range d.maps(f, "Expected gateways field to", "gateway entry") {
+			for _, n := range d.mapList(f, "Expected gateways field to", "gateway entry") {
 				r := new(RemoteGatewayOpts)
-				decodeBlock(d, remoteGatewayFields, r, n.Value.(*tree), unknownTop)
+				decodeBlock(d, remoteGatewayFields, r, n.Value.(*tree), unknownField)
 				g.Gateways = append(g.Gateways, r)
 			}
 		},
@@ -134,34 +134,34 @@ func initGateways() {
 	gatewayBlock.alias("reject_unknown", "reject_unknown_cluster")
 	type R = RemoteGatewayOpts
 	remoteGatewayFields = block[R]{
-		"name": text(func(r *R) *string { return &r.Name }),
-		"url":  urls(func(r *R) *[]*url.URL { return &r.URLs }, "gateway"),
-		"tls":  tlsSection(func(r *R) tlsParts { return tlsParts{&r.TLSConfig, &r.TLSTimeout, &r.TLSBlock} }, &linkTLSFields),
+		"name": stringOption(func(r *R) *string { return &r.Name }),
+		"url":  urlListOption(func(r *R) *[]*url.URL { return &r.URLs }, "gateway"),
+		"tls":  tlsOption(func(r *R) tlsTargets { return tlsTargets{&r.TLSConfig, &r.TLSTimeout, &r.TLSBlock} }, &linkTLSFields),
 	}
 	remoteGatewayFields.alias("url", "urls")
 }
 
-func initLeafs() {
+func initLeafnodes() {
 	type L = LeafNodeOpts
 	leafBlock = block[L]{
-		"listen":         func(d *decoder, l *L, f *field) { d.listen(f, &l.Host, &l.Port) },
-		"port":           port(func(l *L) *int { return &l.Port }),
-		"host":           text(func(l *L) *string { return &l.Host }),
+		"listen":         func(d *decoder, l *L, f *field) { d.decodeAddress(f, &l.Host, &l.Port) },
+		"port":           portOption(func(l *L) *int { return &l.Port }),
+		"host":           stringOption(func(l *L) *string { return &l.Host }),
 		"authorization":  decodeLeafAuth,
-		"tls":            tlsSection(func(l *L) tlsParts { return tlsParts{&l.TLSConfig, &l.TLSTimeout, &l.TLSBlock} }, &tlsFields),
-		"advertise":      text(func(l *L) *string { return &l.Advertise }),
-		"no_advertise":   flag(func(l *L) *bool { return &l.NoAdvertise }),
-		"reconnect":      quietDuration(func(l *L) *time.Duration { return &l.ReconnectInterval }),
-		"dial_timeout":   duration(func(l *L) *time.Duration { return &l.DialTimeout }),
+		"tls":            tlsOption(func(l *L) tlsTargets { return tlsTargets{&l.TLSConfig, &l.TLSTimeout, &l.TLSBlock} }, &tlsFields),
+		"advertise":      stringOption(func(l *L) *string { return &l.Advertise }),
+		"no_advertise":   boolOption(func(l *L) *bool { return &l.NoAdvertise }),
+		"reconnect":      quietDurationOption(func(l *L) *time.Duration { return &l.ReconnectInterval }),
+		"dial_timeout":   durationOption(func(l *L) *time.Duration { return &l.DialTimeout }),
 		"min_version":    decodeLeafVersion,
-		"compression":    compression(func(l *L) (*string, *[]time.Duration) { return &l.Compression, &l.CompressionRTT }, "s2_auto"),
-		"isolate":        flag(func(l *L) *bool { return &l.Isolate }),
-		"write_deadline": duration(func(l *L) *time.Duration { return &l.WriteDeadline }),
-		"write_timeout":  linkWriteTimeout(func(l *L) *string { return &l.WriteTimeout }),
+		"compression":    compressionOption(func(l *L) (*string, *[]time.Duration) { return &l.Compression, &l.CompressionRTT }, "s2_auto"),
+		"isolate":        boolOption(func(l *L) *bool { return &l.Isolate }),
+		"write_deadline": durationOption(func(l *L) *time.Duration { return &l.WriteDeadline }),
+		"write_timeout":  linkWriteTimeoutOption(func(l *L) *string { return &l.WriteTimeout }),
 		"remotes": func(d *decoder, l *L, f *field) {
-			for _, n := range d.maps(f, "Expected remotes field to", "remote leafnode entry") {
+			for _, n := range d.mapList(f, "Expected remotes field to", "remote leafnode entry") {
 				r := new(RemoteLeafOpts)
-				decodeBlock(d, leafRemotes, r, n.Value.(*tree), unknownTop)
+				decodeBlock(d, leafRemoteFields, r, n.Value.(*tree), unknownField)
 				l.Remotes = append(l.Remotes, r)
 			}
 		},
@@ -172,50 +172,50 @@ func initLeafs() {
 	leafBlock.alias("min_version", "minimum_version")
 	leafBlock.alias("isolate", "isolate_leafnode_interest")
 	type R = RemoteLeafOpts
-	leafRemotes = block[R]{
-		"url":                       urls(func(r *R) *[]*url.URL { return &r.URLs }, "leafnode"),
-		"account":                   text(func(r *R) *string { return &r.LocalAccount }),
-		"credentials":               text(func(r *R) *string { return &r.Credentials }),
-		"nkey":                      text(func(r *R) *string { return &r.Nkey }),
-		"tls":                       tlsSection(func(r *R) tlsParts { return tlsParts{&r.TLSConfig, &r.TLSTimeout, &r.TLSBlock} }, &tlsFields),
-		"hub":                       flag(func(r *R) *bool { return &r.Hub }),
-		"deny_imports":              subjects(func(r *R) *[]string { return &r.DenyImports }),
-		"deny_exports":              subjects(func(r *R) *[]string { return &r.DenyExports }),
-		"no_randomize":              flag(func(r *R) *bool { return &r.NoRandomize }),
-		"compression":               compression(func(r *R) (*string, *[]time.Duration) { return &r.Compression, &r.CompressionRTT }, "s2_auto"),
-		"first_info_timeout":        duration(func(r *R) *time.Duration { return &r.FirstInfoTimeout }),
-		"dial_timeout":              duration(func(r *R) *time.Duration { return &r.DialTimeout }),
-		"disabled":                  flag(func(r *R) *bool { return &r.Disabled }),
-		"isolate":                   flag(func(r *R) *bool { return &r.Isolate }),
-		"request_isolation":         flag(func(r *R) *bool { return &r.RequestIsolation }),
-		"ignore_discovered_servers": flag(func(r *R) *bool { return &r.IgnoreDiscovered }),
-		"jetstream_cluster_migrate": refused[R](remedyMigrate),
-		"ws_compression":            flag(func(r *R) *bool { return &r.WSCompression }),
-		"ws_no_masking":             flag(func(r *R) *bool { return &r.WSNoMasking }),
-		"proxy": section(&proxyFields, func(r *R) *ProxyOpts {
+	leafRemoteFields = block[R]{
+		"url":                       urlListOption(func(r *R) *[]*url.URL { return &r.URLs }, "leafnode"),
+		"account":                   stringOption(func(r *R) *string { return &r.LocalAccount }),
+		"credentials":               stringOption(func(r *R) *string { return &r.Credentials }),
+		"nkey":                      stringOption(func(r *R) *string { return &r.Nkey }),
+		"tls":                       tlsOption(func(r *R) tlsTargets { return tlsTargets{&r.TLSConfig, &r.TLSTimeout, &r.TLSBlock} }, &tlsFields),
+		"hub":                       boolOption(func(r *R) *bool { return &r.Hub }),
+		"deny_imports":              subjectListOption(func(r *R) *[]string { return &r.DenyImports }),
+		"deny_exports":              subjectListOption(func(r *R) *[]string { return &r.DenyExports }),
+		"no_randomize":              boolOption(func(r *R) *bool { return &r.NoRandomize }),
+		"compression":               compressionOption(func(r *R) (*string, *[]time.Duration) { return &r.Compression, &r.CompressionRTT }, "s2_auto"),
+		"first_info_timeout":        durationOption(func(r *R) *time.Duration { return &r.FirstInfoTimeout }),
+		"dial_timeout":              durationOption(func(r *R) *time.Duration { return &r.DialTimeout }),
+		"disabled":                  boolOption(func(r *R) *bool { return &r.Disabled }),
+		"isolate":                   boolOption(func(r *R) *bool { return &r.Isolate }),
+		"request_isolation":         boolOption(func(r *R) *bool { return &r.RequestIsolation }),
+		"ignore_discovered_servers": boolOption(func(r *R) *bool { return &r.IgnoreDiscovered }),
+		"jetstream_cluster_migrate": unsupportedOption[R](remedyMigrate),
+		"ws_compression":            boolOption(func(r *R) *bool { return &r.WSCompression }),
+		"ws_no_masking":             boolOption(func(r *R) *bool { return &r.WSNoMasking }),
+		"proxy": blockOption(&proxyFields, func(r *R) *ProxyOpts {
 			r.Proxy = new(ProxyOpts)
 			return r.Proxy
-		}, unknownTop),
+		}, unknownField),
 	}
 	for name, others := range map[string][]string{
 		"url": {"urls"}, "credentials": {"creds"}, "nkey": {"seed"}, "deny_imports": {"deny_import"}, "deny_exports": {"deny_export"},
 		"no_randomize": {"dont_randomize"}, "isolate": {"isolate_leafnode_interest"}, "jetstream_cluster_migrate": {"js_cluster_migrate"},
 		"ws_compression": {"ws_compress", "websocket_compress", "websocket_compression"}, "ws_no_masking": {"websocket_no_masking"},
 	} {
-		leafRemotes.alias(name, others...)
+		leafRemoteFields.alias(name, others...)
 	}
 	type P = ProxyOpts
 	proxyFields = block[P]{
 		"url":      decodeProxyURL,
-		"username": text(func(p *P) *string { return &p.Username }),
-		"password": text(func(p *P) *string { return &p.Password }),
-		"timeout":  duration(func(p *P) *time.Duration { return &p.Timeout }),
+		"username": stringOption(func(p *P) *string { return &p.Username }),
+		"password": stringOption(func(p *P) *string { return &p.Password }),
+		"timeout":  durationOption(func(p *P) *time.Duration { return &p.Timeout }),
 	}
 }
 
 // decodeProxyURL decodes the URL of an HTTP proxy. The URL may contain a user name and password.
 func decodeProxyURL(d *decoder, p *ProxyOpts, f *field) {
-	v, ok := typed[string](d, f)
+	v, ok := typedValue[string](d, f)
 	if !ok {
 		return
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// percent parses a percentage such as "50" or "50%".
-func percent(s string) (int, error) {
+// parsePercent parses a percentage such as "50" or "50%".
+func parsePercent(s string) (int, error) {
 	return strconv.Atoi(strings.TrimSuffix(strings.TrimSpace(s), "%"))
 }
 
@@ -18,11 +18,11 @@ func percent(s string) (int, error) {
 func (d *decoder) mappings(f *field) []*Mapping {
 	t, ok := f.Node.Value.(*tree)
 	if !ok {
-		d.fail(f.Pos, "Expected account mappings to be a map/struct, got %v", f.Node.Plain())
+		d.fail(f.Pos, "Expected account mappings to be a map/struct, got %v", f.Node.PlainValue())
 		return nil
 	}
 	var list []*Mapping
-	for _, e := range t.Last() {
+	for _, e := range t.EffectiveFields() {
 		if !subject.Valid(e.Key) {
 			d.fail(e.Pos, "Subject %q is not a valid subject", e.Key)
 			continue
@@ -35,13 +35,13 @@ func (d *decoder) mappings(f *field) []*Mapping {
 			for _, n := range v {
 				t, ok := n.Value.(*tree)
 				if !ok {
-					d.fail(n.At(), "Expected an entry for the mapping destination")
+					d.fail(n.ErrorPos(), "Expected an entry for the mapping destination")
 					continue
 				}
-				d.mapDest(m, t, e)
+				d.decodeMapDest(m, t, e)
 			}
 		case *tree:
-			d.mapDest(m, v, e)
+			d.decodeMapDest(m, v, e)
 		default:
 			d.fail(e.Pos, "Expected an entry for the mapping destination")
 			continue
@@ -52,16 +52,16 @@ func (d *decoder) mappings(f *field) []*Mapping {
 	return list
 }
 
-// mapDest decodes a mapping destination that is written as a map, and adds it to m. The map must include a weight.
-func (d *decoder) mapDest(m *Mapping, t *tree, e *field) {
+// decodeMapDest decodes a mapping destination that is written as a map, and adds it to m. The map must include a weight.
+func (d *decoder) decodeMapDest(m *Mapping, t *tree, e *field) {
 	dest, weighted := MapDest{}, false
 	decodeBlock(d, block[MapDest]{
-		"destination": text(func(m *MapDest) *string { return &m.Subject }),
-		"dest":        text(func(m *MapDest) *string { return &m.Subject }),
-		"cluster":     text(func(m *MapDest) *string { return &m.Cluster }),
+		"destination": stringOption(func(m *MapDest) *string { return &m.Subject }),
+		"dest":        stringOption(func(m *MapDest) *string { return &m.Subject }),
+		"cluster":     stringOption(func(m *MapDest) *string { return &m.Cluster }),
 		"weight": func(d *decoder, m *MapDest, f *field) {
 			weighted = true
-			w, err := weight(f.Node.Value)
+			w, err := parseWeight(f.Node.Value)
 			if err != nil {
 				d.fail(f.Pos, "Invalid weight %v for mapping destination", err)
 			}
@@ -75,15 +75,15 @@ func (d *decoder) mapDest(m *Mapping, t *tree, e *field) {
 	m.Destinations = append(m.Destinations, dest)
 }
 
-// weight parses the weight of a mapping destination, a percentage from 0 to 100. The error text consists only of the
+// parseWeight parses the weight of a mapping destination, a percentage from 0 to 100. The error text consists only of the
 // invalid value or its type, for the caller to insert into a message.
-func weight(v any) (uint8, error) {
+func parseWeight(v any) (uint8, error) {
 	var n int64
 	switch v := v.(type) {
 	case int64:
 		n = v
 	case string:
-		p, err := percent(v)
+		p, err := parsePercent(v)
 		if err != nil {
 			return 0, fmt.Errorf("%q", v)
 		}
@@ -98,7 +98,7 @@ func weight(v any) (uint8, error) {
 }
 
 // checkMapping reports the first invalid destination of m. It runs its checks in the same order as nats-server.
-func (d *decoder) checkMapping(m *Mapping, at place) {
+func (d *decoder) checkMapping(m *Mapping, at position) {
 	fail := func(err string) {
 		to := ""
 		if len(m.Destinations) == 1 {

@@ -9,25 +9,25 @@ var mqttBlock block[MQTTOpts]
 func init() {
 	type M = MQTTOpts
 	mqttBlock = block[M]{
-		"listen": func(d *decoder, m *M, f *field) { d.listen(f, &m.Host, &m.Port) },
-		"port":   port(func(m *M) *int { return &m.Port }),
-		"host":   text(func(m *M) *string { return &m.Host }),
-		"tls":    tlsSection(func(m *M) tlsParts { return tlsParts{&m.TLSConfig, &m.TLSTimeout, &m.TLSBlock} }, &tlsFields),
+		"listen": func(d *decoder, m *M, f *field) { d.decodeAddress(f, &m.Host, &m.Port) },
+		"port":   portOption(func(m *M) *int { return &m.Port }),
+		"host":   stringOption(func(m *M) *string { return &m.Host }),
+		"tls":    tlsOption(func(m *M) tlsTargets { return tlsTargets{&m.TLSConfig, &m.TLSTimeout, &m.TLSBlock} }, &tlsFields),
 		"authorization": func(d *decoder, m *M, f *field) {
 			if a := d.authorization(f, webAuthFields); a != nil {
 				m.Username, m.Password, m.Token, m.AuthTimeout = a.user, a.password, a.token, a.timeout
 			}
 		},
-		"no_auth_user":                text(func(m *M) *string { return &m.NoAuthUser }),
-		"ack_wait":                    duration(func(m *M) *time.Duration { return &m.AckWait }),
-		"js_api_timeout":              duration(func(m *M) *time.Duration { return &m.APITimeout }),
+		"no_auth_user":                stringOption(func(m *M) *string { return &m.NoAuthUser }),
+		"ack_wait":                    durationOption(func(m *M) *time.Duration { return &m.AckWait }),
+		"js_api_timeout":              durationOption(func(m *M) *time.Duration { return &m.APITimeout }),
 		"max_ack_pending":             decodeMaxInflight,
-		"js_domain":                   text(func(m *M) *string { return &m.JSDomain }),
-		"stream_replicas":             number(func(m *M) *int { return &m.StreamReplicas }),
-		"consumer_memory_storage":     flag(func(m *M) *bool { return &m.MemoryStorage }),
-		"consumer_inactive_threshold": duration(func(m *M) *time.Duration { return &m.InactiveThreshold }),
-		"reject_qos2_publish":         flag(func(m *M) *bool { return &m.RejectQoS2Publish }),
-		"downgrade_qos2_subscribe":    flag(func(m *M) *bool { return &m.DowngradeQoS2Subs }),
+		"js_domain":                   stringOption(func(m *M) *string { return &m.JSDomain }),
+		"stream_replicas":             intOption(func(m *M) *int { return &m.StreamReplicas }),
+		"consumer_memory_storage":     boolOption(func(m *M) *bool { return &m.MemoryStorage }),
+		"consumer_inactive_threshold": durationOption(func(m *M) *time.Duration { return &m.InactiveThreshold }),
+		"reject_qos2_publish":         boolOption(func(m *M) *bool { return &m.RejectQoS2Publish }),
+		"downgrade_qos2_subscribe":    boolOption(func(m *M) *bool { return &m.DowngradeQoS2Subs }),
 		"consumer_replicas": func(d *decoder, m *M, f *field) {
 			d.warn(f.Pos, "invalid use of field %q: consumer replicas setting ignored in this server version", f.Key)
 		},
@@ -39,7 +39,7 @@ func init() {
 }
 
 func decodeMaxInflight(d *decoder, m *MQTTOpts, f *field) {
-	v, ok := typed[int64](d, f)
+	v, ok := typedValue[int64](d, f)
 	switch {
 	case !ok:
 	case v < 0 || v > 65535:

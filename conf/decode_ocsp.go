@@ -9,9 +9,9 @@ const (
 	unknownOCSPCache unknownFormat = "error parsing OCSP peer cache config, unknown field [%q]"
 )
 
-// switchOrMap decodes an option whose value is a boolean or a map. A boolean is passed to the function set, and a map
+// decodeBoolOrMap decodes an option whose value is a boolean or a map. A boolean is passed to the function set, and a map
 // is decoded with the decoders in fields.
-func switchOrMap[T any](d *decoder, f *field, to *T, set func(bool), fields block[T], unknown unknownFormat) {
+func decodeBoolOrMap[T any](d *decoder, f *field, to *T, set func(bool), fields block[T], unknown unknownFormat) {
 	switch v := f.Node.Value.(type) {
 	case bool:
 		set(v)
@@ -27,26 +27,26 @@ func switchOrMap[T any](d *decoder, f *field, to *T, set func(bool), fields bloc
 func decodeOCSPPeer(d *decoder, t *tlsEntry, f *field) {
 	type P = OCSPPeer
 	p := &P{ClockSkew: DefaultOCSPClockSkew}
-	switchOrMap(d, f, p, func(on bool) { p.Verify = on }, block[P]{
-		"verify":                           flag(func(p *P) *bool { return &p.Verify }),
-		"ca_timeout":                       seconds(func(p *P) *float64 { return &p.Timeout }),
-		"allowed_clockskew":                seconds(func(p *P) *float64 { return &p.ClockSkew }),
-		"cache_ttl_when_next_update_unset": seconds(func(p *P) *float64 { return &p.TTLUnsetNextUpdate }),
-		"warn_only":                        flag(func(p *P) *bool { return &p.WarnOnly }),
-		"unknown_is_good":                  flag(func(p *P) *bool { return &p.UnknownIsGood }),
-		"allow_when_ca_unreachable":        flag(func(p *P) *bool { return &p.AllowWhenCAUnreachable }),
+	decodeBoolOrMap(d, f, p, func(on bool) { p.Verify = on }, block[P]{
+		"verify":                           boolOption(func(p *P) *bool { return &p.Verify }),
+		"ca_timeout":                       secondsOption(func(p *P) *float64 { return &p.Timeout }),
+		"allowed_clockskew":                secondsOption(func(p *P) *float64 { return &p.ClockSkew }),
+		"cache_ttl_when_next_update_unset": secondsOption(func(p *P) *float64 { return &p.TTLUnsetNextUpdate }),
+		"warn_only":                        boolOption(func(p *P) *bool { return &p.WarnOnly }),
+		"unknown_is_good":                  boolOption(func(p *P) *bool { return &p.UnknownIsGood }),
+		"allow_when_ca_unreachable":        boolOption(func(p *P) *bool { return &p.AllowWhenCAUnreachable }),
 	}, unknownOCSPPeer)
 	if p.ClockSkew < 0 {
 		p.ClockSkew = DefaultOCSPClockSkew
 	}
 	if m, ok := f.Node.Value.(*tree); ok && !hasField(m, "verify") {
-		d.unused(f, "it checks nothing without verify: true in its map")
+		d.noteNoEffect(f, "it checks nothing without verify: true in its map")
 	}
 	t.OCSPPeer = p
 }
 
 func hasField(t *tree, key string) bool {
-	for _, f := range t.Last() {
+	for _, f := range t.EffectiveFields() {
 		if strings.EqualFold(f.Key, key) {
 			return true
 		}
@@ -63,16 +63,16 @@ func decodeOCSPCache(d *decoder, o *Options, f *field) {
 			c.Type = OCSPCacheNone
 		}
 	}
-	switchOrMap(d, f, c, set, block[C]{
+	decodeBoolOrMap(d, f, c, set, block[C]{
 		"type": func(d *decoder, c *C, f *field) {
-			text(func(c *C) *string { return &c.Type })(d, c, f)
+			stringOption(func(c *C) *string { return &c.Type })(d, c, f)
 			if c.Type = strings.ToLower(c.Type); c.Type != OCSPCacheLocal && c.Type != OCSPCacheNone {
 				d.fail(f.Pos, "error parsing OCSP peer cache config, unknown type [%s]: use local or none", c.Type)
 			}
 		},
-		"local_store":      text(func(c *C) *string { return &c.LocalStore }),
-		"preserve_revoked": flag(func(c *C) *bool { return &c.PreserveRevoked }),
-		"save_interval":    seconds(func(c *C) *float64 { return &c.SaveInterval }),
+		"local_store":      stringOption(func(c *C) *string { return &c.LocalStore }),
+		"preserve_revoked": boolOption(func(c *C) *bool { return &c.PreserveRevoked }),
+		"save_interval":    secondsOption(func(c *C) *float64 { return &c.SaveInterval }),
 	}, unknownOCSPCache)
 	o.OCSPCacheConfig = c
 }
@@ -85,13 +85,13 @@ func decodeOCSP(d *decoder, o *Options, f *field) {
 			c.Mode = OCSPModeNever
 		}
 	}
-	switchOrMap(d, f, c, set, block[OCSPConfig]{"mode": decodeOCSPMode, "url": decodeResponders, "urls": decodeResponders}, unknownOCSP)
+	decodeBoolOrMap(d, f, c, set, block[OCSPConfig]{"mode": decodeOCSPMode, "url": decodeResponders, "urls": decodeResponders}, unknownOCSP)
 	o.OCSPConfig = c
 }
 
 func decodeOCSPMode(d *decoder, c *OCSPConfig, f *field) {
 	modes := map[string]OCSPMode{"auto": OCSPModeAuto, "always": OCSPModeAlways, "must": OCSPModeMust, "never": OCSPModeNever}
-	name, ok := typed[string](d, f)
+	name, ok := typedValue[string](d, f)
 	if !ok {
 		return
 	}
@@ -101,7 +101,7 @@ func decodeOCSPMode(d *decoder, c *OCSPConfig, f *field) {
 }
 
 func decodeResponders(d *decoder, c *OCSPConfig, f *field) {
-	for _, w := range d.words(f) {
+	for _, w := range d.stringsWithPos(f) {
 		if err := checkResponderURL(w.text); err != nil {
 			d.fail(w.pos, "%v", err)
 		}

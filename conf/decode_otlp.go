@@ -14,7 +14,7 @@ func decodeOTLP(d *decoder, o *Options, f *field) {
 		to.Off = !v
 	case *tree:
 		before := len(d.problems)
-		decodeBlock(d, otlpFields, to, v, unknownTop)
+		decodeBlock(d, otlpFields, to, v, unknownField)
 		if len(d.problems) > before {
 			return
 		}
@@ -30,37 +30,37 @@ func decodeOTLP(d *decoder, o *Options, f *field) {
 
 // otlpFields holds the decoders for the options in the otlp block. [otel.md 3]
 var otlpFields = block[OTLP]{
-	"url":         text(func(o *OTLP) *string { return &o.URL }),
-	"headers":     func(d *decoder, o *OTLP, f *field) { o.Headers = d.metadata(f) },
-	"compression": text(func(o *OTLP) *string { return &o.Compression }),
-	"timeout":     duration(func(o *OTLP) *time.Duration { return &o.Timeout }),
+	"url":         stringOption(func(o *OTLP) *string { return &o.URL }),
+	"headers":     func(d *decoder, o *OTLP, f *field) { o.Headers = d.stringMap(f) },
+	"compression": stringOption(func(o *OTLP) *string { return &o.Compression }),
+	"timeout":     durationOption(func(o *OTLP) *time.Duration { return &o.Timeout }),
 	"tls": func(d *decoder, o *OTLP, f *field) {
-		if t, ok := typed[*tree](d, f); ok {
+		if t, ok := typedValue[*tree](d, f); ok {
 			decodeBlock(d, otlpTLSFields, o, t, unknownTLS)
 		}
 	},
-	"service":    text(func(o *OTLP) *string { return &o.Service }),
-	"attributes": func(d *decoder, o *OTLP, f *field) { o.Attributes = d.metadata(f) },
-	"accounts":   texts(func(o *OTLP) *[]string { return &o.Accounts }),
+	"service":    stringOption(func(o *OTLP) *string { return &o.Service }),
+	"attributes": func(d *decoder, o *OTLP, f *field) { o.Attributes = d.stringMap(f) },
+	"accounts":   stringListOption(func(o *OTLP) *[]string { return &o.Accounts }),
 	"limit":      decodeOTLPLimit,
-	"interval":   duration(func(o *OTLP) *time.Duration { return &o.Interval }),
-	"queue":      number(func(o *OTLP) *int { return &o.Queue }),
-	"batch":      number(func(o *OTLP) *int { return &o.Batch }),
+	"interval":   durationOption(func(o *OTLP) *time.Duration { return &o.Interval }),
+	"queue":      intOption(func(o *OTLP) *int { return &o.Queue }),
+	"batch":      intOption(func(o *OTLP) *int { return &o.Batch }),
 	"redact":     decodeOTLPRedact,
-	"adhoc":      flag(func(o *OTLP) *bool { return &o.Adhoc }),
-	"collector":  flag(func(o *OTLP) *bool { return &o.Collector }),
+	"adhoc":      boolOption(func(o *OTLP) *bool { return &o.Adhoc }),
+	"collector":  boolOption(func(o *OTLP) *bool { return &o.Collector }),
 }
 
 var otlpTLSFields = block[OTLP]{
-	"ca_file":   text(func(o *OTLP) *string { return &o.CAFile }),
-	"cert_file": text(func(o *OTLP) *string { return &o.CertFile }),
-	"key_file":  text(func(o *OTLP) *string { return &o.KeyFile }),
+	"ca_file":   stringOption(func(o *OTLP) *string { return &o.CAFile }),
+	"cert_file": stringOption(func(o *OTLP) *string { return &o.CertFile }),
+	"key_file":  stringOption(func(o *OTLP) *string { return &o.KeyFile }),
 }
 
 // decodeOTLPLimit decodes the limit option of the otlp block. In the file 0 means unlimited, but in OTLP.Limit 0
 // selects the default, so a 0 is stored as -1.
 func decodeOTLPLimit(d *decoder, o *OTLP, f *field) {
-	number(func(o *OTLP) *int { return &o.Limit })(d, o, f)
+	intOption(func(o *OTLP) *int { return &o.Limit })(d, o, f)
 	switch {
 	case o.Limit < 0:
 		d.fail(f.Pos, "%s value can not be negative", f.Key)
@@ -70,7 +70,7 @@ func decodeOTLPLimit(d *decoder, o *OTLP, f *field) {
 }
 
 func decodeOTLPRedact(d *decoder, o *OTLP, f *field) {
-	for _, w := range d.words(f) {
+	for _, w := range d.stringsWithPos(f) {
 		switch strings.ToLower(w.text) {
 		case "subjects":
 			o.RedactSubjects = true

@@ -12,9 +12,9 @@ var permissionFields block[Permissions]
 func init() {
 	type P = Permissions
 	permissionFields = block[P]{
-		"publish":         func(d *decoder, p *P, f *field) { p.Publish = d.subjects(f, false) },
-		"subscribe":       func(d *decoder, p *P, f *field) { p.Subscribe = d.subjects(f, true) },
-		"allow_responses": func(d *decoder, p *P, f *field) { p.Response = d.responses(f) },
+		"publish":         func(d *decoder, p *P, f *field) { p.Publish = d.subjectPermission(f, false) },
+		"subscribe":       func(d *decoder, p *P, f *field) { p.Subscribe = d.subjectPermission(f, true) },
+		"allow_responses": func(d *decoder, p *P, f *field) { p.Response = d.responsePermission(f) },
 	}
 	permissionFields.alias("publish", "pub", "import")
 	permissionFields.alias("subscribe", "sub", "export")
@@ -25,7 +25,7 @@ func init() {
 func (d *decoder) permissions(f *field) *Permissions {
 	t, ok := f.Node.Value.(*tree)
 	if !ok {
-		d.fail(f.Pos, "Expected permissions to be a map/struct, got %v", f.Node.Plain())
+		d.fail(f.Pos, "Expected permissions to be a map/struct, got %v", f.Node.PlainValue())
 		return nil
 	}
 	p := new(Permissions)
@@ -33,9 +33,9 @@ func (d *decoder) permissions(f *field) *Permissions {
 	return p
 }
 
-// subjects decodes a publish or subscribe permission. The value is a subject, a list of subjects, or a map with allow
+// subjectPermission decodes a publish or subscribe permission. The value is a subject, a list of subjects, or a map with allow
 // and deny lists. If queues is true, a subject may be followed by a queue group name.
-func (d *decoder) subjects(f *field, queues bool) *SubjectPermission {
+func (d *decoder) subjectPermission(f *field, queues bool) *SubjectPermission {
 	t, ok := f.Node.Value.(*tree)
 	if !ok {
 		return &SubjectPermission{Allow: d.subjectList(f, queues), AllowPos: Pos(f.Pos)}
@@ -48,7 +48,7 @@ func (d *decoder) subjects(f *field, queues bool) *SubjectPermission {
 		"deny": func(d *decoder, p *SubjectPermission, f *field) {
 			p.Deny, p.DenyPos = d.subjectList(f, queues), Pos(f.Pos)
 		},
-	}, p, t, unknownSubj)
+	}, p, t, unknownSubjectPermission)
 	return p
 }
 
@@ -75,8 +75,8 @@ func (d *decoder) subjectList(f *field, queues bool) []string {
 	return list
 }
 
-// responses decodes allow_responses.
-func (d *decoder) responses(f *field) *ResponsePermission {
+// responsePermission decodes allow_responses.
+func (d *decoder) responsePermission(f *field) *ResponsePermission {
 	switch v := f.Node.Value.(type) {
 	case bool:
 		if !v {
@@ -98,8 +98,8 @@ var responseFields block[ResponsePermission]
 func init() {
 	type R = ResponsePermission
 	responseFields = block[R]{
-		"max":     number(func(r *R) *int { return &r.MaxMsgs }),
-		"expires": duration(func(r *R) *time.Duration { return &r.Expires }),
+		"max":     intOption(func(r *R) *int { return &r.MaxMsgs }),
+		"expires": durationOption(func(r *R) *time.Duration { return &r.Expires }),
 	}
 	responseFields.alias("max", "max_msgs", "max_messages", "max_responses")
 	responseFields.alias("expires", "expiration", "ttl")

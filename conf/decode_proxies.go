@@ -5,25 +5,25 @@ package conf
 func decodeProxies(d *decoder, o *Options, f *field) {
 	type proxies struct{ trusted []string }
 	type proxy struct{ key string }
-	t, ok := typed[*tree](d, f)
+	t, ok := typedValue[*tree](d, f)
 	if !ok {
 		return
 	}
-	one := block[proxy]{"key": text(func(p *proxy) *string { return &p.key })}
+	one := block[proxy]{"key": stringOption(func(p *proxy) *string { return &p.key })}
 	all := block[proxies]{"trusted": func(d *decoder, p *proxies, f *field) {
 		list, ok := f.Node.Value.([]*node)
 		if !ok {
-			d.fail(f.Pos, "Expected proxies' trusted field to be an array, got %v", f.Node.Plain())
+			d.fail(f.Pos, "Expected proxies' trusted field to be an array, got %v", f.Node.PlainValue())
 			return
 		}
 		for _, n := range list {
 			entry, ok := n.Value.(*tree)
 			if !ok {
-				d.fail(n.At(), "Expected proxies' trusted entry to be a map/struct, got %v", n.Plain())
+				d.fail(n.ErrorPos(), "Expected proxies' trusted entry to be a map/struct, got %v", n.PlainValue())
 				continue
 			}
 			var v proxy
-			decodeBlock(d, one, &v, entry, unknownTop)
+			decodeBlock(d, one, &v, entry, unknownField)
 			if !validUserKey(v.key) {
 				d.fail(entryPos(n, entry), "proxy trusted key %q is invalid", v.key)
 			}
@@ -31,6 +31,6 @@ func decodeProxies(d *decoder, o *Options, f *field) {
 		}
 	}}
 	var p proxies
-	decodeBlock(d, all, &p, t, unknownTop)
+	decodeBlock(d, all, &p, t, unknownField)
 	o.TrustedProxies = p.trusted
 }

@@ -13,7 +13,7 @@ func decodeProxyProtocol(d *decoder, o *Options, f *field) {
 		if len(v.Fields) == 0 {
 			d.fail(f.Pos, `"proxy_protocol" has no "trusted": list the load balancers' networks, or write proxy_protocol: true to trust every address`)
 		}
-		decodeBlock(d, block[Options]{"trusted": decodeTrustedNetworks}, o, v, unknownTop)
+		decodeBlock(d, block[Options]{"trusted": decodeTrustedNetworks}, o, v, unknownField)
 	default:
 		d.fail(f.Pos, "Expected proxy_protocol to be a boolean or a map, got %s", typeName(v))
 	}
@@ -26,7 +26,7 @@ func decodeTrustedNetworks(d *decoder, o *Options, f *field) {
 		d.fail(f.Pos, `"trusted" is empty: list the load balancers' networks, or write proxy_protocol: true to trust every address`)
 	}
 	o.ProxyProtocolTrusted = nil
-	for _, w := range d.words(f) {
+	for _, w := range d.stringsWithPos(f) {
 		network, err := netip.ParsePrefix(w.text)
 		if addr, e := netip.ParseAddr(w.text); e == nil {
 			network, err = addr.Unmap().Prefix(addr.Unmap().BitLen())

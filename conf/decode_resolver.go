@@ -16,7 +16,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/textfile"
 )
 
-var resolverURL = sync.OnceValue(func() *regexp.Regexp {
+var resolverURLPattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?i)^url\(\s*"?([^")]+)"?\s*\)?$`)
 })
 
@@ -25,23 +25,23 @@ var resolverFields block[Resolver]
 func init() {
 	type R = Resolver
 	resolverFields = block[R]{
-		"type":         text(func(r *R) *string { return &r.Type }),
-		"dir":          text(func(r *R) *string { return &r.Dir }),
-		"allow_delete": flag(func(r *R) *bool { return &r.AllowDelete }),
-		"hard_delete":  flag(func(r *R) *bool { return &r.HardDelete }),
-		"interval":     duration(func(r *R) *time.Duration { return &r.Interval }),
-		"ttl":          duration(func(r *R) *time.Duration { return &r.TTL }),
-		"timeout":      duration(func(r *R) *time.Duration { return &r.Timeout }),
-		"limit":        number(func(r *R) *int64 { return &r.Limit }),
+		"type":         stringOption(func(r *R) *string { return &r.Type }),
+		"dir":          stringOption(func(r *R) *string { return &r.Dir }),
+		"allow_delete": boolOption(func(r *R) *bool { return &r.AllowDelete }),
+		"hard_delete":  boolOption(func(r *R) *bool { return &r.HardDelete }),
+		"interval":     durationOption(func(r *R) *time.Duration { return &r.Interval }),
+		"ttl":          durationOption(func(r *R) *time.Duration { return &r.TTL }),
+		"timeout":      durationOption(func(r *R) *time.Duration { return &r.Timeout }),
+		"limit":        intOption(func(r *R) *int64 { return &r.Limit }),
 	}
 }
 
 // decodeResolver decodes the resolver of account JWTs. [A-21]
 func decodeResolver(d *decoder, o *Options, f *field) {
-	r := o.resolver()
+	r := o.ensureResolver()
 	switch v := f.Node.Value.(type) {
 	case string:
-		switch u := resolverURL().FindStringSubmatch(v); {
+		switch u := resolverURLPattern().FindStringSubmatch(v); {
 		case strings.EqualFold(v, "MEMORY"), strings.EqualFold(v, "MEM"):
 			r.Type = "memory"
 		case u != nil:
@@ -51,7 +51,7 @@ func decodeResolver(d *decoder, o *Options, f *field) {
 		}
 	case *tree:
 		before := len(d.problems)
-		decodeBlock(d, resolverFields, r, v, unknownTop)
+		decodeBlock(d, resolverFields, r, v, unknownField)
 		r.Type = strings.ToLower(r.Type)
 		if len(d.problems) == before {
 			d.checkResolver(r, f.Pos)
@@ -64,7 +64,7 @@ func decodeResolver(d *decoder, o *Options, f *field) {
 // unknownResolver is nats-server's error for an unknown kind of resolver.
 const unknownResolver = `error parsing account resolver, should be MEM or  URL("url") or a map containing dir and type state=[FULL|CACHE])`
 
-func (d *decoder) checkResolver(r *Resolver, at place) {
+func (d *decoder) checkResolver(r *Resolver, at position) {
 	if r.Dir == "" {
 		d.fail(at, "dir has no value and needs to point to a directory")
 		return
@@ -95,14 +95,14 @@ func (d *decoder) checkResolver(r *Resolver, at place) {
 }
 
 func decodePreload(d *decoder, o *Options, f *field) {
-	r := o.resolver()
+	r := o.ensureResolver()
 	t, ok := f.Node.Value.(*tree)
 	if !ok {
 		d.fail(f.Pos, "preload should be a map of account_public_key:account_jwt")
 		return
 	}
 	r.Preload = make(map[string]string)
-	for _, e := range t.Last() {
+	for _, e := range t.EffectiveFields() {
 		jwt, ok := e.Node.Value.(string)
 		switch {
 		case e.Used:
@@ -132,15 +132,15 @@ func checkJWT(token string) error {
 	return json.Unmarshal(claims, new(map[string]any))
 }
 
-// jwtLines matches the BEGIN and END lines that surround a JWT in a file, and captures the text between them.
-var jwtLines = sync.OnceValue(func() *regexp.Regexp {
+// armoredJWTPattern matches the BEGIN and END lines that surround a JWT in a file, and captures the text between them.
+var armoredJWTPattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?s)-{3,}[^\n]*BEGIN[^\n]*-{3,}\r?\n(.+?)-{3,}[^\n]*END`)
 })
 
 // decodeOperators decodes the operator option. Each value is an operator JWT or the name of a file that contains one.
 // [A-21]
 func decodeOperators(d *decoder, o *Options, f *field) {
-	for _, w := range d.words(f) {
+	for _, w := range d.stringsWithPos(f) {
 		token := strings.TrimSpace(w.text)
 		if !strings.HasPrefix(token, "eyJ") {
 			raw, err := textfile.ReadArmored(token)
@@ -149,7 +149,7 @@ func decodeOperators(d *decoder, o *Options, f *field) {
 				continue
 			}
 			text := string(raw)
-			if m := jwtLines().FindStringSubmatch(text); m != nil {
+			if m := armoredJWTPattern().FindStringSubmatch(text); m != nil {
 				text = m[1]
 			}
 			token = strings.TrimSpace(text)
@@ -159,17 +159,17 @@ func decodeOperators(d *decoder, o *Options, f *field) {
 			continue
 		}
 		o.Operators = append(o.Operators, token)
-		o.showOperator(token)
+		o.addTrustedOperator(token)
 	}
 }
 
-// showOperator decodes an operator JWT from the configuration file and adds its claims to TrustedOperators. An
+// addTrustedOperator decodes an operator JWT from the configuration file and adds its claims to TrustedOperators. An
 // invalid JWT is skipped here; the server reports it later.
-func (o *Options) showOperator(token string) {
+func (o *Options) addTrustedOperator(token string) {
 	defer func() { _ = recover() }() // the JWT library panics on some malformed tokens
 	if c, err := jwt.DecodeOperatorClaims(token); err == nil {
 		o.TrustedOperators = append(o.TrustedOperators, c)
-		o.shown = append(o.shown, c.ID)
+		o.fileOperatorIDs = append(o.fileOperatorIDs, c.ID)
 	}
 }
 
@@ -177,13 +177,13 @@ func (o *Options) showOperator(token string) {
 // configuration file.
 func (o *Options) GivenOperators() []*jwt.OperatorClaims {
 	return slices.DeleteFunc(slices.Clone(o.TrustedOperators), func(c *jwt.OperatorClaims) bool {
-		return c != nil && slices.Contains(o.shown, c.ID)
+		return c != nil && slices.Contains(o.fileOperatorIDs, c.ID)
 	})
 }
 
 // decodeTrustedKeys decodes the public keys of operators.
 func decodeTrustedKeys(d *decoder, o *Options, f *field) {
-	for _, w := range d.words(f) {
+	for _, w := range d.stringsWithPos(f) {
 		if !validOperatorKey(w.text) {
 			d.fail(w.pos, "trust key %q required to be a valid public operator nkey", w.text)
 		}
@@ -191,7 +191,7 @@ func decodeTrustedKeys(d *decoder, o *Options, f *field) {
 	}
 }
 
-func (o *Options) resolver() *Resolver {
+func (o *Options) ensureResolver() *Resolver {
 	if o.Resolver == nil {
 		o.Resolver = new(Resolver)
 	}

@@ -18,10 +18,10 @@ import (
 // tlsEntry holds the values of a tls block that is being decoded.
 type tlsEntry struct {
 	TLS
-	min    uint16
-	suites []uint16
-	curves []tls.CurveID
-	certs  []certFiles
+	minVersion uint16
+	suites     []uint16
+	curves     []tls.CurveID
+	certs      []certFiles
 }
 
 // certFiles holds the paths of a certificate file and its key file.
@@ -34,31 +34,31 @@ var tlsFields, linkTLSFields block[tlsEntry]
 func init() {
 	type T = tlsEntry
 	tlsFields = block[T]{
-		"cert_file": text(func(t *T) *string { return &t.CertFile }),
-		"key_file":  text(func(t *T) *string { return &t.KeyFile }),
-		"ca_file":   text(func(t *T) *string { return &t.CaFile }),
+		"cert_file": stringOption(func(t *T) *string { return &t.CertFile }),
+		"key_file":  stringOption(func(t *T) *string { return &t.KeyFile }),
+		"ca_file":   stringOption(func(t *T) *string { return &t.CaFile }),
 		"certs":     func(d *decoder, t *T, f *field) { t.certs = d.certificates(f) },
-		"verify":    flag(func(t *T) *bool { return &t.Verify }),
+		"verify":    boolOption(func(t *T) *bool { return &t.Verify }),
 		"verify_and_map": func(d *decoder, t *T, f *field) {
-			flag(func(t *T) *bool { return &t.Map })(d, t, f)
+			boolOption(func(t *T) *bool { return &t.Map })(d, t, f)
 			t.Verify = t.Verify || t.Map
 		},
-		"insecure":          flag(func(t *T) *bool { return &t.Insecure }),
-		"timeout":           seconds(func(t *T) *float64 { return &t.Timeout }),
+		"insecure":          boolOption(func(t *T) *bool { return &t.Insecure }),
+		"timeout":           secondsOption(func(t *T) *float64 { return &t.Timeout }),
 		"handshake_first":   decodeHandshakeFirst,
 		"min_version":       decodeMinVersion,
 		"cipher_suites":     decodeCipherSuites,
 		"curve_preferences": decodeCurves,
 		"pinned_certs":      decodePinned,
 
-		"connection_rate_limit":        number(func(t *T) *int64 { return &t.RateLimit }),
-		"allow_insecure_cipher_suites": ignored[T]("insecure suites in cipher_suites are always refused"),
+		"connection_rate_limit":        intOption(func(t *T) *int64 { return &t.RateLimit }),
+		"allow_insecure_cipher_suites": ignoredOption[T]("insecure suites in cipher_suites are always refused"),
 		"ocsp_peer":                    decodeOCSPPeer,
-		"cert_store":                   refused[T](remedyCertStore),
-		"cert_match":                   refused[T](remedyCertStore),
-		"cert_match_by":                refused[T](remedyCertStore),
-		"ca_certs_match":               refused[T](remedyCertStore),
-		"cert_match_skip_invalid":      refused[T](remedyCertStore),
+		"cert_store":                   unsupportedOption[T](remedyCertStore),
+		"cert_match":                   unsupportedOption[T](remedyCertStore),
+		"cert_match_by":                unsupportedOption[T](remedyCertStore),
+		"ca_certs_match":               unsupportedOption[T](remedyCertStore),
+		"cert_match_skip_invalid":      unsupportedOption[T](remedyCertStore),
 
 		"verify_cert_and_check_known_urls": func(d *decoder, _ *T, f *field) {
 			d.fail(f.Pos, "verify_cert_and_check_known_urls not supported in this context")
@@ -68,7 +68,7 @@ func init() {
 	tlsFields.alias("certs", "certificates")
 	linkTLSFields = maps.Clone(tlsFields)
 	linkTLSFields["verify_cert_and_check_known_urls"] = func(d *decoder, t *T, f *field) {
-		flag(func(t *T) *bool { return &t.KnownURLs })(d, t, f)
+		boolOption(func(t *T) *bool { return &t.KnownURLs })(d, t, f)
 		t.Verify = t.Verify || t.KnownURLs
 	}
 }
@@ -81,7 +81,7 @@ func (d *decoder) tlsBlock(f *field, fields block[tlsEntry]) (*TLS, *tls.Config)
 		d.fail(f.Pos, "TLS options should be a map/struct, got %s", typeName(f.Node.Value))
 		return nil, nil
 	}
-	t := &tlsEntry{TLS: TLS{Pos: Pos(f.Pos)}, min: tls.VersionTLS12}
+	t := &tlsEntry{TLS: TLS{Pos: Pos(f.Pos)}, minVersion: tls.VersionTLS12}
 	before := len(d.problems)
 	decodeBlock(d, fields, t, m, unknownTLS)
 	if len(d.problems) > before {
@@ -97,7 +97,7 @@ func (d *decoder) tlsBlock(f *field, fields block[tlsEntry]) (*TLS, *tls.Config)
 
 // config loads the certificates and returns the TLS configuration.
 func (t *tlsEntry) config() (*tls.Config, error) {
-	cfg := &tls.Config{MinVersion: t.min, CipherSuites: t.suites, CurvePreferences: t.curves, InsecureSkipVerify: t.Insecure}
+	cfg := &tls.Config{MinVersion: t.minVersion, CipherSuites: t.suites, CurvePreferences: t.curves, InsecureSkipVerify: t.Insecure}
 	switch {
 	case t.CertFile != "" && t.KeyFile == "":
 		return nil, fmt.Errorf("missing 'key_file' in TLS configuration")
@@ -107,7 +107,7 @@ func (t *tlsEntry) config() (*tls.Config, error) {
 		t.certs = append([]certFiles{{t.CertFile, t.KeyFile}}, t.certs...)
 	}
 	for _, files := range t.certs {
-		cert, err := textfile.KeyPair(files.cert, files.key)
+		cert, err := textfile.LoadKeyPair(files.cert, files.key)
 		if err != nil {
 			return nil, fmt.Errorf("error parsing X509 certificate/key pair: %w", err)
 		}
@@ -128,15 +128,15 @@ func (t *tlsEntry) config() (*tls.Config, error) {
 		cfg.ClientCAs, cfg.RootCAs = pool, pool
 	}
 	if len(t.Pinned) > 0 {
-		cfg.VerifyConnection = onlyPinned(t.Pinned)
+		cfg.VerifyConnection = pinnedCertVerifier(t.Pinned)
 	}
 	return cfg, nil
 }
 
-// onlyPinned returns a function for tls.Config.VerifyConnection that requires the peer's certificate to have one of
+// pinnedCertVerifier returns a function for tls.Config.VerifyConnection that requires the peer's certificate to have one of
 // the pinned public keys. Each element of keys is the hexadecimal SHA-256 hash of a DER-encoded public key. The check
 // is made in addition to the normal certificate verification.
-func onlyPinned(keys []string) func(tls.ConnectionState) error {
+func pinnedCertVerifier(keys []string) func(tls.ConnectionState) error {
 	return func(s tls.ConnectionState) error {
 		if len(s.PeerCertificates) == 0 {
 			return errors.New("pinned certificates: none was presented")
@@ -151,20 +151,20 @@ func onlyPinned(keys []string) func(tls.ConnectionState) error {
 
 func (d *decoder) certificates(f *field) []certFiles {
 	var list []certFiles
-	for _, n := range d.maps(f, "certs should", "certs entry") {
+	for _, n := range d.mapList(f, "certs should", "certs entry") {
 		var c certFiles
 		decodeBlock(d, block[certFiles]{
-			"cert_file": text(func(c *certFiles) *string { return &c.cert }),
-			"key_file":  text(func(c *certFiles) *string { return &c.key }),
+			"cert_file": stringOption(func(c *certFiles) *string { return &c.cert }),
+			"key_file":  stringOption(func(c *certFiles) *string { return &c.key }),
 		}, &c, n.Value.(*tree), unknownTLS)
 		list = append(list, c)
 	}
 	return list
 }
 
-// autoFallback is how long a server with handshake_first: "auto" waits for the client to begin the TLS handshake
+// autoHandshakeFallback is how long a server with handshake_first: "auto" waits for the client to begin the TLS handshake
 // before it falls back to sending INFO first. [P-25]
-const autoFallback = 50 * time.Millisecond
+const autoHandshakeFallback = 50 * time.Millisecond
 
 func decodeHandshakeFirst(d *decoder, t *tlsEntry, f *field) {
 	switch v := f.Node.Value.(type) {
@@ -176,7 +176,7 @@ func decodeHandshakeFirst(d *decoder, t *tlsEntry, f *field) {
 			t.HandshakeFirst = true
 		case "false", "off":
 		case "auto", "auto_fallback":
-			t.HandshakeFirst, t.Fallback = true, autoFallback
+			t.HandshakeFirst, t.Fallback = true, autoHandshakeFallback
 		default:
 			wait, err := time.ParseDuration(v)
 			if err != nil {
@@ -193,9 +193,9 @@ func decodeHandshakeFirst(d *decoder, t *tlsEntry, f *field) {
 func decodeMinVersion(d *decoder, t *tlsEntry, f *field) {
 	switch v := fmt.Sprint(f.Node.Value); v {
 	case "1.2":
-		t.min = tls.VersionTLS12
+		t.minVersion = tls.VersionTLS12
 	case "1.3":
-		t.min = tls.VersionTLS13
+		t.minVersion = tls.VersionTLS13
 	default:
 		d.fail(f.Pos, "error parsing tls config, unknown min_version %q, supported are 1.2 and 1.3", v)
 	}
@@ -212,7 +212,7 @@ func decodeCipherSuites(d *decoder, t *tlsEntry, f *field) {
 			return
 		}
 	}
-	t.suites = append(t.suites, named(d, f, known, "cipher")...)
+	t.suites = append(t.suites, decodeTLSNames(d, f, known, "cipher")...)
 }
 
 func decodeCurves(d *decoder, t *tlsEntry, f *field) {
@@ -220,13 +220,13 @@ func decodeCurves(d *decoder, t *tlsEntry, f *field) {
 		"CurveP256": tls.CurveP256, "CurveP384": tls.CurveP384, "CurveP521": tls.CurveP521, "X25519": tls.X25519,
 		"X25519MLKEM768": tls.X25519MLKEM768,
 	}
-	t.curves = append(t.curves, named(d, f, known, "curve preference")...)
+	t.curves = append(t.curves, decodeTLSNames(d, f, known, "curve preference")...)
 }
 
-// named decodes a list of cipher suite or curve names, and returns the crypto/tls identifiers that the map known
+// decodeTLSNames decodes a list of cipher suite or curve names, and returns the crypto/tls identifiers that the map known
 // gives for them.
-func named[T any](d *decoder, f *field, known map[string]T, what string) (ids []T) {
-	list := d.words(f)
+func decodeTLSNames[T any](d *decoder, f *field, known map[string]T, what string) (ids []T) {
+	list := d.stringsWithPos(f)
 	if len(list) == 0 {
 		d.fail(f.Pos, "error parsing tls config, '%s' cannot be empty", f.Key)
 	}
@@ -240,9 +240,9 @@ func named[T any](d *decoder, f *field, known map[string]T, what string) (ids []
 	return ids
 }
 
-// decodePinned decodes pinned_certs, a list of hexadecimal SHA-256 hashes of public keys. See onlyPinned.
+// decodePinned decodes pinned_certs, a list of hexadecimal SHA-256 hashes of public keys. See pinnedCertVerifier.
 func decodePinned(d *decoder, t *tlsEntry, f *field) {
-	for _, w := range d.words(f) {
+	for _, w := range d.stringsWithPos(f) {
 		if sum, err := hex.DecodeString(w.text); err != nil || len(sum) != sha256.Size {
 			d.fail(w.pos, "error parsing tls config, '%s' key %s does not look like hex-encoded sha256 of DER encoded SubjectPublicKeyInfo", f.Key, w.text)
 		}

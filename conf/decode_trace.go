@@ -5,10 +5,10 @@ package conf
 func decodeTrace(d *decoder, o *Options, f *field) {
 	m, ok := f.Node.Value.(*tree)
 	if !ok {
-		flag(func(o *Options) *bool { return &o.Trace })(d, o, f)
+		boolOption(func(o *Options) *bool { return &o.Trace })(d, o, f)
 		return
 	}
-	decodeBlock(d, traceFields, o, m, unknownTop)
+	decodeBlock(d, traceFields, o, m, unknownField)
 }
 
 // traceFields holds the decoders for the options in the trace block.

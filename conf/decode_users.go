@@ -10,14 +10,14 @@ import (
 type userEntry struct {
 	user, password, nkey string
 	permissions          *Permissions
-	types                []string
-	proxied              bool
-	nkeyAt               place
+	connectionTypes      []string
+	proxyRequired        bool
+	nkeyAt               position
 }
 
 // entryPos returns the position at which to report an error about the map t as a whole: the position of its last
 // field, or the end of the map if it is empty.
-func entryPos(n *node, t *tree) place {
+func entryPos(n *node, t *tree) position {
 	if len(t.Fields) == 0 {
 		return n.End
 	}
@@ -29,15 +29,15 @@ var userFields block[userEntry]
 func init() {
 	type U = userEntry
 	userFields = block[U]{
-		"user":     text(func(u *U) *string { return &u.user }),
-		"password": text(func(u *U) *string { return &u.password }),
+		"user":     stringOption(func(u *U) *string { return &u.user }),
+		"password": stringOption(func(u *U) *string { return &u.password }),
 		"nkey": func(d *decoder, u *U, f *field) {
 			u.nkeyAt = f.Pos
-			text(func(u *U) *string { return &u.nkey })(d, u, f)
+			stringOption(func(u *U) *string { return &u.nkey })(d, u, f)
 		},
 		"permissions":              func(d *decoder, u *U, f *field) { u.permissions = d.permissions(f) },
-		"allowed_connection_types": func(d *decoder, u *U, f *field) { u.types = d.connectionTypes(f) },
-		"proxy_required":           flag(func(u *U) *bool { return &u.proxied }),
+		"allowed_connection_types": func(d *decoder, u *U, f *field) { u.connectionTypes = d.connectionTypes(f) },
+		"proxy_required":           boolOption(func(u *U) *bool { return &u.proxyRequired }),
 	}
 	userFields.alias("user", "username")
 	userFields.alias("password", "pass")
@@ -50,17 +50,17 @@ func init() {
 func (d *decoder) userList(f *field, acc *Account) (users []*User, nkeys []*NkeyUser) {
 	list, ok := f.Node.Value.([]*node)
 	if !ok {
-		d.fail(f.Pos, "Expected users field to be an array, got %v", shownUser(f.Node))
+		d.fail(f.Pos, "Expected users field to be an array, got %v", redactedUserValue(f.Node))
 		return nil, nil
 	}
 	for _, n := range list {
 		t, ok := n.Value.(*tree)
 		if !ok {
-			d.fail(n.At(), "Expected user entry to be a map/struct, got %v", shownUser(n))
+			d.fail(n.ErrorPos(), "Expected user entry to be a map/struct, got %v", redactedUserValue(n))
 			continue
 		}
 		e, before := new(userEntry), len(d.problems)
-		decodeBlock(d, userFields, e, t, unknownTop)
+		decodeBlock(d, userFields, e, t, unknownField)
 		switch {
 		case len(d.problems) > before:
 		case e.nkey != "" && (e.user != "" || e.password != ""):
@@ -68,13 +68,13 @@ func (d *decoder) userList(f *field, acc *Account) (users []*User, nkeys []*Nkey
 		case e.nkey != "" && !validUserKey(e.nkey):
 			d.fail(e.nkeyAt, "Not a valid public nkey for a user")
 		case e.nkey != "":
-			nkeys = append(nkeys, &NkeyUser{Nkey: e.nkey, Account: acc, Permissions: e.permissions, AllowedConnectionTypes: e.types, ProxyRequired: e.proxied, Pos: Pos(n.Pos)})
+			nkeys = append(nkeys, &NkeyUser{Nkey: e.nkey, Account: acc, Permissions: e.permissions, AllowedConnectionTypes: e.connectionTypes, ProxyRequired: e.proxyRequired, Pos: Pos(n.Pos)})
 		case e.user == "":
 			d.fail(entryPos(n, t), "User entry requires a user")
 		default:
 			users = append(users, &User{
 				Username: e.user, Password: e.password, Account: acc, Permissions: e.permissions,
-				AllowedConnectionTypes: e.types, ProxyRequired: e.proxied, Pos: Pos(n.Pos),
+				AllowedConnectionTypes: e.connectionTypes, ProxyRequired: e.proxyRequired, Pos: Pos(n.Pos),
 			})
 		}
 	}

@@ -13,10 +13,10 @@ import (
 // Short names for the types of a parsed configuration file: a tree consists of fields, and each field has a node for
 // its value.
 type (
-	tree  = conflang.Tree
-	field = conflang.Field
-	node  = conflang.Node
-	place = conflang.Pos // converted to Pos in the exported API
+	tree     = conflang.Tree
+	field    = conflang.Field
+	node     = conflang.Node
+	position = conflang.Pos // converted to Pos in the exported API
 )
 
 // decoder converts a parsed configuration file into Options and collects the problems that it finds.
@@ -25,12 +25,12 @@ type decoder struct {
 	report   *Report
 	problems []Problem
 
-	accounts       place           // position of the accounts block, where import and export errors are reported
-	brokenAccounts bool            // the accounts block has errors already
-	accountUsers   place           // position of the first users list inside an account; zero if there is none
-	names          map[string]bool // account names seen so far
-	users          map[string]bool
-	nkeys          map[string]bool
+	accountsPos        position        // position of the accounts block, where import and export errors are reported
+	accountsHaveErrors bool            // the accounts block has errors already
+	accountUsersPos    position        // position of the first users list inside an account; zero if there is none
+	accountNames       map[string]bool // account names seen so far
+	users              map[string]bool
+	nkeys              map[string]bool
 }
 
 // decodeField decodes one field into an options struct.
@@ -59,12 +59,12 @@ func (b block[T]) only(names ...string) block[T] {
 type unknownFormat string
 
 const (
-	unknownTop    unknownFormat = "unknown field %q"
-	unknownPerms  unknownFormat = "Unknown field %q parsing permissions"
-	unknownLimits unknownFormat = "Unknown field %q parsing account limits"
-	unknownTLS    unknownFormat = "error parsing tls config, unknown field %q"
-	unknownTrace  unknownFormat = "Unknown field %q parsing account message trace map/struct \"msg_trace\""
-	unknownSubj   unknownFormat = "Unknown field name %q parsing subject permissions, only 'allow' or 'deny' are permitted"
+	unknownField             unknownFormat = "unknown field %q"
+	unknownPerms             unknownFormat = "Unknown field %q parsing permissions"
+	unknownLimits            unknownFormat = "Unknown field %q parsing account limits"
+	unknownTLS               unknownFormat = "error parsing tls config, unknown field %q"
+	unknownTrace             unknownFormat = "Unknown field %q parsing account message trace map/struct \"msg_trace\""
+	unknownSubjectPermission unknownFormat = "Unknown field name %q parsing subject permissions, only 'allow' or 'deny' are permitted"
 )
 
 // maxHints is the number of problems after which the decoder stops suggesting a spelling for unknown keys. Each
@@ -74,7 +74,7 @@ const maxHints = 100
 // decodeBlock decodes the fields of a map. Unknown fields are allowed if they are used
 // as variables.
 func decodeBlock[T any](d *decoder, b block[T], to *T, t *tree, unknown unknownFormat) {
-	for _, f := range t.Last() {
+	for _, f := range t.EffectiveFields() {
 		if decode := b[strings.ToLower(f.Key)]; decode != nil {
 			decode(d, to, f)
 		} else if !f.Used {
@@ -87,46 +87,46 @@ func decodeBlock[T any](d *decoder, b block[T], to *T, t *tree, unknown unknownF
 	}
 }
 
-func (d *decoder) fail(at place, format string, v ...any) {
+func (d *decoder) fail(at position, format string, v ...any) {
 	d.problems = append(d.problems, Problem{Pos: Pos(at), Text: fmt.Sprintf(format, v...)})
 }
 
-func (d *decoder) warn(at place, format string, v ...any) {
+func (d *decoder) warn(at position, format string, v ...any) {
 	d.report.Warnings = append(d.report.Warnings, Problem{Pos: Pos(at), Text: fmt.Sprintf(format, v...)})
 }
 
-// typed returns the value of f if it has type V. Otherwise it reports a type error and returns false.
-func typed[V any](d *decoder, f *field) (v V, ok bool) {
+// typedValue returns the value of f if it has type V. Otherwise it reports a type error and returns false.
+func typedValue[V any](d *decoder, f *field) (v V, ok bool) {
 	v, ok = f.Node.Value.(V)
 	if !ok {
-		d.mistyped(f.Pos, f.Key, f.Node, kindOf(any(v)))
+		d.failWrongType(f.Pos, f.Key, f.Node, kindOf(any(v)))
 	}
 	return v, ok
 }
 
-// text returns a decoder that stores a string option in the field selected by target.
-func text[T any](target func(*T) *string) decodeField[T] {
+// stringOption returns a decoder that stores a string option in the field selected by target.
+func stringOption[T any](target func(*T) *string) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
-		if v, ok := typed[string](d, f); ok {
+		if v, ok := typedValue[string](d, f); ok {
 			*target(to) = v
 		}
 	}
 }
 
-// flag returns a decoder that stores a boolean option in the field selected by target.
-func flag[T any](target func(*T) *bool) decodeField[T] {
+// boolOption returns a decoder that stores a boolean option in the field selected by target.
+func boolOption[T any](target func(*T) *bool) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
-		if v, ok := typed[bool](d, f); ok {
+		if v, ok := typedValue[bool](d, f); ok {
 			*target(to) = v
 		}
 	}
 }
 
-// number returns a decoder that stores an integer option in the field selected by target. A value that does not fit
+// intOption returns a decoder that stores an integer option in the field selected by target. A value that does not fit
 // the field's type is an error.
-func number[T any, N int | int32 | int64 | uint8](target func(*T) *N) decodeField[T] {
+func intOption[T any, N int | int32 | int64 | uint8](target func(*T) *N) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
-		v, ok := typed[int64](d, f)
+		v, ok := typedValue[int64](d, f)
 		if !ok {
 			return
 		}
@@ -141,16 +141,16 @@ func number[T any, N int | int32 | int64 | uint8](target func(*T) *N) decodeFiel
 	}
 }
 
-// port returns a decoder for a port number, where -1 means any free port. [config.md 1.6]
-func port[T any](target func(*T) *int) decodeField[T] {
+// portOption returns a decoder for a port number, where -1 means any free port. [config.md 1.6]
+func portOption[T any](target func(*T) *int) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
-		if v, ok := typed[int64](d, f); ok {
-			d.port(f.Pos, v, target(to))
+		if v, ok := typedValue[int64](d, f); ok {
+			d.setPort(f.Pos, v, target(to))
 		}
 	}
 }
 
-func (d *decoder) port(at place, v int64, to *int) {
+func (d *decoder) setPort(at position, v int64, to *int) {
 	if v < -1 || v > 65535 {
 		d.fail(at, "port %d is out of range", v)
 		return
@@ -158,24 +158,26 @@ func (d *decoder) port(at place, v int64, to *int) {
 	*to = int(v)
 }
 
-// duration returns a decoder for a duration option. The value is a string in the format of time.ParseDuration, or an
+// durationOption returns a decoder for a duration option. The value is a string in the format of time.ParseDuration, or an
 // integer number of seconds. The integer form causes a warning. [C-6]
-func duration[T any](target func(*T) *time.Duration) decodeField[T] { return timeField(target, false) }
-
-// quietDuration returns a decoder for a duration option that accepts an integer number of seconds without a warning.
-func quietDuration[T any](target func(*T) *time.Duration) decodeField[T] {
-	return timeField(target, true)
+func durationOption[T any](target func(*T) *time.Duration) decodeField[T] {
+	return newDurationDecoder(target, false)
 }
 
-func timeField[T any](target func(*T) *time.Duration, quiet bool) decodeField[T] {
+// quietDurationOption returns a decoder for a duration option that accepts an integer number of seconds without a warning.
+func quietDurationOption[T any](target func(*T) *time.Duration) decodeField[T] {
+	return newDurationDecoder(target, true)
+}
+
+func newDurationDecoder[T any](target func(*T) *time.Duration, quiet bool) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		switch v := f.Node.Value.(type) {
 		case string:
-			if t, ok := d.time(f.Pos, f.Key, v); ok {
+			if t, ok := d.parseDuration(f.Pos, f.Key, v); ok {
 				*target(to) = t
 			}
 		case int64:
-			if v > int64(longest) || v < -int64(longest) {
+			if v > int64(maxDurationSeconds) || v < -int64(maxDurationSeconds) {
 				d.fail(f.Pos, "%s value is too big", f.Key)
 				return
 			}
@@ -184,17 +186,17 @@ func timeField[T any](target func(*T) *time.Duration, quiet bool) decodeField[T]
 				d.warn(f.Pos, "invalid use of field %q: %s should be converted to a duration", f.Key, f.Key)
 			}
 		default:
-			d.mistyped(f.Pos, f.Key, f.Node, kindText)
+			d.failWrongType(f.Pos, f.Key, f.Node, kindText)
 		}
 	}
 }
 
-// longest is the largest number of seconds that a time.Duration can represent.
-const longest = (1<<63 - 1) / time.Second
+// maxDurationSeconds is the largest number of seconds that a time.Duration can represent.
+const maxDurationSeconds = (1<<63 - 1) / time.Second
 
-// seconds returns a decoder for a timeout that is stored in seconds. The value is a number of seconds or a duration
+// secondsOption returns a decoder for a timeout that is stored in seconds. The value is a number of seconds or a duration
 // string such as "2s".
-func seconds[T any](target func(*T) *float64) decodeField[T] {
+func secondsOption[T any](target func(*T) *float64) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		switch v := f.Node.Value.(type) {
 		case int64:
@@ -202,23 +204,23 @@ func seconds[T any](target func(*T) *float64) decodeField[T] {
 		case float64:
 			*target(to) = v
 		case string:
-			if t, ok := d.time(f.Pos, f.Key, v); ok {
+			if t, ok := d.parseDuration(f.Pos, f.Key, v); ok {
 				*target(to) = t.Seconds()
 			}
 		default:
-			d.mistyped(f.Pos, f.Key, f.Node, kindNumber)
+			d.failWrongType(f.Pos, f.Key, f.Node, kindNumber)
 		}
 	}
 }
 
-// time parses a duration such as "30s", and reports a problem if the text is invalid. A number without a unit gets an
+// parseDuration parses a duration such as "30s", and reports a problem if the text is invalid. A number without a unit gets an
 // error message that says that the unit is missing.
-func (d *decoder) time(at place, key, text string) (time.Duration, bool) {
+func (d *decoder) parseDuration(at position, key, text string) (time.Duration, bool) {
 	t, err := time.ParseDuration(text)
 	if err == nil {
 		return t, true
 	}
-	if _, err := time.ParseDuration(text + "s"); err == nil && conflang.Numeric(text) {
+	if _, err := time.ParseDuration(text + "s"); err == nil && conflang.IsNumeric(text) {
 		d.fail(at, "%s has no unit: write %s: \"%ss\" for seconds", key, key, text)
 	} else {
 		d.fail(at, "%s has to be a time such as \"30s\" or \"2m\", not %q", key, text)
@@ -226,13 +228,13 @@ func (d *decoder) time(at place, key, text string) (time.Duration, bool) {
 	return 0, false
 }
 
-// texts returns a decoder for an option whose value is a list of strings or a single string.
-func texts[T any](target func(*T) *[]string) decodeField[T] {
+// stringListOption returns a decoder for an option whose value is a list of strings or a single string.
+func stringListOption[T any](target func(*T) *[]string) decodeField[T] {
 	return func(d *decoder, to *T, f *field) { *target(to) = d.strings(f) }
 }
 
 func (d *decoder) strings(f *field) []string {
-	list := d.words(f)
+	list := d.stringsWithPos(f)
 	texts := make([]string, len(list))
 	for i, w := range list {
 		texts[i] = w.text
@@ -240,25 +242,25 @@ func (d *decoder) strings(f *field) []string {
 	return texts
 }
 
-// word is a string value together with its position in the file.
-type word struct {
+// stringWithPos is a string value together with its position in the file.
+type stringWithPos struct {
 	text string
-	pos  place
+	pos  position
 }
 
-// words returns the strings in the value of f, with their positions. The value may be a list of strings or a single
+// stringsWithPos returns the strings in the value of f, with their positions. The value may be a list of strings or a single
 // string.
-func (d *decoder) words(f *field) []word {
+func (d *decoder) stringsWithPos(f *field) []stringWithPos {
 	switch v := f.Node.Value.(type) {
 	case string:
-		return []word{{v, f.Pos}}
+		return []stringWithPos{{v, f.Pos}}
 	case []*node:
-		list := make([]word, 0, len(v))
+		list := make([]stringWithPos, 0, len(v))
 		for _, n := range v {
 			if s, ok := n.Value.(string); ok {
-				list = append(list, word{s, n.At()})
+				list = append(list, stringWithPos{s, n.ErrorPos()})
 			} else {
-				d.mistyped(n.At(), f.Key, n, kindText)
+				d.failWrongType(n.ErrorPos(), f.Key, n, kindText)
 			}
 		}
 		return list
@@ -268,9 +270,9 @@ func (d *decoder) words(f *field) []word {
 	}
 }
 
-// maps returns the elements of f, whose value must be a list of maps. The parameters field and entry describe the
+// mapList returns the elements of f, whose value must be a list of maps. The parameters field and entry describe the
 // list and one of its elements in error messages.
-func (d *decoder) maps(f *field, field, entry string) []*node {
+func (d *decoder) mapList(f *field, field, entry string) []*node {
 	list, ok := f.Node.Value.([]*node)
 	if !ok {
 		d.fail(f.Pos, "%s be an array, got %s", field, typeName(f.Node.Value))
@@ -281,15 +283,15 @@ func (d *decoder) maps(f *field, field, entry string) []*node {
 		if _, ok := n.Value.(*tree); ok {
 			entries = append(entries, n)
 		} else {
-			d.fail(n.At(), "Expected %s to be a map/struct, got %v", entry, shown(n))
+			d.fail(n.ErrorPos(), "Expected %s to be a map/struct, got %v", entry, redactedValue(n))
 		}
 	}
 	return entries
 }
 
-// section returns a decoder for a nested configuration block. The parameter b is a pointer because the table of
+// blockOption returns a decoder for a nested configuration block. The parameter b is a pointer because the table of
 // decoders may not have been initialized yet when this function is called.
-func section[T, S any](b *block[S], target func(*T) *S, unknown unknownFormat) decodeField[T] {
+func blockOption[T, S any](b *block[S], target func(*T) *S, unknown unknownFormat) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		t, ok := f.Node.Value.(*tree)
 		if !ok {

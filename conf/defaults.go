@@ -35,60 +35,60 @@ func (o *Options) SetDefaults() {
 		// JetStream needs the system account, because it serves its API there.
 		o.NoSystemAccount = false
 	}
-	def(&o.Host, DefaultHost)
-	def(&o.Port, DefaultPort)
-	def(&o.MaxConn, DefaultMaxConn)
-	def(&o.MaxControlLine, DefaultMaxControlLine)
-	def(&o.MaxPayload, DefaultMaxPayload)
-	def(&o.MaxPending, DefaultMaxPending)
-	def(&o.PingInterval, DefaultPingInterval)
-	def(&o.MaxPingsOut, DefaultPingMax)
-	def(&o.WriteDeadline, DefaultWriteDeadline)
-	def(&o.TLSTimeout, DefaultTLSTimeout)
+	setDefault(&o.Host, DefaultHost)
+	setDefault(&o.Port, DefaultPort)
+	setDefault(&o.MaxConn, DefaultMaxConn)
+	setDefault(&o.MaxControlLine, DefaultMaxControlLine)
+	setDefault(&o.MaxPayload, DefaultMaxPayload)
+	setDefault(&o.MaxPending, DefaultMaxPending)
+	setDefault(&o.PingInterval, DefaultPingInterval)
+	setDefault(&o.MaxPingsOut, DefaultPingMax)
+	setDefault(&o.WriteDeadline, DefaultWriteDeadline)
+	setDefault(&o.TLSTimeout, DefaultTLSTimeout)
 	if o.TLSConfig != nil {
-		def(&o.AuthTimeout, o.TLSTimeout+1)
+		setDefault(&o.AuthTimeout, o.TLSTimeout+1)
 	}
-	def(&o.AuthTimeout, DefaultAuthTimeout)
+	setDefault(&o.AuthTimeout, DefaultAuthTimeout)
 	o.setLinkDefaults()
 	if r := o.Resolver; r != nil && r.Type == "full" {
-		def(&r.Interval, defaultResolverInterval)
+		setDefault(&r.Interval, defaultResolverInterval)
 	}
-	def(&o.MaxClosedClients, DefaultMaxClosed)
-	def(&o.LameDuckDuration, DefaultLameDuckDuration)
-	def(&o.LameDuckGracePeriod, DefaultLameDuckGracePeriod)
-	def(&o.SystemAccount, DefaultSystemAccount)
-	def(&o.ConnectErrorReports, DefaultConnectErrorReports)
-	def(&o.ReconnectErrorReports, DefaultReconnectErrorReports)
+	setDefault(&o.MaxClosedClients, DefaultMaxClosed)
+	setDefault(&o.LameDuckDuration, DefaultLameDuckDuration)
+	setDefault(&o.LameDuckGracePeriod, DefaultLameDuckGracePeriod)
+	setDefault(&o.SystemAccount, DefaultSystemAccount)
+	setDefault(&o.ConnectErrorReports, DefaultConnectErrorReports)
+	setDefault(&o.ReconnectErrorReports, DefaultReconnectErrorReports)
 }
 
 // setLinkDefaults sets the defaults of the route, gateway and leafnode listeners. Listeners that are not configured
 // are left at zero, because /varz displays these options.
 func (o *Options) setLinkDefaults() {
 	if o.Cluster.Port != 0 {
-		def(&o.Cluster.PoolSize, DefaultPoolSize)
+		setDefault(&o.Cluster.PoolSize, DefaultPoolSize)
 	}
 	c, g, l := &o.Cluster, &o.Gateway, &o.LeafNode
-	defListener(c.Port, &c.Host, &c.AuthTimeout, &c.TLSTimeout, c.TLSConfig != nil)
-	defListener(g.Port, &g.Host, &g.AuthTimeout, &g.TLSTimeout, g.TLSConfig != nil)
-	defListener(l.Port, &l.Host, &l.AuthTimeout, &l.TLSTimeout, l.TLSConfig != nil)
+	setListenerDefaults(c.Port, &c.Host, &c.AuthTimeout, &c.TLSTimeout, c.TLSConfig != nil)
+	setListenerDefaults(g.Port, &g.Host, &g.AuthTimeout, &g.TLSTimeout, g.TLSConfig != nil)
+	setListenerDefaults(l.Port, &l.Host, &l.AuthTimeout, &l.TLSTimeout, l.TLSConfig != nil)
 }
 
-// defListener sets the default host and timeouts of a route, gateway or leafnode listener, unless its port is 0. With
+// setListenerDefaults sets the default host and timeouts of a route, gateway or leafnode listener, unless its port is 0. With
 // TLS, the default authentication timeout is the TLS timeout plus one second.
-func defListener(port int, host *string, authTimeout, tlsTimeout *float64, secure bool) {
+func setListenerDefaults(port int, host *string, authTimeout, tlsTimeout *float64, secure bool) {
 	if port == 0 {
 		return
 	}
-	def(host, DefaultHost)
-	def(tlsTimeout, DefaultTLSTimeout)
+	setDefault(host, DefaultHost)
+	setDefault(tlsTimeout, DefaultTLSTimeout)
 	if secure {
-		def(authTimeout, *tlsTimeout+1)
+		setDefault(authTimeout, *tlsTimeout+1)
 	}
-	def(authTimeout, DefaultAuthTimeout)
+	setDefault(authTimeout, DefaultAuthTimeout)
 }
 
-// def sets *field to value if *field is zero.
-func def[T comparable](field *T, value T) {
+// setDefault sets *field to value if *field is zero.
+func setDefault[T comparable](field *T, value T) {
 	var zero T
 	if *field == zero {
 		*field = value

@@ -6,72 +6,72 @@ import (
 	"slices"
 )
 
-// findings collects errors and warnings about options that would not take effect because of other options.
+// ineffectiveOptions collects errors and warnings about options that would not take effect because of other options.
 // unsupported.go explains which cases are errors and which are warnings. The checks run on the final options rather
 // than on the file, because flags and embedding programs can both cause and resolve such conflicts.
-type findings struct {
-	places            places
+type ineffectiveOptions struct {
+	positions         optionPositions
 	refused, warnings []Problem
 }
 
-// refuse records an error for the option at path if the given condition is true.
-func (f *findings) refuse(when bool, path, why string) {
-	if when {
-		f.refused = append(f.refused, Problem{Pos: f.places[path], Text: fmt.Sprintf("%q would be ignored: %s", path, why)})
+// refuseIf records an error for the option at path if the given condition is true.
+func (f *ineffectiveOptions) refuseIf(cond bool, path, why string) {
+	if cond {
+		f.refused = append(f.refused, Problem{Pos: f.positions[path], Text: fmt.Sprintf("%q would be ignored: %s", path, why)})
 	}
 }
 
-// warn records a warning for the option at path if the given condition is true.
-func (f *findings) warn(when bool, path, why string) {
-	if when {
-		f.warnings = append(f.warnings, Problem{Pos: f.places[path], Text: fmt.Sprintf("%q is not used: %s", path, why)})
+// warnIf records a warning for the option at path if the given condition is true.
+func (f *ineffectiveOptions) warnIf(cond bool, path, why string) {
+	if cond {
+		f.warnings = append(f.warnings, Problem{Pos: f.positions[path], Text: fmt.Sprintf("%q is not used: %s", path, why)})
 	}
 }
 
 // Unused returns warnings about options that have no effect but do not prevent the server from starting. [C-9]
-func (o *Options) Unused() []Problem { return o.ineffective().warnings }
+func (o *Options) Unused() []Problem { return o.findIneffectiveOptions().warnings }
 
 // checkEffective returns an error if an option that protects the server, such as a password or certificate check,
 // would be ignored.
 func (o *Options) checkEffective() error {
-	if refused := o.ineffective().refused; len(refused) > 0 {
+	if refused := o.findIneffectiveOptions().refused; len(refused) > 0 {
 		return &Errors{refused}
 	}
 	return nil
 }
 
-func (o *Options) ineffective() *findings {
-	f := &findings{places: o.places}
-	f.clientUsers(o)
-	f.operators(o)
-	f.otherUsers(o)
-	f.linkPasswords(o)
-	f.clientTLS(o)
-	f.otherTLS(o)
-	_, mqtt := o.places["mqtt"]
-	f.warn(mqtt || o.MQTT.Port != 0, "mqtt", "midge does not speak MQTT")
-	f.warn(o.JetStream && o.JetStreamCipher != "" && o.JetStreamKey == "" && o.JetStreamOldKey == "", "jetstream.cipher",
+func (o *Options) findIneffectiveOptions() *ineffectiveOptions {
+	f := &ineffectiveOptions{positions: o.positions}
+	f.checkClientAuth(o)
+	f.checkOperatorMode(o)
+	f.checkListenerAuth(o)
+	f.checkLinkPasswords(o)
+	f.checkClientTLS(o)
+	f.checkOtherTLS(o)
+	_, mqtt := o.positions["mqtt"]
+	f.warnIf(mqtt || o.MQTT.Port != 0, "mqtt", "midge does not speak MQTT")
+	f.warnIf(o.JetStream && o.JetStreamCipher != "" && o.JetStreamKey == "" && o.JetStreamOldKey == "", "jetstream.cipher",
 		`without "key", streams are stored unencrypted`)
-	f.warn(o.JetStream && o.JetStreamOldKey != "" && o.JetStreamKey == "", "jetstream.prev_key", `without "key", encrypted streams are not opened`)
-	f.warn(o.RoutesStr != "" && len(o.Routes) == 0, "RoutesStr", "set Routes, for example with RoutesFromStr")
+	f.warnIf(o.JetStream && o.JetStreamOldKey != "" && o.JetStreamKey == "", "jetstream.prev_key", `without "key", encrypted streams are not opened`)
+	f.warnIf(o.RoutesStr != "" && len(o.Routes) == 0, "RoutesStr", "set Routes, for example with RoutesFromStr")
 	return f
 }
 
 const (
-	needsUser = `it needs a "user" beside it`
-	eachUser  = "it applies to a single user or token only; set it for each user, or in the users' JWTs"
+	whyNeedsUser      = `it needs a "user" beside it`
+	whySingleUserOnly = "it applies to a single user or token only; set it for each user, or in the users' JWTs"
 )
 
-// clientUsers looks for options in the top-level authorization block that would not take effect.
-func (f *findings) clientUsers(o *Options) {
+// checkClientAuth looks for options in the top-level authorization block that would not take effect.
+func (f *ineffectiveOptions) checkClientAuth(o *Options) {
 	listed := len(o.Users)+len(o.Nkeys) > 0
-	_, inBlock := o.places["authorization.users"]
-	_, fromFile := o.places["authorization.default_permissions"]
-	f.refuse(o.Password != "" && o.Username == "", "authorization.password", needsUser)
-	f.refuse(o.DefaultPermissions != nil && !inBlock && (fromFile || !listed), "authorization.default_permissions",
+	_, inBlock := o.positions["authorization.users"]
+	_, fromFile := o.positions["authorization.default_permissions"]
+	f.refuseIf(o.Password != "" && o.Username == "", "authorization.password", whyNeedsUser)
+	f.refuseIf(o.DefaultPermissions != nil && !inBlock && (fromFile || !listed), "authorization.default_permissions",
 		`it, or "permissions", applies to the "users" of the same block only; list the users there, or set it in each account`)
-	f.refuse(o.ProxyRequired && (o.Username == "" && o.Authorization == "" || listed || o.AuthCallout != nil || o.hasOperators()),
-		"authorization.proxy_required", eachUser)
+	f.refuseIf(o.ProxyRequired && (o.Username == "" && o.Authorization == "" || listed || o.AuthCallout != nil || o.hasOperators()),
+		"authorization.proxy_required", whySingleUserOnly)
 	for _, a := range o.Accounts {
 		if o.AuthCallout == nil || a.DefaultPermissions == nil {
 			continue
@@ -83,82 +83,82 @@ func (f *findings) clientUsers(o *Options) {
 				"the users of auth_callout have the permissions in their JWTs; let the service set them", a.Name)})
 		}
 	}
-	f.warn(o.Username != "" && (len(o.Users) > 0 || o.Authorization != ""), "authorization.user", "a list of users or a token takes its place")
-	f.warn(o.Authorization != "" && len(o.Users) > 0, "authorization.token", "the list of users takes its place")
+	f.warnIf(o.Username != "" && (len(o.Users) > 0 || o.Authorization != ""), "authorization.user", "a list of users or a token takes its place")
+	f.warnIf(o.Authorization != "" && len(o.Users) > 0, "authorization.token", "the list of users takes its place")
 }
 
-// operators looks for options that have no effect without a trusted operator, and for options that have no effect
+// checkOperatorMode looks for options that have no effect without a trusted operator, and for options that have no effect
 // when an operator is trusted.
-func (f *findings) operators(o *Options) {
+func (f *ineffectiveOptions) checkOperatorMode(o *Options) {
 	const replaced = "with an operator, clients authenticate by JWTs"
 	trusted := o.hasOperators()
-	f.warn(!trusted && (o.Resolver != nil || o.AccountResolver != nil), "resolver", "accounts come from it only where an operator is trusted")
-	f.refuse(!trusted && len(o.PinnedAccounts) > 0, "resolver_pinned_accounts", `it needs an "operator"`)
-	f.refuse(trusted && o.AuthCallout != nil, "authorization.auth_callout", "with an operator, set it in the account's JWT")
-	f.warn(trusted && o.Username != "", "authorization.user", replaced)
-	f.warn(trusted && o.Authorization != "", "authorization.token", replaced)
-	f.warn(trusted && len(o.Users)+len(o.Nkeys) > 0, "authorization.users", replaced)
+	f.warnIf(!trusted && (o.Resolver != nil || o.AccountResolver != nil), "resolver", "accounts come from it only where an operator is trusted")
+	f.refuseIf(!trusted && len(o.PinnedAccounts) > 0, "resolver_pinned_accounts", `it needs an "operator"`)
+	f.refuseIf(trusted && o.AuthCallout != nil, "authorization.auth_callout", "with an operator, set it in the account's JWT")
+	f.warnIf(trusted && o.Username != "", "authorization.user", replaced)
+	f.warnIf(trusted && o.Authorization != "", "authorization.token", replaced)
+	f.warnIf(trusted && len(o.Users)+len(o.Nkeys) > 0, "authorization.users", replaced)
 }
 
-// otherUsers looks for options that would not take effect in the authorization blocks of the cluster, gateway,
+// checkListenerAuth looks for options that would not take effect in the authorization blocks of the cluster, gateway,
 // WebSocket and leafnode listeners.
-func (f *findings) otherUsers(o *Options) {
+func (f *ineffectiveOptions) checkListenerAuth(o *Options) {
 	const shared = "WebSocket clients authenticate as the configured users; remove it, and limit users with allowed_connection_types"
 	w, l := &o.Websocket, &o.LeafNode
-	f.refuse(o.Cluster.Password != "" && o.Cluster.Username == "", "cluster.authorization.password", needsUser)
-	f.refuse(o.Gateway.Password != "" && o.Gateway.Username == "", "gateway.authorization.password", needsUser)
+	f.refuseIf(o.Cluster.Password != "" && o.Cluster.Username == "", "cluster.authorization.password", whyNeedsUser)
+	f.refuseIf(o.Gateway.Password != "" && o.Gateway.Username == "", "gateway.authorization.password", whyNeedsUser)
 	if w.Port != 0 {
-		f.refuse(w.Password != "" && w.Username == "", "websocket.authorization.password", needsUser)
-		f.refuse(w.Username != "" && len(o.Users) > 0, "websocket.authorization.user", shared)
-		f.refuse(w.Token != "" && len(o.Users) > 0, "websocket.authorization.token", shared)
-		f.warn(w.Token != "" && w.Username != "", "websocket.authorization.token", "the user takes its place")
+		f.refuseIf(w.Password != "" && w.Username == "", "websocket.authorization.password", whyNeedsUser)
+		f.refuseIf(w.Username != "" && len(o.Users) > 0, "websocket.authorization.user", shared)
+		f.refuseIf(w.Token != "" && len(o.Users) > 0, "websocket.authorization.token", shared)
+		f.warnIf(w.Token != "" && w.Username != "", "websocket.authorization.token", "the user takes its place")
 	}
 	if l.Port == 0 {
 		return
 	}
 	single := l.Username != "" || l.Nkey != ""
-	f.refuse(l.Password != "" && l.Username == "", "leafnodes.authorization.password", needsUser)
-	f.refuse(l.ProxyRequired && !single, "leafnodes.authorization.proxy_required", eachUser)
-	f.refuse(slices.ContainsFunc(l.Users, func(u *User) bool { return u.Permissions != nil }), "LeafNode.Users.Permissions",
+	f.refuseIf(l.Password != "" && l.Username == "", "leafnodes.authorization.password", whyNeedsUser)
+	f.refuseIf(l.ProxyRequired && !single, "leafnodes.authorization.proxy_required", whySingleUserOnly)
+	f.refuseIf(slices.ContainsFunc(l.Users, func(u *User) bool { return u.Permissions != nil }), "LeafNode.Users.Permissions",
 		"put the user into Users, where its permissions apply to leafnodes too")
-	f.warn(l.Account != "" && !single && len(l.Users) > 0, "leafnodes.authorization.account", `each entry of "users" names its own account`)
-	f.warn(l.Nkey != "" && l.Username != "", "leafnodes.authorization.nkey", "the user takes its place")
-	f.warn(single && len(l.Users) > 0, "leafnodes.authorization.users", "the single user or nkey takes their place")
+	f.warnIf(l.Account != "" && !single && len(l.Users) > 0, "leafnodes.authorization.account", `each entry of "users" names its own account`)
+	f.warnIf(l.Nkey != "" && l.Username != "", "leafnodes.authorization.nkey", "the user takes its place")
+	f.warnIf(single && len(l.Users) > 0, "leafnodes.authorization.users", "the single user or nkey takes their place")
 }
 
-// clientTLS looks for TLS options of the client listener that would not take effect. The listener is secured only by
+// checkClientTLS looks for TLS options of the client listener that would not take effect. The listener is secured only by
 // TLSConfig, so an embedding program that sets fields such as TLSCert must also build TLSConfig from them.
-func (f *findings) clientTLS(o *Options) {
+func (f *ineffectiveOptions) checkClientTLS(o *Options) {
 	const remedy = "set TLSConfig, for example with GenTLSConfig"
 	if o.TLSConfig == nil {
 		// TLS, TLSCert and TLSKey only cause warnings, because programs written for nats-server set these three
 		// fields without TLSConfig and then connect in plain text. [embedded.md]
-		f.warn(o.TLS, "TLS", remedy)
-		f.warn(o.TLSCert != "" || o.TLSKey != "", "TLSCert", remedy)
-		f.refuse(o.TLSCaCert != "", "TLSCaCert", remedy)
-		f.refuse(o.TLSHandshakeFirst, "TLSHandshakeFirst", remedy)
+		f.warnIf(o.TLS, "TLS", remedy)
+		f.warnIf(o.TLSCert != "" || o.TLSKey != "", "TLSCert", remedy)
+		f.refuseIf(o.TLSCaCert != "", "TLSCaCert", remedy)
+		f.refuseIf(o.TLSHandshakeFirst, "TLSHandshakeFirst", remedy)
 	}
-	f.refuse(o.TLSVerify && !asksForCertificate(o.TLSConfig), "TLSVerify", "set ClientAuth in TLSConfig, or Verify for GenTLSConfig")
-	f.refuse(o.TLSMap && !asksForCertificate(o.TLSConfig), "TLSMap", "set ClientAuth in TLSConfig, or Verify for GenTLSConfig")
-	f.warn(o.TLSMap && (len(o.Users) == 0 && o.Username == "" || o.hasOperators()), "tls.verify_and_map",
+	f.refuseIf(o.TLSVerify && !asksForCertificate(o.TLSConfig), "TLSVerify", "set ClientAuth in TLSConfig, or Verify for GenTLSConfig")
+	f.refuseIf(o.TLSMap && !asksForCertificate(o.TLSConfig), "TLSMap", "set ClientAuth in TLSConfig, or Verify for GenTLSConfig")
+	f.warnIf(o.TLSMap && (len(o.Users) == 0 && o.Username == "" || o.hasOperators()), "tls.verify_and_map",
 		`there are no users to map certificates to; add them, or write "verify"`)
-	f.pins("tls", o.TLSBlock, o.TLSConfig)
+	f.checkPinnedCerts("tls", o.TLSBlock, o.TLSConfig)
 }
 
 func asksForCertificate(c *tls.Config) bool {
 	return c != nil && (c.ClientAuth != tls.NoClientCert || c.GetConfigForClient != nil)
 }
 
-// pins records an error if the tls block b lists pinned certificates but the tls.Config c does not verify them, which
+// checkPinnedCerts records an error if the tls block b lists pinned certificates but the tls.Config c does not verify them, which
 // can happen when an embedding program fills in both.
-func (f *findings) pins(path string, b *TLS, c *tls.Config) {
-	f.refuse(b != nil && len(b.Pinned) > 0 && (c == nil || c.VerifyConnection == nil), path+".pinned_certs",
+func (f *ineffectiveOptions) checkPinnedCerts(path string, b *TLS, c *tls.Config) {
+	f.refuseIf(b != nil && len(b.Pinned) > 0 && (c == nil || c.VerifyConnection == nil), path+".pinned_certs",
 		"TLSConfig has no VerifyConnection that checks them")
 }
 
-// otherTLS looks for options that would not take effect in the tls blocks of the cluster, gateway, leafnode and
+// checkOtherTLS looks for options that would not take effect in the tls blocks of the cluster, gateway, leafnode and
 // WebSocket listeners, and of leafnode and gateway remotes.
-func (f *findings) otherTLS(o *Options) {
+func (f *ineffectiveOptions) checkOtherTLS(o *Options) {
 	for _, l := range []struct {
 		path   string
 		block  *TLS
@@ -171,24 +171,24 @@ func (f *findings) otherTLS(o *Options) {
 		if l.block == nil {
 			continue
 		}
-		f.pins(l.path, l.block, l.config)
-		f.refuse(l.block.RateLimit > 0, l.path+".connection_rate_limit", "only the top-level tls block limits the rate; limit this port in a firewall")
-		f.refuse(l.peers && l.block.Map, l.path+".verify_and_map", `restrict servers with "verify_cert_and_check_known_urls" or "pinned_certs"`)
-		f.warn(l.peers && l.block.HandshakeFirst, l.path+".handshake_first", "routes and gateways send INFO before the handshake")
+		f.checkPinnedCerts(l.path, l.block, l.config)
+		f.refuseIf(l.block.RateLimit > 0, l.path+".connection_rate_limit", "only the top-level tls block limits the rate; limit this port in a firewall")
+		f.refuseIf(l.peers && l.block.Map, l.path+".verify_and_map", `restrict servers with "verify_cert_and_check_known_urls" or "pinned_certs"`)
+		f.warnIf(l.peers && l.block.HandshakeFirst, l.path+".handshake_first", "routes and gateways send INFO before the handshake")
 	}
 	l := &o.LeafNode
 	if l.TLSBlock != nil && l.TLSBlock.Map && len(l.Users) == 0 && l.Username == "" {
 		const remedy = `list the certificates' users in leafnodes.authorization.users, or write "verify"`
 		// If client users are configured, ignoring verify_and_map would let the holder of any certificate log in as
 		// any of those users, so it is an error rather than a warning.
-		byPassword := len(o.Users) > 0 || o.Username != ""
-		f.refuse(byPassword, "leafnodes.tls.verify_and_map", remedy)
-		f.warn(!byPassword, "leafnodes.tls.verify_and_map", remedy)
+		hasClientUsers := len(o.Users) > 0 || o.Username != ""
+		f.refuseIf(hasClientUsers, "leafnodes.tls.verify_and_map", remedy)
+		f.warnIf(!hasClientUsers, "leafnodes.tls.verify_and_map", remedy)
 	}
 	for _, r := range l.Remotes {
-		f.pins("leafnodes.remotes.tls", r.TLSBlock, r.TLSConfig)
+		f.checkPinnedCerts("leafnodes.remotes.tls", r.TLSBlock, r.TLSConfig)
 	}
 	for _, r := range o.Gateway.Gateways {
-		f.pins("gateway.gateways.tls", r.TLSBlock, r.TLSConfig)
+		f.checkPinnedCerts("gateway.gateways.tls", r.TLSBlock, r.TLSConfig)
 	}
 }

@@ -31,7 +31,7 @@ func (o *Options) Reread() (*Options, *Report, error) {
 	}
 	next := o.base.Clone()
 	next.base = o.base
-	return decodeOver(next, t, o.ConfigFile)
+	return decodeOnTopOf(next, t, o.ConfigFile)
 }
 
 // Clone returns a deep copy of o, including its slices, accounts and TLS settings. Functions, the AccountResolver and
@@ -46,11 +46,11 @@ func (o *Options) Clone() *Options {
 
 // cloner makes deep copies of values. It maps each pointer that it has visited to its copy, so that pointers to the
 // same value, such as two users' pointers to one account, are also equal in the copy.
-type cloner map[pointer]reflect.Value
+type cloner map[pointerKey]reflect.Value
 
-// pointer identifies a pointer that the cloner has already copied. It includes the type because a struct and its
+// pointerKey identifies a pointer that the cloner has already copied. It includes the type because a struct and its
 // first field have the same address.
-type pointer struct {
+type pointerKey struct {
 	typ  reflect.Type
 	addr uintptr
 }
@@ -64,7 +64,7 @@ func (c cloner) clone(v reflect.Value) reflect.Value {
 		if t, ok := v.Interface().(*tls.Config); ok {
 			return reflect.ValueOf(t.Clone())
 		}
-		at := pointer{v.Type(), v.Pointer()}
+		at := pointerKey{v.Type(), v.Pointer()}
 		if _, ok := c[at]; !ok {
 			c[at] = reflect.New(v.Type().Elem())
 			c[at].Elem().Set(c.clone(v.Elem()))

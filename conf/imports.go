@@ -12,7 +12,7 @@ import (
 // exports to unknown accounts, imports that no export authorizes, imports with an invalid subject mapping, duplicate
 // imports, and import cycles.
 func CheckImports(accounts []*Account) []Problem {
-	c := importCheck{byName: make(map[string]*Account), checked: make(map[string][]*Import)}
+	c := importChecker{byName: make(map[string]*Account), validImports: make(map[string][]*Import)}
 	for _, a := range accounts {
 		c.byName[a.Name] = a
 	}
@@ -30,28 +30,28 @@ func CheckImports(accounts []*Account) []Problem {
 	return c.problems
 }
 
-// importCheck is the state of CheckImports.
-type importCheck struct {
-	byName   map[string]*Account
-	checked  map[string][]*Import // imports that passed the checks, by name of the importing account
-	problems []Problem
+// importChecker is the state of CheckImports.
+type importChecker struct {
+	byName       map[string]*Account
+	validImports map[string][]*Import // imports that passed the checks, by name of the importing account
+	problems     []Problem
 }
 
-func (c *importCheck) addProblem(format string, v ...any) {
+func (c *importChecker) addProblem(format string, v ...any) {
 	c.problems = append(c.problems, Problem{Text: fmt.Sprintf(format, v...)})
 }
 
-// kind takes the Stream and Service fields of an import or export. It returns "stream" or "service", depending on
+// kindAndSubject takes the Stream and Service fields of an import or export. It returns "stream" or "service", depending on
 // which field is set, and the subject in that field.
-func kind(stream, service string) (word, subj string) {
+func kindAndSubject(stream, service string) (word, subj string) {
 	if stream != "" {
 		return "stream", stream
 	}
 	return "service", service
 }
 
-func (c *importCheck) checkExport(e *Export) {
-	word, subj := kind(e.Stream, e.Service)
+func (c *importChecker) checkExport(e *Export) {
+	word, subj := kindAndSubject(e.Stream, e.Service)
 	for _, name := range e.Accounts {
 		if c.byName[name] == nil {
 			c.addProblem("%q account not defined for %s export", name, word)
@@ -74,8 +74,8 @@ func tokenAt(subj string, n int) string {
 
 // checkImport checks the import im of account a. The set seen contains the account's earlier stream imports and is
 // used to detect duplicates.
-func (c *importCheck) checkImport(a *Account, im *Import, seen map[string]bool) {
-	word, subj := kind(im.Stream, im.Service)
+func (c *importChecker) checkImport(a *Account, im *Import, seen map[string]bool) {
+	word, subj := kindAndSubject(im.Stream, im.Service)
 	from := c.byName[im.Account]
 	switch why := im.checkLocalSubject(); {
 	case from == nil:
@@ -87,11 +87,11 @@ func (c *importCheck) checkImport(a *Account, im *Import, seen map[string]bool) 
 	case im.Stream != "" && seen[im.Account+" "+im.Stream]:
 		c.addProblem("Error adding stream import %q: stream import already exists", subj)
 	default:
-		if way := c.findCycle(a, im); way != nil {
+		if cycle := c.findCycle(a, im); cycle != nil {
 			c.addProblem("Error adding %s import %q: import forms a cycle", word, subj)
-			c.problems[len(c.problems)-1].More = strings.Join(way, ", ")
+			c.problems[len(c.problems)-1].More = strings.Join(cycle, ", ")
 		} else {
-			c.checked[a.Name] = append(c.checked[a.Name], im)
+			c.validImports[a.Name] = append(c.validImports[a.Name], im)
 		}
 	}
 	if im.Stream != "" {
@@ -102,7 +102,7 @@ func (c *importCheck) checkImport(a *Account, im *Import, seen map[string]bool) 
 // checkLocalSubject checks the import's Prefix or To field, which determine its subject in the importing account. It
 // returns a description of the problem, or "" if there is none.
 func (im *Import) checkLocalSubject() string {
-	word, subj := kind(im.Stream, im.Service)
+	word, subj := kindAndSubject(im.Stream, im.Service)
 	if im.Stream != "" && im.Prefix != "" {
 		if !subject.ValidLiteral(im.Prefix) {
 			return "stream import prefix can not contain wildcard tokens"
@@ -132,10 +132,10 @@ func (im *Import) checkLocalSubject() string {
 // stays private even if a public wildcard export also covers it. If the same subject is exported twice with different
 // account lists, the accounts on either list may import it.
 func (a *Account) ExportOf(importer string, im *Import) (found *Export) {
-	word, subj := kind(im.Stream, im.Service)
+	word, subj := kindAndSubject(im.Stream, im.Service)
 	narrowest, private := "", false
 	for _, e := range a.Exports {
-		eWord, exported := kind(e.Stream, e.Service)
+		eWord, exported := kindAndSubject(e.Stream, e.Service)
 		if eWord != word || !subject.IsSubset(subj, exported) || narrowest != "" && subject.Narrower(narrowest, exported) {
 			continue
 		}
@@ -148,15 +148,15 @@ func (a *Account) ExportOf(importer string, im *Import) (found *Export) {
 		case e.Accounts == nil && private:
 			continue
 		}
-		if e.admits(importer, subj) {
+		if e.allowsImport(importer, subj) {
 			found = e
 		}
 	}
 	return found
 }
 
-// admits reports whether the account named importer may import subj, which must be covered by the export's subject.
-func (e *Export) admits(importer, subj string) bool {
+// allowsImport reports whether the account named importer may import subj, which must be covered by the export's subject.
+func (e *Export) allowsImport(importer, subj string) bool {
 	if e.Accounts != nil && !slices.Contains(e.Accounts, importer) {
 		return false
 	}
@@ -171,13 +171,13 @@ const maxImportDepth = 1024
 // description of each import in the cycle, or nil if there is no cycle.
 //
 // An import from the account itself is not a cycle: it only adds an alias for the subject.
-func (c *importCheck) findCycle(start *Account, first *Import) []string {
+func (c *importChecker) findCycle(start *Account, first *Import) []string {
 	type place struct{ account, subj string }
 	seen := make(map[place]bool)
 	local := first.LocalSubject()
 	var visit func(importer string, im *Import, depth int) []string
 	visit = func(importer string, im *Import, depth int) []string {
-		word, subj := kind(im.Stream, im.Service)
+		word, subj := kindAndSubject(im.Stream, im.Service)
 		step := fmt.Sprintf("account %q imports %s %q from %q", importer, word, subj, im.Account)
 		if im.Account == start.Name && im != first && subject.Overlaps(subj, local) {
 			return []string{step}
@@ -187,12 +187,12 @@ func (c *importCheck) findCycle(start *Account, first *Import) []string {
 			return nil
 		}
 		seen[at] = true
-		for _, next := range c.checked[im.Account] {
+		for _, next := range c.validImports[im.Account] {
 			if (next.Stream != "") != (first.Stream != "") || !subject.Overlaps(next.LocalSubject(), subj) {
 				continue
 			}
-			if way := visit(im.Account, next, depth+1); way != nil {
-				return append([]string{step}, way...)
+			if cycle := visit(im.Account, next, depth+1); cycle != nil {
+				return append([]string{step}, cycle...)
 			}
 		}
 		return nil
@@ -202,7 +202,7 @@ func (c *importCheck) findCycle(start *Account, first *Import) []string {
 
 // LocalSubject returns the subject, possibly with wildcards, under which the import appears in the importing account.
 func (im *Import) LocalSubject() string {
-	_, subj := kind(im.Stream, im.Service)
+	_, subj := kindAndSubject(im.Stream, im.Service)
 	switch {
 	case im.Prefix != "":
 		return im.Prefix + "." + subj

@@ -35,9 +35,9 @@ func kindOf(v any) string {
 	return kindText
 }
 
-// mistyped reports that the value n of the option key is not of the kind want. If adding or removing quotes would fix
+// failWrongType reports that the value n of the option key is not of the kind want. If adding or removing quotes would fix
 // the value, the error says so.
-func (d *decoder) mistyped(at place, key string, n *node, want string) {
+func (d *decoder) failWrongType(at position, key string, n *node, want string) {
 	text, isText := n.Value.(string)
 	switch have := kindOf(n.Value); {
 	case isText && n.Quoted && kindWithoutQuotes(text) == want:
@@ -54,7 +54,7 @@ func (d *decoder) mistyped(at place, key string, n *node, want string) {
 
 // kindWithoutQuotes returns the kind of value that a quoted string would be parsed as if its quotes were removed.
 func kindWithoutQuotes(text string) string {
-	if _, _, ok := conflang.Integer(text); ok {
+	if _, _, ok := conflang.SplitInteger(text); ok {
 		return kindNumber
 	}
 	switch strings.ToLower(text) {

@@ -11,7 +11,7 @@ import (
 // knownKeys returns the keys of the specification, with all their other names. [config.md 2]
 func knownKeys() map[string]knownBlock {
 	return map[string]knownBlock{
-		"top level": {keys(topLevel), `listen port host net client_advertise server_name server_tags server_metadata feature_flags debug trace
+		"top level": {keys(topLevelFields), `listen port host net client_advertise server_name server_tags server_metadata feature_flags debug trace
 		trace_verbose trace_headers logtime logtime_utc logfile log_file logfile_size_limit log_size_limit logfile_max_num log_max_num
 		max_traced_msg_len syslog remote_syslog pid_file pidfile ports_file_dir prof_port prof_block_rate http https http_port monitor_port
 		https_port http_base_path authorization accounts mappings maps no_auth_user system_account system no_system_account no_system
@@ -34,7 +34,7 @@ func knownKeys() map[string]knownBlock {
 		"remote gateway": {keys(remoteGatewayFields), "name url urls tls"},
 		"leafnodes": {keys(leafBlock), `listen port host net authorization tls advertise leafnode_advertise no_advertise remotes reconnect reconnect_delay
 		reconnect_interval dial_timeout min_version minimum_version compression isolate_leafnode_interest isolate write_deadline write_timeout`},
-		"remote leafnode": {keys(leafRemotes), `url urls account credentials creds nkey seed tls hub deny_imports deny_import deny_exports deny_export
+		"remote leafnode": {keys(leafRemoteFields), `url urls account credentials creds nkey seed tls hub deny_imports deny_import deny_exports deny_export
 		no_randomize dont_randomize compression first_info_timeout dial_timeout disabled isolate_leafnode_interest isolate request_isolation
 		ignore_discovered_servers jetstream_cluster_migrate js_cluster_migrate ws_compression ws_compress websocket_compress
 		websocket_compression ws_no_masking websocket_no_masking proxy`},

@@ -22,7 +22,7 @@ type TLS struct {
 }
 
 // CheckPinned returns an error unless the peer's certificate has one of the pinned keys.
-func (t *TLS) CheckPinned(s tls.ConnectionState) error { return onlyPinned(t.Pinned)(s) }
+func (t *TLS) CheckPinned(s tls.ConnectionState) error { return pinnedCertVerifier(t.Pinned)(s) }
 
 // ClusterOpts holds the options of the cluster block, which configures routes.
 type ClusterOpts struct {

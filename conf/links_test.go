@@ -14,7 +14,7 @@ func TestLinksKeepTheirTLS(t *testing.T) {
 	writeCertificates(t, dir, "key.pem", "cert.pem")
 	block := fmt.Sprintf("tls {cert_file: %q, key_file: %q, handshake_first: auto}", dir+"/cert.pem", dir+"/key.pem")
 	o := options(t, fmt.Sprintf("leafnodes {port: 1, %s, remotes: [{url: \"nats://a:1\", tls {handshake_first: true, insecure: true}}]}", block))
-	if b := o.LeafNode.TLSBlock; b == nil || !b.HandshakeFirst || b.Fallback != autoFallback || b.CertFile != dir+"/cert.pem" {
+	if b := o.LeafNode.TLSBlock; b == nil || !b.HandshakeFirst || b.Fallback != autoHandshakeFallback || b.CertFile != dir+"/cert.pem" {
 		t.Errorf("listener: %+v", b)
 	}
 	if b := o.LeafNode.Remotes[0].TLSBlock; b == nil || !b.HandshakeFirst || b.Fallback != 0 || !b.Insecure {

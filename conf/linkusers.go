@@ -37,11 +37,11 @@ func decodeLinkPassword(d *decoder, a *authBlock, f *field) {
 	list, ok := f.Node.Value.([]*node)
 	switch {
 	case !ok:
-		text(func(a *authBlock) *string { return &a.password })(d, a, f)
+		stringOption(func(a *authBlock) *string { return &a.password })(d, a, f)
 	case len(list) == 0:
 		d.fail(f.Pos, "%s is an empty list: give at least one password", f.Key)
 	default:
-		for _, w := range d.words(f) {
+		for _, w := range d.stringsWithPos(f) {
 			if w.text == "" {
 				d.fail(w.pos, "%s has an empty entry, which would admit a server without a password: remove it", f.Key)
 			}
@@ -51,10 +51,10 @@ func decodeLinkPassword(d *decoder, a *authBlock, f *field) {
 }
 
 var linkUserFields = block[LinkUser]{
-	"user":     text(func(u *LinkUser) *string { return &u.Username }),
-	"username": text(func(u *LinkUser) *string { return &u.Username }),
-	"password": text(func(u *LinkUser) *string { return &u.Password }),
-	"pass":     text(func(u *LinkUser) *string { return &u.Password }),
+	"user":     stringOption(func(u *LinkUser) *string { return &u.Username }),
+	"username": stringOption(func(u *LinkUser) *string { return &u.Username }),
+	"password": stringOption(func(u *LinkUser) *string { return &u.Password }),
+	"pass":     stringOption(func(u *LinkUser) *string { return &u.Password }),
 }
 
 // decodeLinkUsers decodes the users of routes or gateways. A name may occur more than once, with an
@@ -69,12 +69,12 @@ func decodeLinkUsers(d *decoder, a *authBlock, f *field) {
 	for _, n := range list {
 		t, ok := n.Value.(*tree)
 		if !ok {
-			d.mistyped(n.At(), "an entry of users", n, kindMap)
+			d.failWrongType(n.ErrorPos(), "an entry of users", n, kindMap)
 			continue
 		}
 		var u LinkUser
 		before := len(d.problems)
-		decodeBlock(d, linkUserFields, &u, t, unknownTop)
+		decodeBlock(d, linkUserFields, &u, t, unknownField)
 		switch {
 		case len(d.problems) > before:
 		case u.Username == "":
@@ -82,59 +82,59 @@ func decodeLinkUsers(d *decoder, a *authBlock, f *field) {
 		case u.Password == "":
 			d.fail(entryPos(n, t), "User entry would admit a server without a password: give it one")
 		}
-		a.others = append(a.others, u)
+		a.otherUsers = append(a.otherUsers, u)
 	}
 }
 
 // collectLinkUsers normalizes the credentials of a route or gateway authorization block, which may be written as a
 // single password, a list of passwords or a list of users. It stores the first pair in a.user and a.password, and the
 // remaining pairs in a.others.
-func (d *decoder) collectLinkUsers(a *authBlock, at place, who string) {
+func (d *decoder) collectLinkUsers(a *authBlock, at position, blockName string) {
 	switch {
 	case a.hasUsers && (a.user != "" || a.password != "" || a.passwords != nil):
 		d.fail(at, "Can not have a single user/pass and a users array")
 	case a.passwords != nil && a.user == "":
-		d.fail(at, "%s authorization has passwords but no user: add one", who)
-	case len(a.others)+len(a.passwords) > maxLinkUsers:
-		d.fail(at, "%s authorization has more than %d passwords: remove those that no server presents", who, maxLinkUsers)
+		d.fail(at, "%s authorization has passwords but no user: add one", blockName)
+	case len(a.otherUsers)+len(a.passwords) > maxLinkUsers:
+		d.fail(at, "%s authorization has more than %d passwords: remove those that no server presents", blockName, maxLinkUsers)
 	}
 	for _, password := range a.passwords {
-		a.others = append(a.others, LinkUser{a.user, password})
+		a.otherUsers = append(a.otherUsers, LinkUser{a.user, password})
 	}
-	if len(a.others) > 0 {
-		a.user, a.password = a.others[0].Username, a.others[0].Password
-		a.others = slices.Clone(a.others[1:])
+	if len(a.otherUsers) > 0 {
+		a.user, a.password = a.otherUsers[0].Username, a.otherUsers[0].Password
+		a.otherUsers = slices.Clone(a.otherUsers[1:])
 	}
 }
 
 // bcryptHash matches the beginning of a password that is stored as a hash. [A-5]
 var bcryptHash = regexp.MustCompile(`^\$2[abxy]\$\d\d\$`)
 
-func (u LinkUser) hashed() bool { return bcryptHash.MatchString(u.Password) }
+func (u LinkUser) hasHashedPassword() bool { return bcryptHash.MatchString(u.Password) }
 
 func hasCredentials(urls []*url.URL) bool {
 	return slices.ContainsFunc(urls, func(u *url.URL) bool { return u != nil && u.User != nil })
 }
 
-// linkPasswords checks the passwords of routes and gateways. It rejects an empty password in a list, and warns if the
+// checkLinkPasswords checks the passwords of routes and gateways. It rejects an empty password in a list, and warns if the
 // server may have to present a bcrypt hash as its own password, which other servers would reject. A configuration
 // with only hashes is normal as long as the URLs contain the credentials.
-func (f *findings) linkPasswords(o *Options) {
-	judge := func(path string, users []LinkUser, inURLs, needed bool) {
+func (f *ineffectiveOptions) checkLinkPasswords(o *Options) {
+	checkUsers := func(path string, users []LinkUser, inURLs, needed bool) {
 		if len(users) > 1 && slices.ContainsFunc(users, func(u LinkUser) bool { return u.Password == "" }) {
-			f.refused = append(f.refused, Problem{Pos: f.places[path],
+			f.refused = append(f.refused, Problem{Pos: f.positions[path],
 				Text: fmt.Sprintf("%q has an empty password among others, which would admit a server without a password: remove it", path)})
 		}
-		if len(users) == 0 || !users[0].hashed() {
+		if len(users) == 0 || !users[0].hasHashedPassword() {
 			return
 		}
-		hasPlain := slices.ContainsFunc(users, func(u LinkUser) bool { return !u.hashed() })
+		hasPlain := slices.ContainsFunc(users, func(u LinkUser) bool { return !u.hasHashedPassword() })
 		if needed || hasPlain || len(users) > 1 && !inURLs {
-			f.warnings = append(f.warnings, Problem{Pos: f.places[path], Text: fmt.Sprintf("the first password of %q is a bcrypt hash, "+
+			f.warnings = append(f.warnings, Problem{Pos: f.positions[path], Text: fmt.Sprintf("the first password of %q is a bcrypt hash, "+
 				"which other servers refuse when this one presents it: put a plain password first, or list every server in a URL with credentials", path)})
 		}
 	}
-	judge("cluster.authorization", o.Cluster.Users(), hasCredentials(o.Routes), false)
+	checkUsers("cluster.authorization", o.Cluster.Users(), hasCredentials(o.Routes), false)
 	var inURLs, needed bool
 	for _, r := range o.Gateway.Gateways {
 		// Skip this server's own cluster, which is listed if all clusters share one list of gateways.
@@ -143,5 +143,5 @@ func (f *findings) linkPasswords(o *Options) {
 			inURLs, needed = inURLs || has, needed || !has
 		}
 	}
-	judge("gateway.authorization", o.Gateway.Users(), inURLs, needed)
+	checkUsers("gateway.authorization", o.Gateway.Users(), inURLs, needed)
 }

@@ -27,12 +27,12 @@ func Parse(text, name string) (*Options, *Report, error) {
 }
 
 func decode(t *tree, name string) (*Options, *Report, error) {
-	return decodeOver(&Options{Logtime: true, JetStreamStrict: true}, t, name)
+	return decodeOnTopOf(&Options{Logtime: true, JetStreamStrict: true}, t, name)
 }
 
-// decodeOver decodes the parsed file t into o. Options that the file does not set keep the values that they have in
+// decodeOnTopOf decodes the parsed file t into o. Options that the file does not set keep the values that they have in
 // o.
-func decodeOver(o *Options, t *tree, name string) (*Options, *Report, error) {
+func decodeOnTopOf(o *Options, t *tree, name string) (*Options, *Report, error) {
 	digest, err := t.Digest()
 	if err != nil {
 		return nil, nil, err
@@ -45,14 +45,14 @@ func decodeOver(o *Options, t *tree, name string) (*Options, *Report, error) {
 	for _, at := range t.Surplus {
 		d.report.Notes = append(d.report.Notes, Problem{Pos: Pos(at), Text: "'}' closes nothing, and is ignored"})
 	}
-	decodeBlock(d, topLevel, d.o, t, unknownTop)
+	decodeBlock(d, topLevelFields, d.o, t, unknownField)
 	d.finish()
 	redactProblems(d.problems, d.report.Warnings, d.report.Notes)
 	if len(d.problems) > 0 {
 		return nil, d.report, &Errors{d.problems}
 	}
-	o.Notes, o.places = slices.Clone(d.report.Notes), places{}
-	o.places.add("", t, placesDepth)
+	o.Notes, o.positions = slices.Clone(d.report.Notes), optionPositions{}
+	o.positions.add("", t, maxOptionPathDepth)
 	d.report.Notes = append(d.report.Notes, o.Unused()...)
 	return d.o, d.report, nil
 }

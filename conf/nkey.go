@@ -11,7 +11,7 @@ const (
 	prefixUser     = 20 << 3
 	prefixAccount  = 0
 	prefixOperator = 14 << 3
-	keyBytes       = 1 + 32 + 2
+	decodedKeyLen  = 1 + 32 + 2
 )
 
 // validUserKey reports whether key is a well-formed public user nkey, which begins with U.
@@ -25,10 +25,10 @@ func validOperatorKey(key string) bool { return validKey(key, prefixOperator) }
 
 func validKey(key string, prefix byte) bool {
 	raw, err := base32.StdEncoding.WithPadding(base32.NoPadding).DecodeString(key)
-	if err != nil || len(raw) != keyBytes || raw[0] != prefix {
+	if err != nil || len(raw) != decodedKeyLen || raw[0] != prefix {
 		return false
 	}
-	body, sum := raw[:keyBytes-2], raw[keyBytes-2:]
+	body, sum := raw[:decodedKeyLen-2], raw[decodedKeyLen-2:]
 	return crc16(body) == binary.LittleEndian.Uint16(sum)
 }
 

@@ -14,13 +14,13 @@ import (
 // variables, or from a program that embeds the server. A zero field selects the default, which SetDefaults fills in.
 // Fields that also exist in nats-server's Options have the same names.
 type Options struct {
-	ConfigFile  string    // path of the loaded file, which a reload reads again
-	CheckConfig bool      // only check the file
-	Digest      string    // hash of the configuration file; empty if there is no file
-	Notes       []Problem // tuning options in the file that have no effect; see also Unused
-	places      places    // positions of the options in the file
-	base        *Options  // options that an embedding program set before the file was read, or nil
-	shown       []string  // ids of the TrustedOperators that come from the file
+	ConfigFile      string          // path of the loaded file, which a reload reads again
+	CheckConfig     bool            // only check the file
+	Digest          string          // hash of the configuration file; empty if there is no file
+	Notes           []Problem       // tuning options in the file that have no effect; see also Unused
+	positions       optionPositions // positions of the options in the file
+	base            *Options        // options that an embedding program set before the file was read, or nil
+	fileOperatorIDs []string        // ids of the TrustedOperators that come from the file
 	// Override, if not nil, is called on each reload to apply the flags and environment variables again, on top of
 	// the options from the file.
 	Override func(*Options) error

@@ -5,27 +5,27 @@ import (
 	"strings"
 )
 
-// places maps the path of an option, such as "cluster.tls.verify", to its position in the configuration file. It lets
+// optionPositions maps the path of an option, such as "cluster.tls.verify", to its position in the configuration file. It lets
 // the checks that run on the final options, after flags and embedding programs have changed them, still report
 // positions.
-type places map[string]Pos
+type optionPositions map[string]Pos
 
-// usualNames maps the aliases of options to the canonical names that option paths use.
-var usualNames = map[string]string{
+// canonicalNames maps the aliases of options to the canonical names that option paths use.
+var canonicalNames = map[string]string{
 	"ws": "websocket", "leaf": "leafnodes", "pass": "password", "username": "user", "first": "handshake_first", "immediate": "handshake_first",
 	"account_resolver": "resolver", "accounts_resolver": "resolver", "auth_hook": "auth_callout",
 	"permissions": "default_permissions", "default_permission": "default_permissions",
 }
 
-// placesDepth is the number of components in the longest option path whose position is ever looked up.
-const placesDepth = 3
+// maxOptionPathDepth is the number of components in the longest option path whose position is ever looked up.
+const maxOptionPathDepth = 3
 
 // add records the positions of the fields of t, and of nested fields up to depth levels. prefix is the path of t,
 // including the trailing dot.
-func (p places) add(prefix string, t *tree, depth int) {
-	for _, f := range t.Last() {
+func (p optionPositions) add(prefix string, t *tree, depth int) {
+	for _, f := range t.EffectiveFields() {
 		key := strings.ToLower(f.Key)
-		path := prefix + cmp.Or(usualNames[key], key)
+		path := prefix + cmp.Or(canonicalNames[key], key)
 		p[path] = Pos(f.Pos)
 		if below, ok := f.Node.Value.(*tree); ok && depth > 1 && path != "accounts" && path != "resolver_preload" {
 			p.add(path+".", below, depth-1)

@@ -2,9 +2,9 @@ package conf
 
 import "github.com/midge-nats/midge/internal/base/redact"
 
-// shown returns the value of n in a form that is safe to include in an error message. A string is redacted in case it
+// redactedValue returns the value of n in a form that is safe to include in an error message. A string is redacted in case it
 // is a URL with a password. A map or list may contain any secret, so only its kind is returned.
-func shown(n *node) any {
+func redactedValue(n *node) any {
 	switch v := n.Value.(type) {
 	case string:
 		return redact.URL(v)
@@ -14,13 +14,13 @@ func shown(n *node) any {
 	return n.Value
 }
 
-// shownUser returns an invalid value from a users list in a form that is safe to include in an error message. Any
+// redactedUserValue returns an invalid value from a users list in a form that is safe to include in an error message. Any
 // string there may be a password, so for a string it returns only the kind.
-func shownUser(n *node) any {
+func redactedUserValue(n *node) any {
 	if _, ok := n.Value.(string); ok {
 		return kindText
 	}
-	return shown(n)
+	return redactedValue(n)
 }
 
 // redactProblems removes anything that looks like a secret from the texts of the problems. It applies to all options,

@@ -253,10 +253,10 @@ func constantValue(t *testing.T, repository, constant string) string {
 
 // alike reports whether two files configure the same. Unlike differ, it looks into accounts.
 func alike(a, b *Options) bool {
-	ignored := []string{"Digest", "Notes", "places", "shown", "AuthorizationBlock"}
+	ignored := []string{"Digest", "Notes", "positions", "fileOperatorIDs", "AuthorizationBlock"}
 	x, y := reflect.ValueOf(*a), reflect.ValueOf(*b)
 	for i := range x.NumField() {
-		if !slices.Contains(ignored, x.Type().Field(i).Name) && !same(x.Field(i), y.Field(i)) {
+		if !slices.Contains(ignored, x.Type().Field(i).Name) && !sameValue(x.Field(i), y.Field(i)) {
 			return false
 		}
 	}

@@ -16,12 +16,12 @@ var (
 	typeAccount   = reflect.TypeFor[*Account]()
 )
 
-// same reports whether a and b, two option values of one type, are equivalent. Positions in the configuration file
+// sameValue reports whether a and b, two option values of one type, are equivalent. Positions in the configuration file
 // are ignored.
 //
 // reflect.DeepEqual cannot be used because of TLS. A certificate pool contains functions, which never compare equal,
 // and a tls.Config that is in use changes its internal fields, which must not be read without its lock.
-func same(a, b reflect.Value) bool {
+func sameValue(a, b reflect.Value) bool {
 	switch a.Type() {
 	case typePos:
 		return true
@@ -38,9 +38,9 @@ func same(a, b reflect.Value) bool {
 		if a.IsNil() || b.IsNil() || a.Pointer() == b.Pointer() {
 			return a.Pointer() == b.Pointer()
 		}
-		return same(a.Elem(), b.Elem())
+		return sameValue(a.Elem(), b.Elem())
 	case reflect.Struct:
-		return len(changed(a, b)) == 0
+		return len(changedFields(a, b)) == 0
 	case reflect.Slice:
 		return sameList(a, b)
 	case reflect.Map:
@@ -51,10 +51,10 @@ func same(a, b reflect.Value) bool {
 	return a.Equal(b)
 }
 
-// changed returns the names of the fields that differ between a and b, two structs of the same type.
-func changed(a, b reflect.Value) (names []string) {
+// changedFields returns the names of the fields that differ between a and b, two structs of the same type.
+func changedFields(a, b reflect.Value) (names []string) {
 	for i := range a.NumField() {
-		if !same(a.Field(i), b.Field(i)) {
+		if !sameValue(a.Field(i), b.Field(i)) {
 			names = append(names, a.Type().Field(i).Name)
 		}
 	}
@@ -66,7 +66,7 @@ func sameList(a, b reflect.Value) bool {
 		return false
 	}
 	for i := range a.Len() {
-		if !same(a.Index(i), b.Index(i)) {
+		if !sameValue(a.Index(i), b.Index(i)) {
 			return false
 		}
 	}
@@ -78,7 +78,7 @@ func sameMap(a, b reflect.Value) bool {
 		return false
 	}
 	for _, key := range a.MapKeys() {
-		if v := b.MapIndex(key); !v.IsValid() || !same(a.MapIndex(key), v) {
+		if v := b.MapIndex(key); !v.IsValid() || !sameValue(a.MapIndex(key), v) {
 			return false
 		}
 	}

@@ -9,12 +9,12 @@ var errNoAccount = errors.New("account missing")
 
 // AddStreamExport exports the stream subject to the given accounts, or to all accounts if the list is nil.
 func (a *Account) AddStreamExport(subject string, accounts []*Account) error {
-	return a.share(&Export{Stream: subject, Accounts: names(accounts)}, nil)
+	return a.addExportOrImport(&Export{Stream: subject, Accounts: namesOfAccounts(accounts)}, nil)
 }
 
 // AddServiceExport exports the service subject to the given accounts, or to all accounts if the list is nil.
 func (a *Account) AddServiceExport(subject string, accounts []*Account) error {
-	return a.share(&Export{Service: subject, Accounts: names(accounts)}, nil)
+	return a.addExportOrImport(&Export{Service: subject, Accounts: namesOfAccounts(accounts)}, nil)
 }
 
 // AddStreamImport imports a stream from another account. If prefix is not empty, it is prepended to the subjects of
@@ -23,7 +23,7 @@ func (a *Account) AddStreamImport(from *Account, subject, prefix string) error {
 	if from == nil {
 		return errNoAccount
 	}
-	return a.share(nil, &Import{Account: from.Name, Stream: subject, Prefix: prefix})
+	return a.addExportOrImport(nil, &Import{Account: from.Name, Stream: subject, Prefix: prefix})
 }
 
 // AddServiceImport imports a service from another account: requests published on the subject local are forwarded to
@@ -36,12 +36,12 @@ func (a *Account) AddServiceImport(to *Account, local, subject string) error {
 	if subject == "" || subject == local {
 		im.Service, im.To = local, ""
 	}
-	return a.share(nil, im)
+	return a.addExportOrImport(nil, im)
 }
 
-// names returns the names of the accounts. It returns nil for a nil list, because in an export nil means all
+// namesOfAccounts returns the names of the accounts. It returns nil for a nil list, because in an export nil means all
 // accounts.
-func names(accounts []*Account) []string {
+func namesOfAccounts(accounts []*Account) []string {
 	if accounts == nil {
 		return nil
 	}
@@ -52,9 +52,9 @@ func names(accounts []*Account) []string {
 	return list
 }
 
-// share adds an export or an import to a. If a is bound to a running server, the change is also applied to that
+// addExportOrImport adds an export or an import to a. If a is bound to a running server, the change is also applied to that
 // server.
-func (a *Account) share(e *Export, im *Import) error {
+func (a *Account) addExportOrImport(e *Export, im *Import) error {
 	if a.running != nil {
 		if err := a.running.Share(e, im); err != nil {
 			return err

@@ -23,18 +23,18 @@ const (
 		`"nats stream cluster step-down" when that happens`
 )
 
-// refused returns a decoder for an option that midge does not support and must not silently ignore. The decoder
+// unsupportedOption returns a decoder for an option that midge does not support and must not silently ignore. The decoder
 // reports an error with the advice in remedy, unless the value is false or empty.
-func refused[T any](remedy string) decodeField[T] {
+func unsupportedOption[T any](remedy string) decodeField[T] {
 	return func(d *decoder, _ *T, f *field) {
-		if !isOff(f.Node) {
+		if !isFalseOrEmpty(f.Node) {
 			d.fail(f.Pos, "%q is not supported: %s", f.Key, remedy)
 		}
 	}
 }
 
-// isOff reports whether a value is false or empty.
-func isOff(n *node) bool {
+// isFalseOrEmpty reports whether a value is false or empty.
+func isFalseOrEmpty(n *node) bool {
 	switch v := n.Value.(type) {
 	case bool:
 		return !v
@@ -48,22 +48,22 @@ func isOff(n *node) bool {
 	return false
 }
 
-// ignored returns a decoder for a tuning option that does not apply to midge. The decoder discards the value and adds
+// ignoredOption returns a decoder for a tuning option that does not apply to midge. The decoder discards the value and adds
 // a note to the report.
-func ignored[T any](why string) decodeField[T] {
-	return func(d *decoder, _ *T, f *field) { d.unused(f, why) }
+func ignoredOption[T any](why string) decodeField[T] {
+	return func(d *decoder, _ *T, f *field) { d.noteNoEffect(f, why) }
 }
 
-// withoutEffect wraps decode so that it also adds a note to the report, saying that the option has no effect.
-func withoutEffect[T any](decode decodeField[T], why string) decodeField[T] {
+// withNoEffectNote wraps decode so that it also adds a note to the report, saying that the option has no effect.
+func withNoEffectNote[T any](decode decodeField[T], why string) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		decode(d, to, f)
-		d.unused(f, why)
+		d.noteNoEffect(f, why)
 	}
 }
 
-// unused adds a note to the report, saying that the option f has no effect and why.
-func (d *decoder) unused(f *field, why string) {
+// noteNoEffect adds a note to the report, saying that the option f has no effect and why.
+func (d *decoder) noteNoEffect(f *field, why string) {
 	d.report.Notes = append(d.report.Notes, Problem{Pos: Pos(f.Pos), Text: fmt.Sprintf("%q has no effect: %s", f.Key, why)})
 }
 
@@ -71,11 +71,11 @@ func (d *decoder) unused(f *field, why string) {
 // format of acknowledgement subjects. The other flags change nats-server's protocol between servers, and are noted as
 // having no effect.
 func decodeFeatureFlags(d *decoder, o *Options, f *field) {
-	o.FeatureFlags = d.flags(f)
+	o.FeatureFlags = d.boolMap(f)
 	if t, ok := f.Node.Value.(*tree); ok {
-		for _, e := range t.Last() {
+		for _, e := range t.EffectiveFields() {
 			if e.Key != "js_ack_fc_v2" && !e.Used {
-				d.unused(e, whyInternal)
+				d.noteNoEffect(e, whyNotApplicable)
 			}
 		}
 	}
@@ -85,9 +85,9 @@ func decodeFeatureFlags(d *decoder, o *Options, f *field) {
 // cluster of its hub, is not supported and is an error. Any other value is noted as having no effect.
 func decodeExtensionHint(d *decoder, _ *jetStreamEntry, f *field) {
 	if hint, _ := f.Node.Value.(string); strings.EqualFold(hint, "will_extend") {
-		refused[jetStreamEntry](`a leafnode never joins the JetStream cluster of its hub; give it its own "domain", `+
+		unsupportedOption[jetStreamEntry](`a leafnode never joins the JetStream cluster of its hub; give it its own "domain", `+
 			"and reach the hub's streams by theirs")(d, nil, f)
 		return
 	}
-	d.unused(f, "a leafnode never joins the JetStream cluster of its hub")
+	d.noteNoEffect(f, "a leafnode never joins the JetStream cluster of its hub")
 }

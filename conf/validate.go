@@ -18,7 +18,7 @@ import (
 func (o *Options) Validate() error {
 	for _, check := range []func() error{
 		o.checkLimits, o.checkMonitoring, o.checkAccounts, o.checkOperators, o.checkNoAuthUsers,
-		o.checkCluster, o.checkGateway, o.checkLeafs, o.checkStreams, o.checkWebsocket, o.checkMQTT, o.checkOTLP, o.checkOCSP,
+		o.checkCluster, o.checkGateway, o.checkLeafnodes, o.checkJetStream, o.checkWebsocket, o.checkMQTT, o.checkOTLP, o.checkOCSP,
 		o.checkEffective,
 	} {
 		if err := check(); err != nil {
@@ -214,9 +214,9 @@ func (o *Options) checkGateway() error {
 	return nil
 }
 
-// checkLeafs validates the leafnode options. In particular, it rejects references to unknown accounts and duplicate
+// checkLeafnodes validates the leafnode options. In particular, it rejects references to unknown accounts and duplicate
 // remotes. [L-33]
-func (o *Options) checkLeafs() error {
+func (o *Options) checkLeafnodes() error {
 	l := &o.LeafNode
 	for _, name := range append([]string{l.Account}, accountNames(l.Users)...) {
 		if !o.hasAccount(name) {
@@ -225,7 +225,7 @@ func (o *Options) checkLeafs() error {
 	}
 	seen := make(map[string]bool)
 	for _, r := range l.Remotes {
-		urls, err := r.urls()
+		urls, err := r.redactedURLs()
 		if err != nil {
 			return err
 		}
@@ -244,15 +244,15 @@ func (o *Options) checkLeafs() error {
 		}
 		seen[key] = true
 	}
-	if (l.Port != 0 || len(l.Remotes) > 0) && o.Gateway.Name != "" && !o.hasSystem() {
+	if (l.Port != 0 || len(l.Remotes) > 0) && o.Gateway.Name != "" && !o.hasSystemAccount() {
 		return errors.New("leaf nodes and gateways (both being defined) require a system account to also be configured")
 	}
 	return nil
 }
 
-// hasSystem reports whether a system account is configured explicitly, which is required if the server has both
+// hasSystemAccount reports whether a system account is configured explicitly, which is required if the server has both
 // leafnodes and gateways.
-func (o *Options) hasSystem() bool {
+func (o *Options) hasSystemAccount() bool {
 	return !o.NoSystemAccount && (o.SystemAccount != DefaultSystemAccount && o.SystemAccount != "" || o.account(DefaultSystemAccount) != nil)
 }
 
@@ -264,9 +264,9 @@ func accountNames(users []*User) []string {
 	return names
 }
 
-// urls returns the remote's URLs with their passwords redacted, for use in error messages. It returns an error if the
+// redactedURLs returns the remote's URLs with their passwords redacted, for use in error messages. It returns an error if the
 // remote mixes WebSocket URLs with other URLs.
-func (r *RemoteLeafOpts) urls() ([]string, error) {
+func (r *RemoteLeafOpts) redactedURLs() ([]string, error) {
 	websockets := 0
 	list := make([]string, len(r.URLs))
 	for i, u := range r.URLs {
@@ -281,7 +281,7 @@ func (r *RemoteLeafOpts) urls() ([]string, error) {
 	return list, nil
 }
 
-func (o *Options) checkStreams() error {
+func (o *Options) checkJetStream() error {
 	if !o.JetStream {
 		return nil
 	}

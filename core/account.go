@@ -19,20 +19,20 @@ import (
 // Account is one isolated subject space.
 type Account struct {
 	// Immutable after construction.
-	name   string
-	wire   []byte // the name as bytes, for the control lines sent to other servers
-	broker *Broker
-	subs   *sublist.Sublist[*Subscription]
+	name      string
+	nameBytes []byte // the name as bytes, for the control lines sent to other servers
+	broker    *Broker
+	subs      *sublist.Sublist[*Subscription]
 	// replyToken is a part of the reply subjects that this server generates for requests to the account's services.
 	// It makes the responses return to this server.
 	replyToken token.Token
 
 	system        atomic.Bool
-	display       atomic.Pointer[string] // display name; nil if name is displayed
+	displayName   atomic.Pointer[string] // display name; nil if name is displayed
 	mappings      atomic.Pointer[subject.Mappings]
 	tracing       atomic.Pointer[Tracing]
-	traffic       flow
-	links         [linkGroups]flow             // the part of traffic that went over links
+	traffic       inOutTraffic
+	linkTraffic   [linkGroups]inOutTraffic     // the part of traffic that went over links
 	slowConsumers atomic.Int64                 // connections closed as slow consumers
 	drops         atomic.Pointer[drops.Ledger] // nil until the first message is dropped
 
@@ -46,7 +46,7 @@ type Account struct {
 	handlersMu        sync.Mutex // guards the field below; taken before any interestMu
 	importingHandlers map[*Subscription]struct{}
 
-	remoteMembers      atomic.Int64   // number of queue group members on other servers
+	remoteQueueMembers atomic.Int64   // number of queue group members on other servers
 	singleResponseSubs atomic.Int64   // number of subscriptions for which matchesSingleResponses is true
 	measuredReplies    latencyReplies // pending requests of the account's users whose latency is measured
 
@@ -87,7 +87,7 @@ type Tracing struct {
 
 func newAccount(b *Broker, name string) *Account {
 	return &Account{
-		name: name, wire: []byte(name), broker: b, subs: sublist.New[*Subscription](), replyToken: token.New(0, 1),
+		name: name, nameBytes: []byte(name), broker: b, subs: sublist.New[*Subscription](), replyToken: token.New(0, 1),
 		conns: make(map[*Conn]struct{}), limits: Unlimited,
 	}
 }
@@ -96,11 +96,11 @@ func newAccount(b *Broker, name string) *Account {
 func (a *Account) Name() string { return a.name }
 
 // SetDisplayName sets a human-readable name for an account whose real name is a public key.
-func (a *Account) SetDisplayName(name string) { a.display.Store(&name) }
+func (a *Account) SetDisplayName(name string) { a.displayName.Store(&name) }
 
 // DisplayName returns the account's human-readable name, or Name if none was set.
 func (a *Account) DisplayName() string {
-	if d := a.display.Load(); d != nil && *d != "" {
+	if d := a.displayName.Load(); d != nil && *d != "" {
 		return *d
 	}
 	return a.name
@@ -155,17 +155,17 @@ func (a *Account) SetLimits(l AccountLimits) {
 
 // CloseExcessConns closes the newest connections until the account is within its connection limit. The parameter
 // remoteConns is the number of the account's connections on other servers, which also count against the limit.
-func (a *Account) CloseExcessConns(elsewhere int) {
+func (a *Account) CloseExcessConns(remoteConns int) {
 	a.connMu.Lock()
 	var over []*Conn
-	if limit := a.limits.Connections; limit >= 0 && len(a.conns)+elsewhere > limit {
+	if limit := a.limits.Connections; limit >= 0 && len(a.conns)+remoteConns > limit {
 		open := make(map[*Conn]struct{}, len(a.conns))
 		for c := range a.conns {
 			if _, closed := c.Closed(); !closed {
 				open[c] = struct{}{}
 			}
 		}
-		over = newestConns(open, len(open)+elsewhere-limit)
+		over = newestConns(open, len(open)+remoteConns-limit)
 	}
 	a.connMu.Unlock()
 	for _, c := range over {
@@ -264,7 +264,7 @@ func (a *Account) Traffic() (in, out Traffic) { return a.traffic.in.load(), a.tr
 // LinkTraffic returns the part of the account's traffic that was received from and sent to other servers over links
 // of the given kind.
 func (a *Account) LinkTraffic(kind Kind) (in, out Traffic) {
-	f := &a.links[kind.linkGroup()]
+	f := &a.linkTraffic[kind.linkGroup()]
 	return f.in.load(), f.out.load()
 }
 

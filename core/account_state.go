@@ -15,8 +15,8 @@ type accountState struct {
 	gatewayCache any // see Publisher.GatewayCache
 }
 
-// state returns the publisher's state in an account and marks it as used in this batch.
-func (p *Publisher) state(acc *Account) *accountState {
+// stateFor returns the publisher's state in an account and marks it as used in this batch.
+func (p *Publisher) stateFor(acc *Account) *accountState {
 	if l := p.current; l != nil && l.acc == acc {
 		return l
 	}
@@ -49,12 +49,12 @@ func (p *Publisher) match(acc *Account, subject []byte) *sublist.Result[*Subscri
 	if len(subject) > 0 && subject[0] == replyPrefix[0] {
 		subject = acc.responseLookupSubject(subject)
 	}
-	return p.state(acc).cache.Match(acc.subs, subject)
+	return p.stateFor(acc).cache.Match(acc.subs, subject)
 }
 
 // GatewayCache returns the slot in which [Gateways] caches other clusters' interest in an account
 // for this publisher.
-func (p *Publisher) GatewayCache(acc *Account) *any { return &p.state(acc).gatewayCache }
+func (p *Publisher) GatewayCache(acc *Account) *any { return &p.stateFor(acc).gatewayCache }
 
 // commitStats adds the statistics of the current batch to the server, account and connection totals.
 func (p *Publisher) commitStats() {

@@ -12,14 +12,14 @@ import (
 // call uses up one permitted response, so call it exactly once for each message. [P-19]
 func (p *Publisher) MayPublish(subj []byte) bool {
 	rules := p.conn.grant.Load().Permissions
-	return rules == nil || p.allowed.MayPublish(rules, subj) || rules.MayRespond() && p.conn.useReply(subj)
+	return rules == nil || p.permissionCache.MayPublish(rules, subj) || rules.MayRespond() && p.conn.useResponsePermission(subj)
 }
 
 // MayPublishTraces reports whether the connection may publish to the trace destination dest. Unlike MayPublish, it
 // ignores allow_responses. [T-14]
 func (p *Publisher) MayPublishTraces(dest []byte) bool {
 	rules := p.conn.grant.Load().Permissions
-	return rules == nil || p.allowed.MayPublish(rules, dest)
+	return rules == nil || p.permissionCache.MayPublish(rules, dest)
 }
 
 // mayReceive reports whether the connection's permissions allow it to receive a message on subj. If queue is not
@@ -29,9 +29,9 @@ func (c *Conn) mayReceive(subj []byte, queue string) bool {
 	return g == nil || g.Permissions == nil || g.Permissions.MayReceive(subj, queue)
 }
 
-// replyRule returns the allow_responses rule for a reply subject that is about to be sent to the connection. It
+// responseRule returns the allow_responses rule for a reply subject that is about to be sent to the connection. It
 // returns nil if the connection has no such rule, or may publish to the reply subject anyway.
-func (c *Conn) replyRule(reply []byte) *access.Responses {
+func (c *Conn) responseRule(reply []byte) *access.Responses {
 	g := c.grant.Load()
 	if g == nil || !g.Permissions.MayRespond() || g.Permissions.MayPublish(reply) {
 		return nil
@@ -39,8 +39,8 @@ func (c *Conn) replyRule(reply []byte) *access.Responses {
 	return g.Permissions.Responses()
 }
 
-// useReply reports whether allow_responses permits a response on subj, and if so uses up one permitted response.
-func (c *Conn) useReply(subj []byte) bool {
+// useResponsePermission reports whether allow_responses permits a response on subj, and if so uses up one permitted response.
+func (c *Conn) useResponsePermission(subj []byte) bool {
 	c.outbound.mu.Lock()
 	defer c.outbound.mu.Unlock()
 	return c.replies.Use(subj)

@@ -3,7 +3,7 @@ package core
 // kindSet is a set of Kind values, with one bit for each.
 type kindSet uint16
 
-func setOf(kinds ...Kind) kindSet {
+func kindSetOf(kinds ...Kind) kindSet {
 	var s kindSet
 	for _, k := range kinds {
 		s |= 1 << k
@@ -16,7 +16,7 @@ func setOf(kinds ...Kind) kindSet {
 const allKinds kindSet = 1<<kindCount - 1
 
 // localKinds are the kinds that receive messages on this server itself.
-var localKinds = setOf(KindClient, KindSystem, KindJetStream, KindAccount)
+var localKinds = kindSetOf(KindClient, KindSystem, KindJetStream, KindAccount)
 
 // audience lists the kinds of connection that may receive a message, indexed by the kind of its sender.
 //
@@ -28,16 +28,16 @@ var audience = [kindCount]kindSet{
 	KindSystem:    allKinds,
 	KindJetStream: allKinds,
 	KindAccount:   allKinds,
-	KindRoute:     localKinds | setOf(KindLeafHub),
-	KindGateway:   localKinds | setOf(KindRoute, KindLeafHub, KindLeafSpoke),
+	KindRoute:     localKinds | kindSetOf(KindLeafHub),
+	KindGateway:   localKinds | kindSetOf(KindRoute, KindLeafHub, KindLeafSpoke),
 	KindLeafHub:   allKinds,
-	KindLeafSpoke: allKinds &^ setOf(KindRoute),
+	KindLeafSpoke: allKinds &^ kindSetOf(KindRoute),
 }
 
 // queueRedirects lists the kinds of connection to which a queue group's message may be redirected when the group has
 // no member on this server. It is indexed by the kind of the message's sender. [route.md 12.2]
 var queueRedirects = [kindCount]kindSet{
-	KindRoute: setOf(KindRoute),
+	KindRoute: kindSetOf(KindRoute),
 }
 
 // mayRedirect reports whether a queue group's message that no local member accepts may be redirected, given the kinds
@@ -45,34 +45,36 @@ var queueRedirects = [kindCount]kindSet{
 func mayRedirect(from, to Kind) bool { return queueRedirects[from]&(1<<to) != 0 }
 
 // offeredToGateways lists the kinds of sender whose messages may be forwarded to other clusters.
-var offeredToGateways = setOf(KindClient, KindSystem, KindJetStream, KindAccount, KindLeafHub, KindLeafSpoke)
+var offeredToGateways = kindSetOf(KindClient, KindSystem, KindJetStream, KindAccount, KindLeafHub, KindLeafSpoke)
 
 // leafnodeKinds are the two kinds of leafnode connection. Queue group members behind them are chosen only as a last
 // resort.
-var leafnodeKinds = setOf(KindLeafHub, KindLeafSpoke)
+var leafnodeKinds = kindSetOf(KindLeafHub, KindLeafSpoke)
 
 // advertisedToRoutes lists the kinds of link whose subscriptions this server announces to its routes. [L-12]
-var advertisedToRoutes = setOf(KindLeafHub)
+var advertisedToRoutes = kindSetOf(KindLeafHub)
 
 // alwaysGetReplies lists the kinds of link that receive the responses to their service requests even if the audience
 // table excludes the sender of the response. [L-11]
-var alwaysGetReplies = setOf(KindLeafSpoke)
+var alwaysGetReplies = kindSetOf(KindLeafSpoke)
 
 // advertisedToLeafnodes lists the kinds of subscriber whose interest is announced over a leafnode connection, indexed
 // by this server's side of that connection. A hub announces all interest. A spoke announces its local interest and
 // the interest of the leafnodes whose hub it is. [leafnode.md 7.1]
 var advertisedToLeafnodes = [kindCount]kindSet{
-	KindLeafHub:   localKinds | setOf(KindRoute, KindLeafHub, KindLeafSpoke),
-	KindLeafSpoke: localKinds | setOf(KindLeafHub),
+	KindLeafHub:   localKinds | kindSetOf(KindRoute, KindLeafHub, KindLeafSpoke),
+	KindLeafSpoke: localKinds | kindSetOf(KindLeafHub),
 }
 
 // AdvertisedToRoutes reports whether the subscriptions of a link of kind k are announced to this server's routes.
 // [L-12]
 func (k Kind) AdvertisedToRoutes() bool { return advertisedToRoutes&(1<<k) != 0 }
 
-// HearsOf reports whether the interest of a subscriber of the given kind is announced over a leafnode connection of
+// ReceivesInterestFrom reports whether the interest of a subscriber of the given kind is announced over a leafnode connection of
 // kind k.
-func (k Kind) HearsOf(holder Kind) bool { return advertisedToLeafnodes[k]&(1<<holder) != 0 }
+func (k Kind) ReceivesInterestFrom(holder Kind) bool {
+	return advertisedToLeafnodes[k]&(1<<holder) != 0
+}
 
 // IsSpoke reports whether this server is the spoke of a connection of kind k.
 func (k Kind) IsSpoke() bool { return k == KindLeafSpoke }

@@ -99,8 +99,8 @@ func TestKinds(t *testing.T) {
 		KindLeafHub: {"Leafnode", 4, true}, KindLeafSpoke: {"Leafnode", 4, true},
 		KindSystem: {"System", 3, false}, KindJetStream: {"JetStream", 5, false}, KindAccount: {"Account", 6, false},
 	} {
-		if k.String() != want.name || int(k.Wire()) != want.wire || k.IsLink() != want.link || k.IsClient() != (k == KindClient) {
-			t.Errorf("kind %d is %v, wire %d, link %v", k, k, k.Wire(), k.IsLink())
+		if k.String() != want.name || int(k.TraceKind()) != want.wire || k.IsLink() != want.link || k.IsClient() != (k == KindClient) {
+			t.Errorf("kind %d is %v, wire %d, link %v", k, k, k.TraceKind(), k.IsLink())
 		}
 	}
 }

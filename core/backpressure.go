@@ -23,10 +23,10 @@ const (
 	linkPendingFactor = 8           // a link is closed when its backlog exceeds this multiple of max_pending
 )
 
-// holdBackLocked stalls the publisher briefly because the receiver c is slow. Only a client that has stall budget
+// stallLocked stalls the publisher briefly because the receiver c is slow. Only a client that has stall budget
 // left is stalled. The result is a trace.NotDelivered reason if the message must not be queued, and "" otherwise.
 // c.outbound.mu is released during the wait.
-func (p *Publisher) holdBackLocked(c *Conn) string {
+func (p *Publisher) stallLocked(c *Conn) string {
 	o := &c.outbound
 	if o.flags&outClosed != 0 {
 		return trace.NotDeliveredClientClosed
@@ -66,30 +66,30 @@ func (p *Publisher) holdBackLocked(c *Conn) string {
 }
 
 // When a batch has a single receiver and more than maxBacklog bytes are queued for that receiver, the publisher
-// pauses for at most maxPace. A longer backlog falls out of the CPU caches, and fetching it again costs more than the
+// pauses for at most maxBacklogPause. A longer backlog falls out of the CPU caches, and fetching it again costs more than the
 // pause.
 const (
-	maxBacklog = 1 << 20
-	maxPace    = 2 * time.Millisecond
+	maxBacklog      = 1 << 20
+	maxBacklogPause = 2 * time.Millisecond
 )
 
-// keepPace pauses a publishing client until the backlog of c has shrunk to half of maxBacklog, but for at most
-// maxPace. It does not pause if no message was written to c since the previous pause.
-func (p *Publisher) keepPace(c *Conn) {
+// pauseForBacklog pauses a publishing client until the backlog of c has shrunk to half of maxBacklog, but for at most
+// maxBacklogPause. It does not pause if no message was written to c since the previous pause.
+func (p *Publisher) pauseForBacklog(c *Conn) {
 	o := &c.outbound
 	o.mu.Lock()
-	if !p.kind.IsClient() || p.conn == c || o.pending <= maxBacklog || o.writtenMsgs == p.paced || p.broker.noStall.Load() {
+	if !p.kind.IsClient() || p.conn == c || o.pending <= maxBacklog || o.writtenMsgs == p.writtenAtLastPause || p.broker.noStall.Load() {
 		o.mu.Unlock()
 		return
 	}
-	p.paced = o.writtenMsgs
+	p.writtenAtLastPause = o.writtenMsgs
 	o.flags |= outPaced
 	if o.relief == nil {
 		o.relief = make(chan struct{})
 	}
 	relief := o.relief
 	o.mu.Unlock()
-	waitFor(relief, maxPace)
+	waitFor(relief, maxBacklogPause)
 }
 
 // waitFor waits until c is closed or limit has elapsed, and returns how long it waited.
@@ -115,7 +115,7 @@ func (c *Conn) checkPending() {
 		most *= linkPendingFactor
 	}
 	over := o.pending > most
-	if o.pending > o.slowAt {
+	if o.pending > o.stallThreshold {
 		o.flags |= outSlow
 	}
 	o.mu.Unlock()

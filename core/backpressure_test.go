@@ -89,7 +89,7 @@ func TestPublisherKeepsPace(t *testing.T) {
 			}
 		}
 		consumer.sock.hold(maxBacklog)
-		if first, second := wait(), wait(); first != maxPace || second != 0 {
+		if first, second := wait(), wait(); first != maxBacklogPause || second != 0 {
 			t.Errorf("waited %v for a consumer that has read something, then %v", first, second)
 		}
 		consumer.sock.hold(maxBacklog / 4)
@@ -333,7 +333,7 @@ func TestRetriedWrites(t *testing.T) {
 		m := b.join(KindClient, "")
 		m.SetLimits(1<<20, 3*time.Second, 0)
 		m.SetTransport(resumable{m.sock})
-		m.RetryWrites(true)
+		m.SetRetryWrites(true)
 		m.sub("a 1")
 		m.sock.hold(0)
 		began := time.Now()

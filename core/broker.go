@@ -33,7 +33,7 @@ type Broker struct {
 	mu       sync.Mutex // serializes writes to accounts; reads need no lock
 	accounts sync.Map   // string -> *Account
 
-	traffic, clients       flow // traffic of all connections, and of clients only
+	traffic, clientTraffic inOutTraffic // traffic of all connections, and of clients only
 	subscriptions          atomic.Int64
 	slowConsumers          [kindCount]atomic.Int64
 	openConns              [kindCount]atomic.Int64 // number of open connections, by kind
@@ -48,9 +48,9 @@ type Broker struct {
 
 	// server identifies this server in the events and traces that it publishes. It is nil if there is no system
 	// account, and then no traces are published. [T-21]
-	server    atomic.Pointer[trace.Server]
-	seq       atomic.Uint64             // last sequence number returned by NextSeq
-	exporting atomic.Pointer[exporting] // nil unless spans are exported
+	server     atomic.Pointer[trace.Server]
+	seq        atomic.Uint64                   // last sequence number returned by NextSeq
+	spanExport atomic.Pointer[spanExportState] // nil unless spans are exported
 }
 
 // New returns a broker that has only the global account. The broker starts its goroutines in g.
@@ -75,15 +75,15 @@ func (b *Broker) SetGateways(g Gateways) { b.gateways = g }
 // empty. Call SetRequesterInfo before the first connection is created.
 func (b *Broker) SetRequesterInfo(fn func(c *Conn, service string) []byte) { b.requesterInfo = fn }
 
-// SetLimitsChanged sets a function that is called whenever the limits of an account change. Call SetLimitsChanged
+// OnLimitsChanged sets a function that is called whenever the limits of an account change. Call OnLimitsChanged
 // before the first connection is created.
-func (b *Broker) SetLimitsChanged(fn func(acc *Account)) { b.limitsChanged = fn }
+func (b *Broker) OnLimitsChanged(fn func(acc *Account)) { b.limitsChanged = fn }
 
 // SetLatencies sets the receiver of service latency measurements. The name identifies this server in the reply
 // subjects of measured requests, and must consist of letters and digits. Call SetLatencies before the first
 // connection is created.
 func (b *Broker) SetLatencies(l Latencies, name string) {
-	b.latencies, b.measuredReplySuffix = l, []byte("."+name+latencyMark)
+	b.latencies, b.measuredReplySuffix = l, []byte("."+name+latencyReplySuffix)
 }
 
 // AddSubscriptionObserver adds an observer of subscriptions. Call it before the first connection.
@@ -157,7 +157,7 @@ type Totals struct {
 func (b *Broker) Totals() Totals {
 	t := Totals{
 		In: b.traffic.in.load(), Out: b.traffic.out.load(),
-		ClientIn: b.clients.in.load(), ClientOut: b.clients.out.load(),
+		ClientIn: b.clientTraffic.in.load(), ClientOut: b.clientTraffic.out.load(),
 		Subscriptions: b.subscriptions.Load(), Stalls: b.stalls.Load(),
 		SlowConsumers: make(map[Kind]int64, kindCount), StaleConnections: make(map[Kind]int64, kindCount),
 	}

@@ -17,24 +17,24 @@ import (
 //
 // The burst is delivered before the next operation is handled, so the order of messages is preserved.
 type burst struct {
-	lead    []byte // control line prefix that all messages share, in the read buffer; nil if no burst is active
-	subject []byte // points into the read buffer
-	origin  []byte // leafnode cluster that the messages come from
-	headers bool   // the messages have headers
-	plain   bool   // the sender excludes queue groups
-	account *accountState
-	repeats uint64 // number of messages after the first
+	prefix     []byte // control line prefix that all messages share, in the read buffer; nil if no burst is active
+	subject    []byte // points into the read buffer
+	origin     []byte // leafnode cluster that the messages come from
+	hasHeaders bool   // the messages have headers
+	skipQueues bool   // the sender excludes queue groups
+	account    *accountState
+	repeats    uint64 // number of messages after the first
 
 	// The receivers are looked up when the second message arrives. result has the matching subscriptions, and
 	// clientCount is how many of them belong to local clients. The links that receive the burst are in
 	// Publisher.links.
-	result  *sublist.Result[*Subscription]
-	clients int
+	result      *sublist.Result[*Subscription]
+	clientCount int
 
-	waiting *[maxBurst][]byte // the buffered messages, each without the shared prefix; nil if there are none
-	count   int               // number of buffered messages
-	bytes   int               // total length of the buffered messages
-	size    int               // total length of their header blocks and payloads
+	buffered *[maxBurst][]byte // the buffered messages, each without the shared prefix; nil if there are none
+	count    int               // number of buffered messages
+	bytes    int               // total length of the buffered messages
+	size     int               // total length of their header blocks and payloads
 }
 
 // maxBurst is the maximum number of messages that a burst buffers. It covers a full read unless the messages are very
@@ -58,27 +58,27 @@ func (p *Publisher) StartBurst(m *Msg, lead []byte) {
 		return
 	}
 	b := &p.burst
-	b.lead, b.subject, b.origin, b.account = lead, m.Subject, m.Origin, p.state(m.Account)
-	b.headers, b.plain = m.HdrLen > 0, m.QueuesOnly
+	b.prefix, b.subject, b.origin, b.account = lead, m.Subject, m.Origin, p.stateFor(m.Account)
+	b.hasHeaders, b.skipQueues = m.HdrLen > 0, m.QueuesOnly
 }
 
 // extendBurst adds to the burst the messages at the front of buf that continue it, and returns the number of bytes
 // consumed. Messages with a reply subject never join a burst, because the sender may need a "no responders" response
 // for each.
 func (p *Publisher) extendBurst(msg *protocol.Parser, buf []byte) (used int) {
-	if p.publishState == nil || p.burst.lead == nil {
+	if p.publishState == nil || p.burst.prefix == nil {
 		return 0
 	}
 	b := &p.burst
 	for {
-		n := msg.Repeat(buf[used:], b.lead, b.headers)
-		if n == 0 || b.headers && p.needsInspection(msg.Wire[:msg.HdrLen]) || b.result == nil && !p.findReceivers() {
+		n := msg.Repeat(buf[used:], b.prefix, b.hasHeaders)
+		if n == 0 || b.hasHeaders && p.needsInspection(msg.Wire[:msg.HdrLen]) || b.result == nil && !p.findBurstReceivers() {
 			return used
 		}
 		used += n
 		b.repeats++
 		b.account.stats.in.add(msg.Size)
-		if b.clients+len(p.links) > 0 {
+		if b.clientCount+len(p.links) > 0 {
 			p.addToBurst(msg)
 		}
 	}
@@ -88,7 +88,7 @@ func (p *Publisher) extendBurst(msg *protocol.Parser, buf []byte) (used int) {
 // tracing, or the message comes from a leafnode and has a request info header.
 func (p *Publisher) needsInspection(header []byte) bool {
 	return trace.Wanted(header, p.burst.account.acc.Tracing() != nil) ||
-		p.kind.IsLeafnode() && protocol.HasIdentity(header, requestInfo)
+		p.kind.IsLeafnode() && protocol.HasIdentity(header, requestInfoHeader)
 }
 
 // addToBurst buffers the message that was just parsed. If the buffer is full, the buffered messages are delivered
@@ -98,10 +98,10 @@ func (p *Publisher) addToBurst(msg *protocol.Parser) {
 	if b.count == maxBurst || b.bytes+len(msg.Rest)+(b.count+1)*(maxLinePrefix+len(b.subject)) > blockBytes {
 		p.deliverBurst()
 	}
-	if b.waiting == nil {
-		b.waiting = burstBuffers.Get().(*[maxBurst][]byte)
+	if b.buffered == nil {
+		b.buffered = burstBuffers.Get().(*[maxBurst][]byte)
 	}
-	b.waiting[b.count] = msg.Rest
+	b.buffered[b.count] = msg.Rest
 	b.count++
 	b.bytes += len(msg.Rest)
 	b.size += msg.Size
@@ -109,17 +109,17 @@ func (p *Publisher) addToBurst(msg *protocol.Parser) {
 
 // endBurst delivers the buffered messages and ends the burst.
 func (p *Publisher) endBurst() {
-	if p.publishState == nil || p.burst.lead == nil {
+	if p.publishState == nil || p.burst.prefix == nil {
 		return
 	}
 	p.deliverBurst()
 	b := &p.burst
 	if b.repeats > 0 {
-		b.account.cache.Repeated(b.repeats)
-		if b.clients+len(p.links) == 0 {
-			p.dropRepeats()
+		b.account.cache.CountRepeatedMatches(b.repeats)
+		if b.clientCount+len(p.links) == 0 {
+			p.dropBurst()
 		}
-		p.forgetLinks(0)
+		p.truncateLinks(0)
 	}
 	*b = burst{}
 }

@@ -15,35 +15,35 @@ func (p *Publisher) deliverBurst() {
 	if b.count == 0 {
 		return
 	}
-	if b.clients > 0 {
+	if b.clientCount > 0 {
 		for _, sub := range b.result.Plain {
-			if !sub.conn.Kind().IsLink() && !p.deliverTogether(sub) {
-				p.deliverSingly(sub.conn, func(m *Msg) string { return p.deliver(sub, m) })
+			if !sub.conn.Kind().IsLink() && !p.deliverBurstToClient(sub) {
+				p.deliverBurstOneByOne(sub.conn, func(m *Msg) string { return p.deliver(sub, m) })
 			}
 		}
 	}
 	for i := range p.links {
-		if t := &p.links[i]; !p.sendTogether(t) {
-			p.deliverSingly(t.conn, func(m *Msg) string { return p.sendToTarget(t, m) })
+		if t := &p.links[i]; !p.sendBurstToLink(t) {
+			p.deliverBurstOneByOne(t.conn, func(m *Msg) string { return p.sendToTarget(t, m) })
 		}
 	}
 	if len(p.exhausted) > 0 {
 		p.removeExhausted()
 	}
-	clear(b.waiting[:b.count])
-	burstBuffers.Put(b.waiting)
-	b.waiting, b.count, b.bytes, b.size = nil, 0, 0, 0
+	clear(b.buffered[:b.count])
+	burstBuffers.Put(b.buffered)
+	b.buffered, b.count, b.bytes, b.size = nil, 0, 0, 0
 }
 
-// deliverTogether queues the buffered messages for a client's subscription. It returns false,
+// deliverBurstToClient queues the buffered messages for a client's subscription. It returns false,
 // having done nothing, if they have to be delivered one by one.
-func (p *Publisher) deliverTogether(sub *Subscription) bool {
+func (p *Publisher) deliverBurstToClient(sub *Subscription) bool {
 	if sub.filtered.Load() || sub.closed.Load() {
 		return false
 	}
 	b := &p.burst
 	verb := "MSG "
-	if b.headers {
+	if b.hasHeaders {
 		verb = "HMSG "
 	}
 	subject := p.localSubject(sub.imported, b.subject)
@@ -55,20 +55,20 @@ func (p *Publisher) deliverTogether(sub *Subscription) bool {
 	return true
 }
 
-// sendTogether is like deliverTogether, but queues the buffered messages for a link.
-func (p *Publisher) sendTogether(t *linkTarget) bool {
+// sendBurstToLink is like deliverBurstToClient, but queues the buffered messages for a link.
+func (p *Publisher) sendBurstToLink(t *linkTarget) bool {
 	b, c := &p.burst, t.conn
-	if b.headers && c.remoteAccount != "" || c.sendDenied(b.subject, "") != "" {
+	if b.hasHeaders && c.remoteAccount != "" || c.sendDeniedReason(b.subject, "") != "" {
 		return false
 	}
 	// The control line is formatted once and its sizes are cut off, because each buffered message begins with its own
 	// sizes.
 	line, sizes := &p.line, len(crlf)
-	*line = protocol.LinkMsg{Origin: b.origin, Account: b.account.acc.wire, Subject: b.subject, Queues: t.queues}
-	if b.headers {
+	*line = protocol.LinkMsg{Origin: b.origin, Account: b.account.acc.nameBytes, Subject: b.subject, Queues: t.queues}
+	if b.hasHeaders {
 		line.HdrText, sizes = placeholderSize, len(placeholderSize)+len(" ")+len(crlf)
 	}
-	if !b.fitsPayloadLimit(c) || !line.WellFormed() || line.ArgBytes()+maxSizesBytes > c.maxLine() {
+	if !b.fitsPayloadLimit(c) || !line.WellFormed() || line.ArgBytes()+maxSizesBytes > c.peerMaxControlLine() {
 		return false
 	}
 	p.textScratch = c.style(p.textScratch[:0], line)
@@ -87,7 +87,7 @@ func (b *burst) fitsPayloadLimit(c *Conn) bool {
 	if c.acceptsPayload(b.size) {
 		return true
 	}
-	for _, rest := range b.waiting[:b.count] {
+	for _, rest := range b.buffered[:b.count] {
 		if !c.acceptsPayload(len(rest)) {
 			return false
 		}
@@ -108,12 +108,12 @@ func (p *Publisher) queueBurst(c *Conn, line []byte, counted *Subscription) bool
 	b, o := &p.burst, &c.outbound
 	total := b.bytes + b.count*len(line)
 	needs := uint8(0)
-	if b.headers {
+	if b.hasHeaders {
 		needs = outHeaders
 	}
 	o.mu.Lock()
 	if o.flags&(outSlow|outClosed|needs) != needs || o.flags&outNoEcho != 0 && c == p.conn ||
-		counted != nil && counted.max != 0 || o.pending+int64(total) > o.slowAt {
+		counted != nil && counted.max != 0 || o.pending+int64(total) > o.stallThreshold {
 		o.mu.Unlock()
 		return false
 	}
@@ -123,7 +123,7 @@ func (p *Publisher) queueBurst(c *Conn, line []byte, counted *Subscription) bool
 	before := o.sent.Msgs
 	o.pending += int64(total)
 	to := o.reserveLocked(total)
-	for i, rest := range b.waiting[:b.count] {
+	for i, rest := range b.buffered[:b.count] {
 		if len(line)+len(rest) > cap(to)-len(to) {
 			o.tail = to
 			// growLocked records sent.Msgs with the full block, so count only the messages queued so far.
@@ -142,7 +142,7 @@ func (p *Publisher) queueBurst(c *Conn, line []byte, counted *Subscription) bool
 	o.mu.Unlock()
 
 	b.account.stats.out.addMany(b.count, b.size)
-	if much && b.clients+len(p.links) > 1 {
+	if much && b.clientCount+len(p.links) > 1 {
 		p.flushShared(c)
 	} else if much {
 		c.flush(true, p.batchStart())
@@ -156,15 +156,15 @@ func (p *Publisher) queueBurst(c *Conn, line []byte, counted *Subscription) bool
 // instead of at the end of the batch.
 const earlyFlushBytes = blockBytes / 2
 
-// deliverSingly delivers the buffered messages one by one, by calling send for each. Like deliver, send returns "" or
+// deliverBurstOneByOne delivers the buffered messages one by one, by calling send for each. Like deliver, send returns "" or
 // the reason why the message was refused.
-func (p *Publisher) deliverSingly(to *Conn, send func(*Msg) string) {
+func (p *Publisher) deliverBurstOneByOne(to *Conn, send func(*Msg) string) {
 	b := &p.burst
-	for _, rest := range b.waiting[:b.count] {
+	for _, rest := range b.buffered[:b.count] {
 		m := p.pushBurstFrame()
 		end := bytes.IndexByte(rest, '\r')
 		m.SizeText, m.Wire = rest[:end], rest[end+len(crlf):]
-		if b.headers {
+		if b.hasHeaders {
 			m.HdrText, m.SizeText, _ = bytes.Cut(m.SizeText, []byte(" "))
 			m.HdrLen, _ = strconv.Atoi(string(m.HdrText))
 		}

@@ -6,36 +6,36 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 
-// findReceivers looks up the receivers of the burst, and reports whether its messages
+// findBurstReceivers looks up the receivers of the burst, and reports whether its messages
 // can be delivered together.
-func (p *Publisher) findReceivers() bool {
+func (p *Publisher) findBurstReceivers() bool {
 	b := &p.burst
-	if p.broker.protocolLog.Load() != nil || p.conn.mappedReplies.Any() || p.conn.tracksReplies.Load() || IsGatewayReply(b.subject) {
+	if p.broker.protocolLog.Load() != nil || p.conn.gatewayReplies.Any() || p.conn.tracksReplies.Load() || IsGatewayReply(b.subject) {
 		return false
 	}
-	if !b.account.acc.isPlain(b.subject) {
+	if !b.account.acc.isUnrestricted(b.subject) {
 		return false
 	}
 	r := p.match(b.account.acc, b.subject)
-	if len(r.Queues) > 0 && !b.plain {
+	if len(r.Queues) > 0 && !b.skipQueues {
 		return false
 	}
 	class := classifyReceivers(r)
-	if class == notUniform {
+	if class == needsSingleDelivery {
 		return false
 	}
-	b.result, b.clients = r, len(r.Plain)
+	b.result, b.clientCount = r, len(r.Plain)
 	if class == hasLinks || p.broker.gateways != nil {
-		p.findLinks()
+		p.findBurstLinks()
 	}
 	return true
 }
 
 // The classes of a match result's receivers. classifyReceivers caches the class in the result's Note field.
 const (
-	onlyClients uint32 = iota + 1 // only local clients, each with one matching subscription
-	hasLinks                      // like onlyClients, but there are links too
-	notUniform                    // messages have to be delivered one by one
+	onlyClients         uint32 = iota + 1 // only local clients, each with one matching subscription
+	hasLinks                              // like onlyClients, but there are links too
+	needsSingleDelivery                   // messages have to be delivered one by one
 )
 
 // classifyReceivers returns the class of the receivers in r, and caches it in r.Note. A client with two matching
@@ -51,9 +51,9 @@ func classifyReceivers(r *sublist.Result[*Subscription]) uint32 {
 		switch c := sub.conn; {
 		case c != nil && c.Kind().IsLink() && sub.imported == nil:
 			note = hasLinks
-		case c == nil || !c.Kind().IsClient() || c.ownFormat || seen[c]:
-			r.Note.Store(notUniform)
-			return notUniform
+		case c == nil || !c.Kind().IsClient() || c.customFormat || seen[c]:
+			r.Note.Store(needsSingleDelivery)
+			return needsSingleDelivery
 		default:
 			seen[c] = true
 		}
@@ -62,13 +62,13 @@ func classifyReceivers(r *sublist.Result[*Subscription]) uint32 {
 	return note
 }
 
-// findLinks adds the links that receive the burst to p.links.
-func (p *Publisher) findLinks() {
+// findBurstLinks adds the links that receive the burst to p.links.
+func (p *Publisher) findBurstLinks() {
 	b := &p.burst
 	m := p.pushBurstFrame()
 	for _, sub := range b.result.Plain {
 		if sub.conn.Kind().IsLink() {
-			b.clients--
+			b.clientCount--
 			if p.mayForward(sub, m) {
 				p.addLinkTarget(0, m, sub, "")
 			}
@@ -81,6 +81,6 @@ func (p *Publisher) findLinks() {
 // pushBurstFrame pushes a frame and fills in the fields that all messages of the burst share.
 func (p *Publisher) pushBurstFrame() *Msg {
 	b, m := &p.burst, p.Push()
-	m.Account, m.Subject, m.Origin, m.QueuesOnly = b.account.acc, b.subject, b.origin, b.plain
+	m.Account, m.Subject, m.Origin, m.QueuesOnly = b.account.acc, b.subject, b.origin, b.skipQueues
 	return m
 }

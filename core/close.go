@@ -19,7 +19,7 @@ func (c *Conn) Close(reason protocol.CloseReason) {
 // setCloseReason records why the connection is closing, unless a reason is recorded already. It returns true for the
 // first caller, which must then close the connection.
 func (c *Conn) setCloseReason(reason protocol.CloseReason) bool {
-	return c.reason.CompareAndSwap(0, uint32(reason)+1)
+	return c.closeReason.CompareAndSwap(0, uint32(reason)+1)
 }
 
 // closeInline is Close for the read loop itself. It returns when the queued data is written, and leaves
@@ -88,7 +88,7 @@ func flushesBeforeClose(reason protocol.CloseReason) bool {
 
 // Closed reports whether the connection has ended, and why.
 func (c *Conn) Closed() (protocol.CloseReason, bool) {
-	r := c.reason.Load()
+	r := c.closeReason.Load()
 	if r == 0 {
 		return 0, false
 	}

@@ -21,7 +21,7 @@ type Conn struct {
 	start         time.Time
 	style         LinkStyle // formats the control lines of a link; nil for clients
 	format        Format    // formats the messages for a client
-	ownFormat     bool      // whether SetFormat has replaced the NATS format
+	customFormat  bool      // whether SetFormat has replaced the NATS format
 	nonce         string    // the nonce that the peer has to sign; empty if there is none
 	tlsFirst      bool      // TLS began before INFO
 	remoteAccount string    // the other server's name for the account, if it differs; see SetRemoteAccount
@@ -29,8 +29,8 @@ type Conn struct {
 
 	// The transport is set before Serve, and changed later only by WrapTransport. The read loop and the flushing
 	// goroutine read it without a lock; other goroutines must hold mu.
-	nc  net.Conn
-	try netx.TryWriter // nil where only blocking writes are possible
+	nc        net.Conn
+	tryWriter netx.TryWriter // nil where only blocking writes are possible
 
 	// Owned by the read loop.
 	publisher    Publisher
@@ -38,11 +38,11 @@ type Conn struct {
 
 	// Safe to read from any goroutine.
 	kind            atomic.Uint32 // a Kind; see BecomeSpoke
-	reason          atomic.Uint32 // close reason + 1; 0 while open
+	closeReason     atomic.Uint32 // close reason + 1; 0 while open
 	grant           atomic.Pointer[Grant]
 	writeDeadline   atomic.Int64                       // nanoseconds; 0 means none
-	retriesWrites   atomic.Bool                        // see RetryWrites
-	drainBy         atomic.Int64                       // deadline for the last writes, in Unix nanoseconds; 0 until closing
+	retriesWrites   atomic.Bool                        // see SetRetryWrites
+	drainDeadline   atomic.Int64                       // deadline for the last writes, in Unix nanoseconds; 0 until closing
 	maxPayload      atomic.Int64                       // bytes; negative for unlimited
 	maxControlLine  atomic.Int64                       // bytes
 	lastRead        atomic.Int64                       // unix nanoseconds
@@ -58,16 +58,16 @@ type Conn struct {
 	connect         atomic.Pointer[protocol.Connect] // nil before CONNECT
 	logPrefix       atomic.Pointer[string]           // prefix of log lines
 
-	peerLimits  linkLimits
-	lastLeftOut atomic.Int64 // time of the last warning by warnLeftOut, in Unix nanoseconds
+	peerLimits       linkLimits
+	lastLimitWarning atomic.Int64 // time of the last warning by warnLinkLimit, in Unix nanoseconds
 
 	outbound Outbound
 
 	ping pinger
 
-	mappedReplies gatewayReplies                   // gateway reply subjects of requests delivered to this client
-	requestTimes  atomic.Pointer[requestTimes]     // nil until the client gets a request that another server measures
-	written       atomic.Pointer[writtenPositions] // nil until a write to a stream is acknowledged
+	gatewayReplies   gatewayReplies                   // gateway reply subjects of requests delivered to this client
+	requestTimes     atomic.Pointer[requestTimes]     // nil until the client gets a request that another server measures
+	writtenPositions atomic.Pointer[writtenPositions] // nil until a write to a stream is acknowledged
 
 	// replies records the reply subjects that allow_responses lets the peer publish to. It is guarded by outbound.mu.
 	// A subject is recorded before its request can be written, so that a response never arrives before its permission
@@ -114,7 +114,7 @@ func (c *Conn) SetTransport(nc net.Conn) {
 }
 
 func (c *Conn) setTransport(nc net.Conn) {
-	c.nc, c.try = nc, netx.Try(nc)
+	c.nc, c.tryWriter = nc, netx.NewTryWriter(nc)
 	c.setLogPrefix()
 }
 
@@ -160,9 +160,9 @@ func (c *Conn) SetLimits(maxPending int64, writeDeadline time.Duration, maxSubs 
 	}
 }
 
-// RetryWrites sets whether a write that times out is retried if it wrote at least one byte. With retries, a timeout
+// SetRetryWrites sets whether a write that times out is retried if it wrote at least one byte. With retries, a timeout
 // closes only a peer that reads nothing. The default is true for links and false for clients. [client.md 8]
-func (c *Conn) RetryWrites(on bool) { c.retriesWrites.Store(on) }
+func (c *Conn) SetRetryWrites(on bool) { c.retriesWrites.Store(on) }
 
 // SetDelivery sets whether the client gets headers, and whether it gets its own messages.
 func (c *Conn) SetDelivery(headers, echo bool) {
@@ -188,7 +188,7 @@ func (c *Conn) Reply(bytes []byte) {
 		return
 	}
 	o.appendLocked(bytes)
-	behind := o.pending > o.slowAt
+	behind := o.pending > o.stallThreshold
 	listed := o.flags&outDirty != 0
 	o.flags |= outDirty
 	o.mu.Unlock()
@@ -217,7 +217,7 @@ func (c *Conn) Send(bytes []byte) {
 		return
 	}
 	o.appendLocked(bytes)
-	behind := o.pending > o.slowAt
+	behind := o.pending > o.stallThreshold
 	o.mu.Unlock()
 	c.flush(true, time.Now().UnixNano())
 	if behind {
@@ -228,7 +228,7 @@ func (c *Conn) Send(bytes []byte) {
 // Fail sends the error e to the peer, and closes the connection if e.Close is set. It may be called from any
 // goroutine. A connection that is already closing is not sent a second fatal error.
 func (c *Conn) Fail(e *protocol.Error) {
-	if e.Close && c.reason.Load() != 0 {
+	if e.Close && c.closeReason.Load() != 0 {
 		return
 	}
 	if e.Text != "" {

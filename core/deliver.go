@@ -23,7 +23,7 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 		return m.intent != intentPeer
 	}
 	dropped := p.dropped
-	if done, delivered := p.forwardReply(m); done {
+	if done, delivered := p.forwardGatewayReply(m); done {
 		if !delivered && p.dropped == dropped {
 			// The response could not be forwarded to the cluster that the request came from.
 			p.Drop(m, drops.LinkDown, nil)
@@ -34,7 +34,7 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 		if prefix := m.Account.privatePrefix(m.Subject); prefix != "" {
 			return p.publishPrivate(m, prefix)
 		}
-		p.markRead(m)
+		p.setNeededPosition(m)
 	}
 	r := p.match(m.Account, m.Subject)
 	first, served := len(p.links), len(p.servedQueues)
@@ -58,7 +58,7 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 		p.removeExhausted()
 	}
 	if !delivered && p.dropped == dropped {
-		p.dropUnwanted(m)
+		p.dropNoInterest(m)
 	}
 	return delivered
 }
@@ -116,14 +116,14 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	}
 	reply := m.Reply
 	if IsGatewayReply(reply) {
-		reply = c.mappedReplies.Remember(reply)
+		reply = c.gatewayReplies.Remember(reply)
 	}
 	if isLatencyReply(reply) && m.From.IsLink() {
 		c.noteRequestTime(reply)
 	}
 	var permission *access.Responses
 	if len(reply) > 0 && c.tracksReplies.Load() {
-		permission = c.replyRule(reply)
+		permission = c.responseRule(reply)
 	}
 	o := &c.outbound
 	o.mu.Lock()
@@ -137,7 +137,7 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 		return trace.NotDeliveredAutoUnsubscribe
 	}
 	if o.flags&(outSlow|outClosed) != 0 {
-		reason := p.holdBackLocked(c)
+		reason := p.stallLocked(c)
 		// Another publisher may have exhausted the subscription while the lock was released.
 		if reason == "" && counted.exhaustedLocked() {
 			reason = trace.NotDeliveredAutoUnsubscribe
@@ -156,7 +156,7 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	}
 	size := appendMsgLocked(c, subject, sub.sid, reply, m)
 	o.sent.add(size)
-	behind := o.pending > o.slowAt
+	behind := o.pending > o.stallThreshold
 	listed := o.flags&outDirty != 0
 	o.flags |= outDirty
 	o.mu.Unlock()
@@ -164,7 +164,7 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	if t := p.broker.protocolLog.Load(); t != nil {
 		c.logDelivery(t, subject, sub.sid, m)
 	}
-	st := &p.state(m.Account).stats
+	st := &p.stateFor(m.Account).stats
 	st.out.add(size)
 	st.client.add(size)
 	if !listed {

@@ -26,18 +26,18 @@ func (b *Broker) DropExamples() map[string]map[string][]drops.Example {
 // Drop counts n dropped messages of the account, for callers that have no Publisher. The function example describes
 // one of the messages. It is called only if the ledger wants a new example.
 func (a *Account) Drop(r drops.Reason, n int64, example func() drops.Example) {
-	l := a.ledger()
+	l := a.dropLedger()
 	l.Add(r, n)
 	if now := time.Now(); l.WantsExample(r, now.UnixNano()) {
 		x := example()
 		x.Time = now.UTC()
-		l.Keep(r, &x)
+		l.KeepExample(r, &x)
 	}
 }
 
-// ledger returns the account's ledger of dropped messages. The ledger is created on first use, because most accounts
+// dropLedger returns the account's ledger of dropped messages. The ledger is created on first use, because most accounts
 // of a large server never need one.
-func (a *Account) ledger() *drops.Ledger {
+func (a *Account) dropLedger() *drops.Ledger {
 	if l := a.drops.Load(); l != nil {
 		return l
 	}
@@ -55,7 +55,7 @@ func (p *Publisher) Drop(m *Msg, r drops.Reason, to *Conn) {
 	p.dropped++
 	l := p.broker.drops
 	if m.Account != nil {
-		l = m.Account.ledger()
+		l = m.Account.dropLedger()
 	}
 	l.Add(r, 1)
 	p.keepDropExample(l, m.Subject, r, to)
@@ -73,12 +73,12 @@ func (p *Publisher) DropTooLarge(acc *Account, subject []byte) {
 // keepDropExample records a dropped message as an example in l, if l wants a new example for this reason.
 func (p *Publisher) keepDropExample(l *drops.Ledger, subject []byte, r drops.Reason, to *Conn) {
 	if now := p.batchStart(); l.WantsExample(r, now) {
-		l.Keep(r, &drops.Example{Time: time.Unix(0, now).UTC(), Subject: string(subject), From: p.conn.party(), To: to.party()})
+		l.KeepExample(r, &drops.Example{Time: time.Unix(0, now).UTC(), Subject: string(subject), From: p.conn.dropParty(), To: to.dropParty()})
 	}
 }
 
-// party describes c as the sender or receiver in an example of a dropped message. It returns nil if c is nil.
-func (c *Conn) party() *drops.Party {
+// dropParty describes c as the sender or receiver in an example of a dropped message. It returns nil if c is nil.
+func (c *Conn) dropParty() *drops.Party {
 	if c == nil {
 		return nil
 	}
@@ -92,26 +92,26 @@ func (c *Conn) party() *drops.Party {
 // dropRefused counts a message that was not delivered to a connection. why is a trace.NotDelivered
 // reason.
 func (p *Publisher) dropRefused(m *Msg, why string, to *Conn) {
-	r := drops.OfTrace(why)
+	r := drops.ReasonFromTrace(why)
 	if r == drops.ClientClosed && to.Kind().IsLink() {
 		r = drops.LinkDown
 	}
 	if r == drops.LinkLimit {
-		to.warnLeftOut(m.Account, "message", string(m.Subject), why)
+		to.warnLinkLimit(m.Account, "message", string(m.Subject), why)
 	}
 	p.Drop(m, r, to)
 }
 
-// dropUnwanted counts a message that has no receiver. It is called only if the message was not counted as dropped for
+// dropNoInterest counts a message that has no receiver. It is called only if the message was not counted as dropped for
 // another reason. The server's own messages, such as events, are not counted.
-func (p *Publisher) dropUnwanted(m *Msg) {
+func (p *Publisher) dropNoInterest(m *Msg) {
 	if !m.From.IsClient() && !m.From.IsLink() || p.dropLeaderless(m) || m.Trace != nil && m.Trace.Only() {
 		return
 	}
 	p.dropped++
-	st := &p.state(m.Account).stats
-	if st.unwanted++; st.unwanted == 1 {
-		p.keepDropExample(m.Account.ledger(), m.Subject, drops.NoInterest, nil)
+	st := &p.stateFor(m.Account).stats
+	if st.noInterest++; st.noInterest == 1 {
+		p.keepDropExample(m.Account.dropLedger(), m.Subject, drops.NoInterest, nil)
 	}
 }
 
@@ -134,10 +134,10 @@ func (c *Conn) countUnsent(reason protocol.CloseReason) {
 	}
 	l := c.broker.drops
 	if acc := c.Account(); acc != nil {
-		l = acc.ledger()
+		l = acc.dropLedger()
 	}
 	l.Add(why, lost)
 	if now := time.Now(); l.WantsExample(why, now.UnixNano()) {
-		l.Keep(why, &drops.Example{Time: now.UTC(), Messages: lost, To: c.party()})
+		l.KeepExample(why, &drops.Example{Time: now.UTC(), Messages: lost, To: c.dropParty()})
 	}
 }

@@ -13,7 +13,7 @@ import (
 func lost(acc *Account) map[string]int64 {
 	counts := make(map[string]int64)
 	if l := acc.Drops(); l != nil {
-		l.AddTo(counts)
+		l.AddCountsTo(counts)
 	}
 	return counts
 }
@@ -93,7 +93,7 @@ func TestEventsAreNoLoss(t *testing.T) {
 	b := newBench(t)
 	acc := b.broker.Account("A")
 	p := b.broker.NewPublisher(KindSystem)
-	p.PublishAs(acc, []byte("event"), nil, nil, nil, nil)
+	p.PublishOutput(acc, []byte("event"), nil, nil, nil, nil)
 	p.PublishInternal(acc, []byte("event"), nil, nil, nil)
 	p.EndBatch()
 	if acc.Drops() != nil {

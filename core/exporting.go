@@ -24,8 +24,8 @@ type Exporter interface {
 	ExportLife(server *trace.Server, l *trace.Life)
 }
 
-// exporting is the current span exporter, with the defaults that apply while spans are exported.
-type exporting struct {
+// spanExportState is the current span exporter, with the defaults that apply while spans are exported.
+type spanExportState struct {
 	Exporter
 	server  *trace.Server // describes this server if it has no system account
 	tracing *Tracing      // used by accounts that have no trace destination
@@ -36,16 +36,16 @@ type exporting struct {
 // SetServer has set no description. [O-2]
 func (b *Broker) SetExporter(e Exporter, server *trace.Server) {
 	if e == nil {
-		b.exporting.Store(nil)
+		b.spanExport.Store(nil)
 		return
 	}
-	b.exporting.Store(&exporting{Exporter: e, server: server, tracing: new(Tracing)})
+	b.spanExport.Store(&spanExportState{Exporter: e, server: server, tracing: new(Tracing)})
 }
 
 // exportTracing returns the tracing configuration for accounts that have none of their own, or nil if spans are not
 // exported.
 func (b *Broker) exportTracing() *Tracing {
-	if x := b.exporting.Load(); x != nil {
+	if x := b.spanExport.Load(); x != nil {
 		return x.tracing
 	}
 	return nil
@@ -54,25 +54,25 @@ func (b *Broker) exportTracing() *Tracing {
 // AdmitExport decides whether this server exports spans for an incoming message, and
 // returns nil if not. [O-1] [O-6]
 func (c *Conn) AdmitExport(acc *Account, reply []byte, h *trace.Headers) *trace.Export {
-	x, link := c.broker.exporting.Load(), c.Kind().IsLink()
+	x, link := c.broker.spanExport.Load(), c.Kind().IsLink()
 	if x == nil || link && isFromStream(reply) {
 		return nil
 	}
 	e, announced, ok := h.NewExport(link, x.Adhoc())
-	if !ok || !x.Admit(acc.name, announced && c.isOwnServer()) {
+	if !ok || !x.Admit(acc.name, announced && c.isTrustedServer()) {
 		return nil
 	}
 	return &e
 }
 
-// isOwnServer reports whether c is a route or a gateway, and so leads to a trusted server. Leafnodes are not trusted,
+// isTrustedServer reports whether c is a route or a gateway, and so leads to a trusted server. Leafnodes are not trusted,
 // because anybody with a user's credentials can run one.
-func (c *Conn) isOwnServer() bool { return c.Kind().IsRoute() || c.Kind().IsGateway() }
+func (c *Conn) isTrustedServer() bool { return c.Kind().IsRoute() || c.Kind().IsGateway() }
 
-// dropAnnouncement removes trace.ParentHeader from a client's or leafnode's message that this server has not admitted
+// removeParentHeader removes trace.ParentHeader from a client's or leafnode's message that this server has not admitted
 // for span export. Servers downstream would take that header as proof that the message was admitted. [O-6]
-func (c *Conn) dropAnnouncement(m *Msg) {
-	if c.broker.exporting.Load() == nil || c.isOwnServer() || isFromStream(m.Reply) || !bytes.Contains(m.Header(), []byte(trace.ParentHeader)) {
+func (c *Conn) removeParentHeader(m *Msg) {
+	if c.broker.spanExport.Load() == nil || c.isTrustedServer() || isFromStream(m.Reply) || !bytes.Contains(m.Header(), []byte(trace.ParentHeader)) {
 		return
 	}
 	m.ReplaceHeader(protocol.AppendWithoutHeader(nil, m.Header(), trace.ParentHeader))
@@ -80,7 +80,7 @@ func (c *Conn) dropAnnouncement(m *Msg) {
 
 // ExportLife passes a lifecycle event of a stored message to the span exporter, if there is one.
 func (b *Broker) ExportLife(l *trace.Life) {
-	if x := b.exporting.Load(); x != nil {
+	if x := b.spanExport.Load(); x != nil {
 		x.ExportLife(x.server, l)
 	}
 }
@@ -99,7 +99,7 @@ func (p *Publisher) pushHop(m *Msg, hop string) *Msg {
 	if e == nil {
 		return p.pushWithHeader(m, trace.HopHeader, hop)
 	}
-	n := p.pushCopy(m)
+	n := p.pushEmptyCopy(m)
 	if n == nil {
 		return nil
 	}
@@ -109,9 +109,9 @@ func (p *Publisher) pushHop(m *Msg, hop string) *Msg {
 	return n
 }
 
-// endTraceHeader returns a copy of the header block hdr that disables tracing, so that servers downstream neither
+// withTracingDisabled returns a copy of the header block hdr that disables tracing, so that servers downstream neither
 // trace the message nor export spans for it. [T-43] [O-8]
-func endTraceHeader(hdr []byte) []byte {
+func withTracingDisabled(hdr []byte) []byte {
 	if bytes.Contains(hdr, []byte(trace.ParentHeader)) {
 		hdr = protocol.AppendWithoutHeader(nil, hdr, trace.ParentHeader)
 	}
@@ -121,7 +121,7 @@ func endTraceHeader(hdr []byte) []byte {
 // exportTrace passes the trace r to the span exporter if its message was admitted for export, and reports whether it
 // did. The parameter server is nil if there is no system account.
 func (p *Publisher) exportTrace(server *trace.Server, r *trace.Recorder) bool {
-	x := p.broker.exporting.Load()
+	x := p.broker.spanExport.Load()
 	if r.Export() == nil || x == nil {
 		return false
 	}

@@ -16,7 +16,7 @@ func (p *Publisher) flush() {
 	case 1:
 		c := p.toFlush[0]
 		if c.flush(true, p.batchStart()) {
-			p.keepPace(c)
+			p.pauseForBacklog(c)
 		}
 		p.toFlush[0] = nil
 	default:
@@ -26,8 +26,8 @@ func (p *Publisher) flush() {
 		}
 	}
 	p.toFlush = p.toFlush[:0]
-	if p.writes != nil {
-		p.writes.Finish()
+	if p.parallelFlush != nil {
+		p.parallelFlush.Finish()
 	}
 }
 
@@ -35,11 +35,11 @@ func (p *Publisher) flush() {
 // writing, which costs less than waking another goroutine and slows the publisher down to the pace of its receivers.
 // Helper goroutines join in if there is enough to write.
 func (p *Publisher) flushShared(c *Conn) {
-	if p.writes == nil {
+	if p.parallelFlush == nil {
 		helper := func(fn func()) { p.broker.Go("writer", fn) }
-		p.writes = newSharedWork(p.broker.processors, helper, func(c *Conn) { c.flush(true, p.batchStart()) })
+		p.parallelFlush = newSharedWork(p.broker.processors, helper, func(c *Conn) { c.flush(true, p.batchStart()) })
 	}
-	p.writes.Do(c)
+	p.parallelFlush.Do(c)
 }
 
 // batchStart returns when the batch began, in unix nanoseconds.
@@ -60,8 +60,8 @@ func (c *Conn) flush(inline bool, now int64) (behind bool) {
 	o := &c.outbound
 	o.mu.Lock()
 	o.flags &^= outDirty
-	if o.notedMsgs != o.sent.Msgs {
-		o.notedMsgs = o.sent.Msgs
+	if o.msgsAtLastActivity != o.sent.Msgs {
+		o.msgsAtLastActivity = o.sent.Msgs
 		c.lastActivity.Store(now)
 	}
 	if o.flags&outFlushing != 0 || o.pending == 0 {
@@ -70,7 +70,7 @@ func (c *Conn) flush(inline bool, now int64) (behind bool) {
 		return behind
 	}
 	o.flags |= outFlushing
-	if inline && c.try != nil && c.tryWriteLocked() {
+	if inline && c.tryWriter != nil && c.tryWriteLocked() {
 		o.endFlushLocked()
 		o.mu.Unlock()
 		return false
@@ -102,7 +102,7 @@ func (c *Conn) drain(nc net.Conn) {
 		most = defaultDrainTimeout
 	}
 	by := time.Now().Add(most)
-	c.drainBy.Store(by.UnixNano())
+	c.drainDeadline.Store(by.UnixNano())
 	// Apply the deadline to a write that is already in progress, too.
 	if err := nc.SetWriteDeadline(by); err != nil {
 		c.broker.log.Debugf("%s - Write deadline: %v", c, err)
@@ -137,7 +137,7 @@ func (c *Conn) tryWriteLocked() bool {
 			return true
 		}
 		o.mu.Unlock()
-		n, err := c.try.TryWrite(b)
+		n, err := c.tryWriter.TryWrite(b)
 		all := err == nil && n == len(b)
 		if !all {
 			// Move the unwritten bytes to the front. Reslicing to b[n:] would reduce the capacity, and the pool would
@@ -145,7 +145,7 @@ func (c *Conn) tryWriteLocked() bool {
 			b = b[:copy(b, b[n:])]
 		}
 		o.mu.Lock()
-		o.wroteLocked(n)
+		o.recordWriteLocked(n)
 		if !all {
 			// If the write failed, the writer goroutine will get the same error and handle it.
 			o.putBackLocked(b)
@@ -183,7 +183,7 @@ func (c *Conn) writeAllLocked() error {
 			b = b[:copy(b, b[n:])]
 		}
 		o.mu.Lock()
-		o.wroteLocked(n)
+		o.recordWriteLocked(n)
 		if again {
 			o.putBackLocked(b)
 			continue
@@ -236,13 +236,13 @@ func (c *Conn) WrapTransport(last []byte, wrap func(net.Conn) net.Conn) {
 }
 
 // writeBlock writes all of b within the write deadline and, if the connection is
-// closing, by drainBy.
+// closing, by drainDeadline.
 func (c *Conn) writeBlock(b []byte) (int, error) {
 	var by time.Time
 	if d := time.Duration(c.writeDeadline.Load()); d > 0 {
 		by = time.Now().Add(d)
 	}
-	if end := c.drainBy.Load(); end != 0 && (by.IsZero() || by.UnixNano() > end) {
+	if end := c.drainDeadline.Load(); end != 0 && (by.IsZero() || by.UnixNano() > end) {
 		by = time.Unix(0, end)
 	}
 	if !by.IsZero() {
@@ -256,7 +256,7 @@ func (c *Conn) writeBlock(b []byte) (int, error) {
 // mayRetryWrite reports whether a write that ended with err may be continued. It may not on a
 // closing connection, nor on TLS and WebSocket, which cannot resume a partial write.
 func (c *Conn) mayRetryWrite(err error) bool {
-	return c.try != nil && c.retriesWrites.Load() && c.drainBy.Load() == 0 && errors.Is(err, os.ErrDeadlineExceeded)
+	return c.tryWriter != nil && c.retriesWrites.Load() && c.drainDeadline.Load() == 0 && errors.Is(err, os.ErrDeadlineExceeded)
 }
 
 // closeAfterWriteError closes the connection with the reason that fits err.

@@ -18,7 +18,7 @@ const maxFormatBytes = 16
 
 // SetFormat replaces the MSG and HMSG encoding of delivered messages, for clients that speak another protocol. Call
 // it before the connection's first subscription.
-func (c *Conn) SetFormat(f Format) { c.format, c.ownFormat = f, true }
+func (c *Conn) SetFormat(f Format) { c.format, c.customFormat = f, true }
 
 // formatMsg is the Format of the NATS protocol: MSG and HMSG. A client that does not support headers gets only the
 // payload. [P-11]

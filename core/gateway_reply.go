@@ -47,19 +47,19 @@ func PlainReply(subject []byte) []byte {
 // gatewayReplies remembers the gateway reply subjects that were delivered to a client with their prefix removed, so
 // that the prefix can be restored when the client responds.
 type gatewayReplies struct {
-	any   atomic.Bool // whether the table may have entries; checked before each publish
-	mu    sync.Mutex  // guards the fields below
-	full  map[string]mappedReply
-	swept time.Time
+	nonEmpty       atomic.Bool // whether the table may have entries; checked before each publish
+	mu             sync.Mutex  // guards the fields below
+	byPlainSubject map[string]gatewayReplyEntry
+	lastSweep      time.Time
 }
 
-type mappedReply struct {
+type gatewayReplyEntry struct {
 	subject string
 	expires time.Time
 }
 
 // Any reports whether the table may have an entry.
-func (a *gatewayReplies) Any() bool { return a.any.Load() }
+func (a *gatewayReplies) Any() bool { return a.nonEmpty.Load() }
 
 // Remember records a gateway reply subject and returns it without its prefix. If two reply subjects differ only in
 // their prefix, the later one replaces the earlier. [G-27]
@@ -69,12 +69,12 @@ func (a *gatewayReplies) Remember(reply []byte) (plain []byte) {
 	now := time.Now()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.full == nil {
-		a.full = make(map[string]mappedReply)
+	if a.byPlainSubject == nil {
+		a.byPlainSubject = make(map[string]gatewayReplyEntry)
 	}
-	a.full[full[gatewayReplyPrefixBytes:]] = mappedReply{full, now.Add(GatewayReplyLifetime)}
+	a.byPlainSubject[full[gatewayReplyPrefixBytes:]] = gatewayReplyEntry{full, now.Add(GatewayReplyLifetime)}
 	a.sweepLocked(now)
-	a.any.Store(true)
+	a.nonEmpty.Store(true)
 	return plain
 }
 
@@ -85,7 +85,7 @@ func (a *gatewayReplies) Find(subject []byte) string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.sweepLocked(now)
-	r, ok := a.full[string(subject)]
+	r, ok := a.byPlainSubject[string(subject)]
 	if !ok || now.After(r.expires) {
 		return ""
 	}
@@ -94,32 +94,32 @@ func (a *gatewayReplies) Find(subject []byte) string {
 
 // sweepLocked removes expired entries, at most once per GatewayReplyLifetime.
 func (a *gatewayReplies) sweepLocked(now time.Time) {
-	if now.Sub(a.swept) < GatewayReplyLifetime {
+	if now.Sub(a.lastSweep) < GatewayReplyLifetime {
 		return
 	}
-	a.swept = now
-	for k, r := range a.full {
+	a.lastSweep = now
+	for k, r := range a.byPlainSubject {
 		if now.After(r.expires) {
-			delete(a.full, k)
+			delete(a.byPlainSubject, k)
 		}
 	}
-	if len(a.full) == 0 {
-		a.any.Store(false)
+	if len(a.byPlainSubject) == 0 {
+		a.nonEmpty.Store(false)
 	}
 }
 
-// forwardReply checks whether m is a response to a request from another cluster, and if so sends it to that cluster
+// forwardGatewayReply checks whether m is a response to a request from another cluster, and if so sends it to that cluster
 // only. A server without gateways sends such a response to its leafnode hubs. The result done reports whether m was
 // handled as such a response. [gateway.md 8.3]
-func (p *Publisher) forwardReply(m *Msg) (done, delivered bool) {
+func (p *Publisher) forwardGatewayReply(m *Msg) (done, delivered bool) {
 	switch c := p.conn; {
 	case IsGatewayReply(m.Subject):
 		if p.broker.gateways == nil && m.From.IsLink() {
 			return false, false
 		}
-		return true, p.forwardMapped(m)
-	case c != nil && c.mappedReplies.Any() && m.From == c.Kind():
-		full := c.mappedReplies.Find(m.Subject)
+		return true, p.forwardToRequesterCluster(m)
+	case c != nil && c.gatewayReplies.Any() && m.From == c.Kind():
+		full := c.gatewayReplies.Find(m.Subject)
 		if full == "" {
 			return false, false
 		}
@@ -128,16 +128,16 @@ func (p *Publisher) forwardReply(m *Msg) (done, delivered bool) {
 			return true, false
 		}
 		n.Subject = []byte(full)
-		delivered = p.forwardMapped(n)
+		delivered = p.forwardToRequesterCluster(n)
 		p.Pop()
 		return true, delivered
 	}
 	return false, false
 }
 
-// forwardMapped forwards m, whose subject is a gateway reply subject, toward the requester: through the gateways and,
+// forwardToRequesterCluster forwards m, whose subject is a gateway reply subject, toward the requester: through the gateways and,
 // unless m arrived over a link, to this server's leafnode hubs.
-func (p *Publisher) forwardMapped(m *Msg) (delivered bool) {
+func (p *Publisher) forwardToRequesterCluster(m *Msg) (delivered bool) {
 	if g := p.broker.gateways; g != nil {
 		delivered = g.ForwardReply(p, m)
 	}

@@ -70,12 +70,12 @@ func (c *Conn) Admit(g *Grant) error {
 	if !g.Account.addConn(c) {
 		return protocol.ErrMaxAccountConnections
 	}
-	c.Opened()
+	c.NotifyOpened()
 	return nil
 }
 
-// Opened notifies the Events observer that the connection has its grant and is in use. For clients, Admit calls it.
-func (c *Conn) Opened() {
+// NotifyOpened notifies the Events observer that the connection has its grant and is in use. For clients, Admit calls it.
+func (c *Conn) NotifyOpened() {
 	if e := c.broker.events; e != nil {
 		e.Opened(c)
 	}
@@ -89,7 +89,7 @@ func (c *Conn) setGrant(g *Grant) {
 	c.tracksReplies.Store(g.Permissions.MayRespond())
 	c.setLogPrefix()
 	c.stopExpiryLocked()
-	if !g.Expires.IsZero() && c.reason.Load() == 0 {
+	if !g.Expires.IsZero() && c.closeReason.Load() == 0 {
 		c.expiry = time.AfterFunc(time.Until(g.Expires), func() { c.Fail(protocol.ErrUserExpired) })
 	}
 }
@@ -108,7 +108,7 @@ func (c *Conn) Regrant(g *Grant) {
 	c.setGrant(g)
 	for _, s := range c.Subscriptions() {
 		if g.Permissions.CheckSubscription([]byte(s.subject), []byte(s.queue)) == nil {
-			c.refilter(s, g.Permissions)
+			c.updateFiltered(s, g.Permissions)
 			continue
 		}
 		c.Unsubscribe(s)
@@ -117,9 +117,9 @@ func (c *Conn) Regrant(g *Grant) {
 	}
 }
 
-// refilter recomputes, for the permissions p, whether the messages for s need a permission check each. It also
+// updateFiltered recomputes, for the permissions p, whether the messages for s need a permission check each. It also
 // updates the shadow subscriptions that stream imports have created for s.
-func (c *Conn) refilter(s *Subscription, p *access.Permissions) {
+func (c *Conn) updateFiltered(s *Subscription, p *access.Permissions) {
 	filtered := p.NeedsFilter(s.subject, s.queue)
 	c.mu.Lock()
 	defer c.mu.Unlock()

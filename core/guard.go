@@ -26,16 +26,16 @@ func (b *Broker) LogPanic(what, subject string, value any) {
 // Guard calls f, which may publish on p. If f panics, Guard logs that as LogPanic does, discards the
 // messages that f was publishing, and returns ErrInternal.
 func (p *Publisher) Guard(what, subject string, f func()) (err error) {
-	defer p.recoverTo(p.position(), what, subject, &err)
+	defer p.recoverTo(p.stackPosition(), what, subject, &err)
 	f()
 	return nil
 }
 
-// guarded wraps the handler h so that a panic is recovered and the message is reported as not delivered. Hot path.
-func guarded(h MsgHandler) MsgHandler {
+// withPanicRecovery wraps the handler h so that a panic is recovered and the message is reported as not delivered. Hot path.
+func withPanicRecovery(h MsgHandler) MsgHandler {
 	return func(p *Publisher, s *Subscription, m *Msg) bool {
 		var err error
-		defer p.recoverTo(p.position(), "the handler of", s.subject, &err)
+		defer p.recoverTo(p.stackPosition(), "the handler of", s.subject, &err)
 		return h(p, s, m)
 	}
 }
@@ -43,7 +43,7 @@ func guarded(h MsgHandler) MsgHandler {
 // stackPosition records the depths of a publisher's stacks.
 type stackPosition struct{ frames, links, queues int }
 
-func (p *Publisher) position() stackPosition {
+func (p *Publisher) stackPosition() stackPosition {
 	if p.publishState == nil {
 		return stackPosition{}
 	}
@@ -61,7 +61,7 @@ func (p *Publisher) recoverTo(at stackPosition, what, subject string, err *error
 	p.broker.LogPanic(what, subject, value)
 	p.depth = at.frames
 	if p.publishState != nil {
-		p.forgetLinks(at.links)
+		p.truncateLinks(at.links)
 		p.servedQueues = p.servedQueues[:at.queues]
 	}
 }

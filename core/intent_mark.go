@@ -14,10 +14,10 @@ var intentMarks = [IntentServer + 1]string{
 	IntentOutput: "$_O", IntentAPIResponse: "$_A", IntentFlowControl: "$_F", IntentSourcing: "$_S", intentRemoteEvent: "$_E",
 }
 
-// unmarked lists the subject prefixes for which no intent mark is sent: inboxes, responses to service imports, and
+// unmarkedPrefixes lists the subject prefixes for which no intent mark is sent: inboxes, responses to service imports, and
 // deliveries to mirrors and sources. They cover most of the server's own messages, and nobody maps them to an API
 // subject. API responses are marked even on these subjects, because their mark also limits who receives them.
-var unmarked = [...]string{"_INBOX.", replyPrefix, "$JS.M.", "$JS.S."}
+var unmarkedPrefixes = [...]string{"_INBOX.", replyPrefix, "$JS.M.", "$JS.S."}
 
 // SetRemoteIntents sets whether the server at the other end of the link understands intent marks.
 func (c *Conn) SetRemoteIntents(reads bool) { c.remoteIntents.Store(reads) }
@@ -28,7 +28,7 @@ func (t *linkTarget) markIntent(m *Msg) {
 	if m.intent == intentPeer || m.intent == IntentServer {
 		return
 	}
-	for _, prefix := range unmarked {
+	for _, prefix := range unmarkedPrefixes {
 		if subject.HasPrefix(m.Subject, prefix) && m.intent != IntentAPIResponse {
 			return
 		}

@@ -59,16 +59,16 @@ func (a *Account) setWeight(s *Subscription, weight int32) {
 // changed. The last argument is the difference.
 func (a *Account) reportInterestLocked(s *Subscription, by int32) {
 	if s.queue != "" && s.conn != nil && s.conn.Kind().IsLink() {
-		a.remoteMembers.Add(int64(by))
+		a.remoteQueueMembers.Add(int64(by))
 	}
 	for _, o := range a.broker.subscriptionObservers {
 		o.SubscriptionChanged(s, by)
 	}
 }
 
-// HoldInterest calls fn with the account's interest lock held, so that no subscription can be added or removed
+// WithInterestLock calls fn with the account's interest lock held, so that no subscription can be added or removed
 // meanwhile.
-func (a *Account) HoldInterest(fn func()) {
+func (a *Account) WithInterestLock(fn func()) {
 	a.interestMu.Lock()
 	defer a.interestMu.Unlock()
 	fn()
@@ -93,7 +93,7 @@ func (a *Account) WithSubscriptions(fn func(all iter.Seq[*Subscription])) {
 // announced to other servers like a client's subscription.
 func (a *Account) Handle(subject, queue string, h MsgHandler) (*Subscription, error) {
 	s := newSubscription(a, nil, []byte(subject), []byte(queue), nil, time.Now().UnixNano())
-	s.handler = guarded(h)
+	s.handler = withPanicRecovery(h)
 	if err := a.insertSubscription(s); err != nil {
 		return nil, err
 	}
@@ -103,7 +103,7 @@ func (a *Account) Handle(subject, queue string, h MsgHandler) (*Subscription, er
 // HandlePrivate is like Handle, but the subscription is announced only to leafnodes.
 func (a *Account) HandlePrivate(subject string, h MsgHandler) (*Subscription, error) {
 	s := newSubscription(a, nil, []byte(subject), nil, nil, time.Now().UnixNano())
-	s.handler, s.private = guarded(h), true
+	s.handler, s.private = withPanicRecovery(h), true
 	if err := a.insertSubscription(s); err != nil {
 		return nil, err
 	}
@@ -118,9 +118,9 @@ func (a *Account) AddLoopProbe(subject string) error {
 	return a.insertSubscription(s)
 }
 
-// Unhandle removes a subscription that Handle created. A message whose delivery is in progress may still reach the
+// RemoveHandler removes a subscription that Handle created. A message whose delivery is in progress may still reach the
 // handler.
-func (a *Account) Unhandle(s *Subscription) {
+func (a *Account) RemoveHandler(s *Subscription) {
 	s.closed.Store(true)
 	a.removeSubscription(s)
 	a.removeHandlerShadows(s)
@@ -132,7 +132,7 @@ func (a *Account) Unhandle(s *Subscription) {
 func (c *Conn) Subscribe(subject, queue, sid []byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.reason.Load() != 0 {
+	if c.closeReason.Load() != 0 {
 		return nil
 	}
 	g := c.grant.Load()

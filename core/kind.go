@@ -40,8 +40,8 @@ var kindInfo = [kindCount]struct {
 // String returns the name used in log lines and monitoring.
 func (k Kind) String() string { return kindInfo[k].name }
 
-// Wire returns the number that represents k in trace events. [T-19]
-func (k Kind) Wire() trace.Kind { return kindInfo[k].wire }
+// TraceKind returns the number that represents k in trace events. [T-19]
+func (k Kind) TraceKind() trace.Kind { return kindInfo[k].wire }
 
 // IsLink reports whether k is a connection to another server. A message is sent over a link at most once, however
 // many matching subscriptions the other server has.

@@ -40,7 +40,7 @@ type Measurement struct {
 	ServiceTime   time.Duration // from forwarding the request to receiving the response, including the responder's RTT
 	Total         time.Duration // since Start; 0 without a response
 
-	sent          time.Time // when the service was sent the request
+	sentAt        time.Time // when the service was sent the request
 	replyInterest bool      // whether the reply subject had a subscriber when the request was sent
 }
 
@@ -62,7 +62,7 @@ func (im *ServiceImport) measure(p *Publisher, n, m *Msg) *Measurement {
 	}
 	now := time.Now()
 	ms := &Measurement{
-		Export: im.Export, Exporter: im.From, Requester: im.requesterInfo(p, n).text, Header: header, sent: now,
+		Export: im.Export, Exporter: im.From, Requester: im.requesterInfo(p, n).text, Header: header, sentAt: now,
 		replyInterest: len(m.Reply) > 0 && im.importer.HasInterest(m.Reply),
 	}
 	if p.conn != nil {
@@ -86,7 +86,7 @@ func (ms *Measurement) finishWithResponse(p *Publisher, m *Msg, delivered bool) 
 		return
 	}
 	now := time.Now()
-	ms.ServiceTime, ms.Total = now.Sub(ms.sent), now.Sub(ms.Start)
+	ms.ServiceTime, ms.Total = now.Sub(ms.sentAt), now.Sub(ms.Start)
 	switch {
 	case p.conn == nil:
 	case p.conn.Kind().IsClient():
@@ -107,7 +107,7 @@ func (a *Account) endAbandonedMeasurements() {
 			continue
 		}
 		seen[t] = true
-		for id, reply := range t.measuredFor(a) {
+		for id, reply := range t.measuredRequestsOf(a) {
 			if a.HasInterest(reply) {
 				continue
 			}
@@ -121,13 +121,13 @@ func (a *Account) endAbandonedMeasurements() {
 // latencyReplies counts, by reply subject, the pending requests of an account's users whose latency is measured. With
 // these counts the server notices when a requester unsubscribes, and can report that to the service at once.
 type latencyReplies struct {
-	any     atomic.Bool // whether replies has entries; checked on every unsubscribe
-	mu      sync.Mutex  // guards the field below
-	replies map[string]int
+	nonEmpty atomic.Bool // whether replies has entries; checked on every unsubscribe
+	mu       sync.Mutex  // guards the field below
+	replies  map[string]int
 }
 
 // Any reports whether any measured request is pending.
-func (a *latencyReplies) Any() bool { return a.any.Load() }
+func (a *latencyReplies) Any() bool { return a.nonEmpty.Load() }
 
 // Add records a pending request with the given reply subject.
 func (a *latencyReplies) Add(reply []byte) {
@@ -137,7 +137,7 @@ func (a *latencyReplies) Add(reply []byte) {
 		a.replies = make(map[string]int)
 	}
 	a.replies[string(reply)]++
-	a.any.Store(true)
+	a.nonEmpty.Store(true)
 }
 
 // Remove removes one pending request with the given reply subject.
@@ -147,7 +147,7 @@ func (a *latencyReplies) Remove(reply []byte) {
 	if a.replies[string(reply)]--; a.replies[string(reply)] <= 0 {
 		delete(a.replies, string(reply))
 	}
-	a.any.Store(len(a.replies) > 0)
+	a.nonEmpty.Store(len(a.replies) > 0)
 }
 
 // Matches reports whether pattern matches the reply subject of a pending request.

@@ -12,7 +12,7 @@ import (
 type fakeLatencies struct {
 	mu    sync.Mutex
 	list  []*Measurement
-	timed []*TimedAnswer
+	timed []*TimedResponse
 }
 
 func (f *fakeLatencies) Measured(m *Measurement) {
@@ -21,7 +21,7 @@ func (f *fakeLatencies) Measured(m *Measurement) {
 	f.list = append(f.list, m)
 }
 
-func (f *fakeLatencies) Timed(a *TimedAnswer) {
+func (f *fakeLatencies) Timed(a *TimedResponse) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.timed = append(f.timed, a)

@@ -26,14 +26,14 @@ func (b *Broker) SetSizeLimits(maxPayload int64, maxControlLine int) {
 	b.maxSubject.Store(int64(max(maxControlLine, protocol.DefaultControlLine)))
 }
 
-// MaxSubject returns the maximum length, in bytes, of a subject that does not arrive in a control line, such as a
+// MaxSubjectLen returns the maximum length, in bytes, of a subject that does not arrive in a control line, such as a
 // trace destination or the result of a mapping. It is max_control_line, but at least the default of that option.
-func (b *Broker) MaxSubject() int { return int(b.maxSubject.Load()) }
+func (b *Broker) MaxSubjectLen() int { return int(b.maxSubject.Load()) }
 
-// Outgrows reports whether a mapping or transform has lengthened a subject beyond MaxSubject; from is its input and
+// SubjectGrewTooLong reports whether a mapping or transform has lengthened a subject beyond MaxSubjectLen; from is its input and
 // to is its result. Without this check, a chain of mappings could multiply a subject's length at every step.
-func (b *Broker) Outgrows(from, to []byte) bool {
-	return len(to) > len(from) && len(to) > b.MaxSubject()
+func (b *Broker) SubjectGrewTooLong(from, to []byte) bool {
+	return len(to) > len(from) && len(to) > b.MaxSubjectLen()
 }
 
 // Broker returns the server that the account belongs to.
@@ -66,8 +66,8 @@ func (c *Conn) acceptsPayload(size int) bool {
 	return most == 0 || int64(size) <= most
 }
 
-// maxLine returns how many bytes of arguments the other server of a link accepts in a control line.
-func (c *Conn) maxLine() int { return int(c.peerLimits.lineBytes.Load()) }
+// peerMaxControlLine returns how many bytes of arguments the other server of a link accepts in a control line.
+func (c *Conn) peerMaxControlLine() int { return int(c.peerLimits.lineBytes.Load()) }
 
 // checkLinkMsg returns why a message of size bytes cannot be written to a link, as a
 // trace.NotDelivered reason, or "" if it can.
@@ -75,7 +75,7 @@ func (c *Conn) checkLinkMsg(l *protocol.LinkMsg, size int) string {
 	switch {
 	case !c.acceptsPayload(size):
 		return trace.NotDeliveredTooLarge
-	case !l.WellFormed() || l.ArgBytes() > c.maxLine():
+	case !l.WellFormed() || l.ArgBytes() > c.peerMaxControlLine():
 		return trace.NotDeliveredControlLine
 	}
 	return ""
@@ -88,7 +88,7 @@ func (c *Conn) fitQueues(l *protocol.LinkMsg) (cut bool) {
 	if len(l.Queues) < 2 {
 		return false
 	}
-	excess := l.ArgBytes() - c.maxLine()
+	excess := l.ArgBytes() - c.peerMaxControlLine()
 	if excess <= 0 {
 		return false
 	}
@@ -104,23 +104,23 @@ func (c *Conn) fitQueues(l *protocol.LinkMsg) (cut bool) {
 // MayAnnounce reports whether the interest update i is well formed and short enough to be sent over the link. If it
 // is not, and it adds interest, MayAnnounce counts a drop in acc and logs a warning.
 func (c *Conn) MayAnnounce(acc *Account, i *protocol.Interest) bool {
-	if i.WellFormed() && i.ArgBytes() <= c.maxLine() {
+	if i.WellFormed() && i.ArgBytes() <= c.peerMaxControlLine() {
 		return true
 	}
 	if i.Weight > 0 {
-		acc.Drop(drops.LinkLimit, 1, func() drops.Example { return drops.Example{Subject: i.Subject, To: c.party()} })
-		c.warnLeftOut(acc, "subscription", i.Subject, trace.NotDeliveredControlLine)
+		acc.Drop(drops.LinkLimit, 1, func() drops.Example { return drops.Example{Subject: i.Subject, To: c.dropParty()} })
+		c.warnLinkLimit(acc, "subscription", i.Subject, trace.NotDeliveredControlLine)
 	}
 	return false
 }
 
-// leftOutInterval is the minimum time between two warnings of warnLeftOut for the same link.
-const leftOutInterval = 10 * time.Second
+// limitWarningInterval is the minimum time between two warnings of warnLinkLimit for the same link.
+const limitWarningInterval = 10 * time.Second
 
-// warnLeftOut logs that a message or subscription was not sent over a link.
-func (c *Conn) warnLeftOut(acc *Account, what, subject, why string) {
-	now, last := time.Now().UnixNano(), c.lastLeftOut.Load()
-	if now-last >= int64(leftOutInterval) && c.lastLeftOut.CompareAndSwap(last, now) {
+// warnLinkLimit logs that a message or subscription was not sent over a link.
+func (c *Conn) warnLinkLimit(acc *Account, what, subject, why string) {
+	now, last := time.Now().UnixNano(), c.lastLimitWarning.Load()
+	if now-last >= int64(limitWarningInterval) && c.lastLimitWarning.CompareAndSwap(last, now) {
 		c.broker.log.Warnf("%s - A %s on %.128q of account %q is left out: %s", c, what, subject, acc.name, why)
 	}
 }

@@ -42,7 +42,7 @@ func (c *Conn) SetRemoteAccount(account string) {
 func (c *Conn) AddInterest(acc *Account, subject, queue, origin, key []byte, weight int) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.reason.Load() != 0 || isPositionMark(queue) {
+	if c.closeReason.Load() != 0 || isPositionMark(queue) {
 		return nil
 	}
 	if s := c.subs[string(key)]; s != nil {
@@ -82,10 +82,10 @@ func (c *Conn) Rebind(g *Grant) { c.setGrant(g) }
 // removes the restriction. [leafnode.md 8]
 func (c *Conn) SetSendPermissions(p *access.Permissions) { c.sendPermissions.Store(p) }
 
-// sendDenied checks whether the link's permissions allow sending a message on subject. If queue is not empty, the
+// sendDeniedReason checks whether the link's permissions allow sending a message on subject. If queue is not empty, the
 // check is for a member of that queue group. It returns "" if the message may be sent, and a trace.NotDelivered
 // reason otherwise. [T-31]
-func (c *Conn) sendDenied(subject []byte, queue string) string {
+func (c *Conn) sendDeniedReason(subject []byte, queue string) string {
 	subject = PlainReply(subject)
 	switch p := c.sendPermissions.Load(); {
 	case !c.mayReceive(subject, queue):
@@ -100,12 +100,12 @@ func (c *Conn) sendDenied(subject []byte, queue string) string {
 }
 
 // MaySend reports whether the link's permissions allow this server to send a message on subject.
-func (c *Conn) MaySend(subject []byte) bool { return c.sendDenied(subject, "") == "" }
+func (c *Conn) MaySend(subject []byte) bool { return c.sendDeniedReason(subject, "") == "" }
 
-// MayAnswer reports whether allow_responses lets the other server of a link publish to subject, because that server
+// MayRespond reports whether allow_responses lets the other server of a link publish to subject, because that server
 // was sent a request with this reply subject. If so, it uses up one permitted response.
-func (c *Conn) MayAnswer(subject []byte) bool {
-	return c.tracksReplies.Load() && c.useReply(PlainReply(subject))
+func (c *Conn) MayRespond(subject []byte) bool {
+	return c.tracksReplies.Load() && c.useResponsePermission(PlainReply(subject))
 }
 
 // RemoveInterest removes a subscription of another server; an unknown key is ignored.

@@ -16,11 +16,11 @@ func (c *Conn) setLogPrefix() {
 		remote = c.nc.RemoteAddr().String()
 	}
 	kind := kindInfo[c.Kind()].prefix
-	if netx.WebSocket(c.nc) {
+	if netx.IsWebSocket(c.nc) {
 		kind = kindInfo[c.Kind()].web
 	}
 	prefix := fmt.Sprintf("%s - %s:%d", remote, kind, c.id)
-	if s := c.software(); s != "" {
+	if s := c.clientDescription(); s != "" {
 		prefix += fmt.Sprintf(" - %q", s)
 	}
 	if g := c.grant.Load(); g != nil && g.User != "" {
@@ -29,9 +29,9 @@ func (c *Conn) setLogPrefix() {
 	c.logPrefix.Store(&prefix)
 }
 
-// software returns the client's version, language and name from CONNECT, joined by colons. It returns "" for a link,
+// clientDescription returns the client's version, language and name from CONNECT, joined by colons. It returns "" for a link,
 // and before CONNECT.
-func (c *Conn) software() string {
+func (c *Conn) clientDescription() string {
 	o := c.connect.Load()
 	if o == nil || !c.Kind().IsClient() {
 		return ""
@@ -50,7 +50,7 @@ func (c *Conn) software() string {
 
 // ClientType returns the connection's transport as monitoring and events report it: "websocket" or "nats".
 func (c *Conn) ClientType() string {
-	if netx.WebSocket(c.Transport()) {
+	if netx.IsWebSocket(c.Transport()) {
 		return "websocket"
 	}
 	return "nats"

@@ -87,7 +87,7 @@ func (m *Msg) ReplaceHeader(hdr []byte) { m.setWire(hdr, m.Payload()) }
 // SetRequestInfo sets the value of the request info header, which describes the requester.
 func (m *Msg) SetRequestInfo(value string) {
 	payload := m.Payload()
-	m.header = protocol.AppendWithIdentity(m.header[:0], m.Header(), requestInfo, value)
+	m.header = protocol.AppendWithIdentity(m.header[:0], m.Header(), requestInfoHeader, value)
 	// Swap the buffers instead of overwriting m.wire, because payload may point into it.
 	m.header, m.wire = m.wire, m.header
 	m.appendPayload(payload)

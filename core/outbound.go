@@ -18,7 +18,7 @@ const blockBytes = bufpool.Full
 const (
 	outDirty    uint8 = 1 << iota // a publisher has queued data and will flush it
 	outFlushing                   // a goroutine is writing; no other may
-	outSlow                       // the backlog is above the stall threshold, slowAt
+	outSlow                       // the backlog is above the stall threshold, stallThreshold
 	outPaced                      // a publisher waits for the backlog to shrink
 	outClosed                     // no more data may be queued
 	outHeaders                    // the peer supports headers
@@ -35,20 +35,20 @@ type Outbound struct {
 	// come from bufpool.
 	blocks queue.Deque[block]
 	tail   []byte
-	// lastSent is the length of the last tail that was taken for writing.
-	lastSent int
+	// lastTailLen is the length of the last tail that was taken for writing.
+	lastTailLen int
 
-	pending    int64 // bytes queued but not yet written to the socket
-	maxPending int64 // if pending exceeds this, the connection is a slow consumer
-	slowAt     int64 // if pending exceeds this, publishers are stalled
+	pending        int64 // bytes queued but not yet written to the socket
+	maxPending     int64 // if pending exceeds this, the connection is a slow consumer
+	stallThreshold int64 // if pending exceeds this, publishers are stalled
 
 	sent Traffic // total of the messages queued so far
 	// takenMsgs is the total number of messages in all blocks that have been taken for writing. writtenMsgs is the
 	// total number in all blocks that have been written completely.
 	takenMsgs, writtenMsgs int64
-	notedMsgs              int64         // value of sent.Msgs when Conn.lastActivity was last updated by a flush
+	msgsAtLastActivity     int64         // value of sent.Msgs when Conn.lastActivity was last updated by a flush
 	stalls                 int64         // how often a publisher was stalled
-	relief                 chan struct{} // closed when pending falls below slowAt; nil when nobody waits
+	relief                 chan struct{} // closed when pending falls below stallThreshold; nil when nobody waits
 	drained                chan struct{} // closed when the current flush ends; nil when nobody waits
 }
 
@@ -64,7 +64,7 @@ type block struct {
 func (o *Outbound) setLimit(maxPending int64) {
 	o.mu.Lock()
 	o.maxPending = maxPending
-	o.slowAt = maxPending / 4 * 3
+	o.stallThreshold = maxPending / 4 * 3
 	o.mu.Unlock()
 }
 
@@ -83,7 +83,7 @@ func (o *Outbound) reserveLocked(need int) []byte {
 func (o *Outbound) growLocked(need int) []byte {
 	switch {
 	case o.tail == nil:
-		o.tail = bufpool.Get(min(max(need, o.lastSent), blockBytes))[:0]
+		o.tail = bufpool.Get(min(max(need, o.lastTailLen), blockBytes))[:0]
 	case cap(o.tail) < blockBytes:
 		want := min(max(4*cap(o.tail), len(o.tail)+need), blockBytes)
 		bigger := append(bufpool.Get(want)[:0], o.tail...)
@@ -129,7 +129,7 @@ func (o *Outbound) takeLocked() []byte {
 	}
 	o.tail = nil
 	o.takenMsgs = o.sent.Msgs
-	o.lastSent = len(b)
+	o.lastTailLen = len(b)
 	return b
 }
 
@@ -142,22 +142,22 @@ func (o *Outbound) releaseLocked(b []byte) {
 	bufpool.Put(b)
 }
 
-// wroteLocked subtracts n written bytes from the backlog, and wakes the waiting publishers if the connection has
+// recordWriteLocked subtracts n written bytes from the backlog, and wakes the waiting publishers if the connection has
 // caught up. If the queue was discarded during the write, pending is already 0 and stays 0.
-func (o *Outbound) wroteLocked(n int) {
+func (o *Outbound) recordWriteLocked(n int) {
 	o.pending = max(o.pending-int64(n), 0)
-	if o.flags&outSlow != 0 && o.pending <= o.slowAt {
+	if o.flags&outSlow != 0 && o.pending <= o.stallThreshold {
 		o.flags &^= outSlow
-		o.relieveLocked()
+		o.wakePublishersLocked()
 	}
 	if o.flags&outPaced != 0 && o.pending <= maxBacklog/2 {
 		o.flags &^= outPaced
-		o.relieveLocked()
+		o.wakePublishersLocked()
 	}
 }
 
-// relieveLocked wakes the publishers that are waiting for the backlog to shrink.
-func (o *Outbound) relieveLocked() {
+// wakePublishersLocked wakes the publishers that are waiting for the backlog to shrink.
+func (o *Outbound) wakePublishersLocked() {
 	if o.relief != nil {
 		close(o.relief)
 		o.relief = nil
@@ -177,5 +177,5 @@ func (o *Outbound) discardLocked() {
 	}
 	o.takenMsgs = taken
 	o.pending = 0
-	o.relieveLocked()
+	o.wakePublishersLocked()
 }

@@ -77,7 +77,7 @@ func TestOutboundModel(t *testing.T) {
 			if !bytes.Equal(b[:n], model[:n]) {
 				t.Fatalf("seed %d, step %d: other bytes than were queued", seed, step)
 			}
-			o.wroteLocked(n)
+			o.recordWriteLocked(n)
 			if n < len(b) {
 				o.putBackLocked(b[n:])
 			}
@@ -106,7 +106,7 @@ func TestOutboundGrowth(t *testing.T) {
 		}
 	}
 	for b := o.takeLocked(); b != nil; b = o.takeLocked() {
-		o.wroteLocked(len(b))
+		o.recordWriteLocked(len(b))
 	}
 	if o.pending != 0 || o.tail != nil {
 		t.Fatalf("%d bytes pending after everything was written", o.pending)
@@ -115,7 +115,7 @@ func TestOutboundGrowth(t *testing.T) {
 	if cap(o.tail) != blockBytes {
 		t.Errorf("after a large block the tail starts with %d bytes", cap(o.tail))
 	}
-	o.wroteLocked(len(o.takeLocked()))
+	o.recordWriteLocked(len(o.takeLocked()))
 	o.appendLocked([]byte("x"))
 	if cap(o.tail) != 512 {
 		t.Errorf("after a small block the tail starts with %d bytes", cap(o.tail))
@@ -134,7 +134,7 @@ func TestOutboundLongControlLine(t *testing.T) {
 	var got []byte
 	for b := o.takeLocked(); b != nil; b = o.takeLocked() {
 		got = append(got, b...)
-		o.wroteLocked(len(b))
+		o.recordWriteLocked(len(b))
 	}
 	if want := "before" + string(line) + "x\r\n"; string(got) != want || o.pending != 0 {
 		t.Errorf("%d bytes came out of %d, %d still count as pending", len(got), len(want), o.pending)
@@ -150,7 +150,7 @@ func TestOutboundWriteAfterDiscard(t *testing.T) {
 	m.outbound.appendLocked(make([]byte, 1000))
 	block := m.outbound.takeLocked()
 	m.outbound.discardLocked()
-	m.outbound.wroteLocked(len(block))
+	m.outbound.recordWriteLocked(len(block))
 	m.outbound.mu.Unlock()
 	if p := m.Stats().Pending; p != 0 {
 		t.Errorf("%d bytes pending", p)

@@ -8,10 +8,10 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// firstPing is the maximum delay of a new connection's first PING, before up to 20 % of jitter is added. The short
+// firstPingDelay is the maximum delay of a new connection's first PING, before up to 20 % of jitter is added. The short
 // delay gets the round-trip time measured early, and the jitter keeps clients from all being pinged at once after a
 // restart. [P-23]
-const firstPing = 2 * time.Second
+const firstPingDelay = 2 * time.Second
 
 // rttMaxAge is the age at which the round trip is measured again even if the peer
 // is active.
@@ -19,28 +19,28 @@ const rttMaxAge = time.Hour
 
 // pinger pings a quiet peer and measures the round trip.
 type pinger struct {
-	mu         sync.Mutex
-	timer      *time.Timer // nil before the first ping is due and after stop
-	interval   time.Duration
-	max        int // maximum number of unanswered PINGs before the connection is stale
-	unanswered int // number of PINGs sent since the last PONG
-	sent       time.Time
-	measured   time.Time // when the round-trip time was last measured
-	heard      time.Time // when the peer last sent a PING
-	stopped    bool
-	// awaited has one element for each PING whose PONG has not arrived, oldest first. The element is a channel that
+	mu            sync.Mutex
+	timer         *time.Timer // nil before the first ping is due and after stop
+	interval      time.Duration
+	maxUnanswered int // maximum number of unanswered PINGs before the connection is stale
+	unanswered    int // number of PINGs sent since the last PONG
+	sentAt        time.Time
+	measuredAt    time.Time // when the round-trip time was last measured
+	lastPeerPing  time.Time // when the peer last sent a PING
+	stopped       bool
+	// pongWaiters has one element for each PING whose PONG has not arrived, oldest first. The element is a channel that
 	// the PONG closes, or nil if nobody waits for that PONG.
-	awaited []chan struct{}
+	pongWaiters []chan struct{}
 }
 
 // StartPing starts pinging the peer at the given interval. The connection is closed as stale when more than max PINGs
-// would be unanswered. If early is set, the first PING is sent after about firstPing, unless the interval is shorter.
+// would be unanswered. If early is set, the first PING is sent after about firstPingDelay, unless the interval is shorter.
 // StartPing may be called again with other values; an interval of zero or less stops the pinging.
 func (c *Conn) StartPing(interval time.Duration, max int, early bool) {
 	p := &c.ping
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.interval, p.max = interval, max
+	p.interval, p.maxUnanswered = interval, max
 	if p.stopped {
 		return
 	}
@@ -55,11 +55,11 @@ func (c *Conn) StartPing(interval time.Duration, max int, early bool) {
 	}
 	wait := interval
 	if early {
-		wait = min(interval, firstPing)
+		wait = min(interval, firstPingDelay)
 		wait += rand.N(wait/5 + 1)
 	}
 	if p.timer == nil {
-		p.timer = time.AfterFunc(wait, c.pingDue)
+		p.timer = time.AfterFunc(wait, c.onPingTimer)
 		return
 	}
 	p.timer.Reset(wait)
@@ -69,7 +69,7 @@ func (p *pinger) stop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.stopped = true
-	for len(p.awaited) > 0 {
+	for len(p.pongWaiters) > 0 {
 		p.endOldestLocked()
 	}
 	if p.timer != nil {
@@ -80,15 +80,15 @@ func (p *pinger) stop() {
 // endOldestLocked removes the oldest PING from p.pongWaiters and wakes the goroutine that is waiting for its PONG, if
 // any.
 func (p *pinger) endOldestLocked() {
-	if done := p.awaited[0]; done != nil {
+	if done := p.pongWaiters[0]; done != nil {
 		close(done)
 	}
-	p.awaited = p.awaited[1:]
+	p.pongWaiters = p.pongWaiters[1:]
 }
 
-// pingDue runs when the ping timer fires. It sends a PING if the peer was quiet for a whole interval or the
+// onPingTimer runs when the ping timer fires. It sends a PING if the peer was quiet for a whole interval or the
 // round-trip time has to be measured. If too many PINGs are unanswered, it closes the connection as stale instead.
-func (c *Conn) pingDue() {
+func (c *Conn) onPingTimer() {
 	p := &c.ping
 	p.mu.Lock()
 	if p.stopped || p.interval <= 0 {
@@ -97,16 +97,16 @@ func (c *Conn) pingDue() {
 	}
 	now := time.Now()
 	active := time.Unix(0, c.lastRead.Load())
-	quiet := now.Sub(active) >= p.interval && now.Sub(p.heard) >= p.interval
-	outdated := p.measured.IsZero() || now.Sub(p.measured) > rttMaxAge
+	quiet := now.Sub(active) >= p.interval && now.Sub(p.lastPeerPing) >= p.interval
+	outdated := p.measuredAt.IsZero() || now.Sub(p.measuredAt) > rttMaxAge
 	stale := false
 	send := quiet || outdated
 	if send {
-		if p.unanswered+1 > p.max {
+		if p.unanswered+1 > p.maxUnanswered {
 			stale = true
 		} else {
 			p.unanswered++
-			p.sent, p.awaited = now, append(p.awaited, nil)
+			p.sentAt, p.pongWaiters = now, append(p.pongWaiters, nil)
 		}
 	}
 	p.timer.Reset(p.interval)
@@ -134,10 +134,10 @@ func (c *Conn) LastRead() time.Time { return time.Unix(0, c.lastRead.Load()) }
 func (c *Conn) MeasureRTT() {
 	p := &c.ping
 	p.mu.Lock()
-	send := !p.stopped && p.unanswered == 0 && p.measured.IsZero()
+	send := !p.stopped && p.unanswered == 0 && p.measuredAt.IsZero()
 	if send {
 		p.unanswered++
-		p.sent, p.awaited = time.Now(), append(p.awaited, nil)
+		p.sentAt, p.pongWaiters = time.Now(), append(p.pongWaiters, nil)
 	}
 	p.mu.Unlock()
 	if send {
@@ -150,7 +150,7 @@ func (c *Conn) MeasureRTT() {
 func (c *Conn) Probe() <-chan struct{} {
 	done := make(chan struct{})
 	c.ping.mu.Lock()
-	if c.ping.awaited = append(c.ping.awaited, done); c.ping.stopped {
+	if c.ping.pongWaiters = append(c.ping.pongWaiters, done); c.ping.stopped {
 		c.ping.endOldestLocked()
 	}
 	c.ping.mu.Unlock()
@@ -170,15 +170,15 @@ func (c *Conn) NotePong() {
 	p.mu.Lock()
 	p.unanswered = 0
 	// A PONG for a PING from Probe must not be timed, because p.sentAt belongs to a different PING.
-	probed := len(p.awaited) > 0 && p.awaited[0] != nil
-	if len(p.awaited) > 0 {
+	probed := len(p.pongWaiters) > 0 && p.pongWaiters[0] != nil
+	if len(p.pongWaiters) > 0 {
 		p.endOldestLocked()
 	}
 	now := time.Now()
-	if !p.sent.IsZero() && !probed {
-		p.measured = now
-		c.rtt.Store(max(int64(now.Sub(p.sent)), 1))
-		p.sent = time.Time{}
+	if !p.sentAt.IsZero() && !probed {
+		p.measuredAt = now
+		c.rtt.Store(max(int64(now.Sub(p.sentAt)), 1))
+		p.sentAt = time.Time{}
 	}
 	p.mu.Unlock()
 }
@@ -187,7 +187,7 @@ func (c *Conn) NotePong() {
 func (c *Conn) AnswerPing() {
 	p := &c.ping
 	p.mu.Lock()
-	p.heard = time.Now()
+	p.lastPeerPing = time.Now()
 	p.mu.Unlock()
 	c.Reply([]byte(protocol.PongLine))
 }

@@ -63,7 +63,7 @@ func (m *Msg) NeededPosition() Position {
 	return m.position
 }
 
-// PublishAck is like PublishFor, but publishes the acknowledgement of a write at the given stream position. Later
+// PublishAck is like PublishWithIntent, but publishes the acknowledgement of a write at the given stream position. Later
 // direct gets by the receivers of the acknowledgement see at least that position. A zero position is ignored.
 func (p *Publisher) PublishAck(intent Intent, at Position, acc *Account, subject, header, payload []byte) bool {
 	m := p.Push()
@@ -74,7 +74,7 @@ func (p *Publisher) PublishAck(intent Intent, at Position, acc *Account, subject
 	m.setWire(header, payload)
 	if at != (Position{}) {
 		m.role, m.position = positionWritten, at
-		p.NoteWritten(m)
+		p.RecordWrittenPosition(m)
 	}
 	p.logInternal(m)
 	delivered := p.Publish(m)
@@ -82,42 +82,42 @@ func (p *Publisher) PublishAck(intent Intent, at Position, acc *Account, subject
 	return delivered
 }
 
-// NoteWritten records the stream position of m, if m acknowledges a write, in each client and leafnode connection
+// RecordWrittenPosition records the stream position of m, if m acknowledges a write, in each client and leafnode connection
 // that subscribes to m's subject. Call it before Publish, and again whenever such a message gets a new subject. This
 // is not done in deliver, because a check there would slow down every message.
-func (p *Publisher) NoteWritten(m *Msg) {
+func (p *Publisher) RecordWrittenPosition(m *Msg) {
 	if m.role != positionWritten || m.Account == nil || IsGatewayReply(m.Subject) {
 		return
 	}
 	r := p.match(m.Account, m.Subject)
-	noteWritten(r.Plain, m.position)
+	recordWrittenPosition(r.Plain, m.position)
 	for i := range r.Queues {
-		noteWritten(r.Queues[i].Members, m.position)
+		recordWrittenPosition(r.Queues[i].Members, m.position)
 	}
 }
 
-func noteWritten(subs []*Subscription, at Position) {
+func recordWrittenPosition(subs []*Subscription, at Position) {
 	for _, sub := range subs {
 		c := sub.conn
-		if c == nil || !entersSystem(c.Kind()) {
+		if c == nil || !isClientOrLeafnode(c.Kind()) {
 			continue
 		}
-		if c.written.Load() == nil {
-			c.written.CompareAndSwap(nil, &writtenPositions{byStream: make(map[uint64]Position)})
+		if c.writtenPositions.Load() == nil {
+			c.writtenPositions.CompareAndSwap(nil, &writtenPositions{byStream: make(map[uint64]Position)})
 		}
-		c.written.Load().note(at)
+		c.writtenPositions.Load().record(at)
 	}
 }
 
 const directPrefix = apiPrefix + "DIRECT.GET."
 
-// markRead checks whether m is a direct get, and if so attaches the position of the last write to that stream that
+// setNeededPosition checks whether m is a direct get, and if so attaches the position of the last write to that stream that
 // was acknowledged to the requesting connection.
-func (p *Publisher) markRead(m *Msg) {
+func (p *Publisher) setNeededPosition(m *Msg) {
 	if p.conn == nil || m.From != p.kind {
 		return
 	}
-	w := p.conn.written.Load()
+	w := p.conn.writtenPositions.Load()
 	if w == nil {
 		return
 	}
@@ -139,7 +139,7 @@ type writtenPositions struct {
 	overflowed bool // there were writes to streams that are not in byStream
 }
 
-func (w *writtenPositions) note(at Position) {
+func (w *writtenPositions) record(at Position) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch old, known := w.byStream[at.Stream]; {
@@ -205,5 +205,5 @@ func (p *Publisher) readPosition(m *Msg, mark []byte) {
 	}
 	m.role = role
 	m.position = Position{binary.BigEndian.Uint64(b[0:]), int64(binary.BigEndian.Uint64(b[8:])), binary.BigEndian.Uint64(b[16:])}
-	p.NoteWritten(m)
+	p.RecordWrittenPosition(m)
 }

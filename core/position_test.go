@@ -13,19 +13,19 @@ func TestWrittenPositions(t *testing.T) {
 		{Position{1, 11, 0}, Position{1, 11, 0}},
 		{Position{1, 10, 9}, Position{1, 11, 0}},
 	} {
-		w.note(c.noted)
+		w.record(c.noted)
 		if got, ok := w.find(1); !ok || got != c.want {
 			t.Errorf("after %v: %v, want %v", c.noted, got, c.want)
 		}
 	}
 	for stream := range uint64(maxWrittenStreams) {
-		w.note(Position{stream, 12, 1})
+		w.record(Position{stream, 12, 1})
 	}
 	if got, ok := w.find(5000); ok {
 		t.Errorf("a stream without writes needs %v", got)
 	}
-	w.note(Position{5000, 12, 1})
-	w.note(Position{1, 12, 2})
+	w.record(Position{5000, 12, 1})
+	w.record(Position{1, 12, 2})
 	if got, ok := w.find(5000); !ok || got != (Position{5000, Latest, Latest}) || len(w.byStream) != maxWrittenStreams {
 		t.Errorf("past the limit: %v, with %d streams", got, len(w.byStream))
 	}

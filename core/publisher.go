@@ -27,12 +27,12 @@ type Publisher struct {
 	accounts map[*Account]*accountState
 	active   []*accountState // the states used in this batch
 
-	toFlush []*Conn            // destinations that this publisher will flush
-	writes  *sharedWork[*Conn] // flushes several destinations in parallel; nil until first needed
-	traces  []*trace.Recorder  // completed traces, to be published at the end of the batch
-	stalled time.Duration      // total time that the publisher was stalled in this batch
-	paced   int64              // the receiver's Outbound.writtenMsgs at the last pause in keepPace
-	allowed access.Cache       // caches checks of the connection's publish permissions
+	toFlush            []*Conn            // destinations that this publisher will flush
+	parallelFlush      *sharedWork[*Conn] // flushes several destinations in parallel; nil until first needed
+	traces             []*trace.Recorder  // completed traces, to be published at the end of the batch
+	stalled            time.Duration      // total time that the publisher was stalled in this batch
+	writtenAtLastPause int64              // the receiver's Outbound.writtenMsgs at the last pause in pauseForBacklog
+	permissionCache    access.Cache       // caches checks of the connection's publish permissions
 }
 
 // publishState is the part of a Publisher that is allocated on the first publish. Most connections of a large server
@@ -48,7 +48,7 @@ type publishState struct {
 	burst          burst            // buffered messages to one subject
 	random         rand.PCG
 	batchTime      time.Time // cached result of Publisher.now; zero until its first call in a batch
-	info           infoCache
+	info           requestInfoCache
 	subjectScratch []byte   // scratch for the subject of an imported message
 	traceScratch   []byte   // scratch for a trace message
 	destScratch    []byte   // scratch for the destination subject of a trace message

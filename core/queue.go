@@ -12,10 +12,10 @@ import (
 // it. If the chosen member is on another server, its link is added to p.links, for sendToLinks to send the message.
 // Subscriptions with the same queue name form one group, even if their subjects differ. [P-17]
 func (p *Publisher) publishQueues(groups []sublist.Group[*Subscription], m *Msg, first int) (delivered bool) {
-	remote := m.Account.remoteMembers.Load() > 0
+	remote := m.Account.remoteQueueMembers.Load() > 0
 	for i := range groups {
 		g := &groups[i]
-		if m.QueuesOnly && !HasName(m.Queues, g.Name) {
+		if m.QueuesOnly && !ContainsQueue(m.Queues, g.Name) {
 			continue
 		}
 		var served, here bool
@@ -93,7 +93,7 @@ func (p *Publisher) offerMember(sub *Subscription, m *Msg) bool {
 func (p *Publisher) offerWeighted(g *sublist.Group[*Subscription], m *Msg, first int) (served, here bool) {
 	total := 0
 	for _, sub := range g.Members {
-		if p.eligible(sub, m) && !sub.behindLeafnode() {
+		if p.isEligibleMember(sub, m) && !sub.behindLeafnode() {
 			total += int(sub.weight.Load())
 		}
 	}
@@ -104,7 +104,7 @@ func (p *Publisher) offerWeighted(g *sublist.Group[*Subscription], m *Msg, first
 	}
 	leafs := 0
 	for _, sub := range g.Members {
-		if p.eligible(sub, m) && sub.behindLeafnode() {
+		if p.isEligibleMember(sub, m) && sub.behindLeafnode() {
 			leafs += int(sub.weight.Load())
 		}
 	}
@@ -156,7 +156,7 @@ func (p *Publisher) mayRedirectTo(sub *Subscription, m *Msg) bool {
 func (p *Publisher) offerFrom(g *sublist.Group[*Subscription], m *Msg, first, draw int, leafs bool) (served, here bool) {
 	start := 0
 	for i, sub := range g.Members {
-		if !p.eligible(sub, m) || sub.behindLeafnode() != leafs {
+		if !p.isEligibleMember(sub, m) || sub.behindLeafnode() != leafs {
 			continue
 		}
 		if draw -= int(sub.weight.Load()); draw < 0 {
@@ -166,7 +166,7 @@ func (p *Publisher) offerFrom(g *sublist.Group[*Subscription], m *Msg, first, dr
 	}
 	for k := range g.Members {
 		sub := g.Members[(start+k)%len(g.Members)]
-		if !p.eligible(sub, m) || sub.behindLeafnode() != leafs {
+		if !p.isEligibleMember(sub, m) || sub.behindLeafnode() != leafs {
 			continue
 		}
 		if sub.conn != nil && sub.conn.Kind().IsLink() {
@@ -180,17 +180,17 @@ func (p *Publisher) offerFrom(g *sublist.Group[*Subscription], m *Msg, first, dr
 	return false, false
 }
 
-// eligible reports whether m may be sent to the queue group member sub. This is checked before a member is chosen, so
+// isEligibleMember reports whether m may be sent to the queue group member sub. This is checked before a member is chosen, so
 // that the group does not lose the message by choosing a member that cannot receive it.
-func (p *Publisher) eligible(sub *Subscription, m *Msg) bool {
+func (p *Publisher) isEligibleMember(sub *Subscription, m *Msg) bool {
 	if c := sub.conn; c != nil && c.Kind().IsLink() {
-		return !(m.imported && sub.imported != nil) && p.mayForward(sub, m) && c.sendDenied(p.localSubject(sub.imported, m.Subject), sub.queue) == ""
+		return !(m.imported && sub.imported != nil) && p.mayForward(sub, m) && c.sendDeniedReason(p.localSubject(sub.imported, m.Subject), sub.queue) == ""
 	}
 	return sub.conn == nil || mayReach(m.From, sub.conn.Kind())
 }
 
-// HasName reports whether queues contains name.
-func HasName(queues [][]byte, name string) bool {
+// ContainsQueue reports whether queues contains name.
+func ContainsQueue(queues [][]byte, name string) bool {
 	for _, q := range queues {
 		if string(q) == name {
 			return true

@@ -33,24 +33,24 @@ func (c *Conn) readLoop() {
 	buf := bufpool.Get(minRead)
 	buf = buf[:cap(buf)]
 	defer func() { bufpool.Put(buf) }()
-	have, small := 0, 0
-	for c.reason.Load() == 0 {
-		n, err := c.nc.Read(buf[have:])
+	buffered, smallReads := 0, 0
+	for c.closeReason.Load() == 0 {
+		n, err := c.nc.Read(buf[buffered:])
 		if n > 0 {
-			have += n
+			buffered += n
 			c.lastRead.Store(time.Now().UnixNano())
-			used, need, opErr := c.peer.Process(buf[:have])
+			used, need, opErr := c.peer.Process(buf[:buffered])
 			c.publisher.EndBatch()
 			if opErr != nil {
 				c.closeWithError(opErr)
 				return
 			}
 			c.publisher.awaitThrottles()
-			small = shrinkCount(small, have, len(buf))
-			have = copy(buf, buf[used:have])
-			if want := nextReadSize(len(buf), have, n, need, small); want != len(buf) {
-				buf = resize(buf, have, want)
-				small = 0
+			smallReads = countSmallReads(smallReads, buffered, len(buf))
+			buffered = copy(buf, buf[used:buffered])
+			if want := nextReadSize(len(buf), buffered, n, need, smallReads); want != len(buf) {
+				buf = resizeReadBuffer(buf, buffered, want)
+				smallReads = 0
 			}
 		}
 		if err != nil {
@@ -60,40 +60,40 @@ func (c *Conn) readLoop() {
 	}
 }
 
-// shrinkCount returns the updated number of consecutive reads that used less than half of the buffer, given the
+// countSmallReads returns the updated number of consecutive reads that used less than half of the buffer, given the
 // previous number, smallReads.
-func shrinkCount(small, have, size int) int {
-	if have < size/2 {
-		return small + 1
+func countSmallReads(smallReads, buffered, size int) int {
+	if buffered < size/2 {
+		return smallReads + 1
 	}
 	return 0
 }
 
 // nextReadSize returns the size of the read buffer for the next read. The buffer has the given size, and buffered is
 // the number of unprocessed bytes in it. The last read returned n bytes, need is the number of bytes missing from the
-// incomplete operation, and smallReads is the count from shrinkCount.
-func nextReadSize(size, have, n, need, small int) int {
+// incomplete operation, and smallReads is the count from countSmallReads.
+func nextReadSize(size, buffered, n, need, smallReads int) int {
 	switch {
-	case have+need > size:
+	case buffered+need > size:
 		// Grow in limited steps, because the peer may never send the bytes that it has announced. But at least double
 		// the size, because the length of an incomplete control line is unknown.
-		return min(max(have+need, 2*size), 2*max(size, maxRead))
-	case size > maxRead && have == 0 && small > 0:
+		return min(max(buffered+need, 2*size), 2*max(size, maxRead))
+	case size > maxRead && buffered == 0 && smallReads > 0:
 		return maxRead
-	case have+n >= size && size < maxRead:
+	case buffered+n >= size && size < maxRead:
 		return 2 * size
-	case small > shrinkAfter && size > minRead && have+need <= size/2:
+	case smallReads > shrinkAfter && size > minRead && buffered+need <= size/2:
 		return size / 2
 	}
 	return size
 }
 
-// resize replaces buf with a pooled buffer of at least want bytes, and copies buf[:buffered] to it. The new buffer
+// resizeReadBuffer replaces buf with a pooled buffer of at least want bytes, and copies buf[:buffered] to it. The new buffer
 // uses any extra capacity of the pooled block, up to maxRead.
-func resize(buf []byte, have, want int) []byte {
+func resizeReadBuffer(buf []byte, buffered, want int) []byte {
 	next := bufpool.Get(want)
 	next = next[:max(want, min(cap(next), maxRead))]
-	copy(next, buf[:have])
+	copy(next, buf[:buffered])
 	bufpool.Put(buf)
 	return next
 }

@@ -90,11 +90,11 @@ func TestAllowedSubjectsNeedNoResponse(t *testing.T) {
 	asker := b.join(KindClient, "")
 	svc.sub("req 1")
 	request(asker, svc, "free")
-	if svc.useReply([]byte("free")) {
+	if svc.useResponsePermission([]byte("free")) {
 		t.Error("the permission to answer was kept")
 	}
 	request(asker, svc, "rep")
-	if !svc.useReply([]byte("rep")) {
+	if !svc.useResponsePermission([]byte("rep")) {
 		t.Error("no permission to answer")
 	}
 }

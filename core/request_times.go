@@ -8,15 +8,15 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// latencyMark is the suffix of the reply subject of a request whose latency is measured. The token before it is the
+// latencyReplySuffix is the suffix of the reply subject of a request whose latency is measured. The token before it is the
 // name of the measuring server: "_R_.XXXXXX.YYYYYY.NNNNNNNN.T".
-const latencyMark = ".T"
+const latencyReplySuffix = ".T"
 
 const latencyReplyPrefix = protocol.ServiceReplyPrefix
 
 // isLatencyReply reports whether a reply subject belongs to a measured request.
 func isLatencyReply(reply []byte) bool {
-	return len(reply) > len(latencyReplyPrefix)+len(latencyMark) && string(reply[len(reply)-len(latencyMark):]) == latencyMark && string(reply[:len(latencyReplyPrefix)]) == latencyReplyPrefix
+	return len(reply) > len(latencyReplyPrefix)+len(latencyReplySuffix) && string(reply[len(reply)-len(latencyReplySuffix):]) == latencyReplySuffix && string(reply[:len(latencyReplyPrefix)]) == latencyReplyPrefix
 }
 
 // requestTimes records the delivery times of the requests to one client whose latency another server measures. An
@@ -62,9 +62,9 @@ func (t *requestTimes) End(reply []byte) (began time.Time, found bool) {
 	return began, found
 }
 
-// TimedAnswer is the time that a client of this server took to respond to a request that another server
+// TimedResponse is the time that a client of this server took to respond to a request that another server
 // measures.
-type TimedAnswer struct {
+type TimedResponse struct {
 	Account   *Account
 	Request   string // the request's reply subject
 	Measurer  string // the name of the measuring server, a token of Request
@@ -94,7 +94,7 @@ func (c *Conn) reportResponseTime(t *requestTimes, m *Msg) {
 		return
 	}
 	tokens := bytes.Split(m.Subject, []byte("."))
-	c.broker.latencies.Timed(&TimedAnswer{
+	c.broker.latencies.Timed(&TimedResponse{
 		Account: m.Account, Request: string(m.Subject), Measurer: string(tokens[len(tokens)-2]), Responder: c,
 		Start: began, Total: time.Since(began),
 	})

@@ -59,9 +59,9 @@ const (
 	classReplication                 // Raft messages and requests between servers
 )
 
-// ownReach maps each intent of the server's own messages to the subject classes that such a message may be published
+// allowedClassesByIntent maps each intent of the server's own messages to the subject classes that such a message may be published
 // to, as a bit set.
-var ownReach = [...]uint8{
+var allowedClassesByIntent = [...]uint8{
 	IntentOutput:      1<<classOrdinary | 1<<classServerResponse,
 	IntentAPIResponse: 1 << classOrdinary,
 	IntentFlowControl: 1<<classOrdinary | 1<<classFlowControl,
@@ -96,8 +96,8 @@ func FinalSubject(s []byte) []byte {
 	return s
 }
 
-// classify returns the class of a subject in the account.
-func (a *Account) classify(s []byte) subjectClass {
+// classifySubject returns the class of a subject in the account.
+func (a *Account) classifySubject(s []byte) subjectClass {
 	s = FinalSubject(s)
 	if rest, ok := cutPrefix(s, protocol.StreamPrefix); ok {
 		return classifyJetStream(rest)
@@ -173,17 +173,17 @@ func (p *Publisher) importsSystemAPI(sub *Subscription, m *Msg) bool {
 // sourcingRequests are the prefixes of the API requests in classSourcing.
 var sourcingRequests = [...]string{"CONSUMER.CREATE.", "CONSUMER.RESET.", "CONSUMER.INFO.", "CONSUMER.DELETE.", "STREAM.INFO."}
 
-// ForServersOnly reports whether no client may publish to a subject, whatever its permissions.
+// IsServerOnlySubject reports whether no client may publish to a subject, whatever its permissions.
 // [P-32]
-func (a *Account) ForServersOnly(subject []byte) bool {
-	return a.classify(subject) >= classServerEvent
+func (a *Account) IsServerOnlySubject(subject []byte) bool {
+	return a.classifySubject(subject) >= classServerEvent
 }
 
 // mayReachClass reports whether m may be published to a subject of the given class.
 func (m *Msg) mayReachClass(class subjectClass) bool {
 	switch {
 	case m.intent != intentPeer:
-		return ownReach[m.intent]&(1<<class) != 0
+		return allowedClassesByIntent[m.intent]&(1<<class) != 0
 	// Only routes and gateways carry replication. A message with an Origin was forwarded from a leafnode by an older
 	// server.
 	case class == classReplication:
@@ -197,7 +197,7 @@ func (m *Msg) mayReachClass(class subjectClass) bool {
 // admitReserved reports whether m may be published to its subject, and counts it as dropped if not.
 func (p *Publisher) admitReserved(m *Msg) bool {
 	acc := m.Account
-	if !m.mayReachClass(acc.classify(m.Subject)) {
+	if !m.mayReachClass(acc.classifySubject(m.Subject)) {
 		if m.Trace != nil {
 			m.Trace.Fail(trace.PublishDenied(string(m.Subject)))
 		}
@@ -206,7 +206,7 @@ func (p *Publisher) admitReserved(m *Msg) bool {
 	}
 	// A system account user could forge a request info header that names another account, and other servers could not
 	// tell it from a header set by an import. So overwrite the header with the user's own account.
-	if m.From.IsClient() && m.importedBy == nil && acc.IsSystemAPI(m.Subject) && protocol.HasIdentity(m.Header(), requestInfo) {
+	if m.From.IsClient() && m.importedBy == nil && acc.IsSystemAPI(m.Subject) && protocol.HasIdentity(m.Header(), requestInfoHeader) {
 		m.SetRequestInfo(`{"acc":` + strconv.Quote(acc.name) + "}")
 	}
 	return true
@@ -239,7 +239,7 @@ func (p *Publisher) publishPrivate(m *Msg, prefix string) (delivered bool) {
 		if sub.imported != nil || !strings.HasPrefix(sub.subject, prefix) {
 			continue
 		}
-		if c := sub.conn; c != nil && (c.Kind().IsClient() || c.Kind().IsLeafnode() && !leafnodeMayHear(sub.subject)) {
+		if c := sub.conn; c != nil && (c.Kind().IsClient() || c.Kind().IsLeafnode() && !leafnodeMayReceivePrivate(sub.subject)) {
 			continue
 		}
 		delivered = p.offerPlain(sub, m, first) || delivered
@@ -249,16 +249,16 @@ func (p *Publisher) publishPrivate(m *Msg, prefix string) (delivered bool) {
 		delivered = true
 	}
 	if !delivered && p.dropped == dropped {
-		p.dropUnwanted(m)
+		p.dropNoInterest(m)
 	}
 	return delivered
 }
 
-// leafnodeMayHear reports whether a leafnode's subscription to pattern may receive private messages. API requests are
+// leafnodeMayReceivePrivate reports whether a leafnode's subscription to pattern may receive private messages. API requests are
 // allowed, because a leafnode that extends the JetStream domain serves the API. Service responses are allowed only if
 // the pattern spells out the reply token, as a leafnode's subscription for the responses to its own imports does.
 // Replication messages are never allowed.
-func leafnodeMayHear(pattern string) bool {
+func leafnodeMayReceivePrivate(pattern string) bool {
 	if rest, ok := strings.CutPrefix(pattern, replyPrefix); ok {
 		return rest[0] != '*' && rest[0] != '>'
 	}
@@ -271,7 +271,7 @@ func (c *Conn) SetRelaysAPI(relays bool) { c.relaysAPI.Store(relays) }
 // MarkRemoteEvent marks m, if it is a server event, as having arrived over a link that does not carry this server's
 // API requests. The mark is forwarded to other servers with the message.
 func (m *Msg) MarkRemoteEvent() {
-	if m.intent == intentPeer && m.Account.classify(m.Subject) == classServerEvent {
+	if m.intent == intentPeer && m.Account.classifySubject(m.Subject) == classServerEvent {
 		m.intent = intentRemoteEvent
 	}
 }
@@ -279,17 +279,17 @@ func (m *Msg) MarkRemoteEvent() {
 // IsRemoteEvent reports whether m was marked by MarkRemoteEvent, on this server or on a server that forwarded m.
 func (m *Msg) IsRemoteEvent() bool { return m.intent == intentRemoteEvent }
 
-// withholds reports whether m must not be sent over the link c even though c has matching interest. That applies to
+// mustWithhold reports whether m must not be sent over the link c even though c has matching interest. That applies to
 // API responses and leafnodes that do not relay the API. Interest alone proves nothing, because a server's reply
 // prefix is announced to every leafnode of the system account, and any of them could subscribe to it.
-func (c *Conn) withholds(m *Msg) bool {
+func (c *Conn) mustWithhold(m *Msg) bool {
 	return m.intent == IntentAPIResponse && c.Kind().IsLeafnode() && !c.relaysAPI.Load()
 }
 
-// isPlain reports whether s is neither reserved nor private, so that messages from clients and links on s need none
+// isUnrestricted reports whether s is neither reserved nor private, so that messages from clients and links on s need none
 // of the checks in this file.
-func (a *Account) isPlain(s []byte) bool {
-	return !mayBeReserved(s) || a.classify(s) == classOrdinary && a.privatePrefix(s) == ""
+func (a *Account) isUnrestricted(s []byte) bool {
+	return !mayBeReserved(s) || a.classifySubject(s) == classOrdinary && a.privatePrefix(s) == ""
 }
 
 func cutPrefix(s []byte, prefix string) (rest []byte, ok bool) {

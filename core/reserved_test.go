@@ -55,7 +55,7 @@ func TestOwnMessagesReachByIntent(t *testing.T) {
 		var got []Intent
 		for _, intent := range all {
 			arrived = false
-			if p.PublishFor(intent, acc, []byte(c.subject), nil, nil, nil); arrived {
+			if p.PublishWithIntent(intent, acc, []byte(c.subject), nil, nil, nil); arrived {
 				got = append(got, intent)
 			}
 		}
@@ -66,7 +66,7 @@ func TestOwnMessagesReachByIntent(t *testing.T) {
 			t.Errorf("%s: %d messages are counted as denied", c.subject, n)
 		}
 		const gateway = "_GR_.cccccc.ssssss."
-		if acc.classify([]byte(gateway+gateway+c.subject)) != acc.classify([]byte(c.subject)) {
+		if acc.classifySubject([]byte(gateway+gateway+c.subject)) != acc.classifySubject([]byte(c.subject)) {
 			t.Errorf("%s has another class as the reply of a gateway", c.subject)
 		}
 	}

@@ -24,19 +24,19 @@ type responseTable struct {
 	account       *Account
 	prefix        []byte // "_R_.XXXXXX."
 	lookupSubject []byte // the subject used for all responses in subscription lookups; see responseLookupSubject
-	began         time.Time
+	created       time.Time
 
-	mu        sync.Mutex // guards the fields below
-	places    []response // the slots; their number is 0 or a power of two
-	nextPlace int        // index at which the search for a free slot starts
-	pending   int
-	timer     *time.Timer
-	timerDue  time.Duration // when the timer fires, relative to the table's creation; 0 if it is not set
+	mu       sync.Mutex      // guards the fields below
+	slots    []responseEntry // the slots; their number is 0 or a power of two
+	nextSlot int             // index at which the search for a free slot starts
+	pending  int
+	timer    *time.Timer
+	timerDue time.Duration // when the timer fires, relative to the table's creation; 0 if it is not set
 }
 
-// response is an entry of a responseTable. It awaits either the responses to a request, or the trace messages of the
+// responseEntry is an entry of a responseTable. It awaits either the responses to a request, or the trace messages of the
 // servers that a traced request reaches after the import. It occupies two cache lines.
-type response struct {
+type responseEntry struct {
 	id      token.Token     // 0 if the slot is free
 	expires time.Duration   // relative to the table's creation
 	im      *ServiceImport  // the import through which the request arrived
@@ -53,46 +53,46 @@ type responseExtras struct {
 }
 
 // subject returns the requester's reply subject.
-func (r *response) subject() []byte {
+func (r *responseEntry) subject() []byte {
 	if r.extras != nil && r.extras.reply != nil {
 		return r.extras.reply
 	}
 	return r.reply[:r.length]
 }
 
-// minPlaces is the minimum number of slots in a responseTable.
-const minPlaces = 16
+// minSlots is the minimum number of slots in a responseTable.
+const minSlots = 16
 
-// expect adds an entry whose responses will be forwarded to reply in the importing account, and returns the entry's
+// addEntry adds an entry whose responses will be forwarded to reply in the importing account, and returns the entry's
 // token. The last argument may be nil.
-func (t *responseTable) expect(p *Publisher, im *ServiceImport, reply []byte, more *responseExtras) token.Token {
-	now := p.now().Sub(t.began)
+func (t *responseTable) addEntry(p *Publisher, im *ServiceImport, reply []byte, extras *responseExtras) token.Token {
+	now := p.now().Sub(t.created)
 	expires := now + im.Export.threshold()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if 2*t.pending >= len(t.places) {
+	if 2*t.pending >= len(t.slots) {
 		t.growLocked()
 	}
-	mask := len(t.places) - 1
-	for t.places[t.nextPlace&mask].id != 0 {
-		t.nextPlace++
+	mask := len(t.slots) - 1
+	for t.slots[t.nextSlot&mask].id != 0 {
+		t.nextSlot++
 	}
-	at := t.nextPlace & mask
-	t.nextPlace = at + 1
-	r := &t.places[at]
-	r.id, r.expires = token.New(at, len(t.places)), expires
+	at := t.nextSlot & mask
+	t.nextSlot = at + 1
+	r := &t.slots[at]
+	r.id, r.expires = token.New(at, len(t.slots)), expires
 	if r.im != im {
 		r.im = im
 	}
 	if len(reply) > len(r.reply) {
-		if more == nil {
-			more = new(responseExtras)
+		if extras == nil {
+			extras = new(responseExtras)
 		}
-		more.reply = append([]byte(nil), reply...)
+		extras.reply = append([]byte(nil), reply...)
 	}
-	if more != nil {
-		r.extras = more
-		if ms := more.measurement; ms != nil && ms.replyInterest {
+	if extras != nil {
+		r.extras = extras
+		if ms := extras.measurement; ms != nil && ms.replyInterest {
 			im.importer.measuredReplies.Add(reply)
 		}
 	}
@@ -105,27 +105,27 @@ func (t *responseTable) expect(p *Publisher, im *ServiceImport, reply []byte, mo
 }
 
 func (t *responseTable) growLocked() {
-	old := t.places
-	t.places = make([]response, max(2*len(old), minPlaces))
+	old := t.slots
+	t.slots = make([]responseEntry, max(2*len(old), minSlots))
 	for i := range old {
 		if id := old[i].id; id != 0 {
-			t.places[id.Place(len(t.places))] = old[i]
+			t.slots[id.Index(len(t.slots))] = old[i]
 		}
 	}
 }
 
 // findLocked returns the entry with the given token, or nil if there is none.
-func (t *responseTable) findLocked(id token.Token) *response {
-	if id == 0 || len(t.places) == 0 {
+func (t *responseTable) findLocked(id token.Token) *responseEntry {
+	if id == 0 || len(t.slots) == 0 {
 		return nil
 	}
-	if r := &t.places[id.Place(len(t.places))]; r.id == id {
+	if r := &t.slots[id.Index(len(t.slots))]; r.id == id {
 		return r
 	}
 	return nil
 }
 
-func (t *responseTable) removeLocked(r *response) {
+func (t *responseTable) removeLocked(r *responseEntry) {
 	r.id = 0
 	if r.extras != nil {
 		if ms := r.extras.measurement; ms != nil && ms.replyInterest {
@@ -151,14 +151,14 @@ func (t *responseTable) remove(id token.Token) (measured *Measurement) {
 	return measured
 }
 
-// measuredFor returns, by token, the reply subjects of the pending measured requests from the given account. It
+// measuredRequestsOf returns, by token, the reply subjects of the pending measured requests from the given account. It
 // includes only requests whose reply subject had a subscriber when they were sent.
-func (t *responseTable) measuredFor(requester *Account) map[token.Token][]byte {
+func (t *responseTable) measuredRequestsOf(requester *Account) map[token.Token][]byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	found := make(map[token.Token][]byte)
-	for i := range t.places {
-		r := &t.places[i]
+	for i := range t.slots {
+		r := &t.slots[i]
 		if r.id != 0 && r.im.importer == requester && r.extras != nil && r.extras.measurement != nil && r.extras.measurement.replyInterest {
 			found[r.id] = bytes.Clone(r.subject())
 		}
@@ -170,25 +170,25 @@ func (t *responseTable) measuredFor(requester *Account) map[token.Token][]byte {
 // is no entry, and the requester's reply subject appended to dst. The entry is removed if m is the last response: the
 // single response of an ordinary service, or the empty message without headers that ends a streamed or chunked
 // response.
-func (t *responseTable) lookup(p *Publisher, id token.Token, m *Msg, dst []byte) (im *ServiceImport, reply []byte, more *responseExtras) {
+func (t *responseTable) lookup(p *Publisher, id token.Token, m *Msg, dst []byte) (im *ServiceImport, reply []byte, extras *responseExtras) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.findLocked(id)
 	if r == nil {
 		return nil, dst, nil
 	}
-	im, more = r.im, r.extras
+	im, extras = r.im, r.extras
 	reply = append(dst, r.subject()...)
 	switch {
-	case more != nil && more.returns != nil:
+	case extras != nil && extras.returns != nil:
 	case im.Export.Response == ResponseSingle || m.Size() == 0:
 		if m.Trace == nil || !m.Trace.Only() {
 			t.removeLocked(r)
 		}
 	default:
-		r.expires = p.now().Sub(t.began) + im.Export.threshold()
+		r.expires = p.now().Sub(t.created) + im.Export.threshold()
 	}
-	return im, reply, more
+	return im, reply, extras
 }
 
 // armLocked sets the expiry timer to fire at the time expires. The timer is not reset when an entry is removed:
@@ -213,9 +213,9 @@ func (t *responseTable) stop() {
 	}
 }
 
-// sweepPausePerPlace, multiplied by the number of slots, is the minimum time between two sweeps for expired entries.
+// sweepPausePerSlot, multiplied by the number of slots, is the minimum time between two sweeps for expired entries.
 // It is about a hundred times as long as checking one slot takes.
-const sweepPausePerPlace = 200 * time.Nanosecond
+const sweepPausePerSlot = 200 * time.Nanosecond
 
 // expire removes expired entries and reports their measurements.
 func (t *responseTable) expire() {
@@ -229,11 +229,11 @@ func (t *responseTable) expire() {
 func (t *responseTable) removeExpired() (measured []*Measurement) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now := time.Since(t.began)
+	now := time.Since(t.created)
 	t.timerDue = 0
 	next := time.Duration(0)
-	for i := range t.places {
-		r := &t.places[i]
+	for i := range t.slots {
+		r := &t.slots[i]
 		switch {
 		case r.id == 0:
 		case r.expires <= now:
@@ -246,9 +246,9 @@ func (t *responseTable) removeExpired() (measured []*Measurement) {
 		}
 	}
 	if t.pending == 0 {
-		t.places = nil
+		t.slots = nil
 		return measured
 	}
-	t.armLocked(now, max(next, now+sweepPausePerPlace*time.Duration(len(t.places))))
+	t.armLocked(now, max(next, now+sweepPausePerSlot*time.Duration(len(t.slots))))
 	return measured
 }

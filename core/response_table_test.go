@@ -93,7 +93,7 @@ func TestManyRequestsAreOpen(t *testing.T) {
 	answer := &Msg{Wire: []byte("answer" + crlf)}
 	for i := range 5_000 {
 		name := strings.Repeat("long.", random.IntN(40)) + string(token.New(i%64, 64).Append(nil))
-		open[name] = table.expect(p, im, []byte(name), nil)
+		open[name] = table.addEntry(p, im, []byte(name), nil)
 		for random.IntN(3) == 0 && len(open) > 0 {
 			for name, id := range open {
 				if _, reply, _ := table.lookup(p, id, answer, nil); string(reply) != name {
@@ -131,8 +131,8 @@ func TestResponsesAreForgotten(t *testing.T) {
 		table := svc.Account().responseTable()
 		table.mu.Lock()
 		defer table.mu.Unlock()
-		if table.pending != 0 || table.places != nil {
-			t.Errorf("%d are open in %d places", table.pending, len(table.places))
+		if table.pending != 0 || table.slots != nil {
+			t.Errorf("%d are open in %d places", table.pending, len(table.slots))
 		}
 	})
 }

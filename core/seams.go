@@ -67,7 +67,7 @@ type Latencies interface {
 	// Measured is called when a request that this server measures has ended.
 	Measured(m *Measurement)
 	// Timed is called when a client of this server has responded to a request that another server measures.
-	Timed(a *TimedAnswer)
+	Timed(a *TimedResponse)
 }
 
 // MsgHandler receives the messages of an internal subscription. It is called synchronously on the publisher's

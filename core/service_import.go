@@ -16,7 +16,7 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-const requestInfo = protocol.RequestInfoHeader
+const requestInfoHeader = protocol.RequestInfoHeader
 
 // ServiceImport lets the users of one account send requests to a service of another. Immutable except for its
 // subscription.
@@ -88,7 +88,7 @@ func (a *Account) SetServiceImports(list []*ServiceImport) error {
 	}
 	for _, old := range a.serviceImports {
 		if !kept[old] {
-			a.Unhandle(old.sub)
+			a.RemoveHandler(old.sub)
 		}
 	}
 	a.serviceImports = next
@@ -134,7 +134,7 @@ func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (deliver
 	switch {
 	case !im.setSubject(n, m):
 		p.Drop(n, drops.Mapping, nil)
-	case p.broker.Outgrows(m.Subject, n.Subject):
+	case p.broker.SubjectGrewTooLong(m.Subject, n.Subject):
 		p.Drop(m, drops.SubjectTooLong, nil)
 	case im.traceRequest(n, m):
 		delivered = im.sendRequest(p, n, m)
@@ -146,7 +146,7 @@ func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (deliver
 // isGatewayAck reports whether m is a JetStream acknowledgement or flow control response that another cluster has
 // sent to a gateway reply subject. That happens while a consumer is new. [G-35]
 func (m *Msg) isGatewayAck() bool {
-	return m.ToGateways && (subject.HasPrefix(m.Subject, ackPrefix) || m.Account.classify(m.Subject) == classFlowControl)
+	return m.ToGateways && (subject.HasPrefix(m.Subject, ackPrefix) || m.Account.classifySubject(m.Subject) == classFlowControl)
 }
 
 // traceRequest records the import in the trace of m, if m is traced, and reports whether the request is to be
@@ -221,7 +221,7 @@ func (im *ServiceImport) setSubject(n, m *Msg) bool {
 	default:
 		n.Subject = m.Subject
 	}
-	if im.From.broker.Outgrows(m.Subject, n.Subject) {
+	if im.From.broker.SubjectGrewTooLong(m.Subject, n.Subject) {
 		// Skip the mappings, which could make the subject longer still. The caller drops the message.
 		return true
 	}
@@ -239,12 +239,12 @@ func (im *ServiceImport) setReply(p *Publisher, n, m *Msg, ms *Measurement) (id 
 		n.Reply = m.Reply
 		return 0
 	}
-	var more *responseExtras
+	var extras *responseExtras
 	if ms != nil {
-		more = &responseExtras{measurement: ms}
+		extras = &responseExtras{measurement: ms}
 	}
 	t := im.From.responseTable()
-	id = t.expect(p, im, m.Reply, more)
+	id = t.addEntry(p, im, m.Reply, extras)
 	n.reply = id.Append(append(n.reply[:0], t.prefix...))
 	if ms != nil {
 		n.reply = append(n.reply, p.broker.measuredReplySuffix...)
@@ -261,11 +261,11 @@ func (im *ServiceImport) setHeader(p *Publisher, n, m *Msg) (id token.Token, ret
 	info := im.requesterInfo(p, n)
 	hdr := info.block
 	if m.HdrLen > 0 {
-		n.header = protocol.AppendWithIdentity(n.header[:0], m.Header(), requestInfo, info.text)
+		n.header = protocol.AppendWithIdentity(n.header[:0], m.Header(), requestInfoHeader, info.text)
 		hdr = n.header
 	}
 	if m.Trace != nil && !im.Export.AllowTrace {
-		hdr = endTraceHeader(hdr)
+		hdr = withTracingDisabled(hdr)
 	} else if m.Trace != nil {
 		n.Trace = m.Trace
 		dest := cmp.Or(m.traceDest, m.Trace.Dest())
@@ -273,7 +273,7 @@ func (im *ServiceImport) setHeader(p *Publisher, n, m *Msg) (id token.Token, ret
 		if dest != "" {
 			t := im.From.responseTable()
 			returns = trace.NewReturns()
-			id = t.expect(p, im, []byte(dest), &responseExtras{returns: returns})
+			id = t.addEntry(p, im, []byte(dest), &responseExtras{returns: returns})
 			n.traceDest = string(id.Append(t.prefix[:len(t.prefix):len(t.prefix)]))
 			hdr = protocol.AppendWithHeader(nil, hdr, trace.DestHeader, n.traceDest)
 		}
@@ -287,37 +287,37 @@ func (im *ServiceImport) setHeader(p *Publisher, n, m *Msg) (id token.Token, ret
 //
 // Only the requester's own account decides whether details of its users are shared, so the Share field of the first
 // import in a chain applies. The server's own messages, such as traces, have no requesting connection.
-func (im *ServiceImport) requesterInfo(p *Publisher, n *Msg) *infoCache {
-	k := infoKey{im: im, first: n.firstImport, account: n.request.Account}
+func (im *ServiceImport) requesterInfo(p *Publisher, n *Msg) *requestInfoCache {
+	k := requestInfoKey{im: im, first: n.firstImport, account: n.request.Account}
 	if p.conn != nil && n.request.From == p.kind {
 		k.conn, k.rtt = p.conn, p.conn.RTT()
 	}
 	c := &p.info
-	if c.infoKey != k {
-		c.infoKey = k
+	if c.requestInfoKey != k {
+		c.requestInfoKey = k
 		c.text = k.encode(p.broker)
-		c.block = protocol.AppendWithIdentity(nil, nil, requestInfo, c.text)
+		c.block = protocol.AppendWithIdentity(nil, nil, requestInfoHeader, c.text)
 	}
 	return c
 }
 
-// infoCache caches the request info header that a publisher built last, because its next request usually needs the
+// requestInfoCache caches the request info header that a publisher built last, because its next request usually needs the
 // same one.
-type infoCache struct {
-	infoKey
+type requestInfoCache struct {
+	requestInfoKey
 	text  string
 	block []byte // complete header block, for requests that have no other headers
 }
 
-// infoKey is the set of inputs that determine a request info header.
-type infoKey struct {
+// requestInfoKey is the set of inputs that determine a request info header.
+type requestInfoKey struct {
 	im, first *ServiceImport
 	account   *Account // the requester's account
 	conn      *Conn    // the requester; nil if the server itself sent the message
 	rtt       time.Duration
 }
 
-func (k *infoKey) encode(b *Broker) string {
+func (k *requestInfoKey) encode(b *Broker) string {
 	service := ""
 	if k.im != k.first {
 		service = k.im.importer.name

@@ -30,7 +30,7 @@ func (a *Account) responseTable() *responseTable {
 		return t
 	}
 	prefix := append(a.replyToken.Append([]byte(replyPrefix)), '.')
-	t := &responseTable{account: a, prefix: prefix, lookupSubject: append(slices.Clone(prefix), '-'), began: time.Now()}
+	t := &responseTable{account: a, prefix: prefix, lookupSubject: append(slices.Clone(prefix), '-'), created: time.Now()}
 	// The subject is generated and always valid, so an error is not expected.
 	if _, err := a.Handle(string(t.prefix)+">", "", t.deliver); err != nil {
 		a.broker.log.Errorf("Account %q: %v", a.name, err)
@@ -64,7 +64,7 @@ func (a *Account) AwaitsResponse(reply []byte) bool {
 
 // tokenOf returns the token in a reply subject that begins with the table's prefix.
 func (t *responseTable) tokenOf(reply []byte) token.Token {
-	return token.Read(bytes.TrimSuffix(reply[len(t.prefix):], t.account.broker.measuredReplySuffix))
+	return token.Parse(bytes.TrimSuffix(reply[len(t.prefix):], t.account.broker.measuredReplySuffix))
 }
 
 // deliver sends a response back to the requester.
@@ -74,7 +74,7 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 		return false
 	}
 	id := t.tokenOf(m.Subject)
-	im, reply, more := t.lookup(p, id, m, n.subject[:0])
+	im, reply, extras := t.lookup(p, id, m, n.subject[:0])
 	if im != nil {
 		// The response is published as the importing account's own message (KindAccount), so it may be sent to any
 		// kind of connection.
@@ -85,24 +85,24 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 			n.intent = IntentOutput
 		}
 		n.subject, n.Subject, n.Reply, n.Deliver = reply, reply, m.Reply, m.Deliver
-		goesOn := more != nil && more.returns != nil || n.applyMappings()
-		if goesOn && p.broker.Outgrows(reply, n.Subject) {
-			goesOn = false
+		forward := extras != nil && extras.returns != nil || n.applyMappings()
+		if forward && p.broker.SubjectGrewTooLong(reply, n.Subject) {
+			forward = false
 			p.Drop(n, drops.SubjectTooLong, nil)
 		}
-		if goesOn && m.role == positionWritten {
+		if forward && m.role == positionWritten {
 			n.role, n.position = m.role, m.position
-			p.NoteWritten(n)
+			p.RecordWrittenPosition(n)
 		}
-		delivered = goesOn && copyResponse(n, m) && p.Publish(n)
+		delivered = forward && copyResponse(n, m) && p.Publish(n)
 	}
 	p.popImport(n)
 	switch {
 	case im == nil || m.Trace != nil && m.Trace.Only():
-	case more != nil && more.measurement != nil:
-		more.measurement.finishWithResponse(p, m, delivered)
-	case more != nil && more.returns != nil:
-		if more.returns.Returned(m.Payload()) {
+	case extras != nil && extras.measurement != nil:
+		extras.measurement.finishWithResponse(p, m, delivered)
+	case extras != nil && extras.returns != nil:
+		if extras.returns.Returned(m.Payload()) {
 			// That was the last expected trace message. [T-46]
 			t.remove(id)
 		}
@@ -147,7 +147,7 @@ func copyResponse(n, m *Msg) bool {
 // leafnodes do.
 func (a *Account) responseLookupSubject(subject []byte) []byte {
 	t := a.responses.Load()
-	if t == nil || len(subject) != len(t.prefix)+token.Bytes || !bytes.HasPrefix(subject, t.prefix) || a.singleResponseSubs.Load() > 0 {
+	if t == nil || len(subject) != len(t.prefix)+token.Len || !bytes.HasPrefix(subject, t.prefix) || a.singleResponseSubs.Load() > 0 {
 		return subject
 	}
 	return t.lookupSubject

@@ -72,7 +72,7 @@ func TestTracesOfAllServersComeBack(t *testing.T) {
 		t.Fatalf("%d ways back", n)
 	}
 	var back string
-	for _, r := range exp.responses.Load().places {
+	for _, r := range exp.responses.Load().slots {
 		if r.id != 0 {
 			back = string(r.id.Append(exp.responses.Load().prefix))
 		}

@@ -50,7 +50,7 @@ func (c *Conn) StartTrace(m *Msg, rules TraceRules) (process bool) {
 	}
 	// Check the destination, unless the trace is only exported as spans and so has none. [O-2]
 	if h.Dest != "" || !h.External {
-		if most := c.broker.MaxSubject(); len(h.Dest) > most || !subject.ValidLiteral(h.Dest) {
+		if most := c.broker.MaxSubjectLen(); len(h.Dest) > most || !subject.ValidLiteral(h.Dest) {
 			log.Errorf("%s - %s", c, trace.LogInvalidDest(h.Dest[:min(len(h.Dest), most)]))
 			return !h.Only
 		}
@@ -70,7 +70,7 @@ func (c *Conn) StartTrace(m *Msg, rules TraceRules) (process bool) {
 		m.Trace.SetExport(export)
 	}
 	if export == nil {
-		c.dropAnnouncement(m)
+		c.removeParentHeader(m)
 	}
 	return true
 }
@@ -78,7 +78,7 @@ func (c *Conn) StartTrace(m *Msg, rules TraceRules) (process bool) {
 // NewRecorder begins the trace of a message that this connection sent; size is
 // in bytes, headers included.
 func (c *Conn) NewRecorder(h trace.Headers, acc *Account, subj []byte, size int) *trace.Recorder {
-	in := trace.Ingress{Kind: c.Kind().Wire(), CID: c.id, Name: c.Name(), Account: acc.Name(), Subject: string(subj)}
+	in := trace.Ingress{Kind: c.Kind().TraceKind(), CID: c.id, Name: c.Name(), Account: acc.Name(), Subject: string(subj)}
 	return trace.NewRecorder(h, in, size, time.Now())
 }
 

@@ -30,8 +30,8 @@ func (t *atomicTraffic) add(d Traffic) {
 
 func (t *atomicTraffic) load() Traffic { return Traffic{t.msgs.Load(), t.bytes.Load()} }
 
-// flow counts the traffic that this server has received (in) and sent (out).
-type flow struct{ in, out atomicTraffic }
+// inOutTraffic counts the traffic that this server has received (in) and sent (out).
+type inOutTraffic struct{ in, out atomicTraffic }
 
 // batchStats accumulates one publisher's traffic in one account during a batch, so that the shared counters need a
 // few atomic operations per batch rather than per message.
@@ -41,7 +41,7 @@ type batchStats struct {
 	client Traffic             // the part of out that went to clients
 	links  [linkGroups]Traffic // the part of out that went to other servers
 
-	unwanted int64 // messages that nobody was interested in
+	noInterest int64 // messages that nobody was interested in
 }
 
 // commitStats adds the account's part of a batch to the totals and resets it.
@@ -53,29 +53,29 @@ func (l *accountState) commitStats(p *Publisher) {
 			p.conn.receivedTraffic.add(st.in)
 			p.conn.noteActivity()
 			if p.conn.Kind().IsClient() {
-				p.broker.clients.in.add(st.in)
+				p.broker.clientTraffic.in.add(st.in)
 			}
 		}
 		l.acc.traffic.in.add(st.in)
 		if p.conn != nil && p.conn.Kind().IsLink() {
-			l.acc.links[p.conn.Kind().linkGroup()].in.add(st.in)
+			l.acc.linkTraffic[p.conn.Kind().linkGroup()].in.add(st.in)
 		}
 	}
 	if st.out.Msgs != 0 {
 		p.broker.traffic.out.add(st.out)
-		p.broker.clients.out.add(st.client)
+		p.broker.clientTraffic.out.add(st.client)
 		l.acc.traffic.out.add(st.out)
 		for i, sent := range st.links {
 			if sent.Msgs != 0 {
-				l.acc.links[i].out.add(sent)
+				l.acc.linkTraffic[i].out.add(sent)
 			}
 		}
 	}
-	if st.unwanted != 0 {
-		l.acc.ledger().Add(drops.NoInterest, st.unwanted)
+	if st.noInterest != 0 {
+		l.acc.dropLedger().Add(drops.NoInterest, st.noInterest)
 	}
 	*st = batchStats{}
 }
 
 // CountReceived counts a received message for the publisher's connection and the account.
-func (p *Publisher) CountReceived(acc *Account, size int) { p.state(acc).stats.in.add(size) }
+func (p *Publisher) CountReceived(acc *Account, size int) { p.stateFor(acc).stats.in.add(size) }

@@ -39,9 +39,9 @@ func NewStreamImport(from *Account, subj, local string, allowTrace bool) (*Strea
 	return im, nil
 }
 
-// remote translates the subject of a subscription in the importing account to the corresponding subject in the
+// remoteSubject translates the subject of a subscription in the importing account to the corresponding subject in the
 // exporting account. It returns false if the subscription does not overlap the import.
-func (im *StreamImport) remote(local string) (string, bool) {
+func (im *StreamImport) remoteSubject(local string) (string, bool) {
 	common, ok := subject.Intersect(local, im.Local)
 	if !ok || im.toRemote == nil {
 		return common, ok
@@ -63,8 +63,8 @@ func (a *Account) SetStreamImports(list []*StreamImport) {
 	}
 }
 
-// HandleImporting is like Handle, but the handler also receives matching messages from the account's stream imports.
-func (a *Account) HandleImporting(subject, queue string, h MsgHandler) (*Subscription, error) {
+// HandleWithImports is like Handle, but the handler also receives matching messages from the account's stream imports.
+func (a *Account) HandleWithImports(subject, queue string, h MsgHandler) (*Subscription, error) {
 	s, err := a.Handle(subject, queue, h)
 	if err != nil {
 		return nil, err
@@ -91,7 +91,7 @@ func (a *Account) removeHandlerShadows(s *Subscription) {
 // overlaps s.
 func (a *Account) addHandlerShadows(s *Subscription) {
 	for _, im := range a.StreamImports() {
-		remote, ok := im.remote(s.subject)
+		remote, ok := im.remoteSubject(s.subject)
 		if !ok {
 			continue
 		}
@@ -147,7 +147,7 @@ func (a *Account) StreamImports() []*StreamImport {
 // s. The caller must hold c.mu, and must not hold any account's lock.
 func (c *Conn) addShadowsLocked(s *Subscription) {
 	for _, im := range s.acc.StreamImports() {
-		remote, ok := im.remote(s.subject)
+		remote, ok := im.remoteSubject(s.subject)
 		if !ok {
 			continue
 		}

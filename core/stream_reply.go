@@ -25,16 +25,16 @@ func (m *Msg) SetReply(reply []byte) {
 	if len(own) < len(ackPrefix) || string(own[:len(ackPrefix)]) != ackPrefix {
 		return
 	}
-	at := deliverSubjectAt(own)
+	at := indexDeliverSeparator(own)
 	if at < 0 || at == len(own)-1 {
 		return
 	}
 	m.Reply, m.Deliver = reply[:len(reply)-len(own)+at], own[at+1:]
 }
 
-// deliverSubjectAt returns the index of the "@" that separates the ack subject from the stored subject, or -1 if
+// indexDeliverSeparator returns the index of the "@" that separates the ack subject from the stored subject, or -1 if
 // there is none. It skips the first ackDots tokens, because stream and consumer names may contain "@" too.
-func deliverSubjectAt(reply []byte) int {
+func indexDeliverSeparator(reply []byte) int {
 	dots := 0
 	for i, c := range reply {
 		switch {

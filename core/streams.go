@@ -36,25 +36,25 @@ func (b *Broker) FindStream(acc *Account, subject []byte) string {
 	return ""
 }
 
-// findLeaderless is called for a message that had no receiver. It returns the name of the clustered stream whose
+// findLeaderlessStream is called for a message that had no receiver. It returns the name of the clustered stream whose
 // leader should have received the message, or "" if there is none. It also returns "" for a message from a route or
 // gateway, because another copy of that message may have reached the leader; only the server that first received a
 // message can tell.
-func (p *Publisher) findLeaderless(from Kind, acc *Account, subject []byte) string {
-	if !entersSystem(from) {
+func (p *Publisher) findLeaderlessStream(from Kind, acc *Account, subject []byte) string {
+	if !isClientOrLeafnode(from) {
 		return ""
 	}
 	return p.broker.FindStream(acc, subject)
 }
 
-// entersSystem reports whether k is a client or leafnode connection, through which messages first enter the cluster
+// isClientOrLeafnode reports whether k is a client or leafnode connection, through which messages first enter the cluster
 // or supercluster. Such a connection belongs to one account and carries no replication traffic.
-func entersSystem(k Kind) bool { return k.IsClient() || k.IsLeafnode() }
+func isClientOrLeafnode(k Kind) bool { return k.IsClient() || k.IsLeafnode() }
 
 // dropLeaderless checks whether a clustered stream captures the subject of m, a message that had no receiver. If so,
 // it counts and traces m as dropped because the stream has no leader, and returns true.
 func (p *Publisher) dropLeaderless(m *Msg) bool {
-	stream := p.findLeaderless(m.From, m.Account, m.Subject)
+	stream := p.findLeaderlessStream(m.From, m.Account, m.Subject)
 	if stream == "" {
 		return false
 	}
@@ -65,23 +65,23 @@ func (p *Publisher) dropLeaderless(m *Msg) bool {
 		}
 	}
 	p.dropped++
-	l := m.Account.ledger()
+	l := m.Account.dropLedger()
 	l.Add(drops.StreamNoLeader, 1)
 	if now := p.batchStart(); l.WantsExample(drops.StreamNoLeader, now) {
-		l.Keep(drops.StreamNoLeader, &drops.Example{
-			Time: time.Unix(0, now).UTC(), Subject: string(m.Subject), From: p.conn.party(), To: &drops.Party{Kind: "Stream", Name: stream},
+		l.KeepExample(drops.StreamNoLeader, &drops.Example{
+			Time: time.Unix(0, now).UTC(), Subject: string(m.Subject), From: p.conn.dropParty(), To: &drops.Party{Kind: "Stream", Name: stream},
 		})
 	}
 	return true
 }
 
-// dropRepeats counts the messages of a burst that has no receivers as dropped. The burst's first message was
+// dropBurst counts the messages of a burst that has no receivers as dropped. The burst's first message was
 // published individually and is not counted here.
-func (p *Publisher) dropRepeats() {
+func (p *Publisher) dropBurst() {
 	b := &p.burst
-	if p.findLeaderless(p.kind, b.account.acc, b.subject) != "" {
-		b.account.acc.ledger().Add(drops.StreamNoLeader, int64(b.repeats))
+	if p.findLeaderlessStream(p.kind, b.account.acc, b.subject) != "" {
+		b.account.acc.dropLedger().Add(drops.StreamNoLeader, int64(b.repeats))
 		return
 	}
-	b.account.stats.unwanted += int64(b.repeats)
+	b.account.stats.noInterest += int64(b.repeats)
 }

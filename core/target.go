@@ -57,27 +57,27 @@ func (p *Publisher) returnsToHub(sub *Subscription, m *Msg) bool {
 // group is added to the target.
 func (p *Publisher) addLinkTarget(first int, m *Msg, sub *Subscription, queue string) {
 	im := sub.imported
-	closed := im != nil && !im.AllowTrace
+	untraced := im != nil && !im.AllowTrace
 	if im != nil && im.toLocal == nil {
 		im = nil
 	}
-	t := p.linkTargetOf(first, m, sub.conn, im, closed)
+	t := p.findOrAddLinkTarget(first, m, sub.conn, im, untraced)
 	if queue != "" {
 		t.addQueue(queue)
 	}
 }
 
-// linkTargetOf returns the target for the link c among p.links[first:], adding one without queue groups if there is
+// findOrAddLinkTarget returns the target for the link c among p.links[first:], adding one without queue groups if there is
 // none. Matches through different imports share a target if the imports give the message the same subject.
-func (p *Publisher) linkTargetOf(first int, m *Msg, c *Conn, renamed *StreamImport, closed bool) *linkTarget {
+func (p *Publisher) findOrAddLinkTarget(first int, m *Msg, c *Conn, renamed *StreamImport, untraced bool) *linkTarget {
 	for i := first; i < len(p.links); i++ {
 		if t := &p.links[i]; t.conn == c && (t.renamedBy == renamed || p.sameLocalSubject(t.renamedBy, renamed, m.Subject)) {
-			t.untraced = t.untraced && closed
+			t.untraced = t.untraced && untraced
 			return t
 		}
 	}
 	t := p.newLinkTarget(c)
-	t.renamedBy, t.untraced = renamed, closed
+	t.renamedBy, t.untraced = renamed, untraced
 	return t
 }
 
@@ -147,7 +147,7 @@ func (im *StreamImport) appendLocal(dst, subject []byte) []byte {
 func (p *Publisher) sendToLinks(first int, m *Msg) (delivered bool) {
 	for i := first; i < len(p.links); i++ {
 		t := &p.links[i]
-		if t.conn.withholds(m) {
+		if t.conn.mustWithhold(m) {
 			continue
 		}
 		var refused string
@@ -164,12 +164,12 @@ func (p *Publisher) sendToLinks(first int, m *Msg) (delivered bool) {
 			p.dropRefused(m, refused, t.conn)
 		}
 	}
-	p.forgetLinks(first)
+	p.truncateLinks(first)
 	return delivered
 }
 
-// forgetLinks removes the targets p.links[first:], but keeps the memory of their queue lists for reuse.
-func (p *Publisher) forgetLinks(first int) {
+// truncateLinks removes the targets p.links[first:], but keeps the memory of their queue lists for reuse.
+func (p *Publisher) truncateLinks(first int) {
 	for i := first; i < len(p.links); i++ {
 		p.links[i] = linkTarget{queues: p.links[i].queues}
 	}
@@ -183,11 +183,11 @@ func (p *Publisher) sendToTarget(t *linkTarget, m *Msg) string {
 	if t.conn.remoteAccount == "" || m.HdrLen == 0 {
 		return p.sendToLink(t, m)
 	}
-	info, ok := replaceRequester(protocol.HeaderValue(m.Header(), requestInfo), t.conn.remoteAccount)
+	info, ok := replaceRequester(protocol.HeaderValue(m.Header(), requestInfoHeader), t.conn.remoteAccount)
 	if !ok {
 		return p.sendToLink(t, m)
 	}
-	n := p.pushWithHeader(m, requestInfo, info)
+	n := p.pushWithHeader(m, requestInfoHeader, info)
 	if n == nil {
 		return trace.NotDeliveredClientClosed
 	}
@@ -196,9 +196,9 @@ func (p *Publisher) sendToTarget(t *linkTarget, m *Msg) string {
 	return failed
 }
 
-// pushCopy pushes a frame with m's subjects and routing fields, but without a header block or payload. It returns nil
+// pushEmptyCopy pushes a frame with m's subjects and routing fields, but without a header block or payload. It returns nil
 // if the stack is full.
-func (p *Publisher) pushCopy(m *Msg) *Msg {
+func (p *Publisher) pushEmptyCopy(m *Msg) *Msg {
 	n := p.Push()
 	if n != nil {
 		n.Account, n.Subject, n.Reply, n.Deliver, n.From, n.Origin = m.Account, m.Subject, m.Reply, m.Deliver, m.From, m.Origin
@@ -210,7 +210,7 @@ func (p *Publisher) pushCopy(m *Msg) *Msg {
 // pushWithHeader pushes a copy of m in which the named header is set to value, for sending over one link. It returns
 // nil if the stack is full.
 func (p *Publisher) pushWithHeader(m *Msg, name, value string) *Msg {
-	n := p.pushCopy(m)
+	n := p.pushEmptyCopy(m)
 	if n == nil {
 		return nil
 	}
@@ -245,7 +245,7 @@ func replaceRequester(info []byte, quoted string) (string, bool) {
 // trace.NotDelivered reason.
 func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 	c, subject := t.conn, p.localSubject(t.renamedBy, m.Subject)
-	if reason := c.sendDenied(subject, ""); reason != "" {
+	if reason := c.sendDeniedReason(subject, ""); reason != "" {
 		return reason
 	}
 	reply := m.Reply
@@ -261,7 +261,7 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 	}
 	line := &p.line
 	*line = protocol.LinkMsg{
-		Origin: m.Origin, Account: m.Account.wire, Subject: subject, Reply: reply, Queues: t.queues,
+		Origin: m.Origin, Account: m.Account.nameBytes, Subject: subject, Reply: reply, Queues: t.queues,
 		HdrText: m.HdrText, SizeText: m.SizeText,
 	}
 	cut := c.fitQueues(line)
@@ -280,7 +280,7 @@ func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string
 	reply := line.Reply
 	var permission *access.Responses
 	if len(reply) > 0 && c.tracksReplies.Load() {
-		permission = c.replyRule(PlainReply(reply))
+		permission = c.responseRule(PlainReply(reply))
 	}
 	wire := m.Wire
 	o := &c.outbound
@@ -291,7 +291,7 @@ func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string
 		return trace.NotDeliveredTooLarge
 	}
 	if o.flags&(outSlow|outClosed) != 0 {
-		if reason := p.holdBackLocked(c); reason != "" {
+		if reason := p.stallLocked(c); reason != "" {
 			o.mu.Unlock()
 			return reason
 		}
@@ -311,11 +311,11 @@ func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string
 	o.commitLocked(b, before, wire)
 	size := len(wire) - len(crlf)
 	o.sent.add(size)
-	behind := o.pending > o.slowAt
+	behind := o.pending > o.stallThreshold
 	listed := o.flags&outDirty != 0
 	o.flags |= outDirty
 	o.mu.Unlock()
-	st := &p.state(m.Account).stats
+	st := &p.stateFor(m.Account).stats
 	st.out.add(size)
 	st.links[c.Kind().linkGroup()].add(size)
 	if !listed {
@@ -335,11 +335,11 @@ func (p *Publisher) sendTraced(t *linkTarget, m *Msg) string {
 	if t.untraced {
 		return p.sendUntraced(t, m)
 	}
-	e := trace.Egress{Kind: c.Kind().Wire(), CID: c.id, Name: c.Name(), Hop: r.NextHop()}
+	e := trace.Egress{Kind: c.Kind().TraceKind(), CID: c.id, Name: c.Name(), Hop: r.NextHop()}
 	if acc := c.Account(); acc != nil && acc.name != r.Account() {
 		e.Account = acc.name // [T-27]
 	}
-	if e.Error = c.sendDenied(p.localSubject(t.renamedBy, m.Subject), ""); e.Error != "" {
+	if e.Error = c.sendDeniedReason(p.localSubject(t.renamedBy, m.Subject), ""); e.Error != "" {
 		r.Egress(e)
 		return e.Error
 	}
@@ -387,11 +387,11 @@ func (p *Publisher) sendUntraced(t *linkTarget, m *Msg) string {
 	if m.Trace.Only() {
 		return ""
 	}
-	n := p.pushCopy(m)
+	n := p.pushEmptyCopy(m)
 	if n == nil {
 		return trace.NotDeliveredClientClosed
 	}
-	if n.setWire(endTraceHeader(m.Header()), m.Payload()); !t.conn.acceptsPayload(n.Size()) {
+	if n.setWire(withTracingDisabled(m.Header()), m.Payload()); !t.conn.acceptsPayload(n.Size()) {
 		n.setWire(withoutTraceHeaders(m.Header()), m.Payload())
 	}
 	failed := p.sendToTarget(t, n)

@@ -27,7 +27,7 @@ const (
 // client or a leafnode. Routes and gateways are never throttled, because they also carry other accounts' messages and
 // the replication traffic that a stream needs in order to catch up.
 func (p *Publisher) MayThrottle(m *Msg) bool {
-	return len(m.Wire) >= minThrottledBytes && len(m.Reply) > 0 && p.conn != nil && entersSystem(p.kind) && !p.broker.noStall.Load()
+	return len(m.Wire) >= minThrottledBytes && len(m.Reply) > 0 && p.conn != nil && isClientOrLeafnode(p.kind) && !p.broker.noStall.Load()
 }
 
 // Throttle makes the connection wait for t before its next read. Call it only if MayThrottle returns true.

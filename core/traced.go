@@ -26,14 +26,14 @@ func (p *Publisher) deliverTraced(sub *Subscription, m *Msg) string {
 	} else {
 		failed = p.deliver(sub, m)
 	}
-	e := trace.Egress{Kind: c.Kind().Wire(), CID: c.id, Name: c.Name(), Subscription: sub.subject, Queue: sub.queue, Error: failed}
+	e := trace.Egress{Kind: c.Kind().TraceKind(), CID: c.id, Name: c.Name(), Subscription: sub.subject, Queue: sub.queue, Error: failed}
 	if acc := c.Account(); acc != nil && acc.name != r.Account() {
 		e.Account = acc.name
 	}
 	r.Egress(e)
 	if failed == "" && r.Only() {
 		// nats-server's statistics count a trace-only delivery as a delivery. [T-54]
-		p.state(m.Account).stats.out.add(m.Size())
+		p.stateFor(m.Account).stats.out.add(m.Size())
 	}
 	return failed
 }
@@ -114,27 +114,27 @@ func (p *Publisher) publishTrace(server *trace.Server, r *trace.Recorder, now ti
 // PublishInternal publishes a message as the account itself, with IntentOutput. The slices are
 // borrowed for the call, and handlers may publish on p meanwhile.
 func (p *Publisher) PublishInternal(acc *Account, subject, reply, header, payload []byte) bool {
-	return p.PublishInternalFor(IntentOutput, acc, subject, reply, header, payload)
+	return p.PublishInternalWithIntent(IntentOutput, acc, subject, reply, header, payload)
 }
 
-// PublishInternalFor is like PublishInternal, but uses the given intent.
-func (p *Publisher) PublishInternalFor(intent Intent, acc *Account, subject, reply, header, payload []byte) bool {
-	return p.publishOwn(KindAccount, intent, acc, subject, reply, nil, header, payload)
+// PublishInternalWithIntent is like PublishInternal, but uses the given intent.
+func (p *Publisher) PublishInternalWithIntent(intent Intent, acc *Account, subject, reply, header, payload []byte) bool {
+	return p.publishInternal(KindAccount, intent, acc, subject, reply, nil, header, payload)
 }
 
-// PublishAs publishes a message with IntentOutput and with the publisher's own Kind as the sender. If deliver is not
+// PublishOutput publishes a message with IntentOutput and with the publisher's own Kind as the sender. If deliver is not
 // nil, subscribers see it instead of subject. The slices are borrowed for the call, and handlers may publish on p
 // meanwhile.
-func (p *Publisher) PublishAs(acc *Account, subject, reply, deliver, header, payload []byte) bool {
-	return p.publishOwn(p.kind, IntentOutput, acc, subject, reply, deliver, header, payload)
+func (p *Publisher) PublishOutput(acc *Account, subject, reply, deliver, header, payload []byte) bool {
+	return p.publishInternal(p.kind, IntentOutput, acc, subject, reply, deliver, header, payload)
 }
 
-// PublishFor is like PublishAs, but uses the given intent and has no deliver subject.
-func (p *Publisher) PublishFor(intent Intent, acc *Account, subject, reply, header, payload []byte) bool {
-	return p.publishOwn(p.kind, intent, acc, subject, reply, nil, header, payload)
+// PublishWithIntent is like PublishOutput, but uses the given intent and has no deliver subject.
+func (p *Publisher) PublishWithIntent(intent Intent, acc *Account, subject, reply, header, payload []byte) bool {
+	return p.publishInternal(p.kind, intent, acc, subject, reply, nil, header, payload)
 }
 
-func (p *Publisher) publishOwn(from Kind, intent Intent, acc *Account, subject, reply, deliver, header, payload []byte) bool {
+func (p *Publisher) publishInternal(from Kind, intent Intent, acc *Account, subject, reply, deliver, header, payload []byte) bool {
 	m := p.Push()
 	if m == nil {
 		return false

@@ -129,7 +129,7 @@ func TestHandler(t *testing.T) {
 	if !m.pub("a.b", "x") {
 		t.Error("not delivered")
 	}
-	m.Account().Unhandle(s)
+	m.Account().RemoveHandler(s)
 	if m.pub("a.c", "x") {
 		t.Error("delivered after the end")
 	}

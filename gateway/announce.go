@@ -6,12 +6,12 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The commands that an INFO can carry on a gateway connection. cmdGossip announces a cluster. cmdStart and cmdDone
+// The commands that an INFO can carry on a gateway connection. cmdGossip announces a cluster. cmdInterestStart and cmdInterestDone
 // enclose the complete plain interest of an account. [gateway.md 3]
 const (
-	cmdGossip = 1
-	cmdStart  = 2
-	cmdDone   = 3
+	cmdGossip        = 1
+	cmdInterestStart = 2
+	cmdInterestDone  = 3
 )
 
 // SubscriptionChanged notifies other clusters when a subject gets its first subscription in this cluster, and when
@@ -33,7 +33,7 @@ func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
 
 // EachSentInterest calls fn for each interest in an account that was sent to other clusters.
 func (m *Manager) EachSentInterest(acc *core.Account, fn func(i link.Interest)) {
-	acc.HoldInterest(func() {
+	acc.WithInterestLock(func() {
 		for i := range m.tallies.Of(acc) {
 			fn(i)
 		}
@@ -49,7 +49,7 @@ func (c *Conn) sendChange(acc *core.Account, all link.Tally, i link.Interest, be
 		if absent {
 			lines = protocol.AppendAccountSub(lines, acc.Name()) // [G-19]
 		}
-		c.conn.Send(c.appendAll(lines, acc, all))
+		c.conn.Send(c.appendAccountInterest(lines, acc, all))
 		return
 	}
 	c.conn.Send(c.appendInterest(nil, acc, i, begins))
@@ -59,29 +59,29 @@ func (c *Conn) sendChange(acc *core.Account, all link.Tally, i link.Interest, be
 // SubscriptionChanged, which sends any changes that happen in the meantime. [gateway.md 5.2]
 func (c *Conn) sendSnapshot() {
 	for acc := range c.manager.deps.Broker.Accounts() {
-		acc.HoldInterest(func() {
+		acc.WithInterestLock(func() {
 			if already, _ := c.sent.add(acc.Name()); !already {
-				c.conn.Send(c.appendAll(nil, acc, c.manager.tallies.Of(acc)))
+				c.conn.Send(c.appendAccountInterest(nil, acc, c.manager.tallies.Of(acc)))
 			}
 		})
 	}
 }
 
-// appendAll appends an account's complete interest to dst: first its queue groups, then its plain subscriptions,
-// enclosed by the commands cmdStart and cmdDone.
-func (c *Conn) appendAll(dst []byte, acc *core.Account, all link.Tally) []byte {
+// appendAccountInterest appends an account's complete interest to dst: first its queue groups, then its plain subscriptions,
+// enclosed by the commands cmdInterestStart and cmdInterestDone.
+func (c *Conn) appendAccountInterest(dst []byte, acc *core.Account, all link.Tally) []byte {
 	for i := range all {
 		if i.Queue != "" {
 			dst = c.appendInterest(dst, acc, i, true)
 		}
 	}
-	dst = append(dst, c.manager.commandLine(cmdStart, acc)...)
+	dst = append(dst, c.manager.commandLine(cmdInterestStart, acc)...)
 	for i := range all {
 		if i.Queue == "" {
 			dst = c.appendInterest(dst, acc, i, true)
 		}
 	}
-	return append(dst, c.manager.commandLine(cmdDone, acc)...)
+	return append(dst, c.manager.commandLine(cmdInterestDone, acc)...)
 }
 
 // commandLine returns an INFO line that carries the gateway command n for an account. [G-13] [G-38]

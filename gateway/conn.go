@@ -25,11 +25,11 @@ type Conn struct {
 	urls     []string      // this cluster's URLs, as sent in the INFO of an accepted connection
 	ended    chan struct{} // closed when a dialed connection has ended
 
-	info       atomic.Pointer[protocol.Info] // the other server's INFO
-	registered atomic.Bool
-	presented  atomic.Pointer[link.Credentials] // the other server's credentials, on an accepted connection
-	login      link.Login                       // this server's credentials, on a dialed connection
-	authTimer  atomic.Pointer[time.Timer]
+	info            atomic.Pointer[protocol.Info] // the other server's INFO
+	registered      atomic.Bool
+	peerCredentials atomic.Pointer[link.Credentials] // the other server's credentials, on an accepted connection
+	login           link.Login                       // this server's credentials, on a dialed connection
+	authTimer       atomic.Pointer[time.Timer]
 
 	interest remoteInterest // the other cluster's interest, on a dialed connection
 	sent     sentAccounts   // accounts announced to the other server, on an accepted connection
@@ -55,16 +55,16 @@ func (c *Conn) Info() *protocol.Info { return c.info.Load() }
 // Outbound reports whether this server dialed the connection.
 func (c *Conn) Outbound() bool { return c.remote != nil }
 
-// Dialed returns the name of the cluster that this server dialed, "" for an accepted connection.
-func (c *Conn) Dialed() string {
+// DialedCluster returns the name of the cluster that this server dialed, "" for an accepted connection.
+func (c *Conn) DialedCluster() string {
 	if c.remote == nil {
 		return ""
 	}
 	return c.remote.name
 }
 
-// Presented returns the credentials in the other server's latest CONNECT, or nil if it has sent no CONNECT.
-func (c *Conn) Presented() *link.Credentials { return c.presented.Load() }
+// PeerCredentials returns the credentials in the other server's latest CONNECT, or nil if it has sent no CONNECT.
+func (c *Conn) PeerCredentials() *link.Credentials { return c.peerCredentials.Load() }
 
 // Configured reports whether the other cluster is in the configuration.
 func (c *Conn) Configured() bool {
@@ -83,9 +83,9 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 		c.manager.sortOutbound()
 		return nil
 	case protocol.OpConnect:
-		return link.Logged(c.manager.deps.Broker.Log(), c.conn, c.handleConnect(p.Arg))
+		return link.LogSentError(c.manager.deps.Broker.Log(), c.conn, c.handleConnect(p.Arg))
 	case protocol.OpInfo:
-		return link.Logged(c.manager.deps.Broker.Log(), c.conn, c.handleInfo(p.Arg))
+		return link.LogSentError(c.manager.deps.Broker.Log(), c.conn, c.handleInfo(p.Arg))
 	case protocol.OpErr:
 		c.manager.deps.Broker.Log().Errorf("%s - Gateway Error '%s'", c.conn, p.Arg)
 		return protocol.ErrClientError
@@ -108,7 +108,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 
 // Refused logs input that the parser refused. Such messages are not traced.
 func (c *Conn) Refused(err error, p *protocol.Parser) {
-	link.LogRefused(c.manager.deps.Broker.Log(), c.conn, err, p)
+	link.LogParseError(c.manager.deps.Broker.Log(), c.conn, err, p)
 }
 
 // infoTimeout is how long a dialed server may take to send its INFO. It is shorter than the ping timeout, because the
@@ -179,15 +179,15 @@ func (t *sentAccounts) add(name string) (already, wasAbsent bool) {
 	return already, wasAbsent
 }
 
-// maxAbsent is the maximum number of nonexistent accounts that one connection remembers.
-const maxAbsent = 10000
+// maxAbsentAccounts is the maximum number of nonexistent accounts that one connection remembers.
+const maxAbsentAccounts = 10000
 
 // noteAbsent records that an account does not exist on this server. It reports whether the other server should be
 // notified, which happens at most once for each account. [G-19]
 func (t *sentAccounts) noteAbsent(name string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.absent[name] || t.accounts[name] || len(t.absent) >= maxAbsent {
+	if t.absent[name] || t.accounts[name] || len(t.absent) >= maxAbsentAccounts {
 		return false
 	}
 	if t.absent == nil {

@@ -12,16 +12,16 @@ import (
 func (c *Conn) startFailover(serverID string) {
 	m, r := c.manager, c.remote
 	failover := &link.Failover{
-		Conn: c.conn, ServerID: serverID, Addresses: r.listAddresses, Greet: r.greet,
+		Conn: c.conn, ServerID: serverID, Addresses: r.listAddresses, Greet: r.probeServerID,
 		Prefer: func(address string) { r.preferred.Store(&address) },
 	}
 	m.deps.Broker.Go("gateway failover", func() { failover.Watch(c.ended) })
 }
 
-// greet implements link.Failover.Greet: it connects to address and returns the server ID in the INFO that it
+// probeServerID implements link.Failover.Greet: it connects to address and returns the server ID in the INFO that it
 // receives, or "" on failure. It sends no credentials.
-func (r *remote) greet(address string) (serverID string) {
-	host, port, err := netx.HostPort(address, defaultPort)
+func (r *remote) probeServerID(address string) (serverID string) {
+	host, port, err := netx.SplitHostPort(address, defaultPort)
 	if err != nil {
 		return ""
 	}

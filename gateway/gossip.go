@@ -6,8 +6,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// gossip returns the INFO lines that announce all other known clusters to the cluster named to. [G-9]
-func (m *Manager) gossip(to string) []byte {
+// gossipLines returns the INFO lines that announce all other known clusters to the cluster named to. [G-9]
+func (m *Manager) gossipLines(to string) []byte {
 	id := m.deps.Info().ServerID
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -46,13 +46,13 @@ func (m *Manager) Joined(route *core.Conn) {
 // Gossip handles an INFO that another server of this cluster sent about a gateway.
 func (m *Manager) Gossip(info *protocol.Info) {
 	if info.GatewayCmd == cmdGossip {
-		m.HeardOf(info.Gateway, info.GatewayURLs)
+		m.DiscoverCluster(info.Gateway, info.GatewayURLs)
 	}
 }
 
-// HeardOf records the addresses of a cluster that another server has announced, and starts dialing that cluster.
+// DiscoverCluster records the addresses of a cluster that another server has announced, and starts dialing that cluster.
 // [G-5] [G-8] [G-9]
-func (m *Manager) HeardOf(name string, urls []string) {
+func (m *Manager) DiscoverCluster(name string, urls []string) {
 	if name == "" || name == m.settings().Name {
 		return
 	}
@@ -90,11 +90,11 @@ func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 	switch {
 	case !c.Outbound():
 		if info.GatewayCmd == 0 && info.Gateway != "" {
-			m.HeardOf(info.Gateway, info.GatewayURLs)
+			m.DiscoverCluster(info.Gateway, info.GatewayURLs)
 		}
 	case info.GatewayCmd == cmdGossip:
-		m.HeardOf(info.Gateway, info.GatewayURLs)
-	case info.GatewayCmd == cmdStart, info.GatewayCmd == cmdDone:
+		m.DiscoverCluster(info.Gateway, info.GatewayURLs)
+	case info.GatewayCmd == cmdInterestStart, info.GatewayCmd == cmdInterestDone:
 		return c.handleCommand(info)
 	case info.GatewayCmd != 0:
 		m.deps.Broker.Log().Warnf("%s - Received unknown gateway command %v", c.conn, info.GatewayCmd)
@@ -104,12 +104,12 @@ func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 	return nil
 }
 
-// handleCommand handles cmdStart and cmdDone, with which the other server marks the start and the end of sending its
+// handleCommand handles cmdInterestStart and cmdInterestDone, with which the other server marks the start and the end of sending its
 // complete interest in an account.
 func (c *Conn) handleCommand(info *protocol.Info) error {
 	account := string(info.GatewayCmdPayload)
 	word, to := "start", modeTransitioning
-	if info.GatewayCmd == cmdDone {
+	if info.GatewayCmd == cmdInterestDone {
 		word, to = "complete", modeInterestOnly
 	}
 	if account == "" {

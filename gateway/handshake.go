@@ -17,11 +17,11 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 	limit := m.settings().AuthTimeout
 	if m.settings().TLS != nil {
 		limit = m.settings().TLSTimeout + time.Second
-		if !c.secure(tls.Server(nc, link.ServerTLS(m.settings().TLS, m.settings().known())), m.settings().TLSTimeout) {
+		if !c.handshakeTLS(tls.Server(nc, link.ServerTLS(m.settings().TLS, m.settings().knownURLs())), m.settings().TLSTimeout) {
 			return
 		}
 	}
-	if !m.deps.Trust.Keeps(c.conn) {
+	if !m.deps.Trust.KeepIfTrusted(c.conn) {
 		c.conn.Discard(protocol.TLSHandshakeFailure)
 		return
 	}
@@ -36,7 +36,7 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 // server sends its INFO first.
 func (m *Manager) serveDialed(nc net.Conn, r *remote, host string) *Conn {
 	c := m.newConn(nc, r)
-	if cfg, limit := r.clientTLS(host); cfg != nil && !c.secure(tls.Client(nc, cfg), limit) {
+	if cfg, limit := r.clientTLS(host); cfg != nil && !c.handshakeTLS(tls.Client(nc, cfg), limit) {
 		return c
 	}
 	c.ended = make(chan struct{})
@@ -46,8 +46,8 @@ func (m *Manager) serveDialed(nc net.Conn, r *remote, host string) *Conn {
 	return c
 }
 
-// secure performs the TLS handshake and reports whether it succeeded. If it fails, secure closes the connection.
-func (c *Conn) secure(tc *tls.Conn, limit time.Duration) bool {
+// handshakeTLS performs the TLS handshake and reports whether it succeeded. If it fails, secure closes the connection.
+func (c *Conn) handshakeTLS(tc *tls.Conn, limit time.Duration) bool {
 	if err := netx.Handshake(tc, limit); err != nil {
 		c.manager.deps.Broker.Log().Errorf("%s - TLS gateway handshake error: %v", c.conn, err)
 		c.conn.Discard(protocol.TLSHandshakeFailure)
@@ -63,19 +63,19 @@ func (c *Conn) handleConnect(arg []byte) error {
 	if c.Outbound() {
 		return link.CloseSilently(protocol.ProtocolViolation)
 	}
-	said, err := protocol.ParseLinkConnect(arg)
+	connect, err := protocol.ParseLinkConnect(arg)
 	if err != nil {
 		return err
 	}
 	m := c.manager
 	// Store the credentials before checking them, so that a concurrent reload can recheck them.
-	c.presented.Store(&link.Credentials{User: said.User, Password: said.Pass})
+	c.peerCredentials.Store(&link.Credentials{User: connect.User, Password: connect.Pass})
 	switch {
-	case m.settings().Username != "" && !m.deps.Authorize(said.User, said.Pass):
+	case m.settings().Username != "" && !m.deps.Authorize(connect.User, connect.Pass):
 		return protocol.ErrAuthorization
-	case said.Gateway == "":
+	case connect.Gateway == "":
 		return protocol.ErrWrongPortGateway
-	case m.settings().RejectUnknown && !m.configured(said.Gateway):
+	case m.settings().RejectUnknown && !m.configured(connect.Gateway):
 		return link.Refuse(protocol.WrongGateway, "Connection to gateway %q rejected", m.settings().Name)
 	}
 	c.Parser.ConnectFirst = false
@@ -99,7 +99,7 @@ func (c *Conn) handleInfo(arg []byte) error {
 	}
 	switch {
 	case c.Outbound():
-		return c.handleGreeting(info)
+		return c.handleFirstOutboundInfo(info)
 	case info.Gateway == "" || info.GatewayCmd != 0:
 		return link.CloseSilently(protocol.WrongGateway)
 	case c.manager.deps.InCluster(info.ServerName):
@@ -112,7 +112,7 @@ func (c *Conn) handleInfo(arg []byte) error {
 	m.registerInbound(c)
 	// Record the remote cluster before sending gossip. Then, if two clusters connect at the same time, at least one
 	// of them is told about the other. [G-8]
-	m.HeardOf(info.Gateway, info.GatewayURLs)
+	m.DiscoverCluster(info.Gateway, info.GatewayURLs)
 	m.deps.Broker.Log().Noticef("%s - Inbound gateway connection from %q (%s) registered", c.conn, info.Gateway, info.ServerID)
 	c.conn.EstimateRTT()
 	c.conn.StartPing(m.settings().pings().Interval, m.settings().PingMax, true)
@@ -120,14 +120,14 @@ func (c *Conn) handleInfo(arg []byte) error {
 		// This cluster's addresses have changed during the handshake, so send them again. [G-11]
 		c.conn.Send(m.info())
 	}
-	c.conn.Send(m.gossip(info.Gateway))
+	c.conn.Send(m.gossipLines(info.Gateway))
 	c.sendSnapshot()
 	return nil
 }
 
-// handleGreeting handles the first INFO on a dialed connection. It checks that the dialed server belongs to the
+// handleFirstOutboundInfo handles the first INFO on a dialed connection. It checks that the dialed server belongs to the
 // expected cluster, sends this server's CONNECT and INFO, and registers the connection. [G-2] [G-4]
-func (c *Conn) handleGreeting(info *protocol.Info) error {
+func (c *Conn) handleFirstOutboundInfo(info *protocol.Info) error {
 	m, want := c.manager, c.remote.name
 	switch {
 	case info.Gateway == "":
@@ -139,7 +139,7 @@ func (c *Conn) handleGreeting(info *protocol.Info) error {
 	}
 	c.stopTimer()
 	c.setInfo(info)
-	if !c.login.Present(c.conn, c.hello, m.deps.Trust) {
+	if !c.login.SendConnect(c.conn, c.buildConnect, m.deps.Trust) {
 		return link.CloseSilently(protocol.TLSHandshakeFailure)
 	}
 	c.conn.Send(m.info())
@@ -148,7 +148,7 @@ func (c *Conn) handleGreeting(info *protocol.Info) error {
 	}
 	c.registered.Store(true)
 	// Send the credentials again if a reload has changed them during the handshake.
-	c.login.Present(c.conn, c.hello, m.deps.Trust)
+	c.login.SendConnect(c.conn, c.buildConnect, m.deps.Trust)
 	m.deps.Broker.Log().Noticef("%s - Outbound gateway connection to %q (%s) registered", c.conn, want, info.ServerID)
 	c.conn.EstimateRTT()
 	c.conn.StartPing(m.settings().pings().Interval, m.settings().PingMax, true)
@@ -157,8 +157,8 @@ func (c *Conn) handleGreeting(info *protocol.Info) error {
 	return nil
 }
 
-// hello returns the CONNECT to send on a dialed connection, with the current credentials.
-func (c *Conn) hello() *protocol.LinkConnect {
+// buildConnect returns the CONNECT to send on a dialed connection, with the current credentials.
+func (c *Conn) buildConnect() *protocol.LinkConnect {
 	s := c.manager.settings()
 	hello := &protocol.LinkConnect{Gateway: s.Name}
 	hello.Name = c.manager.deps.Info().ServerID

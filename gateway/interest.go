@@ -12,20 +12,20 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// mode describes how much of its interest in an account the remote cluster has sent so far.
-type mode uint8
+// interestMode describes how much of its interest in an account the remote cluster has sent so far.
+type interestMode uint8
 
 const (
-	modeNone          mode = iota // nothing sent yet; only queue groups receive messages
-	modeTransitioning             // the remote cluster is sending its interest
-	modeInterestOnly              // the remote cluster has sent all its interest
+	modeNone          interestMode = iota // nothing sent yet; only queue groups receive messages
+	modeTransitioning                     // the remote cluster is sending its interest
+	modeInterestOnly                      // the remote cluster has sent all its interest
 )
 
 // InterestOnly is the name, in monitoring, of the mode of an account whose complete interest has been sent.
 const InterestOnly = "Interest-Only"
 
 // String returns the mode's name in monitoring.
-func (m mode) String() string {
+func (m interestMode) String() string {
 	switch m {
 	case modeTransitioning:
 		return "Transitioning"
@@ -47,51 +47,51 @@ type remoteInterest struct {
 
 // accountInterest is another cluster's interest in one account.
 type accountInterest struct {
-	mode    atomic.Uint32 // a mode
-	none    atomic.Bool   // the cluster has declared no interest in the account
-	subs    *sublist.Sublist[*interestEntry]
-	entries map[string]*interestEntry
-	queues  int
+	mode       atomic.Uint32 // a mode
+	noInterest atomic.Bool   // the cluster has declared no interest in the account
+	subs       *sublist.Sublist[*interestEntry]
+	entries    map[string]*interestEntry
+	queues     int
 }
 
 type interestEntry struct{ subject, queue string }
 
-// in returns the remote cluster's interest in an account, or nil if the cluster has announced nothing for the
+// forAccount returns the remote cluster's interest in an account, or nil if the cluster has announced nothing for the
 // account.
-func (w *remoteInterest) in(account string) *accountInterest {
+func (w *remoteInterest) forAccount(account string) *accountInterest {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	return w.accounts[account]
 }
 
-// match returns the remote cluster's interest in a subject of an account. See findCounting for the results.
+// match returns the remote cluster's interest in a subject of an account. See effectiveMatch for the results.
 func (w *remoteInterest) match(account string, subject []byte) (plain bool, groups []sublist.Group[*interestEntry]) {
-	i := w.in(account)
+	i := w.forAccount(account)
 	if i == nil {
 		return false, nil
 	}
-	return i.findCounting(i.subs.Match(subject))
+	return i.effectiveMatch(i.subs.Match(subject))
 }
 
-// findCounting returns the part of the match result r that is used for forwarding messages. The result plain reports
+// effectiveMatch returns the part of the match result r that is used for forwarding messages. The result plain reports
 // whether there is a plain subscription; plain subscriptions count only after the remote cluster has sent all its
 // interest. The result groups lists the matching queue groups. [G-12] [G-14]
-func (i *accountInterest) findCounting(r *sublist.Result[*interestEntry]) (plain bool, groups []sublist.Group[*interestEntry]) {
-	if i.none.Load() {
+func (i *accountInterest) effectiveMatch(r *sublist.Result[*interestEntry]) (plain bool, groups []sublist.Group[*interestEntry]) {
+	if i.noInterest.Load() {
 		return false, nil
 	}
 	return len(r.Plain) > 0 && i.isComplete(), r.Queues
 }
 
 // isComplete reports whether the other cluster has sent all its interest.
-func (i *accountInterest) isComplete() bool { return mode(i.mode.Load()) == modeInterestOnly }
+func (i *accountInterest) isComplete() bool { return interestMode(i.mode.Load()) == modeInterestOnly }
 
 // has reports whether the remote cluster has announced a subscription with exactly this subject and queue group.
 func (w *remoteInterest) has(account string, subject []byte, queue string) bool {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	i := w.accounts[account]
-	return i != nil && !i.none.Load() && (queue != "" || i.isComplete()) && i.subs.HasSubscription(subject, queue)
+	return i != nil && !i.noInterest.Load() && (queue != "" || i.isComplete()) && i.subs.HasSubscription(subject, queue)
 }
 
 // accountLocked returns the interest in an account, creating an empty entry if necessary.
@@ -116,7 +116,7 @@ func (w *remoteInterest) add(account, key string, v *interestEntry) {
 		return
 	}
 	i := w.accountLocked(account)
-	if i.entries[key] != nil || v.queue == "" && mode(i.mode.Load()) == modeNone || i.subs.Insert(v.subject, v.queue, v) != nil {
+	if i.entries[key] != nil || v.queue == "" && interestMode(i.mode.Load()) == modeNone || i.subs.Insert(v.subject, v.queue, v) != nil {
 		return
 	}
 	i.entries[key] = v
@@ -142,9 +142,9 @@ func (w *remoteInterest) remove(account, key string) {
 	w.changed(account, link.Interest{Subject: v.subject, Queue: v.queue}, -1)
 }
 
-// end removes all interest after the connection has closed. It empties each subscription list, because publishers may
+// close removes all interest after the connection has closed. It empties each subscription list, because publishers may
 // still have the lists cached.
-func (w *remoteInterest) end() {
+func (w *remoteInterest) close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.ended = true
@@ -157,20 +157,20 @@ func (w *remoteInterest) end() {
 	w.accounts = nil
 }
 
-func (w *remoteInterest) setMode(account string, m mode) {
+func (w *remoteInterest) setMode(account string, m interestMode) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	i := w.accountLocked(account)
 	i.mode.Store(uint32(m))
-	i.none.Store(false)
+	i.noInterest.Store(false)
 }
 
-// setNone records whether the other cluster has declared no interest in an account. [G-20]
-func (w *remoteInterest) setNone(account string, none bool) {
+// setNoInterest records whether the other cluster has declared no interest in an account. [G-20]
+func (w *remoteInterest) setNoInterest(account string, none bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	i := w.accountLocked(account)
-	i.none.Store(none && i.queues == 0)
+	i.noInterest.Store(none && i.queues == 0)
 }
 
 // handleInterest handles an operation with which the other server announces or withdraws interest in a subject or an
@@ -183,10 +183,10 @@ func (c *Conn) handleInterest(op protocol.Op, p *protocol.Parser) error {
 	case protocol.OpUnsubscribe:
 		c.interest.remove(account, string(p.Key))
 	case protocol.OpAccountSub:
-		c.interest.setNone(account, false)
+		c.interest.setNoInterest(account, false)
 		c.manager.deps.AccountChanged(account)
 	case protocol.OpAccountUnsub:
-		c.interest.setNone(account, true)
+		c.interest.setNoInterest(account, true)
 		c.manager.deps.AccountChanged(account)
 	case protocol.OpMsg, protocol.OpHMsg:
 		return link.CloseSilently(protocol.ProtocolViolation) // [G-36]
@@ -222,7 +222,7 @@ func (c *Conn) Accounts() []Account {
 	defer c.interest.mu.RUnlock()
 	var list []Account
 	for name, i := range c.interest.accounts {
-		list = append(list, Account{name, mode(i.mode.Load()).String(), len(i.entries) - i.queues, i.queues})
+		list = append(list, Account{name, interestMode(i.mode.Load()).String(), len(i.entries) - i.queues, i.queues})
 	}
 	return list
 }

@@ -26,7 +26,7 @@ type Deps struct {
 	// Authorize checks the credentials of another server.
 	Authorize func(user, password string) bool
 	// Trust checks another server's certificate against the current options. It may be nil.
-	Trust link.Trust
+	Trust link.TrustCheck
 	// CheckStaple returns an error if another server sent no OCSP staple although it should have, judging by its
 	// first INFO. It may be nil.
 	CheckStaple func(*core.Conn, *protocol.Info) error
@@ -92,14 +92,14 @@ func (m *Manager) settings() *Settings { return m.current.Load() }
 func (m *Manager) Apply(next *Settings) {
 	m.current.Store(next)
 	for _, c := range m.Outbound() {
-		c.login.Present(c.conn, c.hello, m.deps.Trust)
+		c.login.SendConnect(c.conn, c.buildConnect, m.deps.Trust)
 	}
 }
 
 // Listen opens the gateway port.
 func (m *Manager) Listen() error {
 	if err := m.Open(); err != nil {
-		return fmt.Errorf("listening on gateway port: %s, %w", netx.Join(m.settings().Host, max(m.settings().Port, 0)), err)
+		return fmt.Errorf("listening on gateway port: %s, %w", netx.JoinHostPort(m.settings().Host, max(m.settings().Port, 0)), err)
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func (m *Manager) Listen() error {
 func (m *Manager) Start() {
 	log := m.deps.Broker.Log()
 	log.Noticef("Gateway name is %s", m.settings().Name)
-	log.Noticef("Listening for gateways connections on %s", netx.Join(m.settings().Host, m.Port()))
+	log.Noticef("Listening for gateways connections on %s", netx.JoinHostPort(m.settings().Host, m.Port()))
 	m.ClusterChanged()
 	m.Serve("gateway", m.serveAccepted)
 	m.mu.Lock()
@@ -148,8 +148,8 @@ func (m *Manager) sortOutbound() {
 	m.sortOutboundLocked()
 }
 
-// notMeasured is the round-trip time assumed for a connection that has not been measured yet, so that it sorts last.
-const notMeasured = time.Hour
+// unmeasuredRTT is the round-trip time assumed for a connection that has not been measured yet, so that it sorts last.
+const unmeasuredRTT = time.Hour
 
 func (m *Manager) sortOutboundLocked() {
 	var list []*Conn
@@ -159,7 +159,7 @@ func (m *Manager) sortOutboundLocked() {
 		}
 	}
 	slices.SortFunc(list, func(a, b *Conn) int {
-		return cmp.Or(cmp.Compare(cmp.Or(a.conn.RTT(), notMeasured), cmp.Or(b.conn.RTT(), notMeasured)), cmp.Compare(a.conn.ID(), b.conn.ID()))
+		return cmp.Or(cmp.Compare(cmp.Or(a.conn.RTT(), unmeasuredRTT), cmp.Or(b.conn.RTT(), unmeasuredRTT)), cmp.Compare(a.conn.ID(), b.conn.ID()))
 	})
 	m.outbound.Store(&list)
 }
@@ -184,7 +184,7 @@ func (m *Manager) registerInbound(c *Conn) {
 }
 
 func (m *Manager) unregister(c *Conn) {
-	c.interest.end()
+	c.interest.close()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.inbound, c)
@@ -196,11 +196,11 @@ func (m *Manager) unregister(c *Conn) {
 
 // address returns the host and port at which other clusters reach this server. [gateway.md 2.1]
 func (m *Manager) address() (host string, port int) {
-	return netx.Public(m.settings().Host, m.settings().Advertise, m.Port())
+	return netx.PublicAddress(m.settings().Host, m.settings().Advertise, m.Port())
 }
 
 // URL returns the address at which other clusters reach this server, as host:port.
-func (m *Manager) URL() string { return netx.Join(m.address()) }
+func (m *Manager) URL() string { return netx.JoinHostPort(m.address()) }
 
 // clusterURLs returns the sorted gateway addresses of all servers in this cluster.
 func (m *Manager) clusterURLs() []string {

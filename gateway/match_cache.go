@@ -35,11 +35,11 @@ func matchCacheOf(p *core.Publisher, acc *core.Account) *matchCache {
 func (m *matchCache) match(c *Conn, account string, subject []byte) (plain bool, groups []sublist.Group[*interestEntry]) {
 	a := m.clusterOf(c)
 	if a.interest == nil {
-		if a.interest = c.interest.in(account); a.interest == nil {
+		if a.interest = c.interest.forAccount(account); a.interest == nil {
 			return false, nil
 		}
 	}
-	return a.interest.findCounting(a.cache.Match(a.interest.subs, subject))
+	return a.interest.effectiveMatch(a.cache.Match(a.interest.subs, subject))
 }
 
 // clusterOf returns the cache for a connection's cluster, creating it if necessary. When it creates a cache, it also

@@ -12,7 +12,7 @@ import (
 // processing the message.
 func (c *Conn) StartTrace(m *core.Msg, p *protocol.Parser) (process bool) {
 	return c.conn.StartTrace(m, core.TraceRules{Account: string(p.Account), MayTrace: func(dest string) bool {
-		return !link.ReservedForTraces(dest, m.Account, c.manager.deps.System())
+		return !link.IsForbiddenTraceDest(dest, m.Account, c.manager.deps.System())
 	}})
 }
 

@@ -30,12 +30,12 @@ type remote struct {
 	conn    *Conn // the registered outbound connection, or nil
 }
 
-// maxLearned is the maximum number of announced addresses that are remembered for one cluster.
-const maxLearned = 1000
+// maxLearnedAddresses is the maximum number of announced addresses that are remembered for one cluster.
+const maxLearnedAddresses = 1000
 
 func (r *remote) learnLocked(urls []string) {
 	for _, u := range urls {
-		if len(r.learned) < maxLearned {
+		if len(r.learned) < maxLearnedAddresses {
 			r.learned[u] = true
 		}
 	}
@@ -66,7 +66,7 @@ func (r *remote) clientTLS(host string) (*tls.Config, time.Duration) {
 	cfg, limit := r.tls(r.manager.settings())
 	if cfg != nil && cfg.ServerName == "" {
 		cfg = cfg.Clone()
-		cfg.ServerName = netx.HostName(host, r.listAddresses())
+		cfg.ServerName = netx.TLSServerName(host, r.listAddresses())
 	}
 	return cfg, limit
 }
@@ -111,7 +111,7 @@ func (m *Manager) solicitLocked(r *remote) {
 		return
 	}
 	r.dialing = true
-	m.deps.Broker.Go("dial gateway", func() { m.KeepConnected(r, func() link.Reports { return m.settings().Reports }) })
+	m.deps.Broker.Go("dial gateway", func() { m.KeepConnected(r, func() link.FailureLogPolicy { return m.settings().Reports }) })
 }
 
 // Connect tries each address once and serves the first connection until it ends.
@@ -129,14 +129,14 @@ var errNotReached = errors.New("no address leads to the gateway")
 // ReportFailure logs that a cluster could not be reached, unless this server is about to give up on the cluster.
 func (r *remote) ReportFailure(failures int, _ error) {
 	m := r.manager
-	if failures <= m.settings().ConnectRetries || m.needs(r) {
+	if failures <= m.settings().ConnectRetries || m.isNeeded(r) {
 		m.deps.Broker.Log().Errorf("Error trying to connect to gateway %q (attempt %d)", r.name, failures)
 	}
 }
 
 // NextAttempt returns the pause before the next attempt to dial the cluster, and whether to make another attempt.
 func (r *remote) NextAttempt(failures int) (pause time.Duration, again bool) {
-	if failures > r.manager.settings().ConnectRetries && r.manager.forget(r) {
+	if failures > r.manager.settings().ConnectRetries && r.manager.removeIfUnneeded(r) {
 		return 0, false
 	}
 	pause = rand.N(dialJitter)
@@ -163,11 +163,11 @@ func (m *Manager) dialRound(r *remote) bool {
 		addresses = slices.Insert(addresses, 0, *first)
 	}
 	for _, addr := range addresses {
-		host, port, err := netx.HostPort(addr, defaultPort)
+		host, port, err := netx.SplitHostPort(addr, defaultPort)
 		if err != nil {
 			continue
 		}
-		found, err := netx.Addresses(m.settings().Network, host, port, dialTimeout)
+		found, err := netx.ResolveAddresses(m.settings().Network, host, port, dialTimeout)
 		if err != nil {
 			m.deps.Broker.Log().Debugf("Gateway %q: %v", r.name, err)
 		}
@@ -186,27 +186,27 @@ func (m *Manager) dialRound(r *remote) bool {
 	return false
 }
 
-// forget removes a remote cluster unless it is configured or has an inbound connection to this server. It reports
+// removeIfUnneeded removes a remote cluster unless it is configured or has an inbound connection to this server. It reports
 // whether it removed the cluster.
-func (m *Manager) forget(r *remote) bool {
+func (m *Manager) removeIfUnneeded(r *remote) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.needsLocked(r) {
+	if m.isNeededLocked(r) {
 		return false
 	}
 	delete(m.remotes, r.name)
 	return true
 }
 
-func (m *Manager) needs(r *remote) bool {
+func (m *Manager) isNeeded(r *remote) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.needsLocked(r)
+	return m.isNeededLocked(r)
 }
 
-// needsLocked reports whether this server must keep dialing a cluster: that is, whether the cluster is configured or
+// isNeededLocked reports whether this server must keep dialing a cluster: that is, whether the cluster is configured or
 // has an inbound connection to this server.
-func (m *Manager) needsLocked(r *remote) bool {
+func (m *Manager) isNeededLocked(r *remote) bool {
 	if r.config != nil {
 		return true
 	}

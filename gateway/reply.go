@@ -50,7 +50,7 @@ func (m *Manager) deliverReply(p *core.Publisher, msg *core.Msg, plain []byte) b
 	}
 	n.Subject, n.From, n.QueuesOnly = plain, core.KindGateway, false
 	n.ToGateways = !bytes.HasPrefix(plain, serviceReply)
-	p.NoteWritten(n)
+	p.RecordWrittenPosition(n)
 	delivered := p.Publish(n)
 	p.Pop()
 	return delivered

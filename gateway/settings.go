@@ -24,7 +24,7 @@ type Settings struct {
 	KnownOnly      bool // a dialing server's certificate must name a host in Remotes
 	ConnectRetries int  // for clusters learned by gossip
 	ConnectBackoff bool
-	Reports        link.Reports // how often failed connection attempts are logged
+	Reports        link.FailureLogPolicy // how often failed connection attempts are logged
 	RejectUnknown  bool
 	Remotes        []Remote
 	PingInterval   time.Duration
@@ -42,9 +42,9 @@ type Remote struct {
 	TLSTimeout time.Duration
 }
 
-// known returns the URLs of which a dialing server's certificate must match one, or nil if there is no such
+// knownURLs returns the URLs of which a dialing server's certificate must match one, or nil if there is no such
 // restriction.
-func (s *Settings) known() []*url.URL {
+func (s *Settings) knownURLs() []*url.URL {
 	if !s.KnownOnly {
 		return nil
 	}
@@ -55,8 +55,10 @@ func (s *Settings) known() []*url.URL {
 	return list
 }
 
-// maxPing is the longest interval of pings on gateways. [G-37]
-const maxPing = 15 * time.Second
+// maxPingInterval is the longest interval of pings on gateways. [G-37]
+const maxPingInterval = 15 * time.Second
 
 // pings returns the ping settings for gateway connections.
-func (s *Settings) pings() link.Pings { return link.NewPings(s.PingInterval, s.PingMax, maxPing) }
+func (s *Settings) pings() link.PingPolicy {
+	return link.NewPingPolicy(s.PingInterval, s.PingMax, maxPingInterval)
+}

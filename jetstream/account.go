@@ -27,29 +27,29 @@ type account struct {
 	quit      chan struct{} // closed when JetStream stops for the account
 	streamEnv *stream.Env   // shared by all streams of the account
 
-	findDir sync.Once // initializes dir
-	dir     string    // parent of the stream directories; read it through the method directory
-	stopped sync.Once // runs stopStreams
+	dirOnce  sync.Once // initializes dir
+	dir      string    // parent of the stream directories; read it through the method directory
+	stopOnce sync.Once // runs stopStreams
 
-	used                rpc.Meter
-	unreplicated        rpc.Meter // bytes that running restores will need for their replicas on other servers
+	used                rpc.UsageMeter
+	pendingReplicas     rpc.UsageMeter // bytes that running restores will need for their replicas on other servers
 	apiTotal, apiErrors atomic.Uint64
 
-	// change serializes the creation, update and deletion of streams. It is held during disk I/O, and is taken before
+	// changeMu serializes the creation, update and deletion of streams. It is held during disk I/O, and is taken before
 	// mu.
-	change    sync.Mutex
-	restoring map[string]*stream.Stream // streams that are being restored, by name; guarded by change
-	withheld  []*stream.Stream          // see serveRecovered; guarded by change
-	restores  group.Group
-	uploads   atomic.Int32 // number of running restores
+	changeMu        sync.Mutex
+	restoring       map[string]*stream.Stream // streams that are being restored, by name; guarded by change
+	withheld        []*stream.Stream          // see serveRecovered; guarded by change
+	restores        group.Group
+	runningRestores atomic.Int32 // number of running restores
 
-	mu      sync.RWMutex // guards the fields below
-	limits  api.AccountLimits
-	tiers   Tiers // nil if the account has no tiers; if it has, limits is a copy of the R1 tier
-	streams map[string]*stream.Stream
-	offline map[string]error // streams that are not served, and why
-	foreign []string         // for each directory that midge leaves alone, its path and the reason
-	subs    []*core.Subscription
+	mu          sync.RWMutex // guards the fields below
+	limits      api.AccountLimits
+	tiers       Tiers // nil if the account has no tiers; if it has, limits is a copy of the R1 tier
+	streams     map[string]*stream.Stream
+	offline     map[string]error // streams that are not served, and why
+	ignoredDirs []string         // for each directory that midge leaves alone, its path and the reason
+	subs        []*core.Subscription
 }
 
 func newAccount(e *Engine, ca *core.Account) *account {
@@ -65,7 +65,7 @@ func newAccount(e *Engine, ca *core.Account) *account {
 			Limits: stream.BatchLimits{MaxBatchInflightPerStream: o.Limits.MaxBatchInflightPerStream, MaxBatchInflightTotal: o.Limits.MaxBatchInflightTotal, MaxBatchSize: o.Limits.MaxBatchSize, MaxBatchTimeout: o.Limits.MaxBatchTimeout},
 		},
 		Account: ca, Broker: e.broker, Log: e.log, Interest: &e.interest, Batches: &e.batches, Host: acc, Halted: acc.reopenHalted,
-		Readers: source.NewReaders(ca, e.broker, layout.ReadersFile{FS: o.FS, Dir: path.Join(o.Dir, "readers"), AccountDir: acc.directory}),
+		Readers: source.NewConsumerCleaner(ca, e.broker, layout.ReadersFile{FS: o.FS, Dir: path.Join(o.Dir, "readers"), AccountDir: acc.directory}),
 	}
 	return acc
 }
@@ -82,18 +82,18 @@ func (acc *account) registerStream(s *stream.Stream) {
 	acc.mu.Lock()
 	acc.streams[s.Name] = s
 	acc.mu.Unlock()
-	acc.engine.standby.policy.noteStreams()
+	acc.engine.standby.policy.noteStreamOpened()
 	acc.engine.recheckAssigned()
 }
 
-// list returns the streams, sorted by name.
-func (acc *account) list() []*stream.Stream {
-	return slices.SortedFunc(slices.Values(acc.listUnsorted()), func(a, b *stream.Stream) int { return cmp.Compare(a.Name, b.Name) })
+// sortedStreams returns the streams, sorted by name.
+func (acc *account) sortedStreams() []*stream.Stream {
+	return slices.SortedFunc(slices.Values(acc.unsortedStreams()), func(a, b *stream.Stream) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// listUnsorted returns the streams in no particular order. It is for work that runs every second, where sorting
+// unsortedStreams returns the streams in no particular order. It is for work that runs every second, where sorting
 // thousands of streams would dominate the cost.
-func (acc *account) listUnsorted() []*stream.Stream {
+func (acc *account) unsortedStreams() []*stream.Stream {
 	acc.mu.RLock()
 	defer acc.mu.RUnlock()
 	return slices.AppendSeq(make([]*stream.Stream, 0, len(acc.streams)), maps.Values(acc.streams))
@@ -137,7 +137,7 @@ func (acc *account) checkStorage(c *api.StreamConfig, size int64, elsewhere func
 	if l.Bytes(c.Storage) < 0 {
 		return nil
 	}
-	stored := (acc.used.Here(tier).Of(c.Storage) + elsewhere(tier)) / int64(max(tier, 1))
+	stored := (acc.used.InTier(tier).Of(c.Storage) + elsewhere(tier)) / int64(max(tier, 1))
 	if stored+size > l.Bytes(c.Storage) {
 		return api.ErrAccountResourcesExceeded
 	}
@@ -147,7 +147,7 @@ func (acc *account) checkStorage(c *api.StreamConfig, size int64, elsewhere func
 // reservedHere returns the bytes that the account's streams on this server have reserved.
 func (acc *account) reservedHere(s api.Storage) int64 {
 	n := int64(0)
-	for _, st := range acc.listUnsorted() {
+	for _, st := range acc.unsortedStreams() {
 		if c := st.Config(); c.Storage == s && c.MaxBytes > 0 {
 			n += c.MaxBytes
 		}
@@ -157,13 +157,13 @@ func (acc *account) reservedHere(s api.Storage) int64 {
 
 // stop stops the account's streams and closes their stores. Engine.Stop and Engine.Disable may both call it; every
 // call returns only after the streams have stopped.
-func (acc *account) stop() { acc.stopped.Do(acc.stopStreams) }
+func (acc *account) stop() { acc.stopOnce.Do(acc.stopStreams) }
 
 func (acc *account) stopStreams() {
 	close(acc.quit)
 	acc.restores.Wait()
-	acc.change.Lock()
-	defer acc.change.Unlock()
+	acc.changeMu.Lock()
+	defer acc.changeMu.Unlock()
 	acc.mu.Lock()
 	streams := acc.streams
 	acc.streams = make(map[string]*stream.Stream)
@@ -171,7 +171,7 @@ func (acc *account) stopStreams() {
 	acc.subs = nil
 	acc.mu.Unlock()
 	for _, sub := range subs {
-		acc.core.Unhandle(sub)
+		acc.core.RemoveHandler(sub)
 	}
 	for _, s := range streams {
 		acc.leaveGroup(s, false)
@@ -187,14 +187,14 @@ func (acc *account) stopStreams() {
 
 // usageHere returns the account's usage on this server in a tier, or its total for tier 0.
 func (acc *account) usageHere(tier int) api.Usage {
-	stored, coming := acc.used.Here(tier), acc.unreplicated.Here(tier)
+	stored, coming := acc.used.InTier(tier), acc.pendingReplicas.InTier(tier)
 	for i := range stored {
 		stored[i] += coming[i]
 	}
 	u := api.Usage{Memory: uint64(max(stored.Of(api.MemoryStorage), 0)), Storage: uint64(max(stored.Of(api.FileStorage), 0))}
-	for _, s := range acc.list() {
+	for _, s := range acc.sortedStreams() {
 		if u.AddStream(s.Config(), tier) {
-			u.Consumers += s.NumVisible()
+			u.Consumers += s.NumVisibleConsumers()
 		}
 	}
 	return u
@@ -203,9 +203,9 @@ func (acc *account) usageHere(tier int) api.Usage {
 // NoteRefused implements stream.Host.
 func (acc *account) NoteRefused(why error) { acc.engine.reserve.noteRefused(why) }
 
-// serve subscribes to $JS.API.> in the account itself, so that unknown requests do not get "no responders"; see
+// subscribeAPI subscribes to $JS.API.> in the account itself, so that unknown requests do not get "no responders"; see
 // ignoreRequest.
-func (acc *account) serve() error {
+func (acc *account) subscribeAPI() error {
 	sub, err := acc.core.HandlePrivate(api.Prefix+">", acc.engine.ignoreRequest)
 	if err != nil {
 		return err
@@ -226,7 +226,7 @@ func (acc *account) newStream(cfg *api.StreamConfig) (*stream.Stream, error) {
 			return nil, errDiskFull
 		}
 		var err error
-		if dir, err = acc.locateDir(cfg.Name); err != nil {
+		if dir, err = acc.chooseStreamDir(cfg.Name); err != nil {
 			return nil, err
 		}
 	}

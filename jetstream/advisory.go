@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/events"
 )
 
-// advise publishes an advisory if it has a subscriber; see events.Publish.
-func (e *Engine) advise(p *core.Publisher, ca *core.Account, subj, typ string, body func(events.Advisory) any) {
+// publishAdvisory publishes an advisory if it has a subscriber; see events.Publish.
+func (e *Engine) publishAdvisory(p *core.Publisher, ca *core.Account, subj, typ string, body func(events.Advisory) any) {
 	if err := events.Publish(p, ca, e.opts.Domain, subj, typ, body); err != nil {
 		e.log.Errorf("JetStream event %s: %v", subj, err)
 	}
@@ -16,8 +16,8 @@ func (e *Engine) advise(p *core.Publisher, ca *core.Account, subj, typ string, b
 
 // audit publishes the API audit advisory for the request, in the client's account.
 func (r *request) audit(response []byte) {
-	r.engine.advise(r.publish, r.core, events.AdvisoryPrefix+"API", "advisory.v1.api_audit", func(ev events.Advisory) any {
-		client := r.info
+	r.engine.publishAdvisory(r.publisher, r.core, events.AdvisoryPrefix+"API", "advisory.v1.api_audit", func(ev events.Advisory) any {
+		client := r.clientInfo
 		if len(client) == 0 {
 			client = json.RawMessage(`{}`)
 		}
@@ -25,9 +25,9 @@ func (r *request) audit(response []byte) {
 	})
 }
 
-// adviseStream publishes that a stream was created, deleted or modified.
-func (r *request) adviseStream(name, past, action string) {
-	r.engine.advise(r.publish, r.account.core, events.AdvisoryPrefix+"STREAM."+past+"."+name, "advisory.v1.stream_action", func(ev events.Advisory) any {
+// publishStreamAdvisory publishes that a stream was created, deleted or modified.
+func (r *request) publishStreamAdvisory(name, past, action string) {
+	r.engine.publishAdvisory(r.publisher, r.account.core, events.AdvisoryPrefix+"STREAM."+past+"."+name, "advisory.v1.stream_action", func(ev events.Advisory) any {
 		return &events.StreamAdvisory{Advisory: ev, Stream: name, Action: action}
 	})
 }

@@ -36,7 +36,7 @@ func TestPublishAllocs(t *testing.T) {
 	subj, reply, payload := []byte("a"), []byte("acks"), make([]byte, 100)
 	burst := func() {
 		for range allocBurst {
-			b.publish.PublishFor(core.IntentServer, b.account, subj, reply, nil, payload)
+			b.publish.PublishWithIntent(core.IntentServer, b.account, subj, reply, nil, payload)
 		}
 		b.publish.EndBatch()
 		<-acked
@@ -66,7 +66,7 @@ func TestPullAllocs(t *testing.T) {
 	subj, reply := []byte(api.Prefix+api.PullPrefix+"S.C"), []byte("got")
 	body := fmt.Append(nil, allocBurst)
 	pull := func() {
-		b.publish.PublishFor(core.IntentServer, b.account, subj, reply, nil, body)
+		b.publish.PublishWithIntent(core.IntentServer, b.account, subj, reply, nil, body)
 		b.publish.EndBatch()
 		<-got
 	}

@@ -26,17 +26,17 @@ func createConsumer(r *request, resp *api.ConsumerResponse) *api.Error {
 	if r.tokens[1] == "DURABLE" {
 		token = 3
 	}
-	s, err := r.stream(token)
+	s, err := r.findStream(token)
 	if err != nil {
 		return err
 	}
 	if q.Config.Direct || q.Config.Sourcing {
-		if err := r.identifyStream(s); err != nil {
+		if err := r.checkStreamID(s); err != nil {
 			return err
 		}
 	}
 	var made *consumer.Consumer
-	failed := s.LeadThen(func() {
+	failed := s.RunAsLeaderThen(func() {
 		had := s.Consumer(q.Name)
 		resp.ConsumerInfo, err = r.account.createConsumer(s, q)
 		if made = s.Consumer(q.Name); made == had {
@@ -65,7 +65,7 @@ func createConsumer(r *request, resp *api.ConsumerResponse) *api.Error {
 // createConsumer creates or updates a consumer, on the stream's goroutine.
 func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.ConsumerInfo, *api.Error) {
 	cfg := &q.Config
-	feeding := prepareFeed(s, q)
+	feeding := prepareSourcingConsumer(s, q)
 	env := acc.consumerEnv(s)
 	if old := s.Consumer(q.Name); old != nil {
 		env.Stays = old.Config().InactiveThreshold == 0
@@ -79,7 +79,7 @@ func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.
 		cfg.InactiveThreshold = 0
 	}
 	if feeding != nil {
-		return resumeFeed(s, feeding, cfg)
+		return resumeSourcingConsumer(s, feeding, cfg)
 	}
 	if old := s.Consumer(q.Name); old != nil {
 		return changeConsumer(s, old, q)
@@ -97,7 +97,7 @@ func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.
 		return nil, err
 	}
 	if q.Ephemeral {
-		q.Name = s.FreeConsumerName()
+		q.Name = s.UnusedConsumerName()
 	}
 	if t := cfg.PauseUntil; t != nil && (t.IsZero() || store.Nanos(*t) <= s.Now()) {
 		cfg.PauseUntil = nil
@@ -115,7 +115,7 @@ func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.
 func (acc *account) consumerEnv(s *stream.Stream) api.ConsumerEnv {
 	return api.ConsumerEnv{
 		Stream: s.Config(), MaxAckPending: acc.MaxAckPending(s.Config()), MaxBatch: acc.engine.opts.Limits.MaxRequestBatch,
-		MaxSubject: acc.engine.broker.MaxSubject(),
+		MaxSubject: acc.engine.broker.MaxSubjectLen(),
 	}
 }
 
@@ -148,7 +148,7 @@ func changeConsumer(s *stream.Stream, c *consumer.Consumer, q *api.ConsumerCall)
 
 // admitConsumer returns an error if the new consumer cannot be added to the stream. [J-50]
 func (acc *account) admitConsumer(s *stream.Stream, name string, cfg *api.ConsumerConfig) *api.Error {
-	if !acc.admitsAnotherConsumer(s, cfg, s.NumVisible()) {
+	if !acc.admitsAnotherConsumer(s, cfg, s.NumVisibleConsumers()) {
 		return api.ErrMaximumConsumersLimit
 	}
 	return cmp.Or(checkWorkQueue(s, cfg), api.CheckConsumerNameLength(name))
@@ -183,14 +183,14 @@ func checkWorkQueue(s *stream.Stream, cfg *api.ConsumerConfig) *api.Error {
 	return cfg.CheckWorkQueue(others)
 }
 
-// consumer looks up the stream and the consumer that the request names, and calls fn with them on the stream's
+// withConsumer looks up the stream and the consumer that the request names, and calls fn with them on the stream's
 // goroutine.
-func (r *request) consumer(fn func(s *stream.Stream, c *consumer.Consumer) *api.Error) *api.Error {
-	return r.consumerBy((*stream.Stream).Call, fn)
+func (r *request) withConsumer(fn func(s *stream.Stream, c *consumer.Consumer) *api.Error) *api.Error {
+	return r.withConsumerVia((*stream.Stream).Call, fn)
 }
 
-func (r *request) consumerBy(run func(*stream.Stream, func()) error, fn func(s *stream.Stream, c *consumer.Consumer) *api.Error) *api.Error {
-	s, err := r.stream(2)
+func (r *request) withConsumerVia(run func(*stream.Stream, func()) error, fn func(s *stream.Stream, c *consumer.Consumer) *api.Error) *api.Error {
+	s, err := r.findStream(2)
 	if err != nil {
 		return err
 	}
@@ -219,7 +219,7 @@ func consumerInfo(r *request, resp *api.ConsumerResponse) *api.Error {
 	if !api.Empty(r.payload) {
 		return api.ErrNotEmptyRequest
 	}
-	return r.consumerBy((*stream.Stream).Inspect, func(s *stream.Stream, c *consumer.Consumer) *api.Error {
+	return r.withConsumerVia((*stream.Stream).Inspect, func(s *stream.Stream, c *consumer.Consumer) *api.Error {
 		resp.ConsumerInfo = c.Info()
 		r.account.addClusterInfo(s, resp.ConsumerInfo)
 		return nil
@@ -231,7 +231,7 @@ func deleteConsumer(r *request, resp *api.SuccessResponse) *api.Error {
 	if !api.Empty(r.payload) {
 		return api.ErrNotEmptyRequest
 	}
-	return r.consumer(func(s *stream.Stream, c *consumer.Consumer) *api.Error {
+	return r.withConsumer(func(s *stream.Stream, c *consumer.Consumer) *api.Error {
 		if err := s.Delete(c); err != nil {
 			return api.ErrStreamGeneralError.With(err)
 		}
@@ -248,13 +248,13 @@ type pageRequest struct {
 // consumerNames handles CONSUMER.NAMES.
 func consumerNames(r *request, resp *api.ConsumerNamesResponse) *api.Error {
 	resp.Consumers = []string{}
-	return r.consumers(&resp.Paged, api.NamesPage, func(_ *stream.Stream, c *consumer.Consumer) { resp.Consumers = append(resp.Consumers, c.Name()) })
+	return r.eachConsumerInPage(&resp.Paged, api.NamesPage, func(_ *stream.Stream, c *consumer.Consumer) { resp.Consumers = append(resp.Consumers, c.Name()) })
 }
 
 // consumerList handles CONSUMER.LIST. In a cluster, an unknown stream yields an empty list. [JC-21]
 func consumerList(r *request, resp *api.ConsumerListResponse) *api.Error {
 	resp.Consumers = []*api.ConsumerInfo{}
-	err := r.consumers(&resp.Paged, api.ListPage, func(s *stream.Stream, c *consumer.Consumer) {
+	err := r.eachConsumerInPage(&resp.Paged, api.ListPage, func(s *stream.Stream, c *consumer.Consumer) {
 		i := c.Info()
 		r.account.addClusterInfo(s, i)
 		i.Config = c.Config()
@@ -266,13 +266,13 @@ func consumerList(r *request, resp *api.ConsumerListResponse) *api.Error {
 	return err
 }
 
-// consumers calls fn for each consumer of the requested page.
-func (r *request) consumers(page *api.Paged, size int, fn func(s *stream.Stream, c *consumer.Consumer)) *api.Error {
+// eachConsumerInPage calls fn for each consumer of the requested page.
+func (r *request) eachConsumerInPage(page *api.Paged, size int, fn func(s *stream.Stream, c *consumer.Consumer)) *api.Error {
 	var q pageRequest
 	if err := r.decodeOptional(&q); err != nil {
 		return err
 	}
-	s, err := r.stream(2)
+	s, err := r.findStream(2)
 	if err != nil {
 		return err
 	}
@@ -295,7 +295,7 @@ func pauseConsumer(r *request, resp *api.PauseResponse) *api.Error {
 	if err := r.decodeOptional(&q); err != nil {
 		return err
 	}
-	return r.consumer(func(s *stream.Stream, c *consumer.Consumer) *api.Error {
+	return r.withConsumer(func(s *stream.Stream, c *consumer.Consumer) *api.Error {
 		if err := c.SetPause(q.Until); err != nil {
 			return api.ErrConsumerStoreFailed.With(err)
 		}
@@ -319,7 +319,7 @@ func unpinConsumer(r *request, _ *api.SuccessResponse) *api.Error {
 	if err := api.CheckGroup(q.Group); err != nil {
 		return err
 	}
-	return r.consumer(func(s *stream.Stream, c *consumer.Consumer) *api.Error {
+	return r.withConsumer(func(s *stream.Stream, c *consumer.Consumer) *api.Error {
 		if !slices.Contains(c.Config().PriorityGroups, q.Group) {
 			return api.ErrConsumerInvalidPriorityGroup
 		}
@@ -336,13 +336,13 @@ func resetConsumer(r *request, resp *api.ConsumerResetResponse) *api.Error {
 			return err
 		}
 	}
-	err := r.consumer(func(s *stream.Stream, c *consumer.Consumer) *api.Error {
+	err := r.withConsumer(func(s *stream.Stream, c *consumer.Consumer) *api.Error {
 		if consumer.FeedsStream(c.Config()) {
-			if err := r.identifyStream(s); err != nil {
+			if err := r.checkStreamID(s); err != nil {
 				return err
 			}
 		}
-		seq, err := resetTo(r, s, c, q.Seq)
+		seq, err := resetConsumerTo(r, s, c, q.Seq)
 		if err == nil {
 			resp.ConsumerInfo, resp.ResetSeq = c.Info(), seq
 			r.account.addClusterInfo(s, resp.ConsumerInfo)

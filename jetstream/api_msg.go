@@ -12,12 +12,12 @@ import (
 
 // getMsg handles STREAM.MSG.GET. [J-15]
 func getMsg(r *request, resp *api.MsgGetResponse) *api.Error {
-	r.quiet = true
+	r.skipAudit = true
 	var q api.MsgGetRequest
 	if err := r.decodeRequired(&q); err != nil {
 		return err
 	}
-	s, err := r.stream(3)
+	s, err := r.findStream(3)
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func deleteMsg(r *request, resp *api.SuccessResponse) *api.Error {
 	if err := r.decodeRequired(&q); err != nil {
 		return err
 	}
-	s, err := r.stream(3)
+	s, err := r.findStream(3)
 	if err != nil {
 		return err
 	}

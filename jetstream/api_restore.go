@@ -49,28 +49,28 @@ func restoreStream(r *request, resp *api.RestoreResponse) *api.Error {
 		// Allow the backup of a replicated stream to be restored on a standalone server.
 		q.Config.Replicas = min(q.Config.Replicas, 1)
 	}
-	rs := &restore{engine: r.engine, account: acc, config: &q.Config, servers: r.Servers, client: r.info, start: time.Now().UTC()}
-	if err := rs.admit(rs.config); err != nil {
+	rs := &restore{engine: r.engine, account: acc, config: &q.Config, servers: r.Servers, client: r.clientInfo, start: time.Now().UTC()}
+	if err := rs.admitConfig(rs.config); err != nil {
 		return err
 	}
 	if rs.config.Sealed {
 		rs.config.Seal()
 	}
-	if acc.uploads.Add(1) > maxRestores {
-		acc.uploads.Add(-1)
+	if acc.runningRestores.Add(1) > maxRestores {
+		acc.runningRestores.Add(-1)
 		return api.ErrStreamRestore.With(errTooManyRestores)
 	}
 	receiver, failed := backup.NewReceiver(acc.core, name, acc.quit)
 	if failed != nil {
-		acc.uploads.Add(-1)
+		acc.runningRestores.Add(-1)
 		return api.ErrRestoreSubscribeFailed.With(receiver.Subject(), failed)
 	}
 	rs.receiver = receiver
 	resp.DeliverSubject = receiver.Subject()
-	r.engine.advise(r.publish, acc.core, events.AdvisoryPrefix+"STREAM.RESTORE_CREATE."+name, "advisory.v1.restore_create", func(ev events.Advisory) any {
-		return &events.SnapshotAdvisory{Advisory: ev, Stream: name, Client: r.info}
+	r.engine.publishAdvisory(r.publisher, acc.core, events.AdvisoryPrefix+"STREAM.RESTORE_CREATE."+name, "advisory.v1.restore_create", func(ev events.Advisory) any {
+		return &events.SnapshotAdvisory{Advisory: ev, Stream: name, Client: r.clientInfo}
 	})
-	r.after = func() { acc.restores.Go("jetstream restore", rs.run) }
+	r.afterResponse = func() { acc.restores.Go("jetstream restore", rs.run) }
 	return nil
 }
 
@@ -91,8 +91,8 @@ func (rs *restore) run() {
 	p := rs.engine.broker.NewPublisher(core.KindJetStream)
 	rs.receiver.Publisher = p
 	resp := &api.StreamCreateResponse{Response: api.Response{Type: api.TypeOf("stream_create")}}
-	err := rs.guard(func() error { return rs.build(&resp.StreamInfo) })
-	rs.account.uploads.Add(-1)
+	err := rs.recoverPanic(func() error { return rs.build(&resp.StreamInfo) })
+	rs.account.runningRestores.Add(-1)
 	rs.receiver.Close(err != nil)
 	if errors.Is(err, api.ErrClusterNotAvail) {
 		resp.Error = api.ErrClusterNotAvail // clients know by the code that they may retry
@@ -106,15 +106,15 @@ func (rs *restore) run() {
 	if jsonErr == nil {
 		rs.receiver.Respond(rs.written, body)
 	}
-	rs.engine.advise(p, rs.account.core, events.AdvisoryPrefix+"STREAM.RESTORE_COMPLETE."+rs.config.Name, "advisory.v1.restore_complete", func(ev events.Advisory) any {
+	rs.engine.publishAdvisory(p, rs.account.core, events.AdvisoryPrefix+"STREAM.RESTORE_COMPLETE."+rs.config.Name, "advisory.v1.restore_complete", func(ev events.Advisory) any {
 		return &events.SnapshotAdvisory{Advisory: ev, Stream: rs.config.Name, Start: &rs.start, End: new(time.Now().UTC()), Bytes: rs.receiver.Bytes(), Client: rs.client}
 	})
 	p.EndBatch()
-	rs.receiver.RefuseRest(body)
+	rs.receiver.RejectRemainingChunks(body)
 }
 
-// guard runs one part of the restore. If that part panics, the panic is returned as an error.
-func (rs *restore) guard(part func() error) (err error) {
+// recoverPanic runs one part of the restore. If that part panics, the panic is returned as an error.
+func (rs *restore) recoverPanic(part func() error) (err error) {
 	if failed := rs.receiver.Publisher.Guard("the restore of", rs.config.Name, func() { err = part() }); failed != nil {
 		return failed
 	}
@@ -132,16 +132,16 @@ func (rs *restore) build(info *api.StreamInfo) error {
 		return err
 	}
 	defer func() {
-		acc.change.Lock()
+		acc.changeMu.Lock()
 		delete(acc.restoring, name)
-		acc.change.Unlock()
+		acc.changeMu.Unlock()
 	}()
 	if err := s.Open(rs.config); err != nil {
 		return errors.Join(err, acc.discardStream(s))
 	}
 	limits := &restoreLimits{account: acc, stream: s}
 	defer limits.release()
-	if err = rs.guard(func() error { return migrate.Restore(s, rs.receiver, limits, &rs.engine.restoreMemory) }); err == nil {
+	if err = rs.recoverPanic(func() error { return migrate.Restore(s, rs.receiver, limits, &rs.engine.restoreMemory) }); err == nil {
 		err = limits.admitTotal()
 	}
 	if err != nil {
@@ -157,20 +157,20 @@ func (rs *restore) build(info *api.StreamInfo) error {
 // commit adds the complete stream to the account, if the account still has space for it.
 func (rs *restore) commit(s *stream.Stream, info *api.StreamInfo) error {
 	acc := rs.account
-	acc.change.Lock()
-	defer acc.change.Unlock()
+	acc.changeMu.Lock()
+	defer acc.changeMu.Unlock()
 	select {
 	case <-acc.quit:
 		return errors.Join(backup.ErrStopped, rs.undo(s))
 	default:
 	}
 	// Check a copy, because the check fills in defaults and the stream's configuration must not change.
-	err := rs.admit(new(*rs.config))
+	err := rs.admitConfig(new(*rs.config))
 	if err == nil && acc.stream(s.Name) != nil { // the reconciler has opened it during the upload
 		err = api.ErrStreamNameExist
 	}
 	if err == nil {
-		err = acc.assignNew(s, rs.config, rs.servers, nil)
+		err = acc.assignNewStream(s, rs.config, rs.servers, nil)
 	}
 	if err != nil && errors.Is(err, api.ErrStreamNameExist) {
 		err = api.ErrStreamNameExistRestoreFailed
@@ -188,13 +188,13 @@ func (rs *restore) commit(s *stream.Stream, info *api.StreamInfo) error {
 	return nil
 }
 
-// admit validates the configuration in the same way as STREAM.CREATE. It is called both before and after the upload,
+// admitConfig validates the configuration in the same way as STREAM.CREATE. It is called both before and after the upload,
 // because streams may be created and limits may change during the upload.
-func (rs *restore) admit(c *api.StreamConfig) *api.Error {
-	if err := rs.account.admitNew(c, false); err != nil {
+func (rs *restore) admitConfig(c *api.StreamConfig) *api.Error {
+	if err := rs.account.admitNewStream(c, false); err != nil {
 		return err
 	}
-	if rs.account.overlaps(c) {
+	if rs.account.overlapsOtherStream(c) {
 		return api.ErrStreamSubjectOverlap
 	}
 	return nil
@@ -207,7 +207,7 @@ func (rs *restore) awaitReplicas() {
 	if l, _ := acc.limitsOf(rs.config.Replicas); len(rs.servers) <= 1 || l.Bytes(rs.config.Storage) < 0 {
 		return
 	}
-	for deadline := time.Now().Add(rpc.Timeout); time.Now().Before(deadline) && acc.pause(restorePoll); {
+	for deadline := time.Now().Add(rpc.Timeout); time.Now().Before(deadline) && acc.sleep(restorePollInterval); {
 		if s, a := acc.stream(rs.config.Name), acc.assignment(rs.config.Name); s != nil && a.IsReplicated() && !acc.isMoving(s, a) {
 			return
 		}
@@ -217,8 +217,8 @@ func (rs *restore) awaitReplicas() {
 // reserve returns the new stream, which is not open, and reserves its name and directory in account.restoring.
 func (rs *restore) reserve() (*stream.Stream, error) {
 	acc, name := rs.account, rs.config.Name
-	acc.change.Lock()
-	defer acc.change.Unlock()
+	acc.changeMu.Lock()
+	defer acc.changeMu.Unlock()
 	if acc.restoring[name] != nil || acc.stream(name) != nil || acc.offlineReason(name) != "" {
 		return nil, api.ErrStreamNameExistRestoreFailed
 	}

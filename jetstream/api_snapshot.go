@@ -19,19 +19,19 @@ func snapshotStream(r *request, resp *api.SnapshotResponse) *api.Error {
 	if err := r.decodeRequired(&q); err != nil {
 		return err
 	}
-	if !subject.ValidLiteral(q.DeliverSubject) || len(q.DeliverSubject) > r.engine.broker.MaxSubject() {
+	if !subject.ValidLiteral(q.DeliverSubject) || len(q.DeliverSubject) > r.engine.broker.MaxSubjectLen() {
 		return api.ErrSnapshotDeliverSubjectInvalid
 	}
-	s, err := r.stream(2)
+	s, err := r.findStream(2)
 	if err != nil {
 		return err
 	}
 	sn := &snapshot{
 		engine: r.engine, account: r.account, stream: s, sender: backup.NewSender(s.Name, &q, s.Quit()),
-		verify: q.CheckMsgs, start: time.Now().UTC(), client: r.info,
+		verify: q.CheckMsgs, start: time.Now().UTC(), client: r.clientInfo,
 	}
 	failed := s.Call(func() {
-		shown := s.ShownState(nil, nil)
+		shown := s.APIState(nil, nil)
 		sn.contents = backup.Contents{Shown: &shown, State: s.Messages.State(), Messages: s.Messages}
 		resp.Config, resp.State = s.Config().Shown(), &shown
 		if q.NoConsumers {
@@ -44,10 +44,10 @@ func snapshotStream(r *request, resp *api.SnapshotResponse) *api.Error {
 	if failed != nil {
 		return api.ErrStreamSnapshot.With(failed)
 	}
-	r.engine.advise(r.publish, r.account.core, events.AdvisoryPrefix+"STREAM.SNAPSHOT_CREATE."+s.Name, "advisory.v1.snapshot_create", func(ev events.Advisory) any {
-		return &events.SnapshotAdvisory{Advisory: ev, Stream: s.Name, State: resp.State, Client: r.info}
+	r.engine.publishAdvisory(r.publisher, r.account.core, events.AdvisoryPrefix+"STREAM.SNAPSHOT_CREATE."+s.Name, "advisory.v1.snapshot_create", func(ev events.Advisory) any {
+		return &events.SnapshotAdvisory{Advisory: ev, Stream: s.Name, State: resp.State, Client: r.clientInfo}
 	})
-	r.after = func() { r.engine.broker.Go("jetstream snapshot", sn.run) }
+	r.afterResponse = func() { r.engine.broker.Go("jetstream snapshot", sn.run) }
 	return nil
 }
 
@@ -86,8 +86,8 @@ func (sn *snapshot) run() {
 	err := sn.sender.Send(p, ca, func() (err error) {
 		failed := p.Guard("a snapshot of", s.Name, func() { err = sn.write() })
 		return cmp.Or(failed, err)
-	}, func() bool { return sn.account.continuesAfterClose(s) })
-	sn.engine.advise(p, ca, events.AdvisoryPrefix+"STREAM.SNAPSHOT_COMPLETE."+s.Name, "advisory.v1.snapshot_complete", func(ev events.Advisory) any {
+	}, func() bool { return sn.account.isClosedButAssigned(s) })
+	sn.engine.publishAdvisory(p, ca, events.AdvisoryPrefix+"STREAM.SNAPSHOT_COMPLETE."+s.Name, "advisory.v1.snapshot_complete", func(ev events.Advisory) any {
 		e := &events.SnapshotAdvisory{Advisory: ev, Stream: s.Name, Start: &sn.start, End: new(time.Now().UTC()), Client: sn.client}
 		if err != nil {
 			e.Error = err.Error()

@@ -12,12 +12,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// env returns the context in which stream configurations are validated.
-func (acc *account) env(replicas int) *api.StreamEnv {
+// streamConfigEnv returns the context in which stream configurations are validated.
+func (acc *account) streamConfigEnv(replicas int) *api.StreamEnv {
 	account, _ := acc.limitsOf(replicas)
 	limit := acc.engine.opts.Limits.Duplicates
 	return &api.StreamEnv{
-		Account: account, MaxDuplicate: limit, MaxPayload: acc.engine.opts.MaxPayload, MaxSubject: acc.engine.broker.MaxSubject(),
+		Account: account, MaxDuplicate: limit, MaxPayload: acc.engine.opts.MaxPayload, MaxSubject: acc.engine.broker.MaxSubjectLen(),
 		Origin: acc.findConfig,
 	}
 }
@@ -53,12 +53,12 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	}
 	if r.target = s; made {
 		// Publish the advisory last, because the new stream itself may store it.
-		defer r.adviseStream(q.Name, "CREATED", "create")
+		defer r.publishStreamAdvisory(q.Name, "CREATED", "create")
 	}
 	// Wait without holding changeMu. The other servers need their own changeMu to create a replica, and they may be
 	// creating streams too, so two servers could otherwise wait for each other.
 	if rep := acc.replica(s); rep != nil {
-		if err := acc.awaitServed(rep); err != nil {
+		if err := acc.awaitFirstLeader(rep); err != nil {
 			return err
 		}
 	}
@@ -74,21 +74,21 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 
 // findOrAddStream returns the stream that a request describes, and whether it had to be created.
 func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, follows *string) (s *stream.Stream, made bool, err *api.Error) {
-	acc.change.Lock()
-	defer acc.change.Unlock()
+	acc.changeMu.Lock()
+	defer acc.changeMu.Unlock()
 	if s = acc.stream(q.Name); s == nil {
 		if why := acc.offlineReason(q.Name); why != "" {
 			return nil, false, api.ErrStreamOfflineReason.With(why)
 		}
-		if acc.unconfirmed(q.Name) != nil {
+		if acc.unconfirmedStream(q.Name) != nil {
 			return nil, false, api.ErrClusterNotAvail
 		}
 		if acc.restoring[q.Name] != nil {
 			return nil, false, api.ErrStreamNameExist
 		}
-		err = acc.admitNew(&q.StreamConfig, q.Pedantic)
+		err = acc.admitNewStream(&q.StreamConfig, q.Pedantic)
 	} else {
-		err = q.Prepare(acc.env(q.Replicas), q.Pedantic)
+		err = q.Prepare(acc.streamConfigEnv(q.Replicas), q.Pedantic)
 	}
 	if err != nil {
 		return nil, false, err
@@ -110,18 +110,18 @@ func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, foll
 	return s, false, nil
 }
 
-// admitNew fills in the configuration defaults for a stream that is being created or restored. It returns an error if
+// admitNewStream fills in the configuration defaults for a stream that is being created or restored. It returns an error if
 // the configuration is invalid, or if the stream would exceed a limit of the account or the server.
-func (acc *account) admitNew(c *api.StreamConfig, pedantic bool) *api.Error {
+func (acc *account) admitNewStream(c *api.StreamConfig, pedantic bool) *api.Error {
 	if err := cmp.Or(acc.admitToAccount(c), acc.admitToServer(c, &api.StreamConfig{})); err != nil {
 		return err
 	}
-	return c.Prepare(acc.env(c.Replicas), pedantic)
+	return c.Prepare(acc.streamConfigEnv(c.Replicas), pedantic)
 }
 
-// admitAssigned repeats the check of admitToAccount on the meta leader, which assigns one stream at a time. The
+// admitOnMetaLeader repeats the check of admitToAccount on the meta leader, which assigns one stream at a time. The
 // repetition is needed because servers that create streams concurrently do not see each other's new streams.
-func (e *Engine) admitAssigned(account string, c *api.StreamConfig) *api.Error {
+func (e *Engine) admitOnMetaLeader(account string, c *api.StreamConfig) *api.Error {
 	if acc := e.account(account); acc != nil {
 		return acc.admitToAccount(c)
 	}
@@ -134,7 +134,7 @@ func (acc *account) admitToAccount(c *api.StreamConfig) *api.Error {
 	if acc.assignment(c.Name).IsLive() {
 		return nil
 	}
-	l, streams, err := acc.tier(c.Replicas)
+	l, streams, err := acc.tierLimits(c.Replicas)
 	if err != nil {
 		return err
 	}
@@ -165,7 +165,7 @@ func (acc *account) admitReservation(c, old *api.StreamConfig) *api.Error {
 	here := max(c.MaxBytes, 0) - max(old.MaxBytes, 0)
 	by := acc.accounting()
 	more := by.Reserved(c) - by.Reserved(old)
-	l, streams, err := acc.tier(c.Replicas)
+	l, streams, err := acc.tierLimits(c.Replicas)
 	// A stream that moves to another tier counts as a new stream in that tier.
 	if old.Name != "" && !by.Together(c, old) && err == nil {
 		if more = by.Reserved(c); l.MaxStreams > 0 && streams >= l.MaxStreams {
@@ -181,7 +181,7 @@ func (acc *account) admitReservation(c, old *api.StreamConfig) *api.Error {
 	}
 	acc.eachConfig(func(other *api.StreamConfig) bool {
 		if other.Storage == kind && by.Together(c, other) {
-			more = addBytes(more, by.Reserved(other))
+			more = saturatingAdd(more, by.Reserved(other))
 		}
 		return true
 	})
@@ -202,7 +202,7 @@ func (acc *account) admitToServer(c, old *api.StreamConfig) *api.Error {
 		return nil
 	}
 	for _, other := range acc.engine.accountList() {
-		here = addBytes(here, other.reservedHere(kind))
+		here = saturatingAdd(here, other.reservedHere(kind))
 	}
 	if here > limit {
 		return errNoSpace(kind)
@@ -210,8 +210,8 @@ func (acc *account) admitToServer(c, old *api.StreamConfig) *api.Error {
 	return nil
 }
 
-// addBytes returns a+b, or math.MaxInt64 if the sum overflows. b must not be negative.
-func addBytes(a, b int64) int64 { return min(a, math.MaxInt64-b) + b }
+// saturatingAdd returns a+b, or math.MaxInt64 if the sum overflows. b must not be negative.
+func saturatingAdd(a, b int64) int64 { return min(a, math.MaxInt64-b) + b }
 
 // errNoSpace returns the error for a reservation that does not fit.
 func errNoSpace(kind api.Storage) *api.Error {
@@ -221,8 +221,8 @@ func errNoSpace(kind api.Storage) *api.Error {
 	return api.ErrStorageResourcesExceeded
 }
 
-// overlaps reports whether another stream's subjects overlap those of c.
-func (acc *account) overlaps(c *api.StreamConfig) (yes bool) {
+// overlapsOtherStream reports whether another stream's subjects overlap those of c.
+func (acc *account) overlapsOtherStream(c *api.StreamConfig) (yes bool) {
 	acc.eachConfig(func(other *api.StreamConfig) bool {
 		yes = other.Name != c.Name && other.Overlap(c)
 		return !yes
@@ -233,7 +233,7 @@ func (acc *account) overlaps(c *api.StreamConfig) (yes bool) {
 // addStream creates a stream on disk and then serves it. In a cluster, servers are the ones that get a
 // replica, and follows is meta.Record.Follows. [J-63]
 func (acc *account) addStream(c *api.StreamConfig, servers []string, follows *string) (*stream.Stream, *api.Error) {
-	if acc.overlaps(c) {
+	if acc.overlapsOtherStream(c) {
 		return nil, api.ErrStreamSubjectOverlap
 	}
 	s, err := acc.newStream(c)
@@ -250,7 +250,7 @@ func (acc *account) addStream(c *api.StreamConfig, servers []string, follows *st
 	if c.Replicas > 1 {
 		return s, acc.addReplicas(s, c, servers, follows)
 	}
-	if err := acc.assignNew(s, c, nil, follows); err != nil {
+	if err := acc.assignNewStream(s, c, nil, follows); err != nil {
 		if lost := errors.Join(s.Messages.Close(), acc.discardStream(s)); lost != nil {
 			acc.engine.log.Warnf("JetStream stream '%s > %s': clean up after a failed create: %v", acc.name, s.Name, lost)
 		}
@@ -265,20 +265,20 @@ func (acc *account) addStream(c *api.StreamConfig, servers []string, follows *st
 	return s, nil
 }
 
-// assignNew records a newly created or restored stream in the meta group, whose leader checks the account's limits
+// assignNewStream records a newly created or restored stream in the meta group, whose leader checks the account's limits
 // again. If servers lists more than one server, the stream is then scaled up to those servers.
-func (acc *account) assignNew(s *stream.Stream, c *api.StreamConfig, servers []string, follows *string) *api.Error {
+func (acc *account) assignNewStream(s *stream.Stream, c *api.StreamConfig, servers []string, follows *string) *api.Error {
 	if !acc.engine.clustered() {
 		return nil
 	}
-	here := &meta.Assignment{Record: &meta.Record{ID: identity(s), Members: []string{acc.engine.opts.ServerName}, Created: s.Created}}
+	here := &meta.Assignment{Record: &meta.Record{ID: streamID(s), Members: []string{acc.engine.opts.ServerName}, Created: s.Created}}
 	here.Follows = follows
 	from := &meta.Origin{Members: here.Members, Placement: c.Placement}
 	if len(servers) <= 1 {
 		servers, from = here.Members, nil
 	}
-	err := acc.assignTo(s, here, c, servers, from)
-	acc.noteAbandoned(s, err)
+	err := acc.assignToServers(s, here, c, servers, from)
+	acc.noteAbandonedCreate(s, err)
 	return err
 }
 
@@ -290,15 +290,15 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 		return err
 	}
 	acc := r.account
-	acc.change.Lock()
-	defer acc.change.Unlock()
-	if err := q.Prepare(acc.env(q.Replicas), q.Pedantic); err != nil {
+	acc.changeMu.Lock()
+	defer acc.changeMu.Unlock()
+	if err := q.Prepare(acc.streamConfigEnv(q.Replicas), q.Pedantic); err != nil {
 		return err
 	}
 	if q.Name != r.tokens[2] {
 		return api.ErrStreamMismatch
 	}
-	s, err := r.stream(2)
+	s, err := r.findStream(2)
 	if err != nil {
 		return err
 	}
@@ -310,7 +310,7 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	// The update counts as a write, because lowering a limit removes messages.
 	r.noteWritten(s)
 	err = s.Describe(&resp.StreamInfo, nil, nil)
-	r.adviseStream(s.Name, "UPDATED", "modify")
+	r.publishStreamAdvisory(s.Name, "UPDATED", "modify")
 	s.DescribeSources(&resp.StreamInfo)
 	resp.Domain = r.engine.opts.Domain
 	if r.engine.clustered() {
@@ -333,7 +333,7 @@ func (acc *account) changeStream(s *stream.Stream, next *api.StreamConfig) *api.
 		next.Seal()
 	}
 	next.Stamp()
-	if acc.overlaps(next) {
+	if acc.overlapsOtherStream(next) {
 		return api.ErrStreamSubjectOverlap
 	}
 	if err := acc.admitBytes(next, old); err != nil {
@@ -342,7 +342,7 @@ func (acc *account) changeStream(s *stream.Stream, next *api.StreamConfig) *api.
 	if l, _ := acc.limitsOf(next.Replicas); l.MaxConsumers > 0 && next.MaxConsumers > l.MaxConsumers {
 		return api.ErrMaximumConsumersLimit
 	}
-	if err := acc.assignMoved(s, next); err != nil {
+	if err := acc.assignUpdatedStream(s, next); err != nil {
 		return err
 	}
 	err := s.RecordDroppedSources(next)
@@ -383,15 +383,15 @@ func deleteStream(r *request, resp *api.SuccessResponse) *api.Error {
 	if !api.Empty(r.payload) {
 		return api.ErrNotEmptyRequest
 	}
-	if done, err := r.deleteUnreachable(r.tokens[2]); done {
+	if done, err := r.deleteUnreachableStream(r.tokens[2]); done {
 		resp.Success = err == nil
 		return err
 	}
 	acc := r.account
 	// Wait for the lock, because a stream is briefly closed while its Raft group is bootstrapped or dissolved.
-	acc.change.Lock()
-	defer acc.change.Unlock()
-	s, err := r.stream(2)
+	acc.changeMu.Lock()
+	defer acc.changeMu.Unlock()
+	s, err := r.findStream(2)
 	if err != nil {
 		return err
 	}
@@ -402,7 +402,7 @@ func deleteStream(r *request, resp *api.SuccessResponse) *api.Error {
 		return api.ErrStreamDelete.With(err)
 	}
 	r.noteDeleted(s.Name, s.Created)
-	r.adviseStream(s.Name, "DELETED", "delete")
+	r.publishStreamAdvisory(s.Name, "DELETED", "delete")
 	resp.Success = true
 	return nil
 }
@@ -442,7 +442,7 @@ func purgeStream(r *request, resp *api.PurgeResponse) *api.Error {
 	if q.Seq > 0 && q.Keep > 0 {
 		return api.ErrBadRequest
 	}
-	s, err := r.stream(2)
+	s, err := r.findStream(2)
 	if err != nil {
 		return err
 	}

@@ -6,9 +6,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// findNames returns the sorted names of the streams that match the request's subject filter, and the offset of the
+// findStreamNames returns the sorted names of the streams that match the request's subject filter, and the offset of the
 // requested page.
-func (r *request) findNames() (names []string, offset int, err *api.Error) {
+func (r *request) findStreamNames() (names []string, offset int, err *api.Error) {
 	var q api.ListRequest
 	if err := r.decodeOptional(&q); err != nil {
 		return nil, 0, err
@@ -25,7 +25,7 @@ func (r *request) findNames() (names []string, offset int, err *api.Error) {
 
 // streamNames handles STREAM.NAMES. [J-6]
 func streamNames(r *request, resp *api.StreamNamesResponse) *api.Error {
-	all, offset, err := r.findNames()
+	all, offset, err := r.findStreamNames()
 	if err != nil {
 		return err
 	}
@@ -39,13 +39,13 @@ func streamNames(r *request, resp *api.StreamNamesResponse) *api.Error {
 
 // streamList handles STREAM.LIST.
 func streamList(r *request, resp *api.StreamListResponse) *api.Error {
-	all, offset, err := r.findNames()
+	all, offset, err := r.findStreamNames()
 	if err != nil {
 		return err
 	}
 	from, to := resp.Cut(len(all), offset, api.ListPage)
 	resp.Streams = []*api.StreamInfo{}
-	list, missing := r.account.listEntries(all[from:to])
+	list, missing := r.account.streamListEntries(all[from:to])
 	resp.Streams, resp.Missing = append(resp.Streams, list...), missing
 	r.account.mu.RLock()
 	defer r.account.mu.RUnlock()
@@ -66,7 +66,7 @@ func streamInfo(r *request, resp *api.StreamInfoResponse) *api.Error {
 	if err := r.decodeOptional(&q); err != nil {
 		return err
 	}
-	s, err := r.stream(2)
+	s, err := r.findStream(2)
 	if err != nil {
 		return err
 	}

@@ -9,32 +9,32 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// busiestConsumers is the number of consumers that are shown for each of the busiest streams.
-const busiestConsumers = 3
+// maxBusiestConsumers is the number of consumers that are shown for each of the busiest streams.
+const maxBusiestConsumers = 3
 
-// backlog is the outstanding work of a stream's consumers.
-type backlog struct {
+// streamBacklog is the outstanding work of a stream's consumers.
+type streamBacklog struct {
 	account *account
 	stream  *stream.Stream
 	waiting uint64 // messages not yet delivered or not yet acknowledged
 }
 
-// addBusiest adds the streams with the largest backlogs to a /jsz page. The other streams are left out, because there
+// addBusiestStreams adds the streams with the largest backlogs to a /jsz page. The other streams are left out, because there
 // may be thousands of them and the page is polled every few seconds.
-func addBusiest(p *api.Jsz, accounts []*account, most int) {
-	var all []backlog
+func addBusiestStreams(p *api.Jsz, accounts []*account, limit int) {
+	var all []streamBacklog
 	for _, acc := range accounts {
-		for _, s := range acc.list() {
-			b := backlog{account: acc, stream: s}
+		for _, s := range acc.sortedStreams() {
+			b := streamBacklog{account: acc, stream: s}
 			if s.Messages.State().Messages > 0 && s.Inspect(func() { b.waiting = s.Backlog() }) != nil {
 				continue // the stream was closed meanwhile
 			}
 			all = append(all, b)
 		}
 	}
-	slices.SortStableFunc(all, func(a, b backlog) int { return cmp.Compare(b.waiting, a.waiting) })
+	slices.SortStableFunc(all, func(a, b streamBacklog) int { return cmp.Compare(b.waiting, a.waiting) })
 	details := make(map[*account]*api.AccountDetail)
-	for _, b := range all[:min(most, len(all))] {
+	for _, b := range all[:min(limit, len(all))] {
 		d := details[b.account]
 		if d == nil {
 			d = b.account.detail(api.JszOptions{})
@@ -47,12 +47,12 @@ func addBusiest(p *api.Jsz, accounts []*account, most int) {
 }
 
 // describe returns the details of the stream and its busiest consumers, or nil if the stream was closed.
-func (b *backlog) describe() *api.StreamDetail {
+func (b *streamBacklog) describe() *api.StreamDetail {
 	d := b.account.streamDetail(b.stream, api.JszOptions{})
 	if d == nil || b.stream.Inspect(func() {
 		list := b.stream.VisibleConsumers()
 		slices.SortStableFunc(list, func(x, y *consumer.Consumer) int { return cmp.Compare(y.Backlog(), x.Backlog()) })
-		for _, c := range list[:min(busiestConsumers, len(list))] {
+		for _, c := range list[:min(maxBusiestConsumers, len(list))] {
 			i := c.Info()
 			i.Config = nil
 			d.Consumers = append(d.Consumers, i)

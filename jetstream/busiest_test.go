@@ -40,7 +40,7 @@ func TestBusiestStreams(t *testing.T) {
 		waiting        uint64
 	}{{"S13", "C2", 9}, {"S07", "C4", 4}} {
 		s := p.Details[0].Streams[i]
-		if s.Name != want.name || s.Waiting == nil || *s.Waiting != want.waiting || len(s.Consumers) != busiestConsumers || s.Consumers[0].Name != want.consumer || s.State.Consumers != consumers {
+		if s.Name != want.name || s.Waiting == nil || *s.Waiting != want.waiting || len(s.Consumers) != maxBusiestConsumers || s.Consumers[0].Name != want.consumer || s.State.Consumers != consumers {
 			t.Errorf("stream %d is %+v, want %+v", i, s, want)
 		}
 	}

@@ -36,17 +36,17 @@ type clusterEngine struct {
 	replicas    replica.Registry
 	placer      cluster.Placer
 	registrar   *cluster.Registrar
-	regroup     *migrate.Regrouper
+	regrouper   *migrate.Regrouper
 	orphans     orphanCache
 	dedupe      rpc.Dedupe
 
 	interrupted interruptedCreates
 	returning   returningState
 
-	heldReads heldReads
-	repeater  *rpc.Repeater
-	work      func(r *request)                      // request.handle; stored in a field to avoid an initialization cycle with endpoints
-	serve     func(p *core.Publisher, f *forwarded) // Engine.serveForwarded; stored in a field for the same reason
+	heldReads      heldReads
+	repeater       *rpc.Repeater
+	handleRequest  func(r *request)                             // request.handle; stored in a field to avoid an initialization cycle with endpoints
+	serveForwarded func(p *core.Publisher, f *forwardedRequest) // Engine.serveForwarded; stored in a field for the same reason
 
 	// lostMeta is set if the server started without the meta group's files and was not a standby before. Only then
 	// may its streams replace older assigned streams; the streams of a former standby never do.
@@ -57,14 +57,14 @@ type clusterEngine struct {
 
 	obstacles atomic.Pointer[[]cluster.Obstacle] // why assigned replicas are missing here; sent with the next announcement
 
-	elsewhere    rpc.StoredElsewhere
-	held         atomic.Bool  // recovery of the streams on disk is postponed; see isRecoveryPostponed
-	opening      atomic.Bool  // the postponed recovery has not finished, so no new replicas are opened
-	caughtUp     atomic.Bool  // the meta group and all replicas have been current once since startup; see healthTimeout
-	allAssigned  atomic.Bool  // all local streams are assigned; reset when a stream or an assignment changes
-	draining     atomic.Bool  // in lame duck mode
-	heldRequests atomic.Int64 // number of requests that are waiting for a leader
-	leaderSeen   atomic.Int64 // when the meta group last had a leader, in Unix nanoseconds
+	storedElsewhere   rpc.RemoteUsage
+	recoveryPostponed atomic.Bool  // recovery of the streams on disk is postponed; see isRecoveryPostponed
+	recoveryPending   atomic.Bool  // the postponed recovery has not finished, so no new replicas are opened
+	caughtUp          atomic.Bool  // the meta group and all replicas have been current once since startup; see healthTimeout
+	allAssigned       atomic.Bool  // all local streams are assigned; reset when a stream or an assignment changes
+	draining          atomic.Bool  // in lame duck mode
+	heldRequests      atomic.Int64 // number of requests that are waiting for a leader
+	leaderSeen        atomic.Int64 // when the meta group last had a leader, in Unix nanoseconds
 }
 
 // The method names of RPC requests between servers.
@@ -89,23 +89,23 @@ func (e *Engine) startCluster() error {
 		return nil
 	}
 	ce := &clusterEngine{engine: e, stop: make(chan struct{})}
-	ce.assignments.Warn, ce.work, ce.serve = e.log.Errorf, (*request).handle, e.serveForwarded
+	ce.assignments.Warn, ce.handleRequest, ce.serveForwarded = e.log.Errorf, (*request).handle, e.serveForwarded
 	ce.reconciler.Go, ce.reconciler.Reconcile = e.broker.Go, ce.reconcileStreams
 	ce.subjects.NewThrottle = ce.newThrottle
 	ce.rpc = rpc.NewEndpoint(rpc.Options{Server: e.opts.ServerName, Broker: e.broker, System: e.system, Serve: ce.serveRPC})
-	ce.regroup, ce.repeater = ce.newRegroup(), &rpc.Repeater{Broker: e.broker, System: e.system, Stop: ce.stop}
+	ce.regrouper, ce.repeater = ce.newRegrouper(), &rpc.Repeater{Broker: e.broker, System: e.system, Stop: ce.stop}
 	var err error
 	ce.node, err = cluster.Open(cluster.Options{
-		Server: e.opts.ServerName, System: e.system.Name(), Size: e.opts.ClusterSize, Count: e.opts.CountServers, Log: e.log, Place: ce.describePlace,
+		Server: e.opts.ServerName, System: e.system.Name(), Size: e.opts.ClusterSize, Count: e.opts.CountServers, Log: e.log, Place: ce.describeForPlacement,
 		Store:     file.Options{FS: e.opts.FS, Dir: path.Join(e.opts.Dir, "cluster"), Cipher: e.opts.Cipher, Key: e.opts.Key, PreviousKey: e.opts.PreviousKey, DiskFull: e.reserve.isFull},
 		Unsynced:  !e.opts.SyncAlways,
-		Send:      ce.rpc.SendGroups,
+		Send:      ce.rpc.SendRaftMessage,
 		Broadcast: func(m []byte) { ce.rpc.Send(rpc.AnnounceSubject, m) },
 		Join:      ce.replicas.Join,
 		LeftMeta:  func() { ce.assignments.Clear(); ce.subjects.Clear(); ce.allAssigned.Store(false) }, SetBack: e.opts.Restart,
 		BecameLeader: func(st *cluster.State) { e.broker.Go("jetstream elected", func() { e.publishMetaElected(st) }) },
 		Committed: func(k meta.Key, rec *meta.Record) {
-			ce.assignments.Note(k, rec)
+			ce.assignments.Apply(k, rec)
 			ce.indexSubjects(k)
 			ce.allAssigned.Store(false)
 			if !rec.Deleted.IsZero() {
@@ -117,19 +117,19 @@ func (e *Engine) startCluster() error {
 	if err != nil {
 		return err
 	}
-	ce.registrar = &cluster.Registrar{Server: e.opts.ServerName, Node: ce.node, Streams: &ce.assignments, RPC: ce.rpc, Placer: &ce.placer, Dedupe: &ce.dedupe, Log: e.log, Blocks: ce.regroup.BlocksStream, Admit: e.admitAssigned}
+	ce.registrar = &cluster.Registrar{Server: e.opts.ServerName, Node: ce.node, Streams: &ce.assignments, RPC: ce.rpc, Placer: &ce.placer, Dedupe: &ce.dedupe, Log: e.log, Blocks: ce.regrouper.BlocksStream, Admit: e.admitOnMetaLeader}
 	ce.placer.LoadPlaces(ce.node)
 	ce.lostMeta = !ce.node.StartedWithMeta() && e.standby.formerLeader() == ""
 	e.cluster.Store(ce)
 	ce.leaderSeen.Store(time.Now().UnixNano())
 	if leader := e.standby.formerLeader(); leader != "" || !ce.node.StartedWithMeta() && !ce.node.State().Usable {
-		ce.held.Store(true)
-		ce.opening.Store(true)
-		ce.workers.Go("jetstream held streams", func() { ce.serveHeldStreams(leader) })
+		ce.recoveryPostponed.Store(true)
+		ce.recoveryPending.Store(true)
+		ce.workers.Go("jetstream held streams", func() { ce.recoverPostponedStreams(leader) })
 	} else if ce.node.StartedWithMeta() {
 		ce.returning.begin()
 	}
-	if err := ce.rpc.Open(ce.node.NotePeer, ce.elsewhere.NoteUsage, ce.node); err != nil {
+	if err := ce.rpc.Open(ce.node.NotePeer, ce.storedElsewhere.NoteUsage, ce.node); err != nil {
 		return errors.Join(err, ce.node.Close())
 	}
 	e.broker.SetStreams(&ce.subjects)
@@ -152,18 +152,18 @@ func (e *Engine) leaveCluster() {
 	ce.workers.Wait()
 }
 
-// describePlace returns the information that other servers need to place streams on this server.
-func (ce *clusterEngine) describePlace() cluster.Place {
+// describeForPlacement returns the information that other servers need to place streams on this server.
+func (ce *clusterEngine) describeForPlacement() cluster.Place {
 	e := ce.engine
 	st, c := e.stats(), e.Capacity()
 	p := cluster.Place{Cluster: e.opts.ClusterName, Tags: c.Tags, UniqueTag: e.opts.UniqueTag, Draining: ce.draining.Load(), DiskFull: e.reserve.isFull()}
 	p.Memory = c.MaxMemory - int64(max(st.ReservedMemory, st.Memory))
 	p.File = c.MaxStore - int64(max(st.ReservedStorage, st.Storage))
 	for _, acc := range e.accountList() {
-		p.Streams += len(acc.listUnsorted())
+		p.Streams += len(acc.unsortedStreams())
 	}
 	p.Full = e.opts.Limits.MaxHAAssets > 0 && st.HAAssets > e.opts.Limits.MaxHAAssets
-	p.Led, p.Waiting = ce.replicas.CountLed(), ce.regroup.CountWaiting()
+	p.Led, p.Waiting = ce.replicas.CountLed(), ce.regrouper.CountWaiting()
 	if list := ce.obstacles.Load(); list != nil {
 		p.Obstacles = *list
 	}
@@ -174,39 +174,39 @@ func (ce *clusterEngine) describePlace() cluster.Place {
 func (ce *clusterEngine) serveRPC(p *core.Publisher, c *rpc.Request) (any, *api.Error) {
 	switch c.Method {
 	case serveMethod:
-		return respondWith(c, func(f *forwarded) (any, *api.Error) {
+		return decodeAndHandle(c, func(f *forwardedRequest) (any, *api.Error) {
 			ce.engine.serveForwarded(p, f)
 			return nil, nil
 		})
 	case cluster.AssignMethod, cluster.UnassignMethod, cluster.FormedMethod:
 		return nil, ce.registrar.Serve(c)
 	case describeMethod:
-		return respondWith(c, func(q *describeRequest) (any, *api.Error) { return ce.describeStreams(q), nil })
+		return decodeAndHandle(c, func(q *describeRequest) (any, *api.Error) { return ce.describeStreams(q), nil })
 	case rpc.UsageMethod:
-		return respondWith(c, func(account *string) (any, *api.Error) { return ce.usage(*account), nil })
+		return decodeAndHandle(c, func(account *string) (any, *api.Error) { return ce.usage(*account), nil })
 	case orphansMethod:
-		return respondWith(c, func(q *orphanRequest) (any, *api.Error) { return ce.reportOrphans(q) })
+		return decodeAndHandle(c, func(q *orphanRequest) (any, *api.Error) { return ce.reportOrphans(q) })
 	case backlogMethod:
-		return respondWith(c, ce.reportBacklog)
-	case reachedMethod:
-		return respondWith(c, ce.reportPosition)
-	case createdMethod:
-		return respondWith(c, ce.reportCreated)
+		return decodeAndHandle(c, ce.reportBacklog)
+	case positionReachedMethod:
+		return decodeAndHandle(c, ce.reportPosition)
+	case creationTimeMethod:
+		return decodeAndHandle(c, ce.reportCreationTime)
 	case readMethod:
-		return respondWith(c, func(f *forwardedRead) (any, *api.Error) {
+		return decodeAndHandle(c, func(f *forwardedRead) (any, *api.Error) {
 			ce.serveForwardedRead(p, f)
 			return nil, nil
 		})
 	case migrate.RegroupMethod:
-		return ce.regroup.Serve(c)
+		return ce.regrouper.Serve(c)
 	case replica.PeerMethod:
 		return ce.replicas.ServePeer(c)
 	}
 	return nil, api.ErrBadRequest
 }
 
-// respondWith decodes the body of a request and passes it to handle.
-func respondWith[Q, A any](c *rpc.Request, handle func(q *Q) (A, *api.Error)) (any, *api.Error) {
+// decodeAndHandle decodes the body of a request and passes it to handle.
+func decodeAndHandle[Q, A any](c *rpc.Request, handle func(q *Q) (A, *api.Error)) (any, *api.Error) {
 	q := new(Q)
 	if err := c.Decode(q); err != nil {
 		return nil, err
@@ -221,7 +221,7 @@ func (acc *account) assign(s *stream.Stream, c *api.StreamConfig) *api.Error {
 	if ce == nil {
 		return nil
 	}
-	entry, offered := meta.Record{ID: identity(s), Members: []string{acc.engine.opts.ServerName}, Created: s.Created}, true
+	entry, offered := meta.Record{ID: streamID(s), Members: []string{acc.engine.opts.ServerName}, Created: s.Created}, true
 	if a := ce.assignments.Live(acc.name, s.Name); a != nil && a.ID == entry.ID {
 		entry, offered = *a.Record, false
 	} else if rep := acc.replica(s); rep != nil { // the meta group was recreated, and has no assignment for this replica
@@ -240,7 +240,7 @@ func (acc *account) assign(s *stream.Stream, c *api.StreamConfig) *api.Error {
 // standalone server unassign does nothing.
 func (acc *account) unassign(s *stream.Stream, reply string) *api.Error {
 	if ce := acc.engine.cluster.Load(); ce != nil {
-		return ce.registrar.Unassign(acc.name, s.Name, identity(s), reply)
+		return ce.registrar.Unassign(acc.name, s.Name, streamID(s), reply)
 	}
 	return nil
 }
@@ -270,7 +270,7 @@ func (e *Engine) startClusterWork() {
 	e.broker.Go("jetstream orphans", func() { group.Every(maintenanceInterval, ce.stop, ce.recoverOrphans) })
 	ce.replicas.Urgent = func() bool { return ce.node.State().HasFullDisk() }
 	e.broker.Go("jetstream replicas", func() { ce.replicas.SaveAll(ce.stop) })
-	e.broker.Go("jetstream regroup", func() { ce.regroup.Run(ce.stop) })
+	e.broker.Go("jetstream regroup", func() { ce.regrouper.Run(ce.stop) })
 }
 
 // maintain does the periodic work for all accounts. It must not block on any one account or on another server,
@@ -278,11 +278,11 @@ func (e *Engine) startClusterWork() {
 func (ce *clusterEngine) maintain() {
 	wasCurrent := false
 	group.Every(maintenanceInterval, ce.stop, func() {
-		stored := make(map[string]rpc.Stored)
+		stored := make(map[string]rpc.StoredBytes)
 		for _, acc := range ce.engine.accountList() {
 			acc.used.Report(stored, acc.name, acc.accounting().Tiers)
 		}
-		ce.elsewhere.Publish(ce.rpc, stored, ce.node.State().Others(ce.engine.opts.ServerName))
+		ce.storedElsewhere.Publish(ce.rpc, stored, ce.node.State().OtherServers(ce.engine.opts.ServerName))
 		ce.obstacles.Store(new(ce.listObstacles()))
 		// This call is made only for its side effect of updating leaderSeen.
 		ce.engine.metaProblems()
@@ -291,7 +291,7 @@ func (ce *clusterEngine) maintain() {
 		}
 		if ce.draining.Load() {
 			// A server in lame duck mode may have won an election since its last transfer.
-			ce.transferAll()
+			ce.transferAllLeaderships()
 		}
 		current := ce.isMetaCurrent()
 		if current && !wasCurrent {
@@ -324,7 +324,7 @@ func (ce *clusterEngine) offerStreams() {
 func (ce *clusterEngine) offerStream(s *stream.Stream) {
 	account := s.Env.Account.Name()
 	acc := ce.engine.account(account)
-	if a := ce.assignments.Get(account, s.Name); acc == nil || a != nil && a.ID == identity(s) && (a.IsDeleted() || a.Group != "" || slices.Contains(a.Members, ce.engine.opts.ServerName)) {
+	if a := ce.assignments.Get(account, s.Name); acc == nil || a != nil && a.ID == streamID(s) && (a.IsDeleted() || a.Group != "" || slices.Contains(a.Members, ce.engine.opts.ServerName)) {
 		if acc != nil && a.IsDeleted() {
 			ce.allAssigned.Store(false)
 			// The stream was deleted while its account was not loaded on this server. Have the reconciler remove it.
@@ -338,8 +338,8 @@ func (ce *clusterEngine) offerStream(s *stream.Stream) {
 	if !acc.leads(s) && (acc.assignment(s.Name) != nil || !acc.replica(s).LacksLeader(cluster.ElectionTimeout)) {
 		return
 	}
-	acc.change.Lock()
-	defer acc.change.Unlock()
+	acc.changeMu.Lock()
+	defer acc.changeMu.Unlock()
 	if acc.stream(s.Name) != s {
 		return
 	}
@@ -348,7 +348,7 @@ func (ce *clusterEngine) offerStream(s *stream.Stream) {
 	if err == nil || !err.IsTaken() || acc.findConflict(s) == nil {
 		return // the stream is now assigned, or will be offered again later
 	}
-	acc.takeOffline(s.Name, errors.Join(errTaken, acc.closeStream(s)))
+	acc.takeOffline(s.Name, errors.Join(errStreamConflict, acc.closeStream(s)))
 }
 
 // recreateInMemory recreates a memory stream that was lost when this server stopped. The new stream is empty. Without
@@ -371,18 +371,18 @@ func (acc *account) recreateInMemory(a *meta.Assignment) error {
 // assigned stream.
 func (acc *account) findConflict(s *stream.Stream) error {
 	ce := acc.engine.cluster.Load()
-	if ce == nil || ce.succeeds(acc.name, s) {
+	if ce == nil || ce.supersedesAssigned(acc.name, s) {
 		return nil
 	}
-	if a := ce.assignments.Live(acc.name, s.Name); a != nil && (a.ID != identity(s) || !slices.Contains(a.Members, acc.engine.opts.ServerName)) {
-		return errTaken
+	if a := ce.assignments.Live(acc.name, s.Name); a != nil && (a.ID != streamID(s) || !slices.Contains(a.Members, acc.engine.opts.ServerName)) {
+		return errStreamConflict
 	} else if a == nil && ce.assignments.Overlaps(acc.name, s.Config()) {
-		return errTaken
+		return errStreamConflict
 	}
 	return nil
 }
 
-var errTaken = errors.New("another server of this system has a stream with the same name, or with a subject in common: move this one's directory away, or delete the other stream, and restart this server")
+var errStreamConflict = errors.New("another server of this system has a stream with the same name, or with a subject in common: move this one's directory away, or delete the other stream, and restart this server")
 
 // isClusterConfigured reports whether the server is configured for a cluster. Unlike Engine.clustered, it can be used
 // before Start.
@@ -390,47 +390,47 @@ func (e *Engine) isClusterConfigured() bool {
 	return e.opts.ClusterSize > 0 || e.opts.CountServers != nil
 }
 
-// assignRecovered assigns a recovered stream before it is served, provided that there is a meta leader and the stream
+// assignRecoveredStream assigns a recovered stream before it is served, provided that there is a meta leader and the stream
 // has no assignment. If several servers have each migrated a replica of the same stream, this ensures that only one
 // of them serves it.
-func (acc *account) assignRecovered(s *stream.Stream) error {
+func (acc *account) assignRecoveredStream(s *stream.Stream) error {
 	ce := acc.engine.cluster.Load()
-	if ce == nil || acc.assignment(s.Name) != nil && !ce.succeeds(acc.name, s) {
+	if ce == nil || acc.assignment(s.Name) != nil && !ce.supersedesAssigned(acc.name, s) {
 		return nil
 	}
 	if _, known := ce.registrar.Leader(); !known {
 		return nil // offerStreams will assign the stream later
 	}
 	if err := acc.assign(s, s.Config()); err != nil && err.IsTaken() {
-		return errTaken
+		return errStreamConflict
 	}
 	return nil
 }
 
-// holdsStreams reports whether this server has postponed opening the streams on its disk. A former standby may have
+// isRecoveryPostponed reports whether this server has postponed opening the streams on its disk. A former standby may have
 // streams with the same names as those of the server that it stood by for. That server's streams take precedence, so
 // the former standby waits until they are assigned.
-func (e *Engine) holdsStreams() bool {
+func (e *Engine) isRecoveryPostponed() bool {
 	ce := e.cluster.Load()
-	return ce != nil && ce.held.Load()
+	return ce != nil && ce.recoveryPostponed.Load()
 }
 
-// serveHeldStreams opens the streams whose recovery was postponed. It first waits until the meta group exists. If
+// recoverPostponedStreams opens the streams whose recovery was postponed. It first waits until the meta group exists. If
 // this server was a standby for leader, it also waits until the streams of that server are assigned.
-func (ce *clusterEngine) serveHeldStreams(leader string) {
+func (ce *clusterEngine) recoverPostponedStreams(leader string) {
 	e := ce.engine
 	if !ce.node.AwaitMeta(leader, ce.stop) {
 		return
 	}
-	e.standby.Forget()
-	ce.held.Store(false)
+	e.standby.ClearRecord()
+	ce.recoveryPostponed.Store(false)
 	for _, acc := range e.accountList() {
-		acc.change.Lock()
+		acc.changeMu.Lock()
 		acc.recoverStreams()
-		acc.change.Unlock()
+		acc.changeMu.Unlock()
 		acc.resumeSources()
 	}
-	ce.opening.Store(false)
+	ce.recoveryPending.Store(false)
 	for k := range ce.assignments.All() {
 		ce.reconciler.Add(k)
 	}

@@ -29,7 +29,7 @@ func (r *request) listAlternates(stream string) (list []api.StreamAlternate) {
 	for _, a := range found {
 		list = append(list, api.StreamAlternate{Name: a.StreamConfig.Name, Domain: r.engine.opts.Domain, Cluster: ce.placer.ClusterOf(st, a.Members)})
 	}
-	near := cmp.Or(api.ReadCaller(r.info).Cluster, r.engine.opts.ClusterName)
+	near := cmp.Or(api.ReadCaller(r.clientInfo).Cluster, r.engine.opts.ClusterName)
 	// Within a cluster the origin ranks before its mirrors, because it is the most up to date.
 	rank := func(a api.StreamAlternate) (n int) {
 		if a.Cluster != near {

@@ -18,13 +18,13 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// streamToken returns the name of the existing stream that a request is about, or "" if the request concerns the
+// streamName returns the name of the existing stream that a request is about, or "" if the request concerns the
 // account as a whole.
-func (r *request) streamToken() string {
+func (r *request) streamName() string {
 	switch {
 	case r.About != "":
 		return r.About
-	case r.namesAccount():
+	case r.isAccountStreamRequest():
 		return r.tokens[4]
 	case len(r.tokens) < 3 || r.endpoint.typ == "stream_create" || r.endpoint.typ == "stream_restore":
 		return ""
@@ -34,10 +34,10 @@ func (r *request) streamToken() string {
 	return r.tokens[2]
 }
 
-// claim reports whether this server responds to the request. If it is already clear that the request fails, the
+// claimResponse reports whether this server responds to the request. If it is already clear that the request fails, the
 // second result is the error to respond with. In case no server responds, the server that the client is connected to
 // arranges for the request to be repeated. [JC-23]
-func (r *request) claim() (bool, *api.Error) {
+func (r *request) claimResponse() (bool, *api.Error) {
 	ce := r.engine.cluster.Load()
 	if ce == nil {
 		return true, nil
@@ -45,17 +45,17 @@ func (r *request) claim() (bool, *api.Error) {
 	if r.isOutdated(ce) {
 		return false, nil
 	}
-	if r.watch && (r.isReadOnly() || api.IsRepeatable(r.endpoint.typ)) {
+	if r.needsRepeater && (r.isReadOnly() || api.IsRepeatable(r.endpoint.typ)) {
 		ce.repeater.Watch(rpc.Message{Subject: r.subject, Reply: r.reply, Header: r.header, Payload: r.payload})
 	}
-	r.watch = false
-	scope := r.streamToken()
+	r.needsRepeater = false
+	scope := r.streamName()
 	// The set of online servers is the scope of a create request. If the set has changed, the chosen server may have
 	// left, so a repeated request is not treated as a duplicate and the stream is placed again.
 	if scope == "" && r.endpoint.typ == "stream_create" && !r.Chosen {
-		scope = strings.Join(ce.node.State().Others(r.engine.opts.ServerName), ".") + "."
+		scope = strings.Join(ce.node.State().OtherServers(r.engine.opts.ServerName), ".") + "."
 	}
-	ours, err := r.isOurs(ce)
+	ours, err := r.shouldRespond(ce)
 	return ours && ce.dedupe.Admit(r.reply, scope, r.Again), err
 }
 
@@ -88,24 +88,24 @@ func (ce *clusterEngine) holdRequest(r *request, wait time.Duration, find func()
 				return
 			}
 		}
-		if r.wasAnswered() {
+		if r.hasReceivedResponse() {
 			return
 		}
-		r.publish = ce.engine.broker.NewPublisher(core.KindJetStream)
+		r.publisher = ce.engine.broker.NewPublisher(core.KindJetStream)
 		if !known || leader == ce.engine.opts.ServerName {
 			r.handle()
-		} else if err := r.forward(leader, forwarding{About: r.About, Again: true, HeldFor: r.HeldFor}); err != nil {
+		} else if err := r.forward(leader, forwardingInfo{About: r.About, Again: true, HeldFor: r.HeldFor}); err != nil {
 			ce.engine.log.Warnf("JetStream: %v", err)
 		}
-		r.publish.EndBatch()
+		r.publisher.EndBatch()
 	})
 	return true
 }
 
-// wasAnswered reports whether a request from a client of this server has already received its response from another
+// hasReceivedResponse reports whether a request from a client of this server has already received its response from another
 // server.
-func (r *request) wasAnswered() bool {
-	return r.direct && strings.HasPrefix(r.reply, protocol.ServiceReplyPrefix) && !r.engine.system.AwaitsResponse([]byte(r.reply))
+func (r *request) hasReceivedResponse() bool {
+	return r.fromLocalClient && strings.HasPrefix(r.reply, protocol.ServiceReplyPrefix) && !r.engine.system.AwaitsResponse([]byte(r.reply))
 }
 
 // isOutdated reports whether the request was held for a stream that has since been replaced by a new stream of the
@@ -116,7 +116,7 @@ func (r *request) isOutdated(ce *clusterEngine) bool {
 		return false
 	}
 	s, a := r.account.stream(r.About), ce.assignments.Live(r.account.name, r.About)
-	return s != nil && identity(s) != r.HeldFor || a != nil && a.ID != r.HeldFor
+	return s != nil && streamID(s) != r.HeldFor || a != nil && a.ID != r.HeldFor
 }
 
 // placeStream chooses the server for a new stream and forwards the request to that server. It returns false if this
@@ -138,7 +138,7 @@ func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 		}
 	} else {
 		var err *api.Error
-		near := cmp.Or(api.ReadCaller(r.info).Cluster, r.engine.opts.ClusterName)
+		near := cmp.Or(api.ReadCaller(r.clientInfo).Cluster, r.engine.opts.ClusterName)
 		if r.Servers, err = ce.placer.Choose(ce.node.State(), meta.Key{Account: r.account.name, Stream: c.Name}, c, near); err != nil {
 			return true, err
 		}
@@ -149,7 +149,7 @@ func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 	if r.Servers[0] == own {
 		return r.awaitVacancy(c.Name)
 	}
-	return true, r.forward(r.Servers[0], forwarding{Chosen: true, Servers: r.Servers, Replaces: r.Replaces, Placed: true})
+	return true, r.forward(r.Servers[0], forwardingInfo{Chosen: true, Servers: r.Servers, Replaces: r.Replaces, Placed: true})
 }
 
 // followAssignment responds to a create whose name the meta leader has given to another stream. If that has the
@@ -167,7 +167,7 @@ func (r *request) followAssignment(c *api.StreamConfig) *api.Error {
 	case !a.IsReplicated() && a.Members[0] == r.engine.opts.ServerName && c.Storage == api.FileStorage:
 		return errNotOnDisk
 	}
-	r.forwarding = forwarding{}
+	r.forwardingInfo = forwardingInfo{}
 	if done, err := r.placeStream(c); done {
 		return err
 	}
@@ -178,7 +178,7 @@ func (r *request) followAssignment(c *api.StreamConfig) *api.Error {
 // the request would otherwise find. It returns true and an error if that takes too long.
 func (r *request) awaitVacancy(name string) (bool, *api.Error) {
 	for deadline := time.Now().Add(rpc.Timeout); r.Replaces != "" && !r.account.isRemoved(name, r.Replaces); {
-		if time.Now().After(deadline) || !r.account.pause(time.Millisecond) {
+		if time.Now().After(deadline) || !r.account.sleep(time.Millisecond) {
 			return true, api.ErrClusterNotAvail
 		}
 	}
@@ -188,27 +188,27 @@ func (r *request) awaitVacancy(name string) (bool, *api.Error) {
 // isRemoved reports whether this server knows that the stream with an ID is deleted, and has it neither open nor
 // offline.
 func (acc *account) isRemoved(name, id string) bool {
-	if a := acc.assignment(name); a == nil || !a.Deletes(id) {
+	if a := acc.assignment(name); a == nil || !a.RecordsDeletionOf(id) {
 		if ce := acc.engine.cluster.Load(); a != nil && a.ID == id || ce != nil && !ce.isMetaCurrent() {
 			return false
 		}
 	}
 	if s := acc.stream(name); s != nil {
-		return identity(s) != id
+		return streamID(s) != id
 	}
 	if acc.offlineReason(name) == "" {
 		return true
 	}
-	acc.change.Lock() // the reconciler may be removing it
-	defer acc.change.Unlock()
+	acc.changeMu.Lock() // the reconciler may be removing it
+	defer acc.changeMu.Unlock()
 	stored, _ := layout.ReadStored(acc.engine.opts.FS, path.Join(acc.directory(), name), acc.name)
 	return stored.ID != id
 }
 
-// deleteUnreachable deletes the assignment of a stream that is not open on this server, and reports whether there was
+// deleteUnreachableStream deletes the assignment of a stream that is not open on this server, and reports whether there was
 // such an assignment. Either the stream's server has lost the stream, or that server is offline and will remove the
 // stream when it returns. [JC-49]
-func (r *request) deleteUnreachable(name string) (bool, *api.Error) {
+func (r *request) deleteUnreachableStream(name string) (bool, *api.Error) {
 	ce := r.engine.cluster.Load()
 	if ce == nil || r.account.stream(name) != nil {
 		return false, nil
@@ -241,15 +241,15 @@ func (ce *clusterEngine) describeStreams(q *describeRequest) (list []*api.Stream
 		if s == nil || !ce.respondsFor(acc, s) {
 			continue
 		}
-		if info := acc.listEntry(s); info != nil {
+		if info := acc.streamListEntry(s); info != nil {
 			list = append(list, info)
 		}
 	}
 	return list
 }
 
-// listEntry returns the STREAM.LIST entry of a stream, or nil if the stream was closed.
-func (acc *account) listEntry(s *stream.Stream) *api.StreamInfo {
+// streamListEntry returns the STREAM.LIST entry of a stream, or nil if the stream was closed.
+func (acc *account) streamListEntry(s *stream.Stream) *api.StreamInfo {
 	info := new(api.StreamInfo)
 	if s.Describe(info, nil, nil) != nil {
 		return nil
@@ -262,15 +262,15 @@ func (acc *account) listEntry(s *stream.Stream) *api.StreamInfo {
 	return info
 }
 
-// listEntries returns the STREAM.LIST entries of the named streams, sorted by name. It also returns the names of the
+// streamListEntries returns the STREAM.LIST entries of the named streams, sorted by name. It also returns the names of the
 // streams whose servers did not respond.
-func (acc *account) listEntries(names []string) (list []*api.StreamInfo, missing []string) {
+func (acc *account) streamListEntries(names []string) (list []*api.StreamInfo, missing []string) {
 	ce := acc.engine.cluster.Load()
 	if ce == nil {
 		for _, name := range names {
 			if s := acc.stream(name); s != nil {
 				// The entry is nil if the stream was deleted in the meantime.
-				if info := acc.listEntry(s); info != nil {
+				if info := acc.streamListEntry(s); info != nil {
 					list = append(list, info)
 				}
 			}
@@ -280,7 +280,7 @@ func (acc *account) listEntries(names []string) (list []*api.StreamInfo, missing
 	q := &describeRequest{acc.name, names}
 	list = ce.describeStreams(q)
 	var mu sync.Mutex
-	ce.rpc.CallAll(ce.node.State().Others(ce.engine.opts.ServerName), func(server string) error {
+	ce.rpc.CallAll(ce.node.State().OtherServers(ce.engine.opts.ServerName), func(server string) error {
 		var part []*api.StreamInfo
 		err := ce.rpc.Call(server, describeMethod, q, &part, nil)
 		mu.Lock()
@@ -314,7 +314,7 @@ func (ce *clusterEngine) usage(account string) (u rpc.Usage) {
 // usageElsewhere requests the account's usage from the other servers, and returns the sums by tier.
 func (acc *account) usageElsewhere() (sums rpc.UsageByTier) {
 	if ce := acc.engine.cluster.Load(); ce != nil {
-		return ce.rpc.RequestUsage(ce.node.State().Others(ce.engine.opts.ServerName), acc.name)
+		return ce.rpc.RequestUsage(ce.node.State().OtherServers(ce.engine.opts.ServerName), acc.name)
 	}
 	return sums
 }
@@ -322,7 +322,7 @@ func (acc *account) usageElsewhere() (sums rpc.UsageByTier) {
 // storedElsewhere returns the account's bytes in a tier as the other servers last reported them.
 func (acc *account) storedElsewhere(tier int, kind api.Storage) int64 {
 	if ce := acc.engine.cluster.Load(); ce != nil {
-		return ce.elsewhere.OfAccount(acc.name, tier).Of(kind)
+		return ce.storedElsewhere.OfAccount(acc.name, tier).Of(kind)
 	}
 	return 0
 }

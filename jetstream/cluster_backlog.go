@@ -65,7 +65,7 @@ func (ce *clusterEngine) newThrottle(account, name string) *stream.Throttle {
 // findBacklog returns the backlog of a stream's leader. If leader is "", all replicas are asked.
 func (ce *clusterEngine) findBacklog(k meta.Key, leader string) (stream.Backlog, error) {
 	a := ce.assignments.Live(k.Account, k.Stream)
-	if a == nil || ce.hasLeft() {
+	if a == nil || ce.hasLeftCluster() {
 		return stream.Backlog{}, stream.ErrNoBacklog
 	}
 	if b, err := ce.reportBacklog(&k); err == nil {
@@ -94,7 +94,7 @@ func (ce *clusterEngine) requestBacklog(k meta.Key, servers []string) (stream.Ba
 		wg.Go(func() {
 			b := new(stream.Backlog)
 			err := ce.rpc.Call(server, backlogMethod, &k, b, func() bool {
-				return found.Load() != nil || ce.hasLeft() || !ce.node.State().IsPresent(server)
+				return found.Load() != nil || ce.hasLeftCluster() || !ce.node.State().IsPresent(server)
 			})
 			if err == nil {
 				found.Store(b)
@@ -131,8 +131,8 @@ func (ce *clusterEngine) reportBacklog(k *meta.Key) (any, *api.Error) {
 	return &b, nil
 }
 
-// hasLeft reports whether this server has left the cluster.
-func (ce *clusterEngine) hasLeft() bool {
+// hasLeftCluster reports whether this server has left the cluster.
+func (ce *clusterEngine) hasLeftCluster() bool {
 	select {
 	case <-ce.stop:
 		return true

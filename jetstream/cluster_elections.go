@@ -21,7 +21,7 @@ func stepDown(r *request, resp *api.SuccessResponse) *api.Error {
 	if !r.engine.clustered() {
 		return api.ErrClusterRequired
 	}
-	s, err := r.stream(3)
+	s, err := r.findStream(3)
 	rep := r.account.replica(s)
 	if err == nil && len(r.tokens) > 4 {
 		replicas := 0
@@ -38,22 +38,22 @@ func stepDown(r *request, resp *api.SuccessResponse) *api.Error {
 	}
 	if q := new(api.StepDownRequest); err == nil && rep != nil {
 		if err = api.DecodeOptional(r.payload, q, true); err == nil {
-			err = r.engine.cluster.Load().transferTo(rep, q)
+			err = r.engine.cluster.Load().transferLeadership(rep, q)
 		}
 	}
 	resp.Success = err == nil
 	return err
 }
 
-// transferTo transfers a stream's leadership to a server that satisfies the step-down request q. [JC-41]
-func (ce *clusterEngine) transferTo(rep *replica.Replica, q *api.StepDownRequest) *api.Error {
+// transferLeadership transfers a stream's leadership to a server that satisfies the step-down request q. [JC-41]
+func (ce *clusterEngine) transferLeadership(rep *replica.Replica, q *api.StepDownRequest) *api.Error {
 	return ce.node.State().TransferStream(ce.engine.opts.ServerName, rep.Progress(), q, rep.TransferLeadership)
 }
 
-// publishElected publishes the LEADER_ELECTED advisories for a stream and its consumers after this server has become
+// publishStreamElected publishes the LEADER_ELECTED advisories for a stream and its consumers after this server has become
 // their leader. It runs on the stream's goroutine.
-func (acc *account) publishElected(s *stream.Stream, rep *replica.Replica) {
-	ev := events.ElectionAdvisory{Stream: s.Name, Leader: acc.engine.opts.ServerName, Replicas: acc.replicas(rep, true)}
+func (acc *account) publishStreamElected(s *stream.Stream, rep *replica.Replica) {
+	ev := events.ElectionAdvisory{Stream: s.Name, Leader: acc.engine.opts.ServerName, Replicas: acc.describeReplicas(rep, true)}
 	acc.publishElection("LEADER_ELECTED", &ev)
 	for _, c := range s.VisibleConsumers() {
 		acc.publishConsumerElected(s, c)
@@ -67,7 +67,7 @@ func (acc *account) publishConsumerElected(s *stream.Stream, c *consumer.Consume
 	if rep == nil || replicas <= 1 {
 		return
 	}
-	all := acc.replicas(rep, true)
+	all := acc.describeReplicas(rep, true)
 	ev := events.ElectionAdvisory{Stream: s.Name, Consumer: c.Name(), Leader: acc.engine.opts.ServerName, Replicas: all[:min(replicas, len(all))]}
 	acc.publishElection("LEADER_ELECTED", &ev)
 }
@@ -75,7 +75,7 @@ func (acc *account) publishConsumerElected(s *stream.Stream, c *consumer.Consume
 // publishMetaElected publishes the advisory that this server is the meta leader. [JC-72]
 func (e *Engine) publishMetaElected(st *cluster.State) {
 	p, g := e.broker.NewPublisher(core.KindJetStream), st.MetaGroup(e.opts.ServerName, e.opts.ClusterName)
-	e.advise(p, e.system, events.AdvisoryPrefix+"DOMAIN.LEADER_ELECTED", "advisory.v1.domain_leader_elected", func(ev events.Advisory) any {
+	e.publishAdvisory(p, e.system, events.AdvisoryPrefix+"DOMAIN.LEADER_ELECTED", "advisory.v1.domain_leader_elected", func(ev events.Advisory) any {
 		all := append(g.Replicas, &api.Replica{Name: g.Leader, Current: true, Peer: g.Peer})
 		return &events.DomainAdvisory{Advisory: ev, Leader: g.Peer, Replicas: all, Cluster: g.Name}
 	})
@@ -90,12 +90,12 @@ func (acc *account) publishElection(what string, ev *events.ElectionAdvisory) {
 	}
 }
 
-// publishLost publishes the QUORUM_LOST advisories of a stream and its consumers.
-func (acc *account) publishLost(rep *replica.Replica) {
-	ev := events.ElectionAdvisory{Stream: rep.Stream.Name, Replicas: acc.replicas(rep, true)}
-	acc.warnLost(rep)
+// publishQuorumLost publishes the QUORUM_LOST advisories of a stream and its consumers.
+func (acc *account) publishQuorumLost(rep *replica.Replica) {
+	ev := events.ElectionAdvisory{Stream: rep.Stream.Name, Replicas: acc.describeReplicas(rep, true)}
+	acc.warnQuorumLost(rep)
 	acc.publishElection("QUORUM_LOST", &ev)
-	err := layout.EachConsumer(acc.engine.opts.FS, rep.Stream.Dir, func(n layout.ConsumerNote) {
+	err := layout.EachConsumer(acc.engine.opts.FS, rep.Stream.Dir, func(n layout.ConsumerRecord) {
 		ev.Consumer = n.Name
 		acc.publishElection("QUORUM_LOST", &ev)
 	})
@@ -104,8 +104,8 @@ func (acc *account) publishLost(rep *replica.Replica) {
 	}
 }
 
-// warnLost logs a warning that explains how to recover a stream without a leader. It logs once per loss of quorum.
-func (acc *account) warnLost(rep *replica.Replica) {
+// warnQuorumLost logs a warning that explains how to recover a stream without a leader. It logs once per loss of quorum.
+func (acc *account) warnQuorumLost(rep *replica.Replica) {
 	ce, name := acc.engine.cluster.Load(), rep.Stream.Name
 	a, st := ce.assignments.Live(acc.name, name), ce.node.State()
 	if a == nil || !rep.IsNewlyLeaderless() {
@@ -141,21 +141,21 @@ func (acc *account) warnLost(rep *replica.Replica) {
 	acc.engine.log.Warnf("JetStream stream '%s > %s' has no leader, and %s: %s", acc.name, name, cause, ways)
 }
 
-// LameDuck transfers the leadership of all Raft groups that this server leads to other servers. Until it stops, the
+// EnterLameDuck transfers the leadership of all Raft groups that this server leads to other servers. Until it stops, the
 // server keeps its replicas and serves its unreplicated streams. [JC-92]
-func (e *Engine) LameDuck() {
+func (e *Engine) EnterLameDuck() {
 	if ce := e.cluster.Load(); ce != nil {
 		ce.draining.Store(true)
-		ce.transferAll()
+		ce.transferAllLeaderships()
 	}
 }
 
-// transferAll transfers the leadership of each stream that this server leads, and of the meta group, provided that
+// transferAllLeaderships transfers the leadership of each stream that this server leads, and of the meta group, provided that
 // another server can become leader.
-func (ce *clusterEngine) transferAll() {
+func (ce *clusterEngine) transferAllLeaderships() {
 	for _, rep := range ce.replicas.All() {
 		if rep.Leadership().Leads {
-			_ = ce.transferTo(rep, new(api.StepDownRequest))
+			_ = ce.transferLeadership(rep, new(api.StepDownRequest))
 		}
 	}
 	if ce.node.State().Leads {
@@ -163,8 +163,8 @@ func (ce *clusterEngine) transferAll() {
 	}
 }
 
-// transferStreams transfers the leadership of this server's replicated streams. It is called before the server stops.
-func (e *Engine) transferStreams() {
+// transferStreamLeaderships transfers the leadership of this server's replicated streams. It is called before the server stops.
+func (e *Engine) transferStreamLeaderships() {
 	if ce := e.cluster.Load(); ce != nil {
 		ce.replicas.TransferLeadership()
 	}

@@ -9,19 +9,19 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 )
 
-// forwarded is an API request that is forwarded to another server.
-type forwarded struct {
+// forwardedRequest is an API request that is forwarded to another server.
+type forwardedRequest struct {
 	Account string          `json:"account"`
 	Subject string          `json:"subject"`
 	Reply   string          `json:"reply,omitempty"`
 	Header  []byte          `json:"header,omitempty"`
 	Payload []byte          `json:"payload,omitempty"`
 	Info    json.RawMessage `json:"info,omitempty"`
-	forwarding
+	forwardingInfo
 }
 
-// forwarding is the routing decision that accompanies a forwarded request.
-type forwarding struct {
+// forwardingInfo is the routing decision that accompanies a forwarded request.
+type forwardingInfo struct {
 	// Chosen is set if the receiving server must respond. Otherwise the receiver applies the usual rules to decide
 	// whether it responds.
 	Chosen bool `json:"chosen,omitempty"`
@@ -44,7 +44,7 @@ type forwarding struct {
 }
 
 // follows returns the meta.Record.Follows of the stream that a request creates.
-func (f *forwarding) follows() *string {
+func (f *forwardingInfo) follows() *string {
 	if !f.Placed {
 		return nil
 	}
@@ -52,8 +52,8 @@ func (f *forwarding) follows() *string {
 }
 
 // forward forwards the request to another server.
-func (r *request) forward(server string, h forwarding) *api.Error {
-	f := &forwarded{r.core.Name(), r.subject, r.reply, r.header, r.payload, r.info, h}
+func (r *request) forward(server string, h forwardingInfo) *api.Error {
+	f := &forwardedRequest{r.core.Name(), r.subject, r.reply, r.header, r.payload, r.clientInfo, h}
 	if err := r.engine.cluster.Load().rpc.Notify(server, serveMethod, f); err != nil {
 		return api.ErrStreamCreate.With(err)
 	}
@@ -62,10 +62,10 @@ func (r *request) forward(server string, h forwarding) *api.Error {
 }
 
 // serveForwarded handles a request that another server has forwarded.
-func (e *Engine) serveForwarded(p *core.Publisher, f *forwarded) {
+func (e *Engine) serveForwarded(p *core.Publisher, f *forwardedRequest) {
 	r := &request{
-		engine: e, owner: f.Account, subject: f.Subject, tokens: strings.Split(strings.TrimPrefix(f.Subject, api.Prefix), "."),
-		reply: f.Reply, header: f.Header, payload: f.Payload, info: f.Info, publish: p, forwarding: f.forwarding,
+		engine: e, accountName: f.Account, subject: f.Subject, tokens: strings.Split(strings.TrimPrefix(f.Subject, api.Prefix), "."),
+		reply: f.Reply, header: f.Header, payload: f.Payload, clientInfo: f.Info, publisher: p, forwardingInfo: f.forwardingInfo,
 	}
 	r.handle()
 }

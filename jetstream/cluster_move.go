@@ -18,9 +18,9 @@ import (
 // Replicas are created, moved and removed by changing the stream's assignment. The stream's Raft group then changes
 // its membership to match, and the stream keeps serving meanwhile. [JC-32] [JC-38]
 
-// assignMoved records a stream's updated configuration in the meta group, together with the servers that should have
+// assignUpdatedStream records a stream's updated configuration in the meta group, together with the servers that should have
 // its replicas under that configuration.
-func (acc *account) assignMoved(s *stream.Stream, next *api.StreamConfig) *api.Error {
+func (acc *account) assignUpdatedStream(s *stream.Stream, next *api.StreamConfig) *api.Error {
 	a := acc.assignment(s.Name)
 	if !a.IsLive() {
 		if moved, scaled := comparePlacement(s.Config(), next); acc.engine.clustered() && (moved || scaled) {
@@ -28,7 +28,7 @@ func (acc *account) assignMoved(s *stream.Stream, next *api.StreamConfig) *api.E
 		}
 		return acc.assign(s, next)
 	}
-	servers, err := acc.relocate(s, a, next)
+	servers, err := acc.placeUpdatedStream(s, a, next)
 	if err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func (acc *account) assignMoved(s *stream.Stream, next *api.StreamConfig) *api.E
 	if !slices.Equal(servers, a.Members) {
 		from = &meta.Origin{Members: a.Members, Placement: s.Config().Placement}
 	}
-	if err := acc.assignTo(s, a, next, servers, from); err != nil {
+	if err := acc.assignToServers(s, a, next, servers, from); err != nil {
 		return err
 	}
 	// A stream that is scaled down to its only surviving replica has no leader yet; see shrinksToSurvivor.
@@ -55,8 +55,8 @@ func (r *request) shrinksToSurvivor(rep *replica.Replica, a *meta.Assignment) bo
 	return r.decode(&q) == nil && q.Replicas <= 1 && a.StreamConfig.Replicas <= 2 && rep.LostPartner() != ""
 }
 
-// assignTo records in the meta group which servers should have a stream.
-func (acc *account) assignTo(s *stream.Stream, a *meta.Assignment, c *api.StreamConfig, servers []string, from *meta.Origin) *api.Error {
+// assignToServers records in the meta group which servers should have a stream.
+func (acc *account) assignToServers(s *stream.Stream, a *meta.Assignment, c *api.StreamConfig, servers []string, from *meta.Origin) *api.Error {
 	entry := *a.Record
 	entry.Members, entry.Origin = servers, from
 	if entry.Group == "" && !slices.Equal(servers, a.Members) {
@@ -81,9 +81,9 @@ func (acc *account) assignTo(s *stream.Stream, a *meta.Assignment, c *api.Stream
 	return err
 }
 
-// relocate returns the servers that should have replicas of a stream once its configuration is updated to next.
+// placeUpdatedStream returns the servers that should have replicas of a stream once its configuration is updated to next.
 // [JC-39]
-func (acc *account) relocate(s *stream.Stream, a *meta.Assignment, next *api.StreamConfig) ([]string, *api.Error) {
+func (acc *account) placeUpdatedStream(s *stream.Stream, a *meta.Assignment, next *api.StreamConfig) ([]string, *api.Error) {
 	moved, scaled := comparePlacement(s.Config(), next)
 	switch {
 	case !moved && !scaled:
@@ -132,9 +132,9 @@ func removePeer(r *request, resp *api.SuccessResponse) *api.Error {
 		return err
 	}
 	// Wait for the lock, because a stream is briefly closed while its Raft group is dissolved.
-	acc.change.Lock()
-	defer acc.change.Unlock()
-	s, err := r.stream(3)
+	acc.changeMu.Lock()
+	defer acc.changeMu.Unlock()
+	s, err := r.findStream(3)
 	if err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func removePeer(r *request, resp *api.SuccessResponse) *api.Error {
 // moveTo moves a stream to other servers without changing its configuration. The caller holds changeMu.
 func (acc *account) moveTo(s **stream.Stream, a *meta.Assignment, servers []string) *api.Error {
 	from := &meta.Origin{Members: a.Members, Placement: a.StreamConfig.Placement}
-	return acc.retryOnDisk(s, func() *api.Error { return acc.assignTo(*s, a, (*s).Config(), servers, from) })
+	return acc.retryOnDisk(s, func() *api.Error { return acc.assignToServers(*s, a, (*s).Config(), servers, from) })
 }
 
 // moveStream handles ACCOUNT.STREAM.MOVE. [JC-39]
@@ -163,9 +163,9 @@ func moveStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if err := r.decode(&q); err != nil && len(r.payload) > 0 {
 		return err
 	}
-	acc.change.Lock()
-	defer acc.change.Unlock()
-	s, err := r.stream(4)
+	acc.changeMu.Lock()
+	defer acc.changeMu.Unlock()
+	s, err := r.findStream(4)
 	a := ce.assignments.Live(acc.name, r.tokens[4])
 	switch {
 	case err != nil || a == nil:
@@ -194,9 +194,9 @@ func cancelMove(r *request, resp *api.StreamCreateResponse) *api.Error {
 	}
 	acc := r.account
 	// Wait for the lock, because a stream is briefly closed while its Raft group is bootstrapped or dissolved.
-	acc.change.Lock()
-	defer acc.change.Unlock()
-	s, err := r.stream(len(r.tokens) - 1)
+	acc.changeMu.Lock()
+	defer acc.changeMu.Unlock()
+	s, err := r.findStream(len(r.tokens) - 1)
 	if err != nil {
 		return err
 	}
@@ -206,7 +206,7 @@ func cancelMove(r *request, resp *api.StreamCreateResponse) *api.Error {
 	}
 	c := *s.Config()
 	c.Placement = a.Origin.Placement
-	if err := acc.assignTo(s, a, &c, a.Origin.Members, nil); err != nil {
+	if err := acc.assignToServers(s, a, &c, a.Origin.Members, nil); err != nil {
 		return err
 	}
 	if failed := s.Call(func() { err = s.Reconfigure(&c) }); failed != nil {
@@ -268,7 +268,7 @@ func evacuateServer(r *request, resp *api.SuccessResponse) *api.Error {
 	for k, a := range ce.assignments.All() {
 		if slices.ContainsFunc(a.Members, cluster.MatchServer(q)) {
 			subject := api.Prefix + "STREAM.PEER.EVACUATE." + k.Stream
-			ce.forwardToMembers(r.publish, a, &forwarded{Account: k.Account, Subject: subject, Payload: r.payload, forwarding: forwarding{Chosen: a.Group == ""}})
+			ce.forwardToMembers(r.publisher, a, &forwardedRequest{Account: k.Account, Subject: subject, Payload: r.payload, forwardingInfo: forwardingInfo{Chosen: a.Group == ""}})
 		}
 	}
 	resp.Success = true
@@ -276,10 +276,10 @@ func evacuateServer(r *request, resp *api.SuccessResponse) *api.Error {
 }
 
 // forwardToMembers forwards a request that needs no response to the servers that have a stream.
-func (ce *clusterEngine) forwardToMembers(p *core.Publisher, a *meta.Assignment, f *forwarded) {
+func (ce *clusterEngine) forwardToMembers(p *core.Publisher, a *meta.Assignment, f *forwardedRequest) {
 	for _, server := range a.Members {
 		if server == ce.engine.opts.ServerName {
-			ce.serve(p, f)
+			ce.serveForwarded(p, f)
 		} else if err := ce.rpc.Notify(server, serveMethod, f); err != nil {
 			ce.engine.log.Warnf("JetStream: %v", err)
 		}

@@ -58,7 +58,9 @@ type orphan struct {
 
 // isUnassigned reports whether the orphan can still be given an assignment. a is the current assignment for the
 // stream's name, or nil.
-func (o *orphan) isUnassigned(a *meta.Assignment) bool { return a == nil || a.YieldsTo(o.Created) }
+func (o *orphan) isUnassigned(a *meta.Assignment) bool {
+	return a == nil || a.IsSupersededBy(o.Created)
+}
 
 // orphanCache caches the descriptions of orphans, so that their stores need not be opened for every request.
 type orphanCache struct {
@@ -77,14 +79,14 @@ func (ce *clusterEngine) recoverOrphans() {
 		return
 	}
 	for _, acc := range ce.engine.accountList() {
-		for names := range slices.Chunk(acc.listUnassigned(), orphansPerRequest) {
+		for names := range slices.Chunk(acc.listUnassignedReplicas(), orphansPerRequest) {
 			reports, err := ce.requestOrphans(st, &orphanRequest{acc.name, names})
 			if err != nil {
 				ce.engine.log.Debugf("JetStream: ask for replicas without an assignment: %v", err)
 				break
 			}
 			for _, name := range names {
-				if servers := chooseOrphans(st, name, reports); len(servers) > 0 {
+				if servers := chooseServersForOrphan(st, name, reports); len(servers) > 0 {
 					acc.assignOrphan(reports[0].Orphans[name], servers)
 				}
 			}
@@ -92,9 +94,9 @@ func (ce *clusterEngine) recoverOrphans() {
 	}
 }
 
-// listUnassigned returns the names of the streams whose replicas on this server are offline because they have no
+// listUnassignedReplicas returns the names of the streams whose replicas on this server are offline because they have no
 // assignment.
-func (acc *account) listUnassigned() []string {
+func (acc *account) listUnassignedReplicas() []string {
 	acc.mu.RLock()
 	offline := maps.Clone(acc.offline)
 	acc.mu.RUnlock()
@@ -109,7 +111,7 @@ func (ce *clusterEngine) requestOrphans(st *cluster.State, q *orphanRequest) ([]
 		return nil, refused
 	}
 	reports := []*orphanReport{own}
-	for _, server := range st.Others(ce.engine.opts.ServerName) {
+	for _, server := range st.OtherServers(ce.engine.opts.ServerName) {
 		r := new(orphanReport)
 		if err := ce.rpc.Call(server, orphansMethod, q, r, ce.isStopped); err != nil {
 			return nil, err
@@ -121,10 +123,10 @@ func (ce *clusterEngine) requestOrphans(st *cluster.State, q *orphanRequest) ([]
 
 func (ce *clusterEngine) isStopped() bool { return !ce.engine.isStarted() }
 
-// chooseOrphans returns the servers to which an orphaned stream should be assigned, starting with this server. It
+// chooseServersForOrphan returns the servers to which an orphaned stream should be assigned, starting with this server. It
 // returns nil if this server does not have the most advanced orphan, or if an offline server might have a more
 // advanced one.
-func chooseOrphans(st *cluster.State, name string, reports []*orphanReport) (servers []string) {
+func chooseServersForOrphan(st *cluster.State, name string, reports []*orphanReport) (servers []string) {
 	own := reports[0].Orphans[name]
 	if own == nil {
 		return nil
@@ -162,15 +164,15 @@ func (ce *clusterEngine) reportOrphans(q *orphanRequest) (*orphanReport, *api.Er
 	// Load the account if necessary, which also opens its streams.
 	e.findAccount(q.Account)
 	acc := e.account(q.Account)
-	if acc == nil || ce.opening.Load() || !e.isStarted() {
+	if acc == nil || ce.recoveryPending.Load() || !e.isStarted() {
 		return nil, api.ErrClusterNotAvail
 	}
 	var logs []string
-	if ce.node.Call(func() { logs = ce.node.Host().Saved() }) != nil {
+	if ce.node.Call(func() { logs = ce.node.Host().SavedGroups() }) != nil {
 		return nil, api.ErrClusterNotAvail
 	}
-	acc.change.Lock()
-	defer acc.change.Unlock()
+	acc.changeMu.Lock()
+	defer acc.changeMu.Unlock()
 	r := &orphanReport{Orphans: make(map[string]*orphan), Others: make(map[string]time.Time)}
 	for _, name := range q.Streams {
 		why := acc.offlineError(name)
@@ -234,8 +236,8 @@ func (acc *account) findOrphan(name string) (*orphan, error) {
 // opens the stream and bootstraps its group. If the assignment fails, recoverOrphans tries again later.
 func (acc *account) assignOrphan(o *orphan, servers []string) {
 	name, e := o.config.Name, acc.engine
-	acc.change.Lock()
-	defer acc.change.Unlock()
+	acc.changeMu.Lock()
+	defer acc.changeMu.Unlock()
 	if !errors.Is(acc.offlineError(name), errNotAssigned) || !o.isUnassigned(acc.assignment(name)) || !e.isStarted() {
 		return
 	}
@@ -244,8 +246,8 @@ func (acc *account) assignOrphan(o *orphan, servers []string) {
 	// group.
 	s := stream.New(acc.streamEnv, o.config, o.Created, path.Join(acc.directory(), name))
 	entry := &meta.Record{
-		ID: identity(s), Members: servers, Created: o.Created, BootstrapServer: e.opts.ServerName, Identity: o.identity,
-		Group: fmt.Sprintf("S-%s-r%08x", identity(s), crc32.ChecksumIEEE([]byte(o.group))),
+		ID: streamID(s), Members: servers, Created: o.Created, BootstrapServer: e.opts.ServerName, Identity: o.identity,
+		Group: fmt.Sprintf("S-%s-r%08x", streamID(s), crc32.ChecksumIEEE([]byte(o.group))),
 	}
 	if err := s.Save(o.config); err != nil {
 		e.log.Errorf("JetStream stream '%s > %s': assign it again: %v", acc.name, name, err)
@@ -255,7 +257,7 @@ func (acc *account) assignOrphan(o *orphan, servers []string) {
 	case err == nil:
 		e.log.Warnf("JetStream stream '%s > %s' had lost its assignment, and continues from this server's replica, which is the most advanced: its last sequence is %d", acc.name, name, o.LastSeq)
 	case err.IsTaken():
-		acc.takeOffline(name, errTaken)
+		acc.takeOffline(name, errStreamConflict)
 	default:
 		e.log.Debugf("JetStream stream '%s > %s': assign it again: %v", acc.name, name, err)
 	}

@@ -20,9 +20,9 @@ import (
 // [JC-83]
 
 const (
-	reachedMethod = "reached" // asks whether a server has reached a position; the body is a positionRequest
-	createdMethod = "created" // asks the meta leader when a stream was created; the body is a meta.Key
-	readMethod    = "read"    // forwards a direct get; the body is a forwardedRead
+	positionReachedMethod = "reached" // asks whether a server has reached a position; the body is a positionRequest
+	creationTimeMethod    = "created" // asks the meta leader when a stream was created; the body is a meta.Key
+	readMethod            = "read"    // forwards a direct get; the body is a forwardedRead
 )
 
 const (
@@ -33,9 +33,9 @@ const (
 	heldReadTimeout = 4 * time.Second
 	// readRetryInterval is the delay before a request is sent again to a server that has refused it.
 	readRetryInterval = 20 * time.Millisecond
-	// outsiderDelay is the delay before asking the servers that, according to this server's assignments, have no
+	// unassignedServerDelay is the delay before asking the servers that, according to this server's assignments, have no
 	// replica of the stream.
-	outsiderDelay = 200 * time.Millisecond
+	unassignedServerDelay = 200 * time.Millisecond
 	// interestTimeout bounds the wait for the subscription to a forwarded get's reply subject.
 	interestTimeout = 500 * time.Millisecond
 )
@@ -173,7 +173,7 @@ func (ce *clusterEngine) findReplica(k readQueueKey, needs core.Position) *reach
 	defer cancel()
 	canceled := func() bool { return ctx.Err() != nil || !ce.engine.isStarted() }
 	if k.needsMeta {
-		created, ok := ce.findCreated(k.Key, canceled)
+		created, ok := ce.requestCreationTime(k.Key, canceled)
 		if !ok {
 			return nil
 		}
@@ -211,8 +211,8 @@ func (ce *clusterEngine) listCandidates(k meta.Key) map[string]time.Duration {
 	own, st := ce.engine.opts.ServerName, ce.node.State()
 	servers := make(map[string]time.Duration)
 	// Include the members that are offline, because they may return before the search times out.
-	for _, server := range append(st.Others(own), st.Members...) {
-		servers[server] = outsiderDelay
+	for _, server := range append(st.OtherServers(own), st.Members...) {
+		servers[server] = unassignedServerDelay
 	}
 	servers[own] = 0
 	if a := ce.assignments.Live(k.Account, k.Stream); a != nil {
@@ -239,7 +239,7 @@ func waitOrDone(ctx context.Context, d time.Duration) bool {
 func (ce *clusterEngine) requestPosition(server string, q *positionRequest, canceled func() bool) (*reachedPosition, error) {
 	if server != ce.engine.opts.ServerName {
 		a := new(reachedPosition)
-		return a, ce.rpc.Call(server, reachedMethod, q, a, canceled)
+		return a, ce.rpc.Call(server, positionReachedMethod, q, a, canceled)
 	}
 	a, err := ce.reportPosition(q)
 	if err != nil {
@@ -248,7 +248,7 @@ func (ce *clusterEngine) requestPosition(server string, q *positionRequest, canc
 	return a, nil
 }
 
-// reportPosition handles reachedMethod. A leader whose leadership a majority has confirmed has every message that was
+// reportPosition handles positionReachedMethod. A leader whose leadership a majority has confirmed has every message that was
 // ever acknowledged. It therefore responds with success even for an index that it has not reached: core.Latest, or an
 // index that was lost in a rescue.
 func (ce *clusterEngine) reportPosition(q *positionRequest) (*reachedPosition, *api.Error) {
@@ -269,18 +269,18 @@ func (ce *clusterEngine) reportPosition(q *positionRequest) (*reachedPosition, *
 	return &reachedPosition{ce.engine.opts.ServerName, at}, nil
 }
 
-// findCreated asks the meta leader for the creation time of the stream that currently has the name k. It returns
+// requestCreationTime asks the meta leader for the creation time of the stream that currently has the name k. It returns
 // false if there is no such stream, or if canceled returns true before a response arrives.
-func (ce *clusterEngine) findCreated(k meta.Key, canceled func() bool) (created int64, ok bool) {
+func (ce *clusterEngine) requestCreationTime(k meta.Key, canceled func() bool) (created int64, ok bool) {
 	for ; !canceled(); <-time.After(readRetryInterval) {
 		leader, known := ce.registrar.Leader()
 		var refused *api.Error
 		if known && leader == ce.engine.opts.ServerName {
-			if created, refused = ce.reportCreated(&k); refused == nil {
+			if created, refused = ce.reportCreationTime(&k); refused == nil {
 				return created, true
 			}
 		} else if known {
-			err := ce.rpc.Call(leader, createdMethod, &k, &created, func() bool {
+			err := ce.rpc.Call(leader, creationTimeMethod, &k, &created, func() bool {
 				now, _ := ce.registrar.Leader()
 				return now != leader || canceled()
 			})
@@ -293,7 +293,7 @@ func (ce *clusterEngine) findCreated(k meta.Key, canceled func() bool) (created 
 		case refused == nil:
 		// The meta leader runs an older version that does not support the method. Use the local assignment.
 		case refused.ErrCode == api.ErrBadRequest.ErrCode:
-			created, refused = ce.assignedCreated(k)
+			created, refused = ce.assignedCreationTime(k)
 			return created, refused == nil
 		case refused.ErrCode == api.ErrStreamNotFound.ErrCode:
 			return 0, false
@@ -302,15 +302,15 @@ func (ce *clusterEngine) findCreated(k meta.Key, canceled func() bool) (created 
 	return 0, false
 }
 
-// reportCreated responds to createdMethod.
-func (ce *clusterEngine) reportCreated(k *meta.Key) (int64, *api.Error) {
+// reportCreationTime responds to creationTimeMethod.
+func (ce *clusterEngine) reportCreationTime(k *meta.Key) (int64, *api.Error) {
 	if ce.node.ReadIndex() != nil {
 		return 0, api.ErrClusterNotAvail
 	}
-	return ce.assignedCreated(*k)
+	return ce.assignedCreationTime(*k)
 }
 
-func (ce *clusterEngine) assignedCreated(k meta.Key) (int64, *api.Error) {
+func (ce *clusterEngine) assignedCreationTime(k meta.Key) (int64, *api.Error) {
 	if a := ce.assignments.Live(k.Account, k.Stream); a != nil {
 		return a.Created.UnixNano(), nil
 	}
@@ -330,7 +330,7 @@ func (ce *clusterEngine) serveForwardedRead(p *core.Publisher, f *forwardedRead)
 		// The replica has just been closed. The get is lost, like any message whose subscriber has just unsubscribed.
 		return
 	}
-	g := &stream.DirectGet{DirectRequest: f.DirectRequest, Stream: s, Caller: rpc.CallerAt(f.Reply), Held: true}
+	g := &stream.DirectGet{DirectRequest: f.DirectRequest, Stream: s, Caller: rpc.CallerOfReply(f.Reply), Held: true}
 	serve := func(p *core.Publisher) {
 		if !ce.engine.enqueueRead(g) {
 			g.Refuse(p)

@@ -17,7 +17,7 @@ func TestStreamIsCreatedAfterItsPredecessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := startBench(t, vfs.NewMem(), nil).engine
 		acc, ce, future := e.accountList()[0], new(clusterEngine), time.Now().Add(time.Hour)
-		ce.assignments.Note(meta.Key{Account: acc.name, Stream: "S"}, &meta.Record{Created: future, Deleted: time.Now()})
+		ce.assignments.Apply(meta.Key{Account: acc.name, Stream: "S"}, &meta.Record{Created: future, Deleted: time.Now()})
 		e.cluster.Store(ce)
 		defer e.cluster.Store(nil)
 		s, err := acc.newStream(&api.StreamConfig{Name: "S", Storage: api.MemoryStorage})

@@ -22,25 +22,25 @@ import (
 // replicas that the create requests on other servers are waiting for.
 const streamsPerLock = 32
 
-// pass is one run of the reconciler over a batch of streams of one account.
-type pass struct {
+// reconcilePass is one run of the reconciler over a batch of streams of one account.
+type reconcilePass struct {
 	*clusterEngine
-	name    string
-	account *account // nil while the account has no JetStream on this server
+	accountName string
+	account     *account // nil while the account has no JetStream on this server
 
-	loaded      bool                       // this pass has already tried to load the account
-	current     bool                       // result of isMetaCurrent at the start of the pass
-	stored      map[string][]layout.Stored // the stream directories on disk, by stream name; nil until needed
-	quarantined *[]layout.Quarantined      // the quarantined directories on disk; nil until needed
+	triedLoad   bool                             // this pass has already tried to load the account
+	metaCurrent bool                             // result of isMetaCurrent at the start of the pass
+	stored      map[string][]layout.StoredStream // the stream directories on disk, by stream name; nil until needed
+	quarantined *[]layout.QuarantinedStream      // the quarantined directories on disk; nil until needed
 }
 
 // reconcileStreams implements reconcile.Loop's Reconcile. It may wait for the account's resolver and
 // for the meta leader.
 func (ce *clusterEngine) reconcileStreams(account string, streams []string) (results []reconcile.Result) {
-	if ce.opening.Load() {
+	if ce.recoveryPending.Load() {
 		return slices.Repeat([]reconcile.Result{{State: reconcile.Starting, Why: "the server waits for the meta group"}}, len(streams))
 	}
-	p := &pass{clusterEngine: ce, name: account, current: ce.isMetaCurrent()}
+	p := &reconcilePass{clusterEngine: ce, accountName: account, metaCurrent: ce.isMetaCurrent()}
 	for len(results) < len(streams) {
 		rest := streams[len(results):]
 		if p.account = ce.engine.account(account); p.account != nil {
@@ -54,11 +54,11 @@ func (ce *clusterEngine) reconcileStreams(account string, streams []string) (res
 
 // reconcileLocked locks the account, reconciles streams, and appends their results to results. It stops early if
 // JetStream is disabled for the account.
-func (p *pass) reconcileLocked(results []reconcile.Result, streams []string) []reconcile.Result {
-	p.account.change.Lock()
-	defer p.account.change.Unlock()
+func (p *reconcilePass) reconcileLocked(results []reconcile.Result, streams []string) []reconcile.Result {
+	p.account.changeMu.Lock()
+	defer p.account.changeMu.Unlock()
 	for _, name := range streams {
-		if p.engine.account(p.name) != p.account {
+		if p.engine.account(p.accountName) != p.account {
 			break
 		}
 		results = append(results, p.reconcileStream(name))
@@ -68,11 +68,11 @@ func (p *pass) reconcileLocked(results []reconcile.Result, streams []string) []r
 
 // reconcileStream executes steps until the stream matches its assignment, or until the same action is chosen a second
 // time.
-func (p *pass) reconcileStream(name string) reconcile.Result {
-	k := meta.Key{Account: p.name, Stream: name}
+func (p *reconcilePass) reconcileStream(name string) reconcile.Result {
+	k := meta.Key{Account: p.accountName, Stream: name}
 	var taken []reconcile.Action
 	for p.engine.isStarted() {
-		want := p.assignments.Get(p.name, name)
+		want := p.assignments.Get(p.accountName, name)
 		have := p.observe(k, want)
 		step := reconcile.Next(want, have)
 		r := reconcile.Result{State: reconcile.Waiting, Why: step.Why, Missing: have.ID == "", NoAccount: step.Action == reconcile.LoadAccount}
@@ -81,16 +81,16 @@ func (p *pass) reconcileStream(name string) reconcile.Result {
 			return reconcile.Result{}
 		case step.Action == reconcile.Wait || slices.Contains(taken, step.Action):
 			// The account may be unknown only because the servers that have its JWT are not connected yet.
-			if r.NoAccount && !p.current {
+			if r.NoAccount && !p.metaCurrent {
 				r.State = reconcile.Starting
 			}
 			return r
 		}
 		taken = append(taken, step.Action)
-		if err := p.take(step.Action, k, want); err != nil {
+		if err := p.runAction(step.Action, k, want); err != nil {
 			r.State, r.Why = reconcile.Failed, step.Why+": "+err.Error()
 			if p.reconciler.Status(k).Result != r {
-				p.engine.log.Errorf("JetStream stream '%s > %s': %s", p.name, name, r.Why)
+				p.engine.log.Errorf("JetStream stream '%s > %s': %s", p.accountName, name, r.Why)
 			}
 			return r
 		}
@@ -105,24 +105,24 @@ func (ce *clusterEngine) isMetaCurrent() bool {
 }
 
 // observe returns the local state of a stream, as input for reconcile.Next.
-func (p *pass) observe(k meta.Key, want *meta.Assignment) *reconcile.Local {
+func (p *reconcilePass) observe(k meta.Key, want *meta.Assignment) *reconcile.LocalState {
 	acc := p.account
-	have := &reconcile.Local{Server: p.engine.opts.ServerName, MetaCurrent: p.isMetaCurrent(), Account: acc != nil, Remains: p.hasRemains(k, want)}
+	have := &reconcile.LocalState{Server: p.engine.opts.ServerName, MetaCurrent: p.isMetaCurrent(), Account: acc != nil, Remains: p.hasRemains(k, want)}
 	if acc == nil {
-		if files := p.findDeleted(k, want); files != nil {
+		if files := p.findDeletedStreamDir(k, want); files != nil {
 			have.ID = files.ID
 		}
 		return have
 	}
-	have.Unconfirmed, have.Withdrawn = acc.unconfirmed(k.Stream) != nil, p.isAbandonedCreate(k, want)
-	have.Migrated = p.regroup.HasWaiting(k)
+	have.Unconfirmed, have.Withdrawn = acc.unconfirmedStream(k.Stream) != nil, p.isAbandonedCreate(k, want)
+	have.Migrated = p.regrouper.HasWaiting(k)
 	why := acc.offlineError(k.Stream)
 	if why != nil {
 		have.Offline = why.Error()
 	}
 	switch {
-	case errors.Is(why, errTaken):
-		stored, _ := layout.ReadStored(p.engine.opts.FS, path.Join(acc.directory(), k.Stream), p.name)
+	case errors.Is(why, errStreamConflict):
+		stored, _ := layout.ReadStored(p.engine.opts.FS, path.Join(acc.directory(), k.Stream), p.accountName)
 		have.Cause, have.OfflineID = reconcile.NameTaken, stored.ID
 	case errors.Is(why, errNotAssigned):
 		have.Cause = reconcile.Unassigned
@@ -132,18 +132,18 @@ func (p *pass) observe(k meta.Key, want *meta.Assignment) *reconcile.Local {
 	if s == nil {
 		return have
 	}
-	have.ID = identity(s)
+	have.ID = streamID(s)
 	rep := acc.replica(s)
 	if rep == nil {
 		have.Outlived = p.outlivesDeletion(s, want)
 		return have
 	}
 	have.Replica = &reconcile.Replica{
-		Group: rep.Group(), Members: rep.Wanted(), Removed: rep.Ended(), LeftOut: rep.LeftOut(), Failed: isDueToReopen(rep), Leads: rep.Leadership().Leads,
+		Group: rep.Group(), Members: rep.DesiredServers(), Removed: rep.Ended(), LeftOut: rep.LeftOut(), Failed: isDueToReopen(rep), Leads: rep.Leadership().Leads,
 		Leaderless: rep.LacksLeader(cluster.ElectionTimeout),
 	}
 	have.Replica.PartnerRemoved = have.Replica.Leaderless && p.isPartnerRemoved(rep)
-	have.Replica.Unjoined = rep.Leadership().Leader == "" && rep.IsUnused() && !rep.HasGroup() && rep.Failed() == nil
+	have.Replica.Unjoined = rep.Leadership().Leader == "" && rep.IsUnused() && !rep.HasGroup() && rep.FailedAt() == nil
 	have.Replica.BootstrapLost = p.isBootstrapLost(rep, want)
 	if have.Replica.Leads && want.IsLive() {
 		others := rep.Progress()
@@ -152,71 +152,71 @@ func (p *pass) observe(k meta.Key, want *meta.Assignment) *reconcile.Local {
 	return have
 }
 
-// findDeleted returns the account's directory for a stream that has been deleted according to want, or nil if there
+// findDeletedStreamDir returns the account's directory for a stream that has been deleted according to want, or nil if there
 // is no such directory.
-func (p *pass) findDeleted(k meta.Key, want *meta.Assignment) *layout.Stored {
+func (p *reconcilePass) findDeletedStreamDir(k meta.Key, want *meta.Assignment) *layout.StoredStream {
 	if want == nil || want.IsLive() && want.Replaces == "" && len(want.Deletions) == 0 {
 		return nil
 	}
 	if p.stored == nil {
-		p.stored = make(map[string][]layout.Stored)
-		for _, s := range layout.ListStored(p.engine.opts.FS, p.engine.dir(), p.name) {
+		p.stored = make(map[string][]layout.StoredStream)
+		for _, s := range layout.ListStored(p.engine.opts.FS, p.engine.dir(), p.accountName) {
 			p.stored[s.Name] = append(p.stored[s.Name], s)
 		}
 	}
 	for _, s := range p.stored[k.Stream] {
-		if want.Deletes(s.ID) {
+		if want.RecordsDeletionOf(s.ID) {
 			return &s
 		}
 	}
 	return nil
 }
 
-// take executes one action that reconcile.Next has chosen.
-func (p *pass) take(action reconcile.Action, k meta.Key, want *meta.Assignment) error {
+// runAction executes one action that reconcile.Next has chosen.
+func (p *reconcilePass) runAction(action reconcile.Action, k meta.Key, want *meta.Assignment) error {
 	switch action {
 	case reconcile.LoadAccount:
-		if use := p.engine.opts.Use; use != nil && !p.loaded {
-			p.loaded = true
-			use(p.name)
+		if use := p.engine.opts.Use; use != nil && !p.triedLoad {
+			p.triedLoad = true
+			use(p.accountName)
 		}
 		return nil
 	case reconcile.DeleteFiles:
-		files := p.findDeleted(k, want)
-		_, err := p.engine.discardStored(p.name, files)
-		p.stored[k.Stream] = slices.DeleteFunc(p.stored[k.Stream], func(s layout.Stored) bool { return s.Dir == files.Dir })
+		files := p.findDeletedStreamDir(k, want)
+		_, err := p.engine.discardStoredStream(p.accountName, files)
+		p.stored[k.Stream] = slices.DeleteFunc(p.stored[k.Stream], func(s layout.StoredStream) bool { return s.Dir == files.Dir })
 		return err
 	case reconcile.DeleteRemains:
 		return p.deleteRemains(k, want)
 	default:
 		// Invalidate the cached list, because the action may quarantine another directory.
 		p.quarantined = nil
-		return p.account.take(action, k, want)
+		return p.account.runReconcileAction(action, k, want)
 	}
 }
 
-// take executes a reconcile action that needs the account to be loaded. The caller holds changeMu.
-func (acc *account) take(action reconcile.Action, k meta.Key, want *meta.Assignment) error {
+// runReconcileAction executes a reconcile action that needs the account to be loaded. The caller holds changeMu.
+func (acc *account) runReconcileAction(action reconcile.Action, k meta.Key, want *meta.Assignment) error {
 	s := acc.stream(k.Stream)
 	switch rep := acc.replica(s); action {
 	case reconcile.Delete:
 		return acc.removeStream(s)
-	case reconcile.Drop:
+	case reconcile.DropReplica:
 		return acc.dropReplica(s)
 	case reconcile.Discard: // the journal keeps its record of a former member, which the group may still have
 		_ = acc.closeStream(s) // its files are removed anyway
 		return acc.discardStream(s)
-	case reconcile.Settle:
-		return acc.settleUnconfirmed(k, want)
+	case reconcile.SettleUnconfirmed:
+		return acc.settleUnconfirmedStream(k, want)
 	case reconcile.Unassign:
-		return acc.engine.cluster.Load().withdrawAbandoned(k, want)
+		return acc.engine.cluster.Load().withdrawAbandonedCreate(k, want)
 	case reconcile.Withdraw:
 		return acc.withdrawForming(k, want)
 	case reconcile.ContinueAlone:
 		acc.engine.log.Noticef("JetStream stream '%s > %s': the server of its other replica was removed, and this one continues", acc.name, k.Stream)
 		return rep.ContinueAlone()
 	case reconcile.Create:
-		return acc.openReplica(want, false)
+		return acc.createEmptyReplica(want, false)
 	case reconcile.Recreate:
 		return acc.recreateInMemory(want)
 	case reconcile.Recover:
@@ -226,21 +226,21 @@ func (acc *account) take(action reconcile.Action, k meta.Key, want *meta.Assignm
 	case reconcile.Replace:
 		return acc.replaceReplica(s, rep, want)
 	case reconcile.Quarantine:
-		return acc.quarantine(k.Stream)
-	case reconcile.Retire:
-		return acc.retire(k.Stream)
+		return acc.quarantineDir(k.Stream)
+	case reconcile.RetireSuperseded:
+		return acc.retireSupersededStream(k.Stream)
 	case reconcile.QuarantineDeleted:
 		return acc.quarantineDeleted(s)
 	case reconcile.QuarantineMigrated:
-		return acc.engine.cluster.Load().regroup.Quarantine(k)
+		return acc.engine.cluster.Load().regrouper.Quarantine(k)
 	case reconcile.Bootstrap:
-		return acc.growToGroup(s, want)
+		return acc.convertToReplicated(s, want)
 	case reconcile.SetMembers:
-		rep.Want(want.Members)
-	case reconcile.Complete:
-		acc.completeReplicas(rep, want)
+		rep.SetDesiredServers(want.Members)
+	case reconcile.AssignMissingReplicas:
+		acc.assignMissingReplicas(rep, want)
 	case reconcile.Dissolve:
-		return acc.shrinkToOne(rep, want)
+		return acc.dissolveGroup(rep, want)
 	default:
 	}
 	return nil
@@ -251,7 +251,7 @@ func (acc *account) recoverOffline(name string) {
 	if err := acc.reopenStream(path.Join(acc.directory(), name)); err != nil {
 		acc.takeOffline(name, err)
 	} else {
-		acc.endOffline(name)
+		acc.clearOffline(name)
 	}
 }
 
@@ -261,7 +261,7 @@ func (acc *account) replaceReplica(s *stream.Stream, rep *replica.Replica, want 
 	if err := errors.Join(acc.closeStream(s), acc.quarantineReplica(s)); err != nil {
 		// If the old replica is still in its directory, mark it offline, so that a retry does not create a second
 		// replica beside it.
-		if layout.Inspect(acc.engine.opts.FS, s.Dir) == layout.HoldsStream {
+		if layout.ClassifyDir(acc.engine.opts.FS, s.Dir) == layout.HoldsStream {
 			acc.reopenLater(s, err)
 		}
 		return err
@@ -269,7 +269,7 @@ func (acc *account) replaceReplica(s *stream.Stream, rep *replica.Replica, want 
 	if want.Group == "" || !slices.Contains(want.Members, acc.engine.opts.ServerName) {
 		return nil
 	}
-	return acc.openReplica(want, rep.HasDiverged())
+	return acc.createEmptyReplica(want, rep.HasDiverged())
 }
 
 // isPartnerRemoved reports whether rep is one of two replicas, and the server of the other replica is both lost and
@@ -281,7 +281,7 @@ func (ce *clusterEngine) isPartnerRemoved(rep *replica.Replica) bool {
 
 // isDueToReopen reports whether a replica has failed at least reopenInterval ago.
 func isDueToReopen(rep *replica.Replica) bool {
-	failed := rep.Failed()
+	failed := rep.FailedAt()
 	return failed != nil && time.Since(*failed) > reopenInterval
 }
 

@@ -13,38 +13,38 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// newRegroup creates this server's Regrouper, which reassembles the streams of a nats-server cluster.
-func (ce *clusterEngine) newRegroup() *migrate.Regrouper {
+// newRegrouper creates this server's Regrouper, which reassembles the streams of a nats-server cluster.
+func (ce *clusterEngine) newRegrouper() *migrate.Regrouper {
 	e := ce.engine
 	return migrate.NewRegrouper(migrate.RegroupOptions{
 		Server: e.opts.ServerName, FS: e.opts.FS, Dir: e.opts.Dir, Log: e.log, State: func() *cluster.State { return ce.node.State() }, Streams: &ce.assignments, RPC: ce.rpc,
-		Bootstrap: ce.beginMigrated, Consumers: e.migration.Consumers, Ready: func() bool { return !ce.held.Load() },
+		Bootstrap: ce.startMigratedStream, Consumers: e.migration.Consumers, Ready: func() bool { return !ce.recoveryPostponed.Load() },
 		Reconcile: func(k meta.Key) { ce.reconcileStreams(k.Account, []string{k.Stream}) },
 		Has: func(k meta.Key, last uint64) bool {
 			acc := e.account(k.Account)
-			return acc != nil && acc.replica(acc.stream(k.Stream)).HasAll(last)
+			return acc != nil && acc.replica(acc.stream(k.Stream)).IsCurrentThrough(last)
 		},
 	})
 }
 
-// holdMigrated keeps a replica that was migrated from a nats-server cluster closed until the servers have chosen
+// holdMigratedReplica keeps a replica that was migrated from a nats-server cluster closed until the servers have chosen
 // which replica the stream continues from. It reports whether the replica is held back.
-func (acc *account) holdMigrated(dir string, m *layout.PlacedMeta) bool {
+func (acc *account) holdMigratedReplica(dir string, m *layout.StreamFileMeta) bool {
 	ce := acc.engine.cluster.Load()
-	return ce != nil && ce.regroup.HoldBack(acc.name, dir, m)
+	return ce != nil && ce.regrouper.HoldBack(acc.name, dir, m)
 }
 
-// beginMigrated starts a stream that was migrated from a nats-server cluster, using the replica on this server that
+// startMigratedStream starts a stream that was migrated from a nats-server cluster, using the replica on this server that
 // was chosen as its starting point. The other servers then get their replicas from this one.
-func (ce *clusterEngine) beginMigrated(b *migrate.BootstrapOrder) error {
+func (ce *clusterEngine) startMigratedStream(b *migrate.BootstrapOrder) error {
 	c := b.Replica
 	acc := ce.engine.account(c.Account)
 	if acc == nil {
 		return errors.New("the account is not in use")
 	}
-	acc.change.Lock()
-	defer acc.change.Unlock()
-	m, _, err := layout.ReadPlaced(ce.engine.opts.FS, c.Dir)
+	acc.changeMu.Lock()
+	defer acc.changeMu.Unlock()
+	m, _, err := layout.ReadStreamFile(ce.engine.opts.FS, c.Dir)
 	if err != nil || m.Migrated == nil || acc.stream(c.Stream) != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func (ce *clusterEngine) beginMigrated(b *migrate.BootstrapOrder) error {
 		if err := s.Save(m.Config); err != nil {
 			return err
 		}
-		ce.regroup.RemoveWaiting(c)
+		ce.regrouper.RemoveWaiting(c)
 		if err := acc.recoverStream(c.Dir); err != nil {
 			acc.takeOffline(c.Stream, err)
 		}
@@ -77,15 +77,15 @@ func (ce *clusterEngine) beginMigrated(b *migrate.BootstrapOrder) error {
 		s.ReturnQuota()
 		return errors.Join(err, s.Messages.Close())
 	}
-	ce.regroup.RemoveWaiting(c)
+	ce.regrouper.RemoveWaiting(c)
 	_, _, err = acc.bootstrapGroup(s, entry)
 	return err
 }
 
-// completeReplicas assigns the missing replicas of a stream that this server leads to servers that have become
+// assignMissingReplicas assigns the missing replicas of a stream that this server leads to servers that have become
 // available. For a migrated stream, it also clears the bootstrap server in the assignment once a second replica has
 // caught up, so that the group is never bootstrapped again. The caller holds changeMu. [JC-37]
-func (acc *account) completeReplicas(rep *replica.Replica, a *meta.Assignment) {
+func (acc *account) assignMissingReplicas(rep *replica.Replica, a *meta.Assignment) {
 	if a.Group != rep.Group() {
 		return
 	}

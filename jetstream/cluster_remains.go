@@ -16,21 +16,21 @@ import (
 
 // findRemains returns the quarantined and offline directories whose streams have been deleted according to the
 // assignment want.
-func (p *pass) findRemains(k meta.Key, want *meta.Assignment) (list []layout.Stored) {
+func (p *reconcilePass) findRemains(k meta.Key, want *meta.Assignment) (list []layout.StoredStream) {
 	if want == nil || want.IsLive() && want.Replaces == "" && len(want.Deletions) == 0 {
 		return nil
 	}
 	fs := p.engine.opts.FS
 	if p.quarantined == nil {
-		p.quarantined = new(layout.ListQuarantined(fs, p.engine.dir(), p.name))
+		p.quarantined = new(layout.ListQuarantined(fs, p.engine.dir(), p.accountName))
 	}
 	for _, a := range *p.quarantined {
-		if want.IsPurge() && a.Since.Before(want.Deleted) || a.ID != "" && want.Deletes(a.ID) {
-			list = append(list, a.Stored)
+		if want.IsPurge() && a.Since.Before(want.Deleted) || a.ID != "" && want.RecordsDeletionOf(a.ID) {
+			list = append(list, a.StoredStream)
 		}
 	}
 	if acc := p.account; acc != nil && acc.offlineReason(k.Stream) != "" && acc.stream(k.Stream) == nil {
-		if s, ok := layout.ReadStored(fs, path.Join(acc.directory(), k.Stream), p.name); ok && want.Deletes(s.ID) {
+		if s, ok := layout.ReadStored(fs, path.Join(acc.directory(), k.Stream), p.accountName); ok && want.RecordsDeletionOf(s.ID) {
 			list = append(list, s)
 		}
 	}
@@ -38,42 +38,42 @@ func (p *pass) findRemains(k meta.Key, want *meta.Assignment) (list []layout.Sto
 }
 
 // hasRemains reports whether deleteRemains has something to do.
-func (p *pass) hasRemains(k meta.Key, want *meta.Assignment) bool {
+func (p *reconcilePass) hasRemains(k meta.Key, want *meta.Assignment) bool {
 	return len(p.findRemains(k, want)) > 0 || p.hasStaleReaders(want)
 }
 
 // hasStaleReaders reports whether a purged account still has a layout.ReadersFile, although the account has neither
 // JetStream nor streams any more.
-func (p *pass) hasStaleReaders(want *meta.Assignment) bool {
+func (p *reconcilePass) hasStaleReaders(want *meta.Assignment) bool {
 	if want == nil || !want.IsPurge() || p.account != nil {
 		return false
 	}
 	empty := true
-	p.assignments.Each(p.name, func(string, *meta.Assignment) bool { empty = false; return false })
-	text, err := p.engine.readersFile(p.name).Load()
+	p.assignments.Each(p.accountName, func(string, *meta.Assignment) bool { empty = false; return false })
+	text, err := p.engine.readersFile(p.accountName).Load()
 	return empty && (err != nil || text != nil)
 }
 
 // deleteRemains removes the files that hasRemains has found, and removes the Raft groups of their streams from the
 // journal.
-func (p *pass) deleteRemains(k meta.Key, want *meta.Assignment) (err error) {
+func (p *reconcilePass) deleteRemains(k meta.Key, want *meta.Assignment) (err error) {
 	e := p.engine
 	if p.account == nil {
-		e.enabling.Lock()
-		defer e.enabling.Unlock()
-		if e.account(p.name) != nil || !e.isStarted() {
+		e.enableMu.Lock()
+		defer e.enableMu.Unlock()
+		if e.account(p.accountName) != nil || !e.isStarted() {
 			return nil
 		}
 	}
 	for _, s := range p.findRemains(k, want) {
-		if live := p.assignments.Live(p.name, s.Name); s.ID != "" && (live == nil || live.ID != s.ID) {
+		if live := p.assignments.Live(p.accountName, s.Name); s.ID != "" && (live == nil || live.ID != s.ID) {
 			p.forgetGroupsOf(s.ID)
 		}
 		err = errors.Join(err, e.discardRemains(p.account, s.Dir))
 	}
 	p.quarantined = nil
 	if p.hasStaleReaders(want) {
-		err = errors.Join(err, e.readersFile(p.name).Save(nil))
+		err = errors.Join(err, e.readersFile(p.accountName).Save(nil))
 	}
 	return err
 }
@@ -83,7 +83,7 @@ func (ce *clusterEngine) forgetGroupsOf(id string) {
 	// The error is ignored: Call fails only during shutdown.
 	_ = ce.node.Call(func() {
 		h := ce.node.Host()
-		for _, group := range h.Saved() {
+		for _, group := range h.SavedGroups() {
 			if h.Group(group) == nil && (group == "S-"+id || strings.HasPrefix(group, "S-"+id+"-")) {
 				h.Forget(group)
 			}
@@ -96,13 +96,13 @@ func (ce *clusterEngine) forgetGroupsOf(id string) {
 func (e *Engine) discardRemains(acc *account, dir string) error {
 	if acc != nil {
 		acc.mu.Lock()
-		acc.foreign = slices.DeleteFunc(acc.foreign, func(note string) bool { return strings.HasPrefix(note, dir+" ") })
+		acc.ignoredDirs = slices.DeleteFunc(acc.ignoredDirs, func(note string) bool { return strings.HasPrefix(note, dir+" ") })
 		acc.mu.Unlock()
 		if err := acc.discardStream(&stream.Stream{Dir: dir}); err != nil {
 			return err
 		}
-		acc.endOffline(path.Base(dir))
-	} else if err := layout.Discard(e.opts.FS, dir); errors.Is(err, layout.ErrOtherFiles) {
+		acc.clearOffline(path.Base(dir))
+	} else if err := layout.DiscardStream(e.opts.FS, dir); errors.Is(err, layout.ErrOtherFiles) {
 		e.log.Warnf("JetStream: %v and is left alone", err)
 	} else if err != nil {
 		return err
@@ -124,8 +124,8 @@ func (e *Engine) readersFile(account string) layout.ReadersFile {
 
 // purgeRemains removes the quarantined directories of an account on a standalone server, and returns their number.
 func (e *Engine) purgeRemains(account string) (deleted int, err error) {
-	e.enabling.Lock()
-	defer e.enabling.Unlock()
+	e.enableMu.Lock()
+	defer e.enableMu.Unlock()
 	acc := e.account(account)
 	if acc == nil {
 		err = e.readersFile(account).Save(nil)

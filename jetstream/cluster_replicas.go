@@ -36,11 +36,11 @@ func (acc *account) addReplicas(s *stream.Stream, c *api.StreamConfig, servers [
 	if ce == nil {
 		return api.ErrStreamReplicasNotSupported
 	}
-	entry := &meta.Record{ID: identity(s), Members: servers, Created: s.Created, BootstrapServer: acc.engine.opts.ServerName, Group: "S-" + identity(s), Identity: s.FileStore().Identity()}
+	entry := &meta.Record{ID: streamID(s), Members: servers, Created: s.Created, BootstrapServer: acc.engine.opts.ServerName, Group: "S-" + streamID(s), Identity: s.FileStore().Identity()}
 	entry.Follows = follows
 	entry.Forming = ce.node.State().CanConfirm(servers)
 	if err := ce.registrar.Assign(acc.name, entry, c, false); err != nil {
-		acc.noteAbandoned(s, err)
+		acc.noteAbandonedCreate(s, err)
 		// Remove the files, or the stream would be served after a restart.
 		if lost := errors.Join(s.Messages.Close(), acc.discardStream(s)); lost != nil {
 			acc.engine.log.Warnf("JetStream stream '%s > %s': clean up after a failed create: %v", acc.name, s.Name, lost)
@@ -59,14 +59,14 @@ func (acc *account) addReplicas(s *stream.Stream, c *api.StreamConfig, servers [
 // createTimeout bounds the wait for the other replicas of a new stream when their servers are online but slow.
 const createTimeout = 15 * time.Second
 
-// awaitServed waits until a new replicated stream has formed and has a leader. It gives up after rpc.Timeout
+// awaitFirstLeader waits until a new replicated stream has formed and has a leader. It gives up after rpc.Timeout
 // unless a majority of its servers is online and reports no obstacle. The client may then create it again.
-func (acc *account) awaitServed(rep *replica.Replica) *api.Error {
+func (acc *account) awaitFirstLeader(rep *replica.Replica) *api.Error {
 	ce, k := acc.engine.cluster.Load(), meta.Key{Account: acc.name, Stream: rep.Stream.Name}
 	for began := time.Now(); !rep.AwaitLeader(raft.TickInterval); {
 		a, st := ce.assignments.Get(k.Account, k.Stream), ce.node.State()
-		switch id := identity(rep.Stream); {
-		case a != nil && a.Deletes(id):
+		switch id := streamID(rep.Stream); {
+		case a != nil && a.RecordsDeletionOf(id):
 			return api.ErrClusterNotAvail // it was withdrawn, and the client may create it again
 		case a != nil && a.ID == id && !a.Forming && rep.Leadership().Leader != "":
 			return nil
@@ -118,7 +118,7 @@ func (acc *account) bootstrapGroup(s *stream.Stream, entry *meta.Record) (rep *r
 	if err != nil {
 		return nil, false, errors.Join(err, acc.closeStream(s))
 	}
-	rep.Want(entry.Members)
+	rep.SetDesiredServers(entry.Members)
 	return rep, existed, nil
 }
 
@@ -133,9 +133,9 @@ func (acc *account) newReplica(s *stream.Stream, entry *meta.Record) (*replica.R
 	var rep *replica.Replica
 	rep, err := replica.New(s, replica.Options{
 		Server: acc.engine.opts.ServerName, Group: entry.Group, Groups: ce.node, Confirm: confirm,
-		Ask:        replica.AskPeers(ce.rpc, func(server string) bool { return ce.node.State().IsPresent(server) }),
+		Ask:        replica.NewPeerRequester(ce.rpc, func(server string) bool { return ce.node.State().IsPresent(server) }),
 		CanCompare: func() bool { return ce.node.State().CanCompare() },
-		Led:        func() { acc.publishElected(s, rep) },
+		Led:        func() { acc.publishStreamElected(s, rep) },
 		Ended:      func() { ce.reconciler.Add(k) },
 		HasSpace:   acc.engine.reserve.claimSpace,
 		IsFull:     func(server string) bool { return ce.node.State().IsDiskFull(server) },
@@ -167,15 +167,15 @@ func (acc *account) leaveGroup(s *stream.Stream, forget bool) {
 	acc.engine.cluster.Load().replicas.Remove(rep)
 }
 
-// quarantine renames the directory with the given stream name, so that the name can be used again. It is called when
+// quarantineDir renames the directory with the given stream name, so that the name can be used again. It is called when
 // that directory contains a different stream of the same name, or an obsolete replica. The caller holds changeMu.
-func (acc *account) quarantine(name string) error {
+func (acc *account) quarantineDir(name string) error {
 	dir, err := layout.Quarantine(acc.engine.opts.FS, path.Join(acc.directory(), name))
 	if err != nil {
 		return err
 	}
 	acc.engine.log.Noticef("JetStream stream '%s > %s': the previous files are quarantined in %s", acc.name, name, dir)
-	acc.endOffline(name)
+	acc.clearOffline(name)
 	return nil
 }
 
@@ -183,11 +183,11 @@ func (acc *account) quarantine(name string) error {
 // replica's files, so that a standalone server can serve them.
 func (acc *account) quarantineReplica(s *stream.Stream) error {
 	s.Group = ""
-	return errors.Join(s.Save(s.Config()), acc.quarantine(path.Base(s.Dir)))
+	return errors.Join(s.Save(s.Config()), acc.quarantineDir(path.Base(s.Dir)))
 }
 
-// growToGroup converts an unreplicated stream into the first replica of a new Raft group. The caller holds changeMu.
-func (acc *account) growToGroup(s *stream.Stream, a *meta.Assignment) error {
+// convertToReplicated converts an unreplicated stream into the first replica of a new Raft group. The caller holds changeMu.
+func (acc *account) convertToReplicated(s *stream.Stream, a *meta.Assignment) error {
 	var lost error
 	failed := s.Call(func() {
 		for _, c := range s.VisibleConsumers() {
@@ -212,9 +212,9 @@ func (acc *account) growToGroup(s *stream.Stream, a *meta.Assignment) error {
 	return err
 }
 
-// shrinkToOne dissolves the group of a stream whose only remaining replica is here. The stream continues
+// dissolveGroup dissolves the group of a stream whose only remaining replica is here. The stream continues
 // unreplicated.
-func (acc *account) shrinkToOne(rep *replica.Replica, a *meta.Assignment) error {
+func (acc *account) dissolveGroup(rep *replica.Replica, a *meta.Assignment) error {
 	// Sync the store first: an unreplicated stream does not replay the group's log after a crash.
 	if err := rep.Save(); err != nil {
 		return err
@@ -240,14 +240,14 @@ func (acc *account) shrinkToOne(rep *replica.Replica, a *meta.Assignment) error 
 	return err
 }
 
-// openReplica creates a new, empty replica of a stream. If the parameter isMember is false, the replica waits for the
+// createEmptyReplica creates a new, empty replica of a stream. If the parameter isMember is false, the replica waits for the
 // Raft group to add it. If it is true, this server is still a member of the group, and the new replica takes the
 // place of its previous replica. The caller holds changeMu.
-func (acc *account) openReplica(a *meta.Assignment, belongs bool) error {
+func (acc *account) createEmptyReplica(a *meta.Assignment, isMember bool) error {
 	if r := acc.engine.reserve; r.isFull() && !r.claimSpace(newReplicaBytes) {
 		return errDiskFull
 	}
-	dir, err := acc.locateDir(a.StreamConfig.Name)
+	dir, err := acc.chooseStreamDir(a.StreamConfig.Name)
 	if err != nil {
 		return err
 	}
@@ -263,7 +263,7 @@ func (acc *account) openReplica(a *meta.Assignment, belongs bool) error {
 	if err != nil {
 		return errors.Join(err, acc.discardStream(s))
 	}
-	if !belongs {
+	if !isMember {
 		err = rep.RejoinEmpty()
 	}
 	// Remove the files on failure, or they would turn up as a second replica after a restart.
@@ -272,10 +272,10 @@ func (acc *account) openReplica(a *meta.Assignment, belongs bool) error {
 	}
 	s.Start()
 	acc.registerStream(s)
-	if belongs {
+	if isMember {
 		_, err = rep.Restart()
 	}
-	rep.Want(a.Members)
+	rep.SetDesiredServers(a.Members)
 	return err
 }
 
@@ -293,21 +293,21 @@ func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 	switch {
 	case !acc.engine.clustered():
 		return errNotClustered
-	case a == nil || a.YieldsTo(s.Created):
+	case a == nil || a.IsSupersededBy(s.Created):
 		return errNotAssigned
-	case a.ID == identity(s) && a.IsLive() && !a.IsReplicated() && acc.engine.cluster.Load().node.HadName(a.Members[0]):
-		return errTaken // its group was being dissolved; it is recovered once it is assigned to the new name
+	case a.ID == streamID(s) && a.IsLive() && !a.IsReplicated() && acc.engine.cluster.Load().node.HadName(a.Members[0]):
+		return errStreamConflict // its group was being dissolved; it is recovered once it is assigned to the new name
 	// The stream was deleted, or its group was dissolved, while this replica was closed.
-	case a.Deletes(identity(s)) || a.ID == identity(s) && a.Drops(s.Group, acc.engine.opts.ServerName):
+	case a.RecordsDeletionOf(streamID(s)) || a.ID == streamID(s) && a.IsReplicaObsolete(s.Group, acc.engine.opts.ServerName):
 		acc.engine.forgetGroup(s.Group)
 		return acc.discardStream(s)
-	case a.ID != identity(s):
-		return errTaken
+	case a.ID != streamID(s):
+		return errStreamConflict
 	case s.Group != "" && s.Group != a.Group:
 		return acc.quarantineReplica(s)
 	case s.Group == "" && a.BootstrapServer != acc.engine.opts.ServerName:
 		// The directory contains an unreplicated stream, or somebody has copied it here.
-		return errTaken
+		return errStreamConflict
 	}
 	// Take the store's identity from the assignment: a store that has never had a message has no identity on disk.
 	s.Replicated, s.Identity = true, a.Identity
@@ -364,14 +364,14 @@ func (acc *account) reopenLater(s *stream.Stream, why error) {
 	}
 	acc.takeOffline(s.Name, why)
 	time.AfterFunc(reopenInterval, func() {
-		acc.change.Lock()
-		defer acc.change.Unlock()
+		acc.changeMu.Lock()
+		defer acc.changeMu.Unlock()
 		if acc.offlineReason(s.Name) == "" || acc.engine.account(acc.name) != acc || !acc.engine.isStarted() {
 			return // the replica was quarantined or deleted, or the server has stopped
 		}
 		err := acc.reopenStream(s.Dir)
 		if err == nil {
-			acc.endOffline(s.Name)
+			acc.clearOffline(s.Name)
 		}
 		acc.reopenLater(s, err)
 	})
@@ -384,7 +384,7 @@ func (ce *clusterEngine) maintainReplica(rep *replica.Replica) {
 	k := meta.Key{Account: rep.Stream.Env.Account.Name(), Stream: rep.Stream.Name}
 	if rep.ShouldReportLeaderless() {
 		if acc := ce.engine.account(k.Account); acc != nil {
-			acc.publishLost(rep)
+			acc.publishQuorumLost(rep)
 		}
 	}
 	if ce.isBootstrapLost(rep, ce.assignments.Get(k.Account, k.Stream)) {

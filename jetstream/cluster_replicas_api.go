@@ -33,7 +33,7 @@ func (r *request) forwardToReplicas(a *meta.Assignment) (bool, *api.Error) {
 		if server == r.engine.opts.ServerName || !ce.node.State().IsPresent(server) {
 			continue
 		}
-		if err := r.forward(server, forwarding{About: a.StreamConfig.Name}); err != nil {
+		if err := r.forward(server, forwardingInfo{About: a.StreamConfig.Name}); err != nil {
 			return true, err
 		}
 		there = true
@@ -42,7 +42,7 @@ func (r *request) forwardToReplicas(a *meta.Assignment) (bool, *api.Error) {
 		r.About, r.responded = a.StreamConfig.Name, true
 		again := *r
 		again.responded = false
-		ce.work(&again)
+		ce.handleRequest(&again)
 		return true, nil
 	}
 	if !there {
@@ -68,13 +68,13 @@ func (acc *account) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 		return c
 	}
 	who := rep.Leadership()
-	c.Group, c.SystemAccount, c.TrafficAccount, c.Leader = api.GroupName("S", s.Config(), s.Config().Replicas, identity(s)), true, e.system.Name(), who.Leader
+	c.Group, c.SystemAccount, c.TrafficAccount, c.Leader = api.GroupName("S", s.Config(), s.Config().Replicas, streamID(s)), true, e.system.Name(), who.Leader
 	if who.Leads {
 		c.Since = &who.Since
 	}
-	c.Replicas = ce.node.State().AddLost(acc.replicas(rep, who.Leader == ""), a)
+	c.Replicas = ce.node.State().AppendLostReplicas(acc.describeReplicas(rep, who.Leader == ""), a)
 	switch learns := func(r *api.Replica) bool { return r.Pending }; {
-	case !who.Leads && !rep.IsHeld() || a == nil || !acc.isMoving(s, a):
+	case !who.Leads && !rep.IsServingDeferred() || a == nil || !acc.isMoving(s, a):
 		return c
 	case slices.ContainsFunc(c.Replicas, learns):
 		c.Desired = ce.placer.Desired(ce.node.State(), a, "catchup", "waiting for peer to catch up before adding it")
@@ -92,10 +92,10 @@ func (acc *account) leads(s *stream.Stream) bool {
 	return rep == nil || rep.Leadership().Leads
 }
 
-// countLed returns how many streams this server serves.
-func (e *Engine) countLed() (n int) {
+// countLedStreams returns how many streams this server serves.
+func (e *Engine) countLedStreams() (n int) {
 	for _, acc := range e.accountList() {
-		for _, s := range acc.list() {
+		for _, s := range acc.sortedStreams() {
 			if acc.leads(s) {
 				n++
 			}
@@ -104,8 +104,8 @@ func (e *Engine) countLed() (n int) {
 	return n
 }
 
-// replicas describes the replicas of a stream on other servers. If all is set, the local replica is included too.
-func (acc *account) replicas(rep *replica.Replica, all bool) []*api.Replica {
+// describeReplicas describes the replicas of a stream on other servers. If all is set, the local replica is included too.
+func (acc *account) describeReplicas(rep *replica.Replica, all bool) []*api.Replica {
 	return acc.engine.cluster.Load().node.State().Replicas(acc.engine.opts.ServerName, rep.Progress(), rep.Leadership().Leader, all)
 }
 
@@ -113,6 +113,6 @@ func (acc *account) replicas(rep *replica.Replica, all bool) []*api.Replica {
 // lists as many replicas as its configuration specifies. [JC-50]
 func (acc *account) addClusterInfo(s *stream.Stream, i *api.ConsumerInfo) {
 	if acc.engine.clustered() && i != nil {
-		i.Cluster = acc.clusterInfo(s).OfConsumer(s.Config(), i.Config, identity(s))
+		i.Cluster = acc.clusterInfo(s).OfConsumer(s.Config(), i.Config, streamID(s))
 	}
 }

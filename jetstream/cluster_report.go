@@ -55,7 +55,7 @@ func (e *Engine) metaProblems() []api.HealthProblem {
 	if st.Usable && st.Leader != "" {
 		ce.leaderSeen.Store(time.Now().UnixNano())
 		if st.Removed {
-			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream: " + cluster.RemovedText(e.opts.ServerName)}}
+			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream: " + cluster.RemovalAdvice(e.opts.ServerName)}}
 		}
 		if st.Misnamed != nil {
 			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream: " + st.Misnamed.Error()}}

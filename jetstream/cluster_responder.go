@@ -23,10 +23,10 @@ const standInDelay = 500 * time.Millisecond
 
 // requestView is the information from which a server decides whether to respond to a request.
 type requestView struct {
-	server   string // the name of this server
-	endpoint string // the typ field of the request's endpoint
-	direct   bool   // the client is connected to this server
-	hasReply bool
+	server          string // the name of this server
+	endpoint        string // the typ field of the request's endpoint
+	fromLocalClient bool   // the client is connected to this server
+	hasReply        bool
 
 	hasMetaLeader bool // the meta group is usable and has a leader
 	isMetaLeader  bool
@@ -36,18 +36,18 @@ type requestView struct {
 	replica    *replica.Leadership // the leadership as the local replica sees it; nil if there is no local replica
 
 	// These fields are set only for a replicated stream without a leader.
-	standsIn          bool // this server responds in place of the leader; see cluster.State.RespondsForLeaderless
+	respondsForLeader bool // this server responds in place of the leader; see cluster.State.RespondsForLeaderless
 	placeholder       bool // see replica.Replica.IsPlaceholder; also set without a replica
 	shrinksToSurvivor bool // see request.shrinksToSurvivor
 	metaLeaderLost    bool // see clusterEngine.lacksMetaLeader
 
 	// These fields are set only for a stream that is not replicated.
-	ownerOnline bool   // the server that the stream is assigned to is online
-	openID      string // the ID of the stream that is open on this server, or ""
-	starting    bool   // see clusterEngine.isStarting
-	pending     bool   // it may still be opened here, or this server's view of its assignment may be outdated
-	offline     bool   // the stream is on this server's disk but could not be opened
-	migrating   string // why the stream's migration from a nats-server cluster is waiting, or ""
+	ownerOnline         bool   // the server that the stream is assigned to is online
+	openID              string // the ID of the stream that is open on this server, or ""
+	starting            bool   // see clusterEngine.isStarting
+	pending             bool   // it may still be opened here, or this server's view of its assignment may be outdated
+	offline             bool   // the stream is on this server's disk but could not be opened
+	migrationWaitReason string // why the stream's migration from a nats-server cluster is waiting, or ""
 }
 
 // responderAction is what a server does with a request.
@@ -80,7 +80,7 @@ func chooseForReplicated(v *requestView) (responderAction, *api.Error) {
 	switch {
 	case v.replica != nil && v.replica.Leads:
 		return actionRespond, nil
-	case v.replica != nil && v.replica.Leader != "", !v.standsIn, !v.hasReply:
+	case v.replica != nil && v.replica.Leader != "", !v.respondsForLeader, !v.hasReply:
 		return actionIgnore, nil
 	case slices.Contains(v.assignment.Members, v.server):
 		return actionHoldForLeader, leaderlessError(v)
@@ -152,11 +152,11 @@ func chooseForUnassigned(v *requestView) (responderAction, *api.Error) {
 		return actionIgnore, nil
 	case v.openID != "" && !follows && !deleted, v.offline:
 		return actionRespond, nil
-	case v.migrating != "" && v.isMetaLeader:
-		return actionRespond, api.ErrStreamOfflineReason.With(v.migrating)
-	case v.migrating != "":
+	case v.migrationWaitReason != "" && v.isMetaLeader:
+		return actionRespond, api.ErrStreamOfflineReason.With(v.migrationWaitReason)
+	case v.migrationWaitReason != "":
 		return actionIgnore, nil
-	case !v.hasMetaLeader && v.direct:
+	case !v.hasMetaLeader && v.fromLocalClient:
 		return actionHoldForMeta, api.ErrClusterNotAvail // [JC-47]
 	case v.hasMetaLeader && v.isMetaLeader:
 		return actionRespond, nil
@@ -164,10 +164,10 @@ func chooseForUnassigned(v *requestView) (responderAction, *api.Error) {
 	return actionIgnore, nil
 }
 
-// isOurs reports whether this server responds to the request, and with which error. Unlike claimResponse, it does not
+// shouldRespond reports whether this server responds to the request, and with which error. Unlike claimResponse, it does not
 // check for duplicates. It holds the request if chooseAction says so. After a result of false the caller must not use
 // the request, which another goroutine may then own.
-func (r *request) isOurs(ce *clusterEngine) (bool, *api.Error) {
+func (r *request) shouldRespond(ce *clusterEngine) (bool, *api.Error) {
 	if r.Chosen {
 		return true, nil
 	}
@@ -193,9 +193,9 @@ func (r *request) isOurs(ce *clusterEngine) (bool, *api.Error) {
 
 // observe returns this server's view of a request.
 func (r *request) observe(ce *clusterEngine) requestView {
-	st, acc, name := ce.node.State(), r.account, r.streamToken()
+	st, acc, name := ce.node.State(), r.account, r.streamName()
 	v := requestView{
-		server: r.engine.opts.ServerName, endpoint: r.endpoint.typ, direct: r.direct, hasReply: r.reply != "",
+		server: r.engine.opts.ServerName, endpoint: r.endpoint.typ, fromLocalClient: r.fromLocalClient, hasReply: r.reply != "",
 		hasMetaLeader: st.Leader != "" && st.Usable, isMetaLeader: st.Leads, starting: ce.isStarting(),
 	}
 	if name == "" || acc == nil {
@@ -203,10 +203,10 @@ func (r *request) observe(ce *clusterEngine) requestView {
 	}
 	a, s := ce.assignments.Get(acc.name, name), acc.stream(name)
 	if s == nil && a.IsLive() && !a.IsReplicated() && a.Members[0] == v.server {
-		acc.change.Lock() // it may be in the middle of a create, a delete or a change of replicas
+		acc.changeMu.Lock() // it may be in the middle of a create, a delete or a change of replicas
 		a, s = ce.assignments.Get(acc.name, name), acc.stream(name)
-		v.pending = !st.CaughtUp || acc.unconfirmed(name) != nil || ce.regroup.HasWaiting(meta.Key{Account: acc.name, Stream: name})
-		acc.change.Unlock()
+		v.pending = !st.CaughtUp || acc.unconfirmedStream(name) != nil || ce.regrouper.HasWaiting(meta.Key{Account: acc.name, Stream: name})
+		acc.changeMu.Unlock()
 	}
 	v.assignment = a
 	if a.IsLive() && !a.IsReplicated() && a.Members[0] != v.server {
@@ -220,16 +220,16 @@ func (r *request) observe(ce *clusterEngine) requestView {
 	switch {
 	case !a.IsReplicated():
 		if s != nil {
-			v.openID = identity(s)
+			v.openID = streamID(s)
 		}
 		v.offline = acc.offlineReason(name) != ""
 		if !a.IsLive() {
-			v.migrating = ce.regroup.WaitReason(meta.Key{Account: acc.name, Stream: name})
+			v.migrationWaitReason = ce.regrouper.WaitReason(meta.Key{Account: acc.name, Stream: name})
 		}
 	case rep == nil || !v.replica.Leads && v.replica.Leader == "":
-		v.standsIn, v.metaLeaderLost = r.StandIn || st.RespondsForLeaderless(v.server, a.Members), ce.lacksMetaLeader()
-		v.placeholder = v.standsIn && (rep == nil || rep.IsPlaceholder())
-		v.shrinksToSurvivor = v.standsIn && rep != nil && v.endpoint == "stream_update" && r.shrinksToSurvivor(rep, a)
+		v.respondsForLeader, v.metaLeaderLost = r.StandIn || st.RespondsForLeaderless(v.server, a.Members), ce.lacksMetaLeader()
+		v.placeholder = v.respondsForLeader && (rep == nil || rep.IsPlaceholder())
+		v.shrinksToSurvivor = v.respondsForLeader && rep != nil && v.endpoint == "stream_update" && r.shrinksToSurvivor(rep, a)
 	}
 	return v
 }
@@ -260,7 +260,7 @@ func (r *request) holdForLeader(ce *clusterEngine, a *meta.Assignment, leadershi
 // have the data that this one lacks. It reports whether there is one.
 func (r *request) forwardToStandIn(ce *clusterEngine, a *meta.Assignment) bool {
 	next := ce.node.State().NextStandIn(r.engine.opts.ServerName, a.Members)
-	return next != "" && r.forward(next, forwarding{About: r.About, Again: true, HeldFor: r.HeldFor, StandIn: true}) == nil
+	return next != "" && r.forward(next, forwardingInfo{About: r.About, Again: true, HeldFor: r.HeldFor, StandIn: true}) == nil
 }
 
 // holdForServer holds a request until a server of its stream is online, and reports whether it did.

@@ -31,7 +31,7 @@ func TestChooseAction(t *testing.T) {
 	forming.Forming = true
 	type view = requestView
 	standIn := func(v view) view {
-		v.standsIn, v.hasReply = true, true
+		v.respondsForLeader, v.hasReply = true, true
 		return v
 	}
 	metaLeader := func(v view) view {
@@ -45,8 +45,8 @@ func TestChooseAction(t *testing.T) {
 		err    *api.Error
 	}{
 		{"no stream, meta leader", metaLeader(view{}), actionRespond, nil},
-		{"no stream, meta follower", view{hasMetaLeader: true, direct: true}, actionIgnore, nil},
-		{"no meta leader, own client", view{direct: true}, actionHoldForMeta, unavailable},
+		{"no stream, meta follower", view{hasMetaLeader: true, fromLocalClient: true}, actionIgnore, nil},
+		{"no meta leader, own client", view{fromLocalClient: true}, actionHoldForMeta, unavailable},
 		{"no meta leader, other client", view{}, actionIgnore, nil},
 		{"meta group not usable", view{isMetaLeader: true}, actionIgnore, nil},
 
@@ -56,8 +56,8 @@ func TestChooseAction(t *testing.T) {
 		{"unassigned, follower", metaLeader(view{openID: "1", replica: follower}), actionIgnore, nil},
 		{"unassigned, leaderless", view{openID: "1", replica: leaderless}, actionIgnore, nil},
 		{"unassigned, leaderless, meta leader", metaLeader(view{openID: "1", replica: leaderless}), actionRespond, nil},
-		{"migrating, meta leader", metaLeader(view{migrating: "why"}), actionRespond, api.ErrStreamOfflineReason.With("why")},
-		{"migrating, no meta leader", view{migrating: "why", direct: true}, actionIgnore, nil},
+		{"migrating, meta leader", metaLeader(view{migrationWaitReason: "why"}), actionRespond, api.ErrStreamOfflineReason.With("why")},
+		{"migrating, no meta leader", view{migrationWaitReason: "why", fromLocalClient: true}, actionIgnore, nil},
 		{"deleted, still open", view{assignment: deleted, openID: "1"}, actionIgnore, nil},
 		{"deleted, successor open", view{assignment: deleted, openID: "2"}, actionRespond, nil},
 		{"deleted, meta leader", metaLeader(view{assignment: deleted}), actionRespond, nil},
@@ -80,7 +80,7 @@ func TestChooseAction(t *testing.T) {
 		{"leader", view{assignment: member, replica: leader}, actionRespond, nil},
 		{"follower", standIn(view{assignment: member, replica: follower}), actionIgnore, nil},
 		{"leaderless, another stands in", view{assignment: member, replica: leaderless, hasReply: true}, actionIgnore, nil},
-		{"leaderless, no reply subject", view{assignment: member, replica: leaderless, standsIn: true}, actionIgnore, nil},
+		{"leaderless, no reply subject", view{assignment: member, replica: leaderless, respondsForLeader: true}, actionIgnore, nil},
 		{"leaderless", standIn(view{assignment: member, replica: leaderless}), actionHoldForLeader, unavailable},
 		{"leaderless, info", standIn(view{assignment: member, replica: leaderless, endpoint: "stream_info"}), actionHoldForLeader, nil},
 		{"placeholder, info", standIn(view{assignment: member, replica: leaderless, placeholder: true, endpoint: "stream_info"}), actionHoldForLeader, api.ErrStreamOffline},
@@ -104,12 +104,12 @@ func TestHeldRequestIsForOneStream(t *testing.T) {
 	e, ce := new(Engine), new(clusterEngine)
 	e.cluster.Store(ce)
 	for id, want := range map[string]bool{"held": true, "successor": false} {
-		ce.assignments.Note(meta.Key{Account: "A", Stream: "S"}, &meta.Record{ID: id, Config: []byte(`{"name":"S"}`)})
+		ce.assignments.Apply(meta.Key{Account: "A", Stream: "S"}, &meta.Record{ID: id, Config: []byte(`{"name":"S"}`)})
 		r := &request{
 			engine: e, account: &account{name: "A"}, endpoint: &endpoint{typ: "stream_delete"},
-			forwarding: forwarding{Chosen: true, About: "S", HeldFor: "held"},
+			forwardingInfo: forwardingInfo{Chosen: true, About: "S", HeldFor: "held"},
 		}
-		if ours, _ := r.claim(); ours != want {
+		if ours, _ := r.claimResponse(); ours != want {
 			t.Errorf("stream %q has the name: the request is claimed: %t", id, ours)
 		}
 	}

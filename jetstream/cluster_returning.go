@@ -34,7 +34,9 @@ func (r *returningState) begin() {
 }
 
 // isStarting reports whether this server still holds streams back for the meta group.
-func (ce *clusterEngine) isStarting() bool { return ce.opening.Load() || ce.returning.active.Load() }
+func (ce *clusterEngine) isStarting() bool {
+	return ce.recoveryPending.Load() || ce.returning.active.Load()
+}
 
 // serveRecovered subscribes an unreplicated stream from disk to its subjects, unless it is or may be deleted.
 // change is held.
@@ -43,7 +45,7 @@ func (acc *account) serveRecovered(s *stream.Stream) error {
 		acc.withheld = append(acc.withheld, s)
 		return nil
 	}
-	if a := acc.assignment(s.Name); a != nil && a.Deletes(identity(s)) {
+	if a := acc.assignment(s.Name); a != nil && a.RecordsDeletionOf(streamID(s)) {
 		return nil // the reconciler removes it
 	}
 	return s.Resubscribe()
@@ -68,8 +70,8 @@ func (ce *clusterEngine) finishReturn() {
 
 // serveWithheld serves the account's withheld streams that are still open.
 func (acc *account) serveWithheld() {
-	acc.change.Lock()
-	defer acc.change.Unlock()
+	acc.changeMu.Lock()
+	defer acc.changeMu.Unlock()
 	for _, s := range acc.withheld {
 		if acc.stream(s.Name) != s || s.IsStopped() {
 			continue
@@ -83,9 +85,9 @@ func (acc *account) serveWithheld() {
 
 // outlivesDeletion reports whether an unreplicated stream has messages on disk that it stored after its deletion.
 // A mirror has no messages of its own, and the purge of an account is to leave nothing.
-func (p *pass) outlivesDeletion(s *stream.Stream, want *meta.Assignment) bool {
-	id := identity(s)
-	if want == nil || !want.Deletes(id) || s.Dir == "" || s.Config().Mirror != nil || p.assignments.PurgedSince(p.name, s.Created) {
+func (p *reconcilePass) outlivesDeletion(s *stream.Stream, want *meta.Assignment) bool {
+	id := streamID(s)
+	if want == nil || !want.RecordsDeletionOf(id) || s.Dir == "" || s.Config().Mirror != nil || p.assignments.PurgedSince(p.accountName, s.Created) {
 		return false
 	}
 	st := s.Messages.State()
@@ -101,7 +103,7 @@ func (acc *account) quarantineDeleted(s *stream.Stream) error {
 	}
 	err := stream.New(acc.streamEnv, s.Config(), s.Created.Add(time.Nanosecond), s.Dir).Save(s.Config())
 	if err == nil {
-		err = acc.quarantine(path.Base(s.Dir))
+		err = acc.quarantineDir(path.Base(s.Dir))
 	}
 	acc.reopenLater(s, err)
 	return err

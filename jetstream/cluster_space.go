@@ -17,7 +17,7 @@ const stalledTimeout = leaderTimeout / 2
 // isJournalStalled reports whether the journal has waited for space for longer than stalledTimeout.
 func (e *Engine) isJournalStalled() bool {
 	ce := e.cluster.Load()
-	return ce != nil && ce.node.Stalled() > stalledTimeout
+	return ce != nil && ce.node.StalledFor() > stalledTimeout
 }
 
 // announce sends this server's state to the others without waiting for the next periodic announcement.
@@ -45,8 +45,8 @@ func (ce *clusterEngine) avoidFullDisks(rep *replica.Replica) {
 	st := ce.node.State()
 	switch {
 	case !st.HasFullDisk():
-	case st.LacksSpace(rep.Wanted()):
-		rep.YieldIfStalled()
+	case st.LacksSpace(rep.DesiredServers()):
+		rep.CloseIfStalled()
 	case rep.Leadership().Leads && ce.engine.reserve.isFull():
 		able := slices.DeleteFunc(rep.Progress(), func(c raft.Progress) bool { return st.IsDiskFull(c.Server) })
 		if server := st.Successor(able, new(api.StepDownRequest)); server != "" {

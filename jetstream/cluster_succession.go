@@ -11,9 +11,9 @@ import (
 // If two streams have the same name, the newer stream is served and the older stream is quarantined. The older stream
 // must have been deleted, and its server missed the deletion. See meta.Record.IsSupersededBy. [JC-98]
 
-// succeeds reports whether an unreplicated stream on this server's disk may replace the assigned streams
+// supersedesAssigned reports whether an unreplicated stream on this server's disk may replace the assigned streams
 // that it conflicts with.
-func (ce *clusterEngine) succeeds(account string, s *stream.Stream) bool {
+func (ce *clusterEngine) supersedesAssigned(account string, s *stream.Stream) bool {
 	older, ok := ce.assignments.Predecessors(account, s.Config(), s.Created)
 	return ok && len(older) > 0 && ce.lostMeta
 }
@@ -23,7 +23,7 @@ func (ce *clusterEngine) succeeds(account string, s *stream.Stream) bool {
 func (acc *account) isSuperseded(name string, want *meta.Assignment) bool {
 	streams := &acc.engine.cluster.Load().assignments
 	if s := acc.stream(name); s != nil {
-		return want != nil && want.ID != identity(s) && streams.HasSuccessor(acc.name, s.Config(), s.Created)
+		return want != nil && want.ID != streamID(s) && streams.HasSuccessor(acc.name, s.Config(), s.Created)
 	}
 	m, _, err := layout.ReadStream(acc.engine.opts.FS, path.Join(acc.directory(), name))
 	if err != nil {
@@ -34,12 +34,12 @@ func (acc *account) isSuperseded(name string, want *meta.Assignment) bool {
 	return streams.HasSuccessor(acc.name, m.Config, m.Created) || m.Group != "" && want != nil && want.Created.After(m.Created)
 }
 
-// retire quarantines a stream that has been replaced by a newer stream. The caller holds changeMu.
-func (acc *account) retire(name string) error {
+// retireSupersededStream quarantines a stream that has been replaced by a newer stream. The caller holds changeMu.
+func (acc *account) retireSupersededStream(name string) error {
 	acc.engine.log.Warnf("JetStream stream '%s > %s' is not served any more: a newer stream has its name or subjects, so it was deleted while this server was away", acc.name, name)
 	s := acc.stream(name)
 	if s == nil {
-		return acc.quarantine(name)
+		return acc.quarantineDir(name)
 	}
 	err := acc.closeStream(s)
 	if s.Dir == "" {

@@ -29,11 +29,11 @@ type interruptedCreates struct {
 	abandoned   sync.Map // maps a meta.Key to the stream's ID
 }
 
-// holdUnconfirmed keeps a stream that was found on disk closed if it is unconfirmed, and reports whether it is. A
+// holdUnconfirmedStream keeps a stream that was found on disk closed if it is unconfirmed, and reports whether it is. A
 // stream is unconfirmed if it has no assignment and has never had a message or a consumer.
-func (acc *account) holdUnconfirmed(s *stream.Stream, m *layout.PlacedMeta) bool {
+func (acc *account) holdUnconfirmedStream(s *stream.Stream, m *layout.StreamFileMeta) bool {
 	ce, a := acc.engine.cluster.Load(), acc.assignment(s.Name)
-	if ce == nil || !ce.node.StartedWithMeta() || m.Group != "" || m.Migrated != nil || a != nil && (a.ID == identity(s) || a.Deletes(identity(s))) {
+	if ce == nil || !ce.node.StartedWithMeta() || m.Group != "" || m.Migrated != nil || a != nil && (a.ID == streamID(s) || a.RecordsDeletionOf(streamID(s))) {
 		return false
 	}
 	if layout.IsQuarantined(path.Base(s.Dir)) {
@@ -44,7 +44,7 @@ func (acc *account) holdUnconfirmed(s *stream.Stream, m *layout.PlacedMeta) bool
 		return false
 	}
 	used := look.Messages.State().LastSeq >= max(m.Config.FirstSeq, 1)
-	unreadable := layout.EachConsumer(acc.engine.opts.FS, s.Dir, func(layout.ConsumerNote) { used = true })
+	unreadable := layout.EachConsumer(acc.engine.opts.FS, s.Dir, func(layout.ConsumerRecord) { used = true })
 	if acc.closeUnstarted(look) != nil || unreadable != nil || used {
 		return false
 	}
@@ -54,8 +54,8 @@ func (acc *account) holdUnconfirmed(s *stream.Stream, m *layout.PlacedMeta) bool
 	return true
 }
 
-// unconfirmed returns the unconfirmed stream with the given name, or nil if there is none.
-func (acc *account) unconfirmed(name string) *stream.Stream {
+// unconfirmedStream returns the unconfirmed stream with the given name, or nil if there is none.
+func (acc *account) unconfirmedStream(name string) *stream.Stream {
 	if ce := acc.engine.cluster.Load(); ce != nil {
 		if s, ok := ce.interrupted.unconfirmed.Load(meta.Key{Account: acc.name, Stream: name}); ok && s.(*stream.Stream).Env == acc.streamEnv {
 			return s.(*stream.Stream)
@@ -64,12 +64,12 @@ func (acc *account) unconfirmed(name string) *stream.Stream {
 	return nil
 }
 
-// settleUnconfirmed either serves or discards an unconfirmed stream. If the stream conflicts with no other stream, it
+// settleUnconfirmedStream either serves or discards an unconfirmed stream. If the stream conflicts with no other stream, it
 // is assigned and served, because it may simply be older than the meta group. This server must have caught up with
 // the meta group, and the caller holds changeMu.
-func (acc *account) settleUnconfirmed(k meta.Key, want *meta.Assignment) error {
-	ce, s := acc.engine.cluster.Load(), acc.unconfirmed(k.Stream)
-	if want == nil || want.ID != identity(s) {
+func (acc *account) settleUnconfirmedStream(k meta.Key, want *meta.Assignment) error {
+	ce, s := acc.engine.cluster.Load(), acc.unconfirmedStream(k.Stream)
+	if want == nil || want.ID != streamID(s) {
 		refused := api.ErrStreamNameExist
 		if s.Config().Replicas <= 1 && (want == nil || want.IsDeleted() && want.Deleted.Before(s.Created)) {
 			refused = acc.assign(s, s.Config())
@@ -95,12 +95,12 @@ func (acc *account) settleUnconfirmed(k meta.Key, want *meta.Assignment) error {
 	return nil
 }
 
-// noteAbandoned records that the creation of a stream was abandoned because the meta group was unavailable. The meta
+// noteAbandonedCreate records that the creation of a stream was abandoned because the meta group was unavailable. The meta
 // group may have committed the stream's assignment nevertheless.
-func (acc *account) noteAbandoned(s *stream.Stream, why *api.Error) {
+func (acc *account) noteAbandonedCreate(s *stream.Stream, why *api.Error) {
 	if why != nil && errors.Is(why, api.ErrClusterNotAvail) {
 		ce, k := acc.engine.cluster.Load(), meta.Key{Account: acc.name, Stream: s.Name}
-		ce.interrupted.abandoned.Store(k, identity(s))
+		ce.interrupted.abandoned.Store(k, streamID(s))
 		ce.reconciler.Add(k)
 	}
 }
@@ -111,8 +111,8 @@ func (ce *clusterEngine) isAbandonedCreate(k meta.Key, want *meta.Assignment) bo
 	return ok && want.IsLive() && want.ID == id
 }
 
-// withdrawAbandoned deletes the assignment of a stream whose creation was abandoned. The stream was never served.
-func (ce *clusterEngine) withdrawAbandoned(k meta.Key, want *meta.Assignment) error {
+// withdrawAbandonedCreate deletes the assignment of a stream whose creation was abandoned. The stream was never served.
+func (ce *clusterEngine) withdrawAbandonedCreate(k meta.Key, want *meta.Assignment) error {
 	if err := ce.registrar.Unassign(k.Account, k.Stream, want.ID, ""); err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 
 // StoredAccounts lists the accounts that have streams on disk. It omits accounts whose names are too long to be used
 // as directory names.
-func (e *Engine) StoredAccounts() []string { return layout.Accounts(e.opts.FS, e.dir()) }
+func (e *Engine) StoredAccounts() []string { return layout.ListAccounts(e.opts.FS, e.dir()) }
 
 // discardStream removes the files of a deleted or half-created stream, whose store must be closed. A crash during the
 // removal leaves either the whole stream, or leftover files that are removed at the next startup.
@@ -20,37 +20,37 @@ func (acc *account) discardStream(s *stream.Stream) error {
 	if s.Dir == "" {
 		return nil
 	}
-	return acc.keepForeign(s.Dir, layout.Discard(acc.engine.opts.FS, s.Dir))
+	return acc.tolerateOtherFiles(s.Dir, layout.DiscardStream(acc.engine.opts.FS, s.Dir))
 }
 
 // clearDir removes the directory of a deleted or incomplete stream. Files that midge did not create are kept
 // and reported.
 func (acc *account) clearDir(dir string) error {
-	return acc.keepForeign(dir, layout.Clear(acc.engine.opts.FS, dir, layout.RestoringFile, layout.DeletedFile))
+	return acc.tolerateOtherFiles(dir, layout.ClearStreamDir(acc.engine.opts.FS, dir, layout.RestoringFile, layout.DeletedFile))
 }
 
-// keepForeign filters err, the result of clearing dir. If err only says that dir contains files that midge did not
-// create, keepForeign logs that and returns nil. Other errors are returned unchanged.
-func (acc *account) keepForeign(dir string, err error) error {
+// tolerateOtherFiles filters err, the result of clearing dir. If err only says that dir contains files that midge did not
+// create, tolerateOtherFiles logs that and returns nil. Other errors are returned unchanged.
+func (acc *account) tolerateOtherFiles(dir string, err error) error {
 	if errors.Is(err, layout.ErrOtherFiles) {
-		acc.noteForeign(dir, layout.ErrOtherFiles.Error())
+		acc.noteIgnoredDir(dir, layout.ErrOtherFiles.Error())
 		return nil
 	}
 	return err
 }
 
-// noteForeign logs and records a directory that midge must not serve, change or remove.
-func (acc *account) noteForeign(dir, why string) {
+// noteIgnoredDir logs and records a directory that midge must not serve, change or remove.
+func (acc *account) noteIgnoredDir(dir, why string) {
 	acc.engine.log.Warnf("JetStream account %q: %s %s and is left alone", acc.name, dir, why)
 	acc.mu.Lock()
 	defer acc.mu.Unlock()
-	acc.foreign = append(acc.foreign, dir+" "+why)
+	acc.ignoredDirs = append(acc.ignoredDirs, dir+" "+why)
 }
 
-// locateDir returns an unused directory for a new stream. It also avoids collisions on case-insensitive file
+// chooseStreamDir returns an unused directory for a new stream. It also avoids collisions on case-insensitive file
 // systems.
-func (acc *account) locateDir(streamName string) (dir string, err error) {
-	return layout.FreeDir(acc.engine.opts.FS, acc.directory(), streamName, func(name string) bool {
+func (acc *account) chooseStreamDir(streamName string) (dir string, err error) {
+	return layout.FindFreeDir(acc.engine.opts.FS, acc.directory(), streamName, func(name string) bool {
 		return acc.anyStream(func(s *stream.Stream) bool { return strings.EqualFold(name, path.Base(s.Dir)) })
 	})
 }
@@ -58,11 +58,11 @@ func (acc *account) locateDir(streamName string) (dir string, err error) {
 // directory returns the account's directory. Accounts whose names differ only in case get distinct directories
 // on every file system.
 func (acc *account) directory() string {
-	acc.findDir.Do(func() {
+	acc.dirOnce.Do(func() {
 		e := acc.engine
 		// The error is ignored because the parent directory may not exist yet.
 		names, _ := e.opts.FS.List(e.dir())
-		owner, _ := e.dirs.LoadOrStore(strings.ToLower(layout.FileName(acc.name)), acc.name)
+		owner, _ := e.dirOwners.LoadOrStore(strings.ToLower(layout.FileName(acc.name)), acc.name)
 		name := layout.AccountDir(names, acc.name)
 		if owner != acc.name && !slices.Contains(names, name) {
 			name = layout.DistinctFileName(acc.name)

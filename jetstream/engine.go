@@ -46,26 +46,26 @@ type Engine struct {
 	batches             stream.OpenBatches
 	infoRequests        atomic.Int64 // read-only requests that are queued or running
 
-	files   layout.Disk // the file system; opts.FS points to this field
-	reserve *reserve
-	dirs    sync.Map // maps a lower-cased directory name to the name of the first account that used it
+	files     layout.SyncTrackingFS // the file system; opts.FS points to this field
+	reserve   *reserve
+	dirOwners sync.Map // maps a lower-cased directory name to the name of the first account that used it
 
-	cluster atomic.Pointer[clusterEngine] // nil on a standalone server; set by Start
-	standby *Standby
-	life    sync.Mutex // held by Start and Stop
-	// enabling is held while JetStream is enabled or disabled for an account, and while the files of an account
+	cluster     atomic.Pointer[clusterEngine] // nil on a standalone server; set by Start
+	standby     *Standby
+	lifecycleMu sync.Mutex // held by Start and Stop
+	// enableMu is held while JetStream is enabled or disabled for an account, and while the files of an account
 	// without JetStream are removed.
-	enabling sync.Mutex
+	enableMu sync.Mutex
 
 	interest consumer.Interest // tracks interest in the deliver subjects of push consumers
 
-	mu       sync.RWMutex // guards the fields below
-	accounts map[string]*account
-	subs     []internalSub
-	unlock   func() error
-	started  bool
-	stop     chan struct{}
-	workers  group.Group
+	mu        sync.RWMutex // guards the fields below
+	accounts  map[string]*account
+	subs      []internalSub
+	unlockDir func() error
+	started   bool
+	stop      chan struct{}
+	workers   group.Group
 }
 
 // internalSub is an internal subscription and its account.
@@ -78,18 +78,18 @@ type internalSub struct {
 // may wait for the disk.
 const apiWorkers = 16
 
-// readers is the number of goroutines that serve direct gets.
-const readers = 4
+// directGetWorkers is the number of goroutines that serve direct gets.
+const directGetWorkers = 4
 
-// readQueue is the maximum number of queued direct gets.
-const readQueue = 10_000
+// maxQueuedDirectGets is the maximum number of queued direct gets.
+const maxQueuedDirectGets = 10_000
 
 // New returns an engine that serves its API in the system account. No files are opened until the engine is started.
 func New(b *core.Broker, system *core.Account, opts Options) *Engine {
-	opts.complete()
+	opts.setDefaults()
 	e := &Engine{
 		broker: b, system: system, opts: opts, log: b.Log(), requests: rpc.NewQueue[*request](opts.MaxRequests),
-		reads:    rpc.NewQueue[*stream.DirectGet](readQueue),
+		reads:    rpc.NewQueue[*stream.DirectGet](maxQueuedDirectGets),
 		accounts: make(map[string]*account), stop: make(chan struct{}),
 		migration: migrate.NewStartup(b, migrate.Options{
 			FS: opts.FS, Dir: opts.Dir, Originals: opts.Originals, Free: opts.Free, Cipher: opts.Cipher, Key: opts.Key, PreviousKey: opts.PreviousKey,
@@ -109,7 +109,7 @@ func (e *Engine) newStandby() *Standby {
 	if e.isClusterConfigured() {
 		return newClusteredStandby(opt, cluster.HasMeta(o.FS, path.Join(o.Dir, "cluster")), e.isMetaUsable)
 	}
-	return newSingleStandby(opt)
+	return newSingleLeaderStandby(opt)
 }
 
 // Standby returns the component that decides whether this server serves streams.
@@ -121,15 +121,15 @@ func (e *Engine) Migrate(stop <-chan struct{}) bool {
 	return e.migration.Run(stop, e.standby.Replaced())
 }
 
-// Migrating describes the progress of Migrate. It returns "" if no migration is running.
-func (e *Engine) Migrating() string { return e.migration.Progress() }
+// MigrationProgress describes the progress of Migrate. It returns "" if no migration is running.
+func (e *Engine) MigrationProgress() string { return e.migration.Progress() }
 
 // Start opens the store directory, recovers the streams of the accounts enabled so far, and begins to serve the API.
 // It does nothing if this server is a standby for another server. An error names the directory that could not be
 // used, and the reason.
 func (e *Engine) Start() error {
-	e.life.Lock()
-	defer e.life.Unlock()
+	e.lifecycleMu.Lock()
+	defer e.lifecycleMu.Unlock()
 	if e.standby.StandsBy() {
 		return nil
 	}
@@ -159,22 +159,22 @@ func (e *Engine) Start() error {
 		e.workers.Go("jetstream reserve", e.reserve.fill)
 	}
 	e.mu.Lock()
-	e.unlock, e.started = unlock, true
+	e.unlockDir, e.started = unlock, true
 	accounts := e.accountListLocked()
 	e.mu.Unlock()
 	for _, acc := range accounts {
-		acc.change.Lock()
+		acc.changeMu.Lock()
 		acc.recover()
-		acc.change.Unlock()
+		acc.changeMu.Unlock()
 	}
 	for range apiWorkers {
 		e.workers.Go("jetstream api", e.serveRequests)
 	}
-	for range readers {
+	for range directGetWorkers {
 		e.workers.Go("jetstream read", e.serveReads)
 	}
 	e.broker.Go("jetstream maintenance", e.maintain)
-	if err := e.subscribe(); err != nil {
+	if err := e.subscribeAPI(); err != nil {
 		return err
 	}
 	for _, acc := range accounts {
@@ -194,20 +194,20 @@ func (e *Engine) isStarted() bool {
 // Stop stops all streams and closes their stores. When it returns, every acknowledged message is durable, regardless
 // of the sync interval.
 func (e *Engine) Stop() {
-	e.life.Lock()
-	defer e.life.Unlock()
+	e.lifecycleMu.Lock()
+	defer e.lifecycleMu.Unlock()
 	if !e.isStarted() {
 		return
 	}
 	// Transfer the leadership of the streams first, while requests are still being served.
-	e.transferStreams()
+	e.transferStreamLeaderships()
 	e.mu.Lock()
 	e.started = false
-	subs, accounts, unlock := e.subs, e.accountListLocked(), e.unlock
+	subs, accounts, unlock := e.subs, e.accountListLocked(), e.unlockDir
 	e.subs = nil
 	e.mu.Unlock()
 	for _, h := range subs {
-		h.account.Unhandle(h.sub)
+		h.account.RemoveHandler(h.sub)
 	}
 	// The queues can be closed safely: nothing is pushed to them once started is false.
 	e.reads.Close()
@@ -218,10 +218,10 @@ func (e *Engine) Stop() {
 	for _, acc := range accounts {
 		acc.stop()
 	}
-	// Take the lock to wait for a call of discardStored that may still be removing files.
-	e.enabling.Lock()
-	e.files.NoteStopped(e.opts.Dir)
-	e.enabling.Unlock()
+	// Take the lock to wait for a call of discardStoredStream that may still be removing files.
+	e.enableMu.Lock()
+	e.files.MarkCleanShutdown(e.opts.Dir)
+	e.enableMu.Unlock()
 	if err := unlock(); err != nil {
 		e.log.Warnf("JetStream release %s: %v", e.opts.Dir, err)
 	}
@@ -234,8 +234,8 @@ func (e *Engine) accountListLocked() []*account {
 // Enable enables JetStream for an account, or changes the limits of an account that is already enabled. If tiers is
 // not nil, it is used instead of limits.
 func (e *Engine) Enable(ca *core.Account, limits api.AccountLimits, tiers Tiers) error {
-	e.enabling.Lock()
-	defer e.enabling.Unlock()
+	e.enableMu.Lock()
+	defer e.enableMu.Unlock()
 	e.mu.Lock()
 	acc := e.accounts[ca.Name()]
 	fresh, started := acc == nil, e.started
@@ -244,14 +244,14 @@ func (e *Engine) Enable(ca *core.Account, limits api.AccountLimits, tiers Tiers)
 		e.accounts[ca.Name()] = acc
 		// The lock keeps requests from creating streams until the account's streams have been recovered.
 		if started {
-			acc.change.Lock()
+			acc.changeMu.Lock()
 		}
 	}
 	e.mu.Unlock()
 	acc.setLimits(limits, tiers)
 	if fresh && started {
 		func() {
-			defer acc.change.Unlock()
+			defer acc.changeMu.Unlock()
 			acc.recover()
 		}()
 		acc.resumeSources()
@@ -267,8 +267,8 @@ func (e *Engine) EnabledAccounts() []string {
 	return slices.Collect(maps.Keys(e.accounts))
 }
 
-// EnableAll enables JetStream, with the same limits, for every account of old, the engine that e replaces.
-func (e *Engine) EnableAll(old *Engine) {
+// EnableAccountsOf enables JetStream, with the same limits, for every account of old, the engine that e replaces.
+func (e *Engine) EnableAccountsOf(old *Engine) {
 	for _, acc := range old.accountList() {
 		acc.mu.RLock()
 		limits, tiers := acc.limits, acc.tiers
@@ -279,22 +279,22 @@ func (e *Engine) EnableAll(old *Engine) {
 
 // Disable disables JetStream for an account. The account's streams stay on disk.
 func (e *Engine) Disable(name string) {
-	e.enabling.Lock()
-	defer e.enabling.Unlock()
+	e.enableMu.Lock()
+	defer e.enableMu.Unlock()
 	e.mu.Lock()
 	acc := e.accounts[name]
 	delete(e.accounts, name)
 	e.mu.Unlock()
 	if acc != nil {
 		acc.stop()
-		time.AfterFunc(disabledDelay, func() { e.reconcileAccount(name) })
+		time.AfterFunc(disabledAccountDelay, func() { e.reconcileAccount(name) })
 	}
 }
 
-// disabledDelay is how long the reconciler waits before it looks at an account whose JetStream was disabled. The
+// disabledAccountDelay is how long the reconciler waits before it looks at an account whose JetStream was disabled. The
 // account may have been deleted, and an immediate lookup could fetch its JWT again from a server that has not yet
 // processed the deletion.
-const disabledDelay = 5 * time.Second
+const disabledAccountDelay = 5 * time.Second
 
 // account returns the JetStream state of an account, or nil if it has no JetStream.
 func (e *Engine) account(name string) *account {
@@ -341,7 +341,7 @@ func (e *Engine) maintainStreams(tick int) {
 // eachStream calls fn for every stream that is not stopping, in no particular order.
 func (e *Engine) eachStream(fn func(*stream.Stream)) {
 	for _, acc := range e.accountList() {
-		for _, s := range acc.listUnsorted() {
+		for _, s := range acc.unsortedStreams() {
 			fn(s)
 		}
 	}
@@ -356,5 +356,5 @@ func (e *Engine) SubscriptionChanged(s *core.Subscription, _ int32) {
 // FarInterestChanged is called when another cluster gains or loses interest in a subject of an
 // account. An empty subj stands for any subject.
 func (e *Engine) FarInterestChanged(account, subj string) {
-	e.interest.FarInterestChanged(account, subj)
+	e.interest.RemoteInterestChanged(account, subj)
 }

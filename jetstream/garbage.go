@@ -11,16 +11,16 @@ import (
 type garbageCollector struct {
 	samples   [4]metrics.Sample
 	allocated uint64 // total bytes allocated by the process, as of the last sample
-	settled   uint64 // smallest heap size since memory was last released, in bytes
+	baseline  uint64 // smallest heap size since memory was last released, in bytes
 	peak      uint64 // most bytes allocated between two samples, since the last burst's memory was released
 	releases  int    // number of releases still due for the last burst
 	early     bool   // the last burst was released while the process still allocated
 }
 
 const (
-	// minGrowth is how much the heap must have grown, in bytes, before memory is released. A large heap must also
+	// minHeapGrowth is how much the heap must have grown, in bytes, before memory is released. A large heap must also
 	// have grown by a quarter, since collecting it takes longer.
-	minGrowth = 32 << 20
+	minHeapGrowth = 32 << 20
 	// A burst is over when the bytes allocated between two samples drop to quietBytes, or to 1/quietShare of the
 	// burst's peak. The second condition allows for the other work of a server. Under a steady load, a burst never
 	// counts as over.
@@ -35,7 +35,7 @@ const (
 func (g *garbageCollector) collect() {
 	if g.isDue(g.readHeap()) {
 		debug.FreeOSMemory()
-		_, g.settled = g.readHeap()
+		_, g.baseline = g.readHeap()
 	}
 }
 
@@ -52,9 +52,9 @@ func (g *garbageCollector) readHeap() (allocated, held uint64) {
 func (g *garbageCollector) isDue(allocated, held uint64) bool {
 	fresh := allocated - g.allocated
 	g.peak = max(g.peak, fresh)
-	g.allocated, g.settled = allocated, min(g.settled, held)
+	g.allocated, g.baseline = allocated, min(g.baseline, held)
 	// What passed for the end of a burst may have been its slower part, whose memory settled then includes.
-	if held > g.settled+max(minGrowth, g.settled/4) || g.early && fresh <= quietBytes {
+	if held > g.baseline+max(minHeapGrowth, g.baseline/4) || g.early && fresh <= quietBytes {
 		g.releases, g.early = releasesPerBurst, false
 	}
 	if fresh > max(quietBytes, g.peak/quietShare) || g.releases == 0 {

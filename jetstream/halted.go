@@ -7,16 +7,16 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// haltedPause is how long an unreplicated stream stays halted after a panic. Without a pause, the cause of the panic
+// haltedReopenDelay is how long an unreplicated stream stays halted after a panic. Without a pause, the cause of the panic
 // could recur immediately.
-const haltedPause = time.Second
+const haltedReopenDelay = time.Second
 
 // reopenHalted reopens an unreplicated stream from disk after a panic has halted it, as a server restart would. A
 // memory stream is lost, as it would be in a restart.
 func (acc *account) reopenHalted(s *stream.Stream) {
-	time.AfterFunc(haltedPause, func() {
-		acc.change.Lock()
-		defer acc.change.Unlock()
+	time.AfterFunc(haltedReopenDelay, func() {
+		acc.changeMu.Lock()
+		defer acc.changeMu.Unlock()
 		if acc.stream(s.Name) != s {
 			return // the account's streams have been stopped
 		}

@@ -19,7 +19,7 @@ func (acc *account) retryOnDisk(s **stream.Stream, change func() *api.Error) *ap
 		return err
 	}
 	old := *s
-	dir, err := acc.locateDir(old.Name)
+	dir, err := acc.chooseStreamDir(old.Name)
 	if err != nil {
 		return api.ErrStreamUpdate.With(err)
 	}
@@ -46,7 +46,7 @@ func (acc *account) copyStream(old *stream.Stream, dir string) error {
 	if err != nil {
 		return errors.Join(err, acc.discardStream(s))
 	}
-	if err := migrate.Duplicate(s, old); err != nil {
+	if err := migrate.CopyStream(s, old); err != nil {
 		return errors.Join(err, rs.undo(s))
 	}
 	return rs.serve(s)

@@ -39,28 +39,28 @@ func (acc *account) takeOffline(name string, why error) {
 	if !known {
 		acc.engine.log.Errorf("JetStream stream '%s > %s' is offline: %v", acc.name, name, why)
 	}
-	if !known && errors.Is(why, errTaken) {
+	if !known && errors.Is(why, errStreamConflict) {
 		// The conflicting stream may be a newer one that supersedes this stream; the reconciler checks that.
 		acc.reconcileLater(name)
 	}
 }
 
-// endOffline records that a stream is not offline any more, because it is served or has been removed.
-func (acc *account) endOffline(name string) {
+// clearOffline records that a stream is not offline any more, because it is served or has been removed.
+func (acc *account) clearOffline(name string) {
 	acc.mu.Lock()
 	defer acc.mu.Unlock()
 	delete(acc.offline, name)
 }
 
-// unserved is a stream that could not be opened.
-type unserved struct {
+// unopenedStream is a stream that could not be opened.
+type unopenedStream struct {
 	name, dir string
 	why       error
 }
 
 // refusePublishers subscribes to the subjects of offline streams and replies to publishers with an error. It runs
 // after the other streams have been opened, because the subjects of open streams take precedence.
-func (acc *account) refusePublishers(list []unserved) {
+func (acc *account) refusePublishers(list []unopenedStream) {
 	for _, u := range list {
 		name, why := u.name, acc.offlineReason(u.name)
 		// The stream is not offline if the directory was only a duplicate of another stream's directory.
@@ -71,24 +71,24 @@ func (acc *account) refusePublishers(list []unserved) {
 		body = fmt.Appendf(body, `,"stream":%s,"seq":0}`, api.QuoteJSON(name))
 		// If another server serves a stream of the same name, clear the name so that the overlap check includes that
 		// stream.
-		if errors.Is(u.why, errTaken) {
+		if errors.Is(u.why, errStreamConflict) {
 			name = ""
 		}
 		for _, subj := range layout.SalvageSubjects(acc.engine.opts.FS, u.dir) {
 			own := &api.StreamConfig{Name: name, Subjects: []string{subj}}
-			if acc.overlaps(own) {
+			if acc.overlapsOtherStream(own) {
 				// The subject was salvaged from damaged files, and the damage may have turned it into another
 				// stream's subject.
 				continue
 			}
 			sub, err := acc.core.Handle(subj, "", func(p *core.Publisher, sub *core.Subscription, m *core.Msg) bool {
 				// Unsubscribe once this stream is back online, or another stream has taken the subject.
-				if acc.offlineReason(u.name) == "" || acc.overlaps(own) {
-					acc.engine.broker.Go("jetstream offline", func() { acc.core.Unhandle(sub) })
+				if acc.offlineReason(u.name) == "" || acc.overlapsOtherStream(own) {
+					acc.engine.broker.Go("jetstream offline", func() { acc.core.RemoveHandler(sub) })
 					return false
 				}
 				if len(m.Reply) > 0 {
-					p.PublishAs(acc.core, bytes.Clone(m.Reply), nil, nil, nil, body)
+					p.PublishOutput(acc.core, bytes.Clone(m.Reply), nil, nil, nil, body)
 				}
 				return true
 			})

@@ -85,8 +85,8 @@ const (
 	defaultMaxBufferedBytes = 128 << 20
 )
 
-// complete fills in the defaults.
-func (o *Options) complete() {
+// setDefaults fills in the defaults.
+func (o *Options) setDefaults() {
 	if o.FS == nil {
 		o.FS = vfs.OS{}
 	}

@@ -13,23 +13,23 @@ import (
 // request first would help nobody, and later requests would wait just as long. So all queued requests are dropped
 // together, which lets the server respond to new requests in time. [J-128]
 
-// enqueue queues a request for the workers. If the queue is full, it drops the request along with the requests that
+// enqueueRequest queues a request for the workers. If the queue is full, it drops the request along with the requests that
 // are already queued.
-func (e *Engine) enqueue(p *core.Publisher, who rpc.Caller, r *request) bool {
-	started, dropped := e.admit(who, r)
+func (e *Engine) enqueueRequest(p *core.Publisher, who rpc.Caller, r *request) bool {
+	started, dropped := e.pushOrDropRequests(who, r)
 	if dropped > 0 {
 		e.system.Drop(drops.TooManyRequests, int64(dropped), func() drops.Example { return drops.Example{Subject: r.subject, Messages: int64(dropped)} })
 		e.log.Warnf("JetStream API queue limit reached: %d requests are dropped", dropped)
-		e.advise(p, e.system, events.AdvisoryPrefix+"API.LIMIT_REACHED", "advisory.v1.api_limit_reached", func(ev events.Advisory) any {
+		e.publishAdvisory(p, e.system, events.AdvisoryPrefix+"API.LIMIT_REACHED", "advisory.v1.api_limit_reached", func(ev events.Advisory) any {
 			return &events.LimitAdvisory{Advisory: ev, Server: e.opts.ServerName, Dropped: dropped}
 		})
 	}
 	return started
 }
 
-// admit queues a request, or returns how many requests it dropped because the queue is full. Read-only
+// pushOrDropRequests queues a request, or returns how many requests it dropped because the queue is full. Read-only
 // requests have their own limit; exceeding it drops only read-only requests.
-func (e *Engine) admit(who rpc.Caller, r *request) (started bool, dropped int) {
+func (e *Engine) pushOrDropRequests(who rpc.Caller, r *request) (started bool, dropped int) {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	if !e.started {
@@ -41,12 +41,12 @@ func (e *Engine) admit(who rpc.Caller, r *request) (started bool, dropped int) {
 	} else if e.requests.Push(who, r) {
 		return true, 0
 	}
-	r.finish()
+	r.releaseReadOnlySlot()
 	return true, 1 + e.requests.Drop(func(r *request) bool {
 		if !unwanted(r) {
 			return false
 		}
-		r.finish()
+		r.releaseReadOnlySlot()
 		return true
 	})
 }
@@ -56,8 +56,8 @@ func (r *request) isReadOnly() bool {
 	return slices.Contains([]string{"INFO", "NAMES", "LIST"}, r.tokens[min(1, len(r.tokens)-1)])
 }
 
-// finish removes a read-only request from Engine.infoRequests, where it was counted when it was queued.
-func (r *request) finish() {
+// releaseReadOnlySlot removes a read-only request from Engine.infoRequests, where it was counted when it was queued.
+func (r *request) releaseReadOnlySlot() {
 	if r.isReadOnly() {
 		r.engine.infoRequests.Add(-1)
 	}

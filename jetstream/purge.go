@@ -15,7 +15,7 @@ func purgeAccount(r *request, resp *api.AccountPurgeResponse) (err *api.Error) {
 	name, deleted := r.tokens[2], 0
 	if r.engine.clustered() {
 		deleted, err = r.engine.unassignAll(name)
-	} else if n, failed := r.engine.purgeHere(name); failed != nil {
+	} else if n, failed := r.engine.purgeLocalStreams(name); failed != nil {
 		err = api.ErrStreamDelete.With(failed)
 	} else if remains, failed := r.engine.purgeRemains(name); failed != nil {
 		err = api.ErrStreamDelete.With(failed)
@@ -29,10 +29,10 @@ func purgeAccount(r *request, resp *api.AccountPurgeResponse) (err *api.Error) {
 	return err
 }
 
-// purgeHere deletes the streams of an account on a standalone server, and returns how many there were.
-func (e *Engine) purgeHere(account string) (deleted int, err error) {
+// purgeLocalStreams deletes the streams of an account on a standalone server, and returns how many there were.
+func (e *Engine) purgeLocalStreams(account string) (deleted int, err error) {
 	for _, s := range layout.ListStored(e.opts.FS, e.dir(), account) {
-		done, err := e.discardStored(account, &s)
+		done, err := e.discardStoredStream(account, &s)
 		if err != nil {
 			return deleted, err
 		}
@@ -46,9 +46,9 @@ func (e *Engine) purgeHere(account string) (deleted int, err error) {
 	if acc == nil {
 		return deleted, nil
 	}
-	acc.change.Lock()
-	defer acc.change.Unlock()
-	for _, s := range acc.list() {
+	acc.changeMu.Lock()
+	defer acc.changeMu.Unlock()
+	for _, s := range acc.sortedStreams() {
 		err = errors.Join(err, acc.removeStream(s))
 		deleted++
 	}
@@ -56,7 +56,7 @@ func (e *Engine) purgeHere(account string) (deleted int, err error) {
 		if name := path.Base(s.Dir); acc.offlineReason(name) != "" {
 			failed := acc.discardStream(&stream.Stream{Dir: s.Dir})
 			if err = errors.Join(err, failed); failed == nil {
-				acc.endOffline(name)
+				acc.clearOffline(name)
 			}
 			deleted++
 		}
@@ -64,12 +64,12 @@ func (e *Engine) purgeHere(account string) (deleted int, err error) {
 	return deleted, err
 }
 
-// discardStored removes the files of a stream whose account has no JetStream on this server. After the account's last
+// discardStoredStream removes the files of a stream whose account has no JetStream on this server. After the account's last
 // stream it also removes the account's directory. If the account does have JetStream, the stream may be open, so
-// discardStored does nothing and returns false.
-func (e *Engine) discardStored(account string, s *layout.Stored) (done bool, err error) {
-	e.enabling.Lock()
-	defer e.enabling.Unlock()
+// discardStoredStream does nothing and returns false.
+func (e *Engine) discardStoredStream(account string, s *layout.StoredStream) (done bool, err error) {
+	e.enableMu.Lock()
+	defer e.enableMu.Unlock()
 	if e.account(account) != nil || !e.isStarted() {
 		return false, nil
 	}
@@ -78,7 +78,7 @@ func (e *Engine) discardStored(account string, s *layout.Stored) (done bool, err
 		return true, nil
 	}
 	e.forgetGroup(s.Group)
-	if err := layout.Discard(e.opts.FS, s.Dir); errors.Is(err, layout.ErrOtherFiles) {
+	if err := layout.DiscardStream(e.opts.FS, s.Dir); errors.Is(err, layout.ErrOtherFiles) {
 		e.log.Warnf("JetStream account %q: %v and is left alone", account, err)
 	} else if err != nil {
 		return false, err

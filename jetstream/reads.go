@@ -27,7 +27,7 @@ func (acc *account) ServeDirect(s *stream.Stream, name string) (subs []*core.Sub
 			if name != s.Name {
 				other := acc.stream(name)
 				if other == nil && clustered { // the origin has moved to another server
-					acc.engine.workers.Go("jetstream mirror", func() { acc.core.Unhandle(sub) })
+					acc.engine.workers.Go("jetstream mirror", func() { acc.core.RemoveHandler(sub) })
 					return false
 				}
 				if other != nil && (m.NeededPosition() != core.Position{} || !stream.HaveSameMessages(s, other)) {

@@ -15,10 +15,10 @@ import (
 // recover opens the account's streams from disk. A stream that cannot be opened is left untouched and marked offline.
 // The caller holds changeMu. [J-68]
 func (acc *account) recover() {
-	if err := acc.serve(); err != nil {
+	if err := acc.subscribeAPI(); err != nil {
 		acc.engine.log.Errorf("JetStream account %q: %v", acc.name, err)
 	}
-	if !acc.engine.holdsStreams() {
+	if !acc.engine.isRecoveryPostponed() {
 		acc.recoverStreams()
 	}
 }
@@ -28,9 +28,9 @@ func (acc *account) recoverStreams() {
 	e, dir := acc.engine, acc.directory()
 	names, err := e.opts.FS.List(dir)
 	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
-		acc.noteForeign(dir, fmt.Sprintf("cannot be listed (%v)", err))
+		acc.noteIgnoredDir(dir, fmt.Sprintf("cannot be listed (%v)", err))
 	}
-	var offline []unserved
+	var offline []unopenedStream
 	for _, name := range names {
 		// A stream that was created while recovery was postponed is already open, and is skipped.
 		made := func(s *stream.Stream) bool { return s.Dir == path.Join(dir, name) }
@@ -38,17 +38,17 @@ func (acc *account) recoverStreams() {
 			continue
 		}
 		if err := acc.recoverDir(path.Join(dir, name)); err != nil {
-			offline = append(offline, unserved{name, path.Join(dir, name), err})
+			offline = append(offline, unopenedStream{name, path.Join(dir, name), err})
 		}
 	}
 	for _, u := range offline {
-		var other *layout.OtherDirError
+		var other *layout.DirMismatchError
 		if layout.IsQuarantined(u.name) {
-			acc.noteForeign(u.dir, "was set aside")
+			acc.noteIgnoredDir(u.dir, "was set aside")
 		} else if !errors.As(u.why, &other) {
 			acc.takeOffline(u.name, u.why)
 		} else if acc.stream(other.Stream) != nil {
-			acc.noteForeign(u.dir, fmt.Sprintf("is a copy of stream %q", other.Stream))
+			acc.noteIgnoredDir(u.dir, fmt.Sprintf("is a copy of stream %q", other.Stream))
 		} else {
 			acc.takeOffline(u.name, u.why)
 		}
@@ -59,28 +59,28 @@ func (acc *account) recoverStreams() {
 // resumeSources resumes the account's mirrors and sources. They send API requests, so the engine must already be
 // serving the API.
 func (acc *account) resumeSources() {
-	for _, s := range acc.list() {
+	for _, s := range acc.sortedStreams() {
 		// The sources of a replicated stream are started by its leader.
 		if acc.replica(s) == nil {
 			s.StartSources()
 		}
 	}
-	acc.streamEnv.Readers.Begin()
+	acc.streamEnv.Readers.EnableDeletion()
 }
 
 // recoverDir opens the stream in dir. If dir contains only the leftovers of a stream after a crash, recoverDir
 // removes them. A directory with any other contents is left alone.
 func (acc *account) recoverDir(dir string) error {
-	what := layout.Inspect(acc.engine.opts.FS, dir)
+	what := layout.ClassifyDir(acc.engine.opts.FS, dir)
 	deleted := strings.HasPrefix(path.Base(dir), layout.DeletedPrefix)
 	switch {
 	case what == layout.HoldsNothing && !acc.hasLeft(path.Base(dir)):
 		return nil
-	case what == layout.HoldsOthers && slices.Contains(layout.NATSDirs, path.Base(dir)):
-		acc.noteForeign(dir, "has the files of a nats-server")
+	case what == layout.HoldsOthers && slices.Contains(layout.NATSServerDirs, path.Base(dir)):
+		acc.noteIgnoredDir(dir, "has the files of a nats-server")
 		return nil
 	case what == layout.HoldsOthers:
-		acc.noteForeign(dir, "is not a stream of midge's")
+		acc.noteIgnoredDir(dir, "is not a stream of midge's")
 		return nil
 	case what == layout.HoldsRemains || what == layout.HoldsNothing || deleted:
 		if err := acc.clearDir(dir); err != nil {
@@ -91,7 +91,7 @@ func (acc *account) recoverDir(dir string) error {
 	return acc.recoverStream(dir)
 }
 
-// hasLeft reports whether a stream is known to be deleted, or to be on other servers only. An empty directory
+// hasLeftCluster reports whether a stream is known to be deleted, or to be on other servers only. An empty directory
 // of its name is then the end of a removal that a crash has interrupted.
 func (acc *account) hasLeft(name string) bool {
 	a := acc.assignment(name)
@@ -104,7 +104,7 @@ func (acc *account) reopenStream(dir string) error {
 	if err := acc.recoverStream(dir); err != nil {
 		return err
 	}
-	for _, s := range acc.listUnsorted() {
+	for _, s := range acc.unsortedStreams() {
 		// The sources of a replicated stream are started by its leader.
 		if s.Dir == dir && acc.replica(s) == nil {
 			s.StartSources()
@@ -119,7 +119,7 @@ func (acc *account) recoverStream(dir string) error {
 	if damaged {
 		e.log.Warnf("JetStream stream '%s > %s': one of two copies of the configuration is damaged", acc.name, name)
 	}
-	if meta != nil && acc.holdMigrated(dir, meta) {
+	if meta != nil && acc.holdMigratedReplica(dir, meta) {
 		return nil
 	}
 	if err != nil {
@@ -132,10 +132,10 @@ func (acc *account) recoverStream(dir string) error {
 			return err
 		}
 	}
-	if acc.holdUnconfirmed(s, meta) {
+	if acc.holdUnconfirmedStream(s, meta) {
 		return nil
 	}
-	if a := acc.assignment(meta.Name); meta.Group != "" && (a == nil || a.Group != "" || a.Deletes(identity(s)) || !slices.Contains(a.Members, e.opts.ServerName)) || a != nil && a.Group != "" && a.ID == identity(s) {
+	if a := acc.assignment(meta.Name); meta.Group != "" && (a == nil || a.Group != "" || a.RecordsDeletionOf(streamID(s)) || !slices.Contains(a.Members, e.opts.ServerName)) || a != nil && a.Group != "" && a.ID == streamID(s) {
 		return acc.recoverReplica(s, a)
 	}
 	s.Group = ""
@@ -146,7 +146,7 @@ func (acc *account) recoverStream(dir string) error {
 		return err
 	}
 	if err = s.RecoverConsumers(); err == nil {
-		err = acc.assignRecovered(s)
+		err = acc.assignRecoveredStream(s)
 	}
 	if err != nil {
 		for _, c := range s.SortedConsumers() {

@@ -29,9 +29,9 @@ func TestReopenOnFullDisk(t *testing.T) {
 		acc := b.engine.accountList()[0]
 		fail := func() {
 			full.Store(true)
-			acc.change.Lock()
+			acc.changeMu.Lock()
 			acc.reopenReplica(acc.stream("S"))
-			acc.change.Unlock()
+			acc.changeMu.Unlock()
 			if acc.stream("S") != nil || acc.offlineReason("S") == "" {
 				t.Fatal("the stream is opened on a full disk")
 			}

@@ -46,11 +46,11 @@ func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
 	slices.SortFunc(accounts, func(a, b *account) int { return cmp.Compare(a.name, b.name) })
 	led := 0
 	for _, acc := range accounts {
-		for _, s := range acc.list() {
+		for _, s := range acc.sortedStreams() {
 			st := s.Messages.State()
 			p.Streams++
-			led += s.NumVisible()
-			p.Consumers += s.NumVisible() + acc.replica(s).NumFollowerConsumers()
+			led += s.NumVisibleConsumers()
+			p.Consumers += s.NumVisibleConsumers() + acc.replica(s).NumFollowerConsumers()
 			p.Messages += st.Messages
 			p.Bytes += st.Bytes
 			if at := st.LastSync.UTC(); s.Dir != "" && (p.LastSync == nil || at.Before(*p.LastSync)) {
@@ -59,11 +59,11 @@ func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
 		}
 	}
 	if o.Raft {
-		p.StreamsLed, p.ConsumersLed = e.countLed(), led
+		p.StreamsLed, p.ConsumersLed = e.countLedStreams(), led
 	}
 	p.Total = len(accounts)
 	if o.Busiest > 0 {
-		addBusiest(p, accounts, o.Busiest)
+		addBusiestStreams(p, accounts, o.Busiest)
 		return p
 	}
 	if o.Account != "" {
@@ -93,7 +93,7 @@ func (acc *account) detail(o api.JszOptions) *api.AccountDetail {
 	if !o.Streams && !o.Consumers {
 		return d
 	}
-	for _, s := range acc.list() {
+	for _, s := range acc.sortedStreams() {
 		if o.StreamLeaderOnly && !acc.leads(s) {
 			continue
 		}
@@ -139,7 +139,7 @@ func (acc *account) streamDetail(s *stream.Stream, o api.JszOptions) *api.Stream
 	}
 	for _, i := range consumers {
 		if acc.engine.clustered() {
-			i.Cluster = d.Cluster.OfConsumer(info.Config, i.Config, identity(s))
+			i.Cluster = d.Cluster.OfConsumer(info.Config, i.Config, streamID(s))
 		}
 		if d.Group != "" && i.Cluster.Group != "" {
 			d.ConsumerGroups = append(d.ConsumerGroups, api.ConsumerGroup{Name: i.Name, Group: i.Cluster.Group})
@@ -159,12 +159,12 @@ func (acc *account) streamDetail(s *stream.Stream, o api.JszOptions) *api.Stream
 // Health returns the health problems of the given account, stream or consumer. If all three names are empty, it
 // returns the problems of the whole server. [J-57] [J-66]
 func (e *Engine) Health(account, stream, consumer string) []api.HealthProblem {
-	return slices.Concat(e.spaceProblems(), e.findProblems(account, stream, consumer), e.reconcileProblems(account, stream))
+	return slices.Concat(e.spaceProblems(), e.findHealthProblems(account, stream, consumer), e.reconcileProblems(account, stream))
 }
 
-// findProblems returns the part of Health that concerns the meta group, the standby role, and the streams that are
+// findHealthProblems returns the part of Health that concerns the meta group, the standby role, and the streams that are
 // open or offline on this server.
-func (e *Engine) findProblems(account, stream, consumer string) []api.HealthProblem {
+func (e *Engine) findHealthProblems(account, stream, consumer string) []api.HealthProblem {
 	if list := append(e.metaProblems(), e.standby.healthProblems(account)...); len(list) > 0 {
 		return list
 	}
@@ -214,12 +214,12 @@ func (acc *account) healthProblems() []api.HealthProblem {
 			Type: "STREAM", Account: acc.name, Stream: name, Text: fmt.Sprintf("JetStream stream '%s > %s' could not be recovered", acc.name, name),
 		})
 	}
-	for _, why := range acc.foreign {
+	for _, why := range acc.ignoredDirs {
 		list = append(list, api.HealthProblem{Type: "ACCOUNT", Account: acc.name, Text: why + " and is left alone", Notice: true})
 	}
 	acc.mu.RUnlock()
 	slices.SortFunc(list, func(a, b api.HealthProblem) int { return cmp.Compare(a.Stream, b.Stream) })
-	for _, s := range acc.list() {
+	for _, s := range acc.sortedStreams() {
 		list = append(list, acc.streamProblems(s)...)
 	}
 	return list

@@ -15,25 +15,25 @@ import (
 
 // request is an API request, from its arrival to its response.
 type request struct {
-	engine     *Engine
-	core       *core.Account // the client's account; nil until resolveAccounts has looked it up
-	owner      string        // name of the client's account, if the request arrived over a link
-	account    *account      // nil if the account has no JetStream
-	subject    string
-	tokens     []string // the tokens of the subject after $JS.API.
-	reply      string
-	header     []byte
-	payload    []byte
-	info       json.RawMessage // the client's info
-	publish    *core.Publisher // publisher of the worker that handles the request
-	quiet      bool            // publish no audit advisory if the request succeeds
-	after      func()          // called after a successful response; may be nil
-	endpoint   *endpoint       // the matching entry of endpoints
-	responded  bool            // the response was sent, or is left to another server
-	direct     bool            // the client is connected to this server
-	watch      bool            // the request was imported on this server, and has not been passed to the repeater yet
-	held       bool            // the request has already been held once to wait for a leader
-	forwarding                 // set if another server forwarded the request
+	engine          *Engine
+	core            *core.Account // the client's account; nil until resolveAccounts has looked it up
+	accountName     string        // name of the client's account, if the request arrived over a link
+	account         *account      // nil if the account has no JetStream
+	subject         string
+	tokens          []string // the tokens of the subject after $JS.API.
+	reply           string
+	header          []byte
+	payload         []byte
+	clientInfo      json.RawMessage // the client's info
+	publisher       *core.Publisher // publisher of the worker that handles the request
+	skipAudit       bool            // publish no audit advisory if the request succeeds
+	afterResponse   func()          // called after a successful response; may be nil
+	endpoint        *endpoint       // the matching entry of endpoints
+	responded       bool            // the response was sent, or is left to another server
+	fromLocalClient bool            // the client is connected to this server
+	needsRepeater   bool            // the request was imported on this server, and has not been passed to the repeater yet
+	held            bool            // the request has already been held once to wait for a leader
+	forwardingInfo                  // set if another server forwarded the request
 
 	responseHeader []byte         // header of a successful response; may be nil
 	written        core.Position  // position of the stream that the request has changed, or zero
@@ -109,9 +109,9 @@ func newSystemEndpoint(c endpoint) endpoint {
 	return c
 }
 
-// subscribe subscribes to the API's subjects in the system account.
-func (e *Engine) subscribe() error {
-	sub, err := e.system.Handle(api.Prefix+">", "", e.receive)
+// subscribeAPI subscribes to the API's subjects in the system account.
+func (e *Engine) subscribeAPI() error {
+	sub, err := e.system.Handle(api.Prefix+">", "", e.receiveRequest)
 	if err != nil {
 		return err
 	}
@@ -132,8 +132,8 @@ func (e *Engine) ignoreRequest(_ *core.Publisher, _ *core.Subscription, m *core.
 	return !strings.HasPrefix(rest, api.PullPrefix) && !strings.HasPrefix(rest, api.DirectPrefix)
 }
 
-// receive is the handler of all API requests. It runs on the publisher's goroutine.
-func (e *Engine) receive(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+// receiveRequest is the handler of all API requests. It runs on the publisher's goroutine.
+func (e *Engine) receiveRequest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	rest := string(m.Subject[len(api.Prefix):])
 	if strings.HasPrefix(rest, api.PullPrefix) || strings.HasPrefix(rest, api.DirectPrefix) {
 		return false
@@ -143,39 +143,41 @@ func (e *Engine) receive(p *core.Publisher, _ *core.Subscription, m *core.Msg) b
 		header: bytes.Clone(m.Header()), payload: bytes.Clone(m.Payload()),
 	}
 	from, imported := p.Requester(m)
-	r.core, r.direct, r.watch = from, !m.From.IsLink(), imported && m.Trace == nil
+	r.core, r.fromLocalClient, r.needsRepeater = from, !m.From.IsLink(), imported && m.Trace == nil
 	if info := protocol.HeaderValue(m.Header(), api.RequestInfoHeader); info != nil && (imported || !m.From.IsClient()) {
-		r.info = bytes.Clone(info)
+		r.clientInfo = bytes.Clone(info)
 		if !imported {
-			r.core, r.owner = nil, api.ReadCaller(r.info).Account
+			r.core, r.accountName = nil, api.ReadCaller(r.clientInfo).Account
 		}
 	}
-	if r.core == nil && r.owner == "" {
+	if r.core == nil && r.accountName == "" {
 		return true
 	}
-	return e.enqueue(p, rpc.CallerOf(p, m), r)
+	return e.enqueueRequest(p, rpc.CallerOf(p, m), r)
 }
 
-// identify resolves the client's account and the account that the request is about, and reports whether the
+// resolveAccounts resolves the client's account and the account that the request is about, and reports whether the
 // client's account exists.
-func (r *request) identify() bool {
+func (r *request) resolveAccounts() bool {
 	e := r.engine
 	if r.core == nil {
-		if r.core = e.findAccount(r.owner); r.core == nil {
+		if r.core = e.findAccount(r.accountName); r.core == nil {
 			return false
 		}
 	}
 	if r.core != e.system {
 		r.account = e.account(r.core.Name())
-	} else if r.namesAccount() && e.findAccount(r.tokens[3]) != nil {
+	} else if r.isAccountStreamRequest() && e.findAccount(r.tokens[3]) != nil {
 		r.account = e.account(r.tokens[3])
 	}
 	return true
 }
 
-// namesAccount reports whether the request is an ACCOUNT.STREAM request, with which the system account manages a
+// isAccountStreamRequest reports whether the request is an ACCOUNT.STREAM request, with which the system account manages a
 // stream of another account.
-func (r *request) namesAccount() bool { return r.tokens[0] == "ACCOUNT" && r.tokens[1] == "STREAM" }
+func (r *request) isAccountStreamRequest() bool {
+	return r.tokens[0] == "ACCOUNT" && r.tokens[1] == "STREAM"
+}
 
 // findAccount returns the named account, or nil if it does not exist. It loads the account if this server has not
 // used it before.
@@ -190,27 +192,27 @@ func (e *Engine) findAccount(name string) *core.Account {
 func (e *Engine) serveRequests() {
 	p := e.broker.NewPublisher(core.KindJetStream)
 	e.requests.Work(func(r *request) {
-		r.publish = p
+		r.publisher = p
 		r.handle()
 		p.EndBatch()
-		r.finish()
+		r.releaseReadOnlySlot()
 	})
 }
 
 // handle serves the request. A panic fails this request only.
 func (r *request) handle() {
-	err := r.publish.Guard("JetStream API request", r.subject, r.serve)
+	err := r.publisher.Guard("JetStream API request", r.subject, r.serve)
 	if err != nil && r.endpoint != nil && !r.responded {
 		// Guard has already logged the panic. If responding panics too, the second Guard logs that, so its error can
 		// be ignored.
-		_ = r.publish.Guard("the response to", r.subject, func() { r.respond(nil, api.ErrStreamGeneralError.With(err)) })
+		_ = r.publisher.Guard("the response to", r.subject, func() { r.respond(nil, api.ErrStreamGeneralError.With(err)) })
 	}
 }
 
 // serve finds the request's endpoint, runs it and responds. [J-7] [J-8]
 func (r *request) serve() {
 	c := r.findEndpoint()
-	if c == nil || !r.identify() {
+	if c == nil || !r.resolveAccounts() {
 		return
 	}
 	r.endpoint = c
@@ -218,7 +220,7 @@ func (r *request) serve() {
 		return
 	}
 	resp := c.make()
-	ours, err := r.claim()
+	ours, err := r.claimResponse()
 	if !ours {
 		return
 	}
@@ -238,9 +240,9 @@ func (r *request) serve() {
 		}
 		r.respond(resp, err)
 	}
-	if err == nil && r.after != nil {
-		r.publish.EndBatch()
-		r.after()
+	if err == nil && r.afterResponse != nil {
+		r.publisher.EndBatch()
+		r.afterResponse()
 	}
 }
 
@@ -260,7 +262,7 @@ func (r *request) respond(resp response, err *api.Error) {
 		}
 	}
 	resp.Head().Type = typ
-	r.count(err)
+	r.updateStats(err)
 	body, jsonErr := json.Marshal(resp)
 	if jsonErr != nil {
 		r.engine.log.Errorf("JetStream response to %s: %v", r.subject, jsonErr)
@@ -271,9 +273,9 @@ func (r *request) respond(resp response, err *api.Error) {
 		if r.core == r.engine.system {
 			intent = core.IntentOutput
 		}
-		r.publish.PublishAck(intent, r.written, r.engine.system, []byte(r.reply), header, body)
+		r.publisher.PublishAck(intent, r.written, r.engine.system, []byte(r.reply), header, body)
 	}
-	if err != nil || !r.quiet {
+	if err != nil || !r.skipAudit {
 		r.audit(body)
 	}
 }
@@ -304,9 +306,9 @@ func (r *request) checkEndpoint(c *endpoint) *api.Error {
 	case r.account != nil:
 	case !c.system:
 		return api.ErrNotEnabledForAccount
-	case r.namesAccount() && r.engine.findAccount(r.tokens[3]) == nil:
+	case r.isAccountStreamRequest() && r.engine.findAccount(r.tokens[3]) == nil:
 		return api.ErrNoAccount
-	case r.namesAccount():
+	case r.isAccountStreamRequest():
 		return api.ErrStreamNotFound
 	}
 	return nil
@@ -328,8 +330,8 @@ func (r *request) decodeOptional(into any) *api.Error {
 	return api.DecodeOptional(r.payload, into, r.engine.opts.Strict)
 }
 
-// count updates the API statistics of the server and the account.
-func (r *request) count(err *api.Error) {
+// updateStats updates the API statistics of the server and the account.
+func (r *request) updateStats(err *api.Error) {
 	r.engine.apiTotal.Add(1)
 	if acc := r.account; acc != nil {
 		acc.apiTotal.Add(1)
@@ -342,8 +344,8 @@ func (r *request) count(err *api.Error) {
 	}
 }
 
-// stream returns the stream whose name is r.tokens[i].
-func (r *request) stream(i int) (*stream.Stream, *api.Error) {
+// findStream returns the stream whose name is r.tokens[i].
+func (r *request) findStream(i int) (*stream.Stream, *api.Error) {
 	name := r.tokens[i]
 	if s := r.account.stream(name); s != nil {
 		r.target = s
@@ -362,14 +364,14 @@ func (r *request) stream(i int) (*stream.Stream, *api.Error) {
 // wasInterrupted reports whether the stream was closed while the handler ran, although it still exists. An error from
 // the handler, such as "stream not found", is then no fault of the request, and the request can be retried.
 func (r *request) wasInterrupted() bool {
-	return r.target != nil && r.account.continuesAfterClose(r.target)
+	return r.target != nil && r.account.isClosedButAssigned(r.target)
 }
 
-// continuesAfterClose reports whether a stream has been closed on this server but is still assigned. That happens
+// isClosedButAssigned reports whether a stream has been closed on this server but is still assigned. That happens
 // when the stream has moved, when its Raft group is being bootstrapped or dissolved, or when this server is stopping.
-func (acc *account) continuesAfterClose(s *stream.Stream) bool {
+func (acc *account) isClosedButAssigned(s *stream.Stream) bool {
 	a := acc.assignment(s.Name)
-	return s.IsStopped() && a.IsLive() && a.ID == identity(s)
+	return s.IsStopped() && a.IsLive() && a.ID == streamID(s)
 }
 
 // accountInfo handles $JS.API.INFO. [J-59]

@@ -49,16 +49,16 @@ type reserve struct {
 	opt  reserveOptions
 	name string
 
-	depleted atomic.Bool           // a write ran out of space, and the file has not been restored yet
-	left     atomic.Int64          // current size of the file, in bytes; written only while mu is held
-	written  atomic.Int64          // bytes written through the file system that wrapFS returns
-	refused  atomic.Pointer[error] // why the latest message was refused; nil if none was refused since the last update
-	space    diskSpace
+	depleted  atomic.Bool           // a write ran out of space, and the file has not been restored yet
+	fileBytes atomic.Int64          // current size of the file, in bytes; written only while mu is held
+	written   atomic.Int64          // bytes written through the file system that wrapFS returns
+	refused   atomic.Pointer[error] // why the latest message was refused; nil if none was refused since the last update
+	space     diskSpace
 
-	mu    sync.Mutex // held while the file is changed; guards the fields below
-	size  int64      // reserveOptions.Size, or 0 if midge did not create the file
-	extra int64      // bytes reserved in addition to size, for the writes in flight on a busy server
-	ours  bool       // the file has been verified to be midge's reserve file
+	mu        sync.Mutex // held while the file is changed; guards the fields below
+	size      int64      // reserveOptions.Size, or 0 if midge did not create the file
+	extra     int64      // bytes reserved in addition to size, for the writes in flight on a busy server
+	isOwnFile bool       // the file has been verified to be midge's reserve file
 
 	// Owned by the caller of update.
 	logged      bool  // the last log line on the matter said that messages are refused
@@ -78,7 +78,7 @@ func (r *reserve) noteRefused(err error) { r.refused.Store(&err) }
 func (r *reserve) update() {
 	r.logRefusals()
 	written := r.written.Load()
-	if r.growFor(written-r.lastWritten) || r.depleted.Load() {
+	if r.raiseTargetSize(written-r.lastWritten) || r.depleted.Load() {
 		r.fill()
 	}
 	r.lastWritten = written
@@ -101,18 +101,18 @@ func (r *reserve) logRefusals() {
 	r.logged = !r.logged
 }
 
-// growFor raises the target size of the reserve according to the bytes written in the last second, and reports
+// raiseTargetSize raises the target size of the reserve according to the bytes written in the last second, and reports
 // whether the file must grow. If another program fills the disk, a clustered server cannot abort its writes in
 // flight, so the reserve must cover them. They amount to less than the server writes in one second.
-func (r *reserve) growFor(written int64) bool {
-	if r.opt.Free == nil || written < r.left.Load()/2 || r.isFull() {
+func (r *reserve) raiseTargetSize(written int64) bool {
+	if r.opt.Free == nil || written < r.fileBytes.Load()/2 || r.isFull() {
 		return false
 	}
 	extra := min(written, r.opt.Free()/maxReserveGrowth)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.extra = min(max(r.extra, extra), (maxReserveGrowth-1)*r.size)
-	return r.size+r.extra > r.left.Load()
+	return r.size+r.extra > r.fileBytes.Load()
 }
 
 // isMissing reports whether the reserve's file does not exist yet.
@@ -135,7 +135,7 @@ func (r *reserve) fill() {
 	}
 	// A shortage of something other than disk space, such as file descriptors, leaves depleted unchanged.
 	if err := r.fillLocked(); vfs.IsNoSpace(err) || !vfs.IsShortage(err) {
-		r.depleted.Store(vfs.IsNoSpace(err) && r.left.Load() < r.size)
+		r.depleted.Store(vfs.IsNoSpace(err) && r.fileBytes.Load() < r.size)
 	}
 }
 
@@ -152,7 +152,7 @@ func (r *reserve) fillLocked() (err error) {
 	if err != nil {
 		return err
 	}
-	if r.ours = r.ours || size <= 2*maxReserveGrowth*r.size && isBlank(f, size); !r.ours {
+	if r.isOwnFile = r.isOwnFile || size <= 2*maxReserveGrowth*r.size && isAllZeros(f, size); !r.isOwnFile {
 		r.opt.Log.Warnf("JetStream: %s is not midge's and is left alone, so no space is reserved for a full disk", r.name)
 		r.size = 0
 		return nil
@@ -164,12 +164,12 @@ func (r *reserve) fillLocked() (err error) {
 		n, err = f.WriteAt(zeros[:min(want-size, reserveChunkBytes)], size)
 		size += int64(n)
 	}
-	r.left.Store(size)
+	r.fileBytes.Store(size)
 	return err
 }
 
-// isBlank reports whether there are only zeros in a file.
-func isBlank(f vfs.File, size int64) bool {
+// isAllZeros reports whether there are only zeros in a file.
+func isAllZeros(f vfs.File, size int64) bool {
 	b := make([]byte, min(size, reserveChunkBytes))
 	for off := int64(0); off < size; off += reserveChunkBytes {
 		n, err := f.ReadAt(b, off)
@@ -184,9 +184,9 @@ const (
 	// slackBytes is released in addition to the bytes that a write needs, to leave space for the file system's
 	// metadata.
 	slackBytes = 32 << 10
-	// smallReserveBytes is the size of the largest write that may draw on the last quarter of the reserve. That
+	// maxSmallWriteBytes is the size of the largest write that may draw on the last quarter of the reserve. That
 	// quarter is kept for purges, deletes, elections and restarts.
-	smallReserveBytes = 64 << 10
+	maxSmallWriteBytes = 64 << 10
 )
 
 // release shortens the reserve's file to free space for a write of need bytes, and reports whether it succeeded. It
@@ -200,9 +200,9 @@ func (r *reserve) release(need int) bool {
 	}
 	r.depleted.Store(true)
 	r.extra = 0
-	left := r.left.Load()
+	left := r.fileBytes.Load()
 	rest := max(left-int64(need)-slackBytes, 0)
-	if left == 0 || need > smallReserveBytes && rest < r.size/4 {
+	if left == 0 || need > maxSmallWriteBytes && rest < r.size/4 {
 		return false
 	}
 	f, err := r.opt.FS.Open(r.name)
@@ -215,6 +215,6 @@ func (r *reserve) release(need int) bool {
 			return false
 		}
 	}
-	r.left.Store(rest)
+	r.fileBytes.Store(rest)
 	return true
 }

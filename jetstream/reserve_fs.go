@@ -71,7 +71,7 @@ func (f *reserveFile) WriteAt(p []byte, off int64) (int, error) {
 func (f *reserveFile) Sync() error {
 	err := f.File.Sync()
 	if err != nil && vfs.IsNoSpace(err) {
-		f.reserve.release(smallReserveBytes)
+		f.reserve.release(maxSmallWriteBytes)
 	}
 	return err
 }

@@ -54,11 +54,11 @@ func TestHeadroom(t *testing.T) {
 		FS: mem, Dir: "data", Size: 4 << 20, Log: new(testutil.Log),
 		Free: func() int64 { return free }, Used: func() int64 { return 80<<20 - free }, Changed: func() { changes++ },
 	})
-	if r.fill(); !r.admits(1 << 20) {
+	if r.fill(); !r.hasSpaceFor(1 << 20) {
 		t.Error("a message is refused with a quarter of the disk free")
 	}
 	free = 9 << 20
-	if r.update(); r.admits(1) || changes != 1 {
+	if r.update(); r.hasSpaceFor(1) || changes != 1 {
 		t.Errorf("a message is admitted with less than an eighth free, after %d changes", changes)
 	}
 	if !r.claimSpace(5<<20) || r.claimSpace(1<<20) {

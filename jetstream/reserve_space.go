@@ -16,9 +16,9 @@ const (
 	// space available to streams (free plus used), but at least checkIntervalBytes and at most maxHeadroom.
 	headroomShare = 8
 	maxHeadroom   = 256 << 20
-	// retryUpdates is how long the disk counts as full after claimSpace has failed, in calls of update (one per
+	// failedClaimUpdates is how long the disk counts as full after claimSpace has failed, in calls of update (one per
 	// second). It is longer than the time that a leader takes to resend refused entries.
-	retryUpdates = 4
+	failedClaimUpdates = 4
 )
 
 // diskSpace is the result of the last check of the free space.
@@ -27,24 +27,24 @@ type diskSpace struct {
 	spare     atomic.Int64 // bytes available for messages: the free space, plus the reserve beyond half its configured size
 	nextCheck atomic.Int64 // value of reserve.written at which the next check is due
 
-	mu       sync.Mutex // held during a check; guards the fields below
-	claimed  int64      // bytes claimed by claimSpace and not written yet
-	written  int64      // value of reserve.written when claimed was last reduced
-	refusing int        // remaining calls of update during which the disk counts as full; see stayFull
+	mu              sync.Mutex // held during a check; guards the fields below
+	claimed         int64      // bytes claimed by claimSpace and not written yet
+	written         int64      // value of reserve.written when claimed was last reduced
+	fullUpdatesLeft int        // remaining calls of update during which the disk counts as full; see markFullFor
 }
 
 // isFull reports whether the server has to refuse new messages.
 func (r *reserve) isFull() bool { return r.space.full.Load() }
 
-// admits reports whether a stream's leader may accept messages that total size bytes and have not been written yet.
-func (r *reserve) admits(size int64) bool {
+// hasSpaceFor reports whether a stream's leader may accept messages that total size bytes and have not been written yet.
+func (r *reserve) hasSpaceFor(size int64) bool {
 	s := &r.space
 	if r.opt.Free == nil || s.full.Load() {
 		return !s.full.Load()
 	}
 	r.checkSpaceIfDue(size)
 	if 2*size > s.spare.Load() {
-		r.stayFull(1)
+		r.markFullFor(1)
 	}
 	return !s.full.Load()
 }
@@ -61,7 +61,7 @@ func (r *reserve) claimSpace(size int) bool {
 	s.mu.Unlock()
 	r.checkSpaceIfDue(promised)
 	if promised > s.spare.Load() {
-		r.stayFull(retryUpdates)
+		r.markFullFor(failedClaimUpdates)
 		return false
 	}
 	s.mu.Lock()
@@ -70,20 +70,20 @@ func (r *reserve) claimSpace(size int) bool {
 	return true
 }
 
-// stayFull makes the disk count as full for a number of calls of update, regardless of the free space.
-func (r *reserve) stayFull(updates int) {
+// markFullFor makes the disk count as full for a number of calls of update, regardless of the free space.
+func (r *reserve) markFullFor(updates int) {
 	r.space.mu.Lock()
-	r.space.refusing = max(r.space.refusing, updates)
+	r.space.fullUpdatesLeft = max(r.space.fullUpdatesLeft, updates)
 	r.space.mu.Unlock()
 	r.checkSpace()
 }
 
-// expireClaims halves the claimed bytes, and counts down the period set by stayFull. Claims must expire because some
+// expireClaims halves the claimed bytes, and counts down the period set by markFullFor. Claims must expire because some
 // are never used, for example those for entries that the Raft log rejects.
 func (r *reserve) expireClaims() {
 	r.space.mu.Lock()
 	r.space.claimed /= 2
-	r.space.refusing = max(r.space.refusing-1, 0)
+	r.space.fullUpdatesLeft = max(r.space.fullUpdatesLeft-1, 0)
 	r.space.mu.Unlock()
 	r.checkSpace()
 }
@@ -99,7 +99,7 @@ func (r *reserve) checkSpaceIfDue(promised int64) {
 func (r *reserve) checkSpace() {
 	s := &r.space
 	s.mu.Lock()
-	free, full := int64(math.MaxInt64/2), s.refusing > 0
+	free, full := int64(math.MaxInt64/2), s.fullUpdatesLeft > 0
 	// A write that ran out of space overrides Free, which does not take disk quotas into account.
 	if r.depleted.Load() {
 		free, full = 0, true
@@ -107,7 +107,7 @@ func (r *reserve) checkSpace() {
 		free = r.opt.Free()
 		full = full || free < min(max((free+r.opt.Used())/headroomShare, checkIntervalBytes), maxHeadroom)
 	}
-	s.spare.Store(free + max(r.left.Load()-r.opt.Size/2, 0))
+	s.spare.Store(free + max(r.fileBytes.Load()-r.opt.Size/2, 0))
 	s.nextCheck.Store(r.written.Load() + checkIntervalBytes)
 	changed := s.full.Swap(full) != full
 	s.mu.Unlock()

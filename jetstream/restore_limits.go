@@ -13,8 +13,8 @@ import (
 // spaceTimeout. That allows the replicas of a just deleted stream to be removed. Because the time is random, restores
 // that compete for the same space give up one after another, and one of them gets the space.
 const (
-	spaceTimeout = 250 * time.Millisecond
-	restorePoll  = 20 * time.Millisecond
+	spaceTimeout        = 250 * time.Millisecond
+	restorePollInterval = 20 * time.Millisecond
 )
 
 // restoreLimits applies to the contents of an archive the same limits that apply to published messages and new
@@ -23,8 +23,8 @@ type restoreLimits struct {
 	account *account
 	stream  *stream.Stream
 
-	// unreplicated is this restore's share of account.pendingReplicas, in bytes.
-	unreplicated int64
+	// pendingReplicaBytes is this restore's share of account.pendingReplicas, in bytes.
+	pendingReplicaBytes int64
 	// elsewhere is the account's usage on other servers, or nil if it has not been requested yet. Their periodic
 	// reports are not used, because those are up to a second old and a restore can store any amount in that time.
 	elsewhere *rpc.UsageByTier
@@ -34,28 +34,28 @@ type restoreLimits struct {
 func (l *restoreLimits) AdmitBytes(size int64) error {
 	acc, c := l.account, l.stream.Config()
 	others := int64(l.stream.Messages.State().Bytes) * int64(c.Replicas-1)
-	acc.unreplicated.Add(c, others-l.unreplicated)
-	l.unreplicated = others
+	acc.pendingReplicas.Add(c, others-l.pendingReplicaBytes)
+	l.pendingReplicaBytes = others
 
-	err := acc.checkStorage(c, size, l.notHere)
+	err := acc.checkStorage(c, size, l.bytesElsewhere)
 	if err == nil {
 		return nil
 	}
-	if !acc.engine.clustered() && acc.uploads.Load() == 1 {
+	if !acc.engine.clustered() && acc.runningRestores.Load() == 1 {
 		return err
 	}
-	for deadline := time.Now().Add(spaceTimeout + rand.N(2*spaceTimeout)); time.Now().Before(deadline) && acc.pause(restorePoll); {
+	for deadline := time.Now().Add(spaceTimeout + rand.N(2*spaceTimeout)); time.Now().Before(deadline) && acc.sleep(restorePollInterval); {
 		l.elsewhere = nil
-		if err = acc.checkStorage(c, size, l.notHere); err == nil {
+		if err = acc.checkStorage(c, size, l.bytesElsewhere); err == nil {
 			return nil
 		}
 	}
 	return err
 }
 
-// notHere returns the bytes that the account has stored in a tier on other servers, plus the bytes that running
+// bytesElsewhere returns the bytes that the account has stored in a tier on other servers, plus the bytes that running
 // restores will replicate to them.
-func (l *restoreLimits) notHere(tier int) int64 {
+func (l *restoreLimits) bytesElsewhere(tier int) int64 {
 	if l.elsewhere == nil {
 		l.elsewhere = new(l.account.usageElsewhere())
 	}
@@ -63,7 +63,7 @@ func (l *restoreLimits) notHere(tier int) int64 {
 	if kind == api.MemoryStorage {
 		stored = l.elsewhere[tier].Memory
 	}
-	return int64(stored) + l.account.unreplicated.Here(tier).Of(kind)
+	return int64(stored) + l.account.pendingReplicas.InTier(tier).Of(kind)
 }
 
 // admitTotal returns an error if the fully restored stream exceeds a limit. It requests the current usage from the
@@ -77,7 +77,9 @@ func (l *restoreLimits) admitTotal() error {
 }
 
 // release stops counting the bytes that the stream's other replicas were expected to take.
-func (l *restoreLimits) release() { l.account.unreplicated.Add(l.stream.Config(), -l.unreplicated) }
+func (l *restoreLimits) release() {
+	l.account.pendingReplicas.Add(l.stream.Config(), -l.pendingReplicaBytes)
+}
 
 // PrepareConsumer implements migrate.Limits.
 func (l *restoreLimits) PrepareConsumer(cfg *api.ConsumerConfig, others int) error {
@@ -111,8 +113,8 @@ func (l *restoreLimits) AdmitConsumer(name string, cfg *api.ConsumerConfig) erro
 	return nil
 }
 
-// pause sleeps for d and returns true. It returns false early if JetStream stops for the account.
-func (acc *account) pause(d time.Duration) bool {
+// sleep sleeps for d and returns true. It returns false early if JetStream stops for the account.
+func (acc *account) sleep(d time.Duration) bool {
 	select {
 	case <-time.After(d):
 		return true

@@ -51,9 +51,9 @@ func TestRecoverySparesARunningRestore(t *testing.T) {
 	_, err = b.request(to, "", data[:1]).ack()
 	must(t, err)
 	for _, acc := range b.engine.accountList() {
-		acc.change.Lock()
+		acc.changeMu.Lock()
 		acc.recoverStreams()
-		acc.change.Unlock()
+		acc.changeMu.Unlock()
 	}
 	must(t, b.upload(to, data[1:]))
 }

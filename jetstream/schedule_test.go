@@ -56,7 +56,7 @@ func TestScheduleZones(t *testing.T) {
 			t.Errorf("%q: %v", zone, err)
 		}
 	}
-	if _, err := headers.ParseSchedule("@every 1h", []byte("Nowhere")); err != headers.ErrZone {
+	if _, err := headers.ParseSchedule("@every 1h", []byte("Nowhere")); err != headers.ErrTimeZone {
 		t.Errorf("an unknown zone where none may be: %v", err)
 	}
 }

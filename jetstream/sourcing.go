@@ -15,15 +15,15 @@ import (
 // queue or an interest stream, it is durable and its flow control responses serve as acknowledgements, so that a
 // message is removed only after the mirroring or sourcing stream has stored it. [ADR-60] [J-106]
 
-// identity returns an id that distinguishes a stream from earlier ones of the same name.
-func identity(s *stream.Stream) string {
-	return layout.Identity(s.Env.Account.Name(), s.Name, s.Created)
+// streamID returns an id that distinguishes a stream from earlier ones of the same name.
+func streamID(s *stream.Stream) string {
+	return layout.StreamID(s.Env.Account.Name(), s.Name, s.Created)
 }
 
-// identifyStream adds the stream's ID to the response header. It returns an error if the request comes from a mirror
+// checkStreamID adds the stream's ID to the response header. It returns an error if the request comes from a mirror
 // or source that has been reading an earlier stream of the same name.
-func (r *request) identifyStream(s *stream.Stream) *api.Error {
-	own := identity(s)
+func (r *request) checkStreamID(s *stream.Stream) *api.Error {
+	own := streamID(s)
 	if known := protocol.HeaderValue(r.header, api.StreamIdentityHeader); len(known) > 0 && string(known) != own {
 		return api.ErrConsumerStreamIdentityMismatch.With(own)
 	}
@@ -31,16 +31,16 @@ func (r *request) identifyStream(s *stream.Stream) *api.Error {
 	return nil
 }
 
-// prepareFeed adjusts a request from a mirror or source to create a consumer. It returns the durable consumer that
+// prepareSourcingConsumer adjusts a request from a mirror or source to create a consumer. It returns the durable consumer that
 // the mirror or source already has on the stream, or nil if there is none.
-func prepareFeed(s *stream.Stream, q *api.ConsumerCall) *consumer.Consumer {
+func prepareSourcingConsumer(s *stream.Stream, q *api.ConsumerCall) *consumer.Consumer {
 	c := &q.Config
 	if !c.Direct || !c.Sourcing || q.Name == "" {
 		return nil
 	}
 	if s.Config().Retention == api.LimitsRetention {
 		// Make the name unique, because the consumer of an earlier attempt may still exist.
-		q.Name += "-" + s.FreeConsumerName()
+		q.Name += "-" + s.UnusedConsumerName()
 		c.Name = q.Name
 		return nil
 	}
@@ -53,9 +53,9 @@ func prepareFeed(s *stream.Stream, q *api.ConsumerCall) *consumer.Consumer {
 	return nil
 }
 
-// resumeFeed restarts a durable sourcing consumer at the position that its mirror or source has requested. That is
+// resumeSourcingConsumer restarts a durable sourcing consumer at the position that its mirror or source has requested. That is
 // needed after either side has restarted, or after messages were lost between them.
-func resumeFeed(s *stream.Stream, c *consumer.Consumer, asked *api.ConsumerConfig) (*api.ConsumerInfo, *api.Error) {
+func resumeSourcingConsumer(s *stream.Stream, c *consumer.Consumer, asked *api.ConsumerConfig) (*api.ConsumerInfo, *api.Error) {
 	next := *c.Config()
 	next.DeliverSubject, next.Metadata = asked.DeliverSubject, asked.Metadata
 	next.FilterSubject, next.FilterSubjects = asked.FilterSubject, asked.FilterSubjects
@@ -71,9 +71,9 @@ func resumeFeed(s *stream.Stream, c *consumer.Consumer, asked *api.ConsumerConfi
 	return c.Info(), nil
 }
 
-// resetTo restarts a consumer at seq. If the consumer feeds a mirror or source, only that mirror or source may skip
+// resetConsumerTo restarts a consumer at seq. If the consumer feeds a mirror or source, only that mirror or source may skip
 // unacknowledged messages, because no other requester can know which messages it has stored.
-func resetTo(r *request, s *stream.Stream, c *consumer.Consumer, seq uint64) (uint64, *api.Error) {
+func resetConsumerTo(r *request, s *stream.Stream, c *consumer.Consumer, seq uint64) (uint64, *api.Error) {
 	if c.Config().AckPolicy != api.AckFlowControl || s.Config().Retention == api.LimitsRetention {
 		return c.Reset(seq)
 	}

@@ -34,7 +34,7 @@ func (acc *account) LacksSpace(c *api.StreamConfig, size int64) bool {
 	if !isOnDisk(c) {
 		return false
 	}
-	return !acc.engine.reserve.admits(size) || acc.replicasLackSpace(c)
+	return !acc.engine.reserve.hasSpaceFor(size) || acc.replicasLackSpace(c)
 }
 
 // IsDiskFull implements stream.Space.

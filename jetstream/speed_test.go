@@ -26,7 +26,7 @@ func BenchmarkPublish(b *testing.B) {
 				b.ReportAllocs()
 				for n := 0; n < b.N; n += together {
 					for range together {
-						w.publish.PublishFor(core.IntentServer, w.account, subj, reply, nil, payload)
+						w.publish.PublishWithIntent(core.IntentServer, w.account, subj, reply, nil, payload)
 					}
 					w.publish.EndBatch()
 					for range together {
@@ -59,9 +59,9 @@ func BenchmarkWork(b *testing.B) {
 	payload, pull := make([]byte, 128), fmt.Append(nil, together)
 	b.ReportAllocs()
 	for n := 0; n < b.N; n += together {
-		w.publish.PublishFor(core.IntentServer, w.account, []byte(api.Prefix+api.PullPrefix+"S.C"), []byte("got"), nil, pull)
+		w.publish.PublishWithIntent(core.IntentServer, w.account, []byte(api.Prefix+api.PullPrefix+"S.C"), []byte("got"), nil, pull)
 		for range together {
-			w.publish.PublishFor(core.IntentServer, w.account, []byte("a"), nil, nil, payload)
+			w.publish.PublishWithIntent(core.IntentServer, w.account, []byte("a"), nil, nil, payload)
 		}
 		w.publish.EndBatch()
 		for i := range together {
@@ -69,7 +69,7 @@ func BenchmarkWork(b *testing.B) {
 			if i == together-1 {
 				reply = []byte("done")
 			}
-			w.publish.PublishFor(core.IntentServer, w.account, ack, reply, nil, nil)
+			w.publish.PublishWithIntent(core.IntentServer, w.account, ack, reply, nil, nil)
 		}
 		w.publish.EndBatch()
 		<-done

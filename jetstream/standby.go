@@ -21,14 +21,14 @@ type Standby struct {
 	policy standbyPolicy
 }
 
-// standbyPolicy decides which servers this server stands by for. There are two policies, singlePolicy and
+// standbyPolicy decides which servers this server stands by for. There are two policies, singleLeaderPolicy and
 // clusteredPolicy. The meta group cannot replace either, because it includes neither servers without a name nor a
 // nats-server that runs alongside midge.
 type standbyPolicy interface {
-	recall(alone bool) Role                           // see Standby.InitialRole
+	initialRole(alone bool) Role                      // see Standby.InitialRole
 	ownClaim() *api.Claim                             // see Standby.Claim
 	noteClaimLocked(server string, c *api.Claim) bool // see Standby.NoteClaim
-	noteStreams()                                     // called whenever a stream is opened
+	noteStreamOpened()                                // called whenever a stream is opened
 	explain(leader string) string                     // describes why this server stands by, and what to do about it
 }
 
@@ -78,10 +78,10 @@ const (
 	RoleStandby               // another server serves the streams
 )
 
-// newSingleStandby returns the Standby of a server that is not clustered. It has not claimed anything yet.
-func newSingleStandby(opt standbyOptions) *Standby {
+// newSingleLeaderStandby returns the Standby of a server that is not clustered. It has not claimed anything yet.
+func newSingleLeaderStandby(opt standbyOptions) *Standby {
 	st := &standbyState{opt: opt, replaced: make(chan struct{})}
-	return &Standby{st, &singlePolicy{standbyState: st, started: time.Now().UTC()}}
+	return &Standby{st, &singleLeaderPolicy{standbyState: st, started: time.Now().UTC()}}
 }
 
 // newClusteredStandby returns the Standby of a clustered server.
@@ -92,7 +92,7 @@ func newClusteredStandby(opt standbyOptions, hadMeta bool, isMetaUsable func() b
 
 // InitialRole returns the role in which this server starts, based on its previous run. The parameter alone reports
 // whether the server is configured without links to other servers.
-func (s *Standby) InitialRole(alone bool) Role { return s.policy.recall(alone) }
+func (s *Standby) InitialRole(alone bool) Role { return s.policy.initialRole(alone) }
 
 // Claim returns the claim to serve streams that this server announces to the other servers, or nil if it does not
 // serve streams.
@@ -112,8 +112,8 @@ func (s *Standby) Replaced() <-chan struct{} { return s.replaced }
 // StandsBy reports whether this server stands by while another server serves the streams.
 func (s *Standby) StandsBy() bool { return s.standsBy() }
 
-// Forget clears the saved standbyRecord, so that this server does not stand by after a restart.
-func (s *Standby) Forget() {
+// ClearRecord clears the saved standbyRecord, so that this server does not stand by after a restart.
+func (s *Standby) ClearRecord() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.record = standbyRecord{}
@@ -144,7 +144,7 @@ func (s *Standby) healthProblems(account string) []api.HealthProblem {
 		return []api.HealthProblem{{Type: "JETSTREAM", Text: s.policy.explain(s.leader), Notice: account == ""}}
 	}
 	for name, r := range s.rivals {
-		if r.staysTooLong() {
+		if r.isOverdue() {
 			list = append(list, api.HealthProblem{Type: "JETSTREAM", Text: rivalText(name)})
 		}
 	}
@@ -161,8 +161,8 @@ func (s *standbyState) standsBy() bool {
 	}
 }
 
-// followLocked records server as the leader. If the leader has streams, it also saves the leader to disk.
-func (s *standbyState) followLocked(server string, c api.Claim) {
+// setLeaderLocked records server as the leader. If the leader has streams, it also saves the leader to disk.
+func (s *standbyState) setLeaderLocked(server string, c api.Claim) {
 	s.leader, s.claim = server, c
 	if r := &s.record; c.Streams && (r.Leader != server || !r.Claim.Since.Equal(c.Since)) {
 		r.Leader, r.Claim = server, c
@@ -192,7 +192,7 @@ func (s *standbyState) noteRivalLocked(server string) bool {
 		s.rivals[server] = &rival{since: time.Now()}
 		return false
 	}
-	if r.logged || !r.staysTooLong() {
+	if r.logged || !r.isOverdue() {
 		return false
 	}
 	r.logged = true
@@ -208,7 +208,7 @@ type rival struct {
 // rivalTimeout is how long another server may take to stand by before it is reported as a rival.
 const rivalTimeout = 2 * time.Second
 
-func (r *rival) staysTooLong() bool { return time.Since(r.since) >= rivalTimeout }
+func (r *rival) isOverdue() bool { return time.Since(r.since) >= rivalTimeout }
 
 func rivalText(server string) string {
 	return fmt.Sprintf("JetStream is on at server %q as well: both respond to the same requests. Take jetstream out of its configuration", server)

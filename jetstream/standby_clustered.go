@@ -19,7 +19,7 @@ type clusteredPolicy struct {
 // claim, so that servers which are not clustered stand by for clustered servers.
 var clusteredSince = time.Unix(0, 0).UTC()
 
-func (s *clusteredPolicy) recall(alone bool) Role {
+func (s *clusteredPolicy) initialRole(alone bool) Role {
 	if alone || s.hadMeta {
 		return RoleLeader
 	}
@@ -37,7 +37,7 @@ func (s *clusteredPolicy) ownClaim() *api.Claim {
 
 func (s *clusteredPolicy) noteClaimLocked(server string, c *api.Claim) (standBy bool) {
 	if c != nil && c.Foreign && s.ownClaim() == nil && !s.standsBy() {
-		s.followLocked(server, *c)
+		s.setLeaderLocked(server, *c)
 		close(s.replaced)
 		s.opt.Log.Warnf("%s", s.explain(server))
 		return true
@@ -51,8 +51,8 @@ func (s *clusteredPolicy) noteClaimLocked(server string, c *api.Claim) (standBy 
 	return false
 }
 
-// noteStreams does nothing: the claim of a clustered server does not depend on its streams.
-func (s *clusteredPolicy) noteStreams() {}
+// noteStreamOpened does nothing: the claim of a clustered server does not depend on its streams.
+func (s *clusteredPolicy) noteStreamOpened() {}
 
 func (s *clusteredPolicy) explain(leader string) string {
 	return fmt.Sprintf("JetStream stands by: nats-server %q serves streams in this system. This server migrates those in %s when the last nats-server is gone", leader, s.opt.Dir)

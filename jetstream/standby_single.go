@@ -12,22 +12,22 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// singlePolicy is the standbyPolicy of servers that are not clustered: one server leads and serves all streams, and
+// singleLeaderPolicy is the standbyPolicy of servers that are not clustered: one server leads and serves all streams, and
 // the others stand by.
 //
 // A server with streams takes precedence over a server without streams. Otherwise the server that began to serve
 // first takes precedence. All servers reach the same result from the claims that they exchange. A server that has
 // stood by for a leader with streams records that on disk. Otherwise, if it happened to start first the next time, it
 // would serve different streams under the same names.
-type singlePolicy struct {
+type singleLeaderPolicy struct {
 	*standbyState
 	started time.Time // immutable
-	claims  bool      // this server serves, or is about to; guarded by mu
+	serving bool      // this server serves, or is about to; guarded by mu
 }
 
-// recall implements standbyPolicy. It treats an unreadable record like a missing one. A server without links to other
+// initialRole implements standbyPolicy. It treats an unreadable record like a missing one. A server without links to other
 // servers ignores the leader in the record.
-func (s *singlePolicy) recall(alone bool) Role {
+func (s *singleLeaderPolicy) initialRole(alone bool) Role {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m, err := metafile.Read(s.opt.FS, s.opt.Dir, standbyFileName)
@@ -46,34 +46,34 @@ func (s *singlePolicy) recall(alone bool) Role {
 		s.opt.Log.Errorf("%s", s.explain(s.record.Leader))
 		return RoleStandby
 	}
-	s.claims = true
+	s.serving = true
 	if alone || !s.record.Since.IsZero() {
 		return RoleLeader
 	}
 	return RoleUndecided
 }
 
-func (s *singlePolicy) ownClaim() *api.Claim {
+func (s *singleLeaderPolicy) ownClaim() *api.Claim {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.claims {
+	if !s.serving {
 		return nil
 	}
 	return s.claimLocked()
 }
 
-func (s *singlePolicy) claimLocked() *api.Claim {
+func (s *singleLeaderPolicy) claimLocked() *api.Claim {
 	if s.record.Since.IsZero() {
 		return &api.Claim{Since: s.started}
 	}
 	return &api.Claim{Since: s.record.Since, Streams: true}
 }
 
-func (s *singlePolicy) noteClaimLocked(server string, c *api.Claim) (standBy bool) {
-	if c != nil && !s.claims && (server == s.leader || c.Before(server, &s.claim, s.leader)) {
-		s.followLocked(server, *c)
+func (s *singleLeaderPolicy) noteClaimLocked(server string, c *api.Claim) (standBy bool) {
+	if c != nil && !s.serving && (server == s.leader || c.Before(server, &s.claim, s.leader)) {
+		s.setLeaderLocked(server, *c)
 	}
-	if c == nil || !s.claims {
+	if c == nil || !s.serving {
 		delete(s.rivals, server)
 		return false
 	}
@@ -83,15 +83,15 @@ func (s *singlePolicy) noteClaimLocked(server string, c *api.Claim) (standBy boo
 		}
 		return false
 	}
-	s.claims, s.rivals = false, nil
-	s.followLocked(server, *c)
+	s.serving, s.rivals = false, nil
+	s.setLeaderLocked(server, *c)
 	close(s.replaced)
 	s.opt.Log.Errorf("%s", s.explain(server))
 	return true
 }
 
-// noteStreams records when the first stream was created, which strengthens this server's claim.
-func (s *singlePolicy) noteStreams() {
+// noteStreamOpened records when the first stream was created, which strengthens this server's claim.
+func (s *singleLeaderPolicy) noteStreamOpened() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.record.Since.IsZero() {
@@ -101,7 +101,7 @@ func (s *singlePolicy) noteStreams() {
 	}
 }
 
-func (s *singlePolicy) explain(leader string) string {
+func (s *singleLeaderPolicy) explain(leader string) string {
 	return fmt.Sprintf("JetStream stands by: server %q serves the streams of this system, those in %s are not served. "+
 		"Take jetstream out of this server's configuration or, if that server is gone for good, remove %s and restart this one",
 		leader, s.opt.Dir, path.Join(s.opt.Dir, standbyFileName+".meta*"))

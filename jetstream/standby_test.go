@@ -18,7 +18,7 @@ func (s *Standby) leaderIs() string {
 }
 
 func newServer(disk vfs.FS) *Standby {
-	return newSingleStandby(standbyOptions{Server: "me", FS: disk, Dir: "streams", Log: new(testutil.Log), Claimed: func() {}})
+	return newSingleLeaderStandby(standbyOptions{Server: "me", FS: disk, Dir: "streams", Log: new(testutil.Log), Claimed: func() {}})
 }
 
 // A server stands by for the one that has had streams longest, in whatever order it learns of the others, and
@@ -59,7 +59,7 @@ func TestLeaderComplains(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newServer(vfs.NewMem())
 		e.InitialRole(false)
-		e.policy.noteStreams()
+		e.policy.noteStreamOpened()
 		early := &api.Claim{Since: time.Now().Add(-time.Hour)}
 		if e.NoteClaim("other", early) || len(e.healthProblems("")) != 0 {
 			t.Errorf("with one that has just come: %+v", e.healthProblems(""))

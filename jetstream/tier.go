@@ -18,9 +18,9 @@ func (acc *account) setLimits(l api.AccountLimits, tiers Tiers) {
 	}
 }
 
-// tier returns the limits for streams with this replica count, and how many streams count against
+// tierLimits returns the limits for streams with this replica count, and how many streams count against
 // them.
-func (acc *account) tier(replicas int) (l api.AccountLimits, streams int, err *api.Error) {
+func (acc *account) tierLimits(replicas int) (l api.AccountLimits, streams int, err *api.Error) {
 	c, by := &api.StreamConfig{Replicas: replicas}, acc.accounting()
 	acc.eachConfig(func(other *api.StreamConfig) bool {
 		if by.Together(c, other) {

@@ -74,7 +74,7 @@ func (f *farInterest) connect(edge, hub *bench) (*wire, error) {
 // interest starts or stops forwarding a subject to the hub.
 func (w *wire) interest(subj string, some bool) {
 	if old := w.fromEdge[subj]; old != nil {
-		w.edge.account.Unhandle(old)
+		w.edge.account.RemoveHandler(old)
 		delete(w.fromEdge, subj)
 	}
 	if !some {
@@ -109,10 +109,10 @@ func (f *farInterest) cut() {
 	<-w.toEdge.done
 	<-w.toHub.done
 	for _, sub := range w.fromHub {
-		w.hub.account.Unhandle(sub)
+		w.hub.account.RemoveHandler(sub)
 	}
 	for _, sub := range w.fromEdge {
-		w.edge.account.Unhandle(sub)
+		w.edge.account.RemoveHandler(sub)
 	}
 }
 
@@ -178,9 +178,9 @@ func (l *lane) carry(to *bench, m *core.Msg, subj string) {
 	reply, deliver, header, payload := string(m.Reply), string(m.Deliver), string(m.Header()), string(m.Payload())
 	l.add(func(p *core.Publisher) {
 		if deliver == "" { // it may be a request, which a link carries too
-			p.PublishFor(core.IntentServer, to.account, []byte(subj), []byte(reply), []byte(header), []byte(payload))
+			p.PublishWithIntent(core.IntentServer, to.account, []byte(subj), []byte(reply), []byte(header), []byte(payload))
 			return
 		}
-		p.PublishAs(to.account, []byte(subj), []byte(reply), []byte(deliver), []byte(header), []byte(payload))
+		p.PublishOutput(to.account, []byte(subj), []byte(reply), []byte(deliver), []byte(header), []byte(payload))
 	})
 }

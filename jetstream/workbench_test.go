@@ -173,7 +173,7 @@ func (in *inbox) close() {
 	defer in.bench.mu.Unlock()
 	delete(in.bench.inboxes, in.subject)
 	if in.sub != nil {
-		in.bench.account.Unhandle(in.sub)
+		in.bench.account.RemoveHandler(in.sub)
 	}
 }
 
@@ -215,7 +215,7 @@ func (in *inbox) poll() (message, bool) {
 
 // send publishes a message. It is on its way when send returns.
 func (b *bench) send(subj, reply, header string, payload []byte) bool {
-	ok := b.publish.PublishFor(core.IntentServer, b.account, []byte(subj), []byte(reply), []byte(header), payload)
+	ok := b.publish.PublishWithIntent(core.IntentServer, b.account, []byte(subj), []byte(reply), []byte(header), payload)
 	b.publish.EndBatch()
 	return ok
 }

@@ -27,12 +27,12 @@ const nonceBytes = 15
 func (m *Manager) Accept(nc net.Conn) {
 	c := m.newConn(nc, nil)
 	c.conn.SetNonce(rand.Text()[:nonceBytes])
-	if err := c.greet(nc); err != nil {
+	if err := c.sendInfoAndStartTLS(nc); err != nil {
 		c.log().Errorf("%s - TLS leafnode handshake error: %v", c.conn, err)
 		c.conn.Discard(protocol.TLSHandshakeFailure)
 		return
 	}
-	if !m.deps.Trust.Keeps(c.conn) {
+	if !m.deps.Trust.KeepIfTrusted(c.conn) {
 		c.conn.Discard(protocol.TLSHandshakeFailure)
 		return
 	}
@@ -41,15 +41,15 @@ func (m *Manager) Accept(nc net.Conn) {
 	c.conn.Serve()
 }
 
-// greet sends INFO and does the TLS handshake, in the configured order.
-func (c *Conn) greet(nc net.Conn) error {
+// sendInfoAndStartTLS sends INFO and does the TLS handshake, in the configured order.
+func (c *Conn) sendInfoAndStartTLS(nc net.Conn) error {
 	s := c.manager.settings()
 	secure := s.TLS
-	if netx.WebSocket(nc) {
+	if netx.IsWebSocket(nc) {
 		// A WebSocket connection has already done its TLS handshake, if it uses TLS.
 		secure = nil
 	}
-	line := c.firstInfo(c.offer(nc))
+	line := c.firstInfo(c.compressionOffer(nc))
 	first := secure != nil && s.HandshakeFirst
 	if first && s.TLSFallback > 0 {
 		peeked, isTLS, err := netx.PeekTLS(nc, s.TLSFallback)
@@ -81,11 +81,11 @@ func (c *Conn) greet(nc net.Conn) error {
 	return nil
 }
 
-// offer returns the compression mode to offer to a spoke. It offers none on a WebSocket connection, which has its own
+// compressionOffer returns the compression mode to offer to a spoke. It offers none on a WebSocket connection, which has its own
 // compression: nats-server would apply leafnode compression outside the WebSocket frames, and proxies could not read
 // the result. [leafnode.md 4]
-func (c *Conn) offer(nc net.Conn) string {
-	if netx.WebSocket(nc) {
+func (c *Conn) compressionOffer(nc net.Conn) string {
+	if netx.IsWebSocket(nc) {
 		return ""
 	}
 	return c.manager.settings().Compression.Mode
@@ -98,10 +98,10 @@ func (c *Conn) firstInfo(compression string) []byte {
 	return info.Marshal()
 }
 
-// negotiate handles the INFO with which a spoke requests compression, and starts compression if both sides agree. Any
+// negotiateCompression handles the INFO with which a spoke requests compression, and starts compression if both sides agree. Any
 // other INFO from a spoke is ignored. [L-17] [L-18]
-func (c *Conn) negotiate(arg []byte) error {
-	if c.negotiated || c.hello != nil || netx.WebSocket(c.conn.Transport()) {
+func (c *Conn) negotiateCompression(arg []byte) error {
+	if c.negotiated || c.peerConnect != nil || netx.IsWebSocket(c.conn.Transport()) {
 		return nil
 	}
 	c.negotiated = true
@@ -112,11 +112,11 @@ func (c *Conn) negotiate(arg []byte) error {
 	// A nats-server announces its max_payload only in this INFO, and only if it has a leafnode port.
 	c.conn.SetPeerLimits(info.MaxPayload, 0)
 	s := c.manager.settings().Compression
-	if c.mode, err = s.Choose(info.Compression); err != nil || !link.Compresses(c.mode) {
+	if c.compressionMode, err = s.Negotiate(info.Compression); err != nil || !link.Compresses(c.compressionMode) {
 		return err
 	}
 	c.conn.WrapTransport(nil, func(nc net.Conn) net.Conn { return c.compress(nc, s) })
-	c.conn.Reply(c.firstInfo(c.mode))
+	c.conn.Reply(c.firstInfo(c.compressionMode))
 	return nil
 }
 
@@ -132,8 +132,8 @@ func writeAll(nc net.Conn, line []byte, limit time.Duration) error {
 	return nc.SetWriteDeadline(time.Time{})
 }
 
-// sameCluster is the error that closes a leafnode connection between two servers with the same cluster name.
-var sameCluster = &protocol.Error{Text: "remote leafnode has same cluster name", Close: true, Reason: protocol.ClusterNamesIdentical}
+// errSameCluster is the error that closes a leafnode connection between two servers with the same cluster name.
+var errSameCluster = &protocol.Error{Text: "remote leafnode has same cluster name", Close: true, Reason: protocol.ClusterNamesIdentical}
 
 // handleConnect validates a spoke's CONNECT, and responds with INFO and all interest. It authenticates first,
 // so only a peer with valid credentials learns that it has the wrong port or cluster. [L-2] [L-19]
@@ -141,21 +141,21 @@ func (c *Conn) handleConnect(arg []byte) error {
 	if c.remote != nil || c.registered {
 		return nil
 	}
-	said, err := protocol.ParseLinkConnect(arg)
+	connect, err := protocol.ParseLinkConnect(arg)
 	if err != nil {
 		return err
 	}
-	if said.IsHub {
+	if connect.IsHub {
 		c.conn.BecomeSpoke()
 	}
-	if c.mode == "" {
-		c.mode = or(said.Compression, link.NotSupported)
+	if c.compressionMode == "" {
+		c.compressionMode = or(connect.Compression, link.NotSupported)
 	}
 	c.stopTimer()
-	c.hello = said
-	c.conn.SetConnect(&said.Connect)
-	c.conn.SetName(said.Name)
-	grant, err := c.manager.deps.Authenticate(c.conn, said)
+	c.peerConnect = connect
+	c.conn.SetConnect(&connect.Connect)
+	c.conn.SetName(connect.Name)
+	grant, err := c.manager.deps.Authenticate(c.conn, connect)
 	if err != nil {
 		c.log().Errorf("%s - authentication error: %v", c.conn, err)
 		if e, ok := errors.AsType[*protocol.Error](err); ok {
@@ -165,33 +165,33 @@ func (c *Conn) handleConnect(arg []byte) error {
 	}
 	own := c.manager.settings()
 	switch {
-	case said.Lang != "":
+	case connect.Lang != "":
 		return protocol.ErrWrongPortLeaf
-	case said.Gateway != "":
-		return link.Refuse(protocol.WrongGateway, "Rejecting connection from gateway %q on the leafnode port", said.Gateway)
-	case protocol.HasSeparator(said.Cluster):
+	case connect.Gateway != "":
+		return link.Refuse(protocol.WrongGateway, "Rejecting connection from gateway %q on the leafnode port", connect.Gateway)
+	case protocol.HasSeparator(connect.Cluster):
 		return link.Refuse(protocol.ProtocolViolation, "cluster name cannot contain spaces")
 	}
-	if cluster := c.manager.deps.Cluster(); cluster != "" && said.Cluster == cluster {
-		return sameCluster
+	if cluster := c.manager.deps.Cluster(); cluster != "" && connect.Cluster == cluster {
+		return errSameCluster
 	}
 	if err := c.conn.Bind(grant); err != nil {
 		return err
 	}
-	c.account, c.cluster, c.remoteAccount = grant.Account, said.Cluster, said.RemoteAccount
+	c.account, c.cluster, c.remoteAccount = grant.Account, connect.Cluster, connect.RemoteAccount
 	c.conn.SetRemoteAccount(c.remoteAccount)
-	c.isolated = own.Isolate || said.Isolate
+	c.isolated = own.Isolate || connect.Isolate
 	c.Parser.ConnectFirst = false
-	if err := c.setSpokePermissions(grant.Permissions, said); err != nil {
+	if err := c.setSpokePermissions(grant.Permissions, connect); err != nil {
 		return err
 	}
-	payload := cmp.Or(said.MaxPayload, c.conn.PeerMaxPayload())
-	c.conn.SetLink(protocol.AppendLeafMsg, said.Headers, said.Protocol >= trace.Level)
-	c.conn.SetRemoteIntents(said.Intents)
-	c.setPeerLimits(said.Version, payload, said.MaxControlLine)
+	payload := cmp.Or(connect.MaxPayload, c.conn.PeerMaxPayload())
+	c.conn.SetLink(protocol.AppendLeafMsg, connect.Headers, connect.Protocol >= trace.Level)
+	c.conn.SetRemoteIntents(connect.Intents)
+	c.setPeerLimits(connect.Version, payload, connect.MaxControlLine)
 	info := c.connectInfo(grant)
 	c.conn.Send(info.Marshal())
-	if isOlder(said.Version, own.MinVersion) {
+	if isOlder(connect.Version, own.MinVersion) {
 		return link.Refuse(protocol.MinimumVersionRequired, "connection rejected since minimum version required is %q", own.MinVersion)
 	}
 	return c.manager.register(c)
@@ -206,7 +206,7 @@ func (c *Conn) connectInfo(g *core.Grant) *protocol.Info {
 	if p := g.Permissions; p != nil {
 		r := p.Rules()
 		allow, none := subscribeRules(r)
-		info.Import = &protocol.SubjectPermission{Allow: allow, Deny: slices.Concat(plain(r.SubscribeDeny), none)}
+		info.Import = &protocol.SubjectPermission{Allow: allow, Deny: slices.Concat(plainSubjects(r.SubscribeDeny), none)}
 		info.Export = new(protocol.SubjectPermission)
 		// If the user may publish responses, announce no publish rules, because the spoke would apply them to
 		// responses too and not send those.
@@ -217,8 +217,8 @@ func (c *Conn) connectInfo(g *core.Grant) *protocol.Info {
 	return info
 }
 
-// plain returns the subjects of the permission rules that are not restricted to a queue group.
-func plain(rules []string) []string {
+// plainSubjects returns the subjects of the permission rules that are not restricted to a queue group.
+func plainSubjects(rules []string) []string {
 	var list []string
 	for _, r := range rules {
 		if f := strings.Fields(r); len(f) == 1 {
@@ -232,7 +232,7 @@ func plain(rules []string) []string {
 // leafnode protocol cannot express rules for queue groups, so they are left out. If only such rules exist, everything
 // is denied, because an empty allow list would allow every subject.
 func subscribeRules(r access.Rules) (allow, deny []string) {
-	if allow = plain(r.SubscribeAllow); len(allow) == 0 && len(r.SubscribeAllow) > 0 {
+	if allow = plainSubjects(r.SubscribeAllow); len(allow) == 0 && len(r.SubscribeAllow) > 0 {
 		return nil, []string{">"}
 	}
 	return allow, nil
@@ -241,17 +241,17 @@ func subscribeRules(r access.Rules) (allow, deny []string) {
 // setSpokePermissions sets the permissions of an accepted connection. It combines the user's permissions p, the
 // subjects that the spoke denies in its CONNECT, and the subjects that are denied because of the JetStream domains of
 // the two servers. [L-14] [L-16]
-func (c *Conn) setSpokePermissions(p *access.Permissions, said *protocol.LinkConnect) error {
-	both, outgoing := c.domainDenials(c.account, said.Domain, false)
+func (c *Conn) setSpokePermissions(p *access.Permissions, connect *protocol.LinkConnect) error {
+	both, outgoing := c.domainDenials(c.account, connect.Domain, false)
 	var rules access.Rules
 	if p != nil {
 		rules = p.Rules()
 	}
 	allow, none := subscribeRules(rules)
-	sending := access.Rules{PublishAllow: allow, PublishDeny: slices.Concat(said.DenyPub, both, outgoing, none)}
+	sending := access.Rules{PublishAllow: allow, PublishDeny: slices.Concat(connect.DenyPub, both, outgoing, none)}
 	denied := rules.PublishDeny
 	rules.PublishDeny = slices.Concat(denied, both)
-	rules.SubscribeDeny = slices.Concat(rules.SubscribeDeny, both, said.DenyPub)
+	rules.SubscribeDeny = slices.Concat(rules.SubscribeDeny, both, connect.DenyPub)
 	if c.Spoke() {
 		rules = reverseRules(rules)
 	}
@@ -263,7 +263,7 @@ func (c *Conn) setSpokePermissions(p *access.Permissions, said *protocol.LinkCon
 	if err := c.setPermissions(rules); err != nil {
 		return err
 	}
-	return c.setAPIRules(denied, said.JetStream || said.Domain != "")
+	return c.setAPIRules(denied, connect.JetStream || connect.Domain != "")
 }
 
 // setPermissions compiles the rules r and stores them in c.permissions and c.receivePermissions. If this server is
@@ -272,7 +272,7 @@ func (c *Conn) setPermissions(r access.Rules) error {
 	sends := r
 	if c.Spoke() {
 		allow, none := subscribeRules(r)
-		sends = access.Rules{PublishAllow: allow, PublishDeny: append(plain(r.SubscribeDeny), none...), Responses: r.Responses}
+		sends = access.Rules{PublishAllow: allow, PublishDeny: append(plainSubjects(r.SubscribeDeny), none...), Responses: r.Responses}
 	}
 	coming, err := access.NewPermissions(sends)
 	if err != nil {
@@ -299,7 +299,7 @@ func (c *Conn) setPermissions(r access.Rules) error {
 // swapped.
 func reverseRules(r access.Rules) access.Rules {
 	return access.Rules{
-		PublishAllow: plain(r.SubscribeAllow), PublishDeny: plain(r.SubscribeDeny), SubscribeAllow: r.PublishAllow, SubscribeDeny: r.PublishDeny,
+		PublishAllow: plainSubjects(r.SubscribeAllow), PublishDeny: plainSubjects(r.SubscribeDeny), SubscribeAllow: r.PublishAllow, SubscribeDeny: r.PublishDeny,
 		Responses: r.Responses,
 	}
 }

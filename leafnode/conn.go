@@ -21,12 +21,12 @@ const addedHeaderBytes = 4 << 10
 // Conn is a leafnode connection. It implements the leafnode protocol on top of a core.Conn.
 type Conn struct {
 	// Immutable after the handshake.
-	conn       *core.Conn
-	manager    *Manager
-	remote     *Remote    // the remote that was dialed; nil for an accepted connection
-	mode       string     // compression mode, as negotiated
-	compressed *link.Conn // nil without compression
-	dialer     *dialer    // the dialer of remote; its goroutine runs the read loop
+	conn            *core.Conn
+	manager         *Manager
+	remote          *Remote    // the remote that was dialed; nil for an accepted connection
+	compressionMode string     // compression mode, as negotiated
+	compressed      *link.Conn // nil without compression
+	dialer          *dialer    // the dialer of remote; its goroutine runs the read loop
 
 	// Set on registration and immutable from then on.
 	account       *core.Account
@@ -40,16 +40,16 @@ type Conn struct {
 
 	// Owned by the read loop.
 	core.Operations
-	registered bool
-	negotiated bool // compression has been negotiated
-	hello      *protocol.LinkConnect
-	retryAfter time.Duration // pause before the hub is dialed again; 0 for the default
-	requesters requesters
+	registered  bool
+	negotiated  bool // compression has been negotiated
+	peerConnect *protocol.LinkConnect
+	retryAfter  time.Duration // pause before the hub is dialed again; 0 for the default
+	requestInfo requestInfoCorrector
 	// mappedPermissions holds the subjects that the configuration denies the other server, not including those that
 	// are denied because of JetStream domains. JetStream API requests in the system account are checked against it
 	// after subject mappings have been applied.
 	mappedPermissions *access.Permissions
-	peerExtends       bool // the other server has JetStream, a domain, or interest in the JetStream API
+	peerUsesJetStream bool // the other server has JetStream, a domain, or interest in the JetStream API
 
 	// permissions determines which interest is exchanged with the other server. receivePermissions determines which
 	// messages the other server may send to this server. Both may be read from any goroutine.
@@ -84,12 +84,12 @@ func (c *Conn) Compression() string {
 	if c.compressed != nil {
 		return c.compressed.Level()
 	}
-	return c.mode
+	return c.compressionMode
 }
 
 // compress wraps a connection in the negotiated compression.
 func (c *Conn) compress(nc net.Conn, s link.Compression) net.Conn {
-	c.compressed = link.NewConn(nc, c.mode, s)
+	c.compressed = link.NewConn(nc, c.compressionMode, s)
 	return c.compressed
 }
 
@@ -116,7 +116,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	case protocol.OpPong:
 		c.conn.NotePong()
 		if c.compressed != nil {
-			c.compressed.Measured(c.conn.RTT())
+			c.compressed.RecordRTT(c.conn.RTT())
 		}
 	case protocol.OpConnect:
 		return c.handleConnect(p.Arg)
@@ -131,7 +131,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 // Refused logs input that the parser refused. If the input is a message that exceeds max_payload, Refused also counts
 // it as dropped. Such messages are not traced.
 func (c *Conn) Refused(err error, p *protocol.Parser) {
-	link.LogRefused(c.log(), c.conn, err, p)
+	link.LogParseError(c.log(), c.conn, err, p)
 	if errors.Is(err, protocol.ErrMaxPayload) && c.registered {
 		c.conn.Publisher().DropTooLarge(c.account, p.Subject)
 	}
@@ -154,7 +154,7 @@ func (c *Conn) handleErr(text string) {
 	text = strings.Trim(text, "'")
 	c.log().Errorf("%s - Leafnode Error '%s'", c.conn, text)
 	switch {
-	case strings.Contains(text, "Loop detected"), strings.Contains(text, sameCluster.Text):
+	case strings.Contains(text, "Loop detected"), strings.Contains(text, errSameCluster.Text):
 		c.retryAfter = longPause
 	case strings.Contains(text, "minimum version required"):
 		c.retryAfter = versionPause

@@ -15,10 +15,10 @@ var (
 	groupSubjects  = []string{"$JSC.>", "$NRG.>"}
 )
 
-// meetsOtherMetaGroup reports whether this server and its hub each belong to a midge JetStream cluster. Two such
+// hubHasSeparateMetaGroup reports whether this server and its hub each belong to a midge JetStream cluster. Two such
 // clusters never form a single meta group, so both would respond to every API request. The problem does not arise if
 // the hub is a nats-server, because midge then goes into standby.
-func (c *Conn) meetsOtherMetaGroup(hub *protocol.Info) bool {
+func (c *Conn) hubHasSeparateMetaGroup(hub *protocol.Info) bool {
 	has := c.manager.deps.HasMetaGroup
 	return hub.Intents && hub.JetStream && hub.Cluster != "" && has != nil && has()
 }

@@ -10,20 +10,20 @@ func (d *dialer) newFailover(c *Conn, serverID string) *link.Failover {
 	return &link.Failover{
 		Conn: c.conn, ServerID: serverID,
 		Addresses: func() (list []string) {
-			for _, u := range *d.known.Load() {
+			for _, u := range *d.knownURLs.Load() {
 				list = append(list, address(u))
 			}
 			return list
 		},
-		Greet:  func(a string) string { return d.greet(c.remote, a) },
+		Greet:  func(a string) string { return d.probeServerID(c.remote, a) },
 		Prefer: func(a string) { d.preferred.Store(&a) },
 	}
 }
 
-// greet implements link.Failover.Greet: it connects to the address a, using the timeouts of the remote r, and returns
+// probeServerID implements link.Failover.Greet: it connects to the address a, using the timeouts of the remote r, and returns
 // the server ID in the INFO that it receives, or "" on failure. It sends no credentials.
-func (d *dialer) greet(r *Remote, a string) (serverID string) {
-	urls := *d.known.Load()
+func (d *dialer) probeServerID(r *Remote, a string) (serverID string) {
+	urls := *d.knownURLs.Load()
 	i := indexOfAddress(urls, a)
 	if i < 0 {
 		return ""

@@ -21,14 +21,14 @@ type Identity func(nonce []byte) (jwt, nkey, sig string, err error)
 func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 	m, r := c.manager, c.remote
 	own := m.deps.Info()
-	said := protocol.LinkConnect{
+	connect := protocol.LinkConnect{
 		ServerID: own.ServerID, Cluster: m.deps.Cluster(), IsHub: r.Hub, DenyPub: r.DenyImports,
-		Domain: own.Domain, JetStream: own.JetStream, Isolate: r.RequestIsolation, Compression: c.mode, RemoteAccount: r.Account,
+		Domain: own.Domain, JetStream: own.JetStream, Isolate: r.RequestIsolation, Compression: c.compressionMode, RemoteAccount: r.Account,
 		Intents: true,
 	}
-	said.Name, said.Version, said.Headers, said.Protocol = own.ServerName, own.Version, true, trace.Level
-	said.MaxPayload, said.MaxControlLine = c.conn.MaxPayload(), protocol.AnnouncedControlLine(m.settings().MaxControlLine)
-	if err := c.addCredentials(&said, info, u); err != nil {
+	connect.Name, connect.Version, connect.Headers, connect.Protocol = own.ServerName, own.Version, true, trace.Level
+	connect.MaxPayload, connect.MaxControlLine = c.conn.MaxPayload(), protocol.AnnouncedControlLine(m.settings().MaxControlLine)
+	if err := c.addCredentials(&connect, info, u); err != nil {
 		return err
 	}
 	if err := c.conn.Bind(&core.Grant{Account: c.account}); err != nil {
@@ -39,7 +39,7 @@ func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 	c.conn.SetLink(protocol.AppendLeafMsg, info.Headers, info.Proto >= trace.Level)
 	c.conn.SetRemoteIntents(info.Intents)
 	c.setPeerLimits(info.Version, info.MaxPayload, info.MaxControlLine)
-	c.conn.Send(said.Marshal())
+	c.conn.Send(connect.Marshal())
 	if !info.InfoOnConnect {
 		return c.applyHubPermissions(info)
 	}
@@ -65,10 +65,10 @@ func (c *Conn) setPeerLimits(version string, maxPayload int64, maxControlLine in
 
 // addCredentials adds credentials to a CONNECT: the key and signature from the remote's Identity, if it has one, and
 // also the user and password or token from the URL. [L-5]
-func (c *Conn) addCredentials(said *protocol.LinkConnect, info *protocol.Info, u *url.URL) error {
+func (c *Conn) addCredentials(connect *protocol.LinkConnect, info *protocol.Info, u *url.URL) error {
 	if id := c.remote.Identity; id != nil {
 		var err error
-		if said.JWT, said.NKey, said.Sig, err = id([]byte(info.Nonce)); err != nil {
+		if connect.JWT, connect.NKey, connect.Sig, err = id([]byte(info.Nonce)); err != nil {
 			return err
 		}
 	}
@@ -82,10 +82,10 @@ func (c *Conn) addCredentials(said *protocol.LinkConnect, info *protocol.Info, u
 	if user == nil {
 		return nil
 	}
-	said.User = user.Username()
+	connect.User = user.Username()
 	var with bool
-	if said.Pass, with = user.Password(); !with {
-		said.Token = said.User
+	if connect.Pass, with = user.Password(); !with {
+		connect.Token = connect.User
 	}
 	return nil
 }
@@ -94,7 +94,7 @@ func (c *Conn) addCredentials(said *protocol.LinkConnect, info *protocol.Info, u
 // addresses or the permissions change. A spoke sends an INFO only to negotiate compression. [L-15]
 func (c *Conn) handleInfo(arg []byte) error {
 	if c.remote == nil {
-		return c.negotiate(arg)
+		return c.negotiateCompression(arg)
 	}
 	info, err := protocol.ParseInfo(arg)
 	if err != nil {
@@ -122,7 +122,7 @@ func (c *Conn) applyHubPermissions(info *protocol.Info) error {
 	if info.Export != nil {
 		r.PublishAllow, r.PublishDeny = info.Export.Allow, info.Export.Deny
 	}
-	both, outgoing := c.domainDenials(c.account, info.Domain, c.meetsOtherMetaGroup(info))
+	both, outgoing := c.domainDenials(c.account, info.Domain, c.hubHasSeparateMetaGroup(info))
 	denied := slices.Concat(r.SubscribeDeny, c.remote.DenyImports)
 	r.SubscribeDeny = slices.Concat(denied, both)
 	r.PublishDeny = slices.Concat(r.PublishDeny, c.remote.DenyExports, both, outgoing)
@@ -137,7 +137,7 @@ func (c *Conn) applyHubPermissions(info *protocol.Info) error {
 	if err := c.setPermissions(r); err != nil {
 		return err
 	}
-	if err := c.setAPIRules(plain(denied), info.JetStream || info.Domain != ""); err != nil {
+	if err := c.setAPIRules(plainSubjects(denied), info.JetStream || info.Domain != ""); err != nil {
 		return err
 	}
 	c.conn.SetSendPermissions(sending)

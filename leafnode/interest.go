@@ -37,7 +37,7 @@ func (m *Manager) GatewayInterestChanged(account string, i link.Interest, by int
 		m.countGatewayInterest(account, i, by)
 		return
 	}
-	acc.HoldInterest(func() {
+	acc.WithInterestLock(func() {
 		m.countGatewayInterest(account, i, by)
 		for _, c := range m.connsOf(acc) {
 			if !c.Spoke() {
@@ -79,14 +79,14 @@ func (c *Conn) shouldAnnounce(s *core.Subscription) bool {
 	if c.isolated && (o.Kind().IsLeafnode() || s.Origin() != "") {
 		return false
 	}
-	return c.conn.Kind().HearsOf(o.Kind())
+	return c.conn.Kind().ReceivesInterestFrom(o.Kind())
 }
 
 // countInterest adjusts the count of an interest in c.sent, and sends LS+ or LS- if the change matters to the other
 // server.
 func (c *Conn) countInterest(i link.Interest, by int32) {
 	before, now := c.sent.Add(i, by)
-	if !i.Changed(before, now) {
+	if !i.NeedsUpdate(before, now) {
 		return
 	}
 	if line := c.appendInterest(nil, i, now); len(line) > 0 {
@@ -97,28 +97,28 @@ func (c *Conn) countInterest(i link.Interest, by int32) {
 // EachSentInterest calls f for each interest that was sent to the other server. For a queue group, n is the number of
 // members.
 func (c *Conn) EachSentInterest(f func(i link.Interest, n int32)) {
-	c.account.HoldInterest(func() {
+	c.account.WithInterestLock(func() {
 		for i, n := range c.sent {
-			if !c.mayNotSubscribe(i) && !c.isIgnoredThere(i) {
+			if !c.withholdsInterest(i) && !c.isIgnoredBySpoke(i) {
 				f(i, n)
 			}
 		}
 	})
 }
 
-// mayNotSubscribe reports whether an interest must not be sent to the other server. That is the case for replication
+// withholdsInterest reports whether an interest must not be sent to the other server. That is the case for replication
 // subjects, because leafnodes take no part in replication. If this server is the spoke, it is also the case for
 // subjects that it may not subscribe to. [leafnode.md 7.2] [P-32]
-func (c *Conn) mayNotSubscribe(i link.Interest) bool {
+func (c *Conn) withholdsInterest(i link.Interest) bool {
 	if strings.HasPrefix(i.Subject, core.ReplicationPrefix) {
 		return true
 	}
 	return c.Spoke() && !isServerSubject(i.Subject) && !maySubscribe(c.permissions.Load(), i.Subject, i.Queue)
 }
 
-// isIgnoredThere reports whether the other server is a spoke that ignores an interest, because it is not allowed to
+// isIgnoredBySpoke reports whether the other server is a spoke that ignores an interest, because it is not allowed to
 // publish to the subject.
-func (c *Conn) isIgnoredThere(i link.Interest) bool {
+func (c *Conn) isIgnoredBySpoke(i link.Interest) bool {
 	p := c.permissions.Load()
 	return !c.Spoke() && p != nil && !isServerSubject(i.Subject) && !subject.HasWildcard(i.Subject) && !p.MayPublish([]byte(i.Subject))
 }
@@ -137,9 +137,9 @@ func (c *Conn) Accounts() string {
 }
 
 // appendInterest appends an LS+ line to dst if n is positive, and an LS- line otherwise. For a queue group, n is the
-// number of members. It appends nothing for an interest that must not be sent; see mayNotSubscribe. [leafnode.md 7.2]
+// number of members. It appends nothing for an interest that must not be sent; see withholdsInterest. [leafnode.md 7.2]
 func (c *Conn) appendInterest(dst []byte, i link.Interest, n int32) []byte {
-	if c.mayNotSubscribe(i) {
+	if c.withholdsInterest(i) {
 		return dst
 	}
 	in := &protocol.Interest{Subject: i.Subject, Queue: i.Queue, Weight: int(n)}
@@ -207,10 +207,10 @@ func (c *Conn) checkInterest(subj, queue string) (ignored bool, err error) {
 // addInterest handles an LS+ line, with which the other server announces a subscription. [leafnode.md 7.3]
 func (c *Conn) addInterest(p *protocol.Parser) error {
 	if !c.registered {
-		return errUnbound
+		return errHandshakeIncomplete
 	}
 	subj := string(p.Subject)
-	if c.manager.ownLoop(c.account, p.Subject) {
+	if c.manager.isOwnLoopSubject(c.account, p.Subject) {
 		return c.closeForLoop()
 	}
 	if ignored, err := c.checkInterest(subj, string(p.Queue)); ignored {
@@ -240,5 +240,5 @@ func (c *Conn) closeForLoop() error {
 	return link.Refuse(protocol.ProtocolViolation, "%s", text)
 }
 
-// errUnbound is the error for interest or messages that arrive before the handshake is complete.
-var errUnbound = &protocol.Error{Text: protocol.ErrAuthorization.Text, Close: true, Reason: protocol.ProtocolViolation}
+// errHandshakeIncomplete is the error for interest or messages that arrive before the handshake is complete.
+var errHandshakeIncomplete = &protocol.Error{Text: protocol.ErrAuthorization.Text, Close: true, Reason: protocol.ProtocolViolation}

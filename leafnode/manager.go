@@ -24,7 +24,7 @@ type Deps struct {
 	// sent to the spoke. [leafnode.md 5]
 	Authenticate func(c *core.Conn, said *protocol.LinkConnect) (*core.Grant, error)
 	// Trust checks another server's certificate against the current options. It may be nil.
-	Trust link.Trust
+	Trust link.TrustCheck
 	// Account returns the local account that a remote is bound to. It may block while the account's JWT is fetched.
 	Account func(name string) (*core.Account, error)
 	// WebURLs returns the WebSocket addresses at which spokes can reach this cluster. It may be nil.
@@ -46,9 +46,9 @@ type Deps struct {
 // Manager manages all leafnode connections of a server, both to hubs and from spokes.
 type Manager struct {
 	*link.Acceptor
-	deps    Deps
-	current atomic.Pointer[Settings]
-	linked  atomic.Bool // set once any leafnode has registered
+	deps       Deps
+	current    atomic.Pointer[Settings]
+	everLinked atomic.Bool // set once any leafnode has registered
 
 	mu sync.Mutex // guards the fields below
 	// advertised is the list of addresses that was most recently sent to the spokes.
@@ -91,7 +91,7 @@ func (m *Manager) Listen() error {
 // Start serves the leafnode port and dials the configured hubs.
 func (m *Manager) Start() {
 	if m.settings().Listen {
-		m.deps.Broker.Log().Noticef("Listening for leafnode connections on %s", netx.Join(m.settings().Host, m.Port()))
+		m.deps.Broker.Log().Noticef("Listening for leafnode connections on %s", netx.JoinHostPort(m.settings().Host, m.Port()))
 		m.Serve("leafnode", m.Accept)
 	}
 	m.mu.Lock()
@@ -115,7 +115,7 @@ func (m *Manager) Peers() []*Conn {
 
 // connsOf lists the leafnodes that are bound to an account.
 func (m *Manager) connsOf(acc *core.Account) []*Conn {
-	if !m.linked.Load() {
+	if !m.everLinked.Load() {
 		return nil
 	}
 	m.mu.Lock()
@@ -146,8 +146,8 @@ func (m *Manager) loopSubject(acc *core.Account) (string, error) {
 	return s, acc.AddLoopProbe(s)
 }
 
-// ownLoop reports whether a subject is the account's own loop detection subject.
-func (m *Manager) ownLoop(acc *core.Account, subject []byte) bool {
+// isOwnLoopSubject reports whether a subject is the account's own loop detection subject.
+func (m *Manager) isOwnLoopSubject(acc *core.Account, subject []byte) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.loops[acc] == string(subject)
@@ -190,11 +190,11 @@ func (m *Manager) info() *protocol.Info {
 	i := m.deps.Info()
 	i.Intents = true
 	i.Proto, i.MaxControlLine = trace.Level, protocol.AnnouncedControlLine(m.settings().MaxControlLine)
-	i.Host, i.Port = netx.Public(m.settings().Host, m.settings().Advertise, m.Port())
+	i.Host, i.Port = netx.PublicAddress(m.settings().Host, m.settings().Advertise, m.Port())
 	i.Headers, i.AuthRequired, i.InfoOnConnect = true, true, true
 	i.TLSRequired = m.settings().TLS != nil
 	i.TLSVerify = i.TLSRequired && m.settings().TLS.ClientCAs != nil
-	i.IP = netx.Join(i.Host, i.Port)
+	i.IP = netx.JoinHostPort(i.Host, i.Port)
 	i.LeafURLs = []string{i.IP}
 	if m.deps.OtherURLs != nil {
 		for _, u := range m.deps.OtherURLs() {

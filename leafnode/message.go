@@ -21,7 +21,7 @@ var (
 // handleMessage handles a message from the other server.
 func (c *Conn) handleMessage(p *protocol.Parser) error {
 	if !c.registered {
-		return errUnbound
+		return errHandshakeIncomplete
 	}
 	return link.Receive(c.conn, c.account, p, c)
 }
@@ -41,12 +41,12 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 		// Correct the account in the request info header, with two exceptions. Connections of the system account are
 		// trusted. So is a hub for messages without a reply subject, which keep their original sender, as in
 		// nats-server. [L-30]
-		c.requesters.correctAccount(m)
+		c.requestInfo.correctAccount(m)
 	}
-	if c.mayReceive(m.Subject) || c.conn.MayAnswer(m.Subject) {
+	if c.mayReceive(m.Subject) || c.conn.MayRespond(m.Subject) {
 		sent := m.Subject
 		why, lost := c.applyMappings(m)
-		if system && !lost && !c.admitSystem(m, sent) {
+		if system && !lost && !c.admitSystemMessage(m, sent) {
 			// Drop the message but keep the connection open, because the other server does not know this server's
 			// mappings.
 			why, lost = drops.PublishDenied, true
@@ -85,7 +85,7 @@ func (c *Conn) applyMappings(m *core.Msg) (why drops.Reason, lost bool) {
 	if !matched || lost {
 		return drops.Mapping, lost
 	}
-	if c.conn.Broker().Outgrows(m.Subject, to) {
+	if c.conn.Broker().SubjectGrewTooLong(m.Subject, to) {
 		return drops.SubjectTooLong, true
 	}
 	if m.Trace != nil {
@@ -98,7 +98,7 @@ func (c *Conn) applyMappings(m *core.Msg) (why drops.Reason, lost bool) {
 // mayTrace reports whether the other server may use dest as a trace destination, which requires that it may publish
 // to dest. If not, mayTrace sends that server a permissions error. [T-14]
 func (c *Conn) mayTrace(dest string) bool {
-	if link.ReservedForTraces(dest, c.account, c.manager.deps.System()) || !c.mayReceive([]byte(dest)) {
+	if link.IsForbiddenTraceDest(dest, c.account, c.manager.deps.System()) || !c.mayReceive([]byte(dest)) {
 		c.conn.ReplyErr(protocol.PublishViolation(dest))
 		return false
 	}

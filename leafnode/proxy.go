@@ -27,12 +27,12 @@ const maxProxyResponse = 32 << 10
 
 // dial opens a connection to the hub at u, through the remote's proxy if it has one.
 func (d *dialer) dial(u *url.URL) (net.Conn, error) {
-	network, limit, p := d.manager.settings().Network, or(d.remote.DialTimeout, defaultDial), d.remote.Proxy
+	network, limit, p := d.manager.settings().Network, or(d.remote.DialTimeout, defaultDialTimeout), d.remote.Proxy
 	to := address(u)
 	if p != nil {
 		to = p.Address
 	}
-	host, port, err := netx.HostPort(to, defaultPort)
+	host, port, err := netx.SplitHostPort(to, defaultPort)
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func (d *dialer) dial(u *url.URL) (net.Conn, error) {
 
 // connect asks the proxy for a tunnel to a hub. [RFC 9110 9.3.6]
 func (p *Proxy) connect(nc net.Conn, hub string) error {
-	if err := nc.SetDeadline(time.Now().Add(or(p.Timeout, defaultProxy))); err != nil {
+	if err := nc.SetDeadline(time.Now().Add(or(p.Timeout, defaultProxyTimeout))); err != nil {
 		return err
 	}
 	req := &http.Request{Method: http.MethodConnect, URL: &url.URL{Opaque: hub}, Host: hub, Header: make(http.Header)}
@@ -61,7 +61,7 @@ func (p *Proxy) connect(nc net.Conn, hub string) error {
 	if err := req.Write(nc); err != nil {
 		return err
 	}
-	resp, err := http.ReadResponse(bufio.NewReader(io.LimitReader(byteByByte{nc}, maxProxyResponse)), req)
+	resp, err := http.ReadResponse(bufio.NewReader(io.LimitReader(oneByteReader{nc}, maxProxyResponse)), req)
 	switch {
 	case err != nil:
 		return err
@@ -71,9 +71,9 @@ func (p *Proxy) connect(nc net.Conn, hub string) error {
 	return nc.SetDeadline(time.Time{})
 }
 
-// byteByByte is a reader that keeps a bufio.Reader from reading ahead. The bytes that follow a proxy's response come
+// oneByteReader is a reader that keeps a bufio.Reader from reading ahead. The bytes that follow a proxy's response come
 // from the hub, and must stay unread.
-type byteByByte struct{ io.Reader }
+type oneByteReader struct{ io.Reader }
 
 // Read reads at most one byte.
-func (r byteByByte) Read(b []byte) (int, error) { return r.Reader.Read(b[:min(len(b), 1)]) }
+func (r oneByteReader) Read(b []byte) (int, error) { return r.Reader.Read(b[:min(len(b), 1)]) }

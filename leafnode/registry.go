@@ -40,7 +40,7 @@ func (m *Manager) register(c *Conn) error {
 			lines = c.appendInterest(lines, i, n)
 		}
 		c.conn.Send(lines)
-		m.linked.Store(true)
+		m.everLinked.Store(true)
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		for _, o := range m.peers[c.account] {
@@ -57,7 +57,7 @@ func (m *Manager) register(c *Conn) error {
 	c.log().Noticef("%s - Leafnode connection created for account: %s ", c.conn, c.account.Name())
 	c.conn.EstimateRTT()
 	c.conn.StartPing(m.settings().PingInterval, m.settings().PingMax, true)
-	c.conn.Opened()
+	c.conn.NotifyOpened()
 	return nil
 }
 

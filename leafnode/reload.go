@@ -29,7 +29,7 @@ func (m *Manager) Apply(next *Settings) {
 	for _, d := range before {
 		d.stop()
 	}
-	if !old.Compression.Same(next.Compression) {
+	if !old.Compression.Equal(next.Compression) {
 		m.reconnectSpokes()
 	}
 }

@@ -7,16 +7,16 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// requesters corrects the account in the request info header of messages from the other server. Only the read loop
+// requestInfoCorrector corrects the account in the request info header of messages from the other server. Only the read loop
 // may use it.
-type requesters struct {
+type requestInfoCorrector struct {
 	claimed   []byte // the last header value received, cached because it tends to repeat
 	corrected string
 }
 
 // correctAccount replaces the account in a message's request info header with the account that the message arrived
 // in, because whoever runs a leafnode could claim any account. The other fields of the header are kept. [L-30]
-func (r *requesters) correctAccount(m *core.Msg) {
+func (r *requestInfoCorrector) correctAccount(m *core.Msg) {
 	if m.HdrLen == 0 || !protocol.HasIdentity(m.Header(), protocol.RequestInfoHeader) {
 		return
 	}

@@ -26,7 +26,7 @@ type Settings struct {
 	Compression    link.Compression
 	Isolate        bool // do not send spokes the interest of other leafnodes
 	Reconnect      time.Duration
-	Reports        link.Reports // how often failed connection attempts are logged
+	Reports        link.FailureLogPolicy // how often failed connection attempts are logged
 	PingInterval   time.Duration
 	PingMax        int
 	MaxControlLine int
@@ -68,13 +68,13 @@ type Remote struct {
 
 // The default timeouts and delays, as specified in leafnode.md 2 and 6.
 const (
-	defaultAuthTimeout = 2 * time.Second
-	defaultTLSTimeout  = 2 * time.Second
-	defaultReconnect   = time.Second
-	defaultDial        = time.Second
-	defaultFirstInfo   = time.Second
-	defaultProxy       = 5 * time.Second
-	connectInfoTimeout = 2 * time.Second
+	defaultAuthTimeout      = 2 * time.Second
+	defaultTLSTimeout       = 2 * time.Second
+	defaultReconnect        = time.Second
+	defaultDialTimeout      = time.Second
+	defaultFirstInfoTimeout = time.Second
+	defaultProxyTimeout     = 5 * time.Second
+	connectInfoTimeout      = 2 * time.Second
 )
 
 func or[T comparable](v, otherwise T) T {

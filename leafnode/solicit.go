@@ -31,7 +31,7 @@ type dialer struct {
 	latest  atomic.Pointer[Remote] // settings for the next attempt; nil once a reload removes the remote
 	conn    atomic.Pointer[Conn]   // the most recent connection
 
-	known     atomic.Pointer[[]*url.URL] // a copy of urls, for the failover
+	knownURLs atomic.Pointer[[]*url.URL] // a copy of urls, for the failover
 	preferred atomic.Pointer[string]     // the address that the failover has chosen for the next attempt
 
 	// Owned by run.
@@ -57,13 +57,13 @@ func (m *Manager) newDialer(r *Remote) *dialer {
 		rand.Shuffle(len(d.urls), func(i, j int) { d.urls[i], d.urls[j] = d.urls[j], d.urls[i] })
 	}
 	d.latest.Store(r)
-	d.known.Store(&r.URLs)
+	d.knownURLs.Store(&r.URLs)
 	return d
 }
 
 // run dials until the manager stops or the remote is removed.
 func (d *dialer) run() {
-	d.manager.KeepConnected(d, func() link.Reports { return d.manager.settings().Reports })
+	d.manager.KeepConnected(d, func() link.FailureLogPolicy { return d.manager.settings().Reports })
 }
 
 // Connect makes one connection and serves it until it ends.
@@ -101,8 +101,8 @@ func (d *dialer) NextAttempt(failures int) (pause time.Duration, again bool) {
 	return d.pause, true
 }
 
-// next returns the address to dial in the next attempt. [L-21]
-func (d *dialer) next() *url.URL {
+// nextURL returns the address to dial in the next attempt. [L-21]
+func (d *dialer) nextURL() *url.URL {
 	if d.current != nil && len(d.urls) > 1 && d.current == d.urls[0] {
 		d.urls = append(d.urls[1:], d.current)
 	}
@@ -121,7 +121,7 @@ func (d *dialer) addDiscovered(info *protocol.Info) {
 		return
 	}
 	scheme, path, addrs := "nats-leaf", "", info.LeafURLs
-	if known := d.remote.URLs[0]; overWeb(known) {
+	if known := d.remote.URLs[0]; isWebSocketURL(known) {
 		scheme, path, addrs = known.Scheme, known.Path, info.WSConnectURLs
 	}
 	var urls []*url.URL
@@ -131,7 +131,7 @@ func (d *dialer) addDiscovered(info *protocol.Info) {
 		}
 	}
 	d.urls = append(urls, d.remote.URLs...)
-	d.known.Store(new(slices.Clone(d.urls)))
+	d.knownURLs.Store(new(slices.Clone(d.urls)))
 }
 
 func indexOfAddress(urls []*url.URL, a string) int {
@@ -146,11 +146,11 @@ func address(u *url.URL) string {
 	case "wss":
 		port = 443
 	}
-	host, port, err := netx.HostPort(u.Host, port)
+	host, port, err := netx.SplitHostPort(u.Host, port)
 	if err != nil {
 		return u.Host
 	}
-	return netx.Join(host, port)
+	return netx.JoinHostPort(host, port)
 }
 
 // connect makes one connection and serves it until it ends. It returns an error if no connection could be
@@ -159,7 +159,7 @@ func (d *dialer) connect() (*Conn, error) {
 	if d.remote = d.latest.Load(); d.remote == nil {
 		return nil, link.ErrUnwanted
 	}
-	u := d.next()
+	u := d.nextURL()
 	acc, err := d.manager.deps.Account(d.remote.Account)
 	if err != nil {
 		return nil, fmt.Errorf("local account %q: %w", d.remote.Account, err)
@@ -189,9 +189,9 @@ func (d *dialer) connect() (*Conn, error) {
 	if tc != nc {
 		c.conn.SetTransport(tc)
 	}
-	if !d.manager.deps.Trust.Keeps(c.conn) {
+	if !d.manager.deps.Trust.KeepIfTrusted(c.conn) {
 		c.conn.Discard(protocol.TLSHandshakeFailure)
-		return nil, errDistrusted
+		return nil, errHubUntrusted
 	}
 	d.addDiscovered(info)
 	if err := c.sendConnect(info, u); err != nil {
@@ -210,29 +210,29 @@ func (d *dialer) connect() (*Conn, error) {
 // If compression is enabled, the hub sends its INFO again, compressed. [leafnode.md 3]
 func (c *Conn) negotiateWithHub(info *protocol.Info, nc net.Conn) (*protocol.Info, net.Conn, error) {
 	s, r := c.remote.Compression, c.remote
-	if netx.WebSocket(nc) {
-		c.mode = link.Off // [leafnode.md 4]
+	if netx.IsWebSocket(nc) {
+		c.compressionMode = link.Off // [leafnode.md 4]
 		return info, nc, nil
 	}
 	var err error
-	if c.mode, err = s.Choose(info.Compression); err != nil || !link.Compresses(c.mode) {
+	if c.compressionMode, err = s.Negotiate(info.Compression); err != nil || !link.Compresses(c.compressionMode) {
 		return info, nc, err
 	}
 	own := c.manager.info()
-	own.ClientID, own.Compression = c.conn.ID(), c.mode
+	own.ClientID, own.Compression = c.conn.ID(), c.compressionMode
 	if err := writeAll(nc, own.Marshal(), or(c.manager.settings().WriteDeadline, defaultAuthTimeout)); err != nil {
 		return nil, nil, err
 	}
 	nc = c.compress(nc, s)
-	info, err = link.ReadInfo(nc, or(r.FirstInfoTimeout, defaultFirstInfo))
+	info, err = link.ReadInfo(nc, or(r.FirstInfoTimeout, defaultFirstInfoTimeout))
 	return info, nc, err
 }
 
 // errHandshake marks the errors of the TLS handshake.
 var errHandshake = errors.New("tls handshake")
 
-// errDistrusted is returned if a reload during the handshake has made the hub's certificate untrusted.
-var errDistrusted = errors.New("the hub's certificate is no longer trusted")
+// errHubUntrusted is returned if a reload during the handshake has made the hub's certificate untrusted.
+var errHubUntrusted = errors.New("the hub's certificate is no longer trusted")
 
 // awaitInfo reads the hub's first INFO. It also performs the TLS handshake and the WebSocket upgrade if they are
 // needed, and returns the resulting connection.
@@ -241,32 +241,32 @@ func (d *dialer) awaitInfo(nc net.Conn, u *url.URL) (*protocol.Info, net.Conn, e
 	var err error
 	secured := r.HandshakeFirst || u.Scheme == "wss" || u.Scheme == "ws" && r.TLS != nil
 	if secured {
-		if nc, err = d.secure(nc, u); err != nil {
+		if nc, err = d.handshakeTLS(nc, u); err != nil {
 			return nil, nil, err
 		}
 	}
-	if overWeb(u) {
+	if isWebSocketURL(u) {
 		if nc, err = d.upgrade(nc, u); err != nil {
 			return nil, nil, fmt.Errorf("websocket: %w", err)
 		}
 	}
-	info, err := link.ReadInfo(nc, or(r.FirstInfoTimeout, defaultFirstInfo))
+	info, err := link.ReadInfo(nc, or(r.FirstInfoTimeout, defaultFirstInfoTimeout))
 	if err != nil {
 		return nil, nil, err
 	}
 	if info.ClientID == 0 || len(info.LeafURLs) == 0 {
 		return nil, nil, link.ErrWrongPort
 	}
-	if !secured && !overWeb(u) && (info.TLSRequired || r.TLS != nil || u.Scheme == "tls") {
-		if nc, err = d.secure(nc, u); err != nil {
+	if !secured && !isWebSocketURL(u) && (info.TLSRequired || r.TLS != nil || u.Scheme == "tls") {
+		if nc, err = d.handshakeTLS(nc, u); err != nil {
 			return nil, nil, err
 		}
 	}
 	return info, nc, nil
 }
 
-// secure performs the client side of the TLS handshake on nc.
-func (d *dialer) secure(nc net.Conn, u *url.URL) (net.Conn, error) {
+// handshakeTLS performs the client side of the TLS handshake on nc.
+func (d *dialer) handshakeTLS(nc net.Conn, u *url.URL) (net.Conn, error) {
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
 	if d.remote.TLS != nil {
 		cfg = d.remote.TLS.Clone()
@@ -284,13 +284,13 @@ func (d *dialer) secure(nc net.Conn, u *url.URL) (net.Conn, error) {
 	return tc, nil
 }
 
-// overWeb reports whether a hub is reached by WebSocket.
-func overWeb(u *url.URL) bool { return u.Scheme == "ws" || u.Scheme == "wss" }
+// isWebSocketURL reports whether a hub is reached by WebSocket.
+func isWebSocketURL(u *url.URL) bool { return u.Scheme == "ws" || u.Scheme == "wss" }
 
 // upgrade performs the client side of the WebSocket handshake on nc. [L-29]
 func (d *dialer) upgrade(nc net.Conn, u *url.URL) (net.Conn, error) {
-	return websocket.Dial(nc, u, websocket.Wish{
+	return websocket.Dial(nc, u, websocket.DialOptions{
 		Compression: d.remote.WSCompression, NoMasking: d.remote.WSNoMasking,
-		Timeout: or(d.remote.FirstInfoTimeout, defaultFirstInfo), MaxMessage: d.manager.settings().MaxPending,
+		Timeout: or(d.remote.FirstInfoTimeout, defaultFirstInfoTimeout), MaxMessage: d.manager.settings().MaxPending,
 	})
 }

@@ -13,9 +13,9 @@ import (
 
 var (
 	apiPrefix = []byte(protocol.StreamPrefix + "API.")
-	// createRequest is a sample subject that represents the whole JetStream API in permission checks. A server that
+	// sampleAPISubject is a sample subject that represents the whole JetStream API in permission checks. A server that
 	// cannot receive this request cannot host streams for another server.
-	createRequest = []byte(protocol.StreamPrefix + "API.STREAM.CREATE.S")
+	sampleAPISubject = []byte(protocol.StreamPrefix + "API.STREAM.CREATE.S")
 )
 
 // setAPIRules records the subjects that the configuration forbids the other server to send, and whether that server
@@ -25,16 +25,16 @@ func (c *Conn) setAPIRules(denied []string, peerExtends bool) error {
 	if err != nil {
 		return protocol.ErrBadArguments
 	}
-	c.mappedPermissions, c.peerExtends = mapped, c.peerExtends || peerExtends
+	c.mappedPermissions, c.peerUsesJetStream = mapped, c.peerUsesJetStream || peerExtends
 	// A hub can change the permissions of an open connection. Stop relaying API responses if API requests are no
 	// longer allowed.
-	if !c.mayReceive(createRequest) {
+	if !c.mayReceive(sampleAPISubject) {
 		c.conn.SetRelaysAPI(false)
 	}
 	return nil
 }
 
-// admitSystem reports whether a message that arrived on a connection of the system account is published. The
+// admitSystemMessage reports whether a message that arrived on a connection of the system account is published. The
 // parameter sent is the message's subject before mappings were applied.
 //
 // Servers relay the requests of other accounts only on subjects under $JS.API. If a request arrives under a domain's
@@ -43,7 +43,7 @@ func (c *Conn) setAPIRules(denied []string, peerExtends bool) error {
 //
 // A leafnode declares its own domain, and may deny the API on its side. Therefore it is sent the API responses for
 // other accounts only after it has relayed a request.
-func (c *Conn) admitSystem(m *core.Msg, sent []byte) bool {
+func (c *Conn) admitSystemMessage(m *core.Msg, sent []byte) bool {
 	switch {
 	case !m.Account.IsSystemAPI(m.Subject):
 		if !c.sendsAPIRequests() {
@@ -54,17 +54,19 @@ func (c *Conn) admitSystem(m *core.Msg, sent []byte) bool {
 	case c.extendsDomain && bytes.HasPrefix(sent, apiPrefix) && c.mayReceive(sent):
 		c.conn.SetRelaysAPI(true)
 	default:
-		c.requesters.correctAccount(m)
+		c.requestInfo.correctAccount(m)
 	}
 	return true
 }
 
-// noteAPIInterest sets peerExtends if subject, which the other server has subscribed to, belongs to the JetStream
+// noteAPIInterest sets peerUsesJetStream if subject, which the other server has subscribed to, belongs to the JetStream
 // API. This is needed because the CONNECT of a nats-server does not say whether it has JetStream.
 func (c *Conn) noteAPIInterest(subject []byte) {
-	c.peerExtends = c.peerExtends || bytes.HasPrefix(subject, apiPrefix)
+	c.peerUsesJetStream = c.peerUsesJetStream || bytes.HasPrefix(subject, apiPrefix)
 }
 
 // sendsAPIRequests reports whether this server's JetStream API requests can reach the other server. A server that has
 // neither JetStream nor a domain refuses such requests. [L-23]
-func (c *Conn) sendsAPIRequests() bool { return c.peerExtends && c.conn.MaySend(createRequest) }
+func (c *Conn) sendsAPIRequests() bool {
+	return c.peerUsesJetStream && c.conn.MaySend(sampleAPISubject)
+}

@@ -29,7 +29,7 @@ func HeaderValue(hdr []byte, name string) []byte {
 		if end == 0 || end-at == len(crlf) {
 			break
 		}
-		if line := hdr[at : end-len(crlf)]; isNamed(line, name) {
+		if line := hdr[at : end-len(crlf)]; hasHeaderName(line, name) {
 			return trimBlanks(line[len(name)+1:])
 		}
 		at = end
@@ -51,7 +51,7 @@ func AppendWithHeader(dst, hdr []byte, name, value string) []byte {
 	dst, rest := appendLinesWithout(dst, hdr, name)
 	if !bytes.HasPrefix(rest, []byte(crlf)) { // the block is truncated
 		whole := len(rest) == len(hdr) // even the status line is truncated
-		if len(rest) > 0 && (whole || !isNamed(rest, name)) {
+		if len(rest) > 0 && (whole || !hasHeaderName(rest, name)) {
 			dst = append(append(dst, rest...), crlf...)
 		}
 		rest = []byte(crlf)
@@ -68,7 +68,7 @@ func AppendReplacingHeader(dst, hdr []byte, name, value string) []byte {
 		if end == 0 || end-at == len(crlf) {
 			break
 		}
-		if isNamed(hdr[at:end], name) {
+		if hasHeaderName(hdr[at:end], name) {
 			return append(appendHeader(append(dst, hdr[:at]...), name, value), hdr[end:]...)
 		}
 		at = end
@@ -82,7 +82,7 @@ func AppendReplacingHeader(dst, hdr []byte, name, value string) []byte {
 // removes a truncated last line.
 func AppendWithIdentity(dst, hdr []byte, name, value string) []byte {
 	at := nextLine(hdr, 0)
-	if at == 0 || couldBeNamed(hdr[:at], name) {
+	if at == 0 || mayHaveHeaderName(hdr[:at], name) {
 		dst = append(dst, headerLine...)
 	} else {
 		dst = append(dst, hdr[:at]...)
@@ -97,7 +97,7 @@ func AppendWithIdentity(dst, hdr []byte, name, value string) []byte {
 			rest = hdr[at:]
 			break
 		}
-		if !couldBeNamed(hdr[at:end], name) {
+		if !mayHaveHeaderName(hdr[at:end], name) {
 			dst = append(dst, hdr[at:end]...)
 		}
 		at = end
@@ -116,7 +116,7 @@ func HasIdentity(hdr []byte, name string) bool {
 		if end == len(crlf) {
 			return false
 		}
-		if couldBeNamed(hdr[:end], name) && containsFold(hdr[:end], name) {
+		if mayHaveHeaderName(hdr[:end], name) && containsFold(hdr[:end], name) {
 			return true
 		}
 		hdr = hdr[end:]
@@ -173,7 +173,7 @@ func appendLinesWithout(dst, hdr []byte, name string) (_, rest []byte) {
 		if end == 0 || at > 0 && end-at == len(crlf) {
 			return dst, hdr[at:]
 		}
-		if at == 0 || !isNamed(hdr[at:end], name) {
+		if at == 0 || !hasHeaderName(hdr[at:end], name) {
 			dst = append(dst, hdr[at:end]...)
 		}
 		at = end
@@ -196,17 +196,17 @@ func nextLine(b []byte, i int) int {
 	return 0
 }
 
-func isNamed(line []byte, name string) bool {
+func hasHeaderName(line []byte, name string) bool {
 	return len(line) > len(name) && line[len(name)] == ':' && string(line[:len(name)]) == name
 }
 
-// couldBeNamed reports whether a very lenient header parser could read line as a header with the given name. Any line
+// mayHaveHeaderName reports whether a very lenient header parser could read line as a header with the given name. Any line
 // with a bare CR or LF qualifies, because such a parser may treat that byte as a line end.
-func couldBeNamed(line []byte, name string) bool {
+func mayHaveHeaderName(line []byte, name string) bool {
 	line = line[:len(line)-len(crlf)]
 	key, _, _ := bytes.Cut(line, []byte(":"))
-	return bytes.ContainsAny(line, crlf) || bytes.EqualFold(bytes.TrimFunc(key, isTrimmed), []byte(name))
+	return bytes.ContainsAny(line, crlf) || bytes.EqualFold(bytes.TrimFunc(key, isSpaceOrControl), []byte(name))
 }
 
-// isTrimmed reports whether r is a space or a control character, which lenient header parsers trim from header names.
-func isTrimmed(r rune) bool { return r <= ' ' }
+// isSpaceOrControl reports whether r is a space or a control character, which lenient header parsers trim from header names.
+func isSpaceOrControl(r rune) bool { return r <= ' ' }

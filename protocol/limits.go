@@ -50,9 +50,9 @@ func hasLowByte(b []byte) bool {
 		}
 		return false
 	}
-	hit := lowBytes(binary.LittleEndian.Uint64(b[len(b)-8:]))
+	hit := lowByteMask(binary.LittleEndian.Uint64(b[len(b)-8:]))
 	for ; len(b) > 8; b = b[8:] {
-		hit |= lowBytes(binary.LittleEndian.Uint64(b))
+		hit |= lowByteMask(binary.LittleEndian.Uint64(b))
 	}
 	return hit != 0
 }

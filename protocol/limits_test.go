@@ -40,7 +40,7 @@ func TestQuickSize(t *testing.T) {
 		"": -1, "\r\n": -1, "1": -1, "1\r": -1, "1\n": -1, "1 \r\n": -1, "1\rx": -1, "/\r\n": -1, ":\r\n": -1,
 		"0000000001\r\n": -1, "18446744073709551617\r\n": -1,
 	} {
-		size, end := quickSize([]byte(" "+text), 1)
+		size, end := parseSizeFast([]byte(" "+text), 1)
 		if end == 0 {
 			size = -1
 		}

@@ -6,20 +6,20 @@ package protocol
 // thousands of queue names does not hold on to memory.
 const maxKeptQueues = 256
 
-// prefix reports which arguments precede the subject on this link. The origin cluster does if the verb carries one
+// hasScopeArgs reports which arguments precede the subject on this link. The origin cluster does if the verb carries one
 // (origin is set) and the link is a route, or a gateway with GatewayOrigin. The account does on all links except
 // leafnode links and dedicated routes. [route.md 11, leafnode.md 1]
-func (p *Parser) prefix(origin bool) (hasOrigin, hasAccount bool) {
+func (p *Parser) hasScopeArgs(origin bool) (hasOrigin, hasAccount bool) {
 	if p.Dialect == Leaf {
 		return false, false
 	}
 	return origin && (p.Dialect == Route || p.GatewayOrigin), !p.Dedicated
 }
 
-// scope parses the origin cluster and the account, if this link has them, from the front of arg. It returns the
+// parseScope parses the origin cluster and the account, if this link has them, from the front of arg. It returns the
 // remaining arguments.
-func (p *Parser) scope(origin bool, arg []byte) (rest []byte, ok bool) {
-	hasOrigin, hasAccount := p.prefix(origin)
+func (p *Parser) parseScope(origin bool, arg []byte) (rest []byte, ok bool) {
+	hasOrigin, hasAccount := p.hasScopeArgs(origin)
 	p.Origin, p.Account = nil, nil
 	if hasOrigin {
 		if p.Origin, arg = nextToken(arg); p.Origin == nil {
@@ -34,7 +34,7 @@ func (p *Parser) scope(origin bool, arg []byte) (rest []byte, ok bool) {
 	return arg, true
 }
 
-// messageArgs parses the arguments of a message on a link. Between the subject and the sizes there is nothing, a
+// parseMessageArgs parses the arguments of a message on a link. Between the subject and the sizes there is nothing, a
 // reply subject, or an indicator ("|" or "+") that introduces a list of queue groups:
 //
 //	<subject> <sizes>
@@ -43,8 +43,8 @@ func (p *Parser) scope(origin bool, arg []byte) (rest []byte, ok bool) {
 //	<subject> + <reply> <queue>... <sizes>
 //
 // The number of arguments determines the form, so in "s | 2" the "|" is a reply subject, not an indicator. [RT-5]
-func (p *Parser) messageArgs(v *verb, arg []byte) error {
-	arg, ok := p.scope(v.leaf, arg)
+func (p *Parser) parseMessageArgs(v *verb, arg []byte) error {
+	arg, ok := p.parseScope(v.leaf, arg)
 	if !ok {
 		return ErrBadArguments
 	}
@@ -58,7 +58,7 @@ func (p *Parser) messageArgs(v *verb, arg []byte) error {
 			return ErrBadArguments
 		}
 	}
-	if !p.replyAndQueues(arg) {
+	if !p.parseReplyAndQueues(arg) {
 		return ErrBadArguments
 	}
 	return p.setSizes(hdr, total)
@@ -72,9 +72,9 @@ func (p *Parser) clearQueues() {
 	p.Queues = p.Queues[:0]
 }
 
-// replyAndQueues parses the reply subject and the queue groups from the arguments between the subject and the sizes.
+// parseReplyAndQueues parses the reply subject and the queue groups from the arguments between the subject and the sizes.
 // It reports whether they are well-formed.
-func (p *Parser) replyAndQueues(arg []byte) bool {
+func (p *Parser) parseReplyAndQueues(arg []byte) bool {
 	p.clearQueues()
 	p.Reply = nil
 	first, arg := nextToken(arg)
@@ -103,10 +103,10 @@ func (p *Parser) replyAndQueues(arg []byte) bool {
 	}
 }
 
-// subscribeArgs parses the arguments of RS+ and LS+: a subject, optionally followed by a queue group and its weight.
+// parseLinkSubArgs parses the arguments of RS+ and LS+: a subject, optionally followed by a queue group and its weight.
 // A weight that is not a positive number counts as 1. [route.md 9.3]
-func (p *Parser) subscribeArgs(v *verb, arg []byte) error {
-	key, arg, ok := p.keyAndScope(v, true, arg)
+func (p *Parser) parseLinkSubArgs(v *verb, arg []byte) error {
+	key, arg, ok := p.parseKeyAndScope(v, true, arg)
 	if !ok {
 		return ErrBadArguments
 	}
@@ -116,7 +116,7 @@ func (p *Parser) subscribeArgs(v *verb, arg []byte) error {
 		p.Subject, p.Queue, p.Weight = tokens[0], nil, 0
 	case 3:
 		p.Subject, p.Queue = tokens[0], tokens[1]
-		p.Weight = max(1, number(tokens[2]))
+		p.Weight = max(1, parseNumber(tokens[2]))
 		_, key = lastToken(key)
 	default:
 		return ErrBadArguments
@@ -125,10 +125,10 @@ func (p *Parser) subscribeArgs(v *verb, arg []byte) error {
 	return nil
 }
 
-// unsubscribeArgs parses the arguments of RS- and LS-: a subject and an optional queue group. On a route, LS-
+// parseLinkUnsubArgs parses the arguments of RS- and LS-: a subject and an optional queue group. On a route, LS-
 // includes the origin cluster only if both sides advertised support for it.
-func (p *Parser) unsubscribeArgs(v *verb, arg []byte) error {
-	key, arg, ok := p.keyAndScope(v, p.UnsubOrigin, arg)
+func (p *Parser) parseLinkUnsubArgs(v *verb, arg []byte) error {
+	key, arg, ok := p.parseKeyAndScope(v, p.UnsubOrigin, arg)
 	if !ok {
 		return ErrBadArguments
 	}
@@ -146,11 +146,11 @@ func (p *Parser) unsubscribeArgs(v *verb, arg []byte) error {
 	return nil
 }
 
-// keyAndScope parses the origin cluster and the account. It also returns the part of arg from which Parser.Key is
+// parseKeyAndScope parses the origin cluster and the account. It also returns the part of arg from which Parser.Key is
 // taken. The key includes the origin only if LS- carries the origin too, so that a subscription and its removal have
 // the same key.
-func (p *Parser) keyAndScope(v *verb, origin bool, arg []byte) (key, rest []byte, ok bool) {
-	rest, ok = p.scope(v.leaf && origin, arg)
+func (p *Parser) parseKeyAndScope(v *verb, origin bool, arg []byte) (key, rest []byte, ok bool) {
+	rest, ok = p.parseScope(v.leaf && origin, arg)
 	key = arg
 	if p.Origin != nil && !p.UnsubOrigin {
 		_, key = nextToken(arg)
@@ -158,8 +158,8 @@ func (p *Parser) keyAndScope(v *verb, origin bool, arg []byte) (key, rest []byte
 	return key, rest, ok
 }
 
-// accountArgs parses the single argument of A+ and A-, an account name.
-func (p *Parser) accountArgs(arg []byte) error {
+// parseAccountArgs parses the single argument of A+ and A-, an account name.
+func (p *Parser) parseAccountArgs(arg []byte) error {
 	var tokens [1][]byte
 	if splitArgs(arg, tokens[:]) != 1 {
 		return ErrBadArguments

@@ -96,7 +96,7 @@ type Parser struct {
 	// unsubscribe to its subscription. [route.md 9.3]
 	Key []byte
 
-	control []byte // the control line of the last message that Next parsed; see Lead
+	controlLine []byte // the control line of the last message that Next parsed; see Lead
 }
 
 // Next parses one operation from the front of buf.
@@ -113,16 +113,16 @@ func (p *Parser) Next(buf []byte) (op Op, n int, err error) {
 	if len(buf) == 0 {
 		return OpNone, 1, nil
 	}
-	if p.ConnectFirst && !p.mayComeFirst(buf[0]) {
+	if p.ConnectFirst && !p.isAllowedBeforeAuth(buf[0]) {
 		return OpNone, 0, ErrAuthorization
 	}
 	if p.Dialect != Client {
-		if n := p.quickMsg(buf); n > 0 {
+		if n := p.parseMsgFast(buf); n > 0 {
 			return OpMsg, n, nil
 		}
-	} else if n := p.quickPub(buf); n > 0 {
+	} else if n := p.parsePubFast(buf); n > 0 {
 		return OpPub, n, nil
-	} else if n := p.quickHPub(buf); n > 0 {
+	} else if n := p.parseHPubFast(buf); n > 0 {
 		return OpHPub, n, nil
 	}
 	v, err := findVerb(p.verbs(), buf)
@@ -132,7 +132,7 @@ func (p *Parser) Next(buf []byte) (op Op, n int, err error) {
 	if v == nil {
 		return OpNone, 1, nil
 	}
-	arg, n, err := p.line(v, buf)
+	arg, n, err := p.scanControlLine(v, buf)
 	if err != nil {
 		return OpNone, 0, err
 	}
@@ -142,16 +142,16 @@ func (p *Parser) Next(buf []byte) (op Op, n int, err error) {
 	return p.dispatch(v, arg, buf, n)
 }
 
-// mayComeFirst reports whether an operation whose first byte is c is allowed before authentication: CONNECT, or INFO
+// isAllowedBeforeAuth reports whether an operation whose first byte is c is allowed before authentication: CONNECT, or INFO
 // on a leafnode link, because a leafnode may announce compression before its CONNECT. If the following bytes do not
 // form a valid verb, Next returns ErrUnknownOp. [client.md 3, leafnode.md 5]
-func (p *Parser) mayComeFirst(c byte) bool {
+func (p *Parser) isAllowedBeforeAuth(c byte) bool {
 	c |= 0x20
 	return c == 'c' || c == 'i' && p.Dialect == Leaf
 }
 
-// limit returns the number of argument bytes that this peer may send on a line.
-func (p *Parser) limit() int {
+// controlLineLimit returns the number of argument bytes that this peer may send on a line.
+func (p *Parser) controlLineLimit() int {
 	limit := p.MaxControlLine
 	if limit <= 0 {
 		limit = defaultControlLine
@@ -162,16 +162,16 @@ func (p *Parser) limit() int {
 	return limit
 }
 
-// line returns the arguments of the control line at the front of buf, whose verb is v. The result n is the length of
+// scanControlLine returns the arguments of the control line at the front of buf, whose verb is v. The result n is the length of
 // the whole line, or 0 if the line is incomplete or invalid.
 //
 // The control line limit applies from the first non-blank byte after the verb to the end of the line, excluding the
 // CR. Blanks before the arguments do not count against it, but are capped at twice the limit. nats-server limits
 // neither these blanks nor the text after PING, PONG and +OK, because it discards such bytes as it reads them. Here
 // they stay in the read buffer, so they need a limit. [P-2]
-func (p *Parser) line(v *verb, buf []byte) (arg []byte, n int, err error) {
+func (p *Parser) scanControlLine(v *verb, buf []byte) (arg []byte, n int, err error) {
 	start := len(v.word)
-	if v.blank {
+	if v.needsBlank {
 		if start == len(buf) {
 			return nil, 0, nil
 		}
@@ -179,7 +179,7 @@ func (p *Parser) line(v *verb, buf []byte) (arg []byte, n int, err error) {
 			return nil, 0, ErrUnknownOp
 		}
 	}
-	limit := p.limit()
+	limit := p.controlLineLimit()
 	first := start
 	for first < len(buf) && isBlank(buf[first]) {
 		first++
@@ -212,30 +212,30 @@ func (p *Parser) line(v *verb, buf []byte) (arg []byte, n int, err error) {
 // dispatch parses the arguments of verb v and, for a message, its body. The parameter n is the length of the control
 // line.
 func (p *Parser) dispatch(v *verb, arg, buf []byte, n int) (Op, int, error) {
-	p.FromLeaf, p.control = v.leaf, buf[:n]
+	p.FromLeaf, p.controlLine = v.leaf, buf[:n]
 	var err error
 	switch v.op {
 	case OpPub, OpHPub:
-		if err = p.publishArgs(v.op, arg); err == nil {
-			return p.body(v.op, buf, n)
+		if err = p.parsePubArgs(v.op, arg); err == nil {
+			return p.parseBody(v.op, buf, n)
 		}
 		if err == ErrMaxPayload {
 			p.Wire = buf[n:min(len(buf), n+p.HdrLen)]
 		}
 	case OpMsg, OpHMsg:
-		if err = p.messageArgs(v, arg); err == nil {
-			return p.body(v.op, buf, n)
+		if err = p.parseMessageArgs(v, arg); err == nil {
+			return p.parseBody(v.op, buf, n)
 		}
 	case OpSub:
-		err = p.subArgs(arg)
+		err = p.parseSubArgs(arg)
 	case OpUnsub:
-		err = p.unsubArgs(arg)
+		err = p.parseUnsubArgs(arg)
 	case OpSubscribe:
-		err = p.subscribeArgs(v, arg)
+		err = p.parseLinkSubArgs(v, arg)
 	case OpUnsubscribe:
-		err = p.unsubscribeArgs(v, arg)
+		err = p.parseLinkUnsubArgs(v, arg)
 	case OpAccountSub, OpAccountUnsub:
-		err = p.accountArgs(arg)
+		err = p.parseAccountArgs(arg)
 	case OpConnect, OpInfo:
 		if p.Arg = trimBlanks(arg); len(p.Arg) == 0 {
 			err = ErrBadArguments
@@ -253,9 +253,9 @@ func (p *Parser) dispatch(v *verb, arg, buf []byte, n int) (Op, int, error) {
 	return v.op, n, nil
 }
 
-// body parses the body of a message: the p.Size bytes that follow the control line of length n, and the CRLF that
+// parseBody parses the body of a message: the p.Size bytes that follow the control line of length n, and the CRLF that
 // must follow them.
-func (p *Parser) body(op Op, buf []byte, n int) (Op, int, error) {
+func (p *Parser) parseBody(op Op, buf []byte, n int) (Op, int, error) {
 	end := n + p.Size
 	if len(buf) <= end {
 		return OpNone, end + 2 - len(buf), nil

@@ -2,28 +2,28 @@ package protocol
 
 // Hot path.
 
-// quickPub is the fast path for PUB. It parses a complete, ordinary PUB in one pass over its bytes:
+// parsePubFast is the fast path for PUB. It parses a complete, ordinary PUB in one pass over its bytes:
 //
 //	PUB SP <subject> SP [<reply> SP] <#bytes> CRLF <payload> CRLF
 //
 // It returns the number of bytes consumed. If it returns 0, the general parser must parse the line, and reports any
 // error. Finding the line end first and then splitting the line takes more than twice as long, and sharing one
 // function between PUB and HPUB takes a third longer.
-func (p *Parser) quickPub(buf []byte) int {
+func (p *Parser) parsePubFast(buf []byte) int {
 	const head = 4 // "PUB "
 	if len(buf) < head+4 || buf[0]|0x20 != 'p' || buf[1]|0x20 != 'u' || buf[2]|0x20 != 'b' || buf[3] != ' ' {
 		return 0
 	}
-	return p.quickPlain(buf, head, head)
+	return p.parsePlainFast(buf, head, head)
 }
 
-// quickMsg is like quickPub, for a message on a link that has no headers and no queue groups:
+// parseMsgFast is like parsePubFast, for a message on a link that has no headers and no queue groups:
 //
 //	RMSG SP <account> SP <subject> SP [<reply> SP] <#bytes> CRLF <payload> CRLF
 //	LMSG SP <subject> SP [<reply> SP] <#bytes> CRLF <payload> CRLF
 //
 // The second form is used on leafnode links.
-func (p *Parser) quickMsg(buf []byte) int {
+func (p *Parser) parseMsgFast(buf []byte) int {
 	const head = 5 // "RMSG "
 	word := byte('r')
 	if p.Dialect == Leaf {
@@ -41,7 +41,7 @@ func (p *Parser) quickMsg(buf []byte) int {
 		}
 		account, start = buf[head:end:end], end+1
 	}
-	n := p.quickPlain(buf, head, start)
+	n := p.parsePlainFast(buf, head, start)
 	if n > 0 {
 		p.FromLeaf, p.Origin, p.Account = p.Dialect == Leaf, nil, account
 		p.clearQueues()
@@ -49,13 +49,13 @@ func (p *Parser) quickMsg(buf []byte) int {
 	return n
 }
 
-// quickPlain is the part of the fast path that quickPub and quickMsg share. It parses a message without headers,
+// parsePlainFast is the part of the fast path that parsePubFast and parseMsgFast share. It parses a message without headers,
 // starting with the subject at index head. The parameter args is the index of the line's first argument.
-func (p *Parser) quickPlain(buf []byte, args, head int) int {
+func (p *Parser) parsePlainFast(buf []byte, args, head int) int {
 	subjectEnd := tokenEnd(buf, head)
 	var reply []byte
 	start := subjectEnd + 1
-	size, end := quickSize(buf, start)
+	size, end := parseSizeFast(buf, start)
 	// The second argument is not the size, so it may be a reply subject.
 	if end == 0 {
 		if start >= len(buf) {
@@ -67,12 +67,12 @@ func (p *Parser) quickPlain(buf []byte, args, head int) int {
 		}
 		reply = buf[start:replyEnd:replyEnd]
 		start = replyEnd + 1
-		if size, end = quickSize(buf, start); end == 0 {
+		if size, end = parseSizeFast(buf, start); end == 0 {
 			return 0
 		}
 	}
 	total := end + 2 + size + 2
-	if subjectEnd == head || buf[subjectEnd] != ' ' || end-args > p.limit() ||
+	if subjectEnd == head || buf[subjectEnd] != ' ' || end-args > p.controlLineLimit() ||
 		p.limitsPayload() && int64(size) > p.MaxPayload ||
 		!isLineEnd(buf, total-2) {
 		return 0
@@ -82,13 +82,13 @@ func (p *Parser) quickPlain(buf []byte, args, head int) int {
 	p.HdrLen, p.HdrText = 0, nil
 	p.Size, p.SizeText = size, buf[start:end:end]
 	p.Wire = buf[end+2 : total : total]
-	p.control = buf[:end+2]
+	p.controlLine = buf[:end+2]
 	return total
 }
 
-// quickSize parses a decimal size followed by CRLF at index i. The result end is the index of the CR, or 0 if the
+// parseSizeFast parses a decimal size followed by CRLF at index i. The result end is the index of the CR, or 0 if the
 // input at i has a different form. The function is just small enough to be inlined.
-func quickSize(buf []byte, i int) (size, end int) {
+func parseSizeFast(buf []byte, i int) (size, end int) {
 	for end = i; uint(end) < uint(len(buf)) && buf[end]-'0' <= 9; end++ {
 		size = size*10 + int(buf[end]-'0')
 	}
@@ -103,10 +103,10 @@ func isLineEnd(buf []byte, i int) bool {
 	return i+1 < len(buf) && buf[i] == '\r' && buf[i+1] == '\n'
 }
 
-// quickHPub is like quickPub, for HPUB:
+// parseHPubFast is like parsePubFast, for HPUB:
 //
 //	HPUB SP <subject> SP [<reply> SP] <#hdr> SP <#total> CRLF <headers><payload> CRLF
-func (p *Parser) quickHPub(buf []byte) int {
+func (p *Parser) parseHPubFast(buf []byte) int {
 	const head = 5 // "HPUB "
 	if !p.Headers || len(buf) < head+6 ||
 		buf[0]|0x20 != 'h' || buf[1]|0x20 != 'p' || buf[2]|0x20 != 'u' || buf[3]|0x20 != 'b' || buf[4] != ' ' {
@@ -115,7 +115,7 @@ func (p *Parser) quickHPub(buf []byte) int {
 	subjectEnd := tokenEnd(buf, head)
 	var reply []byte
 	start := subjectEnd + 1
-	hdr, hdrEnd, size, end := quickSizes(buf, start)
+	hdr, hdrEnd, size, end := parseSizesFast(buf, start)
 	// The sizes do not follow the subject, so the second argument may be a reply subject.
 	if end == 0 {
 		if start >= len(buf) {
@@ -127,12 +127,12 @@ func (p *Parser) quickHPub(buf []byte) int {
 		}
 		reply = buf[start:replyEnd:replyEnd]
 		start = replyEnd + 1
-		if hdr, hdrEnd, size, end = quickSizes(buf, start); end == 0 {
+		if hdr, hdrEnd, size, end = parseSizesFast(buf, start); end == 0 {
 			return 0
 		}
 	}
 	total := end + 2 + size + 2
-	if subjectEnd == head || buf[subjectEnd] != ' ' || end-head > p.limit() || hdr == 0 || hdr > size ||
+	if subjectEnd == head || buf[subjectEnd] != ' ' || end-head > p.controlLineLimit() || hdr == 0 || hdr > size ||
 		p.MaxPayload >= 0 && int64(size) > p.MaxPayload ||
 		!isLineEnd(buf, total-2) {
 		return 0
@@ -142,13 +142,13 @@ func (p *Parser) quickHPub(buf []byte) int {
 	p.HdrLen, p.HdrText = hdr, buf[start:hdrEnd:hdrEnd]
 	p.Size, p.SizeText = size, buf[hdrEnd+1:end:end]
 	p.Wire = buf[end+2 : total : total]
-	p.control = buf[:end+2]
+	p.controlLine = buf[:end+2]
 	return total
 }
 
-// quickSizes parses "<#hdr> SP <#total> CRLF" at index i. The result end is the index of the CR, or 0 if the input at
+// parseSizesFast parses "<#hdr> SP <#total> CRLF" at index i. The result end is the index of the CR, or 0 if the input at
 // i has a different form.
-func quickSizes(buf []byte, i int) (hdr, hdrEnd, size, end int) {
+func parseSizesFast(buf []byte, i int) (hdr, hdrEnd, size, end int) {
 	start := i
 	for i < len(buf) {
 		d := buf[i] - '0'
@@ -163,15 +163,15 @@ func quickSizes(buf []byte, i int) (hdr, hdrEnd, size, end int) {
 	if i == start || i == len(buf) || buf[i] != ' ' {
 		return 0, 0, 0, 0
 	}
-	size, end = quickSize(buf, i+1)
+	size, end = parseSizeFast(buf, i+1)
 	return hdr, i, size, end
 }
 
-// publishArgs reads the arguments of PUB and HPUB.
+// parsePubArgs reads the arguments of PUB and HPUB.
 //
 //	PUB  <subject> [reply] <#bytes>
 //	HPUB <subject> [reply] <#hdr> <#total>
-func (p *Parser) publishArgs(op Op, arg []byte) error {
+func (p *Parser) parsePubArgs(op Op, arg []byte) error {
 	var tokens [4][]byte
 	n := splitArgs(arg, tokens[:])
 	sizes := 1
@@ -201,11 +201,11 @@ func (p *Parser) publishArgs(op Op, arg []byte) error {
 func (p *Parser) setSizes(hdr, total []byte) error {
 	p.HdrLen, p.HdrText = 0, nil
 	p.SizeText = total
-	if p.Size = number(total); p.Size < 0 {
+	if p.Size = parseNumber(total); p.Size < 0 {
 		return ErrBadArguments
 	}
 	if hdr != nil {
-		if p.HdrLen = number(hdr); p.HdrLen < 0 || p.HdrLen > p.Size {
+		if p.HdrLen = parseNumber(hdr); p.HdrLen < 0 || p.HdrLen > p.Size {
 			return ErrBadArguments
 		}
 		// HdrText stays nil for an empty header block, so that the message is delivered as MSG.

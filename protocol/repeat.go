@@ -7,7 +7,7 @@ package protocol
 // if its control line has extra whitespace between or after the sizes. The result points into the buffer that was
 // passed to Next.
 func (p *Parser) Lead() []byte {
-	line := p.control
+	line := p.controlLine
 	end := len(line) - len("\r\n") - len(p.SizeText)
 	if p.Reply != nil || end < 1 || line[len(line)-2] != '\r' || isSeparator(line[len(line)-3]) {
 		return nil
@@ -33,12 +33,12 @@ func (p *Parser) Repeat(buf, lead []byte, headers bool) int {
 	}
 	var hdr, size, end int
 	if headers {
-		hdr, _, size, end = quickSizes(buf, start)
+		hdr, _, size, end = parseSizesFast(buf, start)
 	} else {
-		size, end = quickSize(buf, start)
+		size, end = parseSizeFast(buf, start)
 	}
 	total := end + 2 + size + 2
-	if end == 0 || headers && hdr == 0 || hdr > size || end > p.limit() ||
+	if end == 0 || headers && hdr == 0 || hdr > size || end > p.controlLineLimit() ||
 		p.limitsPayload() && int64(size) > p.MaxPayload ||
 		!isLineEnd(buf, total-2) {
 		return 0

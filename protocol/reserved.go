@@ -16,10 +16,10 @@ const LoopPrefix = "$LDS."
 
 // ForGateways reports whether subj is a gateway reply subject, with either the current or the old prefix.
 func ForGateways[S ~string | ~[]byte](subj S) bool {
-	return goesOn(subj, GatewayReplyPrefix) || goesOn(subj, OldGatewayReplyPrefix)
+	return hasProperPrefix(subj, GatewayReplyPrefix) || hasProperPrefix(subj, OldGatewayReplyPrefix)
 }
 
-// goesOn reports whether s starts with prefix and is longer than it.
-func goesOn[S ~string | ~[]byte](s S, prefix string) bool {
+// hasProperPrefix reports whether s starts with prefix and is longer than it.
+func hasProperPrefix[S ~string | ~[]byte](s S, prefix string) bool {
 	return len(s) > len(prefix) && string(s[:len(prefix)]) == prefix
 }

@@ -1,7 +1,7 @@
 package protocol
 
-// subArgs reads the arguments of a client's SUB: <subject> [queue] <sid>.
-func (p *Parser) subArgs(arg []byte) error {
+// parseSubArgs reads the arguments of a client's SUB: <subject> [queue] <sid>.
+func (p *Parser) parseSubArgs(arg []byte) error {
 	var tokens [3][]byte
 	switch splitArgs(arg, tokens[:]) {
 	case 2:
@@ -14,9 +14,9 @@ func (p *Parser) subArgs(arg []byte) error {
 	return nil
 }
 
-// unsubArgs parses the arguments of a client's UNSUB: <sid> [max]. If max is not a number it is ignored, and the
+// parseUnsubArgs parses the arguments of a client's UNSUB: <sid> [max]. If max is not a number it is ignored, and the
 // subscription ends immediately. [client.md 5.1]
-func (p *Parser) unsubArgs(arg []byte) error {
+func (p *Parser) parseUnsubArgs(arg []byte) error {
 	var tokens [2][]byte
 	n := splitArgs(arg, tokens[:])
 	if n != 1 && n != 2 {
@@ -24,7 +24,7 @@ func (p *Parser) unsubArgs(arg []byte) error {
 	}
 	p.SID, p.Max, p.HasMax = tokens[0], 0, false
 	if n == 2 {
-		if limit := number(tokens[1]); limit >= 0 {
+		if limit := parseNumber(tokens[1]); limit >= 0 {
 			p.Max, p.HasMax = limit, true
 		}
 	}

@@ -6,11 +6,11 @@ import "slices"
 
 // verb describes a keyword that can begin a control line, such as PUB.
 type verb struct {
-	word  string // upper case
-	op    Op
-	blank bool // a space or tab must follow the word
-	leaf  bool // the operation originates from a leafnode: LS+, LS-, LMSG
-	sizes int  // number of size arguments that end a message's control line
+	word       string // upper case
+	op         Op
+	needsBlank bool // a space or tab must follow the word
+	leaf       bool // the operation originates from a leafnode: LS+, LS-, LMSG
+	sizes      int  // number of size arguments that end a message's control line
 }
 
 // verbs lists the verbs of each dialect, with the most frequent first. Within a dialect, no verb is a prefix of
@@ -19,79 +19,79 @@ type verb struct {
 // CONNECT and INFO need no blank before their JSON, and any text after PING, PONG and +OK is ignored. [client.md 1]
 var verbs = [...][]verb{
 	Client: {
-		{word: "PUB", op: OpPub, blank: true},
-		{word: "HPUB", op: OpHPub, blank: true},
-		{word: "SUB", op: OpSub, blank: true},
+		{word: "PUB", op: OpPub, needsBlank: true},
+		{word: "HPUB", op: OpHPub, needsBlank: true},
+		{word: "SUB", op: OpSub, needsBlank: true},
 		{word: "PING", op: OpPing},
 		{word: "PONG", op: OpPong},
-		{word: "UNSUB", op: OpUnsub, blank: true},
+		{word: "UNSUB", op: OpUnsub, needsBlank: true},
 		{word: "CONNECT", op: OpConnect},
 		{word: "INFO", op: OpInfo},
 		{word: "+OK", op: OpOK},
-		{word: "-ERR", op: OpErr, blank: true},
+		{word: "-ERR", op: OpErr, needsBlank: true},
 	},
 	Route: {
-		{word: "RMSG", op: OpMsg, blank: true, sizes: 1},
-		{word: "HMSG", op: OpHMsg, blank: true, sizes: 2},
-		{word: "LMSG", op: OpHMsg, blank: true, sizes: 2, leaf: true},
-		{word: "RS+", op: OpSubscribe, blank: true},
-		{word: "RS-", op: OpUnsubscribe, blank: true},
-		{word: "LS+", op: OpSubscribe, blank: true, leaf: true},
-		{word: "LS-", op: OpUnsubscribe, blank: true, leaf: true},
+		{word: "RMSG", op: OpMsg, needsBlank: true, sizes: 1},
+		{word: "HMSG", op: OpHMsg, needsBlank: true, sizes: 2},
+		{word: "LMSG", op: OpHMsg, needsBlank: true, sizes: 2, leaf: true},
+		{word: "RS+", op: OpSubscribe, needsBlank: true},
+		{word: "RS-", op: OpUnsubscribe, needsBlank: true},
+		{word: "LS+", op: OpSubscribe, needsBlank: true, leaf: true},
+		{word: "LS-", op: OpUnsubscribe, needsBlank: true, leaf: true},
 		{word: "PING", op: OpPing},
 		{word: "PONG", op: OpPong},
 		{word: "CONNECT", op: OpConnect},
 		{word: "INFO", op: OpInfo},
-		{word: "A+", op: OpAccountSub, blank: true},
-		{word: "A-", op: OpAccountUnsub, blank: true},
+		{word: "A+", op: OpAccountSub, needsBlank: true},
+		{word: "A-", op: OpAccountUnsub, needsBlank: true},
 		{word: "+OK", op: OpOK},
-		{word: "-ERR", op: OpErr, blank: true},
+		{word: "-ERR", op: OpErr, needsBlank: true},
 		// The following verbs are parsed, but have no effect on a route. [route.md 11]
-		{word: "PUB", op: OpPub, blank: true},
-		{word: "HPUB", op: OpHPub, blank: true},
-		{word: "SUB", op: OpSub, blank: true},
-		{word: "UNSUB", op: OpUnsub, blank: true},
+		{word: "PUB", op: OpPub, needsBlank: true},
+		{word: "HPUB", op: OpHPub, needsBlank: true},
+		{word: "SUB", op: OpSub, needsBlank: true},
+		{word: "UNSUB", op: OpUnsub, needsBlank: true},
 	},
 	Gateway: {
-		{word: "RMSG", op: OpMsg, blank: true, sizes: 1},
-		{word: "HMSG", op: OpHMsg, blank: true, sizes: 2},
-		{word: "RS+", op: OpSubscribe, blank: true},
-		{word: "RS-", op: OpUnsubscribe, blank: true},
+		{word: "RMSG", op: OpMsg, needsBlank: true, sizes: 1},
+		{word: "HMSG", op: OpHMsg, needsBlank: true, sizes: 2},
+		{word: "RS+", op: OpSubscribe, needsBlank: true},
+		{word: "RS-", op: OpUnsubscribe, needsBlank: true},
 		{word: "PING", op: OpPing},
 		{word: "PONG", op: OpPong},
 		{word: "CONNECT", op: OpConnect},
 		{word: "INFO", op: OpInfo},
-		{word: "A+", op: OpAccountSub, blank: true},
-		{word: "A-", op: OpAccountUnsub, blank: true},
+		{word: "A+", op: OpAccountSub, needsBlank: true},
+		{word: "A-", op: OpAccountUnsub, needsBlank: true},
 		{word: "+OK", op: OpOK},
-		{word: "-ERR", op: OpErr, blank: true},
+		{word: "-ERR", op: OpErr, needsBlank: true},
 	},
 	// On leafnode links, SUB and RS+ are synonyms of LS+, and MSG and RMSG are synonyms of LMSG. PUB is parsed but
 	// has no effect. [leafnode.md 1]
 	Leaf: {
-		{word: "LMSG", op: OpMsg, blank: true, sizes: 1, leaf: true},
-		{word: "HMSG", op: OpHMsg, blank: true, sizes: 2, leaf: true},
-		{word: "LS+", op: OpSubscribe, blank: true, leaf: true},
-		{word: "LS-", op: OpUnsubscribe, blank: true, leaf: true},
+		{word: "LMSG", op: OpMsg, needsBlank: true, sizes: 1, leaf: true},
+		{word: "HMSG", op: OpHMsg, needsBlank: true, sizes: 2, leaf: true},
+		{word: "LS+", op: OpSubscribe, needsBlank: true, leaf: true},
+		{word: "LS-", op: OpUnsubscribe, needsBlank: true, leaf: true},
 		{word: "PING", op: OpPing},
 		{word: "PONG", op: OpPong},
 		{word: "CONNECT", op: OpConnect},
 		{word: "INFO", op: OpInfo},
 		{word: "+OK", op: OpOK},
-		{word: "-ERR", op: OpErr, blank: true},
-		{word: "MSG", op: OpMsg, blank: true, sizes: 1, leaf: true},
-		{word: "RMSG", op: OpMsg, blank: true, sizes: 1, leaf: true},
-		{word: "SUB", op: OpSubscribe, blank: true, leaf: true},
-		{word: "UNSUB", op: OpUnsubscribe, blank: true, leaf: true},
-		{word: "RS+", op: OpSubscribe, blank: true, leaf: true},
-		{word: "RS-", op: OpUnsubscribe, blank: true, leaf: true},
-		{word: "PUB", op: OpPub, blank: true},
-		{word: "HPUB", op: OpHPub, blank: true},
+		{word: "-ERR", op: OpErr, needsBlank: true},
+		{word: "MSG", op: OpMsg, needsBlank: true, sizes: 1, leaf: true},
+		{word: "RMSG", op: OpMsg, needsBlank: true, sizes: 1, leaf: true},
+		{word: "SUB", op: OpSubscribe, needsBlank: true, leaf: true},
+		{word: "UNSUB", op: OpUnsubscribe, needsBlank: true, leaf: true},
+		{word: "RS+", op: OpSubscribe, needsBlank: true, leaf: true},
+		{word: "RS-", op: OpUnsubscribe, needsBlank: true, leaf: true},
+		{word: "PUB", op: OpPub, needsBlank: true},
+		{word: "HPUB", op: OpHPub, needsBlank: true},
 	},
 }
 
 // gatewayOriginVerbs lists the verbs of a gateway link on which Parser.GatewayOrigin is set.
-var gatewayOriginVerbs = append(slices.Clone(verbs[Gateway]), verb{word: "LMSG", op: OpHMsg, blank: true, sizes: 2, leaf: true})
+var gatewayOriginVerbs = append(slices.Clone(verbs[Gateway]), verb{word: "LMSG", op: OpHMsg, needsBlank: true, sizes: 2, leaf: true})
 
 // verbs returns the verbs that the peer may send.
 func (p *Parser) verbs() []verb {

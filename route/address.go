@@ -10,7 +10,7 @@ import (
 // peerAddress returns the address at which to dial an additional connection to a server that is already connected. It
 // starts with the address that worked before. That address may by now lead to a different server, even to this one,
 // so further calls return the server's other possible addresses in turn.
-func (m *Manager) peerAddress(t *target) string {
+func (m *Manager) peerAddress(t *dialTarget) string {
 	connected := func() []string { return append([]string{t.address}, m.connectedAddresses(t.server)...) }
 	for _, addresses := range []func() []string{connected, m.configuredAddresses} {
 		for _, a := range addresses() {
@@ -37,7 +37,7 @@ func (m *Manager) connectedAddresses(id string) (list []string) {
 			list = append(list, c.address)
 		} else if info := c.info.Load(); info != nil {
 			host, _ := c.conn.RemoteHost()
-			list = append(list, netx.Join(host, info.Port))
+			list = append(list, netx.JoinHostPort(host, info.Port))
 		}
 	}
 	return list
@@ -46,11 +46,11 @@ func (m *Manager) connectedAddresses(id string) (list []string) {
 // configuredAddresses returns all addresses of the configured routes.
 func (m *Manager) configuredAddresses() (list []string) {
 	for _, u := range m.settings().Routes {
-		host, port, err := netx.HostPort(u.Host, defaultPort)
+		host, port, err := netx.SplitHostPort(u.Host, defaultPort)
 		if err != nil {
 			continue
 		}
-		found, err := netx.Addresses(m.settings().Network, host, port, dialTimeout)
+		found, err := netx.ResolveAddresses(m.settings().Network, host, port, dialTimeout)
 		if err != nil {
 			m.deps.Broker.Log().Debugf("Route %s: %v", u.Host, err)
 		}
@@ -59,20 +59,20 @@ func (m *Manager) configuredAddresses() (list []string) {
 	return list
 }
 
-// noteWayBack records that dialing the route u has connected this server to itself.
-func (m *Manager) noteWayBack(u *url.URL) {
+// noteRouteToSelf records that dialing the route u has connected this server to itself.
+func (m *Manager) noteRouteToSelf(u *url.URL) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if u != nil && !slices.Contains(m.back, u.Host) {
-		m.back = append(m.back, u.Host)
+	if u != nil && !slices.Contains(m.selfHosts, u.Host) {
+		m.selfHosts = append(m.selfHosts, u.Host)
 	}
 }
 
-// LeadsBack reports whether a configured route leads only to this server itself.
-func (m *Manager) LeadsBack(u *url.URL) bool {
+// IsRouteToSelf reports whether a configured route leads only to this server itself.
+func (m *Manager) IsRouteToSelf(u *url.URL) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !slices.Contains(m.back, u.Host) {
+	if !slices.Contains(m.selfHosts, u.Host) {
 		return false
 	}
 	for _, p := range m.peers {

@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// level is the protocol level that this server announces on routes. It indicates support for message tracing. [T-34]
-const level = trace.Level
+// protocolLevel is the protocol level that this server announces on routes. It indicates support for message tracing. [T-34]
+const protocolLevel = trace.Level
 
 // Conn is a connection to another server of the cluster. It implements the route protocol on top of a core.Conn.
 type Conn struct {
@@ -34,9 +34,9 @@ type Conn struct {
 	negotiated   bool // compression has been negotiated
 	connected    bool // the dialer's CONNECT was accepted
 	registered   bool
-	guardedBy    string // the other server's id, if its first INFO says that it requires credentials
+	authServerID string // the other server's id, if its first INFO says that it requires credentials
 	unauthorized bool   // the other server has refused the credentials
-	filling      bool   // the next connection of the pool is being dialed
+	dialedNext   bool   // the next connection of the pool is being dialed
 	accounts     link.AccountCache
 
 	// Set on registration and immutable from then on.
@@ -45,8 +45,8 @@ type Conn struct {
 	// dedicatedName is dedicated as a byte slice, or nil for a pool connection.
 	dedicatedName []byte
 
-	mode       string     // compression mode, as negotiated
-	compressed *link.Conn // nil without compression
+	compressionMode string     // compression mode, as negotiated
+	compressed      *link.Conn // nil without compression
 
 	open    atomic.Bool // the handshake is complete, so the connection may be used
 	refused atomic.Bool // the other server refused this dedicated connection
@@ -56,15 +56,15 @@ type Conn struct {
 	info      atomic.Pointer[protocol.Info] // the other server's INFO
 	authTimer atomic.Pointer[time.Timer]
 
-	presented atomic.Pointer[link.Credentials] // the other server's credentials, on an accepted connection
-	login     link.Login                       // this server's credentials, on a dialed connection
+	peerCredentials atomic.Pointer[link.Credentials] // the other server's credentials, on an accepted connection
+	login           link.Login                       // this server's credentials, on a dialed connection
 
 	// sent is the set of accounts whose complete interest was sent to the other server. An account's entry changes
 	// under that account's interest lock; sent.mu guards against concurrent changes for different accounts.
 	sent sentAccounts
 }
 
-func (m *Manager) newConn(nc net.Conn, t *target) *Conn {
+func (m *Manager) newConn(nc net.Conn, t *dialTarget) *Conn {
 	s := m.settings()
 	c := &Conn{manager: m, settings: s}
 	if t != nil {
@@ -91,8 +91,8 @@ func (c *Conn) Info() *protocol.Info { return c.info.Load() }
 // Solicited reports whether this server dialed, and whether the route is configured.
 func (c *Conn) Solicited() (dialed, configured bool) { return c.url != nil, c.explicit }
 
-// Presented returns the credentials in the other server's latest CONNECT, or nil if it has sent no CONNECT.
-func (c *Conn) Presented() *link.Credentials { return c.presented.Load() }
+// PeerCredentials returns the credentials in the other server's latest CONNECT, or nil if it has sent no CONNECT.
+func (c *Conn) PeerCredentials() *link.Credentials { return c.peerCredentials.Load() }
 
 // HandleOp processes one protocol operation received from the other server.
 func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
@@ -115,13 +115,13 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	case protocol.OpPong:
 		c.conn.NotePong()
 		if c.compressed != nil {
-			c.compressed.Measured(c.conn.RTT())
+			c.compressed.RecordRTT(c.conn.RTT())
 		}
 		c.manager.dialNextOfPool(c)
 	case protocol.OpConnect:
-		return link.Logged(c.manager.deps.Broker.Log(), c.conn, c.handleConnect(p.Arg))
+		return link.LogSentError(c.manager.deps.Broker.Log(), c.conn, c.handleConnect(p.Arg))
 	case protocol.OpInfo:
-		return link.Logged(c.manager.deps.Broker.Log(), c.conn, c.handleInfo(p.Arg))
+		return link.LogSentError(c.manager.deps.Broker.Log(), c.conn, c.handleInfo(p.Arg))
 	case protocol.OpErr:
 		c.manager.deps.Broker.Log().Errorf("%s - Route Error '%s'", c.conn, p.Arg)
 		c.unauthorized = bytes.Contains(p.Arg, []byte(protocol.ErrAuthorization.Text))
@@ -133,7 +133,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 
 // Refused logs input that the parser refused. Such messages are not traced.
 func (c *Conn) Refused(err error, p *protocol.Parser) {
-	link.LogRefused(c.manager.deps.Broker.Log(), c.conn, err, p)
+	link.LogParseError(c.manager.deps.Broker.Log(), c.conn, err, p)
 }
 
 // Dedicated returns the account that the connection is dedicated to, or "" for a pool connection.
@@ -144,7 +144,7 @@ func (c *Conn) Compression() string {
 	if c.compressed != nil {
 		return c.compressed.Level()
 	}
-	return c.mode
+	return c.compressionMode
 }
 
 // Regrant does nothing: a route has no user.

@@ -2,10 +2,10 @@ package route
 
 import "slices"
 
-// dedicate moves an account from the pool to a dedicated connection with the server id, which requests this after a
+// dedicateAccount moves an account from the pool to a dedicated connection with the server id, which requests this after a
 // configuration reload. Both sides send their interest in the account again on the new connection. Until then, no
 // messages of the account pass between the two servers. [route.md 7.5]
-func (c *Conn) dedicate(id, account string) {
+func (c *Conn) dedicateAccount(id, account string) {
 	m := c.manager
 	if !m.deps.Known(account) {
 		return

@@ -29,22 +29,22 @@ func (m *Manager) gossip(c *Conn, info *protocol.Info, first bool) {
 	news.Nonce = ""
 	if news.IP == "" {
 		host, _ := c.conn.RemoteHost()
-		news.IP = "nats-route://" + netx.Join(host, news.Port) + "/"
+		news.IP = "nats-route://" + netx.JoinHostPort(host, news.Port) + "/"
 	}
-	for _, p := range *m.view.Load() {
-		other := p.lead()
+	for _, p := range *m.peerSnapshot.Load() {
+		other := p.firstConn()
 		if c.dedicated != "" {
 			other = p.dedicated[c.dedicated]
 		}
 		if other != nil && p.id != info.ServerID {
-			news.GossipMode = c.modeFor(other)
+			news.GossipMode = c.gossipModeFor(other)
 			other.conn.Send(news.Marshal())
 		}
 	}
 }
 
-// modeFor returns the gossip mode to use when the server at the end of c is announced on the connection other.
-func (c *Conn) modeFor(other *Conn) int {
+// gossipModeFor returns the gossip mode to use when the server at the end of c is announced on the connection other.
+func (c *Conn) gossipModeFor(other *Conn) int {
 	switch {
 	case c.url != nil && c.explicit, c.url == nil && other.explicit:
 		return gossipOverride
@@ -57,7 +57,7 @@ func (c *Conn) modeFor(other *Conn) int {
 // dialGossiped dials a server that another server has announced. It ignores announcements of dedicated connections,
 // because those are dialed once the first connection is established.
 func (m *Manager) dialGossiped(info *protocol.Info) {
-	if info.IP == "" || info.RouteAccount != "" || m.linked(info.ServerID) {
+	if info.IP == "" || info.RouteAccount != "" || m.hasRouteTo(info.ServerID) {
 		return
 	}
 	u, err := url.Parse(info.IP)
@@ -70,5 +70,5 @@ func (m *Manager) dialGossiped(info *protocol.Info) {
 			return // a configured route, which is already being dialed
 		}
 	}
-	m.solicit(&target{manager: m, url: u, retries: m.settings().ConnectRetries, gossip: info.GossipMode})
+	m.solicit(&dialTarget{manager: m, url: u, retries: m.settings().ConnectRetries, gossip: info.GossipMode})
 }

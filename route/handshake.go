@@ -17,7 +17,7 @@ import (
 func (m *Manager) serveAccepted(nc net.Conn) {
 	c := m.newConn(nc, nil)
 	if m.settings().TLS != nil {
-		tc := tls.Server(nc, link.ServerTLS(m.settings().TLS, m.settings().known()))
+		tc := tls.Server(nc, link.ServerTLS(m.settings().TLS, m.settings().knownURLs()))
 		if err := netx.Handshake(tc, m.settings().TLSTimeout); err != nil {
 			m.deps.Broker.Log().Errorf("%s - TLS route handshake error: %v", c.conn, err)
 			c.conn.Discard(protocol.TLSHandshakeFailure)
@@ -25,7 +25,7 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 		}
 		c.conn.SetTransport(tc)
 	}
-	if !m.deps.Trust.Keeps(c.conn) {
+	if !m.deps.Trust.KeepIfTrusted(c.conn) {
 		c.conn.Discard(protocol.TLSHandshakeFailure)
 		return
 	}
@@ -42,7 +42,7 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 
 // serveDialed serves a connection that this server dialed. CONNECT is sent at once, INFO after the
 // other server's INFO.
-func (m *Manager) serveDialed(nc net.Conn, t *target) *Conn {
+func (m *Manager) serveDialed(nc net.Conn, t *dialTarget) *Conn {
 	c := m.newConn(nc, t)
 	if m.settings().TLS != nil {
 		cfg := m.settings().TLS.Clone()
@@ -58,7 +58,7 @@ func (m *Manager) serveDialed(nc net.Conn, t *target) *Conn {
 		c.conn.SetTransport(tc)
 	}
 	c.connected = true
-	if !c.login.Present(c.conn, c.hello, m.deps.Trust) {
+	if !c.login.SendConnect(c.conn, c.buildConnect, m.deps.Trust) {
 		c.conn.Discard(protocol.TLSHandshakeFailure)
 		return c
 	}
@@ -67,8 +67,8 @@ func (m *Manager) serveDialed(nc net.Conn, t *target) *Conn {
 	return c
 }
 
-// hello returns the CONNECT to send on a dialed connection, with the current credentials.
-func (c *Conn) hello() *protocol.LinkConnect {
+// buildConnect returns the CONNECT to send on a dialed connection, with the current credentials.
+func (c *Conn) buildConnect() *protocol.LinkConnect {
 	s := c.manager.settings()
 	hello := &protocol.LinkConnect{Cluster: s.Name, Dynamic: s.Dynamic, LeafOrigin: true, LeafNoOrigin: true}
 	hello.Echo, hello.Headers, hello.Name, hello.TLSRequired = true, true, c.manager.deps.Info().ServerID, s.TLS != nil
@@ -89,33 +89,33 @@ func (c *Conn) credentials(s *Settings) link.Credentials {
 
 // awaitInfo closes the connection if the other server sends no INFO in time.
 func (c *Conn) awaitInfo() {
-	c.authTimer.Store(c.manager.settings().pings().CloseUnlessIntroduced(c.conn))
+	c.authTimer.Store(c.manager.settings().pings().StartHandshakeTimer(c.conn))
 }
 
 // handleConnect validates the dialing server's CONNECT. A repeated CONNECT replaces the credentials of the previous
 // one.
 func (c *Conn) handleConnect(arg []byte) error {
-	said, err := protocol.ParseLinkConnect(arg)
+	connect, err := protocol.ParseLinkConnect(arg)
 	if err != nil {
 		return err
 	}
 	// Store the credentials before checking them, so that a concurrent reload can recheck them.
 	if c.url == nil {
-		c.presented.Store(&link.Credentials{User: said.User, Password: said.Pass})
+		c.peerCredentials.Store(&link.Credentials{User: connect.User, Password: connect.Pass})
 	}
 	m := c.manager
 	s := m.settings()
 	switch {
-	case s.Username != "" && !m.deps.Authorize(said.User, said.Pass):
+	case s.Username != "" && !m.deps.Authorize(connect.User, connect.Pass):
 		return protocol.ErrAuthorization
-	case said.Lang != "":
+	case connect.Lang != "":
 		return protocol.ErrWrongPortRoute
-	case said.Gateway != "":
-		return link.Refuse(protocol.WrongGateway, "Rejecting connection from gateway %q on the Route port", said.Gateway)
-	case said.Cluster == core.NoOrigin:
-		return link.Refuse(protocol.ClusterNameConflict, "Rejecting connection, cluster name %q is reserved", said.Cluster)
-	case said.Cluster != s.Name && !m.adoptClusterName(said.Cluster, said.Dynamic):
-		return link.Refuse(protocol.ClusterNameConflict, "Rejecting connection, cluster name %q does not match %q", said.Cluster, s.Name)
+	case connect.Gateway != "":
+		return link.Refuse(protocol.WrongGateway, "Rejecting connection from gateway %q on the Route port", connect.Gateway)
+	case connect.Cluster == core.NoOrigin:
+		return link.Refuse(protocol.ClusterNameConflict, "Rejecting connection, cluster name %q is reserved", connect.Cluster)
+	case connect.Cluster != s.Name && !m.adoptClusterName(connect.Cluster, connect.Dynamic):
+		return link.Refuse(protocol.ClusterNameConflict, "Rejecting connection, cluster name %q does not match %q", connect.Cluster, s.Name)
 	}
 	c.connected = true
 	c.Parser.ConnectFirst = false
@@ -139,13 +139,13 @@ func (c *Conn) handleInfo(arg []byte) error {
 	own := c.manager.deps.Info()
 	switch {
 	case info.ServerID == own.ServerID:
-		c.manager.noteWayBack(c.url)
+		c.manager.noteRouteToSelf(c.url)
 		// This server has connected to itself.
 		return link.CloseSilently(protocol.DuplicateRoute)
 	case c.server != "" && info.ServerID != c.server:
 		// The address now leads to a different server than the one this connection was dialed for.
 		return link.CloseSilently(protocol.DuplicateRoute)
-	case c.manager.hasOtherName(info):
+	case c.manager.hasOtherClusterName(info):
 		return link.CloseSilently(protocol.ClusterNameConflict)
 	case c.url == nil && info.ServerName == own.ServerName:
 		c.manager.deps.Broker.Log().Errorf("%s - Remote server has a duplicate name: %q", c.conn, info.ServerName)
@@ -158,31 +158,31 @@ func (c *Conn) handleInfo(arg []byte) error {
 			}
 		}
 		if info.AuthRequired {
-			c.guardedBy = info.ServerID
+			c.authServerID = info.ServerID
 		}
-		if again, err := c.negotiate(info); again || err != nil {
+		if again, err := c.negotiateCompression(info); again || err != nil {
 			return err
 		}
 	}
-	if err := c.checkPlace(info); err != nil {
+	if err := c.checkSlot(info); err != nil {
 		return err
 	}
 	return c.manager.register(c, info)
 }
 
-// negotiate negotiates compression with the other server, and starts it if both sides agree. In that case the result
+// negotiateCompression negotiates compression with the other server, and starts it if both sides agree. In that case the result
 // again is true, because the other server sends its INFO a second time, compressed.
-func (c *Conn) negotiate(info *protocol.Info) (again bool, err error) {
+func (c *Conn) negotiateCompression(info *protocol.Info) (again bool, err error) {
 	c.negotiated = true
 	s := c.manager.settings().Compression
-	if c.mode, err = s.Choose(info.Compression); err != nil || !link.Compresses(c.mode) {
+	if c.compressionMode, err = s.Negotiate(info.Compression); err != nil || !link.Compresses(c.compressionMode) {
 		return false, err
 	}
 	own := c.manager.info()
-	own.Compression = c.mode
+	own.Compression = c.compressionMode
 	line := own.Marshal()
 	wrap := func(nc net.Conn) net.Conn {
-		c.compressed = link.NewConn(nc, c.mode, s)
+		c.compressed = link.NewConn(nc, c.compressionMode, s)
 		return c.compressed
 	}
 	if c.url != nil {
@@ -194,22 +194,22 @@ func (c *Conn) negotiate(info *protocol.Info) (again bool, err error) {
 	return true, nil
 }
 
-// checkPlace validates the pool slot or dedicated account of a new connection. The dialing server chooses these, so
-// for an accepted connection checkPlace takes them from the other server's INFO and records them in c.
-func (c *Conn) checkPlace(info *protocol.Info) error {
+// checkSlot validates the pool slot or dedicated account of a new connection. The dialing server chooses these, so
+// for an accepted connection checkSlot takes them from the other server's INFO and records them in c.
+func (c *Conn) checkSlot(info *protocol.Info) error {
 	s := c.manager.settings()
 	pooled, size := s.pooled(info.RoutePoolSize)
 	if c.url != nil {
 		if c.dedicated != "" && !pooled {
 			c.refused.Store(true)
-			return noDedicated(c.dedicated)
+			return dedicatedRouteError(c.dedicated)
 		}
 		return nil
 	}
 	account := info.RouteAccount
 	switch {
 	case account != "" && !pooled:
-		return noDedicated(account)
+		return dedicatedRouteError(account)
 	case account != "" && !c.manager.dedicated(info.ServerID, account):
 		return link.Refuse(protocol.MissingAccount, "No route for account %q", account)
 	case account != "" && !c.manager.deps.Known(account):
@@ -221,7 +221,7 @@ func (c *Conn) checkPlace(info *protocol.Info) error {
 	return nil
 }
 
-func noDedicated(account string) error {
+func dedicatedRouteError(account string) error {
 	return link.Refuse(protocol.ProtocolViolation, "Not possible to have a dedicated route for account %q between those servers", account)
 }
 

@@ -48,10 +48,10 @@ func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
 	acc := s.Account()
 	all := m.tallies.Of(acc)
 	before, now := all.Add(i, by)
-	if !i.Changed(before, now) {
+	if !i.NeedsUpdate(before, now) {
 		return
 	}
-	for _, p := range *m.view.Load() {
+	for _, p := range *m.peerSnapshot.Load() {
 		c := p.connFor(acc.Name())
 		if c == nil || !c.open.Load() {
 			continue
@@ -72,7 +72,7 @@ const interestTimeout = time.Second / 2
 // A server that has timed out once is not waited for again until it has caught up.
 func (m *Manager) AwaitInterest(acc *core.Account) {
 	probes := make(map[*Conn]<-chan struct{})
-	for _, p := range *m.view.Load() {
+	for _, p := range *m.peerSnapshot.Load() {
 		if c := p.connFor(acc.Name()); c != nil && c.open.Load() && !c.isLate() {
 			probes[c] = c.conn.Probe()
 		}
@@ -106,7 +106,7 @@ func (c *Conn) isLate() bool {
 // number of members. It assumes that all servers of the cluster have the same route permissions.
 func (m *Manager) EachSentInterest(acc *core.Account, fn func(i link.Interest, n int32)) {
 	s := m.settings()
-	acc.HoldInterest(func() {
+	acc.WithInterestLock(func() {
 		for i, n := range m.tallies.Of(acc) {
 			if s.Import.MaySubscribe(i.Subject, "") && s.Export.MaySubscribe(i.Subject, "") {
 				fn(i, n)
@@ -122,7 +122,7 @@ func (c *Conn) sendSnapshot() {
 		if !c.carriesInterest(acc.Name()) {
 			continue
 		}
-		acc.HoldInterest(func() {
+		acc.WithInterestLock(func() {
 			if !c.sent.add(acc) {
 				c.sendAllInterest(acc, c.manager.tallies.Of(acc))
 			}
@@ -132,7 +132,7 @@ func (c *Conn) sendSnapshot() {
 
 // carriesInterest reports whether c is the connection on which this server announces its interest in an account.
 func (c *Conn) carriesInterest(account string) bool {
-	for _, p := range *c.manager.view.Load() {
+	for _, p := range *c.manager.peerSnapshot.Load() {
 		if p.id == c.info.Load().ServerID {
 			return p.connFor(account) == c
 		}

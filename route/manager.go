@@ -24,7 +24,7 @@ type Deps struct {
 	// Authorize checks the credentials of another server.
 	Authorize func(user, password string) bool
 	// Trust checks another server's certificate against the current options. It may be nil.
-	Trust link.Trust
+	Trust link.TrustCheck
 	// CheckStaple returns an error if another server sent no OCSP staple although it should have, judging by its
 	// first INFO. It may be nil.
 	CheckStaple func(*core.Conn, *protocol.Info) error
@@ -55,23 +55,23 @@ type Manager struct {
 	current atomic.Pointer[Settings]
 	tallies link.Tallies // the interest announced to the cluster
 
-	mu      sync.Mutex         // guards the fields below
-	peers   map[string]*peer   // by server id
-	dialing map[string]*target // by address
-	everUp  bool               // at least one route has been established since startup
-	back    []string           // hosts of configured routes that have led to this server itself
+	mu        sync.Mutex             // guards the fields below
+	peers     map[string]*peer       // by server id
+	dialing   map[string]*dialTarget // by address
+	everUp    bool                   // at least one route has been established since startup
+	selfHosts []string               // hosts of configured routes that have led to this server itself
 
-	view atomic.Pointer[[]*peer] // a snapshot of peers that can be read without mu
+	peerSnapshot atomic.Pointer[[]*peer] // a snapshot of peers that can be read without mu
 }
 
 // New returns a Manager. It does not listen or dial until Listen and Start are called.
 func New(deps Deps, s *Settings) *Manager {
 	m := &Manager{
 		Acceptor: link.NewAcceptor(deps.Broker, s.Network, s.Host, s.Port), deps: deps,
-		peers: make(map[string]*peer), dialing: make(map[string]*target),
+		peers: make(map[string]*peer), dialing: make(map[string]*dialTarget),
 	}
 	m.current.Store(s)
-	m.view.Store(new([]*peer))
+	m.peerSnapshot.Store(new([]*peer))
 	return m
 }
 
@@ -81,7 +81,7 @@ func (m *Manager) settings() *Settings { return m.current.Load() }
 // Listen opens the cluster port.
 func (m *Manager) Listen() error {
 	if err := m.Open(); err != nil {
-		return fmt.Errorf("Error listening on router port: %s, %w", netx.Join(m.settings().Host, m.settings().Port), err)
+		return fmt.Errorf("Error listening on router port: %s, %w", netx.JoinHostPort(m.settings().Host, m.settings().Port), err)
 	}
 	return nil
 }
@@ -93,10 +93,10 @@ func (m *Manager) Start() {
 	if m.settings().Dynamic {
 		log.Warnf("Cluster name was dynamically generated, consider setting one")
 	}
-	log.Noticef("Listening for route connections on %s", netx.Join(m.settings().Host, m.Port()))
+	log.Noticef("Listening for route connections on %s", netx.JoinHostPort(m.settings().Host, m.Port()))
 	m.Serve("route", m.serveAccepted)
 	for _, u := range m.settings().Routes {
-		m.solicit(&target{manager: m, url: u, configuredAs: u.Host, explicit: true})
+		m.solicit(&dialTarget{manager: m, url: u, configuredAs: u.Host, explicit: true})
 	}
 }
 
@@ -106,24 +106,24 @@ func (m *Manager) Name() string { return m.settings().Name }
 // Peers returns the first pool connection to each other server, oldest first.
 func (m *Manager) Peers() []*Conn {
 	var list []*Conn
-	for _, p := range *m.view.Load() {
-		if c := p.lead(); c != nil {
+	for _, p := range *m.peerSnapshot.Load() {
+		if c := p.firstConn(); c != nil {
 			list = append(list, c)
 		}
 	}
-	return inOrder(list)
+	return sortByID(list)
 }
 
 // Conns lists all routes, oldest first.
 func (m *Manager) Conns() []*Conn {
 	var list []*Conn
-	for _, p := range *m.view.Load() {
+	for _, p := range *m.peerSnapshot.Load() {
 		list = append(list, p.conns()...)
 	}
-	return inOrder(list)
+	return sortByID(list)
 }
 
-func inOrder(list []*Conn) []*Conn {
+func sortByID(list []*Conn) []*Conn {
 	slices.SortFunc(list, func(a, b *Conn) int { return cmp.Compare(a.conn.ID(), b.conn.ID()) })
 	return list
 }
@@ -188,12 +188,12 @@ func (m *Manager) LameDuck() {
 // info returns the INFO of this server on routes.
 func (m *Manager) info() *protocol.Info {
 	i := m.deps.Info()
-	i.Proto = level
+	i.Proto = protocolLevel
 	i.Host, i.Port = m.settings().Host, m.Port()
 	if m.settings().Advertise != "" {
-		if host, port, err := netx.HostPort(m.settings().Advertise, i.Port); err == nil {
+		if host, port, err := netx.SplitHostPort(m.settings().Advertise, i.Port); err == nil {
 			i.Host, i.Port = host, port
-			i.IP = "nats-route://" + netx.Join(host, port) + "/"
+			i.IP = "nats-route://" + netx.JoinHostPort(host, port) + "/"
 		}
 	}
 	i.Headers, i.MaxControlLine = true, protocol.AnnouncedControlLine(m.settings().MaxControlLine)
@@ -215,12 +215,12 @@ func (m *Manager) info() *protocol.Info {
 // Permissions returns the subjects that other servers may send to this server (in), and the subjects that this server
 // may send to them (out). A nil result allows every subject.
 func (m *Manager) Permissions() (in, out *protocol.SubjectPermission) {
-	return advertised(m.settings().Import), advertised(m.settings().Export)
+	return permissionsForInfo(m.settings().Import), permissionsForInfo(m.settings().Export)
 }
 
-// advertised converts route permissions to the form that is sent in INFO. It returns nil if there are no
+// permissionsForInfo converts route permissions to the form that is sent in INFO. It returns nil if there are no
 // restrictions.
-func advertised(p *access.Permissions) *protocol.SubjectPermission {
+func permissionsForInfo(p *access.Permissions) *protocol.SubjectPermission {
 	if p == nil {
 		return nil
 	}

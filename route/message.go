@@ -26,7 +26,7 @@ func (c *Conn) accountOf(name []byte) *core.Account {
 // processing the message. The route's import permissions must allow the trace destination. [T-14]
 func (c *Conn) StartTrace(m *core.Msg, p *protocol.Parser) (process bool) {
 	return c.conn.StartTrace(m, core.TraceRules{Account: string(p.Account) + c.dedicated, MayTrace: func(dest string) bool {
-		return !link.ReservedForTraces(dest, m.Account, c.manager.deps.System()) && c.manager.settings().Import.MayPublish([]byte(dest))
+		return !link.IsForbiddenTraceDest(dest, m.Account, c.manager.deps.System()) && c.manager.settings().Import.MayPublish([]byte(dest))
 	}})
 }
 

@@ -36,9 +36,9 @@ func (m *Manager) adoptClusterName(name string, dynamic bool) bool {
 	return true
 }
 
-// hasOtherName reports whether an INFO carries a different cluster name than this server's. If so, it also tries to
+// hasOtherClusterName reports whether an INFO carries a different cluster name than this server's. If so, it also tries to
 // adopt that name, so that the next connection attempt can succeed.
-func (m *Manager) hasOtherName(info *protocol.Info) bool {
+func (m *Manager) hasOtherClusterName(info *protocol.Info) bool {
 	other := info.Cluster != "" && info.Cluster != m.settings().Name
 	if other {
 		m.adoptClusterName(info.Cluster, info.Dynamic)

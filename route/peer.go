@@ -28,9 +28,9 @@ type peer struct {
 	dedicated map[string]*Conn // by account
 }
 
-// lead returns the first open connection of the pool, or nil if there is none yet. This connection represents the
+// firstConn returns the first open connection of the pool, or nil if there is none yet. This connection represents the
 // server wherever only one connection is needed.
-func (p *peer) lead() *Conn {
+func (p *peer) firstConn() *Conn {
 	for _, c := range p.slots {
 		if c != nil && c.open.Load() {
 			return c
@@ -53,8 +53,8 @@ func (p *peer) conns() []*Conn {
 	return list
 }
 
-// free returns the first pool slot without a connection, -1 if there is none.
-func (p *peer) free() int { return slices.Index(p.slots, nil) }
+// freeSlot returns the first pool slot without a connection, -1 if there is none.
+func (p *peer) freeSlot() int { return slices.Index(p.slots, nil) }
 
 // connFor returns the connection on which the interest in an account is sent. It returns nil while that connection is
 // missing; no other connection is used in its place. [route.md 7.4]
@@ -86,9 +86,9 @@ func (p *peer) replace(c, at *Conn) *peer {
 	return n
 }
 
-// connAtPlaceOf returns the connection that currently occupies the pool slot or dedicated account of c, or nil if
+// connInSlotOf returns the connection that currently occupies the pool slot or dedicated account of c, or nil if
 // there is none.
-func (p *peer) connAtPlaceOf(c *Conn) *Conn {
+func (p *peer) connInSlotOf(c *Conn) *Conn {
 	if c.dedicated != "" {
 		return p.dedicated[c.dedicated]
 	}
@@ -101,11 +101,11 @@ func (s *Settings) pooled(theirs int) (yes bool, size int) {
 	if s.PoolSize <= 0 || theirs <= 0 {
 		return false, 1
 	}
-	return true, min(max(s.PoolSize, theirs), maxPool)
+	return true, min(max(s.PoolSize, theirs), maxPoolSize)
 }
 
-// maxPool is the maximum number of pool connections to one server, whatever pool size that server announces.
-const maxPool = 256
+// maxPoolSize is the maximum number of pool connections to one server, whatever pool size that server announces.
+const maxPoolSize = 256
 
 // missingConn checks the connections to the server id. The result linked reports whether there is any connection to
 // the server. The result lacks reports whether the dedicated connection for account is missing or, if account is
@@ -120,13 +120,13 @@ func (m *Manager) missingConn(id, account string) (linked, lacks bool) {
 	case account != "":
 		return true, p.dedicated[account] == nil
 	}
-	return true, p.free() >= 0
+	return true, p.freeSlot() >= 0
 }
 
-// claimPlace assigns a connection to a slot of the peer id. That is the next free slot if this server dialed, and
+// claimSlot assigns a connection to a slot of the peer id. That is the next free slot if this server dialed, and
 // otherwise the slot that the other server chose. It returns the connection that c displaces, if any, whether c is
 // the first pool connection to that server, and whether c got a slot.
-func (m *Manager) claimPlace(c *Conn, id string, theirs int) (displaced *Conn, first, ok bool) {
+func (m *Manager) claimSlot(c *Conn, id string, theirs int) (displaced *Conn, first, ok bool) {
 	greater := m.deps.Info().ServerID > id // this server's id is greater than the other server's
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -140,7 +140,7 @@ func (m *Manager) claimPlace(c *Conn, id string, theirs int) (displaced *Conn, f
 		p = &peer{id: id, settings: s, pooled: yes, slots: make([]*Conn, size)}
 	}
 	if c.url != nil && c.dedicated == "" && p.pooled {
-		if c.slot = p.free(); c.slot < 0 {
+		if c.slot = p.freeSlot(); c.slot < 0 {
 			c.slot = 0
 			return nil, false, false
 		}
@@ -148,7 +148,7 @@ func (m *Manager) claimPlace(c *Conn, id string, theirs int) (displaced *Conn, f
 	if c.slot >= len(p.slots) {
 		return nil, false, false
 	}
-	old := p.connAtPlaceOf(c)
+	old := p.connInSlotOf(c)
 	if old != nil && !replaces(c, old, greater) {
 		return nil, false, false
 	}
@@ -159,13 +159,13 @@ func (m *Manager) claimPlace(c *Conn, id string, theirs int) (displaced *Conn, f
 	return old, first, true
 }
 
-// releasePlace frees a connection's slot. It reports whether c was the last pool connection to the server id, and
+// releaseSlot frees a connection's slot. It reports whether c was the last pool connection to the server id, and
 // whether it was the last connection of any kind.
-func (m *Manager) releasePlace(c *Conn, id string) (lastOfPool, last bool) {
+func (m *Manager) releaseSlot(c *Conn, id string) (lastOfPool, last bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	p := m.peers[id]
-	if p == nil || c.slot >= len(p.slots) || p.connAtPlaceOf(c) != c {
+	if p == nil || c.slot >= len(p.slots) || p.connInSlotOf(c) != c {
 		return false, false
 	}
 	p = p.replace(c, nil)
@@ -183,5 +183,5 @@ func (m *Manager) publishPeersLocked() {
 	for _, p := range m.peers {
 		list = append(list, p)
 	}
-	m.view.Store(&list)
+	m.peerSnapshot.Store(&list)
 }

@@ -15,7 +15,7 @@ func (m *Manager) register(c *Conn, info *protocol.Info) error {
 	c.info.Store(info)
 	c.conn.SetName(info.ServerName)
 	c.setFormat(info)
-	displaced, first, ok := m.claimPlace(c, info.ServerID, info.RoutePoolSize)
+	displaced, first, ok := m.claimSlot(c, info.ServerID, info.RoutePoolSize)
 	if !ok {
 		return link.CloseSilently(protocol.DuplicateRoute)
 	}
@@ -25,7 +25,7 @@ func (m *Manager) register(c *Conn, info *protocol.Info) error {
 	c.stopTimer()
 	if c.url != nil {
 		own := m.info()
-		own.Compression, own.RoutePoolIdx, own.RouteAccount, own.GossipMode = c.mode, c.slot, c.dedicated, c.gossip
+		own.Compression, own.RoutePoolIdx, own.RouteAccount, own.GossipMode = c.compressionMode, c.slot, c.dedicated, c.gossip
 		c.conn.Send(own.Marshal())
 	}
 	c.registered = true
@@ -77,7 +77,7 @@ func (m *Manager) unregister(c *Conn) {
 	if info == nil {
 		return
 	}
-	lastOfPool, last := m.releasePlace(c, info.ServerID)
+	lastOfPool, last := m.releaseSlot(c, info.ServerID)
 	if lastOfPool {
 		m.deps.Changed()
 	}
@@ -88,8 +88,8 @@ func (m *Manager) unregister(c *Conn) {
 	}
 }
 
-// linked reports whether there is a route to a server.
-func (m *Manager) linked(id string) bool {
+// hasRouteTo reports whether there is a route to a server.
+func (m *Manager) hasRouteTo(id string) bool {
 	linked, _ := m.missingConn(id, "")
 	return linked
 }
@@ -101,10 +101,10 @@ func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 	switch known := c.info.Load(); {
 	case info.ServerID == own.ServerID:
 		return link.CloseSilently(protocol.DuplicateRoute)
-	case c.manager.hasOtherName(info):
+	case c.manager.hasOtherClusterName(info):
 		return link.CloseSilently(protocol.ClusterNameConflict)
 	case info.RouteAccReqID != "":
-		c.dedicate(known.ServerID, info.RouteAccount)
+		c.dedicateAccount(known.ServerID, info.RouteAccount)
 		info.RouteAccount = ""
 		c.conn.Reply(info.Marshal()) // [route.md 7.5]
 		return nil

@@ -18,7 +18,7 @@ func (m *Manager) Apply(next *Settings) {
 	}
 	m.current.Store(next)
 	var gone []*Conn
-	if old.sameAgreement(next) {
+	if old.sameHandshake(next) {
 		for _, p := range m.peers {
 			gone = append(gone, slices.DeleteFunc(p.conns(), func(c *Conn) bool {
 				return c.fitsSettings(next)
@@ -31,7 +31,7 @@ func (m *Manager) Apply(next *Settings) {
 	m.closeDetached(gone, protocol.RouteRemoved)
 	for _, u := range next.Routes {
 		if old.route(u) == nil {
-			m.solicit(&target{manager: m, url: u, configuredAs: u.Host, explicit: true})
+			m.solicit(&dialTarget{manager: m, url: u, configuredAs: u.Host, explicit: true})
 		}
 	}
 	for _, c := range m.Conns() {
@@ -45,20 +45,20 @@ func (m *Manager) Apply(next *Settings) {
 // longer trusted. It does nothing during the handshake, when compression may be starting.
 func (c *Conn) renewLogin() {
 	if c.url != nil && c.open.Load() {
-		c.login.Present(c.conn, c.hello, c.manager.deps.Trust)
+		c.login.SendConnect(c.conn, c.buildConnect, c.manager.deps.Trust)
 	}
 }
 
 // fitsSettings reports whether a connection is still valid under the settings s, which may differ from those it was
 // created with if a reload has happened since.
 func (c *Conn) fitsSettings(s *Settings) bool {
-	return c.settings.sameAgreement(s) && (!c.explicit || s.route(c.url) != nil)
+	return c.settings.sameHandshake(s) && (!c.explicit || s.route(c.url) != nil)
 }
 
-// sameAgreement reports whether s and o agree in everything that is negotiated in the handshake: pool size, dedicated
+// sameHandshake reports whether s and o agree in everything that is negotiated in the handshake: pool size, dedicated
 // accounts, compression and permissions.
-func (s *Settings) sameAgreement(o *Settings) bool {
-	return s.PoolSize == o.PoolSize && slices.Equal(s.Accounts, o.Accounts) && s.Compression.Same(o.Compression) &&
+func (s *Settings) sameHandshake(o *Settings) bool {
+	return s.PoolSize == o.PoolSize && slices.Equal(s.Accounts, o.Accounts) && s.Compression.Equal(o.Compression) &&
 		samePermissions(s.Import, o.Import) && samePermissions(s.Export, o.Export)
 }
 

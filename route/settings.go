@@ -33,8 +33,8 @@ type Settings struct {
 	Accounts       []string
 	Compression    link.Compression
 	ConnectBackoff bool
-	Reports        link.Reports // how often failed connection attempts are logged
-	ConnectRetries int          // for routes learned by gossip
+	Reports        link.FailureLogPolicy // how often failed connection attempts are logged
+	ConnectRetries int                   // for routes learned by gossip
 	// Import restricts the subjects that other servers may send to this server, and Export those that this server
 	// sends to them. A nil value allows every subject.
 	Import, Export *access.Permissions
@@ -45,15 +45,17 @@ type Settings struct {
 	WriteDeadline  time.Duration
 }
 
-// maxPing is the longest interval of pings on routes. [route.md 17]
-const maxPing = 30 * time.Second
+// maxPingInterval is the longest interval of pings on routes. [route.md 17]
+const maxPingInterval = 30 * time.Second
 
 // pings returns the ping settings for route connections.
-func (s *Settings) pings() link.Pings { return link.NewPings(s.PingInterval, s.PingMax, maxPing) }
+func (s *Settings) pings() link.PingPolicy {
+	return link.NewPingPolicy(s.PingInterval, s.PingMax, maxPingInterval)
+}
 
-// known returns the URLs of which a dialing server's certificate must match one, or nil if there is no such
+// knownURLs returns the URLs of which a dialing server's certificate must match one, or nil if there is no such
 // restriction.
-func (s *Settings) known() []*url.URL {
+func (s *Settings) knownURLs() []*url.URL {
 	if !s.KnownOnly {
 		return nil
 	}
@@ -61,7 +63,7 @@ func (s *Settings) known() []*url.URL {
 }
 
 // tlsName returns the host name that the certificate of the dialed server t must match. [route.md 4]
-func (s *Settings) tlsName(t *target) string {
+func (s *Settings) tlsName(t *dialTarget) string {
 	if t.explicit {
 		return t.url.Hostname()
 	}
@@ -69,7 +71,7 @@ func (s *Settings) tlsName(t *target) string {
 	for _, u := range s.Routes {
 		hosts = append(hosts, u.Host)
 	}
-	return netx.HostName(t.url.Hostname(), hosts)
+	return netx.TLSServerName(t.url.Hostname(), hosts)
 }
 
 // dedicated reports whether an account is configured to have dedicated route connections.

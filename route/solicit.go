@@ -20,13 +20,13 @@ const (
 	dialPause    = time.Second
 	maxDialPause = 30 * time.Second // upper limit if connect_backoff is set
 	defaultPort  = 6222
-	// maxMisnamed is how often a server that was learned by gossip is dialed again after a cluster name conflict.
-	maxMisnamed = 3
+	// maxNameConflicts is how often a server that was learned by gossip is dialed again after a cluster name conflict.
+	maxNameConflicts = 3
 )
 
-// target describes a connection to dial: either the first connection to a server, or an additional pool or dedicated
+// dialTarget describes a connection to dial: either the first connection to a server, or an additional pool or dedicated
 // connection to a server that is already connected.
-type target struct {
+type dialTarget struct {
 	url          *url.URL
 	explicit     bool
 	configuredAs string // host of the configured route that supplies the credentials; "" if learned by gossip
@@ -39,17 +39,17 @@ type target struct {
 	account string // the account that the connection is dedicated to; "" for the pool
 
 	// Owned by the goroutine that dials the target.
-	manager  *Manager
-	dialer   netx.Dialer
-	dialed   bool     // Connect has been called at least once
-	last     *Conn    // the connection of the latest attempt; nil if dialing failed
-	tried    []string // addresses tried since the last success
-	misnamed int      // number of attempts that ended in a cluster name conflict
+	manager       *Manager
+	dialer        netx.Dialer
+	dialed        bool     // Connect has been called at least once
+	last          *Conn    // the connection of the latest attempt; nil if dialing failed
+	tried         []string // addresses tried since the last success
+	nameConflicts int      // number of attempts that ended in a cluster name conflict
 }
 
 // solicit starts a goroutine that dials a target until a route is established, and dials again whenever the route is
 // lost. It does nothing if the target's address is already being dialed.
-func (m *Manager) solicit(t *target) {
+func (m *Manager) solicit(t *dialTarget) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.dialing[t.url.Host] != nil || m.Stopped() {
@@ -65,7 +65,7 @@ func (m *Manager) solicit(t *target) {
 }
 
 // forgetTargetLocked removes a target from m.dialing, so that another goroutine may dial its address.
-func (m *Manager) forgetTargetLocked(t *target) {
+func (m *Manager) forgetTargetLocked(t *dialTarget) {
 	if m.dialing[t.url.Host] == t {
 		delete(m.dialing, t.url.Host)
 	}
@@ -85,7 +85,7 @@ func (m *Manager) dialPool(c *Conn, info *protocol.Info) {
 	}
 	for _, acc := range m.settings().Accounts {
 		if _, lacks := m.missingConn(info.ServerID, acc); lacks {
-			t := &target{manager: m, url: c.url, configuredAs: c.configuredAs, explicit: c.explicit, gossip: c.gossip, server: info.ServerID, address: c.address, account: acc}
+			t := &dialTarget{manager: m, url: c.url, configuredAs: c.configuredAs, explicit: c.explicit, gossip: c.gossip, server: info.ServerID, address: c.address, account: acc}
 			m.deps.Broker.Go("dial route", func() { m.keepConnected(t) })
 		}
 	}
@@ -94,33 +94,33 @@ func (m *Manager) dialPool(c *Conn, info *protocol.Info) {
 // dialNextOfPool dials the next missing connection of the pool that c belongs to. It does so at most once for each
 // established connection c.
 func (m *Manager) dialNextOfPool(c *Conn) {
-	if c.url == nil || c.dedicated != "" || c.filling || !c.registered {
+	if c.url == nil || c.dedicated != "" || c.dialedNext || !c.registered {
 		return
 	}
-	c.filling = true
+	c.dialedNext = true
 	id := c.info.Load().ServerID
 	if _, lacks := m.missingConn(id, ""); lacks {
-		t := &target{manager: m, url: c.url, configuredAs: c.configuredAs, explicit: c.explicit, gossip: c.gossip, server: id, address: c.address}
+		t := &dialTarget{manager: m, url: c.url, configuredAs: c.configuredAs, explicit: c.explicit, gossip: c.gossip, server: id, address: c.address}
 		m.deps.Broker.Go("dial route", func() { m.keepConnected(t) })
 	}
 }
 
 // keepConnected dials a target, and dials it again after each failure or disconnect for as long as the connection is
 // needed.
-func (m *Manager) keepConnected(t *target) {
-	m.KeepConnected(t, func() link.Reports { return m.settings().Reports })
+func (m *Manager) keepConnected(t *dialTarget) {
+	m.KeepConnected(t, func() link.FailureLogPolicy { return m.settings().Reports })
 }
 
 // Connect makes one connection and serves it until it ends.
-func (t *target) Connect() error {
+func (t *dialTarget) Connect() error {
 	m, dialedBefore := t.manager, t.dialed
 	t.dialed, t.last = true, nil
-	if dialedBefore && !m.wanted(t) {
+	if dialedBefore && !m.isWanted(t) {
 		return link.ErrUnwanted
 	}
 	nc, err := m.dial(t)
 	switch {
-	case errors.Is(err, netx.ErrOwn) && t.explicit:
+	case errors.Is(err, netx.ErrOnlySelf) && t.explicit:
 		// Do not give up on a name that leads only to this server: it may resolve to other servers later.
 		m.deps.Broker.Log().Debugf("Route %s: %v", t.url.Host, err)
 		return link.ErrNotCounted
@@ -136,12 +136,12 @@ func (t *target) Connect() error {
 }
 
 // ReportFailure logs that a server could not be reached.
-func (t *target) ReportFailure(failures int, err error) {
+func (t *dialTarget) ReportFailure(failures int, err error) {
 	t.manager.deps.Broker.Log().Errorf("Error trying to connect to route (attempt %d): %v", failures, err)
 }
 
 // NextAttempt returns the pause before the next attempt to dial the target, and whether to make another attempt.
-func (t *target) NextAttempt(failures int) (pause time.Duration, again bool) {
+func (t *dialTarget) NextAttempt(failures int) (pause time.Duration, again bool) {
 	if t.last == nil {
 		if t.server == "" && !t.explicit && failures > t.retries {
 			return 0, false
@@ -158,10 +158,10 @@ func (t *target) NextAttempt(failures int) (pause time.Duration, again bool) {
 	return t.manager.settings().delay(t.explicit && !atOnce || t.last.unauthorized, failures), true
 }
 
-// wanted reports whether a target should still be dialed. A configured route is wanted as long as it stays in the
+// isWanted reports whether a target should still be dialed. A configured route is wanted as long as it stays in the
 // configuration. An additional connection is wanted if its slot is empty and the server is still connected, so when
 // all connections to a server are lost, only the first one is dialed again.
-func (m *Manager) wanted(t *target) bool {
+func (m *Manager) isWanted(t *dialTarget) bool {
 	if t.server == "" {
 		return !t.explicit || m.configured(t)
 	}
@@ -171,7 +171,7 @@ func (m *Manager) wanted(t *target) bool {
 
 // configured reports whether the target's route is still in the configuration, which a reload may have changed. If
 // so, it updates the target's URL. If not, it removes the target from m.dialing.
-func (m *Manager) configured(t *target) bool {
+func (m *Manager) configured(t *dialTarget) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	u := m.settings().route(t.url)
@@ -197,7 +197,7 @@ func (s *Settings) delay(explicit bool, failures int) time.Duration {
 
 // shouldRedial reports whether to dial the target t again after its connection c has ended. If the pool of
 // connections to that server is complete without c, shouldRedial blocks until a connection is missing.
-func (m *Manager) shouldRedial(c *Conn, t *target) bool {
+func (m *Manager) shouldRedial(c *Conn, t *dialTarget) bool {
 	reason, _ := c.conn.Closed()
 	info := c.info.Load()
 	switch {
@@ -206,22 +206,22 @@ func (m *Manager) shouldRedial(c *Conn, t *target) bool {
 	case t.server != "":
 		return c.registered || m.Pause(dialPause)
 	case c.isThisServer():
-		return t.dialer.MarkOwn(t.url.Hostname())
+		return t.dialer.MarkSelf(t.url.Hostname())
 	case !t.explicit && reason == protocol.ClusterNameConflict:
 		// Retry a few times, because one of the two servers may yet adopt the other's cluster name.
-		t.misnamed++
-		return t.misnamed <= maxMisnamed
+		t.nameConflicts++
+		return t.nameConflicts <= maxNameConflicts
 	case !t.explicit && reason != protocol.DuplicateRoute && !c.registered:
 		// Retry if the other server requires credentials. It may refuse them for a while during a password change,
 		// and the gossip that announced the server is not repeated.
-		return c.guardedBy != "" && m.Pause(dialPause) && !m.linked(c.guardedBy)
+		return c.authServerID != "" && m.Pause(dialPause) && !m.hasRouteTo(c.authServerID)
 	case !t.explicit && reason == protocol.DuplicateRoute:
 		// The connection that this one duplicated may have been closed as a duplicate too. Wait, and dial again if
 		// there is no route to the server.
-		return m.Pause(dialPause) && !m.linked(info.ServerID)
+		return m.Pause(dialPause) && !m.hasRouteTo(info.ServerID)
 	}
 	for info != nil {
-		if _, lacks := m.missingConn(info.ServerID, ""); lacks || !m.wanted(t) {
+		if _, lacks := m.missingConn(info.ServerID, ""); lacks || !m.isWanted(t) {
 			break
 		}
 		if !m.Pause(dialPause) {
@@ -238,11 +238,11 @@ func (c *Conn) isThisServer() bool {
 	return reason == protocol.DuplicateRoute && c.info.Load() == nil
 }
 
-func (m *Manager) dial(t *target) (net.Conn, error) {
+func (m *Manager) dial(t *dialTarget) (net.Conn, error) {
 	if t.server != "" {
 		return m.settings().Network.Dial(m.peerAddress(t), dialTimeout)
 	}
-	host, port, err := netx.HostPort(t.url.Host, defaultPort)
+	host, port, err := netx.SplitHostPort(t.url.Host, defaultPort)
 	if err != nil {
 		return nil, err
 	}
@@ -252,8 +252,8 @@ func (m *Manager) dial(t *target) (net.Conn, error) {
 // dialOtherAddresses dials, once each, the other addresses that the host name of a configured route resolves to.
 // Gossip finds most servers anyway, but if each server dialed only one address chosen at random, the cluster could
 // split into groups that never connect to each other.
-func (m *Manager) dialOtherAddresses(t *target) {
-	others := t.dialer.Others()
+func (m *Manager) dialOtherAddresses(t *dialTarget) {
+	others := t.dialer.OtherAddresses()
 	if !t.explicit || t.server != "" || len(others) == 0 {
 		return
 	}
@@ -272,7 +272,7 @@ func (m *Manager) dialOtherAddresses(t *target) {
 			if host, _, err := net.SplitHostPort(addr); err == nil && !linked[host] {
 				u := configured
 				u.Host = addr
-				m.solicit(&target{manager: m, url: &u, configuredAs: configured.Host})
+				m.solicit(&dialTarget{manager: m, url: &u, configuredAs: configured.Host})
 			}
 		}
 	})

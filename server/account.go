@@ -13,8 +13,8 @@ import (
 type JetStreamAccountLimits = conf.JetStreamLimits
 
 var (
-	errNoAccount = errors.New("account missing")
-	errNoStreams = errors.New("jetstream not enabled")
+	errNoAccount         = errors.New("account missing")
+	errJetStreamDisabled = errors.New("jetstream not enabled")
 )
 
 // LookupAccount finds an account by its name or, in operator mode, by its public key. In operator mode the account is
@@ -72,7 +72,7 @@ func (a runningAccount) EnableJetStream(limits *JetStreamAccountLimits) error {
 	defer s.reloadMu.Unlock()
 	e, opts, acc := s.jetstream.Load(), s.getOpts(), s.broker.Account(a.name)
 	if e == nil {
-		return errNoStreams
+		return errJetStreamDisabled
 	}
 	l := api.Unlimited
 	if limits != nil {
@@ -101,12 +101,12 @@ func (a runningAccount) Share(e *conf.Export, im *conf.Import) error {
 	}
 	next := *opts
 	next.Accounts = slices.Clone(opts.Accounts)
-	changeAccount(&next, a.name).Add(e, im)
+	cloneAccountForEdit(&next, a.name).Add(e, im)
 	if im != nil {
 		if _, err := s.LookupAccount(im.Account); err != nil {
 			return err
 		}
-		changeAccount(&next, im.Account)
+		cloneAccountForEdit(&next, im.Account)
 	}
 	if problems := conf.CheckImports(next.Accounts); len(problems) > 0 {
 		return errors.New(problems[0].Text)
@@ -119,9 +119,9 @@ func (a runningAccount) Share(e *conf.Export, im *conf.Import) error {
 	return s.applyAccounts(st)
 }
 
-// changeAccount replaces the named account in opts with a copy, and returns the copy for the caller to modify. If
+// cloneAccountForEdit replaces the named account in opts with a copy, and returns the copy for the caller to modify. If
 // opts does not list the account, which is possible for the global and the system account, it is added.
-func changeAccount(opts *Options, name string) *Account {
+func cloneAccountForEdit(opts *Options, name string) *Account {
 	i := slices.IndexFunc(opts.Accounts, func(a *Account) bool { return a.Name == name })
 	if i < 0 {
 		opts.Accounts = append(opts.Accounts, &Account{Name: name})

@@ -12,15 +12,15 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// setup is the compiled form of the options for accounts and users. It is built completely before any of it is
+// compiledAccounts is the compiled form of the options for accounts and users. It is built completely before any of it is
 // applied, so that a reload changes either everything or nothing.
-type setup struct {
-	accounts []accountSetup
+type compiledAccounts struct {
+	accounts []compiledAccount
 	rules    *auth.Rules
 }
 
-// accountSetup is the compiled configuration of one account.
-type accountSetup struct {
+// compiledAccount is the compiled configuration of one account.
+type compiledAccount struct {
 	account  *core.Account
 	mappings *subject.Mappings
 	tracing  *core.Tracing
@@ -32,16 +32,16 @@ type accountSetup struct {
 
 // compileAccounts compiles the options for accounts and users. It creates accounts that do not exist yet, but does
 // not modify existing accounts.
-func (s *Server) compileAccounts(opts *Options) (*setup, error) {
-	if _, _, err := advertised(opts, 0); err != nil {
+func (s *Server) compileAccounts(opts *Options) (*compiledAccounts, error) {
+	if _, _, err := parseClientAdvertise(opts, 0); err != nil {
 		return nil, err
 	}
-	st := &setup{rules: &auth.Rules{
+	st := &compiledAccounts{rules: &auth.Rules{
 		Users: make(map[string]*auth.User), NKeys: make(map[string]*auth.User),
 		Token: opts.Authorization, TokenProxyRequired: opts.ProxyRequired, Global: s.broker.Account(core.GlobalAccount),
 		MapTLS: opts.TLSMap,
 	}}
-	global := accountSetup{account: st.rules.Global, limits: core.Unlimited}
+	global := compiledAccount{account: st.rules.Global, limits: core.Unlimited}
 	// The cluster name is needed because a mapping's destination may be restricted to one cluster.
 	cluster := cmp.Or(opts.Cluster.Name, opts.Gateway.Name)
 	if s.routes != nil {
@@ -53,7 +53,7 @@ func (s *Server) compileAccounts(opts *Options) (*setup, error) {
 	}
 	st.accounts = append(st.accounts, global)
 	if !opts.NoSystemAccount {
-		system := accountSetup{account: s.broker.Account(opts.SystemAccount), limits: core.Unlimited}
+		system := compiledAccount{account: s.broker.Account(opts.SystemAccount), limits: core.Unlimited}
 		if system.mappings, err = compileMappings(domainMappings(opts, opts.SystemAccount), nil, cluster); err != nil {
 			return nil, err
 		}
@@ -75,8 +75,8 @@ func (s *Server) compileAccounts(opts *Options) (*setup, error) {
 	return st, s.buildUsers(st.rules, opts)
 }
 
-func (s *Server) buildAccount(a *conf.Account, cluster string, domains []subject.Mapping) (accountSetup, error) {
-	as := accountSetup{account: s.broker.Account(a.Name), limits: core.Unlimited}
+func (s *Server) buildAccount(a *conf.Account, cluster string, domains []subject.Mapping) (compiledAccount, error) {
+	as := compiledAccount{account: s.broker.Account(a.Name), limits: core.Unlimited}
 	if l := a.Limits; l != nil {
 		as.limits = core.AccountLimits{Connections: l.MaxConn, Leafnodes: l.MaxLeafs, Subscriptions: l.MaxSubs, PayloadBytes: l.MaxPayload}
 	}
@@ -185,7 +185,7 @@ func compilePermissions(p *conf.Permissions) (*access.Permissions, error) {
 }
 
 // applyAccounts applies a setup to the running accounts and users.
-func (s *Server) applyAccounts(st *setup) error {
+func (s *Server) applyAccounts(st *compiledAccounts) error {
 	for _, a := range st.accounts {
 		a.account.SetMappings(a.mappings)
 		a.account.SetTracing(a.tracing)

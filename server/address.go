@@ -11,10 +11,10 @@ import (
 func (s *Server) Addr() net.Addr {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.clientL == nil || s.state == stateStopping {
+	if s.clientListener == nil || s.state == stateStopping {
 		return nil
 	}
-	return s.clientL.Addr()
+	return s.clientListener.Addr()
 }
 
 // ClientURL returns the URL with which a client on this machine can connect, or "" if the server is not listening.
@@ -22,7 +22,7 @@ func (s *Server) Addr() net.Addr {
 func (s *Server) ClientURL() string {
 	opts := s.getOpts()
 	s.mu.Lock()
-	port, ok := addrPort(s.clientL)
+	port, ok := addrPort(s.clientListener)
 	s.mu.Unlock()
 	if !ok {
 		return ""
@@ -104,7 +104,7 @@ func addrPort(l net.Listener) (int, bool) {
 // chosenPort links a listener to its port option. The option may be -1, which lets the server choose a free port.
 type chosenPort struct {
 	listener net.Listener // nil if the listener is not open
-	of       func(*Options) *int
+	option   func(*Options) *int
 }
 
 // chosenPorts returns the listeners whose ports an embedding program can read back from its options. These are the
@@ -113,7 +113,7 @@ func (s *Server) chosenPorts() []chosenPort {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	ports := []chosenPort{
-		{s.clientL, func(o *Options) *int { return &o.Port }},
+		{s.clientListener, func(o *Options) *int { return &o.Port }},
 		{s.clusterListener(), func(o *Options) *int { return &o.Cluster.Port }},
 		{s.leafListener(), func(o *Options) *int { return &o.LeafNode.Port }},
 	}
@@ -126,12 +126,12 @@ func (s *Server) chosenPorts() []chosenPort {
 	return ports
 }
 
-// publishChosenPorts replaces each port of -1 in the caller's options with the port that the server chose. Tests use
+// writeBackChosenPorts replaces each port of -1 in the caller's options with the port that the server chose. Tests use
 // these values to build addresses, and to restart servers on the same ports. [E-2]
-func (s *Server) publishChosenPorts() {
+func (s *Server) writeBackChosenPorts() {
 	for _, p := range s.chosenPorts() {
-		if port, ok := addrPort(p.listener); ok && *p.of(s.given) == RANDOM_PORT {
-			*p.of(s.given) = port
+		if port, ok := addrPort(p.listener); ok && *p.option(s.callerOptions) == RANDOM_PORT {
+			*p.option(s.callerOptions) = port
 		}
 	}
 }
@@ -140,8 +140,8 @@ func (s *Server) publishChosenPorts() {
 // itself, it restores the value from old, so that the reload does not see a change.
 func (s *Server) restoreRandomPorts(old, next *Options) {
 	for _, p := range s.chosenPorts() {
-		if port, ok := addrPort(p.listener); ok && *p.of(old) == RANDOM_PORT && *p.of(next) == port {
-			*p.of(next) = RANDOM_PORT
+		if port, ok := addrPort(p.listener); ok && *p.option(old) == RANDOM_PORT && *p.option(next) == port {
+			*p.option(next) = RANDOM_PORT
 		}
 	}
 	s.mu.Lock()

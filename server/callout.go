@@ -10,10 +10,10 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// authenticator creates the authenticator for clients. Depending on the options, it checks the configured users,
+// newAuthenticator creates the authenticator for clients. Depending on the options, it checks the configured users,
 // verifies JWTs in operator mode, or calls an auth callout service.
-func (s *Server) authenticator(opts *Options, trust *operator.Trust) (core.Authenticator, error) {
-	asker, err := callout.NewAsker(callout.Config{
+func (s *Server) newAuthenticator(opts *Options, trust *operator.Trust) (core.Authenticator, error) {
+	asker, err := callout.NewRequester(callout.Config{
 		Broker: s.broker, Keys: s.id.signer, Curve: s.id.curve, Server: s.calloutServer,
 		Timeout: func() time.Duration { return seconds(s.getOpts().AuthTimeout) },
 		Refused: func(acc *core.Account, c *core.Conn) {
@@ -32,7 +32,7 @@ func (s *Server) authenticator(opts *Options, trust *operator.Trust) (core.Authe
 	}
 	s.wireOperators(opts, trust)
 	s.operators.manager.SetDelegate(func(c *core.Conn, req *protocol.Connect, d operator.Delegation) (*jwt.UserClaims, error) {
-		return asker.Ask(c, req, callout.Target{Account: d.Account, Issuer: d.ID, XKey: d.XKey, Token: d.Token, Signed: d.Signed})
+		return asker.RequestUser(c, req, callout.Target{Account: d.Account, Issuer: d.ID, XKey: d.XKey, Token: d.Token, Signed: d.Signed})
 	})
 	return s.operators.manager, nil
 }
@@ -61,13 +61,13 @@ func (s *Server) reloadCallout(next *Options) {
 	}
 }
 
-// limitByCallout applies the auth callout restriction to a grant that a reload has recomputed: users in the callout
+// restrictCalloutGrant applies the auth callout restriction to a grant that a reload has recomputed: users in the callout
 // service's account may not publish authorization requests.
-func (s *Server) limitByCallout(g *core.Grant) *core.Grant {
+func (s *Server) restrictCalloutGrant(g *core.Grant) *core.Grant {
 	if s.callout == nil {
 		return g
 	}
-	next, err := s.callout.Guard(g, nil)
+	next, err := s.callout.DenyAuthRequests(g, nil)
 	// An error is not expected: Guard only adds one denied subject to permissions that have already compiled.
 	if err != nil {
 		s.log.Errorf("Permissions of %q: %v", g.User, err)

@@ -21,8 +21,8 @@ const (
 // DirAccResolver is an AccountResolver that stores account JWTs as files. It corresponds to the resolver type "full"
 // in a configuration file. Connected servers synchronize their JWTs with each other.
 type DirAccResolver struct {
-	set conf.Resolver
-	dir *resolver.Dir
+	settings conf.Resolver
+	dir      *resolver.Dir
 
 	mu     sync.Mutex // guards the field below
 	update func(id, token string) error
@@ -31,11 +31,11 @@ type DirAccResolver struct {
 // NewDirAccResolver opens a directory of account JWTs, creating it if necessary. The resolver stores at most limit
 // JWTs; 0 means no limit. It synchronizes with other servers every syncInterval; 0 means every minute.
 func NewDirAccResolver(path string, limit int64, syncInterval time.Duration, deleted DeleteTokens) (*DirAccResolver, error) {
-	r := &DirAccResolver{set: conf.Resolver{
+	r := &DirAccResolver{settings: conf.Resolver{
 		Type: "full", Dir: path, Limit: limit, Interval: syncInterval, AllowDelete: deleted != NoDelete, HardDelete: deleted == HardDelete,
 	}}
 	var err error
-	r.dir, _, err = resolver.Open(resolver.Settings{Dir: path, Limit: limit, AllowDelete: r.set.AllowDelete, HardDelete: r.set.HardDelete})
+	r.dir, _, err = resolver.Open(resolver.Settings{Dir: path, Limit: limit, AllowDelete: r.settings.AllowDelete, HardDelete: r.settings.HardDelete})
 	if err != nil {
 		return nil, err
 	}

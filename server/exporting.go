@@ -62,7 +62,7 @@ func (s *Server) prepareExport(opts *Options) (apply func(), err error) {
 	}
 	return func() {
 		if switchOn() {
-			s.broker.SetExporter(s.exporter, s.serverBlock(opts))
+			s.broker.SetExporter(s.exporter, s.describeServer(opts))
 		} else {
 			s.broker.SetExporter(nil, nil)
 		}

@@ -18,11 +18,11 @@ func (s *Server) newGateways(opts *Options) *gateway.Manager {
 		return nil
 	}
 	return gateway.New(gateway.Deps{
-		Broker: s.broker, Info: newInfo(s.baseInfo), System: s.systemAccount, ClusterURLs: s.gatewayURLs, InCluster: s.inCluster,
+		Broker: s.broker, Info: newInfo(s.baseInfo), System: s.systemAccount, ClusterURLs: s.peerGatewayURLs, InCluster: s.inCluster,
 		RouteTo: s.routeTo, SendToRoutes: s.sendToRoutes, InterestChanged: s.gatewayInterestChanged, AccountChanged: s.gatewayAccountChanged,
 		CheckStaple: s.stapleCheck(revocation.Gateway), Trust: s.keepIfTrusted,
 		Authorize: func(user, password string) bool {
-			return acceptsLink(s.getOpts().Gateway.Users(), user, password)
+			return acceptsLinkCredentials(s.getOpts().Gateway.Users(), user, password)
 		},
 	}, set)
 }
@@ -38,11 +38,11 @@ func gatewaySettings(opts *Options) *gateway.Settings {
 		Name:    g.Name, Host: g.Host, Port: g.Port, Advertise: g.Advertise,
 		AuthTimeout: seconds(g.AuthTimeout),
 		TLS:         g.TLSConfig, TLSTimeout: revocation.DialTimeout(g.TLSBlock, seconds(g.TLSTimeout)), KnownOnly: g.TLSBlock != nil && g.TLSBlock.KnownURLs,
-		ConnectRetries: g.ConnectRetries, ConnectBackoff: g.ConnectBackoff, Reports: reports(opts),
+		ConnectRetries: g.ConnectRetries, ConnectBackoff: g.ConnectBackoff, Reports: failureLogPolicy(opts),
 		RejectUnknown: g.RejectUnknown, PingInterval: opts.PingInterval, PingMax: opts.MaxPingsOut,
 		MaxControlLine: int(opts.MaxControlLine), MaxPending: opts.MaxPending, WriteDeadline: opts.WriteDeadline,
 	}
-	set.Username, set.Password = ownCredentials(g.Users())
+	set.Username, set.Password = defaultLinkCredentials(g.Users())
 	if g.WriteDeadline > 0 {
 		set.WriteDeadline = g.WriteDeadline
 	}
@@ -75,8 +75,8 @@ func (s *Server) routeGossip(info *protocol.Info) {
 	}
 }
 
-// gatewayURLs returns the gateway addresses of the other servers of the cluster.
-func (s *Server) gatewayURLs() (urls []string) {
+// peerGatewayURLs returns the gateway addresses of the other servers of the cluster.
+func (s *Server) peerGatewayURLs() (urls []string) {
 	if s.routes == nil {
 		return nil
 	}
@@ -181,7 +181,7 @@ func (s *Server) gatewayState() *monitor.GatewayState {
 	}
 	for _, c := range s.gateways.Outbound() {
 		link := gatewayLink(c)
-		link.Held = c.EachInterest
+		link.EachInterest = c.EachInterest
 		link.Accounts = func() (list []*monitor.AccountGatewayz) {
 			for _, a := range c.Accounts() {
 				list = append(list, &monitor.AccountGatewayz{

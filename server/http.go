@@ -56,11 +56,11 @@ func (s *Server) startMonitoring(opts *Options) error {
 	if host == "" {
 		host = opts.Host
 	}
-	l, err := netx.Listen(netx.Join(host, max(port, 0)))
+	l, err := netx.Listen(netx.JoinHostPort(host, max(port, 0)))
 	if err != nil {
 		return fmt.Errorf("Can't start monitoring: can't listen to the monitor port: %w", err)
 	}
-	at := netx.Join(host, l.Addr().(*net.TCPAddr).Port)
+	at := netx.JoinHostPort(host, l.Addr().(*net.TCPAddr).Port)
 	if scheme == "https" {
 		l = tls.NewListener(l, &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: s.monitoringTLS(opts.TLSConfig)})
 	}
@@ -192,7 +192,7 @@ func (s *Server) WatchTraces(receive func(account string, body []byte, encoding 
 			stop()
 			return nil, fmt.Errorf("traces of account %q: %w", acc.DisplayName(), err)
 		}
-		ends = append(ends, func() { acc.Unhandle(sub) })
+		ends = append(ends, func() { acc.RemoveHandler(sub) })
 	}
 	return stop, nil
 }

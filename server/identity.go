@@ -79,8 +79,8 @@ func random32() []byte {
 	return b
 }
 
-// info fills in the part of INFO that identifies the server.
-func (id *identity) info(info *protocol.Info, opts *Options) {
+// fillInfo fills in the part of INFO that identifies the server.
+func (id *identity) fillInfo(info *protocol.Info, opts *Options) {
 	*info = protocol.Info{
 		ServerID: id.public, ServerName: id.name, Version: Version, Proto: 1, Go: runtime.Version(),
 		Host: opts.Host, Port: opts.Port, APILevel: apiLevel, XKey: id.xkey,

@@ -9,7 +9,7 @@ import (
 
 // buildImports compiles the exports and imports of accounts, which Options.Validate has
 // checked.
-func (s *Server) buildImports(st *setup, accounts []*conf.Account) error {
+func (s *Server) buildImports(st *compiledAccounts, accounts []*conf.Account) error {
 	exports := make(map[*conf.Export]*core.Export)
 	byName := make(map[string]*conf.Account)
 	for _, a := range accounts {
@@ -53,7 +53,7 @@ func newExport(e *conf.Export) *core.Export {
 	return x
 }
 
-func (s *Server) addImport(as *accountSetup, name string, im *conf.Import, from *conf.Account, exports map[*conf.Export]*core.Export) error {
+func (s *Server) addImport(as *compiledAccount, name string, im *conf.Import, from *conf.Account, exports map[*conf.Export]*core.Export) error {
 	if from == nil {
 		return fmt.Errorf("%q account not defined for import", im.Account)
 	}

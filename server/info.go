@@ -11,14 +11,14 @@ import (
 // clients. [P-4]
 func (s *Server) baseInfo(info *protocol.Info) {
 	opts := s.getOpts()
-	s.id.info(info, opts)
+	s.id.fillInfo(info, opts)
 	s.mu.Lock()
-	if port, ok := addrPort(s.clientL); ok {
+	if port, ok := addrPort(s.clientListener); ok {
 		info.Port = port
 	}
 	lameDuck := s.state == stateLameDuck
 	s.mu.Unlock()
-	s.advertise(opts, info)
+	s.applyClientAdvertise(opts, info)
 	info.LameDuck = lameDuck
 	info.Cluster = s.ClusterName()
 	if s.routes != nil {
@@ -51,21 +51,21 @@ func newInfo(fill func(*protocol.Info)) func() *protocol.Info {
 	}
 }
 
-// advertise replaces the host and port in info with the client_advertise address, if one is configured.
-func (s *Server) advertise(opts *Options, info *protocol.Info) {
+// applyClientAdvertise replaces the host and port in info with the client_advertise address, if one is configured.
+func (s *Server) applyClientAdvertise(opts *Options, info *protocol.Info) {
 	// The error can be ignored, because compileAccounts has already validated the address.
-	if host, port, err := advertised(opts, info.Port); err == nil && host != "" {
+	if host, port, err := parseClientAdvertise(opts, info.Port); err == nil && host != "" {
 		info.Host, info.Port = host, port
 	}
 }
 
-// advertised parses the client_advertise address. If the address has no port, the listening port is returned. The
+// parseClientAdvertise parses the client_advertise address. If the address has no port, the listening port is returned. The
 // host is empty if the option is not set.
-func advertised(opts *Options, listening int) (host string, port int, err error) {
+func parseClientAdvertise(opts *Options, listening int) (host string, port int, err error) {
 	if opts.ClientAdvertise == "" {
 		return "", 0, nil
 	}
-	if host, port, err = netx.HostPort(opts.ClientAdvertise, listening); err != nil {
+	if host, port, err = netx.SplitHostPort(opts.ClientAdvertise, listening); err != nil {
 		return "", 0, fmt.Errorf("client_advertise: %w", err)
 	}
 	return host, port, nil

@@ -36,21 +36,21 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 		Dir: s.streamsDir(opts), MaxMemory: opts.JetStreamMaxMemory, MaxStore: opts.JetStreamMaxStore, Domain: opts.JetStreamDomain,
 		SyncInterval: opts.SyncInterval, SyncAlways: syncsAlways(opts), Strict: opts.JetStreamStrict || opts.ConfigFile == "",
 		Limits: api.AssetLimits(opts.JetStreamLimits), ServerName: s.Name(), Lifecycle: opts.JetStreamLifecycle, MaxPayload: int64(opts.MaxPayload),
-		ReserveBytes: reserveBytes, Claimed: s.system.PublishStatsz, FullAddresses: opts.FeatureFlags[fullAcks],
+		ReserveBytes: reserveBytes, Claimed: s.system.PublishStatsz, FullAddresses: opts.FeatureFlags[ackV2Flag],
 		MaxRequests: int(opts.JetStreamRequestQueueLimit), MaxInfoRequests: int(opts.JetStreamInfoQueueLimit),
 		MaxBufferedMsgs: opts.StreamMaxBufferedMsgs, MaxBufferedBytes: int(opts.StreamMaxBufferedSize),
-		Restart: func() { s.broker.Go("restart JetStream", s.restartStreams) },
+		Restart: func() { s.broker.Go("restart JetStream", s.restartJetStream) },
 	}
 	o.FS, o.Free = findDisk(o.Dir)
-	if linked(opts) && sharesStreams(opts) {
+	if hasLinks(opts) && isJetStreamClustered(opts) {
 		o.ClusterSize, o.ClusterName, o.Tags, o.UniqueTag = opts.JetStreamClusterSize, s.leafCluster(opts), opts.Tags, opts.JetStreamUniqueTag
-		o.CountServers = func() int { return s.countStreamServers(s.getOpts()) }
+		o.CountServers = func() int { return s.countJetStreamServers(s.getOpts()) }
 		if s.routes != nil {
 			o.AwaitInterest = s.routes.AwaitInterest
 		}
 	}
 	if hasOperators(opts) {
-		o.Use = s.useAccount
+		o.Use = s.loadStoredAccount
 	}
 	if o.MaxMemory <= 0 {
 		o.MaxMemory = defaultMemoryStore()
@@ -71,18 +71,18 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 // findDisk returns the file system for a store directory, and a function that reports the free space in bytes. It is
 // a variable so that tests can replace it.
 var findDisk = func(string) (vfs.FS, func(dir string) int64) {
-	return vfs.OS{}, func(dir string) int64 { return diskBytes(nearestExisting(dir)) }
+	return vfs.OS{}, func(dir string) int64 { return freeDiskBytes(nearestExistingDir(dir)) }
 }
 
-// fullAcks is the feature flag for version 2 of the acknowledgement subjects. [J-110]
-const fullAcks = "js_ack_fc_v2"
+// ackV2Flag is the feature flag for version 2 of the acknowledgement subjects. [J-110]
+const ackV2Flag = "js_ack_fc_v2"
 
 // syncsAlways reports whether messages are synced before they are acknowledged, which is the
 // default unless sync_interval is set.
 func syncsAlways(opts *Options) bool { return opts.SyncAlways || opts.SyncInterval == 0 }
 
-// nearestExisting returns dir if it exists, and otherwise its nearest existing ancestor.
-func nearestExisting(dir string) string {
+// nearestExistingDir returns dir if it exists, and otherwise its nearest existing ancestor.
+func nearestExistingDir(dir string) string {
 	for {
 		if _, err := os.Stat(dir); err == nil || dir == filepath.Dir(dir) {
 			return dir
@@ -98,14 +98,14 @@ func (s *Server) jetStreamLimits(opts *Options, name string) *api.AccountLimits 
 	if l, ok := s.enabledLimits.Load(name); ok {
 		return l.(*api.AccountLimits)
 	}
-	any := false
+	anyEnabled := false
 	for _, a := range opts.Accounts {
-		any = any || a.JetStream != nil
+		anyEnabled = anyEnabled || a.JetStream != nil
 		if a.Name == name && a.JetStream != nil {
 			return limitsOf(a.JetStream)
 		}
 	}
-	if !any && name == core.GlobalAccount {
+	if !anyEnabled && name == core.GlobalAccount {
 		l := api.Unlimited
 		return &l
 	}
@@ -128,8 +128,8 @@ func (s *Server) enableJetStream(opts *Options) error {
 		return nil
 	}
 	if hasOperators(opts) {
-		s.claimed.Range(func(acc, l any) bool {
-			s.claimStreams(acc.(*core.Account), l.(*jwt.OperatorLimits))
+		s.jwtLimits.Range(func(acc, l any) bool {
+			s.applyJetStreamClaims(acc.(*core.Account), l.(*jwt.OperatorLimits))
 			return true
 		})
 		return nil
@@ -157,13 +157,13 @@ func (s *Server) enableJetStream(opts *Options) error {
 	return nil
 }
 
-// claimStreams applies the JetStream limits from an account's JWT claims. If l is nil, it disables JetStream for the
+// applyJetStreamClaims applies the JetStream limits from an account's JWT claims. If l is nil, it disables JetStream for the
 // account.
-func (s *Server) claimStreams(acc *core.Account, l *jwt.OperatorLimits) {
+func (s *Server) applyJetStreamClaims(acc *core.Account, l *jwt.OperatorLimits) {
 	if l != nil {
-		s.claimed.Store(acc, l)
+		s.jwtLimits.Store(acc, l)
 	} else {
-		s.claimed.Delete(acc)
+		s.jwtLimits.Delete(acc)
 	}
 	e := s.jetstream.Load()
 	if e == nil {
@@ -178,16 +178,16 @@ func (s *Server) claimStreams(acc *core.Account, l *jwt.OperatorLimits) {
 		if tiers == nil {
 			tiers = make(jetstream.Tiers)
 		}
-		tiers[name] = claimedLimits(&tier)
+		tiers[name] = limitsFromClaims(&tier)
 	}
-	if err := e.Enable(acc, claimedLimits(&l.JetStreamLimits), tiers); err != nil {
+	if err := e.Enable(acc, limitsFromClaims(&l.JetStreamLimits), tiers); err != nil {
 		s.log.Errorf("JetStream for account [%s]: %v", acc.Name(), err)
 	}
 }
 
-// claimedLimits converts the JetStream limits of an account's JWT claims. For some fields the claims use 0 to mean
+// limitsFromClaims converts the JetStream limits of an account's JWT claims. For some fields the claims use 0 to mean
 // unlimited, which becomes -1.
-func claimedLimits(l *jwt.JetStreamLimits) api.AccountLimits {
+func limitsFromClaims(l *jwt.JetStreamLimits) api.AccountLimits {
 	return api.AccountLimits{
 		MaxMemory: l.MemoryStorage, MaxStore: l.DiskStorage, MaxStreams: int(l.Streams), MaxConsumers: int(l.Consumer),
 		MaxAckPending: int(cmp.Or(l.MaxAckPending, -1)), MemoryMaxStreamBytes: cmp.Or(l.MemoryMaxStreamBytes, -1),
@@ -198,9 +198,9 @@ func claimedLimits(l *jwt.JetStreamLimits) api.AccountLimits {
 // jetStreamExport is the system account's service export of the JetStream API.
 var jetStreamExport = &core.Export{Subject: "$JS.API.>", Service: true}
 
-// mayStore reports whether JetStream is enabled for an account, whether this server or another one runs it.
-func (s *Server) mayStore(acc *core.Account) bool {
-	if _, ok := s.claimed.Load(acc); ok {
+// accountHasJetStream reports whether JetStream is enabled for an account, whether this server or another one runs it.
+func (s *Server) accountHasJetStream(acc *core.Account) bool {
+	if _, ok := s.jwtLimits.Load(acc); ok {
 		return true
 	}
 	return !hasOperators(s.getOpts()) && s.jetStreamLimits(s.getOpts(), acc.Name()) != nil
@@ -214,7 +214,7 @@ func (s *Server) jetStreamImports(acc *core.Account, services []*core.ServiceImp
 		return nil, nil
 	}
 	borrows := func(im *core.ServiceImport) bool { return subject.Matches("$JS.API.INFO", im.Local) }
-	if !s.mayStore(acc) && (s.jetstream.Load() == nil || slices.ContainsFunc(services, borrows)) {
+	if !s.accountHasJetStream(acc) && (s.jetstream.Load() == nil || slices.ContainsFunc(services, borrows)) {
 		return nil, nil
 	}
 	var list []*core.ServiceImport
@@ -250,21 +250,21 @@ func domainMappings(opts *Options, account string) []subject.Mapping {
 	return list
 }
 
-// streamWatcher forwards subscription changes to the current JetStream engine, if there is one. The indirection is
+// jetStreamObserver forwards subscription changes to the current JetStream engine, if there is one. The indirection is
 // needed because a reload may enable or disable JetStream.
-type streamWatcher struct{ server *Server }
+type jetStreamObserver struct{ server *Server }
 
 // SubscriptionChanged implements core.SubscriptionObserver.
-func (w streamWatcher) SubscriptionChanged(sub *core.Subscription, by int32) {
+func (w jetStreamObserver) SubscriptionChanged(sub *core.Subscription, by int32) {
 	if e := w.server.jetstream.Load(); e != nil {
 		e.SubscriptionChanged(sub, by)
 	}
 }
 
-// switchStreams starts or stops the JetStream engine if a reload changes whether JetStream is enabled. It runs before
+// toggleJetStream starts or stops the JetStream engine if a reload changes whether JetStream is enabled. It runs before
 // the reload changes anything else, so that the reload can be rejected if the store cannot be opened. enableJetStream
 // updates the accounts afterwards. [C-17]
-func (s *Server) switchStreams(old, next *Options) error {
+func (s *Server) toggleJetStream(old, next *Options) error {
 	if old.JetStream == next.JetStream {
 		return nil
 	}
@@ -280,9 +280,9 @@ func (s *Server) switchStreams(old, next *Options) error {
 
 // resumeStreams starts a new engine on a running server. After an error JetStream is off.
 func (s *Server) resumeStreams(opts *Options) error {
-	wait, err := s.recallStreams(opts)
+	wait, err := s.resumeJetStreamRole(opts)
 	if err == nil && wait {
-		err = s.seekStreams(opts)
+		err = s.startJetStreamUnlessReplaced(opts)
 	}
 	if err != nil {
 		s.jetstream.Store(nil)
@@ -290,8 +290,8 @@ func (s *Server) resumeStreams(opts *Options) error {
 	return err
 }
 
-// restartStreams closes and reopens all streams, in a new engine.
-func (s *Server) restartStreams() {
+// restartJetStream closes and reopens all streams, in a new engine.
+func (s *Server) restartJetStream() {
 	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
 	opts := s.getOpts()
@@ -341,19 +341,19 @@ func (s *Server) streams() monitor.Streams {
 	return nil
 }
 
-// announcesStreams reports whether this server tells other servers that it has JetStream. It does not while it is on
+// announcesJetStream reports whether this server tells other servers that it has JetStream. It does not while it is on
 // standby. Nor does it if it has routes or gateways but runs JetStream unclustered, because the other servers would
 // then treat it as a member of their meta group.
-func (s *Server) announcesStreams(opts *Options) bool {
+func (s *Server) announcesJetStream(opts *Options) bool {
 	clustered := opts.Cluster.Port != 0 || opts.Gateway.Name != ""
-	return opts.JetStream && (!clustered || sharesStreams(opts)) && !s.isStandby()
+	return opts.JetStream && (!clustered || isJetStreamClustered(opts)) && !s.isStandby()
 }
 
-// streamFlags returns the JetStream capability flags that this server announces, or 0 if it does not announce
+// jetStreamFlags returns the JetStream capability flags that this server announces, or 0 if it does not announce
 // JetStream.
-func (s *Server) streamFlags(opts *Options) int {
-	if !s.announcesStreams(opts) {
+func (s *Server) jetStreamFlags(opts *Options) int {
+	if !s.announcesJetStream(opts) {
 		return 0
 	}
-	return system.StreamFlags
+	return system.JetStreamFlags
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// migrateStreams migrates the streams that a nats-server has left in this server's store directory, and then
+// migrateAndStartJetStream migrates the streams that a nats-server has left in this server's store directory, and then
 // starts JetStream.
-func (s *Server) migrateStreams(opts *Options) error {
+func (s *Server) migrateAndStartJetStream(opts *Options) error {
 	if err := s.checkClientPort(opts); err != nil {
 		return err
 	}
@@ -27,14 +27,14 @@ func (s *Server) migrateStreams(opts *Options) error {
 // has been idle for a long time has no open files, so it cannot be detected through its files.
 func (s *Server) checkClientPort(opts *Options) error {
 	s.mu.Lock()
-	open := s.clientL != nil
+	open := s.clientListener != nil
 	s.mu.Unlock()
 	if open || opts.DontListen || opts.Port <= 0 {
 		return nil
 	}
 	// Dial first, and try to listen only if something accepts the connection. Listening on a free port as a test
 	// could accept a real client and then drop it.
-	nc, err := net.DialTimeout("tcp", netx.Join(opts.Host, opts.Port), time.Second)
+	nc, err := net.DialTimeout("tcp", netx.JoinHostPort(opts.Host, opts.Port), time.Second)
 	if err != nil {
 		return nil //nolint:nilerr // nobody is there
 	}
@@ -52,20 +52,20 @@ func (s *Server) monitoredStreams() monitor.Streams {
 	if e == nil {
 		return nil
 	}
-	if text := e.Migrating(); text != "" {
-		return migrating{e, text}
+	if text := e.MigrationProgress(); text != "" {
+		return migratingEngine{e, text}
 	}
 	return s.streams()
 }
 
-// migrating wraps an engine while it migrates nats-server's streams. Its health check reports the progress of the
+// migratingEngine wraps an engine while it migrates nats-server's streams. Its health check reports the progress of the
 // migration as a problem.
-type migrating struct {
+type migratingEngine struct {
 	*jetstream.Engine
 	text string
 }
 
 // Health implements monitor.Streams.
-func (t migrating) Health(string, string, string) []api.HealthProblem {
+func (t migratingEngine) Health(string, string, string) []api.HealthProblem {
 	return []api.HealthProblem{{Type: "JETSTREAM", Text: t.text}}
 }

@@ -14,16 +14,16 @@ import (
 // from the configuration: each configured route and each configured gateway URL counts as one server, except for
 // servers that turn out to have no JetStream. [JC-2] [JC-3]
 
-// sharesStreams reports whether this server runs clustered JetStream, which requires a stable name.
-func sharesStreams(opts *Options) bool {
+// isJetStreamClustered reports whether this server runs clustered JetStream, which requires a stable name.
+func isJetStreamClustered(opts *Options) bool {
 	return opts.JetStreamClusterSize > 0 || opts.ServerName != "" && (opts.Cluster.Port != 0 || opts.Gateway.Name != "")
 }
 
-// countStreamServers returns the expected number of servers with JetStream, including this server. As long as any of
+// countJetStreamServers returns the expected number of servers with JetStream, including this server. As long as any of
 // them is a nats-server, it returns math.MaxInt32, so that no majority is reached and no meta group forms.
-func (s *Server) countStreamServers(opts *Options) int {
+func (s *Server) countJetStreamServers(opts *Options) int {
 	own, total := s.leafCluster(opts), 1
-	expected := map[string]int{own: s.countOthers(opts.Routes)}
+	expected := map[string]int{own: s.countRoutesToOthers(opts.Routes)}
 	for _, g := range opts.Gateway.Gateways {
 		if g.Name != opts.Gateway.Name {
 			expected[g.Name] = max(len(g.URLs), 1)
@@ -33,10 +33,10 @@ func (s *Server) countStreamServers(opts *Options) int {
 	for _, p := range s.system.Peers() {
 		switch _, configured := expected[p.Cluster]; {
 		case p.Domain != opts.JetStreamDomain && !configured: // not counted: in another domain, reached through a system account leafnode
-		case p.Foreign:
+		case p.IsNATSServer:
 			return math.MaxInt32
 		case !configured && !s.hasGatewayTo(p.Cluster): // not counted: in the same domain, but reached through a leafnode
-		case p.Streams:
+		case p.HasJetStream:
 			with[p.Cluster]++
 		case configured:
 			expected[p.Cluster]--
@@ -60,12 +60,12 @@ func (s *Server) hasGatewayTo(cluster string) bool {
 	})
 }
 
-// countOthers returns how many distinct configured routes lead to other servers. The count may drop later, when a
+// countRoutesToOthers returns how many distinct configured routes lead to other servers. The count may drop later, when a
 // route turns out to lead back to this server.
-func (s *Server) countOthers(routes []*url.URL) (n int) {
+func (s *Server) countRoutesToOthers(routes []*url.URL) (n int) {
 	seen := make(map[string]bool)
 	for _, u := range routes {
-		if !seen[u.Host] && !s.routes.LeadsBack(u) {
+		if !seen[u.Host] && !s.routes.IsRouteToSelf(u) {
 			n++
 		}
 		seen[u.Host] = true
@@ -73,8 +73,8 @@ func (s *Server) countOthers(routes []*url.URL) (n int) {
 	return n
 }
 
-// streamGroups returns this server's Raft groups for monitoring, or nil if JetStream is not clustered.
-func (s *Server) streamGroups() monitor.Groups {
+// raftGroups returns this server's Raft groups for monitoring, or nil if JetStream is not clustered.
+func (s *Server) raftGroups() monitor.Groups {
 	if e := s.jetstream.Load(); e != nil && e.Node() != nil {
 		return e.Node()
 	}

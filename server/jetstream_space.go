@@ -14,18 +14,18 @@ import (
 // defaultMemoryStore returns the default of max_memory_store: 75 % of the smallest of the
 // machine's memory, the container's limit and GOMEMLIMIT.
 func defaultMemoryStore() int64 {
-	return min(memoryBytes(), containerBytes(os.DirFS("/")), debug.SetMemoryLimit(-1)) / 4 * 3
+	return min(totalMemoryBytes(), cgroupMemoryLimit(os.DirFS("/")), debug.SetMemoryLimit(-1)) / 4 * 3
 }
 
 // defaultFileStore returns the default of max_file_store: 75 % of the sum of the free disk space and the space that
 // streams already use. Including the used space keeps the default the same across restarts.
 func defaultFileStore(dir string) int64 {
-	return (diskBytes(nearestExisting(dir)) + streamBytes(dir)) / 4 * 3
+	return (freeDiskBytes(nearestExistingDir(dir)) + streamDiskUsage(dir)) / 4 * 3
 }
 
-// containerBytes returns the lowest memory limit among this process's cgroups and their ancestors. It supports cgroup
+// cgroupMemoryLimit returns the lowest memory limit among this process's cgroups and their ancestors. It supports cgroup
 // v1 and v2. Inside a container, the container's cgroup appears as the root.
-func containerBytes(root fs.FS) int64 {
+func cgroupMemoryLimit(root fs.FS) int64 {
 	least := int64(math.MaxInt64)
 	look := func(dir, group, name string) {
 		for group = path.Join("/", group); ; group = path.Dir(group) {
@@ -55,9 +55,9 @@ func containerBytes(root fs.FS) int64 {
 	return least
 }
 
-// streamBytes returns the disk space that midge's streams use under dir. Other files are not counted, because the
+// streamDiskUsage returns the disk space that midge's streams use under dir. Other files are not counted, because the
 // directory may also contain the streams of a nats-server.
-func streamBytes(dir string) (used int64) {
+func streamDiskUsage(dir string) (used int64) {
 	accounts := filepath.Join(dir, "jetstream")
 	for _, account := range subdirs(accounts) {
 		for _, stream := range subdirs(filepath.Join(accounts, account)) {

@@ -36,7 +36,7 @@ func TestContainerMemory(t *testing.T) {
 		for file, text := range c.files {
 			root[file] = &fstest.MapFile{Data: []byte(text)}
 		}
-		if got := containerBytes(root); got != c.want {
+		if got := cgroupMemoryLimit(root); got != c.want {
 			t.Errorf("%s: %d bytes, want %d", name, got, c.want)
 		}
 	}
@@ -56,7 +56,7 @@ func TestStreamBytes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := streamBytes(dir); got < 1<<20 || got > 1<<20+64<<10 {
+	if got := streamDiskUsage(dir); got < 1<<20 || got > 1<<20+64<<10 {
 		t.Errorf("streams use %d bytes, want about %d", got, 1<<20)
 	}
 }

@@ -14,52 +14,52 @@ import (
 // streams and the others are on standby. Package jetstream decides which one serves. This file discovers the other
 // servers, at startup and from the statistics that they publish.
 
-// seekDuration is how long a server without stored streams waits at startup to learn whether another server already
+// leaderDiscoveryTimeout is how long a server without stored streams waits at startup to learn whether another server already
 // serves streams. If none does, the server starts serving streams itself.
-const seekDuration = 500 * time.Millisecond
+const leaderDiscoveryTimeout = 500 * time.Millisecond
 
-// linked reports whether the options configure routes, gateways or leafnodes, so that there may be other servers.
-func linked(opts *Options) bool {
+// hasLinks reports whether the options configure routes, gateways or leafnodes, so that there may be other servers.
+func hasLinks(opts *Options) bool {
 	return opts.Cluster.Port != 0 || opts.Gateway.Name != "" || opts.LeafNode.Port != 0 || len(opts.LeafNode.Remotes) > 0
 }
 
-// solicits reports whether this server dials other servers that share its system account: over routes, over gateways,
+// dialsOtherServers reports whether this server dials other servers that share its system account: over routes, over gateways,
 // or over a leafnode connection of the system account.
-func solicits(opts *Options) bool {
+func dialsOtherServers(opts *Options) bool {
 	return len(opts.Routes) > 0 || len(opts.Gateway.Gateways) > 0 ||
 		slices.ContainsFunc(opts.LeafNode.Remotes, func(r *conf.RemoteLeafOpts) bool { return r.LocalAccount == opts.SystemAccount })
 }
 
-// recallStreams decides from the state of the previous run whether this server serves streams, and starts JetStream
+// resumeJetStreamRole decides from the state of the previous run whether this server serves streams, and starts JetStream
 // if it does. A server that was on standby stays on standby. If the role is undecided and this server dials other
-// servers, the result wait is true, and the caller must call seekStreams once the links are started.
-func (s *Server) recallStreams(opts *Options) (wait bool, err error) {
+// servers, the result wait is true, and the caller must call startJetStreamUnlessReplaced once the links are started.
+func (s *Server) resumeJetStreamRole(opts *Options) (wait bool, err error) {
 	if s.jetstream.Load() == nil {
 		return false, nil
 	}
 	if err := s.findStoreDir(opts); err != nil {
 		return false, err
 	}
-	switch s.jetstream.Load().Standby().InitialRole(!linked(opts)) {
+	switch s.jetstream.Load().Standby().InitialRole(!hasLinks(opts)) {
 	case jetstream.RoleStandby:
-		s.broker.SetServer(s.serverBlock(opts))
+		s.broker.SetServer(s.describeServer(opts))
 		return false, nil
 	case jetstream.RoleUndecided:
-		if solicits(opts) {
+		if dialsOtherServers(opts) {
 			return true, nil
 		}
 	}
-	return false, s.migrateStreams(opts)
+	return false, s.migrateAndStartJetStream(opts)
 }
 
-// seekStreams waits for seekDuration and then starts JetStream, unless another server announces in the meantime that
+// startJetStreamUnlessReplaced waits for leaderDiscoveryTimeout and then starts JetStream, unless another server announces in the meantime that
 // it serves streams.
-func (s *Server) seekStreams(opts *Options) error {
-	timer := time.NewTimer(seekDuration)
+func (s *Server) startJetStreamUnlessReplaced(opts *Options) error {
+	timer := time.NewTimer(leaderDiscoveryTimeout)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-		return s.migrateStreams(opts)
+		return s.migrateAndStartJetStream(opts)
 	case <-s.jetstream.Load().Standby().Replaced():
 	case <-s.stopping:
 	}
@@ -74,7 +74,7 @@ func (s *Server) replaceNATSServers(e *jetstream.Engine) {
 	case <-s.stopping:
 		return
 	}
-	tick := time.NewTicker(seekDuration)
+	tick := time.NewTicker(leaderDiscoveryTimeout)
 	defer tick.Stop()
 	for quiet := 0; quiet < 2; {
 		select {
@@ -83,7 +83,7 @@ func (s *Server) replaceNATSServers(e *jetstream.Engine) {
 			return
 		}
 		quiet++
-		if slices.ContainsFunc(s.system.Peers(), func(p system.Peer) bool { return p.Foreign && p.Domain == s.getOpts().JetStreamDomain }) {
+		if slices.ContainsFunc(s.system.Peers(), func(p system.Peer) bool { return p.IsNATSServer && p.Domain == s.getOpts().JetStreamDomain }) {
 			quiet = 0
 		}
 	}
@@ -96,11 +96,11 @@ func (s *Server) replaceNATSServers(e *jetstream.Engine) {
 	s.log.Noticef("JetStream: the last nats-server with streams is gone, this server takes over")
 	opts := s.getOpts()
 	next := s.newJetStream(opts)
-	next.Standby().Forget()
+	next.Standby().ClearRecord()
 	s.jetstream.Store(next)
-	next.EnableAll(e)
-	s.broker.SetServer(s.serverBlock(opts))
-	if err := s.migrateStreams(opts); err != nil {
+	next.EnableAccountsOf(e)
+	s.broker.SetServer(s.describeServer(opts))
+	if err := s.migrateAndStartJetStream(opts); err != nil {
 		s.log.Errorf("JetStream: %v", err)
 	}
 }
@@ -111,12 +111,12 @@ func (s *Server) isStandby() bool {
 	return e != nil && e.Standby().StandsBy()
 }
 
-// member adapts Server to system.Server, the interface through which the system account's services exchange state
+// systemAdapter adapts Server to system.Server, the interface through which the system account's services exchange state
 // with other servers.
-type member struct{ *Server }
+type systemAdapter struct{ *Server }
 
 // Claim implements system.Server.
-func (m member) Claim() *api.Claim {
+func (m systemAdapter) Claim() *api.Claim {
 	if e := m.jetstream.Load(); e != nil {
 		return e.Standby().Claim()
 	}
@@ -124,22 +124,22 @@ func (m member) Claim() *api.Claim {
 }
 
 // SendLameDuck implements system.Server.
-func (m member) SendLameDuck(id uint64) bool {
+func (m systemAdapter) SendLameDuck(id uint64) bool {
 	return m.clients.SendLameDuck(id) || m.web != nil && m.web.clients.SendLameDuck(id)
 }
 
 // ServerSeen implements system.Server. If the other server's claim shows that it leads in the same JetStream domain,
 // this server stops serving streams and goes on standby.
-func (m member) ServerSeen(name, domain string, c *api.Claim) {
+func (m systemAdapter) ServerSeen(name, domain string, c *api.Claim) {
 	e := m.jetstream.Load()
 	if e == nil || domain != m.getOpts().JetStreamDomain || !e.Standby().NoteClaim(name, c) {
 		return
 	}
-	m.broker.SetServer(m.serverBlock(m.getOpts()))
+	m.broker.SetServer(m.describeServer(m.getOpts()))
 	m.goroutines.Go("jetstream stand by", func() {
 		e.Stop()
 		m.system.PublishStatsz()
-		if sharesStreams(m.getOpts()) {
+		if isJetStreamClustered(m.getOpts()) {
 			m.replaceNATSServers(e)
 		}
 	})

@@ -81,7 +81,7 @@ func (s *Server) findStoreDir(opts *Options) error {
 	s.log.Warnf("JetStream: %s is in use, streams are kept in %s: set store_dir", s.streamsDir(opts), dir)
 	s.mu.Lock()
 	s.storeDir = dir
-	s.given.StoreDir = dir
+	s.callerOptions.StoreDir = dir
 	s.mu.Unlock()
 	s.jetstream.Store(s.newJetStream(opts))
 	return s.enableJetStream(opts)

@@ -31,7 +31,7 @@ func (s *Server) LameDuckShutdown() {
 	s.closeListeners(listeners)
 	if len(s.lameDuckConns()) > 0 {
 		if e := s.jetstream.Load(); e != nil {
-			e.LameDuck()
+			e.EnterLameDuck()
 		}
 		s.sendInfo()
 		if s.routes != nil {

@@ -25,7 +25,7 @@ import (
 
 // newLeafnodes creates the leafnode manager. It is created even if no leafnodes are configured, because a reload may
 // add a remote.
-func (s *Server) newLeafnodes(opts *Options, authenticator *auth.Proxied) (*leafnode.Manager, error) {
+func (s *Server) newLeafnodes(opts *Options, authenticator *auth.ProxyAuthenticator) (*leafnode.Manager, error) {
 	set, err := leafSettings(opts)
 	if err != nil {
 		return nil, err
@@ -33,14 +33,14 @@ func (s *Server) newLeafnodes(opts *Options, authenticator *auth.Proxied) (*leaf
 	own := &leafAuth{server: s, next: authenticator}
 	return leafnode.New(leafnode.Deps{
 		Broker: s.broker, Info: newInfo(s.fullInfo), WebURLs: s.clusterWebAddrs, OtherURLs: s.otherLeafAddrs, Authenticate: own.authenticate, System: s.systemAccount,
-		Trust: s.keepIfTrusted, Account: s.usedAccount, Cluster: func() string { return s.leafCluster(s.getOpts()) }, Gateways: opts.Gateway.Name != "",
-		HasMetaGroup: func() bool { o := s.getOpts(); return o.JetStream && sharesStreams(o) },
+		Trust: s.keepIfTrusted, Account: s.loadAccount, Cluster: func() string { return s.leafCluster(s.getOpts()) }, Gateways: opts.Gateway.Name != "",
+		HasMetaGroup: func() bool { o := s.getOpts(); return o.JetStream && isJetStreamClustered(o) },
 	}, set), nil
 }
 
-// usedAccount returns the named account. In operator mode it first loads the account's claims, which may not have
+// loadAccount returns the named account. In operator mode it first loads the account's claims, which may not have
 // happened yet if none of the account's users has connected.
-func (s *Server) usedAccount(name string) (*core.Account, error) {
+func (s *Server) loadAccount(name string) (*core.Account, error) {
 	if s.operators != nil && name != core.GlobalAccount {
 		if err := s.operators.manager.UseAccount(name); err != nil {
 			return nil, err
@@ -60,7 +60,7 @@ func leafSettings(opts *Options) (*leafnode.Settings, error) {
 		Listen:  l.Port != 0, Host: l.Host, Port: l.Port, Advertise: l.Advertise, NoAdvertise: l.NoAdvertise,
 		AuthTimeout: seconds(l.AuthTimeout), TLS: l.TLSConfig, TLSTimeout: seconds(l.TLSTimeout),
 		MinVersion: l.MinVersion, Isolate: l.Isolate,
-		Reconnect: l.ReconnectInterval, Reports: reports(opts), PingInterval: opts.PingInterval, PingMax: opts.MaxPingsOut,
+		Reconnect: l.ReconnectInterval, Reports: failureLogPolicy(opts), PingInterval: opts.PingInterval, PingMax: opts.MaxPingsOut,
 		MaxControlLine: int(opts.MaxControlLine), MaxPayload: int64(opts.MaxPayload), MaxPending: opts.MaxPending,
 		WriteDeadline: opts.WriteDeadline, DefaultDomains: opts.JsAccDefaultDomain,
 	}
@@ -145,11 +145,11 @@ const proxyPort = 80
 // leafProxy converts the HTTP proxy options of a leafnode remote. If the options have no user name, the credentials
 // are taken from the proxy's URL.
 func leafProxy(o *conf.ProxyOpts) (*leafnode.Proxy, error) {
-	host, port, err := netx.HostPort(o.URL.Host, proxyPort)
+	host, port, err := netx.SplitHostPort(o.URL.Host, proxyPort)
 	if err != nil {
 		return nil, fmt.Errorf("leafnode proxy: %w", err)
 	}
-	p := &leafnode.Proxy{Address: netx.Join(host, port), Username: o.Username, Password: o.Password, Timeout: o.Timeout}
+	p := &leafnode.Proxy{Address: netx.JoinHostPort(host, port), Username: o.Username, Password: o.Password, Timeout: o.Timeout}
 	if p.Username == "" && o.URL.User != nil {
 		p.Username = o.URL.User.Username()
 		p.Password, _ = o.URL.User.Password()

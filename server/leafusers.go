@@ -13,7 +13,7 @@ import (
 // and otherwise authenticates leafnodes like clients. [leafnode.md 5]
 type leafAuth struct {
 	server *Server
-	next   *auth.Proxied
+	next   *auth.ProxyAuthenticator
 }
 
 func (a *leafAuth) authenticate(c *core.Conn, said *protocol.LinkConnect) (*core.Grant, error) {
@@ -24,7 +24,7 @@ func (a *leafAuth) admit(c *core.Conn, said *protocol.LinkConnect) (*core.Grant,
 	if own := a.server.leafRules(a.server.getOpts(), a.server.auth.Rules()); own != nil {
 		return auth.New(own).Authenticate(c, &said.Connect)
 	}
-	if a.server.web != nil && netx.WebSocket(c.Transport()) {
+	if a.server.web != nil && netx.IsWebSocket(c.Transport()) {
 		// Use the WebSocket authenticator, because the websocket block may have its own no_auth_user.
 		return a.server.web.auth.Authenticate(c, &said.Connect)
 	}

@@ -25,7 +25,7 @@ func listenForClients(opts *Options) (net.Listener, error) {
 	if port == -1 {
 		port = 0
 	}
-	hp := netx.Join(opts.Host, port)
+	hp := netx.JoinHostPort(opts.Host, port)
 	l, err := netx.Listen(hp)
 	if err != nil {
 		return nil, fmt.Errorf("Error listening on port: %s, %q", hp, err) //nolint:errorlint // nats-server's text
@@ -40,19 +40,19 @@ func (s *Server) startClients(opts *Options) error {
 		return err
 	}
 	s.mu.Lock()
-	s.clientL = l
+	s.clientListener = l
 	s.mu.Unlock()
-	s.log.Noticef("Listening for client connections on %s", netx.Join(opts.Host, l.Addr().(*net.TCPAddr).Port))
+	s.log.Noticef("Listening for client connections on %s", netx.JoinHostPort(opts.Host, l.Addr().(*net.TCPAddr).Port))
 	if opts.TLSConfig != nil {
 		s.log.Noticef("TLS required for client connections")
 	}
-	s.goroutines.Go("accept", func() { s.acceptLoop(l, func(nc net.Conn) { s.serveClient(s.behindProxy(nc), s.clients) }) })
+	s.goroutines.Go("accept", func() { s.acceptLoop(l, func(nc net.Conn) { s.serveClient(s.wrapProxyProtocol(nc), s.clients) }) })
 	return nil
 }
 
-// behindProxy wraps a client's socket so that it accepts a PROXY protocol header, if the current options enable that
+// wrapProxyProtocol wraps a client's socket so that it accepts a PROXY protocol header, if the current options enable that
 // protocol. [V-20]
-func (s *Server) behindProxy(nc net.Conn) net.Conn {
+func (s *Server) wrapProxyProtocol(nc net.Conn) net.Conn {
 	if opts := s.getOpts(); opts.ProxyProtocol {
 		return netx.NewProxyConn(nc, opts.ProxyProtocolTrusted)
 	}

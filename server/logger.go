@@ -22,7 +22,7 @@ func (s *Server) ConfigureLogger() {
 		return
 	}
 	s.mu.Lock()
-	s.logsItself, s.levels = true, nil
+	s.ownsLogger, s.levels = true, nil
 	s.mu.Unlock()
 	s.log.SetLevels(opts.Debug, opts.Trace)
 	format := logging.Format{PID: os.Getpid(), NoTime: !opts.Logtime, UTC: opts.LogtimeUTC, JSON: opts.LogJSON}
@@ -30,7 +30,7 @@ func (s *Server) ConfigureLogger() {
 	case opts.LogFile != "":
 		f, err := logging.OpenFile(opts.LogFile, logging.FileOptions{Format: format, SizeLimit: opts.LogSizeLimit, MaxFiles: int(opts.LogMaxFiles)})
 		if err != nil {
-			s.logFailed(format, err)
+			s.fallBackToStderr(format, err)
 			return
 		}
 		s.mu.Lock()
@@ -40,7 +40,7 @@ func (s *Server) ConfigureLogger() {
 	case opts.Syslog || opts.RemoteSyslog != "":
 		l, err := logging.OpenSyslog(opts.RemoteSyslog, "midge")
 		if err != nil {
-			s.logFailed(format, err)
+			s.fallBackToStderr(format, err)
 			return
 		}
 		s.log.SetLogger(l)
@@ -49,8 +49,8 @@ func (s *Server) ConfigureLogger() {
 	}
 }
 
-// logFailed switches to standard error because the configured log cannot be opened.
-func (s *Server) logFailed(format logging.Format, err error) {
+// fallBackToStderr switches to standard error because the configured log cannot be opened.
+func (s *Server) fallBackToStderr(format logging.Format, err error) {
 	s.log.SetLogger(logging.NewStderr(format))
 	s.mu.Lock()
 	starting := s.state == stateNew
@@ -73,14 +73,14 @@ func (s *Server) SetLogger(l Logger, debug, trace bool) { s.SetLoggerV2(l, debug
 // SetLoggerV2 is like SetLogger. If systemTrace is set, the operations of the system account are traced too.
 func (s *Server) SetLoggerV2(l Logger, debug, trace, systemTrace bool) {
 	s.mu.Lock()
-	s.logsItself, s.levels = false, &logLevels{debug, trace, systemTrace}
+	s.ownsLogger, s.levels = false, &logLevels{debug, trace, systemTrace}
 	s.mu.Unlock()
-	s.applyLevels()
+	s.applyLogLevels()
 	s.log.SetLogger(l)
 }
 
-// applyLevels applies the log levels that were set with SetLogger, or else those in the options.
-func (s *Server) applyLevels() {
+// applyLogLevels applies the log levels that were set with SetLogger, or else those in the options.
+func (s *Server) applyLogLevels() {
 	opts := *s.getOpts()
 	s.mu.Lock()
 	if l := s.levels; l != nil {
@@ -141,14 +141,14 @@ func (s *Server) logStart(opts *Options) {
 	if hasPlainPassword(opts) {
 		s.log.Warnf("Plaintext passwords detected, use nkeys or bcrypt")
 	}
-	s.logUnused(opts)
+	s.logUnusedOptions(opts)
 	if opts.ConfigFile != "" {
 		s.log.Noticef("Using configuration file: %s (%s)", opts.ConfigFile, s.configDigest())
 	}
 }
 
-// logUnused logs the configured options that have no effect. [C-9]
-func (s *Server) logUnused(opts *Options) {
+// logUnusedOptions logs the configured options that have no effect. [C-9]
+func (s *Server) logUnusedOptions(opts *Options) {
 	for _, n := range opts.Notes {
 		s.log.Noticef("%s", n)
 	}

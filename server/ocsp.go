@@ -42,7 +42,7 @@ var ErrCertificateRevoked = revocation.ErrRevoked
 // dialer can bypass OCSP.
 func (s *Server) newRevocation(opts *Options) (*revocation.Manager, error) {
 	return revocation.New(revocation.Deps{
-		Log: s.log, Goroutines: s.goroutines, Revoked: s.shutDownFor,
+		Log: s.log, Goroutines: s.goroutines, Revoked: s.shutDownWithError,
 		Invalid: func(peer, cert *x509.Certificate, reason string) {
 			if s.system != nil {
 				s.system.PeerLinkInvalid(peer, cert, reason)
@@ -73,9 +73,9 @@ func (s *Server) prepareRevocation(next *Options) (*revocation.Plan, error) {
 	return plan, s.revocation.Fetch(plan)
 }
 
-// shutDownFor stops the server because of an error, and leaves the process running. It
+// shutDownWithError stops the server because of an error, and leaves the process running. It
 // does not log the error as fatal, since a program's logger may exit then.
-func (s *Server) shutDownFor(err error) {
+func (s *Server) shutDownWithError(err error) {
 	if s.shutdownErr.CompareAndSwap(nil, &err) {
 		s.log.Errorf("Shutting down: %v", err)
 		// Shutdown waits for the server's goroutines, so it must not run on one of them.
@@ -95,7 +95,7 @@ func (s *Server) ShutdownError() error {
 // arrives. [V-11]
 func (s *Server) stapleCheck(kind string) func(*core.Conn, *protocol.Info) error {
 	return func(c *core.Conn, info *protocol.Info) error {
-		tc, ok := netx.TLS(c.Transport())
+		tc, ok := netx.FindTLSConn(c.Transport())
 		if !ok {
 			return nil
 		}

@@ -20,15 +20,15 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// operators holds the state of a server in operator mode, in which accounts are defined by JWTs that trusted
+// operatorMode holds the state of a server in operator mode, in which accounts are defined by JWTs that trusted
 // operators have signed.
-type operators struct {
-	trust   *operator.Trust
-	manager *operator.Manager
-	service *operator.Service // nil without a system account
-	url     *resolver.URL     // nil unless the resolver type is "url"
-	memory  accountTokens     // store of the memory resolver, or the embedding program's resolver
-	loaded  []string          // ids of the accounts that were loaded from resolver_preload
+type operatorMode struct {
+	trust     *operator.Trust
+	manager   *operator.Manager
+	service   *operator.Service // nil without a system account
+	url       *resolver.URL     // nil unless the resolver type is "url"
+	memory    resolverStore     // store of the memory resolver, or the embedding program's resolver
+	preloaded []string          // ids of the accounts that were loaded from resolver_preload
 }
 
 // The default size limit and TTL of the "cache" resolver. [accounts.md 10]
@@ -48,7 +48,7 @@ func trustOperators(opts *Options) (*operator.Trust, error) {
 		return nil, err
 	}
 	if r, ok := opts.AccountResolver.(*DirAccResolver); ok && opts.Resolver == nil {
-		set := r.set
+		set := r.settings
 		opts.Resolver = &set
 	}
 	if opts.Resolver == nil && (opts.AccountResolver != nil || len(opts.Operators)+len(opts.TrustedOperators) == 0) {
@@ -116,7 +116,7 @@ func checkSentinel(opts *Options) error {
 }
 
 func decodeUser(token string) (c *jwt.UserClaims, err error) {
-	defer resolver.Guard(&err)
+	defer resolver.RecoverPanic(&err)
 	return jwt.DecodeUserClaims(token)
 }
 
@@ -131,8 +131,8 @@ func (s *Server) wireOperators(opts *Options, trust *operator.Trust) {
 	if opts.NoSystemAccount {
 		system = ""
 	}
-	s.operators = &operators{trust: trust, manager: operator.New(operator.Config{
-		Broker: s.broker, Trust: trust, Timeout: opts.Resolver.Timeout, Services: s.withSystemServices, Cluster: s.ClusterName, Streams: s.claimStreams,
+	s.operators = &operatorMode{trust: trust, manager: operator.New(operator.Config{
+		Broker: s.broker, Trust: trust, Timeout: opts.Resolver.Timeout, Services: s.withSystemServices, Cluster: s.ClusterName, Streams: s.applyJetStreamClaims,
 		System: system, Pinned: opts.PinnedAccounts, Sentinel: opts.DefaultSentinel,
 		Mappings: func(id string, hasJetStream bool) []subject.Mapping {
 			return apiMappings(s.getOpts(), id, hasJetStream)
@@ -191,8 +191,8 @@ func (s *Server) startOperators() error {
 	return o.service.Start()
 }
 
-// useStoredAccounts loads, in the background, the accounts that have streams on this server's disk.
-func (s *Server) useStoredAccounts() {
+// loadStoredAccounts loads, in the background, the accounts that have streams on this server's disk.
+func (s *Server) loadStoredAccounts() {
 	e := s.jetstream.Load()
 	if s.operators == nil || e == nil || s.isStandby() {
 		return
@@ -206,23 +206,23 @@ func (s *Server) useStoredAccounts() {
 	for range min(len(stored), accountLoaders) {
 		s.broker.Go("accounts with streams", func() {
 			for name := range names {
-				s.useAccount(name)
+				s.loadStoredAccount(name)
 			}
 		})
 	}
 }
 
-// accountLoaders is the number of accounts that useStoredAccounts loads concurrently. Loading a deleted account
+// accountLoaders is the number of accounts that loadStoredAccounts loads concurrently. Loading a deleted account
 // blocks for the resolver's entire timeout.
 const accountLoaders = 16
 
-// useAccount loads an account that has streams on this server. Such an account must be loaded even without local
+// loadStoredAccount loads an account that has streams on this server. Such an account must be loaded even without local
 // clients, because its clients may be connected to other servers.
-func (s *Server) useAccount(id string) {
+func (s *Server) loadStoredAccount(id string) {
 	err := s.operators.manager.UseAccountQuietly(id)
 	if err == nil {
-		s.unloaded.Delete(id)
-	} else if _, told := s.unloaded.LoadOrStore(id, true); !told { // warn only once, since the reconciler retries
+		s.failedAccounts.Delete(id)
+	} else if _, told := s.failedAccounts.LoadOrStore(id, true); !told { // warn only once, since the reconciler retries
 		s.log.Warnf("JetStream account [%s]: %v: its streams are offline until its JWT is pushed; if it was deleted, \"nats server account purge %[1]s\" removes them", id, err)
 	}
 }
@@ -238,7 +238,7 @@ func (s *Server) openResolver(r *conf.Resolver, secure *tls.Config) (store opera
 		}
 		u := resolver.NewURL(r.URL, timeout, secure)
 		s.operators.url = u
-		return u, nil, u.Reachable()
+		return u, nil, u.CheckReachable()
 	case "full", "cache":
 		set := resolver.Settings{
 			Dir: r.Dir, Cache: r.Type == "cache", Limit: r.Limit, TTL: r.TTL, AllowDelete: r.AllowDelete, HardDelete: r.HardDelete,
@@ -275,7 +275,7 @@ type preloader interface {
 // preload stores the JWTs of resolver_preload in the resolver, unless the resolver has newer ones. An invalid JWT,
 // such as one signed by a previous operator, affects only its own account, whose users then cannot connect.
 func (s *Server) preload(r *conf.Resolver, store operator.Store) error {
-	s.operators.loaded = slices.Collect(maps.Keys(r.Preload))
+	s.operators.preloaded = slices.Collect(maps.Keys(r.Preload))
 	for id, token := range r.Preload {
 		err := s.operators.manager.CheckToken(id, token)
 		if err != nil {
@@ -315,7 +315,7 @@ func (s *Server) reloadOperators(next *Options) {
 			s.log.Errorf("Reload of account [%s]: %v", id, err)
 		}
 	}
-	o.loaded = slices.Collect(maps.Keys(next.Resolver.Preload))
+	o.preloaded = slices.Collect(maps.Keys(next.Resolver.Preload))
 }
 
 // dropAccounts removes from the memory resolver the accounts that are no longer in resolver_preload, and closes their
@@ -328,7 +328,7 @@ func (s *Server) dropAccounts(next *Options) {
 		return
 	}
 	var gone []string
-	for _, id := range o.loaded {
+	for _, id := range o.preloaded {
 		if _, there := next.Resolver.Preload[id]; !there && id != next.SystemAccount {
 			tokens.Remove(id)
 			gone = append(gone, id)

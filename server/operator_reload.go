@@ -1,7 +1,7 @@
 package server
 
-// reloadAdmission applies the reloaded default_sentinel and resolver_tls options.
-func (s *Server) reloadAdmission(next *Options) {
+// reloadSentinelAndResolverTLS applies the reloaded default_sentinel and resolver_tls options.
+func (s *Server) reloadSentinelAndResolverTLS(next *Options) {
 	o := s.operators
 	if o == nil {
 		return

@@ -45,7 +45,7 @@ func (s *Server) openPorts() Ports {
 	if opts.TLSConfig != nil {
 		scheme = "tls"
 	}
-	p.Nats = listenURLs(scheme, opts.Host, s.clientL)
+	p.Nats = listenURLs(scheme, opts.Host, s.clientListener)
 	p.Cluster = listenURLs("nats", opts.Cluster.Host, s.clusterListener())
 	p.LeafNodes = listenURLs("nats", opts.LeafNode.Host, s.leafListener())
 	if s.web != nil {
@@ -67,12 +67,12 @@ func listenURLs(scheme, host string, l net.Listener) []string {
 		return nil
 	}
 	hosts := []string{host}
-	if netx.Wildcard(host) {
-		hosts = netx.AllLocal(host)
+	if netx.IsWildcard(host) {
+		hosts = netx.AllHosts(host)
 	}
 	var urls []string
 	for _, h := range hosts {
-		urls = append(urls, scheme+"://"+netx.Join(h, port))
+		urls = append(urls, scheme+"://"+netx.JoinHostPort(h, port))
 	}
 	return urls
 }

@@ -19,7 +19,7 @@ func (s *Server) startProfiling(opts *Options) error {
 	if opts.ProfPort == 0 {
 		return nil
 	}
-	l, err := netx.Listen(netx.Join(opts.Host, max(opts.ProfPort, 0)))
+	l, err := netx.Listen(netx.JoinHostPort(opts.Host, max(opts.ProfPort, 0)))
 	if err != nil {
 		return fmt.Errorf("error starting profiling: %w", err)
 	}

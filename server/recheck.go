@@ -17,17 +17,17 @@ import (
 	"github.com/midge-nats/midge/route"
 )
 
-// acceptsLink reports whether user and password match one of the users that are configured for routes or gateways. If
+// acceptsLinkCredentials reports whether user and password match one of the users that are configured for routes or gateways. If
 // no users are configured, any credentials are accepted.
-func acceptsLink(users []conf.LinkUser, user, password string) bool {
+func acceptsLinkCredentials(users []conf.LinkUser, user, password string) bool {
 	return len(users) == 0 || slices.ContainsFunc(users, func(u conf.LinkUser) bool {
-		return auth.SameUser(u.Username, u.Password, user, password)
+		return auth.CredentialsMatch(u.Username, u.Password, user, password)
 	})
 }
 
-// ownCredentials returns the credentials of the first configured user. This server sends them when it dials a route
+// defaultLinkCredentials returns the credentials of the first configured user. This server sends them when it dials a route
 // or gateway URL that contains no credentials.
-func ownCredentials(users []conf.LinkUser) (user, password string) {
+func defaultLinkCredentials(users []conf.LinkUser) (user, password string) {
 	if len(users) == 0 {
 		return "", ""
 	}
@@ -49,9 +49,9 @@ func (s *Server) closeStaleConnections(old, next *Options) {
 		var accepts func(link.Credentials) bool
 		switch peer := c.Peer().(type) {
 		case *route.Conn:
-			presented, accepts = peer.Presented(), routes
+			presented, accepts = peer.PeerCredentials(), routes
 		case *gateway.Conn:
-			presented, accepts = peer.Presented(), gateways
+			presented, accepts = peer.PeerCredentials(), gateways
 		}
 		switch {
 		case presented != nil && !accepts(*presented):
@@ -82,14 +82,14 @@ func (s *Server) closeStale(c *core.Conn, why error) {
 	}
 }
 
-// passwordCheck returns a function that calls acceptsLink and caches the results, so that all connections of a route
+// passwordCheck returns a function that calls acceptsLinkCredentials and caches the results, so that all connections of a route
 // pool together need only one bcrypt comparison.
 func passwordCheck(users []conf.LinkUser) func(link.Credentials) bool {
 	accepted := make(map[link.Credentials]bool)
 	return func(c link.Credentials) bool {
 		ok, checked := accepted[c]
 		if !checked {
-			ok = acceptsLink(users, c.User, c.Password)
+			ok = acceptsLinkCredentials(users, c.User, c.Password)
 			accepted[c] = ok
 		}
 		return ok
@@ -116,10 +116,10 @@ func (s *Server) checkCertificate(c *core.Conn, old, next *Options) error {
 		}
 	}
 	if p.dialed {
-		return link.CheckDialed(state, p.config, c.Start(), c.Transport().RemoteAddr())
+		return link.VerifyServerCert(state, p.config, c.Start(), c.Transport().RemoteAddr())
 	}
 	if p.mutual && p.block != nil && p.block.KnownURLs {
-		if err := link.CheckKnown(state, append([]*url.URL{}, p.urls...)); err != nil {
+		if err := link.CheckKnownHost(state, append([]*url.URL{}, p.urls...)); err != nil {
 			return err
 		}
 	}
@@ -129,18 +129,18 @@ func (s *Server) checkCertificate(c *core.Conn, old, next *Options) error {
 			return nil
 		}
 	}
-	// Use the configuration without the OCSP callbacks. CheckAccepted would mistake them for an embedding program's
+	// Use the configuration without the OCSP callbacks. VerifyClientCert would mistake them for an embedding program's
 	// GetConfigForClient and skip the verification.
-	cfg := s.revocation.Plain(p.config)
+	cfg := s.revocation.OriginalConfig(p.config)
 	if p.mutual {
 		cfg = link.ServerTLS(cfg, nil)
 	}
-	return link.CheckAccepted(state, cfg, c.Start())
+	return link.VerifyClientCert(state, cfg, c.Start())
 }
 
 // tlsState returns a connection's TLS state, or the zero value if the connection does not use TLS.
 func tlsState(c *core.Conn) tls.ConnectionState {
-	if tc, ok := netx.TLS(c.Transport()); ok {
+	if tc, ok := netx.FindTLSConn(c.Transport()); ok {
 		return tc.ConnectionState()
 	}
 	return tls.ConnectionState{}
@@ -164,7 +164,7 @@ func tlsPolicyOf(c *core.Conn, opts *Options) tlsPolicy {
 		p := tlsPolicy{config: opts.Gateway.TLSConfig, block: opts.Gateway.TLSBlock, dialed: peer.Outbound(), mutual: true}
 		for _, r := range opts.Gateway.Gateways {
 			p.urls = append(p.urls, r.URLs...)
-			if r.Name == peer.Dialed() && r.TLSConfig != nil {
+			if r.Name == peer.DialedCluster() && r.TLSConfig != nil {
 				p.config, p.block = r.TLSConfig, r.TLSBlock
 			}
 		}
@@ -178,7 +178,7 @@ func tlsPolicyOf(c *core.Conn, opts *Options) tlsPolicy {
 		}
 	}
 	switch {
-	case netx.WebSocket(c.Transport()):
+	case netx.IsWebSocket(c.Transport()):
 		return tlsPolicy{config: opts.Websocket.TLSConfig, block: opts.Websocket.TLSBlock}
 	case c.Kind().IsLeafnode():
 		return tlsPolicy{config: opts.LeafNode.TLSConfig, block: opts.LeafNode.TLSBlock}

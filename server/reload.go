@@ -92,7 +92,7 @@ func (s *Server) replaceOptions(old, next *Options) error {
 	if err != nil {
 		return err
 	}
-	if err := s.switchStreams(old, next); err != nil {
+	if err := s.toggleJetStream(old, next); err != nil {
 		return err
 	}
 	s.revocation.Apply(ocsp)
@@ -100,7 +100,7 @@ func (s *Server) replaceOptions(old, next *Options) error {
 	export()
 	s.applyLinks(links)
 	s.closeStaleConnections(old, next)
-	s.logUnused(next)
+	s.logUnusedOptions(next)
 	for _, line := range changes.Lines {
 		s.log.Noticef("%s", line)
 	}
@@ -110,10 +110,10 @@ func (s *Server) replaceOptions(old, next *Options) error {
 
 // applyOptions applies options that have already been validated. If a step fails, it logs the error and continues
 // with the remaining steps.
-func (s *Server) applyOptions(old, next *Options, st *setup) {
+func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 	before := s.auth.Rules()
 	s.options.Store(next)
-	s.loaded.Store(time.Now().UnixNano())
+	s.optionsLoadedAt.Store(time.Now().UnixNano())
 	if err := s.applyAccounts(st); err != nil {
 		s.log.Errorf("Reload: %v", err)
 	}
@@ -124,15 +124,15 @@ func (s *Server) applyOptions(old, next *Options, st *setup) {
 	s.broker.SetNoStall(next.NoFastProducerStall)
 	s.broker.SetSizeLimits(int64(next.MaxPayload), int(next.MaxControlLine))
 	if s.system != nil {
-		s.broker.SetServer(s.serverBlock(next))
-		if linked(next) {
+		s.broker.SetServer(s.describeServer(next))
+		if hasLinks(next) {
 			if err := s.system.WatchServers(); err != nil {
 				s.log.Errorf("Reload: %v", err)
 			}
 		}
 	}
 	s.reloadOperators(next)
-	s.reloadAdmission(next)
+	s.reloadSentinelAndResolverTLS(next)
 	s.reloadCallout(next)
 	s.clients.Apply(clientSettings(next, st.rules))
 	s.reloadWeb(next, st.rules)
@@ -143,7 +143,7 @@ func (s *Server) applyOptions(old, next *Options, st *setup) {
 		if e := rules.Recheck(was, c, c.Connect()); e != nil {
 			c.Fail(e)
 		} else if g := rules.Regrant(c.Grant()); g != nil {
-			c.Peer().Regrant(s.limitByCallout(g))
+			c.Peer().Regrant(s.restrictCalloutGrant(g))
 		}
 	}
 	s.broker.Conns(func(c *core.Conn) bool {
@@ -227,7 +227,7 @@ func (s *Server) reconfigureLog(old, next *Options) {
 		s.closeLog()
 		s.ConfigureLogger()
 	}
-	s.applyLevels()
+	s.applyLogLevels()
 }
 
 // updateProcessFiles rewrites the pid and ports files if their paths have changed.
@@ -246,7 +246,7 @@ func (s *Server) updateProcessFiles(old, next *Options) {
 }
 
 // loadedAt returns when the current options were loaded.
-func (s *Server) loadedAt() time.Time { return time.Unix(0, s.loaded.Load()) }
+func (s *Server) loadedAt() time.Time { return time.Unix(0, s.optionsLoadedAt.Load()) }
 
 // configDigest returns the digest of the configuration file, or "" if there is no such file.
 func (s *Server) configDigest() string { return s.getOpts().Digest }

@@ -23,15 +23,15 @@ func (s *Server) SetAccountResolver(r AccountResolver) {
 	}
 }
 
-// accountTokens adapts an AccountResolver to operator.Store. The resolver may be replaced at run time.
-type accountTokens struct {
+// resolverStore adapts an AccountResolver to operator.Store. The resolver may be replaced at run time.
+type resolverStore struct {
 	resolver atomic.Pointer[AccountResolver] // nil until set or first used
 }
 
-func (a *accountTokens) setResolver(r AccountResolver) { a.resolver.Store(&r) }
+func (a *resolverStore) setResolver(r AccountResolver) { a.resolver.Store(&r) }
 
 // get returns the resolver, and creates an empty one if there is none.
-func (a *accountTokens) get() AccountResolver {
+func (a *resolverStore) get() AccountResolver {
 	if r := a.resolver.Load(); r != nil {
 		return *r
 	}
@@ -41,7 +41,7 @@ func (a *accountTokens) get() AccountResolver {
 }
 
 // Load implements operator.Store.
-func (a *accountTokens) Load(id string) (string, error) {
+func (a *resolverStore) Load(id string) (string, error) {
 	token, err := a.get().Load(id)
 	// Report any other error from an embedding program's resolver as an unknown account.
 	if err != nil && !errors.Is(err, resolver.ErrUnknown) {
@@ -51,4 +51,4 @@ func (a *accountTokens) Load(id string) (string, error) {
 }
 
 // Save implements operator.Store.
-func (a *accountTokens) Save(id, token string) error { return a.get().Store(id, token) }
+func (a *resolverStore) Save(id, token string) error { return a.get().Store(id, token) }

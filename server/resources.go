@@ -14,16 +14,16 @@ const (
 	fallbackMemory = 256 << 20
 )
 
-// diskBytes returns the free bytes on a directory's disk.
-func diskBytes(dir string) int64 {
+// freeDiskBytes returns the free bytes on a directory's disk.
+func freeDiskBytes(dir string) int64 {
 	if n, ok := vfs.Free(dir); ok {
 		return n
 	}
 	return fallbackDisk
 }
 
-// memoryBytes returns the total size of the machine's memory in bytes.
-func memoryBytes() int64 {
+// totalMemoryBytes returns the total size of the machine's memory in bytes.
+func totalMemoryBytes() int64 {
 	text, err := os.ReadFile("/proc/meminfo")
 	if err != nil {
 		return fallbackMemory

@@ -30,7 +30,7 @@ func (s *Server) newRoutes(opts *Options) (*route.Manager, error) {
 		},
 		CheckStaple: s.stapleCheck(revocation.Router), Trust: s.keepIfTrusted,
 		Authorize: func(user, password string) bool {
-			return acceptsLink(s.getOpts().Cluster.Users(), user, password)
+			return acceptsLinkCredentials(s.getOpts().Cluster.Users(), user, password)
 		},
 	}, set), nil
 }
@@ -39,13 +39,13 @@ func (s *Server) newRoutes(opts *Options) (*route.Manager, error) {
 // leaders immediately.
 func (s *Server) routeLeft(server string) {
 	if e := s.jetstream.Load(); e != nil && e.Node() != nil {
-		e.Node().NoteGone(server)
+		e.Node().NoteUnreachable(server)
 	}
 }
 
-// reports returns the settings for how often failed attempts to connect to other servers are logged.
-func reports(opts *Options) link.Reports {
-	return link.Reports{Connect: opts.ConnectErrorReports, Reconnect: opts.ReconnectErrorReports}
+// failureLogPolicy returns the settings for how often failed attempts to connect to other servers are logged.
+func failureLogPolicy(opts *Options) link.FailureLogPolicy {
+	return link.FailureLogPolicy{Connect: opts.ConnectErrorReports, Reconnect: opts.ReconnectErrorReports}
 }
 
 // routeSettings converts the options to route settings. It returns nil if no cluster is configured.
@@ -59,12 +59,12 @@ func routeSettings(opts *Options) (*route.Settings, error) {
 		Name:    c.Name, Host: c.Host, Port: c.Port, Advertise: c.Advertise, NoAdvertise: c.NoAdvertise,
 		AuthTimeout: seconds(c.AuthTimeout),
 		TLS:         c.TLSConfig, TLSTimeout: revocation.DialTimeout(c.TLSBlock, seconds(c.TLSTimeout)), KnownOnly: c.TLSBlock != nil && c.TLSBlock.KnownURLs,
-		Routes: opts.Routes, ConnectRetries: c.ConnectRetries, ConnectBackoff: c.ConnectBackoff, Reports: reports(opts),
+		Routes: opts.Routes, ConnectRetries: c.ConnectRetries, ConnectBackoff: c.ConnectBackoff, Reports: failureLogPolicy(opts),
 		Compression:  link.Compression{Mode: c.Compression, RTT: c.CompressionRTT},
 		PingInterval: cmp.Or(c.PingInterval, opts.PingInterval), PingMax: cmp.Or(c.MaxPingsOut, opts.MaxPingsOut), MaxControlLine: int(opts.MaxControlLine),
 		MaxPending: opts.MaxPending, WriteDeadline: cmp.Or(c.WriteDeadline, opts.WriteDeadline),
 	}
-	set.Username, set.Password = ownCredentials(c.Users())
+	set.Username, set.Password = defaultLinkCredentials(c.Users())
 	if set.Compression.Mode == "" {
 		set.Compression.Mode = link.Accept
 	}
@@ -135,7 +135,7 @@ func (s *Server) clusterRenamed() {
 		s.log.Errorf("Cluster name: %v", err)
 	}
 	if s.system != nil {
-		s.broker.SetServer(s.serverBlock(opts))
+		s.broker.SetServer(s.describeServer(opts))
 	}
 	s.leafnodes.Renamed()
 }
@@ -145,25 +145,25 @@ func (s *Server) clusterRenamed() {
 func (s *Server) clientAddrs() []string {
 	opts := s.getOpts()
 	s.mu.Lock()
-	port, ok := addrPort(s.clientL)
+	port, ok := addrPort(s.clientListener)
 	s.mu.Unlock()
 	if !ok {
 		return nil
 	}
-	return reachable(opts.Host, opts.ClientAdvertise, port)
+	return reachableAddrs(opts.Host, opts.ClientAdvertise, port)
 }
 
-// reachable returns the addresses at which other machines can reach a listener: the advertised address if there is
+// reachableAddrs returns the addresses at which other machines can reach a listener: the advertised address if there is
 // one, or else the addresses of host.
-func reachable(host, advertise string, port int) []string {
+func reachableAddrs(host, advertise string, port int) []string {
 	if advertise != "" {
-		if host, p, err := netx.HostPort(advertise, port); err == nil {
-			return []string{netx.Join(host, p)}
+		if host, p, err := netx.SplitHostPort(advertise, port); err == nil {
+			return []string{netx.JoinHostPort(host, p)}
 		}
 	}
 	var urls []string
-	for _, h := range netx.NonLocal(host) {
-		urls = append(urls, netx.Join(h, port))
+	for _, h := range netx.ReachableHosts(host) {
+		urls = append(urls, netx.JoinHostPort(h, port))
 	}
 	return urls
 }

@@ -38,32 +38,32 @@ var ErrServerNotRunning = errors.New("server is not running")
 // Server is one NATS server.
 type Server struct {
 	// Immutable after construction.
-	id            *identity
-	log           *logging.Log
-	goroutines    *group.Group
-	broker        *core.Broker
-	auth          *auth.Authenticator
-	operators     *operators      // nil unless in operator mode
-	callout       *callout.Static // nil in operator mode
-	asker         *callout.Asker
-	clients       *client.Server
-	web           *web // nil without a WebSocket listener
-	monitor       *monitor.Monitor
-	system        *system.System   // nil without a system account
-	claimed       sync.Map         // *jwt.OperatorLimits by *core.Account, if its JWT enables JetStream
-	unloaded      sync.Map         // ids of accounts that failed to load, so that each is logged only once
-	enabledLimits sync.Map         // *api.AccountLimits by the account's name, set by EnableJetStream
-	routes        *route.Manager   // nil without a cluster
-	gateways      *gateway.Manager // nil without gateways
-	leafnodes     *leafnode.Manager
-	revocation    *revocation.Manager
-	started       time.Time
-	exporter      SpanExporter // nil unless ExportSpans was called
+	id             *identity
+	log            *logging.Log
+	goroutines     *group.Group
+	broker         *core.Broker
+	auth           *auth.Authenticator
+	operators      *operatorMode   // nil unless in operator mode
+	callout        *callout.Static // nil in operator mode
+	asker          *callout.Requester
+	clients        *client.Server
+	web            *webSocketServer // nil without a WebSocket listener
+	monitor        *monitor.Monitor
+	system         *system.System   // nil without a system account
+	jwtLimits      sync.Map         // *jwt.OperatorLimits by *core.Account, if its JWT enables JetStream
+	failedAccounts sync.Map         // ids of accounts that failed to load, so that each is logged only once
+	enabledLimits  sync.Map         // *api.AccountLimits by the account's name, set by EnableJetStream
+	routes         *route.Manager   // nil without a cluster
+	gateways       *gateway.Manager // nil without gateways
+	leafnodes      *leafnode.Manager
+	revocation     *revocation.Manager
+	started        time.Time
+	exporter       SpanExporter // nil unless ExportSpans was called
 
-	given     *Options                         // the caller's options; the chosen ports are written back to them
-	options   atomic.Pointer[Options]          // immutable once stored; a reload swaps it
-	jetstream atomic.Pointer[jetstream.Engine] // nil while JetStream is disabled; a reload may swap it
-	portsText atomic.Pointer[[]byte]           // content of the ports file; nil if none was written
+	callerOptions *Options                         // the caller's options; the chosen ports are written back to them
+	options       atomic.Pointer[Options]          // immutable once stored; a reload swaps it
+	jetstream     atomic.Pointer[jetstream.Engine] // nil while JetStream is disabled; a reload may swap it
+	portsText     atomic.Pointer[[]byte]           // content of the ports file; nil if none was written
 
 	shutdownErr atomic.Pointer[error] // error that made the server shut itself down, or nil
 
@@ -72,20 +72,20 @@ type Server struct {
 	stopping  chan struct{} // closed when Shutdown begins
 	stopped   chan struct{} // closed when Shutdown is done
 
-	mu         sync.Mutex // guards the fields below
-	state      state
-	clientL    net.Listener
-	http       *httpServer
-	profile    *httpServer
-	extraHTTP  map[string]http.Handler
-	signals    chan os.Signal // nil unless the server handles signals
-	logFile    *logging.File
-	logsItself bool       // the logger was set up by ConfigureLogger
-	levels     *logLevels // set by SetLogger; nil if the levels in the options apply
-	storeDir   string     // temporary store directory that findStoreDir created, if any
-	startErr   error
-	reloadMu   sync.Mutex   // serializes reloads
-	loaded     atomic.Int64 // when the current options were loaded, in Unix nanoseconds
+	mu              sync.Mutex // guards the fields below
+	state           state
+	clientListener  net.Listener
+	http            *httpServer
+	profile         *httpServer
+	extraHTTP       map[string]http.Handler
+	signals         chan os.Signal // nil unless the server handles signals
+	logFile         *logging.File
+	ownsLogger      bool       // the logger was set up by ConfigureLogger
+	levels          *logLevels // set by SetLogger; nil if the levels in the options apply
+	storeDir        string     // temporary store directory that findStoreDir created, if any
+	startErr        error
+	reloadMu        sync.Mutex   // serializes reloads
+	optionsLoadedAt atomic.Int64 // when the current options were loaded, in Unix nanoseconds
 }
 
 // state is the stage of a server's lifecycle.
@@ -122,13 +122,13 @@ func NewServer(opts *Options) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		given: opts, id: id, log: logging.New(nil), goroutines: new(group.Group),
+		callerOptions: opts, id: id, log: logging.New(nil), goroutines: new(group.Group),
 		ready: make(chan struct{}), startDone: make(chan struct{}), stopping: make(chan struct{}), stopped: make(chan struct{}),
 		started: time.Now(), extraHTTP: make(map[string]http.Handler),
 	}
 	own := *opts
 	s.options.Store(&own)
-	s.loaded.Store(s.started.UnixNano())
+	s.optionsLoadedAt.Store(s.started.UnixNano())
 	if err := s.wire(&own, trust); err != nil {
 		return nil, err
 	}
@@ -148,7 +148,7 @@ func (s *Server) Start() {
 	}
 	s.mu.Lock()
 	s.startErr = err
-	fatal := s.logsItself
+	fatal := s.ownsLogger
 	s.mu.Unlock()
 	// A revocation is decided by the certificate authority, and must not terminate the embedding program.
 	if errors.Is(err, ErrCertificateRevoked) {
@@ -205,11 +205,11 @@ func (s *Server) start() error {
 	if err := s.startOperators(); err != nil {
 		return err
 	}
-	wait, err := s.recallStreams(opts)
+	wait, err := s.resumeJetStreamRole(opts)
 	if err != nil {
 		return err
 	}
-	s.useStoredAccounts()
+	s.loadStoredAccounts()
 	if err := s.startWeb(opts); err != nil {
 		return err
 	}
@@ -229,14 +229,14 @@ func (s *Server) start() error {
 	}
 	s.leafnodes.Start()
 	if wait {
-		if err := s.seekStreams(opts); err != nil {
+		if err := s.startJetStreamUnlessReplaced(opts); err != nil {
 			return err
 		}
 	}
 	if err := s.writePortsFile(opts); err != nil {
 		s.log.Errorf("%v", err) // not fatal: the server works without a ports file
 	}
-	s.publishChosenPorts()
+	s.writeBackChosenPorts()
 	s.log.Noticef("Server is ready")
 	close(s.ready)
 	return nil
@@ -263,7 +263,7 @@ func (s *Server) startSystem(opts *Options) error {
 	if s.system == nil {
 		return nil
 	}
-	if err := s.system.Start(); err != nil || !linked(opts) {
+	if err := s.system.Start(); err != nil || !hasLinks(opts) {
 		return err
 	}
 	return s.system.WatchServers()

@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/internal/base/group"
 )
 
-// signalled tracks the servers in this process that handle signals. After a terminating signal, the last of these
+// signalState tracks the servers in this process that handle signals. After a terminating signal, the last of these
 // servers to stop exits the process, so that all of them can finish shutting down.
-var signalled struct {
+var signalState struct {
 	mu      sync.Mutex
 	servers int
 	ending  bool // a terminating signal was received
@@ -24,9 +24,9 @@ func (s *Server) startSignalHandling(opts *Options) {
 	if opts.NoSigs || opts.DontListen {
 		return
 	}
-	signalled.mu.Lock()
-	signalled.servers++
-	signalled.mu.Unlock()
+	signalState.mu.Lock()
+	signalState.servers++
+	signalState.mu.Unlock()
 	signals := make(chan os.Signal, 8) // buffered, since several signals may arrive at once
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	for sig := range moreSignals {
@@ -75,19 +75,19 @@ func (s *Server) handleSignal(sig os.Signal) {
 // endProcess runs stop on a new goroutine to stop the server. It also arranges for the process to exit once all
 // servers that handle signals have stopped.
 func (s *Server) endProcess(name string, stop func()) {
-	signalled.mu.Lock()
-	signalled.ending = true
-	signalled.mu.Unlock()
+	signalState.mu.Lock()
+	signalState.ending = true
+	signalState.mu.Unlock()
 	new(group.Group).Go(name, stop)
 }
 
 // releaseSignals is called when a server that handles signals has stopped. It exits the process if this was the last
 // such server and a terminating signal was received.
 func releaseSignals() {
-	signalled.mu.Lock()
-	defer signalled.mu.Unlock()
-	signalled.servers--
-	if signalled.ending && signalled.servers == 0 {
+	signalState.mu.Lock()
+	defer signalState.mu.Unlock()
+	signalState.servers--
+	if signalState.ending && signalState.servers == 0 {
 		os.Exit(0)
 	}
 }

@@ -37,7 +37,7 @@ func (s *Server) Shutdown() {
 	s.mu.Unlock()
 	s.closeListeners(listeners)
 	s.revocation.Stop()
-	s.stopStreams()
+	s.stopJetStream()
 	if s.system != nil {
 		s.system.Stop()
 	}
@@ -64,8 +64,8 @@ func (s *Server) Shutdown() {
 	close(s.stopped)
 }
 
-// stopStreams stops JetStream. It takes reloadMu, because a concurrent reload may be about to enable JetStream.
-func (s *Server) stopStreams() {
+// stopJetStream stops JetStream. It takes reloadMu, because a concurrent reload may be about to enable JetStream.
+func (s *Server) stopJetStream() {
 	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
 	if e := s.jetstream.Load(); e != nil {
@@ -75,8 +75,8 @@ func (s *Server) stopStreams() {
 
 // listenersLocked returns the listeners for clients.
 func (s *Server) listenersLocked() (list []net.Listener) {
-	if s.clientL != nil {
-		list = append(list, s.clientL)
+	if s.clientListener != nil {
+		list = append(list, s.clientListener)
 	}
 	if s.web != nil && s.web.listener != nil {
 		list = append(list, s.web.listener)

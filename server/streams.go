@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 )
 
-var errStreamsOn = errors.New("jetstream already enabled")
+var errJetStreamEnabled = errors.New("jetstream already enabled")
 
 // EnableJetStream enables JetStream on a running server. If config is nil, the limits and the store directory are
 // chosen as at startup. It returns an error if JetStream is already enabled, or if the store directory cannot be
@@ -16,7 +16,7 @@ func (s *Server) EnableJetStream(config *JetStreamConfig) error {
 		case !s.Running():
 			return ErrServerNotRunning
 		case old.JetStream:
-			return errStreamsOn
+			return errJetStreamEnabled
 		}
 		next := *old
 		next.JetStream = true

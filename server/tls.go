@@ -27,7 +27,7 @@ func GenTLSConfig(o *TLSConfigOpts) (*tls.Config, error) {
 	case o.CertFile == "" && o.KeyFile != "":
 		return nil, errors.New("missing 'cert_file' in TLS configuration")
 	case o.CertFile != "":
-		cert, err := textfile.KeyPair(o.CertFile, o.KeyFile)
+		cert, err := textfile.LoadKeyPair(o.CertFile, o.KeyFile)
 		if err != nil {
 			return nil, fmt.Errorf("error parsing X509 certificate/key pair: %w", err)
 		}

@@ -21,46 +21,46 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// webHandshake is the default timeout of the TLS handshake and of the WebSocket handshake.
-const webHandshake = 2 * time.Second
+// webHandshakeTimeout is the default timeout of the TLS handshake and of the WebSocket handshake.
+const webHandshakeTimeout = 2 * time.Second
 
 // mqttPath is the prefix of the URL paths that MQTT clients request. Such clients are rejected, because they would
 // not understand the NATS INFO.
 const mqttPath = "/mqtt"
 
-// web holds the WebSocket part of a server: its listener, and the clients that connect through it. The listener also
+// webSocketServer holds the WebSocket part of a server: its listener, and the clients that connect through it. The listener also
 // accepts leafnodes if a leafnode port is configured.
-type web struct {
+type webSocketServer struct {
 	// Immutable after construction.
 	clients *client.Server
 	auth    *webAuth
 
-	rules atomic.Pointer[websocket.Rules] // replaced on reload
+	rules atomic.Pointer[websocket.AcceptOptions] // replaced on reload
 
 	listener net.Listener // guarded by the server's mutex
 }
 
 // newWeb creates the WebSocket part of the server. It returns nil if no WebSocket port is configured.
-func (s *Server) newWeb(opts *Options, rules *auth.Rules, next core.Authenticator) (*web, error) {
+func (s *Server) newWeb(opts *Options, rules *auth.Rules, next core.Authenticator) (*webSocketServer, error) {
 	if opts.Websocket.Port == 0 {
 		return nil, nil
 	}
-	w := &web{auth: &webAuth{next: next}}
+	w := &webSocketServer{auth: &webAuth{next: next}}
 	w.auth.apply(opts, rules)
-	w.clients = client.NewServer(s.broker, &auth.Proxied{Next: w.auth, Keys: func() []string { return s.getOpts().TrustedProxies }}, s.webInfo, s.systemAccount, webSettings(opts, rules))
+	w.clients = client.NewServer(s.broker, &auth.ProxyAuthenticator{Next: w.auth, Keys: func() []string { return s.getOpts().TrustedProxies }}, s.webInfo, s.systemAccount, webSettings(opts, rules))
 	return w, w.apply(opts)
 }
 
 // apply builds the handshake rules from the options, which must already be validated, and installs them.
-func (w *web) apply(opts *Options) error {
+func (w *webSocketServer) apply(opts *Options) error {
 	o := &opts.Websocket
 	origins, err := websocket.NewOrigins(o.AllowedOrigins)
 	if err != nil {
 		return err
 	}
-	r := &websocket.Rules{
-		TLS: o.TLSConfig, TLSTimeout: cmp.Or(seconds(o.TLSTimeout), webHandshake),
-		Timeout: cmp.Or(o.HandshakeTimeout, webHandshake), SameOrigin: o.SameOrigin, Origins: origins,
+	r := &websocket.AcceptOptions{
+		TLS: o.TLSConfig, TLSTimeout: cmp.Or(seconds(o.TLSTimeout), webHandshakeTimeout),
+		Timeout: cmp.Or(o.HandshakeTimeout, webHandshakeTimeout), SameOrigin: o.SameOrigin, Origins: origins,
 		Compression: o.Compression, Headers: make(http.Header),
 		// A WebSocket message may be as large as max_pending, the most data that can be queued for one connection.
 		MaxMessage: opts.MaxPending,
@@ -112,11 +112,11 @@ func webRules(opts *Options, rules *auth.Rules) *auth.Rules {
 
 // webAuth authenticates WebSocket clients. Credentials that are missing from CONNECT may be taken from cookies.
 type webAuth struct {
-	next core.Authenticator // used in operator mode or with an auth callout
-	in   atomic.Pointer[webAuthInForce]
+	next   core.Authenticator // used in operator mode or with an auth callout
+	config atomic.Pointer[webAuthConfig]
 }
 
-type webAuthInForce struct {
+type webAuthConfig struct {
 	opts *conf.WebsocketOpts
 	own  *auth.Authenticator
 	// delegated is true if credentials are checked by webAuth.next: in operator mode, or with an auth callout.
@@ -124,14 +124,14 @@ type webAuthInForce struct {
 }
 
 func (a *webAuth) apply(opts *Options, rules *auth.Rules) {
-	a.in.Store(&webAuthInForce{
+	a.config.Store(&webAuthConfig{
 		opts: &opts.Websocket, own: auth.New(webRules(opts, rules)), delegated: hasOperators(opts) || opts.AuthCallout != nil,
 	})
 }
 
 // Authenticate implements core.Authenticator.
 func (a *webAuth) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
-	in := a.in.Load()
+	in := a.config.Load()
 	said := *req
 	if wc, ok := c.Transport().(*websocket.Conn); ok {
 		cookie := func(field *string, name string) {
@@ -144,7 +144,7 @@ func (a *webAuth) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant
 		cookie(&said.Pass, in.opts.PassCookie)
 		cookie(&said.Token, in.opts.TokenCookie)
 	}
-	ours := in.opts.Username != "" || in.opts.Token != "" || in.opts.NoAuthUser != "" && auth.Anonymous(&said)
+	ours := in.opts.Username != "" || in.opts.Token != "" || in.opts.NoAuthUser != "" && auth.IsAnonymous(&said)
 	if in.delegated && !ours {
 		return a.next.Authenticate(c, &said)
 	}
@@ -157,7 +157,7 @@ func (s *Server) startWeb(opts *Options) error {
 		return nil
 	}
 	o := &opts.Websocket
-	hp := netx.Join(o.Host, max(o.Port, 0))
+	hp := netx.JoinHostPort(o.Host, max(o.Port, 0))
 	l, err := netx.Listen(hp)
 	if err != nil {
 		return fmt.Errorf("unable to listen for websocket connections: %w", err)
@@ -166,7 +166,7 @@ func (s *Server) startWeb(opts *Options) error {
 	s.web.listener = l
 	s.mu.Unlock()
 	port, _ := addrPort(l)
-	s.log.Noticef("Listening for websocket clients on %s://%s", webScheme(opts), netx.Join(o.Host, port))
+	s.log.Noticef("Listening for websocket clients on %s://%s", webScheme(opts), netx.JoinHostPort(o.Host, port))
 	if o.TLSConfig == nil {
 		s.log.Warnf("Websocket not configured with TLS. DO NOT USE IN PRODUCTION!")
 	}
@@ -240,7 +240,7 @@ func (s *Server) webAddrs() []string {
 	if !ok {
 		return nil
 	}
-	return reachable(o.Host, o.Advertise, port)
+	return reachableAddrs(o.Host, o.Advertise, port)
 }
 
 // webSocketInfo describes the WebSocket listener for monitoring.
@@ -299,7 +299,7 @@ func (s *Server) reloadWeb(next *Options, rules *auth.Rules) {
 // rulesFor returns the authentication rules that apply to the client c: the WebSocket rules for a WebSocket client,
 // and otherwise the given rules.
 func rulesFor(c *core.Conn, opts *Options, rules *auth.Rules) *auth.Rules {
-	if netx.WebSocket(c.Transport()) {
+	if netx.IsWebSocket(c.Transport()) {
 		return webRules(opts, rules)
 	}
 	return rules

@@ -27,11 +27,11 @@ func (s *Server) wire(opts *Options, trust *operator.Trust) error {
 		return err
 	}
 	s.auth = auth.New(setup.rules)
-	admits, err := s.authenticator(opts, trust)
+	admits, err := s.newAuthenticator(opts, trust)
 	if err != nil {
 		return err
 	}
-	authenticator := &auth.Proxied{Next: admits, Keys: func() []string { return s.getOpts().TrustedProxies }}
+	authenticator := &auth.ProxyAuthenticator{Next: admits, Keys: func() []string { return s.getOpts().TrustedProxies }}
 	s.clients = client.NewServer(s.broker, authenticator, s.fullInfo, s.systemAccount, clientSettings(opts, setup.rules))
 	if s.web, err = s.newWeb(opts, setup.rules, authenticator); err != nil {
 		return err
@@ -40,7 +40,7 @@ func (s *Server) wire(opts *Options, trust *operator.Trust) error {
 		Broker: s.broker, Started: s.started, Build: Build(), Options: s.getOpts, Loaded: s.loadedAt, Digest: s.configDigest,
 		Info: newInfo(s.monitoredInfo), System: s.systemAccount, Token: s.accountToken, HTTPPort: s.httpPort, Ready: s.isReady,
 		Routes: s.routeList, Cluster: s.clusterInfo, Gateways: s.gatewayState, Leafnodes: s.leafnodeList, Leaf: s.leafInfo, Interest: s.linkInterest, Streams: s.monitoredStreams,
-		Groups: s.streamGroups, WebSocket: s.webSocketInfo, LameDuck: s.isLameDuck, OCSPCache: s.ocspCacheInfo,
+		Groups: s.raftGroups, WebSocket: s.webSocketInfo, LameDuck: s.isLameDuck, OCSPCache: s.ocspCacheInfo,
 	})
 	if s.routes, err = s.newRoutes(opts); err != nil {
 		return err
@@ -58,11 +58,11 @@ func (s *Server) wire(opts *Options, trust *operator.Trust) error {
 	s.broker.AddSubscriptionObserver(s.leafnodes)
 	events := observers{s.monitor}
 	if !opts.NoSystemAccount {
-		s.system = system.New(s.broker, s.broker.Account(opts.SystemAccount), s.monitor, member{s}, s.ID())
+		s.system = system.New(s.broker, s.broker.Account(opts.SystemAccount), s.monitor, systemAdapter{s}, s.ID())
 		s.broker.AddSubscriptionObserver(s.system)
-		s.broker.SetServer(s.serverBlock(opts))
+		s.broker.SetServer(s.describeServer(opts))
 		s.broker.SetRequesterInfo(s.system.RequestInfo)
-		s.broker.SetLimitsChanged(s.system.LimitsChanged)
+		s.broker.OnLimitsChanged(s.system.LimitsChanged)
 		s.broker.SetLatencies(s.system, s.system.ShortName())
 		events = append(events, s.system)
 	}
@@ -71,7 +71,7 @@ func (s *Server) wire(opts *Options, trust *operator.Trust) error {
 	}
 	s.broker.SetEvents(events)
 	s.jetstream.Store(s.newJetStream(opts))
-	s.broker.AddSubscriptionObserver(streamWatcher{s})
+	s.broker.AddSubscriptionObserver(jetStreamObserver{s})
 	if err := s.applyAccounts(setup); err != nil {
 		return err
 	}
@@ -110,15 +110,15 @@ func (s *Server) systemAccount() *core.Account {
 	return s.system.Account()
 }
 
-// serverBlock returns the description of this server that is included in the traces and events that it publishes.
+// describeServer returns the description of this server that is included in the traces and events that it publishes.
 // [T-21]
-func (s *Server) serverBlock(opts *Options) *trace.Server {
+func (s *Server) describeServer(opts *Options) *trace.Server {
 	return &trace.Server{
 		Name: s.Name(), Host: opts.Host, ID: s.ID(), Version: Version, Cluster: s.leafCluster(opts),
 		Tags: opts.Tags, Metadata: opts.Metadata, Domain: opts.JetStreamDomain,
-		JetStream: s.announcesStreams(opts), Flags: s.streamFlags(opts),
+		JetStream: s.announcesJetStream(opts), Flags: s.jetStreamFlags(opts),
 		FeatureFlags: map[string]bool{
-			fullAcks: opts.FeatureFlags[fullAcks], "js_api_reply_v2": false, "js_raft_delete_range": true, "js_snapshot_sources": false,
+			ackV2Flag: opts.FeatureFlags[ackV2Flag], "js_api_reply_v2": false, "js_raft_delete_range": true, "js_snapshot_sources": false,
 		},
 	}
 }

@@ -49,19 +49,19 @@ func (r *Recorder) appendRequest(dst []byte) []byte {
 	return dst
 }
 
-type pair struct{ name, value string }
+type headerPair struct{ name, value string }
 
 // appendHeader appends the "header" member with all name-value pairs of a header block. Names are sorted, and the
 // values of one name keep their order. It appends nothing if the block has no pairs.
 func appendHeader(dst []byte, block string) []byte {
-	var few [16]pair
+	var few [16]headerPair
 	list := few[:0]
-	for p := (pairs[string]{block}); ; {
+	for p := (headerIterator[string]{block}); ; {
 		name, value, ok := p.next()
 		if !ok {
 			break
 		}
-		list = append(list, pair{name, value})
+		list = append(list, headerPair{name, value})
 	}
 	if len(list) == 0 {
 		return dst
@@ -84,9 +84,9 @@ func appendHeader(dst []byte, block string) []byte {
 
 // sortPairs sorts list by name, stably. It uses insertion sort for short lists, because most header blocks have only
 // a few lines and the overhead of the standard library's sort would dominate.
-func sortPairs(list []pair) {
+func sortPairs(list []headerPair) {
 	if len(list) > 16 {
-		slices.SortStableFunc(list, func(a, b pair) int { return cmp.Compare(a.name, b.name) })
+		slices.SortStableFunc(list, func(a, b headerPair) int { return cmp.Compare(a.name, b.name) })
 		return
 	}
 	for i := 1; i < len(list); i++ {
@@ -103,20 +103,20 @@ func sortPairs(list []pair) {
 func (r *Recorder) appendEvent(dst []byte, e *event, start time.Time) []byte {
 	switch e.typ {
 	case ingressEvent:
-		dst = appendStamp(append(dst, `{"type":"in","ts":"`...), start.Add(e.after))
+		dst = appendEventTime(append(dst, `{"type":"in","ts":"`...), start.Add(e.sinceIngress))
 		dst = appendConn(dst, e)
 		dst = appendString(append(dst, `,"acc":`...), e.account)
 		dst = appendString(append(dst, `,"subj":`...), e.subject)
 		dst = appendOptional(dst, `,"error":`, e.errorText)
 	case mappingEvent:
-		dst = appendStamp(append(dst, `{"type":"sm","ts":"`...), start.Add(e.after))
+		dst = appendEventTime(append(dst, `{"type":"sm","ts":"`...), start.Add(e.sinceIngress))
 		dst = appendString(append(dst, `,"to":`...), e.to)
 	case streamExportEvent:
-		dst = appendStamp(append(dst, `{"type":"se","ts":"`...), start.Add(e.after))
+		dst = appendEventTime(append(dst, `{"type":"se","ts":"`...), start.Add(e.sinceIngress))
 		dst = appendString(append(dst, `,"acc":`...), e.account)
 		dst = appendString(append(dst, `,"to":`...), e.to)
 	case serviceImportEvent:
-		dst = appendStamp(append(dst, `{"type":"si","ts":"`...), start.Add(e.after))
+		dst = appendEventTime(append(dst, `{"type":"si","ts":"`...), start.Add(e.sinceIngress))
 		dst = appendString(append(dst, `,"acc":`...), e.account)
 		dst = appendString(append(dst, `,"from":`...), e.from)
 		dst = appendString(append(dst, `,"to":`...), e.to)
@@ -129,8 +129,8 @@ func (r *Recorder) appendEvent(dst []byte, e *event, start time.Time) []byte {
 }
 
 func appendJetStream(dst []byte, e *event, start time.Time) []byte {
-	out := e.stream.result(e.after)
-	dst = appendStamp(append(dst, `{"type":"js","ts":"`...), start.Add(out.after))
+	out := e.stream.result(e.sinceIngress)
+	dst = appendEventTime(append(dst, `{"type":"js","ts":"`...), start.Add(out.sinceIngress))
 	dst = appendString(append(dst, `,"stream":`...), e.name)
 	dst = appendOptional(dst, `,"subject":`, out.Subject)
 	if out.NoInterest {
@@ -140,7 +140,7 @@ func appendJetStream(dst []byte, e *event, start time.Time) []byte {
 }
 
 func appendEgress(dst []byte, e *event, start time.Time) []byte {
-	dst = appendStamp(append(dst, `{"type":"eg","ts":"`...), start.Add(e.after))
+	dst = appendEventTime(append(dst, `{"type":"eg","ts":"`...), start.Add(e.sinceIngress))
 	dst = appendConn(dst, e)
 	dst = appendOptional(dst, `,"hop":`, e.hop)
 	dst = appendOptional(dst, `,"acc":`, e.account)

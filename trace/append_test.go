@@ -101,7 +101,7 @@ func naiveHeader(t *testing.T, m map[string][]string) string {
 
 // at moves an event to a fixed offset from the ingress.
 func (r *Recorder) at(i int, after time.Duration) *Recorder {
-	r.events[i].after = after
+	r.events[i].sinceIngress = after
 	return r
 }
 
@@ -136,7 +136,7 @@ func TestAppendCapturedMessage(t *testing.T) {
 	js := r.JetStream("T")
 	js.Complete(Outcome{Subject: "js.1"})
 	r.at(1, 1).at(2, time.Second)
-	js.outcome.Load().after = 303 * time.Millisecond
+	js.outcome.Load().sinceIngress = 303 * time.Millisecond
 
 	want := strings.ReplaceAll(`{"server":{"name":"S1","host":"127.0.0.1","id":"NCUQLZ5V","domain":"dom","ver":"2.15.2","tags":["a","b:c"],
 "metadata":{"k":"v"},"feature_flags":{"js_ack_fc_v2":false,"js_api_reply_v2":false,"js_raft_delete_range":true,
@@ -158,7 +158,7 @@ func TestStampsAsEncodingJSON(t *testing.T) {
 	var dst []byte
 	for _, after := range []time.Duration{0, 1, 10, 110, 1010, 100_000_010, 5_000_000_010, 5_000_000_011, 10} {
 		at := len(dst)
-		dst = appendStamp(append(dst, '"'), start.Add(after))
+		dst = appendEventTime(append(dst, '"'), start.Add(after))
 		want, err := json.Marshal(start.Add(after))
 		if err != nil {
 			t.Fatal(err)
@@ -200,7 +200,7 @@ func FuzzAppend(f *testing.F) {
 		for i := range r.events {
 			r.at(i, 0)
 		}
-		r.events[4].stream.outcome.Load().after = 0
+		r.events[4].stream.outcome.Load().sinceIngress = 0
 
 		other := text
 		if other == account {
@@ -305,8 +305,8 @@ func TestParseReadsWhatAppendWrites(t *testing.T) {
 }
 
 func TestParseRefuses(t *testing.T) {
-	bomb := snappy(make([]byte, maxMessageBytes+1))
-	zbomb := gzipped(make([]byte, maxMessageBytes+1))
+	bomb := compressSnappy(make([]byte, maxMessageBytes+1))
+	zbomb := compressGzip(make([]byte, maxMessageBytes+1))
 	for name, c := range map[string]struct{ body, encoding, want string }{
 		"no json":          {"x", "", "invalid character"},
 		"no events":        {`{}`, "", "no ingress event"},
@@ -327,8 +327,8 @@ func TestParseRefuses(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	msg := []byte(`{"events":[{"type":"in","ts":"2026-11-22T03:34:16-05:00","kind":1,"cid":2}],"new":[1]}`)
 	f.Add(msg, "")
-	f.Add(gzipped(msg), "gzip")
-	f.Add(snappy(msg), "S2")
+	f.Add(compressGzip(msg), "gzip")
+	f.Add(compressSnappy(msg), "S2")
 	f.Fuzz(func(t *testing.T, body []byte, encoding string) {
 		if m, err := Parse(body, encoding); err == nil {
 			m.Hop()

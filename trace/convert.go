@@ -7,12 +7,12 @@ import "time"
 func (r *Recorder) Message(s *Server) *Message {
 	m := &Message{
 		Server:  s.Info(),
-		Request: Request{Header: r.headers.all(), Size: r.size},
+		Request: Request{Header: r.headers.toMap(), Size: r.size},
 		Hops:    r.hops,
 		Events:  make([]Event, len(r.events)),
 	}
 	for i := range r.events {
-		m.Events[i] = r.events[i].read(r.start)
+		m.Events[i] = r.events[i].toEvent(r.start)
 	}
 	if r.export != nil {
 		m.Span = string(r.export.appendContext(nil))
@@ -28,10 +28,10 @@ func (s *Server) Info() ServerInfo {
 	}
 }
 
-// all returns the values in the header block keyed by header name, or nil if there are none.
-func (h *Headers) all() map[string][]string {
+// toMap returns the values in the header block keyed by header name, or nil if there are none.
+func (h *Headers) toMap() map[string][]string {
 	var all map[string][]string
-	for p := (pairs[string]{h.block}); ; {
+	for p := (headerIterator[string]{h.block}); ; {
 		name, value, ok := p.next()
 		if !ok {
 			return all
@@ -49,10 +49,10 @@ var eventTypes = [...]EventType{
 	serviceImportEvent: ServiceImportType, jetStreamEvent: JetStreamType, egressEvent: EgressType,
 }
 
-// read converts a recorded event to the exported Event type. start is the time of the message's ingress.
-func (e *event) read(start time.Time) Event {
+// toEvent converts a recorded event to the exported Event type. start is the time of the message's ingress.
+func (e *event) toEvent(start time.Time) Event {
 	read := Event{
-		Type: eventTypes[e.typ], Time: start.Add(e.after), Kind: e.conn, CID: e.cid, Name: e.name,
+		Type: eventTypes[e.typ], Time: start.Add(e.sinceIngress), Kind: e.conn, CID: e.cid, Name: e.name,
 		Account: e.account, From: e.from, To: e.to, Hop: e.hop, Queue: e.queue, Error: e.errorText,
 	}
 	switch e.typ {
@@ -61,8 +61,8 @@ func (e *event) read(start time.Time) Event {
 	case egressEvent:
 		read.Subscription = e.subject
 	case jetStreamEvent:
-		out := e.stream.result(e.after)
-		read.Time, read.Name, read.Stream = start.Add(out.after), "", e.name
+		out := e.stream.result(e.sinceIngress)
+		read.Time, read.Name, read.Stream = start.Add(out.sinceIngress), "", e.name
 		read.StoredSubject, read.NoInterest, read.Error = out.Subject, out.NoInterest, out.Error
 	}
 	return read

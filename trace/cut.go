@@ -25,9 +25,9 @@ func (r *Recorder) AppendCut(dst []byte, s *Server, seq uint64, now time.Time, l
 	limit = min(limit, maxMessageBytes)
 	cut := &Recorder{headers: r.headers, size: r.size, start: r.start, hops: r.hops, export: r.export}
 	var headers int
-	cut.headers.block, headers = cutHeader(r.headers.block, limit/headerShare)
+	cut.headers.block, headers = truncateHeader(r.headers.block, limit/headerShare)
 	scratch := cut.Append(nil, s, seq, now)
-	room := limit - cutReserve - len(scratch)
+	space := limit - cutReserve - len(scratch)
 
 	order := make([]int, len(r.events))
 	for i := range order {
@@ -37,7 +37,7 @@ func (r *Recorder) AppendCut(dst []byte, s *Server, seq uint64, now time.Time, l
 	kept, start := 0, r.start.Local()
 	for _, i := range order {
 		scratch = r.appendEvent(scratch[:0], &r.events[i], start)
-		if room -= len(scratch) + len(","); room < 0 {
+		if space -= len(scratch) + len(","); space < 0 {
 			if r.rank(i) == rankRequired {
 				return dst, false
 			}
@@ -83,22 +83,22 @@ func (r *Recorder) rank(i int) int {
 	return rankPath
 }
 
-// cutHeader returns a shortened header block. It always keeps the first value of each header that is needed to link
+// truncateHeader returns a shortened header block. It always keeps the first value of each header that is needed to link
 // the trace, and keeps other headers as long as their JSON fits into the given number of bytes. The result omitted is
 // the number of headers that were dropped.
-func cutHeader(block string, room int) (cut string, omitted int) {
+func truncateHeader(block string, space int) (cut string, omitted int) {
 	needed := []string{DestHeader, OnlyHeader, HopHeader, TraceparentHeader}
 	var b strings.Builder
 	var scratch []byte
-	for p := (pairs[string]{block}); ; {
+	for p := (headerIterator[string]{block}); ; {
 		name, value, ok := p.next()
 		if !ok {
 			return b.String(), omitted
 		}
 		if i := slices.IndexFunc(needed, func(n string) bool { return n == name || n == TraceparentHeader && strings.EqualFold(n, name) }); i >= 0 {
 			needed = slices.Delete(needed, i, i+1)
-		} else if scratch = appendString(appendString(scratch[:0], name), value); len(scratch)+len(":[],") <= room {
-			room -= len(scratch) + len(":[],")
+		} else if scratch = appendString(appendString(scratch[:0], name), value); len(scratch)+len(":[],") <= space {
+			space -= len(scratch) + len(":[],")
 		} else {
 			omitted++
 			continue

@@ -33,9 +33,9 @@ func Compress(accept string, payload []byte) (header, body []byte) {
 	accept = strings.ToLower(accept)
 	switch {
 	case strings.Contains(accept, "snappy"), strings.Contains(accept, "s2"):
-		return snappyHeader, snappy(payload)
+		return snappyHeader, compressSnappy(payload)
 	case strings.Contains(accept, "gzip"):
-		return gzipHeader, gzipped(payload)
+		return gzipHeader, compressGzip(payload)
 	}
 	return identityHeader, payload
 }
@@ -51,10 +51,10 @@ var (
 	}}
 )
 
-// snappy compresses in the framing format, which both snappy and s2 readers take.
-func snappy(payload []byte) []byte { return compressed(&snappyWriters, payload) }
+// compressSnappy compresses in the framing format, which both snappy and s2 readers take.
+func compressSnappy(payload []byte) []byte { return compressWithPool(&snappyWriters, payload) }
 
-func gzipped(payload []byte) []byte { return compressed(&gzipWriters, payload) }
+func compressGzip(payload []byte) []byte { return compressWithPool(&gzipWriters, payload) }
 
 // compressor is a writer that can be reused.
 type compressor interface {
@@ -62,9 +62,9 @@ type compressor interface {
 	Reset(w io.Writer)
 }
 
-// compressed compresses payload with a writer from the given pool. The errors cannot occur, because the output is a
+// compressWithPool compresses payload with a writer from the given pool. The errors cannot occur, because the output is a
 // bytes.Buffer.
-func compressed(writers *sync.Pool, payload []byte) []byte {
+func compressWithPool(writers *sync.Pool, payload []byte) []byte {
 	w := writers.Get().(compressor)
 	defer writers.Put(w)
 	out := bytes.NewBuffer(make([]byte, 0, len(payload)/2+64))

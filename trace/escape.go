@@ -10,7 +10,7 @@ func appendString(dst []byte, s string) []byte {
 	done := 0
 	for i := 0; i < len(s); {
 		c := s[i]
-		if plain[c] {
+		if needsNoEscape[c] {
 			i++
 			continue
 		}
@@ -51,8 +51,8 @@ func appendString(dst []byte, s string) []byte {
 	return append(append(dst, s[done:]...), '"')
 }
 
-// plain[c] is true if the byte c needs no escaping in a JSON string.
-var plain = func() (t [256]bool) {
+// needsNoEscape[c] is true if the byte c needs no escaping in a JSON string.
+var needsNoEscape = func() (t [256]bool) {
 	for c := 0x20; c < utf8.RuneSelf; c++ {
 		t[c] = c != '"' && c != '\\' && c != '<' && c != '>' && c != '&'
 	}

@@ -63,7 +63,7 @@ func (e *Export) Announcement() string {
 func (h *Headers) NewExport(fromLink, adhoc bool) (e Export, announced, ok bool) {
 	var c contextChoice
 	var announcement string
-	for p := (pairs[string]{h.block}); ; {
+	for p := (headerIterator[string]{h.block}); ; {
 		name, value, more := p.next()
 		if !more {
 			break

@@ -125,7 +125,7 @@ func ParseLimited(body []byte, contentEncoding string, limit int) (*Message, err
 	}
 	m := new(Message)
 	// Preallocate, because growing the slice by appending would take five times the memory.
-	if events > fewEvents {
+	if events > preallocateThreshold {
 		m.Events = make([]Event, 0, events)
 	}
 	if err := json.Unmarshal(body, m); err != nil {

@@ -64,11 +64,11 @@ const (
 // event is one recorded event of a trace message. All event types share this flat struct, so that a recorder can keep
 // its events in a single slice.
 type event struct {
-	typ    eventType
-	conn   Kind
-	cid    uint64
-	after  time.Duration // time since the ingress
-	stream *JetStreamEvent
+	typ          eventType
+	conn         Kind
+	cid          uint64
+	sinceIngress time.Duration // time since the ingress
+	stream       *JetStreamEvent
 
 	name, hop, account  string
 	subject, queue      string // subject is "subj" for an ingress and "sub" for an egress
@@ -89,8 +89,8 @@ type Recorder struct {
 	refs    atomic.Int32
 }
 
-// recorders pools freed Recorders, so that their event slices are reused.
-var recorders = sync.Pool{New: func() any { return &Recorder{events: make([]event, 0, 8)} }}
+// recorderPool pools freed Recorders, so that their event slices are reused.
+var recorderPool = sync.Pool{New: func() any { return &Recorder{events: make([]event, 0, 8)} }}
 
 // maxPooledEvents is the largest event capacity with which a Recorder is returned to the pool. It keeps a message
 // with a huge fan-out from pinning memory.
@@ -101,7 +101,7 @@ const maxPooledEvents = 256
 // payload in bytes, as received. now must hold a monotonic reading, as
 // time.Now returns it: the times of later events are measured from it. [T-18]
 func NewRecorder(h Headers, in Ingress, msgSize int, now time.Time) *Recorder {
-	r := recorders.Get().(*Recorder)
+	r := recorderPool.Get().(*Recorder)
 	r.headers, r.ingress, r.size, r.start = h, in, msgSize, now
 	if in.Kind == Client {
 		r.headers.Hop = "" // [T-29]
@@ -178,10 +178,10 @@ func (r *Recorder) Events() int { return len(r.events) }
 
 // Forwarded calls fn with the hop id of every copy that was successfully forwarded to a server that supports tracing.
 // It looks only at the events from index start onwards. [T-46]
-func (r *Recorder) Forwarded(since int, each func(hop string)) {
-	for i := range r.events[since:] {
-		if e := &r.events[since+i]; e.typ == egressEvent && e.hop != "" && e.errorText == "" {
-			each(e.hop)
+func (r *Recorder) Forwarded(start int, fn func(hop string)) {
+	for i := range r.events[start:] {
+		if e := &r.events[start+i]; e.typ == egressEvent && e.hop != "" && e.errorText == "" {
+			fn(e.hop)
 		}
 	}
 }
@@ -206,7 +206,7 @@ func (r *Recorder) Egress(e Egress) {
 // addEvent sets the time of e and appends e to the events. It reads only the monotonic clock, which is cheaper than
 // time.Now and never goes backwards. [T-56]
 func (r *Recorder) addEvent(e event) {
-	e.after = time.Since(r.start)
+	e.sinceIngress = time.Since(r.start)
 	r.events = append(r.events, e)
 }
 
@@ -227,7 +227,7 @@ func (r *Recorder) Free() {
 	clear(r.events)
 	r.events = r.events[:0]
 	r.headers, r.ingress, r.hops, r.export = Headers{}, Ingress{}, 0, nil
-	recorders.Put(r)
+	recorderPool.Put(r)
 }
 
 // JetStreamEvent records how one stream handled the message. Complete may be called from any goroutine and at any
@@ -237,7 +237,7 @@ type JetStreamEvent struct {
 	Span SpanID
 
 	start   time.Time
-	outcome atomic.Pointer[outcome]
+	outcome atomic.Pointer[timedOutcome]
 }
 
 // Outcome is what a stream decided about the message.
@@ -254,21 +254,21 @@ type Outcome struct {
 	Error string
 }
 
-type outcome struct {
+type timedOutcome struct {
 	Outcome
-	after time.Duration
+	sinceIngress time.Duration
 }
 
 // result returns the stream's decision and its time. If the stream has not decided yet, it returns an empty outcome
 // with the time given in after.
-func (e *JetStreamEvent) result(after time.Duration) outcome {
+func (e *JetStreamEvent) result(after time.Duration) timedOutcome {
 	if o := e.outcome.Load(); o != nil {
 		return *o
 	}
-	return outcome{after: after}
+	return timedOutcome{sinceIngress: after}
 }
 
 // Complete records the stream's decision. If it is called more than once, the last call wins.
 func (e *JetStreamEvent) Complete(o Outcome) {
-	e.outcome.Store(&outcome{Outcome: o, after: time.Since(e.start)})
+	e.outcome.Store(&timedOutcome{Outcome: o, sinceIngress: time.Since(e.start)})
 }

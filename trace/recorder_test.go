@@ -161,8 +161,8 @@ func TestReturnsAwaitEveryAnnouncedHop(t *testing.T) {
 		{trace(Leaf, "1.2"), false}, // before its parent
 		{trace(Route, "1", "1.1", "1.2", "!1.3"), false},
 		{[]byte("garbage"), false},
-		{gzipped(trace(Route, "2")), false}, // not looked into
-		{trace(Client, "2"), false},         // a client's header is no hop
+		{compressGzip(trace(Route, "2")), false}, // not looked into
+		{trace(Client, "2"), false},              // a client's header is no hop
 		{trace(Route, "2"), false},
 		{trace(Route, "2"), false}, // twice
 		{trace(Gateway, "1.1"), true},

@@ -16,11 +16,11 @@ const maxReturns = 1 << 14
 // wait early, or leave the removal to the mapping's timer.
 type Returns struct {
 	// Guarded by mu.
-	mu     sync.Mutex
-	state  map[string]hopState
-	open   int // number of hop ids announced but not yet seen
-	sealed bool
-	given  bool // more than maxReturns hop ids occurred, so tracking was abandoned
+	mu          sync.Mutex
+	state       map[string]hopState
+	outstanding int // number of hop ids announced but not yet seen
+	sealed      bool
+	overflowed  bool // more than maxReturns hop ids occurred, so tracking was abandoned
 }
 
 type hopState uint8
@@ -76,21 +76,21 @@ func (r *Returns) Returned(body []byte) bool {
 	return r.complete()
 }
 
-func (r *Returns) complete() bool { return r.sealed && r.open == 0 && !r.given }
+func (r *Returns) complete() bool { return r.sealed && r.outstanding == 0 && !r.overflowed }
 
 // mark records that a hop id was announced or seen, and updates the count of ids that are announced but not yet seen.
 func (r *Returns) mark(hop string, as hopState) {
 	was, known := r.state[hop]
 	if !known && len(r.state) >= maxReturns {
-		r.given = true
+		r.overflowed = true
 		return
 	}
 	now := was | as
 	r.state[hop] = now
 	switch {
 	case was != hopAnnounced && now == hopAnnounced:
-		r.open++
+		r.outstanding++
 	case was == hopAnnounced && now != hopAnnounced:
-		r.open--
+		r.outstanding--
 	}
 }

@@ -137,13 +137,13 @@ var (
 	traceparentLast  = binary.LittleEndian.Uint64([]byte(TraceparentHeader[len(TraceparentHeader)-8:]))
 )
 
-// pairs iterates over the name-value pairs of a header block, using tracing's parsing rules. A name is everything up
+// headerIterator iterates over the name-value pairs of a header block, using tracing's parsing rules. A name is everything up
 // to the next colon. Pairs with an empty name or value are skipped. A line without a final CRLF ends the iteration.
 // [T-4]
-type pairs[T []byte | string] struct{ rest T }
+type headerIterator[T []byte | string] struct{ rest T }
 
 // next returns the next pair, or false at the end. It allocates nothing.
-func (p *pairs[T]) next() (name, value T, ok bool) {
+func (p *headerIterator[T]) next() (name, value T, ok bool) {
 	var none T
 	for {
 		colon := indexByte(p.rest, ':')
@@ -197,7 +197,7 @@ func Scan(hdr []byte) (Headers, bool) {
 		return Headers{}, false
 	}
 	var dest, sampled bool
-	for p := (pairs[[]byte]{hdr[len(headerLine):]}); !dest; {
+	for p := (headerIterator[[]byte]{hdr[len(headerLine):]}); !dest; {
 		name, value, ok := p.next()
 		if !ok {
 			break
@@ -216,11 +216,11 @@ func Scan(hdr []byte) (Headers, bool) {
 	if !dest && !sampled {
 		return Headers{}, false
 	}
-	return collect(string(hdr[len(headerLine):]), !dest), true
+	return collectHeaders(string(hdr[len(headerLine):]), !dest), true
 }
 
-// collect builds Headers from the first value of each header that controls tracing.
-func collect(block string, external bool) Headers {
+// collectHeaders builds Headers from the first value of each header that controls tracing.
+func collectHeaders(block string, external bool) Headers {
 	h := Headers{External: external, block: block}
 	var only string
 	first := func(to *string, value string) {
@@ -228,7 +228,7 @@ func collect(block string, external bool) Headers {
 			*to = value
 		}
 	}
-	for p := (pairs[string]{block}); ; {
+	for p := (headerIterator[string]{block}); ; {
 		name, value, ok := p.next()
 		if !ok {
 			break

@@ -27,15 +27,15 @@ type Server struct {
 	// scoped replication traffic. 0 without JetStream.
 	Flags int
 
-	once     sync.Once
-	constant []byte
+	once       sync.Once
+	jsonPrefix []byte
 }
 
 // AppendJSON appends the "server" JSON object that identifies this server in trace messages and in the other messages
 // that the server itself publishes. seq is a sequence number shared by all of these messages. [trace.md 4]
 func (s *Server) AppendJSON(dst []byte, seq uint64, now time.Time) []byte {
 	s.once.Do(s.encode)
-	dst = append(dst, s.constant...)
+	dst = append(dst, s.jsonPrefix...)
 	dst = strconv.AppendUint(dst, seq, 10)
 	dst = append(dst, `,"time":"`...)
 	dst = appendTime(dst, now.UTC(), &lastUTC)
@@ -71,5 +71,5 @@ func (s *Server) encode() {
 	}
 	b = strconv.AppendBool(append(b, `,"jetstream":`...), s.JetStream)
 	b = strconv.AppendInt(append(b, `,"flags":`...), int64(s.Flags), 10)
-	s.constant = append(b, `,"seq":`...)
+	s.jsonPrefix = append(b, `,"seq":`...)
 }

@@ -13,8 +13,8 @@ const (
 	minValueBytes = 8  // a value with its key, or a header
 )
 
-// fewEvents is the largest number of events for which parsing does not preallocate the slice.
-const fewEvents = 64
+// preallocateThreshold is the largest number of events for which parsing does not preallocate the slice.
+const preallocateThreshold = 64
 
 var errTooManyValues = errors.New("more events or values than a server writes")
 

@@ -6,27 +6,29 @@ import (
 	"time"
 )
 
-// second caches the formatted date, time of day and zone for one wall-clock second. All traces within that second
+// formattedSecond caches the formatted date, time of day and zone for one wall-clock second. All traces within that second
 // share it, because formatting these parts each time would be a tenth of the cost of a trace.
-type second struct {
-	unix int64
-	in   *time.Location
-	date string // 2006-01-02T15:04:05
-	zone string // -07:00, or Z
+type formattedSecond struct {
+	unix     int64
+	location *time.Location
+	date     string // 2006-01-02T15:04:05
+	zone     string // -07:00, or Z
 }
 
 // The most recently formatted seconds: lastLocal for event timestamps, and lastUTC for the time in the server block.
-var lastLocal, lastUTC atomic.Pointer[second]
+var lastLocal, lastUTC atomic.Pointer[formattedSecond]
 
-// appendStamp appends a local time as encoding/json does, and its closing quote.
-func appendStamp(dst []byte, t time.Time) []byte { return append(appendTime(dst, t, &lastLocal), '"') }
+// appendEventTime appends a local time as encoding/json does, and its closing quote.
+func appendEventTime(dst []byte, t time.Time) []byte {
+	return append(appendTime(dst, t, &lastLocal), '"')
+}
 
 // appendTime appends a time in RFC 3339, without the trailing zeros of its
 // nanoseconds.
-func appendTime(dst []byte, t time.Time, last *atomic.Pointer[second]) []byte {
+func appendTime(dst []byte, t time.Time, last *atomic.Pointer[formattedSecond]) []byte {
 	s := last.Load()
-	if s == nil || s.unix != t.Unix() || s.in != t.Location() {
-		s = &second{unix: t.Unix(), in: t.Location(), date: t.Format("2006-01-02T15:04:05"), zone: t.Format("Z07:00")}
+	if s == nil || s.unix != t.Unix() || s.location != t.Location() {
+		s = &formattedSecond{unix: t.Unix(), location: t.Location(), date: t.Format("2006-01-02T15:04:05"), zone: t.Format("Z07:00")}
 		last.Store(s)
 	}
 	dst = append(dst, s.date...)

@@ -7,12 +7,12 @@ import (
 	"github.com/midge-nats/midge/internal/base/redact"
 )
 
-// serverArgs parses a server command line the way Go's flag package does: -p 4222, -p=4222, --port 4222, -DVV,
+// parseServerArgs parses a server command line the way Go's flag package does: -p 4222, -p=4222, --port 4222, -DVV,
 // -T=false. It does not use pflag, which would read -DVV as three flags and -sd as two.
 //
 // Parsing stops at the first argument that is not a flag. The result words contains that argument and all later ones.
 // The error texts are the same as nats-server's. [C-11]
-func serverArgs(args []string) (values flagValues, words []string, err error) {
+func parseServerArgs(args []string) (values flagValues, words []string, err error) {
 	values = flagValues{}
 	for len(args) > 0 {
 		arg := args[0]
@@ -25,7 +25,7 @@ func serverArgs(args []string) (values flagValues, words []string, err error) {
 		}
 		name := strings.TrimPrefix(arg[1:], "-")
 		if name == "" || name[0] == '-' || name[0] == '=' {
-			if flag, _, ok := strings.Cut(arg, "="); ok && redact.SecretName(flag) {
+			if flag, _, ok := strings.Cut(arg, "="); ok && redact.IsSecretName(flag) {
 				arg = flag
 			}
 			return values, nil, fmt.Errorf("bad flag syntax: %s", arg)
@@ -58,9 +58,9 @@ func badFlagValue(f serverFlag, name, value string, err error) error {
 	return fmt.Errorf("invalid value %q for flag -%s: %w", value, name, err)
 }
 
-// nearFlag returns the name of the server flag that is most similar to the unknown flag name, or "" if no flag is
+// suggestFlag returns the name of the server flag that is most similar to the unknown flag name, or "" if no flag is
 // similar enough to suggest.
-func nearFlag(name string) string {
+func suggestFlag(name string) string {
 	var all []string
 	for _, g := range serverFlags {
 		for _, f := range g.flags {
@@ -71,5 +71,5 @@ func nearFlag(name string) string {
 			}
 		}
 	}
-	return nearest(name, all)
+	return closestMatch(name, all)
 }

@@ -28,7 +28,7 @@ func TestServerArgs(t *testing.T) {
 		{"-D -- -V", flagValues{"debug": "true"}, "-V"},
 		{"-", flagValues{}, "-"},
 	} {
-		values, words, err := serverArgs(strings.Fields(c.line))
+		values, words, err := parseServerArgs(strings.Fields(c.line))
 		if err != nil || !maps.Equal(values, c.want) || strings.Join(words, " ") != c.words {
 			t.Errorf("%q: got %v, words %q, error %v; want %v, words %q", c.line, values, words, err, c.want, c.words)
 		}
@@ -49,7 +49,7 @@ func TestServerArgsRefused(t *testing.T) {
 		"-=x":                       "bad flag syntax: -=x",
 		"-log_size_limit 1kb -DVVV": `invalid value "1kb" for flag -log_size_limit: parse error`,
 	} {
-		if _, _, err := serverArgs(strings.Fields(line)); err == nil || err.Error() != want {
+		if _, _, err := parseServerArgs(strings.Fields(line)); err == nil || err.Error() != want {
 			t.Errorf("%q: error %v, want %s", line, err, want)
 		}
 	}
@@ -61,7 +61,7 @@ func FuzzServerArgs(f *testing.F) {
 	f.Add("-\x00--\x00-=\x00-T=no")
 	f.Fuzz(func(t *testing.T, line string) {
 		args := strings.Split(line, "\x00")
-		values, words, err := serverArgs(args)
+		values, words, err := parseServerArgs(args)
 		if err == nil && len(words) > 0 && !slices.Equal(args[len(args)-len(words):], words) {
 			t.Errorf("words %q are not the end of %q", words, args)
 		}
@@ -128,7 +128,7 @@ func TestEnvironment(t *testing.T) {
 
 func TestNearest(t *testing.T) {
 	for word, want := range map[string]string{"prot": "port", "Debgu": "debug", "zzz": "", "max_conections": "max_connections"} {
-		if got := nearest(word, []string{"port", "debug", "max_connections"}); got != want {
+		if got := closestMatch(word, []string{"port", "debug", "max_connections"}); got != want {
 			t.Errorf("nearest(%q) = %q, want %q", word, got, want)
 		}
 	}

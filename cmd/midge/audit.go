@@ -19,13 +19,13 @@ type auditFlags struct {
 	json    bool
 	timeout time.Duration
 	wait    time.Duration
-	again   int
+	rounds  int
 }
 
 // auditResult is the output of midge interest-audit.
 type auditResult struct {
 	Servers     []string                     `json:"servers"`
-	Silent      []string                     `json:"silent"` // servers that respond to PING but not to INTERESTZ
+	Unsupported []string                     `json:"silent"` // servers that respond to PING but not to INTERESTZ
 	Compared    int                          `json:"compared"`
 	Differences []monitor.InterestDifference `json:"differences"`
 }
@@ -52,7 +52,7 @@ cannot be compared, and are listed.`,
 	c.Flags().BoolVar(&f.json, "json", false, "print the result as JSON")
 	c.Flags().DurationVar(&f.timeout, "timeout", 5*time.Second, "for connecting, and for the first response")
 	c.Flags().DurationVar(&f.wait, "wait", 500*time.Millisecond, "stop waiting after this `time` without another response")
-	c.Flags().IntVar(&f.again, "again", 3, "report what differs this `many` times in a row")
+	c.Flags().IntVar(&f.rounds, "again", 3, "report what differs this `many` times in a row")
 	return c
 }
 
@@ -64,8 +64,8 @@ func (p *program) audit(f *auditFlags) error {
 	}
 	defer nc.Close()
 	var r *auditResult
-	for i := range max(f.again, 1) {
-		next, err := f.askServers(nc)
+	for i := range max(f.rounds, 1) {
+		next, err := f.queryInterest(nc)
 		if err != nil {
 			return err
 		}
@@ -87,12 +87,12 @@ func (p *program) audit(f *auditFlags) error {
 	return nil
 }
 
-// askServers runs one round of the audit: it requests the subscription interest of all servers and compares the
+// queryInterest runs one round of the audit: it requests the subscription interest of all servers and compares the
 // responses.
-func (f *auditFlags) askServers(nc *nats.Conn) (*auditResult, error) {
+func (f *auditFlags) queryInterest(nc *nats.Conn) (*auditResult, error) {
 	var all []*monitor.Interestz
-	r := &auditResult{Servers: []string{}, Silent: []string{}, Differences: []monitor.InterestDifference{}}
-	err := gather(nc, "$SYS.REQ.SERVER.PING.INTERESTZ", nil, f.timeout, f.wait, func(data []byte) error {
+	r := &auditResult{Servers: []string{}, Unsupported: []string{}, Differences: []monitor.InterestDifference{}}
+	err := gatherResponses(nc, "$SYS.REQ.SERVER.PING.INTERESTZ", nil, f.timeout, f.wait, func(data []byte) error {
 		var answer struct {
 			Data *monitor.Interestz `json:"data"`
 		}
@@ -110,7 +110,7 @@ func (f *auditFlags) askServers(nc *nats.Conn) (*auditResult, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = gather(nc, "$SYS.REQ.SERVER.PING", nil, f.timeout, f.wait, func(data []byte) error {
+	err = gatherResponses(nc, "$SYS.REQ.SERVER.PING", nil, f.timeout, f.wait, func(data []byte) error {
 		var answer struct {
 			Server struct {
 				Name string `json:"name"`
@@ -120,7 +120,7 @@ func (f *auditFlags) askServers(nc *nats.Conn) (*auditResult, error) {
 			return fmt.Errorf("response from a server: %w", err)
 		}
 		if !slices.Contains(r.Servers, answer.Server.Name) {
-			r.Silent = append(r.Silent, answer.Server.Name)
+			r.Unsupported = append(r.Unsupported, answer.Server.Name)
 		}
 		return nil
 	})
@@ -128,7 +128,7 @@ func (f *auditFlags) askServers(nc *nats.Conn) (*auditResult, error) {
 		return nil, err
 	}
 	slices.Sort(r.Servers)
-	slices.Sort(r.Silent)
+	slices.Sort(r.Unsupported)
 	found, compared := monitor.CompareInterest(all)
 	r.Compared = compared
 	r.Differences = append(r.Differences, found...)
@@ -145,9 +145,9 @@ func (p *program) printAudit(f *auditFlags, r *auditResult) error {
 		e.SetIndent("", "  ")
 		return e.Encode(r)
 	}
-	fmt.Fprintf(p.stdout, "%s, %s in one direction compared: %s\n", count(len(r.Servers), "server"), count(r.Compared, "link"),
-		count(len(r.Differences), "difference"))
-	for _, name := range r.Silent {
+	fmt.Fprintf(p.stdout, "%s, %s in one direction compared: %s\n", formatCount(len(r.Servers), "server"), formatCount(r.Compared, "link"),
+		formatCount(len(r.Differences), "difference"))
+	for _, name := range r.Unsupported {
 		fmt.Fprintf(p.stdout, "  %s cannot be compared: it is not midge, or an older version\n", name)
 	}
 	for _, d := range r.Differences {

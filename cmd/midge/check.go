@@ -58,7 +58,7 @@ mistakes, reports them in nats-server's words, and also uses the other flags.`,
 // warnings, it confirms on stdout that the file is valid. [C-5]
 func (p *program) check(file string) error {
 	opts, report, err := conf.Load(file)
-	e := explainer{file: file, lines: map[string][]string{}}
+	e := problemFormatter{file: file, lines: map[string][]string{}}
 	var unused []conf.Problem
 	if err == nil {
 		unused = opts.Unused()
@@ -68,44 +68,44 @@ func (p *program) check(file string) error {
 	switch {
 	case errors.As(err, &list):
 		for _, problem := range list.Problems {
-			e.explain("error", problem)
+			e.addProblem("error", problem)
 		}
 	case err != nil && opts == nil:
-		e.explain("error", located(file, err))
+		e.addProblem("error", problemFromParseError(file, err))
 	case err != nil:
-		e.explain("error", conf.Problem{Text: err.Error()})
+		e.addProblem("error", conf.Problem{Text: err.Error()})
 	}
 	if report != nil {
 		for _, w := range report.Warnings {
-			e.explain("warning", w)
+			e.addProblem("warning", w)
 		}
 		for _, n := range report.Notes {
 			if slices.Contains(unused, n) {
-				e.explain("warning", n)
+				e.addProblem("warning", n)
 			} else {
-				e.explain("note", n)
+				e.addProblem("note", n)
 			}
 		}
 	}
 	fmt.Fprint(p.stderr, e.text.String())
 	if e.findings > 0 {
-		fmt.Fprintf(p.stderr, "%s: %s\n", file, count(e.findings, "problem"))
+		fmt.Fprintf(p.stderr, "%s: %s\n", file, formatCount(e.findings, "problem"))
 		return exitError(1)
 	}
 	fmt.Fprintf(p.stdout, "%s: valid (%s)\n", file, report.Digest)
 	return nil
 }
 
-// explainer formats the problems of a configuration file, each with the source line that caused it.
-type explainer struct {
+// problemFormatter formats the problems of a configuration file, each with the source line that caused it.
+type problemFormatter struct {
 	file     string // file name to show for problems that have no position
 	text     strings.Builder
 	findings int                 // number of errors and warnings
 	lines    map[string][]string // cached lines of configuration files, by file name
 }
 
-// explain formats one problem: its message, the source line with the position underlined, and a hint.
-func (e *explainer) explain(severity string, problem conf.Problem) {
+// addProblem formats one problem: its message, the source line with the position underlined, and a hint.
+func (e *problemFormatter) addProblem(severity string, problem conf.Problem) {
 	if severity != "note" {
 		e.findings++
 	}
@@ -117,14 +117,14 @@ func (e *explainer) explain(severity string, problem conf.Problem) {
 		at = problem.Pos.String() + ": "
 	}
 	fmt.Fprintf(&e.text, "%s%s: %s\n", at, severity, redact.Text(problem.Text))
-	if line, ok := e.line(problem.Pos); ok && strings.TrimSpace(line) != "" {
+	if line, ok := e.sourceLine(problem.Pos); ok && strings.TrimSpace(line) != "" {
 		// If the key is a misspelling of a secret option such as "password", its value has to be hidden too.
-		if redact.SecretName(problem.Hint) {
+		if redact.IsSecretName(problem.Hint) {
 			line = redact.Config(line, strings.Trim(wordAt(line, problem.Pos), `"'`))
 		}
 		margin := strconv.Itoa(problem.Pos.Line)
 		fmt.Fprintf(&e.text, "  %s | %s\n", margin, line)
-		if mark := marker(line, problem.Pos); mark != "" {
+		if mark := underline(line, problem.Pos); mark != "" {
 			fmt.Fprintf(&e.text, "  %s | %s\n", strings.Repeat(" ", len(margin)), mark)
 		}
 	}
@@ -139,9 +139,9 @@ func (e *explainer) explain(severity string, problem conf.Problem) {
 	e.text.WriteString("\n")
 }
 
-// line returns the source line at the given position, with secrets redacted. It returns false if the line cannot be
+// sourceLine returns the source line at the given position, with secrets redacted. It returns false if the line cannot be
 // read.
-func (e *explainer) line(at conf.Pos) (string, bool) {
+func (e *problemFormatter) sourceLine(at conf.Pos) (string, bool) {
 	if at.Line <= 0 {
 		return "", false
 	}
@@ -158,10 +158,10 @@ func (e *explainer) line(at conf.Pos) (string, bool) {
 	return strings.TrimRight(lines[at.Line-1], "\r"), true
 }
 
-// marker returns a line of carets that underlines the word at the given position in line. Tabs before the word are
+// underline returns a line of carets that underlines the word at the given position in line. Tabs before the word are
 // kept as tabs, so that the carets line up with the word.
-func marker(line string, at conf.Pos) string {
-	column, ok := offset(line, at)
+func underline(line string, at conf.Pos) string {
+	column, ok := offsetInLine(line, at)
 	if !ok {
 		return ""
 	}
@@ -174,8 +174,8 @@ func marker(line string, at conf.Pos) string {
 	return indent + strings.Repeat("^", max(1, len([]rune(wordAt(line, at)))))
 }
 
-// offset returns the byte offset in line of the given position, and reports whether that offset is within the line.
-func offset(line string, at conf.Pos) (int, bool) {
+// offsetInLine returns the byte offset in line of the given position, and reports whether that offset is within the line.
+func offsetInLine(line string, at conf.Pos) (int, bool) {
 	// Columns count from 0 in the first line of a file, and from 1 in all other lines. [C-5]
 	column := at.Col
 	if at.Line > 1 {
@@ -186,7 +186,7 @@ func offset(line string, at conf.Pos) (int, bool) {
 
 // wordAt returns the word that begins at the given position in line.
 func wordAt(line string, at conf.Pos) string {
-	column, ok := offset(line, at)
+	column, ok := offsetInLine(line, at)
 	if !ok {
 		return ""
 	}
@@ -209,9 +209,9 @@ var (
 // noColumn is the column used for parse errors, which report a line number but no column.
 const noColumn = -1
 
-// located converts a parse error to a conf.Problem, taking the line number from the error text if it has one. An
+// problemFromParseError converts a parse error to a conf.Problem, taking the line number from the error text if it has one. An
 // error in an included file gets no position; its text already says where it is.
-func located(file string, err error) conf.Problem {
+func problemFromParseError(file string, err error) conf.Problem {
 	text := err.Error()
 	problem := conf.Problem{Text: text}
 	if m := parseErrorLine().FindStringSubmatch(text); m != nil && !includedFile().MatchString(text) {
@@ -243,7 +243,7 @@ func remedyFor(text string) string {
 	return ""
 }
 
-func count(n int, noun string) string {
+func formatCount(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
 	}

@@ -78,7 +78,7 @@ func TestManPagesAndExamples(t *testing.T) {
 	if status := p.run([]string{"man", dir}); status != 0 {
 		t.Fatal(p.errs.String())
 	}
-	for _, c := range p.root().Commands() {
+	for _, c := range p.rootCommand().Commands() {
 		if c.Name() != "help" && c.Name() != "completion" && c.Example == "" {
 			t.Errorf("%s has no example", c.Name())
 		}

@@ -55,8 +55,8 @@ func (c *connectFlags) register(flags *pflag.FlagSet, getenv func(string) string
 	flags.StringVar(&c.tlsCA, "tlscacert", "", "`file` of the authority that signed the server's certificate")
 }
 
-// systemUser explains how to connect as a user of the system account.
-const systemUser = `connect as a user of the system account. To add one, write in the configuration:
+// systemUserAdvice explains how to connect as a user of the system account.
+const systemUserAdvice = `connect as a user of the system account. To add one, write in the configuration:
   accounts { $SYS { users: [ { user: admin, password: "a secret" } ] } }
 and connect with --user admin --password "a secret"`
 
@@ -99,7 +99,7 @@ func (c *connectFlags) options(name string, timeout time.Duration) ([]nats.Optio
 		o = append(o, nats.TLSHandshakeFirst())
 	}
 	if c.tlsCA != "" {
-		roots, err := readAuthorities(c.tlsCA)
+		roots, err := readCAFile(c.tlsCA)
 		if err != nil {
 			return nil, err
 		}
@@ -112,7 +112,7 @@ func (c *connectFlags) options(name string, timeout time.Duration) ([]nats.Optio
 		return nil, remedy.With(errors.New("a client certificate needs its key"), "give both --tlscert and --tlskey")
 	}
 	if c.tlsCert != "" {
-		cert, err := textfile.KeyPair(c.tlsCert, c.tlsKey)
+		cert, err := textfile.LoadKeyPair(c.tlsCert, c.tlsKey)
 		if err != nil {
 			return nil, fmt.Errorf("client certificate: %w", err)
 		}
@@ -124,8 +124,8 @@ func (c *connectFlags) options(name string, timeout time.Duration) ([]nats.Optio
 	return o, nil
 }
 
-// readAuthorities reads a PEM file of CA certificates.
-func readAuthorities(file string) (*x509.CertPool, error) {
+// readCAFile reads a PEM file of CA certificates.
+func readCAFile(file string) (*x509.CertPool, error) {
 	pem, err := textfile.ReadArmored(file)
 	if err != nil {
 		return nil, fmt.Errorf("certificate authority: %w", err)
@@ -145,13 +145,13 @@ func (c *connectFlags) connect(name string, timeout time.Duration, more ...nats.
 	}
 	nc, err := nats.Connect(c.server, append(o, more...)...)
 	if err != nil {
-		return nil, c.explain(err)
+		return nil, c.addAdvice(err)
 	}
 	return nc, nil
 }
 
-// explain wraps the error of a failed connection attempt, adding advice for the common causes.
-func (c *connectFlags) explain(err error) error {
+// addAdvice wraps the error of a failed connection attempt, adding advice for the common causes.
+func (c *connectFlags) addAdvice(err error) error {
 	// A URL parse error quotes the whole URL, including the password, so it is replaced.
 	if _, ok := errors.AsType[*url.Error](err); ok {
 		err = errors.New("not a valid url: it looks like nats://user:password@host:4222, with the password percent-encoded")
@@ -193,16 +193,16 @@ func withoutPassword(urls string) string {
 	return strings.Join(list, ",")
 }
 
-// gather publishes a request and calls take with the payload of each response. It waits up to the duration first for
+// gatherResponses publishes a request and calls take with the payload of each response. It waits up to the duration first for
 // the first response, which may be slow, and returns once no further response has arrived for the duration wait.
-func gather(nc *nats.Conn, subject string, question []byte, first, wait time.Duration, take func(data []byte) error) error {
+func gatherResponses(nc *nats.Conn, subject string, request []byte, first, wait time.Duration, take func(data []byte) error) error {
 	inbox := nc.NewInbox()
 	sub, err := nc.SubscribeSync(inbox)
 	if err != nil {
 		return err
 	}
 	defer sub.Unsubscribe() //nolint:errcheck // the connection ends next
-	if err := nc.PublishRequest(subject, inbox, question); err != nil {
+	if err := nc.PublishRequest(subject, inbox, request); err != nil {
 		return err
 	}
 	for limit := first; ; limit = wait {
@@ -211,7 +211,7 @@ func gather(nc *nats.Conn, subject string, question []byte, first, wait time.Dur
 		case errors.Is(err, nats.ErrTimeout) && limit == wait:
 			return nil
 		case errors.Is(err, nats.ErrNoResponders), errors.Is(err, nats.ErrTimeout):
-			return remedy.With(fmt.Errorf("no server answers on %q", subject), "is it midge? If so, %s", systemUser)
+			return remedy.With(fmt.Errorf("no server answers on %q", subject), "is it midge? If so, %s", systemUserAdvice)
 		case err != nil:
 			return err
 		}

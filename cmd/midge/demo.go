@@ -63,9 +63,9 @@ accounts {
 }
 `
 
-// member returns a demo server that belongs to one of the two clusters. The server has a route to the first server of
+// demoClusterServer returns a demo server that belongs to one of the two clusters. The server has a route to the first server of
 // its cluster. Servers in WEST also have a gateway to EAST.
-func member(name, cluster, first, more string) demoServer {
+func demoClusterServer(name, cluster, first, more string) demoServer {
 	return demoServer{name, func(running map[string]*server.Server) string {
 		routes, gateways := "", ""
 		if f := running[first]; f != nil {
@@ -85,13 +85,13 @@ func member(name, cluster, first, more string) demoServer {
 // JetStream.
 var (
 	demoServers = []demoServer{
-		member("EAST-1", "EAST", "EAST-1", `jetstream { store_dir: "DEMO_DIR" }
+		demoClusterServer("EAST-1", "EAST", "EAST-1", `jetstream { store_dir: "DEMO_DIR" }
 			http: "127.0.0.1:-1", ui: true`),
-		member("EAST-2", "EAST", "EAST-1", `leafnodes { listen: "127.0.0.1:-1" }`),
-		member("EAST-3", "EAST", "EAST-1", ""),
-		member("WEST-1", "WEST", "WEST-1", ""),
-		member("WEST-2", "WEST", "WEST-1", ""),
-		member("WEST-3", "WEST", "WEST-1", ""),
+		demoClusterServer("EAST-2", "EAST", "EAST-1", `leafnodes { listen: "127.0.0.1:-1" }`),
+		demoClusterServer("EAST-3", "EAST", "EAST-1", ""),
+		demoClusterServer("WEST-1", "WEST", "WEST-1", ""),
+		demoClusterServer("WEST-2", "WEST", "WEST-1", ""),
+		demoClusterServer("WEST-3", "WEST", "WEST-1", ""),
 		{"EDGE", func(running map[string]*server.Server) string {
 			hub := strings.TrimPrefix(running["EAST-2"].PortsInfo(time.Minute).LeafNodes[0], "nats://")
 			return demoAccounts + fmt.Sprintf(`server_name: EDGE
@@ -223,7 +223,7 @@ func (p *program) traceDemo(f *traceFlags, s *demoSystem, fault *demoFault) (pub
 		}
 		return p.trace(f, []string{fault.subject})
 	}
-	fmt.Fprintf(p.stdout, "A system of %s and %s:\n", count(len(s.order), "server"), count(len(s.clients), "receiver"))
+	fmt.Fprintf(p.stdout, "A system of %s and %s:\n", formatCount(len(s.order), "server"), formatCount(len(s.clients), "receiver"))
 	for _, c := range demoClients {
 		fmt.Fprintf(p.stdout, "    %v\n", c)
 	}
@@ -270,9 +270,9 @@ func startDemo(servers []demoServer, clients []demoClient, otlp string) (*demoSy
 func (s *demoSystem) waitForLinks() error {
 	limit := time.NewTimer(demoTimeout)
 	defer limit.Stop()
-	look := time.NewTicker(demoLook)
+	look := time.NewTicker(demoPollInterval)
 	defer look.Stop()
-	for !s.linked() {
+	for !s.allLinksUp() {
 		select {
 		case <-look.C:
 		case <-limit.C:
@@ -282,10 +282,10 @@ func (s *demoSystem) waitForLinks() error {
 	return nil
 }
 
-// demoLook is the interval at which the servers' links are polled.
-const demoLook = 5 * time.Millisecond
+// demoPollInterval is the interval at which the servers' links are polled.
+const demoPollInterval = 5 * time.Millisecond
 
-func (s *demoSystem) linked() bool {
+func (s *demoSystem) allLinksUp() bool {
 	for _, srv := range s.order {
 		routes, gateways, leafs := 2, 1, 0
 		switch srv.Name() {

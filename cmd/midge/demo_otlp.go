@@ -19,7 +19,7 @@ import (
 // demoSpan is the OpenTelemetry span of the demo's publisher. It is the parent of the spans that the servers create.
 type demoSpan struct {
 	sender  *otlp.Sender
-	trouble *firstWarning
+	warning *firstWarning
 	trace   trace.TraceID
 	id      trace.SpanID
 }
@@ -36,7 +36,7 @@ func (p *program) newDemoSpan(url string) (*demoSpan, error) {
 	trouble := new(firstWarning)
 	return &demoSpan{
 		sender:  otlp.NewSender(settings, otlp.Options{Agent: server.Build(), Log: trouble}),
-		trouble: trouble, trace: trace.NewTraceID(), id: trace.NewSpanID(),
+		warning: trouble, trace: trace.NewTraceID(), id: trace.NewSpanID(),
 	}, nil
 }
 
@@ -66,7 +66,7 @@ func (p *program) sendDemoSpan(d *demoSpan, published time.Time) error {
 	}, nil)
 	d.sender.Close(demoTimeout)
 	if d.sender.Count(otlp.Sent) == 0 {
-		return remedy.With(fmt.Errorf("demo: %s", *d.trouble), "is a collector running there? docs/tutorial/otel.md has one in two commands")
+		return remedy.With(fmt.Errorf("demo: %s", *d.warning), "is a collector running there? docs/tutorial/otel.md has one in two commands")
 	}
 	fmt.Fprintf(p.stdout, "\nThe collector accepted the spans: look for the trace %v\n", d.trace)
 	return nil

@@ -66,9 +66,9 @@ Nothing is published. Exit status 1 if the message would not be delivered.`,
 
 // explain runs midge explain.
 func (p *program) explain(f *explainFlags) error {
-	ask := f.askServer
+	ask := f.explainFromServer
 	if f.config != "" {
-		ask = f.askConfig
+		ask = f.explainFromConfig
 	}
 	a, err := ask()
 	if err != nil {
@@ -90,8 +90,8 @@ func (p *program) explain(f *explainFlags) error {
 	return nil
 }
 
-// askConfig computes the explanation from a configuration file, without contacting a server.
-func (f *explainFlags) askConfig() (*explain.Answer, error) {
+// explainFromConfig computes the explanation from a configuration file, without contacting a server.
+func (f *explainFlags) explainFromConfig() (*explain.Answer, error) {
 	o, _, err := conf.Load(f.config)
 	if err != nil {
 		return nil, remedy.With(fmt.Errorf("configuration %q: %w", f.config, err), "midge check -c %s explains every mistake", f.config)
@@ -100,8 +100,8 @@ func (f *explainFlags) askConfig() (*explain.Answer, error) {
 	return explain.New(o, nil, nil).Ask(f.question)
 }
 
-// askServer connects to a server and requests the explanation from it.
-func (f *explainFlags) askServer() (*explain.Answer, error) {
+// explainFromServer connects to a server and requests the explanation from it.
+func (f *explainFlags) explainFromServer() (*explain.Answer, error) {
 	nc, err := f.connect.connect("midge explain", f.timeout)
 	if err != nil {
 		return nil, err
@@ -117,7 +117,7 @@ func (f *explainFlags) askServer() (*explain.Answer, error) {
 	switch {
 	case errors.Is(err, nats.ErrNoResponders), errors.Is(err, context.DeadlineExceeded):
 		return nil, remedy.With(errors.New("the server does not answer"),
-			"is it midge? If not, use -c FILE to read a configuration instead. If so, %s", systemUser)
+			"is it midge? If not, use -c FILE to read a configuration instead. If so, %s", systemUserAdvice)
 	case err != nil:
 		return nil, fmt.Errorf("ask the server: %w", err)
 	}

@@ -19,11 +19,11 @@ const (
 // serverFlag describes one command-line flag of the server. The table serverFlags is the only list of these flags:
 // parsing, help, the man page, shell completion and the environment variables are all derived from it.
 type serverFlag struct {
-	names    []string // without dashes; the first name is the canonical one
-	kind     flagKind
-	arg      string // placeholder for the value in the help text
-	help     string
-	fallback string // default value, for the help only
+	names        []string // without dashes; the first name is the canonical one
+	kind         flagKind
+	arg          string // placeholder for the value in the help text
+	help         string
+	defaultValue string // default value, for the help only
 	// action marks a flag that does something other than run a server, such as --version. Such a flag has no
 	// environment variable.
 	action bool
@@ -37,9 +37,9 @@ type flagGroup struct {
 
 var serverFlags = []flagGroup{
 	{"Server Options", []serverFlag{
-		{names: []string{"addr", "a", "net"}, kind: textFlag, arg: "host", help: "Bind to host address", fallback: "0.0.0.0"},
-		{names: []string{"port", "p"}, kind: intFlag, arg: "port", help: "Use port for clients, -1 for a random one", fallback: "4222"},
-		{names: []string{"name", "n", "server_name"}, kind: textFlag, arg: "name", help: "Server name", fallback: "auto"},
+		{names: []string{"addr", "a", "net"}, kind: textFlag, arg: "host", help: "Bind to host address", defaultValue: "0.0.0.0"},
+		{names: []string{"port", "p"}, kind: intFlag, arg: "port", help: "Use port for clients, -1 for a random one", defaultValue: "4222"},
+		{names: []string{"name", "n", "server_name"}, kind: textFlag, arg: "name", help: "Server name", defaultValue: "auto"},
 		{names: []string{"pid", "P"}, kind: textFlag, arg: "file", help: "File to store the process id in"},
 		{names: []string{"http_port", "m"}, kind: intFlag, arg: "port", help: "Use port for http monitoring and /metrics"},
 		{names: []string{"https_port", "ms"}, kind: intFlag, arg: "port", help: "Use port for https monitoring"},
@@ -56,7 +56,7 @@ var serverFlags = []flagGroup{
 	{"Logging Options", []serverFlag{
 		{names: []string{"log", "l"}, kind: textFlag, arg: "file", help: "File to redirect log output to"},
 		{names: []string{"log-json"}, kind: boolFlag, help: "Log one object of JSON per line"},
-		{names: []string{"logtime", "T"}, kind: boolFlag, help: "Timestamp log entries", fallback: "true"},
+		{names: []string{"logtime", "T"}, kind: boolFlag, help: "Timestamp log entries", defaultValue: "true"},
 		{names: []string{"logtime_utc"}, kind: boolFlag, help: "Timestamps in UTC instead of local time"},
 		{names: []string{"syslog", "s"}, kind: boolFlag, help: "Log to syslog"},
 		{names: []string{"remote_syslog", "r"}, kind: textFlag, arg: "addr", help: "Syslog server address (udp://localhost:514)"},
@@ -66,7 +66,7 @@ var serverFlags = []flagGroup{
 		{names: []string{"DV"}, kind: boolFlag, help: "Debug and trace"},
 		{names: []string{"DVV"}, kind: boolFlag, help: "Debug and trace, system account as well"},
 		{names: []string{"log_size_limit"}, kind: intFlag, arg: "bytes", help: "Rotate the log file at this size"},
-		{names: []string{"max_traced_msg_len"}, kind: intFlag, arg: "bytes", help: "Show no more of a traced message", fallback: "unlimited"},
+		{names: []string{"max_traced_msg_len"}, kind: intFlag, arg: "bytes", help: "Show no more of a traced message", defaultValue: "unlimited"},
 	}},
 	{"JetStream Options", []serverFlag{
 		{names: []string{"jetstream", "js"}, kind: boolFlag, help: "Enable JetStream functionality"},
@@ -88,7 +88,7 @@ var serverFlags = []flagGroup{
 	{"Cluster Options", []serverFlag{
 		{names: []string{"routes"}, kind: textFlag, arg: "url,...", help: "Routes to solicit and connect"},
 		{names: []string{"cluster"}, kind: textFlag, arg: "url", help: "Cluster URL to listen on for routes"},
-		{names: []string{"cluster_name"}, kind: textFlag, arg: "name", help: "Cluster name", fallback: "generated"},
+		{names: []string{"cluster_name"}, kind: textFlag, arg: "name", help: "Cluster name", defaultValue: "generated"},
 		{names: []string{"no_advertise"}, kind: boolFlag, help: "Do not advertise known cluster information to clients"},
 		{names: []string{"cluster_advertise"}, kind: textFlag, arg: "address", help: "Cluster address to advertise to other servers"},
 		{names: []string{"connect_retries"}, kind: intFlag, arg: "number", help: "Number of connect retries for implicit routes"},

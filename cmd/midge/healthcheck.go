@@ -25,8 +25,8 @@ type healthcheck struct {
 	port    int
 	timeout time.Duration
 
-	proc      string // path of /proc, used to find the server's process
-	ownServer bool   // the server is on this host, so its TLS certificate is not verified
+	proc        string // path of /proc, used to find the server's process
+	localServer bool   // the server is on this host, so its TLS certificate is not verified
 }
 
 func (p *program) healthcheckCommand() *cobra.Command {
@@ -53,9 +53,9 @@ clients. With --server it connects as a client and sends a PING.`,
 			case c.Flags().Changed("server"):
 				return h.ping(ctx, p.stdout)
 			case c.Flags().Changed("url") || c.Flags().Changed("http_port"):
-				return h.get(ctx, p.stdout)
+				return h.checkHealthz(ctx, p.stdout)
 			}
-			return h.find(ctx, p)
+			return h.checkLocalServer(ctx, p)
 		},
 	}
 	h.connect.register(c.Flags(), p.getenv)
@@ -69,35 +69,35 @@ clients. With --server it connects as a client and sends a PING.`,
 	return c
 }
 
-// find locates the server that runs on this host and checks its health. If the server's options cannot be determined,
+// checkLocalServer locates the server that runs on this host and checks its health. If the server's options cannot be determined,
 // it uses the default ports.
 //
 // If nothing listens on the monitoring port, it checks instead that the client port sends INFO. The monitoring port
 // may have been added to the configuration file after the server started.
-func (h *healthcheck) find(ctx context.Context, p *program) error {
+func (h *healthcheck) checkLocalServer(ctx context.Context, p *program) error {
 	o, err := p.runningOptions(h.proc)
 	if err != nil {
 		o = &conf.Options{HTTPPort: h.port}
 		o.SetDefaults()
 	}
-	if h.url = ownURL(o); h.url != "" {
-		h.ownServer = true
-		err := h.get(ctx, p.stdout)
+	if h.url = localHealthzURL(o); h.url != "" {
+		h.localServer = true
+		err := h.checkHealthz(ctx, p.stdout)
 		var dial *net.OpError
 		if !errors.As(err, &dial) || dial.Op != "dial" {
 			return err
 		}
 	}
-	if err := greeted(ctx, o); err != nil {
+	if err := checkClientPort(ctx, o); err != nil {
 		return remedy.With(fmt.Errorf("unhealthy: %w", err), "is a server running here? Use --url or --server for another place")
 	}
 	fmt.Fprintln(p.stdout, "ok")
 	return nil
 }
 
-// get sends a GET request to the health endpoint, and returns an error unless the status is 200.
-func (h *healthcheck) get(ctx context.Context, out io.Writer) error {
-	target, err := h.target()
+// checkHealthz sends a GET request to the health endpoint, and returns an error unless the status is 200.
+func (h *healthcheck) checkHealthz(ctx context.Context, out io.Writer) error {
+	target, err := h.healthzURL()
 	if err != nil {
 		return err
 	}
@@ -127,8 +127,8 @@ func (h *healthcheck) get(ctx context.Context, out io.Writer) error {
 	return nil
 }
 
-// target returns the URL of the health endpoint.
-func (h *healthcheck) target() (string, error) {
+// healthzURL returns the URL of the health endpoint.
+func (h *healthcheck) healthzURL() (string, error) {
 	if h.url == "" {
 		return fmt.Sprintf("http://127.0.0.1:%d/healthz", h.port), nil
 	}
@@ -147,9 +147,9 @@ func (h *healthcheck) target() (string, error) {
 }
 
 func (h *healthcheck) client() (*http.Client, error) {
-	config := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: h.ownServer}
+	config := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: h.localServer}
 	if h.connect.tlsCA != "" {
-		roots, err := readAuthorities(h.connect.tlsCA)
+		roots, err := readCAFile(h.connect.tlsCA)
 		if err != nil {
 			return nil, err
 		}

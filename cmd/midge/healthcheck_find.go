@@ -39,7 +39,7 @@ func (p *program) runningOptions(proc string) (*conf.Options, error) {
 	if err != nil {
 		return nil, fmt.Errorf("command line of the server: %w", err)
 	}
-	values, _, err := serverArgs(p.imageArgs(strings.Split(strings.TrimSuffix(string(cmdline), "\x00"), "\x00")[1:]))
+	values, _, err := parseServerArgs(p.trimImageProgramName(strings.Split(strings.TrimSuffix(string(cmdline), "\x00"), "\x00")[1:]))
 	if err != nil {
 		return nil, fmt.Errorf("command line of the server: %w", err)
 	}
@@ -60,9 +60,9 @@ func (p *program) runningOptions(proc string) (*conf.Options, error) {
 	return opts, nil
 }
 
-// ownURL returns the /healthz URL of a local server with the options o. It returns "" if monitoring is disabled or
+// localHealthzURL returns the /healthz URL of a local server with the options o. It returns "" if monitoring is disabled or
 // uses a random port.
-func ownURL(o *conf.Options) string {
+func localHealthzURL(o *conf.Options) string {
 	scheme, port := "http", o.HTTPPort
 	if o.HTTPSPort > 0 {
 		scheme, port = "https", o.HTTPSPort
@@ -78,22 +78,22 @@ func ownURL(o *conf.Options) string {
 	if path != "" {
 		path = "/" + path
 	}
-	return scheme + "://" + net.JoinHostPort(reachable(host), strconv.Itoa(port)) + path + "/healthz"
+	return scheme + "://" + net.JoinHostPort(dialHost(host), strconv.Itoa(port)) + path + "/healthz"
 }
 
-// reachable returns the host to dial in order to reach a local server that listens on host. A wildcard address
+// dialHost returns the host to dial in order to reach a local server that listens on host. A wildcard address
 // becomes 127.0.0.1.
-func reachable(host string) string {
+func dialHost(host string) string {
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
 		return "127.0.0.1"
 	}
 	return host
 }
 
-// greeted connects to the server's client port and checks that the server sends INFO. If the server requires TLS,
+// checkClientPort connects to the server's client port and checks that the server sends INFO. If the server requires TLS,
 // greeted also completes the handshake. The check needs no credentials.
-func greeted(ctx context.Context, o *conf.Options) error {
-	addr := net.JoinHostPort(reachable(o.Host), strconv.Itoa(o.Port))
+func checkClientPort(ctx context.Context, o *conf.Options) error {
+	addr := net.JoinHostPort(dialHost(o.Host), strconv.Itoa(o.Port))
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return err
@@ -116,13 +116,13 @@ func greeted(ctx context.Context, o *conf.Options) error {
 	if o.TLSConfig == nil || o.AllowNonTLS {
 		return nil
 	}
-	return shakeHands(ctx, conn, o)
+	return completeTLSHandshake(ctx, conn, o)
 }
 
-// shakeHands completes the TLS handshake, because otherwise the server would log an error for each health check. It
+// completeTLSHandshake completes the TLS handshake, because otherwise the server would log an error for each health check. It
 // presents the server's own certificate as the client certificate. A rejection of that certificate counts as success,
 // since it also shows that the server is responding.
-func shakeHands(ctx context.Context, conn net.Conn, o *conf.Options) error {
+func completeTLSHandshake(ctx context.Context, conn net.Conn, o *conf.Options) error {
 	// The server is on this machine, so the name in its certificate does not matter.
 	secure := tls.Client(conn, &tls.Config{InsecureSkipVerify: true, Certificates: o.TLSConfig.Certificates})
 	err := secure.HandshakeContext(ctx)

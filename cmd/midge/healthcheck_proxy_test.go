@@ -22,7 +22,7 @@ func TestHealthcheckWithProxyProtocol(t *testing.T) {
 			t.Fatal(err)
 		}
 		o.Port = int(netip.MustParseAddrPort(srv.Addr()).Port())
-		if err := greeted(t.Context(), o); err != nil {
+		if err := checkClientPort(t.Context(), o); err != nil {
 			t.Errorf("%s: %v", config, err)
 		}
 		srv.Stop(t)

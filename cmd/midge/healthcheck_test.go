@@ -55,7 +55,7 @@ func TestHealthcheckFinds(t *testing.T) {
 				defer cancel()
 				c := newTestProgram(nil)
 				h := &healthcheck{proc: fakeProc(t, "midge", "-c", file), port: 1}
-				err := h.find(ctx, &c.program)
+				err := h.checkLocalServer(ctx, &c.program)
 				return c.out.String(), err
 			}
 			if out, err := check(); err != nil || out != "ok\n" {

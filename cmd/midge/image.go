@@ -24,9 +24,9 @@ const imageHTTPPort = "8222"
 // arguments such as -c nats-server.conf work. A file with any other content must have been mounted by the user.
 const imageDefaults = "# Mount your own configuration in the place of this file.\nhttp_port: " + imageHTTPPort + "\n"
 
-// imageArgs removes a leading "nats-server" argument when midge runs in its container image. Container commands
+// trimImageProgramName removes a leading "nats-server" argument when midge runs in its container image. Container commands
 // written for the nats:alpine image begin with that program name.
-func (p *program) imageArgs(args []string) []string {
+func (p *program) trimImageProgramName(args []string) []string {
 	if p.getenv(imageFilesVariable) != "" && len(args) > 0 && filepath.Base(args[0]) == "nats-server" {
 		return args[1:]
 	}

@@ -39,7 +39,7 @@ func TestImageConfiguration(t *testing.T) {
 			}
 			files := strings.Join([]string{"first", "missing", "second"}, string(os.PathListSeparator))
 			p := newTestProgram(map[string]string{imageFilesVariable: files, "MIDGE_CONFIG": c.env})
-			values, words, err := serverArgs(p.imageArgs(strings.Fields(c.args)))
+			values, words, err := parseServerArgs(p.trimImageProgramName(strings.Fields(c.args)))
 			if err != nil || len(words) > 0 {
 				t.Fatal(words, err)
 			}

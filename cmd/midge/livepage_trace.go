@@ -27,17 +27,17 @@ type pageTracer struct{ server *server.Server }
 // pageTraceTimeout is how long the page waits for all traces.
 const pageTraceTimeout = 3 * time.Second
 
-// errHasEffects is the error for a request that the server would execute even if it is sent as trace-only.
-var errHasEffects = errors.New("subjects below $JS. and $SYS. are not traced here: the server might carry out the request")
+// errHasSideEffects is the error for a request that the server would execute even if it is sent as trace-only.
+var errHasSideEffects = errors.New("subjects below $JS. and $SYS. are not traced here: the server might carry out the request")
 
 // trace returns the path that a message would take, and the configuration rules that determine that path.
-func (t pageTracer) trace(ctx context.Context, q livepage.Question) (*tracepage.Report, error) {
+func (t pageTracer) trace(ctx context.Context, q livepage.TraceRequest) (*tracepage.Report, error) {
 	f := &traceFlags{timeout: pageTraceTimeout, inboxPrefix: "_INBOX", connect: connectFlags{server: nats.DefaultURL, user: q.User, password: q.Password}}
 	request, err := f.request([]string{q.Subject})
 	if err != nil {
 		return nil, err
 	}
-	options := []nats.Option{nats.InProcessServer(inProcess(t))}
+	options := []nats.Option{nats.InProcessServer(inProcessDialer(t))}
 	if q.User == "" {
 		f.connect.token = q.Password
 	}
@@ -57,8 +57,8 @@ func (t pageTracer) trace(ctx context.Context, q livepage.Question) (*tracepage.
 	if err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(append(why.Subjects, q.Subject), func(s string) bool { r := tracer.Request{Subject: s}; return r.HasEffects() }) {
-		return nil, errHasEffects
+	if slices.ContainsFunc(append(why.Subjects, q.Subject), func(s string) bool { r := tracer.Request{Subject: s}; return r.HasSideEffects() }) {
+		return nil, errHasSideEffects
 	}
 	ctx, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()
@@ -91,34 +91,34 @@ func (t pageTracer) explain(nc *nats.Conn, subject string) (*explain.Answer, err
 	return why, err
 }
 
-// inProcess connects to a server without a socket.
-type inProcess struct{ server *server.Server }
+// inProcessDialer connects to a server without a socket.
+type inProcessDialer struct{ server *server.Server }
 
 // InProcessConn implements nats.InProcessConnProvider.
-func (p inProcess) InProcessConn() (net.Conn, error) {
+func (p inProcessDialer) InProcessConn() (net.Conn, error) {
 	c, err := p.server.InProcessConn()
-	return &greetingConn{Conn: c}, err
+	return &connectBufferingConn{Conn: c}, err
 }
 
-// greetingConn buffers the CONNECT line and writes it together with the PING that follows; nats.go writes the two
+// connectBufferingConn buffers the CONNECT line and writes it together with the PING that follows; nats.go writes the two
 // separately. This avoids a deadlock on the unbuffered in-process connection: if the server rejected the user, it
 // would block writing the error while the client blocked writing the PING.
-type greetingConn struct {
+type connectBufferingConn struct {
 	net.Conn
-	greeting []byte
+	connectLine []byte
 }
 
 // Write implements net.Conn.
-func (c *greetingConn) Write(data []byte) (int, error) {
+func (c *connectBufferingConn) Write(data []byte) (int, error) {
 	if bytes.HasPrefix(data, []byte("CONNECT ")) {
-		c.greeting = bytes.Clone(data)
+		c.connectLine = bytes.Clone(data)
 		return len(data), nil
 	}
-	if c.greeting == nil {
+	if c.connectLine == nil {
 		return c.Conn.Write(data)
 	}
-	whole := append(c.greeting, data...)
-	c.greeting = nil
+	whole := append(c.connectLine, data...)
+	c.connectLine = nil
 	if _, err := c.Conn.Write(whole); err != nil {
 		return 0, err
 	}

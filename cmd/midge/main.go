@@ -29,7 +29,7 @@ func main() {
 
 // run executes the command line args and returns the exit status.
 func (p *program) run(args []string) int {
-	args = p.imageArgs(args)
+	args = p.trimImageProgramName(args)
 	if len(args) > 0 && isCommand(args[0]) && !(args[0] == "help" && !isHelpTopic(args[1:])) {
 		return p.runCommand(args)
 	}

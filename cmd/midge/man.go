@@ -21,7 +21,7 @@ func (p *program) manCommand() *cobra.Command {
 		Hidden:  true,
 		RunE: func(c *cobra.Command, args []string) error {
 			root := c.Root()
-			pages := map[string]string{"midge.1": p.manServer(root)}
+			pages := map[string]string{"midge.1": p.manServerPage(root)}
 			addManPages(pages, root)
 			if err := os.MkdirAll(args[0], 0o755); err != nil {
 				return fmt.Errorf("man pages: %w", err)
@@ -49,40 +49,40 @@ func addManPages(pages map[string]string, c *cobra.Command) {
 // manName returns the name of a command's page, such as midge-store-check.
 func manName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(), " ", "-") }
 
-// manServer returns midge(1), made from the table of server flags.
-func (p *program) manServer(root *cobra.Command) string {
+// manServerPage returns midge(1), made from the table of server flags.
+func (p *program) manServerPage(root *cobra.Command) string {
 	var b strings.Builder
-	manHead(&b, "midge", root.Short)
+	writeManHeader(&b, "midge", root.Short)
 	fmt.Fprintf(&b, ".SH SYNOPSIS\n.B midge\n[options]\n.br\n.B midge\n\\fIcommand\\fR [arguments]\n")
 	for _, g := range serverFlags {
-		fmt.Fprintf(&b, ".SH %s\n", roff(strings.ToUpper(g.title)))
+		fmt.Fprintf(&b, ".SH %s\n", escapeRoff(strings.ToUpper(g.title)))
 		for _, f := range g.flags {
 			text := f.help
-			if f.fallback != "" {
-				text += " (default: " + f.fallback + ")"
+			if f.defaultValue != "" {
+				text += " (default: " + f.defaultValue + ")"
 			}
 			if !f.action {
 				text += ". Variable: " + f.env()
 			}
-			fmt.Fprintf(&b, ".TP\n.B %s\n%s\n", roff(strings.TrimSpace(f.spelling())), roff(text))
+			fmt.Fprintf(&b, ".TP\n.B %s\n%s\n", escapeRoff(strings.TrimSpace(f.spelling())), escapeRoff(text))
 		}
 	}
 	fmt.Fprintf(&b, ".SH COMMANDS\n")
 	for _, sub := range root.Commands() {
 		if sub.IsAvailableCommand() {
-			fmt.Fprintf(&b, ".TP\n.B %s\n%s\n", roff(sub.Name()), roff(sub.Short))
+			fmt.Fprintf(&b, ".TP\n.B %s\n%s\n", escapeRoff(sub.Name()), escapeRoff(sub.Short))
 		}
 	}
-	fmt.Fprintf(&b, ".SH NOTES\n.nf\n%s\n.fi\n", roff(strings.TrimSpace(helpEnvironment)))
+	fmt.Fprintf(&b, ".SH NOTES\n.nf\n%s\n.fi\n", escapeRoff(strings.TrimSpace(helpEnvironment)))
 	return b.String()
 }
 
 func manCommandPage(c *cobra.Command) string {
 	var b strings.Builder
-	manHead(&b, manName(c), c.Short)
-	fmt.Fprintf(&b, ".SH SYNOPSIS\n.B %s\n", roff(c.UseLine()))
+	writeManHeader(&b, manName(c), c.Short)
+	fmt.Fprintf(&b, ".SH SYNOPSIS\n.B %s\n", escapeRoff(c.UseLine()))
 	if c.Long != "" {
-		fmt.Fprintf(&b, ".SH DESCRIPTION\n.nf\n%s\n.fi\n", roff(c.Long))
+		fmt.Fprintf(&b, ".SH DESCRIPTION\n.nf\n%s\n.fi\n", escapeRoff(c.Long))
 	}
 	fmt.Fprintf(&b, ".SH OPTIONS\n")
 	option := func(f *pflag.Flag) {
@@ -94,23 +94,23 @@ func manCommandPage(c *cobra.Command) string {
 		if f.Shorthand != "" {
 			name = "-" + f.Shorthand + ", " + name
 		}
-		fmt.Fprintf(&b, ".TP\n.B %s\n%s\n", roff(strings.TrimSpace(name+" "+value)), roff(text))
+		fmt.Fprintf(&b, ".TP\n.B %s\n%s\n", escapeRoff(strings.TrimSpace(name+" "+value)), escapeRoff(text))
 	}
 	c.LocalFlags().VisitAll(option)
 	c.InheritedFlags().VisitAll(option)
 	if c.Example != "" {
-		fmt.Fprintf(&b, ".SH EXAMPLES\n.nf\n%s\n.fi\n", roff(c.Example))
+		fmt.Fprintf(&b, ".SH EXAMPLES\n.nf\n%s\n.fi\n", escapeRoff(c.Example))
 	}
 	fmt.Fprintf(&b, ".SH SEE ALSO\n.BR midge (1)\n")
 	return b.String()
 }
 
-func manHead(b *strings.Builder, title, short string) {
-	fmt.Fprintf(b, ".TH %s 1 \"\" \"midge %s\"\n.SH NAME\n%s \\- %s\n", roff(strings.ToUpper(title)), version, roff(title), roff(short))
+func writeManHeader(b *strings.Builder, title, short string) {
+	fmt.Fprintf(b, ".TH %s 1 \"\" \"midge %s\"\n.SH NAME\n%s \\- %s\n", escapeRoff(strings.ToUpper(title)), version, escapeRoff(title), escapeRoff(short))
 }
 
-// roff escapes text for troff: backslashes, dashes, and lines that troff would interpret as formatting commands.
-func roff(text string) string {
+// escapeRoff escapes text for troff: backslashes, dashes, and lines that troff would interpret as formatting commands.
+func escapeRoff(text string) string {
 	text = strings.NewReplacer(`\`, `\e`, "-", `\-`).Replace(text)
 	lines := strings.Split(text, "\n")
 	for i, l := range lines {

@@ -5,11 +5,11 @@ import (
 	"github.com/midge-nats/midge/server/otel"
 )
 
-// exportFigures returns the exporter's counters of spans and messages, for /metrics. [O-34]
-func exportFigures(e *otel.Exporter) func() []metrics.Figure {
-	return func() (list []metrics.Figure) {
+// exporterMetrics returns the exporter's counters of spans and messages, for /metrics. [O-34]
+func exporterMetrics(e *otel.Exporter) func() []metrics.ExtraMetric {
+	return func() (list []metrics.ExtraMetric) {
 		for _, f := range e.Figures() {
-			list = append(list, metrics.Figure(f))
+			list = append(list, metrics.ExtraMetric(f))
 		}
 		return list
 	}

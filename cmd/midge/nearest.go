@@ -2,22 +2,22 @@ package main
 
 import "strings"
 
-// nearest returns the candidate with the smallest edit distance from word. It returns "" if no candidate is close
+// closestMatch returns the candidate with the smallest edit distance from word. It returns "" if no candidate is close
 // enough. The maximum distance is a third of the word's length, but at least 1.
-func nearest(word string, candidates []string) string {
+func closestMatch(word string, candidates []string) string {
 	word = strings.ToLower(word)
 	best, bestEdits := "", max(1, len(word)/3)+1
 	for _, c := range candidates {
-		if n := edits(word, strings.ToLower(c)); n < bestEdits {
+		if n := editDistance(word, strings.ToLower(c)); n < bestEdits {
 			best, bestEdits = c, n
 		}
 	}
 	return best
 }
 
-// edits returns the edit distance between a and b: the number of insertions, deletions, substitutions and swaps of
+// editDistance returns the edit distance between a and b: the number of insertions, deletions, substitutions and swaps of
 // adjacent characters that turn a into b.
-func edits(a, b string) int {
+func editDistance(a, b string) int {
 	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
 	for j := range last {
 		last[j] = j

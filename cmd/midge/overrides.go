@@ -92,7 +92,7 @@ func (v flagValues) overrideCluster(o *conf.Options) error {
 	if !ok {
 		return nil
 	}
-	routes, err := routeURLs(s)
+	routes, err := parseRouteURLs(s)
 	if err != nil {
 		return err
 	}
@@ -103,8 +103,8 @@ func (v flagValues) overrideCluster(o *conf.Options) error {
 	return nil
 }
 
-// routeURLs parses the comma-separated URLs of the --routes flag.
-func routeURLs(s string) ([]*url.URL, error) {
+// parseRouteURLs parses the comma-separated URLs of the --routes flag.
+func parseRouteURLs(s string) ([]*url.URL, error) {
 	var list []*url.URL
 	for i, one := range strings.Split(s, ",") {
 		one = strings.TrimSpace(one)
@@ -157,7 +157,7 @@ func serverTLS(o *conf.Options) (config *tls.Config, err error) {
 		config = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
 	if b := o.TLSBlock; b == nil || len(config.Certificates) == 0 || b.CertFile != o.TLSCert || b.KeyFile != o.TLSKey {
-		if config.Certificates, err = flagCertificate(o); err != nil {
+		if config.Certificates, err = loadFlagCertificate(o); err != nil {
 			return nil, err
 		}
 	}
@@ -165,23 +165,23 @@ func serverTLS(o *conf.Options) (config *tls.Config, err error) {
 		config.ClientAuth = tls.RequireAndVerifyClientCert
 	}
 	if o.TLSCaCert != "" {
-		if config.ClientCAs, err = readAuthorities(o.TLSCaCert); err != nil {
+		if config.ClientCAs, err = readCAFile(o.TLSCaCert); err != nil {
 			return nil, err
 		}
 	}
 	return config, nil
 }
 
-// flagCertificate loads the certificate and key named by -tlscert and -tlskey. The errors for a missing certificate
+// loadFlagCertificate loads the certificate and key named by -tlscert and -tlskey. The errors for a missing certificate
 // or key have the same text as in nats-server.
-func flagCertificate(o *conf.Options) ([]tls.Certificate, error) {
+func loadFlagCertificate(o *conf.Options) ([]tls.Certificate, error) {
 	if o.TLSCert == "" {
 		return nil, errors.New("TLS Server certificate must be present and valid")
 	}
 	if o.TLSKey == "" {
 		return nil, errors.New("TLS Server private key must be present and valid")
 	}
-	cert, err := textfile.KeyPair(o.TLSCert, o.TLSKey)
+	cert, err := textfile.LoadKeyPair(o.TLSCert, o.TLSKey)
 	if err != nil {
 		return nil, fmt.Errorf("error parsing X509 certificate/key pair: %w", err)
 	}

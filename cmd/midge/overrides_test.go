@@ -22,7 +22,7 @@ func TestTLSFlagsKeepTheBlock(t *testing.T) {
 		} {
 			o, _, err := conf.Parse(fmt.Sprintf(`tls { %s, min_version: "1.3", pinned_certs: [%q] }`, block, strings.Repeat("ab", 32)), "t.conf")
 			if err == nil {
-				err = wouldStart(o, flags)
+				err = validateStartup(o, flags)
 			}
 			if err != nil {
 				t.Fatal(err)

@@ -48,7 +48,7 @@ func TestMain(m *testing.M) {
 // serverProcess is a running server.
 type serverProcess struct {
 	*exec.Cmd
-	ready ready
+	ready readyLine
 	log   *bufio.Reader
 }
 

@@ -29,7 +29,7 @@ func TestEnvironmentReference(t *testing.T) {
 	}
 	p := newTestProgram(nil)
 	p.getenv = record
-	p.root()
+	p.rootCommand()
 	if err := p.completeFlags(flagValues{}); err != nil {
 		t.Fatal(err)
 	}

@@ -30,7 +30,7 @@ func TestCommandReference(t *testing.T) {
 	if !ok {
 		t.Fatalf("%s has no generated part", referencePage)
 	}
-	switch want := commandReference(newTestProgram(nil).root()); {
+	switch want := commandReference(newTestProgram(nil).rootCommand()); {
 	case *rewrite:
 		golden(t, referencePage, before+generatedBegin+want+generatedEnd+after)
 	case have != want:
@@ -54,7 +54,7 @@ func commandReference(root *cobra.Command) string {
 			if f.action {
 				variable = ""
 			}
-			b.WriteString(flagRow(strings.TrimSpace(f.spelling()), variable, f.fallback, f.help))
+			b.WriteString(flagRow(strings.TrimSpace(f.spelling()), variable, f.defaultValue, f.help))
 		}
 	}
 	shared := pflag.NewFlagSet("", pflag.ContinueOnError)

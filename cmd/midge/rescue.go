@@ -28,7 +28,7 @@ type rescueFlags struct {
 	wait     time.Duration
 }
 
-func (p *program) streamsCommand() *cobra.Command {
+func (p *program) jsCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "js",
 		Short:   "Rescue replicated streams whose servers are lost",
@@ -80,16 +80,16 @@ type survivor struct {
 // respond.
 type stuckGroup struct {
 	account, name string
-	left          []survivor // replicas that responded, most up-to-date first
+	survivors     []survivor // replicas that responded, most up-to-date first
 	missing       []string
-	since         time.Duration // time since any missing server was last heard from
+	sinceLastSeen time.Duration // time since any missing server was last heard from
 }
 
 func (g *stuckGroup) String() string {
 	if g.name == api.ListGroup {
 		return "the meta group"
 	}
-	return fmt.Sprintf("stream %s of account %s", cmp.Or(g.left[0].Stream, g.name), g.account)
+	return fmt.Sprintf("stream %s of account %s", cmp.Or(g.survivors[0].Stream, g.name), g.account)
 }
 
 // rescue runs midge js rescue.
@@ -108,19 +108,19 @@ func (p *program) rescue(f *rescueFlags, streams []string) error {
 			return err
 		}
 	}
-	stuck, err := f.choose(groups, streams)
+	stuck, err := f.selectStuckGroups(groups, streams)
 	if err != nil {
 		return err
 	}
 	if len(stuck) == 0 {
 		if n := countLeaderless(groups); n > 0 {
-			return remedy.With(fmt.Errorf("%s without a leader, but their servers were there a moment ago", count(n, "group")), "try again in five seconds")
+			return remedy.With(fmt.Errorf("%s without a leader, but their servers were there a moment ago", formatCount(n, "group")), "try again in five seconds")
 		}
 		fmt.Fprintln(p.stdout, "Nothing needs to be rescued: everything has a leader.")
 		fmt.Fprintln(p.stdout, "Streams whose servers are all offline cannot be rescued, and are not checked.")
 		return nil
 	}
-	p.printStuck(stuck)
+	p.printRescuePlan(stuck)
 	if f.dry {
 		return nil
 	}
@@ -134,10 +134,10 @@ func (p *program) rescue(f *rescueFlags, streams []string) error {
 			fmt.Fprintf(p.stdout, "%s: %v\n", g, err)
 			continue
 		}
-		fmt.Fprintf(p.stdout, "%s: %s leads\n", g, g.left[0].server)
+		fmt.Fprintf(p.stdout, "%s: %s leads\n", g, g.survivors[0].server)
 	}
 	if failed > 0 {
-		return remedy.With(fmt.Errorf("%s of %d could not be rescued", count(failed, "group"), len(stuck)), "run the command again to retry those")
+		return remedy.With(fmt.Errorf("%s of %d could not be rescued", formatCount(failed, "group"), len(stuck)), "run the command again to retry those")
 	}
 	return nil
 }
@@ -147,7 +147,7 @@ func (p *program) rescue(f *rescueFlags, streams []string) error {
 func (f *rescueFlags) queryReplicas(nc *nats.Conn) ([]*stuckGroup, error) {
 	type key struct{ account, name string }
 	groups := make(map[key]*stuckGroup)
-	err := gather(nc, "$SYS.REQ.SERVER.PING.RAFTZ", []byte(`{"all":true}`), f.timeout, f.wait, func(data []byte) error {
+	err := gatherResponses(nc, "$SYS.REQ.SERVER.PING.RAFTZ", []byte(`{"all":true}`), f.timeout, f.wait, func(data []byte) error {
 		var a struct {
 			Server struct{ Name, ID string } `json:"server"`
 			Data   api.Raftz                 `json:"data"`
@@ -161,7 +161,7 @@ func (f *rescueFlags) queryReplicas(nc *nats.Conn) ([]*stuckGroup, error) {
 				if groups[k] == nil {
 					groups[k] = &stuckGroup{account: account, name: name}
 				}
-				groups[k].left = append(groups[k].left, survivor{a.Server.Name, a.Server.ID, x})
+				groups[k].survivors = append(groups[k].survivors, survivor{a.Server.Name, a.Server.ID, x})
 			}
 		}
 		return nil
@@ -174,7 +174,7 @@ func (f *rescueFlags) queryReplicas(nc *nats.Conn) ([]*stuckGroup, error) {
 func (f *rescueFlags) resolveAccount(nc *nats.Conn) (string, error) {
 	var accounts []*api.AccountDetail
 	q := fmt.Appendf(nil, `{"accounts":true,"limit":%d}`, math.MaxInt32)
-	err := gather(nc, "$SYS.REQ.SERVER.PING.JSZ", q, f.timeout, f.wait, func(data []byte) error {
+	err := gatherResponses(nc, "$SYS.REQ.SERVER.PING.JSZ", q, f.timeout, f.wait, func(data []byte) error {
 		var a struct {
 			Data api.Jsz `json:"data"`
 		}
@@ -206,20 +206,20 @@ func findAccount(accounts []*api.AccountDetail, name string) (string, error) {
 		return ids[0], nil
 	}
 	slices.Sort(ids)
-	return "", remedy.With(fmt.Errorf("%s have the name %q", count(len(ids), "account"), name), "use a public key: %s", strings.Join(ids, " or "))
+	return "", remedy.With(fmt.Errorf("%s have the name %q", formatCount(len(ids), "account"), name), "use a public key: %s", strings.Join(ids, " or "))
 }
 
-// choose returns the groups that match the command line and cannot elect a leader on their own. It returns an error
+// selectStuckGroups returns the groups that match the command line and cannot elect a leader on their own. It returns an error
 // if a stream named on the command line needs no rescue.
-func (f *rescueFlags) choose(groups []*stuckGroup, streams []string) (stuck []*stuckGroup, err error) {
+func (f *rescueFlags) selectStuckGroups(groups []*stuckGroup, streams []string) (stuck []*stuckGroup, err error) {
 	found := make(map[string]bool)
 	for _, g := range groups {
-		stream := g.left[0].Stream
+		stream := g.survivors[0].Stream
 		if f.account != "" && g.account != f.account || len(streams) > 0 && !slices.Contains(streams, stream) {
 			continue
 		}
 		found[stream] = true
-		if why := g.weigh(); why == "" {
+		if why := g.assessRescue(); why == "" {
 			stuck = append(stuck, g)
 		} else if len(streams) > 0 {
 			return nil, remedy.With(fmt.Errorf("%s needs no rescue: %s", g, why), "nats stream info %s shows its replicas", stream)
@@ -232,7 +232,7 @@ func (f *rescueFlags) choose(groups []*stuckGroup, streams []string) (stuck []*s
 		}
 	}
 	slices.SortFunc(stuck, func(a, b *stuckGroup) int { // the meta group has no stream name, so it sorts first
-		return cmp.Or(cmp.Compare(a.left[0].Stream, b.left[0].Stream), cmp.Compare(a.account, b.account))
+		return cmp.Or(cmp.Compare(a.survivors[0].Stream, b.survivors[0].Stream), cmp.Compare(a.account, b.account))
 	})
 	return stuck, nil
 }
@@ -240,17 +240,17 @@ func (f *rescueFlags) choose(groups []*stuckGroup, streams []string) (stuck []*s
 // countLeaderless returns the number of groups without a leader.
 func countLeaderless(groups []*stuckGroup) (n int) {
 	for _, g := range groups {
-		if !slices.ContainsFunc(g.left, func(c survivor) bool { return c.Leader != "" }) {
+		if !slices.ContainsFunc(g.survivors, func(c survivor) bool { return c.Leader != "" }) {
 			n++
 		}
 	}
 	return n
 }
 
-// weigh decides whether the group needs a rescue. It returns "" if so, and otherwise the reason why no rescue is
+// assessRescue decides whether the group needs a rescue. It returns "" if so, and otherwise the reason why no rescue is
 // needed. It also sorts the surviving replicas, most up-to-date first.
-func (g *stuckGroup) weigh() (why string) {
-	slices.SortFunc(g.left, func(a, b survivor) int {
+func (g *stuckGroup) assessRescue() (why string) {
+	slices.SortFunc(g.survivors, func(a, b survivor) int {
 		whole := func(c survivor) int {
 			if c.CatchingUp {
 				return 0
@@ -259,42 +259,42 @@ func (g *stuckGroup) weigh() (why string) {
 		}
 		return cmp.Or(whole(b)-whole(a), cmp.Compare(b.LastTerm, a.LastTerm), cmp.Compare(b.LastIndex, a.LastIndex), cmp.Compare(a.server, b.server))
 	})
-	for _, c := range g.left {
+	for _, c := range g.survivors {
 		if c.Leader != "" {
 			return "it has a leader"
 		}
 	}
-	best := g.left[0]
+	best := g.survivors[0]
 	if !best.Stuck {
 		return fmt.Sprintf("enough of its %d replicas are online, or were a moment ago, to elect a leader", best.Size)
 	}
 	for id, peer := range best.Peers {
-		if slices.ContainsFunc(g.left, func(c survivor) bool { return c.ID == id }) {
+		if slices.ContainsFunc(g.survivors, func(c survivor) bool { return c.ID == id }) {
 			continue
 		}
 		g.missing = append(g.missing, peer.Name)
-		if seen, err := time.ParseDuration(peer.LastSeen); err == nil && (g.since == 0 || seen < g.since) {
-			g.since = seen
+		if seen, err := time.ParseDuration(peer.LastSeen); err == nil && (g.sinceLastSeen == 0 || seen < g.sinceLastSeen) {
+			g.sinceLastSeen = seen
 		}
 	}
 	slices.Sort(g.missing)
 	return ""
 }
 
-// printStuck prints the rescue plan: the replica from which each group will continue, and which servers are missing.
-func (p *program) printStuck(stuck []*stuckGroup) {
+// printRescuePlan prints the rescue plan: the replica from which each group will continue, and which servers are missing.
+func (p *program) printRescuePlan(stuck []*stuckGroup) {
 	var missing []string
 	for _, g := range stuck {
 		missing = append(missing, g.missing...)
-		best := g.left[0]
+		best := g.survivors[0]
 		fmt.Fprintf(p.stdout, "%s: %s continues from entry %d", g, best.server, best.LastIndex)
 		if best.LastIndex > best.Committed {
 			fmt.Fprintf(p.stdout, ", the last %d of which may never have been acknowledged", best.LastIndex-best.Committed)
 		}
-		for _, c := range g.left[1:] {
+		for _, c := range g.survivors[1:] {
 			fmt.Fprintf(p.stdout, "; %s has %d", c.server, c.LastIndex)
 		}
-		fmt.Fprintf(p.stdout, "; %s missing, last heard %s ago\n", joinWithVerb(g.missing), g.since.Round(time.Second))
+		fmt.Fprintf(p.stdout, "; %s missing, last heard %s ago\n", joinWithVerb(g.missing), g.sinceLastSeen.Round(time.Second))
 	}
 	slices.Sort(missing)
 	missing = slices.Compact(missing)
@@ -332,7 +332,7 @@ func (p *program) confirm(yes bool) error {
 // rescueGroup tells the most up-to-date surviving replica to continue without the other members, and waits until it
 // is the leader.
 func (f *rescueFlags) rescueGroup(nc *nats.Conn, g *stuckGroup) error {
-	best := g.left[0]
+	best := g.survivors[0]
 	q, err := json.Marshal(api.RescueRequest{Account: g.account, Group: g.name})
 	if err != nil {
 		return err

@@ -10,12 +10,12 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// commandWords are the names of the subcommands, including the hidden ones that cobra uses for shell completion.
-var commandWords = []string{"check", "completion", "demo", "explain", "healthcheck", "help", "interest-audit", "js", "man", "store", "trace", "version",
+// commandNames are the names of the subcommands, including the hidden ones that cobra uses for shell completion.
+var commandNames = []string{"check", "completion", "demo", "explain", "healthcheck", "help", "interest-audit", "js", "man", "store", "trace", "version",
 	cobra.ShellCompRequestCmd, cobra.ShellCompNoDescRequestCmd}
 
 func isCommand(word string) bool {
-	return slices.Contains(commandWords, word)
+	return slices.Contains(commandNames, word)
 }
 
 // isHelpTopic reports whether the arguments after "help" name a subcommand. If they do not, "midge help" shows the
@@ -24,9 +24,9 @@ func isHelpTopic(words []string) bool {
 	return len(words) > 0 && isCommand(words[0]) && words[0] != "help"
 }
 
-// root returns the root of the cobra command tree. The server's flags are registered on it only for shell completion;
-// they are parsed by serverArgs.
-func (p *program) root() *cobra.Command {
+// rootCommand returns the root of the cobra command tree. The server's flags are registered on it only for shell completion;
+// they are parsed by parseServerArgs.
+func (p *program) rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "midge [options]",
 		Short:         "A NATS server that can show the path of any message",
@@ -55,7 +55,7 @@ func (p *program) root() *cobra.Command {
 	})
 	root.AddCommand(
 		p.checkCommand(), p.demoCommand(), p.explainCommand(), p.healthcheckCommand(), p.auditCommand(),
-		p.storeCommand(), p.streamsCommand(), p.traceCommand(), p.versionCommand(), p.manCommand(),
+		p.storeCommand(), p.jsCommand(), p.traceCommand(), p.versionCommand(), p.manCommand(),
 	)
 	root.InitDefaultCompletionCmd()
 	for _, c := range root.Commands() {
@@ -79,7 +79,7 @@ func (f serverFlag) register(c *cobra.Command) {
 	}
 	flags := c.Flags()
 	if f.kind == boolFlag {
-		flags.BoolP(name, letter, f.fallback == "true", f.help)
+		flags.BoolP(name, letter, f.defaultValue == "true", f.help)
 		return
 	}
 	flags.StringP(name, letter, "", f.help)
@@ -97,7 +97,7 @@ func (f serverFlag) register(c *cobra.Command) {
 
 // runCommand runs a subcommand, prints its error if it fails, and returns the exit status.
 func (p *program) runCommand(args []string) int {
-	root := p.root()
+	root := p.rootCommand()
 	root.SetArgs(args)
 	if err := root.Execute(); err != nil {
 		return p.fail(err)

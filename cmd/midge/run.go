@@ -16,7 +16,7 @@ import (
 // signals another server, checks a configuration, or runs a server. If several of these are requested, the same one
 // takes precedence as in nats-server. [C-11]
 func (p *program) runServer(args []string) int {
-	values, words, err := serverArgs(args)
+	values, words, err := parseServerArgs(args)
 	if err != nil {
 		return p.badUsage(args, err)
 	}
@@ -31,7 +31,7 @@ func (p *program) runServer(args []string) int {
 		fmt.Fprintf(p.stdout, helpTLS, p.name)
 		return 0
 	case len(words) > 0:
-		return p.runWord(words[0])
+		return p.runPositionalArg(words[0])
 	}
 	if signal, ok := values.text("signal"); ok {
 		if err := p.sendSignal(signal); err != nil {
@@ -59,11 +59,11 @@ func (p *program) runServer(args []string) int {
 func (p *program) badUsage(args []string, err error) int {
 	fmt.Fprintln(p.stderr, err)
 	if name, ok := strings.CutPrefix(err.Error(), "flag provided but not defined: -"); ok {
-		if near := nearFlag(name); near != "" {
+		if near := suggestFlag(name); near != "" {
 			fmt.Fprintf(p.stderr, "  did you mean --%s?\n", near)
 		}
 	}
-	if asksReady(args) {
+	if hasReadyJSONFlag(args) {
 		fmt.Fprintf(p.stderr, "  %s --help shows all options\n", p.name)
 		return 1
 	}
@@ -71,16 +71,16 @@ func (p *program) badUsage(args []string, err error) int {
 	return 0
 }
 
-// asksReady reports whether args contains --ready-json. It is for command lines that could not be parsed.
-func asksReady(args []string) bool {
+// hasReadyJSONFlag reports whether args contains --ready-json. It is for command lines that could not be parsed.
+func hasReadyJSONFlag(args []string) bool {
 	return slices.ContainsFunc(args, func(a string) bool {
 		name, value, _ := strings.Cut(strings.TrimLeft(a, "-"), "=")
 		return name == "ready-json" && name != a && value != "false"
 	})
 }
 
-// runWord handles a positional argument on the server's command line. Only "version" and "help" are valid there.
-func (p *program) runWord(word string) int {
+// runPositionalArg handles a positional argument on the server's command line. Only "version" and "help" are valid there.
+func (p *program) runPositionalArg(word string) int {
 	switch strings.ToLower(word) {
 	case "version":
 		p.printVersion()
@@ -93,7 +93,7 @@ func (p *program) runWord(word string) int {
 	if isCommand(word) {
 		return p.fail(remedy.With(err, "write the command first: %s %s ...", p.name, word))
 	}
-	if near := nearest(word, commandWords); near != "" {
+	if near := closestMatch(word, commandNames); near != "" {
 		return p.fail(remedy.With(err, "did you mean %q?", near))
 	}
 	return p.fail(err)

@@ -33,7 +33,7 @@ func (p *program) testConfig(values flagValues) int {
 		err = &conf.Errors{Problems: report.Warnings}
 	}
 	if err == nil {
-		err = wouldStart(opts, values)
+		err = validateStartup(opts, values)
 	}
 	// nats-server's -t does not report this error, and scripts may rely on that, so it is only printed.
 	if errors.Is(err, conf.ErrNoSystemAccount) {
@@ -54,31 +54,31 @@ func (p *program) testConfig(values flagValues) int {
 	return 0
 }
 
-// needsRestart is the exit status of --test_reload if the new file has changes that cannot be applied without a
+// needsRestartStatus is the exit status of --test_reload if the new file has changes that cannot be applied without a
 // restart.
-const needsRestart = 3
+const needsRestartStatus = 3
 
 // testReload checks whether a server that was started with the options in running could reload file. Like a real
 // reload, it tolerates warnings. [C-17] [C-19]
 func (p *program) testReload(running *conf.Options, file string, values flagValues) int {
 	next, _, err := conf.Load(file)
 	if err == nil {
-		err = wouldStart(next, values)
+		err = validateStartup(next, values)
 	}
 	if err != nil {
 		return p.failConfig(err)
 	}
 	if _, err := conf.Diff(running, next); err != nil {
 		p.fail(remedy.With(err, "restart the server to apply it"))
-		return needsRestart
+		return needsRestartStatus
 	}
 	fmt.Fprintf(p.stderr, "%s: configuration file %s can be reloaded\n", p.name, file)
 	return 0
 }
 
-// wouldStart applies the flags to opts and validates the result as server startup does. It returns the error that
+// validateStartup applies the flags to opts and validates the result as server startup does. It returns the error that
 // startup would fail with, or nil.
-func wouldStart(opts *conf.Options, values flagValues) error {
+func validateStartup(opts *conf.Options, values flagValues) error {
 	if err := values.overrideAll(opts); err != nil {
 		return err
 	}
@@ -145,7 +145,7 @@ func (p *program) serve(values flagValues) int {
 	}
 	srv.ConfigureLogger()
 	exporter := otel.Enable(srv)
-	srv.HandleHTTP("/metrics", metrics.Handler(srv.MonitorSnapshot, exportFigures(exporter)))
+	srv.HandleHTTP("/metrics", metrics.Handler(srv.MonitorSnapshot, exporterMetrics(exporter)))
 	if opts.UI {
 		addLivePage(srv, opts)
 	}
@@ -178,8 +178,8 @@ func (p *program) serve(values flagValues) int {
 	return 0
 }
 
-// ready is the JSON object that --ready-json prints.
-type ready struct {
+// readyLine is the JSON object that --ready-json prints.
+type readyLine struct {
 	Ready      bool   `json:"ready"`
 	Pid        int    `json:"pid"`
 	ServerID   string `json:"server_id"`
@@ -197,7 +197,7 @@ func writeReady(w io.Writer, srv *server.Server) error {
 	if ports == nil {
 		return errors.New("ready line: the server is stopping")
 	}
-	r := ready{Ready: true, Pid: os.Getpid(), ServerID: srv.ID(), ServerName: srv.Name(), Version: server.Version,
+	r := readyLine{Ready: true, Pid: os.Getpid(), ServerID: srv.ID(), ServerName: srv.Name(), Version: server.Version,
 		Client: srv.ClientURL(), Ports: *ports}
 	if len(r.Monitoring) > 0 {
 		r.Monitor = r.Monitoring[0]

@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// lifecycle is the subset of the server's methods that the signal handler uses.
-type lifecycle interface {
+// serverControl is the subset of the server's methods that the signal handler uses.
+type serverControl interface {
 	Shutdown()
 	LameDuckShutdown()
 	Reload() error
@@ -19,8 +19,8 @@ type lifecycle interface {
 	Varz(*server.VarzOptions) (*server.Varz, error)
 }
 
-// log is the logger that the signal handler writes to.
-type log interface {
+// signalLogger is the logger that the signal handler writes to.
+type signalLogger interface {
 	Noticef(format string, v ...any)
 	Errorf(format string, v ...any)
 }
@@ -28,8 +28,8 @@ type log interface {
 // signalHandler acts on the signals of the process. [C-15]
 type signalHandler struct {
 	// Immutable after construction.
-	server       lifecycle
-	log          log
+	server       serverControl
+	log          signalLogger
 	notifySocket string // the service manager's socket, or empty if there is none
 	group        *group.Group
 
@@ -51,7 +51,7 @@ func watchSignals() (signals chan os.Signal, stop func()) {
 // exits the process itself, so that the shutdown can flush all data.
 func (h *signalHandler) run(signals <-chan os.Signal, stopped <-chan struct{}) {
 	if every := watchdogInterval(os.Getenv, os.Getpid()); every > 0 && h.notifySocket != "" {
-		h.group.Go("watchdog", func() { h.watch(every, stopped) })
+		h.group.Go("watchdog", func() { h.runWatchdog(every, stopped) })
 	}
 	for {
 		select {

@@ -100,7 +100,7 @@ func (p *program) eachStream(dir string, f *storeFlags, do func(dir string, o fi
 		if err != nil {
 			return err
 		}
-		if d.IsDir() && metafile.HoldsOwn(vfs.OS{}, path) || d.IsDir() && d.Name() == "msgs" && (isStreamDir(filepath.Dir(path)) || isOriginal(path)) {
+		if d.IsDir() && metafile.HasSegments(vfs.OS{}, path) || d.IsDir() && d.Name() == "msgs" && (isStreamDir(filepath.Dir(path)) || isNATSServerDir(path)) {
 			dirs = append(dirs, path)
 			return filepath.SkipDir
 		}
@@ -127,7 +127,7 @@ func (p *program) eachStream(dir string, f *storeFlags, do func(dir string, o fi
 	if locked {
 		fmt.Fprintln(p.stdout, "use --config with the server's configuration, which has the key")
 	}
-	fmt.Fprintf(p.stdout, "%s, %d with problems\n", count(len(dirs), "stream"), bad)
+	fmt.Fprintf(p.stdout, "%s, %d with problems\n", formatCount(len(dirs), "stream"), bad)
 	if bad > 0 {
 		return exitError(1)
 	}
@@ -140,10 +140,10 @@ func isStreamDir(dir string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// status returns the writer for progress lines, which are overwritten in place. It is standard error if that is a
+// progressWriter returns the writer for progress lines, which are overwritten in place. It is standard error if that is a
 // terminal, and io.Discard otherwise.
-func (p *program) status() io.Writer {
-	if f, ok := p.stderr.(*os.File); ok && logging.Terminal(f) {
+func (p *program) progressWriter() io.Writer {
+	if f, ok := p.stderr.(*os.File); ok && logging.IsTerminal(f) {
 		return f
 	}
 	return io.Discard
@@ -151,7 +151,7 @@ func (p *program) status() io.Writer {
 
 // storeProgress returns a function that shows the progress of one stream in percent.
 func (p *program) storeProgress(what string) file.Progress {
-	w, last := p.status(), int64(-1)
+	w, last := p.progressWriter(), int64(-1)
 	return func(done, total int64) {
 		if total <= 0 {
 			return
@@ -171,10 +171,10 @@ var errDamaged = errors.New("damaged: run midge store repair")
 
 // checkStore checks one stream.
 func (p *program) checkStore(dir string, o file.Options) error {
-	if root, ref, ok := ofNATSServer(dir); ok {
-		return p.checkOriginal(root, ref, o)
+	if root, ref, ok := locateNATSServerStream(dir); ok {
+		return p.checkNATSServerStream(root, ref, o)
 	}
-	fmt.Fprintf(p.stdout, "%s\n", streamOf(dir))
+	fmt.Fprintf(p.stdout, "%s\n", streamDirOf(dir))
 	meta := checkMeta(dir)
 	for _, m := range meta {
 		fmt.Fprintf(p.stdout, "  %s\n", m)
@@ -183,7 +183,7 @@ func (p *program) checkStore(dir string, o file.Options) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(p.stdout, "  %d messages, %s, %d bytes\n", r.Messages, count(r.Segments, "segment"), r.Bytes)
+	fmt.Fprintf(p.stdout, "  %d messages, %s, %d bytes\n", r.Messages, formatCount(r.Segments, "segment"), r.Bytes)
 	if t := r.Torn; t != nil {
 		fmt.Fprintf(p.stdout, "  %s: %d bytes at %d are an unfinished write, normal after a crash\n", t.File, t.Bytes, t.Offset)
 	}
@@ -199,8 +199,8 @@ func (p *program) checkStore(dir string, o file.Options) error {
 	return nil
 }
 
-// streamOf returns the directory of the stream whose messages are in dir.
-func streamOf(dir string) string {
+// streamDirOf returns the directory of the stream whose messages are in dir.
+func streamDirOf(dir string) string {
 	if filepath.Base(dir) == "msgs" {
 		return filepath.Dir(dir)
 	}
@@ -210,7 +210,7 @@ func streamOf(dir string) string {
 // checkMeta checks the configuration files of a stream and its consumers, and returns a description of each problem.
 func checkMeta(dir string) []string {
 	var bad []string
-	stream := streamOf(dir)
+	stream := streamDirOf(dir)
 	if stream == dir {
 		return nil
 	}
@@ -237,11 +237,11 @@ func checkMeta(dir string) []string {
 
 // repairStore repairs one stream.
 func (p *program) repairStore(dir string, o file.Options) error {
-	if _, _, ok := ofNATSServer(dir); ok {
-		fmt.Fprintf(p.stdout, "%s\n  belongs to a nats-server and is not changed: midge store import copies what can be read\n", streamOf(dir))
+	if _, _, ok := locateNATSServerStream(dir); ok {
+		fmt.Fprintf(p.stdout, "%s\n  belongs to a nats-server and is not changed: midge store import copies what can be read\n", streamDirOf(dir))
 		return nil
 	}
-	fmt.Fprintf(p.stdout, "%s\n", streamOf(dir))
+	fmt.Fprintf(p.stdout, "%s\n", streamDirOf(dir))
 	r, err := file.Repair(o, p.storeProgress("repairing"))
 	if err != nil {
 		return err

@@ -62,7 +62,7 @@ func (p *program) importStore(dir string, f *storeFlags, configs []string, what 
 	for _, name := range configs {
 		server, err := readConfig(name, &flags, what.Configs)
 		if err == nil && server != nil && !what.DryRun {
-			err = portIsFree(name, server)
+			err = checkPortFree(name, server)
 		}
 		if err != nil {
 			return err
@@ -78,16 +78,16 @@ func (p *program) importStore(dir string, f *storeFlags, configs []string, what 
 	what.Dir, what.Free = filepath.ToSlash(dir), freeBytes
 	what.Cipher, what.Key, what.PreviousKey = o.Cipher, o.Key, o.PreviousKey
 	list, err := jetstream.Import(what)
-	fmt.Fprint(p.status(), "\r\033[K")
+	fmt.Fprint(p.progressWriter(), "\r\033[K")
 	if err == nil && len(list) == 0 {
 		return remedy.With(fmt.Errorf("no streams of a nats-server in %s", dir), "name its store_dir: the directory that contains jetstream/")
 	}
-	for _, name := range missingFrom(list, what.Configs) {
+	for _, name := range unmatchedConfigs(list, what.Configs) {
 		err = errors.Join(err, fmt.Errorf("--config has a configuration for stream %q, which does not exist", name))
 	}
-	left := p.showImport(list, what.DryRun)
-	p.showServers(list, dir, what.DryRun)
-	if err == nil && left > 0 {
+	failed := p.printImportResults(list, what.DryRun)
+	p.warnAboutNATSServers(list, dir, what.DryRun)
+	if err == nil && failed > 0 {
 		return exitError(1)
 	}
 	return err
@@ -96,9 +96,9 @@ func (p *program) importStore(dir string, f *storeFlags, configs []string, what 
 // addressInUse is WSAEADDRINUSE, the Windows equivalent of EADDRINUSE.
 const addressInUse syscall.Errno = 10048
 
-// portIsFree returns an error if the client port configured in o is in use. The process that uses it is most likely
+// checkPortFree returns an error if the client port configured in o is in use. The process that uses it is most likely
 // the nats-server whose streams are being imported.
-func portIsFree(config string, o *conf.Options) error {
+func checkPortFree(config string, o *conf.Options) error {
 	o.SetDefaults()
 	if o.Port <= 0 {
 		return nil
@@ -114,8 +114,8 @@ func portIsFree(config string, o *conf.Options) error {
 	return l.Close()
 }
 
-// showServers warns about running nats-server processes that use, or might use, the store directory dir.
-func (p *program) showServers(list []jetstream.ImportResult, dir string, dry bool) {
+// warnAboutNATSServers warns about running nats-server processes that use, or might use, the store directory dir.
+func (p *program) warnAboutNATSServers(list []jetstream.ImportResult, dir string, dry bool) {
 	users, unknown := process.StoreUsers("/proc", dir)
 	for _, name := range users {
 		if dry {
@@ -140,12 +140,12 @@ func freeBytes(dir string) int64 {
 
 // importProgress returns a function that shows the progress of the import.
 func (p *program) importProgress() func(string) {
-	w := p.status()
+	w := p.progressWriter()
 	return func(text string) { fmt.Fprintf(w, "\r\033[K%s", text) }
 }
 
-// showImport prints the result for each stream, and returns how many could not be imported.
-func (p *program) showImport(list []jetstream.ImportResult, dry bool) (left int) {
+// printImportResults prints the result for each stream, and returns how many could not be imported.
+func (p *program) printImportResults(list []jetstream.ImportResult, dry bool) (failed int) {
 	w := tabwriter.NewWriter(p.stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "ACCOUNT\tSTREAM\tMESSAGES\tBYTES\tCONSUMERS\t")
 	for _, r := range list {
@@ -153,7 +153,7 @@ func (p *program) showImport(list []jetstream.ImportResult, dry bool) (left int)
 		switch {
 		case r.Err != nil:
 			outcome = "stays: " + strings.ReplaceAll(r.Err.Error(), "\n", "; ")
-			left++
+			failed++
 		case r.Before:
 			outcome = "was migrated before"
 		case dry:
@@ -171,10 +171,10 @@ func (p *program) showImport(list []jetstream.ImportResult, dry bool) (left int)
 			fmt.Fprintf(p.stdout, "%s > %s: %s\n", r.Account, r.Stream, n)
 		}
 	}
-	return left
+	return failed
 }
 
-func missingFrom(list []jetstream.ImportResult, configs map[string][]byte) (names []string) {
+func unmatchedConfigs(list []jetstream.ImportResult, configs map[string][]byte) (names []string) {
 	for name := range configs {
 		found := false
 		for _, r := range list {
@@ -240,9 +240,9 @@ func addConfigs(text []byte, streams map[string][]byte) bool {
 	return true
 }
 
-// ofNATSServer reports whether the directory msgs belongs to a stream stored by nats-server. It also returns a
+// locateNATSServerStream reports whether the directory msgs belongs to a stream stored by nats-server. It also returns a
 // reference to that stream, and the root directory that contains the account directories.
-func ofNATSServer(msgs string) (root string, ref natsstore.Ref, ok bool) {
+func locateNATSServerStream(msgs string) (root string, ref natsstore.Ref, ok bool) {
 	if full, err := filepath.Abs(msgs); err == nil {
 		msgs = full
 	}
@@ -254,13 +254,13 @@ func ofNATSServer(msgs string) (root string, ref natsstore.Ref, ok bool) {
 	return filepath.Dir(account), ref, err == nil && filepath.Base(streams) == "streams"
 }
 
-func isOriginal(msgs string) bool {
-	_, _, ok := ofNATSServer(msgs)
+func isNATSServerDir(msgs string) bool {
+	_, _, ok := locateNATSServerStream(msgs)
 	return ok
 }
 
-// checkOriginal reads a stream stored by nats-server and reports any damage.
-func (p *program) checkOriginal(root string, ref natsstore.Ref, o file.Options) error {
+// checkNATSServerStream reads a stream stored by nats-server and reports any damage.
+func (p *program) checkNATSServerStream(root string, ref natsstore.Ref, o file.Options) error {
 	fmt.Fprintf(p.stdout, "%s\n", filepath.Join(root, ref.Account, "streams", ref.Name))
 	s, err := natsstore.OpenStream(os.DirFS(root), ref, natsstore.Keys{string(o.Key), string(o.PreviousKey)})
 	if err != nil {
@@ -275,7 +275,7 @@ func (p *program) checkOriginal(root string, ref natsstore.Ref, o file.Options) 
 	if jetstream.IsMigrated(vfs.OS{}, filepath.ToSlash(filepath.Dir(root)), ref) {
 		fate = "midge has migrated them"
 	}
-	fmt.Fprintf(p.stdout, "  %d messages, %s, %d bytes, of a nats-server: %s\n", t.Messages, count(s.Blocks(), "block"), s.Bytes, fate)
+	fmt.Fprintf(p.stdout, "  %d messages, %s, %d bytes, of a nats-server: %s\n", t.Messages, formatCount(s.Blocks(), "block"), s.Bytes, fate)
 	problems := s.Notes
 	if s.ConfigErr != nil {
 		problems = append(problems, s.ConfigErr.Error())

@@ -184,7 +184,7 @@ func (p *program) trace(f *traceFlags, args []string) (published time.Time, err 
 // finishTrace prints the explanation requested with --explain, and writes the files requested with --html and --svg.
 // The files are written even if getting the explanation fails.
 func (p *program) finishTrace(f *traceFlags, r tracer.Request, s *tracer.Message) (why *explain.Answer, unexplained error) {
-	why, unexplained = f.askWhy(r, s)
+	why, unexplained = f.fetchExplanation(r, s)
 	text := !f.json && !f.mermaid
 	if why != nil && text {
 		fmt.Fprintln(p.stdout)
@@ -201,9 +201,9 @@ func (p *program) finishTrace(f *traceFlags, r tracer.Request, s *tracer.Message
 	return why, unexplained
 }
 
-// askWhy returns the rules that determine whether the message is delivered, according to the configuration file or
+// fetchExplanation returns the rules that determine whether the message is delivered, according to the configuration file or
 // server named by --explain. It returns nil if that flag is not set.
-func (f *traceFlags) askWhy(r tracer.Request, s *tracer.Message) (*explain.Answer, error) {
+func (f *traceFlags) fetchExplanation(r tracer.Request, s *tracer.Message) (*explain.Answer, error) {
 	if f.explain == "" {
 		return nil, nil
 	}
@@ -213,8 +213,8 @@ func (f *traceFlags) askWhy(r tracer.Request, s *tracer.Message) (*explain.Answe
 	}
 	if strings.Contains(f.explain, "://") {
 		ask.connect.server = f.explain
-		return ask.askServer()
+		return ask.explainFromServer()
 	}
 	ask.config = f.explain
-	return ask.askConfig()
+	return ask.explainFromConfig()
 }

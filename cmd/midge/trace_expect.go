@@ -63,10 +63,10 @@ func (p *program) expectTrace(f *traceFlags, file string, servers bool) error {
 	if err != nil {
 		return err
 	}
-	want, got := landmarks(recorded, servers), landmarks(result.Collector.Root(), servers)
-	gone, added := without(want, got), without(got, want)
+	want, got := stableSteps(recorded, servers), stableSteps(result.Collector.Root(), servers)
+	gone, added := subtractLines(want, got), subtractLines(got, want)
 	if len(gone)+len(added) == 0 {
-		fmt.Fprintf(p.stdout, "%q takes the path in %s: %s\n", topic, file, count(len(want), "step"))
+		fmt.Fprintf(p.stdout, "%q takes the path in %s: %s\n", topic, file, formatCount(len(want), "step"))
 		return nil
 	}
 	fmt.Fprintf(p.stdout, "%q takes another path than in %s:\n", topic, file)
@@ -116,13 +116,13 @@ func readRecording(file string) (string, *link.Node, error) {
 	return recording.Subject, root, nil
 }
 
-// landmarks describes a trace as a sorted list of steps. It omits details that vary between messages on the same
+// stableSteps describes a trace as a sorted list of steps. It omits details that vary between messages on the same
 // path, such as which queue group member was chosen. If the parameter servers is true, the steps name the server of
 // each event; otherwise they name only its cluster.
-func landmarks(root *link.Node, servers bool) (list []string) {
+func stableSteps(root *link.Node, servers bool) (list []string) {
 	add := func(format string, v ...any) { list = append(list, fmt.Sprintf(format, v...)) }
 	root.Walk(func(n *link.Node) {
-		area, place := areaOf(n), areaOf(n)
+		area, place := clusterOrServerName(n), clusterOrServerName(n)
 		if servers {
 			place = n.Message.Server.Name
 		}
@@ -142,8 +142,8 @@ func landmarks(root *link.Node, servers bool) (list []string) {
 			case trace.JetStreamType:
 				add("%q: stream %q, subject %q%s", area, e.Stream, e.StoredSubject, outcome)
 			case trace.EgressType:
-				if child := n.Child(e); child != nil && areaOf(child) != area {
-					add("%q: by %v to %q%s", area, e.Kind, areaOf(child), outcome)
+				if child := n.Child(e); child != nil && clusterOrServerName(child) != area {
+					add("%q: by %v to %q%s", area, e.Kind, clusterOrServerName(child), outcome)
 				} else if child == nil && e.Kind != trace.Client {
 					add("%q: by %v to %q%s", place, e.Kind, e.Name, outcome)
 				} else if child == nil && e.Queue != "" && outcome == "" {
@@ -158,17 +158,17 @@ func landmarks(root *link.Node, servers bool) (list []string) {
 	return list
 }
 
-// areaOf returns the cluster name of the node's server, or the server name if the server is not in a cluster.
-func areaOf(n *link.Node) string {
+// clusterOrServerName returns the cluster name of the node's server, or the server name if the server is not in a cluster.
+func clusterOrServerName(n *link.Node) string {
 	if s := &n.Message.Server; s.Cluster != "" {
 		return s.Cluster
 	}
 	return n.Message.Server.Name
 }
 
-// without returns the elements of list that are not in other. Duplicates count: each element of other cancels only
+// subtractLines returns the elements of list that are not in other. Duplicates count: each element of other cancels only
 // one element of list.
-func without(list, other []string) (rest []string) {
+func subtractLines(list, other []string) (rest []string) {
 	other = slices.Clone(other)
 	for _, l := range list {
 		if i := slices.Index(other, l); i >= 0 {

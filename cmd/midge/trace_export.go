@@ -22,11 +22,11 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// usageStatus is the exit status for invalid flags. exportEndTime is the timeout for sending the remaining spans at
+// usageStatus is the exit status for invalid flags. exportCloseTimeout is the timeout for sending the remaining spans at
 // shutdown. [O-33] [O-44]
 const (
-	usageStatus   = 2
-	exportEndTime = 5 * time.Second
+	usageStatus        = 2
+	exportCloseTimeout = 5 * time.Second
 )
 
 // exportFlags are the flags of midge trace export.
@@ -176,7 +176,7 @@ func (p *program) exportTraces(f *exportFlags, subjects []string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 
-	nc, err := f.connectForGood(log)
+	nc, err := f.connectWithReconnect(log)
 	if err != nil {
 		return err
 	}
@@ -185,12 +185,12 @@ func (p *program) exportTraces(f *exportFlags, subjects []string) error {
 		_ = nc.FlushTimeout(time.Second)
 		nc.Close()
 	}()
-	o := exporter.Options{Version: server.Build(), Log: log, Shared: f.queue != "" || f.stream != "", Patient: f.stream != ""}
+	o := exporter.Options{Version: server.Build(), Log: log, Shared: f.queue != "" || f.stream != "", RetryForever: f.stream != ""}
 	if f.verbose {
 		o.Verbose = log.showMessage
 	}
 	x := exporter.New(settings, o)
-	defer x.Close(exportEndTime)
+	defer x.Close(exportCloseTimeout)
 	source := &traceSource{nc: nc, exporter: x, log: log}
 	if f.stream != "" {
 		err = source.readStream(ctx, f.stream, f.queue, subjects)

@@ -10,8 +10,8 @@ import (
 )
 
 // pageEvent converts a stream event for the trace page.
-func pageEvent(s *tracer.StreamEvent) tracepage.Later {
-	return tracepage.Later{
+func pageEvent(s *tracer.StreamEvent) tracepage.StreamEvent {
+	return tracepage.StreamEvent{
 		Time: s.JS.Time, Type: s.JS.Type, Server: s.Server.Name, Stream: s.JS.Stream, Seq: s.JS.Seq, Consumer: s.JS.Consumer, Deliveries: s.JS.Deliveries,
 	}
 }

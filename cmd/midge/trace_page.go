@@ -35,16 +35,16 @@ func (f *pageFlags) names() []string {
 // check returns an error if one of the output files cannot be written. Call it before publishing the message.
 func (f *pageFlags) check() error {
 	for _, name := range f.names() {
-		if err := mayReplace(name); err != nil {
+		if err := checkOverwritable(name); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// mayReplace returns an error if the named file cannot or should not be overwritten. A file may be written if it does
+// checkOverwritable returns an error if the named file cannot or should not be overwritten. A file may be written if it does
 // not exist, is empty, or contains a trace written by midge.
-func mayReplace(name string) error {
+func checkOverwritable(name string) error {
 	file, err := os.OpenFile(name, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		_, err = os.Stat(filepath.Dir(name))

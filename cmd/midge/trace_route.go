@@ -60,7 +60,7 @@ func (p *program) traceRoute(f *routeFlags, topic string) error {
 		return err
 	case f.count < 1 || f.count > maxRouteCount:
 		return fmt.Errorf("--count %d: it takes 1 to %d messages", f.count, maxRouteCount)
-	case request.HasEffects():
+	case request.HasSideEffects():
 		return remedy.With(fmt.Errorf("%q is a service of the server, which each message would call", topic), "use midge trace %s, which sends one message", topic)
 	}
 	t, err := f.connectTracer(request)
@@ -68,7 +68,7 @@ func (p *program) traceRoute(f *routeFlags, topic string) error {
 		return err
 	}
 	defer t.Conn().Close()
-	list, err := t.Repeat(f.count, f.interval, f.timeout)
+	list, err := t.TraceRepeatedly(f.count, f.interval, f.timeout)
 	if err != nil {
 		return err
 	}
@@ -81,48 +81,48 @@ func (p *program) traceRoute(f *routeFlags, topic string) error {
 
 // routeServer holds the statistics for one server at one position in the tree of message paths.
 type routeServer struct {
-	name, by string
-	sent     int
-	trips    []time.Duration // round-trip times of the traces that arrived
-	next     []*routeServer
+	name, ingressKind string
+	sent              int
+	roundTrips        []time.Duration // round-trip times of the traces that arrived
+	next              []*routeServer
 }
 
-// share counts the messages received by each member of a queue group.
-type share map[string]int
+// memberCounts counts the messages received by each member of a queue group.
+type memberCounts map[string]int
 
 // routeReport aggregates the paths of many messages.
 type routeReport struct {
 	messages int
-	first    routeServer // dummy root; its children are the servers where messages entered
-	groups   map[string]share
+	root     routeServer // dummy root; its children are the servers where messages entered
+	groups   map[string]memberCounts
 }
 
-func newRouteReport() *routeReport { return &routeReport{groups: make(map[string]share)} }
+func newRouteReport() *routeReport { return &routeReport{groups: make(map[string]memberCounts)} }
 
 // add adds the path of one traced message to the report.
 func (r *routeReport) add(s *tracer.Message) {
 	r.messages++
 	if root := s.Collector.Root(); root != nil {
-		r.visit(&r.first, root, s)
+		r.visit(&r.root, root, s)
 	}
 }
 
 func (r *routeReport) visit(from *routeServer, n *link.Node, s *tracer.Message) {
 	name, by := n.Message.Server.Name, n.Message.Ingress().Kind.String()
-	i := slices.IndexFunc(from.next, func(other *routeServer) bool { return other.name == name && other.by == by })
+	i := slices.IndexFunc(from.next, func(other *routeServer) bool { return other.name == name && other.ingressKind == by })
 	if i < 0 {
 		i = len(from.next)
-		from.next = append(from.next, &routeServer{name: name, by: by})
+		from.next = append(from.next, &routeServer{name: name, ingressKind: by})
 	}
 	here := from.next[i]
 	here.sent++
 	if back, ok := s.Returned[n.Hop]; ok && !n.Missing {
-		here.trips = append(here.trips, back)
+		here.roundTrips = append(here.roundTrips, back)
 	}
 	for i := range n.Message.Events {
 		e := &n.Message.Events[i]
 		if e.Type == trace.EgressType && e.Queue != "" && e.Error == "" {
-			r.count(n, e)
+			r.countQueueDelivery(n, e)
 		}
 	}
 	for _, child := range n.Children() {
@@ -130,11 +130,11 @@ func (r *routeReport) visit(from *routeServer, n *link.Node, s *tracer.Message) 
 	}
 }
 
-// count records that the queue group member in the egress event e received a message.
-func (r *routeReport) count(n *link.Node, e *trace.Event) {
+// countQueueDelivery records that the queue group member in the egress event e received a message.
+func (r *routeReport) countQueueDelivery(n *link.Node, e *trace.Event) {
 	group := fmt.Sprintf("%q by subscription %q", e.Queue, e.Subscription)
 	if r.groups[group] == nil {
-		r.groups[group] = make(share)
+		r.groups[group] = make(memberCounts)
 	}
 	name := fmt.Sprintf("%q", e.Name)
 	if e.Name == "" {
@@ -145,13 +145,13 @@ func (r *routeReport) count(n *link.Node, e *trace.Event) {
 
 // print writes the report to w. It returns an error if the report has no traces or if writing fails.
 func (r *routeReport) print(w io.Writer, topic string) error {
-	if len(r.first.next) == 0 {
+	if len(r.root.next) == 0 {
 		return errors.New("no trace came back")
 	}
 	out := tabwriter.NewWriter(w, 0, 8, 3, ' ', 0)
-	fmt.Fprintf(out, "%s on %q, only traced\n\n", count(r.messages, "message"), topic)
+	fmt.Fprintf(out, "%s on %q, only traced\n\n", formatCount(r.messages, "message"), topic)
 	fmt.Fprintf(out, "server\tby\tmessages\tlost\tmedian\tworst\n")
-	for _, s := range r.first.next {
+	for _, s := range r.root.next {
 		s.print(out, 0)
 	}
 	for _, group := range slices.Sorted(maps.Keys(r.groups)) {
@@ -174,11 +174,11 @@ func (r *routeReport) print(w io.Writer, topic string) error {
 // print writes a table row for s and, recursively, for the servers that s forwarded messages to.
 func (s *routeServer) print(w io.Writer, depth int) {
 	median, worst := "*", "*"
-	if len(s.trips) > 0 {
-		slices.Sort(s.trips)
-		median, worst = s.trips[len(s.trips)/2].Round(time.Microsecond).String(), s.trips[len(s.trips)-1].Round(time.Microsecond).String()
+	if len(s.roundTrips) > 0 {
+		slices.Sort(s.roundTrips)
+		median, worst = s.roundTrips[len(s.roundTrips)/2].Round(time.Microsecond).String(), s.roundTrips[len(s.roundTrips)-1].Round(time.Microsecond).String()
 	}
-	fmt.Fprintf(w, "%s%q\t%s\t%d\t%d %%\t%s\t%s\n", strings.Repeat("  ", depth), s.name, s.by, s.sent, percent(s.sent-len(s.trips), s.sent), median, worst)
+	fmt.Fprintf(w, "%s%q\t%s\t%d\t%d %%\t%s\t%s\n", strings.Repeat("  ", depth), s.name, s.ingressKind, s.sent, percent(s.sent-len(s.roundTrips), s.sent), median, worst)
 	for _, next := range s.next {
 		next.print(w, depth+1)
 	}

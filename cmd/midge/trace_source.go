@@ -23,9 +23,9 @@ const (
 	exportConsumer = "midge-trace-export"
 
 	// exportAckWait is the ack wait of the export consumer; it is extended while a message's spans wait for the
-	// collector. maxUnsettled is the consumer's limit on unacknowledged messages.
+	// collector. maxUnacked is the consumer's limit on unacknowledged messages.
 	exportAckWait = 30 * time.Second
-	maxUnsettled  = 1024
+	maxUnacked    = 1024
 )
 
 // traceSource passes trace messages from subjects or a stream to an exporter.
@@ -40,15 +40,15 @@ type traceSource struct {
 	stop  func()
 	group group.Group
 
-	mu        sync.Mutex // guards unsettled
-	unsettled map[jetstream.Msg]bool
+	mu      sync.Mutex // guards unsettled
+	unacked map[jetstream.Msg]bool
 }
 
 // String describes the source, its subjects or its stream, for use in log messages.
 func (s *traceSource) String() string { return s.name }
 
-// connectForGood connects to a server, and reconnects whenever the connection is lost.
-func (f *exportFlags) connectForGood(log *lineLog) (*nats.Conn, error) {
+// connectWithReconnect connects to a server, and reconnects whenever the connection is lost.
+func (f *exportFlags) connectWithReconnect(log *lineLog) (*nats.Conn, error) {
 	return f.connect.connect("midge trace export", f.timeout,
 		func(o *nats.Options) error { o.AllowReconnect = true; return nil },
 		nats.MaxReconnects(-1),
@@ -104,13 +104,13 @@ func (s *traceSource) readStream(ctx context.Context, stream, durable string, su
 	}
 	consumer, err := js.CreateOrUpdateConsumer(ctx, stream, jetstream.ConsumerConfig{
 		Durable: durable, Description: "midge trace export", AckPolicy: jetstream.AckExplicitPolicy,
-		AckWait: exportAckWait, MaxAckPending: maxUnsettled, FilterSubjects: subjects,
+		AckWait: exportAckWait, MaxAckPending: maxUnacked, FilterSubjects: subjects,
 	})
 	if err != nil {
 		return remedy.With(fmt.Errorf("read stream %q: %w", stream, err), "--stream names a stream that keeps the subjects where trace messages go")
 	}
-	s.unsettled = make(map[jetstream.Msg]bool)
-	reading, err := consumer.Consume(s.addMessage, jetstream.PullMaxMessages(maxUnsettled/4),
+	s.unacked = make(map[jetstream.Msg]bool)
+	reading, err := consumer.Consume(s.addMessage, jetstream.PullMaxMessages(maxUnacked/4),
 		jetstream.ConsumeErrHandler(func(_ jetstream.ConsumeContext, err error) { s.log.Warnf("Stream %q: %v", stream, err) }))
 	if err != nil {
 		return fmt.Errorf("read stream %q: %w", stream, err)
@@ -122,7 +122,7 @@ func (s *traceSource) readStream(ctx context.Context, stream, durable string, su
 		end()
 		s.group.Wait()
 	}
-	s.group.Go("keep unsettled", func() { s.keepUnsettled(alive) })
+	s.group.Go("keep unsettled", func() { s.extendAckWaits(alive) })
 	return nil
 }
 
@@ -130,11 +130,11 @@ func (s *traceSource) readStream(ctx context.Context, stream, durable string, su
 // with it.
 func (s *traceSource) addMessage(m jetstream.Msg) {
 	s.mu.Lock()
-	s.unsettled[m] = true
+	s.unacked[m] = true
 	s.mu.Unlock()
 	s.exporter.Add(exporter.Message{Body: m.Data(), Encoding: m.Headers().Get(trace.ContentEncodingHeader), Done: func() {
 		s.mu.Lock()
-		delete(s.unsettled, m)
+		delete(s.unacked, m)
 		s.mu.Unlock()
 		if err := m.Ack(); err != nil {
 			s.log.Warnf("Acknowledge a trace message: %v", err)
@@ -142,9 +142,9 @@ func (s *traceSource) addMessage(m jetstream.Msg) {
 	}})
 }
 
-// keepUnsettled periodically extends the ack wait of the messages whose spans have not been exported yet. It runs
+// extendAckWaits periodically extends the ack wait of the messages whose spans have not been exported yet. It runs
 // until ctx ends.
-func (s *traceSource) keepUnsettled(ctx context.Context) {
+func (s *traceSource) extendAckWaits(ctx context.Context) {
 	tick := time.NewTicker(exportAckWait / 3)
 	defer tick.Stop()
 	for {
@@ -154,7 +154,7 @@ func (s *traceSource) keepUnsettled(ctx context.Context) {
 		case <-tick.C:
 		}
 		s.mu.Lock()
-		for m := range s.unsettled {
+		for m := range s.unacked {
 			if err := m.InProgress(); err != nil {
 				break // the connection is lost; the stream will redeliver the messages
 			}

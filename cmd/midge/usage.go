@@ -66,7 +66,7 @@ Check it with: %[1]s check -c FILE
 // printUsage shows the help of the server.
 func (p *program) printUsage() {
 	fmt.Fprintf(p.stdout, helpIntro, p.name)
-	root := p.root()
+	root := p.rootCommand()
 	root.InitDefaultCompletionCmd()
 	for _, c := range root.Commands() {
 		fmt.Fprintf(p.stdout, "    %-32s %s\n", c.Name(), c.Short)
@@ -84,8 +84,8 @@ func (p *program) printUsage() {
 func (f serverFlag) usageLine() string {
 	const column, width = 37, 100
 	text := f.help
-	if f.fallback != "" {
-		text += " (default: " + f.fallback + ")"
+	if f.defaultValue != "" {
+		text += " (default: " + f.defaultValue + ")"
 	}
 	left := "    " + f.spelling()
 	if len(left) >= column {

@@ -22,10 +22,10 @@ func watchdogInterval(getenv func(string) string, pid int) time.Duration {
 	return max(time.Duration(micros)*time.Microsecond/2, time.Millisecond)
 }
 
-// watch sends keep-alive notifications to the service manager as long as the server is responsive. It uses Varz as
+// runWatchdog sends keep-alive notifications to the service manager as long as the server is responsive. It uses Varz as
 // the test: Varz takes the locks of all server components, so it blocks if one of them hangs. The health of streams
 // is not checked, because a restart would not repair a disk.
-func (h *signalHandler) watch(every time.Duration, stopped <-chan struct{}) {
+func (h *signalHandler) runWatchdog(every time.Duration, stopped <-chan struct{}) {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
 	for {

@@ -69,23 +69,23 @@ func (a *Authenticator) Rules() *Rules { return a.rules.Load() }
 
 // The reasons for refusing a connection. They appear only in the log.
 var (
-	errCredentials = errors.New("credentials do not match")
-	errNoNonce     = errors.New("no nonce was given to sign")
-	errType        = errors.New("user may not use this type of connection")
+	errCredentials    = errors.New("credentials do not match")
+	errNoNonce        = errors.New("no nonce was given to sign")
+	errConnectionType = errors.New("user may not use this type of connection")
 )
 
 // Authenticate returns the grant for the credentials in a CONNECT.
 func (a *Authenticator) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
 	r := a.rules.Load()
-	if !r.Required() || r.Default == nil && r.Open && r.anonymous(req) {
+	if !r.Required() || r.Default == nil && r.Open && r.isAnonymous(req) {
 		return &core.Grant{Account: r.Global}, nil
 	}
-	u, err := r.find(c, req)
+	u, err := r.identifyUser(c, req)
 	if err != nil {
 		return nil, err
 	}
 	if !u.allowsType(ConnectionType(c)) {
-		return nil, errType
+		return nil, errConnectionType
 	}
 	return u.Grant(), nil
 }
@@ -95,10 +95,10 @@ func (u *User) Grant() *core.Grant {
 	return &core.Grant{Account: u.Account, User: u.Name, Permissions: u.Permissions, Configured: true, ProxyRequired: u.ProxyRequired}
 }
 
-// find returns the user that the credentials in req identify. It tries the authentication methods in the order given
+// identifyUser returns the user that the credentials in req identify. It tries the authentication methods in the order given
 // in client.md 10.
-func (r *Rules) find(c *core.Conn, req *protocol.Connect) (*User, error) {
-	if r.Default != nil && (r.anonymous(req) || req.NKey != "" && req.NKey == r.Default.Name) {
+func (r *Rules) identifyUser(c *core.Conn, req *protocol.Connect) (*User, error) {
+	if r.Default != nil && (r.isAnonymous(req) || req.NKey != "" && req.NKey == r.Default.Name) {
 		return r.Default, nil
 	}
 	switch {
@@ -108,19 +108,19 @@ func (r *Rules) find(c *core.Conn, req *protocol.Connect) (*User, error) {
 		return r.ByCertificate(c)
 	case len(r.Users) > 0:
 		u := r.Users[req.User]
-		if u == nil || !matches(u.Password, req.Pass) {
+		if u == nil || !secretMatches(u.Password, req.Pass) {
 			return nil, errCredentials
 		}
 		return u, nil
 	case r.Token != "":
-		if !matches(r.Token, req.Token) {
+		if !secretMatches(r.Token, req.Token) {
 			return nil, errCredentials
 		}
 		return &User{Account: r.Global, ProxyRequired: r.TokenProxyRequired}, nil
 	case r.Single != nil && r.MapTLS:
 		return r.ByCertificate(c)
 	case r.Single != nil:
-		if !same(r.Single.Name, req.User) || !matches(r.Single.Password, req.Pass) {
+		if !constantTimeEqual(r.Single.Name, req.User) || !secretMatches(r.Single.Password, req.Pass) {
 			return nil, errCredentials
 		}
 		return r.Single, nil
@@ -128,16 +128,16 @@ func (r *Rules) find(c *core.Conn, req *protocol.Connect) (*User, error) {
 	return nil, errCredentials
 }
 
-// Anonymous reports whether a CONNECT gives no credentials. A JWT does not count as credentials unless an
+// IsAnonymous reports whether a CONNECT gives no credentials. A JWT does not count as credentials unless an
 // operator is trusted. [client.md 3]
-func Anonymous(req *protocol.Connect) bool {
+func IsAnonymous(req *protocol.Connect) bool {
 	return req.User == "" && req.Pass == "" && req.Token == "" && req.NKey == ""
 }
 
-// anonymous is like Anonymous, but it ignores an nkey in req if no nkey users are configured.
-func (r *Rules) anonymous(req *protocol.Connect) bool {
+// isAnonymous is like Anonymous, but it ignores an nkey in req if no nkey users are configured.
+func (r *Rules) isAnonymous(req *protocol.Connect) bool {
 	if len(r.NKeys) > 0 {
-		return Anonymous(req)
+		return IsAnonymous(req)
 	}
 	return req.User == "" && req.Pass == "" && req.Token == ""
 }
@@ -155,7 +155,7 @@ func (r *Rules) byNKey(c *core.Conn, req *protocol.Connect) (*User, error) {
 // ByCertificate returns the user that the client's TLS certificate identifies. It tries the names in the certificate
 // in order, and returns the first configured user that matches.
 func (r *Rules) ByCertificate(c *core.Conn) (*User, error) {
-	tc, ok := netx.TLS(c.Transport())
+	tc, ok := netx.FindTLSConn(c.Transport())
 	if !ok {
 		return nil, errors.New("no certificate: the connection is not TLS")
 	}
@@ -163,7 +163,7 @@ func (r *Rules) ByCertificate(c *core.Conn) (*User, error) {
 	if len(certs) == 0 {
 		return nil, errors.New("no client certificate")
 	}
-	for _, name := range identities(certs[0]) {
+	for _, name := range certificateNames(certs[0]) {
 		if u := r.userNamed(name); u != nil {
 			return u, nil
 		}
@@ -194,7 +194,7 @@ func (u *User) allowsType(typ string) bool {
 // ConnectionType returns the type of a connection as it is written in a user's list of allowed connection types, such
 // as STANDARD or WEBSOCKET.
 func ConnectionType(c *core.Conn) string {
-	web := netx.WebSocket(c.Transport())
+	web := netx.IsWebSocket(c.Transport())
 	switch host, _ := c.RemoteHost(); {
 	case !c.Kind().IsClient() && web:
 		return "LEAFNODE_WS"

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// identities returns the names in a certificate that can match a user name, in the order in which they are tried:
+// certificateNames returns the names in a certificate that can match a user name, in the order in which they are tried:
 // e-mail addresses, DNS names, URIs, and finally the subject as a string.
-func identities(cert *x509.Certificate) []string {
+func certificateNames(cert *x509.Certificate) []string {
 	names := append(slices.Clone(cert.EmailAddresses), cert.DNSNames...)
 	for _, u := range cert.URIs {
 		names = append(names, u.String())

@@ -19,20 +19,22 @@ func IsBcrypt(stored string) bool {
 
 func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
-// matches compares a password or token with the stored one, in a time that
+// secretMatches compares a password or token with the stored one, in a time that
 // does not depend on where they differ.
-func matches(stored, given string) bool {
+func secretMatches(stored, given string) bool {
 	if IsBcrypt(stored) {
 		return bcrypt.CompareHashAndPassword([]byte(stored), []byte(given)) == nil
 	}
-	return same(stored, given)
+	return constantTimeEqual(stored, given)
 }
 
-func same(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
+func constantTimeEqual(a, b string) bool {
+	return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1
+}
 
-// verify checks that sig is a signature of the nonce's text by the key public. The signature is encoded in base64,
+// verifySignature checks that sig is a signature of the nonce's text by the key public. The signature is encoded in base64,
 // either with the URL alphabet and no padding or with the standard alphabet. [P-22]
-func verify(public, nonce, sig string) error {
+func verifySignature(public, nonce, sig string) error {
 	raw, err := base64.RawURLEncoding.DecodeString(sig)
 	if err != nil {
 		if raw, err = base64.StdEncoding.DecodeString(sig); err != nil {
@@ -49,8 +51,8 @@ func verify(public, nonce, sig string) error {
 	return nil
 }
 
-// SameUser reports whether the user name and password that a peer has given match the configured ones. The configured
+// CredentialsMatch reports whether the user name and password that a peer has given match the configured ones. The configured
 // password, stored, may be a bcrypt hash.
-func SameUser(user, stored, givenUser, given string) bool {
-	return same(user, givenUser) && matches(stored, given)
+func CredentialsMatch(user, stored, givenUser, given string) bool {
+	return constantTimeEqual(user, givenUser) && secretMatches(stored, given)
 }

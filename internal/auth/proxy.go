@@ -11,21 +11,21 @@ var (
 	errProxyNotTrusted = &protocol.Error{Text: protocol.ErrAuthorization.Text, Close: true, Reason: protocol.ProxyNotTrusted}
 )
 
-// Proxied is an authenticator that adds two checks to Next: a proxy signature in a CONNECT must be from a trusted
+// ProxyAuthenticator is an authenticator that adds two checks to Next: a proxy signature in a CONNECT must be from a trusted
 // proxy, and a user with ProxyRequired must connect through a trusted proxy. [accounts.md 3]
-type Proxied struct {
+type ProxyAuthenticator struct {
 	Next core.Authenticator
 	Keys func() []string // public keys of the trusted proxies
 }
 
 // Authenticate implements core.Authenticator.
-func (p *Proxied) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
+func (p *ProxyAuthenticator) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
 	return p.Check(c, req, func() (*core.Grant, error) { return p.Next.Authenticate(c, req) })
 }
 
 // Check is like Authenticate, but calls admit instead of Next. It ignores proxy signatures if no trusted proxies are
 // configured.
-func (p *Proxied) Check(c *core.Conn, req *protocol.Connect, admit func() (*core.Grant, error)) (*core.Grant, error) {
+func (p *ProxyAuthenticator) Check(c *core.Conn, req *protocol.Connect, admit func() (*core.Grant, error)) (*core.Grant, error) {
 	keys, trusted := p.Keys(), false
 	if req.ProxySig != "" && len(keys) > 0 {
 		for _, key := range keys {

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Silent closes a connection without an error message.
-var Silent = &protocol.Error{Close: true, Reason: protocol.AuthenticationFailure}
+// CloseSilently closes a connection without an error message.
+var CloseSilently = &protocol.Error{Close: true, Reason: protocol.AuthenticationFailure}
 
 // Recheck checks an open connection when a reload replaces the rules before with r. It returns the error to close the
 // connection with, or nil if the connection may stay open.
@@ -18,12 +18,12 @@ var Silent = &protocol.Error{Close: true, Reason: protocol.AuthenticationFailure
 // password has changed, or the user may no longer use this type of connection, the error is an authorization
 // violation. Recheck compares the old and the new configured password, because hashing the password of every client
 // again would take minutes. [C-18]
-func (r *Rules) Recheck(before *Rules, c *core.Conn, said *protocol.Connect) *protocol.Error {
+func (r *Rules) Recheck(before *Rules, c *core.Conn, connect *protocol.Connect) *protocol.Error {
 	g := c.Grant()
 	switch {
 	case !r.Required():
 		if g.Account != r.Global || g.User != "" {
-			return Silent
+			return CloseSilently
 		}
 		return nil
 	case !g.Configured && r.Open && r.Default == nil:
@@ -39,10 +39,10 @@ func (r *Rules) Recheck(before *Rules, c *core.Conn, said *protocol.Connect) *pr
 	was, is := before.findUser(g.User), r.findUser(g.User)
 	switch {
 	case is == nil || is.Account != g.Account:
-		return Silent
+		return CloseSilently
 	case was == nil || was.Password != is.Password || !is.allowsType(ConnectionType(c)), is.ProxyRequired && !g.ProxyRequired:
 		return protocol.ErrAuthorization
-	case said != nil && r.anonymous(said) && is != r.findDefaultUser(c):
+	case connect != nil && r.isAnonymous(connect) && is != r.findDefaultUser(c):
 		return protocol.ErrAuthorization
 	}
 	return nil

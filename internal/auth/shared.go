@@ -13,7 +13,7 @@ func VerifyNonce(c *core.Conn, public, sig string) error {
 	if c.Nonce() == "" {
 		return errNoNonce
 	}
-	return verify(public, c.Nonce(), sig)
+	return verifySignature(public, c.Nonce(), sig)
 }
 
 // CalloutSubject is the subject of requests to authorization services. [ADR-26]

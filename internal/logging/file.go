@@ -30,23 +30,23 @@ type FileOptions struct {
 // File is a Logger that appends to a file.
 type File struct {
 	Writer
-	stream fileStream
+	stream rotatingFile
 }
 
-// fileStream is the io.Writer that a File writes to. It owns the open file and rotates it. It is guarded by the mu of
+// rotatingFile is the io.Writer that a File writes to. It owns the open file and rotates it. It is guarded by the mu of
 // the File's Writer.
-type fileStream struct {
-	name  string
-	opts  FileOptions
-	file  *os.File
-	size  int64
-	limit int64 // size that triggers the next rotation; raised after a failed rotation
+type rotatingFile struct {
+	name     string
+	opts     FileOptions
+	file     *os.File
+	size     int64
+	rotateAt int64 // size that triggers the next rotation; raised after a failed rotation
 }
 
 // OpenFile opens the named log file for appending, creating it if necessary.
 func OpenFile(name string, opts FileOptions) (*File, error) {
 	opts.Colour = false
-	f := &File{stream: fileStream{name: name, opts: opts}}
+	f := &File{stream: rotatingFile{name: name, opts: opts}}
 	f.format = opts.Format
 	f.to = &f.stream
 	if err := f.stream.open(); err != nil {
@@ -90,7 +90,7 @@ func closeFile(f *os.File) error {
 }
 
 // open opens or creates the file s.name and directs further writes to it.
-func (s *fileStream) open() error {
+func (s *rotatingFile) open() error {
 	file, err := os.OpenFile(s.name, os.O_WRONLY|os.O_APPEND|os.O_CREATE, fileMode)
 	if err != nil {
 		return fmt.Errorf("open log file: %w", err)
@@ -99,18 +99,18 @@ func (s *fileStream) open() error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("open log file: %w", err), closeFile(file))
 	}
-	s.file, s.size, s.limit = file, info.Size(), s.opts.SizeLimit
+	s.file, s.size, s.rotateAt = file, info.Size(), s.opts.SizeLimit
 	return nil
 }
 
 // Write appends a line to the file, and rotates the file if it has exceeded the size limit.
-func (s *fileStream) Write(line []byte) (int, error) {
+func (s *rotatingFile) Write(line []byte) (int, error) {
 	if s.file == nil {
 		return 0, os.ErrClosed
 	}
 	n, err := s.file.Write(line)
 	s.size += int64(n)
-	if s.limit > 0 && s.size > s.limit {
+	if s.rotateAt > 0 && s.size > s.rotateAt {
 		s.rotate()
 	}
 	if err != nil {
@@ -121,31 +121,31 @@ func (s *fileStream) Write(line []byte) (int, error) {
 
 // rotate renames the log file to a backup name and starts a new file, whose first line reports the rotation. If that
 // fails, it keeps writing to the old file, and retries after another SizeLimit bytes rather than on every line.
-func (s *fileStream) rotate() {
+func (s *rotatingFile) rotate() {
 	old := s.file
 	backup := s.name + "." + time.Now().Format(backupLayout)
 	err := s.moveTo(backup)
 	if err == nil {
 		if err = s.open(); err == nil {
 			// The notice ends in \r\n, as nats-server's does. [C-14]
-			s.notice(levelInfo, "Rotated log, backup saved as %q\r", backup)
+			s.writeOwnLine(levelInfo, "Rotated log, backup saved as %q\r", backup)
 			if err := closeFile(old); err != nil {
-				s.notice(levelError, "%v\r", err)
+				s.writeOwnLine(levelError, "%v\r", err)
 			}
-			s.removeOld()
+			s.removeOldBackups()
 			return
 		}
 		// The new file could not be opened, so logging continues in the renamed file. Try to undo the rename, since
 		// nobody would look for the log under the backup name.
 		err = errors.Join(err, os.Rename(backup, s.name))
 	}
-	s.limit = s.size + s.opts.SizeLimit
-	s.notice(levelError, "Unable to rotate log file: %v\r", err)
+	s.rotateAt = s.size + s.opts.SizeLimit
+	s.writeOwnLine(levelError, "Unable to rotate log file: %v\r", err)
 }
 
 // moveTo renames the open log file to backup. It fails if s.name no longer refers to the open file, which happens
 // when somebody moves the log away and puts another file in its place.
-func (s *fileStream) moveTo(backup string) error {
+func (s *rotatingFile) moveTo(backup string) error {
 	current, err := s.file.Stat()
 	if err != nil {
 		return err
@@ -163,23 +163,23 @@ func (s *fileStream) moveTo(backup string) error {
 	return os.Rename(s.name, backup)
 }
 
-// notice writes a line about the log file itself.
-func (s *fileStream) notice(lv level, format string, v ...any) {
+// writeOwnLine writes a line about the log file itself.
+func (s *rotatingFile) writeOwnLine(lv level, format string, v ...any) {
 	n, err := s.file.Write(s.opts.appendLine(nil, time.Now(), lv, format, v))
 	if err == nil {
 		s.size += int64(n)
 	}
 }
 
-// removeOld removes the oldest backups beyond MaxFiles.
-func (s *fileStream) removeOld() {
+// removeOldBackups removes the oldest backups beyond MaxFiles.
+func (s *rotatingFile) removeOldBackups() {
 	if s.opts.MaxFiles <= 0 {
 		return
 	}
 	backups := s.backups()
 	for len(backups) > s.opts.MaxFiles-1 {
 		if err := os.Remove(backups[0]); err != nil {
-			s.notice(levelError, "Unable to remove log file: %v\r", err)
+			s.writeOwnLine(levelError, "Unable to remove log file: %v\r", err)
 		}
 		backups = backups[1:]
 	}
@@ -187,7 +187,7 @@ func (s *fileStream) removeOld() {
 
 // backups lists the rotated files, oldest first. It includes only names that end in a timestamp, so that unrelated
 // files in the log's directory are never removed.
-func (s *fileStream) backups() []string {
+func (s *rotatingFile) backups() []string {
 	dir, base := filepath.Split(s.name)
 	if dir == "" {
 		dir = "."

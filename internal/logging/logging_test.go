@@ -250,7 +250,7 @@ func TestFileIsNoTerminal(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if Terminal(f) {
+	if IsTerminal(f) {
 		t.Error("a file counts as a terminal")
 	}
 }

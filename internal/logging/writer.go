@@ -29,13 +29,13 @@ func NewWriter(w io.Writer, format Format) *Writer {
 
 // NewStderr returns a Writer to standard error. It uses colours only if standard error is a terminal. [C-14]
 func NewStderr(format Format) *Writer {
-	format.Colour = Terminal(os.Stderr)
+	format.Colour = IsTerminal(os.Stderr)
 	return NewWriter(os.Stderr, format)
 }
 
-// Terminal reports whether f is a character device. That is either a terminal or a device such as /dev/null, where
+// IsTerminal reports whether f is a character device. That is either a terminal or a device such as /dev/null, where
 // colour codes do no harm.
-func Terminal(f *os.File) bool {
+func IsTerminal(f *os.File) bool {
 	info, err := f.Stat()
 	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }

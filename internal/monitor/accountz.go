@@ -64,7 +64,7 @@ func (m *Monitor) AccountDetail(account string) (*AccountDetail, error) {
 	clients, leafs := acc.ConnCount()
 	st, token := acc.Index().Stats(), describeToken(m.Token(acc.Name()))
 	return &AccountDetail{
-		Name: acc.Name(), Updated: m.Loaded().UTC(), IsSystem: acc == m.System(), Complete: true, JetStream: m.hasStreams(acc.Name()),
+		Name: acc.Name(), Updated: m.Loaded().UTC(), IsSystem: acc == m.System(), Complete: true, JetStream: m.hasJetStream(acc.Name()),
 		Clients: clients, Leafs: leafs, Subs: uint32(acc.SubscriptionCount()), NameTag: acc.DisplayName(),
 		Mappings: mappingsInfo(acc), Exports: exportsInfo(acc), Imports: importsInfo(acc),
 		AccountToken: token, Expired: token.expired(),
@@ -75,8 +75,8 @@ func (m *Monitor) AccountDetail(account string) (*AccountDetail, error) {
 	}, nil
 }
 
-// hasStreams reports whether an account has JetStream.
-func (m *Monitor) hasStreams(account string) bool {
+// hasJetStream reports whether an account has JetStream.
+func (m *Monitor) hasJetStream(account string) bool {
 	st := m.Streams()
 	return st != nil && len(st.Jsz(api.JszOptions{Account: account}).Details) > 0
 }
@@ -121,13 +121,13 @@ type Accstatz struct {
 
 // Accstatz returns the statistics of the named accounts, or of all accounts if names is empty. Accounts without
 // connections are included only if includeUnused is true.
-func (m *Monitor) Accstatz(names []string, unused bool) *Accstatz {
+func (m *Monitor) Accstatz(names []string, includeUnused bool) *Accstatz {
 	z := &Accstatz{ID: m.Info().ServerID, Now: time.Now().UTC(), Accounts: []*AccountStat{}}
 	for acc := range m.Broker.Accounts() {
 		if len(names) > 0 && !slices.Contains(names, acc.Name()) {
 			continue
 		}
-		if s := StatOf(acc); unused || s.TotalConns > 0 {
+		if s := AccountStatOf(acc); includeUnused || s.TotalConns > 0 {
 			s.Dropped = m.countDropped(acc)
 			z.Accounts = append(z.Accounts, s)
 		}
@@ -141,9 +141,9 @@ func (m *Monitor) Accstatz(names []string, unused bool) *Accstatz {
 	return z
 }
 
-// StatOf returns the statistics of an account. Directions are from the server's point of view: messages that clients
+// AccountStatOf returns the statistics of an account. Directions are from the server's point of view: messages that clients
 // publish count as Received.
-func StatOf(acc *core.Account) *AccountStat {
+func AccountStatOf(acc *core.Account) *AccountStat {
 	conns, leafs := acc.ConnCount()
 	st := &AccountStat{
 		Account: acc.Name(), Name: acc.DisplayName(), Conns: conns, Leafs: leafs, TotalConns: conns + leafs, NumSubs: uint32(acc.SubscriptionCount()),

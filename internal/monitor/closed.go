@@ -7,9 +7,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// closedSubs is the maximum number of subscriptions recorded for a closed connection. It bounds the memory used by
+// maxClosedConnSubs is the maximum number of subscriptions recorded for a closed connection. It bounds the memory used by
 // the list of closed connections.
-const closedSubs = 20
+const maxClosedConnSubs = 20
 
 // closedList is a ring buffer of the most recently closed connections. [M-4]
 type closedList struct {
@@ -22,16 +22,16 @@ type closedList struct {
 func newClosedList() *closedList { return new(closedList) }
 
 // add records a closed connection. If the list already has maxLen entries, the oldest entry is overwritten.
-func (l *closedList) add(c *connEntry, reason protocol.CloseReason, most int) {
+func (l *closedList) add(c *connEntry, reason protocol.CloseReason, maxLen int) {
 	now := time.Now()
 	c.Stop, c.Reason = &now, reason.String()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.total++
-	if most <= 0 {
+	if maxLen <= 0 {
 		return
 	}
-	if len(l.ring) < most {
+	if len(l.ring) < maxLen {
 		l.ring = append(l.ring, c)
 		return
 	}

@@ -78,9 +78,9 @@ type SubDetail struct {
 	Cid        uint64 `json:"cid"`
 }
 
-// figuresOf returns an entry with only the fields needed to filter and sort connections. The remaining fields are
+// newConnEntry returns an entry with only the fields needed to filter and sort connections. The remaining fields are
 // more expensive, so they are filled in later, and only for the connections that appear in the response.
-func figuresOf(c *core.Conn) connEntry {
+func newConnEntry(c *core.Conn) connEntry {
 	f := c.Stats()
 	ci := connEntry{rtt: c.RTT(), conn: c, ConnInfo: ConnInfo{
 		Cid: c.ID(), Start: c.Start(), LastActivity: f.LastActivity,
@@ -96,12 +96,12 @@ func figuresOf(c *core.Conn) connEntry {
 	return ci
 }
 
-// describe fills in the fields that are not needed for filtering and sorting, and clears ci.conn. If subs is true, it
+// fillDetails fills in the fields that are not needed for filtering and sorting, and clears ci.conn. If subs is true, it
 // also lists the connection's subscriptions.
-func (ci *connEntry) describe(now time.Time, subs bool) {
+func (ci *connEntry) fillDetails(now time.Time, subs bool) {
 	c := ci.conn
 	ci.conn = nil
-	ci.Kind, ci.Name, ci.Uptime, ci.Idle = c.Kind().String(), c.Name(), uptime(now.Sub(ci.Start)), uptime(now.Sub(ci.LastActivity))
+	ci.Kind, ci.Name, ci.Uptime, ci.Idle = c.Kind().String(), c.Name(), formatUptime(now.Sub(ci.Start)), formatUptime(now.Sub(ci.LastActivity))
 	if c.Kind().IsClient() {
 		ci.Type = c.ClientType()
 	}
@@ -120,7 +120,7 @@ func (ci *connEntry) describe(now time.Time, subs bool) {
 		}
 	}
 	ci.TLSFirst = c.TLSFirst()
-	if tc, ok := netx.TLS(c.Transport()); ok {
+	if tc, ok := netx.FindTLSConn(c.Transport()); ok {
 		describeTLS(&ci.ConnInfo, tc.ConnectionState())
 	}
 	if !subs {

@@ -51,7 +51,7 @@ type Connz struct {
 
 // Connz lists the connections that o selects. It returns an error if the options are invalid.
 func (m *Monitor) Connz(o ConnzOptions) (*Connz, error) {
-	less, err := connOrder(o.Sort, o.State)
+	less, err := connComparator(o.Sort, o.State)
 	if err != nil {
 		return nil, err
 	}
@@ -64,12 +64,12 @@ func (m *Monitor) Connz(o ConnzOptions) (*Connz, error) {
 	o.Offset = max(o.Offset, 0)
 	now := time.Now().UTC()
 	z := &Connz{ID: m.Info().ServerID, Now: now, Offset: o.Offset, Limit: o.Limit, Conns: []*ConnInfo{}}
-	list := newShortlist(o.Offset+o.Limit, func(a, b *connEntry) int { return cmp.Or(less(a, b), cmp.Compare(a.Cid, b.Cid)) })
+	list := newTopConns(o.Offset+o.Limit, func(a, b *connEntry) int { return cmp.Or(less(a, b), cmp.Compare(a.Cid, b.Cid)) })
 	if o.State != StateClosed {
 		var ci connEntry
 		m.Broker.Conns(func(c *core.Conn) bool {
-			if _, closed := c.Closed(); !closed && listed(c.Kind()) {
-				if ci = figuresOf(c); o.wants(&ci) {
+			if _, closed := c.Closed(); !closed && isListedInConnz(c.Kind()) {
+				if ci = newConnEntry(c); o.matches(&ci) {
 					list.add(&ci)
 					if o.Sort == "rtt" {
 						measureRTT(c)
@@ -81,30 +81,30 @@ func (m *Monitor) Connz(o ConnzOptions) (*Connz, error) {
 	}
 	if o.State != StateOpen {
 		for _, ci := range m.closed.all() {
-			if o.wants(ci) {
+			if o.matches(ci) {
 				list.add(ci)
 			}
 		}
 	}
-	for _, c := range list.from(o.Offset) {
+	for _, c := range list.sortedFrom(o.Offset) {
 		if c.conn != nil {
-			c.describe(now, o.Subs || o.SubsDetail)
+			c.fillDetails(now, o.Subs || o.SubsDetail)
 		}
-		o.trim(c)
+		o.clearUnrequested(c)
 		z.Conns = append(z.Conns, &c.ConnInfo)
 	}
 	z.Total, z.NumConns = list.total, len(z.Conns)
 	return z, nil
 }
 
-// listed reports whether /connz lists connections of kind k. It lists clients and also leafnodes, because tools count
+// isListedInConnz reports whether /connz lists connections of kind k. It lists clients and also leafnodes, because tools count
 // leafnodes among the connections of an account.
-func listed(k core.Kind) bool {
+func isListedInConnz(k core.Kind) bool {
 	return k.IsClient() || k.IsLeafnode()
 }
 
-// wants reports whether the options select a connection.
-func (o *ConnzOptions) wants(c *connEntry) bool {
+// matches reports whether the options select a connection.
+func (o *ConnzOptions) matches(c *connEntry) bool {
 	switch {
 	case o.CID != 0 && c.Cid != o.CID,
 		o.User != "" && c.AuthorizedUser != o.User,
@@ -121,8 +121,8 @@ func (o *ConnzOptions) wants(c *connEntry) bool {
 	return slices.ContainsFunc(c.SubsDetail, func(s SubDetail) bool { return subject.Overlaps(s.Subject, o.Subject) })
 }
 
-// trim clears the fields of c that the options do not request.
-func (o *ConnzOptions) trim(c *connEntry) {
+// clearUnrequested clears the fields of c that the options do not request.
+func (o *ConnzOptions) clearUnrequested(c *connEntry) {
 	if o.Subs && !o.SubsDetail {
 		for _, s := range c.SubsDetail {
 			c.Subs = append(c.Subs, s.Subject)
@@ -139,8 +139,8 @@ func (o *ConnzOptions) trim(c *connEntry) {
 	}
 }
 
-// connOrder returns the comparison function for the "sort" option of /connz.
-func connOrder(by string, state int) (func(a, b *connEntry) int, error) {
+// connComparator returns the comparison function for the "sort" option of /connz.
+func connComparator(by string, state int) (func(a, b *connEntry) int, error) {
 	desc := func(f func(c *connEntry) int64) func(a, b *connEntry) int {
 		return func(a, b *connEntry) int { return cmp.Compare(f(b), f(a)) }
 	}

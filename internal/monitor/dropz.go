@@ -60,10 +60,10 @@ func (m *Monitor) countDropped(acc *core.Account) map[string]int64 {
 	}
 	counts := make(map[string]int64)
 	if l != nil {
-		l.AddTo(counts)
+		l.AddCountsTo(counts)
 	}
 	if system {
-		m.Broker.Drops().AddTo(counts)
+		m.Broker.Drops().AddCountsTo(counts)
 	}
 	return counts
 }

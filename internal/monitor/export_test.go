@@ -1,4 +1,4 @@
 package monitor
 
 // Uptime is uptime, for tests.
-var Uptime = uptime
+var Uptime = formatUptime

@@ -21,9 +21,9 @@ type GatewayLink struct {
 	Configured bool
 	// Accounts returns, per account, the interest that was received from the remote cluster or sent to it.
 	Accounts func() []*AccountGatewayz
-	// Held calls f for each subject in which the remote cluster has announced interest. It is nil for inbound
+	// EachInterest calls f for each subject in which the remote cluster has announced interest. It is nil for inbound
 	// connections.
-	Held func(f func(account, subject, queue string))
+	EachInterest func(f func(account, subject, queue string))
 }
 
 // GatewayOptsVarz is the part of /varz about gateways.
@@ -92,11 +92,13 @@ type GatewayzOptions struct {
 	AccountSubscriptionsDetail bool   `json:"subscriptions_detail"`
 }
 
-// shows reports whether the options select a cluster.
-func (o *GatewayzOptions) shows(cluster string) bool { return o.Name == "" || o.Name == cluster }
+// selectsCluster reports whether the options select a cluster.
+func (o *GatewayzOptions) selectsCluster(cluster string) bool {
+	return o.Name == "" || o.Name == cluster
+}
 
-// chosen returns the accounts that the options select.
-func (o *GatewayzOptions) chosen(all []*AccountGatewayz) []*AccountGatewayz {
+// selectAccounts returns the accounts that the options select.
+func (o *GatewayzOptions) selectAccounts(all []*AccountGatewayz) []*AccountGatewayz {
 	switch {
 	case o.AccountName != "":
 		return slices.DeleteFunc(all, func(a *AccountGatewayz) bool { return a.Name != o.AccountName })
@@ -118,12 +120,12 @@ func (m *Monitor) Gatewayz(o GatewayzOptions) *Gatewayz {
 	}
 	z.Name, z.Host, z.Port = s.Info.Name, s.Info.Host, s.Info.Port
 	for _, l := range s.Outbound {
-		if o.shows(l.Name) {
+		if o.selectsCluster(l.Name) {
 			z.OutboundGateways[l.Name] = m.describeGateway(&l, &o)
 		}
 	}
 	for _, l := range s.Inbound {
-		if o.shows(l.Name) {
+		if o.selectsCluster(l.Name) {
 			z.InboundGateways[l.Name] = append(z.InboundGateways[l.Name], m.describeGateway(&l, &o))
 		}
 	}
@@ -133,10 +135,10 @@ func (m *Monitor) Gatewayz(o GatewayzOptions) *Gatewayz {
 // listInterest adds to each element of accounts the subjects that the remote cluster is interested in, if the options
 // request subscriptions.
 func (l *GatewayLink) listInterest(accounts []*AccountGatewayz, o *GatewayzOptions) {
-	if l.Held == nil || !o.AccountSubscriptions && !o.AccountSubscriptionsDetail {
+	if l.EachInterest == nil || !o.AccountSubscriptions && !o.AccountSubscriptionsDetail {
 		return
 	}
-	l.Held(func(account, subject, queue string) {
+	l.EachInterest(func(account, subject, queue string) {
 		i := slices.IndexFunc(accounts, func(a *AccountGatewayz) bool { return a.Name == account })
 		switch {
 		case i < 0:
@@ -154,7 +156,7 @@ func (m *Monitor) describeGateway(l *GatewayLink, o *GatewayzOptions) *RemoteGat
 	for _, a := range accounts {
 		r.NumSubs += a.TotalSubscriptions
 	}
-	accounts = o.chosen(accounts)
+	accounts = o.selectAccounts(accounts)
 	for i := range accounts {
 		accounts[i].InterestOnlyThreshold = interestOnlyThreshold
 	}

@@ -39,36 +39,36 @@ type HealthzOptions struct {
 	Details       bool   `json:"details,omitempty"`
 }
 
-// notAccepting is the problem reported while the server does not accept client connections. The text is the same as
+// notAcceptingProblem is the problem reported while the server does not accept client connections. The text is the same as
 // in nats-server.
-var notAccepting = HealthzError{Type: "CONNECTION", Error: "failed to be ready for connections after 1ms: server"}
+var notAcceptingProblem = HealthzError{Type: "CONNECTION", Error: "failed to be ready for connections after 1ms: server"}
 
 // Healthz returns the health of the server and the corresponding HTTP status code.
 func (m *Monitor) Healthz(o HealthzOptions) (*HealthStatus, int) {
 	switch {
 	case o.Account == "" && (o.Stream != "" || o.Consumer != ""):
-		return unhealthy(o, http.StatusBadRequest, "error", HealthzError{Type: "BAD_REQUEST", Error: `"account" must not be empty when checking stream health`})
+		return unhealthyResponse(o, http.StatusBadRequest, "error", HealthzError{Type: "BAD_REQUEST", Error: `"account" must not be empty when checking stream health`})
 	case o.Stream == "" && o.Consumer != "":
-		return unhealthy(o, http.StatusBadRequest, "error", HealthzError{Type: "BAD_REQUEST", Error: `"stream" must not be empty when checking consumer health`})
+		return unhealthyResponse(o, http.StatusBadRequest, "error", HealthzError{Type: "BAD_REQUEST", Error: `"stream" must not be empty when checking consumer health`})
 	// Report lame duck mode as unhealthy, so that load balancers stop sending clients here. [C-16]
 	case m.LameDuck != nil && m.LameDuck():
-		return unhealthy(o, http.StatusInternalServerError, "error", notAccepting)
+		return unhealthyResponse(o, http.StatusInternalServerError, "error", notAcceptingProblem)
 	case !m.Ready():
 		// The server may be unready because of a JetStream problem. That is no reason to restart the process, so a
 		// js-enabled-only probe still succeeds.
-		if h, code := m.streamHealth(HealthzOptions{Details: o.Details}); code != http.StatusOK {
+		if h, code := m.jetStreamHealth(HealthzOptions{Details: o.Details}); code != http.StatusOK {
 			if o.JSEnabledOnly {
 				return &HealthStatus{Status: "ok"}, http.StatusOK
 			}
 			return h, code
 		}
-		return unhealthy(o, http.StatusInternalServerError, "error", notAccepting)
+		return unhealthyResponse(o, http.StatusInternalServerError, "error", notAcceptingProblem)
 	}
-	return m.streamHealth(o)
+	return m.jetStreamHealth(o)
 }
 
-// streamHealth returns the health of JetStream and the corresponding HTTP status code. [J-57]
-func (m *Monitor) streamHealth(o HealthzOptions) (*HealthStatus, int) {
+// jetStreamHealth returns the health of JetStream and the corresponding HTTP status code. [J-57]
+func (m *Monitor) jetStreamHealth(o HealthzOptions) (*HealthStatus, int) {
 	well := &HealthStatus{Status: "ok"}
 	st := m.Streams()
 	if st == nil || o.JSEnabledOnly || o.JSServerOnly {
@@ -102,9 +102,9 @@ func (m *Monitor) streamHealth(o HealthzOptions) (*HealthStatus, int) {
 	return h, code
 }
 
-// unhealthy returns the response for problem e: an entry in Errors if the request asks for details, and only the
+// unhealthyResponse returns the response for problem e: an entry in Errors if the request asks for details, and only the
 // error text otherwise.
-func unhealthy(o HealthzOptions, code int, status string, e HealthzError) (*HealthStatus, int) {
+func unhealthyResponse(o HealthzOptions, code int, status string, e HealthzError) (*HealthStatus, int) {
 	if o.Details {
 		return &HealthStatus{Status: "error", Errors: []HealthzError{e}}, code
 	}

@@ -12,41 +12,41 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// page produces one monitoring page. It returns the value to encode as JSON and the HTTP status. A status of 0 means
+// pageFunc produces one monitoring page. It returns the value to encode as JSON and the HTTP status. A status of 0 means
 // 200, or 400 if the error is not nil.
-type page func(q *query) (any, int, error)
+type pageFunc func(q *queryParser) (any, int, error)
 
 // Handler returns the HTTP handler that serves the monitoring pages under the path prefix base. [M-2]
 func (m *Monitor) Handler(base string) http.Handler {
-	pages := map[string]page{
-		"/varz": func(*query) (any, int, error) { return m.Varz(), 0, nil },
-		"/connz": func(q *query) (any, int, error) {
-			z, err := m.Connz(q.connz())
+	pages := map[string]pageFunc{
+		"/varz": func(*queryParser) (any, int, error) { return m.Varz(), 0, nil },
+		"/connz": func(q *queryParser) (any, int, error) {
+			z, err := m.Connz(q.connzOptions())
 			return z, 0, q.firstError(err)
 		},
 		"/subsz":          m.subszPage,
 		"/subscriptionsz": m.subszPage,
 		"/accountz":       m.accountzPage,
-		"/accstatz":       func(q *query) (any, int, error) { return m.Accstatz(nil, q.bool("unused")), 0, q.firstError(nil) },
-		"/dropz":          func(q *query) (any, int, error) { return m.Dropz(DropzOptions{Account: q.text("acc")}), 0, nil },
-		"/routez":         func(q *query) (any, int, error) { return m.Routez(q.link()), 0, q.firstError(nil) },
-		"/gatewayz":       func(q *query) (any, int, error) { return m.Gatewayz(q.gatewayz()), 0, q.firstError(nil) },
-		"/leafz":          func(q *query) (any, int, error) { return m.Leafz(q.link()), 0, q.firstError(nil) },
-		"/jsz":            func(q *query) (any, int, error) { return m.jszPage(q) },
-		"/ipqueuesz":      func(*query) (any, int, error) { return struct{}{}, 0, nil },
+		"/accstatz":       func(q *queryParser) (any, int, error) { return m.Accstatz(nil, q.bool("unused")), 0, q.firstError(nil) },
+		"/dropz":          func(q *queryParser) (any, int, error) { return m.Dropz(DropzOptions{Account: q.text("acc")}), 0, nil },
+		"/routez":         func(q *queryParser) (any, int, error) { return m.Routez(q.linkOptions()), 0, q.firstError(nil) },
+		"/gatewayz":       func(q *queryParser) (any, int, error) { return m.Gatewayz(q.gatewayzOptions()), 0, q.firstError(nil) },
+		"/leafz":          func(q *queryParser) (any, int, error) { return m.Leafz(q.linkOptions()), 0, q.firstError(nil) },
+		"/jsz":            func(q *queryParser) (any, int, error) { return m.jszPage(q) },
+		"/ipqueuesz":      func(*queryParser) (any, int, error) { return struct{}{}, 0, nil },
 		"/raftz":          m.raftzPage,
 		"/healthz":        m.healthzPage,
 	}
 	base = strings.Trim(base, "/")
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer m.recoverRequest(w, r)
-		path, ok := below(base, r.URL.Path)
+		path, ok := cutBasePath(base, r.URL.Path)
 		if !ok {
 			http.NotFound(w, r)
 			return
 		}
 		m.mu.Lock()
-		further := m.further[path]
+		further := m.extraPages[path]
 		m.mu.Unlock()
 		switch p, known := pages[path]; {
 		case known:
@@ -78,9 +78,9 @@ func (m *Monitor) recoverRequest(w http.ResponseWriter, r *http.Request) {
 	http.Error(w, core.ErrInternal.Error(), http.StatusInternalServerError)
 }
 
-// below removes the prefix base from path and reports whether path is under base. base must not begin or end with a
+// cutBasePath removes the prefix base from path and reports whether path is under base. base must not begin or end with a
 // slash. The result begins with a slash.
-func below(base, path string) (string, bool) {
+func cutBasePath(base, path string) (string, bool) {
 	rest, ok := strings.CutPrefix(strings.TrimPrefix(path, "/"), base)
 	if !ok || base != "" && rest != "" && rest[0] != '/' {
 		return "", false
@@ -88,19 +88,19 @@ func below(base, path string) (string, bool) {
 	return "/" + strings.TrimPrefix(rest, "/"), true
 }
 
-func (m *Monitor) subszPage(q *query) (any, int, error) {
+func (m *Monitor) subszPage(q *queryParser) (any, int, error) {
 	z, err := m.Subsz(SubszOptions{
 		Subscriptions: q.bool("subs"), Offset: q.int("offset"), Limit: q.int("limit"), Account: q.text("acc"), Test: q.text("test"),
 	})
 	return z, 0, q.firstError(err)
 }
 
-func (m *Monitor) accountzPage(q *query) (any, int, error) {
+func (m *Monitor) accountzPage(q *queryParser) (any, int, error) {
 	z, err := m.Accountz(q.text("acc"))
 	return z, 0, q.firstError(err)
 }
 
-func (m *Monitor) healthzPage(q *query) (any, int, error) {
+func (m *Monitor) healthzPage(q *queryParser) (any, int, error) {
 	o := HealthzOptions{
 		JSEnabled: q.bool("js-enabled"), JSEnabledOnly: q.bool("js-enabled-only"), JSServerOnly: q.bool("js-server-only"),
 		JSMetaOnly: q.bool("js-meta-only"), Account: q.text("account"), Stream: q.text("stream"),
@@ -114,8 +114,8 @@ func (m *Monitor) healthzPage(q *query) (any, int, error) {
 }
 
 // writePage writes a page as the response.
-func (m *Monitor) writePage(w http.ResponseWriter, r *http.Request, p page, compact bool) {
-	body, code, err := p(&query{values: r.URL.Query()})
+func (m *Monitor) writePage(w http.ResponseWriter, r *http.Request, p pageFunc, compact bool) {
+	body, code, err := p(&queryParser{values: r.URL.Query()})
 	if err != nil {
 		w.WriteHeader(cmp.Or(code, http.StatusBadRequest))
 		fmt.Fprint(w, err)
@@ -139,34 +139,34 @@ func (m *Monitor) writePage(w http.ResponseWriter, r *http.Request, p page, comp
 	w.Write(text) //nolint:errcheck // the requester has gone
 }
 
-// query parses the parameters of a URL query and records the first parse error.
-type query struct {
+// queryParser parses the parameters of a URL query and records the first parse error.
+type queryParser struct {
 	values map[string][]string
 	err    error
 }
 
 // firstError returns the first error from parsing the parameters, or err if all parameters were valid.
-func (q *query) firstError(err error) error {
+func (q *queryParser) firstError(err error) error {
 	if q.err != nil {
 		return q.err
 	}
 	return err
 }
 
-func (q *query) text(name string) string {
+func (q *queryParser) text(name string) string {
 	if v := q.values[name]; len(v) > 0 {
 		return v[0]
 	}
 	return ""
 }
 
-func (q *query) fail(kind, name string, err error) {
+func (q *queryParser) fail(kind, name string, err error) {
 	if err != nil && q.err == nil {
 		q.err = fmt.Errorf("Error decoding %s for '%s': %w", kind, name, err)
 	}
 }
 
-func (q *query) bool(name string) bool {
+func (q *queryParser) bool(name string) bool {
 	s := q.text(name)
 	if s == "" {
 		return false
@@ -176,7 +176,7 @@ func (q *query) bool(name string) bool {
 	return v
 }
 
-func (q *query) int(name string) int {
+func (q *queryParser) int(name string) int {
 	s := q.text(name)
 	if s == "" {
 		return 0
@@ -186,7 +186,7 @@ func (q *query) int(name string) int {
 	return v
 }
 
-func (q *query) uint64(name string) uint64 {
+func (q *queryParser) uint64(name string) uint64 {
 	s := q.text(name)
 	if s == "" {
 		return 0
@@ -196,35 +196,35 @@ func (q *query) uint64(name string) uint64 {
 	return v
 }
 
-// link reads the parameters of /routez and /leafz.
-func (q *query) link() LinkOptions {
-	subs, detail := q.subs()
+// linkOptions reads the parameters of /routez and /leafz.
+func (q *queryParser) linkOptions() LinkOptions {
+	subs, detail := q.subsOption()
 	return LinkOptions{Account: q.text("acc"), Subs: subs, SubsDetail: detail}
 }
 
-// subs parses the "subs" parameter, which requests either a plain list of subscriptions or a detailed one.
-func (q *query) subs() (list, detail bool) {
+// subsOption parses the "subs" parameter, which requests either a plain list of subscriptions or a detailed one.
+func (q *queryParser) subsOption() (list, detail bool) {
 	if strings.EqualFold(q.text("subs"), "detail") {
 		return false, true
 	}
 	return q.bool("subs"), false
 }
 
-// gatewayz reads the parameters of /gatewayz.
-func (q *query) gatewayz() GatewayzOptions {
-	o := q.link()
+// gatewayzOptions reads the parameters of /gatewayz.
+func (q *queryParser) gatewayzOptions() GatewayzOptions {
+	o := q.linkOptions()
 	return GatewayzOptions{
 		Name: q.text("gw_name"), Accounts: q.bool("accs"), AccountName: q.text("acc_name"), AccountSubscriptions: o.Subs, AccountSubscriptionsDetail: o.SubsDetail,
 	}
 }
 
-// connz reads the parameters of /connz.
-func (q *query) connz() ConnzOptions {
+// connzOptions reads the parameters of /connz.
+func (q *queryParser) connzOptions() ConnzOptions {
 	o := ConnzOptions{
 		Sort: q.text("sort"), Auth: q.bool("auth"), Offset: q.int("offset"), Limit: q.int("limit"), CID: q.uint64("cid"),
 		MQTTClient: q.text("mqtt_client"), User: q.text("user"), Account: q.text("acc"),
 	}
-	o.Subs, o.SubsDetail = q.subs()
+	o.Subs, o.SubsDetail = q.subsOption()
 	switch s := q.text("state"); strings.ToLower(s) {
 	case "", "open":
 	case "closed":

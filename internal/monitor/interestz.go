@@ -87,20 +87,20 @@ func (d InterestDifference) String() string {
 	return fmt.Sprintf("%s: %s wants %q in account %s %d times, %s knows of %d", d.Type, d.Wants, d.Subject, d.Account, d.Told, d.Knows, d.Held)
 }
 
-// end identifies one end of a link: the kind of link, the server that reports it, and that server's peer.
-type end struct{ kind, server, peer string }
+// linkEnd identifies one end of a link: the kind of link, the server that reports it, and that server's peer.
+type linkEnd struct{ kind, server, peer string }
 
 // CompareInterest compares the interest pages of several servers. It returns the differences, in a stable order, and
 // the number of links compared. A link is compared only if the servers at both ends are in the list.
 func CompareInterest(servers []*Interestz) (all []InterestDifference, compared int) {
-	told, held := make(map[end]InterestSet), make(map[end]InterestSet)
+	told, held := make(map[linkEnd]InterestSet), make(map[linkEnd]InterestSet)
 	answered := make(map[string]bool)
 	for _, z := range servers {
 		answered[z.Name] = true
 		for _, l := range z.Links {
-			e := end{l.Type, z.Name, l.Peer}
-			merge(told, e, l.Told)
-			merge(held, e, l.Held)
+			e := linkEnd{l.Type, z.Name, l.Peer}
+			mergeInterest(told, e, l.Told)
+			mergeInterest(held, e, l.Held)
 		}
 	}
 	for e, t := range told {
@@ -108,15 +108,15 @@ func CompareInterest(servers []*Interestz) (all []InterestDifference, compared i
 			continue
 		}
 		compared++
-		h, linked := held[end{e.kind, e.peer, e.server}]
+		h, linked := held[linkEnd{e.kind, e.peer, e.server}]
 		if !linked {
 			all = append(all, InterestDifference{Type: e.kind, Wants: e.server, Knows: e.peer, Missing: true})
 			continue
 		}
-		all = append(all, differences(e, t, h)...)
+		all = append(all, diffInterest(e, t, h)...)
 	}
 	for e := range held {
-		if _, linked := told[end{e.kind, e.peer, e.server}]; answered[e.peer] && !linked {
+		if _, linked := told[linkEnd{e.kind, e.peer, e.server}]; answered[e.peer] && !linked {
 			all = append(all, InterestDifference{Type: e.kind, Wants: e.server, Knows: e.peer, Missing: true})
 		}
 	}
@@ -127,9 +127,9 @@ func CompareInterest(servers []*Interestz) (all []InterestDifference, compared i
 	return slices.Compact(all), compared
 }
 
-// merge adds the interest s to into[e]. Two servers can have several links between them, because leafnodes use one
+// mergeInterest adds the interest s to into[e]. Two servers can have several links between them, because leafnodes use one
 // connection per account.
-func merge(into map[end]InterestSet, e end, s InterestSet) {
+func mergeInterest(into map[linkEnd]InterestSet, e linkEnd, s InterestSet) {
 	if s == nil {
 		return
 	}
@@ -144,8 +144,8 @@ func merge(into map[end]InterestSet, e end, s InterestSet) {
 	}
 }
 
-// differences compares what one server has announced with what the other one has recorded.
-func differences(e end, told, held InterestSet) (list []InterestDifference) {
+// diffInterest compares what one server has announced with what the other one has recorded.
+func diffInterest(e linkEnd, told, held InterestSet) (list []InterestDifference) {
 	accounts := maps.Clone(told)
 	maps.Copy(accounts, held)
 	for account := range accounts {

@@ -24,15 +24,15 @@ func (m *Monitor) Jsz(o api.JszOptions) *api.Jsz {
 	p := &api.Jsz{Disabled: true}
 	if st := m.Streams(); st != nil {
 		p = st.Jsz(o)
-		m.showSync(&p.Config)
+		m.setSyncAlways(&p.Config)
 	}
 	p.ID, p.Now = m.Info().ServerID, time.Now().UTC()
 	return p
 }
 
-// showSync sets sync_always in c only if that option is configured, as tools expect. A sync_interval of 0 has the
+// setSyncAlways sets sync_always in c only if that option is configured, as tools expect. A sync_interval of 0 has the
 // same effect, but is not shown as sync_always.
-func (m *Monitor) showSync(c *api.ServerConfig) { c.SyncAlways = m.Options().SyncAlways }
+func (m *Monitor) setSyncAlways(c *api.ServerConfig) { c.SyncAlways = m.Options().SyncAlways }
 
 // AccountJsz describes the streams of one account. [M-11]
 func (m *Monitor) AccountJsz(account string, o api.JszOptions) (*api.AccountDetail, error) {
@@ -48,8 +48,8 @@ func (m *Monitor) AccountJsz(account string, o api.JszOptions) (*api.AccountDeta
 
 var errNotLeader = errors.New("filtered response: not leader")
 
-func (m *Monitor) jszPage(q *query) (any, int, error) {
-	o := q.jsz()
+func (m *Monitor) jszPage(q *queryParser) (any, int, error) {
+	o := q.jszOptions()
 	p := m.Jsz(o)
 	if o.LeaderOnly && !p.Leads(m.Broker.Server().Name) {
 		return nil, 0, errNotLeader
@@ -57,8 +57,8 @@ func (m *Monitor) jszPage(q *query) (any, int, error) {
 	return p, 0, q.firstError(nil)
 }
 
-// jsz reads the parameters of /jsz.
-func (q *query) jsz() api.JszOptions {
+// jszOptions reads the parameters of /jsz.
+func (q *queryParser) jszOptions() api.JszOptions {
 	return api.JszOptions{
 		Account: q.text("acc"), Accounts: q.bool("accounts"), Streams: q.bool("streams"), Consumers: q.bool("consumers"),
 		DirectConsumers: q.bool("direct-consumers"), Config: q.bool("config"), Raft: q.bool("raft"), LeaderOnly: q.bool("leader-only"), StreamLeaderOnly: q.bool("stream-leader-only"), Offset: q.int("offset"), Limit: q.int("limit"),

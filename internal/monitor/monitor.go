@@ -61,12 +61,12 @@ type Source struct {
 // connections.
 type Monitor struct {
 	Source
-	closed  *closedList
-	ever    atomic.Uint64 // client connections accepted since startup
-	cpu     cpuMeter
-	mu      sync.Mutex // guards the fields below
-	reqs    map[string]uint64
-	further map[string]http.Handler
+	closed         *closedList
+	totalClients   atomic.Uint64 // client connections accepted since startup
+	cpu            cpuMeter
+	mu             sync.Mutex // guards the fields below
+	requestsByPath map[string]uint64
+	extraPages     map[string]http.Handler
 }
 
 // New returns a Monitor that reads its data from src. If the server has no routes, gateways or leafnodes, the
@@ -90,7 +90,7 @@ func New(src Source) *Monitor {
 	if src.Cluster == nil {
 		src.Cluster = func() *ClusterState { return nil }
 	}
-	return &Monitor{Source: src, closed: newClosedList(), reqs: make(map[string]uint64), further: make(map[string]http.Handler)}
+	return &Monitor{Source: src, closed: newClosedList(), requestsByPath: make(map[string]uint64), extraPages: make(map[string]http.Handler)}
 }
 
 // Opened implements core.Events. It does nothing, because Accepted counts the connections.
@@ -104,36 +104,36 @@ func (m *Monitor) Closed(c *core.Conn, reason protocol.CloseReason) {
 	if !c.Kind().IsClient() && !c.Kind().IsLeafnode() {
 		return
 	}
-	was := figuresOf(c)
-	was.describe(time.Now(), true)
-	if len(was.SubsDetail) > closedSubs {
-		was.SubsDetail = slices.Clone(was.SubsDetail[:closedSubs])
+	was := newConnEntry(c)
+	was.fillDetails(time.Now(), true)
+	if len(was.SubsDetail) > maxClosedConnSubs {
+		was.SubsDetail = slices.Clone(was.SubsDetail[:maxClosedConnSubs])
 	}
 	m.closed.add(&was, reason, m.Options().MaxClosedClients)
 }
 
 // Accepted adds one to the total number of client connections since startup.
-func (m *Monitor) Accepted() { m.ever.Add(1) }
+func (m *Monitor) Accepted() { m.totalClients.Add(1) }
 
 // Handle registers h to serve an additional page at path.
 func (m *Monitor) Handle(path string, h http.Handler) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.further[path] = h
+	m.extraPages[path] = h
 }
 
 // countRequest counts a request for a page. [M-18]
 func (m *Monitor) countRequest(path string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.reqs[path]++
+	m.requestsByPath[path]++
 }
 
-func (m *Monitor) requests() map[string]uint64 {
+func (m *Monitor) requestCounts() map[string]uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	copied := make(map[string]uint64, len(m.reqs))
-	for k, v := range m.reqs {
+	copied := make(map[string]uint64, len(m.requestsByPath))
+	for k, v := range m.requestsByPath {
 		copied[k] = v
 	}
 	return copied

@@ -32,14 +32,14 @@ type cpuMeter struct {
 	rate float64
 }
 
-// cpuPause is the shortest interval over which CPU usage is measured. An earlier reading repeats the previous value.
-const cpuPause = 100 * time.Millisecond
+// minCPUInterval is the shortest interval over which CPU usage is measured. An earlier reading repeats the previous value.
+const minCPUInterval = 100 * time.Millisecond
 
 func (c *cpuMeter) percent(now time.Time) float64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	used := processorTime()
-	if passed := now.Sub(c.last); passed >= cpuPause {
+	if passed := now.Sub(c.last); passed >= minCPUInterval {
 		if !c.last.IsZero() {
 			c.rate = float64((used-c.used)*1000/passed) / 10
 		}

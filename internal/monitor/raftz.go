@@ -26,7 +26,7 @@ func (m *Monitor) Raftz(o api.RaftzOptions) api.Raftz {
 	return api.Raftz{}
 }
 
-func (m *Monitor) raftzPage(q *query) (any, int, error) {
+func (m *Monitor) raftzPage(q *queryParser) (any, int, error) {
 	if m.Groups() == nil {
 		return nil, http.StatusNotFound, errNoRaft
 	}

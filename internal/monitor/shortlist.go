@@ -5,48 +5,48 @@ import (
 	"slices"
 )
 
-// shortlist keeps the first N connections, in sort order, of those that are added to it in any order. /connz usually
+// topConns keeps the first N connections, in sort order, of those that are added to it in any order. /connz usually
 // lists only a few of very many connections, so entries that sort after the cutoff are not even copied.
-type shortlist struct {
+type topConns struct {
 	compare func(a, b *connEntry) int
-	most    int
+	maxLen  int
 	list    []*connEntry
 	sorted  bool // list is full and sorted, so its last entry is the cutoff
 	total   int  // number of connections added, including those not kept
 }
 
-func newShortlist(most int, compare func(a, b *connEntry) int) *shortlist {
+func newTopConns(maxLen int, compare func(a, b *connEntry) int) *topConns {
 	// The caller passes offset+limit, which is negative if the sum overflowed.
-	if most < 0 {
-		most = math.MaxInt
+	if maxLen < 0 {
+		maxLen = math.MaxInt
 	}
-	return &shortlist{compare: compare, most: most}
+	return &topConns{compare: compare, maxLen: maxLen}
 }
 
 // add stores a copy of c, unless c sorts after the current cutoff.
-func (l *shortlist) add(c *connEntry) {
+func (l *topConns) add(c *connEntry) {
 	l.total++
-	if l.sorted && l.compare(c, l.list[l.most-1]) > 0 {
+	if l.sorted && l.compare(c, l.list[l.maxLen-1]) > 0 {
 		return
 	}
 	copied := *c
 	l.list = append(l.list, &copied)
-	if len(l.list)-l.most >= l.most {
-		l.cut()
+	if len(l.list)-l.maxLen >= l.maxLen {
+		l.sortAndTruncate()
 	}
 }
 
-// cut sorts the list and shortens it to its maximum length.
-func (l *shortlist) cut() {
+// sortAndTruncate sorts the list and shortens it to its maximum length.
+func (l *topConns) sortAndTruncate() {
 	slices.SortFunc(l.list, l.compare)
-	if len(l.list) >= l.most {
-		clear(l.list[l.most:])
-		l.list, l.sorted = l.list[:l.most], true
+	if len(l.list) >= l.maxLen {
+		clear(l.list[l.maxLen:])
+		l.list, l.sorted = l.list[:l.maxLen], true
 	}
 }
 
-// from returns the kept connections in sort order, skipping the first offset entries.
-func (l *shortlist) from(offset int) []*connEntry {
-	l.cut()
+// sortedFrom returns the kept connections in sort order, skipping the first offset entries.
+func (l *topConns) sortedFrom(offset int) []*connEntry {
+	l.sortAndTruncate()
 	return l.list[min(offset, len(l.list)):]
 }

@@ -21,8 +21,8 @@ type Snapshot struct {
 // SnapshotPages are the pages that a snapshot is made of.
 var SnapshotPages = []string{"/varz", "/connz", "/subsz", "/routez", "/gatewayz", "/leafz", "/accstatz", "/jsz", "/healthz"}
 
-// snapshotConns is how many connections a snapshot lists at most.
-const snapshotConns = 1 << 16
+// maxSnapshotConns is how many connections a snapshot lists at most.
+const maxSnapshotConns = 1 << 16
 
 // Snapshot collects all pages in SnapshotPages. In the HTTP request statistics, a call counts as one request for each
 // page. [M-18]
@@ -33,7 +33,7 @@ func (m *Monitor) Snapshot() (*Snapshot, error) {
 		m.countRequest(path)
 	}
 	var err error
-	if s.Connz, err = m.Connz(ConnzOptions{Limit: snapshotConns}); err != nil {
+	if s.Connz, err = m.Connz(ConnzOptions{Limit: maxSnapshotConns}); err != nil {
 		return nil, err
 	}
 	if s.Subsz, err = m.Subsz(SubszOptions{}); err != nil {

@@ -24,7 +24,7 @@ func (t *AccountToken) expired() bool { return t.expires > 0 && time.Now().Unix(
 
 // describeToken decodes an account JWT that the server has already verified. An empty token yields the zero value.
 func describeToken(token string) AccountToken {
-	t := AccountToken{JWT: token, Claims: claims(token)}
+	t := AccountToken{JWT: token, Claims: decodeClaims(token)}
 	var said struct {
 		Issuer  string `json:"iss"`
 		Expires int64  `json:"exp"`
@@ -46,19 +46,19 @@ func describeToken(token string) AccountToken {
 	return t
 }
 
-// claimsOf returns the JSON claims of each JWT in tokens, skipping malformed tokens.
-func claimsOf(tokens []string) []json.RawMessage {
+// decodeAllClaims returns the JSON claims of each JWT in tokens, skipping malformed tokens.
+func decodeAllClaims(tokens []string) []json.RawMessage {
 	var list []json.RawMessage
 	for _, t := range tokens {
-		if c := claims(t); c != nil {
+		if c := decodeClaims(t); c != nil {
 			list = append(list, c)
 		}
 	}
 	return list
 }
 
-// claims returns the claims of a JWT as raw JSON, or nil if the token is malformed.
-func claims(token string) json.RawMessage {
+// decodeClaims returns the claims of a JWT as raw JSON, or nil if the token is malformed.
+func decodeClaims(token string) json.RawMessage {
 	parts := strings.Split(token, ".")
 	if len(parts) != 3 {
 		return nil

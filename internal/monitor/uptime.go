@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// uptime formats a duration for the monitoring pages, such as "1d2h3m4s". The units range from years to whole
+// formatUptime formats a duration for the monitoring pages, such as "1d2h3m4s". The units range from years to whole
 // seconds, and leading units that are zero are omitted. [M-19]
-func uptime(d time.Duration) string {
+func formatUptime(d time.Duration) string {
 	const day, year = 24 * 3600, 365 * 24 * 3600
 	s := int64(d / time.Second)
 	units := []struct {

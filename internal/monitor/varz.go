@@ -121,8 +121,8 @@ type DiskWaits struct {
 	Longest time.Duration `json:"max_wait_time"`
 }
 
-// expiry returns the earliest expiry time of the certificates in c, or the zero time if there are none.
-func expiry(c *tls.Config) (first time.Time) {
+// earliestCertExpiry returns the earliest expiry time of the certificates in c, or the zero time if there are none.
+func earliestCertExpiry(c *tls.Config) (first time.Time) {
 	if c == nil {
 		return first
 	}
@@ -150,14 +150,14 @@ func kindCounts(by map[core.Kind]int64) (c SlowConsumersStats, total int64) {
 	return c, int64(c.Clients + c.Routes + c.Gateways + c.Leafs)
 }
 
-// Figures returns a Varz with only the statistics filled in, not the configuration. Servers send these statistics to
+// VarzStats returns a Varz with only the statistics filled in, not the configuration. Servers send these statistics to
 // each other every few seconds.
-func (m *Monitor) Figures() *Varz {
+func (m *Monitor) VarzStats() *Varz {
 	t, now := m.Broker.Totals(), time.Now().UTC()
 	v := &Varz{
-		Start: m.Started.UTC(), Now: now, Uptime: uptime(now.Sub(m.Started)),
+		Start: m.Started.UTC(), Now: now, Uptime: formatUptime(now.Sub(m.Started)),
 		Mem: residentBytes(), Cores: runtime.NumCPU(), MaxProcs: runtime.GOMAXPROCS(0), CPU: m.cpu.percent(now),
-		Connections: m.Broker.ConnCount(core.KindClient), TotalConnections: m.ever.Load(),
+		Connections: m.Broker.ConnCount(core.KindClient), TotalConnections: m.totalClients.Load(),
 		InMsgs: t.In.Msgs, InBytes: t.In.Bytes, OutMsgs: t.Out.Msgs, OutBytes: t.Out.Bytes,
 		InClientMsgs: t.ClientIn.Msgs, InClientBytes: t.ClientIn.Bytes,
 		OutClientMsgs: t.ClientOut.Msgs, OutClientBytes: t.ClientOut.Bytes,
@@ -173,7 +173,7 @@ func (m *Monitor) Figures() *Varz {
 
 // Varz returns the server's current statistics and configuration.
 func (m *Monitor) Varz() *Varz {
-	o, info, v := m.Options(), m.Info(), m.Figures()
+	o, info, v := m.Options(), m.Info(), m.VarzStats()
 	v.ID, v.Name, v.Version, v.Build, v.Proto, v.Go = info.ServerID, info.ServerName, info.Version, m.Build, 1, info.Go
 	v.Host, v.Port, v.ConnectURLs, v.WSConnectURLs = info.Host, info.Port, info.ConnectURLs, info.WSConnectURLs
 	v.AuthRequired, v.TLSRequired, v.TLSVerify = info.AuthRequired, o.TLSConfig != nil && !o.AllowNonTLS, o.TLSVerify || o.TLSMap
@@ -181,13 +181,13 @@ func (m *Monitor) Varz() *Varz {
 	v.HTTPHost, v.HTTPPort, v.HTTPBasePath, v.HTTPSPort = o.HTTPHost, m.HTTPPort(), o.HTTPBasePath, o.HTTPSPort
 	v.MaxControlLine, v.MaxPayload, v.MaxPending = o.MaxControlLine, int(o.MaxPayload), o.MaxPending
 	v.AuthTimeout, v.TLSTimeout, v.WriteDeadline = o.AuthTimeout, o.TLSTimeout, o.WriteDeadline
-	v.HTTPReqStats, v.ConfigLoadTime, v.ConfigDigest = m.requests(), m.Loaded().UTC(), m.Digest()
+	v.HTTPReqStats, v.ConfigLoadTime, v.ConfigDigest = m.requestCounts(), m.Loaded().UTC(), m.Digest()
 	v.Tags, v.Metadata, v.FeatureFlags, v.Proxies = o.Tags, o.Metadata, o.FeatureFlags, trustedProxies(o.TrustedProxies)
 	if b := m.Broker.Server(); b != nil {
 		// Unlike the options, the server block also includes the default feature flags.
 		v.FeatureFlags = b.FeatureFlags
 	}
-	v.Operators, v.OperatorClaims, v.TLSCertNotAfter = o.Operators, claimsOf(o.Operators), expiry(o.TLSConfig)
+	v.Operators, v.OperatorClaims, v.TLSCertNotAfter = o.Operators, decodeAllClaims(o.Operators), earliestCertExpiry(o.TLSConfig)
 	if l := debug.SetMemoryLimit(-1); l != math.MaxInt64 {
 		v.MemLimit = l
 	}
@@ -215,7 +215,7 @@ func (m *Monitor) Varz() *Varz {
 		v.WebSocket = m.WebSocket()
 	}
 	if c := v.JetStream.Config; c != nil {
-		m.showSync(c)
+		m.setSyncAlways(c)
 	}
 	if sys := m.System(); sys != nil {
 		v.SystemAccount = sys.Name()

@@ -10,8 +10,8 @@ import (
 	"syscall"
 )
 
-// commands maps each command of the --signal flag to the signal that it sends. [C-12]
-var commands = map[string]syscall.Signal{
+// signalsByCommand maps each command of the --signal flag to the signal that it sends. [C-12]
+var signalsByCommand = map[string]syscall.Signal{
 	"stop":   syscall.SIGKILL,
 	"quit":   syscall.SIGINT,
 	"term":   syscall.SIGTERM,
@@ -33,11 +33,11 @@ type Sender struct {
 // pattern matches pid files. If there is no target, exactly one server must be running. [C-12]
 func (s Sender) Send(value string) error {
 	command, target, _ := strings.Cut(value, "=")
-	pids, err := s.targets(target)
+	pids, err := s.resolveTarget(target)
 	if err != nil {
 		return err
 	}
-	sig, ok := commands[command]
+	sig, ok := signalsByCommand[command]
 	if !ok {
 		return fmt.Errorf("unknown signal %q", command)
 	}
@@ -53,26 +53,26 @@ func (s Sender) Send(value string) error {
 	return nil
 }
 
-func (s Sender) targets(target string) ([]int, error) {
+func (s Sender) resolveTarget(target string) ([]int, error) {
 	if prefix, ok := strings.CutSuffix(target, "*"); ok && isDigits(prefix) {
-		return s.runningWith(prefix)
+		return s.runningWithPrefix(prefix)
 	}
 	switch {
 	case target == "":
-		pids, err := s.runningWith("")
+		pids, err := s.runningWithPrefix("")
 		if err == nil && len(pids) > 1 {
-			return nil, fmt.Errorf("multiple %s processes running:\n%s", s.Program, lines(pids))
+			return nil, fmt.Errorf("multiple %s processes running:\n%s", s.Program, formatPids(pids))
 		}
 		return pids, err
 	case strings.HasSuffix(target, "*"):
-		return pidFiles(target)
+		return readPidFiles(target)
 	}
-	pid, err := pidOrFile(target)
+	pid, err := resolvePid(target)
 	return []int{pid}, err
 }
 
-// runningWith returns the running servers whose process id starts with prefix.
-func (s Sender) runningWith(prefix string) ([]int, error) {
+// runningWithPrefix returns the running servers whose process id starts with prefix.
+func (s Sender) runningWithPrefix(prefix string) ([]int, error) {
 	pids, err := s.Running()
 	if err != nil {
 		return nil, fmt.Errorf("list %s processes (give a process id instead, as in --signal reload=1234): %w", s.Program, err)
@@ -86,14 +86,14 @@ func (s Sender) runningWith(prefix string) ([]int, error) {
 	return pids, nil
 }
 
-func pidFiles(pattern string) ([]int, error) {
+func readPidFiles(pattern string) ([]int, error) {
 	names, err := filepath.Glob(pattern)
 	if err != nil || len(names) == 0 {
 		return nil, fmt.Errorf("no pid file matches %q", pattern)
 	}
 	var pids []int
 	for _, name := range names {
-		pid, err := pidOrFile(name)
+		pid, err := resolvePid(name)
 		if err != nil {
 			return nil, err
 		}
@@ -102,9 +102,9 @@ func pidFiles(pattern string) ([]int, error) {
 	return pids, nil
 }
 
-// pidOrFile parses s as a process id, or else reads the process id from the file named s. It rejects zero and
+// resolvePid parses s as a process id, or else reads the process id from the file named s. It rejects zero and
 // negative numbers, which kill(2) would interpret as process groups.
-func pidOrFile(s string) (int, error) {
+func resolvePid(s string) (int, error) {
 	if pid, err := strconv.Atoi(s); err == nil && pid > 0 {
 		return pid, nil
 	}
@@ -123,7 +123,7 @@ func isDigits(s string) bool {
 	return strings.Trim(s, "0123456789") == ""
 }
 
-func lines(pids []int) string {
+func formatPids(pids []int) string {
 	var b strings.Builder
 	for _, pid := range pids {
 		fmt.Fprintln(&b, pid)

@@ -27,11 +27,11 @@ func StoreUsers(proc, dir string) (users, unknown []string) {
 			continue
 		}
 		s := natsServer{dir: filepath.Join(proc, p.Name())}
-		if !s.read() {
+		if !s.readCommandLine() {
 			continue
 		}
 		name := fmt.Sprintf("process %s (%s)", p.Name(), filepath.Base(s.args[0]))
-		switch store, err := s.store(); {
+		switch store, err := s.storeDir(); {
 		case err != nil:
 			unknown = append(unknown, name)
 		case store != "" && (sameFile(store, dir) || sameFile(store, filepath.Join(dir, streamsDir))):
@@ -59,8 +59,8 @@ type natsServer struct {
 	root, cwd string
 }
 
-// read loads the process's command line, and reports whether the process is a nats-server.
-func (s *natsServer) read() bool {
+// readCommandLine loads the process's command line, and reports whether the process is a nats-server.
+func (s *natsServer) readCommandLine() bool {
 	line, err := os.ReadFile(filepath.Join(s.dir, "cmdline"))
 	if err != nil || len(line) == 0 { // the process has exited
 		return false
@@ -74,9 +74,9 @@ func (s *natsServer) read() bool {
 	return strings.Contains(filepath.Base(exe), "nats-server")
 }
 
-// store returns the directory in which the server keeps its streams, or "" if it has no JetStream. The path is usable
+// storeDir returns the directory in which the server keeps its streams, or "" if it has no JetStream. The path is usable
 // by this process even if the server runs in another container.
-func (s *natsServer) store() (string, error) {
+func (s *natsServer) storeDir() (string, error) {
 	if _, err := os.Stat(filepath.Join(s.dir, "root")); errors.Is(err, fs.ErrNotExist) {
 		return "", nil // the process has exited
 	} else if err == nil {
@@ -84,7 +84,7 @@ func (s *natsServer) store() (string, error) {
 	}
 	o := &conf.Options{}
 	if name := s.flag("c", "config"); name != "" {
-		file, err := s.path(name)
+		file, err := s.resolvePath(name)
 		if err != nil {
 			return "", err
 		}
@@ -107,11 +107,11 @@ func (s *natsServer) store() (string, error) {
 	if filepath.Base(o.StoreDir) != streamsDir {
 		o.StoreDir = filepath.Join(o.StoreDir, streamsDir)
 	}
-	return s.path(o.StoreDir)
+	return s.resolvePath(o.StoreDir)
 }
 
-// path translates a file name as the server sees it into a path that this process can open.
-func (s *natsServer) path(name string) (string, error) {
+// resolvePath translates a file name as the server sees it into a path that this process can open.
+func (s *natsServer) resolvePath(name string) (string, error) {
 	switch {
 	case filepath.IsAbs(name):
 		return filepath.Join("/", s.root, name), nil

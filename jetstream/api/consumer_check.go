@@ -25,17 +25,17 @@ type ConsumerEnv struct {
 
 // Default values and bounds for consumer settings. [jetstream-consumers.md 2]
 const (
-	defaultAckWait   = 30 * time.Second
-	defaultMaxWait   = 512
-	defaultAckLimit  = 1000
-	defaultInactive  = 5 * time.Second
-	defaultPinnedTTL = 2 * time.Minute
-	shortestBeat     = 100 * time.Millisecond
+	defaultAckWait           = 30 * time.Second
+	defaultMaxWaiting        = 512
+	defaultMaxAckPending     = 1000
+	defaultInactiveThreshold = 5 * time.Second
+	defaultPinnedTTL         = 2 * time.Minute
+	minHeartbeat             = 100 * time.Millisecond
 )
 
 var consumerChecks = []func(c *ConsumerConfig, env *ConsumerEnv) *Error{
-	checkConsumerSubjectSizes, fillConsumer, fillFromStream, checkConsumerNames, checkConsumerReplicas, checkWaits, checkFlowAck,
-	checkBackOff, checkPush, checkPull, checkAckLimit, checkDirect, checkFilters, checkStart, checkSampling, checkConsumerTexts, checkPriority,
+	checkConsumerSubjectSizes, setConsumerDefaults, setInheritedDefaults, checkConsumerNames, checkConsumerReplicas, checkAckWaits, checkFlowControlAckPolicy,
+	checkBackOff, checkPush, checkPull, checkConsumerLimits, checkDirect, checkFilters, checkStartPosition, checkSampling, checkConsumerNameAndMetadata, checkPriority,
 }
 
 // Prepare fills in defaults and checks the configuration in the same order as nats-server. [J-31]
@@ -51,8 +51,8 @@ func (c *ConsumerConfig) Prepare(env *ConsumerEnv, pedantic bool) *Error {
 	return nil
 }
 
-// fillConsumer sets the defaults that do not depend on the stream or the server, and corrects out-of-range values.
-func fillConsumer(c *ConsumerConfig, env *ConsumerEnv) *Error {
+// setConsumerDefaults sets the defaults that do not depend on the stream or the server, and corrects out-of-range values.
+func setConsumerDefaults(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	setDefault(&c.DeliverPolicy, DeliverAll)
 	setDefault(&c.AckPolicy, AckNone)
 	setDefault(&c.ReplayPolicy, ReplayInstant)
@@ -93,12 +93,12 @@ func fillConsumer(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	if c.MaxDeliver == 0 || c.MaxDeliver < -1 {
 		c.MaxDeliver = -1
 	}
-	return fillAcks(c, env.pedantic)
+	return setAckDefaults(c, env.pedantic)
 }
 
-// fillAcks sets the defaults that depend on the ack policy and the backoff, and the defaults for max_waiting and the
+// setAckDefaults sets the defaults that depend on the ack policy and the backoff, and the defaults for max_waiting and the
 // priority timeout.
-func fillAcks(c *ConsumerConfig, pedantic bool) *Error {
+func setAckDefaults(c *ConsumerConfig, pedantic bool) *Error {
 	if c.AckPolicy == AckFlowControl {
 		c.FlowControl = c.FlowControl || c.Push()
 		if c.Push() {
@@ -117,7 +117,7 @@ func fillAcks(c *ConsumerConfig, pedantic bool) *Error {
 		setDefault(&c.AckWait, defaultAckWait)
 	}
 	if !c.Push() {
-		setDefault(&c.MaxWaiting, defaultMaxWait)
+		setDefault(&c.MaxWaiting, defaultMaxWaiting)
 	}
 	if c.PriorityPolicy == PriorityPinned {
 		setDefault(&c.PinnedTTL, defaultPinnedTTL)
@@ -125,10 +125,10 @@ func fillAcks(c *ConsumerConfig, pedantic bool) *Error {
 	return nil
 }
 
-// fillFromStream sets the defaults that a consumer inherits from the stream's consumer limits and from the server. A
+// setInheritedDefaults sets the defaults that a consumer inherits from the stream's consumer limits and from the server. A
 // push consumer without acks must not have max_ack_pending, so it does not inherit that limit. Otherwise watchers,
 // which use such consumers, could not be created. [J-108]
-func fillFromStream(c *ConsumerConfig, env *ConsumerEnv) *Error {
+func setInheritedDefaults(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	l := env.Stream.ConsumerLimits
 	if c.MaxAckPending == 0 {
 		switch {
@@ -143,7 +143,7 @@ func fillFromStream(c *ConsumerConfig, env *ConsumerEnv) *Error {
 				c.MaxAckPending = min(c.MaxAckPending, env.MaxAckPending)
 			}
 		case c.AckPolicy != AckNone:
-			c.MaxAckPending = defaultAckLimit
+			c.MaxAckPending = defaultMaxAckPending
 			if env.MaxAckPending > 0 {
 				c.MaxAckPending = min(c.MaxAckPending, env.MaxAckPending)
 			}
@@ -160,7 +160,7 @@ func fillFromStream(c *ConsumerConfig, env *ConsumerEnv) *Error {
 			}
 			c.InactiveThreshold = l.InactiveThreshold
 		case c.Durable == "" && !env.Stays:
-			c.InactiveThreshold = defaultInactive
+			c.InactiveThreshold = defaultInactiveThreshold
 		}
 	}
 	if !c.Push() && env.MaxBatch > 0 {
@@ -191,7 +191,7 @@ func checkConsumerReplicas(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	return nil
 }
 
-func checkWaits(c *ConsumerConfig, _ *ConsumerEnv) *Error {
+func checkAckWaits(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	for _, d := range c.BackOff {
 		if d < 0 {
 			return ErrConsumerBackOffNegative
@@ -203,8 +203,8 @@ func checkWaits(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	return nil
 }
 
-// checkFlowAck checks the settings that the flow_control ack policy requires. [J-106]
-func checkFlowAck(c *ConsumerConfig, _ *ConsumerEnv) *Error {
+// checkFlowControlAckPolicy checks the settings that the flow_control ack policy requires. [J-106]
+func checkFlowControlAckPolicy(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	switch {
 	case c.AckPolicy != AckFlowControl:
 		return nil
@@ -244,19 +244,19 @@ func checkPush(c *ConsumerConfig, env *ConsumerEnv) *Error {
 		return ErrConsumerDeliverToWildcards
 	case !subject.Valid(d):
 		return ErrConsumerInvalidDeliverSubject
-	case deliversInto(env.Stream, d):
+	case streamCaptures(env.Stream, d):
 		return ErrConsumerDeliverCycle
 	case c.MaxWaiting != 0:
 		return ErrConsumerPushMaxWaiting
 	case c.MaxAckPending > 0 && c.AckPolicy == AckNone:
 		return ErrConsumerMaxPendingAckPolicyRequired
-	case c.Heartbeat > 0 && c.Heartbeat < shortestBeat:
+	case c.Heartbeat > 0 && c.Heartbeat < minHeartbeat:
 		return ErrConsumerSmallHeartbeat
 	}
 	return nil
 }
 
-func deliversInto(s *StreamConfig, d string) bool {
+func streamCaptures(s *StreamConfig, d string) bool {
 	for _, subj := range s.Subjects {
 		if subject.Matches(d, subj) {
 			return true
@@ -286,7 +286,7 @@ func checkPull(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	return nil
 }
 
-func checkAckLimit(c *ConsumerConfig, env *ConsumerEnv) *Error {
+func checkConsumerLimits(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	l := env.Stream.ConsumerLimits
 	limit := env.MaxAckPending
 	if l.MaxAckPending > 0 && (limit <= 0 || l.MaxAckPending < limit) {
@@ -344,8 +344,8 @@ var startPolicies = map[DeliverPolicy]struct {
 	DeliverByStartSequence: {"by start sequence", true, false}, DeliverByStartTime: {"by start time", false, true},
 }
 
-// checkStart checks that the start sequence, the start time and the filters fit the deliver policy.
-func checkStart(c *ConsumerConfig, _ *ConsumerEnv) *Error {
+// checkStartPosition checks that the start sequence, the start time and the filters fit the deliver policy.
+func checkStartPosition(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	p := startPolicies[c.DeliverPolicy]
 	bad := func(what string) *Error {
 		return ErrConsumerInvalidPolicy.With("consumer delivery policy is deliver " + p.name + ", but optional " + what)
@@ -387,7 +387,7 @@ func checkSampling(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	return nil
 }
 
-func checkConsumerTexts(c *ConsumerConfig, _ *ConsumerEnv) *Error {
+func checkConsumerNameAndMetadata(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	if c.Durable != "" && c.Name != "" && c.Durable != c.Name {
 		return ErrConsumerCreateDurableAndNameMismatch
 	}
@@ -397,8 +397,8 @@ func checkConsumerTexts(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	return nil
 }
 
-// maxGroup is the maximum length of a priority group name, in bytes.
-const maxGroup = 16
+// maxGroupNameLen is the maximum length of a priority group name, in bytes.
+const maxGroupNameLen = 16
 
 // isGroupNameByte reports whether a byte is allowed in the name of a priority group.
 func isGroupNameByte(c byte) bool {
@@ -410,7 +410,7 @@ func CheckGroup(name string) *Error {
 	if name == "" {
 		return ErrConsumerEmptyGroupName
 	}
-	if len(name) > maxGroup {
+	if len(name) > maxGroupNameLen {
 		return ErrConsumerInvalidGroupName
 	}
 	for i := range len(name) {

@@ -47,8 +47,8 @@ func sameTime(a, b *time.Time) bool {
 
 // CheckConsumerNameLength returns an error if a consumer name is too long to be stored. [jetstream-consumers.md 3]
 func CheckConsumerNameLength(name string) *Error {
-	if len(name) > maxName {
-		return ErrConsumerNameTooLong.With(fmt.Sprint(maxName))
+	if len(name) > maxNameLen {
+		return ErrConsumerNameTooLong.With(fmt.Sprint(maxNameLen))
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ func Decode(body []byte, into any, strict bool) *Error {
 		return nil
 	}
 	if typ, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		err = wrongType(typ)
+		err = wrongTypeError(typ)
 	}
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		err = fmt.Errorf("%w at offset %d", err, syntax.Offset)
@@ -29,22 +29,22 @@ func Decode(body []byte, into any, strict bool) *Error {
 	return ErrInvalidJSON.With(err)
 }
 
-// requestNames maps this package's request types to their names in nats-server's documentation. A JSON type error
-// includes the name of the Go type, and wrongType substitutes nats-server's name.
-var requestNames = map[string]string{
+// natsServerTypeNames maps this package's request types to their names in nats-server's documentation. A JSON type error
+// includes the name of the Go type, and wrongTypeError substitutes nats-server's name.
+var natsServerTypeNames = map[string]string{
 	"StreamRequest": "StreamConfigRequest", "StreamInfoRequest": "JSApiStreamInfoRequest", "ListRequest": "JSApiStreamNamesRequest",
 	"PurgeRequest": "JSApiStreamPurgeRequest", "MsgGetRequest": "JSApiMsgGetRequest", "MsgDeleteRequest": "JSApiMsgDeleteRequest",
 	"SnapshotRequest": "JSApiStreamSnapshotRequest", "RestoreRequest": "JSApiStreamRestoreRequest",
 	"ConsumerRequest": "CreateConsumerRequest", "PauseRequest": "JSApiConsumerPauseRequest", "pageRequest": "JSApiConsumersRequest",
 }
 
-// wrongType returns the error for a JSON value of the wrong type, with the type names that nats-server would use.
-func wrongType(e *json.UnmarshalTypeError) error {
-	e.Struct = cmp.Or(requestNames[e.Struct], e.Struct)
+// wrongTypeError returns the error for a JSON value of the wrong type, with the type names that nats-server would use.
+func wrongTypeError(e *json.UnmarshalTypeError) error {
+	e.Struct = cmp.Or(natsServerTypeNames[e.Struct], e.Struct)
 	own := e.Type.String()
 	text := strings.TrimSuffix(e.Error(), own)
 	if before, name, ok := strings.Cut(own, "api."); ok {
-		own = before + "server." + cmp.Or(requestNames[name], name)
+		own = before + "server." + cmp.Or(natsServerTypeNames[name], name)
 	}
 	return errors.New(text + own)
 }

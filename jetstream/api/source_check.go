@@ -30,7 +30,7 @@ func checkMirror(c *StreamConfig, env *StreamEnv) *Error {
 		return ErrMirrorWithBatchPublish
 	case c.AllowMsgSchedules:
 		return ErrMirrorWithMsgSchedules
-	case m.Consumer != nil && !m.validConsumer():
+	case m.Consumer != nil && !m.hasValidConsumer():
 		return ErrMirrorDurableConsumerCfgInvalid
 	case m.FilterSubject != "" && len(m.SubjectTransforms) > 0:
 		return ErrMirrorMultipleFiltersNotAllowed
@@ -44,7 +44,7 @@ func checkMirror(c *StreamConfig, env *StreamEnv) *Error {
 		return err
 	}
 	if m.External == nil {
-		if !ValidName(m.Name) || len(m.Name) > maxName {
+		if !ValidName(m.Name) || len(m.Name) > maxNameLen {
 			return ErrMirrorInvalidStreamName
 		}
 		if o := env.Origin(m.Name); o != nil {
@@ -59,9 +59,9 @@ func checkMirror(c *StreamConfig, env *StreamEnv) *Error {
 	return c.checkExternal(m.External)
 }
 
-// validConsumer reports whether a mirror or source that reads from a durable consumer is valid: it must have a valid
+// hasValidConsumer reports whether a mirror or source that reads from a durable consumer is valid: it must have a valid
 // consumer name and deliver subject, and no start position, filter or transforms.
-func (s *StreamSource) validConsumer() bool {
+func (s *StreamSource) hasValidConsumer() bool {
 	return ValidName(s.Consumer.Name) && subject.ValidLiteral(s.Consumer.DeliverSubject) &&
 		s.OptStartSeq == 0 && s.OptStartTime == nil && s.FilterSubject == "" && len(s.SubjectTransforms) == 0
 }
@@ -80,7 +80,7 @@ func checkTransforms(list []SubjectTransform, badSource, badDest, overlap *Error
 			}
 		}
 		for _, o := range list[:i] {
-			if subject.Overlaps(orAll(t.Source), orAll(o.Source)) {
+			if subject.Overlaps(filterOrAll(t.Source), filterOrAll(o.Source)) {
 				return overlap
 			}
 		}
@@ -88,7 +88,7 @@ func checkTransforms(list []SubjectTransform, badSource, badDest, overlap *Error
 	return nil
 }
 
-func orAll(s string) string {
+func filterOrAll(s string) string {
 	if s == "" {
 		return ">"
 	}
@@ -101,7 +101,7 @@ func checkSources(c *StreamConfig, env *StreamEnv) *Error {
 		return ErrSourceWithMsgSchedules
 	}
 	for i, s := range c.Sources {
-		if s.External == nil && (!ValidName(s.Name) || len(s.Name) > maxName) {
+		if s.External == nil && (!ValidName(s.Name) || len(s.Name) > maxNameLen) {
 			return ErrSourceInvalidStreamName
 		}
 		for _, o := range c.Sources[:i] {
@@ -138,7 +138,7 @@ func (c *StreamConfig) checkSourceConsumer(i int, s *StreamSource) *Error {
 	if s.Consumer == nil {
 		return nil
 	}
-	if !s.validConsumer() {
+	if !s.hasValidConsumer() {
 		return ErrSourceDurableConsumerCfgInvalid
 	}
 	for _, o := range c.Sources[:i] {
@@ -155,9 +155,9 @@ func (s *StreamSource) sameAs(o *StreamSource) bool {
 		slices.Equal(s.SubjectTransforms, o.SubjectTransforms)
 }
 
-// ownAPI is the prefix of the account's own JetStream API. It may not be used as the API prefix of an external
+// ownAPIPrefix is the prefix of the account's own JetStream API. It may not be used as the API prefix of an external
 // stream.
-const ownAPI = "$JS.API"
+const ownAPIPrefix = "$JS.API"
 
 // checkExternal validates the API prefix and the deliver prefix of an external stream. [J-96]
 func (c *StreamConfig) checkExternal(x *ExternalStream) *Error {
@@ -177,8 +177,8 @@ func (c *StreamConfig) checkExternal(x *ExternalStream) *Error {
 	if !subject.ValidLiteral(x.APIPrefix) {
 		return errInvalid("stream external api prefix %q must be a valid subject without wildcards", x.APIPrefix)
 	}
-	if x.APIPrefix == ownAPI {
-		return ErrStreamExternalAPIOverlap.With(x.APIPrefix, ownAPI)
+	if x.APIPrefix == ownAPIPrefix {
+		return ErrStreamExternalAPIOverlap.With(x.APIPrefix, ownAPIPrefix)
 	}
 	return nil
 }
@@ -188,20 +188,20 @@ func (c *StreamConfig) checkExternal(x *ExternalStream) *Error {
 func checkCycles(c *StreamConfig, env *StreamEnv) *Error {
 	taken := map[string]bool{c.Name: true}
 	for _, s := range c.origins() {
-		if s.Name == c.Name || env.descends(s.Name, taken, map[string]bool{}) {
+		if s.Name == c.Name || env.sourcesFromAny(s.Name, taken, map[string]bool{}) {
 			return errInvalid("detected cycle")
 		}
 		taken[s.Name] = true
 	}
-	if env.circulates(c) {
+	if env.hasMessageLoop(c) {
 		return errInvalid("detected cycle")
 	}
 	return nil
 }
 
-// descends reports whether the named stream mirrors or sources all messages of any stream in the set from, directly
+// sourcesFromAny reports whether the named stream mirrors or sources all messages of any stream in the set from, directly
 // or through other streams. A source with a filter is not followed, because it may select only other messages.
-func (e *StreamEnv) descends(name string, from, seen map[string]bool) bool {
+func (e *StreamEnv) sourcesFromAny(name string, from, seen map[string]bool) bool {
 	o := e.Origin(name)
 	if o == nil || seen[name] {
 		return false
@@ -211,7 +211,7 @@ func (e *StreamEnv) descends(name string, from, seen map[string]bool) bool {
 		if next != o.Mirror && next.FilterSubject != "" {
 			continue
 		}
-		if from[next.Name] || e.descends(next.Name, from, seen) {
+		if from[next.Name] || e.sourcesFromAny(next.Name, from, seen) {
 			return true
 		}
 	}
@@ -221,19 +221,19 @@ func (e *StreamEnv) descends(name string, from, seen map[string]bool) bool {
 // flow stands for the messages in a stream whose subjects match a pattern.
 type flow struct{ stream, subjects string }
 
-// circulates reports whether a message of stream c could return to c through mirrors and sources, and so loop
+// hasMessageLoop reports whether a message of stream c could return to c through mirrors and sources, and so loop
 // forever. Streams may source from each other as long as they exchange different subjects.
-func (e *StreamEnv) circulates(c *StreamConfig) bool {
-	for f := range e.upstream(c, flow{c.Name, ">"}) {
-		if f.stream == c.Name && e.upstream(c, f)[f] {
+func (e *StreamEnv) hasMessageLoop(c *StreamConfig) bool {
+	for f := range e.upstreamFlows(c, flow{c.Name, ">"}) {
+		if f.stream == c.Name && e.upstreamFlows(c, f)[f] {
 			return true
 		}
 	}
 	return false
 }
 
-// upstream returns all flows whose messages can end up in the given flow, directly or through other streams.
-func (e *StreamEnv) upstream(c *StreamConfig, of flow) map[flow]bool {
+// upstreamFlows returns all flows whose messages can end up in the given flow, directly or through other streams.
+func (e *StreamEnv) upstreamFlows(c *StreamConfig, of flow) map[flow]bool {
 	found := make(map[flow]bool)
 	for next := []flow{of}; len(next) > 0; {
 		f := next[len(next)-1]

@@ -13,7 +13,7 @@ import (
 
 // The maximum sizes of names, descriptions and metadata, in bytes, and the maximum replica count.
 const (
-	maxName        = 255
+	maxNameLen     = 255
 	maxDescription = 4096
 	maxMetadata    = 128 << 10
 	MaxReplicas    = 5
@@ -36,12 +36,12 @@ func errInvalid(format string, args ...any) *Error {
 	return ErrStreamInvalidConfig.With(fmt.Sprintf(format, args...))
 }
 
-// check is one step in the validation of a stream configuration. Validation stops at the first error.
-type check func(c *StreamConfig, env *StreamEnv) *Error
+// streamCheck is one step in the validation of a stream configuration. Validation stops at the first error.
+type streamCheck func(c *StreamConfig, env *StreamEnv) *Error
 
-var streamChecks = []check{
-	checkStreamTexts, checkStreamSubjectSizes, fillStream, checkReplicas, fillLimits, checkAges, checkFlags, checkCounter,
-	checkDiscardPerSubject, checkMarkers, checkSchedules, checkPersist, checkMirror, checkSources, checkCycles, checkSubjects, checkMaxBytes,
+var streamChecks = []streamCheck{
+	checkStreamBasics, checkStreamSubjectSizes, setStreamDefaults, checkReplicas, normalizeLimits, checkMaxAgeAndDuplicates, checkRollupAllowed, checkCounter,
+	checkDiscardPerSubject, checkDeleteMarkers, checkSchedules, checkPersistMode, checkMirror, checkSources, checkCycles, checkSubjects, checkMaxBytes,
 	checkTransform, checkRePublish, checkPlacement,
 }
 
@@ -67,12 +67,12 @@ func ValidName(name string) bool {
 // which leaves enough sequences for later messages.
 const MaxSeq = math.MaxInt64
 
-func checkStreamTexts(c *StreamConfig, _ *StreamEnv) *Error {
+func checkStreamBasics(c *StreamConfig, _ *StreamEnv) *Error {
 	switch {
 	case !ValidName(c.Name):
 		return errInvalid(`stream name is required and can not contain '.', '*', '>', '\', '/'`)
-	case len(c.Name) > maxName:
-		return errInvalid("stream name is too long, maximum allowed is %d", maxName)
+	case len(c.Name) > maxNameLen:
+		return errInvalid("stream name is too long, maximum allowed is %d", maxNameLen)
 	case len(c.Description) > maxDescription:
 		return errInvalid("stream description is too long, maximum allowed is %d", maxDescription)
 	case metadataSize(c.Metadata) > maxMetadata:
@@ -91,8 +91,8 @@ func metadataSize(m map[string]string) int {
 	return n
 }
 
-// fillStream sets the defaults that do not depend on the server or the account.
-func fillStream(c *StreamConfig, _ *StreamEnv) *Error {
+// setStreamDefaults sets the defaults that do not depend on the server or the account.
+func setStreamDefaults(c *StreamConfig, _ *StreamEnv) *Error {
 	if len(c.Subjects) == 0 && c.Mirror == nil && len(c.Sources) == 0 {
 		c.Subjects = []string{c.Name}
 	}
@@ -124,8 +124,8 @@ func checkReplicas(c *StreamConfig, _ *StreamEnv) *Error {
 	return nil
 }
 
-// fillLimits sets every limit that is zero or negative to -1, which means unlimited.
-func fillLimits(c *StreamConfig, env *StreamEnv) *Error {
+// normalizeLimits sets every limit that is zero or negative to -1, which means unlimited.
+func normalizeLimits(c *StreamConfig, env *StreamEnv) *Error {
 	size, consumers := int64(c.MaxMsgSize), int64(c.MaxConsumers)
 	for _, l := range []struct {
 		field string
@@ -145,19 +145,19 @@ func fillLimits(c *StreamConfig, env *StreamEnv) *Error {
 	return nil
 }
 
-const shortestAge = 100 * time.Millisecond
+const minAge = 100 * time.Millisecond
 
-// checkAges validates max_age and the duplicate window, and sets the default duplicate window.
-func checkAges(c *StreamConfig, env *StreamEnv) *Error {
+// checkMaxAgeAndDuplicates validates max_age and the duplicate window, and sets the default duplicate window.
+func checkMaxAgeAndDuplicates(c *StreamConfig, env *StreamEnv) *Error {
 	if c.MaxAge < 0 {
 		return errInvalid("max age can not be negative")
 	}
-	if c.MaxAge > 0 && c.MaxAge < shortestAge {
+	if c.MaxAge > 0 && c.MaxAge < minAge {
 		return errInvalid("max age needs to be >= 100ms")
 	}
 	limit := env.MaxDuplicate
 	if c.Duplicates == 0 && c.Mirror == nil && len(c.Sources) == 0 {
-		if err := fillDuplicates(c, env); err != nil {
+		if err := setDefaultDuplicateWindow(c, env); err != nil {
 			return err
 		}
 	}
@@ -168,13 +168,13 @@ func checkAges(c *StreamConfig, env *StreamEnv) *Error {
 		return errInvalid("duplicates window can not be larger then max age")
 	case limit > 0 && d > limit:
 		return errInvalid("duplicates window can not be larger then server limit of %v", limit)
-	case d > 0 && d < shortestAge:
+	case d > 0 && d < minAge:
 		return errInvalid("duplicates window needs to be >= 100ms")
 	}
 	return nil
 }
 
-func checkFlags(c *StreamConfig, _ *StreamEnv) *Error {
+func checkRollupAllowed(c *StreamConfig, _ *StreamEnv) *Error {
 	if c.DenyPurge && c.AllowRollup {
 		return errInvalid("roll-ups require the purge permission")
 	}
@@ -209,9 +209,9 @@ func checkDiscardPerSubject(c *StreamConfig, _ *StreamEnv) *Error {
 	return nil
 }
 
-// checkMarkers validates the TTL of subject delete markers. It enables per-message TTLs and rollups, which the
+// checkDeleteMarkers validates the TTL of subject delete markers. It enables per-message TTLs and rollups, which the
 // markers require. [J-98]
-func checkMarkers(c *StreamConfig, env *StreamEnv) *Error {
+func checkDeleteMarkers(c *StreamConfig, env *StreamEnv) *Error {
 	switch d := c.SubjectDeleteMarkerTTL; {
 	case d == 0:
 		return nil
@@ -244,7 +244,7 @@ func checkSchedules(c *StreamConfig, env *StreamEnv) *Error {
 	return nil
 }
 
-func checkPersist(c *StreamConfig, _ *StreamEnv) *Error {
+func checkPersistMode(c *StreamConfig, _ *StreamEnv) *Error {
 	switch {
 	case c.PersistMode != AsyncPersist:
 		return nil
@@ -357,9 +357,9 @@ func checkPlacement(c *StreamConfig, _ *StreamEnv) *Error {
 	return nil
 }
 
-// reserved lists the subject patterns that a stream may capture only if it sets no_ack. Each entry also has a subset
+// reservedSubjects lists the subject patterns that a stream may capture only if it sets no_ack. Each entry also has a subset
 // of the pattern that is exempt from this rule, and the error text.
-var reserved = []struct{ pattern, free, why string }{
+var reservedSubjects = []struct{ pattern, free, why string }{
 	{"$JS.>", "$JS.EVENT.>", "subjects that overlap with jetstream api require no-ack to be true"},
 	{"$JSC.>", "", "subjects that overlap with jetstream api require no-ack to be true"},
 	{"$NRG.>", "", "subjects that overlap with jetstream api require no-ack to be true"},
@@ -378,7 +378,7 @@ func checkSubjects(c *StreamConfig, _ *StreamEnv) *Error {
 		if s == ">" && c.Replicas != 1 {
 			return errInvalid("capturing all subjects requires replicas of 1")
 		}
-		for _, r := range reserved {
+		for _, r := range reservedSubjects {
 			if !c.NoAck && subject.Overlaps(s, r.pattern) && (r.free == "" || !subject.IsSubset(s, r.free)) {
 				return errInvalid("%s", r.why)
 			}

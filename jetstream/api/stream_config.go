@@ -103,9 +103,9 @@ type StreamConsumerLimits struct {
 	MaxAckPending     int           `json:"max_ack_pending,omitempty"`
 }
 
-// fillDuplicates sets the default duplicate window: two minutes, or the server's limit or max_age if one of those is
+// setDefaultDuplicateWindow sets the default duplicate window: two minutes, or the server's limit or max_age if one of those is
 // shorter.
-func fillDuplicates(c *StreamConfig, env *StreamEnv) *Error {
+func setDefaultDuplicateWindow(c *StreamConfig, env *StreamEnv) *Error {
 	c.Duplicates = 2 * time.Minute
 	for _, l := range []struct {
 		most time.Duration

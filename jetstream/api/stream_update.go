@@ -90,8 +90,8 @@ func userMetadata(m map[string]string) map[string]string {
 	return out
 }
 
-// stamped returns a copy of the user's metadata in m, plus the API level that the stream or consumer requires.
-func stamped(m map[string]string, level int) map[string]string {
+// withRequiredLevel returns a copy of the user's metadata in m, plus the API level that the stream or consumer requires.
+func withRequiredLevel(m map[string]string, level int) map[string]string {
 	out := userMetadata(m)
 	if out == nil {
 		out = make(map[string]string, 1)
@@ -100,8 +100,8 @@ func stamped(m map[string]string, level int) map[string]string {
 	return out
 }
 
-// shown returns a copy of m with this server's version and API level added, for use in responses.
-func shown(m map[string]string) map[string]string {
+// withServerVersion returns a copy of m with this server's version and API level added, for use in responses.
+func withServerVersion(m map[string]string) map[string]string {
 	out := maps.Clone(m)
 	if out == nil {
 		out = make(map[string]string, 2)
@@ -122,14 +122,14 @@ func (c *StreamConfig) Stamp() {
 	if c.AllowBatchPublish {
 		level = 4
 	}
-	c.Metadata = stamped(c.Metadata, level)
+	c.Metadata = withRequiredLevel(c.Metadata, level)
 }
 
 // Shown returns a copy of the configuration for create, update and info responses. Its metadata includes this
 // server's version and API level.
 func (c *StreamConfig) Shown() *StreamConfig {
 	n := *c
-	n.Metadata = shown(c.Metadata)
+	n.Metadata = withServerVersion(c.Metadata)
 	return &n
 }
 
@@ -142,14 +142,14 @@ func (c *ConsumerConfig) Stamp() {
 	if c.AckPolicy == AckFlowControl {
 		level = 4
 	}
-	c.Metadata = stamped(c.Metadata, level)
+	c.Metadata = withRequiredLevel(c.Metadata, level)
 }
 
 // Shown returns a copy of the configuration for create and info responses. Its metadata includes this server's
 // version and API level.
 func (c *ConsumerConfig) Shown() *ConsumerConfig {
 	n := *c
-	n.Metadata = shown(c.Metadata)
+	n.Metadata = withServerVersion(c.Metadata)
 	return &n
 }
 

@@ -10,15 +10,15 @@ import "strings"
 // entry with all others, which takes quadratic time.
 const maxListLen = 10_000
 
-// subjectCheck checks the sizes of the subjects in a configuration, and records the first error.
-type subjectCheck struct {
+// subjectChecker checks the sizes of the subjects in a configuration, and records the first error.
+type subjectChecker struct {
 	maxBytes int
 	err      *Error
 }
 
-// length checks the number of subjects and the length of each. The parameter what names the setting in the error.
-func (k *subjectCheck) length(what string, subjects ...string) {
-	k.count(what, len(subjects))
+// checkSubjects checks the number of subjects and the length of each. The parameter what names the setting in the error.
+func (k *subjectChecker) checkSubjects(what string, subjects ...string) {
+	k.checkCount(what, len(subjects))
 	for _, s := range subjects {
 		if k.err == nil && len(s) > k.maxBytes {
 			k.err = errInvalid("%s is too long, maximum allowed is %d", what, k.maxBytes)
@@ -26,9 +26,9 @@ func (k *subjectCheck) length(what string, subjects ...string) {
 	}
 }
 
-// name checks the length of a name and that it has no whitespace. It is for names that are sent in control lines and
+// checkName checks the length of a name and that it has no whitespace. It is for names that are sent in control lines and
 // are not validated anywhere else.
-func (k *subjectCheck) name(what, name string, maxBytes int) {
+func (k *subjectChecker) checkName(what, name string, maxBytes int) {
 	switch {
 	case k.err != nil:
 	case len(name) > maxBytes:
@@ -38,28 +38,28 @@ func (k *subjectCheck) name(what, name string, maxBytes int) {
 	}
 }
 
-// count checks the length of a list.
-func (k *subjectCheck) count(what string, n int) {
+// checkCount checks the length of a list.
+func (k *subjectChecker) checkCount(what string, n int) {
 	if k.err == nil && n > maxListLen {
 		k.err = errInvalid("more than %d entries for %s", maxListLen, what)
 	}
 }
 
-func (k *subjectCheck) source(what string, s *StreamSource) {
-	k.length(what+" filter subject", s.FilterSubject)
-	k.count(what+" subject transform", len(s.SubjectTransforms))
+func (k *subjectChecker) checkSource(what string, s *StreamSource) {
+	k.checkSubjects(what+" filter subject", s.FilterSubject)
+	k.checkCount(what+" subject transform", len(s.SubjectTransforms))
 	for _, t := range s.SubjectTransforms {
-		k.length(what+" subject transform", t.Source, t.Destination)
+		k.checkSubjects(what+" subject transform", t.Source, t.Destination)
 	}
 	if x := s.External; x != nil {
-		k.name(what+" stream name", s.Name, maxName)
-		k.length(what+" external prefix", x.APIPrefix, x.DeliverPrefix)
+		k.checkName(what+" stream name", s.Name, maxNameLen)
+		k.checkSubjects(what+" external prefix", x.APIPrefix, x.DeliverPrefix)
 	}
 	if c := s.Consumer; c != nil {
-		k.length(what+" consumer deliver subject", c.DeliverSubject)
+		k.checkSubjects(what+" consumer deliver subject", c.DeliverSubject)
 		// An invalid consumer name is reported later, with a more specific error.
 		if ValidName(c.Name) {
-			k.name(what+" consumer name", c.Name, maxName)
+			k.checkName(what+" consumer name", c.Name, maxNameLen)
 		}
 	}
 }
@@ -74,20 +74,20 @@ func checkStreamSubjectSizes(c *StreamConfig, env *StreamEnv) *Error {
 	if env.MaxSubject == 0 {
 		return nil
 	}
-	k := subjectCheck{maxBytes: env.MaxSubject}
-	k.length("subject", c.Subjects...)
+	k := subjectChecker{maxBytes: env.MaxSubject}
+	k.checkSubjects("subject", c.Subjects...)
 	if t := c.SubjectTransform; t != nil {
-		k.length("subject transform", t.Source, t.Destination)
+		k.checkSubjects("subject transform", t.Source, t.Destination)
 	}
 	if r := c.RePublish; r != nil {
-		k.length("republish subject", r.Source, r.Destination)
+		k.checkSubjects("republish subject", r.Source, r.Destination)
 	}
 	if c.Mirror != nil {
-		k.source("mirror", c.Mirror)
+		k.checkSource("mirror", c.Mirror)
 	}
-	k.count("source", len(c.Sources))
+	k.checkCount("source", len(c.Sources))
 	for _, s := range c.Sources {
-		k.source("source", s)
+		k.checkSource("source", s)
 	}
 	return k.err
 }
@@ -98,9 +98,9 @@ func checkConsumerSubjectSizes(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	if env.MaxSubject == 0 {
 		return nil
 	}
-	k := subjectCheck{maxBytes: env.MaxSubject}
-	k.length("consumer filter subject", c.Filters()...)
-	k.length("consumer deliver subject", c.DeliverSubject)
-	k.name("consumer deliver group", c.DeliverGroup, env.MaxSubject)
+	k := subjectChecker{maxBytes: env.MaxSubject}
+	k.checkSubjects("consumer filter subject", c.Filters()...)
+	k.checkSubjects("consumer deliver subject", c.DeliverSubject)
+	k.checkName("consumer deliver group", c.DeliverGroup, env.MaxSubject)
 	return k.err
 }

@@ -75,7 +75,7 @@ func ReadTar(r io.Reader, v *BackupVisitor) (notes []string, err error) {
 			return nil, fmt.Errorf("%w: %.255q is no plain file", ErrBackup, h.Name)
 		}
 		b.size = h.Size
-		if err := b.file(path.Clean(h.Name)); err != nil {
+		if err := b.handleFile(path.Clean(h.Name)); err != nil {
 			return nil, err
 		}
 	}
@@ -98,17 +98,17 @@ func isSparse(h *tar.Header) bool {
 
 // tarReader holds the state of one call of ReadTar.
 type tarReader struct {
-	v       *BackupVisitor
-	archive *tar.Reader
-	size    int64  // size of the current file
-	piece   []byte // buffer for the current part of a block; reused for all blocks
-	stream  Stream // has no directory; only used to parse blocks and collect notes
-	old     *index // nats-server 2.9 block index for the next block, or nil
+	v          *BackupVisitor
+	archive    *tar.Reader
+	size       int64  // size of the current file
+	piece      []byte // buffer for the current part of a block; reused for all blocks
+	stream     Stream // has no directory; only used to parse blocks and collect notes
+	blockIndex *index // nats-server 2.9 block index for the next block, or nil
 
-	last     uint64
-	lastTime int64
-	blocks   int
-	noMemory error // the reservation error that ended the parsing of an index
+	last       uint64
+	lastTime   int64
+	blocks     int
+	reserveErr error // the reservation error that ended the parsing of an index
 
 	// pending is the consumer whose files are being read. state is the content of its state file, once that has been
 	// read.
@@ -116,9 +116,9 @@ type tarReader struct {
 	state   []byte
 }
 
-// read returns the content of the current file. It returns an error unless the file begins with the byte given as
+// readContent returns the content of the current file. It returns an error unless the file begins with the byte given as
 // first and has at most limit bytes.
-func (b *tarReader) read(name string, first byte, limit int64, reserve reserver) ([]byte, error) {
+func (b *tarReader) readContent(name string, first byte, limit int64, reserve reserver) ([]byte, error) {
 	var head [1]byte
 	if _, err := io.ReadFull(b.archive, head[:]); err != nil {
 		return nil, fmt.Errorf("%w: %.300q: %w", ErrBackup, name, err)
@@ -140,11 +140,11 @@ func (b *tarReader) read(name string, first byte, limit int64, reserve reserver)
 	return data, nil
 }
 
-// reserveIndex reserves memory for an index. It saves the error in b.noMemory, because the index parsers report every
+// reserveIndex reserves memory for an index. It saves the error in b.reserveErr, because the index parsers report every
 // error as a malformed index.
 func (b *tarReader) reserveIndex(bytes int) error {
-	b.noMemory = b.v.Memory.Reserve(bytes)
-	return b.noMemory
+	b.reserveErr = b.v.Memory.Reserve(bytes)
+	return b.reserveErr
 }
 
 // release releases the reservations for a file that has been read. The buffer b.piece is kept for reuse, so its
@@ -154,7 +154,7 @@ func (b *tarReader) release() error {
 	return b.v.Memory.ReserveBuffer(cap(b.piece))
 }
 
-func (b *tarReader) file(name string) error {
+func (b *tarReader) handleFile(name string) error {
 	dir, base := path.Split(name)
 	ofConsumer := strings.HasPrefix(dir, consumersDir+"/")
 	// A consumer's files are adjacent in the archive, so any other file completes the pending consumer.
@@ -168,24 +168,24 @@ func (b *tarReader) file(name string) error {
 		text, err := io.ReadAll(io.LimitReader(b.archive, 1000))
 		return errors.Join(fmt.Errorf("%w: the server that made it says: %s", ErrBackup, text), err)
 	case name == metaFile:
-		return b.config()
+		return b.readConfig()
 	case b.stream.Name == "":
 		return fmt.Errorf("%w: it does not begin with its configuration", ErrBackup)
 	case name == path.Join(msgsDir, indexFile):
-		return b.index()
+		return b.readIndex()
 	case dir == msgsDir+"/":
-		return b.block(base)
+		return b.readBlockFile(base)
 	case ofConsumer && (base == metaFile || base == stateFile):
-		return b.consumerFile(name)
+		return b.readConsumerFile(name)
 	}
 	// Ignore the remaining files. They are checksum files, for data that has its own checksums.
 	return nil
 }
 
-// config reads the stream's configuration file to get the stream's name, from which the keys of the checksums are
+// readConfig reads the stream's configuration file to get the stream's name, from which the keys of the checksums are
 // derived.
-func (b *tarReader) config() error {
-	text, err := b.read(metaFile, '{', maxStreamConfigBytes, b.v.Memory.ReserveBuffer)
+func (b *tarReader) readConfig() error {
+	text, err := b.readContent(metaFile, '{', maxStreamConfigBytes, b.v.Memory.ReserveBuffer)
 	if err != nil {
 		return err
 	}
@@ -197,33 +197,33 @@ func (b *tarReader) config() error {
 	return b.release()
 }
 
-func (b *tarReader) block(file string) error {
+func (b *tarReader) readBlockFile(file string) error {
 	name, suffix, _ := strings.Cut(file, ".")
 	number, err := strconv.ParseUint(name, 10, 64)
 	if err != nil || suffix != "blk" && suffix != "idx" {
 		// Ignore other index files, which are not needed.
 		return nil
 	}
-	if b.size > maxBlock {
+	if b.size > maxBlockBytes {
 		return fmt.Errorf("%w: %.255s: %w", ErrBackup, file, errTooLarge)
 	}
 	if suffix == "idx" {
-		b.old, err = parseBlockIndex(b.archive, b.reserveIndex)
-		return cmp.Or(b.noMemory, err)
+		b.blockIndex, err = parseBlockIndex(b.archive, b.reserveIndex)
+		return cmp.Or(b.reserveErr, err)
 	}
 	err = b.eachPiece(func(piece []byte) error {
 		if isCompressed(piece) {
-			if err := b.v.Memory.ReserveBuffer(maxPlain); err != nil {
+			if err := b.v.Memory.ReserveBuffer(maxDecompressedBytes); err != nil {
 				return err
 			}
 		}
-		return b.stream.visitRecords(number, piece, b.old, &b.v.Visitor, func(seq uint64, at int64) {
+		return b.stream.visitRecords(number, piece, b.blockIndex, &b.v.Visitor, func(seq uint64, at int64) {
 			if seq > b.last {
 				b.last, b.lastTime = seq, max(b.lastTime, at)
 			}
 		})
 	})
-	b.old = nil
+	b.blockIndex = nil
 	b.blocks++
 	if err != nil {
 		return err
@@ -256,7 +256,7 @@ func (b *tarReader) eachPiece(visit func([]byte) error) error {
 		if have == 0 && isCompressed(b.piece) {
 			return fmt.Errorf("%w: a compressed block is %w", ErrBackup, errTooLarge)
 		}
-		whole, next := wholeRecords(b.piece)
+		whole, next := findCompleteRecordsEnd(b.piece)
 		if err := visit(b.piece[:whole]); err != nil {
 			return err
 		}
@@ -268,10 +268,10 @@ func isCompressed(block []byte) bool {
 	return bytes.HasPrefix(block, []byte{'c', 'm', 'p', s2Algorithm})
 }
 
-// wholeRecords returns the offset at which the complete records in b end. The result next is the length of the
+// findCompleteRecordsEnd returns the offset at which the complete records in b end. The result next is the length of the
 // truncated record that follows, or 0 if that is unknown. After a damaged length field no record boundary can be
 // found, so end is len(b).
-func wholeRecords(b []byte) (end, next int) {
+func findCompleteRecordsEnd(b []byte) (end, next int) {
 	for len(b)-end >= minRecord {
 		n := int(binary.LittleEndian.Uint32(b[end:]) &^ headerBit)
 		if n < minRecord || n > maxRecord {
@@ -285,14 +285,14 @@ func wholeRecords(b []byte) (end, next int) {
 	return end, 0
 }
 
-// index parses index.db and passes the result to the visitor. The file is streamed rather than loaded, because its
+// readIndex parses index.db and passes the result to the visitor. The file is streamed rather than loaded, because its
 // list of subjects can be large and is not needed.
-func (b *tarReader) index() error {
-	sum := trailingSum{hash: sumOf(b.stream.Name)}
+func (b *tarReader) readIndex() error {
+	sum := trailingSum{hash: newChecksum(b.stream.Name)}
 	r := io.TeeReader(b.archive, &sum)
 	x, err := parseIndex(bufio.NewReader(r), b.reserveIndex)
-	if b.noMemory != nil {
-		return b.noMemory
+	if b.reserveErr != nil {
+		return b.reserveErr
 	}
 	if err == nil {
 		_, err = io.Copy(io.Discard, r)
@@ -318,8 +318,8 @@ func (b *tarReader) index() error {
 	return b.release()
 }
 
-// consumerFile reads a consumer's configuration or state file, and keeps the content until endConsumer is called.
-func (b *tarReader) consumerFile(name string) (err error) {
+// readConsumerFile reads a consumer's configuration or state file, and keeps the content until endConsumer is called.
+func (b *tarReader) readConsumerFile(name string) (err error) {
 	if b.pending == nil {
 		// Free the block buffer: all blocks precede the consumers in the archive.
 		b.piece = nil
@@ -327,9 +327,9 @@ func (b *tarReader) consumerFile(name string) (err error) {
 		b.pending = &Consumer{Name: strings.Clone(path.Base(path.Dir(name)))}
 	}
 	if path.Base(name) == metaFile {
-		b.pending.Config, err = b.read(name, '{', MaxConsumerConfigBytes, b.v.Memory.ReserveBuffer)
+		b.pending.Config, err = b.readContent(name, '{', MaxConsumerConfigBytes, b.v.Memory.ReserveBuffer)
 	} else {
-		b.state, err = b.read(name, setMagic, maxSealed, b.v.Memory.Reserve)
+		b.state, err = b.readContent(name, setMagic, maxIndexOrStateBytes, b.v.Memory.Reserve)
 	}
 	return err
 }

@@ -26,27 +26,27 @@ const (
 	rollupHeader      = "Nats-Rollup"
 )
 
-// batchRest is the remainder of an atomic batch that nats-server had stored only in part when it crashed. The client
+// partialBatch is the remainder of an atomic batch that nats-server had stored only in part when it crashed. The client
 // had committed the batch, so all of its messages are in a separate staging store, which is named after its
 // directory:
 //
 //	batches/<id>/   meta.inf, msgs/1.blk, …
-type batchRest struct {
+type partialBatch struct {
 	staged *Stream
 	total  uint64 // number of messages in the whole batch
 
 	// These fields describe the last stored message of the batch: its position in the batch, its stream sequence, and
 	// its time. All messages of a batch have the same time.
-	have, seq uint64
-	time      int64
+	storedCount, seq uint64
+	time             int64
 
-	// before holds the stream's existing messages, by subject, for the subjects on which a remaining message
+	// earlierMessages holds the stream's existing messages, by subject, for the subjects on which a remaining message
 	// increments a counter or performs a rollup.
-	before map[string][]earlier
+	earlierMessages map[string][]earlierMessage
 }
 
-// earlier is an existing message that a message of the batch rolls up, or whose counter value it increments.
-type earlier struct {
+// earlierMessage is an existing message that a message of the batch rolls up, or whose counter value it increments.
+type earlierMessage struct {
 	seq   uint64
 	value *big.Int // the counter value in the message, or 0
 }
@@ -54,17 +54,17 @@ type earlier struct {
 // errFound is returned by a Visitor function to stop Visit early.
 var errFound = errors.New("found")
 
-// findBatchRest checks whether the stream's newest message belongs to an atomic batch that was stored only in part.
+// findPartialBatch checks whether the stream's newest message belongs to an atomic batch that was stored only in part.
 // If so, it records the batch, so that Visit also yields the batch's remaining messages.
-func (s *Stream) findBatchRest() error {
+func (s *Stream) findPartialBatch() error {
 	subdirs, err := fs.ReadDir(s.dir, batchesDir)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(subdirs) == 0 || s.exact {
+	if errors.Is(err, fs.ErrNotExist) || err == nil && len(subdirs) == 0 || s.indexUpToDate {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	r, id, err := s.lastOfBatch()
+	r, id, err := s.findLastBatchMessage()
 	if err != nil || id == "" {
 		return err
 	}
@@ -75,34 +75,34 @@ func (s *Stream) findBatchRest() error {
 		}
 		staged, err := openDir(dir, Ref{s.Account, f.Name()}, s.keys)
 		if err != nil {
-			s.note("%s: %v", path.Join(batchesDir, f.Name()), err)
+			s.addNote("%s: %v", path.Join(batchesDir, f.Name()), err)
 			continue
 		}
-		if r.staged = staged; !r.isBatch(id) {
+		if r.staged = staged; !r.hasBatchID(id) {
 			continue
 		}
-		if err := r.prepare(s); err != nil || r.total <= r.have {
+		if err := r.prepare(s); err != nil || r.total <= r.storedCount {
 			return err
 		}
-		s.rest = r
+		s.partialBatch = r
 		s.Bytes += staged.Bytes
-		s.note("a batch of %d messages was committed and not yet all stored: the last %d come from %s", r.total, r.total-r.have, path.Join(batchesDir, f.Name()))
+		s.addNote("a batch of %d messages was committed and not yet all stored: the last %d come from %s", r.total, r.total-r.storedCount, path.Join(batchesDir, f.Name()))
 		return nil
 	}
 	return nil
 }
 
-// lastOfBatch returns a batchRest that describes the stream's newest message. If that message belongs to an atomic
+// findLastBatchMessage returns a partialBatch that describes the stream's newest message. If that message belongs to an atomic
 // batch and is not the batch's last, id is the batch's ID. Otherwise id is "".
-func (s *Stream) lastOfBatch() (r *batchRest, id string, err error) {
-	r = new(batchRest)
+func (s *Stream) findLastBatchMessage() (r *partialBatch, id string, err error) {
+	r = new(partialBatch)
 	for i := len(s.blocks) - 1; i >= 0 && r.seq == 0 && err == nil; i-- {
 		newest := uint64(0) // highest sequence in the block, including deleted messages
 		err = s.scanBlock(s.blocks[i], func(m *store.Record) {
 			r.seq, r.time, newest = m.Seq, m.Time, m.Seq
 			id = string(protocol.HeaderValue(m.Header, batchIDHeader))
-			r.have = batchSeq(m.Header)
-			if protocol.HeaderValue(m.Header, batchCommitHeader) != nil || r.have == 0 {
+			r.storedCount = batchSeq(m.Header)
+			if protocol.HeaderValue(m.Header, batchCommitHeader) != nil || r.storedCount == 0 {
 				id = ""
 			}
 		}, func(seq uint64, _ int64) { newest = max(newest, seq) })
@@ -116,12 +116,12 @@ func (s *Stream) lastOfBatch() (r *batchRest, id string, err error) {
 // scanBlock calls message for each message record in a block, even if the message was deleted later, and calls other
 // for each tombstone and erased record.
 func (s *Stream) scanBlock(number uint64, message func(*store.Record), other func(seq uint64, time int64)) error {
-	raw, err := s.rawBlock(number)
+	raw, err := s.readBlock(number)
 	if err != nil {
 		return err
 	}
-	plain, _ := plainBlock(raw)
-	v := visitor{
+	plain, _ := decompressBlock(raw)
+	v := recordVisitor{
 		message:   func(m *store.Record) error { message(m); return nil },
 		tombstone: other,
 		skipped:   other,
@@ -138,8 +138,8 @@ func batchSeq(header []byte) uint64 {
 	return n
 }
 
-// isBatch reports whether the staging store contains the batch with the given ID.
-func (r *batchRest) isBatch(id string) bool {
+// hasBatchID reports whether the staging store contains the batch with the given ID.
+func (r *partialBatch) hasBatchID(id string) bool {
 	same := false
 	err := r.staged.Visit(0, &Visitor{
 		Message: func(m *store.Record) error {
@@ -152,12 +152,12 @@ func (r *batchRest) isBatch(id string) bool {
 	return same && errors.Is(err, errFound)
 }
 
-// each calls fn for each staged message that the stream has not stored, with the message's position in the batch. It
+// eachRemaining calls fn for each staged message that the stream has not stored, with the message's position in the batch. It
 // calls block after each staged block.
-func (r *batchRest) each(fn func(m *store.Record, place uint64) error, block func(done int) error) error {
+func (r *partialBatch) eachRemaining(fn func(m *store.Record, place uint64) error, block func(done int) error) error {
 	return r.staged.Visit(0, &Visitor{
 		Message: func(m *store.Record) error {
-			if place := batchSeq(m.Header); place > r.have {
+			if place := batchSeq(m.Header); place > r.storedCount {
 				return fn(m, place)
 			}
 			return nil
@@ -169,31 +169,31 @@ func (r *batchRest) each(fn func(m *store.Record, place uint64) error, block fun
 
 // prepare sets r.total to the length of the batch, and collects the existing messages of s that the batch's remaining
 // messages increment or roll up.
-func (r *batchRest) prepare(s *Stream) error {
-	r.before = make(map[string][]earlier)
-	err := r.each(func(m *store.Record, place uint64) error {
+func (r *partialBatch) prepare(s *Stream) error {
+	r.earlierMessages = make(map[string][]earlierMessage)
+	err := r.eachRemaining(func(m *store.Record, place uint64) error {
 		r.total = max(r.total, place)
 		if protocol.HeaderValue(m.Header, incrementHeader) != nil || rollsUp(m) {
-			r.before[string(m.Subject)] = nil
+			r.earlierMessages[string(m.Subject)] = nil
 		}
 		return nil
 	}, func(int) error { return nil })
-	if err != nil || len(r.before) == 0 {
+	if err != nil || len(r.earlierMessages) == 0 {
 		return err
 	}
 	var dead seqSet
 	err = s.Visit(0, &Visitor{
 		Message: func(m *store.Record) error {
-			if list, ok := r.before[string(m.Subject)]; ok {
-				r.before[string(m.Subject)] = append(list, earlier{m.Seq, counterValue(m.Payload)})
+			if list, ok := r.earlierMessages[string(m.Subject)]; ok {
+				r.earlierMessages[string(m.Subject)] = append(list, earlierMessage{m.Seq, counterValue(m.Payload)})
 			}
 			return nil
 		},
 		Deleted: func(seq uint64) error { dead.add(seq); return nil },
 		Block:   func(int, uint64, int64) error { return nil },
 	})
-	for subj, list := range r.before {
-		r.before[subj] = slices.Clip(slices.DeleteFunc(list, func(e earlier) bool { return dead.has(e.seq) }))
+	for subj, list := range r.earlierMessages {
+		r.earlierMessages[subj] = slices.Clip(slices.DeleteFunc(list, func(e earlierMessage) bool { return dead.has(e.seq) }))
 	}
 	return err
 }
@@ -221,10 +221,10 @@ func counterValue(payload []byte) *big.Int {
 
 // visit passes the remaining messages of the batch to v as if the stream had stored them. Nothing is reported for the
 // first skip staged blocks.
-func (r *batchRest) visit(skip int, v *Visitor, block func(done int, last uint64) error) error {
-	before, last, done := maps.Clone(r.before), r.seq, 0
-	return r.each(func(m *store.Record, place uint64) error {
-		last = r.seq + place - r.have
+func (r *partialBatch) visit(skip int, v *Visitor, block func(done int, last uint64) error) error {
+	before, last, done := maps.Clone(r.earlierMessages), r.seq, 0
+	return r.eachRemaining(func(m *store.Record, place uint64) error {
+		last = r.seq + place - r.storedCount
 		m.Seq, m.Time = last, r.time
 		if place == r.total && protocol.HeaderValue(m.Header, batchCommitHeader) == nil {
 			m.Header = protocol.AppendWithHeader(nil, m.Header, batchCommitHeader, "1")
@@ -244,8 +244,8 @@ func (r *batchRest) visit(skip int, v *Visitor, block func(done int, last uint64
 			}
 			list = nil
 		}
-		value := count(m, list)
-		before[string(m.Subject)] = append(list, earlier{last, value})
+		value := applyIncrement(m, list)
+		before[string(m.Subject)] = append(list, earlierMessage{last, value})
 		if done < skip {
 			return nil
 		}
@@ -258,10 +258,10 @@ func (r *batchRest) visit(skip int, v *Visitor, block func(done int, last uint64
 	})
 }
 
-// count applies the increment in the Nats-Incr header of m, if any, to the counter value of the last message in
+// applyIncrement applies the increment in the Nats-Incr header of m, if any, to the counter value of the last message in
 // before. It replaces the payload of m by the new value, as nats-server does when it stores the message, and returns
 // that value.
-func count(m *store.Record, before []earlier) *big.Int {
+func applyIncrement(m *store.Record, before []earlierMessage) *big.Int {
 	value := new(big.Int)
 	if len(before) > 0 {
 		value.Set(before[len(before)-1].value)

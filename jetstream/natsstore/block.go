@@ -13,12 +13,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// maxBlock limits the size of a block file, and maxPlain the size of a compressed block after decompression.
+// maxBlockBytes limits the size of a block file, and maxDecompressedBytes the size of a compressed block after decompression.
 // nats-server writes blocks of up to 8 MiB plus one record, and old releases up to 64 MiB. The releases that can
-// compress blocks, 2.10 and later, stay below maxPlain.
+// compress blocks, 2.10 and later, stay below maxDecompressedBytes.
 const (
-	maxBlock = 128 << 20
-	maxPlain = 48 << 20
+	maxBlockBytes        = 128 << 20
+	maxDecompressedBytes = 48 << 20
 )
 
 // A compressed block consists of "cmp", a byte for the algorithm, a uvarint size that is not always correct, an S2
@@ -44,9 +44,9 @@ func readFile(dir fs.FS, name string, limit int64) ([]byte, error) {
 	return b, err
 }
 
-// plainBlock decompresses a decrypted block, or returns it unchanged if it is not compressed. The result damaged
+// decompressBlock decompresses a decrypted block, or returns it unchanged if it is not compressed. The result damaged
 // reports whether a part of the block could not be decompressed.
-func plainBlock(b []byte) (plain []byte, damaged bool) {
+func decompressBlock(b []byte) (plain []byte, damaged bool) {
 	if len(b) < len(compressedMagic)+2+sumBytes || string(b[:len(compressedMagic)]) != compressedMagic {
 		return b, false
 	}
@@ -59,7 +59,7 @@ func plainBlock(b []byte) (plain []byte, damaged bool) {
 		return nil, true
 	}
 	end := len(rest) - sumBytes
-	plain, damaged = unframe(rest[min(n, end):end])
+	plain, damaged = decompressChunks(rest[min(n, end):end])
 	return append(plain, rest[end:]...), damaged
 }
 
@@ -73,10 +73,10 @@ const (
 	maxChunk        = 4 << 20
 )
 
-// unframe decompresses an S2 stream chunk by chunk, so that a damaged chunk loses only its own data. Such damage
+// decompressChunks decompresses an S2 stream chunk by chunk, so that a damaged chunk loses only its own data. Such damage
 // occurs because some nats-server releases have overwritten parts of their own files. Any garbage in the output is
 // detected later by the checksums of the records.
-func unframe(b []byte) (plain []byte, damaged bool) {
+func decompressChunks(b []byte) (plain []byte, damaged bool) {
 	var chunk []byte
 	for len(b) >= chunkHead {
 		kind, n := b[0], int(b[1])|int(b[2])<<8|int(b[3])<<16
@@ -106,21 +106,21 @@ func unframe(b []byte) (plain []byte, damaged bool) {
 			}
 			data = chunk
 		}
-		if len(plain)+len(data) > maxPlain {
+		if len(plain)+len(data) > maxDecompressedBytes {
 			return plain, true
 		}
 		// Double the capacity explicitly. append grows large slices in small steps, and would copy the data a dozen
 		// times.
 		if need := len(plain) + len(data) + sumBytes; need > cap(plain) {
-			plain = append(make([]byte, 0, min(2*need, maxPlain+sumBytes)), plain...)
+			plain = append(make([]byte, 0, min(2*need, maxDecompressedBytes+sumBytes)), plain...)
 		}
 		plain = append(plain, data...)
 	}
 	return plain, damaged || len(b) > 0
 }
 
-// visitor receives the records of a block. An error ends the reading.
-type visitor struct {
+// recordVisitor receives the records of a block. An error ends the reading.
+type recordVisitor struct {
 	message   func(*store.Record) error
 	tombstone func(seq uint64, time int64)
 	skipped   func(seq uint64, time int64) // called for an erased record, whose sequence has no message
@@ -133,8 +133,8 @@ const searchBudget = 8
 
 // visit parses the records of a block and passes them to v. It skips a message whose sequence is not higher than that
 // of every earlier message in the block.
-func (v *visitor) visit(stream string, number uint64, plain []byte) error {
-	sum := sumOf(fmt.Sprintf("%s-%d", stream, number))
+func (v *recordVisitor) visit(stream string, number uint64, plain []byte) error {
+	sum := newChecksum(fmt.Sprintf("%s-%d", stream, number))
 	budget := searchBudget * (len(plain) + 1)
 	last, bad := uint64(0), -1 // bad is the offset at which the current damaged range began, or -1
 	for off := 0; off < len(plain); {

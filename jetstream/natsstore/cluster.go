@@ -116,7 +116,7 @@ func (c *Cluster) readAssignments() error {
 		return err
 	}
 	if len(g.snapshot) > 0 {
-		text, err := decode(g.snapshot)
+		text, err := decompressS2(g.snapshot)
 		if err != nil {
 			return err
 		}
@@ -128,7 +128,7 @@ func (c *Cluster) readAssignments() error {
 			c.noteStream(&list[i])
 		}
 	}
-	if err := g.each(c.applyEntry); err != nil {
+	if err := g.eachEntry(c.applyEntry); err != nil {
 		return err
 	}
 	c.Term, c.Index, c.Servers = g.term, g.index, c.countServers()
@@ -145,7 +145,7 @@ func (c *Cluster) applyEntry(entry []byte) error {
 			return err
 		}
 		if entry[0] == streamRemoved {
-			delete(c.Streams, a.of(a.Stream.Name))
+			delete(c.Streams, a.streamRef(a.Stream.Name))
 			return nil
 		}
 		c.noteStream(&a)
@@ -154,7 +154,7 @@ func (c *Cluster) applyEntry(entry []byte) error {
 		if err := text.Decode(&a); err != nil {
 			return err
 		}
-		if s := c.Streams[a.of(a.Stream)]; s != nil && entry[0] == consumerRemoved {
+		if s := c.Streams[a.streamRef(a.Stream)]; s != nil && entry[0] == consumerRemoved {
 			delete(s.Consumers, a.Name)
 		} else if s != nil {
 			s.Consumers[a.Name] = a.listed()
@@ -165,7 +165,7 @@ func (c *Cluster) applyEntry(entry []byte) error {
 
 // noteStream records a stream that was created or updated.
 func (c *Cluster) noteStream(a *streamAssignment) {
-	ref := a.of(a.Stream.Name)
+	ref := a.streamRef(a.Stream.Name)
 	s := c.Streams[ref]
 	if s == nil || !s.Created.Equal(a.Created) {
 		s = &Assignment{Consumers: make(map[string]Listed)}
@@ -179,8 +179,8 @@ func (c *Cluster) noteStream(a *streamAssignment) {
 
 func (a *metaEntry) listed() Listed { return Listed{a.Created, a.Group.Name} }
 
-// of returns the Ref of a stream in the entry's account.
-func (a *metaEntry) of(stream string) Ref {
+// streamRef returns the Ref of a stream in the entry's account.
+func (a *metaEntry) streamRef(stream string) Ref {
 	return Ref{cmp.Or(a.Client.Service, a.Client.Account), stream}
 }
 
@@ -189,16 +189,16 @@ func (a *metaEntry) of(stream string) Ref {
 const peersFile = "peers.idx"
 
 func (c *Cluster) countServers() int {
-	b, err := readFile(c.groups, path.Join(metaGroup, peersFile), maxMeta)
+	b, err := readFile(c.groups, path.Join(metaGroup, peersFile), maxMetaBytes)
 	if err != nil || len(b) < 4 {
 		return 0
 	}
 	return int(min(binary.LittleEndian.Uint32(b), 1<<16))
 }
 
-// decode decompresses an S2 block.
-func decode(b []byte) ([]byte, error) {
-	if n, err := s2.DecodedLen(b); err != nil || n > maxMeta {
+// decompressS2 decompresses an S2 block.
+func decompressS2(b []byte) ([]byte, error) {
+	if n, err := s2.DecodedLen(b); err != nil || n > maxMetaBytes {
 		return nil, errTooLarge
 	}
 	return s2.Decode(nil, b)

@@ -105,7 +105,7 @@ func NewState(delivered, floor store.SeqPair, pending []store.Pending, redeliver
 
 // sumHex returns the checksum of data in the hexadecimal form in which nats-server writes it to meta.sum.
 func sumHex(name string, data []byte) string {
-	h := sumOf(name)
+	h := newChecksum(name)
 	_, _ = h.Write(data) // a hash never fails
 	return fmt.Sprintf("%x", binary.LittleEndian.AppendUint64(nil, h.Sum64()))
 }
@@ -128,10 +128,10 @@ func (s *Stream) readConsumers() error {
 func (s *Stream) readConsumer(name string) Consumer {
 	c := Consumer{Name: name}
 	subdir := path.Join(consumersDir, name)
-	var k *seal
-	key, err := readFile(s.dir, path.Join(subdir, metaKey), maxMeta)
+	var k *decrypter
+	key, err := readFile(s.dir, path.Join(subdir, metaKey), maxMetaBytes)
 	if err == nil {
-		k, c.Err = openSeal(key, s.keys, s.Account, s.Name+"."+name)
+		k, c.Err = openKeyFile(key, s.keys, s.Account, s.Name+"."+name)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		c.Err = err
 	}
@@ -141,7 +141,7 @@ func (s *Stream) readConsumer(name string) Consumer {
 	if c.Config, c.Created, c.Err = readMeta(s.dir, subdir, k, s.Name+"/"+name); c.Err != nil {
 		return c
 	}
-	b, err := readFile(s.dir, path.Join(subdir, stateFile), maxSealed)
+	b, err := readFile(s.dir, path.Join(subdir, stateFile), maxIndexOrStateBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return c
 	}
@@ -149,10 +149,10 @@ func (s *Stream) readConsumer(name string) Consumer {
 		err = errCutShort
 	}
 	if err == nil {
-		b, err = k.open(b)
+		b, err = k.decryptFile(b)
 	}
 	if err == nil {
-		c.State, err = parseState(b, upTo(maxSealed))
+		c.State, err = parseState(b, limitedReserver(maxIndexOrStateBytes))
 	}
 	c.StateErr = err
 	return c

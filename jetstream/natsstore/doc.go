@@ -17,7 +17,7 @@
 //
 // # Memory
 //
-// The reader keeps in memory one block at a time, of at most maxBlock bytes, and bitmaps of the deleted sequences.
+// The reader keeps in memory one block at a time, of at most maxBlockBytes bytes, and bitmaps of the deleted sequences.
 // The files are treated as untrusted: a length field never causes an allocation larger than the data that is actually
 // present.
 package natsstore

@@ -19,12 +19,12 @@ import (
 // Each entry consists of its length (4 bytes), its kind (1 byte) and its data. The length covers the kind and the
 // data.
 const (
-	groupsDir  = "_js_"
-	metaGroup  = "_meta_"
-	logHead    = 5*8 + 2
-	workEntry  = 0 // entry kind for state machine commands; the other kinds concern membership
-	snapsDir   = "snapshots"
-	snapPrefix = "snap."
+	groupsDir         = "_js_"
+	metaGroup         = "_meta_"
+	logHead           = 5*8 + 2
+	stateMachineEntry = 0 // entry kind for state machine commands; the other kinds concern membership
+	snapsDir          = "snapshots"
+	snapPrefix        = "snap."
 )
 
 // groupLog is the log of a nats-server Raft group, together with the group's newest snapshot.
@@ -62,14 +62,14 @@ func (g *groupLog) readSnapshot(dir fs.FS) error {
 		if !strings.HasPrefix(f.Name(), snapPrefix) {
 			continue
 		}
-		b, err := readFile(dir, path.Join(snapsDir, f.Name()), maxMeta)
+		b, err := readFile(dir, path.Join(snapsDir, f.Name()), maxMetaBytes)
 		if err != nil {
 			return err
 		}
 		if len(b) < 20+sumBytes {
 			continue
 		}
-		sum := sumOf(g.Name)
+		sum := newChecksum(g.Name)
 		body := b[:len(b)-sumBytes]
 		_, _ = sum.Write(body) // a hash never fails
 		term, index, members := binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:]), uint64(binary.LittleEndian.Uint32(b[16:]))
@@ -77,26 +77,26 @@ func (g *groupLog) readSnapshot(dir fs.FS) error {
 			continue
 		}
 		g.snapIndex, g.snapshot = index, body[20+members:]
-		g.reach(term, index)
+		g.advanceTo(term, index)
 	}
 	return nil
 }
 
-func (g *groupLog) reach(term, index uint64) {
+func (g *groupLog) advanceTo(term, index uint64) {
 	if index >= g.index {
 		g.term, g.index = term, index
 	}
 }
 
-// each calls f for each state machine entry that follows the snapshot.
-func (g *groupLog) each(f func(entry []byte) error) error {
+// eachEntry calls f for each state machine entry that follows the snapshot.
+func (g *groupLog) eachEntry(f func(entry []byte) error) error {
 	return g.Visit(0, &Visitor{
 		Message: func(m *store.Record) error {
 			b := m.Payload
 			if len(b) < logHead {
 				return nil
 			}
-			g.reach(binary.LittleEndian.Uint64(b[8:]), m.Seq)
+			g.advanceTo(binary.LittleEndian.Uint64(b[8:]), m.Seq)
 			if m.Seq <= g.snapIndex {
 				return nil
 			}
@@ -107,7 +107,7 @@ func (g *groupLog) each(f func(entry []byte) error) error {
 					break
 				}
 				kind, data := b[4], b[5:4+size]
-				if b = b[4+size:]; kind != workEntry || len(data) == 0 {
+				if b = b[4+size:]; kind != stateMachineEntry || len(data) == 0 {
 					continue
 				}
 				if err := f(data); err != nil {

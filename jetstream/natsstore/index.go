@@ -27,20 +27,20 @@ import (
 type index struct {
 	messages, first, last uint64
 	lastTime              int64
-	blocks                []span
+	blocks                []seqRange
 	deleted               seqSet
 	lastBlock             uint64
 	lastSum               [sumBytes]byte
 }
 
-// span is the range of live sequences of a block.
-type span struct{ first, last uint64 }
+// seqRange is the range of live sequences of a block.
+type seqRange struct{ first, last uint64 }
 
 const (
-	indexMagic   = 11
-	setMagic     = 22
-	indexVersion = 4 // newest version that this package can read
-	maxSealed    = 1 << 30
+	indexMagic           = 11
+	setMagic             = 22
+	indexVersion         = 4 // newest version that this package can read
+	maxIndexOrStateBytes = 1 << 30
 )
 
 var errIndex = errors.New("index is malformed")
@@ -58,15 +58,15 @@ func (x *index) live(seq uint64) bool {
 }
 
 // readIndex reads index.db. It returns nil if the file is missing, malformed or fails its checksum.
-func readIndex(dir fs.FS, file, stream string, s *seal) *index {
+func readIndex(dir fs.FS, file, stream string, s *decrypter) *index {
 	var plain io.Reader
 	// An encrypted index cannot be streamed: it can only be decrypted as a whole.
 	if s != nil {
-		b, err := readFile(dir, file, maxSealed)
-		if err != nil || len(b) < sumBytes || !sealedIndexVerifies(b, stream) {
+		b, err := readFile(dir, file, maxIndexOrStateBytes)
+		if err != nil || len(b) < sumBytes || !encryptedIndexVerifies(b, stream) {
 			return nil
 		}
-		if b, err = s.open(b[:len(b)-sumBytes]); err != nil {
+		if b, err = s.decryptFile(b[:len(b)-sumBytes]); err != nil {
 			return nil
 		}
 		plain = bytes.NewReader(b)
@@ -86,20 +86,20 @@ func readIndex(dir fs.FS, file, stream string, s *seal) *index {
 		defer func() { _ = again.Close() }()
 		plain = again
 	}
-	x, err := parseIndex(bufio.NewReaderSize(plain, 1<<16), upTo(maxSealed))
+	x, err := parseIndex(bufio.NewReaderSize(plain, 1<<16), limitedReserver(maxIndexOrStateBytes))
 	if err != nil {
 		return nil
 	}
 	return x
 }
 
-func sealedIndexVerifies(b []byte, stream string) bool {
+func encryptedIndexVerifies(b []byte, stream string) bool {
 	return indexVerifies(bytes.NewReader(b), stream)
 }
 
 // indexVerifies reports whether the last 8 bytes of r are the checksum of all preceding bytes.
 func indexVerifies(r io.Reader, stream string) bool {
-	sum := trailingSum{hash: sumOf(stream)}
+	sum := trailingSum{hash: newChecksum(stream)}
 	_, err := io.Copy(&sum, r)
 	return err == nil && sum.verifies()
 }
@@ -124,8 +124,8 @@ func (t *trailingSum) verifies() bool {
 	return len(t.tail) == sumBytes && t.hash.Sum64() == binary.LittleEndian.Uint64(t.tail)
 }
 
-// numbers reads the varints of an index. It remembers the first error, after which all reads return 0.
-type numbers struct {
+// indexDecoder reads the varints of an index. It remembers the first error, after which all reads return 0.
+type indexDecoder struct {
 	*bufio.Reader
 	reserve reserver
 	err     error
@@ -135,8 +135,8 @@ type numbers struct {
 // not allowed.
 type reserver func(bytes int) error
 
-// upTo returns a reserver that allows a total of limit bytes.
-func upTo(limit int) reserver {
+// limitedReserver returns a reserver that allows a total of limit bytes.
+func limitedReserver(limit int) reserver {
 	return func(n int) error {
 		if limit -= n; limit < 0 {
 			return errTooLarge
@@ -145,15 +145,15 @@ func upTo(limit int) reserver {
 	}
 }
 
-// add adds seq to the set into, and reserves the memory by which the set has grown.
-func (n *numbers) add(into *seqSet, seq uint64) {
+// addToSet adds seq to the set into, and reserves the memory by which the set has grown.
+func (n *indexDecoder) addToSet(into *seqSet, seq uint64) {
 	before := into.bytes
 	if into.add(seq); into.bytes > before && n.err == nil {
 		n.err = n.reserve(into.bytes - before)
 	}
 }
 
-func (n *numbers) uint() uint64 {
+func (n *indexDecoder) uint() uint64 {
 	if n.err != nil {
 		return 0
 	}
@@ -162,7 +162,7 @@ func (n *numbers) uint() uint64 {
 	return v
 }
 
-func (n *numbers) int() int64 {
+func (n *indexDecoder) int() int64 {
 	if n.err != nil {
 		return 0
 	}
@@ -171,16 +171,16 @@ func (n *numbers) int() int64 {
 	return v
 }
 
-func (n *numbers) full(b []byte) {
+func (n *indexDecoder) readFull(b []byte) {
 	if n.err == nil {
 		_, n.err = io.ReadFull(n, b)
 	}
 }
 
 func parseIndex(r *bufio.Reader, reserve reserver) (*index, error) {
-	n := &numbers{Reader: r, reserve: reserve}
+	n := &indexDecoder{Reader: r, reserve: reserve}
 	var head [2]byte
-	n.full(head[:])
+	n.readFull(head[:])
 	version := head[1]
 	if n.err != nil || head[0] != indexMagic || version < 1 || version > indexVersion {
 		return nil, errIndex
@@ -209,7 +209,7 @@ func parseIndex(r *bufio.Reader, reserve reserver) (*index, error) {
 	for blocks := n.uint(); blocks > 0 && n.err == nil; blocks-- {
 		n.uint() // number
 		n.uint() // bytes
-		s := span{first: n.uint()}
+		s := seqRange{first: n.uint()}
 		n.int() // first time
 		s.last = n.uint()
 		n.int() // last time
@@ -218,7 +218,7 @@ func parseIndex(r *bufio.Reader, reserve reserver) (*index, error) {
 			n.uint() // counts of messages with a TTL (since version 2) and with a schedule (since version 3)
 		}
 		if deleted > 0 {
-			n.set(&x.deleted)
+			n.readSeqSet(&x.deleted)
 		}
 		// Record only blocks that are not empty.
 		if s.last >= s.first && n.err == nil {
@@ -231,19 +231,19 @@ func parseIndex(r *bufio.Reader, reserve reserver) (*index, error) {
 	// The base time is not needed, because each record carries its own time.
 	_ = base
 	x.lastBlock = n.uint()
-	n.full(x.lastSum[:])
+	n.readFull(x.lastSum[:])
 	if n.err != nil {
 		return nil, errIndex
 	}
 	return x, nil
 }
 
-// set reads an encoded sequence set and adds its sequences to into. The encoding begins with a magic byte, a version
+// readSeqSet reads an encoded sequence set and adds its sequences to into. The encoding begins with a magic byte, a version
 // byte, the number of nodes (4 bytes) and the number of sequences (4 bytes). Each node consists of a base sequence (8
 // bytes), a bitmap of 32 64-bit words (64 words in version 1), and 2 bytes that are ignored.
-func (n *numbers) set(into *seqSet) {
+func (n *indexDecoder) readSeqSet(into *seqSet) {
 	var head [10]byte
-	n.full(head[:])
+	n.readFull(head[:])
 	words := 32
 	if head[1] == 1 {
 		words = 64
@@ -253,7 +253,7 @@ func (n *numbers) set(into *seqSet) {
 	}
 	node := make([]byte, 8+8*words+2)
 	for nodes := binary.LittleEndian.Uint32(head[2:]); nodes > 0 && n.err == nil; nodes-- {
-		n.full(node)
+		n.readFull(node)
 		if n.err != nil {
 			return
 		}
@@ -262,7 +262,7 @@ func (n *numbers) set(into *seqSet) {
 			bits := binary.LittleEndian.Uint64(node[8+8*w:])
 			for b := uint64(0); bits != 0; b, bits = b+1, bits>>1 {
 				if bits&1 != 0 {
-					n.add(into, base+64*uint64(w)+b)
+					n.addToSet(into, base+64*uint64(w)+b)
 				}
 			}
 		}
@@ -277,9 +277,9 @@ func (n *numbers) set(into *seqSet) {
 //
 // and the deleted sequences. These are encoded as offsets from the first sequence or, since 2.10, as a sequence set.
 func parseBlockIndex(r io.Reader, reserve reserver) (*index, error) {
-	n := &numbers{Reader: bufio.NewReader(r), reserve: reserve}
+	n := &indexDecoder{Reader: bufio.NewReader(r), reserve: reserve}
 	var head [2]byte
-	n.full(head[:])
+	n.readFull(head[:])
 	if n.err != nil || head[0] != setMagic || head[1] < 1 || head[1] > 2 {
 		return nil, errIndex
 	}
@@ -291,12 +291,12 @@ func parseBlockIndex(r io.Reader, reserve reserver) (*index, error) {
 	x.last = n.uint()
 	x.lastTime = n.int()
 	deleted := n.uint()
-	n.full(x.lastSum[:])
+	n.readFull(x.lastSum[:])
 	if n.err != nil {
 		return nil, errIndex
 	}
 	if head[1] == 2 && deleted > 0 {
-		n.set(&x.deleted)
+		n.readSeqSet(&x.deleted)
 		if n.err != nil {
 			return nil, errIndex
 		}
@@ -307,12 +307,12 @@ func parseBlockIndex(r io.Reader, reserve reserver) (*index, error) {
 		if n.err != nil {
 			break
 		}
-		if n.add(&x.deleted, x.first+d); n.err != nil {
+		if n.addToSet(&x.deleted, x.first+d); n.err != nil {
 			return nil, n.err
 		}
 	}
 	if x.last >= x.first {
-		x.blocks = []span{{x.first, x.last}}
+		x.blocks = []seqRange{{x.first, x.last}}
 	}
 	return x, nil
 }

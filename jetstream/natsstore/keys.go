@@ -27,27 +27,27 @@ type Keys []string
 //
 // The nonce has 24 bytes for ChaCha and 16 for AES.
 const (
-	seedBytes  = 32
-	tagBytes   = 16
-	aesNonce   = 16
-	chachaFile = chacha20poly1305.NonceSizeX + seedBytes + tagBytes
-	aesFile    = aesNonce + seedBytes + tagBytes
+	seedBytes          = 32
+	tagBytes           = 16
+	aesNonceBytes      = 16
+	chachaKeyFileBytes = chacha20poly1305.NonceSizeX + seedBytes + tagBytes
+	aesKeyFileBytes    = aesNonceBytes + seedBytes + tagBytes
 )
 
-// seal decrypts the files that belong to one key file. A nil pointer stands for files that are not encrypted.
-type seal struct {
+// decrypter decrypts the files that belong to one key file. A nil pointer stands for files that are not encrypted.
+type decrypter struct {
 	aes         bool
 	seed, nonce []byte
 }
 
-// openSeal decrypts a key file, trying each of the configured keys. The key that encrypts the file is derived from
+// openKeyFile decrypts a key file, trying each of the configured keys. The key that encrypts the file is derived from
 // the configured key, the account, and context, which names the stream, consumer or block that the file belongs to.
-func openSeal(file []byte, keys Keys, account, context string) (*seal, error) {
-	s := &seal{aes: len(file) == aesFile}
+func openKeyFile(file []byte, keys Keys, account, context string) (*decrypter, error) {
+	s := &decrypter{aes: len(file) == aesKeyFileBytes}
 	n := chacha20poly1305.NonceSizeX
 	if s.aes {
-		n = aesNonce
-	} else if len(file) != chachaFile {
+		n = aesNonceBytes
+	} else if len(file) != chachaKeyFileBytes {
 		return nil, fmt.Errorf("key file has %d bytes: %w", len(file), ErrKey)
 	}
 	s.nonce = file[:n]
@@ -68,7 +68,7 @@ func openSeal(file []byte, keys Keys, account, context string) (*seal, error) {
 	return nil, ErrKey
 }
 
-func (s *seal) aead(key []byte) (cipher.AEAD, error) {
+func (s *decrypter) aead(key []byte) (cipher.AEAD, error) {
 	if !s.aes {
 		return chacha20poly1305.NewX(key)
 	}
@@ -76,21 +76,21 @@ func (s *seal) aead(key []byte) (cipher.AEAD, error) {
 	if err != nil {
 		return nil, err
 	}
-	return cipher.NewGCMWithNonceSize(block, aesNonce)
+	return cipher.NewGCMWithNonceSize(block, aesNonceBytes)
 }
 
-// open decrypts a file that begins with its own nonce, as configurations, consumer states and indexes do.
-func (s *seal) open(file []byte) ([]byte, error) {
+// decryptFile decrypts a file that begins with its own nonce, as configurations, consumer states and indexes do.
+func (s *decrypter) decryptFile(file []byte) ([]byte, error) {
 	if s == nil {
 		return file, nil
 	}
 	if len(file) < len(s.nonce) {
 		return nil, ErrKey
 	}
-	return s.openWith(file[:len(s.nonce)], file[len(s.nonce):])
+	return s.decryptWithNonce(file[:len(s.nonce)], file[len(s.nonce):])
 }
 
-func (s *seal) openWith(nonce, sealed []byte) ([]byte, error) {
+func (s *decrypter) decryptWithNonce(nonce, sealed []byte) ([]byte, error) {
 	box, err := s.aead(s.seed)
 	if err != nil {
 		return nil, err
@@ -102,9 +102,9 @@ func (s *seal) openWith(nonce, sealed []byte) ([]byte, error) {
 	return plain, nil
 }
 
-// stream decrypts a whole block in place with a stream cipher. The cipher is not authenticated, so only the checksums
+// decryptBlock decrypts a whole block in place with a stream cipher. The cipher is not authenticated, so only the checksums
 // of the records reveal a wrong key.
-func (s *seal) stream(block []byte) error {
+func (s *decrypter) decryptBlock(block []byte) error {
 	if s == nil {
 		return nil
 	}

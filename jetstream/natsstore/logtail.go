@@ -51,16 +51,16 @@ type Stored struct {
 	Mirror bool
 }
 
-// maxBehind limits the total size in bytes of the changes in Log.Behind. Each change counts with an overhead of
+// maxLogTailBytes limits the total size in bytes of the changes in Log.Behind. Each change counts with an overhead of
 // changeBytes in addition to its data.
 const (
-	maxBehind   = 256 << 20
-	changeBytes = 64
+	maxLogTailBytes = 256 << 20
+	changeBytes     = 64
 )
 
 var (
-	errBehind = errors.New("there is more behind the newest message than any server leaves")
-	errOrder  = errors.New("the messages behind the newest one are out of order")
+	errLogTailTooLarge = errors.New("there is more behind the newest message than any server leaves")
+	errOrder           = errors.New("the messages behind the newest one are out of order")
 )
 
 // ReadLog reads a stream's Raft log and returns the changes that the stream's blocks lack. If it returns an error,
@@ -76,13 +76,13 @@ func (c *Cluster) ReadLog(s *Stream, stored Stored) (*Log, error) {
 		return &r.log, nil // the stream is not replicated
 	}
 	if err == nil {
-		r.ends, err = s.findEnds()
+		r.lastRecords, err = s.findLastRecords()
 	}
 	if err != nil {
 		return &r.log, err
 	}
-	r.beginAt(g.snapshot)
-	err = g.each(func(entry []byte) error {
+	r.initFromSnapshot(g.snapshot)
+	err = g.eachEntry(func(entry []byte) error {
 		if err := r.readEntry(entry); r.err == nil {
 			r.err = err
 		}
@@ -96,29 +96,29 @@ func (c *Cluster) ReadLog(s *Stream, stored Stored) (*Log, error) {
 // blocks already contain, it discards the changes collected so far.
 type logReader struct {
 	Stored
-	ends []store.Record // the results of findEnds that have not been reached in the log yet
+	lastRecords []store.Record // the results of findLastRecords that have not been reached in the log yet
 
 	log  Log
 	size int   // size of log.Behind in bytes
 	err  error // the error that stopped the collection of log.Behind
 
-	last    uint64           // last sequence after applying log.Behind, if no message is rejected
-	refused uint64           // rejected messages so far: loggedMessage.number minus the sequence
-	ids     map[string]int64 // time of each message ID that the leader did not check, by ID
-	batch   []loggedMessage  // messages of an atomic batch whose commit has not been read yet
-	staged  int              // size of batch in bytes
+	last       uint64           // last sequence after applying log.Behind, if no message is rejected
+	refused    uint64           // rejected messages so far: loggedMessage.number minus the sequence
+	ids        map[string]int64 // time of each message ID that the leader did not check, by ID
+	batch      []loggedMessage  // messages of an atomic batch whose commit has not been read yet
+	batchBytes int              // size of batch in bytes
 }
 
-// beginAt initializes the counters from the log's snapshot.
-func (r *logReader) beginAt(snapshot []byte) {
+// initFromSnapshot initializes the counters from the log's snapshot.
+func (r *logReader) initFromSnapshot(snapshot []byte) {
 	r.reset()
 	s, err := parseSnapshot(snapshot)
 	if err != nil {
-		// Continue without the snapshot. reachesEnd then derives the number of rejected messages from the log.
+		// Continue without the snapshot. matchLastRecord then derives the number of rejected messages from the log.
 		s = streamSnapshot{}
 	}
 	r.refused = s.Refused
-	r.ends = slices.DeleteFunc(r.ends, func(end store.Record) bool { return end.Seq <= s.Last || end.Seq > r.Last })
+	r.lastRecords = slices.DeleteFunc(r.lastRecords, func(end store.Record) bool { return end.Seq <= s.Last || end.Seq > r.Last })
 	switch {
 	case s.Last <= r.last:
 	// The stream was empty at the snapshot, so the messages that the blocks lack had been removed and are not
@@ -139,7 +139,7 @@ func (r *logReader) reset() {
 // messages.
 func (r *logReader) readEntry(entry []byte) error {
 	switch entry[0] {
-	case storeMessage, storePacked:
+	case storeMessage, storeCompressed:
 		m, err := parseMessage(entry)
 		if err != nil {
 			return err
@@ -182,15 +182,15 @@ func (r *logReader) readBatchMessage(entry []byte) error {
 	if place == 1 {
 		r.dropBatch(&m)
 	}
-	if r.staged += len(m.Subject) + len(m.Header) + len(m.Payload) + changeBytes; r.staged > maxBehind {
-		return errBehind
+	if r.batchBytes += len(m.Subject) + len(m.Header) + len(m.Payload) + changeBytes; r.batchBytes > maxLogTailBytes {
+		return errLogTailTooLarge
 	}
 	r.batch = append(r.batch, m)
 	if entry[0] != commitBatch {
 		return nil
 	}
 	batch := r.batch
-	if r.batch, r.staged = nil, 0; uint64(len(batch)) != place {
+	if r.batch, r.batchBytes = nil, 0; uint64(len(batch)) != place {
 		return fmt.Errorf("%w: a batch of %d messages has %d", errEntry, place, len(batch))
 	}
 	for i := range batch {
@@ -208,13 +208,13 @@ func (r *logReader) dropBatch(next *loggedMessage) {
 	if n := len(r.batch); n > 0 && next.number == r.batch[n-1].number+1 {
 		r.refused += uint64(n)
 	}
-	r.batch, r.staged = nil, 0
+	r.batch, r.batchBytes = nil, 0
 }
 
-// reachesEnd reports whether m is one of the last messages of the stream's blocks, as returned by findEnds. If so,
-// the sequence of m is known, and reachesEnd uses it to correct the count of rejected messages.
-func (r *logReader) reachesEnd(m *loggedMessage) bool {
-	i := slices.IndexFunc(r.ends, func(end store.Record) bool {
+// matchLastRecord reports whether m is one of the last messages of the stream's blocks, as returned by findLastRecords. If so,
+// the sequence of m is known, and matchLastRecord uses it to correct the count of rejected messages.
+func (r *logReader) matchLastRecord(m *loggedMessage) bool {
+	i := slices.IndexFunc(r.lastRecords, func(end store.Record) bool {
 		same := end.Subject == nil || bytes.Equal(end.Subject, m.Subject) && bytes.Equal(end.Payload, m.Payload)
 		// All messages of an atomic batch have the same time, so compare the sequence too.
 		return same && end.Time == m.Time && m.number-r.refused >= end.Seq
@@ -222,7 +222,7 @@ func (r *logReader) reachesEnd(m *loggedMessage) bool {
 	if i < 0 {
 		return false
 	}
-	r.refused, r.ends = m.number-r.ends[i].Seq, r.ends[i+1:]
+	r.refused, r.lastRecords = m.number-r.lastRecords[i].Seq, r.lastRecords[i+1:]
 	return true
 }
 
@@ -231,9 +231,9 @@ func (r *logReader) readMessage(m *loggedMessage) error {
 	if m.number <= r.refused {
 		return errOrder
 	}
-	seq, repeated := m.number-r.refused, r.isRepeated(m)
+	seq, repeated := m.number-r.refused, r.isDuplicate(m)
 	switch {
-	case r.reachesEnd(m), seq <= r.Last && r.last == r.Last:
+	case r.matchLastRecord(m), seq <= r.Last && r.last == r.Last:
 		r.reset()
 		return nil
 	case seq <= r.last:
@@ -254,9 +254,9 @@ func (r *logReader) readMessage(m *loggedMessage) error {
 	return nil
 }
 
-// isRepeated reports whether nats-server rejected m as a duplicate when it applied the log. If not, it records the ID
+// isDuplicate reports whether nats-server rejected m as a duplicate when it applied the log. If not, it records the ID
 // of m for later calls.
-func (r *logReader) isRepeated(m *loggedMessage) bool {
+func (r *logReader) isDuplicate(m *loggedMessage) bool {
 	id := protocol.HeaderValue(m.Header, "Nats-Msg-Id")
 	if m.checked || r.Mirror || len(id) == 0 {
 		return false
@@ -284,21 +284,21 @@ func (r *logReader) addSkip(count uint64) {
 	r.add(Change{Skip: count}, 0)
 }
 
-// add appends c to log.Behind, unless an error has occurred or maxBehind would be exceeded. size is the number of
+// add appends c to log.Behind, unless an error has occurred or maxLogTailBytes would be exceeded. size is the number of
 // bytes of data in c.
 func (r *logReader) add(c Change, size int) {
-	if r.size += size + changeBytes; r.err == nil && r.size > maxBehind {
-		r.err = errBehind
+	if r.size += size + changeBytes; r.err == nil && r.size > maxLogTailBytes {
+		r.err = errLogTailTooLarge
 	}
 	if r.err == nil {
 		r.log.Behind = append(r.log.Behind, c)
 	}
 }
 
-// findEnds returns up to two records that mark the end of the stream's blocks. The first is the newest message in the
+// findLastRecords returns up to two records that mark the end of the stream's blocks. The first is the newest message in the
 // blocks, whether deleted or not. The second is present if an index or a tombstone shows a higher sequence, and has
 // only that sequence and its time.
-func (s *Stream) findEnds() ([]store.Record, error) {
+func (s *Stream) findLastRecords() ([]store.Record, error) {
 	var newest, gone store.Record
 	seen := func(seq uint64, at int64) {
 		if seq > gone.Seq {

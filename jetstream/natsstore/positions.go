@@ -53,15 +53,15 @@ func (c *Cluster) advance(x *Consumer, group string) error {
 	if err := json.Unmarshal(x.Config, &cfg); err != nil {
 		return nil //nolint:nilerr // whoever uses the configuration reports it
 	}
-	p := progress{ConsumerState: new(store.ConsumerState), noAck: cfg.AckPolicy == "none" || cfg.AckPolicy == "", all: cfg.AckPolicy == "all"}
+	p := consumerReplay{ConsumerState: new(store.ConsumerState), noAck: cfg.AckPolicy == "none" || cfg.AckPolicy == "", ackAll: cfg.AckPolicy == "all"}
 	if x.State != nil {
 		p.ConsumerState = x.State
 	}
-	if saved, err := parseState(g.snapshot, upTo(maxSealed)); err == nil && isBehind(p.ConsumerState, saved) {
-		p.ConsumerState, p.known = saved, true
+	if saved, err := parseState(g.snapshot, limitedReserver(maxIndexOrStateBytes)); err == nil && isBehind(p.ConsumerState, saved) {
+		p.ConsumerState, p.changed = saved, true
 	}
-	err = g.each(func(entry []byte) error { p.apply(entry); return nil })
-	if p.known {
+	err = g.eachEntry(func(entry []byte) error { p.apply(entry); return nil })
+	if p.changed {
 		x.State, x.StateErr = p.ConsumerState, nil
 	}
 	x.Term, x.Index = g.term, g.index
@@ -76,15 +76,15 @@ func isBehind(s, o *store.ConsumerState) bool {
 	return s.AckFloor.Consumer < o.AckFloor.Consumer || s.NumPending() > o.NumPending()
 }
 
-// progress is a consumer's state while its log is replayed.
-type progress struct {
+// consumerReplay is a consumer's state while its log is replayed.
+type consumerReplay struct {
 	*store.ConsumerState
-	noAck, all bool
-	known      bool // the snapshot or log has changed the state
+	noAck, ackAll bool
+	changed       bool // the snapshot or log has changed the state
 }
 
 // apply applies an entry, unless the state already includes it.
-func (p *progress) apply(entry []byte) {
+func (p *consumerReplay) apply(entry []byte) {
 	v := store.Varints{Rest: entry[1:]}
 	switch entry[0] {
 	case startAt:
@@ -92,17 +92,17 @@ func (p *progress) apply(entry []byte) {
 			return
 		}
 		before := store.SeqPair{Stream: max(binary.LittleEndian.Uint64(v.Rest), 1) - 1}
-		p.Delivered, p.AckFloor, p.known = before, before, true
+		p.Delivered, p.AckFloor, p.changed = before, before, true
 	case deliverMessage:
 		d := store.Delivery{ConsumerSeq: v.Uint(), StreamSeq: v.Uint(), Count: v.Uint(), Time: v.Int()}
 		if !v.Bad && d.ConsumerSeq > p.Delivered.Consumer {
 			p.Deliver(d, p.noAck)
-			p.known = true
+			p.changed = true
 		}
 	case ackMessage:
 		_, seq := v.Uint(), v.Uint()
-		if !v.Bad && p.Ack(seq, p.all) {
-			p.known = true
+		if !v.Bad && p.Ack(seq, p.ackAll) {
+			p.changed = true
 		}
 	}
 }

@@ -31,9 +31,9 @@ const (
 	tombstoneBit = 1 << 62
 )
 
-// sumOf returns the keyed hash with which nats-server computes the checksums of one file or block. The key is the
+// newChecksum returns the keyed hash with which nats-server computes the checksums of one file or block. The key is the
 // SHA-256 digest of name.
-func sumOf(name string) hash.Hash64 {
+func newChecksum(name string) hash.Hash64 {
 	key := sha256.Sum256([]byte(name))
 	h, err := highwayhash.New64(key[:])
 	if err != nil {

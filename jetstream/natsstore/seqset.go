@@ -10,12 +10,12 @@ type seqSet struct {
 }
 
 type seqChunk struct {
-	few  []uint16
+	list []uint16
 	bits *[1 << 16 / 64]uint64
 }
 
-// maxFew is the maximum length of a chunk's sorted list. Beyond this length a bitmap takes less memory.
-const maxFew = 4096
+// maxListLen is the maximum length of a chunk's sorted list. Beyond this length a bitmap takes less memory.
+const maxListLen = 4096
 
 // chunkBytes is the memory that an empty chunk takes, including its map entry.
 const chunkBytes = 96
@@ -32,20 +32,20 @@ func (s *seqSet) add(seq uint64) {
 	}
 	low := uint16(seq)
 	if c.bits == nil {
-		i, ok := slices.BinarySearch(c.few, low)
+		i, ok := slices.BinarySearch(c.list, low)
 		if ok {
 			return
 		}
-		if len(c.few) < maxFew {
-			c.few = slices.Insert(c.few, i, low)
+		if len(c.list) < maxListLen {
+			c.list = slices.Insert(c.list, i, low)
 			s.bytes += 2
 			return
 		}
 		c.bits = new([1 << 16 / 64]uint64)
-		for _, l := range c.few {
+		for _, l := range c.list {
 			c.bits[l/64] |= 1 << (l % 64)
 		}
-		c.few = nil
+		c.list = nil
 	}
 	c.bits[low/64] |= 1 << (low % 64)
 }
@@ -59,6 +59,6 @@ func (s *seqSet) has(seq uint64) bool {
 	if c.bits != nil {
 		return c.bits[low/64]&(1<<(low%64)) != 0
 	}
-	_, ok := slices.BinarySearch(c.few, low)
+	_, ok := slices.BinarySearch(c.list, low)
 	return ok
 }

@@ -32,7 +32,7 @@ const (
 // readSources reads sources.db. If the file is damaged it only adds a note, because the headers of the remaining
 // sourced messages have the same information.
 func (s *Stream) readSources() {
-	b, err := readFile(s.dir, sourcesFile, maxMeta)
+	b, err := readFile(s.dir, sourcesFile, maxMetaBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
@@ -40,7 +40,7 @@ func (s *Stream) readSources() {
 		s.Sources, s.SourcesUntil, err = parseSources(b)
 	}
 	if err != nil {
-		s.note("%s: %v", sourcesFile, err)
+		s.addNote("%s: %v", sourcesFile, err)
 	}
 }
 

@@ -26,8 +26,8 @@ const (
 	stateFile    = "o.dat"
 )
 
-// maxMeta is the size limit, in bytes, for metadata files such as configurations, keys and Raft snapshots.
-const maxMeta = 64 << 20
+// maxMetaBytes is the size limit, in bytes, for metadata files such as configurations, keys and Raft snapshots.
+const maxMetaBytes = 64 << 20
 
 // ErrConfig means that a stream's configuration is missing or damaged. The stream's messages can still be read.
 var ErrConfig = errors.New("the configuration cannot be read")
@@ -50,14 +50,14 @@ type Stream struct {
 	// Notes describe the damage found so far, in text meant for an operator.
 	Notes []string
 
-	dir    fs.FS
-	msgs   string
-	keys   Keys
-	seal   *seal
-	blocks []uint64
-	index  *index // nil if index.db is missing or invalid
-	exact  bool   // the index is up to date with the blocks
-	rest   *batchRest
+	dir           fs.FS
+	msgs          string
+	keys          Keys
+	decrypter     *decrypter
+	blocks        []uint64
+	index         *index // nil if index.db is missing or invalid
+	indexUpToDate bool   // the index is up to date with the blocks
+	partialBatch  *partialBatch
 }
 
 // Consumer is a nats-server consumer as read from disk.
@@ -86,7 +86,7 @@ func OpenStream(root fs.FS, ref Ref, keys Keys) (*Stream, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.findBatchRest(); err != nil {
+	if err := s.findPartialBatch(); err != nil {
 		return nil, err
 	}
 	s.readSources()
@@ -96,15 +96,15 @@ func OpenStream(root fs.FS, ref Ref, keys Keys) (*Stream, error) {
 // openDir opens a directory that has the layout of a stream. Raft logs and staged atomic batches use that layout too.
 func openDir(dir fs.FS, ref Ref, keys Keys) (*Stream, error) {
 	s := &Stream{Ref: ref, dir: dir, msgs: msgsDir, keys: keys}
-	key, err := readFile(dir, metaKey, maxMeta)
+	key, err := readFile(dir, metaKey, maxMetaBytes)
 	if err == nil {
-		if s.seal, err = openSeal(key, keys, ref.Account, ref.Name); err != nil {
+		if s.decrypter, err = openKeyFile(key, keys, ref.Account, ref.Name); err != nil {
 			return nil, err
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	s.Config, s.Created, s.ConfigErr = readMeta(dir, ".", s.seal, ref.Name)
+	s.Config, s.Created, s.ConfigErr = readMeta(dir, ".", s.decrypter, ref.Name)
 	if errors.Is(s.ConfigErr, fs.ErrPermission) {
 		return nil, s.ConfigErr
 	}
@@ -114,34 +114,34 @@ func openDir(dir fs.FS, ref Ref, keys Keys) (*Stream, error) {
 		return nil, err
 	}
 	for _, n := range s.blocks {
-		info, err := fs.Stat(dir, s.file(n, ".blk"))
+		info, err := fs.Stat(dir, s.blockFilePath(n, ".blk"))
 		if err != nil {
 			return nil, err
 		}
 		s.Bytes += info.Size()
 	}
-	s.index = readIndex(dir, path.Join(s.msgs, indexFile), ref.Name, s.seal)
-	s.exact, err = s.matches(s.index)
+	s.index = readIndex(dir, path.Join(s.msgs, indexFile), ref.Name, s.decrypter)
+	s.indexUpToDate, err = s.isIndexUpToDate(s.index)
 	return s, err
 }
 
-// file returns the path of the block's file with the given suffix, such as ".blk" or ".idx".
-func (s *Stream) file(block uint64, suffix string) string {
+// blockFilePath returns the path of the block's file with the given suffix, such as ".blk" or ".idx".
+func (s *Stream) blockFilePath(block uint64, suffix string) string {
 	return path.Join(s.msgs, strconv.FormatUint(block, 10)+suffix)
 }
 
 // readMeta reads, verifies and decrypts the configuration of a stream or consumer. If the checksum file is missing,
 // the configuration is accepted unverified.
-func readMeta(dir fs.FS, subdir string, s *seal, name string) (config []byte, created time.Time, err error) {
-	b, err := readFile(dir, path.Join(subdir, metaFile), maxMeta)
+func readMeta(dir fs.FS, subdir string, s *decrypter, name string) (config []byte, created time.Time, err error) {
+	b, err := readFile(dir, path.Join(subdir, metaFile), maxMetaBytes)
 	if err != nil {
 		return nil, created, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
-	sum, err := readFile(dir, path.Join(subdir, metaSum), maxMeta)
+	sum, err := readFile(dir, path.Join(subdir, metaSum), maxMetaBytes)
 	if err == nil && strings.TrimSpace(string(sum)) != sumHex(name, b) {
 		return nil, created, fmt.Errorf("%w: %s does not match its checksum", ErrConfig, metaFile)
 	}
-	if b, err = s.open(b); err != nil {
+	if b, err = s.decryptFile(b); err != nil {
 		return nil, created, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	var of struct{ Created time.Time }
@@ -151,8 +151,8 @@ func readMeta(dir fs.FS, subdir string, s *seal, name string) (config []byte, cr
 	return b, of.Created, nil
 }
 
-// matches reports whether the index x is up to date with the stream's blocks.
-func (s *Stream) matches(x *index) (bool, error) {
+// isIndexUpToDate reports whether the index x is up to date with the stream's blocks.
+func (s *Stream) isIndexUpToDate(x *index) (bool, error) {
 	if x == nil {
 		return false, nil
 	}
@@ -163,39 +163,39 @@ func (s *Stream) matches(x *index) (bool, error) {
 	if x.lastBlock != newest {
 		return false, nil
 	}
-	b, err := s.rawBlock(newest)
+	b, err := s.readBlock(newest)
 	if err != nil {
 		return false, err
 	}
 	return endsWith(b, x.lastSum[:]), nil
 }
 
-// rawBlock reads and decrypts a block.
-func (s *Stream) rawBlock(number uint64) ([]byte, error) {
-	b, err := readFile(s.dir, s.file(number, ".blk"), maxBlock)
-	if err != nil || s.seal == nil {
+// readBlock reads and decrypts a block.
+func (s *Stream) readBlock(number uint64) ([]byte, error) {
+	b, err := readFile(s.dir, s.blockFilePath(number, ".blk"), maxBlockBytes)
+	if err != nil || s.decrypter == nil {
 		return b, err
 	}
-	key, err := s.blockSeal(number)
+	key, err := s.blockDecrypter(number)
 	if err != nil || key == nil {
 		return b, err
 	}
-	return b, key.stream(b)
+	return b, key.decryptBlock(b)
 }
 
-// blockSeal returns the decrypter for a block. It returns nil if the block has no key file, because the block was
+// blockDecrypter returns the decrypter for a block. It returns nil if the block has no key file, because the block was
 // written before encryption was enabled.
-func (s *Stream) blockSeal(number uint64) (*seal, error) {
-	key, err := readFile(s.dir, s.file(number, ".key"), maxMeta)
+func (s *Stream) blockDecrypter(number uint64) (*decrypter, error) {
+	key, err := readFile(s.dir, s.blockFilePath(number, ".key"), maxMetaBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	k, err := openSeal(key, s.keys, s.Account, fmt.Sprintf("%s:%d", s.Name, number))
+	k, err := openKeyFile(key, s.keys, s.Account, fmt.Sprintf("%s:%d", s.Name, number))
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", s.file(number, ".key"), err)
+		return nil, fmt.Errorf("%s: %w", s.blockFilePath(number, ".key"), err)
 	}
 	return k, nil
 }

@@ -11,13 +11,13 @@ import (
 // Operation codes of the entries in a stream's Raft log, as observed in nats-server 2.9 to 2.15. The comments
 // describe the data that follows the code.
 const (
-	storeMessage  = 4  // see parseMessage
-	purgeMessages = 5  // JSON
-	deleteMessage = 6  // JSON
-	storePacked   = 14 // as for storeMessage, but compressed
-	skipSequences = 15 // JSON; before 2.15 a mirror logs a message without a subject per skipped sequence
-	stageMessage  = 16 // atomic batch: ID length (2 bytes), ID, uvarint position, storeMessage or storePacked entry
-	commitBatch   = 17 // as for stageMessage; used for the last message of the batch
+	storeMessage    = 4  // see parseMessage
+	purgeMessages   = 5  // JSON
+	deleteMessage   = 6  // JSON
+	storeCompressed = 14 // as for storeMessage, but compressed
+	skipSequences   = 15 // JSON; before 2.15 a mirror logs a message without a subject per skipped sequence
+	stageMessage    = 16 // atomic batch: ID length (2 bytes), ID, uvarint position, storeMessage or storeCompressed entry
+	commitBatch     = 17 // as for stageMessage; used for the last message of the batch
 )
 
 var errEntry = errors.New("an entry is malformed")
@@ -40,8 +40,8 @@ func parseMessage(b []byte) (m loggedMessage, err error) {
 	switch {
 	case len(b) > 0 && b[0] == storeMessage:
 		b = b[1:]
-	case len(b) > 0 && b[0] == storePacked:
-		if b, err = decode(b[1:]); err != nil {
+	case len(b) > 0 && b[0] == storeCompressed:
+		if b, err = decompressS2(b[1:]); err != nil {
 			return m, err
 		}
 	default:
@@ -51,7 +51,7 @@ func parseMessage(b []byte) (m loggedMessage, err error) {
 		return m, errEntry
 	}
 	m.number, m.Time = binary.LittleEndian.Uint64(b)+1, int64(binary.LittleEndian.Uint64(b[8:]))
-	f := fields{rest: b[16:]}
+	f := fieldReader{rest: b[16:]}
 	m.Subject = f.next(2)
 	f.next(2)
 	m.Header, m.Payload = f.next(2), f.next(4)
@@ -62,7 +62,7 @@ func parseMessage(b []byte) (m loggedMessage, err error) {
 // parseBatchMessage parses a log entry with a message of an atomic batch. The result place is the message's position
 // in the batch, starting at 1.
 func parseBatchMessage(b []byte) (m loggedMessage, place uint64, err error) {
-	f := fields{rest: b[1:]}
+	f := fieldReader{rest: b[1:]}
 	f.next(2)
 	place, n := binary.Uvarint(f.rest)
 	if f.err != nil || n <= 0 {
@@ -72,14 +72,14 @@ func parseBatchMessage(b []byte) (m loggedMessage, place uint64, err error) {
 	return m, place, err
 }
 
-// fields reads length-prefixed byte strings.
-type fields struct {
+// fieldReader reads length-prefixed byte strings.
+type fieldReader struct {
 	rest []byte
 	err  error
 }
 
 // next returns the next field. lengthBytes is the size of the field's length prefix, 2 or 4.
-func (f *fields) next(lengthBytes int) (field []byte) {
+func (f *fieldReader) next(lengthBytes int) (field []byte) {
 	var length [8]byte
 	if copy(length[:lengthBytes], f.rest) < lengthBytes {
 		f.err = errEntry

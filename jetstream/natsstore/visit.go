@@ -55,15 +55,15 @@ func (v *Visitor) noteIndexEnd(x *index, last uint64, seen func(uint64, int64)) 
 // batch.
 func (s *Stream) Blocks() int {
 	n := len(s.blocks)
-	if s.rest != nil {
-		n += len(s.rest.staged.blocks)
+	if s.partialBatch != nil {
+		n += len(s.partialBatch.staged.blocks)
 	}
 	return n
 }
 
 // Exact reports whether the stream's index is up to date with its blocks. If so, the index alone determines which
 // messages are live, and Visit never calls Visitor.Deleted.
-func (s *Stream) Exact() bool { return s.exact }
+func (s *Stream) Exact() bool { return s.indexUpToDate }
 
 // Visit passes the stream's messages to v, block by block, leaving out the first skip blocks. Damage is described in
 // s.Notes; visiting a block again does not repeat its notes.
@@ -80,7 +80,7 @@ func (s *Stream) Visit(skip int, v *Visitor) error {
 			continue
 		}
 		if err := s.visitBlock(number, v, seen); err != nil {
-			return fmt.Errorf("%s: %w", s.file(number, ".blk"), err)
+			return fmt.Errorf("%s: %w", s.blockFilePath(number, ".blk"), err)
 		}
 		if i == len(s.blocks)-1 {
 			v.noteIndexEnd(s.index, last, seen)
@@ -89,8 +89,8 @@ func (s *Stream) Visit(skip int, v *Visitor) error {
 			return err
 		}
 	}
-	if s.rest != nil {
-		return s.rest.visit(skip-len(s.blocks), v, func(done int, seq uint64) error {
+	if s.partialBatch != nil {
+		return s.partialBatch.visit(skip-len(s.blocks), v, func(done int, seq uint64) error {
 			return v.Block(len(s.blocks)+done, max(last, seq), lastTime)
 		})
 	}
@@ -102,7 +102,7 @@ func (s *Stream) Visit(skip int, v *Visitor) error {
 }
 
 func (s *Stream) visitBlock(number uint64, v *Visitor, seen func(uint64, int64)) error {
-	raw, err := s.rawBlock(number)
+	raw, err := s.readBlock(number)
 	if err != nil {
 		return err
 	}
@@ -112,17 +112,17 @@ func (s *Stream) visitBlock(number uint64, v *Visitor, seen func(uint64, int64))
 // visitRecords passes the records of a decrypted block to v. old is the block's own index as written by nats-server
 // 2.9, or nil if there is none.
 func (s *Stream) visitRecords(number uint64, raw []byte, old *index, v *Visitor, seen func(uint64, int64)) error {
-	plain, damaged := plainBlock(raw)
+	plain, damaged := decompressBlock(raw)
 	if damaged {
-		s.note("%s: parts of it cannot be decompressed", s.file(number, ".blk"))
+		s.addNote("%s: parts of it cannot be decompressed", s.blockFilePath(number, ".blk"))
 	}
 	var deleted []uint64
 	last := uint64(0)
-	b := visitor{
+	b := recordVisitor{
 		message: func(m *store.Record) error {
 			seen(m.Seq, m.Time)
 			last = m.Seq
-			if s.dead(m, old) {
+			if s.isDeleted(m, old) {
 				if v.Dead != nil {
 					v.Dead(m)
 				}
@@ -132,13 +132,13 @@ func (s *Stream) visitRecords(number uint64, raw []byte, old *index, v *Visitor,
 		},
 		tombstone: func(seq uint64, at int64) {
 			seen(seq, at)
-			if !s.exact {
+			if !s.indexUpToDate {
 				deleted = append(deleted, seq)
 			}
 		},
 		skipped: seen,
 		damage: func(offset, bytes int) {
-			s.note("%s: %d bytes at %d are damaged or were never finished", s.file(number, ".blk"), bytes, offset)
+			s.addNote("%s: %d bytes at %d are damaged or were never finished", s.blockFilePath(number, ".blk"), bytes, offset)
 			begun := uint64(0)
 			if rest := plain[offset:]; len(rest) >= recordHead && binary.LittleEndian.Uint64(rest[4:]) == last+1 {
 				begun = last + 1
@@ -158,10 +158,10 @@ func (s *Stream) visitRecords(number uint64, raw []byte, old *index, v *Visitor,
 	return nil
 }
 
-// dead reports whether m is marked as deleted by the stream's index or, if that index does not cover m, by the block
+// isDeleted reports whether m is marked as deleted by the stream's index or, if that index does not cover m, by the block
 // index old.
-func (s *Stream) dead(m *store.Record, old *index) bool {
-	if s.exact || s.index.covers(m) {
+func (s *Stream) isDeleted(m *store.Record, old *index) bool {
+	if s.indexUpToDate || s.index.covers(m) {
 		return !s.index.live(m.Seq)
 	}
 	return old.covers(m) && !old.live(m.Seq)
@@ -170,26 +170,26 @@ func (s *Stream) dead(m *store.Record, old *index) bool {
 // blockIndex reads the index that nats-server 2.9 keeps for a block. It returns nil if the index is missing or
 // unreadable.
 func (s *Stream) blockIndex(number uint64) *index {
-	b, err := readFile(s.dir, s.file(number, ".idx"), maxSealed)
+	b, err := readFile(s.dir, s.blockFilePath(number, ".idx"), maxIndexOrStateBytes)
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
-			s.note("%s: %v", s.file(number, ".idx"), err)
+			s.addNote("%s: %v", s.blockFilePath(number, ".idx"), err)
 		}
 		return nil
 	}
-	if s.seal != nil {
-		k, err := s.blockSeal(number)
+	if s.decrypter != nil {
+		k, err := s.blockDecrypter(number)
 		if err == nil && k != nil {
-			b, err = k.openWith(k.nonce, b)
+			b, err = k.decryptWithNonce(k.nonce, b)
 		}
 		if err != nil {
-			s.note("%s: %v", s.file(number, ".idx"), err)
+			s.addNote("%s: %v", s.blockFilePath(number, ".idx"), err)
 			return nil
 		}
 	}
-	x, err := parseBlockIndex(bytes.NewReader(b), upTo(maxSealed))
+	x, err := parseBlockIndex(bytes.NewReader(b), limitedReserver(maxIndexOrStateBytes))
 	if err != nil {
-		s.note("%s: %v", s.file(number, ".idx"), err)
+		s.addNote("%s: %v", s.blockFilePath(number, ".idx"), err)
 		return nil
 	}
 	return x
@@ -198,8 +198,8 @@ func (s *Stream) blockIndex(number uint64) *index {
 // maxNotes limits the number of damage notes for one stream.
 const maxNotes = 100
 
-// note adds a note about damage, unless it is a duplicate.
-func (s *Stream) note(format string, args ...any) {
+// addNote adds a note about damage, unless it is a duplicate.
+func (s *Stream) addNote(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	for _, n := range s.Notes {
 		if n == text {
@@ -224,7 +224,7 @@ func (s *Stream) Count(progress func(done, total int) error) (t store.Totals, er
 	}
 	// Without an up-to-date index, a tombstone in a later block may delete a message. Collect the tombstones in a
 	// first pass.
-	if !s.exact {
+	if !s.indexUpToDate {
 		passes = 2
 		err := pass(func(*store.Record) error { return nil }, func(seq uint64) error { dead.add(seq); return nil })
 		if err != nil {

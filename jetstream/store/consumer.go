@@ -39,12 +39,12 @@ type ConsumerState struct {
 	// that reached max_deliver (see GiveUp).
 	Redelivered map[uint64]uint64
 
-	pending []Pending // sorted by StreamSeq; ConsumerSeq 0 = acknowledged
-	open    int       // number of entries in pending that are not acknowledged
+	pending    []Pending // sorted by StreamSeq; ConsumerSeq 0 = acknowledged
+	numPending int       // number of entries in pending that are not acknowledged
 }
 
 // NumPending returns how many messages wait for an acknowledgement.
-func (s *ConsumerState) NumPending() int { return s.open }
+func (s *ConsumerState) NumPending() int { return s.numPending }
 
 // NumRedelivered returns how many messages were delivered more than once and are not
 // acknowledged.
@@ -93,7 +93,7 @@ func (s *ConsumerState) Deliver(d Delivery, noAck bool) {
 	s.Delivered.Stream = max(s.Delivered.Stream, d.StreamSeq)
 	if noAck {
 		// Move the ack floor past this message, unless an earlier ack policy has left messages pending.
-		s.advance()
+		s.advanceFloor()
 		return
 	}
 	if d.Count > 1 {
@@ -116,7 +116,7 @@ func (s *ConsumerState) Deliver(d Delivery, noAck bool) {
 	} else {
 		s.pending = slices.Insert(s.pending, i, p)
 	}
-	s.open++
+	s.numPending++
 }
 
 // Ack applies an acknowledgement; see Consumer.Ack.
@@ -127,10 +127,10 @@ func (s *ConsumerState) Ack(streamSeq uint64, all bool) bool {
 			if s.pending[i].StreamSeq > streamSeq {
 				break
 			}
-			found = s.finish(i) || found
+			found = s.markAcked(i) || found
 		}
 	} else if i, ok := s.find(streamSeq); ok {
-		found = s.finish(i)
+		found = s.markAcked(i)
 	} else if _, found = s.Redelivered[streamSeq]; found { // the message had reached max_deliver; see GiveUp
 		delete(s.Redelivered, streamSeq)
 	}
@@ -138,7 +138,7 @@ func (s *ConsumerState) Ack(streamSeq uint64, all bool) bool {
 		return false
 	}
 	floor := s.AckFloor.Stream
-	s.advance()
+	s.advanceFloor()
 	// With AckAll the ack floor is the acknowledged message itself, not the sequence just below the next pending
 	// message.
 	if all && len(s.pending) > 0 {
@@ -155,7 +155,7 @@ func (s *ConsumerState) GiveUp(streamSeq uint64, keep bool) bool {
 		return false
 	}
 	count := s.Redelivered[streamSeq]
-	s.finish(i)
+	s.markAcked(i)
 	if keep {
 		if s.Redelivered == nil {
 			s.Redelivered = map[uint64]uint64{}
@@ -165,21 +165,21 @@ func (s *ConsumerState) GiveUp(streamSeq uint64, keep bool) bool {
 	return true
 }
 
-// finish marks the ith entry as acknowledged, and reports whether it was pending.
-func (s *ConsumerState) finish(i int) bool {
+// markAcked marks the ith entry as acknowledged, and reports whether it was pending.
+func (s *ConsumerState) markAcked(i int) bool {
 	p := &s.pending[i]
 	if p.ConsumerSeq == 0 {
 		return false
 	}
 	delete(s.Redelivered, p.StreamSeq)
 	p.ConsumerSeq = 0
-	s.open--
+	s.numPending--
 	return true
 }
 
-// advance drops the acknowledged entries at the front of s.pending. It moves the ack floor to just below the lowest
+// advanceFloor drops the acknowledged entries at the front of s.pending. It moves the ack floor to just below the lowest
 // pending message or, if none is pending, to the last delivery. [J-44]
-func (s *ConsumerState) advance() {
+func (s *ConsumerState) advanceFloor() {
 	n := 0
 	for n < len(s.pending) && s.pending[n].ConsumerSeq == 0 {
 		n++
@@ -210,20 +210,20 @@ func (s *ConsumerState) Clamp(lastSeq uint64) bool {
 	}
 	for i := range s.pending {
 		if s.pending[i].StreamSeq > lastSeq {
-			s.finish(i)
+			s.markAcked(i)
 		}
 	}
 	maps.DeleteFunc(s.Redelivered, func(seq, _ uint64) bool { return seq > lastSeq })
 	s.Delivered.Stream = lastSeq
 	s.AckFloor.Stream = min(s.AckFloor.Stream, lastSeq)
 	s.pending = slices.DeleteFunc(s.pending, func(p Pending) bool { return p.StreamSeq > lastSeq })
-	s.advance()
+	s.advanceFloor()
 	return true
 }
 
 // Clone returns an independent copy.
 func (s *ConsumerState) Clone() ConsumerState {
-	c := ConsumerState{Delivered: s.Delivered, AckFloor: s.AckFloor, Redelivered: maps.Clone(s.Redelivered), open: s.open}
+	c := ConsumerState{Delivered: s.Delivered, AckFloor: s.AckFloor, Redelivered: maps.Clone(s.Redelivered), numPending: s.numPending}
 	for _, p := range s.pending {
 		if p.ConsumerSeq != 0 {
 			c.pending = append(c.pending, p)

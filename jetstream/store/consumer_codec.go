@@ -87,7 +87,7 @@ func (s *ConsumerState) AppendState(b []byte) []byte {
 	b = binary.AppendUvarint(b, s.Delivered.Stream)
 	b = binary.AppendUvarint(b, s.AckFloor.Consumer)
 	b = binary.AppendUvarint(b, s.AckFloor.Stream)
-	b = binary.AppendUvarint(b, uint64(s.open))
+	b = binary.AppendUvarint(b, uint64(s.numPending))
 	b = binary.AppendUvarint(b, uint64(len(s.Redelivered)))
 	var last Pending
 	s.EachPending(func(p Pending) bool {
@@ -129,7 +129,7 @@ func (s *ConsumerState) Decode(b []byte) ([]byte, error) {
 		}
 		n.pending = append(n.pending, last)
 	}
-	n.open = len(n.pending)
+	n.numPending = len(n.pending)
 	if redelivered > 0 {
 		n.Redelivered = make(map[uint64]uint64, redelivered)
 	}

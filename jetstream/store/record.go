@@ -68,14 +68,14 @@ func Later(at int64, d time.Duration) int64 {
 }
 
 // The range of times that Unix nanoseconds can represent.
-var firstTime, lastTime = time.Unix(0, math.MinInt64), time.Unix(0, math.MaxInt64)
+var minTime, maxTime = time.Unix(0, math.MinInt64), time.Unix(0, math.MaxInt64)
 
 // Nanos returns t in Unix nanoseconds, clamped to the range of an int64.
 func Nanos(t time.Time) int64 {
 	switch {
-	case t.After(lastTime):
+	case t.After(maxTime):
 		return math.MaxInt64
-	case t.Before(firstTime):
+	case t.Before(minTime):
 		return math.MinInt64
 	}
 	return t.UnixNano()

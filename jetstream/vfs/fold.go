@@ -9,14 +9,14 @@ import (
 // Windows.
 type Folding struct{ FS }
 
-// stored returns name with each path element in the letter case in which it is stored. Elements that do not exist are
+// storedPath returns name with each path element in the letter case in which it is stored. Elements that do not exist are
 // left unchanged.
-func (f Folding) stored(name string) string {
+func (f Folding) storedPath(name string) string {
 	name = path.Clean(name)
 	if name == "." || name == "/" {
 		return name
 	}
-	dir := f.stored(path.Dir(name))
+	dir := f.storedPath(path.Dir(name))
 	names, err := f.FS.List(dir)
 	if err != nil {
 		return path.Join(dir, path.Base(name))
@@ -30,17 +30,17 @@ func (f Folding) stored(name string) string {
 }
 
 // Create implements FS.
-func (f Folding) Create(name string) (File, error) { return f.FS.Create(f.stored(name)) }
+func (f Folding) Create(name string) (File, error) { return f.FS.Create(f.storedPath(name)) }
 
 // Open implements FS.
-func (f Folding) Open(name string) (File, error) { return f.FS.Open(f.stored(name)) }
+func (f Folding) Open(name string) (File, error) { return f.FS.Open(f.storedPath(name)) }
 
 // Remove implements FS.
-func (f Folding) Remove(name string) error { return f.FS.Remove(f.stored(name)) }
+func (f Folding) Remove(name string) error { return f.FS.Remove(f.storedPath(name)) }
 
 // Rename implements FS.
 func (f Folding) Rename(from, to string) error {
-	return f.FS.Rename(f.stored(from), f.stored(to))
+	return f.FS.Rename(f.storedPath(from), f.storedPath(to))
 }
 
 // MkdirAll implements FS.
@@ -50,14 +50,14 @@ func (f Folding) MkdirAll(name string) error {
 			return err
 		}
 	}
-	return f.FS.MkdirAll(f.stored(name))
+	return f.FS.MkdirAll(f.storedPath(name))
 }
 
 // List implements FS.
-func (f Folding) List(name string) ([]string, error) { return f.FS.List(f.stored(name)) }
+func (f Folding) List(name string) ([]string, error) { return f.FS.List(f.storedPath(name)) }
 
 // SyncDir implements FS.
-func (f Folding) SyncDir(name string) error { return f.FS.SyncDir(f.stored(name)) }
+func (f Folding) SyncDir(name string) error { return f.FS.SyncDir(f.storedPath(name)) }
 
 // Lock implements FS.
-func (f Folding) Lock(name string) (func() error, error) { return f.FS.Lock(f.stored(name)) }
+func (f Folding) Lock(name string) (func() error, error) { return f.FS.Lock(f.storedPath(name)) }

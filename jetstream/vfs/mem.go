@@ -172,8 +172,8 @@ func resize(b []byte, size int64) []byte {
 	return append(b, make([]byte, size-int64(len(b)))...)
 }
 
-// dir returns the parent directory and the base name of a path.
-func (m *Mem) dir(name string) (*memDir, string, error) {
+// parentDir returns the parent directory and the base name of a path.
+func (m *Mem) parentDir(name string) (*memDir, string, error) {
 	name = path.Clean(name)
 	d := m.dirs[path.Dir(name)]
 	if d == nil {
@@ -182,14 +182,14 @@ func (m *Mem) dir(name string) (*memDir, string, error) {
 	return d, path.Base(name), nil
 }
 
-// changed records the directory's current entries as one of the states that a crash may leave.
-func (d *memDir) changed() { d.pending = append(d.pending, maps.Clone(d.names)) }
+// recordChange records the directory's current entries as one of the states that a crash may leave.
+func (d *memDir) recordChange() { d.pending = append(d.pending, maps.Clone(d.names)) }
 
 // Create implements FS.
 func (m *Mem) Create(name string) (File, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	d, base, err := m.dir(name)
+	d, base, err := m.parentDir(name)
 	if err != nil {
 		return nil, err
 	}
@@ -198,7 +198,7 @@ func (m *Mem) Create(name string) (File, error) {
 	}
 	n := &memNode{}
 	d.names[base] = n
-	d.changed()
+	d.recordChange()
 	return &memFile{m: m, n: n}, nil
 }
 
@@ -206,7 +206,7 @@ func (m *Mem) Create(name string) (File, error) {
 func (m *Mem) Open(name string) (File, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	d, base, err := m.dir(name)
+	d, base, err := m.parentDir(name)
 	if err != nil {
 		return nil, err
 	}
@@ -221,13 +221,13 @@ func (m *Mem) Open(name string) (File, error) {
 func (m *Mem) Remove(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	d, base, err := m.dir(name)
+	d, base, err := m.parentDir(name)
 	if err != nil {
 		return err
 	}
 	if d.names[base] != nil {
 		delete(d.names, base)
-		d.changed()
+		d.recordChange()
 		return nil
 	}
 	if sub := m.dirs[path.Clean(name)]; sub != nil {
@@ -246,11 +246,11 @@ func (m *Mem) Remove(name string) error {
 func (m *Mem) Rename(from, to string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	d, base, err := m.dir(from)
+	d, base, err := m.parentDir(from)
 	if err != nil {
 		return err
 	}
-	t, target, err := m.dir(to)
+	t, target, err := m.parentDir(to)
 	if err != nil {
 		return err
 	}
@@ -265,9 +265,9 @@ func (m *Mem) Rename(from, to string) error {
 	delete(d.names, base)
 	t.names[target] = n
 	if d != t {
-		t.changed()
+		t.recordChange()
 	}
-	d.changed()
+	d.recordChange()
 	return nil
 }
 
@@ -362,7 +362,7 @@ func (m *Mem) Files() []string {
 func (m *Mem) Bytes(name string) []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	d, base, err := m.dir(name)
+	d, base, err := m.parentDir(name)
 	if err != nil || d.names[base] == nil {
 		return nil
 	}
@@ -373,7 +373,7 @@ func (m *Mem) Bytes(name string) []byte {
 func (m *Mem) Cut(name string, size int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	d, base, err := m.dir(name)
+	d, base, err := m.parentDir(name)
 	if err != nil || d.names[base] == nil {
 		return
 	}
@@ -387,7 +387,7 @@ func (m *Mem) Cut(name string, size int64) {
 func (m *Mem) Forget(name string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if d, base, err := m.dir(name); err == nil && d.names[base] != nil {
+	if d, base, err := m.parentDir(name); err == nil && d.names[base] != nil {
 		d.names[base].pending = nil
 	}
 }

@@ -24,18 +24,18 @@ func Enable(s *server.Server) *Exporter {
 // Exporter sends a server's spans. It implements [server.SpanExporter].
 type Exporter struct {
 	// Immutable after construction.
-	log      server.Logger
-	getenv   func(string) string
-	group    group.Group
-	inbox    *inbox
-	notice   chan struct{} // signals that a message was dropped from the export
-	stopping chan struct{}
+	log        server.Logger
+	getenv     func(string) string
+	group      group.Group
+	inbox      *inbox
+	dropSignal chan struct{} // signals that a message was dropped from the export
+	stopping   chan struct{}
 
 	state    atomic.Pointer[state] // nil while exporting is disabled
 	rates    sync.Map              // *rates by account name
-	messages [results]atomic.Int64
+	messages [numResults]atomic.Int64
 
-	open deliveries // unacknowledged deliveries; owned by the run goroutine
+	unacked unackedDeliveries // unacknowledged deliveries; owned by the run goroutine
 
 	// Guarded by mu.
 	mu     sync.Mutex
@@ -58,12 +58,12 @@ const (
 	exported result = iota
 	overLimit
 	queueFull
-	results
+	numResults
 )
 
 func newExporter(log server.Logger, getenv func(string) string) *Exporter {
 	return &Exporter{
-		log: log, getenv: getenv, inbox: newInbox(), notice: make(chan struct{}, 1), stopping: make(chan struct{}),
+		log: log, getenv: getenv, inbox: newInbox(), dropSignal: make(chan struct{}, 1), stopping: make(chan struct{}),
 	}
 }
 
@@ -127,12 +127,12 @@ func (x *Exporter) Admit(account string, announced bool) bool {
 	if s == nil || !s.includes(account) {
 		return false
 	}
-	if own, all, hasRoom := x.inbox.waiting(account); !hasRoom || !s.sender.HasRoom(account, own, all) {
-		x.refuse(queueFull)
+	if own, all, hasRoom := x.inbox.usage(account); !hasRoom || !s.sender.HasSpace(account, own, all) {
+		x.countDrop(queueFull)
 		return false
 	}
 	if !x.withinLimit(s, account, announced) {
-		x.refuse(overLimit)
+		x.countDrop(overLimit)
 		return false
 	}
 	return true
@@ -146,11 +146,11 @@ func (s *state) includes(account string) bool {
 	return slices.Contains(s.settings.Accounts, account)
 }
 
-// refuse counts a message that is dropped from the export, and wakes the run goroutine to log a warning.
-func (x *Exporter) refuse(why result) {
+// countDrop counts a message that is dropped from the export, and wakes the run goroutine to log a warning.
+func (x *Exporter) countDrop(why result) {
 	x.messages[why].Add(1)
 	select {
-	case x.notice <- struct{}{}:
+	case x.dropSignal <- struct{}{}:
 	default:
 	}
 }
@@ -158,8 +158,8 @@ func (x *Exporter) refuse(why result) {
 // Export implements [server.SpanExporter]. It only queues the trace. The spans are built on another goroutine, so
 // that the caller can go on delivering messages. [O-32]
 func (x *Exporter) Export(r *trace.Recorder, server *trace.Server) {
-	if !x.inbox.add(work{server: server, recorder: r}) {
-		x.refuse(queueFull)
+	if !x.inbox.add(inboxItem{server: server, recorder: r}) {
+		x.countDrop(queueFull)
 	}
 }
 
@@ -180,26 +180,26 @@ func (x *Exporter) Close(within time.Duration) {
 // run is the goroutine that builds spans from the inbox. It returns when the exporter is closed, after draining the
 // inbox.
 func (x *Exporter) run() {
-	var t trouble
-	var list []work
+	var t dropPeriod
+	var list []inboxItem
 	for {
 		select {
 		case <-x.inbox.signal:
-			x.gather()
-			list = x.work(list)
-		case <-x.notice:
+			x.awaitBatch()
+			list = x.drainInbox(list)
+		case <-x.dropSignal:
 			t.begin(x)
 		case <-t.check:
 			t.endIfQuiet(x)
 		case <-x.stopping:
-			x.work(list)
+			x.drainInbox(list)
 			return
 		}
 	}
 }
 
-// gather waits for more messages to accumulate in the inbox, for at most half of the export interval.
-func (x *Exporter) gather() {
+// awaitBatch waits for more messages to accumulate in the inbox, for at most half of the export interval.
+func (x *Exporter) awaitBatch() {
 	s := x.state.Load()
 	if s == nil {
 		return
@@ -213,9 +213,9 @@ func (x *Exporter) gather() {
 	}
 }
 
-// work builds spans for everything in the inbox. It returns its slice of items, which the caller passes back next
+// drainInbox builds spans for everything in the inbox. It returns its slice of items, which the caller passes back next
 // time for reuse.
-func (x *Exporter) work(list []work) []work {
+func (x *Exporter) drainInbox(list []inboxItem) []inboxItem {
 	list = x.inbox.takeAll(list)
 	// Clear the items, or the reused slice would keep large message headers alive until the next message arrives.
 	defer clear(list)
@@ -225,33 +225,33 @@ func (x *Exporter) work(list []work) []work {
 	}
 	for i := range list {
 		if w := &list[i]; w.life != nil {
-			x.live(s, w.server, w.life)
+			x.exportLifecycleEvent(s, w.server, w.life)
 		} else {
-			x.send(s, w)
+			x.exportMessage(s, w)
 		}
 	}
 	return list
 }
 
-// send builds the spans for one traced message and queues them in the sender.
-func (x *Exporter) send(s *state, w *work) {
+// exportMessage builds the spans for one traced message and queues them in the sender.
+func (x *Exporter) exportMessage(s *state, w *inboxItem) {
 	m := w.recorder.Message(w.server)
-	made, err := s.maker.Spans(m, s.ids(w.recorder.Export(), m))
+	made, err := s.maker.Spans(m, s.spanIDs(w.recorder.Export(), m))
 	if err != nil {
 		x.log.Errorf("Spans: %v", err)
 		return
 	}
 	if !s.sender.AddFor(w.account(), made, nil) {
-		x.refuse(queueFull)
+		x.countDrop(queueFull)
 		return
 	}
 	x.messages[exported].Add(1)
 }
 
-// ids returns the span ids for a message: the ids that this server assigned while handling it and announced to the
+// spanIDs returns the span ids for a message: the ids that this server assigned while handling it and announced to the
 // next servers. With the collector option, an external exporter builds the spans of the upstream servers and derives
 // their ids, so the parent is the derived id of the nearest upstream server's span. [O-17]
-func (s *state) ids(e *trace.Export, m *trace.Message) spans.IDs {
+func (s *state) spanIDs(e *trace.Export, m *trace.Message) spans.IDs {
 	ids := spans.IDs{Span: e.Span, Parent: e.Parent, Stream: func(event int) trace.SpanID {
 		n := 0
 		for i := range m.Events[:event] {
@@ -267,7 +267,7 @@ func (s *state) ids(e *trace.Export, m *trace.Message) spans.IDs {
 	}}
 	if s.settings.Collector {
 		if p, ok := spans.FindPlace(m); ok {
-			ids.Parent = p.Parent()
+			ids.Parent = p.ParentSpanID()
 		}
 	}
 	return ids

@@ -27,6 +27,6 @@ func (x *Exporter) Figures() []Figure {
 		{messages, "exported", x.messages[exported].Load()},
 		{messages, "over_limit", x.messages[overLimit].Load()},
 		{messages, "queue_full", x.messages[queueFull].Load()},
-		{"midge_otlp_queue_spans", "", int64(s.Waiting())},
+		{"midge_otlp_queue_spans", "", int64(s.QueueLen())},
 	}
 }

@@ -17,19 +17,19 @@ const (
 // thresholds, messages are batched for half of the export interval, because waking the goroutine and processing
 // messages one at a time would cost more than building their spans.
 const (
-	crowd      = 256
-	crowdBytes = 1 << 20
+	batchSize  = 256
+	batchBytes = 1 << 20
 )
 
-// work is one item in the inbox: either the trace of an admitted message, or a lifecycle event of a stored message.
-type work struct {
+// inboxItem is one item in the inbox: either the trace of an admitted message, or a lifecycle event of a stored message.
+type inboxItem struct {
 	server   *trace.Server
 	recorder *trace.Recorder // set for a message trace
 	life     *trace.Life     // set for a lifecycle event
 }
 
 // account returns the account that the work belongs to.
-func (w *work) account() string {
+func (w *inboxItem) account() string {
 	if w.recorder == nil {
 		return w.life.Account
 	}
@@ -37,7 +37,7 @@ func (w *work) account() string {
 }
 
 // memory returns the approximate number of bytes that the item keeps alive.
-func (w *work) memory() int {
+func (w *inboxItem) memory() int {
 	if w.recorder == nil {
 		// Lifecycle events are small, so the limit on the number of items is sufficient for them.
 		return 0
@@ -52,31 +52,31 @@ type inbox struct {
 
 	// Guarded by mu.
 	mu   sync.Mutex
-	list []work
+	list []inboxItem
 	free otlp.Load
-	held map[string]otlp.Load // capacity in use, by account name
+	used map[string]otlp.Load // capacity in use, by account name
 }
 
 // capacity is the size of the inbox.
 var capacity = otlp.Load{Count: maxWaiting, Bytes: maxWaitingBytes}
 
 func newInbox() *inbox {
-	return &inbox{signal: make(chan struct{}, 1), free: capacity, held: make(map[string]otlp.Load)}
+	return &inbox{signal: make(chan struct{}, 1), free: capacity, used: make(map[string]otlp.Load)}
 }
 
 // add queues work, and reports whether there was space for it.
-func (b *inbox) add(w work) bool {
+func (b *inbox) add(w inboxItem) bool {
 	account, more := w.account(), otlp.Load{Count: 1, Bytes: w.memory()}
 	b.mu.Lock()
-	own := b.held[account]
-	if !otlp.Takes(own, more, b.free) {
+	own := b.used[account]
+	if !otlp.MayQueue(own, more, b.free) {
 		b.mu.Unlock()
 		return false
 	}
-	b.list, b.held[account], b.free = append(b.list, w), own.Plus(more), b.free.Minus(more)
+	b.list, b.used[account], b.free = append(b.list, w), own.Plus(more), b.free.Minus(more)
 	all := capacity.Minus(b.free)
 	b.mu.Unlock()
-	if all.Count == 1 || all.Count == crowd || all.Bytes >= crowdBytes {
+	if all.Count == 1 || all.Count == batchSize || all.Bytes >= batchBytes {
 		select {
 		case b.signal <- struct{}{}:
 		default:
@@ -86,20 +86,20 @@ func (b *inbox) add(w work) bool {
 }
 
 // takeAll returns all queued work. The caller passes the previous slice back for reuse.
-func (b *inbox) takeAll(before []work) []work {
+func (b *inbox) takeAll(before []inboxItem) []inboxItem {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	list := b.list
 	b.list, b.free = before[:0], capacity
-	clear(b.held)
+	clear(b.used)
 	return list
 }
 
-// waiting returns the number of queued items of the given account (own) and of all accounts (all). hasRoom reports
+// usage returns the number of queued items of the given account (own) and of all accounts (all). hasRoom reports
 // whether the account is within its share of the capacity.
-func (b *inbox) waiting(account string) (own, all int, hasRoom bool) {
+func (b *inbox) usage(account string) (own, all int, hasRoom bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	held := b.held[account]
-	return held.Count, len(b.list), otlp.Admits(held, b.free)
+	held := b.used[account]
+	return held.Count, len(b.list), otlp.MayAdmit(held, b.free)
 }

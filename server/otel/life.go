@@ -7,55 +7,55 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// maxOpen is the maximum number of unacknowledged deliveries that are tracked in one map. When the current map is
+// maxUnacked is the maximum number of unacknowledged deliveries that are tracked in one map. When the current map is
 // full, it replaces the older map, and the spans of the deliveries in the discarded map get no duration.
-const maxOpen = 1 << 15
+const maxUnacked = 1 << 15
 
-// deliveries tracks the deliveries that await an acknowledgement. It is owned by the run goroutine.
-type deliveries struct {
-	current, older map[delivery]opened
+// unackedDeliveries tracks the deliveries that await an acknowledgement. It is owned by the run goroutine.
+type unackedDeliveries struct {
+	current, older map[deliveryKey]deliveryInfo
 }
 
-// delivery identifies the delivery of one stream message to one consumer.
-type delivery struct {
+// deliveryKey identifies the delivery of one stream message to one consumer.
+type deliveryKey struct {
 	account, stream, consumer string
 	seq                       uint64
 }
 
-// opened records when a message was delivered, and its delivery count.
-type opened struct {
+// deliveryInfo records when a message was delivered, and its delivery count.
+type deliveryInfo struct {
 	at    time.Time
 	count uint64
 }
 
-func (d *deliveries) open(key delivery, o opened) {
-	if d.current == nil || len(d.current) >= maxOpen {
-		d.older, d.current = d.current, make(map[delivery]opened)
+func (d *unackedDeliveries) add(key deliveryKey, o deliveryInfo) {
+	if d.current == nil || len(d.current) >= maxUnacked {
+		d.older, d.current = d.current, make(map[deliveryKey]deliveryInfo)
 	}
 	d.current[key] = o
 }
 
-// close removes a delivery and returns its time and delivery count. It returns false if the delivery is not tracked.
-func (d *deliveries) close(key delivery) (opened, bool) {
-	for _, m := range []map[delivery]opened{d.current, d.older} {
+// remove removes a delivery and returns its time and delivery count. It returns false if the delivery is not tracked.
+func (d *unackedDeliveries) remove(key deliveryKey) (deliveryInfo, bool) {
+	for _, m := range []map[deliveryKey]deliveryInfo{d.current, d.older} {
 		if o, ok := m[key]; ok {
 			delete(m, key)
 			return o, true
 		}
 	}
-	return opened{}, false
+	return deliveryInfo{}, false
 }
 
 // settlements maps each kind of acknowledgement to the outcome that is recorded in the delivery's span.
-var settlements = map[trace.LifeType]spans.Settled{
+var settlements = map[trace.LifeType]spans.Settlement{
 	trace.LifeAck: spans.Acked, trace.LifeNak: spans.Naked, trace.LifeTerm: spans.Termed,
 }
 
-// live builds the spans for a lifecycle event of a stored message. The span of a delivery lasts until the consumer
+// exportLifecycleEvent builds the spans for a lifecycle event of a stored message. The span of a delivery lasts until the consumer
 // sends an ack, nak or term, or until the message is redelivered. [otel.md 10]
-func (x *Exporter) live(s *state, server *trace.Server, l *trace.Life) {
-	key := delivery{l.Account, l.Stream, l.Consumer, l.Seq}
-	before, open := x.open.close(key)
+func (x *Exporter) exportLifecycleEvent(s *state, server *trace.Server, l *trace.Life) {
+	key := deliveryKey{l.Account, l.Stream, l.Consumer, l.Seq}
+	before, open := x.unacked.remove(key)
 	settled, settles := settlements[l.Type]
 	switch {
 	case open && settles:
@@ -69,20 +69,20 @@ func (x *Exporter) live(s *state, server *trace.Server, l *trace.Life) {
 	// The rate limit also applies to lifecycle events, because a new consumer on an existing stream may cause an
 	// event for every stored message. [O-36]
 	if !x.withinLimit(s, l.Account, false) {
-		x.refuse(overLimit)
+		x.countDrop(overLimit)
 		return
 	}
 	if l.Acknowledged && (l.Type == trace.LifeDeliver || l.Type == trace.LifeRedeliver) {
-		x.open.open(key, opened{l.Time, l.Deliveries})
+		x.unacked.add(key, deliveryInfo{l.Time, l.Deliveries})
 		return
 	}
 	x.addSpan(s, server, l, l.Time, settled)
 }
 
-func (x *Exporter) addSpan(s *state, server *trace.Server, l *trace.Life, began time.Time, settled spans.Settled) {
+func (x *Exporter) addSpan(s *state, server *trace.Server, l *trace.Life, began time.Time, settled spans.Settlement) {
 	info := server.Info()
-	if !s.sender.AddFor(l.Account, s.maker.Life(&info, l, began, settled), nil) {
-		x.refuse(queueFull)
+	if !s.sender.AddFor(l.Account, s.maker.LifeSpan(&info, l, began, settled), nil) {
+		x.countDrop(queueFull)
 	}
 }
 
@@ -92,7 +92,7 @@ func (x *Exporter) ExportLife(server *trace.Server, l *trace.Life) {
 	if s == nil || !s.includes(l.Account) {
 		return
 	}
-	if !x.inbox.add(work{server: server, life: l}) {
-		x.refuse(queueFull)
+	if !x.inbox.add(inboxItem{server: server, life: l}) {
+		x.countDrop(queueFull)
 	}
 }

@@ -13,19 +13,19 @@ import (
 // not export.
 const announcedFactor = 100
 
-// rates are the rate limiters of one account.
-type rates struct{ begun, announced otlp.Rate }
+// accountLimiters are the rate limiters of one account.
+type accountLimiters struct{ local, announced otlp.RateLimiter }
 
 // withinLimit reports whether the account's rate limit allows one more message to be exported, and counts the message
 // if so. Each account has its own limiters, so it cannot exhaust the limit of another account. [O-36]
 func (x *Exporter) withinLimit(s *state, account string, announced bool) bool {
 	found, ok := x.rates.Load(account)
 	if !ok {
-		found, _ = x.rates.LoadOrStore(account, new(rates))
+		found, _ = x.rates.LoadOrStore(account, new(accountLimiters))
 	}
-	r, limit := found.(*rates), s.settings.Limit
+	r, limit := found.(*accountLimiters), s.settings.Limit
 	if announced {
 		return r.announced.Take(min(limit, math.MaxInt/announcedFactor)*announcedFactor, time.Now())
 	}
-	return r.begun.Take(limit, time.Now())
+	return r.local.Take(limit, time.Now())
 }

@@ -2,25 +2,25 @@ package otel
 
 import "time"
 
-// calm is how long no message must have been dropped before a period of drops is considered over.
-const calm = 10 * time.Second
+// quietPeriod is how long no message must have been dropped before a period of drops is considered over.
+const quietPeriod = 10 * time.Second
 
-// trouble tracks a period in which messages are dropped from the export, because they exceed the rate limit or the
+// dropPeriod tracks a period in which messages are dropped from the export, because they exceed the rate limit or the
 // queue is full. The period is logged once when it starts and once when it ends. [O-34]
-type trouble struct {
-	check  <-chan time.Time // fires at the next check; nil outside a period of drops
-	before [results]int64   // message counts at the start of the period
-	last   [results]int64   // counts at the last check
+type dropPeriod struct {
+	check  <-chan time.Time  // fires at the next check; nil outside a period of drops
+	before [numResults]int64 // message counts at the start of the period
+	last   [numResults]int64 // counts at the last check
 }
 
-func (x *Exporter) counts() (list [results]int64) {
+func (x *Exporter) counts() (list [numResults]int64) {
 	for i := range list {
 		list[i] = x.messages[i].Load()
 	}
 	return list
 }
 
-func (t *trouble) begin(x *Exporter) {
+func (t *dropPeriod) begin(x *Exporter) {
 	if t.check != nil {
 		return
 	}
@@ -31,17 +31,17 @@ func (t *trouble) begin(x *Exporter) {
 		x.log.Warnf("Some traced messages are not exported: too many spans wait for the collector")
 	}
 	t.before, t.last = t.last, now
-	t.check = time.After(calm)
+	t.check = time.After(quietPeriod)
 }
 
 // endIfQuiet ends the period of drops if no message was dropped since the last check. Otherwise it schedules another
 // check.
-func (t *trouble) endIfQuiet(x *Exporter) {
+func (t *dropPeriod) endIfQuiet(x *Exporter) {
 	now := x.counts()
 	quiet := now[overLimit] == t.last[overLimit] && now[queueFull] == t.last[queueFull]
 	t.last = now
 	if !quiet {
-		t.check = time.After(calm)
+		t.check = time.After(quietPeriod)
 		return
 	}
 	t.check = nil

@@ -342,7 +342,7 @@ func (s *jsCluster) streamDir(server int, stream string) string {
 }
 
 // metaOf returns what a server has on disk about a stream.
-func (s *jsCluster) metaOf(server int, stream string) (meta layout.PlacedMeta) {
+func (s *jsCluster) metaOf(server int, stream string) (meta layout.StreamFileMeta) {
 	s.t.Helper()
 	m, err := metafile.Read(vfs.OS{}, s.streamDir(server, stream), layout.StreamFile)
 	if err == nil {

@@ -70,7 +70,7 @@ type trial struct {
 	*testing.T
 	maker
 	*world
-	explained *explain.World // what midge explain says
+	explained *explain.Model // what midge explain says
 	story     []string
 }
 

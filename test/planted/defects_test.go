@@ -4,7 +4,7 @@ package planted_test
 var defects = []defect{
 	{
 		invariant: 1, what: "a member acknowledges entries before they are written",
-		file: "jetstream/internal/raft/entries.go", old: "if g.writes == nil {", new: "if true {",
+		file: "jetstream/internal/raft/entries.go", old: "if g.pendingBatch == nil {", new: "if true {",
 		pkg: "jetstream/internal/raft", test: "TestAcknowledgementWaitsForASecondDisk", says: `acknowledged that only one disk has`,
 	},
 	{
@@ -24,8 +24,8 @@ var defects = []defect{
 	},
 	{
 		invariant: 3, what: "responses are sent before their turn is committed",
-		file: "jetstream/internal/stream/effect.go", old: "s.waiting = append(s.waiting, outcome{index:",
-		new: "for i := range s.effects { s.finishEffect(&s.effects[i], nil) }; s.effects = s.effects[:0]; s.waiting = append(s.waiting, outcome{index:",
+		file: "jetstream/internal/stream/effect.go", old: "s.waitingTurns = append(s.waitingTurns, waitingTurn{index:",
+		new: "for i := range s.effects { s.finishEffect(&s.effects[i], nil) }; s.effects = s.effects[:0]; s.waitingTurns = append(s.waitingTurns, waitingTurn{index:",
 		pkg: "jetstream/internal/stream", test: "TestReplicatedStream", seeds: 30, says: `was stored as|after its acknowledgement was confirmed`,
 	},
 	{
@@ -60,7 +60,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 6, what: "a server does not notice that its disk was restored to an earlier state",
-		file: "jetstream/internal/raft/host.go", old: "!h.hasMark(x.mark)", new: "false",
+		file: "jetstream/internal/raft/host.go", old: "!h.containsPosition(x.mark)", new: "false",
 		pkg: "jetstream/internal/raft", test: "TestDiskThatWasSetBack", says: `not told|was acknowledged before`,
 	},
 	{
@@ -136,7 +136,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 13, what: "a leader that has paused for a snapshot waits for a tick",
-		file: "jetstream/internal/raft/catchup.go", old: "g.applied != asked && len(g.uncommitted) == 0", new: "false",
+		file: "jetstream/internal/raft/catchup.go", old: "g.applied != appliedAtRequest && len(g.uncommitted) == 0", new: "false",
 		pkg: "jetstream/internal/replica", test: "TestCatchingUpStallsNoPublish", says: `publish \d+ has waited`,
 	},
 	{

@@ -29,8 +29,8 @@ var faults = []fault{
 	{
 		what: "a server in operator mode opens its replicas before its resolver",
 		edits: []edit{
-			{"server/server.go", "if err := s.startOperators(); err != nil { // before streams", "if err := error(nil); err != nil { //"},
-			{"server/server.go", "s.useStoredAccounts()", "if err := s.startOperators(); err != nil { return err }; s.useStoredAccounts()"},
+			{"server/server.go", "if err := s.startOperators(); err != nil {", "if err := error(nil); err != nil {"},
+			{"server/server.go", "s.loadStoredAccounts()", "if err := s.startOperators(); err != nil { return err }; s.loadStoredAccounts()"},
 			{"internal/auth/operator/manager.go", "if s == nil {\n\t\treturn \"\", ErrNotOpen", "if false {\n\t\treturn \"\", ErrNotOpen"},
 		},
 		seed: 31928, draws: `full resolver(.|\n)*R3 file(.|\n)*restart east`, says: `panic: `,
@@ -42,7 +42,7 @@ var faults = []fault{
 	},
 	{
 		what:  "purging a deleted account leaves its files",
-		edits: []edit{{"jetstream/cluster_reconcile.go", "if files := p.findDeleted(k, want); files != nil {", "if files := p.findDeleted(k, want); false {"}},
+		edits: []edit{{"jetstream/cluster_reconcile.go", "if files := p.findDeletedStreamDir(k, want); files != nil {", "if files := p.findDeletedStreamDir(k, want); false {"}},
 		seed:  1113, draws: `delete account.*purged first false`, says: `files are left`,
 	},
 	{

@@ -84,7 +84,7 @@ func (c *Collector) Complete() bool {
 func (c *Collector) complete(m *trace.Message, hop string) bool {
 	for i := range m.Events {
 		e := &m.Events[i]
-		if !leads(e, hop) {
+		if !leadsToChild(e, hop) {
 			continue
 		}
 		child := c.byHop[e.Hop]
@@ -95,9 +95,9 @@ func (c *Collector) complete(m *trace.Message, hop string) bool {
 	return true
 }
 
-// leads reports whether e, an event of the server with the given hop id, is an egress to another server. The egress's
+// leadsToChild reports whether e, an event of the server with the given hop id, is an egress to another server. The egress's
 // hop id must be exactly one level below the server's, so that a crafted message cannot form a cycle.
-func leads(e *trace.Event, hop string) bool {
+func leadsToChild(e *trace.Event, hop string) bool {
 	return e.Type == trace.EgressType && e.Hop != "" && parentHop(e.Hop) == hop && validHop(e.Hop)
 }
 

@@ -24,8 +24,8 @@ type Node struct {
 
 	// children holds all child nodes, keyed by hop id. kids lists, in hop id order, only the children for which a
 	// trace message arrived, either from the child itself or from one of its descendants.
-	children map[string]*Node
-	kids     []*Node
+	children         map[string]*Node
+	reportedChildren []*Node
 }
 
 // Child returns the node of the server that n's egress e led to. It returns nil for an egress to a client, and for a
@@ -66,7 +66,7 @@ func (n *Node) Since(e *trace.Event) (time.Duration, bool) {
 	for root.Parent != nil {
 		root = root.Parent
 	}
-	return between(root.Message.Ingress().Time, e.Time)
+	return durationBetween(root.Message.Ingress().Time, e.Time)
 }
 
 // Travel returns how long the message took from the egress at the parent to the ingress at this server. The two times
@@ -75,10 +75,10 @@ func (n *Node) Travel() (time.Duration, bool) {
 	if n.Via == nil {
 		return 0, false
 	}
-	return between(n.Via.Time, n.Message.Ingress().Time)
+	return durationBetween(n.Via.Time, n.Message.Ingress().Time)
 }
 
-func between(from, to time.Time) (time.Duration, bool) {
+func durationBetween(from, to time.Time) (time.Duration, bool) {
 	if from.IsZero() || to.IsZero() {
 		return 0, false
 	}

@@ -30,7 +30,7 @@ func (c *Collector) Root() *Node {
 	}
 	for _, hop := range sortedHops(nodes) {
 		for ; hop != "" && nodes[parentHop(hop)] == nil; hop = parentHop(hop) {
-			nodes[parentHop(hop)] = filler(parentHop(hop))
+			nodes[parentHop(hop)] = newPlaceholder(parentHop(hop))
 		}
 	}
 	// Process the deepest nodes first, so that a placeholder has learned from all its children before its own parent
@@ -41,13 +41,13 @@ func (c *Collector) Root() *Node {
 		}
 		n, parent := nodes[hop], nodes[parentHop(hop)]
 		n.Parent = parent
-		parent.kids = append(parent.kids, n)
+		parent.reportedChildren = append(parent.reportedChildren, n)
 		if parent.Missing {
-			parent.learn(n)
+			parent.inferFromChild(n)
 		}
 	}
 	root := nodes[""]
-	root.connect()
+	root.connectChildren()
 	return root
 }
 
@@ -55,8 +55,8 @@ func newNode(hop string, m *trace.Message) *Node {
 	return &Node{Hop: hop, Message: m, children: make(map[string]*Node)}
 }
 
-// filler returns a placeholder node for a server whose trace message did not arrive.
-func filler(hop string) *Node {
+// newPlaceholder returns a placeholder node for a server whose trace message did not arrive.
+func newPlaceholder(hop string) *Node {
 	kind := trace.Client
 	if hop != "" {
 		kind = trace.Route
@@ -69,9 +69,9 @@ func filler(hop string) *Node {
 	return n
 }
 
-// learn fills in the placeholder n from a child's ingress event, which gives n's server name and the latest time at
+// inferFromChild fills in the placeholder n from a child's ingress event, which gives n's server name and the latest time at
 // which the message can have been at n.
-func (n *Node) learn(child *Node) {
+func (n *Node) inferFromChild(child *Node) {
 	in, from := n.Message.Ingress(), child.Message.Ingress()
 	if n.Message.Server.Name == Unknown && from.Name != "" {
 		n.Message.Server.Name = from.Name
@@ -81,17 +81,17 @@ func (n *Node) learn(child *Node) {
 	}
 }
 
-// connect links each child of n to the egress that led to it, recursively. It adds an egress for a child that has
+// connectChildren links each child of n to the egress that led to it, recursively. It adds an egress for a child that has
 // none, and a placeholder child for an egress whose trace message is missing.
-func (n *Node) connect() {
-	n.mention()
-	kids := make(map[string]*Node, len(n.kids))
-	for _, k := range n.kids {
+func (n *Node) connectChildren() {
+	n.addMissingEgresses()
+	kids := make(map[string]*Node, len(n.reportedChildren))
+	for _, k := range n.reportedChildren {
 		kids[k.Hop] = k
 	}
 	for i := range n.Message.Events {
 		e := &n.Message.Events[i]
-		if !leads(e, n.Hop) || n.children[e.Hop] != nil {
+		if !leadsToChild(e, n.Hop) || n.children[e.Hop] != nil {
 			continue
 		}
 		child := kids[e.Hop]
@@ -99,7 +99,7 @@ func (n *Node) connect() {
 			if e.Error != "" {
 				continue // a failed egress produces no trace message
 			}
-			child = filler(e.Hop)
+			child = newPlaceholder(e.Hop)
 		}
 		child.Parent, child.Via = n, e
 		n.children[e.Hop] = child
@@ -110,21 +110,21 @@ func (n *Node) connect() {
 			in := child.Message.Ingress()
 			in.Kind, in.Name = e.Kind, n.Message.Server.Name
 		}
-		child.connect()
+		child.connectChildren()
 	}
 }
 
-// mention adds an egress event for each child that n's trace message does not mention. It modifies a copy of the
+// addMissingEgresses adds an egress event for each child that n's trace message does not mention. It modifies a copy of the
 // message, because the original belongs to the caller.
-func (n *Node) mention() {
+func (n *Node) addMissingEgresses() {
 	known := make(map[string]bool)
 	for i := range n.Message.Events {
-		if e := &n.Message.Events[i]; leads(e, n.Hop) {
+		if e := &n.Message.Events[i]; leadsToChild(e, n.Hop) {
 			known[e.Hop] = true
 		}
 	}
 	var added []trace.Event
-	for _, k := range n.kids {
+	for _, k := range n.reportedChildren {
 		if known[k.Hop] {
 			continue
 		}

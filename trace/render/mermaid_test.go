@@ -24,11 +24,11 @@ func TestMermaidLabelsAreInert(t *testing.T) {
 		"orders.*.>":      "orders.*.>",
 		"#quot; & %%{}%%": "#35;quot#59; #38; #37;#37;#123;#125;#37;#37;",
 	} {
-		if got := label(in); got != want {
+		if got := escapeLabel(in); got != want {
 			t.Errorf("label(%q) = %q, want %q", in, got, want)
 		}
 	}
-	if got := caption("", trace.Client.String(), 7); got != "client 7" {
+	if got := connLabel("", trace.Client.String(), 7); got != "client 7" {
 		t.Errorf("a nameless client is %q", got)
 	}
 }

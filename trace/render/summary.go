@@ -10,49 +10,49 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// tally holds the totals over the whole tree, for the summary.
-type tally struct {
-	egress  map[trace.Kind]int
-	other   int // egresses to connections of an unexpected kind
-	errors  int
-	streams []string // streams that received the message, formatted like "T" on "S1"
-	missing []string
-	cut     []string // notes on events and headers omitted from truncated trace messages
-	links   []hop
-	skewed  bool
-	last    time.Duration // time from the first ingress to the last event
+// treeTotals holds the totals over the whole tree, for the summary.
+type treeTotals struct {
+	egress      map[trace.Kind]int
+	other       int // egresses to connections of an unexpected kind
+	errors      int
+	streams     []string // streams that received the message, formatted like "T" on "S1"
+	missing     []string
+	truncations []string // notes on events and headers omitted from truncated trace messages
+	links       []linkTiming
+	skewed      bool
+	last        time.Duration // time from the first ingress to the last event
 }
 
-// hop is one server-to-server link that the message traveled over, formatted for display.
-type hop struct {
-	way   string // "N1" --> "N0"
-	after string
+// linkTiming is one server-to-server link that the message traveled over, formatted for display.
+type linkTiming struct {
+	label      string // "N1" --> "N0"
+	travelTime string
 }
 
-func count(root *link.Node) tally {
-	t := tally{egress: make(map[trace.Kind]int)}
+func computeTotals(root *link.Node) treeTotals {
+	t := treeTotals{egress: make(map[trace.Kind]int)}
 	root.Walk(func(n *link.Node) {
 		name := strconv.Quote(n.Message.Server.Name)
 		if n.Missing {
 			t.missing = append(t.missing, name)
 		}
 		if omitted := n.Message.OmittedEvents; omitted > 0 {
-			t.cut = append(t.cut, name+" left out "+plural(omitted, "event", "events"))
+			t.truncations = append(t.truncations, name+" left out "+plural(omitted, "event", "events"))
 		}
 		if omitted := n.Message.OmittedHeaders; omitted > 0 {
-			t.cut = append(t.cut, name+" left out "+plural(omitted, "header", "headers"))
+			t.truncations = append(t.truncations, name+" left out "+plural(omitted, "header", "headers"))
 		}
 		for i := range n.Message.Events {
 			t.add(n, &n.Message.Events[i], name)
 		}
 		if n.Parent != nil && !n.Missing && !n.Parent.Missing {
-			t.link(n, name)
+			t.addLink(n, name)
 		}
 	})
 	return t
 }
 
-func (t *tally) add(n *link.Node, e *trace.Event, server string) {
+func (t *treeTotals) add(n *link.Node, e *trace.Event, server string) {
 	if d, ok := n.Since(e); ok {
 		t.last = max(t.last, d)
 		t.skewed = t.skewed || d < 0
@@ -63,33 +63,33 @@ func (t *tally) add(n *link.Node, e *trace.Event, server string) {
 		t.errors++
 	case e.Type == trace.JetStreamType:
 		t.streams = append(t.streams, strconv.Quote(e.Stream)+" on "+server)
-	case looks[e.Kind].word == "":
+	case kindStyles[e.Kind].word == "":
 		t.other++
 	default:
 		t.egress[e.Kind]++
 	}
 }
 
-func (t *tally) link(n *link.Node, name string) {
+func (t *treeTotals) addLink(n *link.Node, name string) {
 	d, ok := n.Travel()
 	if !ok {
 		return
 	}
-	arrow := lookOf(n.Via.Kind).arrow
-	after := duration(d)
+	arrow := styleOf(n.Via.Kind).arrow
+	after := formatDuration(d)
 	if d < 0 {
 		t.skewed = true
 	}
-	t.links = append(t.links, hop{strconv.Quote(n.Parent.Message.Server.Name) + " " + arrow + " " + name, after})
+	t.links = append(t.links, linkTiming{strconv.Quote(n.Parent.Message.Server.Name) + " " + arrow + " " + name, after})
 }
 
-// summary writes the link timings, the egress counts and the warnings that follow the legend.
-func (p *page) summary(root *link.Node) {
-	t := count(root)
+// writeSummary writes the link timings, the egress counts and the warnings that follow the legend.
+func (p *textWriter) writeSummary(root *link.Node) {
+	t := computeTotals(root)
 	if p.Timestamps {
-		p.timing(&t)
+		p.writeTimings(&t)
 	}
-	p.WriteString("\nEgress count: " + t.egresses() + "\n")
+	p.WriteString("\nEgress count: " + t.formatEgressCounts() + "\n")
 	if isTraceOnly(root) {
 		p.WriteString("Trace only: nothing was delivered or stored\n")
 	}
@@ -99,7 +99,7 @@ func (p *page) summary(root *link.Node) {
 	if len(t.missing) > 0 {
 		p.warn("no trace came from " + strings.Join(t.missing, ", "))
 	}
-	for _, cut := range t.cut {
+	for _, cut := range t.truncations {
 		p.warn(cut + " to keep its trace within max_payload")
 	}
 	if p.Unlinked > 0 {
@@ -110,30 +110,30 @@ func (p *page) summary(root *link.Node) {
 	}
 }
 
-func (p *page) warn(text string) { p.WriteString("Warning: " + text + "\n") }
+func (p *textWriter) warn(text string) { p.WriteString("Warning: " + text + "\n") }
 
-// timing writes how long each link took.
-func (p *page) timing(t *tally) {
+// writeTimings writes how long each link took.
+func (p *textWriter) writeTimings(t *treeTotals) {
 	if len(t.links) > 0 {
 		p.WriteString("\nLinks:\n")
 	}
 	width := 0
 	for _, l := range t.links {
-		width = max(width, utf8.RuneCountInString(l.way))
+		width = max(width, utf8.RuneCountInString(l.label))
 	}
 	for _, l := range t.links {
-		pad := strings.Repeat(" ", width-utf8.RuneCountInString(l.way))
-		p.WriteString("  " + l.way + pad + "  " + l.after + "\n")
+		pad := strings.Repeat(" ", width-utf8.RuneCountInString(l.label))
+		p.WriteString("  " + l.label + pad + "  " + l.travelTime + "\n")
 	}
-	p.WriteString("\nFrom the first ingress to the last event: " + duration(t.last) + "\n")
+	p.WriteString("\nFrom the first ingress to the last event: " + formatDuration(t.last) + "\n")
 }
 
-// egresses formats the egress counts per kind of connection, such as "2 clients, 1 router".
-func (t *tally) egresses() string {
+// formatEgressCounts formats the egress counts per kind of connection, such as "2 clients, 1 router".
+func (t *treeTotals) formatEgressCounts() string {
 	var list []string
 	for _, k := range []trace.Kind{trace.Client, trace.Route, trace.Gateway, trace.Leaf} {
 		if n := t.egress[k]; n > 0 {
-			list = append(list, plural(n, strings.ToLower(looks[k].word), looks[k].plural))
+			list = append(list, plural(n, strings.ToLower(kindStyles[k].word), kindStyles[k].plural))
 		}
 	}
 	if t.other > 0 {
@@ -174,19 +174,19 @@ func isTraceOnly(root *link.Node) bool {
 	}
 }
 
-// since formats the time from the first ingress to the event e, or returns "?" if it is unknown.
-func since(n *link.Node, e *trace.Event) string {
+// formatEventTime formats the time from the first ingress to the event e, or returns "?" if it is unknown.
+func formatEventTime(n *link.Node, e *trace.Event) string {
 	d, ok := n.Since(e)
 	if !ok {
 		return "?"
 	}
-	return duration(d)
+	return formatDuration(d)
 }
 
-// duration formats d, rounded to a readable number of digits. A negative duration is shown as clock skew.
-func duration(d time.Duration) string {
+// formatDuration formats d, rounded to a readable number of digits. A negative duration is shown as clock skew.
+func formatDuration(d time.Duration) string {
 	if d < 0 {
-		return "Skew " + duration(-max(d, -1<<62))
+		return "Skew " + formatDuration(-max(d, -1<<62))
 	}
 	switch {
 	case d >= time.Second:

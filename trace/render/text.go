@@ -28,118 +28,118 @@ type Options struct {
 // Legend explains the marks in front of the lines.
 const Legend = "Legend: Client: --C Router: --> Gateway: ==> Leafnode: ~~> JetStream: --J Error: --X"
 
-// look describes how one kind of connection is displayed.
-type look struct {
+// kindStyle describes how one kind of connection is displayed.
+type kindStyle struct {
 	word   string // printed before the connection's name
 	id     string // printed before the connection's id
 	arrow  string
 	plural string // used in the egress count
 }
 
-var looks = map[trace.Kind]look{
+var kindStyles = map[trace.Kind]kindStyle{
 	trace.Client:  {"Client", "cid", "--C", "clients"},
 	trace.Route:   {"Router", "rid", "-->", "routers"},
 	trace.Gateway: {"Gateway", "gid", "==>", "gateways"},
 	trace.Leaf:    {"Leafnode", "lid", "~~>", "leafnodes"},
 }
 
-// lookOf returns the display style for k. Unexpected kinds get a generic style, because a hostile or future server
+// styleOf returns the display style for k. Unexpected kinds get a generic style, because a hostile or future server
 // may send any value.
-func lookOf(k trace.Kind) look {
-	if l, ok := looks[k]; ok {
+func styleOf(k trace.Kind) kindStyle {
+	if l, ok := kindStyles[k]; ok {
 		return l
 	}
-	return look{"Connection", "id", "-->", "other connections"}
+	return kindStyle{"Connection", "id", "-->", "other connections"}
 }
 
 // Text writes the tree to w as text. Servers appear in the order in which the message reached them, each with its
 // ingress, mapping, service imports, stream exports, streams and egresses. A legend, the number of egresses per kind
 // and any warnings follow. The only possible errors are write errors from w.
 func Text(w io.Writer, root *link.Node, o Options) error {
-	p := &page{Options: o}
-	p.node(root, 0)
+	p := &textWriter{Options: o}
+	p.writeNode(root, 0)
 	p.WriteString("\n" + Legend + "\n")
-	p.summary(root)
+	p.writeSummary(root)
 	_, err := io.WriteString(w, p.String())
 	return err
 }
 
-// page accumulates the output of Text.
-type page struct {
+// textWriter accumulates the output of Text.
+type textWriter struct {
 	strings.Builder
 	Options
 }
 
-// node writes the server n and all servers downstream of it.
-func (p *page) node(n *link.Node, depth int) {
-	p.ingress(n, depth)
+// writeNode writes the server n and all servers downstream of it.
+func (p *textWriter) writeNode(n *link.Node, depth int) {
+	p.writeIngress(n, depth)
 	for _, typ := range []trace.EventType{
 		trace.MappingType, trace.ServiceImportType, trace.StreamExportType, trace.JetStreamType, trace.EgressType,
 	} {
 		for i := range n.Message.Events {
 			if e := &n.Message.Events[i]; e.Type == typ {
-				p.event(n, e, depth)
+				p.writeEvent(n, e, depth)
 			}
 		}
 	}
-	p.deadEnd(n, depth)
+	p.writeDeadEnd(n, depth)
 }
 
-func (p *page) ingress(n *link.Node, depth int) {
-	in, srv, l := n.Message.Ingress(), &n.Message.Server, lookOf(n.Message.Ingress().Kind)
-	p.start(n, in, depth, "", l.word)
-	p.name(in.Name)
+func (p *textWriter) writeIngress(n *link.Node, depth int) {
+	in, srv, l := n.Message.Ingress(), &n.Message.Server, styleOf(n.Message.Ingress().Kind)
+	p.startLine(n, in, depth, "", l.word)
+	p.writeName(in.Name)
 	if !n.Missing {
-		p.id(l, in.CID)
+		p.writeConnID(l, in.CID)
 	}
 	if in.Kind == trace.Client || in.Kind == trace.Gateway {
-		p.field("cluster", srv.Cluster)
+		p.writeField("cluster", srv.Cluster)
 	}
-	p.field("server", srv.Name)
-	p.field("version", srv.Version)
+	p.writeField("server", srv.Name)
+	p.writeField("version", srv.Version)
 	p.WriteByte('\n')
 	if in.Error != "" {
-		p.failure(depth, in.Error)
+		p.writeFailure(depth, in.Error)
 	}
 }
 
-func (p *page) event(n *link.Node, e *trace.Event, depth int) {
+func (p *textWriter) writeEvent(n *link.Node, e *trace.Event, depth int) {
 	switch e.Type {
 	case trace.MappingType:
-		p.start(n, e, depth, "   ", "Mapping")
-		p.field("subject", e.To)
+		p.startLine(n, e, depth, "   ", "Mapping")
+		p.writeField("subject", e.To)
 	case trace.ServiceImportType:
-		p.start(n, e, depth, "   ", "Service Import")
-		p.field("from", e.From)
-		p.field("to", e.To)
-		p.field("account", e.Account)
+		p.startLine(n, e, depth, "   ", "Service Import")
+		p.writeField("from", e.From)
+		p.writeField("to", e.To)
+		p.writeField("account", e.Account)
 	case trace.StreamExportType:
-		p.start(n, e, depth, "   ", "Stream Export")
-		p.field("subject", e.To)
-		p.field("account", e.Account)
+		p.startLine(n, e, depth, "   ", "Stream Export")
+		p.writeField("subject", e.To)
+		p.writeField("account", e.Account)
 	case trace.JetStreamType:
-		p.stream(n, e, depth)
+		p.writeStream(n, e, depth)
 	case trace.EgressType:
-		p.egress(n, e, depth)
+		p.writeEgress(n, e, depth)
 		return
 	}
 	p.WriteByte('\n')
 }
 
-func (p *page) stream(n *link.Node, e *trace.Event, depth int) {
+func (p *textWriter) writeStream(n *link.Node, e *trace.Event, depth int) {
 	mark := "--J"
 	if e.Error != "" {
 		mark = "--X"
 	}
-	p.start(n, e, depth, mark, "JetStream")
-	p.field("action", action(e))
-	p.field("stream", e.Stream)
-	p.field("subject", e.StoredSubject)
-	p.field("error", e.Error)
+	p.startLine(n, e, depth, mark, "JetStream")
+	p.writeField("action", streamAction(e))
+	p.writeField("stream", e.Stream)
+	p.writeField("subject", e.StoredSubject)
+	p.writeField("error", e.Error)
 }
 
-// action describes what a stream did with the message. It returns "" if the stream reported an error.
-func action(e *trace.Event) string {
+// streamAction describes what a stream did with the message. It returns "" if the stream reported an error.
+func streamAction(e *trace.Event) string {
 	switch {
 	case e.Error != "":
 		return ""
@@ -151,31 +151,31 @@ func action(e *trace.Event) string {
 	return "stored"
 }
 
-func (p *page) egress(n *link.Node, e *trace.Event, depth int) {
-	l := lookOf(e.Kind)
+func (p *textWriter) writeEgress(n *link.Node, e *trace.Event, depth int) {
+	l := styleOf(e.Kind)
 	mark := l.arrow
 	if e.Error != "" {
 		mark = "--X"
 	}
-	p.start(n, e, depth, mark, l.word)
-	p.name(e.Name)
+	p.startLine(n, e, depth, mark, l.word)
+	p.writeName(e.Name)
 	child := n.Child(e)
 	if e.CID != 0 || child == nil {
-		p.id(l, e.CID)
+		p.writeConnID(l, e.CID)
 	}
-	p.field("subject", e.Subscription)
-	p.field("queue", e.Queue)
-	p.field("account", e.Account)
-	p.field("error", e.Error)
+	p.writeField("subject", e.Subscription)
+	p.writeField("queue", e.Queue)
+	p.writeField("account", e.Account)
+	p.writeField("error", e.Error)
 	p.WriteByte('\n')
 	if child != nil {
-		p.node(child, depth+1)
+		p.writeNode(child, depth+1)
 	}
 }
 
-// deadEnd writes an error line if the publisher's server delivered the message to nobody. If the message crossed into
+// writeDeadEnd writes an error line if the publisher's server delivered the message to nobody. If the message crossed into
 // another account, the line says only that no egress was seen, because tracing may end at the account boundary.
-func (p *page) deadEnd(n *link.Node, depth int) {
+func (p *textWriter) writeDeadEnd(n *link.Node, depth int) {
 	in := n.Message.Ingress()
 	if in.Kind != trace.Client || in.Error != "" {
 		return
@@ -190,40 +190,40 @@ func (p *page) deadEnd(n *link.Node, depth int) {
 		}
 	}
 	if beyond != "" {
-		p.failure(depth, "No egress seen beyond account "+strconv.Quote(beyond))
+		p.writeFailure(depth, "No egress seen beyond account "+strconv.Quote(beyond))
 		return
 	}
-	p.failure(depth, "No active interest")
+	p.writeFailure(depth, "No active interest")
 }
 
-func (p *page) failure(depth int, text string) {
+func (p *textWriter) writeFailure(depth int, text string) {
 	p.WriteString(strings.Repeat("    ", depth) + "--X " + printable(text) + "\n")
 }
 
-// start begins the line of an event: its mark, time and first word.
-func (p *page) start(n *link.Node, e *trace.Event, depth int, mark, word string) {
+// startLine begins the line of an event: its mark, time and first word.
+func (p *textWriter) startLine(n *link.Node, e *trace.Event, depth int, mark, word string) {
 	p.WriteString(strings.Repeat("    ", depth))
 	if mark != "" {
 		p.WriteString(mark + " ")
 	}
 	if p.Timestamps {
-		p.WriteString("[" + since(n, e) + "] ")
+		p.WriteString("[" + formatEventTime(n, e) + "] ")
 	}
 	p.WriteString(word)
 }
 
-func (p *page) name(s string) {
+func (p *textWriter) writeName(s string) {
 	if s != "" {
 		p.WriteString(" " + strconv.Quote(s))
 	}
 }
 
-func (p *page) id(l look, cid uint64) {
+func (p *textWriter) writeConnID(l kindStyle, cid uint64) {
 	p.WriteString(" " + l.id + ":" + strconv.FormatUint(cid, 10))
 }
 
-// field writes a field, unless it is empty.
-func (p *page) field(name, value string) {
+// writeField writes a field, unless it is empty.
+func (p *textWriter) writeField(name, value string) {
 	if value != "" {
 		p.WriteString(" " + name + ":" + strconv.Quote(value))
 	}

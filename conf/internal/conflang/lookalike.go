@@ -12,17 +12,17 @@ import (
 // of the value.
 const curlyQuotes = "\u201c\u201d\u201e\u201f\u2018\u2019\u201a\u201b\u00ab\u00bb\u2039\u203a"
 
-// falseBlanks are Unicode characters that look like spaces or are invisible, but that the language does not treat as
+// spaceLookalikes are Unicode characters that look like spaces or are invisible, but that the language does not treat as
 // separators.
-const falseBlanks = "\u0085\u00a0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a" +
+const spaceLookalikes = "\u0085\u00a0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a" +
 	"\u200b\u2028\u2029\u202f\u205f\u2060\u3000\ufeff"
 
-// checkLookalikes fails the parse if an unquoted word contains one of the characters in falseBlanks, or begins or
+// checkLookalikes fails the parse if an unquoted word contains one of the characters in spaceLookalikes, or begins or
 // ends with a typographic quote.
 func (p *parser) checkLookalikes(word string) {
-	if i := strings.IndexAny(word, falseBlanks); i >= 0 {
+	if i := strings.IndexAny(word, spaceLookalikes); i >= 0 {
 		r, _ := utf8.DecodeRuneInString(word[i:])
-		p.fail("%+q has a no-break space or the like in it (%U), which separates nothing: type a blank, or put the text in quotes", p.shown(word), r)
+		p.fail("%+q has a no-break space or the like in it (%U), which separates nothing: type a blank, or put the text in quotes", p.redactWord(word), r)
 	}
 	first, _ := utf8.DecodeRuneInString(word)
 	last, _ := utf8.DecodeLastRuneInString(word)
@@ -39,7 +39,7 @@ func (p *parser) checkLineEnd() {
 	if p.peek() != '\r' {
 		return
 	}
-	rest := strings.TrimLeft(p.text[p.at:], "\r")
+	rest := strings.TrimLeft(p.text[p.offset:], "\r")
 	if rest != "" && rest[0] != '\n' {
 		p.fail("The line ends in a carriage return alone, as on very old computers: save the file with LF or CRLF at the end of lines")
 	}
@@ -50,10 +50,10 @@ func (p *parser) checkLineEnd() {
 func (p *parser) skipSurplusBrackets() bool {
 	before := *p
 	for p.skipSpace(); p.peek() == '}'; p.skipSpace() {
-		p.surplus = append(p.surplus, p.pos())
-		p.at++
+		p.surplusBraces = append(p.surplusBraces, p.pos())
+		p.offset++
 	}
-	if p.at < len(p.text) || len(p.surplus) == 0 {
+	if p.offset < len(p.text) || len(p.surplusBraces) == 0 {
 		*p = before
 		return false
 	}

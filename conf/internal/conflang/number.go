@@ -5,8 +5,8 @@ import "strings"
 // This file recognizes unquoted values that are numbers or dates. They are parsed by hand because that is faster than
 // regular expressions, and every server startup parses some.
 
-// digits returns the number of leading digits in s.
-func digits(s string) int {
+// countLeadingDigits returns the number of leading digits in s.
+func countLeadingDigits(s string) int {
 	n := 0
 	for n < len(s) && s[n] >= '0' && s[n] <= '9' {
 		n++
@@ -14,14 +14,14 @@ func digits(s string) int {
 	return n
 }
 
-// Integer splits an integer literal such as 10, -3, 1k, 4MB or 2KiB into its number and its unit, which is returned
+// SplitInteger splits an integer literal such as 10, -3, 1k, 4MB or 2KiB into its number and its unit, which is returned
 // in lower case. The result ok reports whether w is such a literal. [C-3]
-func Integer(w string) (number, unit string, ok bool) {
+func SplitInteger(w string) (number, unit string, ok bool) {
 	sign := 0
 	if strings.HasPrefix(w, "-") {
 		sign = 1
 	}
-	n := digits(w[sign:])
+	n := countLeadingDigits(w[sign:])
 	if n == 0 {
 		return "", "", false
 	}
@@ -41,27 +41,27 @@ func Integer(w string) (number, unit string, ok bool) {
 	return number, unit, strings.IndexByte("kmgtpe", unit[0]) >= 0 && rest == ""
 }
 
-// floating returns the floating-point literal, such as -1.5, at the beginning of w, or "" if there is none.
-func floating(w string) string {
+// floatPrefix returns the floating-point literal, such as -1.5, at the beginning of w, or "" if there is none.
+func floatPrefix(w string) string {
 	sign := 0
 	if strings.HasPrefix(w, "-") {
 		sign = 1
 	}
-	whole := digits(w[sign:])
+	whole := countLeadingDigits(w[sign:])
 	point := sign + whole
 	if whole == 0 || point == len(w) || w[point] != '.' {
 		return ""
 	}
-	fraction := digits(w[point+1:])
+	fraction := countLeadingDigits(w[point+1:])
 	if fraction == 0 {
 		return ""
 	}
 	return w[:point+1+fraction]
 }
 
-// Numeric reports whether w consists only of digits and dots, after an optional minus sign. Such a word need not be a
+// IsNumeric reports whether w consists only of digits and dots, after an optional minus sign. Such a word need not be a
 // number: 1.2.3.4 is parsed as a string.
-func Numeric(w string) bool {
+func IsNumeric(w string) bool {
 	w = strings.TrimPrefix(w, "-")
 	return w != "" && strings.Trim(w, "0123456789.") == ""
 }

@@ -24,15 +24,15 @@ func FuzzNumbers(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, w string) {
 		want := integerForm.FindStringSubmatch(w)
-		number, unit, ok := Integer(w)
+		number, unit, ok := SplitInteger(w)
 		if ok != (want != nil) || ok && (number != want[1] || unit != strings.ToLower(want[2])) {
 			t.Errorf("integer(%q) = %q, %q, %v, want %q", w, number, unit, ok, want)
 		}
-		if got := floating(w); got != floatingForm.FindString(w) {
+		if got := floatPrefix(w); got != floatingForm.FindString(w) {
 			t.Errorf("floating(%q) = %q", w, got)
 		}
-		if Numeric(w) != numericForm.MatchString(w) || isDate(w) != dateForm.MatchString(w) {
-			t.Errorf("%q: numeric %v, date %v", w, Numeric(w), isDate(w))
+		if IsNumeric(w) != numericForm.MatchString(w) || isDate(w) != dateForm.MatchString(w) {
+			t.Errorf("%q: numeric %v, date %v", w, IsNumeric(w), isDate(w))
 		}
 	})
 }

@@ -19,25 +19,25 @@ const (
 	maxExpanded = 1 << 20   // total number of values produced by expanding variables
 )
 
-// spent counts the included files and expanded values of one configuration, to enforce maxFiles and maxExpanded.
-type spent struct{ files, expanded int }
+// limitUsage counts the included files and expanded values of one configuration, to enforce maxFiles and maxExpanded.
+type limitUsage struct{ files, expanded int }
 
 // parser is a recursive descent parser for one file. At the first error its methods panic with a parseError, which
 // parse recovers and returns as an error. That avoids an error check after every step.
 type parser struct {
-	file     string // file name to report in positions
-	dir      string // directory against which relative include paths are resolved
-	text     string
-	at       int // offset of the next byte in text
-	line     int // current line number, starting at 1
-	start    int // offset at which the current line begins
-	depth    int
-	includes int
-	scopes   []*Tree         // the maps that enclose the current position, outermost first
-	env      map[string]bool // environment variables whose values are being parsed
-	spent    *spent
-	secret   bool  // the value being read may be a password
-	surplus  []Pos // positions of unmatched closing braces at the end of the file
+	file          string // file name to report in positions
+	dir           string // directory against which relative include paths are resolved
+	text          string
+	offset        int // offset of the next byte in text
+	line          int // current line number, starting at 1
+	lineStart     int // offset at which the current line begins
+	depth         int
+	includeDepth  int
+	scopes        []*Tree         // the maps that enclose the current position, outermost first
+	env           map[string]bool // environment variables whose values are being parsed
+	usage         *limitUsage
+	secret        bool  // the value being read may be a password
+	surplusBraces []Pos // positions of unmatched closing braces at the end of the file
 }
 
 // parseError is the panic value with which the parser aborts at an error.
@@ -62,8 +62,8 @@ func (p *parser) parse() (t *Tree, err error) {
 	if p.env == nil {
 		p.env = make(map[string]bool)
 	}
-	if p.spent == nil {
-		p.spent = new(spent)
+	if p.usage == nil {
+		p.usage = new(limitUsage)
 	}
 	defer func() {
 		if r := recover(); r != nil {
@@ -79,17 +79,17 @@ func (p *parser) parse() (t *Tree, err error) {
 	p.skipSpace()
 	// As in JSON, the whole file may be enclosed in braces.
 	if p.peek() == '{' {
-		p.at++
-		p.entries(t, '}')
+		p.offset++
+		p.parseEntries(t, '}')
 		p.skipSpace()
-		if p.at < len(p.text) && !p.skipSurplusBrackets() {
-			p.fail("Expected the end of the file behind the outermost map, but got '%c' instead.", p.char())
+		if p.offset < len(p.text) && !p.skipSurplusBrackets() {
+			p.fail("Expected the end of the file behind the outermost map, but got '%c' instead.", p.peekRune())
 		}
-		t.Surplus = p.surplus
+		t.Surplus = p.surplusBraces
 		return t, nil
 	}
-	p.entries(t, 0)
-	t.Surplus = p.surplus
+	p.parseEntries(t, 0)
+	t.Surplus = p.surplusBraces
 	return t, nil
 }
 
@@ -97,13 +97,15 @@ func (p *parser) fail(format string, v ...any) {
 	panic(parseError{fmt.Errorf("Parse error on line %d: '%s'", p.line, fmt.Sprintf(format, v...))})
 }
 
-// stop aborts the parse like fail, but without the "Parse error on line" prefix. It is used for errors that
+// failWithoutPrefix aborts the parse like fail, but without the "Parse error on line" prefix. It is used for errors that
 // nats-server reports without that prefix.
-func (p *parser) stop(format string, v ...any) { panic(parseError{fmt.Errorf(format, v...)}) }
+func (p *parser) failWithoutPrefix(format string, v ...any) {
+	panic(parseError{fmt.Errorf(format, v...)})
+}
 
 // pos returns the position of the next byte.
 func (p *parser) pos() Pos {
-	col := p.at - p.start
+	col := p.offset - p.lineStart
 	if p.line > 1 {
 		col++
 	}
@@ -112,15 +114,15 @@ func (p *parser) pos() Pos {
 
 // peek returns the next byte without consuming it, or 0 at the end of the input.
 func (p *parser) peek() byte {
-	if p.at < len(p.text) {
-		return p.text[p.at]
+	if p.offset < len(p.text) {
+		return p.text[p.offset]
 	}
 	return 0
 }
 
-// char returns the next rune without consuming it, or 0 at the end of the input.
-func (p *parser) char() rune {
-	for _, r := range p.text[p.at:] {
+// peekRune returns the next rune without consuming it, or 0 at the end of the input.
+func (p *parser) peekRune() rune {
+	for _, r := range p.text[p.offset:] {
 		return r
 	}
 	return 0
@@ -128,11 +130,11 @@ func (p *parser) char() rune {
 
 // next consumes and returns the next byte, and updates the line number.
 func (p *parser) next() byte {
-	c := p.text[p.at]
-	p.at++
+	c := p.text[p.offset]
+	p.offset++
 	if c == '\n' {
 		p.line++
-		p.start = p.at
+		p.lineStart = p.offset
 	}
 	return c
 }
@@ -141,19 +143,19 @@ func (p *parser) next() byte {
 func (p *parser) skipBlanks() {
 	for p.peek() == ' ' || p.peek() == '\t' || p.peek() == '\r' {
 		p.checkLineEnd()
-		p.at++
+		p.offset++
 	}
 }
 
 // skipComment skips a comment and reports whether there was one. It does not consume the newline that ends the
 // comment.
 func (p *parser) skipComment() bool {
-	if p.peek() != '#' && !strings.HasPrefix(p.text[p.at:], "//") {
+	if p.peek() != '#' && !strings.HasPrefix(p.text[p.offset:], "//") {
 		return false
 	}
-	for p.at < len(p.text) && p.peek() != '\n' {
+	for p.offset < len(p.text) && p.peek() != '\n' {
 		p.checkLineEnd()
-		p.at++
+		p.offset++
 	}
 	return true
 }
@@ -172,27 +174,27 @@ func (p *parser) skipSpace() {
 	}
 }
 
-// entries parses the entries of a map into t. The parameter end is the byte that closes the map: '}', or 0 if the map
+// parseEntries parses the entries of a map into t. The parameter end is the byte that closes the map: '}', or 0 if the map
 // extends to the end of the file.
-func (p *parser) entries(t *Tree, end byte) {
+func (p *parser) parseEntries(t *Tree, end byte) {
 	for {
 		p.skipSpace()
 		switch {
-		case p.at == len(p.text):
+		case p.offset == len(p.text):
 			if end != 0 {
 				p.fail("Unexpected EOF processing map.")
 			}
 			return
 		case end != 0 && p.peek() == end:
-			p.at++
+			p.offset++
 			return
 		case p.peek() == ',' || p.peek() == ';':
-			p.at++
+			p.offset++
 			continue
 		case end == 0 && p.skipSurplusBrackets():
 			return
 		}
-		p.entry(t)
+		p.parseEntry(t)
 		p.checkTerminator(end)
 	}
 }
@@ -202,38 +204,38 @@ func (p *parser) entries(t *Tree, end byte) {
 func (p *parser) checkTerminator(end byte) {
 	p.skipBlanks()
 	switch c := p.peek(); {
-	case p.at == len(p.text), c == '\n', c == ',', c == ';', end != 0 && c == end, p.skipComment():
+	case p.offset == len(p.text), c == '\n', c == ',', c == ';', end != 0 && c == end, p.skipComment():
 	case end == 0 && p.skipSurplusBrackets():
 	case end == 0:
-		p.fail("Expected a top-level value to end with a new line, comment or EOF, but got '%c' instead.", p.char())
+		p.fail("Expected a top-level value to end with a new line, comment or EOF, but got '%c' instead.", p.peekRune())
 	default:
-		p.fail("Expected a map value terminator \",\" or a map terminator \"}\", but got '%c' instead.", p.char())
+		p.fail("Expected a map value terminator \",\" or a map terminator \"}\", but got '%c' instead.", p.peekRune())
 	}
 }
 
-// entry reads one entry: a key with its value, or an include.
-func (p *parser) entry(t *Tree) {
+// parseEntry reads one entry: a key with its value, or an include.
+func (p *parser) parseEntry(t *Tree) {
 	pos := p.pos()
 	quoted := p.peek() == '"' || p.peek() == '\''
 	if quoted {
 		// Point at the key itself rather than at its opening quote.
 		pos.Col++
 	}
-	key := p.key()
+	key := p.parseKey()
 	p.skipBlanks()
 	if !quoted && strings.EqualFold(key, "include") && p.peek() != ':' && p.peek() != '=' {
-		p.include(t)
+		p.parseInclude(t)
 		return
 	}
 	p.skipSeparator()
 	outer := p.secret
-	p.secret = outer || redact.SecretName(key)
-	t.add(&Field{Key: key, Pos: pos, Node: p.value()})
+	p.secret = outer || redact.IsSecretName(key)
+	t.add(&Field{Key: key, Pos: pos, Node: p.parseValue()})
 	p.secret = outer
 }
 
-// shown returns word with any secrets redacted, so that an error message can quote it. [C-23]
-func (p *parser) shown(word string) string {
+// redactWord returns word with any secrets redacted, so that an error message can quote it. [C-23]
+func (p *parser) redactWord(word string) string {
 	if p.secret {
 		return redact.Mark
 	}
@@ -244,7 +246,7 @@ func (p *parser) shown(word string) string {
 // later line, except after "=" or ":" at the top level of the file.
 func (p *parser) skipSeparator() {
 	if p.peek() == ':' || p.peek() == '=' {
-		p.at++
+		p.offset++
 		if p.skipBlanks(); len(p.scopes) == 1 {
 			return
 		}
@@ -252,48 +254,48 @@ func (p *parser) skipSeparator() {
 	p.skipSpace()
 }
 
-func (p *parser) key() string {
+func (p *parser) parseKey() string {
 	switch p.peek() {
 	// Escape sequences are not interpreted in a quoted key.
 	case '"', '\'':
-		return p.raw()
+		return p.parseRawString()
 	}
-	begin := p.at
-	for p.at < len(p.text) && strings.IndexByte(" \t\r\n:={}[],;\"", p.peek()) < 0 {
-		p.at++
+	begin := p.offset
+	for p.offset < len(p.text) && strings.IndexByte(" \t\r\n:={}[],;\"", p.peek()) < 0 {
+		p.offset++
 	}
-	if p.at == begin {
-		p.fail("Unexpected key separator '%c'", p.char())
+	if p.offset == begin {
+		p.fail("Unexpected key separator '%c'", p.peekRune())
 	}
-	p.checkLookalikes(p.text[begin:p.at])
-	return p.text[begin:p.at]
+	p.checkLookalikes(p.text[begin:p.offset])
+	return p.text[begin:p.offset]
 }
 
-// include parses an include directive and adds the entries of the named file to t. The included file cannot use the
+// parseInclude parses an include directive and adds the entries of the named file to t. The included file cannot use the
 // variables of the including file, but the including file can use the included file's variables after the directive.
 // [C-1]
-func (p *parser) include(t *Tree) {
+func (p *parser) parseInclude(t *Tree) {
 	var name string
 	switch p.peek() {
 	case '"':
-		name = p.quoted()
+		name = p.parseQuotedString()
 	case '\'':
-		name = p.raw()
+		name = p.parseRawString()
 	case '\n':
 		p.next()
 		p.fail("Expected include value but found new line")
 	default:
-		name = p.word()
+		name = p.readWord()
 	}
 	if name == "" {
 		p.fail("Expected the name of a file to include")
 	}
-	p.spent.files++
+	p.usage.files++
 	switch {
-	case p.includes == maxIncludes:
-		p.stop("error parsing include file '%s', files include each other more than %d deep", name, maxIncludes)
-	case p.spent.files > maxFiles:
-		p.stop("error parsing include file '%s', more than %d files in all", name, maxFiles)
+	case p.includeDepth == maxIncludes:
+		p.failWithoutPrefix("error parsing include file '%s', files include each other more than %d deep", name, maxIncludes)
+	case p.usage.files > maxFiles:
+		p.failWithoutPrefix("error parsing include file '%s', more than %d files in all", name, maxFiles)
 	}
 	path := name
 	if !filepath.IsAbs(path) {
@@ -301,12 +303,12 @@ func (p *parser) include(t *Tree) {
 	}
 	text, err := textfile.Read(path, maxFileSize)
 	if err != nil {
-		p.stop("error parsing include file '%s', %w", name, err)
+		p.failWithoutPrefix("error parsing include file '%s', %w", name, err)
 	}
-	inner := &parser{file: path, dir: filepath.Dir(path), text: text, depth: p.depth, includes: p.includes + 1, spent: p.spent}
+	inner := &parser{file: path, dir: filepath.Dir(path), text: text, depth: p.depth, includeDepth: p.includeDepth + 1, usage: p.usage}
 	entries, err := inner.parse()
 	if err != nil {
-		p.stop("error parsing include file '%s', %w", name, err)
+		p.failWithoutPrefix("error parsing include file '%s', %w", name, err)
 	}
 	t.add(entries.Fields...)
 }

@@ -44,7 +44,7 @@ func TestValues(t *testing.T) {
 			t.Errorf("%q: %v", text, err)
 			continue
 		}
-		if got := tr.Get("v").Node.Plain(); !reflect.DeepEqual(got, want) {
+		if got := tr.Get("v").Node.PlainValue(); !reflect.DeepEqual(got, want) {
 			t.Errorf("%q gives %#v, want %#v", text, got, want)
 		}
 	}
@@ -150,7 +150,7 @@ func TestVariables(t *testing.T) {
 		}
 		if err != nil {
 			t.Errorf("%q: %v", text, err)
-		} else if got := tr.Get("v").Node.Plain(); !reflect.DeepEqual(got, want) {
+		} else if got := tr.Get("v").Node.PlainValue(); !reflect.DeepEqual(got, want) {
 			t.Errorf("%q gives %#v, want %#v", text, got, want)
 		}
 	}
@@ -183,7 +183,7 @@ func TestIncludes(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := map[string]any{"X": int64(1), "b": true, "v": int64(1), "m": map[string]any{"b": true, "n": int64(2)}}
-	if got := (&Node{Value: tr}).Plain(); !reflect.DeepEqual(got, want) {
+	if got := (&Node{Value: tr}).PlainValue(); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %#v", got)
 	}
 	main := write(t, "main.conf", "PW: x\ninclude hidden.conf\n", "hidden.conf", "token: $PW", "missing.conf", "include ./none.conf")

@@ -50,9 +50,9 @@ func (t *Tree) add(fields ...*Field) {
 // Get returns the last field with the given key, or nil if there is none. The key is case-sensitive.
 func (t *Tree) Get(key string) *Field { return t.byName[key] }
 
-// At returns the position at which to report an error about n, an element of a list. As in nats-server, that is the
+// ErrorPos returns the position at which to report an error about n, an element of a list. As in nats-server, that is the
 // beginning of a scalar value, but the end of a map or list.
-func (n *Node) At() Pos {
+func (n *Node) ErrorPos() Pos {
 	switch n.Value.(type) {
 	case *Tree, []*Node:
 		return n.End
@@ -65,8 +65,8 @@ func (n *Node) At() Pos {
 	return n.Pos
 }
 
-// measure computes a value's size and depth from those of its direct children.
-func (n *Node) measure() {
+// computeSizeAndDepth computes a value's size and depth from those of its direct children.
+func (n *Node) computeSizeAndDepth() {
 	n.size, n.depth = 1, 0
 	inside := func(e *Node) {
 		n.size += e.size
@@ -86,9 +86,9 @@ func (n *Node) measure() {
 	}
 }
 
-// Last returns the fields of t in order. If a key occurs several times, only its last field is returned, since that
+// EffectiveFields returns the fields of t in order. If a key occurs several times, only its last field is returned, since that
 // one overrides the earlier ones.
-func (t *Tree) Last() []*Field {
+func (t *Tree) EffectiveFields() []*Field {
 	seen := make(map[string]int, len(t.Fields))
 	var list []*Field
 	for _, f := range t.Fields {
@@ -103,19 +103,19 @@ func (t *Tree) Last() []*Field {
 	return list
 }
 
-// Plain converts the value to ordinary maps, slices and scalars, which encoding/json can encode.
-func (n *Node) Plain() any {
+// PlainValue converts the value to ordinary maps, slices and scalars, which encoding/json can encode.
+func (n *Node) PlainValue() any {
 	switch v := n.Value.(type) {
 	case *Tree:
 		m := make(map[string]any, len(v.Fields))
 		for _, f := range v.Fields {
-			m[f.Key] = f.Node.Plain()
+			m[f.Key] = f.Node.PlainValue()
 		}
 		return m
 	case []*Node:
 		list := make([]any, len(v))
 		for i, e := range v {
-			list[i] = e.Plain()
+			list[i] = e.PlainValue()
 		}
 		return list
 	}
@@ -126,7 +126,7 @@ func (n *Node) Plain() any {
 // JSON encoding with sorted keys. [C-7]
 func (t *Tree) Digest() (string, error) {
 	var b bytes.Buffer
-	if err := json.NewEncoder(&b).Encode((&Node{Value: t}).Plain()); err != nil {
+	if err := json.NewEncoder(&b).Encode((&Node{Value: t}).PlainValue()); err != nil {
 		return "", fmt.Errorf("digest: %w", err)
 	}
 	return fmt.Sprintf("sha256:%x", sha256.Sum256(b.Bytes())), nil

@@ -9,116 +9,116 @@ import (
 	"github.com/midge-nats/midge/internal/base/redact"
 )
 
-// value parses the value at the current position.
-func (p *parser) value() *Node {
+// parseValue parses the value at the current position.
+func (p *parser) parseValue() *Node {
 	n := &Node{Pos: p.pos(), Quoted: p.peek() == '"' || p.peek() == '\''}
 	switch c := p.peek(); {
-	case p.at == len(p.text):
+	case p.offset == len(p.text):
 		p.fail("Unexpected EOF.")
 	case c == '\n':
 		p.next()
 		p.fail("Expected value but found new line")
 	case c == '{':
-		n.Value = p.mapValue()
+		n.Value = p.parseMap()
 	case c == '[':
-		n.Value = p.array()
+		n.Value = p.parseArray()
 	case c == '"':
-		n.Value = p.quoted()
+		n.Value = p.parseQuotedString()
 	case c == '\'':
-		n.Value = p.raw()
+		n.Value = p.parseRawString()
 	case c == '(':
-		n.Value = p.block()
+		n.Value = p.parseBlockString()
 	case c == '$':
-		n.Value = p.variable()
+		n.Value = p.parseVariable()
 	default:
-		n.Value = p.bare()
+		n.Value = p.parseUnquoted()
 	}
 	n.End = p.pos()
-	n.measure()
+	n.computeSizeAndDepth()
 	return n
 }
 
-// enter increments the nesting depth at the start of a map or array, and fails the parse if the depth exceeds
+// enterNested increments the nesting depth at the start of a map or array, and fails the parse if the depth exceeds
 // maxDepth.
-func (p *parser) enter() {
+func (p *parser) enterNested() {
 	if p.depth++; p.depth > maxDepth {
 		p.fail("Maps and arrays are nested more than %d deep", maxDepth)
 	}
 }
 
-func (p *parser) mapValue() *Tree {
-	p.enter()
-	p.at++
+func (p *parser) parseMap() *Tree {
+	p.enterNested()
+	p.offset++
 	t := new(Tree)
 	p.scopes = append(p.scopes, t)
-	p.entries(t, '}')
+	p.parseEntries(t, '}')
 	p.scopes = p.scopes[:len(p.scopes)-1]
 	p.depth--
 	return t
 }
 
-func (p *parser) array() []*Node {
-	p.enter()
-	p.at++
+func (p *parser) parseArray() []*Node {
+	p.enterNested()
+	p.offset++
 	list := []*Node{}
 	for {
 		p.skipSpace()
 		switch c := p.peek(); {
-		case p.at == len(p.text):
+		case p.offset == len(p.text):
 			p.fail("Unexpected EOF processing array.")
 		case c == ']':
-			p.at++
+			p.offset++
 			p.depth--
 			return list
 		case c == ',':
 			p.fail("Unexpected array value terminator ','.")
 		}
-		list = append(list, p.value())
+		list = append(list, p.parseValue())
 		p.skipSpace()
 		switch c := p.peek(); {
 		case c == ',':
-			p.at++
-		case p.at == len(p.text), c == ']', p.line > list[len(list)-1].End.Line:
+			p.offset++
+		case p.offset == len(p.text), c == ']', p.line > list[len(list)-1].End.Line:
 		default:
-			p.fail("Expected an array value terminator \",\" or an array terminator \"]\", but got '%c' instead.", p.char())
+			p.fail("Expected an array value terminator \",\" or an array terminator \"]\", but got '%c' instead.", p.peekRune())
 		}
 	}
 }
 
-// quoted parses a string in double quotes and interprets its escape sequences.
-func (p *parser) quoted() string {
-	p.at++
+// parseQuotedString parses a string in double quotes and interprets its escape sequences.
+func (p *parser) parseQuotedString() string {
+	p.offset++
 	var b strings.Builder
 	for {
-		if p.at == len(p.text) {
+		if p.offset == len(p.text) {
 			p.fail("Unexpected EOF.")
 		}
 		switch c := p.next(); c {
 		case '"':
 			return b.String()
 		case '\\':
-			p.escape(&b)
+			p.parseEscape(&b)
 		default:
 			b.WriteByte(c)
 		}
 	}
 }
 
-func (p *parser) escape(b *strings.Builder) {
-	if p.at == len(p.text) {
+func (p *parser) parseEscape(b *strings.Builder) {
+	if p.offset == len(p.text) {
 		p.fail("Unexpected EOF.")
 	}
-	switch c := p.char(); c {
+	switch c := p.peekRune(); c {
 	case 'x':
-		if p.at+3 > len(p.text) {
+		if p.offset+3 > len(p.text) {
 			p.fail("Expected two hexadecimal digits after '\\x', but hit EOF")
 		}
-		v, err := strconv.ParseUint(p.text[p.at+1:p.at+3], 16, 8)
+		v, err := strconv.ParseUint(p.text[p.offset+1:p.offset+3], 16, 8)
 		if err != nil {
-			p.fail("Expected two hexadecimal digits after '\\x', but got '%s'", p.text[p.at+1:p.at+3])
+			p.fail("Expected two hexadecimal digits after '\\x', but got '%s'", p.text[p.offset+1:p.offset+3])
 		}
 		b.WriteByte(byte(v))
-		p.at += 3
+		p.offset += 3
 		return
 	case 't':
 		b.WriteByte('\t')
@@ -131,35 +131,35 @@ func (p *parser) escape(b *strings.Builder) {
 	default:
 		p.fail("Invalid escape character '%c'. Only the following escape characters are allowed: \\xXX, \\t, \\n, \\r, \\\", \\\\.", c)
 	}
-	p.at++
+	p.offset++
 }
 
-// raw parses a quoted string without interpreting escape sequences. The string ends at the next occurrence of its
+// parseRawString parses a quoted string without interpreting escape sequences. The string ends at the next occurrence of its
 // opening quote character.
-func (p *parser) raw() string {
+func (p *parser) parseRawString() string {
 	mark := p.next()
-	begin := p.at
-	for p.at < len(p.text) {
+	begin := p.offset
+	for p.offset < len(p.text) {
 		if p.next() == mark {
-			return p.text[begin : p.at-1]
+			return p.text[begin : p.offset-1]
 		}
 	}
 	p.fail("Unexpected EOF.")
 	return ""
 }
 
-// block parses a multi-line string, which begins after "(" and ends at a line that contains only ")". As in
+// parseBlockString parses a multi-line string, which begins after "(" and ends at a line that contains only ")". As in
 // nats-server, all line endings in between are part of the string.
-func (p *parser) block() string {
-	p.at++
-	begin := p.at
-	for p.at < len(p.text) {
+func (p *parser) parseBlockString() string {
+	p.offset++
+	begin := p.offset
+	for p.offset < len(p.text) {
 		if p.next() != '\n' || p.peek() != ')' {
 			continue
 		}
-		end := p.at
-		p.at++
-		if p.skipBlanks(); p.at == len(p.text) || p.peek() == '\n' {
+		end := p.offset
+		p.offset++
+		if p.skipBlanks(); p.offset == len(p.text) || p.peek() == '\n' {
 			return p.text[begin:end]
 		}
 	}
@@ -167,18 +167,18 @@ func (p *parser) block() string {
 	return ""
 }
 
-// wordEnds contains the characters that end an unquoted word.
-const wordEnds = " \t\r\n,;]}"
+// wordTerminators contains the characters that end an unquoted word.
+const wordTerminators = " \t\r\n,;]}"
 
-// word reads an unquoted word, which ends at white space, a separator or a closing bracket. These characters do not
+// readWord reads an unquoted word, which ends at white space, a separator or a closing bracket. These characters do not
 // end the word inside the double braces of a subject mapping function, as in orders.{{partition(3,1)}}.
-func (p *parser) word() string {
-	begin := p.at
-	for p.at < len(p.text) && strings.IndexByte(wordEnds, p.peek()) < 0 {
-		p.at += max(1, functionLength(p.text[p.at:]))
+func (p *parser) readWord() string {
+	begin := p.offset
+	for p.offset < len(p.text) && strings.IndexByte(wordTerminators, p.peek()) < 0 {
+		p.offset += max(1, functionLength(p.text[p.offset:]))
 	}
-	p.checkLookalikes(p.text[begin:p.at])
-	return p.text[begin:p.at]
+	p.checkLookalikes(p.text[begin:p.offset])
+	return p.text[begin:p.offset]
 }
 
 // functionLength returns the length of the {{...}} mapping function at the beginning of s. It returns 0 if s does not
@@ -194,49 +194,49 @@ func functionLength(s string) int {
 	return end + len("}}")
 }
 
-// bare reads a value without quotes: boolean, number, date, or else a string.
-func (p *parser) bare() any {
-	begin := p.at
-	w := p.word()
+// parseUnquoted reads a value without quotes: boolean, number, date, or else a string.
+func (p *parser) parseUnquoted() any {
+	begin := p.offset
+	w := p.readWord()
 	switch strings.ToLower(w) {
 	case "true", "yes", "on":
 		return true
 	case "false", "no", "off":
 		return false
 	case "":
-		p.fail("Expected value but found '%c'", p.char())
+		p.fail("Expected value but found '%c'", p.peekRune())
 	}
-	if digits, unit, ok := Integer(w); ok {
-		return p.sized(digits, unit)
+	if digits, unit, ok := SplitInteger(w); ok {
+		return p.applyUnit(digits, unit)
 	}
 	if isDate(w) {
 		if t, err := time.Parse(time.RFC3339, w); err == nil {
 			return t
 		}
-		p.fail("Expected Zulu formatted DateTime, but got '%s'", p.shown(w))
+		p.fail("Expected Zulu formatted DateTime, but got '%s'", p.redactWord(w))
 	}
-	if m := floating(w); m != "" && (m == w || !Numeric(w) && isLetter(w[len(m)])) {
+	if m := floatPrefix(w); m != "" && (m == w || !IsNumeric(w) && isLetter(w[len(m)])) {
 		// Consume only the number. The caller reports any remaining text of the word as an error.
-		p.at = begin + len(m)
+		p.offset = begin + len(m)
 		f, err := strconv.ParseFloat(m, 64)
 		if err != nil {
-			p.fail("Float '%s' is out of the range.", p.shown(m))
+			p.fail("Float '%s' is out of the range.", p.redactWord(m))
 		}
 		return f
 	}
 	if strings.IndexByte(w, '\\') >= 0 {
-		p.at = begin
-		return p.escapedWord()
+		p.offset = begin
+		return p.readEscapedWord()
 	}
 	return w
 }
 
-// escapedWord reads an unquoted word and interprets its escape sequences.
-func (p *parser) escapedWord() string {
+// readEscapedWord reads an unquoted word and interprets its escape sequences.
+func (p *parser) readEscapedWord() string {
 	var b strings.Builder
-	for p.at < len(p.text) && strings.IndexByte(wordEnds, p.peek()) < 0 {
+	for p.offset < len(p.text) && strings.IndexByte(wordTerminators, p.peek()) < 0 {
 		if c := p.next(); c == '\\' {
-			p.escape(&b)
+			p.parseEscape(&b)
 		} else {
 			b.WriteByte(c)
 		}
@@ -246,12 +246,12 @@ func (p *parser) escapedWord() string {
 
 func isLetter(c byte) bool { return c|0x20 >= 'a' && c|0x20 <= 'z' }
 
-// sized returns the integer in digits multiplied by its unit. For example, the unit k means 1000, whereas kb, ki and
+// applyUnit returns the integer in digits multiplied by its unit. For example, the unit k means 1000, whereas kb, ki and
 // kib mean 1024. [C-3]
-func (p *parser) sized(digits, unit string) int64 {
+func (p *parser) applyUnit(digits, unit string) int64 {
 	v, err := strconv.ParseInt(digits, 10, 64)
 	if err != nil {
-		p.fail("Integer '%s' is out of the range.", p.shown(digits))
+		p.fail("Integer '%s' is out of the range.", p.redactWord(digits))
 	}
 	if unit == "" {
 		return v
@@ -262,7 +262,7 @@ func (p *parser) sized(digits, unit string) int64 {
 	}
 	for range strings.IndexByte("kmgtpe", unit[0]) + 1 {
 		if v > (1<<63-1)/base || v < -(1<<63-1)/base {
-			p.fail("Integer '%s' is out of the range.", p.shown(digits+unit))
+			p.fail("Integer '%s' is out of the range.", p.redactWord(digits+unit))
 		}
 		v *= base
 	}
@@ -273,11 +273,11 @@ func (p *parser) sized(digits, unit string) int64 {
 // although it begins with $. [C-4]
 const bcryptPrefix = "$2a$"
 
-// variable parses a $name reference and returns the variable's value. It searches the fields parsed so far in the
+// parseVariable parses a $name reference and returns the variable's value. It searches the fields parsed so far in the
 // enclosing maps, innermost first, and then the environment.
-func (p *parser) variable() any {
+func (p *parser) parseVariable() any {
 	line := p.line
-	w := p.word()
+	w := p.readWord()
 	if strings.HasPrefix(w, bcryptPrefix) {
 		return w
 	}
@@ -285,17 +285,17 @@ func (p *parser) variable() any {
 	for i := len(p.scopes) - 1; i >= 0; i-- {
 		if f := p.scopes[i].Get(name); f != nil {
 			f.Used = true
-			return p.expand(name, f.Node)
+			return p.expandVariable(name, f.Node)
 		}
 	}
 	text, ok := os.LookupEnv(name)
 	if !ok || name == "" {
-		if !redact.VariableName(name) && !isBcryptStub(name) {
-			name = p.shown(name)
+		if !redact.IsVariableName(name) && !isBcryptStub(name) {
+			name = p.redactWord(name)
 		}
-		p.stop("variable reference for '%s' on line %d can not be found", name, line)
+		p.failWithoutPrefix("variable reference for '%s' on line %d can not be found", name, line)
 	}
-	return p.environment(name, text)
+	return p.parseEnvValue(name, text)
 }
 
 // isBcryptStub reports whether word looks like a truncated bcrypt hash without the leading $: a header such as
@@ -306,36 +306,36 @@ func isBcryptStub(word string) bool {
 	return len(word) >= head && len(word) <= head+22 && word[0] == '2' && word[2] == '$' && word[5] == '$'
 }
 
-// expand returns the value n of the named variable. It fails the parse if substituting the value would exceed
+// expandVariable returns the value n of the named variable. It fails the parse if substituting the value would exceed
 // maxDepth or maxExpanded.
-func (p *parser) expand(name string, n *Node) any {
-	p.spent.expanded += n.size
+func (p *parser) expandVariable(name string, n *Node) any {
+	p.usage.expanded += n.size
 	switch {
 	case p.depth+n.depth > maxDepth:
 		p.fail("Maps and arrays are nested more than %d deep by variable '%s'", maxDepth, name)
-	case p.spent.expanded > maxExpanded:
+	case p.usage.expanded > maxExpanded:
 		p.fail("Variables stand for more than %d values, the last of them '%s'", maxExpanded, name)
 	}
 	return n.Value
 }
 
-// environment parses text, the value of the named environment variable, as if it were a value in a configuration
+// parseEnvValue parses text, the value of the named environment variable, as if it were a value in a configuration
 // file.
-func (p *parser) environment(name, text string) any {
+func (p *parser) parseEnvValue(name, text string) any {
 	if p.env[name] {
-		p.stop("variable reference cycle for '%s'", name)
+		p.failWithoutPrefix("variable reference cycle for '%s'", name)
 	}
 	p.env[name] = true
 	defer delete(p.env, name)
 	const key = "value"
-	inner := &parser{file: "$" + name, dir: p.dir, text: key + "=" + text, depth: p.depth, env: p.env, includes: p.includes, spent: p.spent, secret: p.secret}
+	inner := &parser{file: "$" + name, dir: p.dir, text: key + "=" + text, depth: p.depth, env: p.env, includeDepth: p.includeDepth, usage: p.usage, secret: p.secret}
 	t, err := inner.parse()
 	if err != nil {
-		p.stop("environment variable '%s': %w", name, err)
+		p.failWithoutPrefix("environment variable '%s': %w", name, err)
 	}
 	f := t.Get(key)
 	if f == nil {
-		p.stop("environment variable '%s' has no value", name)
+		p.failWithoutPrefix("environment variable '%s' has no value", name)
 	}
-	return p.expand(name, f.Node)
+	return p.expandVariable(name, f.Node)
 }

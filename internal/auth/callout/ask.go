@@ -30,14 +30,14 @@ type Config struct {
 	Refused func(acc *core.Account, c *core.Conn)
 }
 
-// Asker sends requests to authorization services. It is safe for concurrent use.
-type Asker struct {
+// Requester sends requests to authorization services. It is safe for concurrent use.
+type Requester struct {
 	Config
-	server  func() (*signer, error)
-	xkey    string
-	inbox   string // prefix of reply subjects
-	context context.Context
-	cancel  context.CancelFunc
+	loadSigner func() (*signer, error)
+	xkey       string
+	inbox      string // prefix of reply subjects
+	context    context.Context
+	cancel     context.CancelFunc
 
 	mu      sync.Mutex // guards the fields below
 	inboxes map[*core.Account]*core.Subscription
@@ -50,9 +50,9 @@ type signer struct {
 	id   string // public key
 }
 
-// NewAsker returns an Asker with the given configuration.
-func NewAsker(c Config) (*Asker, error) {
-	k := &Asker{
+// NewRequester returns an Asker with the given configuration.
+func NewRequester(c Config) (*Requester, error) {
+	k := &Requester{
 		Config: c, inbox: "$SYS._INBOX." + rand.Text()[:8] + ".",
 		inboxes: make(map[*core.Account]*core.Subscription), waiting: make(map[string]chan []byte),
 	}
@@ -60,7 +60,7 @@ func NewAsker(c Config) (*Asker, error) {
 	if k.xkey, err = c.Curve.PublicKey(); err != nil {
 		return nil, fmt.Errorf("server curve key: %w", err)
 	}
-	k.server = sync.OnceValues(func() (*signer, error) {
+	k.loadSigner = sync.OnceValues(func() (*signer, error) {
 		keys, err := c.Keys()
 		if err != nil {
 			return nil, fmt.Errorf("server key: %w", err)
@@ -76,12 +76,12 @@ func NewAsker(c Config) (*Asker, error) {
 }
 
 // Stop cancels all waiting requests.
-func (k *Asker) Stop() {
+func (k *Requester) Stop() {
 	k.cancel()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for acc, sub := range k.inboxes {
-		acc.Unhandle(sub)
+		acc.RemoveHandler(sub)
 	}
 	clear(k.inboxes)
 }
@@ -103,24 +103,24 @@ const audience = "nats-authorization-request"
 // xkeyHeader is the header with the public key of the server that encrypted the request.
 const xkeyHeader = "Nats-Server-Xkey"
 
-// errNobody is returned when no authorization service is subscribed to the request subject.
-var errNobody = errors.New("no authorization service listens")
+// errNoService is returned when no authorization service is subscribed to the request subject.
+var errNoService = errors.New("no authorization service listens")
 
-// Ask sends an authorization request for a client to the service t, and returns the user claims from the response. It
+// RequestUser sends an authorization request for a client to the service t, and returns the user claims from the response. It
 // blocks the client's read loop while it waits.
 //
 // The subject of the claims is a user key that was generated for this request. The caller must check who signed the
 // claims and what they allow.
-func (k *Asker) Ask(c *core.Conn, req *protocol.Connect, t Target) (*jwt.UserClaims, error) {
-	claims, err := k.askService(c, req, t)
+func (k *Requester) RequestUser(c *core.Conn, req *protocol.Connect, t Target) (*jwt.UserClaims, error) {
+	claims, err := k.requestUser(c, req, t)
 	if err != nil {
 		k.Refused(t.Account, c)
 	}
 	return claims, err
 }
 
-func (k *Asker) askService(c *core.Conn, req *protocol.Connect, t Target) (*jwt.UserClaims, error) {
-	server, err := k.server()
+func (k *Requester) requestUser(c *core.Conn, req *protocol.Connect, t Target) (*jwt.UserClaims, error) {
+	server, err := k.loadSigner()
 	if err != nil {
 		return nil, fmt.Errorf("authorization request: %w", err)
 	}
@@ -132,7 +132,7 @@ func (k *Asker) askService(c *core.Conn, req *protocol.Connect, t Target) (*jwt.
 	if err != nil {
 		return nil, fmt.Errorf("authorization request: %w", err)
 	}
-	header, payload, err := k.request(server, c, req, t, key)
+	header, payload, err := k.buildRequest(server, c, req, t, key)
 	if err != nil {
 		return nil, fmt.Errorf("authorization request: %w", err)
 	}
@@ -140,23 +140,23 @@ func (k *Asker) askService(c *core.Conn, req *protocol.Connect, t Target) (*jwt.
 	if err != nil {
 		return nil, fmt.Errorf("authorization request: %w", err)
 	}
-	claims, err := k.read(answer, server, t, key)
+	claims, err := k.decodeResponse(answer, server, t, key)
 	if err != nil {
 		return nil, fmt.Errorf("authorization response: %w", err)
 	}
 	return claims, nil
 }
 
-// request builds and signs an authorization request, encrypts it if the target has an XKey, and returns its header
+// buildRequest builds and signs an authorization request, encrypts it if the target has an XKey, and returns its header
 // and payload.
-func (k *Asker) request(server *signer, c *core.Conn, req *protocol.Connect, t Target, userKey string) (header, payload []byte, err error) {
+func (k *Requester) buildRequest(server *signer, c *core.Conn, req *protocol.Connect, t Target, userKey string) (header, payload []byte, err error) {
 	claims := jwt.NewAuthorizationRequestClaims(t.Issuer)
 	claims.Audience = audience
 	claims.Expires = time.Now().Add(k.Timeout()).Unix()
 	claims.UserNkey = userKey
 	claims.Server = k.Server()
 	claims.Server.ID, claims.Server.XKey = server.id, k.xkey
-	describe(&claims.AuthorizationRequest, c, req)
+	describeClient(&claims.AuthorizationRequest, c, req)
 	if t.Token != nil {
 		claims.ClientInformation.NameTag, claims.ClientInformation.Tags = t.Token.Name, t.Token.Tags
 	}
@@ -175,8 +175,8 @@ func (k *Asker) request(server *signer, c *core.Conn, req *protocol.Connect, t T
 }
 
 // exchange publishes a request and waits for the response.
-func (k *Asker) exchange(acc *core.Account, header, payload []byte) ([]byte, error) {
-	if err := k.listen(acc); err != nil {
+func (k *Requester) exchange(acc *core.Account, header, payload []byte) ([]byte, error) {
+	if err := k.subscribeToReplies(acc); err != nil {
 		return nil, err
 	}
 	reply := k.inbox + rand.Text()[:8]
@@ -190,10 +190,10 @@ func (k *Asker) exchange(acc *core.Account, header, payload []byte) ([]byte, err
 		delete(k.waiting, reply)
 	}()
 	p := k.Broker.NewPublisher(core.KindSystem)
-	sent := p.PublishInternalFor(core.IntentServer, acc, []byte(auth.CalloutSubject), []byte(reply), header, payload)
+	sent := p.PublishInternalWithIntent(core.IntentServer, acc, []byte(auth.CalloutSubject), []byte(reply), header, payload)
 	p.EndBatch()
 	if !sent {
-		return nil, errNobody
+		return nil, errNoService
 	}
 	timeout := time.NewTimer(k.Timeout())
 	defer timeout.Stop()
@@ -207,8 +207,8 @@ func (k *Asker) exchange(acc *core.Account, header, payload []byte) ([]byte, err
 	}
 }
 
-// listen subscribes to the Asker's reply subjects in acc, unless it has already done so.
-func (k *Asker) listen(acc *core.Account) error {
+// subscribeToReplies subscribes to the Asker's reply subjects in acc, unless it has already done so.
+func (k *Requester) subscribeToReplies(acc *core.Account) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.inboxes[acc] != nil {
@@ -225,7 +225,7 @@ func (k *Asker) listen(acc *core.Account) error {
 	return nil
 }
 
-func (k *Asker) handleReply(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+func (k *Requester) handleReply(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	ch := k.waiting[string(m.Subject)]
@@ -242,10 +242,10 @@ func (k *Asker) handleReply(_ *core.Publisher, _ *core.Subscription, m *core.Msg
 // jwtPrefix begins every JWT that is not encrypted.
 const jwtPrefix = "eyJ"
 
-// read decodes a response and returns the user claims in it. It checks that the response was signed by the service,
+// decodeResponse decodes a response and returns the user claims in it. It checks that the response was signed by the service,
 // is addressed to this server, and belongs to the request for userKey.
-func (k *Asker) read(answer []byte, server *signer, t Target, userKey string) (claims *jwt.UserClaims, err error) {
-	defer resolver.Guard(&err)
+func (k *Requester) decodeResponse(answer []byte, server *signer, t Target, userKey string) (claims *jwt.UserClaims, err error) {
+	defer resolver.RecoverPanic(&err)
 	if len(answer) == 0 {
 		return nil, errors.New("empty")
 	}

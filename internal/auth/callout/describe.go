@@ -11,9 +11,9 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// describe fills in the parts of an authorization request that describe the client. They include the client's
+// describeClient fills in the parts of an authorization request that describe the client. They include the client's
 // signature of the nonce, so that the service can verify keys that are not configured on the server.
-func describe(r *jwt.AuthorizationRequest, c *core.Conn, req *protocol.Connect) {
+func describeClient(r *jwt.AuthorizationRequest, c *core.Conn, req *protocol.Connect) {
 	host, _ := c.RemoteHost()
 	r.ClientInformation = jwt.ClientInformation{
 		Host: host, ID: c.ID(), User: req.User, Name: req.Name, Kind: c.Kind().String(), Type: c.ClientType(),
@@ -26,7 +26,7 @@ func describe(r *jwt.AuthorizationRequest, c *core.Conn, req *protocol.Connect) 
 		JWT: req.JWT, Nkey: req.NKey, SignedNonce: req.Sig, Token: req.Token, Username: req.User, Password: req.Pass,
 		Name: req.Name, Lang: req.Lang, Version: req.Version, Protocol: req.Protocol,
 	}
-	tc, ok := netx.TLS(c.Transport())
+	tc, ok := netx.FindTLSConn(c.Transport())
 	if !ok {
 		return
 	}

@@ -26,16 +26,16 @@ type Rules struct {
 // Static is the authenticator for a configuration file with an auth_callout block. It delegates all clients to an
 // authorization service, except for those that log in as one of a few exempt users.
 type Static struct {
-	inner  core.Authenticator
-	asker  *Asker
-	broker *core.Broker
-	rules  atomic.Pointer[Rules] // nil if no client is delegated to a service
+	inner     core.Authenticator
+	requester *Requester
+	broker    *core.Broker
+	rules     atomic.Pointer[Rules] // nil if no client is delegated to a service
 }
 
 // NewStatic returns a Static with the rules r. The authenticator inner checks the users that are defined in the
 // configuration.
-func NewStatic(inner core.Authenticator, asker *Asker, r *Rules) *Static {
-	s := &Static{inner: inner, asker: asker, broker: asker.Broker}
+func NewStatic(inner core.Authenticator, asker *Requester, r *Rules) *Static {
+	s := &Static{inner: inner, requester: asker, broker: asker.Broker}
 	s.rules.Store(r)
 	return s
 }
@@ -53,15 +53,15 @@ func (s *Static) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant,
 	case r == nil:
 		return g, err
 	case slices.Contains(r.Users, req.User), slices.Contains(r.Users, req.NKey):
-		return s.Guard(g, err)
+		return s.DenyAuthRequests(g, err)
 	case err == nil && (slices.Contains(r.Users, g.User) || g.Account.Name() != core.GlobalAccount && !r.allows(g.Account.Name())):
-		return s.Guard(g, err)
+		return s.DenyAuthRequests(g, err)
 	}
-	claims, err := s.asker.Ask(c, req, Target{Account: r.Account, Issuer: r.Issuer, XKey: r.XKey, Signed: r.signed})
+	claims, err := s.requester.RequestUser(c, req, Target{Account: r.Account, Issuer: r.Issuer, XKey: r.XKey, Signed: r.isIssuer})
 	if err != nil {
 		return nil, err
 	}
-	if !r.signed(claims.Issuer, claims.IssuerAccount) {
+	if !r.isIssuer(claims.Issuer, claims.IssuerAccount) {
 		return nil, errors.New("user JWT issuer is not known")
 	}
 	to := s.broker.LookupAccount(claims.Audience)
@@ -73,20 +73,20 @@ func (s *Static) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant,
 		return nil, err
 	}
 	g.User, g.UserName = cmp.Or(claims.Name, req.User, claims.Subject), ""
-	return s.Guard(g, nil)
+	return s.DenyAuthRequests(g, nil)
 }
 
-func (r *Rules) signed(issuer, _ string) bool { return issuer == r.Issuer }
+func (r *Rules) isIssuer(issuer, _ string) bool { return issuer == r.Issuer }
 
 // allows reports whether the service may assign users to an account.
 func (r *Rules) allows(account string) bool {
 	return len(r.Allowed) == 0 || slices.Contains(r.Allowed, account) || account == r.Account.Name()
 }
 
-// Guard adds a rule to the grant g that denies publishing authorization requests, if g is for the account of the
+// DenyAuthRequests adds a rule to the grant g that denies publishing authorization requests, if g is for the account of the
 // authorization service. This keeps the users of that account from posing as the server. If err is not nil, Guard
 // returns its arguments unchanged.
-func (s *Static) Guard(g *core.Grant, err error) (*core.Grant, error) {
+func (s *Static) DenyAuthRequests(g *core.Grant, err error) (*core.Grant, error) {
 	r := s.rules.Load()
 	if err != nil || r == nil || g.Account != r.Account {
 		return g, err

@@ -23,16 +23,16 @@ type account struct {
 	claims *jwt.AccountClaims
 	core   *core.Account
 
-	defaults access.Rules // permissions for users that have none of their own
+	defaultRules access.Rules // permissions for users that have none of their own
 	// The exports of the claims that could be compiled, in their original order.
 	exports  []export
 	mappings *subject.Mappings
 	tracing  *core.Tracing
 
 	// Guarded by Manager.mu.
-	expiry   *time.Timer // closes connections when the claims expire; nil if they never do
-	imports  *time.Timer // recompiles imports when an activation token expires, or nil
-	services []*core.ServiceImport
+	expiryTimer *time.Timer // closes connections when the claims expire; nil if they never do
+	importTimer *time.Timer // recompiles imports when an activation token expires, or nil
+	services    []*core.ServiceImport
 }
 
 // export pairs a compiled export with its claim, which says who may import it.
@@ -49,7 +49,7 @@ func (t *Trust) parseAccount(id, token string) (*jwt.AccountClaims, error) {
 		return nil, err
 	}
 	if c.Subject != id {
-		return nil, errMismatch
+		return nil, errSubjectMismatch
 	}
 	if err := t.checkIssuer(c.Issuer); err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func (t *Trust) parseAccount(id, token string) (*jwt.AccountClaims, error) {
 		return nil, err
 	}
 	if vr.IsBlocking(false) {
-		return nil, &validationError{issues(vr)}
+		return nil, &validationError{joinIssues(vr)}
 	}
 	return c, nil
 }
@@ -68,8 +68,8 @@ func (t *Trust) parseAccount(id, token string) (*jwt.AccountClaims, error) {
 // enforces that limit.
 var errDataLimit = errors.New(`the limit "data" is not enforced: limit "payload", "conn" and JetStream storage instead`)
 
-// errMismatch is returned for a JWT that belongs to a different account than the one it was pushed or fetched for.
-var errMismatch = errors.New("subject does not match jwt content")
+// errSubjectMismatch is returned for a JWT that belongs to a different account than the one it was pushed or fetched for.
+var errSubjectMismatch = errors.New("subject does not match jwt content")
 
 // validationError is the error for claims that contradict themselves.
 type validationError struct{ issues string }
@@ -78,7 +78,7 @@ type validationError struct{ issues string }
 func (e *validationError) Error() string { return "validation errors: [" + e.issues + "]" }
 
 func validate(c jwt.Claims) (vr *jwt.ValidationResults, err error) {
-	defer resolver.Guard(&err)
+	defer resolver.RecoverPanic(&err)
 	vr = jwt.CreateValidationResults()
 	c.Validate(vr)
 	return vr, nil
@@ -87,7 +87,7 @@ func validate(c jwt.Claims) (vr *jwt.ValidationResults, err error) {
 // compileAccount compiles the parts of an account's claims that do not depend on other accounts. A part that cannot
 // be compiled is skipped and reported in problems, so that the rest of the account still works.
 func (m *Manager) compileAccount(id, token string, c *jwt.AccountClaims) (a *account, problems []error) {
-	a = &account{id: id, token: token, claims: c, defaults: rules(&c.DefaultPermissions)}
+	a = &account{id: id, token: token, claims: c, defaultRules: convertPermissions(&c.DefaultPermissions)}
 	for _, e := range c.Exports {
 		if !subject.Valid(string(e.Subject)) {
 			problems = append(problems, fmt.Errorf("export of %q: invalid subject", e.Subject))
@@ -103,7 +103,7 @@ func (m *Manager) compileAccount(id, token string, c *jwt.AccountClaims) (a *acc
 		}
 		a.exports = append(a.exports, export{e, newExport(e)})
 	}
-	list := slices.DeleteFunc(mappings(c.Mappings), func(r subject.Mapping) bool {
+	list := slices.DeleteFunc(convertMappings(c.Mappings), func(r subject.Mapping) bool {
 		err := m.checkLength(r.Source)
 		for _, d := range r.Dests {
 			err = cmp.Or(err, m.checkLength(d.Subject))
@@ -138,7 +138,7 @@ func (m *Manager) compileAccount(id, token string, c *jwt.AccountClaims) (a *acc
 // checkLength returns an error if a subject in an account's claims is longer than the longest subject that a client
 // can send.
 func (m *Manager) checkLength(subj string) error {
-	if most := m.Broker.MaxSubject(); len(subj) > most {
+	if most := m.Broker.MaxSubjectLen(); len(subj) > most {
 		return fmt.Errorf("a subject of %d bytes is too long: max_control_line allows %d", len(subj), most)
 	}
 	return nil
@@ -165,8 +165,8 @@ func newExport(e *jwt.Export) *core.Export {
 	return x
 }
 
-// mappings converts the subject mappings of an account's claims, and returns them sorted by source subject.
-func mappings(all jwt.Mapping) []subject.Mapping {
+// convertMappings converts the subject mappings of an account's claims, and returns them sorted by source subject.
+func convertMappings(all jwt.Mapping) []subject.Mapping {
 	var list []subject.Mapping
 	for _, source := range slices.Sorted(maps.Keys(all)) {
 		r := subject.Mapping{Source: string(source)}
@@ -178,8 +178,8 @@ func mappings(all jwt.Mapping) []subject.Mapping {
 	return list
 }
 
-// rules converts the permissions in a JWT to access rules.
-func rules(p *jwt.Permissions) access.Rules {
+// convertPermissions converts the permissions in a JWT to access rules.
+func convertPermissions(p *jwt.Permissions) access.Rules {
 	r := access.Rules{
 		PublishAllow: p.Pub.Allow, PublishDeny: p.Pub.Deny, SubscribeAllow: p.Sub.Allow, SubscribeDeny: p.Sub.Deny,
 	}
@@ -206,17 +206,17 @@ func (a *account) streamLimits() *jwt.OperatorLimits {
 }
 
 // expires returns the time at which the claims expire, or the zero time if they never do.
-func (a *account) expires() time.Time { return unix(a.claims.Expires) }
+func (a *account) expires() time.Time { return claimTime(a.claims.Expires) }
 
 // expired reports whether the claims have expired, or are not valid yet.
 func (a *account) expired(now time.Time) bool {
 	e := a.expires()
-	return !e.IsZero() && !now.Before(e) || now.Before(unix(a.claims.NotBefore))
+	return !e.IsZero() && !now.Before(e) || now.Before(claimTime(a.claims.NotBefore))
 }
 
-// unix converts a JWT timestamp in Unix seconds to a time. The value 0 means that the timestamp is not set, and
+// claimTime converts a JWT timestamp in Unix seconds to a time. The value 0 means that the timestamp is not set, and
 // yields the zero time.
-func unix(seconds int64) time.Time {
+func claimTime(seconds int64) time.Time {
 	if seconds <= 0 {
 		return time.Time{}
 	}

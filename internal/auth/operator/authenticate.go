@@ -59,7 +59,7 @@ func (m *Manager) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant
 		}
 	}
 	if ext := &a.claims.Authorization; ext.IsEnabled() && !ext.AuthUsers.Contains(claims.Subject) {
-		return m.askService(c, req, a, claims)
+		return m.delegateToService(c, req, a, claims)
 	}
 	return g, nil
 }
@@ -76,17 +76,17 @@ func (m *Manager) admitUser(c *core.Conn, u *User) (*account, *core.Grant, error
 		return nil, nil, fmt.Errorf("account JWT lookup error: %w", err)
 	}
 	if u.Claims.Issuer == a.id && m.Trust.strict[a.claims.Issuer] {
-		return nil, nil, errSigningKey
+		return nil, nil, errSigningKeyRequired
 	}
-	u.by = a
+	u.admittedBy = a
 	g, err := a.admit(c, u, time.Now())
 	return a, g, err
 }
 
-// askService delegates a client to the authorization service of account a, and returns the grant for the user in the
+// delegateToService delegates a client to the authorization service of account a, and returns the grant for the user in the
 // response. The parameter token holds the claims of the user JWT that the client presented, which a has issued.
 //
-func (m *Manager) askService(c *core.Conn, req *protocol.Connect, a *account, token *jwt.UserClaims) (*core.Grant, error) {
+func (m *Manager) delegateToService(c *core.Conn, req *protocol.Connect, a *account, token *jwt.UserClaims) (*core.Grant, error) {
 	if m.delegate == nil {
 		return nil, errors.New("no authorization service can be asked")
 	}
@@ -100,7 +100,7 @@ func (m *Manager) askService(c *core.Conn, req *protocol.Connect, a *account, to
 		return nil, err
 	}
 	if vr.IsBlocking(true) {
-		return nil, fmt.Errorf("user of the authorization service is not valid: %s", issues(vr))
+		return nil, fmt.Errorf("user of the authorization service is not valid: %s", joinIssues(vr))
 	}
 	target := accountOf(claims)
 	allowed := &ext.AllowedAccounts

@@ -22,9 +22,9 @@ const (
 	textNoAccount = "n/a" // stands in for the account when it is not known
 )
 
-// errForgets is the response to a JWT that is pushed to a server with a memory resolver. The nsc tool shows this text
+// errPushNotPersisted is the response to a JWT that is pushed to a server with a memory resolver. The nsc tool shows this text
 // to the person who pushed the JWT.
-var errForgets = errors.New("the memory resolver forgets pushed accounts at a restart: " +
+var errPushNotPersisted = errors.New("the memory resolver forgets pushed accounts at a restart: " +
 	"put the new JWT into resolver_preload and reload, or configure a resolver of type full")
 
 // handleLookup responds with an account's JWT, or with an empty message if the account is unknown. It does not
@@ -52,8 +52,8 @@ func (s *Service) handleUpdate(p *core.Publisher, r *claimsRequest) {
 	if id == "" {
 		id = c.Subject
 	}
-	if s.forgets {
-		s.replyError(p, r, id, textError, errForgets)
+	if s.refusesPushes {
+		s.replyError(p, r, id, textError, errPushNotPersisted)
 		return
 	}
 	err = s.manager.UpdateAccount(id, token)
@@ -66,7 +66,7 @@ func (s *Service) handleUpdate(p *core.Publisher, r *claimsRequest) {
 		return
 	}
 	s.broker.Log().Debugf("%s - %s", textUpdated, id)
-	s.replyJSON(p, r, "data", updated{Account: id, Code: 200, Message: textUpdated})
+	s.replyJSON(p, r, "data", updateResponse{Account: id, Code: 200, Message: textUpdated})
 }
 
 // handleList responds with the public keys of all accounts in the resolver's directory.
@@ -76,7 +76,7 @@ func (s *Service) handleList(p *core.Publisher, r *claimsRequest) {
 
 // handleDelete handles a request to delete accounts. The payload is a list of accounts, signed by an operator.
 func (s *Service) handleDelete(p *core.Publisher, r *claimsRequest) {
-	requester, ids, err := s.deletable(string(r.payload))
+	requester, ids, err := s.parseDeleteRequest(string(r.payload))
 	what := fmt.Sprintf("delete accounts request by %s failed", requester)
 	if err != nil {
 		s.replyError(p, r, "", what, err)
@@ -94,14 +94,14 @@ func (s *Service) handleDelete(p *core.Publisher, r *claimsRequest) {
 		s.replyError(p, r, "", what, err)
 		return
 	}
-	s.replyJSON(p, r, "data", updated{Code: 200, Message: fmt.Sprintf("deleted %d accounts", asked)})
+	s.replyJSON(p, r, "data", updateResponse{Code: 200, Message: fmt.Sprintf("deleted %d accounts", asked)})
 }
 
-// deletable parses and validates a request to delete accounts, and returns the accounts that it lists. The request is
+// parseDeleteRequest parses and validates a request to delete accounts, and returns the accounts that it lists. The request is
 // a generic JWT whose subject is an operator's key, and it must be signed by the same key. The result requester is
 // that key, or "" if the JWT cannot be decoded.
-func (s *Service) deletable(token string) (requester string, ids []string, err error) {
-	defer resolver.Guard(&err)
+func (s *Service) parseDeleteRequest(token string) (requester string, ids []string, err error) {
+	defer resolver.RecoverPanic(&err)
 	c, err := jwt.DecodeGeneric(strings.TrimSpace(token))
 	if err != nil {
 		return requester, nil, err
@@ -121,7 +121,7 @@ func (s *Service) deletable(token string) (requester string, ids []string, err e
 		return requester, nil, err
 	}
 	if vr.IsBlocking(true) {
-		return requester, nil, errors.New(issues(vr))
+		return requester, nil, errors.New(joinIssues(vr))
 	}
 	list, ok := c.Data["accounts"].([]any)
 	if !ok {
@@ -176,7 +176,7 @@ func (s *Service) mergeTokens(text string) {
 			continue
 		}
 		if newer {
-			s.manager.applyToken(id, parsed{token, c})
+			s.manager.applyToken(id, parsedJWT{token, c})
 		}
 	}
 }

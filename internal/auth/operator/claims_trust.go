@@ -13,7 +13,7 @@ func TrustClaims(operators []*jwt.OperatorClaims, version string) (*Trust, error
 		vr := jwt.CreateValidationResults()
 		c.Validate(vr)
 		if vr.IsBlocking(true) {
-			return nil, fmt.Errorf("invalid operator JWT: %s", issues(vr))
+			return nil, fmt.Errorf("invalid operator JWT: %s", joinIssues(vr))
 		}
 		if err := t.addOperator(c, version); err != nil {
 			return nil, err

@@ -125,10 +125,10 @@ func FuzzAccountClaims(f *testing.F) {
 		m := New(Config{})
 		a, _ := m.compileAccount(accKey, "", c)
 		for _, im := range c.Imports {
-			remote, _ := subjects(im)
-			_, _, _ = a.authorize(accKey, im, remote, unix(1)) // refusals are as good
+			remote, _ := importSubjects(im)
+			_, _, _ = a.authorizeImport(accKey, im, remote, claimTime(1)) // refusals are as good
 		}
 		_, _ = a.permissionsOf(&jwt.UserClaims{ClaimsData: jwt.ClaimsData{Issuer: accKey}})
-		_, _ = a.permissions(&jwt.UserPermissionLimits{})
+		_, _ = a.compilePermissions(&jwt.UserPermissionLimits{})
 	})
 }

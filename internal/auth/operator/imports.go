@@ -23,12 +23,12 @@ func (m *Manager) compileImports(a *account, now time.Time) (streams []*core.Str
 			problems = append(problems, fmt.Errorf("import of %q: account %s is unknown", im.Subject, im.Account))
 			continue
 		}
-		remote, local := subjects(im)
+		remote, local := importSubjects(im)
 		if err := cmp.Or(m.checkLength(remote), m.checkLength(local)); err != nil {
 			problems = append(problems, fmt.Errorf("import of %.128q from %s: %w", remote, im.Account, err))
 			continue
 		}
-		x, ends, err := from.authorize(a.id, im, remote, now)
+		x, ends, err := from.authorizeImport(a.id, im, remote, now)
 		if err == nil && im.IsStream() {
 			var s *core.StreamImport
 			if s, err = core.NewStreamImport(from.core, remote, local, im.AllowTrace); err == nil {
@@ -55,10 +55,10 @@ func (m *Manager) compileImports(a *account, now time.Time) (streams []*core.Str
 	return streams, services, until, problems
 }
 
-// subjects returns an import's subject in the exporting account (remote) and in the importing account (local). The
+// importSubjects returns an import's subject in the exporting account (remote) and in the importing account (local). The
 // deprecated field "to" is a prefix for the local subject in a stream import, but is the remote subject in a service
 // import.
-func subjects(im *jwt.Import) (remote, local string) {
+func importSubjects(im *jwt.Import) (remote, local string) {
 	remote, local = string(im.Subject), string(im.LocalSubject)
 	to := im.GetTo()
 	switch {
@@ -71,10 +71,10 @@ func subjects(im *jwt.Import) (remote, local string) {
 	return remote, local
 }
 
-// authorize returns the export of a that allows the account importer to import the subject remote. It also returns
+// authorizeImport returns the export of a that allows the account importer to import the subject remote. It also returns
 // when that permission expires, or the zero time if it never does. If several exports cover the subject, only the
 // narrowest one is considered.
-func (a *account) authorize(importer string, im *jwt.Import, remote string, now time.Time) (*core.Export, time.Time, error) {
+func (a *account) authorizeImport(importer string, im *jwt.Import, remote string, now time.Time) (*core.Export, time.Time, error) {
 	if !subject.Valid(remote) {
 		return nil, time.Time{}, errors.New("invalid subject")
 	}
@@ -110,7 +110,7 @@ func (a *account) authorize(importer string, im *jwt.Import, remote string, now 
 // to importer for the subject remote, be signed by the exporting account a, and be neither expired nor revoked. The
 // result ends is the token's expiry time.
 func (a *account) checkActivation(importer string, e *jwt.Export, im *jwt.Import, remote string, now time.Time) (ends time.Time, err error) {
-	defer resolver.Guard(&err)
+	defer resolver.RecoverPanic(&err)
 	if im.Token == "" {
 		return ends, errors.New("not authorized: an activation token is required")
 	}
@@ -118,7 +118,7 @@ func (a *account) checkActivation(importer string, e *jwt.Export, im *jwt.Import
 	if err != nil {
 		return ends, fmt.Errorf("activation token: %w", err)
 	}
-	ends = unix(act.Expires)
+	ends = claimTime(act.Expires)
 	switch {
 	case act.Subject != importer:
 		err = errors.New("activation token is another account's")
@@ -128,7 +128,7 @@ func (a *account) checkActivation(importer string, e *jwt.Export, im *jwt.Import
 		err = errors.New("activation token is for another type")
 	case !subject.Valid(string(act.ImportSubject)) || !subject.IsSubset(remote, string(act.ImportSubject)):
 		err = fmt.Errorf("activation token is for %q", act.ImportSubject)
-	case now.Before(unix(act.NotBefore)):
+	case now.Before(claimTime(act.NotBefore)):
 		err = errors.New("activation token is not yet valid")
 	case !ends.IsZero() && !now.Before(ends):
 		err = errors.New("activation token is expired")

@@ -28,7 +28,7 @@ func (m *Manager) applyClaims(a *account) {
 		m.Streams(a.core, a.streamLimits())
 	}
 	if e := a.expires(); !e.IsZero() && !m.stopped {
-		a.expiry = time.AfterFunc(time.Until(e), func() { m.expireAccount(a) })
+		a.expiryTimer = time.AfterFunc(time.Until(e), func() { m.expireAccount(a) })
 	}
 }
 
@@ -41,14 +41,14 @@ func (m *Manager) expireAccount(a *account) {
 	if !current {
 		return
 	}
-	for _, c := range connsByToken(a.core) {
+	for _, c := range jwtConns(a.core) {
 		c.Fail(protocol.ErrAccountExpired)
 	}
 }
 
-// connsByToken returns the connections of an account that were authenticated with a user JWT, including leafnode
+// jwtConns returns the connections of an account that were authenticated with a user JWT, including leafnode
 // connections. A leafnode connection that this server has opened to a hub is not among them.
-func connsByToken(acc *core.Account) []*core.Conn {
+func jwtConns(acc *core.Account) []*core.Conn {
 	return slices.DeleteFunc(acc.Conns(), func(c *core.Conn) bool {
 		g := c.Grant()
 		if g == nil {
@@ -65,7 +65,7 @@ func connsByToken(acc *core.Account) []*core.Conn {
 func (m *Manager) recheckConns(a *account) {
 	now := time.Now()
 	stay := make(map[*core.Conn]*core.Grant)
-	for _, c := range connsByToken(a.core) {
+	for _, c := range jwtConns(a.core) {
 		g, e := a.recheckGrant(c, now)
 		if e != nil {
 			c.Fail(e)
@@ -94,15 +94,15 @@ func (a *account) recheckGrant(c *core.Conn, now time.Time) (*core.Grant, *proto
 		return nil, protocol.ErrAccountExpired
 	}
 	u := *before
-	u.by = a
+	u.admittedBy = a
 	next, err := a.admit(c, &u, now)
 	switch {
 	case errors.Is(err, errExpired):
 		return nil, protocol.ErrUserExpired
 	case errors.Is(err, errRevoked):
 		return nil, protocol.ErrRevoked
-	case errors.Is(err, errIssuer):
-		return nil, auth.Silent
+	case errors.Is(err, errUnknownIssuer):
+		return nil, auth.CloseSilently
 	case err != nil:
 		return nil, protocol.ErrAuthorization
 	}
@@ -143,11 +143,11 @@ func (m *Manager) DropAccounts(ids []string, why *protocol.Error) {
 		if err := a.core.SetServiceImports(nil); err != nil {
 			m.logProblems(a, []error{err})
 		}
-		for _, c := range connsByToken(a.core) {
+		for _, c := range jwtConns(a.core) {
 			c.Fail(why)
 		}
 	}
-	m.renewAccounts(changed)
+	m.recompileAffectedImports(changed)
 }
 
 // SetPinned replaces the list of pinned accounts, which are the only accounts whose users may connect, and closes the
@@ -160,7 +160,7 @@ func (m *Manager) SetPinned(ids []string) {
 		if m.mayConnect(id) {
 			continue
 		}
-		for _, c := range connsByToken(a.core) {
+		for _, c := range jwtConns(a.core) {
 			c.Fail(protocol.ErrAuthorization)
 		}
 	}
@@ -191,7 +191,7 @@ func (m *Manager) Opened(c *core.Conn) {
 	switch {
 	case a != nil && !m.mayConnect(a.id):
 		c.Fail(protocol.ErrAuthorization)
-	case a == u.by:
+	case a == u.admittedBy:
 	case a == nil:
 		c.Fail(protocol.ErrAuthorization)
 	default:
@@ -220,7 +220,7 @@ func (m *Manager) UpdateAccount(id, token string) error {
 	if err := m.saveToken(id, token); err != nil {
 		return err
 	}
-	m.applyToken(id, parsed{token, claims})
+	m.applyToken(id, parsedJWT{token, claims})
 	return nil
 }
 
@@ -233,18 +233,18 @@ func (m *Manager) CheckToken(id, token string) error {
 // applyToken applies a stored account JWT if the account is in use, or if an account in use imports from it. The
 // accounts that it imports from are loaded in the background, because their JWTs may have to be fetched from other
 // servers.
-func (m *Manager) applyToken(id string, p parsed) {
-	if !m.isAffected(id) {
+func (m *Manager) applyToken(id string, p parsedJWT) {
+	if !m.isUsedOrImported(id) {
 		return
 	}
-	m.installAccounts(map[string]parsed{id: p}, id)
+	m.installAccounts(map[string]parsedJWT{id: p}, id)
 	if len(p.claims.Imports) == 0 {
 		return
 	}
 	m.Broker.Go("account imports", func() {
 		ctx, cancel := context.WithTimeout(m.context, m.Timeout)
 		defer cancel()
-		found := m.fetchExporters(ctx, map[string]parsed{id: p})
+		found := m.fetchExporters(ctx, map[string]parsedJWT{id: p})
 		delete(found, id)
 		if len(found) > 0 {
 			m.installAccounts(found, id)
@@ -252,8 +252,8 @@ func (m *Manager) applyToken(id string, p parsed) {
 	})
 }
 
-// isAffected reports whether the account id is in use, or an account in use imports from it.
-func (m *Manager) isAffected(id string) bool {
+// isUsedOrImported reports whether the account id is in use, or an account in use imports from it.
+func (m *Manager) isUsedOrImported(id string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.accounts[id] != nil {
@@ -279,7 +279,7 @@ func (m *Manager) SetSentinel(token string) {
 		return
 	}
 	for _, a := range m.accounts {
-		for _, c := range connsByToken(a.core) {
+		for _, c := range jwtConns(a.core) {
 			said := c.Connect()
 			if u, ok := c.Grant().Source.(*User); ok && u.Token == old && (said == nil || said.JWT == "") {
 				c.Fail(protocol.ErrAuthorization)

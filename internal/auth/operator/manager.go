@@ -117,7 +117,7 @@ func (m *Manager) warnf(format string, v ...any) { m.Broker.Log().Warnf(format, 
 
 // loadAccountWith is like loadAccount, but uses warnf to log a failed or slow fetch.
 func (m *Manager) loadAccountWith(id string, warnf func(format string, v ...any)) (*account, error) {
-	before := m.inUse(id)
+	before := m.loadedAccount(id)
 	if before != nil && !before.expired(time.Now()) {
 		return before, nil
 	}
@@ -133,26 +133,26 @@ func (m *Manager) loadAccountWith(id string, warnf func(format string, v ...any)
 	case err != nil || before != nil && before.token == token:
 		return before, nil
 	}
-	found := m.fetchExporters(ctx, map[string]parsed{id: {token, claims}})
+	found := m.fetchExporters(ctx, map[string]parsedJWT{id: {token, claims}})
 	return m.installAccounts(found, id), nil
 }
 
 // Token returns the JWT of an account, or "" if the account is not in use.
 func (m *Manager) Token(id string) string {
-	if a := m.inUse(id); a != nil {
+	if a := m.loadedAccount(id); a != nil {
 		return a.token
 	}
 	return ""
 }
 
-func (m *Manager) inUse(id string) *account {
+func (m *Manager) loadedAccount(id string) *account {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.accounts[id]
 }
 
-// parsed is a validated account JWT together with its decoded claims.
-type parsed struct {
+// parsedJWT is a validated account JWT together with its decoded claims.
+type parsedJWT struct {
 	token  string
 	claims *jwt.AccountClaims
 }
@@ -160,7 +160,7 @@ type parsed struct {
 // fetchExporters fetches the JWTs of the accounts that the accounts in found import from, directly or indirectly,
 // adds them to found, and returns found. It skips an exporter that cannot be fetched in time, because the importing
 // account still works without that import.
-func (m *Manager) fetchExporters(ctx context.Context, found map[string]parsed) map[string]parsed {
+func (m *Manager) fetchExporters(ctx context.Context, found map[string]parsedJWT) map[string]parsedJWT {
 	var queue []string
 	for id := range found {
 		queue = append(queue, id)
@@ -170,7 +170,7 @@ func (m *Manager) fetchExporters(ctx context.Context, found map[string]parsed) m
 		p := found[queue[0]]
 		queue = queue[1:]
 		for _, im := range p.claims.Imports {
-			if _, there := found[im.Account]; there || asked[im.Account] || m.inUse(im.Account) != nil {
+			if _, there := found[im.Account]; there || asked[im.Account] || m.loadedAccount(im.Account) != nil {
 				continue
 			}
 			asked[im.Account] = true
@@ -178,7 +178,7 @@ func (m *Manager) fetchExporters(ctx context.Context, found map[string]parsed) m
 			if err != nil {
 				continue // logged when the import is compiled
 			}
-			found[im.Account] = parsed{token, claims}
+			found[im.Account] = parsedJWT{token, claims}
 			queue = append(queue, im.Account)
 		}
 	}
@@ -205,12 +205,12 @@ func (m *Manager) fetchToken(ctx context.Context, id string, warnf func(format s
 			warnf("Account [%s] refused: %v", id, err)
 			return nil, err
 		}
-		return parsed{token, c}, nil
+		return parsedJWT{token, c}, nil
 	})
 	if err != nil {
 		return "", nil, err
 	}
-	p := v.(parsed)
+	p := v.(parsedJWT)
 	return p.token, p.claims, nil
 }
 
@@ -245,7 +245,7 @@ func (m *Manager) findToken(ctx context.Context, id string) (string, error) {
 
 // installAccounts compiles the accounts in found and puts them in use, replacing their earlier versions. It then
 // recompiles all imports that depend on them. It returns the account with the public key id.
-func (m *Manager) installAccounts(found map[string]parsed, id string) *account {
+func (m *Manager) installAccounts(found map[string]parsedJWT, id string) *account {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	changed := make(map[string]bool)
@@ -267,25 +267,25 @@ func (m *Manager) installAccounts(found map[string]parsed, id string) *account {
 	for id := range changed {
 		m.applyClaims(m.accounts[id])
 	}
-	m.renewAccounts(changed)
+	m.recompileAffectedImports(changed)
 	for id := range changed {
 		m.recheckConns(m.accounts[id])
 	}
 	return m.accounts[id]
 }
 
-// renewAccounts recompiles the imports of the changed accounts, and of every account that imports from a changed
+// recompileAffectedImports recompiles the imports of the changed accounts, and of every account that imports from a changed
 // account. The caller must hold m.mu.
-func (m *Manager) renewAccounts(changed map[string]bool) {
+func (m *Manager) recompileAffectedImports(changed map[string]bool) {
 	for id, a := range m.accounts {
 		if changed[id] || slices.ContainsFunc(a.claims.Imports, func(i *jwt.Import) bool { return changed[i.Account] }) {
-			m.renewImports(a)
+			m.recompileImports(a)
 		}
 	}
 }
 
-// renewImports compiles an account's imports and applies them. The caller must hold m.mu.
-func (m *Manager) renewImports(a *account) {
+// recompileImports compiles an account's imports and applies them. The caller must hold m.mu.
+func (m *Manager) recompileImports(a *account) {
 	// Clear the old imports first, so that the cycle check does not combine them with the new ones.
 	a.services = nil
 	streams, services, until, problems := m.compileImports(a, time.Now())
@@ -302,13 +302,13 @@ func (m *Manager) renewImports(a *account) {
 	if err := a.core.SetServiceImports(all); err != nil {
 		m.logProblems(a, []error{err})
 	}
-	stop(&a.imports)
+	stopTimer(&a.importTimer)
 	if !until.IsZero() && !m.stopped {
-		a.imports = time.AfterFunc(time.Until(until), func() {
+		a.importTimer = time.AfterFunc(time.Until(until), func() {
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			if !m.stopped && m.accounts[a.id] == a {
-				m.renewImports(a)
+				m.recompileImports(a)
 			}
 		})
 	}
@@ -323,11 +323,11 @@ func (m *Manager) logProblems(a *account, problems []error) {
 
 // stopTimers stops the account's timers.
 func (a *account) stopTimers() {
-	stop(&a.expiry)
-	stop(&a.imports)
+	stopTimer(&a.expiryTimer)
+	stopTimer(&a.importTimer)
 }
 
-func stop(t **time.Timer) {
+func stopTimer(t **time.Timer) {
 	if *t != nil {
 		(*t).Stop()
 		*t = nil

@@ -21,13 +21,13 @@ import (
 // servers. A single goroutine owns the Service's publisher and processes the requests; the subscription handlers only
 // queue them.
 type Service struct {
-	broker  *core.Broker
-	account *core.Account // the system account
-	manager *Manager
-	dir     *resolver.Dir // nil unless the resolver keeps JWTs in files
-	every   time.Duration // how often JWTs are compared with other servers; 0 for never
-	forgets bool          // see ServiceConfig.Forgets
-	gateway string
+	broker        *core.Broker
+	account       *core.Account // the system account
+	manager       *Manager
+	dir           *resolver.Dir // nil unless the resolver keeps JWTs in files
+	syncInterval  time.Duration // how often JWTs are compared with other servers; 0 for never
+	refusesPushes bool          // see ServiceConfig.Forgets
+	gateway       string
 
 	inbox   string // prefix of reply subjects of this server's own requests
 	jobs    *queue.Queue[func(p *core.Publisher)]
@@ -61,7 +61,7 @@ const maxJobs = 4096
 // NewService returns a Service with the given configuration.
 func NewService(c ServiceConfig) *Service {
 	return &Service{
-		broker: c.Broker, account: c.Account, manager: c.Manager, dir: c.Dir, every: c.Every, forgets: c.Forgets, gateway: c.Gateway,
+		broker: c.Broker, account: c.Account, manager: c.Manager, dir: c.Dir, syncInterval: c.Every, refusesPushes: c.Forgets, gateway: c.Gateway,
 		inbox: "$SYS._INBOX." + rand.Text()[:8] + ".",
 		jobs:  queue.New[func(p *core.Publisher)](maxJobs), stop: make(chan struct{}), done: make(chan struct{}),
 		waiting: make(map[string]chan string),
@@ -91,7 +91,7 @@ func (s *Service) Start() error {
 		return err
 	}
 	if s.dir != nil {
-		if err := s.startDir(); err != nil {
+		if err := s.subscribeDirSubjects(); err != nil {
 			return err
 		}
 	}
@@ -105,8 +105,8 @@ func (s *Service) Start() error {
 	return nil
 }
 
-// startDir subscribes to the subjects that are served only if the resolver keeps JWTs in a directory. [A-23]
-func (s *Service) startDir() error {
+// subscribeDirSubjects subscribes to the subjects that are served only if the resolver keeps JWTs in a directory. [A-23]
+func (s *Service) subscribeDirSubjects() error {
 	if err := s.subscribe("$SYS.REQ.CLAIMS.LIST", "", s.handleList); err != nil {
 		return err
 	}
@@ -117,17 +117,17 @@ func (s *Service) startDir() error {
 		return nil
 	}
 	if s.gateway != "" {
-		if err := s.subscribe(packClusters, "responder-"+s.gateway, s.sendAllTokens); err != nil {
+		if err := s.subscribe(packClustersSubject, "responder-"+s.gateway, s.sendAllTokens); err != nil {
 			return err
 		}
 	}
 	return s.subscribe("$SYS.REQ.CLAIMS.PACK", "responder", s.sendAllTokens)
 }
 
-// packClusters is a variant of the CLAIMS.PACK subject with one queue group for each cluster, so that every cluster
+// packClustersSubject is a variant of the CLAIMS.PACK subject with one queue group for each cluster, so that every cluster
 // responds. CLAIMS.PACK has a single queue group, which is always served within the requester's cluster. With that
 // subject alone, a cluster that has missed a push would never receive the JWT.
-const packClusters = "$SYS.REQ.CLAIMS.PACK.CLUSTERS"
+const packClustersSubject = "$SYS.REQ.CLAIMS.PACK.CLUSTERS"
 
 func (s *Service) subscribe(subject, group string, answer func(p *core.Publisher, r *claimsRequest)) error {
 	sub, err := s.account.Handle(subject, group, func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
@@ -177,7 +177,7 @@ func (s *Service) Stop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, sub := range s.subs {
-		s.account.Unhandle(sub)
+		s.account.RemoveHandler(sub)
 	}
 	s.subs = nil
 }
@@ -187,8 +187,8 @@ func (s *Service) loop() {
 	defer close(s.done)
 	p := s.broker.NewPublisher(core.KindSystem)
 	var due <-chan time.Time
-	if s.dir != nil && s.dir.Full() && s.every > 0 {
-		t := time.NewTicker(s.every)
+	if s.dir != nil && s.dir.Full() && s.syncInterval > 0 {
+		t := time.NewTicker(s.syncInterval)
 		defer t.Stop()
 		due = t.C
 	}
@@ -215,9 +215,9 @@ func (s *Service) loop() {
 // responds with its JWTs.
 func (s *Service) compareTokens(p *core.Publisher) {
 	hash := s.dir.Hash()
-	p.PublishInternalFor(core.IntentServer, s.account, []byte("$SYS.REQ.CLAIMS.PACK"), []byte(s.inbox+"pack"), nil, hash[:])
+	p.PublishInternalWithIntent(core.IntentServer, s.account, []byte("$SYS.REQ.CLAIMS.PACK"), []byte(s.inbox+"pack"), nil, hash[:])
 	if s.gateway != "" {
-		p.PublishInternalFor(core.IntentServer, s.account, []byte(packClusters), []byte(s.inbox+"pack"), nil, hash[:])
+		p.PublishInternalWithIntent(core.IntentServer, s.account, []byte(packClustersSubject), []byte(s.inbox+"pack"), nil, hash[:])
 	}
 }
 
@@ -259,7 +259,7 @@ func (s *Service) RequestToken(ctx context.Context, id string) (string, error) {
 		delete(s.waiting, reply)
 	}()
 	p := s.broker.NewPublisher(core.KindSystem)
-	p.PublishInternalFor(core.IntentServer, s.account, []byte(accountPrefix+id+".CLAIMS.LOOKUP"), []byte(reply), nil, nil)
+	p.PublishInternalWithIntent(core.IntentServer, s.account, []byte(accountPrefix+id+".CLAIMS.LOOKUP"), []byte(reply), nil, nil)
 	p.EndBatch()
 	select {
 	case token := <-ch:
@@ -292,8 +292,8 @@ func (s *Service) replyJSON(p *core.Publisher, r *claimsRequest, key string, val
 	s.reply(p, r, text)
 }
 
-// updated is the body of the response to a request that updates or deletes account JWTs.
-type updated struct {
+// updateResponse is the body of the response to a request that updates or deletes account JWTs.
+type updateResponse struct {
 	Account     string `json:"account,omitempty"`
 	Code        int    `json:"code"`
 	Message     string `json:"message,omitempty"`
@@ -306,5 +306,5 @@ func (s *Service) replyError(p *core.Publisher, r *claimsRequest, account, what 
 	} else {
 		s.broker.Log().Errorf("%s - %s - %v", what, account, err)
 	}
-	s.replyJSON(p, r, "error", updated{Account: account, Code: 500, Description: fmt.Sprintf("%s - %v", what, err)})
+	s.replyJSON(p, r, "error", updateResponse{Account: account, Code: 500, Description: fmt.Sprintf("%s - %v", what, err)})
 }

@@ -22,25 +22,25 @@ type template struct {
 const maxExpanded = 4096
 
 var (
-	braces = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\{\{([^{}]*)\}\}`) })
-	call   = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^\s*([a-z-]+)\(\s*([^()]*?)\s*\)\s*$`) })
+	placeholderPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\{\{([^{}]*)\}\}`) })
+	functionPattern    = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^\s*([a-z-]+)\(\s*([^()]*?)\s*\)\s*$`) })
 )
 
-// permissions expands the placeholders in all subjects of p. If a placeholder in an allowed subject has no value, the
+// expandPermissions expands the placeholders in all subjects of p. If a placeholder in an allowed subject has no value, the
 // subject is dropped; if that empties the allow list, everything is denied. If a placeholder in a denied subject has
 // no value, permissions returns an error, and the user is refused.
-func (t *template) permissions(p *jwt.Permissions) (jwt.Permissions, error) {
+func (t *template) expandPermissions(p *jwt.Permissions) (jwt.Permissions, error) {
 	out := jwt.Permissions{Resp: p.Resp}
 	for _, pair := range []struct{ from, to *jwt.Permission }{{&p.Pub, &out.Pub}, {&p.Sub, &out.Sub}} {
 		for _, s := range pair.from.Allow {
-			filled, err := t.fill(s)
+			filled, err := t.expand(s)
 			if err != nil {
 				return out, err
 			}
 			pair.to.Allow = append(pair.to.Allow, filled...)
 		}
 		for _, s := range pair.from.Deny {
-			filled, err := t.fill(s)
+			filled, err := t.expand(s)
 			if err != nil {
 				return out, err
 			}
@@ -56,11 +56,11 @@ func (t *template) permissions(p *jwt.Permissions) (jwt.Permissions, error) {
 	return out, nil
 }
 
-// fill returns the subjects that one entry of a permission list expands to. It returns no subjects if a placeholder
+// expand returns the subjects that one entry of a permission list expands to. It returns no subjects if a placeholder
 // in the entry has no value. A value that contains a wildcard is an error, so that a user's name or tag cannot widen
 // the user's permissions.
-func (t *template) fill(entry string) ([]string, error) {
-	at := braces().FindStringSubmatchIndex(entry)
+func (t *template) expand(entry string) ([]string, error) {
+	at := placeholderPattern().FindStringSubmatchIndex(entry)
 	if at == nil {
 		return []string{entry}, nil
 	}
@@ -68,7 +68,7 @@ func (t *template) fill(entry string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	rest, err := t.fill(entry[at[1]:])
+	rest, err := t.expand(entry[at[1]:])
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +89,7 @@ func (t *template) fill(entry string) ([]string, error) {
 
 // values returns the values of a placeholder.
 func (t *template) values(text string) ([]string, error) {
-	f := call().FindStringSubmatch(strings.ToLower(text))
+	f := functionPattern().FindStringSubmatch(strings.ToLower(text))
 	if f == nil {
 		return nil, fmt.Errorf("template operation in %q is not defined", text)
 	}
@@ -104,9 +104,9 @@ func (t *template) values(text string) ([]string, error) {
 	case name == "account-subject" && arg == "":
 		return valueList(accountOf(t.user)), nil
 	case name == "tag" && arg != "":
-		return tagged(t.user.Tags, arg), nil
+		return tagValues(t.user.Tags, arg), nil
 	case name == "account-tag" && arg != "":
-		return tagged(t.account.Tags, arg), nil
+		return tagValues(t.account.Tags, arg), nil
 	}
 	return nil, fmt.Errorf("template operation in %q is not defined", text)
 }
@@ -118,8 +118,8 @@ func valueList(v string) []string {
 	return []string{v}
 }
 
-// tagged returns the values of all tags with the given key. A tag has the form key:value.
-func tagged(tags jwt.TagList, key string) []string {
+// tagValues returns the values of all tags with the given key. A tag has the form key:value.
+func tagValues(tags jwt.TagList, key string) []string {
 	var list []string
 	for _, t := range tags {
 		if k, v, ok := strings.Cut(t, ":"); ok && strings.EqualFold(k, key) {

@@ -29,8 +29,8 @@ type Trust struct {
 
 // The errors for a JWT whose issuer is not accepted. [accounts.md 10]
 var (
-	errSigningKey = errors.New("operator requires issuer to be a signing key")
-	errUntrusted  = errors.New("account not signed by a trusted operator")
+	errSigningKeyRequired = errors.New("operator requires issuer to be a signing key")
+	errUntrusted          = errors.New("account not signed by a trusted operator")
 )
 
 // NewTrust returns a Trust for either a list of operators or a list of plain operator public keys. Each operator is
@@ -63,7 +63,7 @@ func NewTrust(operators, keys []string, version string) (*Trust, error) {
 const jwtPrefix = "eyJ"
 
 func readOperator(text string) (c *jwt.OperatorClaims, err error) {
-	defer resolver.Guard(&err)
+	defer resolver.RecoverPanic(&err)
 	if !strings.HasPrefix(text, jwtPrefix) {
 		b, err := textfile.ReadArmored(text)
 		if err != nil {
@@ -79,7 +79,7 @@ func readOperator(text string) (c *jwt.OperatorClaims, err error) {
 	vr := jwt.CreateValidationResults()
 	c.Validate(vr)
 	if vr.IsBlocking(true) {
-		return nil, fmt.Errorf("invalid operator JWT: %s", issues(vr))
+		return nil, fmt.Errorf("invalid operator JWT: %s", joinIssues(vr))
 	}
 	return c, nil
 }
@@ -142,7 +142,7 @@ func (t *Trust) checkIssuer(issuer string) error {
 	case t.keys[issuer]:
 		return nil
 	case t.strict[issuer]:
-		return errSigningKey
+		return errSigningKeyRequired
 	}
 	return errUntrusted
 }
@@ -167,8 +167,8 @@ func (t *Trust) Describe() []string {
 	return lines
 }
 
-// issues joins the errors that a JWT validation found into one string.
-func issues(vr *jwt.ValidationResults) string {
+// joinIssues joins the errors that a JWT validation found into one string.
+func joinIssues(vr *jwt.ValidationResults) string {
 	var list []string
 	for _, i := range vr.Issues {
 		if i.Blocking || i.TimeCheck {

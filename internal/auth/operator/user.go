@@ -19,15 +19,15 @@ import (
 // User is the user that a connection was admitted as. It is the Source of the connection's
 // grant, so that the user can be checked again when the account changes.
 type User struct {
-	Claims *jwt.UserClaims
-	Token  string   // the encoded JWT; empty if an authorization service issued the claims
-	by     *account // the version of the account that admitted the user
+	Claims     *jwt.UserClaims
+	Token      string   // the encoded JWT; empty if an authorization service issued the claims
+	admittedBy *account // the version of the account that admitted the user
 }
 
 // decodeUser decodes a user JWT and checks its signature, its structure and its validity period. It does not check
 // whether the signer is trusted.
 func decodeUser(token string) (c *jwt.UserClaims, err error) {
-	defer resolver.Guard(&err)
+	defer resolver.RecoverPanic(&err)
 	if c, err = jwt.DecodeUserClaims(token); err != nil {
 		return nil, fmt.Errorf("User JWT not valid: %w", err)
 	}
@@ -37,7 +37,7 @@ func decodeUser(token string) (c *jwt.UserClaims, err error) {
 	vr := jwt.CreateValidationResults()
 	c.Validate(vr)
 	if vr.IsBlocking(true) {
-		return nil, fmt.Errorf("User JWT not valid: %s", issues(vr))
+		return nil, fmt.Errorf("User JWT not valid: %s", joinIssues(vr))
 	}
 	return c, nil
 }
@@ -58,7 +58,7 @@ func (a *account) admit(c *core.Conn, u *User, now time.Time) (*core.Grant, erro
 	if err != nil {
 		return nil, err
 	}
-	expires := unix(u.Claims.Expires)
+	expires := claimTime(u.Claims.Expires)
 	switch {
 	case a.expired(now):
 		return nil, errors.New("account is expired")
@@ -74,11 +74,11 @@ func (a *account) admit(c *core.Conn, u *User, now time.Time) (*core.Grant, erro
 	case !sourceAllowed(limits.Src, c):
 		return nil, errors.New("user is not allowed from this address")
 	}
-	until, ok := window(&limits.UserLimits, now)
+	until, ok := findTimeWindow(&limits.UserLimits, now)
 	if !ok {
 		return nil, errors.New("user is not allowed at this time")
 	}
-	p, err := a.permissions(limits)
+	p, err := a.compilePermissions(limits)
 	if err != nil {
 		return nil, err
 	}
@@ -116,15 +116,15 @@ func (a *account) revoked(c *jwt.UserClaims) bool {
 	return a.claims.Revocations.IsRevoked(c.Subject, time.Unix(c.IssuedAt, 0))
 }
 
-// errIssuer is the error for a user JWT that was signed by a key that does not belong to the account, or no longer
+// errUnknownIssuer is the error for a user JWT that was signed by a key that does not belong to the account, or no longer
 // does.
-var errIssuer = errors.New("User JWT issuer is not known")
+var errUnknownIssuer = errors.New("User JWT issuer is not known")
 
 // permissionsOf returns a user's permissions and limits. They come from the key's scope if the user JWT was signed by
 // a scoped signing key, and from the user JWT otherwise.
 func (a *account) permissionsOf(c *jwt.UserClaims) (*jwt.UserPermissionLimits, error) {
 	if !a.hasSigningKey(c.Issuer, c.IssuerAccount) {
-		return nil, errIssuer
+		return nil, errUnknownIssuer
 	}
 	scope, ok := a.claims.SigningKeys.GetScope(c.Issuer)
 	if !ok || scope == nil || c.Issuer == a.id {
@@ -139,17 +139,17 @@ func (a *account) permissionsOf(c *jwt.UserClaims) (*jwt.UserPermissionLimits, e
 	}
 	limits := us.Template
 	var err error
-	limits.Permissions, err = (&template{user: c, account: a.claims}).permissions(&us.Template.Permissions)
+	limits.Permissions, err = (&template{user: c, account: a.claims}).expandPermissions(&us.Template.Permissions)
 	return &limits, err
 }
 
-// permissions compiles a user's permissions, or the account's default permissions if the user has none. If the
+// compilePermissions compiles a user's permissions, or the account's default permissions if the user has none. If the
 // account has an authorization service, the user is also denied publishing to the service's subject, because only
 // this server may send authorization requests. [ADR-26]
-func (a *account) permissions(l *jwt.UserPermissionLimits) (*access.Permissions, error) {
-	r := rules(&l.Permissions)
+func (a *account) compilePermissions(l *jwt.UserPermissionLimits) (*access.Permissions, error) {
+	r := convertPermissions(&l.Permissions)
 	if hasNoRules(r) {
-		r = a.defaults
+		r = a.defaultRules
 	}
 	if a.claims.Authorization.IsEnabled() {
 		r.PublishDeny = append(slices.Clip(r.PublishDeny), auth.CalloutSubject)
@@ -188,12 +188,12 @@ func sourceAllowed(networks jwt.CIDRList, c *core.Conn) bool {
 	})
 }
 
-// clock is the layout of the times of day in a user's claims.
-const clock = "15:04:05"
+// timeOfDayLayout is the layout of the times of day in a user's claims.
+const timeOfDayLayout = "15:04:05"
 
-// window reports whether now falls within one of the daily time ranges in which the user may connect, and returns the
+// findTimeWindow reports whether now falls within one of the daily time ranges in which the user may connect, and returns the
 // end of that range. A range whose end is earlier than its start spans midnight.
-func window(l *jwt.UserLimits, now time.Time) (until time.Time, ok bool) {
+func findTimeWindow(l *jwt.UserLimits, now time.Time) (until time.Time, ok bool) {
 	if len(l.Times) == 0 {
 		return time.Time{}, true
 	}
@@ -206,7 +206,7 @@ func window(l *jwt.UserLimits, now time.Time) (until time.Time, ok bool) {
 	}
 	now = now.In(zone)
 	at := func(text string, days int) (time.Time, bool) {
-		t, err := time.Parse(clock, text)
+		t, err := time.Parse(timeOfDayLayout, text)
 		y, m, d := now.Date()
 		return time.Date(y, m, d+days, t.Hour(), t.Minute(), t.Second(), 0, zone), err == nil
 	}

@@ -42,8 +42,8 @@ type Settings struct {
 // Dir keeps tokens in files named <account>.jwt. A token survives a crash once Save has returned; a crash
 // during Save leaves either the old or the new token intact.
 type Dir struct {
-	set  Settings
-	step func(name string) error // called between the steps of a write, so that tests can simulate a crash
+	settings Settings
+	stepHook func(name string) error // called between the steps of a write, so that tests can simulate a crash
 
 	mu      sync.Mutex // guards the fields below and the directory
 	entries map[string]*entry
@@ -65,7 +65,7 @@ var ErrNoDelete = errors.New("delete must be enabled in server config")
 // Open indexes the tokens in a directory, creating the directory if necessary. A file that is named after an account
 // but does not hold that account's token is left alone and reported in ignored.
 func Open(set Settings) (d *Dir, ignored []error, err error) {
-	d = &Dir{set: set, step: func(string) error { return nil }, entries: make(map[string]*entry)}
+	d = &Dir{settings: set, stepHook: func(string) error { return nil }, entries: make(map[string]*entry)}
 	if err := os.MkdirAll(set.Dir, 0o755); err != nil {
 		return nil, nil, fmt.Errorf("jwt directory: %w", err)
 	}
@@ -75,7 +75,7 @@ func Open(set Settings) (d *Dir, ignored []error, err error) {
 	}
 	for _, f := range files {
 		name := f.Name()
-		if d.unfinished(name) { // left over from a crash
+		if d.isLeftoverTempFile(name) { // left over from a crash
 			if err := os.Remove(filepath.Join(set.Dir, name)); err != nil {
 				ignored = append(ignored, fmt.Errorf("jwt directory: %w", err))
 			}
@@ -92,14 +92,14 @@ func Open(set Settings) (d *Dir, ignored []error, err error) {
 	return d, ignored, nil
 }
 
-// unfinished reports whether a file is a temporary file that a crash left behind. Such a file has the name of a
+// isLeftoverTempFile reports whether a file is a temporary file that a crash left behind. Such a file has the name of a
 // temporary file, and is either empty or begins like a token.
-func (d *Dir) unfinished(name string) bool {
+func (d *Dir) isLeftoverTempFile(name string) bool {
 	number, ok := strings.CutPrefix(name, tempPrefix)
 	if !ok || number == "" || strings.Trim(number, "0123456789") != "" {
 		return false
 	}
-	b, err := os.ReadFile(filepath.Join(d.set.Dir, name))
+	b, err := os.ReadFile(filepath.Join(d.settings.Dir, name))
 	return err == nil && (len(b) == 0 || bytes.HasPrefix(b, []byte("eyJ")))
 }
 
@@ -128,7 +128,7 @@ func (d *Dir) indexFile(id string, f os.DirEntry) error {
 	if err != nil {
 		return err
 	}
-	whose, iat, err := issued(token)
+	whose, iat, err := decodeSubjectAndTime(token)
 	if err != nil {
 		return err
 	}
@@ -161,7 +161,7 @@ func (d *Dir) updateDigest(e *entry) {
 	}
 }
 
-func (d *Dir) path(id string) string { return filepath.Join(d.set.Dir, id+suffix) }
+func (d *Dir) path(id string) string { return filepath.Join(d.settings.Dir, id+suffix) }
 
 // read returns the token in an account's file. It also accepts the decorated form in which tools save a token,
 // because the file may have been put there by hand.
@@ -186,7 +186,7 @@ func (d *Dir) Load(id string) (string, error) {
 	if e == nil {
 		return "", ErrUnknown
 	}
-	if d.outlived(e) {
+	if d.isExpired(e) {
 		return "", errors.Join(ErrUnknown, d.remove(id, true))
 	}
 	d.uses++
@@ -194,8 +194,8 @@ func (d *Dir) Load(id string) (string, error) {
 	return d.read(id)
 }
 
-func (d *Dir) outlived(e *entry) bool {
-	return d.set.TTL > 0 && time.Since(e.saved) > d.set.TTL
+func (d *Dir) isExpired(e *entry) bool {
+	return d.settings.TTL > 0 && time.Since(e.saved) > d.settings.TTL
 }
 
 // Save writes an account's token, replacing the previous one.
@@ -227,7 +227,7 @@ func (d *Dir) Preload(id, token string) error {
 // save writes a token and reports whether it did. If the account already has a different token, the function replaces
 // decides whether to overwrite that token.
 func (d *Dir) save(id, token string, replaces func(iat int64, e *entry) bool) (bool, error) {
-	whose, iat, err := issued(token)
+	whose, iat, err := decodeSubjectAndTime(token)
 	if err != nil {
 		return false, err
 	}
@@ -262,11 +262,11 @@ func (d *Dir) save(id, token string, replaces func(iat int64, e *entry) bool) (b
 
 // makeSpace makes sure that one more token fits within the limit.
 func (d *Dir) makeSpace() error {
-	if d.set.Limit <= 0 || int64(len(d.entries)) < d.set.Limit {
+	if d.settings.Limit <= 0 || int64(len(d.entries)) < d.settings.Limit {
 		return nil
 	}
-	if !d.set.Cache {
-		return fmt.Errorf("jwt directory: limit of %d reached", d.set.Limit)
+	if !d.settings.Cache {
+		return fmt.Errorf("jwt directory: limit of %d reached", d.settings.Limit)
 	}
 	oldest := ""
 	for id, e := range d.entries {
@@ -284,7 +284,7 @@ func (d *Dir) remove(id string, hard bool) error {
 	if hard {
 		err = os.Remove(d.path(id))
 	} else {
-		deleted := filepath.Join(d.set.Dir, id+deletedSuffix)
+		deleted := filepath.Join(d.settings.Dir, id+deletedSuffix)
 		// Keep the file from any earlier deletion of this account.
 		if err := d.quarantine(deleted); err != nil {
 			return err
@@ -300,7 +300,7 @@ func (d *Dir) remove(id string, hard bool) error {
 
 // MayDelete returns ErrNoDelete unless tokens may be deleted.
 func (d *Dir) MayDelete() error {
-	if !d.set.AllowDelete {
+	if !d.settings.AllowDelete {
 		return ErrNoDelete
 	}
 	return nil
@@ -317,7 +317,7 @@ func (d *Dir) Delete(ids []string) error {
 		if d.entries[id] == nil {
 			continue
 		}
-		if err := d.remove(id, d.set.HardDelete); err != nil {
+		if err := d.remove(id, d.settings.HardDelete); err != nil {
 			return err
 		}
 	}
@@ -345,7 +345,7 @@ func (d *Dir) Hash() [sha256.Size]byte {
 }
 
 // Full reports whether the directory is meant to hold the token of every account, as opposed to being a cache.
-func (d *Dir) Full() bool { return !d.set.Cache }
+func (d *Dir) Full() bool { return !d.settings.Cache }
 
 // Path returns the path of the directory.
-func (d *Dir) Path() string { return d.set.Dir }
+func (d *Dir) Path() string { return d.settings.Dir }

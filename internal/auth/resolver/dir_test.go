@@ -58,7 +58,7 @@ func TestCrash(t *testing.T) {
 		if err := d.Save(id, before); err != nil {
 			t.Fatal(err)
 		}
-		d.step = func(name string) error {
+		d.stepHook = func(name string) error {
 			if name == step {
 				return errCrash
 			}

@@ -16,9 +16,9 @@ import (
 // ErrUnknown means that the resolver has no token for the account.
 var ErrUnknown = errors.New("account unknown")
 
-// issued decodes a token and returns its subject, which is the account's public key, and the time at which it was
+// decodeSubjectAndTime decodes a token and returns its subject, which is the account's public key, and the time at which it was
 // signed, in Unix seconds. Errors come from the JWT library.
-func issued(token string) (id string, at int64, err error) {
+func decodeSubjectAndTime(token string) (id string, at int64, err error) {
 	c, err := Decode(token)
 	if err != nil {
 		return "", 0, err
@@ -30,7 +30,7 @@ func issued(token string) (id string, at int64, err error) {
 // library's validation cannot handle. Because tokens come from the network, a panic in that library is returned as an
 // error.
 func Decode(token string) (c *jwt.AccountClaims, err error) {
-	defer Guard(&err)
+	defer RecoverPanic(&err)
 	if c, err = jwt.DecodeAccountClaims(token); err != nil {
 		return nil, err
 	}
@@ -50,8 +50,8 @@ func Decode(token string) (c *jwt.AccountClaims, err error) {
 	return c, nil
 }
 
-// Guard turns a panic of the JWT library into an error. Call it with defer.
-func Guard(err *error) {
+// RecoverPanic turns a panic of the JWT library into an error. Call it with defer.
+func RecoverPanic(err *error) {
 	if r := recover(); r != nil {
 		*err = fmt.Errorf("malformed jwt: %v", r)
 	}

@@ -44,9 +44,9 @@ func (u *URL) SetTLS(tls *tls.Config) {
 	}
 }
 
-// Reachable checks the web server by requesting the base URL without an account key. It returns an error unless that
+// CheckReachable checks the web server by requesting the base URL without an account key. It returns an error unless that
 // request succeeds.
-func (u *URL) Reachable() error {
+func (u *URL) CheckReachable() error {
 	_, err := u.get("")
 	return err
 }

@@ -10,7 +10,7 @@ import (
 // write replaces a token's file so that a crash at any point leaves the old file or the new one: it writes and
 // syncs a temporary file, renames it, and syncs the directory.
 func (d *Dir) write(id, token string) (err error) {
-	f, err := os.CreateTemp(d.set.Dir, tempPrefix)
+	f, err := os.CreateTemp(d.settings.Dir, tempPrefix)
 	if err != nil {
 		return fmt.Errorf("jwt directory: %w", err)
 	}
@@ -20,14 +20,14 @@ func (d *Dir) write(id, token string) (err error) {
 			err = fmt.Errorf("jwt directory: %w", errors.Join(err, f.Close(), os.Remove(name)))
 		}
 	}()
-	if err := d.step("created"); err != nil {
+	if err := d.stepHook("created"); err != nil {
 		return err
 	}
 	half := len(token) / 2
 	if _, err := f.WriteString(token[:half]); err != nil {
 		return err
 	}
-	if err := d.step("half written"); err != nil {
+	if err := d.stepHook("half written"); err != nil {
 		return err
 	}
 	if _, err := f.WriteString(token[half:]); err != nil {
@@ -36,13 +36,13 @@ func (d *Dir) write(id, token string) (err error) {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	if err := d.step("written"); err != nil {
+	if err := d.stepHook("written"); err != nil {
 		return err
 	}
 	if err := os.Rename(name, d.path(id)); err != nil {
 		return err
 	}
-	if err := d.step("renamed"); err != nil {
+	if err := d.stepHook("renamed"); err != nil {
 		return err
 	}
 	return errors.Join(f.Close(), d.syncDir())
@@ -53,7 +53,7 @@ var errCrash = errors.New("crash")
 
 // syncDir makes the changes to a directory's entries durable.
 func (d *Dir) syncDir() error {
-	f, err := os.Open(filepath.Clean(d.set.Dir))
+	f, err := os.Open(filepath.Clean(d.settings.Dir))
 	if err != nil {
 		return fmt.Errorf("jwt directory: %w", err)
 	}

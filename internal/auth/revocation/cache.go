@@ -69,7 +69,7 @@ func newCache(log logging.Logger) *cache {
 
 // get returns the cached response for a certificate regardless of its age, or nil if there is none. It verifies the
 // response in the same way as a newly fetched response. [V-5]
-func (c *cache) get(about issued) *response {
+func (c *cache) get(about certWithIssuer) *response {
 	c.mu.Lock()
 	e, ok := c.entries[fingerprintOf(about.cert)]
 	c.mu.Unlock()

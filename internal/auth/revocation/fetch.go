@@ -57,7 +57,7 @@ func responders(list []string) (urls []string) {
 
 // query is a request for the status of one certificate.
 type query struct {
-	issued
+	certWithIssuer
 	urls    []string      // responder URLs; never empty
 	timeout time.Duration // total for all responders
 }
@@ -85,7 +85,7 @@ func (m *Manager) fetch(q query) (*response, error) {
 		var shareUsed <-chan time.Time
 		if started < len(q.urls) {
 			responder := q.urls[started]
-			requests.Go("request", func() { outcomes <- m.ask(ctx, responder, request, q.issued) })
+			requests.Go("request", func() { outcomes <- m.queryResponder(ctx, responder, request, q.certWithIssuer) })
 			started++
 			shareUsed = time.After(q.timeout / time.Duration(len(q.urls)))
 		}
@@ -105,9 +105,9 @@ func (m *Manager) fetch(q query) (*response, error) {
 	return nil, err
 }
 
-// ask sends a request to one responder and verifies the response. It tries GET first, which HTTP caches can serve,
+// queryResponder sends a request to one responder and verifies the response. It tries GET first, which HTTP caches can serve,
 // and falls back to POST if the responder does not understand the GET request. [RFC 6960 A.1]
-func (m *Manager) ask(ctx context.Context, responder string, request []byte, c issued) outcome {
+func (m *Manager) queryResponder(ctx context.Context, responder string, request []byte, c certWithIssuer) outcome {
 	encoded := url.QueryEscape(base64.StdEncoding.EncodeToString(request))
 	status, body, err := m.exchange(ctx, http.MethodGet, strings.TrimSuffix(responder, "/")+"/"+encoded, nil)
 	if status/100 == 4 && status != http.StatusTooManyRequests || status == http.StatusNotImplemented ||

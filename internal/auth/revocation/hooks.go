@@ -10,11 +10,11 @@ import (
 
 // hooks implements the OCSP callbacks that are installed in one TLS configuration.
 type hooks struct {
-	manager *Manager
-	plan    *Plan
-	plain   *tls.Config
-	kind    string
-	peers   *peerPolicy // nil without ocsp_peer
+	manager  *Manager
+	plan     *Plan
+	original *tls.Config
+	kind     string
+	peers    *peerPolicy // nil without ocsp_peer
 	// link is set for routes and gateways that use stapling: the peer's staple is checked, and this server also
 	// staples when it dials.
 	link    bool
@@ -25,17 +25,17 @@ type hooks struct {
 // connection uses the configuration directly. An accepted connection gets a separate configuration from
 // GetConfigForClient.
 func (h *hooks) config() *tls.Config {
-	cfg := h.verifying(h.plain, errServerNotValid)
-	cfg.GetConfigForClient = h.accept
+	cfg := h.withVerification(h.original, errServerNotValid)
+	cfg.GetConfigForClient = h.configForClient
 	if h.link && cfg.GetClientCertificate == nil {
 		cfg.GetClientCertificate = h.clientCertificate
 	}
 	return cfg
 }
 
-// accept returns the configuration of one accepted connection, with the current staples.
-func (h *hooks) accept(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-	base := h.plain
+// configForClient returns the configuration of one accepted connection, with the current staples.
+func (h *hooks) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	base := h.original
 	// A program that embeds the server may have set its own callback.
 	if get := base.GetConfigForClient; get != nil {
 		own, err := get(hello)
@@ -46,8 +46,8 @@ func (h *hooks) accept(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			base = own
 		}
 	}
-	cfg := h.verifying(base, errClientNotValid)
-	cfg.Certificates = h.stapled(cfg.Certificates)
+	cfg := h.withVerification(base, errClientNotValid)
+	cfg.Certificates = h.withStaples(cfg.Certificates)
 	if h.peers == nil {
 		return cfg, nil
 	}
@@ -56,9 +56,9 @@ func (h *hooks) accept(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	return cfg, hello.Conn.SetDeadline(time.Now().Add(h.timeout + h.peers.timeout))
 }
 
-// verifying returns a copy of base that applies the OCSP checks to the peer, after the VerifyConnection callback of
+// withVerification returns a copy of base that applies the OCSP checks to the peer, after the VerifyConnection callback of
 // base has passed.
-func (h *hooks) verifying(base *tls.Config, refusal error) *tls.Config {
+func (h *hooks) withVerification(base *tls.Config, refusal error) *tls.Config {
 	cfg := base.Clone()
 	if h.link {
 		// Disable session resumption, because a resumed session carries no new staple.
@@ -86,7 +86,7 @@ func (h *hooks) verifying(base *tls.Config, refusal error) *tls.Config {
 // clientCertificate selects a client certificate in the same way as crypto/tls, and attaches its staple. TLS 1.3
 // allows clients to staple too, and nats-server requires that of routes and gateways.
 func (h *hooks) clientCertificate(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
-	for _, c := range h.stapled(h.plain.Certificates) {
+	for _, c := range h.withStaples(h.original.Certificates) {
 		if request.SupportsCertificate(&c) == nil {
 			return &c, nil
 		}
@@ -94,8 +94,8 @@ func (h *hooks) clientCertificate(request *tls.CertificateRequestInfo) (*tls.Cer
 	return new(tls.Certificate), nil
 }
 
-// stapled returns copies of certificates with their current staples.
-func (h *hooks) stapled(certs []tls.Certificate) []tls.Certificate {
+// withStaples returns copies of certificates with their current staples.
+func (h *hooks) withStaples(certs []tls.Certificate) []tls.Certificate {
 	certs = slices.Clone(certs)
 	for i, c := range certs {
 		if len(c.Certificate) == 0 {

@@ -39,27 +39,27 @@ func (m *Manager) verifyStaple(kind string, s tls.ConnectionState) error {
 
 // peerCertificate returns the peer's certificate and its issuer. It reports false if there is no verified issuer,
 // which happens with the `insecure` option or if the certificate is itself a trust anchor.
-func peerCertificate(s tls.ConnectionState) (issued, bool) {
+func peerCertificate(s tls.ConnectionState) (certWithIssuer, bool) {
 	for _, chain := range s.VerifiedChains {
 		if len(chain) > 1 {
-			return issued{chain[0], chain[1]}, true
+			return certWithIssuer{chain[0], chain[1]}, true
 		}
 	}
-	return issued{}, false
+	return certWithIssuer{}, false
 }
 
 // isRevoked reports whether a certificate is known to be revoked. It waits only briefly,
 // since the peer's TLS timeout is running.
-func (m *Manager) isRevoked(c issued) bool {
+func (m *Manager) isRevoked(c certWithIssuer) bool {
 	urls := m.plan.Load().responders(c.cert)
 	if len(urls) == 0 {
 		return false
 	}
-	l := m.lookUp(query{c, urls, 2 * shortWait}, window{skew: stapleWindow.skew, ttl: maxRenewal})
+	l := m.lookUp(query{c, urls, 2 * shortWait}, validityWindow{skew: stapleWindow.skew, ttl: maxRenewal})
 	if r, err := l.wait(true); err == nil && r.current(stapleWindow) {
 		return r.revoked()
 	}
-	return m.peers.get(c).revoked()
+	return m.peerCache.get(c).revoked()
 }
 
 // CheckStapled returns an error if the peer of a route or gateway should have sent an OCSP staple and did not. The

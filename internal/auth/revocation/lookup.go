@@ -31,7 +31,7 @@ type flight struct {
 
 // lookup is the search for one certificate's status. The result comes from the cache or from a request in flight.
 type lookup struct {
-	issued
+	certWithIssuer
 	cached  *response
 	flight  *flight // nil if cached is the result
 	started time.Time
@@ -39,8 +39,8 @@ type lookup struct {
 
 // lookUp starts looking up a certificate's status. It does not wait for the result, so that the statuses of all
 // certificates in a chain can be requested concurrently.
-func (m *Manager) lookUp(q query, w window) *lookup {
-	l := &lookup{issued: q.issued, cached: m.peers.get(q.issued), started: time.Now()}
+func (m *Manager) lookUp(q query, w validityWindow) *lookup {
+	l := &lookup{certWithIssuer: q.certWithIssuer, cached: m.peerCache.get(q.certWithIssuer), started: time.Now()}
 	if l.cached.fresh(w) {
 		m.hits.Add(1)
 		return l
@@ -54,15 +54,15 @@ func (m *Manager) lookUp(q query, w window) *lookup {
 		l.flight, m.flights[key] = f, f
 		m.deps.Goroutines.Go("ocsp request", func() {
 			f.outcome = m.refresh(q, w)
-			m.finish(key, f)
+			m.finishFlight(key, f)
 		})
 	}
 	return l
 }
 
 // refresh requests a certificate's status from the responders and caches the response.
-func (m *Manager) refresh(q query, w window) outcome {
-	known := m.peers.get(q.issued)
+func (m *Manager) refresh(q query, w validityWindow) outcome {
+	known := m.peerCache.get(q.certWithIssuer)
 	// Another request may have completed since the caller checked the cache.
 	if known.fresh(w) {
 		return outcome{response: known}
@@ -72,13 +72,13 @@ func (m *Manager) refresh(q query, w window) outcome {
 		return outcome{err: err}
 	}
 	if r = newest(known, r); r.current(w) || r.revoked() {
-		m.peers.put(q.cert, r)
+		m.peerCache.put(q.cert, r)
 	}
 	return outcome{response: r}
 }
 
-// finish wakes the handshakes that wait for a request.
-func (m *Manager) finish(key flightKey, f *flight) {
+// finishFlight wakes the handshakes that wait for a request.
+func (m *Manager) finishFlight(key flightKey, f *flight) {
 	m.mu.Lock()
 	delete(m.flights, key)
 	delete(m.timedOut, key.cert)

@@ -32,13 +32,13 @@ type Deps struct {
 // concurrently.
 type Manager struct {
 	// Immutable after construction.
-	deps   Deps
-	ctx    context.Context // canceled by Stop
-	cancel context.CancelFunc
-	client *http.Client
-	peers  *cache        // responses about the certificates of peers
-	own    *cache        // own staples, used at startup if the responder is down
-	wake   chan struct{} // notifies run of a new plan
+	deps        Deps
+	ctx         context.Context // canceled by Stop
+	cancel      context.CancelFunc
+	client      *http.Client
+	peerCache   *cache        // responses about the certificates of peers
+	stapleCache *cache        // own staples, used at startup if the responder is down
+	wake        chan struct{} // notifies run of a new plan
 
 	plan         atomic.Pointer[Plan]
 	running      sync.Once
@@ -54,7 +54,7 @@ type Manager struct {
 // o. The Manager opens no file or connection until Start is called.
 func New(deps Deps, o *conf.Options) (*Manager, error) {
 	m := &Manager{
-		deps: deps, client: newClient(), peers: newCache(deps.Log), own: newCache(deps.Log), wake: make(chan struct{}, 1),
+		deps: deps, client: newClient(), peerCache: newCache(deps.Log), stapleCache: newCache(deps.Log), wake: make(chan struct{}, 1),
 		flights: make(map[flightKey]*flight), timedOut: make(map[fingerprint]bool),
 	}
 	m.plan.Store(new(Plan))
@@ -70,7 +70,7 @@ func New(deps Deps, o *conf.Options) (*Manager, error) {
 // Start loads the caches and fetches the initial staples. It must have returned before the server opens a listener.
 func (m *Manager) Start() error {
 	p := m.plan.Load()
-	m.own.configure(p.ownCache)
+	m.stapleCache.configure(p.ownCache)
 	if err := m.fetchStaples(p, new(Plan)); err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func (m *Manager) fetchStaples(p, old *Plan) error {
 		}
 		switch {
 		case err == nil:
-		case p.endsOnRevocation(), p.required && !errors.Is(err, ErrRevoked):
+		case p.stopsOnRevocation(), p.required && !errors.Is(err, ErrRevoked):
 			return err
 		default:
 			m.deps.Log.Errorf("%v", err)
@@ -108,8 +108,8 @@ func (m *Manager) fetchStaples(p, old *Plan) error {
 // Apply makes a plan the current one.
 func (m *Manager) Apply(p *Plan) {
 	m.plan.Store(p)
-	m.peers.configure(p.peerCache)
-	m.own.configure(p.ownCache)
+	m.peerCache.configure(p.peerCache)
+	m.stapleCache.configure(p.ownCache)
 	for _, w := range p.warnings {
 		m.deps.Log.Warnf("%v", w)
 	}
@@ -118,14 +118,14 @@ func (m *Manager) Apply(p *Plan) {
 			m.deps.Log.Noticef("OCSP Stapling enabled for %s connections", kind)
 		}
 	}
-	if p.peers {
+	if p.checksPeers {
 		cacheType := conf.OCSPCacheLocal
 		if p.peerCache.off {
 			cacheType = conf.OCSPCacheNone
 		}
 		m.deps.Log.Noticef("OCSP peer cache online, type [%s]", cacheType)
 	}
-	if p.peers || len(p.staples) > 0 {
+	if p.checksPeers || len(p.staples) > 0 {
 		m.running.Do(func() { m.deps.Goroutines.Go("ocsp", m.run) })
 	}
 	select {
@@ -140,9 +140,9 @@ func (m *Manager) run() {
 	for {
 		p := m.plan.Load()
 		m.renewDue(p)
-		m.own.save()
+		m.stapleCache.save()
 		if time.Since(saved) >= p.saveInterval {
-			m.peers.save()
+			m.peerCache.save()
 			saved = time.Now()
 		}
 		wait := p.saveInterval - time.Since(saved)
@@ -153,7 +153,7 @@ func (m *Manager) run() {
 		case <-time.After(wait):
 		case <-m.wake:
 		case <-m.ctx.Done():
-			m.peers.save()
+			m.peerCache.save()
 			return
 		}
 	}
@@ -170,7 +170,7 @@ func (m *Manager) renewDue(p *Plan) {
 		// There is nothing to report if the renewal succeeded, the Manager was stopped, or a reload has replaced the
 		// staple.
 		case err == nil, m.ctx.Err() != nil, now.staples[key] != s:
-		case errors.Is(err, ErrRevoked) && now.endsOnRevocation():
+		case errors.Is(err, ErrRevoked) && now.stopsOnRevocation():
 			m.deps.Revoked(err)
 		default:
 			m.deps.Log.Errorf("%v", err)
@@ -189,9 +189,9 @@ type CacheStats struct {
 
 // CacheStats returns the counters of the peer cache, and reports whether that cache is in use.
 func (m *Manager) CacheStats() (CacheStats, bool) {
-	if p := m.plan.Load(); !p.peers || p.peerCache.off {
+	if p := m.plan.Load(); !p.checksPeers || p.peerCache.off {
 		return CacheStats{}, false
 	}
-	n := m.peers.count()
+	n := m.peerCache.count()
 	return CacheStats{m.hits.Load(), m.misses.Load(), n[ocsp.Good], n[ocsp.Revoked], n[ocsp.Unknown]}, true
 }

@@ -31,7 +31,7 @@ const (
 type peerPolicy struct {
 	conf.OCSPPeer
 	timeout time.Duration
-	window  window
+	window  validityWindow
 }
 
 // newPeerPolicy returns the policy for a tls block, or nil if the block does not enable OCSP checks of peers.
@@ -42,7 +42,7 @@ func newPeerPolicy(block *conf.TLS) *peerPolicy {
 	o := *block.OCSPPeer
 	return &peerPolicy{
 		OCSPPeer: o, timeout: cmp.Or(seconds(o.Timeout), seconds(conf.DefaultOCSPTimeout)),
-		window: window{skew: seconds(o.ClockSkew), ttl: cmp.Or(seconds(o.TTLUnsetNextUpdate), seconds(conf.DefaultOCSPTTL))},
+		window: validityWindow{skew: seconds(o.ClockSkew), ttl: cmp.Or(seconds(o.TTLUnsetNextUpdate), seconds(conf.DefaultOCSPTTL))},
 	}
 }
 
@@ -70,7 +70,7 @@ func (m *Manager) verifyPeer(p *peerPolicy, kind string, s tls.ConnectionState, 
 			if l := lookups[key]; l != nil {
 				// Chains can share certificates. Delete the lookup so that each certificate is reported only once.
 				delete(lookups, key)
-				reason := m.judge(p, l)
+				reason := m.checkStatus(p, l)
 				bad[key] = reason != ""
 				if bad[key] && !p.WarnOnly {
 					m.deps.Invalid(peer, cert, reason)
@@ -97,16 +97,16 @@ func (m *Manager) lookUpChains(p *peerPolicy, chains [][]*x509.Certificate) map[
 	for _, chain := range chains {
 		for i, cert := range chain[:len(chain)-1] {
 			if key, urls := fingerprintOf(cert), responders(cert.OCSPServer); len(urls) > 0 && lookups[key] == nil {
-				lookups[key] = m.lookUp(query{issued{cert, chain[i+1]}, urls, p.timeout}, p.window)
+				lookups[key] = m.lookUp(query{certWithIssuer{cert, chain[i+1]}, urls, p.timeout}, p.window)
 			}
 		}
 	}
 	return lookups
 }
 
-// judge waits for a certificate's status and applies the policy p. If the certificate is not acceptable, judge logs
+// checkStatus waits for a certificate's status and applies the policy p. If the certificate is not acceptable, judge logs
 // and returns the reason. Otherwise it returns "". [V-3]
-func (m *Manager) judge(p *peerPolicy, l *lookup) (reason string) {
+func (m *Manager) checkStatus(p *peerPolicy, l *lookup) (reason string) {
 	log, name := m.deps.Log, subject(l.cert)
 	r, err := l.wait(p.AllowWhenCAUnreachable || p.WarnOnly)
 	switch {
@@ -117,7 +117,7 @@ func (m *Manager) judge(p *peerPolicy, l *lookup) (reason string) {
 		if !p.AllowWhenCAUnreachable || m.ctx.Err() != nil {
 			return reasonFetch
 		}
-		if r = m.peers.get(l.issued); !r.revoked() {
+		if r = m.peerCache.get(l.certWithIssuer); !r.revoked() {
 			log.Warnf("Failed to obtain OCSP CA response for [%s] but AllowWhenCAUnreachable set; no cached revocation so allowing", name)
 			return ""
 		}

@@ -31,12 +31,12 @@ type Plan struct {
 	stapling map[string]bool // the kinds of connection that use stapling
 	warnings []error
 
-	peers        bool // at least one tls block has ocsp_peer
+	checksPeers  bool // at least one tls block has ocsp_peer
 	peerCache    cacheSettings
 	ownCache     cacheSettings
 	saveInterval time.Duration
 
-	plain map[*tls.Config]*tls.Config // the original of each configuration that was replaced
+	originals map[*tls.Config]*tls.Config // the original of each configuration that was replaced
 }
 
 // endpoint is one tls block of the options.
@@ -63,7 +63,7 @@ func endpoints(o *conf.Options) []endpoint {
 		{"gateway", Gateway, &g.TLSConfig, g.TLSBlock, g.TLSTimeout, g.Port != 0},
 		{"leafnodes", Leafnode, &l.TLSConfig, l.TLSBlock, l.TLSTimeout, l.Port != 0},
 	}
-	g.Gateways, l.Remotes = copies(g.Gateways), copies(l.Remotes)
+	g.Gateways, l.Remotes = cloneAll(g.Gateways), cloneAll(l.Remotes)
 	for _, r := range g.Gateways {
 		// Skip the entry for this cluster itself, which is present if all clusters share one list of gateways.
 		if r.Name != g.Name {
@@ -76,7 +76,7 @@ func endpoints(o *conf.Options) []endpoint {
 	return slices.DeleteFunc(list, func(e endpoint) bool { return *e.config == nil })
 }
 
-func copies[T any](list []*T) []*T {
+func cloneAll[T any](list []*T) []*T {
 	list = slices.Clone(list)
 	for i, p := range list {
 		list[i] = new(*p)
@@ -89,7 +89,7 @@ func copies[T any](list []*T) []*T {
 // that a reload can still be refused afterwards.
 func (m *Manager) Prepare(o *conf.Options) (*Plan, error) {
 	old := m.plan.Load()
-	p := &Plan{staples: make(map[string]*staple), stapling: make(map[string]bool), plain: make(map[*tls.Config]*tls.Config)}
+	p := &Plan{staples: make(map[string]*staple), stapling: make(map[string]bool), originals: make(map[*tls.Config]*tls.Config)}
 	if c := o.OCSPConfig; c != nil {
 		p.mode, p.required, p.urls = c.Mode, true, responders(c.OverrideURLs)
 	}
@@ -97,7 +97,7 @@ func (m *Manager) Prepare(o *conf.Options) (*Plan, error) {
 	for _, e := range list {
 		// If o is a copy of the running options, its configuration already has OCSP callbacks. Start from the
 		// original.
-		if plain := old.plain[*e.config]; plain != nil {
+		if plain := old.originals[*e.config]; plain != nil {
 			*e.config = plain
 		}
 		if err := p.addStaples(e, old); err != nil {
@@ -106,22 +106,24 @@ func (m *Manager) Prepare(o *conf.Options) (*Plan, error) {
 	}
 	for _, e := range list {
 		h := &hooks{
-			manager: m, plan: p, plain: *e.config, kind: e.kind, peers: newPeerPolicy(e.block),
+			manager: m, plan: p, original: *e.config, kind: e.kind, peers: newPeerPolicy(e.block),
 			timeout: seconds(cmp.Or(e.timeout, conf.DefaultTLSTimeout)), link: e.isLink() && p.stapling[e.kind],
 		}
-		p.peers = p.peers || h.peers != nil
+		p.checksPeers = p.checksPeers || h.peers != nil
 		if h.peers != nil || e.staples && p.stapling[e.kind] {
 			*e.config = h.config()
-			p.plain[*e.config] = h.plain
+			p.originals[*e.config] = h.original
 		}
 	}
 	p.planCaches(o)
 	return p, nil
 }
 
-// Plain returns the original TLS configuration, without OCSP callbacks, that the current plan replaced with cfg. If
+// OriginalConfig returns the original TLS configuration, without OCSP callbacks, that the current plan replaced with cfg. If
 // cfg is not such a replacement, Plain returns cfg.
-func (m *Manager) Plain(cfg *tls.Config) *tls.Config { return cmp.Or(m.plan.Load().plain[cfg], cfg) }
+func (m *Manager) OriginalConfig(cfg *tls.Config) *tls.Config {
+	return cmp.Or(m.plan.Load().originals[cfg], cfg)
+}
 
 // addStaples adds a staple to the plan for each certificate of a tls block that needs one. [V-10]
 func (p *Plan) addStaples(e endpoint, old *Plan) error {
@@ -168,7 +170,7 @@ func (p *Plan) newStaple(leaf *x509.Certificate, chain [][]byte, cfg *tls.Config
 	if err != nil {
 		return nil, err
 	}
-	return &staple{query: query{issued{leaf, issuer}, urls, stapleTimeout}}, nil
+	return &staple{query: query{certWithIssuer{leaf, issuer}, urls, stapleTimeout}}, nil
 }
 
 // responders returns the URLs from which the status of a server's certificate is requested: the configured URLs, or
@@ -180,8 +182,8 @@ func (p *Plan) responders(cert *x509.Certificate) []string {
 	return responders(cert.OCSPServer)
 }
 
-// endsOnRevocation reports whether the server must not run with a revoked certificate. [V-11]
-func (p *Plan) endsOnRevocation() bool {
+// stopsOnRevocation reports whether the server must not run with a revoked certificate. [V-11]
+func (p *Plan) stopsOnRevocation() bool {
 	return p.mode == conf.OCSPModeAlways || p.mode == conf.OCSPModeMust
 }
 
@@ -190,7 +192,7 @@ func (p *Plan) endsOnRevocation() bool {
 func (p *Plan) planCaches(o *conf.Options) {
 	c := cmp.Or(o.OCSPCacheConfig, new(conf.OCSPResponseCacheConfig))
 	p.peerCache = cacheSettings{off: c.Type == conf.OCSPCacheNone, preserveRevoked: c.PreserveRevoked}
-	if p.peers && !p.peerCache.off {
+	if p.checksPeers && !p.peerCache.off {
 		p.peerCache.dir = cmp.Or(c.LocalStore, conf.DefaultOCSPCacheDir)
 	}
 	p.saveInterval = max(cmp.Or(seconds(c.SaveInterval), seconds(conf.DefaultOCSPSaveInterval)), time.Second)

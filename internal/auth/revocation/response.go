@@ -16,8 +16,8 @@ import (
 	"golang.org/x/crypto/ocsp"
 )
 
-// issued is a certificate together with its issuer. The pair identifies the certificate in an OCSP request.
-type issued struct{ cert, issuer *x509.Certificate }
+// certWithIssuer is a certificate together with its issuer. The pair identifies the certificate in an OCSP request.
+type certWithIssuer struct{ cert, issuer *x509.Certificate }
 
 // response is an OCSP response whose signature and subject have been verified.
 type response struct {
@@ -27,14 +27,14 @@ type response struct {
 	delegate               *x509.Certificate // the signer; nil if that is the issuer
 }
 
-// window holds the parameters that determine the period in which a response is valid.
-type window struct {
+// validityWindow holds the parameters that determine the period in which a response is valid.
+type validityWindow struct {
 	skew time.Duration // clock skew that is tolerated at both ends of the period
 	ttl  time.Duration // lifetime of a response without a next update
 }
 
 // verify parses an OCSP response about the certificate and checks everything except its validity period. [V-3]
-func (c issued) verify(raw []byte) (*response, error) {
+func (c certWithIssuer) verify(raw []byte) (*response, error) {
 	// Pass no issuer, and check the signature below. If x/crypto/ocsp were given the issuer, it would accept any
 	// certificate from that issuer as the signer, and would reject a response in which an intermediate CA includes
 	// its own certificate.
@@ -78,7 +78,7 @@ type responseIDs struct {
 
 // checkIssuerHashes checks that a response names the certificate's issuer. x/crypto/ocsp compares serial
 // numbers only, and one signing key may serve several authorities.
-func (c issued) checkIssuerHashes(parsed *ocsp.Response) error {
+func (c certWithIssuer) checkIssuerHashes(parsed *ocsp.Response) error {
 	der, err := ocsp.CreateRequest(c.cert, c.issuer, &ocsp.RequestOptions{Hash: parsed.IssuerHash})
 	if err != nil {
 		return err
@@ -106,7 +106,7 @@ func (c issued) checkIssuerHashes(parsed *ocsp.Response) error {
 
 // expires returns the time at which the response or its signer's certificate expires, whichever is earlier. It makes
 // no allowance for clock skew.
-func (r *response) expires(w window) time.Time {
+func (r *response) expires(w validityWindow) time.Time {
 	end := r.nextUpdate
 	if end.IsZero() {
 		end = r.thisUpdate.Add(w.ttl)
@@ -118,7 +118,7 @@ func (r *response) expires(w window) time.Time {
 }
 
 // current reports whether the response and its signer are valid now. [V-3]
-func (r *response) current(w window) bool {
+func (r *response) current(w validityWindow) bool {
 	now := time.Now()
 	latest := now.Add(w.skew)
 	if latest.Before(r.thisUpdate) || r.delegate != nil && latest.Before(r.delegate.NotBefore) {
@@ -129,7 +129,7 @@ func (r *response) current(w window) bool {
 
 // fresh reports whether a stored response can be used without a new request. Unlike current, it does not extend the
 // expiry time by the tolerated clock skew, because that would delay learning of a revocation.
-func (r *response) fresh(w window) bool {
+func (r *response) fresh(w validityWindow) bool {
 	return r != nil && r.current(w) && time.Now().Before(r.expires(w))
 }
 

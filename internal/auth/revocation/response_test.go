@@ -28,7 +28,7 @@ func FuzzVerify(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	c := issued{&x509.Certificate{SerialNumber: big.NewInt(2)}, issuer}
+	c := certWithIssuer{&x509.Certificate{SerialNumber: big.NewInt(2)}, issuer}
 	for _, enclosed := range []*x509.Certificate{nil, issuer} {
 		seed, err := ocsp.CreateResponse(issuer, issuer, ocsp.Response{Status: ocsp.Revoked, SerialNumber: big.NewInt(2), Certificate: enclosed}, key)
 		if r, verifyErr := c.verify(seed); err != nil || !r.revoked() {

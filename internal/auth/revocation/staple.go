@@ -25,7 +25,7 @@ const (
 )
 
 // stapleWindow determines the validity period of staples, both this server's and those of its peers.
-var stapleWindow = window{skew: 30 * time.Second, ttl: 48 * time.Hour}
+var stapleWindow = validityWindow{skew: 30 * time.Second, ttl: 48 * time.Hour}
 
 // ErrRevoked is wrapped by the error that reports the server's own certificate as revoked.
 var ErrRevoked = errors.New("revoked")
@@ -95,7 +95,7 @@ func (m *Manager) renew(s *staple) error {
 	q, name := s.query, subject(s.query.cert)
 	r, err := m.fetch(q)
 	if errors.Is(err, errUnreachable) && s.latest() == nil {
-		if saved := m.own.get(q.issued); saved.fresh(stapleWindow) {
+		if saved := m.stapleCache.get(q.certWithIssuer); saved.fresh(stapleWindow) {
 			m.deps.Log.Warnf("Using the saved OCSP status for certificate [%s]: %v", name, err)
 			r, err = saved, nil
 		}
@@ -113,7 +113,7 @@ func (m *Manager) renew(s *staple) error {
 		return fmt.Errorf("bad OCSP status update for certificate [%s]: %w", name, err)
 	}
 	wait := s.update(r)
-	m.own.put(q.cert, r)
+	m.stapleCache.put(q.cert, r)
 	if r.revoked() {
 		return s.revokedError()
 	}

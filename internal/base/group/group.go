@@ -63,14 +63,14 @@ func (g *Group) done(count *int) {
 
 // Wait blocks until no goroutine of the group is running, including goroutines that are started during the wait.
 func (g *Group) Wait() {
-	for members := g.present(); members != nil; members = g.present() {
+	for members := g.currentGroup(); members != nil; members = g.currentGroup() {
 		// The goroutines always return nil.
 		_ = members.Wait()
 	}
 }
 
-// present returns the errgroup of the running goroutines, nil if there are none.
-func (g *Group) present() *errgroup.Group {
+// currentGroup returns the errgroup of the running goroutines, nil if there are none.
+func (g *Group) currentGroup() *errgroup.Group {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.running == 0 {

@@ -10,13 +10,13 @@ import (
 	"unicode"
 )
 
-// HostPort splits an address of the form "host:port", "[v6]:port" or ":port". If defaultPort is not negative, a host
+// SplitHostPort splits an address of the form "host:port", "[v6]:port" or ":port". If defaultPort is not negative, a host
 // without a port is accepted too. The returned host has no brackets and may be empty. The port must be between -1,
 // which means any port, and 65535.
-func HostPort(addr string, defaultPort int) (host string, port int, err error) {
+func SplitHostPort(addr string, defaultPort int) (host string, port int, err error) {
 	addr = strings.TrimSpace(addr)
 	if defaultPort >= 0 {
-		if bare, ok := bareHost(addr); ok {
+		if bare, ok := parseBareHost(addr); ok {
 			return bare, defaultPort, nil
 		}
 	}
@@ -34,9 +34,9 @@ func HostPort(addr string, defaultPort int) (host string, port int, err error) {
 	return host, port, nil
 }
 
-// bareHost reports whether addr is a host without a port: a name, an IPv4 address, or an IPv6 address with or without
+// parseBareHost reports whether addr is a host without a port: a name, an IPv4 address, or an IPv6 address with or without
 // brackets. It returns the host without brackets.
-func bareHost(addr string) (string, bool) {
+func parseBareHost(addr string) (string, bool) {
 	if inner, ok := strings.CutPrefix(addr, "["); ok {
 		if inner, ok = strings.CutSuffix(inner, "]"); ok {
 			addr = inner
@@ -51,13 +51,13 @@ func bareHost(addr string) (string, bool) {
 	return addr, err == nil
 }
 
-// Join returns "host:port", with brackets around an IPv6 host.
-func Join(host string, port int) string {
+// JoinHostPort returns "host:port", with brackets around an IPv6 host.
+func JoinHostPort(host string, port int) string {
 	return net.JoinHostPort(host, strconv.Itoa(port))
 }
 
-// Wildcard reports whether a listener on host accepts connections on every address of the machine.
-func Wildcard(host string) bool {
+// IsWildcard reports whether a listener on host accepts connections on every address of the machine.
+func IsWildcard(host string) bool {
 	if host == "" {
 		return true
 	}
@@ -65,66 +65,66 @@ func Wildcard(host string) bool {
 	return err == nil && ip.IsUnspecified()
 }
 
-// NonLocal returns the hosts at which other machines can reach a listener on host. That is host itself, unless it is
+// ReachableHosts returns the hosts at which other machines can reach a listener on host. That is host itself, unless it is
 // a wildcard. For a wildcard it is all addresses of the machine that are neither loopback nor link-local, IPv4 first;
 // if there are none, the loopback addresses are returned instead. [P-27]
-func NonLocal(host string) []string {
-	if !Wildcard(host) {
+func ReachableHosts(host string) []string {
+	if !IsWildcard(host) {
 		return []string{host}
 	}
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {
 		return []string{host}
 	}
-	return pick(host, addrs, false)
+	return selectAddresses(host, addrs, false)
 }
 
-// HostName returns the name to verify in the TLS certificate of the server at host. That is host itself, unless host
+// TLSServerName returns the name to verify in the TLS certificate of the server at host. That is host itself, unless host
 // is an IP address, as it is for servers that were discovered through other servers. In that case it is the first DNS
 // name among the addresses in others, if there is one.
-func HostName(host string, others []string) string {
+func TLSServerName(host string, others []string) string {
 	if net.ParseIP(host) == nil {
 		return host
 	}
 	for _, o := range others {
-		if h, _, err := HostPort(o, 1); err == nil && net.ParseIP(h) == nil {
+		if h, _, err := SplitHostPort(o, 1); err == nil && net.ParseIP(h) == nil {
 			return h
 		}
 	}
 	return host
 }
 
-// Public returns the host and port at which other machines can reach a listener. That is the advertise address if one
+// PublicAddress returns the host and port at which other machines can reach a listener. That is the advertise address if one
 // is set. Otherwise it is the listener's own host or, for a wildcard host, the machine's first address.
-func Public(host, advertise string, port int) (string, int) {
+func PublicAddress(host, advertise string, port int) (string, int) {
 	if advertise != "" {
-		if h, p, err := HostPort(advertise, port); err == nil {
+		if h, p, err := SplitHostPort(advertise, port); err == nil {
 			return h, p
 		}
 	}
-	if list := NonLocal(host); len(list) > 0 {
+	if list := ReachableHosts(host); len(list) > 0 {
 		host = list[0]
 	}
 	return host, port
 }
 
-// AllLocal returns all addresses of the machine, including loopback addresses, if host is a wildcard. Otherwise it
+// AllHosts returns all addresses of the machine, including loopback addresses, if host is a wildcard. Otherwise it
 // returns just host. It is used for the ports file. [C-13]
-func AllLocal(host string) []string {
-	if !Wildcard(host) {
+func AllHosts(host string) []string {
+	if !IsWildcard(host) {
 		return []string{host}
 	}
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {
 		return []string{host}
 	}
-	return pick(host, addrs, true)
+	return selectAddresses(host, addrs, true)
 }
 
-// pick selects the usable addresses among the machine's addrs, or returns host if there are none. Loopback addresses
+// selectAddresses selects the usable addresses among the machine's addrs, or returns host if there are none. Loopback addresses
 // are included if loopback is set or there are no others. It returns both IPv4 and IPv6 addresses, because a Go
 // listener on either wildcard accepts both, and nats-server lists both.
-func pick(host string, addrs []net.Addr, loopback bool) []string {
+func selectAddresses(host string, addrs []net.Addr, loopback bool) []string {
 	var reachable, local []netip.Addr
 	for _, a := range addrs {
 		prefix, err := netip.ParsePrefix(a.String())

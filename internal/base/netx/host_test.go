@@ -13,7 +13,7 @@ func TestHostName(t *testing.T) {
 		{"a.example", []string{"b.example:1"}, "a.example"}, {"10.0.0.1", []string{"10.0.0.2:1", "b.example:1", "c.example"}, "b.example"},
 		{"10.0.0.1", []string{"10.0.0.2:1"}, "10.0.0.1"}, {"::1", []string{"[::2]:1", "c.example"}, "c.example"}, {"::1", nil, "::1"},
 	} {
-		if got := HostName(test.host, test.others); got != test.want {
+		if got := TLSServerName(test.host, test.others); got != test.want {
 			t.Errorf("%s among %v: %s, want %s", test.host, test.others, got, test.want)
 		}
 	}

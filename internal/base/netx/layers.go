@@ -5,17 +5,17 @@ import (
 	"net"
 )
 
-// layered is a connection on top of another one, as TLS and WebSocket
+// layeredConn is a connection on top of another one, as TLS and IsWebSocket
 // connections are.
-type layered interface{ NetConn() net.Conn }
+type layeredConn interface{ NetConn() net.Conn }
 
-// TLS returns the TLS connection among nc and the connections that nc wraps, and reports whether there is one.
-func TLS(nc net.Conn) (*tls.Conn, bool) {
+// FindTLSConn returns the TLS connection among nc and the connections that nc wraps, and reports whether there is one.
+func FindTLSConn(nc net.Conn) (*tls.Conn, bool) {
 	for {
 		switch c := nc.(type) {
 		case *tls.Conn:
 			return c, true
-		case layered:
+		case layeredConn:
 			nc = c.NetConn()
 		default:
 			return nil, false
@@ -23,13 +23,13 @@ func TLS(nc net.Conn) (*tls.Conn, bool) {
 	}
 }
 
-// WebSocket reports whether nc is a WebSocket connection or wraps one.
-func WebSocket(nc net.Conn) bool {
+// IsWebSocket reports whether nc is a IsWebSocket connection or wraps one.
+func IsWebSocket(nc net.Conn) bool {
 	for {
 		switch c := nc.(type) {
 		case interface{ WebSocket() }:
 			return true
-		case layered:
+		case layeredConn:
 			nc = c.NetConn()
 		default:
 			return false

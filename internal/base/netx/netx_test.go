@@ -35,9 +35,9 @@ func TestHostPort(t *testing.T) {
 		{"[::1", 4222, "", 0, true},
 		{"", 4222, "", 0, true},
 	} {
-		host, port, err := HostPort(c.addr, c.fallback)
+		host, port, err := SplitHostPort(c.addr, c.fallback)
 		if host != c.host || port != c.port || (err != nil) != c.bad {
-			t.Errorf("HostPort(%q, %d) = %q, %d, %v", c.addr, c.fallback, host, port, err)
+			t.Errorf("SplitHostPort(%q, %d) = %q, %d, %v", c.addr, c.fallback, host, port, err)
 		}
 	}
 }
@@ -47,11 +47,11 @@ func FuzzHostPort(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, addr string) {
-		host, port, err := HostPort(addr, -1)
+		host, port, err := SplitHostPort(addr, -1)
 		if err != nil {
 			return
 		}
-		again, samePort, err := HostPort(Join(host, port), -1)
+		again, samePort, err := SplitHostPort(JoinHostPort(host, port), -1)
 		if err != nil || again != host || samePort != port {
 			t.Errorf("%q: %q %d became %q %d, %v", addr, host, port, again, samePort, err)
 		}
@@ -60,7 +60,7 @@ func FuzzHostPort(f *testing.F) {
 
 func TestWildcard(t *testing.T) {
 	for host, want := range map[string]bool{"": true, "0.0.0.0": true, "::": true, "127.0.0.1": false, "localhost": false} {
-		if Wildcard(host) != want {
+		if IsWildcard(host) != want {
 			t.Errorf("Wildcard(%q) is not %v", host, want)
 		}
 	}
@@ -82,19 +82,19 @@ func prefixes(t *testing.T, list ...string) []net.Addr {
 
 func TestAddressesOfAWildcard(t *testing.T) { // [P-27] [C-13]
 	machine := prefixes(t, "127.0.0.1/8", "::1/128", "fd00::2/64", "fe80::1/64", "192.0.2.2/24")
-	if got, want := pick("0.0.0.0", machine, false), []string{"192.0.2.2", "fd00::2"}; !slices.Equal(got, want) {
+	if got, want := selectAddresses("0.0.0.0", machine, false), []string{"192.0.2.2", "fd00::2"}; !slices.Equal(got, want) {
 		t.Errorf("non-local: %q, want %q", got, want)
 	}
-	if got, want := pick("0.0.0.0", machine, true), []string{"192.0.2.2", "127.0.0.1", "fd00::2", "::1"}; !slices.Equal(got, want) {
+	if got, want := selectAddresses("0.0.0.0", machine, true), []string{"192.0.2.2", "127.0.0.1", "fd00::2", "::1"}; !slices.Equal(got, want) {
 		t.Errorf("all: %q, want %q", got, want)
 	}
-	if got, want := pick("::", machine[:2], false), []string{"127.0.0.1", "::1"}; !slices.Equal(got, want) {
+	if got, want := selectAddresses("::", machine[:2], false), []string{"127.0.0.1", "::1"}; !slices.Equal(got, want) {
 		t.Errorf("loopback only: %q, want %q", got, want)
 	}
-	if got := pick("::", nil, true); !slices.Equal(got, []string{"::"}) {
+	if got := selectAddresses("::", nil, true); !slices.Equal(got, []string{"::"}) {
 		t.Errorf("no addresses: %q", got)
 	}
-	for _, f := range []func(string) []string{NonLocal, AllLocal} {
+	for _, f := range []func(string) []string{ReachableHosts, AllHosts} {
 		if got := f("example.org"); !slices.Equal(got, []string{"example.org"}) {
 			t.Errorf("a named host became %q", got)
 		}
@@ -124,13 +124,13 @@ func tcpPair(t *testing.T) (a, b net.Conn) {
 	return a, b
 }
 
-func nonBlocking(t *testing.T, nc net.Conn) *NonBlocking {
+func nonBlocking(t *testing.T, nc net.Conn) *NonBlockingWriter {
 	t.Helper()
-	rc, ok := Raw(nc)
+	rc, ok := RawConn(nc)
 	if !ok {
 		t.Skip("no raw sockets on this system")
 	}
-	return NewNonBlocking(rc)
+	return NewNonBlockingWriter(rc)
 }
 
 func TestNonBlockingWrite(t *testing.T) {
@@ -199,7 +199,7 @@ func TestNonBlockingWriteAfterClose(t *testing.T) {
 	}
 }
 
-// framed is a connection that changes what is written, as WebSocket does.
+// framed is a connection that changes what is written, as IsWebSocket does.
 type framed struct{ *net.TCPConn }
 
 // peeked is a connection that changes only how it is read.
@@ -210,18 +210,18 @@ func (p peeked) WritesTo() net.Conn { return p.Conn }
 // A client that was listened to before it is served gets writes like others.
 func TestRawSeesThroughReaders(t *testing.T) {
 	a, b := tcpPair(t)
-	rc, ok := Raw(peeked{a})
+	rc, ok := RawConn(peeked{a})
 	if !ok {
 		t.Fatal("no descriptor")
 	}
-	if _, err := NewNonBlocking(rc).TryWrite([]byte("hello")); err != nil {
+	if _, err := NewNonBlockingWriter(rc).TryWrite([]byte("hello")); err != nil {
 		t.Fatal(err)
 	}
 	in := make([]byte, 5)
 	if _, err := io.ReadFull(b, in); err != nil || string(in) != "hello" {
 		t.Errorf("read %q, %v", in, err)
 	}
-	if _, ok := Raw(peeked{framed{a.(*net.TCPConn)}}); ok {
+	if _, ok := RawConn(peeked{framed{a.(*net.TCPConn)}}); ok {
 		t.Error("took what is below a reader for a socket")
 	}
 }
@@ -232,12 +232,12 @@ func TestRawRefusesWrappers(t *testing.T) {
 	if !ok {
 		t.Fatal("no TCP connection")
 	}
-	if _, ok := Raw(framed{tc}); ok {
+	if _, ok := RawConn(framed{tc}); ok {
 		t.Error("took a wrapper for a socket")
 	}
 	p, _ := net.Pipe()
 	defer p.Close()
-	if _, ok := Raw(p); ok {
+	if _, ok := RawConn(p); ok {
 		t.Error("took a pipe for a socket")
 	}
 }

@@ -7,19 +7,19 @@ import (
 	"syscall"
 )
 
-// readAhead is implemented by connection wrappers that affect only reads. Writes pass unchanged to the underlying
+// writeThroughConn is implemented by connection wrappers that affect only reads. Writes pass unchanged to the underlying
 // connection, which WritesTo returns.
-type readAhead interface{ WritesTo() net.Conn }
+type writeThroughConn interface{ WritesTo() net.Conn }
 
-// Raw returns the file descriptor of nc if nc writes directly to a TCP or Unix socket. It returns false for TLS,
-// compressed and WebSocket connections, which transform the bytes; for net.Pipe, which has no descriptor; and on
+// RawConn returns the file descriptor of nc if nc writes directly to a TCP or Unix socket. It returns false for TLS,
+// compressed and IsWebSocket connections, which transform the bytes; for net.Pipe, which has no descriptor; and on
 // systems for which this package has no non-blocking write. It checks the concrete type rather than for a SyscallConn
 // method, because a wrapper that embeds a *net.TCPConn has that method too.
-func Raw(nc net.Conn) (syscall.RawConn, bool) {
+func RawConn(nc net.Conn) (syscall.RawConn, bool) {
 	if !canWrite {
 		return nil, false
 	}
-	for c, ok := nc.(readAhead); ok; c, ok = nc.(readAhead) {
+	for c, ok := nc.(writeThroughConn); ok; c, ok = nc.(writeThroughConn) {
 		nc = c.WritesTo()
 	}
 	var sc syscall.Conn
@@ -41,21 +41,21 @@ type TryWriter interface {
 	TryWrite(buf []byte) (n int, err error)
 }
 
-// Try returns a TryWriter for nc: nc itself if it is one, or one for its socket. It returns nil if neither is
+// NewTryWriter returns a TryWriter for nc: nc itself if it is one, or one for its socket. It returns nil if neither is
 // possible.
-func Try(nc net.Conn) TryWriter {
+func NewTryWriter(nc net.Conn) TryWriter {
 	if w, ok := nc.(TryWriter); ok {
 		return w
 	}
-	if rc, ok := Raw(nc); ok {
-		return NewNonBlocking(rc)
+	if rc, ok := RawConn(nc); ok {
+		return NewNonBlockingWriter(rc)
 	}
 	return nil
 }
 
-// NonBlocking writes to a socket without blocking. The connection's owner must ensure that only one goroutine uses it
+// NonBlockingWriter writes to a socket without blocking. The connection's owner must ensure that only one goroutine uses it
 // at a time, and that nothing else writes to the connection meanwhile.
-type NonBlocking struct {
+type NonBlockingWriter struct {
 	rc  syscall.RawConn
 	try func(fd uintptr) // made once, so that a write allocates nothing
 
@@ -65,9 +65,9 @@ type NonBlocking struct {
 	err error
 }
 
-// NewNonBlocking returns a writer for a descriptor that RawConn has returned.
-func NewNonBlocking(rc syscall.RawConn) *NonBlocking {
-	w := &NonBlocking{rc: rc}
+// NewNonBlockingWriter returns a writer for a descriptor that RawConn has returned.
+func NewNonBlockingWriter(rc syscall.RawConn) *NonBlockingWriter {
+	w := &NonBlockingWriter{rc: rc}
 	w.try = func(fd uintptr) { w.n, w.err = write(fd, w.buf) }
 	return w
 }
@@ -77,7 +77,7 @@ func NewNonBlocking(rc syscall.RawConn) *NonBlocking {
 //
 // It uses RawConn.Control rather than RawConn.Write, because Write waits for other writers, and fails if a write
 // deadline from an earlier blocking write has passed.
-func (w *NonBlocking) TryWrite(buf []byte) (n int, err error) {
+func (w *NonBlockingWriter) TryWrite(buf []byte) (n int, err error) {
 	if len(buf) == 0 {
 		return 0, nil
 	}

@@ -22,20 +22,20 @@ func PeekTLS(nc net.Conn, limit time.Duration) (peeked net.Conn, isTLS bool, err
 		}
 		return nil, false, err
 	}
-	return &prefixed{nc, first}, first[0] == tlsRecord, nc.SetReadDeadline(time.Time{})
+	return &peekedConn{nc, first}, first[0] == tlsRecord, nc.SetReadDeadline(time.Time{})
 }
 
-// prefixed is a connection whose Read first returns bytes that were already read from the socket.
-type prefixed struct {
+// peekedConn is a connection whose Read first returns bytes that were already read from the socket.
+type peekedConn struct {
 	net.Conn
 	rest []byte
 }
 
 // WritesTo returns the socket itself, so that publishers can write to it without blocking.
-func (p *prefixed) WritesTo() net.Conn { return p.Conn }
+func (p *peekedConn) WritesTo() net.Conn { return p.Conn }
 
 // Read returns the peeked bytes first, and then reads from the socket.
-func (p *prefixed) Read(b []byte) (int, error) {
+func (p *peekedConn) Read(b []byte) (int, error) {
 	if len(p.rest) > 0 {
 		n := copy(b, p.rest)
 		p.rest = p.rest[n:]

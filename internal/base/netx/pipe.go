@@ -14,11 +14,11 @@ const pipeBytes = 64 << 10
 // Pipe returns the two ends of an in-memory connection. Unlike net.Pipe it is buffered, as sockets are, so one end
 // can send an error message and close while the other end is still writing.
 func Pipe() (a, b net.Conn) {
-	there, back := newStream(), newStream()
+	there, back := newPipeBuffer(), newPipeBuffer()
 	return &pipeEnd{in: back, out: there}, &pipeEnd{in: there, out: back}
 }
 
-type pipeEnd struct{ in, out *stream }
+type pipeEnd struct{ in, out *pipeBuffer }
 
 type pipeAddr struct{}
 
@@ -39,12 +39,12 @@ func (p *pipeEnd) Close() error {
 }
 
 func (p *pipeEnd) SetReadDeadline(t time.Time) error {
-	p.in.setDeadline(&p.in.readBy, t)
+	p.in.setDeadline(&p.in.readDeadline, t)
 	return nil
 }
 
 func (p *pipeEnd) SetWriteDeadline(t time.Time) error {
-	p.out.setDeadline(&p.out.writeBy, t)
+	p.out.setDeadline(&p.out.writeDeadline, t)
 	return nil
 }
 
@@ -53,14 +53,14 @@ func (p *pipeEnd) SetDeadline(t time.Time) error {
 	return p.SetWriteDeadline(t)
 }
 
-// stream is one direction of a pipe.
-type stream struct {
-	mu              sync.Mutex // guards the fields below
-	changed         *sync.Cond
-	buf             []byte
-	ended           bool // the writer has closed
-	gone            bool // the reader has closed
-	readBy, writeBy deadline
+// pipeBuffer is one direction of a pipe.
+type pipeBuffer struct {
+	mu                          sync.Mutex // guards the fields below
+	changed                     *sync.Cond
+	buf                         []byte
+	writerClosed                bool // the writer has closed
+	readerClosed                bool // the reader has closed
+	readDeadline, writeDeadline deadline
 }
 
 // deadline is the time limit of reads or writes.
@@ -71,13 +71,13 @@ type deadline struct {
 
 func (d *deadline) passed() bool { return !d.at.IsZero() && !time.Now().Before(d.at) }
 
-func newStream() *stream {
-	s := new(stream)
+func newPipeBuffer() *pipeBuffer {
+	s := new(pipeBuffer)
 	s.changed = sync.NewCond(&s.mu)
 	return s
 }
 
-func (s *stream) setDeadline(d *deadline, t time.Time) {
+func (s *pipeBuffer) setDeadline(d *deadline, t time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if d.timer != nil {
@@ -90,14 +90,14 @@ func (s *stream) setDeadline(d *deadline, t time.Time) {
 	s.changed.Broadcast()
 }
 
-func (s *stream) read(b []byte) (int, error) {
+func (s *pipeBuffer) read(b []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for {
 		switch {
-		case s.gone:
+		case s.readerClosed:
 			return 0, net.ErrClosed
-		case s.readBy.passed():
+		case s.readDeadline.passed():
 			return 0, os.ErrDeadlineExceeded
 		case len(b) == 0:
 			return 0, nil
@@ -106,23 +106,23 @@ func (s *stream) read(b []byte) (int, error) {
 			s.buf = s.buf[:copy(s.buf, s.buf[n:])]
 			s.changed.Broadcast()
 			return n, nil
-		case s.ended:
+		case s.writerClosed:
 			return 0, io.EOF
 		}
 		s.changed.Wait()
 	}
 }
 
-func (s *stream) write(b []byte) (written int, err error) {
+func (s *pipeBuffer) write(b []byte) (written int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for {
 		switch {
-		case s.ended:
+		case s.writerClosed:
 			return written, net.ErrClosed
-		case s.gone:
+		case s.readerClosed:
 			return written, io.ErrClosedPipe
-		case s.writeBy.passed():
+		case s.writeDeadline.passed():
 			return written, os.ErrDeadlineExceeded
 		}
 		if n := min(len(b), pipeBytes-len(s.buf)); n > 0 {
@@ -138,14 +138,14 @@ func (s *stream) write(b []byte) (written int, err error) {
 }
 
 // close closes the writing or the reading side.
-func (s *stream) close(writer bool) {
+func (s *pipeBuffer) close(writer bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	own := &s.readBy
+	own := &s.readDeadline
 	if writer {
-		s.ended, own = true, &s.writeBy
+		s.writerClosed, own = true, &s.writeDeadline
 	} else {
-		s.gone, s.buf = true, nil
+		s.readerClosed, s.buf = true, nil
 	}
 	if own.timer != nil {
 		own.timer.Stop()

@@ -114,7 +114,7 @@ func TestProxyConnResumes(t *testing.T) {
 	if _, err := io.WriteString(far, v2Header[:20]); err != nil {
 		t.Fatal(err)
 	}
-	if err := p.ReadHeader(20 * time.Millisecond); !errors.As(err, new(ProxyError)) || !errors.Is(err, os.ErrDeadlineExceeded) || p.Decided() {
+	if err := p.ReadHeader(20 * time.Millisecond); !errors.As(err, new(ProxyError)) || !errors.Is(err, os.ErrDeadlineExceeded) || p.HeaderDone() {
 		t.Fatalf("half a header: %v", err)
 	}
 	const rest = "PROXY UNKNOWN\r\n" // only the first header is one
@@ -129,7 +129,7 @@ func TestProxyConnResumes(t *testing.T) {
 	if got, err := io.ReadAll(peeked); string(got) != rest || err != nil || peeked.RemoteAddr().String() != "192.0.2.1:5000" {
 		t.Errorf("read %q from %v: %v", got, peeked.RemoteAddr(), err)
 	}
-	if canWrite && (Try(p) == nil || Try(peeked) == nil) {
+	if canWrite && (NewTryWriter(p) == nil || NewTryWriter(peeked) == nil) {
 		t.Error("publishers cannot write to the socket directly")
 	}
 }

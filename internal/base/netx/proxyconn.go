@@ -14,10 +14,10 @@ import (
 // returns the source address given in the header. [V-20]
 type ProxyConn struct {
 	net.Conn
-	trusted bool
-	source  atomic.Pointer[net.TCPAddr] // the header's source address; nil if there is none
-	decided atomic.Bool                 // the header has been read, or there is none
-	ahead   []byte                      // bytes read from the socket but not yet returned by Read
+	trusted    bool
+	source     atomic.Pointer[net.TCPAddr] // the header's source address; nil if there is none
+	headerDone atomic.Bool                 // the header has been read, or there is none
+	buffered   []byte                      // bytes read from the socket but not yet returned by Read
 }
 
 // ProxyError is the error for a header that is invalid, late, or from an untrusted address.
@@ -37,14 +37,14 @@ func NewProxyConn(nc net.Conn, trusted []netip.Prefix) *ProxyConn {
 	return &ProxyConn{Conn: nc, trusted: len(trusted) == 0 || slices.ContainsFunc(trusted, contains)}
 }
 
-// Decided reports whether the header has been read or is known to be absent, so that RemoteAddr will not change any
+// HeaderDone reports whether the header has been read or is known to be absent, so that RemoteAddr will not change any
 // more.
-func (p *ProxyConn) Decided() bool { return p.decided.Load() }
+func (p *ProxyConn) HeaderDone() bool { return p.headerDone.Load() }
 
 // ReadHeader waits up to limit until the PROXY header has arrived, or until the first bytes show that there is no
 // header.
 func (p *ProxyConn) ReadHeader(limit time.Duration) error {
-	if p.Decided() {
+	if p.HeaderDone() {
 		return nil
 	}
 	if err := p.SetReadDeadline(time.Now().Add(limit)); err != nil {
@@ -64,7 +64,7 @@ func (p *ProxyConn) ReadHeader(limit time.Duration) error {
 func (p *ProxyConn) readHeader() error {
 	const readSize = 256
 	for {
-		source, n, err := parseProxyHeader(p.ahead)
+		source, n, err := parseProxyHeader(p.buffered)
 		switch {
 		case err == nil && n > 0 && !p.trusted:
 			return ProxyError{errUntrustedProxy}
@@ -73,15 +73,15 @@ func (p *ProxyConn) readHeader() error {
 				p.source.Store(net.TCPAddrFromAddrPort(source))
 			}
 			p.consume(n)
-			p.decided.Store(true)
+			p.headerDone.Store(true)
 			return nil
 		case !errors.Is(err, errShortHeader):
 			return ProxyError{err}
 		}
-		have := len(p.ahead)
-		p.ahead = slices.Grow(p.ahead, readSize)
-		n, err = p.Conn.Read(p.ahead[have : have+readSize])
-		p.ahead = p.ahead[:have+n]
+		have := len(p.buffered)
+		p.buffered = slices.Grow(p.buffered, readSize)
+		n, err = p.Conn.Read(p.buffered[have : have+readSize])
+		p.buffered = p.buffered[:have+n]
 		if n == 0 && err != nil {
 			return err
 		}
@@ -90,22 +90,22 @@ func (p *ProxyConn) readHeader() error {
 
 // consume removes the first n bytes of p.buffered, and releases the buffer when it is empty.
 func (p *ProxyConn) consume(n int) {
-	if p.ahead = p.ahead[n:]; len(p.ahead) == 0 {
-		p.ahead = nil
+	if p.buffered = p.buffered[n:]; len(p.buffered) == 0 {
+		p.buffered = nil
 	}
 }
 
 // Read reads the data that follows the PROXY header.
 func (p *ProxyConn) Read(b []byte) (int, error) {
-	if !p.Decided() {
+	if !p.HeaderDone() {
 		if err := p.readHeader(); err != nil {
 			return 0, err
 		}
 	}
-	if len(p.ahead) == 0 {
+	if len(p.buffered) == 0 {
 		return p.Conn.Read(b)
 	}
-	n := copy(b, p.ahead)
+	n := copy(b, p.buffered)
 	p.consume(n)
 	return n, nil
 }

@@ -67,17 +67,17 @@ func parseProxyV1(b []byte) (source netip.AddrPort, n int, err error) {
 		return source, n, nil
 	}
 	if ok && len(words) == 5 {
-		from, fromOK := proxyAddress(words[0], words[1], words[3])
-		if _, toOK := proxyAddress(words[0], words[2], words[4]); fromOK && toOK {
+		from, fromOK := parseProxyAddress(words[0], words[1], words[3])
+		if _, toOK := parseProxyAddress(words[0], words[2], words[4]); fromOK && toOK {
 			return from, n, nil
 		}
 	}
 	return source, 0, fmt.Errorf("invalid version 1 header %q", b[:n])
 }
 
-// proxyAddress parses a host and port from a version 1 header, and reports whether they are valid for the address
+// parseProxyAddress parses a host and port from a version 1 header, and reports whether they are valid for the address
 // family, "TCP4" or "TCP6".
-func proxyAddress(family, host, port string) (netip.AddrPort, bool) {
+func parseProxyAddress(family, host, port string) (netip.AddrPort, bool) {
 	addr, hostErr := netip.ParseAddr(host)
 	number, portErr := strconv.ParseUint(port, 10, 16)
 	fits := family == "TCP4" && addr.Is4() || family == "TCP6" && addr.Is6() && addr.Zone() == ""

@@ -22,10 +22,10 @@ type Queue[T any] struct {
 	ready chan struct{}
 
 	// Guarded by mu.
-	mu     sync.Mutex
-	items  []T
-	told   bool // the consumer has been signalled for these items
-	closed bool
+	mu        sync.Mutex
+	items     []T
+	signalled bool // the consumer has been signalled for these items
+	closed    bool
 }
 
 // New returns an empty queue that holds at most limit values. A limit below 1
@@ -42,14 +42,14 @@ func (q *Queue[T]) Push(v T) bool { return q.add(v, true) }
 // with PopQuiet, or call Signal.
 func (q *Queue[T]) PushQuietly(v T) bool { return q.add(v, false) }
 
-func (q *Queue[T]) add(v T, tell bool) bool {
+func (q *Queue[T]) add(v T, signal bool) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed || len(q.items) >= q.limit {
 		return false
 	}
 	q.items = append(q.items, v)
-	if tell {
+	if signal {
 		q.signalLocked()
 	}
 	return true
@@ -67,10 +67,10 @@ func (q *Queue[T]) Signal() {
 // signalLocked wakes the consumer, at most once per batch, since the consumer pops all values together. Callers hold
 // q.mu and have checked q.closed, so it never sends on the closed channel.
 func (q *Queue[T]) signalLocked() {
-	if q.told {
+	if q.signalled {
 		return
 	}
-	q.told = true
+	q.signalled = true
 	select {
 	case q.ready <- struct{}{}:
 	default:
@@ -91,7 +91,7 @@ func (q *Queue[T]) PopAll(into []T) []T {
 
 func (q *Queue[T]) popLocked(into []T) []T {
 	items := q.items
-	q.items, q.told = into[:0], false
+	q.items, q.signalled = into[:0], false
 	return items
 }
 
@@ -101,7 +101,7 @@ func (q *Queue[T]) PopQuiet(into []T) (items []T, ok bool) {
 	clear(into)
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.told {
+	if q.signalled {
 		return into[:0], false
 	}
 	return q.popLocked(into), true

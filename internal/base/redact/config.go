@@ -7,9 +7,9 @@ import (
 	"sync"
 )
 
-// SecretName reports whether an option, variable or JSON key with this name may have a secret value. It errs on the
+// IsSecretName reports whether an option, variable or JSON key with this name may have a secret value. It errs on the
 // safe side: for example, it is also true for the name of a public key, which looks like the name of a private key.
-func SecretName(name string) bool {
+func IsSecretName(name string) bool {
 	name = strings.ToLower(name)
 	for _, part := range []string{"pass", "pwd", "secret", "sentinel"} {
 		if strings.Contains(name, part) {
@@ -24,9 +24,9 @@ func SecretName(name string) bool {
 	return name == "ek" || name == "headers"
 }
 
-// VariableName reports whether a word that follows a $ looks like the name of an environment variable. Any other word
+// IsVariableName reports whether a word that follows a $ looks like the name of an environment variable. Any other word
 // may be part of an unquoted password that begins with $.
-func VariableName(word string) bool {
+func IsVariableName(word string) bool {
 	return strings.Trim(word, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") == ""
 }
 
@@ -56,7 +56,7 @@ func Config(text string, more ...string) string {
 	// even through other variables.
 	for _, m := range slices.Backward(secretCandidates(text)) {
 		key := text[m.key:m.keyEnd]
-		secret := SecretName(key) || names[key]
+		secret := IsSecretName(key) || names[key]
 		if !secret && key != "users" {
 			continue
 		}
@@ -68,7 +68,7 @@ func Config(text string, more ...string) string {
 		for _, v := range variablePattern().FindAllStringSubmatch(value, -1) {
 			names[v[1]] = true
 		}
-		if name, ok := strings.CutPrefix(strings.TrimSpace(value), "$"); !ok || !VariableName(name) {
+		if name, ok := strings.CutPrefix(strings.TrimSpace(value), "$"); !ok || !IsVariableName(name) {
 			mask(m.value, m.value+len(strings.TrimRight(value, " \t\r")))
 		}
 	}
@@ -89,19 +89,19 @@ var configURLPattern = sync.OnceValue(func() *regexp.Regexp {
 
 var queryPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(://[^\s"?]*\?)[^\s"]+`) })
 
-// candidate locates a possible key and its value, as byte offsets into the configuration text. The search for the end
+// keyCandidate locates a possible key and its value, as byte offsets into the configuration text. The search for the end
 // of the value stops at limit.
-type candidate struct{ key, keyEnd, value, limit int }
+type keyCandidate struct{ key, keyEnd, value, limit int }
 
-// maxValue limits the search for the end of one value, in bytes, so that a file full of unclosed brackets does not
+// maxValueBytes limits the search for the end of one value, in bytes, so that a file full of unclosed brackets does not
 // take quadratic time.
-const maxValue = 16 << 10
+const maxValueBytes = 16 << 10
 
 // secretCandidates returns the words that are followed by a value.
-func secretCandidates(text string) (list []candidate) {
+func secretCandidates(text string) (list []keyCandidate) {
 	for _, m := range keyPattern().FindAllStringSubmatchIndex(text, -1) {
 		if !strings.ContainsAny(text[m[2]:m[3]], "$.") && m[1] < len(text) && !strings.ContainsRune(",;}]\n", rune(text[m[1]])) {
-			list = append(list, candidate{m[2], m[3], m[1], min(m[1]+maxValue, len(text))})
+			list = append(list, keyCandidate{m[2], m[3], m[1], min(m[1]+maxValueBytes, len(text))})
 		}
 	}
 	return list
@@ -121,7 +121,7 @@ func valueEnd(text string, at, limit int) int {
 			if c == '}' || c == ']' || c == ')' {
 				depth--
 			}
-		case c == '\n', strings.IndexByte(",;}]", c) >= 0 && !loneWord(text[i+1:limit]):
+		case c == '\n', strings.IndexByte(",;}]", c) >= 0 && !startsWithLoneWord(text[i+1:limit]):
 			return i
 		}
 	}
@@ -144,8 +144,8 @@ func quoteEnd(text string, at int) int {
 	return len(text) - 1
 }
 
-// loneWord reports whether text begins with a word that is not followed by a value, and so cannot be a key.
-func loneWord(text string) bool {
+// startsWithLoneWord reports whether text begins with a word that is not followed by a value, and so cannot be a key.
+func startsWithLoneWord(text string) bool {
 	end := strings.IndexAny(text, " \t\r\n,;}]:={[\"")
 	if end < 0 {
 		return text != ""

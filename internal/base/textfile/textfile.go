@@ -43,14 +43,14 @@ var (
 	markUTF32BE = []byte{0, 0, 0xFE, 0xFF}
 )
 
-// maxArmored is the maximum size, in bytes, of a file of certificates, keys or tokens. For comparison, a bundle of
+// maxArmoredBytes is the maximum size, in bytes, of a file of certificates, keys or tokens. For comparison, a bundle of
 // all certificate authorities that browsers trust takes 300 kB.
-const maxArmored = 64 << 20
+const maxArmoredBytes = 64 << 20
 
 // ReadArmored returns the content of a file of certificates, keys or tokens, for a PEM or credentials decoder.
 // Decoders look for ASCII between lines of dashes, so comments outside those lines may be in any encoding.
 func ReadArmored(name string) ([]byte, error) {
-	raw, err := readAll(name, maxArmored)
+	raw, err := readAll(name, maxArmoredBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -65,8 +65,8 @@ func ReadArmored(name string) ([]byte, error) {
 	return text, nil
 }
 
-// KeyPair reads a certificate and its key as [tls.LoadX509KeyPair] does.
-func KeyPair(certFile, keyFile string) (tls.Certificate, error) {
+// LoadKeyPair reads a certificate and its key as [tls.LoadX509KeyPair] does.
+func LoadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	cert, err := ReadArmored(certFile)
 	if err != nil {
 		return tls.Certificate{}, err
@@ -128,7 +128,7 @@ func Decode(raw []byte) (string, error) {
 	}
 	raw = bytes.TrimPrefix(raw, markUTF8)
 	if !utf8.Valid(raw) {
-		return "", locate(raw)
+		return "", findEncodingError(raw)
 	}
 	return string(raw), nil
 }
@@ -157,8 +157,8 @@ func decodeUTF16(raw []byte, order binary.ByteOrder) (string, error) {
 	return string(text), nil
 }
 
-// locate returns an *EncodingError with the position of the first byte that is not valid UTF-8.
-func locate(raw []byte) error {
+// findEncodingError returns an *EncodingError with the position of the first byte that is not valid UTF-8.
+func findEncodingError(raw []byte) error {
 	e := &EncodingError{Line: 1, Column: 1}
 	for i := 0; i < len(raw); {
 		r, size := utf8.DecodeRune(raw[i:])

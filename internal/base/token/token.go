@@ -14,14 +14,14 @@ type Token uint64
 
 const (
 	digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
-	// Bytes is the length of a token in a subject.
-	Bytes = 6
-	// half is the number of values that three digits, half of a token, can represent.
-	half = 62 * 62 * 62
+	// Len is the length of a token in a subject.
+	Len = 6
+	// halfRange is the number of values that three digits, half of a token, can represent.
+	halfRange = 62 * 62 * 62
 )
 
-// values maps each digit to its value plus one.
-var values = func() (v [256]uint8) {
+// digitValues maps each digit to its value plus one.
+var digitValues = func() (v [256]uint8) {
 	for i, c := range []byte(digits) {
 		v[c] = uint8(i + 1)
 	}
@@ -31,21 +31,21 @@ var values = func() (v [256]uint8) {
 // New returns a token whose low bits encode an index into a table of the given size, which must be a power of two.
 // The token's other bits are random. It is never 0.
 func New(place, size int) Token {
-	of := uint64(half*half)>>bits.TrailingZeros64(uint64(size)) - 1
+	of := uint64(halfRange*halfRange)>>bits.TrailingZeros64(uint64(size)) - 1
 	random, _ := bits.Mul64(rand.Uint64(), of)
 	return Token(uint64(place) + uint64(size)*(random+1))
 }
 
-// Place returns the token's index in a table of the given size.
-func (t Token) Place(size int) int { return int(t) & (size - 1) }
+// Index returns the token's index in a table of the given size.
+func (t Token) Index(size int) int { return int(t) & (size - 1) }
 
-// Read parses a token. It returns 0 for invalid input.
-func Read(b []byte) (t Token) {
-	if len(b) != Bytes {
+// Parse parses a token. It returns 0 for invalid input.
+func Parse(b []byte) (t Token) {
+	if len(b) != Len {
 		return 0
 	}
 	for _, c := range b {
-		v := values[c]
+		v := digitValues[c]
 		if v == 0 {
 			return 0
 		}
@@ -58,7 +58,7 @@ func Read(b []byte) (t Token) {
 // overlap their divisions; within a half, each digit depends on the division for the previous one.
 func (t Token) Append(dst []byte) []byte {
 	const n = uint32(len(digits))
-	a, b := uint32(t/half), uint32(t%half)
+	a, b := uint32(t/halfRange), uint32(t%halfRange)
 	return append(dst, digits[a/n/n%n], digits[a/n%n], digits[a%n], digits[b/n/n%n], digits[b/n%n], digits[b%n])
 }
 

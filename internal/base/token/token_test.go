@@ -12,13 +12,13 @@ func TestToken(t *testing.T) {
 			place := rand.IntN(size)
 			id := New(place, size)
 			text := id.Append(nil)
-			if len(text) != Bytes || id == 0 || id.Place(size) != place || Read(text) != id {
-				t.Fatalf("token %d (%s) of place %d in %d is read as %d", id, text, place, size, Read(text))
+			if len(text) != Len || id == 0 || id.Index(size) != place || Parse(text) != id {
+				t.Fatalf("token %d (%s) of place %d in %d is read as %d", id, text, place, size, Parse(text))
 			}
 		}
 	}
 	for _, text := range []string{"", "abcde", "abcdefg", "abc.ef", "abcde*", "\x00bcdef", "äbcde"} {
-		if Read([]byte(text)) != 0 {
+		if Parse([]byte(text)) != 0 {
 			t.Errorf("%q is a token", text)
 		}
 	}

@@ -107,7 +107,7 @@ func (g *generator) useMembers(what, v string, t types.Type) {
 	}
 	if i, ok := t.Underlying().(*types.Interface); !ok {
 		t = types.NewPointer(t)
-	} else if name, ok := g.spell(i); ok {
+	} else if name, ok := g.formatType(i); ok {
 		// Check that a user's type with exactly these methods still implements the interface.
 		g.emit(what, "%s = (%s)(nil)", v, name)
 	}
@@ -123,7 +123,7 @@ func (g *generator) useMembers(what, v string, t types.Type) {
 func (g *generator) useValue(what, expr string, t types.Type) {
 	v := g.newName()
 	g.emit(what, "%s := %s; _ = %[1]s", v, expr)
-	if name, ok := g.spell(t); ok {
+	if name, ok := g.formatType(t); ok {
 		g.emit(what, "var _ *%s = &%s", name, v)
 		return
 	}
@@ -169,8 +169,8 @@ func (g *generator) useSignature(what, f string, s *types.Signature) {
 	}
 }
 
-// spell returns t in Go syntax, and reports whether code outside the module is able to name the type.
-func (g *generator) spell(t types.Type) (name string, ok bool) {
+// formatType returns t in Go syntax, and reports whether code outside the module is able to name the type.
+func (g *generator) formatType(t types.Type) (name string, ok bool) {
 	ok = true
 	var spell func(t types.Type) string
 	tuple := func(t *types.Tuple, variadic bool) string {

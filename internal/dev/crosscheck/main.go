@@ -24,8 +24,8 @@ import (
 	"strings"
 )
 
-// listed is a package as printed by go list -json.
-type listed struct {
+// listedPackage is a package as printed by go list -json.
+type listedPackage struct {
 	ImportPath string // "p [p.test]" if it is built for a test
 	Dir        string
 	GoFiles    []string
@@ -50,7 +50,7 @@ func check(dir, arch string, args ...string) error {
 	}
 	c := &checker{files: token.NewFileSet(), sizes: types.SizesFor("gc", arch), done: map[string]*types.Package{"unsafe": types.Unsafe}}
 	for packages := json.NewDecoder(bytes.NewReader(out)); packages.More(); { // go list prints dependencies first
-		var p listed
+		var p listedPackage
 		if err := packages.Decode(&p); err != nil {
 			return fmt.Errorf("go list: %w", err)
 		}
@@ -70,7 +70,7 @@ type checker struct {
 }
 
 // add type-checks p. All packages that p imports must have been checked already.
-func (c *checker) add(p listed) {
+func (c *checker) add(p listedPackage) {
 	var files []*ast.File
 	for _, name := range p.GoFiles {
 		file, err := parser.ParseFile(c.files, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)

@@ -44,8 +44,8 @@ const (
 	failed
 )
 
-// sum collects the results of the tests.
-type sum struct {
+// summary collects the results of the tests.
+type summary struct {
 	out      io.Writer
 	outcomes map[string]outcome  // by package and test
 	output   map[string][]string // by package and test
@@ -54,8 +54,8 @@ type sum struct {
 	brief    bool
 }
 
-func newSum(out io.Writer, brief bool) *sum {
-	return &sum{
+func newSummary(out io.Writer, brief bool) *summary {
+	return &summary{
 		out: out, brief: brief,
 		outcomes: make(map[string]outcome), output: make(map[string][]string), ran: make(map[string]int), broken: make(map[string]bool),
 	}
@@ -69,7 +69,7 @@ func main() {
 		flag.PrintDefaults()
 	}
 	flag.Parse()
-	s := newSum(os.Stdout, *brief)
+	s := newSummary(os.Stdout, *brief)
 	if err := s.readAll(flag.Args()); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(2)
@@ -80,7 +80,7 @@ func main() {
 }
 
 // report prints the counts as the last line and reports whether no test failed.
-func (s *sum) report(complete bool) bool {
+func (s *summary) report(complete bool) bool {
 	count := make(map[outcome]int)
 	for _, key := range slices.Sorted(maps.Keys(s.outcomes)) {
 		o := s.outcomes[key]
@@ -101,7 +101,7 @@ func (s *sum) report(complete bool) bool {
 }
 
 // readAll reads the event streams in files, or standard input if there are none.
-func (s *sum) readAll(files []string) error {
+func (s *summary) readAll(files []string) error {
 	if len(files) == 0 {
 		return s.read(os.Stdin)
 	}
@@ -121,12 +121,12 @@ func (s *sum) readAll(files []string) error {
 
 // read reads one stream of events. It accepts lines of any length, because an event can contain arbitrary test
 // output.
-func (s *sum) read(r io.Reader) error {
+func (s *summary) read(r io.Reader) error {
 	lines := bufio.NewReader(r)
 	for {
 		line, err := lines.ReadBytes('\n')
 		if len(line) > 0 {
-			s.line(line)
+			s.handleLine(line)
 		}
 		if err == io.EOF {
 			return nil
@@ -137,7 +137,7 @@ func (s *sum) read(r io.Reader) error {
 	}
 }
 
-func (s *sum) line(line []byte) {
+func (s *summary) handleLine(line []byte) {
 	var e event
 	if json.Unmarshal(line, &e) != nil {
 		s.printf("%s\n", bytes.TrimRight(line, "\n")) // not JSON: a message from the go command itself
@@ -146,7 +146,7 @@ func (s *sum) line(line []byte) {
 	s.countEvent(e)
 }
 
-func (s *sum) countEvent(e event) {
+func (s *summary) countEvent(e event) {
 	e.Package = strings.TrimPrefix(e.Package, module)
 	key := e.Package + " " + e.Test
 	switch e.Action {
@@ -164,7 +164,7 @@ func (s *sum) countEvent(e event) {
 	}
 }
 
-func (s *sum) endTest(e event, key string) {
+func (s *summary) endTest(e event, key string) {
 	o := passed
 	switch {
 	case e.Action == "fail":
@@ -183,7 +183,7 @@ func (s *sum) endTest(e event, key string) {
 	s.outcomes[key] = max(s.outcomes[key], o)
 }
 
-func (s *sum) endPackage(e event, key string) {
+func (s *summary) endPackage(e event, key string) {
 	if e.Action == "skip" {
 		return // the package has no tests
 	}
@@ -205,7 +205,7 @@ func (s *sum) endPackage(e event, key string) {
 }
 
 // printf prints progress output. It does nothing unless -brief is set.
-func (s *sum) printf(format string, args ...any) {
+func (s *summary) printf(format string, args ...any) {
 	if s.brief {
 		fmt.Fprintf(s.out, format, args...)
 	}
@@ -217,7 +217,7 @@ const longOutput, maxRepeated = 20, 8
 
 // showFailure prints the output of a failed test. If the output is long, it repeats the test's own messages at the
 // end, since they may be buried in server logs.
-func (s *sum) showFailure(key string) {
+func (s *summary) showFailure(key string) {
 	output := s.output[key]
 	s.printf("FAILED %s\n%s", key, strings.Join(output, ""))
 	if own := ownLines(output); len(output) > longOutput && len(own) > 0 {

@@ -26,10 +26,10 @@ const events = `{"Action":"run","Package":"p","Test":"TestGood"}
 {"Action":"fail","Package":"q"}
 `
 
-func read(t *testing.T, brief bool, input string) (*sum, string) {
+func read(t *testing.T, brief bool, input string) (*summary, string) {
 	t.Helper()
 	var out strings.Builder
-	s := newSum(&out, brief)
+	s := newSummary(&out, brief)
 	if err := s.read(strings.NewReader(input)); err != nil {
 		t.Fatal(err)
 	}

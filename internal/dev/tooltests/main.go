@@ -19,8 +19,8 @@ import (
 	"strings"
 )
 
-// needTools are the functions of test/harness that need an external program.
-var needTools = []string{"Tool", "Missing", "Peer", "StartPeer", "EachPeer", "StartReleased"}
+// toolFuncs are the functions of test/harness that need an external program.
+var toolFuncs = []string{"Tool", "Missing", "Peer", "StartPeer", "EachPeer", "StartReleased"}
 
 func main() {
 	var all, packages []string
@@ -37,7 +37,7 @@ func main() {
 	fmt.Fprintf(os.Stdout, "-run=^(%s)$ %s\n", strings.Join(all, "|"), strings.Join(packages, " "))
 }
 
-// findTests returns the tests in dir that use one of the needTools functions, directly or indirectly.
+// findTests returns the tests in dir that use one of the toolFuncs functions, directly or indirectly.
 func findTests(dir string) ([]string, error) {
 	files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 	if err != nil {
@@ -61,7 +61,7 @@ func findTests(dir string) ([]string, error) {
 			}
 		}
 	}
-	for _, name := range needTools {
+	for _, name := range toolFuncs {
 		visit("harness." + name)
 	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(reached)), func(name string) bool { return !strings.HasPrefix(name, "Test") }), nil
@@ -71,7 +71,7 @@ func findTests(dir string) ([]string, error) {
 // are recorded as ".name", and exported names of test/harness as "harness.Name".
 func addUsers(users map[string][]string, file *ast.File) {
 	add := func(user string, body ast.Node) {
-		for _, name := range mentions(body) {
+		for _, name := range referencedNames(body) {
 			users[name] = append(users[name], user)
 		}
 	}
@@ -94,7 +94,7 @@ func addUsers(users map[string][]string, file *ast.File) {
 	})
 }
 
-func mentions(body ast.Node) (names []string) {
+func referencedNames(body ast.Node) (names []string) {
 	ast.Inspect(body, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.Ident:
@@ -103,7 +103,7 @@ func mentions(body ast.Node) (names []string) {
 			if x, ok := n.X.(*ast.Ident); ok && x.Name == "harness" {
 				names = append(names, "harness."+n.Sel.Name)
 			} else {
-				names = append(append(names, "."+n.Sel.Name), mentions(n.X)...)
+				names = append(append(names, "."+n.Sel.Name), referencedNames(n.X)...)
 			}
 			return false
 		}

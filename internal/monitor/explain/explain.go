@@ -91,8 +91,8 @@ type Interest interface {
 	Stream(account, subject string) string
 }
 
-// World holds the accounts, users and limits that determine how messages are delivered.
-type World struct {
+// Model holds the accounts, users and limits that determine how messages are delivered.
+type Model struct {
 	accounts   map[string]*conf.Account
 	users      map[string]*user
 	maxPayload int64
@@ -109,8 +109,8 @@ type user struct {
 
 // New returns a World for the configuration o. The parameter more lists additional accounts that are not in the
 // configuration. The parameter interest provides the subscriptions of a running server, and is nil if there is none.
-func New(o *conf.Options, more []*conf.Account, interest Interest) *World {
-	w := &World{
+func New(o *conf.Options, more []*conf.Account, interest Interest) *Model {
+	w := &Model{
 		accounts: make(map[string]*conf.Account), users: make(map[string]*user),
 		maxPayload: int64(o.MaxPayload), cluster: o.Cluster.Name, interest: interest,
 	}
@@ -137,7 +137,7 @@ func New(o *conf.Options, more []*conf.Account, interest Interest) *World {
 }
 
 // Ask explains the delivery of the message that q describes. It returns an error if q is invalid.
-func (w *World) Ask(q Question) (*Answer, error) {
+func (w *Model) Ask(q Question) (*Answer, error) {
 	if !subject.ValidLiteral(q.Subject) {
 		return nil, fmt.Errorf("%q is not a subject to publish to", q.Subject)
 	}
@@ -145,7 +145,7 @@ func (w *World) Ask(q Question) (*Answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	k := &walk{world: w, user: u, answer: &Answer{Question: q, Steps: []Step{}, Receivers: []Receiver{}}}
+	k := &deliveryWalk{model: w, user: u, answer: &Answer{Question: q, Steps: []Step{}, Receivers: []Receiver{}}}
 	acc := w.accounts[q.Account]
 	if k.withinLimits(acc) {
 		k.enterAccount(acc, q.Subject, nil)
@@ -154,14 +154,14 @@ func (w *World) Ask(q Question) (*Answer, error) {
 	switch k.answer.Rule {
 	// The subject may be a typo, so suggest similar subjects.
 	case ByPermission, ByImport, ByInterest:
-		k.answer.Nearest = w.nearest(acc, u, q.Subject)
+		k.answer.Nearest = w.similarSubjects(acc, u, q.Subject)
 	}
 	return k.answer, nil
 }
 
 // findPublisher returns the user that q names and sets q.Account to that user's account. It returns a nil user if q
 // names only an account.
-func (w *World) findPublisher(q *Question) (*user, error) {
+func (w *Model) findPublisher(q *Question) (*user, error) {
 	if q.User != "" {
 		u := w.users[q.User]
 		if u == nil {

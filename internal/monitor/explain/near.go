@@ -12,8 +12,8 @@ import (
 
 // Limits on the search for similar subjects: how many suggestions are shown, and how many candidates are compared.
 const (
-	maxNearest = 3
-	maxNames   = 100_000
+	maxSuggestions = 3
+	maxCandidates  = 100_000
 )
 
 // suggestName returns a "did you mean" hint with the element of known that is most similar to name, or "" if no
@@ -31,17 +31,17 @@ func suggestName(name string, known []string) string {
 	return fmt.Sprintf(", did you mean %q?", best)
 }
 
-// nearest returns the subjects most similar to subj, as suggestions. The candidates are the subjects of the account's
+// similarSubjects returns the subjects most similar to subj, as suggestions. The candidates are the subjects of the account's
 // service imports and subscriptions. If subscriptions are unknown, subjects from the configuration take their place.
 // Subjects that u may not publish to are left out.
-func (w *World) nearest(acc *conf.Account, u *user, subj string) []string {
+func (w *Model) similarSubjects(acc *conf.Account, u *user, subj string) []string {
 	type candidate struct {
 		pattern string
 		cost    int
 	}
 	var list []candidate
-	for i, p := range w.patterns(acc) {
-		if i == maxNames {
+	for i, p := range w.candidateSubjects(acc) {
+		if i == maxCandidates {
 			break
 		}
 		// Wildcards match anything, so the allowed edit distance is based on the pattern without its leading and
@@ -56,14 +56,14 @@ func (w *World) nearest(acc *conf.Account, u *user, subj string) []string {
 	})
 	var names []string
 	for _, c := range slices.Compact(list) {
-		if len(names) < maxNearest {
+		if len(names) < maxSuggestions {
 			names = append(names, c.pattern)
 		}
 	}
 	return names
 }
 
-func (w *World) patterns(acc *conf.Account) (list []string) {
+func (w *Model) candidateSubjects(acc *conf.Account) (list []string) {
 	for _, im := range acc.Imports {
 		if im.Service != "" {
 			list = append(list, im.LocalSubject())
@@ -75,7 +75,7 @@ func (w *World) patterns(acc *conf.Account) (list []string) {
 	for _, m := range acc.Mappings {
 		list = append(list, m.Source)
 	}
-	for _, u := range w.members(acc.Name) {
+	for _, u := range w.accountUsers(acc.Name) {
 		if p := u.permissions; p != nil && p.Subscribe != nil {
 			for _, entry := range p.Subscribe.Allow {
 				list = append(list, strings.Fields(entry)[0])

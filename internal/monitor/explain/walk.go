@@ -10,39 +10,39 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// walk holds the state of following one message through mappings, permissions and imports.
-type walk struct {
-	world  *World
-	user   *user // the publisher; nil if only an account was named
-	answer *Answer
-	lost   *Step // set if a mapping discards 100% of the messages
-	denied *Step // set if the user may not publish to the mapped subject
-	passed bool  // publishing was permitted for at least one subject
+// deliveryWalk holds the state of following one message through mappings, permissions and imports.
+type deliveryWalk struct {
+	model         *Model
+	user          *user // the publisher; nil if only an account was named
+	answer        *Answer
+	lostByMapping *Step // set if a mapping discards 100% of the messages
+	denied        *Step // set if the user may not publish to the mapped subject
+	published     bool  // publishing was permitted for at least one subject
 
 	stream string // name of the stream that listens on the subject, if any
 }
 
-// maxCrossings is the maximum length of a chain of service imports. The server has the same limit.
-const maxCrossings = 8
+// maxImportChain is the maximum length of a chain of service imports. The server has the same limit.
+const maxImportChain = 8
 
-func (k *walk) addStep(at conf.Pos, format string, v ...any) {
+func (k *deliveryWalk) addStep(at conf.Pos, format string, v ...any) {
 	k.answer.Steps = append(k.answer.Steps, Step{fmt.Sprintf(format, v...), at.String()})
 }
 
 // refuse sets the verdict to NotDelivered and records the rule and the reason.
-func (k *walk) refuse(rule Rule, at conf.Pos, format string, v ...any) {
+func (k *deliveryWalk) refuse(rule Rule, at conf.Pos, format string, v ...any) {
 	k.answer.Verdict, k.answer.Rule = NotDelivered, rule
 	k.answer.Because = &Step{fmt.Sprintf(format, v...), at.String()}
 }
 
 // withinLimits reports whether the message fits within the max_payload of both the account and the server.
-func (k *walk) withinLimits(acc *conf.Account) bool {
+func (k *deliveryWalk) withinLimits(acc *conf.Account) bool {
 	size := k.answer.Size
 	if l := acc.Limits; l != nil && l.MaxPayload >= 0 && size > l.MaxPayload {
 		k.refuse(ByLimit, acc.Pos, "%d bytes are more than account %s may send: max_payload is %d", size, acc.Name, l.MaxPayload)
 		return false
 	}
-	if m := k.world.maxPayload; m > 0 && size > m {
+	if m := k.model.maxPayload; m > 0 && size > m {
 		k.refuse(ByLimit, conf.Pos{}, "%d bytes are more than the server takes: max_payload is %d", size, m)
 		return false
 	}
@@ -52,15 +52,15 @@ func (k *walk) withinLimits(acc *conf.Account) bool {
 // publish delivers the message if the user may publish to subj. Permissions apply to the subject after the account's
 // mapping, so subj must already be mapped. They are not checked for a message that arrived through a service import.
 //
-func (k *walk) publish(acc *conf.Account, subj string, by []*conf.Import) {
-	if len(by) > 0 || k.permitted(subj) {
-		k.passed = true
-		k.deliverIn(acc, subj, by)
+func (k *deliveryWalk) publish(acc *conf.Account, subj string, importChain []*conf.Import) {
+	if len(importChain) > 0 || k.checkPublishPermission(subj) {
+		k.published = true
+		k.deliverIn(acc, subj, importChain)
 	}
 }
 
-// permitted reports whether the user may publish to a subject.
-func (k *walk) permitted(subj string) bool {
+// checkPublishPermission reports whether the user may publish to a subject.
+func (k *deliveryWalk) checkPublishPermission(subj string) bool {
 	u := k.user
 	if u == nil || u.permissions == nil {
 		return true
@@ -76,14 +76,14 @@ func (k *walk) permitted(subj string) bool {
 	}
 	covers := func(pattern string) bool { return subject.Matches(subj, pattern) }
 	if i := slices.IndexFunc(p.Deny, covers); i >= 0 {
-		return deny(firstPlace(p.DenyPos, u.at), "denied by %q", p.Deny[i])
+		return deny(firstValidPos(p.DenyPos, u.at), "denied by %q", p.Deny[i])
 	}
 	i := slices.IndexFunc(p.Allow, covers)
 	switch {
 	case i >= 0:
-		k.addStep(firstPlace(p.AllowPos, u.at), "user %s may publish to %q: allowed by %q", u.name, subj, p.Allow[i])
+		k.addStep(firstValidPos(p.AllowPos, u.at), "user %s may publish to %q: allowed by %q", u.name, subj, p.Allow[i])
 	case len(p.Allow) > 0:
-		return deny(firstPlace(p.AllowPos, u.at), "only to %s", quoted(p.Allow))
+		return deny(firstValidPos(p.AllowPos, u.at), "only to %s", quoteSubjects(p.Allow))
 	case u.permissions.Response != nil:
 		return deny(u.at, "only answer requests (allow_responses)")
 	}
@@ -101,8 +101,8 @@ func (u *user) mayPublish(subj string) bool {
 	return !slices.ContainsFunc(p.Deny, covers) && (len(p.Allow) == 0 || slices.ContainsFunc(p.Allow, covers))
 }
 
-// firstPlace returns the position a if it is set, and b otherwise.
-func firstPlace(a, b conf.Pos) conf.Pos {
+// firstValidPos returns the position a if it is set, and b otherwise.
+func firstValidPos(a, b conf.Pos) conf.Pos {
 	if a.Line > 0 {
 		return a
 	}
@@ -112,7 +112,7 @@ func firstPlace(a, b conf.Pos) conf.Pos {
 // maxQuoted bounds how many subjects of a list are shown.
 const maxQuoted = 5
 
-func quoted(list []string) string {
+func quoteSubjects(list []string) string {
 	var words []string
 	for i, s := range list {
 		if i == maxQuoted {
@@ -126,10 +126,10 @@ func quoted(list []string) string {
 
 // enterAccount applies the account's mapping to the message, at most once, and delivers the result in that account.
 // importChain lists the service imports that the message has passed through.
-func (k *walk) enterAccount(acc *conf.Account, subj string, by []*conf.Import) {
+func (k *deliveryWalk) enterAccount(acc *conf.Account, subj string, importChain []*conf.Import) {
 	i := slices.IndexFunc(acc.Mappings, func(m *conf.Mapping) bool { return subject.Matches(subj, m.Source) })
 	if i < 0 {
-		k.publish(acc, subj, by)
+		k.publish(acc, subj, importChain)
 		return
 	}
 	m := acc.Mappings[i]
@@ -149,7 +149,7 @@ func (k *walk) enterAccount(acc *conf.Account, subj string, by []*conf.Import) {
 		}
 		k.addStep(m.Pos, "account %s maps %q to %q%s", acc.Name, subj, to, share)
 		if d.Weight > 0 {
-			k.publish(acc, to, by)
+			k.publish(acc, to, importChain)
 		}
 	}
 	switch {
@@ -158,17 +158,17 @@ func (k *walk) enterAccount(acc *conf.Account, subj string, by []*conf.Import) {
 		s := Step{fmt.Sprintf("account %s loses %d %% of the messages to %q: the weights of its mapping do not add up to 100", acc.Name, rest, subj), m.Pos.String()}
 		k.answer.Notes = append(k.answer.Notes, s)
 		if rest == 100 {
-			k.lost = &s
+			k.lostByMapping = &s
 		}
 	default:
 		k.addStep(m.Pos, "account %s leaves %d %% of the messages on %q", acc.Name, rest, subj)
-		k.publish(acc, subj, by)
+		k.publish(acc, subj, importChain)
 	}
 }
 
 // localDestinations returns the destinations that apply in this cluster.
-func (k *walk) localDestinations(dests []conf.MapDest) (list []conf.MapDest) {
-	for _, cluster := range []string{k.world.cluster, ""} {
+func (k *deliveryWalk) localDestinations(dests []conf.MapDest) (list []conf.MapDest) {
+	for _, cluster := range []string{k.model.cluster, ""} {
 		for _, d := range dests {
 			if d.Cluster == cluster {
 				list = append(list, d)
@@ -183,18 +183,18 @@ func (k *walk) localDestinations(dests []conf.MapDest) (list []conf.MapDest) {
 
 // deliverIn finds the receivers of the message in one account, and follows its service
 // imports.
-func (k *walk) deliverIn(acc *conf.Account, subj string, by []*conf.Import) {
+func (k *deliveryWalk) deliverIn(acc *conf.Account, subj string, importChain []*conf.Import) {
 	k.answer.Subjects = append(k.answer.Subjects, subj)
 	for _, im := range acc.Imports {
 		if im.Service != "" && subject.Matches(subj, im.LocalSubject()) {
-			k.crossImport(acc, im, subj, by)
+			k.crossImport(acc, im, subj, importChain)
 		}
 	}
-	w := k.world
+	w := k.model
 	if w.interest != nil {
 		for _, r := range w.interest.Receivers(acc.Name, subj) {
-			if len(by) == 0 || r.Account == acc.Name { // stream imports do not forward requests
-				w.nameRule(&r, subj)
+			if len(importChain) == 0 || r.Account == acc.Name { // stream imports do not forward requests
+				w.addRefusalRule(&r, subj)
 				k.answer.Receivers = append(k.answer.Receivers, r)
 			}
 		}
@@ -203,8 +203,8 @@ func (k *walk) deliverIn(acc *conf.Account, subj string, by []*conf.Import) {
 		}
 		return
 	}
-	k.mayReceive(acc.Name, subj)
-	if len(by) > 0 {
+	k.addPotentialReceivers(acc.Name, subj)
+	if len(importChain) > 0 {
 		return
 	}
 	for _, name := range slices.Sorted(maps.Keys(w.accounts)) {
@@ -212,16 +212,16 @@ func (k *walk) deliverIn(acc *conf.Account, subj string, by []*conf.Import) {
 			if im.Stream == "" || im.Account != acc.Name || !subject.Matches(subj, im.Stream) {
 				continue
 			}
-			local := localName(im, subj)
+			local := importedSubject(im, subj)
 			k.addStep(im.Pos, "account %s imports the stream as %q", name, local)
-			k.mayReceive(name, local)
+			k.addPotentialReceivers(name, local)
 		}
 	}
 }
 
-// localName returns the subject that a message published to subj has in the importing account of the stream import
+// importedSubject returns the subject that a message published to subj has in the importing account of the stream import
 // im.
-func localName(im *conf.Import, subj string) string {
+func importedSubject(im *conf.Import, subj string) string {
 	if im.Prefix != "" {
 		return im.Prefix + "." + subj
 	}
@@ -236,9 +236,9 @@ func localName(im *conf.Import, subj string) string {
 }
 
 // crossImport follows a request through a service import.
-func (k *walk) crossImport(acc *conf.Account, im *conf.Import, subj string, by []*conf.Import) {
-	from := k.world.accounts[im.Account]
-	if from == nil || slices.Contains(by, im) || len(by) >= maxCrossings {
+func (k *deliveryWalk) crossImport(acc *conf.Account, im *conf.Import, subj string, importChain []*conf.Import) {
+	from := k.model.accounts[im.Account]
+	if from == nil || slices.Contains(importChain, im) || len(importChain) >= maxImportChain {
 		return
 	}
 	remote := subj
@@ -253,21 +253,21 @@ func (k *walk) crossImport(acc *conf.Account, im *conf.Import, subj string, by [
 		remote, _ = t.Apply(subj)
 	}
 	k.addStep(im.Pos, "account %s imports the service of account %s: the request goes there as %q", acc.Name, from.Name, remote)
-	k.enterAccount(from, remote, append(slices.Clone(by), im))
+	k.enterAccount(from, remote, append(slices.Clone(importChain), im))
 }
 
-// mayReceive adds every user of the account who may subscribe to subj to the answer's receivers.
-func (k *walk) mayReceive(account, subj string) {
-	for _, u := range k.world.members(account) {
+// addPotentialReceivers adds every user of the account who may subscribe to subj to the answer's receivers.
+func (k *deliveryWalk) addPotentialReceivers(account, subj string) {
+	for _, u := range k.model.accountUsers(account) {
 		if u.maySubscribe(subj) {
 			k.answer.Receivers = append(k.answer.Receivers, Receiver{Account: account, Subject: subj, Who: "user " + u.name})
 		}
 	}
 }
 
-// nameRule adds to a refused receiver the subscribe permission that causes the refusal, and that permission's
+// addRefusalRule adds to a refused receiver the subscribe permission that causes the refusal, and that permission's
 // position in the configuration.
-func (w *World) nameRule(r *Receiver, subj string) {
+func (w *Model) addRefusalRule(r *Receiver, subj string) {
 	u := w.users[r.User]
 	if r.Refused == "" || u == nil || u.permissions == nil || u.permissions.Subscribe == nil {
 		return
@@ -280,15 +280,15 @@ func (w *World) nameRule(r *Receiver, subj string) {
 	switch {
 	case i >= 0:
 		r.Refused += fmt.Sprintf(": denied by %q", p.Deny[i])
-		r.At = firstPlace(p.DenyPos, u.at).String()
+		r.At = firstValidPos(p.DenyPos, u.at).String()
 	case len(p.Allow) > 0:
-		r.Refused += ": only " + quoted(p.Allow)
-		r.At = firstPlace(p.AllowPos, u.at).String()
+		r.Refused += ": only " + quoteSubjects(p.Allow)
+		r.At = firstValidPos(p.AllowPos, u.at).String()
 	}
 }
 
-// members returns the users of an account, sorted by name.
-func (w *World) members(account string) (list []*user) {
+// accountUsers returns the users of an account, sorted by name.
+func (w *Model) accountUsers(account string) (list []*user) {
 	for _, name := range slices.Sorted(maps.Keys(w.users)) {
 		if u := w.users[name]; u.account == account {
 			list = append(list, u)
@@ -313,11 +313,11 @@ func (u *user) maySubscribe(subj string) bool {
 }
 
 // setVerdict derives the final verdict from the receivers and obstacles that the walk has found.
-func (k *walk) setVerdict(acc *conf.Account) {
+func (k *deliveryWalk) setVerdict(acc *conf.Account) {
 	a := k.answer
 	switch {
 	case k.denied == nil:
-	case k.passed:
+	case k.published:
 		a.Notes = append(a.Notes, *k.denied)
 	default:
 		a.Verdict, a.Rule, a.Because = NotDelivered, ByPermission, k.denied
@@ -327,12 +327,12 @@ func (k *walk) setVerdict(acc *conf.Account) {
 	a.Notes = append(a.Notes, missing...)
 	got := slices.ContainsFunc(a.Receivers, func(r Receiver) bool { return r.Refused == "" })
 	switch {
-	case got && k.world.interest != nil:
+	case got && k.model.interest != nil:
 		a.Verdict = Delivered
 	case got:
 		a.Verdict = IfSubscribed
-	case k.lost != nil:
-		a.Verdict, a.Rule, a.Because = NotDelivered, ByMapping, k.lost
+	case k.lostByMapping != nil:
+		a.Verdict, a.Rule, a.Because = NotDelivered, ByMapping, k.lostByMapping
 	case len(a.Receivers) == 1:
 		r := &a.Receivers[0]
 		a.Verdict, a.Rule, a.Because = NotDelivered, ByPermission, &Step{r.Who + " subscribes to it, but " + r.Refused, r.At}
@@ -342,7 +342,7 @@ func (k *walk) setVerdict(acc *conf.Account) {
 		k.refuse(ByLeader, conf.Pos{}, "stream %q has its subject, but no leader", k.stream)
 	case len(missing) > 0:
 		a.Verdict, a.Rule, a.Because = NotDelivered, ByImport, &missing[0]
-	case k.world.interest == nil:
+	case k.model.interest == nil:
 		k.refuse(ByInterest, acc.Pos, "no user may subscribe to it")
 	default:
 		k.refuse(ByInterest, conf.Pos{}, NobodySubscribes)
@@ -351,15 +351,15 @@ func (k *walk) setVerdict(acc *conf.Account) {
 
 // missingImports returns a note for each service that another account exports on the message's subject and that acc
 // does not import.
-func (k *walk) missingImports(acc *conf.Account) (list []Step) {
+func (k *deliveryWalk) missingImports(acc *conf.Account) (list []Step) {
 	subj := k.answer.Subject
-	for _, name := range slices.Sorted(maps.Keys(k.world.accounts)) {
-		other := k.world.accounts[name]
+	for _, name := range slices.Sorted(maps.Keys(k.model.accounts)) {
+		other := k.model.accounts[name]
 		if other == acc || strings.HasPrefix(subj, "$") {
 			continue
 		}
 		for _, e := range other.Exports {
-			if e.Service == "" || !subject.Matches(subj, e.Service) || k.imports(acc, name, subj) {
+			if e.Service == "" || !subject.Matches(subj, e.Service) || k.importsService(acc, name, subj) {
 				continue
 			}
 			text := fmt.Sprintf("account %s does not import the service %q that account %s exports", acc.Name, e.Service, name)
@@ -372,8 +372,8 @@ func (k *walk) missingImports(acc *conf.Account) (list []Step) {
 	return list
 }
 
-// imports reports whether acc imports a service that matches subj from the account named from.
-func (k *walk) imports(acc *conf.Account, from, subj string) bool {
+// importsService reports whether acc imports a service that matches subj from the account named from.
+func (k *deliveryWalk) importsService(acc *conf.Account, from, subj string) bool {
 	return slices.ContainsFunc(acc.Imports, func(im *conf.Import) bool {
 		return im.Account == from && im.Service != "" && (subject.Matches(subj, im.Service) || subject.Matches(subj, im.LocalSubject()))
 	})

@@ -20,7 +20,7 @@ type Source func() (*monitor.Snapshot, error)
 // that cannot be read is left out and reported in midge_scrape_failed.
 //
 // The collectors are created on the first scrape, so a server that is never scraped does not pay for them.
-func Handler(source Source, figures ...func() []Figure) http.Handler {
+func Handler(source Source, figures ...func() []ExtraMetric) http.Handler {
 	first := sync.OnceValue(func() http.Handler {
 		registry := prometheus.NewRegistry()
 		registry.MustRegister(
@@ -36,12 +36,12 @@ func Handler(source Source, figures ...func() []Figure) http.Handler {
 // collector is a Prometheus collector that reads a new snapshot on every scrape and keeps no state between scrapes.
 type collector struct {
 	source  Source
-	figures []func() []Figure
+	figures []func() []ExtraMetric
 }
 
-// Figure is a metric that does not come from a monitoring page. It is a counter if its name ends in _total, and a
+// ExtraMetric is a metric that does not come from a monitoring page. It is a counter if its name ends in _total, and a
 // gauge otherwise.
-type Figure struct {
+type ExtraMetric struct {
 	Name   string
 	Result string // value of the "result" label; empty omits the label
 	Value  int64
@@ -57,25 +57,25 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	p, err := c.source()
 	if err == nil {
 		s.serverID = p.Varz.ID
-		s.varz(p.Varz)
-		s.connz(p.Connz)
-		s.subsz(p.Subsz)
-		s.routez(p.Routez)
-		s.gatewayz(p.Gatewayz)
-		s.leafz(p.Leafz)
-		s.accstatz(p.Accstatz)
-		s.jsz(p.Jsz)
+		s.emitVarz(p.Varz)
+		s.emitConnz(p.Connz)
+		s.emitSubsz(p.Subsz)
+		s.emitRoutez(p.Routez)
+		s.emitGatewayz(p.Gatewayz)
+		s.emitLeafz(p.Leafz)
+		s.emitAccstatz(p.Accstatz)
+		s.emitJsz(p.Jsz)
 	}
 	for _, path := range monitor.SnapshotPages {
 		failed := err != nil
 		if path == "/healthz" && !failed {
-			failed = !s.healthz(p.Health, p.HealthStatus)
+			failed = !s.emitHealthz(p.Health, p.HealthStatus)
 		}
-		s.gauge("midge_scrape_failed", boolean(failed), label{"path", path})
+		s.gauge("midge_scrape_failed", boolToFloat(failed), label{"path", path})
 	}
 	for _, list := range c.figures {
 		for _, f := range list() {
-			s.figure(f)
+			s.emitExtra(f)
 		}
 	}
 }

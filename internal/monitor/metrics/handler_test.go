@@ -117,12 +117,12 @@ func TestNamesOfAnyKind(t *testing.T) {
 
 func TestDuration(t *testing.T) {
 	for text, want := range map[string]float64{"20s": 20, "1.5ms": 0.0015, "1m2s": 62, "1d2h3m4s": 93784, "1y2d": 31708800} {
-		if got, ok := duration(text); !ok || got != want {
+		if got, ok := parseDurationSeconds(text); !ok || got != want {
 			t.Errorf("duration(%q) = %v, %v, want %v", text, got, ok, want)
 		}
 	}
 	for _, text := range []string{"x", "yd", "1", "1x2d"} {
-		if got, ok := duration(text); ok {
+		if got, ok := parseDurationSeconds(text); ok {
 			t.Errorf("duration(%q) = %v, want refused", text, got)
 		}
 	}

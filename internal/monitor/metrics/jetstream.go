@@ -2,9 +2,9 @@ package metrics
 
 import "github.com/midge-nats/midge/jetstream/api"
 
-// jsz emits the JetStream metrics of the server and of its accounts, streams and consumers.
-func (s *sink) jsz(z *api.Jsz) {
-	s.gauge("jetstream_server_jetstream_disabled", boolean(z.Disabled))
+// emitJsz emits the JetStream metrics of the server and of its accounts, streams and consumers.
+func (s *sink) emitJsz(z *api.Jsz) {
+	s.gauge("jetstream_server_jetstream_disabled", boolToFloat(z.Disabled))
 	if z.Disabled {
 		return
 	}
@@ -24,38 +24,38 @@ func (s *sink) jsz(z *api.Jsz) {
 	// empty.
 	labels := []label{{"cluster", ""}, {"domain", z.Config.Domain}, {"meta_leader", ""}}
 	for _, a := range z.Details {
-		s.jetstreamAccount(a, labels)
+		s.emitJetStreamAccount(a, labels)
 	}
 }
 
-func (s *sink) jetstreamAccount(a *api.AccountDetail, labels []label) {
-	labels = with(labels, label{"account", a.Name}, label{"account_id", a.ID})
+func (s *sink) emitJetStreamAccount(a *api.AccountDetail, labels []label) {
+	labels = appendLabels(labels, label{"account", a.Name}, label{"account_id", a.ID})
 	s.gauge("jetstream_account_memory_used", float64(a.Memory), labels...)
 	s.gauge("jetstream_account_storage_used", float64(a.Storage), labels...)
 	s.gauge("jetstream_account_max_memory", float64(a.ReservedMemory), labels...)
 	s.gauge("jetstream_account_max_storage", float64(a.ReservedStorage), labels...)
 	for _, st := range a.Streams {
-		s.jetstreamStream(st, labels)
+		s.emitStream(st, labels)
 	}
 }
 
-func (s *sink) jetstreamStream(st *api.StreamDetail, labels []label) {
-	labels = with(labels, label{"stream_name", st.Name}, label{"stream_leader", leader(st.Cluster)})
+func (s *sink) emitStream(st *api.StreamDetail, labels []label) {
+	labels = appendLabels(labels, label{"stream_name", st.Name}, label{"stream_leader", leaderName(st.Cluster)})
 	if n := st.State; n != nil {
 		s.gauge("jetstream_stream_total_messages", float64(n.Messages), labels...)
 		s.gauge("jetstream_stream_total_bytes", float64(n.Bytes), labels...)
 		s.gauge("jetstream_stream_first_seq", float64(n.FirstSeq), labels...)
 		s.gauge("jetstream_stream_last_seq", float64(n.LastSeq), labels...)
 		s.gauge("jetstream_stream_consumer_count", float64(n.Consumers), labels...)
-		s.unlessZero("jetstream_stream_subject_count", float64(n.NumSubjects), labels...)
-		s.unlessZero("jetstream_stream_deleted_count", float64(n.NumDeleted), labels...)
+		s.gaugeUnlessZero("jetstream_stream_subject_count", float64(n.NumSubjects), labels...)
+		s.gaugeUnlessZero("jetstream_stream_deleted_count", float64(n.NumDeleted), labels...)
 	}
 	if c := st.Config; c != nil {
 		s.gauge("jetstream_stream_limit_bytes", float64(c.MaxBytes), labels...)
 		s.gauge("jetstream_stream_limit_messages", float64(c.MaxMsgs), labels...)
 	}
 	for _, c := range st.Consumers {
-		of := with(labels, label{"consumer_name", c.Name}, label{"consumer_leader", leader(c.Cluster)})
+		of := appendLabels(labels, label{"consumer_name", c.Name}, label{"consumer_leader", leaderName(c.Cluster)})
 		s.gauge("jetstream_consumer_num_ack_pending", float64(c.NumAckPending), of...)
 		s.gauge("jetstream_consumer_num_redelivered", float64(c.NumRedelivered), of...)
 		s.gauge("jetstream_consumer_num_waiting", float64(c.NumWaiting), of...)
@@ -67,8 +67,8 @@ func (s *sink) jetstreamStream(st *api.StreamDetail, labels []label) {
 	}
 }
 
-// leader returns the name of the leader of a stream or consumer, or "" if none is reported.
-func leader(c *api.ClusterInfo) string {
+// leaderName returns the name of the leader of a stream or consumer, or "" if none is reported.
+func leaderName(c *api.ClusterInfo) string {
 	if c == nil {
 		return ""
 	}

@@ -20,18 +20,18 @@ var varzLabels = []string{"server_id", "server_name", "version", "midge_version"
 // separately.
 var varzSkipped = []string{"tags", "metadata", "feature_flags", "trusted_operators_jwt", "trusted_operators_claim", "leaf", "proxies", "http_req_stats"}
 
-// varz emits every number in /varz as a gauge. Fields of nested objects are prefixed with the object's key, as in
+// emitVarz emits every number in /varz as a gauge. Fields of nested objects are prefixed with the object's key, as in
 // gnatsd_varz_jetstream_stats_storage. A field that is added to the page becomes a metric automatically.
-func (s *sink) varz(z *monitor.Varz) {
+func (s *sink) emitVarz(z *monitor.Varz) {
 	for path, n := range z.HTTPReqStats {
 		s.gauge("gnatsd_varz_http_req_stats", float64(n), label{"path", path})
 	}
-	s.object("gnatsd_varz_", reflect.ValueOf(z).Elem())
+	s.emitStruct("gnatsd_varz_", reflect.ValueOf(z).Elem())
 }
 
-// object emits the numeric fields of the struct o and of its nested structs, named after their JSON keys. Fields that
+// emitStruct emits the numeric fields of the struct o and of its nested structs, named after their JSON keys. Fields that
 // the JSON encoding would omit are skipped.
-func (s *sink) object(prefix string, o reflect.Value) {
+func (s *sink) emitStruct(prefix string, o reflect.Value) {
 	for f, v := range o.Fields() {
 		key, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 		if !f.IsExported() || key == "-" || slices.Contains(varzSkipped, key) || strings.HasPrefix(options, "omit") && v.IsZero() {
@@ -42,13 +42,13 @@ func (s *sink) object(prefix string, o reflect.Value) {
 		}
 		switch v.Kind() {
 		case reflect.Struct:
-			s.object(prefix+key+"_", v)
+			s.emitStruct(prefix+key+"_", v)
 		case reflect.String:
 			if slices.Contains(varzLabels, key) {
 				s.gauge(prefix+key, 1, label{"value", v.String()})
 			}
 		case reflect.Bool:
-			s.gauge(prefix+key, boolean(v.Bool()))
+			s.gauge(prefix+key, boolToFloat(v.Bool()))
 		case reflect.Int, reflect.Int32, reflect.Int64:
 			s.gauge(prefix+key, float64(v.Int()))
 		case reflect.Uint32, reflect.Uint64:
@@ -59,9 +59,9 @@ func (s *sink) object(prefix string, o reflect.Value) {
 	}
 }
 
-// connz emits the counts of /connz and totals over all connections. It emits no per-connection metrics, because their
+// emitConnz emits the counts of /connz and totals over all connections. It emits no per-connection metrics, because their
 // number would be unbounded.
-func (s *sink) connz(z *monitor.Connz) {
+func (s *sink) emitConnz(z *monitor.Connz) {
 	s.gauge("gnatsd_connz_num_connections", float64(z.NumConns))
 	s.gauge("gnatsd_connz_total", float64(z.Total))
 	s.gauge("gnatsd_connz_offset", float64(z.Offset))
@@ -79,11 +79,11 @@ func (s *sink) connz(z *monitor.Connz) {
 	}
 	s.gauge("gnatsd_connz_pending_bytes", pending)
 	s.gauge("gnatsd_connz_subscriptions", subs)
-	s.traffic("gnatsd_connz_", sum)
+	s.emitTraffic("gnatsd_connz_", sum)
 	s.gauge("gnatsd_connz_stalls", stalls)
 }
 
-func (s *sink) subsz(z *monitor.Subsz) {
+func (s *sink) emitSubsz(z *monitor.Subsz) {
 	s.gauge("gnatsd_subsz_num_subscriptions", float64(z.NumSubs))
 	s.gauge("gnatsd_subsz_num_cache", float64(z.NumCache))
 	s.gauge("gnatsd_subsz_num_inserts", float64(z.NumInserts))
@@ -97,8 +97,8 @@ func (s *sink) subsz(z *monitor.Subsz) {
 	s.gauge("gnatsd_subsz_limit", float64(z.Limit))
 }
 
-// accstatz emits the connection counts, traffic and dropped messages of each account.
-func (s *sink) accstatz(z *monitor.Accstatz) {
+// emitAccstatz emits the connection counts, traffic and dropped messages of each account.
+func (s *sink) emitAccstatz(z *monitor.Accstatz) {
 	for _, a := range z.Accounts {
 		labels := []label{{"account", a.Account}, {"account_name", a.Name}}
 		s.gauge("gnatsd_accstatz_current_connections", float64(a.Conns), labels...)
@@ -111,18 +111,18 @@ func (s *sink) accstatz(z *monitor.Accstatz) {
 		s.gauge("gnatsd_accstatz_received_messages", float64(a.Received.Msgs), labels...)
 		s.gauge("gnatsd_accstatz_received_bytes", float64(a.Received.Bytes), labels...)
 		for reason, n := range a.Dropped {
-			s.metric(prometheus.CounterValue, "midge_dropped_messages_total", float64(n), with(labels, label{"reason", reason})...)
+			s.emit(prometheus.CounterValue, "midge_dropped_messages_total", float64(n), appendLabels(labels, label{"reason", reason})...)
 		}
 	}
 }
 
-// healthz emits a gauge that is 1 if the server is healthy, and a gauge labeled with the status text. It returns
+// emitHealthz emits a gauge that is 1 if the server is healthy, and a gauge labeled with the status text. It returns
 // false and emits nothing if /healthz produced no health status, as happens while the server is not ready.
-func (s *sink) healthz(h *monitor.HealthStatus, status int) bool {
+func (s *sink) emitHealthz(h *monitor.HealthStatus, status int) bool {
 	if status != http.StatusOK && status != http.StatusServiceUnavailable {
 		return false
 	}
-	s.gauge("gnatsd_healthz_status", boolean(h.Status == "ok"))
+	s.gauge("gnatsd_healthz_status", boolToFloat(h.Status == "ok"))
 	s.gauge("gnatsd_healthz_status_value", 1, label{"value", h.Status})
 	return true
 }

@@ -21,11 +21,11 @@ type sink struct {
 
 // gauge emits one gauge. The label server_id is added to the given labels.
 func (s *sink) gauge(name string, value float64, labels ...label) {
-	s.metric(prometheus.GaugeValue, name, value, labels...)
+	s.emit(prometheus.GaugeValue, name, value, labels...)
 }
 
-// figure emits f as a counter if its name ends in _total, and as a gauge otherwise.
-func (s *sink) figure(f Figure) {
+// emitExtra emits f as a counter if its name ends in _total, and as a gauge otherwise.
+func (s *sink) emitExtra(f ExtraMetric) {
 	kind, labels := prometheus.GaugeValue, []label(nil)
 	if strings.HasSuffix(f.Name, "_total") {
 		kind = prometheus.CounterValue
@@ -33,15 +33,15 @@ func (s *sink) figure(f Figure) {
 	if f.Result != "" {
 		labels = []label{{"result", f.Result}}
 	}
-	s.metric(kind, f.Name, float64(f.Value), labels...)
+	s.emit(kind, f.Name, float64(f.Value), labels...)
 }
 
-func (s *sink) metric(kind prometheus.ValueType, name string, value float64, labels ...label) {
+func (s *sink) emit(kind prometheus.ValueType, name string, value float64, labels ...label) {
 	names, values := []string{"server_id"}, []string{s.serverID}
 	for _, l := range labels {
 		names, values = append(names, l.name), append(values, string([]rune(l.value)))
 	}
-	desc := prometheus.NewDesc(name, help(name), names, nil)
+	desc := prometheus.NewDesc(name, helpText(name), names, nil)
 	m, err := prometheus.NewConstMetric(desc, kind, value, values...)
 	if err != nil {
 		m = prometheus.NewInvalidMetric(desc, err)
@@ -49,31 +49,31 @@ func (s *sink) metric(kind prometheus.ValueType, name string, value float64, lab
 	s.out <- m
 }
 
-// unlessZero emits a gauge unless value is 0. It is for fields that the monitoring pages omit when they are 0.
-func (s *sink) unlessZero(name string, value float64, labels ...label) {
+// gaugeUnlessZero emits a gauge unless value is 0. It is for fields that the monitoring pages omit when they are 0.
+func (s *sink) gaugeUnlessZero(name string, value float64, labels ...label) {
 	if value != 0 {
 		s.gauge(name, value, labels...)
 	}
 }
 
-// with returns labels followed by more, without modifying labels.
-func with(labels []label, more ...label) []label { return append(slices.Clip(labels), more...) }
+// appendLabels returns labels followed by more, without modifying labels.
+func appendLabels(labels []label, more ...label) []label { return append(slices.Clip(labels), more...) }
 
-func help(name string) string {
+func helpText(name string) string {
 	return strings.ReplaceAll(name, "_", " ")
 }
 
-// boolean returns 1 for true and 0 for false.
-func boolean(b bool) float64 {
+// boolToFloat returns 1 for true and 0 for false.
+func boolToFloat(b bool) float64 {
 	if b {
 		return 1
 	}
 	return 0
 }
 
-// duration parses a duration as the monitoring pages format it, such as "1.5ms" or "1d2h3m4s", and returns it in
+// parseDurationSeconds parses a duration as the monitoring pages format it, such as "1.5ms" or "1d2h3m4s", and returns it in
 // seconds. [M-1]
-func duration(s string) (float64, bool) {
+func parseDurationSeconds(s string) (float64, bool) {
 	var total time.Duration
 	for _, unit := range []struct {
 		mark   string

@@ -7,9 +7,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// commands returns the handlers of the system requests that change a server's state, keyed by the last token of the
+// commandHandlers returns the handlers of the system requests that change a server's state, keyed by the last token of the
 // subject. [M-14]
-func (s *System) commands() map[string]handler {
+func (s *System) commandHandlers() map[string]handler {
 	type target struct {
 		CID uint64 `json:"cid"`
 	}
@@ -22,7 +22,7 @@ func (s *System) commands() map[string]handler {
 			return done(), nil
 		},
 		"KICK": func(r *request) (any, error) {
-			o, err := options[target](r)
+			o, err := decodeOptions[target](r)
 			if err != nil {
 				return nil, err
 			}
@@ -34,7 +34,7 @@ func (s *System) commands() map[string]handler {
 			return done(), nil
 		},
 		"RESCUE": func(r *request) (any, error) {
-			q, err := options[api.RescueRequest](r)
+			q, err := decodeOptions[api.RescueRequest](r)
 			if err != nil {
 				return nil, err
 			}
@@ -48,7 +48,7 @@ func (s *System) commands() map[string]handler {
 			return done(), nil
 		},
 		"LDM": func(r *request) (any, error) {
-			o, err := options[target](r)
+			o, err := decodeOptions[target](r)
 			if err != nil {
 				return nil, err
 			}

@@ -57,8 +57,8 @@ func clientInfo(c *core.Conn) *ClientInfo {
 	return ci
 }
 
-// event returns a new event of type typ with the fields common to all events.
-func (s *System) event(typ string) envelope {
+// newEvent returns a new event of type typ with the fields common to all events.
+func (s *System) newEvent(typ string) envelope {
 	return envelope{"type": typ, "id": nuid.Next(), "timestamp": time.Now().UTC(), "server": s.serverBlock()}
 }
 
@@ -66,19 +66,19 @@ func (s *System) event(typ string) envelope {
 // outgoing leafnode connection to a hub, it publishes only the count. [M-8]
 func (s *System) Opened(c *core.Conn) {
 	acc := c.Account()
-	s.accountConns(acc)
+	s.publishConnCounts(acc)
 	if c.Kind().IsSpoke() {
 		return
 	}
 	s.publish("$SYS.ACCOUNT."+acc.Name()+".CONNECT", func() any {
-		e := s.event(typeConnect)
+		e := s.newEvent(typeConnect)
 		e["client"] = clientInfo(c)
 		return e
 	})
 }
 
 // Left publishes the connection count of acc after a connection has moved from acc to another account. [M-8]
-func (s *System) Left(acc *core.Account) { s.accountConns(acc) }
+func (s *System) Left(acc *core.Account) { s.publishConnCounts(acc) }
 
 // Closed publishes that a client or leafnode has disconnected, or failed to
 // authenticate. [M-8]
@@ -90,9 +90,9 @@ func (s *System) Closed(c *core.Conn, reason protocol.CloseReason) {
 	name := core.GlobalAccount
 	if acc != nil {
 		name = acc.Name()
-		s.accountConns(acc)
+		s.publishConnCounts(acc)
 	}
-	tell := func() any { return s.disconnect(c, reason) }
+	tell := func() any { return s.disconnectEvent(c, reason) }
 	if reason == protocol.AuthenticationFailure {
 		s.publish("$SYS.SERVER."+s.id+".CLIENT.AUTH.ERR", tell)
 	}
@@ -107,13 +107,13 @@ func (s *System) Refused(acc *core.Account, c *core.Conn) {
 	const subject = "$SYS.ACCOUNT.CLIENT.AUTH.ERR"
 	if acc.HasInterest([]byte(subject)) {
 		s.jobs.Push(func(p *core.Publisher) {
-			s.sendEvent(p, acc, subject, s.disconnect(c, protocol.AuthenticationFailure))
+			s.sendEvent(p, acc, subject, s.disconnectEvent(c, protocol.AuthenticationFailure))
 		})
 	}
 }
 
-func (s *System) disconnect(c *core.Conn, reason protocol.CloseReason) any {
-	e := s.event(typeDisconnect)
+func (s *System) disconnectEvent(c *core.Conn, reason protocol.CloseReason) any {
+	e := s.newEvent(typeDisconnect)
 	ci, f, now := clientInfo(c), c.Stats(), time.Now().UTC()
 	ci.Stop = &now
 	switch {
@@ -132,15 +132,15 @@ func (s *System) disconnect(c *core.Conn, reason protocol.CloseReason) any {
 	return e
 }
 
-// accountConns publishes an account's connection count on both the legacy subject and the current subject of that
+// publishConnCounts publishes an account's connection count on both the legacy subject and the current subject of that
 // event.
-func (s *System) accountConns(acc *core.Account) {
+func (s *System) publishConnCounts(acc *core.Account) {
 	old, now := "$SYS.SERVER.ACCOUNT."+acc.Name()+".CONNS", "$SYS.ACCOUNT."+acc.Name()+".SERVER.CONNS"
-	if !s.listening(old) && !s.listening(now) {
+	if !s.hasInterest(old) && !s.hasInterest(now) {
 		return
 	}
 	// Read the statistics here, because the event is encoded later on another goroutine.
-	st := monitor.StatOf(acc)
+	st := monitor.AccountStatOf(acc)
 	tell := func() any { return s.connsEvent(st) }
 	s.publish(old, tell)
 	s.publish(now, tell)
@@ -148,7 +148,7 @@ func (s *System) accountConns(acc *core.Account) {
 
 // connsEvent returns the event that reports an account's connection count and traffic.
 func (s *System) connsEvent(st *monitor.AccountStat) any {
-	e := s.event(typeConns)
+	e := s.newEvent(typeConns)
 	e["acc"], e["name"], e["conns"], e["leafnodes"] = st.Account, st.Name, st.Conns, st.Leafs
 	e["total_conns"], e["num_subscriptions"] = st.TotalConns, st.NumSubs
 	e["sent"], e["received"], e["slow_consumers"] = st.Sent, st.Received, st.SlowConsumers

@@ -80,7 +80,7 @@ func TestLeafnodeEvents(t *testing.T) {
 		if err := c.Bind(&core.Grant{Account: b.broker.Account("A"), User: "u"}); err != nil {
 			t.Fatal(err)
 		}
-		c.Opened()
+		c.NotifyOpened()
 		c.Discard(protocol.ClientClosed)
 		for _, w := range want {
 			got := b.next()

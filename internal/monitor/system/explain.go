@@ -16,15 +16,15 @@ func (s *System) Explain(q explain.Question) (*explain.Answer, error) {
 		if acc.Name() != core.GlobalAccount {
 			// If the account is also in the configuration, explain.New prefers that version, which has file
 			// positions.
-			more = append(more, rulesOf(acc))
+			more = append(more, toConfAccount(acc))
 		}
 	}
-	return explain.New(o, more, subscribed{s.broker}).Ask(q)
+	return explain.New(o, more, brokerInterest{s.broker}).Ask(q)
 }
 
-// rulesOf converts the limits, mappings, service exports and service imports of a running account to a conf.Account.
+// toConfAccount converts the limits, mappings, service exports and service imports of a running account to a conf.Account.
 // It is needed for accounts that are not in the configuration.
-func rulesOf(acc *core.Account) *conf.Account {
+func toConfAccount(acc *core.Account) *conf.Account {
 	a := &conf.Account{Name: acc.Name()}
 	l := acc.Limits()
 	a.Limits = &conf.AccountLimits{MaxConn: l.Connections, MaxLeafs: l.Leafnodes, MaxSubs: l.Subscriptions, MaxPayload: l.PayloadBytes}
@@ -46,15 +46,15 @@ func rulesOf(acc *core.Account) *conf.Account {
 	return a
 }
 
-// subscribed implements explain.Interest with this server's subscriptions.
-type subscribed struct{ broker *core.Broker }
+// brokerInterest implements explain.Interest with this server's subscriptions.
+type brokerInterest struct{ broker *core.Broker }
 
 // maxPatterns is the maximum number of subscription subjects that are searched for subjects similar to the message's.
 const maxPatterns = 100_000
 
 // Receivers returns the subscribers that match a subject in an account, including other servers that have announced
 // interest.
-func (b subscribed) Receivers(account, subject string) (list []explain.Receiver) {
+func (b brokerInterest) Receivers(account, subject string) (list []explain.Receiver) {
 	acc := b.broker.LookupAccount(account)
 	if acc == nil {
 		return nil
@@ -62,18 +62,18 @@ func (b subscribed) Receivers(account, subject string) (list []explain.Receiver)
 	r := acc.Index().Match([]byte(subject))
 	for _, sub := range r.Plain {
 		if !sub.Private() {
-			list = append(list, receiver(sub, subject))
+			list = append(list, describeReceiver(sub, subject))
 		}
 	}
 	for _, g := range r.Queues {
 		for _, sub := range g.Members {
-			list = append(list, receiver(sub, subject))
+			list = append(list, describeReceiver(sub, subject))
 		}
 	}
 	return list
 }
 
-func receiver(sub *core.Subscription, subject string) explain.Receiver {
+func describeReceiver(sub *core.Subscription, subject string) explain.Receiver {
 	r := explain.Receiver{Account: sub.Account().Name(), Subject: sub.Subject(), Queue: sub.Queue(), Who: "this server itself"}
 	c := sub.Conn()
 	if c == nil {
@@ -100,7 +100,7 @@ func receiver(sub *core.Subscription, subject string) explain.Receiver {
 }
 
 // Stream returns the name of the clustered stream that listens on a subject, or "" if there is none.
-func (b subscribed) Stream(account, subject string) string {
+func (b brokerInterest) Stream(account, subject string) string {
 	acc := b.broker.LookupAccount(account)
 	if acc == nil {
 		return ""
@@ -109,7 +109,7 @@ func (b subscribed) Stream(account, subject string) string {
 }
 
 // Patterns returns the subjects that clients and other servers subscribe to in an account.
-func (b subscribed) Patterns(account string) (list []string) {
+func (b brokerInterest) Patterns(account string) (list []string) {
 	acc := b.broker.LookupAccount(account)
 	if acc == nil {
 		return nil

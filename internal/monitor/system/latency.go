@@ -43,16 +43,16 @@ var latencyTexts = map[core.LatencyStatus]string{
 // responses and latency reports to this server.
 func (s *System) ShortName() string { return token.ShortName(s.broker.Server().Name, 8) }
 
-// farLatency is the subject prefix on which the responder's server sends its half of a latency measurement. The short
+// remoteLatencyPrefix is the subject prefix on which the responder's server sends its half of a latency measurement. The short
 // name of the measuring server follows the prefix.
-const farLatency = "$SYS.LATENCY.M2."
+const remoteLatencyPrefix = "$SYS.LATENCY.M2."
 
-// farWait is how long one half of a latency measurement that spans two servers is kept while waiting for the other
+// latencyHalfTimeout is how long one half of a latency measurement that spans two servers is kept while waiting for the other
 // half.
-const farWait = 2 * time.Second
+const latencyHalfTimeout = 2 * time.Second
 
-// remoteHalf is the part of a latency measurement that the responder's server sends to the measuring server.
-type remoteHalf struct {
+// remoteLatency is the part of a latency measurement that the responder's server sends to the measuring server.
+type remoteLatency struct {
 	Account string         `json:"account"`
 	Request string         `json:"req_id"` // the request's reply subject
 	Latency ServiceLatency `json:"m2"`
@@ -66,41 +66,41 @@ func (s *System) Measured(m *core.Measurement) {
 		s.publishLatency(m, nil)
 		return
 	}
-	if far := s.halves.addLocal(m); far != nil {
+	if far := s.latencyHalves.addLocal(m); far != nil {
 		s.publishLatency(m, far)
 		return
 	}
-	time.AfterFunc(farWait, func() {
-		if s.halves.forget(m.RemoteRequest) {
+	time.AfterFunc(latencyHalfTimeout, func() {
+		if s.latencyHalves.forget(m.RemoteRequest) {
 			s.publishLatency(m, nil)
 		}
 	})
 }
 
 // Timed sends the response time of a local responder to the server that measures the latency of the request.
-func (s *System) Timed(a *core.TimedAnswer) {
-	subject := farLatency + a.Measurer
+func (s *System) Timed(a *core.TimedResponse) {
+	subject := remoteLatencyPrefix + a.Measurer
 	s.publish(subject, func() any {
-		return &remoteHalf{a.Account.Name(), a.Request, ServiceLatency{
+		return &remoteLatency{a.Account.Name(), a.Request, ServiceLatency{
 			Status: int(core.LatencyOK), Responder: s.RequestInfo(a.Responder, ""), Start: a.Start.UTC(),
 			Service: max(0, a.Total-a.Responder.RTT()), Total: a.Total,
 		}}
 	})
 }
 
-// handleRemoteHalves subscribes to the halves of latency measurements that the responders' servers send to this
+// subscribeRemoteLatency subscribes to the halves of latency measurements that the responders' servers send to this
 // server.
-func (s *System) handleRemoteHalves() error {
-	sub, err := s.account.Handle(farLatency+s.ShortName(), "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-		var a remoteHalf
+func (s *System) subscribeRemoteLatency() error {
+	sub, err := s.account.Handle(remoteLatencyPrefix+s.ShortName(), "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		var a remoteLatency
 		if err := json.Unmarshal(m.Payload(), &a); err != nil || a.Request == "" {
 			return true
 		}
-		if near := s.halves.addRemote(&a); near != nil {
+		if near := s.latencyHalves.addRemote(&a); near != nil {
 			s.publishLatency(near, &a.Latency)
 			return true
 		}
-		time.AfterFunc(farWait, func() { s.halves.forget(a.Request) })
+		time.AfterFunc(latencyHalfTimeout, func() { s.latencyHalves.forget(a.Request) })
 		return true
 	})
 	if err != nil {
@@ -113,52 +113,52 @@ func (s *System) handleRemoteHalves() error {
 // latencyHalves holds the latency measurements that are waiting for their other half, keyed by the request's reply
 // subject.
 type latencyHalves struct {
-	mu   sync.Mutex
-	open map[string]half
+	mu      sync.Mutex
+	waiting map[string]latencyHalf
 }
 
-// half is one half of a latency measurement. Exactly one field is set, depending on whether the half comes from this
+// latencyHalf is one half of a latency measurement. Exactly one field is set, depending on whether the half comes from this
 // server or from the responder's server.
-type half struct {
-	near *core.Measurement
-	far  *ServiceLatency
+type latencyHalf struct {
+	local  *core.Measurement
+	remote *ServiceLatency
 }
 
 // addLocal returns the remote half that matches m. If the remote half has not arrived yet, addLocal stores m and
 // returns nil.
 func (h *latencyHalves) addLocal(m *core.Measurement) *ServiceLatency {
-	return h.matchHalf(m.RemoteRequest, half{near: m}).far
+	return h.matchHalf(m.RemoteRequest, latencyHalf{local: m}).remote
 }
 
 // addRemote returns the local half that matches a remote half. If there is no local half yet, addRemote stores the
 // remote half and returns nil.
-func (h *latencyHalves) addRemote(a *remoteHalf) *core.Measurement {
-	return h.matchHalf(a.Request, half{far: &a.Latency}).near
+func (h *latencyHalves) addRemote(a *remoteLatency) *core.Measurement {
+	return h.matchHalf(a.Request, latencyHalf{remote: &a.Latency}).local
 }
 
 // matchHalf removes and returns the half that is waiting under request. If none is waiting, it stores the given half
 // and returns the zero value.
-func (h *latencyHalves) matchHalf(request string, one half) (other half) {
+func (h *latencyHalves) matchHalf(request string, one latencyHalf) (other latencyHalf) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	other, there := h.open[request]
+	other, there := h.waiting[request]
 	if there {
-		delete(h.open, request)
+		delete(h.waiting, request)
 		return other
 	}
-	if h.open == nil {
-		h.open = make(map[string]half)
+	if h.waiting == nil {
+		h.waiting = make(map[string]latencyHalf)
 	}
-	h.open[request] = one
-	return half{}
+	h.waiting[request] = one
+	return latencyHalf{}
 }
 
 // forget removes half a measurement and reports whether it was still there.
 func (h *latencyHalves) forget(request string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	_, there := h.open[request]
-	delete(h.open, request)
+	_, there := h.waiting[request]
+	delete(h.waiting, request)
 	return there
 }
 

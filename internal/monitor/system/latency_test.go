@@ -70,8 +70,8 @@ func TestLatencyOfAnotherServersClient(t *testing.T) {
 			},
 			func() {
 				subject := []byte("$SYS.LATENCY.M2." + b.system.ShortName())
-				b.asker.PublishInternalFor(core.IntentServer, b.account, subject, nil, nil, []byte("no JSON"))
-				b.asker.PublishInternalFor(core.IntentServer, b.account, subject, nil, nil, []byte(farHalf))
+				b.asker.PublishInternalWithIntent(core.IntentServer, b.account, subject, nil, nil, []byte("no JSON"))
+				b.asker.PublishInternalWithIntent(core.IntentServer, b.account, subject, nil, nil, []byte(farHalf))
 			},
 		}
 		if farFirst {

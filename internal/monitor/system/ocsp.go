@@ -27,7 +27,7 @@ func describeCert(c *x509.Certificate) certInfo {
 // PeerRejected publishes an event saying that the ocsp_peer check rejected a connection of the given kind. [V-4]
 func (s *System) PeerRejected(kind string, peer *x509.Certificate, reason string) {
 	s.publish("$SYS.SERVER."+s.id+".OCSP.PEER.CONN.REJECT", func() any {
-		e := s.event(typePeerReject)
+		e := s.newEvent(typePeerReject)
 		e["kind"], e["peer"], e["reason"] = kind, describeCert(peer), reason
 		return e
 	})
@@ -37,7 +37,7 @@ func (s *System) PeerRejected(kind string, peer *x509.Certificate, reason string
 // [V-4]
 func (s *System) PeerLinkInvalid(peer, link *x509.Certificate, reason string) {
 	s.publish("$SYS.SERVER."+s.id+".OCSP.PEER.LINK.INVALID", func() any {
-		e := s.event(typeLinkInvalid)
+		e := s.newEvent(typeLinkInvalid)
 		e["link"], e["peer"], e["reason"] = describeCert(link), describeCert(peer), reason
 		return e
 	})

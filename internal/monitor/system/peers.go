@@ -25,36 +25,36 @@ const peerTimeout = 3 * statszInterval
 type Peer struct {
 	Name, Cluster string
 	Domain        string // JetStream domain
-	Streams       bool   // the server has JetStream enabled
-	Foreign       bool   // the server has JetStream enabled and is not a midge server
+	HasJetStream  bool   // the server has JetStream enabled
+	IsNATSServer  bool   // the server has JetStream enabled and is not a midge server
 
-	seen time.Time // when the server's latest statistics arrived
+	lastSeen time.Time // when the server's latest statistics arrived
 }
 
-// peers are the other servers of the system, by id.
-type peers struct {
+// peerSet are the other servers of the system, by id.
+type peerSet struct {
 	mu   sync.Mutex
-	seen map[string]Peer
+	byID map[string]Peer
 }
 
 // update adds or updates a server and reports whether it is new.
-func (p *peers) update(id string, x Peer) bool {
+func (p *peerSet) update(id string, x Peer) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	_, known := p.seen[id]
-	if p.seen == nil {
-		p.seen = make(map[string]Peer)
+	_, known := p.byID[id]
+	if p.byID == nil {
+		p.byID = make(map[string]Peer)
 	}
-	x.seen = time.Now()
-	p.seen[id] = x
+	x.lastSeen = time.Now()
+	p.byID[id] = x
 	return !known
 }
 
 // list returns all known peers in unspecified order.
-func (p *peers) list() (list []Peer) {
+func (p *peerSet) list() (list []Peer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, x := range p.seen {
+	for _, x := range p.byID {
 		list = append(list, x)
 	}
 	return list
@@ -66,23 +66,23 @@ func (s *System) Peers() []Peer { return s.peers.list() }
 // remove removes the server with the given ID and returns it. The result last reports whether it was the last known
 // server with its name and domain. It is false if the ID is unknown, or if the server has restarted and is already
 // known under a new ID.
-func (p *peers) remove(id string) (x Peer, last bool) {
+func (p *peerSet) remove(id string) (x Peer, last bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	x, last = p.seen[id]
-	delete(p.seen, id)
-	for _, other := range p.seen {
+	x, last = p.byID[id]
+	delete(p.byID, id)
+	for _, other := range p.byID {
 		last = last && (other.Name != x.Name || other.Domain != x.Domain)
 	}
 	return x, last
 }
 
-// silent returns the IDs of the servers that have sent no statistics for longer than peerTimeout.
-func (p *peers) silent() (ids []string) {
+// timedOut returns the IDs of the servers that have sent no statistics for longer than peerTimeout.
+func (p *peerSet) timedOut() (ids []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for id, x := range p.seen {
-		if time.Since(x.seen) > peerTimeout {
+	for id, x := range p.byID {
+		if time.Since(x.lastSeen) > peerTimeout {
 			ids = append(ids, id)
 		}
 	}
@@ -97,20 +97,20 @@ func (s *System) forgetServers(ids []string) {
 			s.server.ServerSeen(x.Name, x.Domain, nil)
 		}
 	}
-	s.forgetConns(ids)
+	s.forgetConnCounts(ids)
 }
 
 // count returns the number of known peers.
-func (p *peers) count() int {
+func (p *peerSet) count() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.seen)
+	return len(p.byID)
 }
 
 // WatchServers subscribes to the statistics and shutdown events of other servers. Calls after the first do nothing. A
 // server without links to other servers does not need to call it.
 func (s *System) WatchServers() error {
-	if s.meeting.Swap(true) {
+	if s.watchingServers.Swap(true) {
 		return nil
 	}
 	for _, suffix := range []string{statszSuffix, shutdownSuffix} {
@@ -133,18 +133,18 @@ func (s *System) WatchServers() error {
 		}
 		s.keepSubscription(s.account, sub)
 	}
-	sub, err := s.account.Handle(s.connsInbox(), "", s.handleConns)
+	sub, err := s.account.Handle(s.connsInbox(), "", s.handleConnCounts)
 	if err != nil {
 		return err
 	}
 	s.keepSubscription(s.account, sub)
-	s.countRemoteConns()
+	s.subscribeRemoteConns()
 	return nil
 }
 
-// StreamFlags is the "flags" value in the server block of a midge server with JetStream: the bits for JetStream and
+// JetStreamFlags is the "flags" value in the server block of a midge server with JetStream: the bits for JetStream and
 // for binary snapshots. nats-server sets more bits. [trace.md 4]
-const StreamFlags = 3
+const JetStreamFlags = 3
 
 // handleServerStatsz handles a STATSZ message from another server. If that server was unknown, this server
 // immediately publishes its own statistics and connection counts.
@@ -172,15 +172,15 @@ func (s *System) handleServerStatsz(p *core.Publisher, id, body string, remote b
 	if remote {
 		m.Claim = nil
 	}
-	foreign := !remote && m.Claim == nil && m.Server.JetStream && m.Server.Flags != StreamFlags
+	foreign := !remote && m.Claim == nil && m.Server.JetStream && m.Server.Flags != JetStreamFlags
 	// A nats-server sends no claim and never becomes a standby for midge, so create a claim on its behalf.
 	if foreign {
 		m.Claim = &api.Claim{Since: m.Statsz.Start, Streams: true, Foreign: true}
 	}
-	if s.peers.update(id, Peer{Name: m.Server.Name, Cluster: m.Server.Cluster, Domain: m.Server.Domain, Streams: m.Server.JetStream || m.Claim != nil, Foreign: foreign}) {
+	if s.peers.update(id, Peer{Name: m.Server.Name, Cluster: m.Server.Cluster, Domain: m.Server.Domain, HasJetStream: m.Server.JetStream || m.Claim != nil, IsNATSServer: foreign}) {
 		s.sendStatsz(p)
-		s.publishConns()
-		s.askAllConns(p)
+		s.publishAllConnCounts()
+		s.requestAllConnCounts(p)
 	}
 	s.server.ServerSeen(m.Server.Name, m.Server.Domain, m.Claim)
 }
@@ -188,7 +188,7 @@ func (s *System) handleServerStatsz(p *core.Publisher, id, body string, remote b
 // SubscriptionChanged implements core.SubscriptionObserver. When another server subscribes to STATSZ events, it
 // publishes this server's statistics immediately.
 func (s *System) SubscriptionChanged(sub *core.Subscription, by int32) {
-	if sub.Account() != s.account || !s.meeting.Load() || by <= 0 || sub.Conn() == nil || !sub.Conn().Kind().IsLink() {
+	if sub.Account() != s.account || !s.watchingServers.Load() || by <= 0 || sub.Conn() == nil || !sub.Conn().Kind().IsLink() {
 		return
 	}
 	if subj := sub.Subject(); strings.HasPrefix(subj, statszPrefix) && strings.HasSuffix(subj, statszSuffix) {
@@ -199,9 +199,9 @@ func (s *System) SubscriptionChanged(sub *core.Subscription, by int32) {
 // PublishStatsz schedules a STATSZ message without waiting for the next interval. It is called for a new subscriber
 // or after a change.
 func (s *System) PublishStatsz() {
-	if s.started.Load() && !s.greeting.Swap(true) {
+	if s.started.Load() && !s.statszQueued.Swap(true) {
 		s.jobs.Push(func(p *core.Publisher) {
-			s.greeting.Store(false)
+			s.statszQueued.Store(false)
 			s.sendStatsz(p)
 		})
 	}

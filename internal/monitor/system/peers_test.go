@@ -20,12 +20,12 @@ func TestServersMeet(t *testing.T) {
 		t.Fatal(err)
 	}
 	tell := func(subject, body string) {
-		b.asker.PublishInternalFor(core.IntentServer, b.account, []byte(subject), nil, nil, []byte(body))
+		b.asker.PublishInternalWithIntent(core.IntentServer, b.account, []byte(subject), nil, nil, []byte(body))
 		b.asker.EndBatch()
 	}
 	b.listen(b.account, "_INBOX.x")
 	servers := func() float64 {
-		b.asker.PublishInternalFor(core.IntentServer, b.account, []byte("$SYS.REQ.SERVER.PING"), []byte("_INBOX.x"), nil, nil)
+		b.asker.PublishInternalWithIntent(core.IntentServer, b.account, []byte("$SYS.REQ.SERVER.PING"), []byte("_INBOX.x"), nil, nil)
 		b.asker.EndBatch()
 		return b.next().object(t)["statsz"].(map[string]any)["active_servers"].(float64)
 	}

@@ -17,39 +17,39 @@ type profileOptions struct {
 	Duration time.Duration `json:"duration"`
 }
 
-// maxProfile is the maximum duration of a CPU profile.
-const maxProfile = 15 * time.Second
+// maxCPUProfileDuration is the maximum duration of a CPU profile.
+const maxCPUProfileDuration = 15 * time.Second
 
-// profile is the response to PROFILEZ: either a profile for "go tool pprof" or an error text.
-type profile struct {
+// profileResponse is the response to PROFILEZ: either a profile for "go tool pprof" or an error text.
+type profileResponse struct {
 	Profile []byte `json:"profile"`
 	Error   string `json:"error"`
 }
 
-func newProfile(text []byte, err error) profile {
+func newProfileResponse(text []byte, err error) profileResponse {
 	if err != nil {
-		return profile{Error: err.Error()}
+		return profileResponse{Error: err.Error()}
 	}
-	return profile{Profile: text}
+	return profileResponse{Profile: text}
 }
 
 // profilez responds with a profile of the process, for "nats server request profile". A CPU profile is taken
 // on another goroutine, since it takes long. [M-17]
 func (s *System) profilez(r *request) (any, error) {
-	o, err := options[profileOptions](r)
+	o, err := decodeOptions[profileOptions](r)
 	if err != nil {
 		return nil, err
 	}
 	if o.Name != "cpu" {
-		return newProfile(lookUpProfile(o)), nil
+		return newProfileResponse(lookUpProfile(o)), nil
 	}
-	if o.Duration <= 0 || o.Duration > maxProfile {
-		return newProfile(nil, fmt.Errorf("Duration %v should be between 0s and %v", o.Duration, maxProfile)), nil
+	if o.Duration <= 0 || o.Duration > maxCPUProfileDuration {
+		return newProfileResponse(nil, fmt.Errorf("Duration %v should be between 0s and %v", o.Duration, maxCPUProfileDuration)), nil
 	}
 	var text bytes.Buffer
 	// StartCPUProfile fails if another CPU profile is in progress.
 	if err := pprof.StartCPUProfile(&text); err != nil {
-		return newProfile(nil, err), nil
+		return newProfileResponse(nil, err), nil
 	}
 	s.broker.Go("profile", func() {
 		select {
@@ -58,7 +58,7 @@ func (s *System) profilez(r *request) (any, error) {
 		}
 		pprof.StopCPUProfile()
 		s.jobs.Push(func(p *core.Publisher) {
-			data := envelope{"server": s.serverBlock(), "data": newProfile(text.Bytes(), nil)}
+			data := envelope{"server": s.serverBlock(), "data": newProfileResponse(text.Bytes(), nil)}
 			s.send(p, r.account, r.reply, r.accept, nil, data)
 		})
 	})

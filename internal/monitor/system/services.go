@@ -71,7 +71,7 @@ func (s *System) sendResponse(p *core.Publisher, r *request, bare bool, a handle
 		return
 	case err != nil:
 		code := http.StatusInternalServerError
-		if _, theirs := errors.AsType[malformed](err); theirs {
+		if _, theirs := errors.AsType[malformedRequestError](err); theirs {
 			code = http.StatusBadRequest
 		}
 		e := envelope{"server": s.serverBlock(), "error": map[string]any{"code": code, "description": err.Error()}}
@@ -85,8 +85,8 @@ func (s *System) sendResponse(p *core.Publisher, r *request, bare bool, a handle
 	s.send(p, r.account, r.reply, r.accept, nil, data)
 }
 
-// filter selects the servers that are to respond. [M-7]
-type filter struct {
+// serverFilter selects the servers that are to respond. [M-7]
+type serverFilter struct {
 	Name    string   `json:"server_name"`
 	Cluster string   `json:"cluster"`
 	Host    string   `json:"host"`
@@ -98,7 +98,7 @@ type filter struct {
 // isAddressed reports whether the server filter in the request's payload selects this server. It returns true for an
 // invalid payload, so that the handler can report the error.
 func (s *System) isAddressed(r *request) bool {
-	var f filter
+	var f serverFilter
 	if len(r.payload) == 0 || json.Unmarshal(r.payload, &f) != nil {
 		return true
 	}
@@ -127,16 +127,16 @@ func (s *System) isAddressed(r *request) bool {
 	return true
 }
 
-// malformed is the error for a request with invalid JSON or options. [M-21]
-type malformed struct{ error }
+// malformedRequestError is the error for a request with invalid JSON or options. [M-21]
+type malformedRequestError struct{ error }
 
-// options decodes the request's JSON payload into options of type T. An empty payload yields the zero value.
-func options[T any](r *request) (o T, err error) {
+// decodeOptions decodes the request's JSON payload into options of type T. An empty payload yields the zero value.
+func decodeOptions[T any](r *request) (o T, err error) {
 	if len(bytes.TrimSpace(r.payload)) == 0 {
 		return o, nil
 	}
 	if err := json.Unmarshal(r.payload, &o); err != nil {
-		return o, malformed{err}
+		return o, malformedRequestError{err}
 	}
 	return o, nil
 }
@@ -144,7 +144,7 @@ func options[T any](r *request) (o T, err error) {
 // withOptions returns a handler that decodes the request's options and passes them to page.
 func withOptions[T any](page func(o T) (any, error)) handler {
 	return func(r *request) (any, error) {
-		o, err := options[T](r)
+		o, err := decodeOptions[T](r)
 		if err != nil {
 			return nil, err
 		}
@@ -154,7 +154,7 @@ func withOptions[T any](page func(o T) (any, error)) handler {
 
 // startServices subscribes to the subjects of all services.
 func (s *System) startServices() error {
-	for page, a := range s.pages() {
+	for page, a := range s.pageHandlers() {
 		bare := page == "IDZ" || page == "STATSZ"
 		for _, to := range []string{"PING", s.id} {
 			if err := s.serveRequests(s.account, "$SYS.REQ.SERVER."+to+"."+page, bare, a); err != nil {
@@ -176,19 +176,19 @@ func (s *System) startServices() error {
 	if err := s.serveRequests(s.account, "$SYS.REQ.SERVER.PING", true, ping); err != nil {
 		return err
 	}
-	for name, a := range s.commands() {
+	for name, a := range s.commandHandlers() {
 		if err := s.serveRequests(s.account, "$SYS.REQ.SERVER."+s.id+"."+name, true, a); err != nil {
 			return err
 		}
 	}
-	if err := s.handleRemoteHalves(); err != nil {
+	if err := s.subscribeRemoteLatency(); err != nil {
 		return err
 	}
-	return s.countSubscribers()
+	return s.serveSubscriberCounts()
 }
 
-// pages returns the handlers for the monitoring pages, keyed by the last token of the request subject. [M-6]
-func (s *System) pages() map[string]handler {
+// pageHandlers returns the handlers for the monitoring pages, keyed by the last token of the request subject. [M-6]
+func (s *System) pageHandlers() map[string]handler {
 	m := s.monitor
 	none := struct{}{}
 	return map[string]handler{
@@ -240,64 +240,64 @@ func (s *System) accountServices() map[string]handler {
 	const prefix = "$SYS.REQ.ACCOUNT."
 	return map[string]handler{
 		prefix + "*.CONNZ": func(r *request) (any, error) {
-			o, err := options[monitor.ConnzOptions](r)
+			o, err := decodeOptions[monitor.ConnzOptions](r)
 			if err != nil {
 				return nil, err
 			}
-			if acc, _ := accountOf(r.subject, prefix); acc != "PING" {
+			if acc, _ := cutAccount(r.subject, prefix); acc != "PING" {
 				o.Account = acc
 			}
 			return m.Connz(o)
 		},
 		prefix + "*.SUBSZ": func(r *request) (any, error) {
-			o, err := options[monitor.SubszOptions](r)
+			o, err := decodeOptions[monitor.SubszOptions](r)
 			if err != nil {
 				return nil, err
 			}
-			o.Account, _ = accountOf(r.subject, prefix)
+			o.Account, _ = cutAccount(r.subject, prefix)
 			o.Subscriptions = true
 			return m.Subsz(o)
 		},
 		prefix + "*.LEAFZ": func(r *request) (any, error) {
-			o, err := options[monitor.LinkOptions](r)
+			o, err := decodeOptions[monitor.LinkOptions](r)
 			if err != nil {
 				return nil, err
 			}
-			o.Account, _ = accountOf(r.subject, prefix)
+			o.Account, _ = cutAccount(r.subject, prefix)
 			return m.Leafz(o), nil
 		},
 		prefix + "*.JSZ": func(r *request) (any, error) {
-			o, err := options[api.JszOptions](r)
+			o, err := decodeOptions[api.JszOptions](r)
 			if err != nil {
 				return nil, err
 			}
-			acc, _ := accountOf(r.subject, prefix)
+			acc, _ := cutAccount(r.subject, prefix)
 			return m.AccountJsz(acc, o)
 		},
 		prefix + "*.INFO": func(r *request) (any, error) {
-			acc, _ := accountOf(r.subject, prefix)
+			acc, _ := cutAccount(r.subject, prefix)
 			return m.AccountDetail(acc)
 		},
 		prefix + "*.STATZ": func(r *request) (any, error) {
-			o, err := options[struct {
+			o, err := decodeOptions[struct {
 				Accounts []string `json:"accounts"`
 				Unused   bool     `json:"include_unused"`
 			}](r)
 			if err != nil {
 				return nil, err
 			}
-			if acc, _ := accountOf(r.subject, prefix); acc != "PING" {
+			if acc, _ := cutAccount(r.subject, prefix); acc != "PING" {
 				o.Accounts = []string{acc}
 			}
 			return m.Accstatz(o.Accounts, o.Unused), nil
 		},
 		prefix + "*.CONNS": func(r *request) (any, error) {
-			name, _ := accountOf(r.subject, prefix)
+			name, _ := cutAccount(r.subject, prefix)
 			acc := s.broker.LookupAccount(name)
 			if acc == nil {
 				return nil, errNoResponse
 			}
-			return s.connsEvent(monitor.StatOf(acc)), nil
+			return s.connsEvent(monitor.AccountStatOf(acc)), nil
 		},
 	}
 }

@@ -243,7 +243,7 @@ func TestSubscribersCount(t *testing.T) {
 func TestNoReplySubjectNoResponse(t *testing.T) {
 	b := newBench(t, true)
 	b.listen(b.account, "_INBOX.>")
-	b.asker.PublishInternalFor(core.IntentServer, b.account, []byte("$SYS.REQ.SERVER.NID.RELOAD"), nil, nil, nil)
+	b.asker.PublishInternalWithIntent(core.IntentServer, b.account, []byte("$SYS.REQ.SERVER.NID.RELOAD"), nil, nil, nil)
 	b.request("$SYS.REQ.SERVER.NID.IDZ", "", "")
 	if b.reloads != 0 {
 		t.Error("reloaded for nobody")

@@ -89,7 +89,7 @@ func (s *System) linkStats() (routes []RouteStat, gateways []GatewayStat) {
 }
 
 func (s *System) statsz() *Statsz {
-	v := s.monitor.Figures()
+	v := s.monitor.VarzStats()
 	st := &Statsz{
 		Start: v.Start, Mem: v.Mem, Cores: v.Cores, CPU: v.CPU, Connections: v.Connections,
 		TotalConnections: v.TotalConnections, NumSubs: v.Subscriptions, SlowConsumers: v.SlowConsumers, MaxProcs: v.MaxProcs,
@@ -128,11 +128,11 @@ func (s *System) statszMsg() envelope {
 // JetStream claim, which tells them that it serves streams.
 func (s *System) sendStatsz(p *core.Publisher) {
 	subject := statszPrefix + s.id + statszSuffix
-	if !s.listening(subject) {
+	if !s.hasInterest(subject) {
 		return
 	}
 	body := s.statszMsg()
-	if c := s.server.Claim(); c != nil && s.meeting.Load() {
+	if c := s.server.Claim(); c != nil && s.watchingServers.Load() {
 		body["claim"] = c
 	}
 	s.sendEvent(p, s.account, subject, body)

@@ -15,37 +15,37 @@ import (
 // The subjects of requests that count subscribers. Users of the system account send to the first, and servers send to
 // the second. Both responses are a number in plain text.
 const (
-	subscribersSubject = "$SYS.DEBUG.SUBSCRIBERS" // payload: "subject [queue]"
-	ownSubscribers     = "$SYS.REQ.ACCOUNT.NSUBS" // payload: JSON with account, subject and queue
+	subscribersSubject       = "$SYS.DEBUG.SUBSCRIBERS" // payload: "subject [queue]"
+	serverSubscribersSubject = "$SYS.REQ.ACCOUNT.NSUBS" // payload: JSON with account, subject and queue
 )
 
 // countTimeout is how long a subscriber count waits for the responses of other servers. A server without subscribers
 // might not respond at all.
 const countTimeout = 500 * time.Millisecond
 
-// interestOf selects the subscribers to count: an account, a subject and optionally a queue group.
-type interestOf struct {
+// subscriberQuery selects the subscribers to count: an account, a subject and optionally a queue group.
+type subscriberQuery struct {
 	Account string `json:"acc"`
 	Subject string `json:"subject"`
 	Queue   string `json:"queue,omitempty"`
 }
 
-// counts holds the subscriber count requests that are waiting for responses from other servers.
-type counts struct {
-	mu   sync.Mutex // guards the fields below
-	last uint64
-	open map[string]*count // keyed by the reply subject sent to the other servers
+// pendingCounts holds the subscriber count requests that are waiting for responses from other servers.
+type pendingCounts struct {
+	mu      sync.Mutex // guards the fields below
+	lastID  uint64
+	byReply map[string]*pendingCount // keyed by the reply subject sent to the other servers
 }
 
-// count is a subscriber count request that is waiting for responses from other servers.
-type count struct {
-	reply     string // reply subject of the request
-	sum, left int    // subscribers so far, servers that have not responded
+// pendingCount is a subscriber count request that is waiting for responses from other servers.
+type pendingCount struct {
+	reply            string // reply subject of the request
+	sum, outstanding int    // subscribers so far, servers that have not responded
 }
 
-// countSubscribers starts the service that counts the subscribers of a subject across this server and all other
+// serveSubscriberCounts starts the service that counts the subscribers of a subject across this server and all other
 // servers.
-func (s *System) countSubscribers() error {
+func (s *System) serveSubscriberCounts() error {
 	inbox := "$SYS._INBOX." + s.ShortName() + ".NSUBS."
 	asked := func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		f := strings.Fields(string(m.Payload()))
@@ -55,7 +55,7 @@ func (s *System) countSubscribers() error {
 			// it was published.
 			return true
 		}
-		i := interestOf{Account: s.account.Name(), Subject: f[0]}
+		i := subscriberQuery{Account: s.account.Name(), Subject: f[0]}
 		if c != nil && c.Account() != nil {
 			i.Account = c.Account().Name()
 		}
@@ -63,26 +63,26 @@ func (s *System) countSubscribers() error {
 			i.Queue = f[1]
 		}
 		reply := string(m.Reply)
-		return s.jobs.Push(func(p *core.Publisher) { s.countAll(p, &i, inbox, reply) })
+		return s.jobs.Push(func(p *core.Publisher) { s.countAllSubscribers(p, &i, inbox, reply) })
 	}
 	askedByServer := func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-		var i interestOf
+		var i subscriberQuery
 		reply := string(m.Reply)
 		if reply == "" || strings.HasPrefix(reply, inbox) || json.Unmarshal(m.Payload(), &i) != nil {
 			return true
 		}
-		return s.jobs.Push(func(p *core.Publisher) { s.sendCount(p, reply, s.subscribers(&i)) })
+		return s.jobs.Push(func(p *core.Publisher) { s.sendCount(p, reply, s.countLocalSubscribers(&i)) })
 	}
 	answered := func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		which := string(m.Subject)
 		n, err := strconv.Atoi(string(m.Payload()))
 		return err != nil || s.jobs.Push(func(p *core.Publisher) {
-			if c := s.counts.add(which, n); c != nil {
+			if c := s.subscriberCounts.add(which, n); c != nil {
 				s.sendCount(p, c.reply, c.sum)
 			}
 		})
 	}
-	for subject, h := range map[string]core.MsgHandler{subscribersSubject: asked, ownSubscribers: askedByServer, inbox + "*": answered} {
+	for subject, h := range map[string]core.MsgHandler{subscribersSubject: asked, serverSubscribersSubject: askedByServer, inbox + "*": answered} {
 		sub, err := s.account.Handle(subject, "", h)
 		if err != nil {
 			return fmt.Errorf("system service %q: %w", subject, err)
@@ -92,20 +92,20 @@ func (s *System) countSubscribers() error {
 	return nil
 }
 
-// countAll counts the local subscribers, requests the counts of the other servers if there are any, and sends the sum
+// countAllSubscribers counts the local subscribers, requests the counts of the other servers if there are any, and sends the sum
 // to reply.
-func (s *System) countAll(p *core.Publisher, i *interestOf, inbox, reply string) {
-	c := &count{reply: reply, sum: s.subscribers(i), left: s.peers.count()}
+func (s *System) countAllSubscribers(p *core.Publisher, i *subscriberQuery, inbox, reply string) {
+	c := &pendingCount{reply: reply, sum: s.countLocalSubscribers(i), outstanding: s.peers.count()}
 	question, err := json.Marshal(i)
-	if c.left == 0 || err != nil {
+	if c.outstanding == 0 || err != nil {
 		s.sendCount(p, reply, c.sum)
 		return
 	}
-	which := s.counts.begin(inbox, c)
-	p.PublishInternalFor(core.IntentServer, s.account, []byte(ownSubscribers), []byte(which), nil, question)
+	which := s.subscriberCounts.begin(inbox, c)
+	p.PublishInternalWithIntent(core.IntentServer, s.account, []byte(serverSubscribersSubject), []byte(which), nil, question)
 	time.AfterFunc(countTimeout, func() {
 		s.jobs.Push(func(p *core.Publisher) {
-			if c := s.counts.end(which); c != nil {
+			if c := s.subscriberCounts.end(which); c != nil {
 				s.sendCount(p, c.reply, c.sum)
 			}
 		})
@@ -113,41 +113,41 @@ func (s *System) countAll(p *core.Publisher, i *interestOf, inbox, reply string)
 }
 
 // begin registers the pending count c and returns a unique reply subject for the other servers' responses.
-func (l *counts) begin(inbox string, c *count) string {
+func (l *pendingCounts) begin(inbox string, c *pendingCount) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.open == nil {
-		l.open = make(map[string]*count)
+	if l.byReply == nil {
+		l.byReply = make(map[string]*pendingCount)
 	}
-	l.last++
-	which := inbox + strconv.FormatUint(l.last, 10)
-	l.open[which] = c
+	l.lastID++
+	which := inbox + strconv.FormatUint(l.lastID, 10)
+	l.byReply[which] = c
 	return which
 }
 
 // add adds one server's response to a pending count. If no more responses are outstanding, it removes the count and
 // returns it; otherwise it returns nil.
-func (l *counts) add(which string, n int) *count {
+func (l *pendingCounts) add(which string, n int) *pendingCount {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	c := l.open[which]
+	c := l.byReply[which]
 	if c == nil {
 		return nil
 	}
 	c.sum += max(0, n)
-	if c.left--; c.left > 0 {
+	if c.outstanding--; c.outstanding > 0 {
 		return nil
 	}
-	delete(l.open, which)
+	delete(l.byReply, which)
 	return c
 }
 
 // end removes a pending count and returns it. It returns nil if the count has already completed.
-func (l *counts) end(which string) *count {
+func (l *pendingCounts) end(which string) *pendingCount {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	c := l.open[which]
-	delete(l.open, which)
+	c := l.byReply[which]
+	delete(l.byReply, which)
 	return c
 }
 
@@ -155,9 +155,9 @@ func (s *System) sendCount(p *core.Publisher, reply string, n int) {
 	p.PublishInternal(s.account, []byte(reply), nil, nil, strconv.AppendInt(nil, int64(n), 10))
 }
 
-// subscribers counts the subscriptions of this server's clients and leafnodes that overlap i.Subject. If i.Queue is
+// countLocalSubscribers counts the subscriptions of this server's clients and leafnodes that overlap i.Subject. If i.Queue is
 // set, only members of that queue group are counted.
-func (s *System) subscribers(i *interestOf) (n int) {
+func (s *System) countLocalSubscribers(i *subscriberQuery) (n int) {
 	acc := s.broker.LookupAccount(i.Account)
 	if acc == nil || !subject.Valid(i.Subject) {
 		return 0

@@ -46,11 +46,11 @@ func (v *Survey) Ask(pages map[string]any) error {
 	}
 	v.system.jobs.Push(func(p *core.Publisher) {
 		for page, q := range questions {
-			p.PublishInternalFor(core.IntentServer, v.system.account, []byte("$SYS.REQ.SERVER.PING."+page), []byte(v.inbox+page), nil, q)
+			p.PublishInternalWithIntent(core.IntentServer, v.system.account, []byte("$SYS.REQ.SERVER.PING."+page), []byte(v.inbox+page), nil, q)
 		}
 	})
 	return nil
 }
 
 // Close ends the survey. Responses that are on their way may still be received.
-func (v *Survey) Close() { v.system.account.Unhandle(v.sub) }
+func (v *Survey) Close() { v.system.account.RemoveHandler(v.sub) }

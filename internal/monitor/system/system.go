@@ -38,26 +38,26 @@ type System struct {
 	server  Server
 	id      string
 
-	jobs              *queue.Queue[job]
-	stop              chan struct{}
-	done              chan struct{}
-	started, stopping atomic.Bool
-	meeting, greeting atomic.Bool
-	peers             peers
-	halves            latencyHalves
-	census            census
-	counts            counts
-	surveys           atomic.Uint64 // the number of surveys so far
+	jobs                          *queue.Queue[job]
+	stop                          chan struct{}
+	done                          chan struct{}
+	started, stopping             atomic.Bool
+	watchingServers, statszQueued atomic.Bool
+	peers                         peerSet
+	latencyHalves                 latencyHalves
+	census                        remoteConnTracker
+	subscriberCounts              pendingCounts
+	surveys                       atomic.Uint64 // the number of surveys so far
 
 	mu   sync.Mutex // guards the field below
-	subs []handled
+	subs []accountSubscription
 }
 
 // job is work for the system's goroutine.
 type job func(p *core.Publisher)
 
-// handled is a subscription that the System made and that Stop removes.
-type handled struct {
+// accountSubscription is a subscription that the System made and that Stop removes.
+type accountSubscription struct {
 	acc *core.Account
 	sub *core.Subscription
 }
@@ -93,19 +93,19 @@ func (s *System) Stop() {
 	if s.stopping.Swap(true) || !s.started.Load() {
 		return
 	}
-	s.publish("$SYS.SERVER."+s.id+".SHUTDOWN", s.serverOnly)
+	s.publish("$SYS.SERVER."+s.id+".SHUTDOWN", s.serverBlockEvent)
 	close(s.stop)
 	<-s.done
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, h := range s.subs {
-		h.acc.Unhandle(h.sub)
+		h.acc.RemoveHandler(h.sub)
 	}
 	s.subs = nil
 }
 
 // LameDuck publishes that the server enters lame duck mode.
-func (s *System) LameDuck() { s.publish("$SYS.SERVER."+s.id+".LAMEDUCK", s.serverOnly) }
+func (s *System) LameDuck() { s.publish("$SYS.SERVER."+s.id+".LAMEDUCK", s.serverBlockEvent) }
 
 // loop does the queued work, and publishes statistics regularly. [M-9]
 func (s *System) loop() {
@@ -121,9 +121,9 @@ func (s *System) loop() {
 		select {
 		case <-s.jobs.Ready():
 		case <-conns.C:
-			s.publishConns()
+			s.publishAllConnCounts()
 		case <-statsz.C:
-			s.forgetServers(s.peers.silent())
+			s.forgetServers(s.peers.timedOut())
 			s.sendStatsz(p)
 			wait = min(2*wait, statszInterval)
 			statsz.Reset(wait)
@@ -145,15 +145,15 @@ func (s *System) loop() {
 type envelope map[string]any
 
 // publish queues an event for the system account, if anybody listens.
-func (s *System) publish(subject string, make func() any) {
-	if !s.listening(subject) {
+func (s *System) publish(subject string, newBody func() any) {
+	if !s.hasInterest(subject) {
 		return
 	}
-	s.jobs.Push(func(p *core.Publisher) { s.sendEvent(p, s.account, subject, make()) })
+	s.jobs.Push(func(p *core.Publisher) { s.sendEvent(p, s.account, subject, newBody()) })
 }
 
-// listening reports whether there is interest in a subject.
-func (s *System) listening(subject string) bool { return s.account.HasInterest([]byte(subject)) }
+// hasInterest reports whether there is interest in a subject.
+func (s *System) hasInterest(subject string) bool { return s.account.HasInterest([]byte(subject)) }
 
 // sendEvent publishes body as JSON on a subject that the server itself chose, such as the subject of a system event.
 func (s *System) sendEvent(p *core.Publisher, acc *core.Account, subject string, body any) {
@@ -175,7 +175,7 @@ func (s *System) sendJSON(p *core.Publisher, intent core.Intent, acc *core.Accou
 	if accept != "" {
 		header, text = trace.Compress(accept, text)
 	}
-	p.PublishInternalFor(intent, acc, []byte(subject), nil, header, text)
+	p.PublishInternalWithIntent(intent, acc, []byte(subject), nil, header, text)
 }
 
 // serverBlock returns the block that identifies this server in its messages. [M-16]
@@ -187,17 +187,17 @@ func (s *System) serverBlock() json.RawMessage {
 	return block.AppendJSON(nil, s.broker.NextSeq(), time.Now())
 }
 
-func (s *System) serverOnly() any { return s.serverBlock() }
+func (s *System) serverBlockEvent() any { return s.serverBlock() }
 
 // keepSubscription records a subscription that Stop removes.
 func (s *System) keepSubscription(acc *core.Account, sub *core.Subscription) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.subs = append(s.subs, handled{acc, sub})
+	s.subs = append(s.subs, accountSubscription{acc, sub})
 }
 
-// accountOf splits the part of subject after prefix into its first token, the account name, and the remaining tokens.
-func accountOf(subject, prefix string) (account, rest string) {
+// cutAccount splits the part of subject after prefix into its first token, the account name, and the remaining tokens.
+func cutAccount(subject, prefix string) (account, rest string) {
 	account, rest, _ = strings.Cut(strings.TrimPrefix(subject, prefix), ".")
 	return account, rest
 }

@@ -157,7 +157,7 @@ func (b *bench) request(subject, header, payload string) said {
 	if _, ok := b.replies(); !ok {
 		b.listen(b.account, "_INBOX.test")
 	}
-	b.asker.PublishInternalFor(core.IntentServer, b.account, []byte(subject), []byte("_INBOX.test"), []byte(header), []byte(payload))
+	b.asker.PublishInternalWithIntent(core.IntentServer, b.account, []byte(subject), []byte("_INBOX.test"), []byte(header), []byte(payload))
 	b.asker.EndBatch()
 	return b.next()
 }
@@ -177,7 +177,7 @@ func (b *bench) silent(subject, payload string) {
 	if _, ok := b.replies(); !ok {
 		b.listen(b.account, "_INBOX.test")
 	}
-	b.asker.PublishInternalFor(core.IntentServer, b.account, []byte(subject), []byte("_INBOX.test"), nil, []byte(payload))
+	b.asker.PublishInternalWithIntent(core.IntentServer, b.account, []byte(subject), []byte("_INBOX.test"), nil, []byte(payload))
 	if got := b.request("$SYS.REQ.SERVER.NID.IDZ", "", ""); !strings.Contains(string(got.payload), `"id":"NID"`) || strings.Contains(string(got.payload), "server") && strings.Contains(string(got.payload), "data") {
 		b.t.Errorf("%s %s was answered with %s", subject, payload, got.payload)
 	}

@@ -17,13 +17,13 @@ const (
 	// maxDecisions is the maximum number of admission decisions in one generation.
 	maxDecisions = 1 << 16
 
-	// remembered is how long a generation of admission decisions stays current. That is ample, because the trace
+	// decisionRetention is how long a generation of admission decisions stays current. That is ample, because the trace
 	// messages of one published message arrive within a second of each other.
-	remembered = time.Minute
+	decisionRetention = time.Minute
 )
 
-// calm is how long no message must be refused before an overload is considered over.
-const calm = 10 * time.Second
+// overloadQuietPeriod is how long no message must be refused before an overload is considered over.
+const overloadQuietPeriod = 10 * time.Second
 
 // admission limits how many published messages per second are converted to spans. The decision made for the first
 // server's trace message also applies to the trace messages of all later servers, because a partial trace is worse
@@ -32,9 +32,9 @@ type admission struct {
 	limit int // messages per second; negative means unlimited
 	log   otlp.Log
 
-	messages, followers otlp.Rate
-	current, older      map[messageID]bool
-	since               time.Time // start of the current generation
+	originRate, downstreamRate otlp.RateLimiter
+	current, older             map[messageID]bool
+	since                      time.Time // start of the current generation
 
 	refused     int       // messages refused since the overload began
 	lastRefused time.Time // zero if there is no overload
@@ -49,7 +49,7 @@ type messageID struct {
 
 // admit reports whether the trace message at p should be converted to spans. hasSpace says whether the send queue can
 // accept another published message.
-func (a *admission) admit(p *spans.Place, room bool, now time.Time) bool {
+func (a *admission) admit(p *spans.Place, hasSpace bool, now time.Time) bool {
 	a.rotate(now)
 	id := messageID{p.Trace, p.Anchor, p.Key}
 	admitted, known := a.current[id]
@@ -57,10 +57,10 @@ func (a *admission) admit(p *spans.Place, room bool, now time.Time) bool {
 		admitted, known = a.older[id]
 	}
 	if !known || p.Position == trace.Origin {
-		admitted = room && a.messages.Take(a.limit, now)
+		admitted = hasSpace && a.originRate.Take(a.limit, now)
 		a.current[id] = admitted
 	} else if admitted {
-		admitted = a.followers.Take(a.limit*serversPerMessage, now)
+		admitted = a.downstreamRate.Take(a.limit*serversPerMessage, now)
 	}
 	if !admitted {
 		a.refuse(now)
@@ -80,11 +80,11 @@ func (a *admission) refuse(now time.Time) {
 // rotate begins a new generation of decisions when the current one is old or full, and
 // logs the end of an overload.
 func (a *admission) rotate(now time.Time) {
-	if !a.lastRefused.IsZero() && now.Sub(a.lastRefused) > calm {
+	if !a.lastRefused.IsZero() && now.Sub(a.lastRefused) > overloadQuietPeriod {
 		a.log.Noticef("All traced messages are exported again; left out: %d", a.refused)
 		a.refused, a.lastRefused = 0, time.Time{}
 	}
-	if a.current == nil || len(a.current) >= maxDecisions || now.Sub(a.since) >= remembered {
+	if a.current == nil || len(a.current) >= maxDecisions || now.Sub(a.since) >= decisionRetention {
 		a.older, a.current, a.since = a.current, make(map[messageID]bool), now
 	}
 }

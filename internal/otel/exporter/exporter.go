@@ -42,17 +42,17 @@ type Options struct {
 	// Shared must be set if several exporters divide the trace messages among themselves.
 	Shared bool
 
-	// Patient makes the exporter keep retrying spans for as long as the collector is unavailable. [O-42]
-	Patient bool
+	// RetryForever makes the exporter keep retrying spans for as long as the collector is unavailable. [O-42]
+	RetryForever bool
 
 	// Transport performs the HTTP requests. If it is nil, the exporter creates its own transport.
 	Transport http.RoundTripper
 }
 
-// maxHeldBytes limits the memory used by trace messages that are buffered for sorting. Above the limit they are
+// maxBufferedBytes limits the memory used by trace messages that are buffered for sorting. Above the limit they are
 // converted to spans immediately, and some spans may get the wrong parent. The same limit applies to spans that wait
 // for space in the sender's queue.
-const maxHeldBytes = 64 << 20
+const maxBufferedBytes = 64 << 20
 
 // Exporter converts trace messages to spans and sends the spans to a collector. It is safe for concurrent use.
 type Exporter struct {
@@ -64,18 +64,18 @@ type Exporter struct {
 	closing  chan struct{}
 
 	// Guarded by mu.
-	mu          sync.Mutex
-	held        []held // in order of arrival
-	heldBytes   int
-	unsent      []unsent // spans that did not fit into the sender's queue
-	unsentBytes int
-	register    spans.Register
-	maker       spans.Maker
-	admission   admission
+	mu            sync.Mutex
+	buffered      []bufferedMessage // in order of arrival
+	bufferedBytes int
+	unsent        []unsentSpans // spans that did not fit into the sender's queue
+	unsentBytes   int
+	register      spans.Register
+	maker         spans.Maker
+	admission     admission
 }
 
-// held is a trace message that is buffered so that the trace messages of upstream servers have time to arrive.
-type held struct {
+// bufferedMessage is a trace message that is buffered so that the trace messages of upstream servers have time to arrive.
+type bufferedMessage struct {
 	message *trace.Message
 	place   spans.Place
 	bytes   int
@@ -83,8 +83,8 @@ type held struct {
 	done    func()
 }
 
-// unsent holds the spans of a trace message that did not fit into the sender's queue and will be offered to it again.
-type unsent struct {
+// unsentSpans holds the spans of a trace message that did not fit into the sender's queue and will be offered to it again.
+type unsentSpans struct {
 	spans *tracepb.ResourceSpans
 	done  func()
 }
@@ -96,7 +96,7 @@ func New(s *otlp.Settings, o Options) *Exporter {
 	own.Interval = s.Interval / 10
 	x := &Exporter{
 		settings: s, opts: o, closing: make(chan struct{}),
-		sender:    otlp.NewSender(&own, otlp.Options{Agent: o.Version, Log: o.Log, Patient: o.Patient, Transport: o.Transport}),
+		sender:    otlp.NewSender(&own, otlp.Options{Agent: o.Version, Log: o.Log, RetryForever: o.RetryForever, Transport: o.Transport}),
 		register:  spans.Register{Shared: o.Shared},
 		admission: admission{limit: s.Limit, log: o.Log},
 		maker: spans.Maker{
@@ -131,25 +131,25 @@ func (x *Exporter) Add(in Message) {
 		x.skipMessage(m, in.Done, "its account is not exported")
 		return
 	}
-	h := held{message: m, place: place, bytes: m.Memory(), arrived: time.Now(), done: in.Done}
+	h := bufferedMessage{message: m, place: place, bytes: m.Memory(), arrived: time.Now(), done: in.Done}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.unsentBytes > maxHeldBytes {
+	if x.unsentBytes > maxBufferedBytes {
 		// Done is not called, so the stream will redeliver the message.
 		return
 	}
-	x.held = append(x.held, h)
-	if x.heldBytes += h.bytes; x.heldBytes > maxHeldBytes {
-		x.export(x.takeHeld(time.Time{}))
+	x.buffered = append(x.buffered, h)
+	if x.bufferedBytes += h.bytes; x.bufferedBytes > maxBufferedBytes {
+		x.export(x.takeBuffered(time.Time{}))
 	}
 }
 
 // Close converts the buffered messages to spans and sends them. It returns when all spans have been sent or the
 // timeout has expired. [O-44]
-func (x *Exporter) Close(within time.Duration) {
+func (x *Exporter) Close(timeout time.Duration) {
 	close(x.closing)
 	x.group.Wait()
-	x.sender.Close(within)
+	x.sender.Close(timeout)
 }
 
 // run makes spans of messages that have waited long enough, until the exporter is
@@ -180,42 +180,42 @@ func (x *Exporter) flush(before time.Time) {
 		x.sendSpans(u.spans, u.done)
 	}
 	if len(x.unsent) == 0 {
-		x.export(x.takeHeld(before))
+		x.export(x.takeBuffered(before))
 	}
 }
 
-// takeHeld removes and returns the buffered messages that arrived before the given time, together with later messages
+// takeBuffered removes and returns the buffered messages that arrived before the given time, together with later messages
 // of the same traces. A zero time selects all messages.
-func (x *Exporter) takeHeld(before time.Time) []held {
+func (x *Exporter) takeBuffered(before time.Time) []bufferedMessage {
 	due := make(map[trace.TraceID]bool)
-	for i := range x.held {
-		if h := &x.held[i]; before.IsZero() || h.arrived.Before(before) {
+	for i := range x.buffered {
+		if h := &x.buffered[i]; before.IsZero() || h.arrived.Before(before) {
 			due[h.place.Trace] = true
 		}
 	}
 	if len(due) == 0 {
 		return nil
 	}
-	var taken, kept []held
-	for _, h := range x.held {
+	var taken, kept []bufferedMessage
+	for _, h := range x.buffered {
 		if due[h.place.Trace] {
 			taken = append(taken, h)
-			x.heldBytes -= h.bytes
+			x.bufferedBytes -= h.bytes
 		} else {
 			kept = append(kept, h)
 		}
 	}
-	x.held = kept
+	x.buffered = kept
 	return taken
 }
 
 // export converts the messages to spans and queues the spans. It handles upstream servers first, so that a parent
 // span is registered before its children. [O-21]
-func (x *Exporter) export(list []held) {
-	slices.SortStableFunc(list, func(a, b held) int { return spans.ByPosition(a.message, b.message) })
+func (x *Exporter) export(list []bufferedMessage) {
+	slices.SortStableFunc(list, func(a, b bufferedMessage) int { return spans.ByPosition(a.message, b.message) })
 	for i := range list {
 		h := &list[i]
-		if !x.admission.admit(&h.place, h.done != nil || x.sender.HasRoom("", 0, 0), h.arrived) {
+		if !x.admission.admit(&h.place, h.done != nil || x.sender.HasSpace("", 0, 0), h.arrived) {
 			x.skipMessage(h.message, h.done, "too many messages a second, or too many spans that wait")
 			continue
 		}
@@ -246,7 +246,7 @@ func (x *Exporter) sendSpans(made *tracepb.ResourceSpans, done func()) {
 		return
 	}
 	if done != nil {
-		x.unsent = append(x.unsent, unsent{made, done})
+		x.unsent = append(x.unsent, unsentSpans{made, done})
 		x.unsentBytes += otlp.Size(made)
 		return
 	}

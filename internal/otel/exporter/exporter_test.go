@@ -152,7 +152,7 @@ func TestAnyOrderGivesOneTree(t *testing.T) {
 func TestKeptMessagesWaitForTheCollector(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &collector{t: t, status: http.StatusServiceUnavailable}
-		x, log := start(t, c, conf.OTLP{Limit: -1, Queue: 3}, Options{Patient: true})
+		x, log := start(t, c, conf.OTLP{Limit: -1, Queue: 3}, Options{RetryForever: true})
 		var done sync.WaitGroup
 		settled := make(chan int, 10)
 		for n := range 10 { // more than the queue holds

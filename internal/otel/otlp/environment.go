@@ -19,13 +19,13 @@ type environment struct {
 	warnings []string
 }
 
-// exporter is the prefix of the environment variables for an OTLP exporter. A variable with TRACES_ after the prefix
+// exporterEnvPrefix is the prefix of the environment variables for an OTLP exporter. A variable with TRACES_ after the prefix
 // overrides the general variable of the same name.
-const exporter = "OTEL_EXPORTER_OTLP_"
+const exporterEnvPrefix = "OTEL_EXPORTER_OTLP_"
 
-// wanted reports whether span export is enabled. An endpoint variable alone does not enable it, because some
+// exportEnabled reports whether span export is enabled. An endpoint variable alone does not enable it, because some
 // platforms set that variable in every container. [O-11]
-func (e *environment) wanted(given *conf.OTLP) bool {
+func (e *environment) exportEnabled(given *conf.OTLP) bool {
 	if strings.EqualFold(e.get("OTEL_SDK_DISABLED"), "true") {
 		return false
 	}
@@ -42,36 +42,36 @@ func (e *environment) fillSettings(s *Settings) {
 		s.Endpoint = e.endpoint()
 	}
 	if s.Headers == nil {
-		read(e, &s.Headers, parseHeaders, exporter+"TRACES_HEADERS", exporter+"HEADERS")
+		readEnv(e, &s.Headers, parseHeaders, exporterEnvPrefix+"TRACES_HEADERS", exporterEnvPrefix+"HEADERS")
 	}
 	if s.Compression == "" {
-		read(e, &s.Compression, parseCompression, exporter+"TRACES_COMPRESSION", exporter+"COMPRESSION")
+		readEnv(e, &s.Compression, parseCompression, exporterEnvPrefix+"TRACES_COMPRESSION", exporterEnvPrefix+"COMPRESSION")
 	}
 	if s.Timeout == 0 {
-		read(e, &s.Timeout, parseMillis, exporter+"TRACES_TIMEOUT", exporter+"TIMEOUT")
+		readEnv(e, &s.Timeout, parseMillis, exporterEnvPrefix+"TRACES_TIMEOUT", exporterEnvPrefix+"TIMEOUT")
 	}
 	if s.CAFile == "" {
-		read(e, &s.CAFile, parseText, exporter+"TRACES_CERTIFICATE", exporter+"CERTIFICATE")
+		readEnv(e, &s.CAFile, parseText, exporterEnvPrefix+"TRACES_CERTIFICATE", exporterEnvPrefix+"CERTIFICATE")
 	}
 	// The certificate and the key must come from the same source.
 	if s.CertFile == "" && s.KeyFile == "" {
-		read(e, &s.CertFile, parseText, exporter+"TRACES_CLIENT_CERTIFICATE", exporter+"CLIENT_CERTIFICATE")
-		read(e, &s.KeyFile, parseText, exporter+"TRACES_CLIENT_KEY", exporter+"CLIENT_KEY")
+		readEnv(e, &s.CertFile, parseText, exporterEnvPrefix+"TRACES_CLIENT_CERTIFICATE", exporterEnvPrefix+"CLIENT_CERTIFICATE")
+		readEnv(e, &s.KeyFile, parseText, exporterEnvPrefix+"TRACES_CLIENT_KEY", exporterEnvPrefix+"CLIENT_KEY")
 	}
 	if s.Service == "" {
-		read(e, &s.Service, parseText, "OTEL_SERVICE_NAME")
+		readEnv(e, &s.Service, parseText, "OTEL_SERVICE_NAME")
 	}
 	if s.Attributes == nil {
-		read(e, &s.Attributes, parsePairs, "OTEL_RESOURCE_ATTRIBUTES")
+		readEnv(e, &s.Attributes, parsePairs, "OTEL_RESOURCE_ATTRIBUTES")
 	}
 	if s.Interval == 0 {
-		read(e, &s.Interval, parseMillis, "OTEL_BSP_SCHEDULE_DELAY")
+		readEnv(e, &s.Interval, parseMillis, "OTEL_BSP_SCHEDULE_DELAY")
 	}
 	if s.Queue == 0 {
-		read(e, &s.Queue, parseCount, "OTEL_BSP_MAX_QUEUE_SIZE")
+		readEnv(e, &s.Queue, parseCount, "OTEL_BSP_MAX_QUEUE_SIZE")
 	}
 	if s.Batch == 0 {
-		read(e, &s.Batch, parseCount, "OTEL_BSP_MAX_EXPORT_BATCH_SIZE")
+		readEnv(e, &s.Batch, parseCount, "OTEL_BSP_MAX_EXPORT_BATCH_SIZE")
 	}
 	e.checkProtocol()
 }
@@ -79,16 +79,16 @@ func (e *environment) fillSettings(s *Settings) {
 // endpoint returns the collector's address from the environment, nil if there is none.
 func (e *environment) endpoint() *url.URL {
 	var u *url.URL
-	read(e, &u, conf.ParseOTLPEndpoint, exporter+"TRACES_ENDPOINT") // a complete URL, used unchanged
+	readEnv(e, &u, conf.ParseOTLPEndpoint, exporterEnvPrefix+"TRACES_ENDPOINT") // a complete URL, used unchanged
 	if u == nil {
-		read(e, &u, conf.ParseOTLPURL, exporter+"ENDPOINT") // a base URL; the path for traces is appended
+		readEnv(e, &u, conf.ParseOTLPURL, exporterEnvPrefix+"ENDPOINT") // a base URL; the path for traces is appended
 	}
 	return u
 }
 
 // checkProtocol warns of protocols that midge does not speak. [O-12]
 func (e *environment) checkProtocol() {
-	for _, name := range []string{exporter + "TRACES_PROTOCOL", exporter + "PROTOCOL"} {
+	for _, name := range []string{exporterEnvPrefix + "TRACES_PROTOCOL", exporterEnvPrefix + "PROTOCOL"} {
 		if v := e.get(name); v != "" && v != "http/protobuf" {
 			e.warn("%s is ignored: spans are sent as http/protobuf, which collectors take on port 4318", name)
 			return
@@ -100,9 +100,9 @@ func (e *environment) warn(format string, args ...any) {
 	e.warnings = append(e.warnings, fmt.Sprintf(format, args...))
 }
 
-// read parses the first of the named variables that is set and valid, and stores the result in *to. It records a
+// readEnv parses the first of the named variables that is set and valid, and stores the result in *to. It records a
 // warning for each invalid variable that it skips.
-func read[T any](e *environment, to *T, parse func(string) (T, error), names ...string) {
+func readEnv[T any](e *environment, to *T, parse func(string) (T, error), names ...string) {
 	for _, name := range names {
 		value := e.get(name)
 		if value == "" {

@@ -23,41 +23,41 @@ const (
 // Outcome is the final result of sending spans to the collector.
 type Outcome int
 
-// The outcomes. [O-34]
+// The numOutcomes. [O-34]
 const (
 	Sent     Outcome = iota // the collector accepted the spans
 	Rejected                // the collector accepted the request but not these spans (partial success)
 	Refused                 // the collector refused the request with a permanent error
 	Expired                 // the sender gave up after a minute of retries, or during Close
-	outcomes
+	numOutcomes
 )
 
-// message tracks the spans of one call to Add until each of them has an outcome.
-type message struct {
+// submission tracks the spans of one call to Add until each of them has an outcome.
+type submission struct {
 	unsettled int
 	worst     Outcome
 	done      func(Outcome)
 }
 
-// entry is a queued span, together with its resource and scope.
-type entry struct {
-	span  *tracepb.Span
-	of    *tracepb.ResourceSpans
-	scope *tracepb.ScopeSpans
-	bytes int
-	added time.Time
-	from  *message
+// queuedSpan is a queued span, together with its resource and scope.
+type queuedSpan struct {
+	span          *tracepb.Span
+	resourceSpans *tracepb.ResourceSpans
+	scope         *tracepb.ScopeSpans
+	bytes         int
+	added         time.Time
+	submission    *submission
 }
 
-// lane holds the queued spans of one account, oldest first.
-type lane struct {
+// accountQueue holds the queued spans of one account, oldest first.
+type accountQueue struct {
 	account string
-	entries []entry
+	entries []queuedSpan
 	bytes   int
 }
 
 // load returns the number and size of the spans in l. A nil l is empty.
-func (l *lane) load() Load {
+func (l *accountQueue) load() Load {
 	if l == nil {
 		return Load{}
 	}
@@ -69,8 +69,8 @@ func (l *lane) load() Load {
 type queue struct {
 	// Guarded by mu.
 	mu        sync.Mutex
-	lanes     []*lane // non-empty, in round-robin order; the first is served next
-	byAccount map[string]*lane
+	accounts  []*accountQueue // non-empty, in round-robin order; the first is served next
+	byAccount map[string]*accountQueue
 	total     Load
 	maxSpans  int
 }
@@ -81,13 +81,13 @@ func Size(rs *tracepb.ResourceSpans) int { return proto.Size(rs) }
 // add queues all spans of rs, or none if they do not all fit. The second result reports whether the sender must be
 // woken. That is the case if the queue was empty, because the batch interval then starts, and whenever another batch
 // has filled up.
-func (q *queue) add(account string, rs *tracepb.ResourceSpans, now time.Time, batch int, done func(Outcome)) (taken, look bool) {
-	m := &message{done: done}
-	var list []entry
+func (q *queue) add(account string, rs *tracepb.ResourceSpans, now time.Time, batch int, done func(Outcome)) (taken, wake bool) {
+	m := &submission{done: done}
+	var list []queuedSpan
 	var more Load
 	for _, scope := range rs.ScopeSpans {
 		for _, s := range scope.Spans {
-			e := entry{span: s, of: rs, scope: scope, bytes: proto.Size(s), added: now, from: m}
+			e := queuedSpan{span: s, resourceSpans: rs, scope: scope, bytes: proto.Size(s), added: now, submission: m}
 			list, more = append(list, e), more.Plus(Load{1, e.bytes})
 		}
 	}
@@ -97,15 +97,15 @@ func (q *queue) add(account string, rs *tracepb.ResourceSpans, now time.Time, ba
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	l := q.byAccount[account]
-	if !Takes(l.load(), more, q.freeLocked()) {
+	if !MayQueue(l.load(), more, q.freeLocked()) {
 		return false, false
 	}
 	if l == nil {
 		if q.byAccount == nil {
-			q.byAccount = make(map[string]*lane)
+			q.byAccount = make(map[string]*accountQueue)
 		}
-		l = &lane{account: account}
-		q.byAccount[account], q.lanes = l, append(q.lanes, l)
+		l = &accountQueue{account: account}
+		q.byAccount[account], q.accounts = l, append(q.accounts, l)
 	}
 	before := q.total
 	l.entries, l.bytes, q.total = append(l.entries, list...), l.bytes+more.Bytes, before.Plus(more)
@@ -116,21 +116,21 @@ func (q *queue) freeLocked() Load { return Load{q.maxSpans, maxQueueBytes}.Minus
 
 // takeBatch removes and returns the next batch, with at most maxSpans spans. If no batch is due yet, it returns nil
 // and the time until the oldest span is due. That time is negative if the queue is empty.
-func (q *queue) takeBatch(maxSpans int, interval time.Duration, now time.Time) ([]entry, time.Duration) {
+func (q *queue) takeBatch(maxSpans int, interval time.Duration, now time.Time) ([]queuedSpan, time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.lanes) == 0 {
+	if len(q.accounts) == 0 {
 		return nil, -1
 	}
 	if q.total.Count < maxSpans && q.total.Bytes <= maxBatchBytes {
-		oldest := slices.MinFunc(q.lanes, func(a, b *lane) int { return a.entries[0].added.Compare(b.entries[0].added) })
+		oldest := slices.MinFunc(q.accounts, func(a, b *accountQueue) int { return a.entries[0].added.Compare(b.entries[0].added) })
 		if wait := oldest.entries[0].added.Add(interval).Sub(now); wait > 0 {
 			return nil, wait
 		}
 	}
-	var batch []entry
-	for bytes := 0; len(q.lanes) > 0 && len(batch) < maxSpans; {
-		l := q.lanes[0]
+	var batch []queuedSpan
+	for bytes := 0; len(q.accounts) > 0 && len(batch) < maxSpans; {
+		l := q.accounts[0]
 		alone := l.bytes > maxSharedBytes
 		if len(batch) > 0 && (alone || bytes+l.bytes > maxBatchBytes) {
 			break
@@ -141,21 +141,21 @@ func (q *queue) takeBatch(maxSpans int, interval time.Duration, now time.Time) (
 			n++
 		}
 		batch, bytes = append(batch, l.entries[:n]...), bytes+size
-		if q.endTurnLocked(Load{n, size}); alone {
+		if q.rotateLocked(Load{n, size}); alone {
 			break
 		}
 	}
 	return batch, 0
 }
 
-// endTurnLocked removes the spans that were just batched from the first account's queue. If that account has more
+// rotateLocked removes the spans that were just batched from the first account's queue. If that account has more
 // spans, it moves to the end of the round-robin order.
-func (q *queue) endTurnLocked(taken Load) {
-	l := q.lanes[0]
+func (q *queue) rotateLocked(taken Load) {
+	l := q.accounts[0]
 	l.entries, l.bytes, q.total = slices.Delete(l.entries, 0, taken.Count), l.bytes-taken.Bytes, q.total.Minus(taken)
-	q.lanes[0], q.lanes = nil, q.lanes[1:]
+	q.accounts[0], q.accounts = nil, q.accounts[1:]
 	if len(l.entries) > 0 {
-		q.lanes = append(q.lanes, l)
+		q.accounts = append(q.accounts, l)
 	} else {
 		delete(q.byAccount, l.account)
 	}
@@ -166,7 +166,7 @@ func (q *queue) endTurnLocked(taken Load) {
 func (q *queue) hasSpace(account string, own, all int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return Admits(q.byAccount[account].load().Plus(Load{Count: own}), q.freeLocked().Minus(Load{Count: all}))
+	return MayAdmit(q.byAccount[account].load().Plus(Load{Count: own}), q.freeLocked().Minus(Load{Count: all}))
 }
 
 func (q *queue) len() int {
@@ -181,12 +181,12 @@ func (q *queue) resize(maxSpans int) {
 	q.maxSpans = maxSpans
 }
 
-// settle records the outcome o for the spans of a batch, and calls each done callback whose spans all have an
+// reportOutcome records the outcome o for the spans of a batch, and calls each done callback whose spans all have an
 // outcome. The parameter rejected is the number of spans that the collector rejected; they are taken to be the last
 // spans of the batch. Only the sender's goroutine calls settle.
-func settle(batch []entry, o Outcome, rejected int) {
+func reportOutcome(batch []queuedSpan, o Outcome, rejected int) {
 	for i := range batch {
-		m := batch[i].from
+		m := batch[i].submission
 		if o == Sent && i >= len(batch)-rejected {
 			m.worst = max(m.worst, Rejected)
 		}

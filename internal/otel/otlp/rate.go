@@ -5,29 +5,29 @@ import (
 	"time"
 )
 
-// Rate is a token bucket that limits how many messages are exported per second. It saves up at most one second's
+// RateLimiter is a token bucket that limits how many messages are exported per second. It saves up at most one second's
 // worth of tokens. The zero value is ready to use, and it is safe for concurrent use. [O-36]
-type Rate struct {
-	mu   sync.Mutex
-	left float64
-	last time.Time
+type RateLimiter struct {
+	mu     sync.Mutex
+	tokens float64
+	last   time.Time
 }
 
 // Take reports whether one more message is within the limit, and if so counts it. A negative limit means unlimited.
-func (r *Rate) Take(limit int, now time.Time) bool {
+func (r *RateLimiter) Take(limit int, now time.Time) bool {
 	if limit < 0 {
 		return true
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	full := float64(limit)
-	if r.left += now.Sub(r.last).Seconds() * full; r.left > full || r.last.IsZero() {
-		r.left = full
+	if r.tokens += now.Sub(r.last).Seconds() * full; r.tokens > full || r.last.IsZero() {
+		r.tokens = full
 	}
 	r.last = now
-	if r.left < 1 {
+	if r.tokens < 1 {
 		return false
 	}
-	r.left--
+	r.tokens--
 	return true
 }

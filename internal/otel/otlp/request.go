@@ -53,25 +53,25 @@ type response struct {
 	err        error
 	retryAfter string
 	rejected   int    // number of spans rejected in a partial success
-	words      string // human-readable error text, usually from the collector
+	errorText  string // human-readable error text, usually from the collector
 	html       bool   // the body is HTML, so the server is not a collector
 }
 
 // post sends a batch once and waits for the response.
-func (t *target) post(ctx context.Context, batch []entry) response {
+func (t *target) post(ctx context.Context, batch []queuedSpan) response {
 	ctx, cancel := context.WithTimeout(ctx, t.settings.Timeout)
 	defer cancel()
 	body, err := proto.Marshal(newRequest(batch))
 	if err != nil {
 		// Retrying cannot help, so report a permanent error.
-		return response{status: http.StatusBadRequest, words: err.Error()}
+		return response{status: http.StatusBadRequest, errorText: err.Error()}
 	}
 	if t.settings.Compression == conf.OTLPGzip {
 		body = t.compress(body)
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, t.settings.Endpoint.String(), bytes.NewReader(body))
 	if err != nil {
-		return response{status: http.StatusBadRequest, words: err.Error()}
+		return response{status: http.StatusBadRequest, errorText: err.Error()}
 	}
 	t.setHeaders(req)
 	res, err := t.transport.RoundTrip(req)
@@ -116,17 +116,17 @@ func (t *target) compress(body []byte) []byte {
 }
 
 // newRequest makes a request from spans, with one ResourceSpans for each resource. [O-29]
-func newRequest(batch []entry) *collectorpb.ExportTraceServiceRequest {
+func newRequest(batch []queuedSpan) *collectorpb.ExportTraceServiceRequest {
 	r := new(collectorpb.ExportTraceServiceRequest)
 	of := make(map[*resourcepb.Resource]*tracepb.ScopeSpans)
 	for i := range batch {
 		e := &batch[i]
-		scope := of[e.of.Resource]
+		scope := of[e.resourceSpans.Resource]
 		if scope == nil {
 			scope = &tracepb.ScopeSpans{Scope: e.scope.Scope, SchemaUrl: e.scope.SchemaUrl}
-			of[e.of.Resource] = scope
+			of[e.resourceSpans.Resource] = scope
 			r.ResourceSpans = append(r.ResourceSpans, &tracepb.ResourceSpans{
-				Resource: e.of.Resource, SchemaUrl: e.of.SchemaUrl, ScopeSpans: []*tracepb.ScopeSpans{scope},
+				Resource: e.resourceSpans.Resource, SchemaUrl: e.resourceSpans.SchemaUrl, ScopeSpans: []*tracepb.ScopeSpans{scope},
 			})
 		}
 		scope.Spans = append(scope.Spans, e.span)
@@ -142,20 +142,20 @@ func readResponse(res *http.Response) response {
 	case len(body) > maxResponse:
 		// Treat an oversized response as a refusal, regardless of its status.
 		a.status = http.StatusBadRequest
-		a.words = fmt.Sprintf("a response of more than %d MiB", maxResponse>>20)
+		a.errorText = fmt.Sprintf("a response of more than %d MiB", maxResponse>>20)
 		return a
 	case err != nil:
 		return response{err: err}
 	}
 	a.html = bytes.HasPrefix([]byte(res.Header.Get("Content-Type")), []byte("text/html"))
 	if a.status/100 != 2 {
-		a.words = statusText(body)
+		a.errorText = statusText(body)
 		return a
 	}
 	var done collectorpb.ExportTraceServiceResponse
 	if proto.Unmarshal(body, &done) == nil {
 		a.rejected = int(max(0, done.GetPartialSuccess().GetRejectedSpans()))
-		a.words = done.GetPartialSuccess().GetErrorMessage()
+		a.errorText = done.GetPartialSuccess().GetErrorMessage()
 	}
 	return a
 }

@@ -24,9 +24,9 @@ type Options struct {
 
 	Log Log
 
-	// Patient makes the sender keep retrying for as long as the collector is unavailable or the address or
+	// RetryForever makes the sender keep retrying for as long as the collector is unavailable or the address or
 	// credentials are wrong. It is meant for callers that can pause their input in the meantime. [O-42]
-	Patient bool
+	RetryForever bool
 
 	// Transport performs the HTTP requests. If it is nil, the sender creates its own transport.
 	Transport http.RoundTripper
@@ -45,13 +45,13 @@ type Sender struct {
 	queue   queue
 	target  atomic.Pointer[target]
 	closing atomic.Pointer[time.Time] // deadline set by Close; nil until Close is called
-	counts  [outcomes]atomic.Int64
+	counts  [numOutcomes]atomic.Int64
 
 	// Owned by run.
 	current *target // target of the latest request
-	turn    turn
+	retry   retryState
 	size    batchSize
-	trouble trouble
+	outage  outage
 }
 
 // NewSender starts a sender. The caller has to close it.
@@ -92,25 +92,25 @@ func (s *Sender) AddFor(account string, spans *tracepb.ResourceSpans, done func(
 	return taken
 }
 
-// HasRoom reports whether an account is within its share of the queue. The parameters own and all count the messages
+// HasSpace reports whether an account is within its share of the queue. The parameters own and all count the messages
 // that were admitted but not added yet, for this account and for all accounts. [O-6]
-func (s *Sender) HasRoom(account string, own, all int) bool {
+func (s *Sender) HasSpace(account string, own, all int) bool {
 	return s.queue.hasSpace(account, own, all)
 }
 
-// Waiting returns how many spans are queued.
-func (s *Sender) Waiting() int { return s.queue.len() }
+// QueueLen returns how many spans are queued.
+func (s *Sender) QueueLen() int { return s.queue.len() }
 
 // Count returns how many spans have had the outcome o since the sender was created.
 func (s *Sender) Count(o Outcome) int64 { return s.counts[o].Load() }
 
 // Close sends the queued spans, trying each batch once. It returns when the queue is empty or the timeout has
 // expired. [O-33]
-func (s *Sender) Close(within time.Duration) {
-	end := time.Now().Add(within)
+func (s *Sender) Close(timeout time.Duration) {
+	end := time.Now().Add(timeout)
 	s.closing.Store(&end)
 	s.wakeUp()
-	timer := time.AfterFunc(within, s.stop)
+	timer := time.AfterFunc(timeout, s.stop)
 	defer timer.Stop()
 	s.group.Wait()
 	s.stop()
@@ -135,12 +135,12 @@ func (s *Sender) run() {
 		if closing {
 			interval = 0
 		}
-		batch, wait := s.queue.takeBatch(s.size.now(time.Now()), interval, time.Now())
+		batch, wait := s.queue.takeBatch(s.size.current(time.Now()), interval, time.Now())
 		switch {
 		case batch != nil:
 			s.sendBatch(batch)
 		case closing:
-			s.trouble.end(s.opts.Log, "Spans were lost until the end")
+			s.outage.end(s.opts.Log, "Spans were lost until the end")
 			return
 		default:
 			s.sleep(wait)
@@ -155,7 +155,7 @@ func (s *Sender) applyTarget() {
 		return
 	}
 	s.closeIdle()
-	s.current, s.turn, s.size = t, turn{}, batchSize{configured: t.settings.Batch}
+	s.current, s.retry, s.size = t, retryState{}, batchSize{configured: t.settings.Batch}
 }
 
 func (s *Sender) closeIdle() {
@@ -185,10 +185,10 @@ func (s *Sender) sleep(wait time.Duration) {
 const giveUpAfter = time.Minute
 
 // sendBatch sends a batch, and retries it after temporary failures.
-func (s *Sender) sendBatch(batch []entry) {
+func (s *Sender) sendBatch(batch []queuedSpan) {
 	var first time.Time
 	for {
-		if !s.waitTurn() {
+		if !s.waitForBackoff() {
 			s.settle(batch, Expired, 0)
 			return
 		}
@@ -196,25 +196,25 @@ func (s *Sender) sendBatch(batch []entry) {
 			first = time.Now()
 		}
 		a := s.current.post(s.ctx, batch)
-		if !a.mayTryAgain() && !(s.opts.Patient && a.isMisdirected()) {
+		if !a.isRetryable() && !(s.opts.RetryForever && a.isConfigError()) {
 			s.finishBatch(batch, a)
 			return
 		}
-		s.turn.postpone(a, time.Now())
-		s.trouble.begin(s.opts.Log, s.current, a)
-		if s.closing.Load() != nil || !s.opts.Patient && s.turn.notBefore.Sub(first) > giveUpAfter {
+		s.retry.postpone(a, time.Now())
+		s.outage.begin(s.opts.Log, s.current, a)
+		if s.closing.Load() != nil || !s.opts.RetryForever && s.retry.notBefore.Sub(first) > giveUpAfter {
 			s.settle(batch, Expired, 0)
 			return
 		}
 	}
 }
 
-// waitTurn waits until a request may be sent. It returns false if the sender is closing
+// waitForBackoff waits until a request may be sent. It returns false if the sender is closing
 // and there is no time for another request.
-func (s *Sender) waitTurn() bool {
+func (s *Sender) waitForBackoff() bool {
 	for {
 		s.applyTarget()
-		wait := time.Until(s.turn.notBefore)
+		wait := time.Until(s.retry.notBefore)
 		switch {
 		case s.ctx.Err() != nil:
 			return false
@@ -222,11 +222,11 @@ func (s *Sender) waitTurn() bool {
 			return true
 		}
 		if end := s.closing.Load(); end != nil {
-			if !s.turn.asked {
+			if !s.retry.fromRetryAfter {
 				// While closing, skip the sender's own backoff. Only a Retry-After from the collector is honored.
 				return true
 			}
-			if s.turn.notBefore.After(*end) {
+			if s.retry.notBefore.After(*end) {
 				return false
 			}
 		}
@@ -235,33 +235,33 @@ func (s *Sender) waitTurn() bool {
 }
 
 // finishBatch records the outcome of a batch after a response that is not retried.
-func (s *Sender) finishBatch(batch []entry, a response) {
+func (s *Sender) finishBatch(batch []queuedSpan, a response) {
 	if !a.isAccepted() {
 		if a.status == http.StatusRequestEntityTooLarge {
 			s.size.shrink(len(batch), time.Now())
 		}
-		s.trouble.begin(s.opts.Log, s.current, a)
+		s.outage.begin(s.opts.Log, s.current, a)
 		s.settle(batch, Refused, 0)
 		return
 	}
-	s.turn = turn{}
+	s.retry = retryState{}
 	rejected := min(a.rejected, len(batch))
 	if rejected > 0 {
-		s.trouble.begin(s.opts.Log, s.current, a)
+		s.outage.begin(s.opts.Log, s.current, a)
 	}
 	s.settle(batch, Sent, rejected)
 	if rejected == 0 {
-		s.trouble.end(s.opts.Log, "Spans reach the collector again")
+		s.outage.end(s.opts.Log, "Spans reach the collector again")
 	}
 }
 
 // settle adds the outcome of a batch to the counters, and reports it to the done callbacks that were passed to Add.
-func (s *Sender) settle(batch []entry, o Outcome, rejected int) {
+func (s *Sender) settle(batch []queuedSpan, o Outcome, rejected int) {
 	s.counts[o].Add(int64(len(batch) - rejected))
 	s.counts[Rejected].Add(int64(rejected))
 	if o != Sent {
-		s.trouble.lost += len(batch)
+		s.outage.lost += len(batch)
 	}
-	s.trouble.lost += rejected
-	settle(batch, o, rejected)
+	s.outage.lost += rejected
+	reportOutcome(batch, o, rejected)
 }

@@ -240,8 +240,8 @@ func TestDeadCollector(t *testing.T) {
 		if n := strings.Count(b.log.String(), "\n"); n != 1 {
 			t.Errorf("%d lines: %s", n, b.log)
 		}
-		if b.Waiting() > 100 || refused == 0 {
-			t.Errorf("%d spans wait, and %d found no room", b.Waiting(), refused)
+		if b.QueueLen() > 100 || refused == 0 {
+			t.Errorf("%d spans wait, and %d found no room", b.QueueLen(), refused)
 		}
 		lost := b.Count(Expired)
 		b.mu.Lock()
@@ -351,7 +351,7 @@ func TestClose(t *testing.T) {
 func TestPatientSenderReportsOutcomes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &collector{t: t, start: time.Now(), replies: []reply{{}}}
-		s := NewSender(settings(t, conf.OTLP{}), Options{Transport: c, Patient: true})
+		s := NewSender(settings(t, conf.OTLP{}), Options{Transport: c, RetryForever: true})
 		outcomes := make(chan Outcome, 3)
 		s.Add(spans("a", "b"), func(o Outcome) { outcomes <- o })
 		<-time.After(3 * time.Hour)

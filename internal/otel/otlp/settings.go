@@ -37,7 +37,7 @@ const (
 // environment variables. [O-10] [O-11]
 func Resolve(given *conf.OTLP, getenv func(string) string) (s *Settings, warnings []string, err error) {
 	env := environment{get: getenv}
-	if !env.wanted(given) {
+	if !env.exportEnabled(given) {
 		return nil, nil, nil
 	}
 	s = new(Settings)
@@ -70,17 +70,17 @@ func (s *Settings) fillDefaults() {
 	if s.Endpoint == nil {
 		s.Endpoint, _ = conf.ParseOTLPURL(defaultURL) // cannot fail: defaultURL is valid
 	}
-	fill(&s.Compression, conf.OTLPGzip)
-	fill(&s.Timeout, defaultTimeout)
-	fill(&s.Limit, defaultLimit)
-	fill(&s.Interval, defaultInterval)
-	fill(&s.Queue, defaultQueue)
-	fill(&s.Batch, defaultBatch)
+	setIfZero(&s.Compression, conf.OTLPGzip)
+	setIfZero(&s.Timeout, defaultTimeout)
+	setIfZero(&s.Limit, defaultLimit)
+	setIfZero(&s.Interval, defaultInterval)
+	setIfZero(&s.Queue, defaultQueue)
+	setIfZero(&s.Batch, defaultBatch)
 	s.Batch = min(s.Batch, s.Queue)
 }
 
-// fill sets *to to value if *to is the zero value.
-func fill[T comparable](to *T, value T) {
+// setIfZero sets *to to value if *to is the zero value.
+func setIfZero[T comparable](to *T, value T) {
 	var none T
 	if *to == none {
 		*to = value
@@ -107,7 +107,7 @@ func loadTLS(o *conf.OTLP) (*tls.Config, error) {
 	if o.CertFile == "" {
 		return c, nil
 	}
-	pair, err := textfile.KeyPair(o.CertFile, o.KeyFile)
+	pair, err := textfile.LoadKeyPair(o.CertFile, o.KeyFile)
 	if err != nil {
 		return nil, fmt.Errorf("client certificate: %w", err)
 	}

@@ -14,20 +14,20 @@ func (l Load) Minus(o Load) Load { return Load{l.Count - o.Count, l.Bytes - o.By
 // with little queued always finds space. [O-36]
 const (
 	admitFactor = 3 // for admitting a new message: one account may fill 3/4 of the queue [O-6]
-	takeFactor  = 7 // for queuing an admitted message: one account may fill 7/8 of the queue
+	queueFactor = 7 // for queuing an admitted message: one account may fill 7/8 of the queue
 )
 
-// Admits reports whether an account may start to export another message. The parameter own is the account's queued
+// MayAdmit reports whether an account may start to export another message. The parameter own is the account's queued
 // load, and free is the free space of the queue.
-func Admits(own, free Load) bool {
+func MayAdmit(own, free Load) bool {
 	return own.Count < admitFactor*free.Count && own.Bytes < admitFactor*free.Bytes
 }
 
-// Takes reports whether an account may queue an additional load. The parameter own is the account's queued load, more
+// MayQueue reports whether an account may queue an additional load. The parameter own is the account's queued load, more
 // is the load to add, and free is the free space of the queue.
-func Takes(own, more, free Load) bool {
+func MayQueue(own, more, free Load) bool {
 	after, left := own.Plus(more), free.Minus(more)
 	// A very small queue cannot be divided by the factor, so an account with nothing queued may use all free slots.
-	counts := after.Count <= takeFactor*left.Count || own.Count == 0 && left.Count >= 0
-	return counts && after.Bytes <= takeFactor*left.Bytes
+	counts := after.Count <= queueFactor*left.Count || own.Count == 0 && left.Count >= 0
+	return counts && after.Bytes <= queueFactor*left.Bytes
 }

@@ -8,36 +8,36 @@ import (
 	"os"
 )
 
-// trouble tracks an ongoing failure to deliver spans to the collector, so that the failure is logged only when it
+// outage tracks an ongoing failure to deliver spans to the collector, so that the failure is logged only when it
 // starts and when it ends. [O-34]
-type trouble struct {
+type outage struct {
 	kind string // kind of the latest failure; empty if there is none
 	lost int    // number of spans lost during the failure
 }
 
 // begin logs a failure, unless the last one was of the same kind.
-func (t *trouble) begin(log Log, to *target, a response) {
+func (t *outage) begin(log Log, to *target, a response) {
 	kind := fmt.Sprint(a.status, a.html)
 	if t.kind == kind {
 		return
 	}
 	t.kind = kind
 	if log != nil {
-		log.Warnf("Spans do not reach %s: %s", to.settings.Address(), to.explain(a))
+		log.Warnf("Spans do not reach %s: %s", to.settings.Address(), to.describeFailure(a))
 	}
 }
 
 // end logs that the failure is over and how many spans were lost, and resets t. It logs nothing if there was no
 // failure.
-func (t *trouble) end(log Log, what string) {
+func (t *outage) end(log Log, what string) {
 	if log != nil && (t.kind != "" || t.lost > 0) {
 		log.Noticef("%s; lost: %d", what, t.lost)
 	}
-	*t = trouble{}
+	*t = outage{}
 }
 
-// explain describes a failed request for the log, with advice for the operator if there is any.
-func (t *target) explain(a response) string {
+// describeFailure describes a failed request for the log, with advice for the operator if there is any.
+func (t *target) describeFailure(a response) string {
 	if a.err != nil {
 		if errors.Is(a.err, context.Canceled) {
 			return "no response before shutdown"
@@ -48,8 +48,8 @@ func (t *target) explain(a response) string {
 		return t.secrets.quote(a.err.Error())
 	}
 	said := fmt.Sprintf("it answers %d", a.status)
-	if a.words != "" {
-		said += " " + t.secrets.quote(a.words)
+	if a.errorText != "" {
+		said += " " + t.secrets.quote(a.errorText)
 	}
 	if remedy := a.remedy(); remedy != "" {
 		said += "; " + remedy

@@ -38,20 +38,20 @@ func statusText(body []byte) string {
 	return strings.TrimSpace(string(body))
 }
 
-// maxWords is the maximum number of bytes of a response's text that is logged. [O-34]
-const maxWords = 200
+// maxLoggedTextBytes is the maximum number of bytes of a response's text that is logged. [O-34]
+const maxLoggedTextBytes = 200
 
 // secrets are texts that must not be logged, longest first. [O-13]
 type secrets []string
 
-// minSecret is the minimum length of a secret that is redacted from log texts. Redacting shorter strings, such as a
+// minSecretLen is the minimum length of a secret that is redacted from log texts. Redacting shorter strings, such as a
 // short user name or a short word of a header, would only make the texts unreadable.
-const minSecret = 4
+const minSecretLen = 4
 
 func newSecrets(s *Settings) secrets {
 	var list secrets
 	add := func(text string) {
-		if len(text) >= minSecret {
+		if len(text) >= minSecretLen {
 			list = append(list, text, url.QueryEscape(text), url.PathEscape(text), base64.StdEncoding.EncodeToString([]byte(text)))
 		}
 	}
@@ -84,13 +84,13 @@ func newSecrets(s *Settings) secrets {
 
 // quote returns an untrusted text for a log line: without secrets, shortened, and quoted.
 func (list secrets) quote(text string) string {
-	if text = list.hide(text); len(text) > maxWords {
-		text = strings.ToValidUTF8(text[:maxWords], "") + "..."
+	if text = list.redact(text); len(text) > maxLoggedTextBytes {
+		text = strings.ToValidUTF8(text[:maxLoggedTextBytes], "") + "..."
 	}
 	return strconv.Quote(text)
 }
 
-func (list secrets) hide(text string) string {
+func (list secrets) redact(text string) string {
 	for _, s := range list {
 		text = strings.ReplaceAll(text, s, "***")
 	}

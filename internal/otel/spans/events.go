@@ -19,7 +19,7 @@ func (k *Maker) makeEvents(m *trace.Message) (list []*tracepb.Span_Event, droppe
 	for i := range m.Events {
 		if e := &m.Events[i]; inServerSpan(e) {
 			total++
-			if isPlainDelivery(e) {
+			if isSuccessfulDelivery(e) {
 				plain++
 			}
 		}
@@ -31,7 +31,7 @@ func (k *Maker) makeEvents(m *trace.Message) (list []*tracepb.Span_Event, droppe
 		switch {
 		case !inServerSpan(e):
 			continue
-		case isPlainDelivery(e):
+		case isSuccessfulDelivery(e):
 			if plainRoom == 0 {
 				continue
 			}
@@ -55,7 +55,7 @@ func inServerSpan(e *trace.Event) bool {
 	return false
 }
 
-func isPlainDelivery(e *trace.Event) bool {
+func isSuccessfulDelivery(e *trace.Event) bool {
 	return e.Type == trace.EgressType && e.Kind == trace.Client && e.Error == ""
 }
 
@@ -65,20 +65,20 @@ func (k *Maker) makeEvent(m *trace.Message, e *trace.Event) *tracepb.Span_Event 
 	switch e.Type {
 	case trace.MappingType:
 		name = "mapping"
-		a.text(toKey, k.subject(e.To))
+		a.addString(toKey, k.redactSubject(e.To))
 	case trace.ServiceImportType:
 		name = "service_import"
-		a.text(accountKey, e.Account)
-		a.text(fromKey, k.subject(e.From))
-		a.text(toKey, k.subject(e.To))
+		a.addString(accountKey, e.Account)
+		a.addString(fromKey, k.redactSubject(e.From))
+		a.addString(toKey, k.redactSubject(e.To))
 	case trace.StreamExportType:
 		name = "stream_import"
-		a.text(accountKey, e.Account)
-		a.text(toKey, k.subject(e.To))
+		a.addString(accountKey, e.Account)
+		a.addString(toKey, k.redactSubject(e.To))
 	case trace.EgressType:
 		name = k.addReceiver(&a, e)
 	}
-	return &tracepb.Span_Event{TimeUnixNano: at(m, e), Name: name, Attributes: a.list}
+	return &tracepb.Span_Event{TimeUnixNano: eventUnixNano(m, e), Name: name, Attributes: a.list}
 }
 
 // addReceiver adds the attributes that describe the receiver of the egress e. It returns the name for the span event:
@@ -87,18 +87,18 @@ func (k *Maker) addReceiver(a *attributes, e *trace.Event) string {
 	name := "deliver"
 	if e.Kind == trace.Client {
 		if !k.RedactNames {
-			a.text(clientNameKey, e.Name)
+			a.addString(clientNameKey, e.Name)
 		}
-		a.text(subscriptionKey, k.subject(e.Subscription))
-		a.text(accountKey, e.Account)
-		a.text(clientIDKey, strconv.FormatUint(e.CID, 10))
-		a.text(groupKey, e.Queue)
+		a.addString(subscriptionKey, k.redactSubject(e.Subscription))
+		a.addString(accountKey, e.Account)
+		a.addString(clientIDKey, strconv.FormatUint(e.CID, 10))
+		a.addString(groupKey, e.Queue)
 	} else {
 		name = "forward"
-		a.text(linkKey, e.Kind.String())
-		a.text(peerKey, e.Name)
-		a.text(hopKey, e.Hop)
+		a.addString(linkKey, e.Kind.String())
+		a.addString(peerKey, e.Name)
+		a.addString(hopKey, e.Hop)
 	}
-	a.text(errorKey, findFault(e).kind)
+	a.addString(errorKey, findFault(e).kind)
 	return name
 }

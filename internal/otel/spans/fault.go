@@ -14,15 +14,15 @@ type fault struct {
 	duplicate bool   // the stream had the message already
 }
 
-// rule classifies the error texts of one event type. A rule matches if the error text contains any of its substrings,
+// faultRule classifies the error texts of one event type. A rule matches if the error text contains any of its substrings,
 // and the first matching rule wins. [O-27]
-type rule struct {
-	event trace.EventType
-	words []string
-	fault fault
+type faultRule struct {
+	event      trace.EventType
+	substrings []string
+	fault      fault
 }
 
-var rules = []rule{
+var faultRules = []faultRule{
 	{trace.InType, []string{"Permissions Violation for Publish"}, fault{kind: "publish_denied", failure: true}},
 	{trace.InType, []string{trace.MaxPayload}, fault{kind: "max_payload", failure: true}},
 	{trace.EgressType, []string{"fast producer not stalled"}, fault{kind: slowConsumer}},
@@ -50,11 +50,11 @@ func findFault(e *trace.Event) fault {
 	if e.Error == "" {
 		return fault{}
 	}
-	for _, r := range rules {
+	for _, r := range faultRules {
 		if r.event != e.Type {
 			continue
 		}
-		for _, w := range r.words {
+		for _, w := range r.substrings {
 			if strings.Contains(e.Error, w) {
 				f := r.fault
 				f.text = e.Error

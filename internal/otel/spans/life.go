@@ -14,22 +14,22 @@ import (
 // as a few dots on a long line. [O-45]
 const maxTraceAge = time.Minute
 
-// Settled says how the delivery of a stored message to a consumer ended. [O-47]
-type Settled string
+// Settlement says how the delivery of a stored message to a consumer ended. [O-47]
+type Settlement string
 
 // The ways in which a delivery can end. Unsettled is for deliveries that need no acknowledgement, and for events that
 // are not deliveries.
 const (
-	Unsettled Settled = ""
-	Acked     Settled = "ack"
-	Naked     Settled = "nak"
-	Termed    Settled = "term"
-	TimedOut  Settled = "timeout"
+	Unsettled Settlement = ""
+	Acked     Settlement = "ack"
+	Naked     Settlement = "nak"
+	Termed    Settlement = "term"
+	TimedOut  Settlement = "timeout"
 )
 
-// Life builds the span for an event in the life of a stored message. The span of a delivery lasts from when the
+// LifeSpan builds the span for an event in the life of a stored message. The span of a delivery lasts from when the
 // message was sent until the delivery was settled. The spans of other events have no duration. [otel.md 10]
-func (k *Maker) Life(server *trace.ServerInfo, l *trace.Life, began time.Time, settled Settled) *tracepb.ResourceSpans {
+func (k *Maker) LifeSpan(server *trace.ServerInfo, l *trace.Life, began time.Time, settled Settlement) *tracepb.ResourceSpans {
 	id := trace.NewSpanID()
 	s := &tracepb.Span{
 		SpanId:            id[:],
@@ -49,26 +49,26 @@ func (k *Maker) Life(server *trace.ServerInfo, l *trace.Life, began time.Time, s
 		}}
 	}
 	operation, of := lifeOperation(l)
-	s.Name = strings.TrimSpace(operation + " " + text(of))
+	s.Name = strings.TrimSpace(operation + " " + sanitizeText(of))
 
 	a := attributes{}
-	a.text(systemKey, "nats")
-	a.text(operationKey, operation)
-	a.text(destinationKey, k.subject(l.Subject))
-	a.text(accountKey, l.Account)
-	a.text(streamKey, l.Stream)
-	a.number(streamSeqKey, int64(l.Seq))
+	a.addString(systemKey, "nats")
+	a.addString(operationKey, operation)
+	a.addString(destinationKey, k.redactSubject(l.Subject))
+	a.addString(accountKey, l.Account)
+	a.addString(streamKey, l.Stream)
+	a.addInt(streamSeqKey, int64(l.Seq))
 	if l.Consumer != "" {
-		a.text(consumerKey, l.Consumer)
-		a.number(deliveriesKey, int64(l.Deliveries))
+		a.addString(consumerKey, l.Consumer)
+		a.addInt(deliveriesKey, int64(l.Deliveries))
 	}
-	a.text(settledKey, string(settled))
+	a.addString(settledKey, string(settled))
 	if settled != Unsettled && settled != Acked {
-		a.text(errorKey, string(settled))
+		a.addString(errorKey, string(settled))
 		s.Status = &tracepb.Status{Code: tracepb.Status_STATUS_CODE_ERROR}
 	}
 	s.Attributes = a.list
-	return k.resourceOf(server).with([]*tracepb.Span{s})
+	return k.resourceOf(server).wrapSpans([]*tracepb.Span{s})
 }
 
 // lifeOperation returns the operation name for the span of l, and the name of the stream or consumer that performed

@@ -89,7 +89,7 @@ func (k *Maker) Spans(m *trace.Message, ids IDs) (*tracepb.ResourceSpans, error)
 			made = append(made, k.streamSpan(m, i, &ids))
 		}
 	}
-	return k.resourceOf(&m.Server).with(made), nil
+	return k.resourceOf(&m.Server).wrapSpans(made), nil
 }
 
 // checkTimes reports an error if a time does not fit 64 bits of nanoseconds.
@@ -103,8 +103,8 @@ func checkTimes(m *trace.Message) error {
 	return nil
 }
 
-// at returns the time of e in Unix nanoseconds, clamped so that it is not earlier than the ingress. [O-24]
-func at(m *trace.Message, e *trace.Event) uint64 {
+// eventUnixNano returns the time of e in Unix nanoseconds, clamped so that it is not earlier than the ingress. [O-24]
+func eventUnixNano(m *trace.Message, e *trace.Event) uint64 {
 	return uint64(max(e.Time.UnixNano(), m.Ingress().Time.UnixNano()))
 }
 
@@ -118,7 +118,7 @@ func (k *Maker) serverSpan(m *trace.Message, ids *IDs) *tracepb.Span {
 	}
 	s.Name = operation
 	if m.Server.Name != m.Server.ID {
-		s.Name = strings.TrimSpace(operation + " " + text(m.Server.Name))
+		s.Name = strings.TrimSpace(operation + " " + sanitizeText(m.Server.Name))
 	}
 	if s.ParentSpanId != nil {
 		s.Flags |= parentIsRemote
@@ -126,22 +126,22 @@ func (k *Maker) serverSpan(m *trace.Message, ids *IDs) *tracepb.Span {
 		s.Flags |= parentIsLocal
 	}
 	for i := range m.Events {
-		s.EndTimeUnixNano = max(s.EndTimeUnixNano, at(m, &m.Events[i]))
+		s.EndTimeUnixNano = max(s.EndTimeUnixNano, eventUnixNano(m, &m.Events[i]))
 	}
 
 	a := attributes{}
-	a.text(systemKey, "nats")
-	a.text(operationKey, operation)
-	a.text(destinationKey, k.subject(in.Subject))
-	a.flag(temporaryKey, strings.HasPrefix(in.Subject, "_INBOX.") || strings.HasPrefix(in.Subject, "_R_."))
-	a.number(sizeKey, int64(m.Request.Size))
-	a.text(accountKey, in.Account)
-	a.text(ingressKey, in.Kind.String())
+	a.addString(systemKey, "nats")
+	a.addString(operationKey, operation)
+	a.addString(destinationKey, k.redactSubject(in.Subject))
+	a.addFlag(temporaryKey, strings.HasPrefix(in.Subject, "_INBOX.") || strings.HasPrefix(in.Subject, "_R_."))
+	a.addInt(sizeKey, int64(m.Request.Size))
+	a.addString(accountKey, in.Account)
+	a.addString(ingressKey, in.Kind.String())
 	k.addSender(&a, in)
-	counted := countCopies(m)
-	a.number(deliveriesKey, counted.deliveries)
-	a.number(forwardsKey, counted.forwards)
-	a.flag(noInterestKey, m.Position() == trace.Origin && in.Error == "" && !counted.wanted)
+	counted := countEgresses(m)
+	a.addInt(deliveriesKey, counted.deliveries)
+	a.addInt(forwardsKey, counted.forwards)
+	a.addFlag(noInterestKey, m.Position() == trace.Origin && in.Error == "" && !counted.hasInterest)
 	k.addFault(s, &a, serverFault(m))
 	s.Attributes = a.list
 	s.Events, s.DroppedEventsCount = k.makeEvents(m)
@@ -151,12 +151,12 @@ func (k *Maker) serverSpan(m *trace.Message, ids *IDs) *tracepb.Span {
 // addSender adds the attributes that identify the client or server that sent the message to this server.
 func (k *Maker) addSender(a *attributes, in *trace.Event) {
 	if in.Kind != trace.Client {
-		a.text(peerKey, in.Name)
+		a.addString(peerKey, in.Name)
 		return
 	}
-	a.text(clientIDKey, strconv.FormatUint(in.CID, 10))
+	a.addString(clientIDKey, strconv.FormatUint(in.CID, 10))
 	if !k.RedactNames {
-		a.text(clientNameKey, in.Name)
+		a.addString(clientNameKey, in.Name)
 	}
 }
 
@@ -170,9 +170,9 @@ func (k *Maker) streamSpan(m *trace.Message, event int, ids *IDs) *tracepb.Span 
 	if isProbe(m) {
 		operation = "probe"
 	}
-	s.Name = strings.TrimSpace(operation + " " + text(e.Stream))
+	s.Name = strings.TrimSpace(operation + " " + sanitizeText(e.Stream))
 	s.Flags |= parentIsLocal
-	s.EndTimeUnixNano = at(m, e)
+	s.EndTimeUnixNano = eventUnixNano(m, e)
 
 	subject := e.StoredSubject
 	if subject == "" {
@@ -180,13 +180,13 @@ func (k *Maker) streamSpan(m *trace.Message, event int, ids *IDs) *tracepb.Span 
 	}
 	fault := findFault(e)
 	a := attributes{}
-	a.text(systemKey, "nats")
-	a.text(operationKey, operation)
-	a.text(destinationKey, k.subject(subject))
-	a.text(accountKey, m.Ingress().Account)
-	a.text(streamKey, e.Stream)
-	a.flag(noInterestKey, e.NoInterest)
-	a.flag(duplicateKey, fault.duplicate)
+	a.addString(systemKey, "nats")
+	a.addString(operationKey, operation)
+	a.addString(destinationKey, k.redactSubject(subject))
+	a.addString(accountKey, m.Ingress().Account)
+	a.addString(streamKey, e.Stream)
+	a.addFlag(noInterestKey, e.NoInterest)
+	a.addFlag(duplicateKey, fault.duplicate)
 	k.addFault(s, &a, fault)
 	s.Attributes = a.list
 	return s
@@ -200,7 +200,7 @@ func (k *Maker) newSpan(m *trace.Message, c trace.SpanContext, parent trace.Span
 		TraceState:        traceState(&m.Request),
 		Flags:             uint32(c.Flags),
 		Kind:              tracepb.Span_SPAN_KIND_INTERNAL,
-		StartTimeUnixNano: at(m, m.Ingress()),
+		StartTimeUnixNano: eventUnixNano(m, m.Ingress()),
 	}
 	if parent != (trace.SpanID{}) {
 		s.ParentSpanId = parent[:]
@@ -210,13 +210,13 @@ func (k *Maker) newSpan(m *trace.Message, c trace.SpanContext, parent trace.Span
 
 // addFault adds the error.type attribute for f, and sets the span's status to ERROR if f is a failure. [O-27]
 func (k *Maker) addFault(s *tracepb.Span, a *attributes, f fault) {
-	a.text(errorKey, f.kind)
+	a.addString(errorKey, f.kind)
 	if !f.failure {
 		return
 	}
 	s.Status = &tracepb.Status{Code: tracepb.Status_STATUS_CODE_ERROR}
 	if !k.RedactSubjects {
-		s.Status.Message = text(f.text)
+		s.Status.Message = sanitizeText(f.text)
 	}
 }
 
@@ -226,21 +226,21 @@ func isProbe(m *trace.Message) bool {
 	return len(only) > 0 && trace.IsYes(only[0]) && len(m.Request.Header[trace.DestHeader]) > 0
 }
 
-// counts holds the number of clients that a message was delivered to, and the number of servers that it was forwarded
+// egressCounts holds the number of clients that a message was delivered to, and the number of servers that it was forwarded
 // to.
-type counts struct {
+type egressCounts struct {
 	deliveries, forwards int64
-	wanted               bool // some subscriber, stream or service import matched the message
+	hasInterest          bool // some subscriber, stream or service import matched the message
 }
 
-func countCopies(m *trace.Message) (c counts) {
+func countEgresses(m *trace.Message) (c egressCounts) {
 	for i := range m.Events {
 		e := &m.Events[i]
 		switch e.Type {
 		case trace.JetStreamType, trace.ServiceImportType:
-			c.wanted = true
+			c.hasInterest = true
 		case trace.EgressType:
-			c.wanted = true
+			c.hasInterest = true
 			switch {
 			case findFault(e).kind != "":
 			case e.Kind == trace.Client:
@@ -256,17 +256,17 @@ func countCopies(m *trace.Message) (c counts) {
 // attributes collects the attributes of a span or span event. Empty strings and false booleans are left out. [O-25]
 type attributes struct{ list []*commonpb.KeyValue }
 
-func (a *attributes) text(key, value string) {
+func (a *attributes) addString(key, value string) {
 	if value != "" {
-		a.add(key, &commonpb.AnyValue{Value: &commonpb.AnyValue_StringValue{StringValue: text(value)}})
+		a.add(key, &commonpb.AnyValue{Value: &commonpb.AnyValue_StringValue{StringValue: sanitizeText(value)}})
 	}
 }
 
-func (a *attributes) number(key string, value int64) {
+func (a *attributes) addInt(key string, value int64) {
 	a.add(key, &commonpb.AnyValue{Value: &commonpb.AnyValue_IntValue{IntValue: value}})
 }
 
-func (a *attributes) flag(key string, value bool) {
+func (a *attributes) addFlag(key string, value bool) {
 	if value {
 		a.add(key, &commonpb.AnyValue{Value: &commonpb.AnyValue_BoolValue{BoolValue: true}})
 	}

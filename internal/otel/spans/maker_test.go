@@ -281,7 +281,7 @@ func TestTextIsCutBetweenCharacters(t *testing.T) {
 			}
 		}
 		s := b.String()
-		got := text(s)
+		got := sanitizeText(s)
 		if len(got) > maxText || !utf8.ValidString(got) {
 			t.Fatalf("seed %d: %q becomes %q", seed, s, got)
 		}

@@ -44,20 +44,20 @@ func FindPlace(m *trace.Message) (Place, bool) {
 	return Place{Trace: c.TraceID, Flags: c.Flags, Anchor: c.SpanID, Key: messageKey(&m.Request), Position: position}, true
 }
 
-// Server returns the derived id of the server's own span. [O-19]
-func (p *Place) Server() trace.SpanID { return p.at(p.Position) }
+// ServerSpanID returns the derived id of the server's own span. [O-19]
+func (p *Place) ServerSpanID() trace.SpanID { return p.spanIDAt(p.Position) }
 
-// Parent returns the id of the parent of the server's span. It assumes that every server between the anchor and this
+// ParentSpanID returns the id of the parent of the server's span. It assumes that every server between the anchor and this
 // server has a span with a derived id. [O-19]
-func (p *Place) Parent() trace.SpanID {
-	if p.Position == trace.Origin || above(p.Position) == p.AnchorAt {
+func (p *Place) ParentSpanID() trace.SpanID {
+	if p.Position == trace.Origin || parentPosition(p.Position) == p.AnchorAt {
 		return p.Anchor
 	}
-	return p.at(above(p.Position))
+	return p.spanIDAt(parentPosition(p.Position))
 }
 
-// at returns the derived span id of the server at the given position.
-func (p *Place) at(position string) trace.SpanID {
+// spanIDAt returns the derived span id of the server at the given position.
+func (p *Place) spanIDAt(position string) trace.SpanID {
 	return deriveID("server", p.Trace.String(), p.Anchor.String(), p.Key, position)
 }
 
@@ -81,7 +81,7 @@ func messageKey(r *trace.Request) string {
 			}
 		}
 	}
-	return hash(append(lines, strconv.Itoa(size))).String()
+	return hashToSpanID(append(lines, strconv.Itoa(size))).String()
 }
 
 // changedByServers reports whether servers add or change a header on the way.
@@ -90,12 +90,12 @@ func changedByServers(name string) bool {
 }
 
 func deriveID(what ...string) trace.SpanID {
-	return hash(append([]string{"midge/1"}, what...))
+	return hashToSpanID(append([]string{"midge/1"}, what...))
 }
 
-// hash joins lines with newlines and returns the first 8 bytes of their SHA-256. The result is never zero, because a
+// hashToSpanID joins lines with newlines and returns the first 8 bytes of their SHA-256. The result is never zero, because a
 // zero id means "no span".
-func hash(lines []string) trace.SpanID {
+func hashToSpanID(lines []string) trace.SpanID {
 	sum := sha256.Sum256([]byte(strings.Join(lines, "\n")))
 	id := trace.SpanID(sum[:8])
 	if id == (trace.SpanID{}) {
@@ -104,8 +104,8 @@ func hash(lines []string) trace.SpanID {
 	return id
 }
 
-// above returns the position of the server that forwarded the message to the server at the given position.
-func above(position string) string {
+// parentPosition returns the position of the server that forwarded the message to the server at the given position.
+func parentPosition(position string) string {
 	if i := strings.LastIndexByte(position, '.'); i > 0 {
 		return position[:i]
 	}

@@ -53,7 +53,7 @@ func TestIDsFollowTheVectors(t *testing.T) {
 		}
 		got := want{
 			Trace: p.Trace.String(), Anchor: p.Anchor.String(), AnchorAt: p.AnchorAt, Key: p.Key, Position: p.Position, Flags: p.Flags,
-			Server: p.Server().String(), Parent: p.Parent().String(), Stream2: StreamID(p.Trace, p.Server(), 2).String(),
+			Server: p.ServerSpanID().String(), Parent: p.ParentSpanID().String(), Stream2: StreamID(p.Trace, p.ServerSpanID(), 2).String(),
 		}
 		if got != *v.Want {
 			t.Errorf("%s:\n got %+v\nwant %+v", v.Name, got, *v.Want)

@@ -20,14 +20,14 @@ type IDs struct {
 	Stream func(event int) trace.SpanID
 }
 
-// memory is how long a generation of assigned ids and recorded forwards stays current. That is ample, because the
+// generationLifetime is how long a generation of assigned ids and recorded forwards stays current. That is ample, because the
 // trace messages of one published message arrive within a second of each other. [O-20]
-const memory = time.Minute
+const generationLifetime = time.Minute
 
-// maxRemembered limits the number of assigned ids, and the number of recorded forwards, in one generation. When
+// maxGenerationSize limits the number of assigned ids, and the number of recorded forwards, in one generation. When
 // either limit is reached, the older generation is dropped early. Ids then remain unique, but the spans of identical
 // messages may get each other's parents.
-const maxRemembered = 1 << 17
+const maxGenerationSize = 1 << 17
 
 // Register chooses the ids and parents of servers' spans. It remembers earlier trace messages for two reasons. [O-20]
 // [O-21]
@@ -48,12 +48,12 @@ type Register struct {
 }
 
 type generation struct {
-	given map[spanKey]bool
+	assigned map[spanKey]bool
 
-	// notes records which spans forwarded a message to a server, oldest first. The key is the derived span id and the
+	// forwards records which spans forwarded a message to a server, oldest first. The key is the derived span id and the
 	// name of the receiving server.
-	notes map[noteKey][]trace.SpanID
-	noted int
+	forwards    map[forwardKey][]trace.SpanID
+	numForwards int
 }
 
 type spanKey struct {
@@ -61,17 +61,17 @@ type spanKey struct {
 	span  trace.SpanID
 }
 
-type noteKey struct {
+type forwardKey struct {
 	spanKey
 	server trace.SpanID // hash of the server's name
 }
 
-// shortName returns a hash of a server's name. Keys store the hash, because an attacker can make a name as long as a
+// hashServerName returns a hash of a server's name. Keys store the hash, because an attacker can make a name as long as a
 // whole message.
-func shortName(name string) trace.SpanID { return hash([]string{name}) }
+func hashServerName(name string) trace.SpanID { return hashToSpanID([]string{name}) }
 
 func newGeneration() generation {
-	return generation{given: make(map[spanKey]bool), notes: make(map[noteKey][]trace.SpanID)}
+	return generation{assigned: make(map[spanKey]bool), forwards: make(map[forwardKey][]trace.SpanID)}
 }
 
 // Enter returns the ids for the spans of a trace message. It returns false for a message
@@ -87,21 +87,21 @@ func (r *Register) Enter(m *trace.Message, now time.Time) (IDs, bool) {
 
 // EnterAt is Enter for a message whose place is known.
 func (r *Register) EnterAt(m *trace.Message, p *Place, now time.Time) (IDs, bool) {
-	r.dropOld(now)
-	derived := p.Server()
-	parent, noted := r.takeNote(noteKey{spanKey{p.Trace, derived}, shortName(m.Server.Name)})
+	r.rotateGenerations(now)
+	derived := p.ServerSpanID()
+	parent, noted := r.takeForwarder(forwardKey{spanKey{p.Trace, derived}, hashServerName(m.Server.Name)})
 	if !noted {
-		parent = r.nearest(p)
+		parent = r.nearestAncestor(p)
 	}
 	id := derived
-	if r.isGiven(spanKey{p.Trace, id}) {
+	if r.isAssigned(spanKey{p.Trace, id}) {
 		id = deriveID("again", p.Trace.String(), id.String(), m.Server.ID, strconv.FormatUint(m.Server.Seq, 10))
-		if r.isGiven(spanKey{p.Trace, id}) {
+		if r.isAssigned(spanKey{p.Trace, id}) {
 			return IDs{}, false
 		}
 	}
-	r.current.given[spanKey{p.Trace, id}] = true
-	r.noteForwards(m, p, id)
+	r.current.assigned[spanKey{p.Trace, id}] = true
+	r.recordForwards(m, p, id)
 	return IDs{
 		Span:   trace.SpanContext{TraceID: p.Trace, SpanID: id, Flags: p.Flags},
 		Parent: parent,
@@ -109,61 +109,63 @@ func (r *Register) EnterAt(m *trace.Message, p *Place, now time.Time) (IDs, bool
 	}, true
 }
 
-// noteForwards records the span id as the parent for each server that m's server forwarded the message to.
-func (r *Register) noteForwards(m *trace.Message, p *Place, id trace.SpanID) {
+// recordForwards records the span id as the parent for each server that m's server forwarded the message to.
+func (r *Register) recordForwards(m *trace.Message, p *Place, id trace.SpanID) {
 	for i := range m.Events {
 		e := &m.Events[i]
-		if e.Type != trace.EgressType || !trace.IsPosition(e.Hop) || r.current.noted >= maxRemembered {
+		if e.Type != trace.EgressType || !trace.IsPosition(e.Hop) || r.current.numForwards >= maxGenerationSize {
 			continue
 		}
-		key := noteKey{spanKey{p.Trace, p.at(e.Hop)}, shortName(e.Name)}
-		r.current.notes[key] = append(r.current.notes[key], id)
-		r.current.noted++
+		key := forwardKey{spanKey{p.Trace, p.spanIDAt(e.Hop)}, hashServerName(e.Name)}
+		r.current.forwards[key] = append(r.current.forwards[key], id)
+		r.current.numForwards++
 	}
 }
 
-// takeNote removes and returns the oldest span that is recorded as having forwarded a message to the server that key
+// takeForwarder removes and returns the oldest span that is recorded as having forwarded a message to the server that key
 // identifies.
-func (r *Register) takeNote(key noteKey) (trace.SpanID, bool) {
+func (r *Register) takeForwarder(key forwardKey) (trace.SpanID, bool) {
 	for _, g := range []*generation{&r.older, &r.current} {
-		list := g.notes[key]
+		list := g.forwards[key]
 		switch len(list) {
 		case 0:
 			continue
 		case 1:
-			delete(g.notes, key)
+			delete(g.forwards, key)
 		default:
-			g.notes[key] = list[1:]
+			g.forwards[key] = list[1:]
 		}
-		g.noted--
+		g.numForwards--
 		return list[0], true
 	}
 	return trace.SpanID{}, false
 }
 
-// nearest returns the span id of the nearest upstream server whose trace message has been entered, or the anchor if
+// nearestAncestor returns the span id of the nearest upstream server whose trace message has been entered, or the anchor if
 // there is none. If r is shared, the direct parent is assumed to exist.
-func (r *Register) nearest(p *Place) trace.SpanID {
+func (r *Register) nearestAncestor(p *Place) trace.SpanID {
 	if r.Shared {
-		return p.Parent()
+		return p.ParentSpanID()
 	}
 	for at := p.Position; at != trace.Origin; {
-		if at = above(at); at == p.AnchorAt {
+		if at = parentPosition(at); at == p.AnchorAt {
 			break
 		}
-		if id := p.at(at); r.isGiven(spanKey{p.Trace, id}) {
+		if id := p.spanIDAt(at); r.isAssigned(spanKey{p.Trace, id}) {
 			return id
 		}
 	}
 	return p.Anchor
 }
 
-func (r *Register) isGiven(key spanKey) bool { return r.current.given[key] || r.older.given[key] }
+func (r *Register) isAssigned(key spanKey) bool {
+	return r.current.assigned[key] || r.older.assigned[key]
+}
 
-// dropOld begins a new generation when the current one is old or full.
-func (r *Register) dropOld(now time.Time) {
-	full := len(r.current.given) >= maxRemembered || r.current.noted >= maxRemembered
-	if r.current.given != nil && !full && now.Sub(r.since) < memory {
+// rotateGenerations begins a new generation when the current one is old or full.
+func (r *Register) rotateGenerations(now time.Time) {
+	full := len(r.current.assigned) >= maxGenerationSize || r.current.numForwards >= maxGenerationSize
+	if r.current.assigned != nil && !full && now.Sub(r.since) < generationLifetime {
 		return
 	}
 	r.older, r.current, r.since = r.current, newGeneration(), now

@@ -137,8 +137,8 @@ func TestLostTraceMessage(t *testing.T) {
 				if ids.Parent != origin {
 					t.Errorf("%s hangs below %v, want %v", m.Server.Name, ids.Parent, origin)
 				}
-				if other.Parent != p.Parent() {
-					t.Errorf("%s hangs below %v, want %v, which another exporter has seen", m.Server.Name, other.Parent, p.Parent())
+				if other.Parent != p.ParentSpanID() {
+					t.Errorf("%s hangs below %v, want %v, which another exporter has seen", m.Server.Name, other.Parent, p.ParentSpanID())
 				}
 			}
 		}
@@ -174,9 +174,9 @@ func TestRegisterForgets(t *testing.T) {
 				r.Enter(m, now)
 			}
 		}
-		now = now.Add(memory)
+		now = now.Add(generationLifetime)
 	}
-	if n := len(r.current.given) + len(r.older.given); n == 0 || n > 2*58 {
+	if n := len(r.current.assigned) + len(r.older.assigned); n == 0 || n > 2*58 {
 		t.Errorf("remembers %d ids of 5 minutes, want those of the last two at most", n)
 	}
 }
@@ -272,7 +272,7 @@ func play(t *testing.T, list []*trace.Message, given map[string]role, collector 
 			n = node{ids.Span.SpanID, ids.Parent}
 		case announces:
 			if collector {
-				n.parent = p.Parent()
+				n.parent = p.ParentSpanID()
 			}
 			a := trace.Announcement{SpanContext: trace.SpanContext{TraceID: p.Trace, SpanID: n.id, Flags: p.Flags}, Position: p.Position}
 			carried[self] = a.String()

@@ -27,7 +27,7 @@ type resource struct {
 	scope    *commonpb.InstrumentationScope
 }
 
-func (r *resource) with(made []*tracepb.Span) *tracepb.ResourceSpans {
+func (r *resource) wrapSpans(made []*tracepb.Span) *tracepb.ResourceSpans {
 	return &tracepb.ResourceSpans{
 		Resource:   r.resource,
 		SchemaUrl:  schemaURL,
@@ -37,7 +37,7 @@ func (r *resource) with(made []*tracepb.Span) *tracepb.ResourceSpans {
 
 // resourceOf returns the resource of a server. [O-29]
 func (k *Maker) resourceOf(s *trace.ServerInfo) *resource {
-	key := serverKey{id: text(s.ID), name: text(s.Name), cluster: text(s.Cluster), version: text(s.Version)}
+	key := serverKey{id: sanitizeText(s.ID), name: sanitizeText(s.Name), cluster: sanitizeText(s.Cluster), version: sanitizeText(s.Version)}
 	if r := k.resources[key]; r != nil {
 		return r
 	}
@@ -45,16 +45,16 @@ func (k *Maker) resourceOf(s *trace.ServerInfo) *resource {
 		k.resources = make(map[serverKey]*resource)
 	}
 	r := &resource{
-		resource: &resourcepb.Resource{Attributes: k.describe(s)},
+		resource: &resourcepb.Resource{Attributes: k.resourceAttributes(s)},
 		scope:    &commonpb.InstrumentationScope{Name: "github.com/midge-nats/midge", Version: k.Version},
 	}
 	k.resources[key] = r
 	return r
 }
 
-// describe returns the resource attributes of a server. Attributes configured by the operator may override the
+// resourceAttributes returns the resource attributes of a server. Attributes configured by the operator may override the
 // service name and the host name, but not the attributes that distinguish servers from each other.
-func (k *Maker) describe(s *trace.ServerInfo) []*commonpb.KeyValue {
+func (k *Maker) resourceAttributes(s *trace.ServerInfo) []*commonpb.KeyValue {
 	known := map[string]string{"host.name": k.Host, "service.name": k.serviceName(s)}
 	maps.Copy(known, k.Attributes)
 	if k.Service != "" {
@@ -65,7 +65,7 @@ func (k *Maker) describe(s *trace.ServerInfo) []*commonpb.KeyValue {
 	known["nats.server.name"] = s.Name
 	a := attributes{}
 	for _, key := range slices.Sorted(maps.Keys(known)) {
-		a.text(text(key), known[key])
+		a.addString(sanitizeText(key), known[key])
 	}
 	return a.list
 }

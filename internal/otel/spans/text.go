@@ -13,9 +13,9 @@ const (
 	maxTraceState = 512
 )
 
-// text returns a string as valid UTF-8, which protobuf requires, and shortened to the limit
+// sanitizeText returns a string as valid UTF-8, which protobuf requires, and shortened to the limit
 // without cutting a character. [O-28]
-func text(s string) string {
+func sanitizeText(s string) string {
 	if len(s) > maxText {
 		// Clone, so that the span does not keep the whole original string in memory.
 		s = strings.Clone(s[:maxText])
@@ -37,8 +37,8 @@ func text(s string) string {
 	return s
 }
 
-// subject returns s, with everything after the first token replaced by ">" if RedactSubjects is set. [O-39]
-func (k *Maker) subject(s string) string {
+// redactSubject returns s, with everything after the first token replaced by ">" if RedactSubjects is set. [O-39]
+func (k *Maker) redactSubject(s string) string {
 	first, _, more := strings.Cut(s, ".")
 	if !k.RedactSubjects || !more {
 		return s

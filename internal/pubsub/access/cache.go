@@ -9,12 +9,12 @@ type Cache struct {
 	allowed     map[string]bool
 }
 
-// maxCached is the number of cached subjects at which the cache is cleared.
-const maxCached = 1024
+// maxCachedSubjects is the number of cached subjects at which the cache is cleared.
+const maxCachedSubjects = 1024
 
 // MayPublish returns p.MayPublish(subj), from the cache if possible. p must not be nil.
 func (c *Cache) MayPublish(p *Permissions, subj []byte) bool {
-	if c.permissions != p || len(c.allowed) >= maxCached {
+	if c.permissions != p || len(c.allowed) >= maxCachedSubjects {
 		c.permissions = p
 		c.allowed = make(map[string]bool)
 	}

@@ -9,11 +9,11 @@ import (
 func TestCache(t *testing.T) {
 	var c Cache
 	before, after := compile(t, Rules{PublishAllow: []string{"a.>"}}), compile(t, Rules{PublishAllow: []string{"b"}})
-	for i := range 3 * maxCached {
+	for i := range 3 * maxCachedSubjects {
 		if !c.MayPublish(before, fmt.Appendf(nil, "a.%d", i)) {
 			t.Fatal("refused")
 		}
-		if len(c.allowed) > maxCached {
+		if len(c.allowed) > maxCachedSubjects {
 			t.Fatalf("%d subjects are remembered", len(c.allowed))
 		}
 	}

@@ -9,29 +9,29 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 
-// patterns is an index of the subjects in an allow or deny list. A nil *patterns matches nothing.
+// patternSet is an index of the subjects in an allow or deny list. A nil *patterns matches nothing.
 //
 // A check of the first byte rules out most subjects without an index lookup: the subjects that servers deny to each
 // other begin with a dollar sign, and most other subjects do not.
-type patterns struct {
-	index *sublist.Sublist[int]
-	first [256]bool // first[b] reports whether a subject that begins with byte b can match
+type patternSet struct {
+	index      *sublist.Sublist[int]
+	firstBytes [256]bool // first[b] reports whether a subject that begins with byte b can match
 }
 
-// newPatterns builds an index of the subjects in list. It returns nil if list is empty.
-func newPatterns(list []string) (*patterns, error) {
+// newPatternSet builds an index of the subjects in list. It returns nil if list is empty.
+func newPatternSet(list []string) (*patternSet, error) {
 	if len(list) == 0 {
 		return nil, nil
 	}
-	p := &patterns{index: sublist.New[int]()}
+	p := &patternSet{index: sublist.New[int]()}
 	for i, s := range list {
 		if err := p.index.Insert(s, "", i); err != nil {
 			return nil, fmt.Errorf("subject %q is not a valid subject", s)
 		}
-		p.first[s[0]] = true
+		p.firstBytes[s[0]] = true
 		if s[0] == subject.Wildcard || s[0] == subject.FullWildcard {
-			for b := range p.first {
-				p.first[b] = true
+			for b := range p.firstBytes {
+				p.firstBytes[b] = true
 			}
 		}
 	}
@@ -39,6 +39,6 @@ func newPatterns(list []string) (*patterns, error) {
 }
 
 // match reports whether any pattern in p matches subj.
-func (p *patterns) match(subj []byte) bool {
-	return p != nil && (len(subj) == 0 || p.first[subj[0]]) && p.index.HasInterest(subj)
+func (p *patternSet) match(subj []byte) bool {
+	return p != nil && (len(subj) == 0 || p.firstBytes[subj[0]]) && p.index.HasInterest(subj)
 }

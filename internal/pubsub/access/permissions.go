@@ -15,11 +15,11 @@ import (
 // immutable. A nil *Permissions allows everything. [P-19]
 type Permissions struct {
 	rules        Rules
-	publishAllow *patterns // nil allows every subject
-	publishDeny  *patterns // nil denies no subject
+	publishAllow *patternSet // nil allows every subject
+	publishDeny  *patternSet // nil denies no subject
 	subAllow     []subjectRule
 	subDeny      []subjectRule
-	deliverDeny  *patterns     // the rules in subDeny that name no queue group
+	deliverDeny  *patternSet   // the rules in subDeny that name no queue group
 	queueDeny    []subjectRule // the rules in subDeny that name a queue group
 	responses    *Responses
 	// denyAll is set if responses are allowed but there is no publish allow list. The user may then publish only
@@ -54,16 +54,16 @@ type subjectRule struct{ subject, queue string }
 func NewPermissions(r Rules) (*Permissions, error) {
 	p := &Permissions{rules: r}
 	var err error
-	if p.publishAllow, err = newPatterns(r.PublishAllow); err != nil {
+	if p.publishAllow, err = newPatternSet(r.PublishAllow); err != nil {
 		return nil, err
 	}
-	if p.publishDeny, err = newPatterns(r.PublishDeny); err != nil {
+	if p.publishDeny, err = newPatternSet(r.PublishDeny); err != nil {
 		return nil, err
 	}
-	if p.subAllow, err = subjectRules(r.SubscribeAllow); err != nil {
+	if p.subAllow, err = parseSubjectRules(r.SubscribeAllow); err != nil {
 		return nil, err
 	}
-	if p.subDeny, err = subjectRules(r.SubscribeDeny); err != nil {
+	if p.subDeny, err = parseSubjectRules(r.SubscribeDeny); err != nil {
 		return nil, err
 	}
 	var plain []string
@@ -74,7 +74,7 @@ func NewPermissions(r Rules) (*Permissions, error) {
 			p.queueDeny = append(p.queueDeny, d)
 		}
 	}
-	if p.deliverDeny, err = newPatterns(plain); err != nil {
+	if p.deliverDeny, err = newPatternSet(plain); err != nil {
 		return nil, err
 	}
 	if r.Responses != nil {
@@ -93,7 +93,7 @@ func NewPermissions(r Rules) (*Permissions, error) {
 // Rules returns the rules from which p was compiled.
 func (p *Permissions) Rules() Rules { return p.rules }
 
-func subjectRules(entries []string) ([]subjectRule, error) {
+func parseSubjectRules(entries []string) ([]subjectRule, error) {
 	rules := make([]subjectRule, 0, len(entries))
 	for _, e := range entries {
 		f := strings.Fields(e)
@@ -155,16 +155,16 @@ func (p *Permissions) CheckSubscription(subj, queue []byte) *protocol.Error {
 		return nil
 	}
 	s, q := string(subj), string(queue)
-	if len(p.subAllow) > 0 && !allowed(p.subAllow, s, q) || denied(p.subDeny, s, q) {
+	if len(p.subAllow) > 0 && !isAllowed(p.subAllow, s, q) || isDenied(p.subDeny, s, q) {
 		return protocol.SubscribeViolation(s, q)
 	}
 	return nil
 }
 
-// allowed reports whether one of the allow rules covers a subscription to subj. If any rule that covers subj names a
+// isAllowed reports whether one of the allow rules covers a subscription to subj. If any rule that covers subj names a
 // queue group, a queue subscription needs a rule that matches its own queue name. An invalid subject is never
 // allowed.
-func allowed(rules []subjectRule, subj, queue string) bool {
+func isAllowed(rules []subjectRule, subj, queue string) bool {
 	if !subject.Valid(subj) {
 		return false
 	}
@@ -183,9 +183,9 @@ func allowed(rules []subjectRule, subj, queue string) bool {
 	return plain && (queue == "" || !named)
 }
 
-// denied reports whether one of the deny rules forbids a subscription to subj. Wildcards in subj are treated as
+// isDenied reports whether one of the deny rules forbids a subscription to subj. Wildcards in subj are treated as
 // literal tokens, so the rule "a.*" denies a subscription to "a.>" but not a subscription to ">". [P-19]
-func denied(rules []subjectRule, subj, queue string) bool {
+func isDenied(rules []subjectRule, subj, queue string) bool {
 	for _, r := range rules {
 		if r.queue != "" && (queue == "" || !subject.Matches(queue, r.queue)) {
 			continue

@@ -5,22 +5,22 @@ import "time"
 // Replies tracks the reply subjects to which a user may temporarily publish because it received a message with that
 // reply subject. It is not safe for concurrent use.
 type Replies struct {
-	allowed map[string]allowedReply // by reply subject
-	swept   time.Time               // when expired entries were last removed
+	allowed   map[string]allowedReply // by reply subject
+	lastSweep time.Time               // when expired entries were last removed
 }
 
 // allowedReply is the remaining permission to respond to one message.
 type allowedReply struct {
-	left    int       // number of responses still allowed; negative means unlimited
-	expires time.Time // zero if the permission never expires
+	remaining int       // number of responses still allowed; negative means unlimited
+	expires   time.Time // zero if the permission never expires
 }
 
-// maxReplies is the number of tracked reply subjects at which Allow starts to remove expired entries.
-const maxReplies = 1024
+// replySweepThreshold is the number of tracked reply subjects at which Allow starts to remove expired entries.
+const replySweepThreshold = 1024
 
 // Allow permits responses to the subject reply, within the count and time limits in r.
 func (a *Replies) Allow(reply []byte, r *Responses) {
-	allowed := allowedReply{left: r.Max}
+	allowed := allowedReply{remaining: r.Max}
 	now := time.Now()
 	if r.Expires > 0 {
 		allowed.expires = now.Add(r.Expires)
@@ -28,8 +28,8 @@ func (a *Replies) Allow(reply []byte, r *Responses) {
 	if a.allowed == nil {
 		a.allowed = make(map[string]allowedReply)
 	}
-	if len(a.allowed) >= maxReplies && now.Sub(a.swept) > time.Second {
-		a.swept = now
+	if len(a.allowed) >= replySweepThreshold && now.Sub(a.lastSweep) > time.Second {
+		a.lastSweep = now
 		for k, v := range a.allowed {
 			if !v.expires.IsZero() && now.After(v.expires) {
 				delete(a.allowed, k)
@@ -49,9 +49,9 @@ func (a *Replies) Use(subj []byte) bool {
 		delete(a.allowed, string(subj))
 		return false
 	}
-	if r.left > 0 {
-		r.left--
-		if r.left == 0 {
+	if r.remaining > 0 {
+		r.remaining--
+		if r.remaining == 0 {
 			delete(a.allowed, string(subj))
 			return true
 		}

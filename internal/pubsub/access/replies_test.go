@@ -12,16 +12,16 @@ func TestRepliesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r Replies
 		rule := compile(t, Rules{Responses: &Responses{Expires: time.Second}}).Responses()
-		for i := range 4 * maxReplies {
+		for i := range 4 * replySweepThreshold {
 			r.Allow(fmt.Appendf(nil, "rep.%d", i), rule)
-			if i%maxReplies == 0 {
+			if i%replySweepThreshold == 0 {
 				<-time.After(2 * time.Second)
 			}
 		}
-		if n := len(r.allowed); n > 2*maxReplies {
+		if n := len(r.allowed); n > 2*replySweepThreshold {
 			t.Errorf("%d permissions kept, most of them outdated", n)
 		}
-		if !r.Use(fmt.Appendf(nil, "rep.%d", 4*maxReplies-1)) {
+		if !r.Use(fmt.Appendf(nil, "rep.%d", 4*replySweepThreshold-1)) {
 			t.Error("the latest message cannot be answered")
 		}
 	})

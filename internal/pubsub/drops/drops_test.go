@@ -39,7 +39,7 @@ func TestReasonsOfTraces(t *testing.T) {
 		trace.NotDeliveredSubscriptionDenied: SubscriptionDenied, trace.NotDeliveredSubscriptionClosed: SubscriptionClosed,
 		trace.NotDeliveredClientClosed: ClientClosed, trace.NotDeliveredAutoUnsubscribe: AutoUnsubscribe, trace.NotDeliveredFastProducer: SlowConsumer,
 	} {
-		if got := OfTrace(text); got != want {
+		if got := ReasonFromTrace(text); got != want {
 			t.Errorf("%q is %s, want %s", text, got, want)
 		}
 	}
@@ -51,7 +51,7 @@ func lose(l *Ledger, r Reason, from time.Time, n int) {
 		at := from.Add(time.Duration(i) * time.Millisecond)
 		l.Add(r, 1)
 		if l.WantsExample(r, at.UnixNano()) {
-			l.Keep(r, &Example{Time: at, Subject: fmt.Sprint(i), From: &Party{Name: strings.Repeat("n", 1000)}})
+			l.KeepExample(r, &Example{Time: at, Subject: fmt.Sprint(i), From: &Party{Name: strings.Repeat("n", 1000)}})
 		}
 	}
 }
@@ -74,7 +74,7 @@ func TestExamplesAreFew(t *testing.T) {
 	lose(l, NoInterest, now, 7500)
 	lose(l, SlowConsumer, now, 2002)
 	counts := make(map[string]int64)
-	l.AddTo(counts)
+	l.AddCountsTo(counts)
 	if counts["no_interest"] != 7500 || counts["slow_consumer"] != 2002 || len(counts) != 2 {
 		t.Errorf("counted %v", counts)
 	}
@@ -99,8 +99,8 @@ func TestExamplesAreBounded(t *testing.T) {
 	for i := range 1000 {
 		lose(NewLedger(fmt.Sprint(i), &e), Duplicate, now, 1)
 	}
-	if n := len(e.list[Duplicate]); n != perReason {
-		t.Errorf("%d examples, want %d", n, perReason)
+	if n := len(e.list[Duplicate]); n != maxExamplesPerReason {
+		t.Errorf("%d examples, want %d", n, maxExamplesPerReason)
 	}
 	if subjects(&e, "999", Duplicate) != "0" || subjects(&e, "QUIET", Duplicate) != "" {
 		t.Error("other accounts than the latest have examples")
@@ -111,7 +111,7 @@ func TestExamplesAreBounded(t *testing.T) {
 func TestTextsAreCut(t *testing.T) {
 	var e Examples
 	long := strings.Repeat("x", 4000)
-	NewLedger("A", &e).Keep(PublishDenied, &Example{Time: time.Unix(1000, 0), Subject: long, From: &Party{Name: long}, To: &Party{Name: long}})
+	NewLedger("A", &e).KeepExample(PublishDenied, &Example{Time: time.Unix(1000, 0), Subject: long, From: &Party{Name: long}, To: &Party{Name: long}})
 	if x := e.ByAccount()["A"]["publish_denied"][0]; len(x.Subject) != 128 || len(x.From.Name) != 64 || len(x.To.Name) != 64 {
 		t.Errorf("the example has %d, %d and %d bytes", len(x.Subject), len(x.From.Name), len(x.To.Name))
 	}

@@ -10,10 +10,10 @@ import (
 // Limits on the stored examples of dropped messages. They bound the memory to 200 examples of about 0.5 KB for each
 // reason, or about 2.5 MB in total, regardless of the number of accounts.
 const (
-	perReason       = 200 // examples per reason, across all accounts
-	perAccount      = 5   // examples per reason for a single account
-	maxSubjectBytes = 128
-	maxNameBytes    = 64
+	maxExamplesPerReason  = 200 // examples per reason, across all accounts
+	maxExamplesPerAccount = 5   // examples per reason for a single account
+	maxSubjectBytes       = 128
+	maxNameBytes          = 64
 )
 
 // Example is one discarded message, or several that were lost at once.
@@ -51,11 +51,11 @@ func (x *Example) truncate() {
 
 // truncate shortens text to the given number of bytes. A shortened result is a copy, so that the long original can be
 // garbage collected.
-func truncate(text string, most int) string {
-	if len(text) <= most {
+func truncate(text string, maxBytes int) string {
+	if len(text) <= maxBytes {
 		return text
 	}
-	return strings.Clone(text[:most])
+	return strings.Clone(text[:maxBytes])
 }
 
 // Examples stores the most recent examples of dropped messages for each reason. All accounts share one Examples.
@@ -64,33 +64,33 @@ type Examples struct {
 	list [reasonCount][]Example // the oldest first; guarded by mu
 }
 
-// keep adds x to the examples for reason r. If x's account already has perAccount examples, x replaces that account's
+// keep adds x to the examples for reason r. If x's account already has maxExamplesPerAccount examples, x replaces that account's
 // oldest example. Otherwise, if the list is full, x replaces the oldest example of any account.
 //
 // keep returns the time of the account's oldest example in Unix nanoseconds, or 0 if the account still has fewer than
-// perAccount examples.
+// maxExamplesPerAccount examples.
 func (e *Examples) keep(r Reason, x *Example) (since int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	list, own := e.list[r], 0
-	mine := func(o Example) bool { return o.account == x.account }
+	sameAccount := func(o Example) bool { return o.account == x.account }
 	for i := range list {
-		if mine(list[i]) {
+		if sameAccount(list[i]) {
 			own++
 		}
 	}
 	switch {
-	case own == perAccount:
-		i := slices.IndexFunc(list, mine)
+	case own == maxExamplesPerAccount:
+		i := slices.IndexFunc(list, sameAccount)
 		list = slices.Delete(list, i, i+1)
-	case len(list) == perReason:
+	case len(list) == maxExamplesPerReason:
 		list = slices.Delete(list, 0, 1)
 	}
 	e.list[r] = append(list, *x)
-	if own+1 < perAccount {
+	if own+1 < maxExamplesPerAccount {
 		return 0
 	}
-	return e.list[r][slices.IndexFunc(e.list[r], mine)].Time.UnixNano()
+	return e.list[r][slices.IndexFunc(e.list[r], sameAccount)].Time.UnixNano()
 }
 
 // ByAccount returns the examples by account name and then by reason name. Each list is ordered from oldest to newest.

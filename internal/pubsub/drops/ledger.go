@@ -16,8 +16,8 @@ type Ledger struct {
 	account  string
 	examples *Examples
 
-	counts [reasonCount]atomic.Int64
-	next   [reasonCount]atomic.Int64 // earliest time to store the next example, in Unix nanoseconds
+	counts        [reasonCount]atomic.Int64
+	nextExampleAt [reasonCount]atomic.Int64 // earliest time to store the next example, in Unix nanoseconds
 }
 
 // NewLedger returns a Ledger for the named account. The ledger stores its examples in the given Examples, which all
@@ -31,14 +31,14 @@ func (l *Ledger) Add(r Reason, n int64) { l.counts[r].Add(n) }
 
 // WantsExample reports whether an example for reason r is due at the time now, in Unix nanoseconds. The check is
 // cheap, because it runs for every dropped message and, when many are dropped, almost always returns false.
-func (l *Ledger) WantsExample(r Reason, now int64) bool { return now >= l.next[r].Load() }
+func (l *Ledger) WantsExample(r Reason, now int64) bool { return now >= l.nextExampleAt[r].Load() }
 
-// pause limits the rate at which an account stores examples. Within this interval, the account stores at most one
-// example for NoInterest and at most perAccount examples for each other reason.
-const pause = int64(time.Second)
+// exampleInterval limits the rate at which an account stores examples. Within this interval, the account stores at most one
+// example for NoInterest and at most maxExamplesPerAccount examples for each other reason.
+const exampleInterval = int64(time.Second)
 
-// Keep stores x as an example of a message dropped for reason r. It does not count the message; Add does that.
-func (l *Ledger) Keep(r Reason, x *Example) {
+// KeepExample stores x as an example of a message dropped for reason r. It does not count the message; Add does that.
+func (l *Ledger) KeepExample(r Reason, x *Example) {
 	x.account = l.account
 	x.truncate()
 	since := l.examples.keep(r, x)
@@ -46,11 +46,11 @@ func (l *Ledger) Keep(r Reason, x *Example) {
 	if r == NoInterest {
 		since = x.Time.UnixNano()
 	}
-	l.next[r].Store(since + pause)
+	l.nextExampleAt[r].Store(since + exampleInterval)
 }
 
-// AddTo adds the ledger's nonzero drop counts to the map counts, which is keyed by reason name.
-func (l *Ledger) AddTo(counts map[string]int64) {
+// AddCountsTo adds the ledger's nonzero drop counts to the map counts, which is keyed by reason name.
+func (l *Ledger) AddCountsTo(counts map[string]int64) {
 	for r := range reasonCount {
 		if n := l.counts[r].Load(); n > 0 {
 			counts[r.String()] += n

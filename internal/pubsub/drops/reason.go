@@ -35,8 +35,8 @@ const (
 	reasonCount
 )
 
-// names holds the name of each reason, as shown in monitoring pages and metrics.
-var names = [reasonCount]string{
+// reasonNames holds the name of each reason, as shown in monitoring pages and metrics.
+var reasonNames = [reasonCount]string{
 	NoInterest: "no_interest", PublishDenied: "publish_denied", SubscriptionDenied: "subscription_denied", NoEcho: "no_echo",
 	AutoUnsubscribe: "auto_unsubscribe", SubscriptionClosed: "subscription_closed", ClientClosed: "client_closed",
 	SlowConsumer: "slow_consumer", LinkDown: "link_down", MaxPayload: "max_payload", Mapping: "mapping", ImportChain: "import_chain",
@@ -47,10 +47,10 @@ var names = [reasonCount]string{
 }
 
 // String returns the reason's name, as shown in monitoring pages and metrics.
-func (r Reason) String() string { return names[r] }
+func (r Reason) String() string { return reasonNames[r] }
 
-// texts holds a human-readable description of each reason.
-var texts = [reasonCount]string{
+// reasonDescriptions holds a human-readable description of each reason.
+var reasonDescriptions = [reasonCount]string{
 	NoInterest:         "nobody subscribes to it",
 	PublishDenied:      "its sender may not publish it",
 	SubscriptionDenied: "a subscriber, or another server, may not receive it",
@@ -81,17 +81,17 @@ var texts = [reasonCount]string{
 // Explain returns the description of the reason with the given name, or "" if this version of midge has no such
 // reason.
 func Explain(name string) string {
-	for r, n := range names {
+	for r, n := range reasonNames {
 		if n == name {
-			return texts[r]
+			return reasonDescriptions[r]
 		}
 	}
 	return ""
 }
 
-// OfTrace returns the Reason that corresponds to text, the error that a trace event reports for an undelivered
+// ReasonFromTrace returns the Reason that corresponds to text, the error that a trace event reports for an undelivered
 // message. [T-31]
-func OfTrace(text string) Reason {
+func ReasonFromTrace(text string) Reason {
 	switch text {
 	case trace.NotDeliveredNoEcho:
 		return NoEcho

@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// function identifies the mapping function that a step applies to a subject.
-type function uint8
+// mappingFunction identifies the mapping function that a step applies to a subject.
+type mappingFunction uint8
 
 const (
-	literal function = iota
+	literal mappingFunction = iota
 	wildcard
 	partition
 	random
@@ -25,7 +25,7 @@ const (
 
 // step is the compiled form of one token of a transform's destination.
 type step struct {
-	function function
+	function mappingFunction
 	// token is the zero-based position of the input token to which the function is applied.
 	token int
 	// number is the function's numeric argument: a number of buckets, a length in bytes or a byte offset.
@@ -42,7 +42,7 @@ type signature struct {
 	// words are the words that form the function's name, such as "split", "from", "left". Only the first letter of
 	// each word is case-insensitive.
 	words    []string
-	function function
+	function mappingFunction
 	// min and max bound the number of arguments. A max of -1 means that there is no upper bound.
 	min, max int
 }
@@ -60,8 +60,8 @@ var signatures = []signature{
 	{[]string{"right"}, right, 2, 2},
 }
 
-// reference returns "$n", the destination token that refers to the n-th wildcard of the source, counting from 1.
-func reference(n int) string { return "$" + strconv.Itoa(n) }
+// wildcardReference returns "$n", the destination token that refers to the n-th wildcard of the source, counting from 1.
+func wildcardReference(n int) string { return "$" + strconv.Itoa(n) }
 
 // compile parses t.destination and fills in t.steps.
 func (t *Transform) compile(forImport bool) error {
@@ -73,7 +73,7 @@ func (t *Transform) compile(forImport bool) error {
 		// Only one of source and destination ends with ">", which is an error. Like nats-server, report an invalid
 		// destination token first if there is one.
 		for _, token := range tokens {
-			if _, err := t.parse(token, forImport); err != nil {
+			if _, err := t.parseToken(token, forImport); err != nil {
 				return err
 			}
 		}
@@ -83,7 +83,7 @@ func (t *Transform) compile(forImport bool) error {
 		tokens = tokens[:len(tokens)-1]
 	}
 	for _, token := range tokens {
-		s, err := t.parse(token, forImport)
+		s, err := t.parseToken(token, forImport)
 		if err != nil {
 			return err
 		}
@@ -95,8 +95,8 @@ func (t *Transform) compile(forImport bool) error {
 	return nil
 }
 
-// parse compiles one destination token.
-func (t *Transform) parse(token string, forImport bool) (step, error) {
+// parseToken compiles one destination token.
+func (t *Transform) parseToken(token string, forImport bool) (step, error) {
 	s := step{function: literal, text: []byte(token)}
 	if n, ok := strings.CutPrefix(token, "$"); ok {
 		index, err := strconv.Atoi(n)
@@ -104,7 +104,7 @@ func (t *Transform) parse(token string, forImport bool) (step, error) {
 			return s, nil // `$x` is an ordinary token
 		}
 		s = step{function: wildcard}
-		s.token, err = t.position(index, token)
+		s.token, err = t.wildcardPosition(index, token)
 		return s, err
 	}
 	call, opened := strings.CutPrefix(token, "{{")
@@ -125,7 +125,7 @@ func (t *Transform) parseCall(token, name, list string, forImport bool) (step, e
 	fail := func(problem string) (step, error) {
 		return step{}, &DestinationError{Problem: problem, Token: token}
 	}
-	i := slices.IndexFunc(signatures, func(s signature) bool { return isNamed(name, s.words) })
+	i := slices.IndexFunc(signatures, func(s signature) bool { return matchesFunctionName(name, s.words) })
 	if i < 0 {
 		return fail(ProblemFunction)
 	}
@@ -149,7 +149,7 @@ func (t *Transform) parseCall(token, name, list string, forImport bool) (step, e
 }
 
 // parseArguments parses the arguments of the mapping function f and returns the resulting step.
-func (t *Transform) parseArguments(token string, f function, args []string) (step, error) {
+func (t *Transform) parseArguments(token string, f mappingFunction, args []string) (step, error) {
 	s := step{function: f}
 	numbers := make([]int, len(args))
 	for i, arg := range args {
@@ -174,32 +174,32 @@ func (t *Transform) parseArguments(token string, f function, args []string) (ste
 		}
 		s.number = numbers[0]
 		for _, n := range numbers[1:] {
-			key, err := t.position(n, token)
+			key, err := t.wildcardPosition(n, token)
 			if err != nil {
 				return s, err
 			}
 			s.keys = append(s.keys, key)
 		}
 	case wildcard, split:
-		s.token, err = t.position(numbers[0], token)
+		s.token, err = t.wildcardPosition(numbers[0], token)
 	default:
-		s.token, err = t.position(numbers[0], token)
+		s.token, err = t.wildcardPosition(numbers[0], token)
 		s.number = numbers[1]
 	}
 	return s, err
 }
 
-// position returns the token position of the n-th `*` in the source, where n counts from 1.
-func (t *Transform) position(n int, token string) (int, error) {
+// wildcardPosition returns the token position of the n-th `*` in the source, where n counts from 1.
+func (t *Transform) wildcardPosition(n int, token string) (int, error) {
 	if n < 1 || n > len(t.wildcards) {
 		return 0, &DestinationError{Problem: ProblemIndex, Token: token, Index: n}
 	}
 	return t.wildcards[n-1], nil
 }
 
-// isNamed reports whether name is the concatenation of words, ignoring only the case of each word's first letter. For
+// matchesFunctionName reports whether name is the concatenation of words, ignoring only the case of each word's first letter. For
 // example, splitFromLeft matches, but SPLITFROMLEFT does not.
-func isNamed(name string, words []string) bool {
+func matchesFunctionName(name string, words []string) bool {
 	for _, word := range words {
 		if len(name) < len(word) || strings.ToLower(name[:1]) != word[:1] || name[1:len(word)] != word[1:] {
 			return false

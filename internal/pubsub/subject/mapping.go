@@ -31,9 +31,9 @@ type Mappings struct {
 // mappingRule is a compiled Mapping. If the weights add up to less than 100%, the remaining messages keep their
 // subject. The exception is a rule that lists its own source as a destination, which drops the remaining messages.
 type mappingRule struct {
-	source    string
-	dests     []weightedDest
-	dropsRest bool
+	source         string
+	dests          []weightedDest
+	dropsRemainder bool
 }
 
 // weightedDest is a compiled destination. upTo is its cumulative weight in percent, which includes the weights of all
@@ -79,7 +79,7 @@ func newMappingRule(entry Mapping, cluster string) (mappingRule, error) {
 			return r, fmt.Errorf("mapping %q to %q: %w", entry.Source, d.Subject, err)
 		}
 		if d.Subject == entry.Source {
-			r.dropsRest = true
+			r.dropsRemainder = true
 		}
 		total += d.Percent
 		if total > 100 {
@@ -126,7 +126,7 @@ func (m *Mappings) Map(dst, subj []byte) (to []byte, matched, lost bool) {
 			return d.transform.Append(dst, subj), true, false
 		}
 	}
-	return subj, true, r.dropsRest
+	return subj, true, r.dropsRemainder
 }
 
 func (m *Mappings) find(subj []byte) *mappingRule {

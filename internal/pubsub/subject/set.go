@@ -3,21 +3,21 @@ package subject
 // IsSubset reports whether every subject that matches the first pattern also matches the second. Both patterns must
 // be valid and may contain wildcards. It is used to check whether an allow rule covers a subscription, and whether an
 // export covers an import.
-func IsSubset(sub, of string) bool {
+func IsSubset(sub, super string) bool {
 	s, o := 0, 0
 	for {
-		if isLast(of, o, FullWildcard) {
+		if isFinalToken(super, o, FullWildcard) {
 			return s < len(sub)
 		}
-		if isLast(sub, s, FullWildcard) {
+		if isFinalToken(sub, s, FullWildcard) {
 			return false
 		}
-		sEnd, oEnd := tokenEnd(sub, s), tokenEnd(of, o)
-		wild := oEnd == o+1 && of[o] == Wildcard
-		if !wild && sub[s:sEnd] != of[o:oEnd] {
+		sEnd, oEnd := tokenEnd(sub, s), tokenEnd(super, o)
+		wild := oEnd == o+1 && super[o] == Wildcard
+		if !wild && sub[s:sEnd] != super[o:oEnd] {
 			return false
 		}
-		sDone, oDone := sEnd == len(sub), oEnd == len(of)
+		sDone, oDone := sEnd == len(sub), oEnd == len(super)
 		if sDone || oDone {
 			return sDone && oDone
 		}
@@ -31,7 +31,7 @@ func IsSubset(sub, of string) bool {
 func Overlaps(a, b string) bool {
 	i, j := 0, 0
 	for {
-		if isLast(a, i, FullWildcard) || isLast(b, j, FullWildcard) {
+		if isFinalToken(a, i, FullWildcard) || isFinalToken(b, j, FullWildcard) {
 			return true
 		}
 		iEnd, jEnd := tokenEnd(a, i), tokenEnd(b, j)
@@ -62,10 +62,10 @@ func Intersect(a, b string) (string, bool) {
 	}
 	both := make([]byte, 0, len(a)+len(b))
 	for i, j := 0, 0; ; {
-		if isLast(a, i, FullWildcard) {
+		if isFinalToken(a, i, FullWildcard) {
 			return string(append(both, b[j:]...)), true
 		}
-		if isLast(b, j, FullWildcard) {
+		if isFinalToken(b, j, FullWildcard) {
 			return string(append(both, a[i:]...)), true
 		}
 		iEnd, jEnd := tokenEnd(a, i), tokenEnd(b, j)
@@ -82,8 +82,8 @@ func Intersect(a, b string) (string, bool) {
 	}
 }
 
-// isLast reports whether the token at offset start is the last token of s and consists of the single byte b.
-func isLast(s string, start int, b byte) bool {
+// isFinalToken reports whether the token at offset start is the last token of s and consists of the single byte b.
+func isFinalToken(s string, start int, b byte) bool {
 	return start+1 == len(s) && s[start] == b
 }
 

@@ -102,7 +102,7 @@ func Matches[L, P Bytes](literal L, pattern P) bool {
 	l, p := 0, 0
 	for {
 		if p+1 == len(pattern) && pattern[p] == FullWildcard {
-			return tokensFrom(literal, l)
+			return hasOnlyNonEmptyTokens(literal, l)
 		}
 		lEnd, pEnd := tokenEnd(literal, l), tokenEnd(pattern, p)
 		if lEnd == l || pEnd == p {
@@ -147,8 +147,8 @@ func sameToken[L, P Bytes](l L, lStart, lEnd int, p P, pStart, pEnd int) bool {
 	return true
 }
 
-// tokensFrom reports whether s[start:] consists of one or more tokens, none of which is empty.
-func tokensFrom[S Bytes](s S, start int) bool {
+// hasOnlyNonEmptyTokens reports whether s[start:] consists of one or more tokens, none of which is empty.
+func hasOnlyNonEmptyTokens[S Bytes](s S, start int) bool {
 	for {
 		end := tokenEnd(s, start)
 		if end == start {
@@ -194,7 +194,7 @@ func Narrower(a, b string) bool {
 	for a != "" && b != "" {
 		x, restA, _ := strings.Cut(a, ".")
 		y, restB, _ := strings.Cut(b, ".")
-		if x, y := width(x), width(y); x != y {
+		if x, y := wildcardRank(x), wildcardRank(y); x != y {
 			return x < y
 		}
 		a, b = restA, restB
@@ -202,8 +202,8 @@ func Narrower(a, b string) bool {
 	return false
 }
 
-// width ranks a pattern token by how much it matches: 0 for a literal, 1 for "*" and 2 for ">".
-func width(token string) int {
+// wildcardRank ranks a pattern token by how much it matches: 0 for a literal, 1 for "*" and 2 for ">".
+func wildcardRank(token string) int {
 	switch token {
 	case "*":
 		return 1

@@ -42,7 +42,7 @@ func NewTransform(src, dest string) (*Transform, error) {
 // function is allowed and dest must use every wildcard of src, because subjects must be mapped in both directions.
 // [A-9] [A-17]
 func NewImportTransform(src, dest string) (*Transform, error) {
-	t, err := newTransform(src, positional(dest))
+	t, err := newTransform(src, numberWildcards(dest))
 	if err != nil {
 		return nil, err
 	}
@@ -61,8 +61,8 @@ func NewImportTransform(src, dest string) (*Transform, error) {
 	return t, nil
 }
 
-// positional replaces the `*` tokens in an import's destination with the references $1, $2 and so on.
-func positional(dest string) string {
+// numberWildcards replaces the `*` tokens in an import's destination with the references $1, $2 and so on.
+func numberWildcards(dest string) string {
 	if !HasWildcard(dest) {
 		return dest
 	}
@@ -74,7 +74,7 @@ func positional(dest string) string {
 		}
 		if isWildcard(token) {
 			n++
-			token = reference(n)
+			token = wildcardReference(n)
 		}
 		b.WriteString(token)
 	}
@@ -150,7 +150,7 @@ func (t *Transform) Inverse() (*Transform, error) {
 		switch token {
 		case "*":
 			n := used[position]
-			destination = append(destination, reference(n))
+			destination = append(destination, wildcardReference(n))
 			inverse.steps = append(inverse.steps, step{function: wildcard, token: inverse.wildcards[n-1]})
 		case ">":
 			inverse.tail = len(source)

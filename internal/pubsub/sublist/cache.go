@@ -11,18 +11,18 @@ const (
 	// ways is the associativity of the cache: the number of slots that can hold a given subject. With only two, even
 	// a table with four slots per active subject failed to hold one subject in ten.
 	ways = 4
-	// cacheAlways is the number of slots up to which a Cache grows without evidence that growing improves the hit
-	// rate. cacheMax is the maximum number of slots.
-	cacheAlways = 512
-	cacheMax    = 8192
-	// cacheMembers is an approximate limit on the total number of subscriptions in all results of a Cache. That is 8
+	// cacheFreeGrowthSlots is the number of slots up to which a Cache grows without evidence that growing improves the hit
+	// rate. maxCacheSlots is the maximum number of slots.
+	cacheFreeGrowthSlots = 512
+	maxCacheSlots        = 8192
+	// maxCachedSubscriptions is an approximate limit on the total number of subscriptions in all results of a Cache. That is 8
 	// MiB of pointers if no two results share a slice.
-	cacheMembers = 1 << 20
-	// cacheSubject is the length in bytes of the longest subject that is cached. It ensures that a hostile publisher
+	maxCachedSubscriptions = 1 << 20
+	// maxCachedSubjectBytes is the length in bytes of the longest subject that is cached. It ensures that a hostile publisher
 	// cannot make a Cache hold more than 2 MiB of subjects.
-	cacheSubject = 256
-	// sparsely controls admission while most lookups miss: the Cache then admits only one in this many new subjects.
-	sparsely = 32
+	maxCachedSubjectBytes = 256
+	// sparseAdmissionRate controls admission while most lookups miss: the Cache then admits only one in this many new subjects.
+	sparseAdmissionRate = 32
 	// reportEvery is the number of matches after which a Cache adds its statistics to the Sublist's counters.
 	reportEvery = 64
 )
@@ -50,7 +50,7 @@ type Cache[T comparable] struct {
 
 	// Match statistics that have not yet been added to the Sublist's counters, and the number of matches at which
 	// they will be.
-	unreported counts
+	unreported matchCounts
 	reportAt   uint64
 }
 
@@ -62,8 +62,8 @@ type slot[T comparable] struct {
 	subject []byte
 }
 
-// counts holds match statistics that a Cache has not yet added to the Sublist's counters.
-type counts struct {
+// matchCounts holds match statistics that a Cache has not yet added to the Sublist's counters.
+type matchCounts struct {
 	matches, hits     uint64
 	fanout, maxFanout int
 }
@@ -75,7 +75,7 @@ func (c *Cache[T]) Match(s *Sublist[T], subj []byte) *Result[T] {
 	if m == nil || c.list != s || string(m.subject) != string(subj) || m.version != s.version(m.hash) {
 		return c.lookup(s, subj)
 	}
-	c.count(1)
+	c.countMatch(1)
 	return m.result
 }
 
@@ -86,51 +86,51 @@ func (c *Cache[T]) lookup(s *Sublist[T], subj []byte) *Result[T] {
 		c.Reset()
 		c.list, c.slots, c.reportAt = s, make([]slot[T], ways), 1
 	}
-	if len(subj) > cacheSubject {
+	if len(subj) > maxCachedSubjectBytes {
 		return c.match(subj)
 	}
 	hash := maphash.Bytes(seed, subj)
 	version := s.version(hash)
-	set := c.set(hash)
+	set := c.slotsFor(hash)
 	c.lookups++
 	for i := range set {
 		if set[i].hash == hash && set[i].result != nil && string(set[i].subject) == string(subj) {
 			if i > 0 {
 				set[0], set[i] = set[i], set[0]
 			}
-			return c.found(&set[0], i, version)
+			return c.handleHit(&set[0], i, version)
 		}
 	}
-	return c.matchAndKeep(set, hash, version, subj)
+	return c.handleMiss(set, hash, version, subj)
 }
 
-// found handles a cache hit in slot m, which was at position i of its set. It returns the slot's result, and
+// handleHit handles a cache hit in slot m, which was at position i of its set. It returns the slot's result, and
 // recomputes the result first if it is stale.
-func (c *Cache[T]) found(m *slot[T], i int, version uint64) *Result[T] {
+func (c *Cache[T]) handleHit(m *slot[T], i int, version uint64) *Result[T] {
 	c.last = m
 	c.hits++
 	if i >= ways/2 {
 		c.lateHits++
 	}
 	if m.version == version {
-		c.count(1)
+		c.countMatch(1)
 		return m.result
 	}
 	m.result, m.version = c.match(m.subject), version
 	return m.result
 }
 
-// matchAndKeep handles a cache miss: it matches subj in the index and stores the result in set. While most lookups
+// handleMiss handles a cache miss: it matches subj in the index and stores the result in set. While most lookups
 // miss, it usually skips storing a result that would evict a current one.
-func (c *Cache[T]) matchAndKeep(set []slot[T], hash, version uint64, subj []byte) *Result[T] {
+func (c *Cache[T]) handleMiss(set []slot[T], hash, version uint64, subj []byte) *Result[T] {
 	r := c.match(subj)
 	if last := &set[ways-1]; last.result != nil && last.version == c.list.version(last.hash) {
-		if c.sparse && rand.Uint32()%sparsely != 0 {
+		if c.sparse && rand.Uint32()%sparseAdmissionRate != 0 {
 			return r
 		}
 		if c.evictions++; c.evictions >= len(c.slots) {
 			c.resize(r)
-			set = c.set(hash)
+			set = c.slotsFor(hash)
 		}
 	}
 	buffer := set[ways-1].subject
@@ -146,8 +146,8 @@ func (c *Cache[T]) matchAndKeep(set []slot[T], hash, version uint64, subj []byte
 // of a typical result.
 func (c *Cache[T]) resize(r *Result[T]) {
 	few := (c.lookups-c.hits)*16 < c.lookups
-	pays := !few && (len(c.slots) < cacheAlways || c.lateHits*64 >= c.lookups)
-	if pays && len(c.slots) < cacheMax && len(c.slots)*r.members() <= cacheMembers {
+	pays := !few && (len(c.slots) < cacheFreeGrowthSlots || c.lateHits*64 >= c.lookups)
+	if pays && len(c.slots) < maxCacheSlots && len(c.slots)*r.subscriptionCount() <= maxCachedSubscriptions {
 		c.grow()
 		c.sparse = false
 	} else {
@@ -164,7 +164,7 @@ func (c *Cache[T]) grow() {
 		if old[i].result == nil {
 			continue
 		}
-		set := c.set(old[i].hash)
+		set := c.slotsFor(old[i].hash)
 		for free := range set {
 			if set[free].result == nil {
 				set[free] = old[i]
@@ -174,9 +174,9 @@ func (c *Cache[T]) grow() {
 	}
 }
 
-// set returns the slots that can hold a subject with the given hash. It uses the high bits of the hash, because the
+// slotsFor returns the slots that can hold a subject with the given hash. It uses the high bits of the hash, because the
 // low bits already select the version shard.
-func (c *Cache[T]) set(hash uint64) []slot[T] {
+func (c *Cache[T]) slotsFor(hash uint64) []slot[T] {
 	i := int(hash>>32) & (len(c.slots) - ways)
 	return c.slots[i : i+ways : i+ways]
 }
@@ -187,22 +187,22 @@ func (c *Cache[T]) match(subj []byte) *Result[T] {
 	fanout := r.fanout()
 	c.unreported.fanout += fanout
 	c.unreported.maxFanout = max(c.unreported.maxFanout, fanout)
-	c.count(0)
+	c.countMatch(0)
 	return r
 }
 
-// count counts one match; hit is 1 for a cache hit and 0 for a miss. The counts are added to the Sublist's counters
+// countMatch counts one match; hit is 1 for a cache hit and 0 for a miss. The counts are added to the Sublist's counters
 // in batches. The first batches are small, so that the statistics of a server with little traffic are exact.
-func (c *Cache[T]) count(hit uint64) {
+func (c *Cache[T]) countMatch(hit uint64) {
 	c.unreported.hits += hit
 	if c.unreported.matches++; c.unreported.matches >= c.reportAt {
 		c.report()
 	}
 }
 
-// Repeated counts n more matches of the last subject, for a publisher that reuses the result without calling
+// CountRepeatedMatches counts n more matches of the last subject, for a publisher that reuses the result without calling
 // Match.
-func (c *Cache[T]) Repeated(n uint64) {
+func (c *Cache[T]) CountRepeatedMatches(n uint64) {
 	c.unreported.hits += n
 	if c.unreported.matches += n; c.unreported.matches >= c.reportAt {
 		c.report()
@@ -211,8 +211,8 @@ func (c *Cache[T]) Repeated(n uint64) {
 
 func (c *Cache[T]) report() {
 	u := &c.unreported
-	c.list.counters.matched(u.matches, u.hits, u.fanout, u.maxFanout)
-	*u = counts{}
+	c.list.counters.addMatches(u.matches, u.hits, u.fanout, u.maxFanout)
+	*u = matchCounts{}
 	c.reportAt = min(2*c.reportAt, reportEvery)
 }
 

@@ -70,8 +70,8 @@ func TestCacheGrowsWhenItPays(t *testing.T) {
 		{1, 10, ways, ways, 1},
 		{3, 10, ways, 64, 0.9},
 		{300, 100, 256, 4096, 0.9},
-		{3000, 100, 2048, cacheMax, 0.8},
-		{100_000, 3, cacheAlways, cacheAlways, 0},
+		{3000, 100, 2048, maxCacheSlots, 0.8},
+		{100_000, 3, cacheFreeGrowthSlots, cacheFreeGrowthSlots, 0},
 	} {
 		for _, random := range []bool{false, true} {
 			s := New[*int]()
@@ -119,7 +119,7 @@ func TestLongSubjectsAreNotKept(t *testing.T) {
 	s := New[*int]()
 	mustInsert(t, s, new(int), ">")
 	var c Cache[*int]
-	long := []byte(strings.Repeat("a", cacheSubject+1))
+	long := []byte(strings.Repeat("a", maxCachedSubjectBytes+1))
 	for range 3 {
 		if len(c.Match(s, long).Plain) != 1 {
 			t.Error("a long subject is not answered")

@@ -5,42 +5,42 @@ import (
 	"sync/atomic"
 )
 
-// indexAt is the length at which a list of subscriptions or queue groups gets a map from element to position. Shorter
+// indexThreshold is the length at which a list of subscriptions or queue groups gets a map from element to position. Shorter
 // lists are searched linearly, and keep their order when an element is removed.
-const indexAt = 32
+const indexThreshold = 32
 
 // leaf holds all subscriptions to one subject or pattern; it is never empty. It is guarded by the Sublist's mutex,
 // except for the field result, which may be set while holding only the read lock.
 type leaf[T comparable] struct {
 	// While the field many is nil, this array holds the leaf's only subscription, which is not in a queue group. The
 	// array never changes, so a Result can expose it as a slice.
-	one  [1]T
-	many *crowd[T]
+	single [1]T
+	many   *subscriberSet[T]
 	// result caches the Result for subjects that match only this leaf. It is built on first use. From then on, the
 	// slices that it exposes must not be modified.
 	result atomic.Pointer[Result[T]]
 }
 
-// crowd holds the subscriptions of a leaf once the leaf has a second subscription or a queue group.
-type crowd[T comparable] struct {
-	plain  set[T]
-	groups []*group[T]
-	byName map[string]int // index in groups by queue name; nil until there are indexAt groups
+// subscriberSet holds the subscriptions of a leaf once the leaf has a second subscription or a queue group.
+type subscriberSet[T comparable] struct {
+	plain  memberList[T]
+	groups []*queueGroup[T]
+	byName map[string]int // index in groups by queue name; nil until there are indexThreshold groups
 }
 
-// group holds the members of one queue group that subscribe to the same subject or pattern.
-type group[T comparable] struct {
+// queueGroup holds the members of one queue group that subscribe to the same subject or pattern.
+type queueGroup[T comparable] struct {
 	name    string
-	members set[T]
+	members memberList[T]
 }
 
 func newLeaf[T comparable](queue string, v T) *leaf[T] {
 	l := &leaf[T]{}
 	if queue == "" {
-		l.one[0] = v
+		l.single[0] = v
 		return l
 	}
-	l.many = &crowd[T]{}
+	l.many = &subscriberSet[T]{}
 	l.many.addGroup(queue).members.add(v)
 	return l
 }
@@ -48,11 +48,11 @@ func newLeaf[T comparable](queue string, v T) *leaf[T] {
 // add adds the subscription v to the leaf and reports whether it was not already present.
 func (l *leaf[T]) add(queue string, v T) bool {
 	if l.many == nil {
-		if queue == "" && l.one[0] == v {
+		if queue == "" && l.single[0] == v {
 			return false
 		}
-		l.many = &crowd[T]{}
-		l.many.plain.add(l.one[0])
+		l.many = &subscriberSet[T]{}
+		l.many.plain.add(l.single[0])
 	}
 	l.dropResult()
 	if queue == "" {
@@ -65,7 +65,7 @@ func (l *leaf[T]) add(queue string, v T) bool {
 // no subscription remains, in which case the caller must delete the leaf.
 func (l *leaf[T]) remove(queue string, v T) (removed, last bool) {
 	if l.many == nil {
-		removed = queue == "" && l.one[0] == v
+		removed = queue == "" && l.single[0] == v
 		return removed, removed
 	}
 	l.dropResult()
@@ -99,35 +99,35 @@ func (l *leaf[T]) dropResult() {
 	if l.result.Swap(nil) == nil {
 		return
 	}
-	l.many.plain.lent = true
+	l.many.plain.copyOnWrite = true
 	for _, g := range l.many.groups {
-		g.members.lent = true
+		g.members.copyOnWrite = true
 	}
 }
 
 // find returns the index of the named queue group in c.groups, or -1 if there is no such group.
-func (c *crowd[T]) find(queue string) int {
+func (c *subscriberSet[T]) find(queue string) int {
 	if c.byName != nil {
 		if i, ok := c.byName[queue]; ok {
 			return i
 		}
 		return -1
 	}
-	return slices.IndexFunc(c.groups, func(g *group[T]) bool { return g.name == queue })
+	return slices.IndexFunc(c.groups, func(g *queueGroup[T]) bool { return g.name == queue })
 }
 
 // addGroup returns the named queue group, creating it if it does not exist.
-func (c *crowd[T]) addGroup(queue string) *group[T] {
+func (c *subscriberSet[T]) addGroup(queue string) *queueGroup[T] {
 	if i := c.find(queue); i >= 0 {
 		return c.groups[i]
 	}
-	g := &group[T]{name: queue}
+	g := &queueGroup[T]{name: queue}
 	c.groups = append(c.groups, g)
 	switch {
 	case c.byName != nil:
 		c.byName[queue] = len(c.groups) - 1
-	case len(c.groups) == indexAt:
-		c.byName = make(map[string]int, 2*indexAt)
+	case len(c.groups) == indexThreshold:
+		c.byName = make(map[string]int, 2*indexThreshold)
 		for i, g := range c.groups {
 			c.byName[g.name] = i
 		}
@@ -136,7 +136,7 @@ func (c *crowd[T]) addGroup(queue string) *group[T] {
 }
 
 // removeGroup removes the group at position i.
-func (c *crowd[T]) removeGroup(i int) {
+func (c *subscriberSet[T]) removeGroup(i int) {
 	if c.byName == nil {
 		c.groups = slices.Delete(c.groups, i, i+1)
 		return
@@ -154,18 +154,18 @@ func (c *crowd[T]) removeGroup(i int) {
 	}
 }
 
-// set is a list of subscriptions without duplicates. Adding or removing an element takes constant time, except that
+// memberList is a list of subscriptions without duplicates. Adding or removing an element takes constant time, except that
 // the first removal after the list was shared with a Result copies the list. That happens at most once for each
 // message that is delivered to the whole list, and the delivery costs far more than the copy.
-type set[T comparable] struct {
+type memberList[T comparable] struct {
 	list  []T
-	index map[T]int // position of each element in list; nil until there are indexAt elements
-	// lent reports whether a Result may share a prefix of list. Appending leaves that prefix intact, but any other
+	index map[T]int // position of each element in list; nil until there are indexThreshold elements
+	// copyOnWrite reports whether a Result may share a prefix of list. Appending leaves that prefix intact, but any other
 	// change must copy the list first.
-	lent bool
+	copyOnWrite bool
 }
 
-func (s *set[T]) find(v T) int {
+func (s *memberList[T]) find(v T) int {
 	if s.index == nil {
 		return slices.Index(s.list, v)
 	}
@@ -175,7 +175,7 @@ func (s *set[T]) find(v T) int {
 	return -1
 }
 
-func (s *set[T]) add(v T) bool {
+func (s *memberList[T]) add(v T) bool {
 	if s.find(v) >= 0 {
 		return false
 	}
@@ -183,8 +183,8 @@ func (s *set[T]) add(v T) bool {
 	switch {
 	case s.index != nil:
 		s.index[v] = len(s.list) - 1
-	case len(s.list) == indexAt:
-		s.index = make(map[T]int, 2*indexAt)
+	case len(s.list) == indexThreshold:
+		s.index = make(map[T]int, 2*indexThreshold)
 		for i, v := range s.list {
 			s.index[v] = i
 		}
@@ -192,13 +192,13 @@ func (s *set[T]) add(v T) bool {
 	return true
 }
 
-func (s *set[T]) remove(v T) bool {
+func (s *memberList[T]) remove(v T) bool {
 	i := s.find(v)
 	if i < 0 {
 		return false
 	}
-	if s.lent || len(s.list) < cap(s.list)/4 {
-		s.list, s.lent = slices.Clone(s.list), false
+	if s.copyOnWrite || len(s.list) < cap(s.list)/4 {
+		s.list, s.copyOnWrite = slices.Clone(s.list), false
 	}
 	if s.index == nil {
 		s.list = slices.Delete(s.list, i, i+1)
@@ -213,7 +213,7 @@ func (s *set[T]) remove(v T) bool {
 	}
 	s.list[end] = none
 	s.list = s.list[:end]
-	if end < indexAt/2 {
+	if end < indexThreshold/2 {
 		s.index = nil
 	}
 	return true

@@ -13,7 +13,7 @@ const inlineLeaves = 16
 // has changed.
 func (s *Sublist[T]) Match(subj []byte) *Result[T] {
 	r := s.match(subj)
-	s.counters.matched(1, 0, r.fanout(), r.fanout())
+	s.counters.addMatches(1, 0, r.fanout(), r.fanout())
 	return r
 }
 
@@ -26,9 +26,9 @@ func (s *Sublist[T]) match(subj []byte) *Result[T] {
 	case 0:
 		return s.empty
 	case 1:
-		return leaves[0].answer()
+		return leaves[0].cachedResult()
 	default:
-		return merge(leaves)
+		return mergeLeaves(leaves)
 	}
 }
 
@@ -52,7 +52,7 @@ func (s *Sublist[T]) HasSubscription(subj []byte, queue string) bool {
 // collectLocked appends the leaves that match subj to out. The leaf for the literal subject, if any, comes first.
 func (s *Sublist[T]) collectLocked(subj []byte, out []*leaf[T]) []*leaf[T] {
 	var ends [maxPrefix]int
-	tokens := scan(subj, &ends)
+	tokens := scanTokens(subj, &ends)
 	if tokens == 0 {
 		return out
 	}
@@ -60,11 +60,11 @@ func (s *Sublist[T]) collectLocked(subj []byte, out []*leaf[T]) []*leaf[T] {
 		out = append(out, l)
 	}
 	p := &s.patterns
-	if p.lengths[0] > 0 {
+	if p.prefixCounts[0] > 0 {
 		out = p.root.walk(subj, 0, out)
 	}
 	for n := 1; n < tokens && n <= maxPrefix; n++ {
-		if p.lengths[n] == 0 {
+		if p.prefixCounts[n] == 0 {
 			continue
 		}
 		end := ends[n-1]
@@ -75,9 +75,9 @@ func (s *Sublist[T]) collectLocked(subj []byte, out []*leaf[T]) []*leaf[T] {
 	return out
 }
 
-// scan returns the number of tokens in subj, or 0 if any token is empty. It stores the offsets of the first maxPrefix
+// scanTokens returns the number of tokens in subj, or 0 if any token is empty. It stores the offsets of the first maxPrefix
 // separators in ends.
-func scan(subj []byte, ends *[maxPrefix]int) (tokens int) {
+func scanTokens(subj []byte, ends *[maxPrefix]int) (tokens int) {
 	start := 0
 	for i, b := range subj {
 		if b != '.' {
@@ -102,8 +102,8 @@ func scan(subj []byte, ends *[maxPrefix]int) (tokens int) {
 // node twice, because the depth of a node determines which token it is compared with.
 func (n *node[T]) walk(subj []byte, start int, out []*leaf[T]) []*leaf[T] {
 	for {
-		if n.full != nil {
-			out = append(out, n.full)
+		if n.fullWildcard != nil {
+			out = append(out, n.fullWildcard)
 		}
 		if n.star == nil && n.more == nil {
 			return out
@@ -119,10 +119,10 @@ func (n *node[T]) walk(subj []byte, start int, out []*leaf[T]) []*leaf[T] {
 		if n.more == nil {
 			return out
 		}
-		c, star := n.more.literal(subj[start:end]), n.more.star
+		c, star := n.more.findBytes(subj[start:end]), n.more.star
 		if last {
-			if c != nil && c.here != nil {
-				out = append(out, c.here)
+			if c != nil && c.leaf != nil {
+				out = append(out, c.leaf)
 			}
 			return out
 		}
@@ -140,9 +140,9 @@ func (n *node[T]) walk(subj []byte, start int, out []*leaf[T]) []*leaf[T] {
 	}
 }
 
-// literal returns the child for a token of a published subject, or nil if there is none. A `*` in a published subject
+// findBytes returns the child for a token of a published subject, or nil if there is none. A `*` in a published subject
 // is not a wildcard and matches no child.
-func (b *branches[T]) literal(token []byte) *child[T] {
+func (b *branches[T]) findBytes(token []byte) *child[T] {
 	if b.byName != nil {
 		return b.byName[string(token)]
 	}

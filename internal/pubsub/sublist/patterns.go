@@ -9,17 +9,17 @@ import (
 // lookups per match. Any further literal tokens are stored in the token tree.
 const maxPrefix = 8
 
-// patterns indexes the subscriptions whose subjects contain wildcards. It maps each literal prefix to a token tree of
+// patternIndex indexes the subscriptions whose subjects contain wildcards. It maps each literal prefix to a token tree of
 // the remaining tokens. For example, `a.b.*.c` is stored as `*.c` in the tree for the prefix `a.b`.
-type patterns[T comparable] struct {
+type patternIndex[T comparable] struct {
 	// root is the tree for patterns that begin with a wildcard, and so have no literal prefix.
 	root node[T]
 	// byPrefix maps each literal prefix to its tree, which is never empty. The keys are substrings of subscription
 	// subjects. The nodes are stored by value to save a memory access.
 	byPrefix map[string]node[T]
-	// lengths counts the prefixes by their number of tokens, so that a match looks
+	// prefixCounts counts the prefixes by their number of tokens, so that a match looks
 	// only for lengths that are in use.
-	lengths [maxPrefix + 1]int
+	prefixCounts [maxPrefix + 1]int
 }
 
 // splitPrefix splits a pattern after its literal prefix. It returns the length of the prefix in bytes and in tokens,
@@ -40,16 +40,16 @@ func splitPrefix(pattern string) (size, tokens int, rest string) {
 }
 
 // insert adds v as a subscription to pattern and reports whether it was not already present.
-func (p *patterns[T]) insert(pattern, queue string, v T) bool {
+func (p *patternIndex[T]) insert(pattern, queue string, v T) bool {
 	size, tokens, rest := splitPrefix(pattern)
 	if tokens == 0 {
-		p.lengths[0] = 1
+		p.prefixCounts[0] = 1
 		return p.root.insert(rest, queue, v)
 	}
 	n, found := p.byPrefix[pattern[:size]]
 	added := n.insert(rest, queue, v)
 	if !found {
-		p.lengths[tokens]++
+		p.prefixCounts[tokens]++
 		if p.byPrefix == nil {
 			p.byPrefix = make(map[string]node[T])
 		}
@@ -60,12 +60,12 @@ func (p *patterns[T]) insert(pattern, queue string, v T) bool {
 
 // remove removes the subscription v from pattern and reports whether it was present. It also deletes any tree nodes
 // that become empty.
-func (p *patterns[T]) remove(pattern, queue string, v T) bool {
+func (p *patternIndex[T]) remove(pattern, queue string, v T) bool {
 	size, tokens, rest := splitPrefix(pattern)
 	if tokens == 0 {
 		removed := p.root.remove(rest, queue, v)
 		if p.root.isEmpty() {
-			p.lengths[0] = 0
+			p.prefixCounts[0] = 0
 		}
 		return removed
 	}
@@ -77,7 +77,7 @@ func (p *patterns[T]) remove(pattern, queue string, v T) bool {
 		p.byPrefix[pattern[:size]] = n
 		return true
 	}
-	p.lengths[tokens]--
+	p.prefixCounts[tokens]--
 	delete(p.byPrefix, pattern[:size])
 	if len(p.byPrefix) == 0 {
 		p.byPrefix = nil
@@ -85,15 +85,15 @@ func (p *patterns[T]) remove(pattern, queue string, v T) bool {
 	return true
 }
 
-// mapAt is the maximum number of children that a node keeps in a slice. With more children it switches to a map.
-const mapAt = 8
+// maxListChildren is the maximum number of children that a node keeps in a slice. With more children it switches to a map.
+const maxListChildren = 8
 
 // node is a node of the token tree. It holds the continuations of all patterns that begin with the tokens on the path
 // to the node. In most nodes only one of the three fields is set.
 type node[T comparable] struct {
-	full *leaf[T] // subscriptions whose pattern ends with `>` at this node
-	star *leaf[T] // subscriptions whose pattern ends with `*` at this node
-	more *branches[T]
+	fullWildcard *leaf[T] // subscriptions whose pattern ends with `>` at this node
+	star         *leaf[T] // subscriptions whose pattern ends with `*` at this node
+	more         *branches[T]
 }
 
 // branches holds the children of a node: the patterns that continue with a literal token, or with a `*` that is not
@@ -108,12 +108,12 @@ type branches[T comparable] struct {
 // child holds the patterns that continue with a particular literal token. It is never empty.
 type child[T comparable] struct {
 	token string
-	here  *leaf[T] // subscriptions whose pattern ends with this token
+	leaf  *leaf[T] // subscriptions whose pattern ends with this token
 	node  node[T]
 }
 
 func (n *node[T]) insert(rest, queue string, v T) bool {
-	at := n.place(rest)
+	at := n.leafSlot(rest)
 	if *at != nil {
 		return (*at).add(queue, v)
 	}
@@ -121,14 +121,14 @@ func (n *node[T]) insert(rest, queue string, v T) bool {
 	return true
 }
 
-// place returns the address of the leaf pointer for the pattern whose remaining tokens are rest, creating nodes as
+// leafSlot returns the address of the leaf pointer for the pattern whose remaining tokens are rest, creating nodes as
 // needed. If the leaf pointer is nil, the caller must set it.
-func (n *node[T]) place(rest string) **leaf[T] {
+func (n *node[T]) leafSlot(rest string) **leaf[T] {
 	for {
 		token, next, more := strings.Cut(rest, ".")
 		switch {
 		case token == ">":
-			return &n.full
+			return &n.fullWildcard
 		case token == "*" && !more:
 			return &n.star
 		}
@@ -144,10 +144,10 @@ func (n *node[T]) place(rest string) **leaf[T] {
 		}
 		c := n.more.find(token)
 		if c == nil {
-			c = n.more.link(token)
+			c = n.more.addChild(token)
 		}
 		if !more {
-			return &c.here
+			return &c.leaf
 		}
 		n, rest = &c.node, next
 	}
@@ -159,7 +159,7 @@ func (n *node[T]) remove(rest, queue string, v T) (removed bool) {
 	token, rest, more := strings.Cut(rest, ".")
 	switch {
 	case token == ">":
-		return removeAt(&n.full, queue, v)
+		return removeAt(&n.fullWildcard, queue, v)
 	case token == "*" && !more:
 		return removeAt(&n.star, queue, v)
 	case n.more == nil:
@@ -179,13 +179,13 @@ func (n *node[T]) remove(rest, queue string, v T) (removed bool) {
 		if more {
 			removed = c.node.remove(rest, queue, v)
 		} else {
-			removed = removeAt(&c.here, queue, v)
+			removed = removeAt(&c.leaf, queue, v)
 		}
 		if !removed {
 			return false
 		}
-		if c.here == nil && c.node.isEmpty() {
-			n.more.unlink(token)
+		if c.leaf == nil && c.node.isEmpty() {
+			n.more.removeChild(token)
 		}
 	}
 	if n.more.isEmpty() {
@@ -206,7 +206,7 @@ func removeAt[T comparable](at **leaf[T], queue string, v T) bool {
 	return removed
 }
 
-func (n *node[T]) isEmpty() bool { return n.full == nil && n.star == nil && n.more == nil }
+func (n *node[T]) isEmpty() bool { return n.fullWildcard == nil && n.star == nil && n.more == nil }
 
 func (b *branches[T]) isEmpty() bool {
 	return b.star == nil && len(b.list) == 0 && len(b.byName) == 0
@@ -226,10 +226,10 @@ func (b *branches[T]) find(token string) *child[T] {
 	return nil
 }
 
-// link adds a child for token and returns it.
-func (b *branches[T]) link(token string) *child[T] {
-	if b.byName == nil && len(b.list) == mapAt {
-		b.byName = make(map[string]*child[T], 2*mapAt)
+// addChild adds a child for token and returns it.
+func (b *branches[T]) addChild(token string) *child[T] {
+	if b.byName == nil && len(b.list) == maxListChildren {
+		b.byName = make(map[string]*child[T], 2*maxListChildren)
 		for i := range b.list {
 			b.byName[b.list[i].token] = new(b.list[i])
 		}
@@ -244,9 +244,9 @@ func (b *branches[T]) link(token string) *child[T] {
 	return &b.list[len(b.list)-1]
 }
 
-// unlink removes the child for token. Once the children are stored in a map, they stay there until the last child is
+// removeChild removes the child for token. Once the children are stored in a map, they stay there until the last child is
 // removed.
-func (b *branches[T]) unlink(token string) {
+func (b *branches[T]) removeChild(token string) {
 	if b.byName != nil {
 		if delete(b.byName, token); len(b.byName) == 0 {
 			b.byName = nil

@@ -34,10 +34,10 @@ func (r *Result[T]) IsEmpty() bool { return len(r.Plain) == 0 && len(r.Queues) =
 // fanout returns the number of deliveries for one message: one per plain subscription and one per queue group.
 func (r *Result[T]) fanout() int { return len(r.Plain) + len(r.Queues) }
 
-// answer returns the Result for subjects that match only this leaf, and builds it on first use. The caller must hold
+// cachedResult returns the Result for subjects that match only this leaf, and builds it on first use. The caller must hold
 // the Sublist's read lock. If two readers build the Result concurrently, it does not matter which of the two is
 // cached.
-func (l *leaf[T]) answer() *Result[T] {
+func (l *leaf[T]) cachedResult() *Result[T] {
 	if r := l.result.Load(); r != nil {
 		return r
 	}
@@ -45,7 +45,7 @@ func (l *leaf[T]) answer() *Result[T] {
 	if l.many != nil && len(l.many.groups) > 0 {
 		r.Queues = make([]Group[T], len(l.many.groups))
 		for i, g := range l.many.groups {
-			r.Queues[i] = Group[T]{Name: g.name, Members: limited(g.members.list)}
+			r.Queues[i] = Group[T]{Name: g.name, Members: clipCapacity(g.members.list)}
 		}
 	}
 	l.result.Store(r)
@@ -54,17 +54,17 @@ func (l *leaf[T]) answer() *Result[T] {
 
 func (l *leaf[T]) plain() []T {
 	if l.many == nil {
-		return l.one[:]
+		return l.single[:]
 	}
-	return limited(l.many.plain.list)
+	return clipCapacity(l.many.plain.list)
 }
 
-// limited returns list with its capacity reduced to its length, so that appending to the result allocates a new
+// clipCapacity returns list with its capacity reduced to its length, so that appending to the result allocates a new
 // array.
-func limited[T any](list []T) []T { return list[:len(list):len(list)] }
+func clipCapacity[T any](list []T) []T { return list[:len(list):len(list)] }
 
-// merge returns a new Result with copies of the subscription lists of all the leaves.
-func merge[T comparable](leaves []*leaf[T]) *Result[T] {
+// mergeLeaves returns a new Result with copies of the subscription lists of all the leaves.
+func mergeLeaves[T comparable](leaves []*leaf[T]) *Result[T] {
 	plain, groups := 0, 0
 	for _, l := range leaves {
 		plain += len(l.plain())
@@ -90,7 +90,7 @@ func merge[T comparable](leaves []*leaf[T]) *Result[T] {
 // if their members subscribe to different patterns.
 func mergeGroups[T comparable](r *Result[T], leaves []*leaf[T], groups int) {
 	var byName map[string]int
-	if groups > indexAt {
+	if groups > indexThreshold {
 		byName = make(map[string]int, groups)
 	}
 	for _, l := range leaves {
@@ -98,7 +98,7 @@ func mergeGroups[T comparable](r *Result[T], leaves []*leaf[T], groups int) {
 			continue
 		}
 		for _, g := range l.many.groups {
-			i := groupOf(r.Queues, byName, g.name)
+			i := indexOfGroup(r.Queues, byName, g.name)
 			if i < 0 {
 				if byName != nil {
 					byName[g.name] = len(r.Queues)
@@ -111,9 +111,9 @@ func mergeGroups[T comparable](r *Result[T], leaves []*leaf[T], groups int) {
 	}
 }
 
-// groupOf returns the index of the named group in queues, or -1 if there is no such group. It uses byName as an index
+// indexOfGroup returns the index of the named group in queues, or -1 if there is no such group. It uses byName as an index
 // if that map is not nil.
-func groupOf[T any](queues []Group[T], byName map[string]int, name string) int {
+func indexOfGroup[T any](queues []Group[T], byName map[string]int, name string) int {
 	if byName != nil {
 		if i, ok := byName[name]; ok {
 			return i
@@ -128,8 +128,8 @@ func groupOf[T any](queues []Group[T], byName map[string]int, name string) int {
 	return -1
 }
 
-// members returns the number of subscriptions in r, including all members of its queue groups.
-func (r *Result[T]) members() int {
+// subscriptionCount returns the number of subscriptions in r, including all members of its queue groups.
+func (r *Result[T]) subscriptionCount() int {
 	n := len(r.Plain)
 	for i := range r.Queues {
 		n += len(r.Queues[i].Members)

@@ -28,8 +28,8 @@ type counters struct {
 	maxFanout        atomic.Int64
 }
 
-// matched adds the statistics of one or more matches to the counters.
-func (c *counters) matched(matches, hits uint64, fanout, maxFanout int) {
+// addMatches adds the statistics of one or more matches to the counters.
+func (c *counters) addMatches(matches, hits uint64, fanout, maxFanout int) {
 	c.matches.Add(matches)
 	if hits > 0 {
 		c.hits.Add(hits)
@@ -100,8 +100,8 @@ func (s *Sublist[T]) snapshot() []entry[T] {
 // snapshot appends the subscriptions in the tree below n to the given slice. path is the part of the pattern that
 // leads to n, including the trailing separator.
 func (n *node[T]) snapshot(path string, all []entry[T]) []entry[T] {
-	if n.full != nil {
-		all = n.full.snapshot(path+">", all)
+	if n.fullWildcard != nil {
+		all = n.fullWildcard.snapshot(path+">", all)
 	}
 	if n.star != nil {
 		all = n.star.snapshot(path+"*", all)
@@ -123,8 +123,8 @@ func (n *node[T]) snapshot(path string, all []entry[T]) []entry[T] {
 
 func (c *child[T]) snapshot(path string, all []entry[T]) []entry[T] {
 	path += c.token
-	if c.here != nil {
-		all = c.here.snapshot(path, all)
+	if c.leaf != nil {
+		all = c.leaf.snapshot(path, all)
 	}
 	return c.node.snapshot(path+".", all)
 }

@@ -32,16 +32,16 @@ type Sublist[T comparable] struct {
 
 	// Guarded by mu. The keys in literals and patterns are not copies: they share memory with the subject string of
 	// the first subscription that was inserted under them.
-	mu       sync.RWMutex
-	literals map[string]*leaf[T]
-	patterns patterns[T]
-	count    int
-	peak     int // largest size of literals since the map was allocated; see shrinkLocked
+	mu           sync.RWMutex
+	literals     map[string]*leaf[T]
+	patterns     patternIndex[T]
+	count        int
+	peakLiterals int // largest size of literals since the map was allocated; see shrinkLocked
 
 	// Version counters. They are incremented with mu held and read without locking.
-	generation atomic.Uint64
-	wild       atomic.Uint64
-	shards     [shardCount]atomic.Uint64
+	generation      atomic.Uint64
+	wildcardVersion atomic.Uint64
+	shardVersions   [shardCount]atomic.Uint64
 
 	counters counters
 }
@@ -66,7 +66,7 @@ func (s *Sublist[T]) Insert(subj, queue string, v T) error {
 	}
 	s.count++
 	s.counters.inserts.Add(1)
-	s.changedLocked(subj, wild)
+	s.invalidateLocked(subj, wild)
 	return nil
 }
 
@@ -79,7 +79,7 @@ func (s *Sublist[T]) insertLocked(subj, queue string, v T, wild bool) bool {
 		return l.add(queue, v)
 	}
 	s.literals[subj] = newLeaf(queue, v)
-	s.peak = max(s.peak, len(s.literals))
+	s.peakLiterals = max(s.peakLiterals, len(s.literals))
 	return true
 }
 
@@ -104,7 +104,7 @@ func (s *Sublist[T]) Remove(subj, queue string, v T) bool {
 	if removed {
 		s.count--
 		s.counters.removes.Add(1)
-		s.changedLocked(subj, wild)
+		s.invalidateLocked(subj, wild)
 	}
 	return removed
 }
@@ -113,24 +113,24 @@ func (s *Sublist[T]) Remove(subj, queue string, v T) bool {
 // never releases memory. The cost of the copy is amortized over the preceding removals.
 func (s *Sublist[T]) shrinkLocked() {
 	const small = 1024
-	if s.peak <= small || len(s.literals) > s.peak/8 {
+	if s.peakLiterals <= small || len(s.literals) > s.peakLiterals/8 {
 		return
 	}
 	literals := make(map[string]*leaf[T], 2*len(s.literals))
 	for subj, l := range s.literals {
 		literals[subj] = l
 	}
-	s.literals, s.peak = literals, max(small, len(literals))
+	s.literals, s.peakLiterals = literals, max(small, len(literals))
 }
 
-// changedLocked invalidates the cached results that adding or removing a subscription to subj may affect. A literal
+// invalidateLocked invalidates the cached results that adding or removing a subscription to subj may affect. A literal
 // matches a single subject, so it invalidates only that subject's shard. A wildcard pattern invalidates all cached
 // results.
-func (s *Sublist[T]) changedLocked(subj string, wild bool) {
+func (s *Sublist[T]) invalidateLocked(subj string, wild bool) {
 	if wild {
-		s.wild.Add(1)
+		s.wildcardVersion.Add(1)
 	} else {
-		s.shards[maphash.String(seed, subj)%shardCount].Add(1)
+		s.shardVersions[maphash.String(seed, subj)%shardCount].Add(1)
 	}
 	s.generation.Add(1)
 }
@@ -141,7 +141,7 @@ func (s *Sublist[T]) changedLocked(subj string, wild bool) {
 // Callers must load the version before they run the match whose result they cache. A change between the two steps
 // then makes the cached result look stale, and never makes a stale result look current.
 func (s *Sublist[T]) version(hash uint64) uint64 {
-	return s.wild.Load() + s.shards[hash%shardCount].Load()
+	return s.wildcardVersion.Load() + s.shardVersions[hash%shardCount].Load()
 }
 
 // Generation returns a counter that changes whenever a subscription is inserted or removed. It costs one atomic load.

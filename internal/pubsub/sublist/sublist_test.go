@@ -120,7 +120,7 @@ func TestSameSubscriptionCountsOnce(t *testing.T) {
 
 // TestResultsStayAsTheyWere holds results over changes of every list in them.
 func TestResultsStayAsTheyWere(t *testing.T) {
-	for _, n := range []int{1, 2, indexAt + 5, 300} {
+	for _, n := range []int{1, 2, indexThreshold + 5, 300} {
 		s, v := New[*int](), pointers(n)
 		for _, v := range v {
 			mustInsert(t, s, v, "a")
@@ -152,8 +152,8 @@ func TestMapShrinks(t *testing.T) {
 	for i := range 19_990 {
 		s.Remove(fmt.Sprint("_INBOX.", i), "", v)
 	}
-	if s.peak > 2048 {
-		t.Errorf("the map is still made for %d literals", s.peak)
+	if s.peakLiterals > 2048 {
+		t.Errorf("the map is still made for %d literals", s.peakLiterals)
 	}
 	if !s.HasInterest([]byte("_INBOX.19995")) || s.HasInterest([]byte("_INBOX.1")) {
 		t.Error("the smaller map does not hold what was left")

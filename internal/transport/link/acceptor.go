@@ -30,7 +30,7 @@ func NewAcceptor(b *core.Broker, n netx.Network, host string, port int) *Accepto
 
 // Open starts listening on the configured address.
 func (a *Acceptor) Open() error {
-	l, err := a.network.Listen(netx.Join(a.host, max(a.port, 0)))
+	l, err := a.network.Listen(netx.JoinHostPort(a.host, max(a.port, 0)))
 	if err != nil {
 		return err
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// complaints holds the text that is logged when an operation cannot be parsed, by dialect and operation name.
-var complaints = map[protocol.Dialect]map[string]string{
+// parseErrorTexts holds the text that is logged when an operation cannot be parsed, by dialect and operation name.
+var parseErrorTexts = map[protocol.Dialect]map[string]string{
 	protocol.Leaf: {
 		"LS+": "processLeafSub Parse Error", "LS-": "processLeafUnsub Parse Error",
 		"LMSG": "processLeafMsgArgs Parse Error", "HMSG": "processLeafHeaderMsgArgs Parse Error",
@@ -21,9 +21,9 @@ var complaints = map[protocol.Dialect]map[string]string{
 	},
 }
 
-// LogRefused logs the parse error for which a link is being closed. The error is not sent to the other server.
+// LogParseError logs the parse error for which a link is being closed. The error is not sent to the other server.
 // [leafnode.md 1]
-func LogRefused(log core.Logger, c *core.Conn, err error, p *protocol.Parser) {
+func LogParseError(log core.Logger, c *core.Conn, err error, p *protocol.Parser) {
 	if e, ok := errors.AsType[*protocol.Error](err); ok && e.Text != "" {
 		log.Errorf("%s - %s", c, e.Text)
 		return
@@ -32,15 +32,15 @@ func LogRefused(log core.Logger, c *core.Conn, err error, p *protocol.Parser) {
 	if dialect == protocol.Gateway {
 		dialect = protocol.Route
 	}
-	what := complaints[dialect][p.Verb]
+	what := parseErrorTexts[dialect][p.Verb]
 	if what == "" {
 		what = p.Verb + " Parse Error"
 	}
 	log.Errorf("%s - %s: '%s'", c, what, p.Arg)
 }
 
-// Logged logs err if it is a protocol error whose text will be sent to the other server. It returns err unchanged.
-func Logged(log core.Logger, c *core.Conn, err error) error {
+// LogSentError logs err if it is a protocol error whose text will be sent to the other server. It returns err unchanged.
+func LogSentError(log core.Logger, c *core.Conn, err error) error {
 	if e, ok := errors.AsType[*protocol.Error](err); ok && e.Text != "" {
 		log.Errorf("%s - %s", c, e.Text)
 	}

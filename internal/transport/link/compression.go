@@ -29,14 +29,14 @@ type Compression struct {
 	RTT []time.Duration
 }
 
-// Same reports whether two configurations are equal.
-func (c Compression) Same(o Compression) bool { return c.Mode == o.Mode && slices.Equal(c.RTT, o.RTT) }
+// Equal reports whether two configurations are equal.
+func (c Compression) Equal(o Compression) bool { return c.Mode == o.Mode && slices.Equal(c.RTT, o.RTT) }
 
 var defaultRTT = []time.Duration{10 * time.Millisecond, 50 * time.Millisecond, 100 * time.Millisecond}
 
-// Choose returns the compression mode to use for sending to a server that has announced the mode theirs. Both servers
+// Negotiate returns the compression mode to use for sending to a server that has announced the mode theirs. Both servers
 // reach the same decision on whether to compress at all.
-func (c Compression) Choose(theirs string) (mode string, err error) {
+func (c Compression) Negotiate(theirs string) (mode string, err error) {
 	switch {
 	case theirs == "", theirs == NotSupported:
 		return NotSupported, nil
@@ -61,8 +61,8 @@ func (c Compression) Choose(theirs string) (mode string, err error) {
 // Compresses reports whether a mode returned by Choose uses the S2 format.
 func Compresses(mode string) bool { return strings.HasPrefix(mode, "s2_") }
 
-// level returns the compression level that mode Auto uses for the given round-trip time.
-func (c Compression) level(rtt time.Duration) string {
+// levelForRTT returns the compression level that mode Auto uses for the given round-trip time.
+func (c Compression) levelForRTT(rtt time.Duration) string {
 	limits := c.RTT
 	if len(limits) == 0 {
 		limits = defaultRTT

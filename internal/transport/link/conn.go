@@ -23,14 +23,14 @@ type Conn struct {
 	compression Compression
 	auto        bool
 	start       time.Time
-	try         netx.TryWriter // nil if the connection supports only blocking writes
+	tryWriter   netx.TryWriter // nil if the connection supports only blocking writes
 
 	// Owned by the reader.
-	in      *s2.Reader
-	nearest time.Duration // shortest round-trip time measured so far; 0 until the first measurement
+	in     *s2.Reader
+	minRTT time.Duration // shortest round-trip time measured so far; 0 until the first measurement
 
 	// Owned by the writer.
-	frames   frames // used at level Uncompressed
+	frames   frameBuilder // used at level Uncompressed
 	out      *s2.Writer
 	outLevel string
 
@@ -40,8 +40,8 @@ type Conn struct {
 const (
 	// maxBlock is the size of the largest block that is decompressed. It is the limit of the S2 format. [S2: 4 MiB]
 	maxBlock = 4 << 20
-	// firstBlock is the initial size of the reader's block buffer, and the block size of the writer.
-	firstBlock = 64 << 10
+	// initialBlockSize is the initial size of the reader's block buffer, and the block size of the writer.
+	initialBlockSize = 64 << 10
 	// readAhead is the size of the read buffer, which lets one read from the socket fetch the headers and bodies of
 	// several small blocks.
 	readAhead = 16 << 10
@@ -49,10 +49,10 @@ const (
 
 // NewConn wraps nc in compression. mode is the mode that Compression.Choose returned.
 func NewConn(nc net.Conn, mode string, c Compression) *Conn {
-	l := &Conn{Conn: nc, compression: c, auto: mode == Auto, start: time.Now(), try: netx.Try(nc)}
-	l.in = s2.NewReader(bufio.NewReaderSize(nc, readAhead), s2.ReaderMaxBlockSize(maxBlock), s2.ReaderAllocBlock(firstBlock))
+	l := &Conn{Conn: nc, compression: c, auto: mode == Auto, start: time.Now(), tryWriter: netx.NewTryWriter(nc)}
+	l.in = s2.NewReader(bufio.NewReaderSize(nc, readAhead), s2.ReaderMaxBlockSize(maxBlock), s2.ReaderAllocBlock(initialBlockSize))
 	if l.auto {
-		mode = c.level(0)
+		mode = c.levelForRTT(0)
 	}
 	l.level.Store(&mode)
 	return l
@@ -65,8 +65,8 @@ func (l *Conn) NetConn() net.Conn { return l.Conn }
 // round-trip time, so Read records it as the first measurement.
 func (l *Conn) Read(p []byte) (int, error) {
 	n, err := l.in.Read(p)
-	if l.nearest == 0 && n > 0 {
-		l.nearest = max(time.Since(l.start), 1)
+	if l.minRTT == 0 && n > 0 {
+		l.minRTT = max(time.Since(l.start), 1)
 	}
 	return n, err
 }
@@ -74,7 +74,7 @@ func (l *Conn) Read(p []byte) (int, error) {
 // Write sends all of p. Each write starts a new S2 stream, as the other server expects. [route.md 8]
 func (l *Conn) Write(p []byte) (done int, err error) {
 	for done < len(p) {
-		if len(l.frames.left) == 0 {
+		if len(l.frames.unwritten) == 0 {
 			if level := l.Level(); level != Uncompressed {
 				if err := l.compress(p[done:], level); err != nil {
 					// A partly written S2 stream cannot be resumed, so report no progress.
@@ -84,7 +84,7 @@ func (l *Conn) Write(p []byte) (done int, err error) {
 			}
 			l.frames.begin(p[done:])
 		}
-		n, err := l.Conn.Write(l.frames.left)
+		n, err := l.Conn.Write(l.frames.unwritten)
 		done += l.frames.countWritten(n)
 		if err != nil {
 			return done, err
@@ -96,19 +96,19 @@ func (l *Conn) Write(p []byte) (done int, err error) {
 // TryWrite sends as much of p as the socket accepts without blocking. It sends only at level Uncompressed, because
 // compressing would delay the caller. The next write must begin with the bytes of p that were not sent.
 func (l *Conn) TryWrite(p []byte) (done int, err error) {
-	if l.try == nil {
+	if l.tryWriter == nil {
 		return 0, nil
 	}
 	for done < len(p) {
-		if len(l.frames.left) == 0 {
+		if len(l.frames.unwritten) == 0 {
 			if l.Level() != Uncompressed {
 				return done, nil
 			}
 			l.frames.begin(p[done:])
 		}
-		n, err := l.try.TryWrite(l.frames.left)
+		n, err := l.tryWriter.TryWrite(l.frames.unwritten)
 		done += l.frames.countWritten(n)
-		if err != nil || len(l.frames.left) > 0 {
+		if err != nil || len(l.frames.unwritten) > 0 {
 			return done, err
 		}
 	}
@@ -127,14 +127,14 @@ func (l *Conn) compress(p []byte, level string) error {
 	return l.out.Flush()
 }
 
-// Measured records a measured round-trip time and, in mode Auto, adjusts the compression level. The level depends on
+// RecordRTT records a measured round-trip time and, in mode Auto, adjusts the compression level. The level depends on
 // the shortest round trip so far, because longer ones may be caused by a busy server, which compression would slow
 // down further.
-func (l *Conn) Measured(rtt time.Duration) {
-	if l.nearest == 0 || rtt < l.nearest {
-		l.nearest = rtt
+func (l *Conn) RecordRTT(rtt time.Duration) {
+	if l.minRTT == 0 || rtt < l.minRTT {
+		l.minRTT = rtt
 	}
-	if level := l.compression.level(l.nearest); l.auto && level != l.Level() {
+	if level := l.compression.levelForRTT(l.minRTT); l.auto && level != l.Level() {
 		l.level.Store(&level)
 	}
 }
@@ -144,7 +144,7 @@ func (l *Conn) Level() string { return *l.level.Load() }
 
 // newWriter returns an S2 writer for the given compression level. The writer starts no goroutines.
 func newWriter(level string) *s2.Writer {
-	o := []s2.WriterOption{s2.WriterConcurrency(1), s2.WriterBlockSize(firstBlock)}
+	o := []s2.WriterOption{s2.WriterConcurrency(1), s2.WriterBlockSize(initialBlockSize)}
 	switch level {
 	case Better:
 		o = append(o, s2.WriterBetterCompression())

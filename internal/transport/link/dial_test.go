@@ -34,7 +34,7 @@ func TestKeepConnected(t *testing.T) {
 		r := &fakeRemote{results: []error{failed, failed, failed, nil, failed, ErrNotCounted, failed, ErrUnwanted, nil}}
 		a := &Acceptor{stop: make(chan struct{})}
 		start := time.Now()
-		a.KeepConnected(r, func() Reports { return Reports{Connect: 3, Reconnect: 2} })
+		a.KeepConnected(r, func() FailureLogPolicy { return FailureLogPolicy{Connect: 3, Reconnect: 2} })
 		if r.attempts != 8 || !slices.Equal(r.reported, []int{1, 3, 1, 2}) {
 			t.Errorf("%d attempts, reported %v", r.attempts, r.reported)
 		}

@@ -17,8 +17,8 @@ const (
 	maxSilence = 30 * time.Second
 	// GreetTimeout is the timeout of each step in Failover.Greet, such as dialing or reading the INFO.
 	GreetTimeout = time.Second
-	// maxGreeted is the maximum number of addresses that are tried in one search for a replacement server.
-	maxGreeted = 16
+	// maxCandidates is the maximum number of addresses that are tried in one search for a replacement server.
+	maxCandidates = 16
 )
 
 // Failover detects that the server at the other end of a connection has frozen or lost power, and switches to another
@@ -82,7 +82,7 @@ func (f *Failover) probe() {
 func (f *Failover) findReplacement() (address string) {
 	addresses := f.Addresses()
 	rand.Shuffle(len(addresses), func(i, j int) { addresses[i], addresses[j] = addresses[j], addresses[i] })
-	addresses = addresses[:min(len(addresses), maxGreeted)]
+	addresses = addresses[:min(len(addresses), maxCandidates)]
 	ids := make([]string, len(addresses))
 	var greetings group.Group
 	for i, a := range addresses {

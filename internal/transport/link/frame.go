@@ -9,46 +9,46 @@ import (
 	"github.com/midge-nats/midge/internal/base/bufpool"
 )
 
-// frames builds S2 streams that consist of a single uncompressed chunk. It exists because the s2 package would copy
+// frameBuilder builds S2 streams that consist of a single uncompressed chunk. It exists because the s2 package would copy
 // the data twice, and write the stream identifier, the chunk header and the body separately.
 //
 // The socket may accept only part of a frame. The remainder is then sent before anything else, and its body bytes
 // count as the first bytes of the next write.
-type frames struct {
-	frame []byte // the most recent frame; its memory is reused
-	left  []byte // the part of frame that is not yet written to the socket
+type frameBuilder struct {
+	frame     []byte // the most recent frame; its memory is reused
+	unwritten []byte // the part of frame that is not yet written to the socket
 }
 
 const (
-	identifier = "\xff\x06\x00\x00S2sTwO"
+	streamIdentifier = "\xff\x06\x00\x00S2sTwO"
 	// frameHeader is how many bytes precede a body: the identifier, the type of
 	// the chunk, three bytes of length, four of checksum.
-	frameHeader = len(identifier) + 8
+	frameHeader = len(streamIdentifier) + 8
 	// maxBody is the maximum size of a chunk's body in bytes. It equals the most that the server writes to a
 	// connection at once. S2 allows up to [maxBlock], unlike Snappy, whose limit is 64 KiB.
 	maxBody = bufpool.Full
-	// uncompressed is the S2 chunk type for uncompressed data.
-	uncompressed = 0x01
+	// chunkUncompressed is the S2 chunk type for uncompressed data.
+	chunkUncompressed = 0x01
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // begin builds a new frame from the first maxBody bytes of p, or all of p if it is shorter.
-func (f *frames) begin(p []byte) {
+func (f *frameBuilder) begin(p []byte) {
 	p = p[:min(len(p), maxBody)]
 	sum := crc32.Checksum(p, castagnoli)
-	b := append(f.frame[:0], identifier...)
-	b = binary.LittleEndian.AppendUint32(b, uint32(len(p)+4)<<8|uncompressed)
+	b := append(f.frame[:0], streamIdentifier...)
+	b = binary.LittleEndian.AppendUint32(b, uint32(len(p)+4)<<8|chunkUncompressed)
 	b = binary.LittleEndian.AppendUint32(b, sum>>15|sum<<17+0xa282ead8)
 	f.frame = append(b, p...)
-	f.left = f.frame
+	f.unwritten = f.frame
 }
 
 // countWritten records that n more bytes of the frame were written to the socket, and returns how many of them belong
 // to the body rather than the header.
-func (f *frames) countWritten(n int) int {
+func (f *frameBuilder) countWritten(n int) int {
 	body := len(f.frame) - frameHeader
-	before := min(len(f.left), body)
-	f.left = f.left[n:]
-	return before - min(len(f.left), body)
+	before := min(len(f.unwritten), body)
+	f.unwritten = f.unwritten[n:]
+	return before - min(len(f.unwritten), body)
 }

@@ -20,7 +20,7 @@ func TestWhatTwoServersChoose(t *testing.T) {
 		{Fast, Accept, Fast}, {Auto, Accept, Auto}, {Accept, Better, Better}, {Accept, Auto, Fast},
 		{Best, Fast, Best}, {Fast, Auto, Fast}, {Accept, Uncompressed, Uncompressed}, {Fast, "zip", ""},
 	} {
-		got, err := Compression{Mode: c.own}.Choose(c.theirs)
+		got, err := Compression{Mode: c.own}.Negotiate(c.theirs)
 		if got != c.want || (err != nil) != (c.want == "") {
 			t.Errorf("%q with %q gives %q, %v, want %q", c.own, c.theirs, got, err, c.want)
 		}
@@ -37,7 +37,7 @@ func TestLevelsOfAuto(t *testing.T) {
 		{nil, 0, Uncompressed}, {nil, 10 * ms, Uncompressed}, {nil, 11 * ms, Fast}, {nil, 100 * ms, Better}, {nil, time.Second, Best},
 		{[]time.Duration{0, 5 * ms}, ms, Fast}, {[]time.Duration{0, 5 * ms}, 6 * ms, Better}, {[]time.Duration{ms}, 2 * ms, Fast},
 	} {
-		if got := (Compression{Mode: Auto, RTT: c.limits}).level(c.rtt); got != c.want {
+		if got := (Compression{Mode: Auto, RTT: c.limits}).levelForRTT(c.rtt); got != c.want {
 			t.Errorf("%v at %v gives %q, want %q", c.limits, c.rtt, got, c.want)
 		}
 	}
@@ -62,7 +62,7 @@ func TestStreams(t *testing.T) {
 		rtt   time.Duration
 		level string
 	}{{time.Second, Best}, {70 * time.Millisecond, Better}, {20 * time.Millisecond, Fast}, {time.Second, Fast}, {1, Uncompressed}} {
-		out.Measured(c.rtt)
+		out.RecordRTT(c.rtt)
 		if out.Level() != c.level {
 			t.Errorf("after a round trip of %v it is %q, want %q", c.rtt, out.Level(), c.level)
 		}
@@ -118,7 +118,7 @@ func TestPartsOfFrames(t *testing.T) {
 			}
 			n += more
 		}
-		out.Measured(time.Minute) // the rest is compressed, but not what has begun
+		out.RecordRTT(time.Minute) // the rest is compressed, but not what has begun
 		for _, rest := range [][]byte{block[n:], block} {
 			if n, err := out.Write(rest); n != len(rest) || err != nil {
 				t.Fatal(n, err)

@@ -26,15 +26,15 @@ type Login struct {
 	presented Credentials
 }
 
-// Present sends the CONNECT that hello returns, unless its credentials equal the ones that were sent last. hello is
+// SendConnect sends the CONNECT that hello returns, unless its credentials equal the ones that were sent last. hello is
 // called under a lock, so that with concurrent calls the newest credentials are sent last. Present reports whether
 // the peer is trusted; nothing is sent to an untrusted peer.
-func (l *Login) Present(c *core.Conn, hello func() *protocol.LinkConnect, trust Trust) bool {
+func (l *Login) SendConnect(c *core.Conn, hello func() *protocol.LinkConnect, trust TrustCheck) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h := hello()
 	// Check trust after calling hello, so that the check uses options at least as new as the credentials.
-	if !trust.Keeps(c) {
+	if !trust.KeepIfTrusted(c) {
 		return false
 	}
 	if next := (Credentials{h.User, h.Pass}); !l.sent || l.presented != next {
@@ -44,10 +44,10 @@ func (l *Login) Present(c *core.Conn, hello func() *protocol.LinkConnect, trust 
 	return true
 }
 
-// Trust is a function that reports whether the current options trust the certificate of a link's peer, and closes the
+// TrustCheck is a function that reports whether the current options trust the certificate of a link's peer, and closes the
 // link if they do not. It is called after the TLS handshake, because a reload may have changed the options during the
 // handshake.
-type Trust func(*core.Conn) bool
+type TrustCheck func(*core.Conn) bool
 
-// Keeps calls t and reports whether the link c stays open. A nil Trust accepts every link.
-func (t Trust) Keeps(c *core.Conn) bool { return t == nil || t(c) }
+// KeepIfTrusted calls t and reports whether the link c stays open. A nil Trust accepts every link.
+func (t TrustCheck) KeepIfTrusted(c *core.Conn) bool { return t == nil || t(c) }

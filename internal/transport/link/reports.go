@@ -7,38 +7,38 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Pings configures how often another server is pinged, and how many PINGs it may leave unanswered.
-type Pings struct {
+// PingPolicy configures how often another server is pinged, and how many PINGs it may leave unanswered.
+type PingPolicy struct {
 	Interval time.Duration
 	Max      int
 }
 
-// NewPings returns the ping settings for a link. The interval is capped at longest, and defaults to longest if it is
+// NewPingPolicy returns the ping settings for a link. The interval is capped at longest, and defaults to longest if it is
 // not positive.
-func NewPings(interval time.Duration, most int, longest time.Duration) Pings {
+func NewPingPolicy(interval time.Duration, maxOutstanding int, longest time.Duration) PingPolicy {
 	if interval <= 0 {
 		interval = longest
 	}
-	return Pings{min(interval, longest), most}
+	return PingPolicy{min(interval, longest), maxOutstanding}
 }
 
-// CloseUnlessIntroduced starts a timer that closes c as stale after the time that unanswered PINGs would take. The
+// StartHandshakeTimer starts a timer that closes c as stale after the time that unanswered PINGs would take. The
 // caller stops the timer when the other server has completed the handshake. The timer is needed because no PINGs are
 // sent before then.
-func (p Pings) CloseUnlessIntroduced(c *core.Conn) *time.Timer {
+func (p PingPolicy) StartHandshakeTimer(c *core.Conn) *time.Timer {
 	return time.AfterFunc(p.Interval*time.Duration(p.Max+1), func() { c.Close(protocol.StaleConnection) })
 }
 
-// Reports selects which consecutive connect failures are logged: the first, and then every nth.
+// FailureLogPolicy selects which consecutive connect failures are logged: the first, and then every nth.
 // [C-9: connect_error_reports]
-type Reports struct {
+type FailureLogPolicy struct {
 	Connect   int // log every nth failure while the server has never been connected
 	Reconnect int
 }
 
-// Due reports whether a failed attempt should be logged, given the number of consecutive failures and whether the
+// ShouldLog reports whether a failed attempt should be logged, given the number of consecutive failures and whether the
 // server has ever been connected.
-func (r Reports) Due(failures int, connected bool) bool {
+func (r FailureLogPolicy) ShouldLog(failures int, connected bool) bool {
 	every := r.Connect
 	if connected {
 		every = r.Reconnect

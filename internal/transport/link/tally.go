@@ -15,10 +15,10 @@ func InterestOf(s *core.Subscription) Interest {
 	return Interest{Subject: s.Subject(), Queue: s.Queue()}
 }
 
-// Changed reports whether a change of the subscription count from before to now must be sent to a server that tracks
+// NeedsUpdate reports whether a change of the subscription count from before to now must be sent to a server that tracks
 // queue weights. Every change of a queue group is sent. Plain interest is sent only when the count changes from or to
 // zero.
-func (i Interest) Changed(before, now int32) bool {
+func (i Interest) NeedsUpdate(before, now int32) bool {
 	return i.Queue != "" || BeganOrEnded(before, now)
 }
 
@@ -29,9 +29,9 @@ func BeganOrEnded(before, now int32) bool { return (before == 0) != (now == 0) }
 type Tally map[Interest]int32
 
 // Add adds a positive or negative amount to the count of i, and returns the old and the new count.
-func (t Tally) Add(i Interest, by int32) (before, now int32) {
+func (t Tally) Add(i Interest, delta int32) (before, now int32) {
 	before = t[i]
-	now = max(before+by, 0)
+	now = max(before+delta, 0)
 	if now == 0 {
 		delete(t, i)
 	} else {

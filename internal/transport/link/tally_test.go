@@ -17,7 +17,7 @@ func TestTallyReportsChanges(t *testing.T) {
 		{plain, -1, 0, false}, // it was never there
 	} {
 		before, now := tally.Add(step.i, step.by)
-		if now != step.now || step.i.Changed(before, now) != step.told {
+		if now != step.now || step.i.NeedsUpdate(before, now) != step.told {
 			t.Errorf("%+v: %d before, %d now", step, before, now)
 		}
 	}

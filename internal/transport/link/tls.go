@@ -6,8 +6,8 @@ import (
 	"net/url"
 )
 
-// errStranger is returned for a certificate that is valid but does not belong to any configured server.
-var errStranger = errors.New("the certificate names no host of a configured URL")
+// errUnknownHost is returned for a certificate that is valid but does not belong to any configured server.
+var errUnknownHost = errors.New("the certificate names no host of a configured URL")
 
 // ServerTLS returns the TLS configuration for a route or gateway listener, which always requires a client
 // certificate. If known is not nil, the certificate must also be valid for the host of one of those URLs; this
@@ -35,14 +35,14 @@ func ServerTLS(cfg *tls.Config, known []*url.URL) *tls.Config {
 				return err
 			}
 		}
-		return CheckKnown(s, known)
+		return CheckKnownHost(s, known)
 	}
 	return cfg
 }
 
-// CheckKnown returns an error unless the peer's certificate is valid for the host of one of the known URLs. If known
+// CheckKnownHost returns an error unless the peer's certificate is valid for the host of one of the known URLs. If known
 // is nil, any certificate is accepted.
-func CheckKnown(s tls.ConnectionState, known []*url.URL) error {
+func CheckKnownHost(s tls.ConnectionState, known []*url.URL) error {
 	if known == nil {
 		return nil
 	}
@@ -51,5 +51,5 @@ func CheckKnown(s tls.ConnectionState, known []*url.URL) error {
 			return nil
 		}
 	}
-	return errStranger
+	return errUnknownHost
 }

@@ -62,18 +62,18 @@ func TestRecheckCertificate(t *testing.T) {
 		"callback":             {trusting(other, func(c *tls.Config) { c.GetConfigForClient = callback }), false, true},
 		"another name":         {trusting(ca, func(c *tls.Config) { c.ServerName = "other" }), false, true},
 	} {
-		if err := CheckDialed(state, c.cfg, connected, elsewhere); (err == nil) != c.dialed {
+		if err := VerifyServerCert(state, c.cfg, connected, elsewhere); (err == nil) != c.dialed {
 			t.Errorf("%s, dialed: %v", name, err)
 		}
-		if err := CheckAccepted(state, c.cfg, connected); (err == nil) != c.accepted {
+		if err := VerifyClientCert(state, c.cfg, connected); (err == nil) != c.accepted {
 			t.Errorf("%s, accepted: %v", name, err)
 		}
 	}
 	state.VerifiedChains = nil
-	if err := CheckDialed(state, trusting(ca, nil), connected, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}); err != nil {
+	if err := VerifyServerCert(state, trusting(ca, nil), connected, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}); err != nil {
 		t.Errorf("no longer insecure: %v", err)
 	}
-	if CheckDialed(state, trusting(ca, nil), connected, elsewhere) == nil {
+	if VerifyServerCert(state, trusting(ca, nil), connected, elsewhere) == nil {
 		t.Error("no longer insecure: a certificate for another host passes")
 	}
 }

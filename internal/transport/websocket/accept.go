@@ -22,11 +22,11 @@ import (
 	"github.com/midge-nats/midge/internal/base/netx"
 )
 
-// maxHead is the maximum size in bytes of an HTTP handshake's first line and headers, including cookies.
-const maxHead = 32 << 10
+// maxHeaderBytes is the maximum size in bytes of an HTTP handshake's first line and headers, including cookies.
+const maxHeaderBytes = 32 << 10
 
-// Rules configure the server side of the WebSocket handshake. They must not be modified once in use.
-type Rules struct {
+// AcceptOptions configure the server side of the WebSocket handshake. They must not be modified once in use.
+type AcceptOptions struct {
 	TLS         *tls.Config // nil if TLS is off
 	TLSTimeout  time.Duration
 	Timeout     time.Duration // time limit for receiving the request line and headers
@@ -50,13 +50,13 @@ type refusal struct {
 // Error returns the reason for the rejection, worded as in nats-server.
 func (r *refusal) Error() string { return r.text }
 
-// noMasking is the HTTP header with which leafnodes agree not to mask WebSocket frames. Masking costs time, and only
+// noMaskingHeader is the HTTP header with which leafnodes agree not to mask WebSocket frames. Masking costs time, and only
 // serves to protect proxies from malicious pages in browsers. [leafnode.md 4]
-const noMasking = "Nats-No-Masking"
+const noMaskingHeader = "Nats-No-Masking"
 
 // Accept performs the server side of the WebSocket handshake on a new socket. It returns an error if the client takes
 // too long, or if its request is invalid or not allowed; the caller must then close the socket.
-func (r *Rules) Accept(nc net.Conn) (*Conn, error) {
+func (r *AcceptOptions) Accept(nc net.Conn) (*Conn, error) {
 	if r.TLS != nil {
 		tc := tls.Server(nc, r.TLS)
 		if err := netx.Handshake(tc, r.TLSTimeout); err != nil {
@@ -67,22 +67,22 @@ func (r *Rules) Accept(nc net.Conn) (*Conn, error) {
 	if err := nc.SetDeadline(time.Now().Add(r.Timeout)); err != nil {
 		return nil, err
 	}
-	src := bufio.NewReaderSize(io.LimitReader(nc, maxHead), readBuffer)
+	src := bufio.NewReaderSize(io.LimitReader(nc, maxHeaderBytes), readBuffer)
 	req, err := http.ReadRequest(src)
 	if err != nil {
-		return nil, fmt.Errorf("read request: %w", withoutInput(err))
+		return nil, fmt.Errorf("read request: %w", redactParseError(err))
 	}
 	if e := r.checkRequest(req); e != nil {
 		// A write error is ignored, because the connection is closed anyway.
-		_ = e.answer(nc)
+		_ = e.writeResponse(nc)
 		return nil, e
 	}
-	a := agreement{side: ws.StateServerSide, masked: req.Header.Get(noMasking) != "true", maxMessage: r.MaxMessage}
+	a := connParams{side: ws.StateServerSide, masked: req.Header.Get(noMaskingHeader) != "true", maxMessage: r.MaxMessage}
 	a.deflate = r.Compression && offersDeflate(req.Header)
 	if err := r.switchProtocols(nc, req, a); err != nil {
 		return nil, err
 	}
-	if a.early, err = src.Peek(src.Buffered()); err != nil {
+	if a.readAhead, err = src.Peek(src.Buffered()); err != nil {
 		return nil, err
 	}
 	c := newConn(nc, a)
@@ -92,7 +92,7 @@ func (r *Rules) Accept(nc net.Conn) (*Conn, error) {
 }
 
 // checkRequest returns the reason for rejecting a handshake request, or nil if the request is acceptable.
-func (r *Rules) checkRequest(req *http.Request) *refusal {
+func (r *AcceptOptions) checkRequest(req *http.Request) *refusal {
 	bad := func(text string) *refusal { return &refusal{http.StatusBadRequest, text} }
 	switch {
 	case req.Method != http.MethodGet:
@@ -114,8 +114,8 @@ func (r *Rules) checkRequest(req *http.Request) *refusal {
 	return nil
 }
 
-// answer sends the refusal as an HTTP response.
-func (r *refusal) answer(nc net.Conn) error {
+// writeResponse sends the refusal as an HTTP response.
+func (r *refusal) writeResponse(nc net.Conn) error {
 	text := http.StatusText(r.status) + "\n"
 	resp := http.Response{
 		StatusCode: r.status, ProtoMajor: 1, ProtoMinor: 1, Close: true,
@@ -135,7 +135,7 @@ func acceptKey(key string) string {
 }
 
 // switchProtocols sends the response that accepts the request.
-func (r *Rules) switchProtocols(nc net.Conn, req *http.Request, a agreement) error {
+func (r *AcceptOptions) switchProtocols(nc net.Conn, req *http.Request, a connParams) error {
 	var b strings.Builder
 	b.WriteString("HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: " +
 		acceptKey(req.Header.Get("Sec-Websocket-Key")) + "\r\n")
@@ -143,7 +143,7 @@ func (r *Rules) switchProtocols(nc net.Conn, req *http.Request, a agreement) err
 		b.WriteString("Sec-WebSocket-Extensions: permessage-deflate; server_no_context_takeover; client_no_context_takeover\r\n")
 	}
 	if !a.masked {
-		b.WriteString(noMasking + ": true\r\n")
+		b.WriteString(noMaskingHeader + ": true\r\n")
 	}
 	if err := r.Headers.Write(&b); err != nil {
 		return err
@@ -155,7 +155,7 @@ func (r *Rules) switchProtocols(nc net.Conn, req *http.Request, a agreement) err
 
 // offersDeflate reports whether the request offers permessage-deflate with parameters that this package can accept.
 func offersDeflate(h http.Header) bool {
-	e := wsflate.Extension{Parameters: agreed}
+	e := wsflate.Extension{Parameters: deflateParams}
 	for _, line := range h.Values("Sec-Websocket-Extensions") {
 		offers, ok := httphead.ParseOptions([]byte(line), nil)
 		if !ok {
@@ -186,7 +186,7 @@ func hasToken(h http.Header, name, word string) bool {
 }
 
 // keptCookies returns those cookies of the request whose names are listed in r.Cookies.
-func (r *Rules) keptCookies(req *http.Request) map[string]string {
+func (r *AcceptOptions) keptCookies(req *http.Request) map[string]string {
 	if len(r.Cookies) == 0 {
 		return nil
 	}
@@ -202,10 +202,10 @@ func (r *Rules) keptCookies(req *http.Request) map[string]string {
 // errNotHTTP replaces those errors of net/http that quote the client's input.
 var errNotHTTP = errors.New("malformed HTTP request")
 
-// withoutInput replaces a parse error from http.ReadRequest with errNotHTTP, and returns I/O errors unchanged. A
+// redactParseError replaces a parse error from http.ReadRequest with errNotHTTP, and returns I/O errors unchanged. A
 // parse error quotes the offending line, which may contain secrets: a cookie, or the CONNECT of a NATS client that
 // dialed the wrong port.
-func withoutInput(err error) error {
+func redactParseError(err error) error {
 	if _, ok := errors.AsType[*net.OpError](err); ok || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return err
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // ask sends a request to rules and returns the answer and what became of it.
-func ask(t *testing.T, r *Rules, text string) (*http.Response, *Conn, error) {
+func ask(t *testing.T, r *AcceptOptions, text string) (*http.Response, *Conn, error) {
 	t.Helper()
 	near, far := net.Pipe()
 	defer func() {
@@ -124,15 +124,15 @@ func TestOrigins(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	same := &Rules{SameOrigin: true}
-	list := &Rules{Origins: listed}
-	both := &Rules{SameOrigin: true, Origins: listed}
+	same := &AcceptOptions{SameOrigin: true}
+	list := &AcceptOptions{Origins: listed}
+	both := &AcceptOptions{SameOrigin: true, Origins: listed}
 	for _, tc := range []struct {
-		rules  *Rules
+		rules  *AcceptOptions
 		origin string
 		err    string
 	}{
-		{&Rules{}, "http://anywhere.example", ""}, {&Rules{}, "", ""}, {&Rules{}, ":bad:", ""},
+		{&AcceptOptions{}, "http://anywhere.example", ""}, {&AcceptOptions{}, "", ""}, {&AcceptOptions{}, ":bad:", ""},
 		{same, "", ""}, {same, "http://nats.example", ""}, {same, "http://NATS.example:80", ""},
 		{same, "https://nats.example", "not same origin"}, {same, "http://evil.example", "not same origin"}, {same, "null", `parse "null": invalid URI for request`},
 		{same, "http://nats.example.evil.example", "not same origin"}, {same, "http://nats.example@evil.example", "not same origin"},
@@ -207,11 +207,11 @@ func TestFramesBehindTheRequest(t *testing.T) {
 
 // A request that is too long, or never ends, ends the handshake.
 func TestHandshakeIsBounded(t *testing.T) {
-	long := request(map[string]string{"X-Long": strings.Repeat("x", maxHead)})
+	long := request(map[string]string{"X-Long": strings.Repeat("x", maxHeaderBytes)})
 	if _, _, err := ask(t, open(), long); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("a long header: %v", err)
 	}
-	many := strings.TrimSuffix(request(nil), "\r\n") + strings.Repeat("X: y\r\n", maxHead) + "\r\n"
+	many := strings.TrimSuffix(request(nil), "\r\n") + strings.Repeat("X: y\r\n", maxHeaderBytes) + "\r\n"
 	if _, _, err := ask(t, open(), many); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("many headers: %v", err)
 	}
@@ -241,7 +241,7 @@ func TestHandshakeHasADeadline(t *testing.T) {
 				<-time.After(time.Second) // of the bubble
 			}
 		}()
-		r := &Rules{Timeout: 5 * time.Second, MaxMessage: 100}
+		r := &AcceptOptions{Timeout: 5 * time.Second, MaxMessage: 100}
 		begin := time.Now()
 		_, err := r.Accept(near)
 		if err == nil || time.Since(begin) != r.Timeout {
@@ -259,10 +259,10 @@ func TestHandshakeHasADeadline(t *testing.T) {
 func TestPeerThatDoesNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
-		c := newConn(near, agreement{side: ws.StateServerSide, masked: true, maxMessage: 100})
+		c := newConn(near, connParams{side: ws.StateServerSide, masked: true, maxMessage: 100})
 		go func() { _, _ = far.Write(bytes.Repeat(frame(ws.OpPing, "x"), 10)) }()
 		begin := time.Now()
-		if _, err := c.Read(make([]byte, 10)); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(begin) != farewellTime {
+		if _, err := c.Read(make([]byte, 10)); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(begin) != controlWriteTimeout {
 			t.Errorf("after %v: %v", time.Since(begin), err)
 		}
 		if _, err := c.Write([]byte("more")); err == nil {
@@ -278,7 +278,7 @@ func TestPeerThatDoesNotRead(t *testing.T) {
 func TestCloseDoesNotWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
-		c := newConn(near, agreement{side: ws.StateServerSide, masked: true, maxMessage: 100})
+		c := newConn(near, connParams{side: ws.StateServerSide, masked: true, maxMessage: 100})
 		written := make(chan error, 1)
 		go func() {
 			_, err := c.Write([]byte("stuck"))
@@ -302,7 +302,7 @@ func TestCloseDoesNotWait(t *testing.T) {
 func TestPongLeavesTheWriteDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
-		c := newConn(near, agreement{side: ws.StateServerSide, masked: true, maxMessage: 100})
+		c := newConn(near, connParams{side: ws.StateServerSide, masked: true, maxMessage: 100})
 		if err := c.SetWriteDeadline(time.Now().Add(time.Minute)); err != nil {
 			t.Fatal(err)
 		}
@@ -326,7 +326,7 @@ func TestDialIsPicky(t *testing.T) {
 	for _, answer := range []string{
 		"", "INFO {}\r\n", "HTTP/1.1 403 Forbidden\r\n\r\n",
 		"HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: AAAA\r\n\r\n",
-		"HTTP/1.1 101 Switching Protocols\r\nX: " + strings.Repeat("x", 2*maxHead) + "\r\n\r\n",
+		"HTTP/1.1 101 Switching Protocols\r\nX: " + strings.Repeat("x", 2*maxHeaderBytes) + "\r\n\r\n",
 	} {
 		near, far := net.Pipe()
 		go func() {
@@ -336,7 +336,7 @@ func TestDialIsPicky(t *testing.T) {
 			}
 			_ = far.Close()
 		}()
-		_, err := Dial(near, mustParse(t, "ws://h"), Wish{Timeout: testTimeout, MaxMessage: 100})
+		_, err := Dial(near, mustParse(t, "ws://h"), DialOptions{Timeout: testTimeout, MaxMessage: 100})
 		if err == nil {
 			t.Errorf("%.40q was taken", answer)
 		}

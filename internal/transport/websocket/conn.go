@@ -18,8 +18,8 @@ import (
 // Larger reads bypass it.
 const readBuffer = 4 << 10
 
-// farewellTime is the write timeout for control frames: the close frame, and the PONG that responds to a PING frame.
-const farewellTime = time.Second
+// controlWriteTimeout is the write timeout for control frames: the close frame, and the PONG that responds to a PING frame.
+const controlWriteTimeout = time.Second
 
 // Conn is a net.Conn that carries its byte stream in WebSocket messages.
 type Conn struct {
@@ -40,20 +40,20 @@ type Conn struct {
 	deadline   time.Time  // write deadline last set by SetWriteDeadline
 }
 
-// agreement holds the connection parameters that were negotiated in the handshake.
-type agreement struct {
+// connParams holds the connection parameters that were negotiated in the handshake.
+type connParams struct {
 	side       ws.State // StateServerSide or StateClientSide
 	masked     bool     // the client masks its frames
 	deflate    bool     // permessage-deflate is on; each message is compressed independently
 	maxMessage int64    // maximum message size in bytes, after decompression
-	early      []byte   // bytes that followed the handshake and were already read with it
+	readAhead  []byte   // bytes that followed the handshake and were already read with it
 }
 
-func newConn(nc net.Conn, a agreement) *Conn {
+func newConn(nc net.Conn, a connParams) *Conn {
 	c := &Conn{Conn: nc, deflate: a.deflate, mask: a.masked && a.side.ClientSide()}
 	src := io.Reader(nc)
-	if len(a.early) > 0 {
-		src = io.MultiReader(bytes.NewReader(bytes.Clone(a.early)), nc)
+	if len(a.readAhead) > 0 {
+		src = io.MultiReader(bytes.NewReader(bytes.Clone(a.readAhead)), nc)
 	}
 	c.in = receiver{src: bufio.NewReaderSize(src, readBuffer), control: c.handleControl, deflate: a.deflate, maxMessage: a.maxMessage}
 	if a.masked {
@@ -117,7 +117,7 @@ func (c *Conn) writeLocked(op ws.OpCode, payload []byte) error {
 	if c.out.closed {
 		return net.ErrClosed
 	}
-	frame, err := c.out.frame(op, payload, c.deflate && op.IsData(), c.mask)
+	frame, err := c.out.buildFrame(op, payload, c.deflate && op.IsData(), c.mask)
 	if err == nil {
 		_, err = c.Conn.Write(frame)
 	}
@@ -137,7 +137,7 @@ func (c *Conn) handleControl(op ws.OpCode, payload []byte) error {
 	case ws.OpPing:
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if err := c.Conn.SetWriteDeadline(time.Now().Add(farewellTime)); err != nil {
+		if err := c.Conn.SetWriteDeadline(time.Now().Add(controlWriteTimeout)); err != nil {
 			return err
 		}
 		if err := c.writeLocked(ws.OpPong, payload); err != nil {
@@ -160,7 +160,7 @@ func (c *Conn) handleClose(payload []byte) error {
 	}
 	code, reason := ws.ParseCloseFrameData(payload)
 	if err := ws.CheckCloseFrameData(code, reason); err != nil {
-		return refuse(ws.StatusProtocolError, err.Error())
+		return newViolation(ws.StatusProtocolError, err.Error())
 	}
 	c.sendClose(code, reason)
 	return io.EOF
@@ -193,7 +193,7 @@ func (c *Conn) sendClose(code ws.StatusCode, reason string) {
 		body = ws.NewCloseFrameBody(code, reason)
 	}
 	// Errors are ignored, because the connection is being closed anyway.
-	if c.Conn.SetWriteDeadline(time.Now().Add(farewellTime)) == nil {
+	if c.Conn.SetWriteDeadline(time.Now().Add(controlWriteTimeout)) == nil {
 		_ = c.writeLocked(ws.OpClose, body[:min(len(body), ws.MaxControlFramePayloadSize)])
 	}
 	c.out.closed = true

@@ -18,9 +18,9 @@ var (
 	deflaters = sync.Pool{New: func() any { return newDeflater() }}
 )
 
-// agreed holds the only permessage-deflate parameters that this package offers and accepts: neither side keeps its
+// deflateParams holds the only permessage-deflate parameters that this package offers and accepts: neither side keeps its
 // compression window from one message to the next.
-var agreed = wsflate.DefaultParameters
+var deflateParams = wsflate.DefaultParameters
 
 // tail is appended to a compressed message before it is decompressed. It consists of the end of the empty block that
 // senders strip, and a final block that makes the decompressor return io.EOF. [RFC 7692 7.2.2]
@@ -29,18 +29,18 @@ const tail = "\x00\x00\xff\xff\x01\x00\x00\xff\xff"
 // inflater decompresses one message. It is used instead of wsflate.Reader, whose ReadByte wrongly returns a byte at
 // the end of its source.
 type inflater struct {
-	flate io.ReadCloser
-	src   *payload
-	tail  string // unread part of the constant tail
-	past  bool   // src has returned io.EOF
+	flate   io.ReadCloser
+	src     *payloadReader
+	tail    string // unread part of the constant tail
+	srcDone bool   // src has returned io.EOF
 }
 
-func lendInflater(src *payload) *inflater {
+func getInflater(src *payloadReader) *inflater {
 	f := inflaters.Get().(*inflater)
-	f.src, f.tail, f.past = src, tail, false
+	f.src, f.tail, f.srcDone = src, tail, false
 	if z, ok := f.flate.(flate.Resetter); ok {
 		// Reset fails only for a bad dictionary, and none is passed.
-		_ = z.Reset((*packedMessage)(f), nil)
+		_ = z.Reset((*compressedReader)(f), nil)
 	}
 	return f
 }
@@ -53,17 +53,17 @@ func (f *inflater) release() {
 // Read returns decompressed bytes of the message.
 func (f *inflater) Read(p []byte) (int, error) { return f.flate.Read(p) }
 
-// packedMessage is the input of an inflater: the compressed message, followed by tail.
-type packedMessage inflater
+// compressedReader is the input of an inflater: the compressed message, followed by tail.
+type compressedReader inflater
 
 // Read reads the compressed bytes of the message, and then tail.
-func (m *packedMessage) Read(p []byte) (int, error) {
-	if !m.past {
+func (m *compressedReader) Read(p []byte) (int, error) {
+	if !m.srcDone {
 		n, err := m.src.Read(p)
 		if err != io.EOF {
 			return n, err
 		}
-		m.past = true
+		m.srcDone = true
 	}
 	if m.tail == "" {
 		return 0, io.EOF
@@ -74,13 +74,13 @@ func (m *packedMessage) Read(p []byte) (int, error) {
 }
 
 // ReadByte implements io.ByteReader, so that the flate reader does not need a buffer of its own.
-func (m *packedMessage) ReadByte() (byte, error) {
-	if !m.past {
+func (m *compressedReader) ReadByte() (byte, error) {
+	if !m.srcDone {
 		b, err := m.src.ReadByte()
 		if err != io.EOF {
 			return b, err
 		}
-		m.past = true
+		m.srcDone = true
 	}
 	if m.tail == "" {
 		return 0, io.EOF
@@ -90,9 +90,9 @@ func (m *packedMessage) ReadByte() (byte, error) {
 	return b, nil
 }
 
-// corrupt reports whether an error from an inflater means that the compressed data is invalid, as opposed to a failed
+// isCorruptInput reports whether an error from an inflater means that the compressed data is invalid, as opposed to a failed
 // read.
-func corrupt(err error) bool {
+func isCorruptInput(err error) bool {
 	_, bad := errors.AsType[flate.CorruptInputError](err)
 	return bad
 }
@@ -115,9 +115,9 @@ func newDeflater() *deflater {
 	return d
 }
 
-// pack compresses a message into the buf of a pooled deflater. The compressed bytes are valid until the caller
+// compressMessage compresses a message into the buf of a pooled deflater. The compressed bytes are valid until the caller
 // releases the deflater.
-func pack(message []byte) (*deflater, error) {
+func compressMessage(message []byte) (*deflater, error) {
 	d := deflaters.Get().(*deflater)
 	d.buf.Reset()
 	d.w.Reset(&d.buf)

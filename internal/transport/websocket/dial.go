@@ -18,8 +18,8 @@ import (
 // LeafPath is the suffix of the URL path that leafnodes request in the handshake. [leafnode.md 4]
 const LeafPath = "/leafnode"
 
-// Wish holds the options for the client side of the handshake.
-type Wish struct {
+// DialOptions holds the options for the client side of the handshake.
+type DialOptions struct {
 	Compression bool
 	NoMasking   bool
 	Timeout     time.Duration
@@ -28,28 +28,28 @@ type Wish struct {
 
 // Dial performs the client side of the WebSocket handshake on nc, which is a socket or a TLS connection. It requests
 // the given URL with LeafPath appended. If Dial fails, the caller must close nc.
-func Dial(nc net.Conn, to *url.URL, w Wish) (*Conn, error) {
+func Dial(nc net.Conn, to *url.URL, w DialOptions) (*Conn, error) {
 	if err := nc.SetDeadline(time.Now().Add(w.Timeout)); err != nil {
 		return nil, err
 	}
-	a := agreement{side: ws.StateClientSide, masked: true, maxMessage: w.MaxMessage}
+	a := connParams{side: ws.StateClientSide, masked: true, maxMessage: w.MaxMessage}
 	d := ws.Dialer{OnHeader: func(key, value []byte) error {
-		if w.NoMasking && http.CanonicalHeaderKey(string(key)) == noMasking && string(value) == "true" {
+		if w.NoMasking && http.CanonicalHeaderKey(string(key)) == noMaskingHeader && string(value) == "true" {
 			a.masked = false
 		}
 		return nil
 	}}
 	if w.NoMasking {
-		d.Header = ws.HandshakeHeaderHTTP{noMasking: {"true"}}
+		d.Header = ws.HandshakeHeaderHTTP{noMaskingHeader: {"true"}}
 	}
 	if w.Compression {
-		d.Extensions = []httphead.Option{agreed.Option()}
+		d.Extensions = []httphead.Option{deflateParams.Option()}
 	}
 	u := url.URL{Scheme: to.Scheme, Host: to.Host, Path: path.Join("/", to.Path, LeafPath), RawQuery: to.RawQuery}
 	head := struct {
 		io.Reader
 		io.Writer
-	}{io.LimitReader(nc, maxHead), nc}
+	}{io.LimitReader(nc, maxHeaderBytes), nc}
 	early, hs, err := d.Upgrade(head, &u)
 	if early != nil {
 		defer ws.PutReader(early)
@@ -60,7 +60,7 @@ func Dial(nc net.Conn, to *url.URL, w Wish) (*Conn, error) {
 	if a.deflate, err = deflateAgreed(hs.Extensions); err != nil {
 		return nil, err
 	}
-	if a.early, err = buffered(early); err != nil {
+	if a.readAhead, err = buffered(early); err != nil {
 		return nil, err
 	}
 	return newConn(nc, a), nc.SetDeadline(time.Time{})

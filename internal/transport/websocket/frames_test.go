@@ -20,7 +20,7 @@ func itoa(n int) string { return strconv.Itoa(n) }
 // packed returns a compressed message's payload.
 func packed(t testing.TB, text string) string {
 	t.Helper()
-	d, err := pack([]byte(text))
+	d, err := compressMessage([]byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,25 +31,25 @@ func packed(t testing.TB, text string) string {
 func TestReadTakesFramesApart(t *testing.T) {
 	long := strings.Repeat("0123456789", 7000)
 	zeros := strings.Repeat("\x00", 1<<20+1)
-	deflate := agreement{masked: true, deflate: true}
+	deflate := connParams{masked: true, deflate: true}
 	for _, tc := range []struct {
 		name    string
-		a       agreement
+		a       connParams
 		in      [][]byte
 		want    string // that is read
 		err     string // that ends it, "EOF" for the regular end
 		answers []string
 	}{
-		{"one message", agreement{masked: true}, [][]byte{frame(ws.OpBinary, "PING\r\n")}, "PING\r\n", "EOF", nil},
-		{"text is as good", agreement{masked: true}, [][]byte{frame(ws.OpText, "PING\r\n")}, "PING\r\n", "EOF", nil},
-		{"an empty message is nothing", agreement{masked: true}, [][]byte{frame(ws.OpBinary, ""), frame(ws.OpBinary, "a")}, "a", "EOF", nil},
-		{"a long one", agreement{masked: true}, [][]byte{frame(ws.OpBinary, long)}, long, "EOF", nil},
-		{"fragments, with a ping between", agreement{masked: true},
+		{"one message", connParams{masked: true}, [][]byte{frame(ws.OpBinary, "PING\r\n")}, "PING\r\n", "EOF", nil},
+		{"text is as good", connParams{masked: true}, [][]byte{frame(ws.OpText, "PING\r\n")}, "PING\r\n", "EOF", nil},
+		{"an empty message is nothing", connParams{masked: true}, [][]byte{frame(ws.OpBinary, ""), frame(ws.OpBinary, "a")}, "a", "EOF", nil},
+		{"a long one", connParams{masked: true}, [][]byte{frame(ws.OpBinary, long)}, long, "EOF", nil},
+		{"fragments, with a ping between", connParams{masked: true},
 			[][]byte{frame(ws.OpBinary, "PI", more), frame(ws.OpPing, "hi"), frame(ws.OpContinuation, "", more), frame(ws.OpContinuation, "NG")},
 			"PING", "EOF", []string{"PONG hi"}},
-		{"a pong is ignored", agreement{masked: true}, [][]byte{frame(ws.OpPong, "x"), frame(ws.OpBinary, "a")}, "a", "EOF", nil},
-		{"no masking where that was agreed", agreement{}, [][]byte{frame(ws.OpBinary, "a", unmasked)}, "a", "EOF", nil},
-		{"masked all the same", agreement{}, [][]byte{frame(ws.OpBinary, "a")}, "a", "EOF", nil},
+		{"a pong is ignored", connParams{masked: true}, [][]byte{frame(ws.OpPong, "x"), frame(ws.OpBinary, "a")}, "a", "EOF", nil},
+		{"no masking where that was agreed", connParams{}, [][]byte{frame(ws.OpBinary, "a", unmasked)}, "a", "EOF", nil},
+		{"masked all the same", connParams{}, [][]byte{frame(ws.OpBinary, "a")}, "a", "EOF", nil},
 		{"compressed", deflate, [][]byte{frame(ws.OpBinary, packed(t, long), rsv(4))}, long, "EOF", nil},
 		{"compressed, in fragments", deflate,
 			[][]byte{frame(ws.OpBinary, packed(t, "hello")[:3], rsv(4), more), frame(ws.OpPing, ""), frame(ws.OpContinuation, packed(t, "hello")[3:])},
@@ -58,49 +58,49 @@ func TestReadTakesFramesApart(t *testing.T) {
 		{"a last block before the end [RFC 7692 7.2.3.4]", deflate,
 			[][]byte{frame(ws.OpBinary, "\xf3\x48\xcd\xc9\xc9\x07\x00\x00", rsv(4)), frame(ws.OpBinary, "b")}, "Hellob", "EOF", nil},
 
-		{"closed", agreement{masked: true}, [][]byte{frame(ws.OpClose, closing(1000, "bye")), frame(ws.OpBinary, "late")}, "", "EOF", []string{"CLOSE 1000 bye"}},
-		{"closed without a code", agreement{masked: true}, [][]byte{frame(ws.OpClose, "")}, "", "EOF", []string{"CLOSE"}},
-		{"closed within a message", agreement{masked: true}, [][]byte{frame(ws.OpBinary, "a", more), frame(ws.OpClose, "")}, "a", io.ErrUnexpectedEOF.Error(), []string{"CLOSE"}},
-		{"closed with a code that nobody sends", agreement{masked: true}, [][]byte{frame(ws.OpClose, closing(1005, ""))}, "",
+		{"closed", connParams{masked: true}, [][]byte{frame(ws.OpClose, closing(1000, "bye")), frame(ws.OpBinary, "late")}, "", "EOF", []string{"CLOSE 1000 bye"}},
+		{"closed without a code", connParams{masked: true}, [][]byte{frame(ws.OpClose, "")}, "", "EOF", []string{"CLOSE"}},
+		{"closed within a message", connParams{masked: true}, [][]byte{frame(ws.OpBinary, "a", more), frame(ws.OpClose, "")}, "a", io.ErrUnexpectedEOF.Error(), []string{"CLOSE"}},
+		{"closed with a code that nobody sends", connParams{masked: true}, [][]byte{frame(ws.OpClose, closing(1005, ""))}, "",
 			ws.ErrProtocolStatusCodeApplicationLevel.Error(), []string{"CLOSE 1002 " + ws.ErrProtocolStatusCodeApplicationLevel.Error()}},
-		{"closed with bytes that are no text", agreement{masked: true}, [][]byte{frame(ws.OpClose, closing(1000, "\xff"))}, "",
+		{"closed with bytes that are no text", connParams{masked: true}, [][]byte{frame(ws.OpClose, closing(1000, "\xff"))}, "",
 			ws.ErrProtocolInvalidUTF8.Error(), []string{"CLOSE 1002 " + ws.ErrProtocolInvalidUTF8.Error()}},
-		{"not masked", agreement{masked: true}, [][]byte{frame(ws.OpBinary, "a", unmasked)}, "",
+		{"not masked", connParams{masked: true}, [][]byte{frame(ws.OpBinary, "a", unmasked)}, "",
 			ws.ErrProtocolMaskRequired.Error(), []string{"CLOSE 1002 " + ws.ErrProtocolMaskRequired.Error()}},
-		{"a ping that is not masked", agreement{masked: true}, [][]byte{frame(ws.OpPing, "a", unmasked)}, "",
+		{"a ping that is not masked", connParams{masked: true}, [][]byte{frame(ws.OpPing, "a", unmasked)}, "",
 			ws.ErrProtocolMaskRequired.Error(), []string{"CLOSE 1002 " + ws.ErrProtocolMaskRequired.Error()}},
-		{"compressed without agreement", agreement{masked: true}, [][]byte{frame(ws.OpBinary, packed(t, "a"), rsv(4))}, "",
+		{"compressed without agreement", connParams{masked: true}, [][]byte{frame(ws.OpBinary, packed(t, "a"), rsv(4))}, "",
 			ws.ErrProtocolNonZeroRsv.Error(), []string{"CLOSE 1002 " + ws.ErrProtocolNonZeroRsv.Error()}},
 		{"other reserved bits", deflate, [][]byte{frame(ws.OpBinary, "a", rsv(2))}, "",
 			ws.ErrProtocolNonZeroRsv.Error(), []string{"CLOSE 1002 " + ws.ErrProtocolNonZeroRsv.Error()}},
 		{"compression marked on a fragment", deflate, [][]byte{frame(ws.OpBinary, "", more), frame(ws.OpContinuation, "a", rsv(4))}, "",
 			"control frame or non-first fragment of data contains compression bit set",
 			[]string{"CLOSE 1002 control frame or non-first fragment of data contains compression bit set"}},
-		{"a reserved opcode", agreement{masked: true}, [][]byte{frame(3, "a")}, "",
+		{"a reserved opcode", connParams{masked: true}, [][]byte{frame(3, "a")}, "",
 			ws.ErrProtocolOpCodeReserved.Error(), []string{"CLOSE 1002 " + ws.ErrProtocolOpCodeReserved.Error()}},
-		{"a continuation of nothing", agreement{masked: true}, [][]byte{frame(ws.OpContinuation, "a")}, "",
+		{"a continuation of nothing", connParams{masked: true}, [][]byte{frame(ws.OpContinuation, "a")}, "",
 			ws.ErrProtocolContinuationUnexpected.Error(), []string{"CLOSE 1002 " + ws.ErrProtocolContinuationUnexpected.Error()}},
-		{"a message within a message", agreement{masked: true}, [][]byte{frame(ws.OpBinary, "a", more), frame(ws.OpBinary, "b")}, "a",
+		{"a message within a message", connParams{masked: true}, [][]byte{frame(ws.OpBinary, "a", more), frame(ws.OpBinary, "b")}, "a",
 			ws.ErrProtocolContinuationExpected.Error(), []string{"CLOSE 1002 " + ws.ErrProtocolContinuationExpected.Error()}},
-		{"a long ping", agreement{masked: true}, [][]byte{frame(ws.OpPing, strings.Repeat("x", 126))}, "",
+		{"a long ping", connParams{masked: true}, [][]byte{frame(ws.OpPing, strings.Repeat("x", 126))}, "",
 			ws.ErrProtocolControlPayloadOverflow.Error(), []string{"CLOSE 1002 " + ws.ErrProtocolControlPayloadOverflow.Error()}},
-		{"a ping in fragments", agreement{masked: true}, [][]byte{frame(ws.OpPing, "x", more)}, "",
+		{"a ping in fragments", connParams{masked: true}, [][]byte{frame(ws.OpPing, "x", more)}, "",
 			ws.ErrProtocolControlNotFinal.Error(), []string{"CLOSE 1002 " + ws.ErrProtocolControlNotFinal.Error()}},
 		{"what was not compressed", deflate, [][]byte{frame(ws.OpBinary, "\xff\xff\xff", rsv(4))}, "",
 			"flate: corrupt input before offset 1", []string{"CLOSE 1007 flate: corrupt input before offset 1"}},
-		{"a frame that announces too much", agreement{masked: true, maxMessage: 10}, [][]byte{frame(ws.OpBinary, "", func(h *ws.Header) { h.Length = 1 << 62 })}, "",
+		{"a frame that announces too much", connParams{masked: true, maxMessage: 10}, [][]byte{frame(ws.OpBinary, "", func(h *ws.Header) { h.Length = 1 << 62 })}, "",
 			"message too big", []string{"CLOSE 1009 message too big"}},
-		{"a length beyond 63 bits", agreement{masked: true}, [][]byte{{0x82, 0xff, 0xff, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}}, "",
+		{"a length beyond 63 bits", connParams{masked: true}, [][]byte{{0x82, 0xff, 0xff, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}}, "",
 			ws.ErrHeaderLengthMSB.Error(), []string{"CLOSE 1002 " + ws.ErrHeaderLengthMSB.Error()}},
-		{"fragments that are too much together", agreement{masked: true, maxMessage: 10},
+		{"fragments that are too much together", connParams{masked: true, maxMessage: 10},
 			[][]byte{frame(ws.OpBinary, "12345", more), frame(ws.OpContinuation, "67890", more), frame(ws.OpContinuation, "1")}, "1234567890",
 			"message too big", []string{"CLOSE 1009 message too big"}},
 		{"a bomb", deflate, [][]byte{frame(ws.OpBinary, packed(t, zeros), rsv(4))}, zeros[:1<<20],
 			"message too big", []string{"CLOSE 1009 message too big"}},
-		{"cut off in a header", agreement{masked: true}, [][]byte{{0x82}}, "", io.ErrUnexpectedEOF.Error(), nil},
-		{"cut off in a payload", agreement{masked: true}, [][]byte{frame(ws.OpBinary, "abc")[:8]}, "ab", io.ErrUnexpectedEOF.Error(), nil},
-		{"cut off in a ping", agreement{masked: true}, [][]byte{frame(ws.OpPing, "abc")[:7]}, "", io.ErrUnexpectedEOF.Error(), nil},
-		{"cut off between fragments", agreement{masked: true}, [][]byte{frame(ws.OpBinary, "abc", more)}, "abc", io.ErrUnexpectedEOF.Error(), nil},
+		{"cut off in a header", connParams{masked: true}, [][]byte{{0x82}}, "", io.ErrUnexpectedEOF.Error(), nil},
+		{"cut off in a payload", connParams{masked: true}, [][]byte{frame(ws.OpBinary, "abc")[:8]}, "ab", io.ErrUnexpectedEOF.Error(), nil},
+		{"cut off in a ping", connParams{masked: true}, [][]byte{frame(ws.OpPing, "abc")[:7]}, "", io.ErrUnexpectedEOF.Error(), nil},
+		{"cut off between fragments", connParams{masked: true}, [][]byte{frame(ws.OpBinary, "abc", more)}, "abc", io.ErrUnexpectedEOF.Error(), nil},
 		{"cut off in compression", deflate, [][]byte{frame(ws.OpBinary, packed(t, long), rsv(4))[:9]}, "", io.ErrUnexpectedEOF.Error(), nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -140,7 +140,7 @@ func readAll(c *Conn) (string, error) {
 // A server is not told to mask, and does not take what another masks as its own.
 func TestClientTakesUnmaskedFramesOnly(t *testing.T) {
 	f := &fed{in: bytes.NewReader(frame(ws.OpBinary, "a"))}
-	c := newConn(f, agreement{side: ws.StateClientSide, masked: true, maxMessage: 100})
+	c := newConn(f, connParams{side: ws.StateClientSide, masked: true, maxMessage: 100})
 	if _, err := c.Read(make([]byte, 10)); err == nil || err.Error() != ws.ErrProtocolMaskUnexpected.Error() {
 		t.Errorf("error %v", err)
 	}
@@ -162,7 +162,7 @@ func TestCloseSendsReason(t *testing.T) {
 		protocol.WriteError:               nil,
 		protocol.ReadError:                nil,
 	} {
-		c, f := serverOn(strings.NewReader(""), agreement{masked: true})
+		c, f := serverOn(strings.NewReader(""), connParams{masked: true})
 		for range 2 {
 			if err := c.CloseWithReason(reason); err != nil {
 				t.Fatal(err)
@@ -181,7 +181,7 @@ func TestCloseSendsReason(t *testing.T) {
 func TestFramesAllocateNothing(t *testing.T) {
 	message := bytes.Repeat([]byte("x"), 1000)
 	f := &endless{one: frame(ws.OpBinary, string(message))}
-	c := newConn(&fed{in: f}, agreement{side: ws.StateServerSide, masked: true, maxMessage: 1 << 20})
+	c := newConn(&fed{in: f}, connParams{side: ws.StateServerSide, masked: true, maxMessage: 1 << 20})
 	c.Conn = f
 	p := make([]byte, 4096)
 	read := func() {
@@ -222,8 +222,8 @@ func TestConnectionsCarryBytes(t *testing.T) {
 	text := strings.Repeat("some text that can be compressed, ", 10_000) // several frames
 	for _, tc := range []struct {
 		name string
-		wish Wish
-	}{{"plain", Wish{}}, {"compressed", Wish{Compression: true}}, {"not masked", Wish{NoMasking: true}}, {"both", Wish{Compression: true, NoMasking: true}}} {
+		wish DialOptions
+	}{{"plain", DialOptions{}}, {"compressed", DialOptions{Compression: true}}, {"not masked", DialOptions{NoMasking: true}}, {"both", DialOptions{Compression: true, NoMasking: true}}} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			r := open()
@@ -261,7 +261,7 @@ func FuzzFrames(f *testing.F) {
 	f.Add(frame(ws.OpClose, closing(1000, "bye")), false)
 	f.Add([]byte{0x82, 0xff, 0x7f, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, false)
 	f.Fuzz(func(t *testing.T, in []byte, deflate bool) {
-		a := agreement{masked: true, deflate: deflate, maxMessage: 1 << 16}
+		a := connParams{masked: true, deflate: deflate, maxMessage: 1 << 16}
 		whole, all := serverOn(bytes.NewReader(in), a)
 		cut, pieces := serverOn(iotest.OneByteReader(bytes.NewReader(in)), a)
 		got, err := readAll(whole)

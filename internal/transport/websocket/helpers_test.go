@@ -44,10 +44,10 @@ func request(headers map[string]string) string {
 }
 
 // rules that let everybody in.
-func open() *Rules { return &Rules{Timeout: testTimeout, MaxMessage: 1 << 20} }
+func open() *AcceptOptions { return &AcceptOptions{Timeout: testTimeout, MaxMessage: 1 << 20} }
 
 // pair returns both ends of a connection, made by handshakes.
-func pair(t testing.TB, r *Rules, w Wish) (server, client *Conn) {
+func pair(t testing.TB, r *AcceptOptions, w DialOptions) (server, client *Conn) {
 	t.Helper()
 	near, far := net.Pipe()
 	t.Cleanup(func() {
@@ -114,7 +114,7 @@ func (f *fed) SetDeadline(time.Time) error      { return nil }
 func (f *fed) SetWriteDeadline(time.Time) error { return nil }
 
 // serverOn returns the server's end of a connection on which all of this came.
-func serverOn(in io.Reader, a agreement) (*Conn, *fed) {
+func serverOn(in io.Reader, a connParams) (*Conn, *fed) {
 	f := &fed{in: in}
 	a.side = ws.StateServerSide
 	if a.maxMessage == 0 {

@@ -45,14 +45,14 @@ func defaultPort(secure bool) string {
 }
 
 var (
-	errNotSame   = errors.New("not same origin")
-	errNotListed = errors.New("not in the allowed list")
+	errNotSameOrigin   = errors.New("not same origin")
+	errOriginNotListed = errors.New("not in the allowed list")
 )
 
 // checkOrigin returns an error if the request's Origin header is not allowed. Requests without that header are
 // allowed, because the check exists to protect browser users from malicious pages, and programs other than browsers
 // do not send the header.
-func (r *Rules) checkOrigin(req *http.Request) error {
+func (r *AcceptOptions) checkOrigin(req *http.Request) error {
 	text := req.Header.Get("Origin")
 	if text == "" || !r.SameOrigin && len(r.Origins) == 0 {
 		return nil
@@ -68,11 +68,11 @@ func (r *Rules) checkOrigin(req *http.Request) error {
 			host, port = strings.Trim(req.Host, "[]"), defaultPort(r.TLS != nil)
 		}
 		if from.host != strings.ToLower(host) || from.port != port {
-			return errNotSame
+			return errNotSameOrigin
 		}
 	}
 	if len(r.Origins) > 0 && !r.Origins[from] {
-		return errNotListed
+		return errOriginNotListed
 	}
 	return nil
 }

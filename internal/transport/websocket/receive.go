@@ -18,9 +18,9 @@ type violation struct {
 // Error returns the text.
 func (v *violation) Error() string { return v.text }
 
-func refuse(code ws.StatusCode, text string) error { return &violation{code, text} }
+func newViolation(code ws.StatusCode, text string) error { return &violation{code, text} }
 
-var errTooBig = refuse(ws.StatusMessageTooBig, "message too big")
+var errTooBig = newViolation(ws.StatusMessageTooBig, "message too big")
 
 // receiver reads WebSocket frames. It copies their payload directly into the caller's buffer, so a long message needs
 // no extra memory.
@@ -41,22 +41,22 @@ type receiver struct {
 	last   bool
 
 	// The current message.
-	open     bool
-	packed   wsflate.MessageState
-	inflater *inflater // nil unless the message is compressed
-	skip     bool      // the compressed data has ended; the remaining payload is discarded
-	size     int64     // bytes read so far, after decompression
+	inMessage   bool
+	compression wsflate.MessageState
+	inflater    *inflater // nil unless the message is compressed
+	skip        bool      // the compressed data has ended; the remaining payload is discarded
+	size        int64     // bytes read so far, after decompression
 }
 
 // read reads message payload into p. It blocks until it can return at least one byte or an error.
 func (r *receiver) read(p []byte) (int, error) {
 	for {
-		if !r.open {
+		if !r.inMessage {
 			if err := r.nextMessage(); err != nil {
 				return 0, err
 			}
 		}
-		n, err := r.message(p)
+		n, err := r.readMessage(p)
 		if r.size += int64(n); r.size > r.maxMessage {
 			return 0, errTooBig
 		}
@@ -78,9 +78,9 @@ func (r *receiver) nextMessage() error {
 	if err := r.nextFrame(); err != nil {
 		return err
 	}
-	r.open, r.skip, r.size = true, false, 0
-	if r.packed.IsCompressed() {
-		r.inflater = lendInflater((*payload)(r))
+	r.inMessage, r.skip, r.size = true, false, 0
+	if r.compression.IsCompressed() {
+		r.inflater = getInflater((*payloadReader)(r))
 	}
 	return nil
 }
@@ -89,7 +89,7 @@ func (r *receiver) nextMessage() error {
 // last frame does; the remaining payload is padding and is skipped. [RFC 7692 7.2.3.4]
 func (r *receiver) endMessage() {
 	if r.inflater == nil {
-		r.open = false
+		r.inMessage = false
 		return
 	}
 	r.dropInflater()
@@ -104,14 +104,14 @@ func (r *receiver) dropInflater() {
 	}
 }
 
-// message returns decompressed bytes of the message, and io.EOF at its end.
-func (r *receiver) message(p []byte) (int, error) {
+// readMessage returns decompressed bytes of the message, and io.EOF at its end.
+func (r *receiver) readMessage(p []byte) (int, error) {
 	if r.inflater == nil {
-		return (*payload)(r).Read(p)
+		return (*payloadReader)(r).Read(p)
 	}
 	n, err := r.inflater.Read(p)
-	if corrupt(err) {
-		err = refuse(ws.StatusInvalidFramePayloadData, err.Error())
+	if isCorruptInput(err) {
+		err = newViolation(ws.StatusInvalidFramePayloadData, err.Error())
 	}
 	return n, err
 }
@@ -150,16 +150,16 @@ func (r *receiver) nextFrame() error {
 func (r *receiver) checkHeader(h *ws.Header) error {
 	var err error
 	if r.deflate {
-		if *h, err = r.packed.UnsetBits(*h); err != nil {
-			return refuse(ws.StatusProtocolError, err.Error())
+		if *h, err = r.compression.UnsetBits(*h); err != nil {
+			return newViolation(ws.StatusProtocolError, err.Error())
 		}
 	}
 	state := r.side
-	if r.open {
+	if r.inMessage {
 		state = state.Set(ws.StateFragmented)
 	}
 	if err := ws.CheckHeader(*h, state); err != nil {
-		return refuse(ws.StatusProtocolError, err.Error())
+		return newViolation(ws.StatusProtocolError, err.Error())
 	}
 	if h.Length > r.maxMessage {
 		return errTooBig
@@ -172,20 +172,20 @@ func (r *receiver) checkHeader(h *ws.Header) error {
 func (r *receiver) readError(err error) error {
 	switch {
 	case errors.Is(err, ws.ErrHeaderLengthMSB), errors.Is(err, ws.ErrHeaderLengthUnexpected):
-		return refuse(ws.StatusProtocolError, err.Error())
-	case errors.Is(err, io.EOF) && r.open:
+		return newViolation(ws.StatusProtocolError, err.Error())
+	case errors.Is(err, io.EOF) && r.inMessage:
 		return io.ErrUnexpectedEOF
 	}
 	return err
 }
 
-// payload is a reader for the raw payload of the current message's frames, before decompression.
-type payload receiver
+// payloadReader is a reader for the raw payload of the current message's frames, before decompression.
+type payloadReader receiver
 
 // Read reads the message's raw payload, and returns io.EOF at the end of the message.
-func (m *payload) Read(p []byte) (int, error) {
+func (m *payloadReader) Read(p []byte) (int, error) {
 	r := (*receiver)(m)
-	if err := r.fill(); err != nil {
+	if err := r.advanceToPayload(); err != nil {
 		return 0, err
 	}
 	n, err := r.src.Read(p[:min(int64(len(p)), r.left)])
@@ -197,9 +197,9 @@ func (m *payload) Read(p []byte) (int, error) {
 }
 
 // ReadByte returns one byte of the message.
-func (m *payload) ReadByte() (byte, error) {
+func (m *payloadReader) ReadByte() (byte, error) {
 	r := (*receiver)(m)
-	if err := r.fill(); err != nil {
+	if err := r.advanceToPayload(); err != nil {
 		return 0, err
 	}
 	b, err := r.src.ReadByte()
@@ -211,9 +211,9 @@ func (m *payload) ReadByte() (byte, error) {
 	return one[0], nil
 }
 
-// fill advances to the next frame of the message that has unread payload. It returns io.EOF at the end of the
+// advanceToPayload advances to the next frame of the message that has unread payload. It returns io.EOF at the end of the
 // message.
-func (r *receiver) fill() error {
+func (r *receiver) advanceToPayload() error {
 	for r.left == 0 {
 		if r.last {
 			return io.EOF

@@ -12,8 +12,8 @@ import (
 // one pooled buffer.
 const maxFrame = bufpool.Large - ws.MaxHeaderSize
 
-// deflateFrom is the minimum size in bytes of a message that gets compressed.
-const deflateFrom = 64
+// minDeflateSize is the minimum size in bytes of a message that gets compressed.
+const minDeflateSize = 64
 
 // sender builds frames. Guarded by the connection's mutex.
 type sender struct {
@@ -22,12 +22,12 @@ type sender struct {
 	closed bool // nothing can be sent any more
 }
 
-// frame builds a frame for payload. The result is valid until release is called. Each frame is a complete message;
+// buildFrame builds a frame for payload. The result is valid until release is called. Each frame is a complete message;
 // messages are never fragmented.
-func (s *sender) frame(op ws.OpCode, payload []byte, deflate, mask bool) ([]byte, error) {
+func (s *sender) buildFrame(op ws.OpCode, payload []byte, deflate, mask bool) ([]byte, error) {
 	h := ws.Header{Fin: true, OpCode: op, Length: int64(len(payload))}
-	if deflate && len(payload) >= deflateFrom {
-		packed, err := pack(payload)
+	if deflate && len(payload) >= minDeflateSize {
+		packed, err := compressMessage(payload)
 		if err != nil {
 			return nil, err
 		}

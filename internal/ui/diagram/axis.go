@@ -16,39 +16,39 @@ const (
 type axis struct {
 	start, size []int
 	lane        []int // center of the gap before each column or row, and after the last
-	room        []int // free space on each side of each lane's center
+	laneSpace   []int // free space on each side of each lane's center
 	length      int
 }
 
-// beside returns the position that is shift pixels from the center of the given lane, clamped to the lane's free
+// lanePosition returns the position that is shift pixels from the center of the given lane, clamped to the lane's free
 // space.
-func (a *axis) beside(lane, shift int) int {
-	return a.lane[lane] + max(-a.room[lane], min(a.room[lane], shift))
+func (a *axis) lanePosition(lane, shift int) int {
+	return a.lane[lane] + max(-a.laneSpace[lane], min(a.laneSpace[lane], shift))
 }
 
 func (a *axis) end(i int) int { return a.start[i] + a.size[i] }
 
-// edges records where frames begin and end along an axis.
-type edges struct{ begins, ends map[int]bool }
+// frameEdges records where frames begin and end along an axis.
+type frameEdges struct{ begins, ends map[int]bool }
 
 // measure computes the pixel positions of the grid's columns and rows.
 func (g *grid) measure(boxes []Box, boxWidth int, down bool) (columns, rows axis) {
 	var width, height []int
 	for i, b := range boxes {
-		c := g.cells[i].turned(down)
-		width, height = grown(width, c.along+1), grown(height, c.across+1)
+		c := g.cells[i].oriented(down)
+		width, height = padToLength(width, c.along+1), padToLength(height, c.across+1)
 		width[c.along] = boxWidth
 		height[c.across] = max(height[c.across], b.Height)
 	}
-	x, y := edges{map[int]bool{}, map[int]bool{}}, edges{map[int]bool{}, map[int]bool{}}
+	x, y := frameEdges{map[int]bool{}, map[int]bool{}}, frameEdges{map[int]bool{}, map[int]bool{}}
 	for _, gr := range g.groups {
 		if gr.name == "" {
 			continue
 		}
-		from, to := gr.at.turned(down), gr.last().turned(down)
+		from, to := gr.at.oriented(down), gr.lastCell().oriented(down)
 		x.begins[from.along], x.ends[to.along] = true, true
 		y.begins[from.across], y.ends[to.across] = true, true
-		width, height = grown(width, to.along+1), grown(height, to.across+1)
+		width, height = padToLength(width, to.along+1), padToLength(height, to.across+1)
 	}
 	columnGap, rowGap := rightColumnGap, rightRowGap
 	if down {
@@ -57,14 +57,14 @@ func (g *grid) measure(boxes []Box, boxWidth int, down bool) (columns, rows axis
 	return newAxis(width, x, columnGap, pad), newAxis(height, y, rowGap, pad+titleHeight)
 }
 
-// grown returns list, padded with zeros to a length of at least n.
-func grown(list []int, n int) []int {
+// padToLength returns list, padded with zeros to a length of at least n.
+func padToLength(list []int, n int) []int {
 	return append(list, make([]int, max(0, n-len(list)))...)
 }
 
 // newAxis lays out columns or rows of the given sizes, leaving a gap between them and extra space for frames. head is
 // the extra space needed where a frame begins.
-func newAxis(size []int, e edges, gap, head int) axis {
+func newAxis(size []int, e frameEdges, gap, head int) axis {
 	a := axis{size: size}
 	at := 0
 	for i := range len(size) + 1 {
@@ -75,7 +75,7 @@ func newAxis(size []int, e edges, gap, head int) axis {
 		if e.ends[i-1] {
 			at += pad
 		}
-		a.lane, a.room = append(a.lane, at+free/2), append(a.room, free/2-2)
+		a.lane, a.laneSpace = append(a.lane, at+free/2), append(a.laneSpace, free/2-2)
 		at += free
 		if i == len(size) {
 			break

@@ -6,9 +6,9 @@ import "slices"
 // perpendicular to it.
 type cell struct{ along, across int }
 
-// turned converts c to screen orientation: in the result, along is the column and across is the row. The two are
+// oriented converts c to screen orientation: in the result, along is the column and across is the row. The two are
 // swapped if the drawing runs from top to bottom.
-func (c cell) turned(down bool) cell {
+func (c cell) oriented(down bool) cell {
 	if down {
 		return cell{c.across, c.along}
 	}
@@ -22,8 +22,8 @@ type group struct {
 	at, size cell
 }
 
-// last returns the cell of the group's bottom right corner.
-func (g *group) last() cell {
+// lastCell returns the cell of the group's bottom right corner.
+func (g *group) lastCell() cell {
 	return cell{g.at.along + g.size.along - 1, g.at.across + g.size.across - 1}
 }
 
@@ -39,7 +39,7 @@ type grid struct {
 // direction of the links.
 func arrange(boxes []Box, links []Link, across int) *grid {
 	g := &grid{limit: across, cells: make([]cell, len(boxes)), taken: make(map[cell]bool)}
-	senders := firstSenders(len(boxes), links)
+	senders := firstPredecessors(len(boxes), links)
 	byName, levels := make(map[string]*group), make([]int, len(boxes))
 	for i, b := range boxes {
 		gr := byName[b.Group]
@@ -54,19 +54,19 @@ func arrange(boxes []Box, links []Link, across int) *grid {
 		}
 	}
 	for _, gr := range g.groups {
-		g.fill(gr, levels)
+		g.arrangeMembers(gr, levels)
 		var start cell
 		// Start next to the box that links to the group. That box has a lower index, so it has already been placed.
 		if from := senders[gr.members[0]]; from >= 0 {
 			start = cell{g.cells[from].along + 1, g.cells[from].across}
 		}
-		g.settle(gr, start)
+		g.placeGroup(gr, start)
 	}
 	return g
 }
 
-// firstSenders returns, for each box, the index of the first earlier box that links to it, or -1 if there is none.
-func firstSenders(boxes int, links []Link) []int {
+// firstPredecessors returns, for each box, the index of the first earlier box that links to it, or -1 if there is none.
+func firstPredecessors(boxes int, links []Link) []int {
 	senders := slices.Repeat([]int{-1}, boxes)
 	for _, l := range links {
 		if l.From < l.To && senders[l.To] < 0 {
@@ -76,9 +76,9 @@ func firstSenders(boxes int, links []Link) []int {
 	return senders
 }
 
-// fill positions the boxes of a group relative to the group's first cell. Boxes of the same level are placed side by
+// arrangeMembers positions the boxes of a group relative to the group's first cell. Boxes of the same level are placed side by
 // side, and each level comes after the level that links to it.
-func (g *grid) fill(gr *group, levels []int) {
+func (g *grid) arrangeMembers(gr *group, levels []int) {
 	byLevel := slices.Clone(gr.members)
 	slices.SortStableFunc(byLevel, func(a, b int) int { return levels[a] - levels[b] })
 	next := cell{}
@@ -92,22 +92,22 @@ func (g *grid) fill(gr *group, levels []int) {
 	}
 }
 
-// settle places a group at the first free position that it finds, searching forward from the cell start.
-func (g *grid) settle(gr *group, start cell) {
+// placeGroup places a group at the first free position that it finds, searching forward from the cell start.
+func (g *grid) placeGroup(gr *group, start cell) {
 	highest := g.limit - gr.size.across
 	for at := start; ; at.along++ {
 		for n := range highest + 1 {
 			at.across = (min(start.across, highest) + n) % (highest + 1)
-			if g.reserve(gr, at) {
+			if g.tryPlaceGroup(gr, at) {
 				return
 			}
 		}
 	}
 }
 
-// reserve places the group with its first cell at the given position, if all cells that it needs are free. It reports
+// tryPlaceGroup places the group with its first cell at the given position, if all cells that it needs are free. It reports
 // whether the group was placed.
-func (g *grid) reserve(gr *group, at cell) bool {
+func (g *grid) tryPlaceGroup(gr *group, at cell) bool {
 	for i := range gr.size.along {
 		for j := range gr.size.across {
 			if g.taken[cell{at.along + i, at.across + j}] {

@@ -66,14 +66,14 @@ func layOut(boxes []Box, links []Link, s Space, down bool, across int) *Drawing 
 	columns, rows := g.measure(boxes, s.BoxWidth, down)
 	d := &Drawing{Width: columns.length, Height: rows.length, Down: down}
 	for i, b := range boxes {
-		c := g.cells[i].turned(down)
+		c := g.cells[i].oriented(down)
 		d.Boxes = append(d.Boxes, Rect{columns.start[c.along], rows.start[c.across], s.BoxWidth, b.Height})
 	}
 	for _, gr := range g.groups {
 		if gr.name == "" {
 			continue
 		}
-		from, to := gr.at.turned(down), gr.last().turned(down)
+		from, to := gr.at.oriented(down), gr.lastCell().oriented(down)
 		x, y := columns.start[from.along]-pad, rows.start[from.across]-pad-titleHeight
 		d.Frames = append(d.Frames, Frame{Rect{x, y, columns.end(to.along) + pad - x, rows.end(to.across) + pad - y}, gr.name})
 	}

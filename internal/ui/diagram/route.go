@@ -17,24 +17,24 @@ type router struct {
 // trunk is the segment that a box's outgoing links of one kind share.
 type trunk struct{ box, kind int }
 
-// offsets are the pixel shifts that keep a trunk apart from other trunks: leave shifts the point where it leaves its
+// trunkOffsets are the pixel shifts that keep a trunk apart from other trunks: leave shifts the point where it leaves its
 // box, and lane shifts its position within the lane.
-type offsets struct{ leave, lane int }
+type trunkOffsets struct{ leave, lane int }
 
 // routes returns the path of each link, in the same order as links.
 func (r *router) routes(links []Link) [][]Point {
 	if r.bothWays {
-		links = r.forward(links)
+		links = r.orientForward(links)
 	}
 	arriving, arrived := make([]int, len(r.cells)), make([]int, len(r.cells))
 	for _, l := range links {
 		arriving[l.To]++
 	}
-	trunks := r.spread(links)
+	trunks := r.spreadTrunks(links)
 	var all [][]Point
 	for _, l := range links {
 		if r.bothWays && r.cells[l.From].along == r.cells[l.To].along {
-			all = append(all, r.join(l, trunks[trunk{l.From, l.Kind}]))
+			all = append(all, r.routeWithinLevel(l, trunks[trunk{l.From, l.Kind}]))
 			continue
 		}
 		all = append(all, r.route(l, r.port(l.To, arrived[l.To], arriving[l.To]), trunks[trunk{l.From, l.Kind}]))
@@ -43,8 +43,8 @@ func (r *router) routes(links []Link) [][]Point {
 	return all
 }
 
-// forward orients undirected links so that none points backwards.
-func (r *router) forward(links []Link) []Link {
+// orientForward orients undirected links so that none points backwards.
+func (r *router) orientForward(links []Link) []Link {
 	links = slices.Clone(links)
 	for i, l := range links {
 		if from, to := r.cells[l.From], r.cells[l.To]; from.along > to.along || from.along == to.along && from.across > to.across {
@@ -60,9 +60,9 @@ func (r *router) areNeighbours(l Link) bool {
 	return from.along == to.along && to.across == from.across+1
 }
 
-// join returns the path between two boxes of the same level: straight if they are side by side, or else
+// routeWithinLevel returns the path between two boxes of the same level: straight if they are side by side, or else
 // through the next lane.
-func (r *router) join(l Link, o offsets) []Point {
+func (r *router) routeWithinLevel(l Link, o trunkOffsets) []Point {
 	a, b := r.drawing.Boxes[l.From], r.drawing.Boxes[l.To]
 	down := r.drawing.Down
 	if r.areNeighbours(l) {
@@ -71,7 +71,7 @@ func (r *router) join(l Link, o offsets) []Point {
 		}
 		return []Point{{a.X + a.Width/2, a.Y + a.Height}, {b.X + b.Width/2, b.Y}}
 	}
-	lane := r.along.beside(r.cells[l.From].along+1, o.lane)
+	lane := r.along.lanePosition(r.cells[l.From].along+1, o.lane)
 	if down {
 		from, to := a.X+a.Width/2+o.leave, b.X+b.Width/2
 		return []Point{{from, a.Y + a.Height}, {from, lane}, {to, lane}, {to, b.Y + b.Height}}
@@ -80,11 +80,11 @@ func (r *router) join(l Link, o offsets) []Point {
 	return []Point{{a.X + a.Width, from}, {lane, from}, {lane, to}, {b.X + b.Width, to}}
 }
 
-// spread assigns offsets to the trunks so that they run side by side and can be told apart. A box's first trunk
+// spreadTrunks assigns offsets to the trunks so that they run side by side and can be told apart. A box's first trunk
 // leaves at the top and runs on the far side of the lane, which keeps the trunks from crossing.
-func (r *router) spread(links []Link) map[trunk]offsets {
+func (r *router) spreadTrunks(links []Link) map[trunk]trunkOffsets {
 	const apart, most = 6, 5
-	all, lanes := make(map[trunk]offsets), make(map[int][]trunk)
+	all, lanes := make(map[trunk]trunkOffsets), make(map[int][]trunk)
 	ofBox := make(map[int]int)
 	for _, l := range links {
 		if r.bothWays && r.areNeighbours(l) { // links between adjacent boxes do not use a lane
@@ -92,7 +92,7 @@ func (r *router) spread(links []Link) map[trunk]offsets {
 		}
 		t, lane := trunk{l.From, l.Kind}, r.cells[l.From].along
 		if _, ok := all[t]; !ok {
-			all[t] = offsets{leave: min(ofBox[l.From], 2) * apart}
+			all[t] = trunkOffsets{leave: min(ofBox[l.From], 2) * apart}
 			ofBox[l.From]++
 			lanes[lane] = append(lanes[lane], t)
 		}
@@ -100,7 +100,7 @@ func (r *router) spread(links []Link) map[trunk]offsets {
 	for _, list := range lanes {
 		middle := (min(len(list), most) - 1) * apart / 2
 		for n, t := range list {
-			all[t] = offsets{all[t].leave, middle - n%most*apart}
+			all[t] = trunkOffsets{all[t].leave, middle - n%most*apart}
 		}
 	}
 	return all
@@ -108,29 +108,29 @@ func (r *router) spread(links []Link) map[trunk]offsets {
 
 // port returns the position, across the direction of the links, at which the nth incoming link enters a box. The last
 // parameter is the box's total number of incoming links.
-func (r *router) port(box, nth, of int) int {
+func (r *router) port(box, nth, total int) int {
 	b := r.drawing.Boxes[box]
 	if r.drawing.Down {
-		return b.X + (nth+1)*b.Width/(of+1)
+		return b.X + (nth+1)*b.Width/(total+1)
 	}
-	return b.Y + firstPort + nth*min(firstPort, max(0, b.Height-2*firstPort)/max(1, of-1))
+	return b.Y + firstPort + nth*min(firstPort, max(0, b.Height-2*firstPort)/max(1, total-1))
 }
 
 // route returns the path of a link. The path leaves the source box into the next lane, crosses to the lane in front
 // of the target box if that is a different lane, and then enters the target box.
-func (r *router) route(l Link, port int, o offsets) []Point {
+func (r *router) route(l Link, port int, o trunkOffsets) []Point {
 	from, to := r.cells[l.From], r.cells[l.To]
 	out, in := r.drawing.Boxes[l.From], r.drawing.Boxes[l.To]
 	begin, leave, end := out.X+out.Width, out.Y+firstPort+o.leave, in.X
 	if r.drawing.Down {
 		begin, leave, end = out.Y+out.Height, out.X+out.Width/2+o.leave, in.Y
 	}
-	lane := r.along.beside(from.along+1, o.lane)
+	lane := r.along.lanePosition(from.along+1, o.lane)
 	way := []Point{{begin, leave}, {lane, leave}}
 	if to.along != from.along+1 {
 		over := r.across.lane[to.across]
 		way = append(way, Point{lane, over})
-		lane = r.along.beside(to.along, o.lane)
+		lane = r.along.lanePosition(to.along, o.lane)
 		way = append(way, Point{lane, over})
 	}
 	way = append(way, Point{lane, port}, Point{end, port})

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/internal/ui/diagram"
 )
 
-// maxDrawn is the maximum number of servers in a drawing. Larger systems are not drawn.
-const maxDrawn = 40
+// maxDrawnServers is the maximum number of servers in a drawing. Larger systems are not drawn.
+const maxDrawnServers = 40
 
 // maxMesh is the largest cluster size for which all routes are drawn. In larger clusters only routes with pending
 // bytes are drawn; the frame around the servers implies the full mesh.
@@ -19,8 +19,8 @@ const maxMesh = 4
 // text.
 const cardHeight = 64
 
-// spaces are the display sizes for which drawings are made: a desktop screen and a phone.
-var spaces = []diagram.Space{
+// drawingSpaces are the display sizes for which drawings are made: a desktop screen and a phone.
+var drawingSpaces = []diagram.Space{
 	{BoxWidth: 168, Width: 1060, Height: 900, BothWays: true},
 	{BoxWidth: 150, Width: 370, BothWays: true},
 }
@@ -43,8 +43,8 @@ type Line struct {
 // draw adds the drawings to the view, or a note instead if there are too many servers to draw.
 func (v *View) draw() {
 	v.Drawings = []*Drawing{}
-	if len(v.Servers) > maxDrawn {
-		v.Notes = append(v.Notes, fmt.Sprintf("A drawing shows %d servers at most, and there are %d. The lists below have them.", maxDrawn, len(v.Servers)))
+	if len(v.Servers) > maxDrawnServers {
+		v.Notes = append(v.Notes, fmt.Sprintf("A drawing shows %d servers at most, and there are %d. The lists below have them.", maxDrawnServers, len(v.Servers)))
 		return
 	}
 	boxes := make([]diagram.Box, len(v.Servers))
@@ -52,14 +52,14 @@ func (v *View) draw() {
 		boxes[i] = diagram.Box{Group: s.Cluster, Height: cardHeight}
 	}
 	links, drawn := v.drawnLinks()
-	for _, space := range spaces {
+	for _, space := range drawingSpaces {
 		d := diagram.Place(boxes, links, space)
 		out := &Drawing{
 			Width: d.Width, Height: d.Height, Lines: []Line{},
 			Boxes: append([]diagram.Rect{}, d.Boxes...), Frames: append([]diagram.Frame{}, d.Frames...), // copied so that JSON has [] instead of null
 		}
 		for i, way := range d.Links {
-			out.Lines = append(out.Lines, Line{drawn[i], path(way)})
+			out.Lines = append(out.Lines, Line{drawn[i], svgPath(way)})
 		}
 		v.Drawings = append(v.Drawings, out)
 	}
@@ -103,8 +103,8 @@ func (v *View) clustersOf(l LinkView) [2]string {
 	return [2]string{v.Servers[l.From].Cluster, v.Servers[l.To].Cluster}
 }
 
-// path formats a polyline as SVG path data.
-func path(way []diagram.Point) string {
+// svgPath formats a polyline as SVG path data.
+func svgPath(way []diagram.Point) string {
 	var b strings.Builder
 	for i, p := range way {
 		fmt.Fprintf(&b, "%c%d %d", "ML"[min(i, 1)], p.X, p.Y)

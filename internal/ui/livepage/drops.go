@@ -53,7 +53,7 @@ func dropsOf(all []*server) []DropView {
 	list := make([]DropView, 0, len(sums))
 	for _, v := range sums {
 		slices.SortStableFunc(v.Last, func(a, b ExampleView) int { return b.Time.Compare(a.Time) })
-		v.Last = v.Last[:min(len(v.Last), mostExamples)]
+		v.Last = v.Last[:min(len(v.Last), maxShownExamples)]
 		list = append(list, *v)
 	}
 	slices.SortFunc(list, func(a, b DropView) int {

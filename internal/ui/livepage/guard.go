@@ -8,22 +8,22 @@ import (
 	"strings"
 )
 
-// policy is the Content-Security-Policy of the live page. The page may load only its own files, and may not be
+// contentSecurityPolicy is the Content-Security-Policy of the live page. The page may load only its own files, and may not be
 // embedded in a frame.
-const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'self'; frame-src 'self'; frame-ancestors 'none'"
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'self'; frame-src 'self'; frame-ancestors 'none'"
 
 // guard wraps a handler and rejects requests that other web sites make through a user's browser.
 type guard struct {
-	host  string // the host that the server listens on
-	posts bool   // accept only POST, instead of only GET and HEAD
-	next  http.Handler
+	host     string // the host that the server listens on
+	postOnly bool   // accept only POST, instead of only GET and HEAD
+	next     http.Handler
 }
 
 // ServeHTTP sets security headers, and passes the request on if it comes from the live page itself or from a user
 // navigating to the page.
 func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
-	h.Set("Content-Security-Policy", policy)
+	h.Set("Content-Security-Policy", contentSecurityPolicy)
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("X-Content-Type-Options", "nosniff")
@@ -34,10 +34,10 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "This page is served only to requests that name the server by its address, by localhost or by the name of its machine.", http.StatusForbidden)
 	case !isOwnOrigin(r):
 		http.Error(w, "Other pages may not use this one.", http.StatusForbidden)
-	case g.posts && r.Method != http.MethodPost:
+	case g.postOnly && r.Method != http.MethodPost:
 		h.Set("Allow", "POST")
 		http.Error(w, "This answers the form of the live page.", http.StatusMethodNotAllowed)
-	case !g.posts && r.Method != http.MethodGet && r.Method != http.MethodHead:
+	case !g.postOnly && r.Method != http.MethodGet && r.Method != http.MethodHead:
 		h.Set("Allow", "GET, HEAD")
 		http.Error(w, "This page only reads.", http.StatusMethodNotAllowed)
 	default:

@@ -21,7 +21,7 @@ const (
 	serversPerStep = 50 // the interval grows by usualInterval per this many servers
 )
 
-var errFull = fmt.Errorf("too many pages are open, the limit is %d: close one", maxListeners)
+var errTooManyListeners = fmt.Errorf("too many pages are open, the limit is %d: close one", maxListeners)
 
 // hub shares one polling loop among all listeners, which are the browsers that have the page open. The loop runs only
 // while there is at least one listener.
@@ -31,11 +31,11 @@ type hub struct {
 
 	mu        sync.Mutex // guards the fields below
 	listeners int
-	loop      *loop // nil while there are no listeners
+	loop      *pollLoop // nil while there are no listeners
 }
 
-// loop polls the servers and builds the views that are sent to all listeners.
-type loop struct {
+// pollLoop polls the servers and builds the views that are sent to all listeners.
+type pollLoop struct {
 	survey     Survey
 	unwatch    func()
 	stop       chan struct{}
@@ -46,18 +46,18 @@ type loop struct {
 	next chan struct{}
 	in   inbox
 
-	traces traces
+	traces traceStore
 }
 
 // addListener registers a listener and returns the polling loop, which it starts if this is the first listener.
-func (h *hub) addListener() (*loop, error) {
+func (h *hub) addListener() (*pollLoop, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.listeners == maxListeners {
-		return nil, errFull
+		return nil, errTooManyListeners
 	}
 	if h.loop == nil {
-		l := &loop{stop: make(chan struct{}), next: make(chan struct{})}
+		l := &pollLoop{stop: make(chan struct{}), next: make(chan struct{})}
 		var err error
 		if l.survey, err = h.source(l.receive); err != nil {
 			return nil, err
@@ -75,7 +75,7 @@ func (h *hub) addListener() (*loop, error) {
 
 // removeListener unregisters a listener. If it was the last listener, removeListener stops the polling loop and waits
 // for it to exit.
-func (h *hub) removeListener(l *loop) {
+func (h *hub) removeListener(l *pollLoop) {
 	h.mu.Lock()
 	h.listeners--
 	last := h.listeners == 0
@@ -91,14 +91,14 @@ func (h *hub) removeListener(l *loop) {
 
 // latest returns the latest view as JSON, or nil if there is none yet. The returned channel is closed when a newer
 // view is available.
-func (l *loop) latest() ([]byte, <-chan struct{}) {
+func (l *pollLoop) latest() ([]byte, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.view, l.next
 }
 
 // receive queues a server's response for the next view.
-func (l *loop) receive(page string, answer []byte) {
+func (l *pollLoop) receive(page string, answer []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.in.add(page, answer)
@@ -106,10 +106,10 @@ func (l *loop) receive(page string, answer []byte) {
 
 // run polls the servers until the loop is stopped. Just before each new poll, it builds and publishes a view from the
 // responses received since the previous poll.
-func (l *loop) run() {
+func (l *pollLoop) run() {
 	defer l.survey.Close()
 	defer l.unwatch()
-	known, pace := newKnown(), newPace()
+	known, pace := newSystemState(), newPollSchedule()
 	wait := firstInterval
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
@@ -140,7 +140,7 @@ func (l *loop) run() {
 }
 
 // publish stores v as the latest view and wakes the listeners.
-func (l *loop) publish(v *View) {
+func (l *pollLoop) publish(v *View) {
 	text, err := json.Marshal(v)
 	if err != nil { // cannot happen: a view can always be encoded
 		text = []byte(`{"notes":["The page cannot be made."]}`)

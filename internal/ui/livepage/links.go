@@ -15,12 +15,12 @@ const (
 	byLeafnode = "leafnode"
 )
 
-// passing is the number of pending bytes that a connection may have without being shown as slow. It is less than a
+// toleratedPendingBytes is the number of pending bytes that a connection may have without being shown as slow. It is less than a
 // server writes at once. Some tolerance is needed because the page's own requests count as pending bytes too.
-const passing = 16 << 10
+const toleratedPendingBytes = 16 << 10
 
-// linker builds the list of links, merging the reports from the two ends of each link.
-type linker struct {
+// linkBuilder builds the list of links, merging the reports from the two ends of each link.
+type linkBuilder struct {
 	view   *View
 	byID   map[string]int
 	byName map[string]int
@@ -31,7 +31,7 @@ type linker struct {
 // have the same indexes in v.Servers as in shown. Leafnode servers that do not respond, for example because they use
 // another system account, are appended to v.Servers.
 func (v *View) linksOf(shown []*server) []LinkView {
-	l := &linker{view: v, byID: make(map[string]int), byName: make(map[string]int), links: make(map[LinkView]*LinkView)}
+	l := &linkBuilder{view: v, byID: make(map[string]int), byName: make(map[string]int), links: make(map[LinkView]*LinkView)}
 	for i, s := range shown {
 		l.byID[s.ID], l.byName[s.Name] = i, i
 	}
@@ -63,7 +63,7 @@ func (v *View) linksOf(shown []*server) []LinkView {
 }
 
 // leafnode returns the index of the server at the other end of a leafnode connection.
-func (l *linker) leafnode(name string) (int, bool) {
+func (l *linkBuilder) leafnode(name string) (int, bool) {
 	if at, ok := l.byName[name]; ok {
 		return at, true
 	}
@@ -76,7 +76,7 @@ func (l *linker) leafnode(name string) (int, bool) {
 }
 
 // addLink merges one connection into the link between two servers, creating the link if necessary.
-func (l *linker) addLink(from, to int, kind, rtt string, pending int64) {
+func (l *linkBuilder) addLink(from, to int, kind, rtt string, pending int64) {
 	if from == to {
 		return
 	}
@@ -89,7 +89,7 @@ func (l *linker) addLink(from, to int, kind, rtt string, pending int64) {
 	if d, err := time.ParseDuration(rtt); err == nil {
 		link.RTT = max(link.RTT, float64(d)/float64(time.Millisecond))
 	}
-	if pending > passing {
+	if pending > toleratedPendingBytes {
 		link.Pending += pending
 	}
 }

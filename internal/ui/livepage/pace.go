@@ -2,46 +2,46 @@ package livepage
 
 import "time"
 
-// responseRate limits the average response traffic for each monitoring endpoint, in bytes per second. Responses are
+// maxResponseRate limits the average response traffic for each monitoring endpoint, in bytes per second. Responses are
 // the main cost of the live page, so endpoints with large responses are polled less often.
-const responseRate = 128 << 10
+const maxResponseRate = 128 << 10
 
-// seldom is the polling interval for the endpoints that are expensive for the servers to compute.
-const seldom = 3 * usualInterval
+// expensiveInterval is the polling interval for the endpoints that are expensive for the servers to compute.
+const expensiveInterval = 3 * usualInterval
 
 // pageRequest holds the request options and the polling state for one monitoring endpoint.
 type pageRequest struct {
-	options any
-	every   time.Duration // minimum time between requests
+	options     any
+	minInterval time.Duration // minimum time between requests
 
-	asked    time.Time
-	answered int // response bytes received since the last request
+	lastRequest   time.Time
+	responseBytes int // response bytes received since the last request
 }
 
-// pace schedules the requests to the monitoring endpoints. It is keyed by endpoint name.
-type pace map[string]*pageRequest
+// pollSchedule schedules the requests to the monitoring endpoints. It is keyed by endpoint name.
+type pollSchedule map[string]*pageRequest
 
-func newPace() pace {
+func newPollSchedule() pollSchedule {
 	type options = map[string]any
-	return pace{
+	return pollSchedule{
 		"STATSZ": {options: options{}}, "ROUTEZ": {options: options{}}, "GATEWAYZ": {options: options{}}, "LEAFZ": {options: options{}}, "DROPZ": {options: options{}},
-		"CONNZ": {options: options{"sort": "pending", "limit": slowPerServer}, every: seldom},
+		"CONNZ": {options: options{"sort": "pending", "limit": slowPerServer}, minInterval: expensiveInterval},
 		// With the "busiest" option, midge reports only the busiest streams. Other NATS servers report all streams.
-		"JSZ": {options: options{"accounts": true, "streams": true, "consumer": true, "busiest": maxShownStreams}, every: seldom},
+		"JSZ": {options: options{"accounts": true, "streams": true, "consumer": true, "busiest": maxShownStreams}, minInterval: expensiveInterval},
 	}
 }
 
 // due returns the endpoints to poll now, with their request options, and records that they were requested.
-func (p pace) due(now time.Time) map[string]any {
+func (p pollSchedule) due(now time.Time) map[string]any {
 	pages := make(map[string]any)
 	for page, q := range p {
-		rest := max(q.every, time.Duration(q.answered)*time.Second/responseRate)
+		rest := max(q.minInterval, time.Duration(q.responseBytes)*time.Second/maxResponseRate)
 		// STATSZ is never throttled, because its responses show that a server is alive.
 		if page == "STATSZ" {
 			rest = 0
 		}
-		if q.asked.IsZero() || now.Sub(q.asked) >= rest {
-			q.asked, q.answered = now, 0
+		if q.lastRequest.IsZero() || now.Sub(q.lastRequest) >= rest {
+			q.lastRequest, q.responseBytes = now, 0
 			pages[page] = q.options
 		}
 	}
@@ -49,10 +49,10 @@ func (p pace) due(now time.Time) map[string]any {
 }
 
 // addSizes adds the sizes of the responses in the inbox to the byte counts of their endpoints.
-func (p pace) addSizes(in *inbox) {
+func (p pollSchedule) addSizes(in *inbox) {
 	for page, bytes := range in.sizes {
 		if q := p[page]; q != nil {
-			q.answered += bytes
+			q.responseBytes += bytes
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 func TestLargePagesAreRequestedLessOften(t *testing.T) {
 	const rounds = int(time.Minute / usualInterval)
 	sizes := map[string]int{"STATSZ": 1 << 20, "ROUTEZ": 1 << 20, "JSZ": 4 << 20, "CONNZ": 1 << 10, "LEAFZ": 1 << 10}
-	p, now, asked := newPace(), time.Now(), make(map[string]int)
+	p, now, asked := newPollSchedule(), time.Now(), make(map[string]int)
 	for range rounds {
 		var in inbox
 		for page := range p.due(now) {

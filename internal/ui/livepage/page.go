@@ -62,7 +62,7 @@ func Handlers(host string, s System) map[string]http.Handler {
 		"/ui/page.js":  file("text/javascript", pageJS),
 		"/ui/events":   &guard{host: host, next: http.HandlerFunc(h.serveEvents)},
 		"/ui/trace":    &guard{host: host, next: http.HandlerFunc(h.serveTrace)},
-		"/ui/where":    &guard{host: host, posts: true, next: newWhere(s.Trace)},
+		"/ui/where":    &guard{host: host, postOnly: true, next: newTraceFormHandler(s.Trace)},
 	}
 }
 

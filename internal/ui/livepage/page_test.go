@@ -67,7 +67,9 @@ func nobodyTraces(func(string, []byte, string)) (func(), error) { return func() 
 // serve returns the address of a live page, as a server has it below its monitoring pages.
 func serve(t *testing.T, source Source) string {
 	t.Helper()
-	return serveWith(t, source, func(context.Context, Question) (*tracepage.Report, error) { return nil, errors.New("nobody traces") })
+	return serveWith(t, source, func(context.Context, TraceRequest) (*tracepage.Report, error) {
+		return nil, errors.New("nobody traces")
+	})
 }
 
 // serveWith is serve for pages that trace.
@@ -228,7 +230,7 @@ func TestEverybodySeesTheSystem(t *testing.T) {
 func TestListenersAreLimited(t *testing.T) {
 	s := &system{closed: make(chan struct{}, 1)}
 	h := &hub{source: s.source, watch: nobodyTraces}
-	var open []*loop
+	var open []*pollLoop
 	for range maxListeners {
 		l, err := h.addListener()
 		if err != nil {
@@ -236,7 +238,7 @@ func TestListenersAreLimited(t *testing.T) {
 		}
 		open = append(open, l)
 	}
-	if _, err := h.addListener(); !errors.Is(err, errFull) {
+	if _, err := h.addListener(); !errors.Is(err, errTooManyListeners) {
 		t.Errorf("one page too many gets %v", err)
 	}
 	for _, l := range open {
@@ -265,8 +267,8 @@ func TestSmallSystem(t *testing.T) {
 	one.add("JSZ", []byte(`{"server": {"id": "A", "name": "alone"}, "data": {"account_details": [{"stream_detail": [{"name": "S"}]}]}}`))
 	one.add("DROPZ", []byte(`{"server": {"id": "A", "name": "alone"}, "data": {"accounts": [{"dropped": {"no_interest": 1}}]}}`))
 	for _, in := range []*inbox{&none, &one} {
-		v := newKnown().update(in, time.Now())
-		v.Traces = new(traces).view()
+		v := newSystemState().update(in, time.Now())
+		v.Traces = new(traceStore).view()
 		text, err := json.Marshal(v)
 		if err != nil || strings.Contains(string(text), "null") {
 			t.Errorf("%v, the view is %s", err, text)
@@ -280,8 +282,8 @@ func TestLargeSystem(t *testing.T) {
 	for i := range maxShownServers + 50 {
 		in.add("STATSZ", fmt.Appendf(nil, `{"server": {"id": "%d", "name": "n%03d"}, "statsz": {}}`, i, i))
 	}
-	in.add("JSZ", make([]byte, maxAnswerBytes+1))
-	v := newKnown().update(&in, in.responses[0].at)
+	in.add("JSZ", make([]byte, maxResponseBytes+1))
+	v := newSystemState().update(&in, in.responses[0].at)
 	if len(v.Servers) != maxShownServers || len(v.Drawings) != 0 {
 		t.Errorf("%d servers and %d drawings are shown", len(v.Servers), len(v.Drawings))
 	}
@@ -295,8 +297,8 @@ func TestLargeSystem(t *testing.T) {
 
 // The form is answered by a page for the frame: that of the trace, or why there is none.
 func TestWhereWouldThisGo(t *testing.T) {
-	url := serveWith(t, (&system{}).source, func(_ context.Context, q Question) (*tracepage.Report, error) {
-		if q != (Question{Subject: "orders.new", User: "shop", Password: "p&q"}) {
+	url := serveWith(t, (&system{}).source, func(_ context.Context, q TraceRequest) (*tracepage.Report, error) {
+		if q != (TraceRequest{Subject: "orders.new", User: "shop", Password: "p&q"}) {
 			return nil, fmt.Errorf("%q is no subject", q.Subject)
 		}
 		m := &trace.Message{Events: []trace.Event{{Type: trace.InType, Kind: trace.Client, Name: "me"}}}

@@ -10,8 +10,8 @@ import (
 // Size limits for a single response, and for all responses queued between two views. Responses over a limit are
 // dropped, and the page shows a note about them.
 const (
-	maxAnswerBytes  = 8 << 20
-	maxWaitingBytes = 64 << 20
+	maxResponseBytes = 8 << 20
+	maxWaitingBytes  = 64 << 20
 )
 
 // inbox collects the responses from which the next view is built.
@@ -19,7 +19,7 @@ type inbox struct {
 	responses []response
 	bytes     int
 	sizes     map[string]int // bytes by page, dropped responses included
-	left      int            // number of dropped responses
+	dropped   int            // number of dropped responses
 }
 
 // response is one server's response to the request for a monitoring page.
@@ -34,24 +34,24 @@ func (b *inbox) add(page string, text []byte) {
 		b.sizes = make(map[string]int)
 	}
 	b.sizes[page] += len(text)
-	if len(text) > maxAnswerBytes || b.bytes+len(text) > maxWaitingBytes {
-		b.left++
+	if len(text) > maxResponseBytes || b.bytes+len(text) > maxWaitingBytes {
+		b.dropped++
 		return
 	}
 	b.bytes += len(text)
 	b.responses = append(b.responses, response{page, text, time.Now()})
 }
 
-// identity is the "server" object in each response, which identifies the responding server.
-type identity struct {
+// serverIdentity is the "server" object in each response, which identifies the responding server.
+type serverIdentity struct {
 	ID      string `json:"id"`
 	Name    string `json:"name"`
 	Cluster string `json:"cluster"`
 	Version string `json:"ver"`
 }
 
-// figures are the fields of STATSZ that the page needs.
-type figures struct {
+// serverStats are the fields of STATSZ that the page needs.
+type serverStats struct {
 	Connections int     `json:"connections"`
 	CPU         float64 `json:"cpu"`
 	Memory      int64   `json:"mem"`
@@ -66,7 +66,7 @@ type figures struct {
 
 // messages returns how many messages the server has received from clients and sent to clients. For older servers the
 // numbers also include traffic between servers.
-func (f *figures) messages() (in, out int64) {
+func (f *serverStats) messages() (in, out int64) {
 	if f.FromClients != nil && f.ToClients != nil {
 		return f.FromClients.Msgs, f.ToClients.Msgs
 	}
@@ -153,12 +153,12 @@ type (
 		Streams  int       `json:"streams"` // total over all accounts, including unlisted streams
 	}
 	dropz struct {
-		Ledgers []ledger `json:"accounts"`
+		Ledgers []accountDrops `json:"accounts"`
 	}
 )
 
-// ledger holds one server's counts and recent examples of dropped messages for one account.
-type ledger struct {
+// accountDrops holds one server's counts and recent examples of dropped messages for one account.
+type accountDrops struct {
 	Account string                     `json:"name"`
 	Dropped map[string]int64           `json:"dropped"` // by reason
 	Last    map[string][]drops.Example `json:"last"`
@@ -167,13 +167,13 @@ type ledger struct {
 // envelope is the outer object of each response. The payload of a STATSZ response is in Statsz, and that of all other
 // responses is in Data.
 type envelope struct {
-	Server identity        `json:"server"`
-	Statsz *figures        `json:"statsz"`
+	Server serverIdentity  `json:"server"`
+	Statsz *serverStats    `json:"statsz"`
 	Data   json.RawMessage `json:"data"`
 }
 
-// read replaces *page with the decoded JSON data. If data is invalid, *page is left unchanged.
-func read[T any](data []byte, page *T) {
+// decodePage replaces *page with the decoded JSON data. If data is invalid, *page is left unchanged.
+func decodePage[T any](data []byte, page *T) {
 	var now T
 	if json.Unmarshal(data, &now) == nil {
 		*page = now

@@ -18,9 +18,9 @@ import (
 // Limits for traces: the number of traced messages kept in memory, the size of one trace, and the number of traces
 // queued between two views.
 const (
-	maxTraced       = 200
-	maxTraceBytes   = 64 << 10 // applies both before and after decompression
-	maxWaitingTrace = 1000
+	maxTracedMessages = 200
+	maxTraceBytes     = 64 << 10 // applies both before and after decompression
+	maxWaitingTraces  = 1000
 
 	// maxTraceMemory is the memory limit in bytes. It applies separately to the traces waiting to be decoded, to the
 	// decoded traces not yet matched to a message, and to the traced messages.
@@ -40,15 +40,15 @@ type TraceView struct {
 	Servers []string  `json:"servers"` // the servers that it passed through
 }
 
-// traces assembles the traces sent by individual servers into traced messages, and keeps the most recent of these
+// traceStore assembles the traces sent by individual servers into traced messages, and keeps the most recent of these
 // messages.
-type traces struct {
+type traceStore struct {
 	mu      sync.Mutex // guards the fields below
 	waiting []rawTrace
-	bytes   int    // total size of the traces in waiting
-	early   []part // parts that arrived before the part of the preceding hop
-	last    int    // ID of the newest traced message
-	list    []*traced
+	bytes   int         // total size of the traces in waiting
+	early   []tracePart // parts that arrived before the part of the preceding hop
+	lastID  int         // ID of the newest traced message
+	list    []*tracedMessage
 }
 
 // rawTrace is one server's trace of a message, not yet decoded.
@@ -57,8 +57,8 @@ type rawTrace struct {
 	body              []byte
 }
 
-// part is one server's trace of a message, decoded.
-type part struct {
+// tracePart is one server's trace of a message, decoded.
+type tracePart struct {
 	account string
 	context string // the traceparent header, which groups the parts of one message
 	message *trace.Message
@@ -66,8 +66,8 @@ type part struct {
 	views   int // number of views built while the part was unmatched
 }
 
-// traced is one traced message, with the traces that the servers have sent for it.
-type traced struct {
+// tracedMessage is one traced message, with the traces that the servers have sent for it.
+type tracedMessage struct {
 	id               int
 	account, context string
 	parts            map[string]*trace.Message // by hop, "" for the first server
@@ -79,7 +79,7 @@ type traced struct {
 // awaits reports whether p is a trace of this message that has not been received yet. The traceparent alone does not
 // identify the message, because an application may reuse it for several messages. The hop of p must therefore also
 // appear in the trace of the preceding server.
-func (m *traced) awaits(p *part) bool {
+func (m *tracedMessage) awaits(p *tracePart) bool {
 	hop := p.message.Hop()
 	if m.context != p.context || m.account != p.account || m.parts[hop] != nil {
 		return false
@@ -94,14 +94,14 @@ func (m *traced) awaits(p *part) bool {
 	})
 }
 
-func (m *traced) addTrace(p *part) {
+func (m *tracedMessage) addTrace(p *tracePart) {
 	m.parts[p.message.Hop()], m.view = p.message, nil
 	m.collector.Add(p.message)
 	m.bytes += p.bytes
 }
 
-// contextOf returns the traceparent header of the traced message. The header name is matched case-insensitively.
-func contextOf(m *trace.Message) string {
+// traceparentOf returns the traceparent header of the traced message. The header name is matched case-insensitively.
+func traceparentOf(m *trace.Message) string {
 	for name, values := range m.Request.Header {
 		if strings.EqualFold(name, "traceparent") && len(values) > 0 {
 			return values[0]
@@ -111,24 +111,24 @@ func contextOf(m *trace.Message) string {
 }
 
 // receive queues a server's trace. The trace is decoded when the next view is built.
-func (t *traces) receive(account string, body []byte, encoding string) {
+func (t *traceStore) receive(account string, body []byte, encoding string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if size := len(body) + len(encoding); size <= maxTraceBytes && len(t.waiting) < maxWaitingTrace && t.bytes+size <= maxTraceMemory {
+	if size := len(body) + len(encoding); size <= maxTraceBytes && len(t.waiting) < maxWaitingTraces && t.bytes+size <= maxTraceMemory {
 		t.waiting = append(t.waiting, rawTrace{account, encoding, body})
 		t.bytes += size
 	}
 }
 
-// read decodes a trace. It returns false if the body is not a valid trace, which can happen because any client may
+// decode decodes a trace. It returns false if the body is not a valid trace, which can happen because any client may
 // publish to the trace destination. It removes the headers of the traced message, since viewers of the page may not
 // have permission to receive that message.
-func (r *rawTrace) read() (part, bool) {
+func (r *rawTrace) decode() (tracePart, bool) {
 	m, err := trace.ParseLimited(r.body, r.encoding, maxTraceBytes)
 	if err != nil {
-		return part{}, false
+		return tracePart{}, false
 	}
-	p, hop := part{account: r.account, context: contextOf(m), message: m}, m.Hop()
+	p, hop := tracePart{account: r.account, context: traceparentOf(m), message: m}, m.Hop()
 	m.Request.Header = map[string][]string{}
 	if hop != "" {
 		m.Request.Header[trace.HopHeader] = []string{hop}
@@ -139,18 +139,18 @@ func (r *rawTrace) read() (part, bool) {
 
 // addPart adds p to the oldest traced message that is waiting for it, and reports whether p was added. A part from
 // the first server on the path starts a new traced message.
-func (t *traces) addPart(p *part) bool {
+func (t *traceStore) addPart(p *tracePart) bool {
 	if p.message.Hop() == "" {
-		t.last++
-		m := &traced{id: t.last, account: p.account, context: p.context, parts: make(map[string]*trace.Message)}
+		t.lastID++
+		m := &tracedMessage{id: t.lastID, account: p.account, context: p.context, parts: make(map[string]*trace.Message)}
 		m.addTrace(p)
 		t.list = append(t.list, m)
-		if len(t.list) > maxTraced {
+		if len(t.list) > maxTracedMessages {
 			t.list = slices.Delete(t.list, 0, 1)
 		}
 		return true
 	}
-	i := slices.IndexFunc(t.list, func(m *traced) bool { return m.awaits(p) })
+	i := slices.IndexFunc(t.list, func(m *tracedMessage) bool { return m.awaits(p) })
 	if i >= 0 {
 		t.list[i].addTrace(p)
 	}
@@ -159,31 +159,31 @@ func (t *traces) addPart(p *part) bool {
 
 // assignParts decodes the queued traces and adds them to their messages. A part that arrives before the part of the
 // preceding server cannot be matched yet, and is retried during the next few views.
-func (t *traces) assignParts() {
+func (t *traceStore) assignParts() {
 	const maxViews = 3
 	parts, room := t.early, maxTraceMemory
 	for i := range parts {
 		room -= parts[i].bytes
 	}
 	for _, r := range t.waiting {
-		if p, ok := r.read(); ok && p.bytes <= room {
+		if p, ok := r.decode(); ok && p.bytes <= room {
 			parts, room = append(parts, p), room-p.bytes
 		}
 	}
 	t.waiting, t.bytes = nil, 0
 	for before := -1; before != len(parts); {
 		before = len(parts)
-		parts = slices.DeleteFunc(parts, func(p part) bool { return t.addPart(&p) })
+		parts = slices.DeleteFunc(parts, func(p tracePart) bool { return t.addPart(&p) })
 	}
 	for i := range parts {
 		parts[i].views++
 	}
-	t.early = slices.DeleteFunc(parts, func(p part) bool { return p.views > maxViews })
-	t.forgetOldest()
+	t.early = slices.DeleteFunc(parts, func(p tracePart) bool { return p.views > maxViews })
+	t.evictOldest()
 }
 
-// forgetOldest removes the oldest messages until the others fit into maxTraceMemory.
-func (t *traces) forgetOldest() {
+// evictOldest removes the oldest messages until the others fit into maxTraceMemory.
+func (t *traceStore) evictOldest() {
 	room := maxTraceMemory
 	for i, m := range slices.Backward(t.list) {
 		if room -= m.bytes; room < 0 {
@@ -194,14 +194,14 @@ func (t *traces) forgetOldest() {
 }
 
 // view returns the traced messages for which all traces have arrived, newest first.
-func (t *traces) view() []TraceView {
+func (t *traceStore) view() []TraceView {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.assignParts()
 	views := []TraceView{}
 	for _, of := range slices.Backward(t.list) {
 		if of.view == nil && of.collector.Complete() {
-			of.view = of.conclude()
+			of.view = of.summarize()
 		}
 		if of.view != nil {
 			views = append(views, *of.view)
@@ -210,8 +210,8 @@ func (t *traces) view() []TraceView {
 	return views
 }
 
-// conclude summarizes the traced message for the list on the live page.
-func (m *traced) conclude() *TraceView {
+// summarize summarizes the traced message for the list on the live page.
+func (m *tracedMessage) summarize() *TraceView {
 	r := m.report()
 	c := tracepage.Conclude(r)
 	return &TraceView{
@@ -221,7 +221,7 @@ func (m *traced) conclude() *TraceView {
 }
 
 // report returns the data from which the message's trace page is rendered.
-func (m *traced) report() *tracepage.Report {
+func (m *tracedMessage) report() *tracepage.Report {
 	root := m.collector.Root()
 	in := root.Message.Ingress()
 	return &tracepage.Report{
@@ -229,15 +229,15 @@ func (m *traced) report() *tracepage.Report {
 	}
 }
 
-var errForgotten = errors.New("this trace is no longer available: newer ones have replaced it")
+var errTraceEvicted = errors.New("this trace is no longer available: newer ones have replaced it")
 
 // writePage renders the trace page for the traced message with the given ID.
-func (t *traces) writePage(page *bytes.Buffer, id string) error {
+func (t *traceStore) writePage(page *bytes.Buffer, id string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	i := slices.IndexFunc(t.list, func(m *traced) bool { return strconv.Itoa(m.id) == id })
+	i := slices.IndexFunc(t.list, func(m *tracedMessage) bool { return strconv.Itoa(m.id) == id })
 	if i < 0 || !t.list[i].collector.Complete() {
-		return errForgotten
+		return errTraceEvicted
 	}
 	return tracepage.HTML(page, t.list[i].report())
 }
@@ -248,9 +248,9 @@ func (h *hub) serveTrace(w http.ResponseWriter, r *http.Request) {
 	l := h.loop
 	h.mu.Unlock()
 	var page bytes.Buffer
-	err := errForgotten
+	err := errTraceEvicted
 	if l != nil {
 		err = l.traces.writePage(&page, r.URL.Query().Get("id"))
 	}
-	writeFramed(w, &page, err)
+	writeIframePage(w, &page, err)
 }

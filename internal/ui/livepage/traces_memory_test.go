@@ -21,7 +21,7 @@ func TestTracesTakeBoundedMemory(t *testing.T) {
 		}
 		return b.Bytes()
 	}
-	var all traces
+	var all traceStore
 	all.receive("A", packed("", 100_000), "gzip")
 	all.receive("A", nil, strings.Repeat("e", 1<<20))
 	if views := all.view(); len(views) != 0 {

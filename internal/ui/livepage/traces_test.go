@@ -19,7 +19,7 @@ func TestTracesOfOneSpan(t *testing.T) {
 			{"type": "in", "kind": 1, "name": "first", "ts": "2026-12-20T09:30:00Z"}, {"type": "eg", "kind": 0, "name": %q, "ts": "2026-12-20T09:30:00Z"}]}`,
 			server, context, client)
 	}
-	var all traces
+	var all traceStore
 	all.receive("A", second("east", "packer"), "")
 	all.receive("A", []byte("not a trace"), "")
 	if views := all.view(); len(views) != 0 {
@@ -37,10 +37,10 @@ func TestTracesOfOneSpan(t *testing.T) {
 			t.Errorf("%s went to %s with headers %v, want %s", views[i].Subject, part.Server.Name, part.Request.Header, server)
 		}
 	}
-	for range 2 * maxTraced {
+	for range 2 * maxTracedMessages {
 		all.receive("A", first("orders.new", "west"), "")
 	}
-	if all.view(); len(all.list) != maxTraced {
+	if all.view(); len(all.list) != maxTracedMessages {
 		t.Errorf("%d messages are remembered", len(all.list))
 	}
 }

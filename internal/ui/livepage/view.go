@@ -11,14 +11,14 @@ import (
 
 // Maximum lengths of the lists on the page. The page shows a note if a list is truncated.
 const (
-	maxShownServers = 200
-	maxShownLinks   = 400
-	maxShownStreams = 100
-	maxShownSlow    = 20
-	maxShownDrops   = 100
-	slowPerServer   = 5
-	mostConsumers   = 3 // per stream; those furthest behind are shown
-	mostExamples    = 3 // dropped messages per account and reason; the newest are shown
+	maxShownServers   = 200
+	maxShownLinks     = 400
+	maxShownStreams   = 100
+	maxShownSlow      = 20
+	maxShownDrops     = 100
+	slowPerServer     = 5
+	maxShownConsumers = 3 // per stream; those furthest behind are shown
+	maxShownExamples  = 3 // dropped messages per account and reason; the newest are shown
 )
 
 // View is the content of the page at one moment. All untrusted strings in it have been sanitized with
@@ -86,7 +86,7 @@ type SlowView struct {
 }
 
 // view returns the state of the system for the page.
-func (k *known) view(now time.Time) *View {
+func (k *systemState) view(now time.Time) *View {
 	all := make([]*server, 0, len(k.servers))
 	for _, s := range k.servers {
 		all = append(all, s)
@@ -94,19 +94,19 @@ func (k *known) view(now time.Time) *View {
 	slices.SortFunc(all, func(a, b *server) int {
 		return cmp.Or(compareNames(a.cluster(), b.cluster()), compareNames(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 	})
-	v := &View{Servers: []ServerView{}, Streams: streamsOf(all), Slow: slowOf(all), Drops: dropsOf(all), Notes: []string{}}
+	v := &View{Servers: []ServerView{}, Streams: streamsOf(all), Slow: slowClientsOf(all), Drops: dropsOf(all), Notes: []string{}}
 	shown := all[:min(len(all), maxShownServers)]
 	for _, s := range shown {
 		v.Servers = append(v.Servers, s.view(now))
 	}
 	v.Links = v.linksOf(shown)
-	v.Notes = limit(v.Notes, &v.Links, maxShownLinks, "links")
+	v.Notes = truncateList(v.Notes, &v.Links, maxShownLinks, "links")
 	if len(v.Streams) > maxShownStreams || slices.ContainsFunc(all, (*server).hasMoreStreams) {
 		v.Streams = v.Streams[:min(len(v.Streams), maxShownStreams)]
 		v.Notes = append(v.Notes, fmt.Sprintf("Of the streams those %d are shown whose consumers have most to do.", len(v.Streams)))
 	}
-	v.Notes = limit(v.Notes, &v.Drops, maxShownDrops, "accounts and reasons with lost messages")
-	v.Notes = limit(v.Notes, &v.Slow, maxShownSlow, "clients that messages wait for")
+	v.Notes = truncateList(v.Notes, &v.Drops, maxShownDrops, "accounts and reasons with lost messages")
+	v.Notes = truncateList(v.Notes, &v.Slow, maxShownSlow, "clients that messages wait for")
 	if len(all) > len(shown) {
 		v.Notes = append(v.Notes, fmt.Sprintf("%d of %d servers are shown.", len(shown), len(all)))
 	}
@@ -114,9 +114,9 @@ func (k *known) view(now time.Time) *View {
 	return v
 }
 
-// limit truncates *list to the given maximum length. If the list was longer, it appends a note saying so to notes. It
+// truncateList truncates *list to the given maximum length. If the list was longer, it appends a note saying so to notes. It
 // returns the notes.
-func limit[T any](notes []string, list *[]T, most int, what string) []string {
+func truncateList[T any](notes []string, list *[]T, most int, what string) []string {
 	if n := len(*list); n > most {
 		*list = (*list)[:most]
 		return append(notes, fmt.Sprintf("%d of %d %s are shown.", most, n, what))
@@ -138,14 +138,14 @@ func (s *server) view(now time.Time) ServerView {
 		Name: tracepage.Clean(s.Name), Cluster: tracepage.Clean(s.cluster()), Version: tracepage.Clean(s.Version), In: s.in, Out: s.out,
 		Clients: s.Connections, Slow: s.Slow, CPU: s.CPU, Memory: s.Memory,
 	}
-	if quiet := now.Sub(s.heard); quiet > longInterval+usualInterval {
+	if quiet := now.Sub(s.lastHeard); quiet > longInterval+usualInterval {
 		v.Silent = int(quiet.Seconds())
 	}
 	return v
 }
 
-// slowOf returns the clients that have pending outbound data, those with the most bytes first.
-func slowOf(all []*server) []SlowView {
+// slowClientsOf returns the clients that have pending outbound data, those with the most bytes first.
+func slowClientsOf(all []*server) []SlowView {
 	list := []SlowView{}
 	for _, s := range all {
 		for _, c := range s.connz.Conns {
@@ -199,7 +199,7 @@ func (t *stream) view(account, server string) StreamView {
 		return cmp.Or(cmp.Compare(b.Pending, a.Pending), cmp.Compare(b.Unacked, a.Unacked), compareNames(a.Name, b.Name))
 	})
 	v.More = max(len(v.Consumers), t.State.Consumers)
-	v.Consumers = v.Consumers[:min(len(v.Consumers), mostConsumers)]
+	v.Consumers = v.Consumers[:min(len(v.Consumers), maxShownConsumers)]
 	v.More -= len(v.Consumers)
 	if t.Waiting != nil {
 		v.Waiting = *t.Waiting

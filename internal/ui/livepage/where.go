@@ -12,44 +12,46 @@ import (
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 )
 
-// Question is the input of the page's trace form: a subject, and the credentials of the user who would publish to it.
-type Question struct {
+// TraceRequest is the input of the page's trace form: a subject, and the credentials of the user who would publish to it.
+type TraceRequest struct {
 	Subject        string
 	User, Password string // if User is empty, Password is used as a token
 	Credentials    string // contents of a credentials file; replaces User and Password
 }
 
 // Tracer traces a message without delivering it, using the subject and credentials in q.
-type Tracer func(ctx context.Context, q Question) (*tracepage.Report, error)
+type Tracer func(ctx context.Context, q TraceRequest) (*tracepage.Report, error)
 
 // ErrCredentials is returned by a Tracer if the server rejects the user's credentials.
 var ErrCredentials = errors.New("the server refuses this user or password")
 
 // Limits on requests from the trace form. They make it hard to use the form for guessing passwords.
 const (
-	maxTraces    = 4 // concurrent traces
-	maxFormBytes = 64 << 10
-	formTimeout  = 5 * time.Second
-	traceTimeout = 10 * time.Second
-	refusalDelay = time.Second
+	maxConcurrentTraces = 4 // concurrent traces
+	maxFormBytes        = 64 << 10
+	formTimeout         = 5 * time.Second
+	traceTimeout        = 10 * time.Second
+	refusalDelay        = time.Second
 )
 
-// where is the HTTP handler for the form that traces a message as a given user.
-type where struct {
+// traceFormHandler is the HTTP handler for the form that traces a message as a given user.
+type traceFormHandler struct {
 	trace Tracer
 	slots chan struct{}
 }
 
-func newWhere(trace Tracer) *where { return &where{trace, make(chan struct{}, maxTraces)} }
+func newTraceFormHandler(trace Tracer) *traceFormHandler {
+	return &traceFormHandler{trace, make(chan struct{}, maxConcurrentTraces)}
+}
 
 // ServeHTTP traces the message described by the form and responds with its trace page, which the live page shows in
 // an iframe.
-func (f *where) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (f *traceFormHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var page bytes.Buffer
 	select {
 	case f.slots <- struct{}{}:
 	default:
-		writeFramed(w, &page, errors.New("too many requests at the same time: try again in a moment"))
+		writeIframePage(w, &page, errors.New("too many requests at the same time: try again in a moment"))
 		return
 	}
 	release := func() { <-f.slots }
@@ -69,11 +71,11 @@ func (f *where) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	writeFramed(w, &page, err)
+	writeIframePage(w, &page, err)
 }
 
-// writeFramed sends page as the content of the live page's iframe. If err is not nil, it sends an error page instead.
-func writeFramed(w http.ResponseWriter, page *bytes.Buffer, err error) {
+// writeIframePage sends page as the content of the live page's iframe. If err is not nil, it sends an error page instead.
+func writeIframePage(w http.ResponseWriter, page *bytes.Buffer, err error) {
 	const framed = "; base-uri 'none'; form-action 'none'; frame-ancestors 'self'"
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	if err == nil {
@@ -87,7 +89,7 @@ func writeFramed(w http.ResponseWriter, page *bytes.Buffer, err error) {
 }
 
 // writeTrace parses the form, traces the message, and renders the trace page into page.
-func (f *where) writeTrace(page *bytes.Buffer, w http.ResponseWriter, r *http.Request) error {
+func (f *traceFormHandler) writeTrace(page *bytes.Buffer, w http.ResponseWriter, r *http.Request) error {
 	// Not every kind of connection supports deadlines. If setting one fails, the HTTP server's own timeout still
 	// applies.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(formTimeout))
@@ -98,7 +100,7 @@ func (f *where) writeTrace(page *bytes.Buffer, w http.ResponseWriter, r *http.Re
 	ctx, cancel := context.WithTimeout(r.Context(), traceTimeout)
 	defer cancel()
 	field := r.PostForm.Get
-	report, err := f.trace(ctx, Question{field("subject"), field("user"), field("password"), field("credentials")})
+	report, err := f.trace(ctx, TraceRequest{field("subject"), field("user"), field("password"), field("credentials")})
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ func TestHangingUpDoesNotSpeedUpGuessing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		guesses := 0
 		hangUp := func() {}
-		form := newWhere(func(context.Context, Question) (*tracepage.Report, error) {
+		form := newTraceFormHandler(func(context.Context, TraceRequest) (*tracepage.Report, error) {
 			guesses++
 			hangUp()
 			return nil, ErrCredentials
@@ -37,8 +37,8 @@ func TestHangingUpDoesNotSpeedUpGuessing(t *testing.T) {
 			}
 			cancel()
 		}
-		if waited := time.Since(start); guesses != maxTraces || waited != 0 {
-			t.Fatalf("%d guesses were checked in %v, want %d at once", guesses, waited, maxTraces)
+		if waited := time.Since(start); guesses != maxConcurrentTraces || waited != 0 {
+			t.Fatalf("%d guesses were checked in %v, want %d at once", guesses, waited, maxConcurrentTraces)
 		}
 
 		<-time.After(refusalDelay)

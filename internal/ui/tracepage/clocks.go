@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// longest is the upper limit for durations taken from a trace, so that sums of forged timestamps cannot overflow.
-const longest = 1000 * time.Hour
+// maxDuration is the upper limit for durations taken from a trace, so that sums of forged timestamps cannot overflow.
+const maxDuration = 1000 * time.Hour
 
 // arrival records when a message reached a server. Times are relative to the moment the message entered the first
 // server.
@@ -28,7 +28,7 @@ type clocks struct {
 	start    time.Time                // arrival time at the first server
 	returned map[string]time.Duration // time from the publish until each server's trace arrived, by hop ID
 	arrivals map[*link.Node]arrival
-	differ   []*link.Node // servers whose clocks disagree with the first server's
+	skewed   []*link.Node // servers whose clocks disagree with the first server's
 }
 
 func readClocks(root *link.Node, returned map[string]time.Duration) *clocks {
@@ -50,10 +50,10 @@ func (c *clocks) noteArrival(n *link.Node) {
 	if in := n.Message.Ingress().Time; !n.Missing && !in.IsZero() && !c.start.IsZero() {
 		says := in.Sub(c.start)
 		back, came := c.returned[n.Hop]
-		if says >= a.sent && says < longest && (!came || says <= back) {
+		if says >= a.sent && says < maxDuration && (!came || says <= back) {
 			a.at, a.known = says, true
 		} else {
-			c.differ = append(c.differ, n)
+			c.skewed = append(c.skewed, n)
 		}
 	}
 	c.arrivals[n] = a
@@ -61,14 +61,14 @@ func (c *clocks) noteArrival(n *link.Node) {
 
 // at returns the time of the event e at server n, on the common timeline.
 func (c *clocks) at(n *link.Node, e *trace.Event) time.Duration {
-	return c.arrivals[n].at + since(n, e)
+	return c.arrivals[n].at + sinceArrival(n, e)
 }
 
-// since returns the time between the message's arrival at server n and the event e on that server.
-func since(n *link.Node, e *trace.Event) time.Duration {
+// sinceArrival returns the time between the message's arrival at server n and the event e on that server.
+func sinceArrival(n *link.Node, e *trace.Event) time.Duration {
 	in := n.Message.Ingress().Time
 	if in.IsZero() || e.Time.IsZero() {
 		return 0
 	}
-	return max(0, min(longest, e.Time.Sub(in)))
+	return max(0, min(maxDuration, e.Time.Sub(in)))
 }

@@ -10,12 +10,12 @@ import (
 
 // Dimensions of a card (the box that represents a server), in pixels.
 const (
-	fontSize   = 12
-	lineHeight = 18
-	headHeight = 30
-	cardEdge   = 10 // padding to the left and right of the text
-	iconWidth  = 18
-	mostLines  = 8 // lines per card; further steps appear only in the timeline table
+	fontSize     = 12
+	lineHeight   = 18
+	headHeight   = 30
+	cardPadding  = 10 // padding to the left and right of the text
+	iconWidth    = 18
+	maxCardLines = 8 // lines per card; further steps appear only in the timeline table
 )
 
 // The sizes of drawings: for a screen or a sheet of paper, and for a phone.
@@ -34,8 +34,8 @@ var icons = map[string]string{
 	"fault":   "M-4-4l8 8M4-4l-8 8",
 }
 
-// line is one line of text on a card.
-type line struct {
+// cardLine is one line of text on a card.
+type cardLine struct {
 	X, Y       int
 	Icon, Path string // the icon's CSS class and SVG path
 	Text, Full string
@@ -49,7 +49,7 @@ type card struct {
 	Time       string
 	Visits     string // space-separated indexes of the visits to this server
 	Target     string // HTML ID of the timeline row that the card links to
-	Lines      []line
+	Lines      []cardLine
 	id         string // server ID, or "" if unknown
 }
 
@@ -78,8 +78,8 @@ type drawing struct {
 	Cards         []card
 }
 
-// artist holds the state for building a drawing from the visits and steps of a waterfall.
-type artist struct {
+// drawingBuilder holds the state for building a drawing from the visits and steps of a waterfall.
+type drawingBuilder struct {
 	*waterfall
 	space  diagram.Space
 	cards  []card
@@ -92,10 +92,10 @@ type artist struct {
 
 // draw returns the drawing of the message's path, laid out to fit the given space.
 func (w *waterfall) draw(r *Report, space diagram.Space) *drawing {
-	a := &artist{waterfall: w, space: space, byID: make(map[string]int), byName: make(map[string]int)}
+	a := &drawingBuilder{waterfall: w, space: space, byID: make(map[string]int), byName: make(map[string]int)}
 	in := r.Root.Message.Ingress()
 	publisher := cmp.Or(in.Name, fmt.Sprintf("%v %d", in.Kind, in.CID))
-	a.addCard(card{Class: "publisher", Name: publisher, Target: "s0", Lines: []line{{Icon: "quiet", Text: r.Subject}}}, "")
+	a.addCard(card{Class: "publisher", Name: publisher, Target: "s0", Lines: []cardLine{{Icon: "quiet", Text: r.Subject}}}, "")
 	for i := range w.visits {
 		a.drawVisit(i)
 	}
@@ -108,13 +108,13 @@ func (w *waterfall) draw(r *Report, space diagram.Space) *drawing {
 	return a.placeAll(diagram.Place(a.boxes, a.links, space))
 }
 
-func (a *artist) addCard(c card, cluster string) int {
+func (a *drawingBuilder) addCard(c card, cluster string) int {
 	a.cards, a.boxes = append(a.cards, c), append(a.boxes, diagram.Box{Group: cluster})
 	return len(a.cards) - 1
 }
 
 // drawVisit adds the hop for visit i to the drawing, and a card for the visited server if it does not have one yet.
-func (a *artist) drawVisit(i int) {
+func (a *drawingBuilder) drawVisit(i int) {
 	v := &a.visits[i]
 	id, name := "", v.server()
 	if v.node != nil {
@@ -147,7 +147,7 @@ func (a *artist) drawVisit(i int) {
 
 // findCard returns the index of a server's card. It matches by server ID, or by name if the ID is unknown because the
 // server's trace is missing.
-func (a *artist) findCard(id, name string) (int, bool) {
+func (a *drawingBuilder) findCard(id, name string) (int, bool) {
 	if box, ok := a.byID[id]; ok && id != "" {
 		return box, true
 	}
@@ -156,39 +156,39 @@ func (a *artist) findCard(id, name string) (int, bool) {
 }
 
 // addStep adds a step to the card of its server.
-func (a *artist) addStep(s step) {
+func (a *drawingBuilder) addStep(s step) {
 	c := &a.cards[a.cardOf[s.Visit]]
 	switch {
 	case s.Fault == nil && !s.Arrival:
-		c.Lines = append(c.Lines, line{Icon: s.Icon, Text: s.Label, Full: plain(s.Phrase)})
+		c.Lines = append(c.Lines, cardLine{Icon: s.Icon, Text: s.Label, Full: plainText(s.Phrase)})
 	case s.Fault != nil && s.Arrival:
-		c.Lines = append(c.Lines, line{Icon: "fault", Text: s.Fault.Short, Full: s.Fault.Text})
+		c.Lines = append(c.Lines, cardLine{Icon: "fault", Text: s.Fault.Short, Full: s.Fault.Text})
 	case s.Fault != nil:
 		c.Lines = append(c.Lines,
-			line{Icon: "fault", Text: s.Label, Full: plain(s.Phrase) + ": " + s.Fault.Text},
-			line{Icon: "why", Text: s.Fault.Short, Full: s.Fault.Text})
+			cardLine{Icon: "fault", Text: s.Label, Full: plainText(s.Phrase) + ": " + s.Fault.Text},
+			cardLine{Icon: "why", Text: s.Fault.Short, Full: s.Fault.Text})
 	}
 }
 
 // layOut truncates the texts of a card to fit its width, positions its lines, and returns the card's height.
-func (a *artist) layOut(c *card) int {
-	width := float64(a.space.BoxWidth - 2*cardEdge)
+func (a *drawingBuilder) layOut(c *card) int {
+	width := float64(a.space.BoxWidth - 2*cardPadding)
 	if c.Time != "" {
-		width -= float64(len([]rune(c.Time)))*fontSize*usualLetter + cardEdge
+		width -= float64(len([]rune(c.Time)))*fontSize*usualLetter + cardPadding
 	}
 	c.Full = Clean(c.Name)
-	c.Name = fit(c.Full, width/bold)
-	if more := len(c.Lines) - mostLines; more > 1 {
-		c.Lines = append(c.Lines[:mostLines:mostLines], line{Text: fmt.Sprintf("and %d more", more), Icon: "quiet"})
+	c.Name = truncateToWidth(c.Full, width/boldFactor)
+	if more := len(c.Lines) - maxCardLines; more > 1 {
+		c.Lines = append(c.Lines[:maxCardLines:maxCardLines], cardLine{Text: fmt.Sprintf("and %d more", more), Icon: "quiet"})
 	}
 	for i := range c.Lines {
 		l := &c.Lines[i]
 		l.Text, l.Full = Clean(l.Text), cmp.Or(l.Full, Clean(l.Text))
-		l.X = cardEdge + iconWidth
+		l.X = cardPadding + iconWidth
 		if l.Icon == "quiet" {
-			l.X = cardEdge
+			l.X = cardPadding
 		}
-		l.Text = fit(l.Text, float64(a.space.BoxWidth-cardEdge-l.X))
+		l.Text = truncateToWidth(l.Text, float64(a.space.BoxWidth-cardPadding-l.X))
 		l.Path = icons[l.Icon]
 		l.Y = headHeight + i*lineHeight + lineHeight/2
 	}
@@ -199,17 +199,17 @@ func (a *artist) layOut(c *card) int {
 }
 
 // placeAll builds the final drawing, using the positions in the layout d for the cards, frames and hops.
-func (a *artist) placeAll(d *diagram.Drawing) *drawing {
+func (a *drawingBuilder) placeAll(d *diagram.Drawing) *drawing {
 	out := &drawing{Width: d.Width, Height: d.Height, Cards: a.cards}
 	for _, f := range d.Frames {
-		out.Frames = append(out.Frames, frame{f.Rect, fit(Clean(f.Group), float64(f.Width-2*cardEdge)/bold)})
+		out.Frames = append(out.Frames, frame{f.Rect, truncateToWidth(Clean(f.Group), float64(f.Width-2*cardPadding)/boldFactor)})
 	}
 	for i := range out.Cards {
 		out.Cards[i].Rect = d.Boxes[i]
 	}
 	for i, way := range d.Links {
 		v := &a.visits[i]
-		h := hop{Visit: i, From: v.from, Class: "client", Path: curve(way, d.Down), Arrow: arrow(way[len(way)-1], d.Down)}
+		h := hop{Visit: i, From: v.from, Class: "client", Path: roundedPath(way, d.Down), Arrow: arrowheadPath(way[len(way)-1], d.Down)}
 		h.Full = "to " + Clean(v.server())
 		if v.via != nil {
 			h.Class = v.via.Kind.String()
@@ -218,8 +218,8 @@ func (a *artist) placeAll(d *diagram.Drawing) *drawing {
 		if v.fault != nil {
 			h.Class += " fault"
 		}
-		if t, ok := v.travel(); ok {
-			h.Full += " in " + duration(t)
+		if t, ok := v.transitTime(); ok {
+			h.Full += " in " + formatDuration(t)
 		}
 		out.Hops = append(out.Hops, h)
 	}
@@ -229,14 +229,14 @@ func (a *artist) placeAll(d *diagram.Drawing) *drawing {
 // tipLength is the length of the arrowhead at the end of a hop.
 const tipLength = 7
 
-// curve returns the SVG path of a hop up to its arrowhead, with round corners.
-func curve(way []diagram.Point, down bool) string {
+// roundedPath returns the SVG path of a hop up to its arrowhead, with round corners.
+func roundedPath(way []diagram.Point, down bool) string {
 	const radius = 8
 	var b strings.Builder
 	fmt.Fprintf(&b, "M%d %d", way[0].X, way[0].Y)
 	for i := 1; i+1 < len(way); i++ {
 		before, corner, behind := way[i-1], way[i], way[i+1]
-		in, out := toward(corner, before, radius), toward(corner, behind, radius)
+		in, out := moveToward(corner, before, radius), moveToward(corner, behind, radius)
 		fmt.Fprintf(&b, "L%d %dQ%d %d %d %d", in.X, in.Y, corner.X, corner.Y, out.X, out.Y)
 	}
 	end := way[len(way)-1]
@@ -249,9 +249,9 @@ func curve(way []diagram.Point, down bool) string {
 	return b.String()
 }
 
-// toward returns the point reached by moving from corner in the direction of other. The move is limited to far
+// moveToward returns the point reached by moving from corner in the direction of other. The move is limited to far
 // pixels, and to half the distance between the two points.
-func toward(corner, other diagram.Point, far int) diagram.Point {
+func moveToward(corner, other diagram.Point, far int) diagram.Point {
 	step := func(from, to int) int {
 		d := to - from
 		return from + max(-far, min(far, d/2))
@@ -259,16 +259,16 @@ func toward(corner, other diagram.Point, far int) diagram.Point {
 	return diagram.Point{X: step(corner.X, other.X), Y: step(corner.Y, other.Y)}
 }
 
-// arrow returns the SVG path of the arrowhead.
-func arrow(end diagram.Point, down bool) string {
+// arrowheadPath returns the SVG path of the arrowhead.
+func arrowheadPath(end diagram.Point, down bool) string {
 	if down {
 		return fmt.Sprintf("M%d %dl-4.5-%dh9z", end.X, end.Y, tipLength)
 	}
 	return fmt.Sprintf("M%d %dl-%d-4.5v9z", end.X, end.Y, tipLength)
 }
 
-// plain returns a phrase as plain text, with its words joined by spaces.
-func plain(phrase []word) string {
+// plainText returns a phrase as plain text, with its words joined by spaces.
+func plainText(phrase []word) string {
 	var parts []string
 	for _, w := range phrase {
 		if w.Text != "" {

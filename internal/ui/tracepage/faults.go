@@ -52,9 +52,9 @@ func faultOf(e *trace.Event) *fault {
 	return &fault{"", e.Error, Clean(e.Error)} // an unknown error from a stream or a newer server
 }
 
-// deadEnd returns the reason why a message got no further than its first server. It returns nil if that server passed
+// deadEndFault returns the reason why a message got no further than its first server. It returns nil if that server passed
 // the message to a connection or a stream.
-func deadEnd(root *link.Node) *fault {
+func deadEndFault(root *link.Node) *fault {
 	in := root.Message.Ingress()
 	if in.Error != "" || root.Missing {
 		return faultOf(in)

@@ -56,10 +56,10 @@ type page struct {
 	Rules        []explain.Step
 	Nearest      []string
 	Drawings     []*drawing
-	Legend       []key
+	Legend       []legendEntry
 	Steps        []step
 	End          string // label for the end of the time axis
-	Later        []laterStep
+	Later        []streamEventRow
 	MoreLater    int // number of stream events that are not shown
 	Headers      []header
 	Made         string
@@ -68,8 +68,8 @@ type page struct {
 // header is one header of the traced message.
 type header struct{ Name, Value string }
 
-// key is an entry of the drawing's legend.
-type key struct{ Class, Way, Path, Text string }
+// legendEntry is an entry of the drawing's legend.
+type legendEntry struct{ Class, Way, Path, Text string }
 
 // HTML writes the report to w as a self-contained HTML page.
 func HTML(w io.Writer, r *Report) error {
@@ -80,18 +80,18 @@ func HTML(w io.Writer, r *Report) error {
 	p := &page{
 		Mark: Mark, Style: template.CSS(Style()), Script: template.JS(pageJS),
 		Policy: Policy(),
-		Title:  Clean(r.Subject), About: about(r), Verdict: f.conclude(r), Notes: f.notes(r),
+		Title:  Clean(r.Subject), About: describeMessage(r), Verdict: f.conclude(r), Notes: f.notes(r),
 		Legend: f.legend(), Steps: f.steps, Headers: headers(r),
 	}
 	if !r.Framed {
 		p.Made = "Made by " + r.madeBy() + ". This file is complete: it loads nothing."
 	}
 	if f.end > 0 {
-		p.End = duration(f.end)
+		p.End = formatDuration(f.end)
 	}
-	p.Later, p.MoreLater = laterSteps(r.Later)
+	p.Later, p.MoreLater = streamEventRows(r.Later)
 	if r.Why != nil {
-		p.Rules = rules(r.Why)
+		p.Rules = appliedRules(r.Why)
 		for _, subject := range r.Why.Nearest {
 			p.Nearest = append(p.Nearest, Clean(subject))
 		}
@@ -138,9 +138,9 @@ func Conclude(r *Report) Conclusion {
 	return c
 }
 
-// about returns the page's subtitle: the size of the message, when it was published, and whether it was trace-only.
-func about(r *Report) string {
-	text := count(r.Size, "byte", "bytes")
+// describeMessage returns the page's subtitle: the size of the message, when it was published, and whether it was trace-only.
+func describeMessage(r *Report) string {
+	text := formatCount(r.Size, "byte", "bytes")
 	if !r.Published.IsZero() {
 		text += ", published at " + r.Published.Format("15:04:05.000 MST on 2 January 2006")
 	}
@@ -151,18 +151,18 @@ func about(r *Report) string {
 }
 
 // legend returns an entry for each kind of line and mark in the drawing.
-func (w *waterfall) legend() (list []key) {
+func (w *waterfall) legend() (list []legendEntry) {
 	for _, k := range []trace.Kind{trace.Route, trace.Gateway, trace.Leaf} {
 		if slices.ContainsFunc(w.visits, func(v visit) bool { return v.via != nil && v.via.Kind == k }) {
-			list = append(list, key{Class: "hop " + k.String(), Way: "M-11 0h22", Text: k.String()})
+			list = append(list, legendEntry{Class: "hop " + k.String(), Way: "M-11 0h22", Text: k.String()})
 		}
 	}
-	for _, k := range []key{
+	for _, k := range []legendEntry{
 		{Class: "mapping", Text: "mapped to"}, {Class: "account", Text: "into account"}, {Class: "stream", Text: "stream"},
 		{Class: "client", Text: "client"}, {Class: "queue", Text: "client of a queue group"}, {Class: "fault", Text: "not delivered"},
 	} {
-		if slices.ContainsFunc(w.steps, func(s step) bool { return s.mark() == k.Class }) {
-			list = append(list, key{Class: "line " + k.Class, Path: icons[k.Class], Text: k.Text})
+		if slices.ContainsFunc(w.steps, func(s step) bool { return s.iconClass() == k.Class }) {
+			list = append(list, legendEntry{Class: "line " + k.Class, Path: icons[k.Class], Text: k.Text})
 		}
 	}
 	return list

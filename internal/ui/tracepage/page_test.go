@@ -293,7 +293,7 @@ func TestDuration(t *testing.T) {
 	for d, want := range map[time.Duration]string{
 		0: "0", 7: "7 ns", 7260: "7.26 µs", 123456: "123 µs", 1060000: "1.06 ms", 15400000: "15.4 ms", 999960000: "1000 ms", 2 * time.Second: "2 s",
 	} {
-		if got := duration(d); got != want {
+		if got := formatDuration(d); got != want {
 			t.Errorf("%d ns is %q, want %q", d, got, want)
 		}
 	}
@@ -305,7 +305,7 @@ func TestPageShowsWhatCameLater(t *testing.T) {
 	at := time.Date(2026, 12, 20, 9, 30, 0, 0, time.UTC)
 	r := &Report{Subject: "orders.new", Root: &link.Node{Message: &trace.Message{Events: []trace.Event{{Type: trace.InType, Kind: trace.Client}}}}}
 	for n, kind := range []string{"deliver", "redeliver", "max_deliveries", "<new>"} {
-		r.Later = append(r.Later, Later{Time: at.Add(time.Duration(n) * time.Minute), Type: kind, Server: "A", Stream: "ORDERS", Seq: 7, Consumer: "<b>", Deliveries: uint64(n + 1)})
+		r.Later = append(r.Later, StreamEvent{Time: at.Add(time.Duration(n) * time.Minute), Type: kind, Server: "A", Stream: "ORDERS", Seq: 7, Consumer: "<b>", Deliveries: uint64(n + 1)})
 	}
 	var page strings.Builder
 	if err := HTML(&page, r); err != nil {

@@ -26,7 +26,7 @@ type Report struct {
 	// Returned is the time from the publish until each server's trace was received, by hop ID.
 	Returned map[string]time.Duration
 
-	Later    []Later         // events that occurred after a stream stored the message
+	Later    []StreamEvent   // events that occurred after a stream stored the message
 	Unlinked int             // number of traces that are not in the tree
 	Why      *explain.Answer // result of midge explain, or nil if it was not requested
 	Build    string          // midge's build version

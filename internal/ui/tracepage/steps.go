@@ -16,9 +16,9 @@ type word struct {
 	Name bool
 }
 
-// say builds a phrase from arguments that alternate between fixed text and names from the trace, beginning with fixed
+// makePhrase builds a phrase from arguments that alternate between fixed text and names from the trace, beginning with fixed
 // text. If a name is empty, the fixed text before it is omitted too.
-func say(parts ...string) (phrase []word) {
+func makePhrase(parts ...string) (phrase []word) {
 	for i := 0; i < len(parts); i += 2 {
 		if i+1 == len(parts) {
 			return append(phrase, word{Text: parts[i]})
@@ -53,8 +53,8 @@ type step struct {
 // Indent returns the step's indentation level, capped at the deepest level that the style sheet defines.
 func (s *step) Indent() int { return min(s.Depth, 5) }
 
-// mark returns the CSS class of the step's icon.
-func (s *step) mark() string {
+// iconClass returns the CSS class of the step's icon.
+func (s *step) iconClass() string {
 	if s.Fault != nil {
 		return "fault"
 	}
@@ -74,7 +74,7 @@ type waterfall struct {
 
 func newWaterfall(r *Report) *waterfall {
 	w := &waterfall{clocks: readClocks(r.Root, r.Returned), traceOnly: !r.Delivered, why: r.Why}
-	w.visits = visitAll(r.Root, w.clocks)
+	w.visits = collectVisits(r.Root, w.clocks)
 	for _, v := range w.visits {
 		w.end = max(w.end, v.at)
 		if v.node != nil {
@@ -103,7 +103,7 @@ func (w *waterfall) addEvents(i int) {
 			own = append(own, e)
 		}
 	}
-	slices.SortStableFunc(own, func(a, b *trace.Event) int { return cmp.Compare(since(v.node, a), since(v.node, b)) })
+	slices.SortStableFunc(own, func(a, b *trace.Event) int { return cmp.Compare(sinceArrival(v.node, a), sinceArrival(v.node, b)) })
 	for _, e := range own {
 		s := w.eventStep(e)
 		s.Visit, s.Depth = i, v.depth+1
@@ -112,18 +112,18 @@ func (w *waterfall) addEvents(i int) {
 			from = v.at // the bar for storing spans from the arrival to the event
 		}
 		s.At = w.timeText(v, at)
-		s.Bars = []bar{w.bar(s.mark(), from, at)}
+		s.Bars = []bar{w.bar(s.iconClass(), from, at)}
 		w.steps = append(w.steps, s)
 	}
 	if i > 0 || v.node.Message.Ingress().Error != "" {
 		return
 	}
-	if f := deadEnd(v.node); f != nil {
+	if f := deadEndFault(v.node); f != nil {
 		// Prefer the reason given by midge explain, which has more information than the trace.
 		if w.why != nil && w.why.Because != nil {
 			f = &fault{w.why.Rule, string(w.why.Rule), Clean(w.why.Because.Text)}
 		}
-		w.steps = append(w.steps, step{Visit: i, Icon: "fault", Label: "goes nowhere", Phrase: say("went no further"), Fault: f, Depth: 1})
+		w.steps = append(w.steps, step{Visit: i, Icon: "fault", Label: "goes nowhere", Phrase: makePhrase("went no further"), Fault: f, Depth: 1})
 	}
 }
 
@@ -135,11 +135,11 @@ func (w *waterfall) addArrival(i int) {
 	if v.via != nil {
 		by = "by " + v.via.Kind.String()
 	}
-	s.Phrase = say("", v.server(), "in cluster", v.cluster, by)
+	s.Phrase = makePhrase("", v.server(), "in cluster", v.cluster, by)
 	switch {
 	case v.fault != nil:
 		s.Icon = "fault"
-		s.Phrase = say("not sent on to", v.server(), by)
+		s.Phrase = makePhrase("not sent on to", v.server(), by)
 	case v.node == nil:
 		s.Phrase = append(s.Phrase, word{Text: "(it cannot trace: what it did is not known)"})
 	case v.node.Missing:
@@ -149,8 +149,8 @@ func (w *waterfall) addArrival(i int) {
 			s.Phrase = append(s.Phrase, word{Text: "refused the message"})
 		}
 	}
-	if d, ok := v.travel(); ok {
-		s.Hop = duration(d)
+	if d, ok := v.transitTime(); ok {
+		s.Hop = formatDuration(d)
 		s.Bars = append(s.Bars, w.bar("travel", v.sent, v.at))
 	}
 	s.At = w.timeText(v, v.at)
@@ -168,16 +168,16 @@ func (w *waterfall) addArrival(i int) {
 // relative to the arrival at that server, and an upper bound for the time of the arrival itself.
 func (w *waterfall) timeText(v *visit, at time.Duration) string {
 	if v.known {
-		return duration(at)
+		return formatDuration(at)
 	}
 	if v.node == nil || v.node.Missing || v.node.Message.Ingress().Time.IsZero() {
 		return ""
 	}
 	if at > v.at {
-		return "+ " + duration(at-v.at)
+		return "+ " + formatDuration(at-v.at)
 	}
 	if back, ok := w.returned[v.node.Hop]; ok {
-		return "within " + duration(back)
+		return "within " + formatDuration(back)
 	}
 	return "?"
 }
@@ -198,9 +198,9 @@ func (w *waterfall) eventStep(e *trace.Event) step {
 	s := step{Fault: faultOf(e)}
 	switch e.Type {
 	case trace.MappingType:
-		s.Icon, s.Label, s.Phrase = "mapping", e.To, say("mapped to", e.To)
+		s.Icon, s.Label, s.Phrase = "mapping", e.To, makePhrase("mapped to", e.To)
 	case trace.ServiceImportType, trace.StreamExportType:
-		s.Icon, s.Label, s.Phrase = "account", e.Account, say("crosses into account", e.Account, "as", e.To)
+		s.Icon, s.Label, s.Phrase = "account", e.Account, makePhrase("crosses into account", e.Account, "as", e.To)
 	case trace.JetStreamType:
 		s.Icon, s.Label, s.Phrase = "stream", e.Stream, w.storedPhrase(e)
 	default:
@@ -213,15 +213,15 @@ func (w *waterfall) eventStep(e *trace.Event) step {
 func (w *waterfall) storedPhrase(e *trace.Event) []word {
 	switch {
 	case e.Error != "":
-		return say("not stored in stream", e.Stream)
+		return makePhrase("not stored in stream", e.Stream)
 	case e.NoInterest:
-		return say("no consumer of stream", e.Stream, "wants it")
+		return makePhrase("no consumer of stream", e.Stream, "wants it")
 	case e.StoredSubject == "":
-		return say("stream", e.Stream, "had not decided yet")
+		return makePhrase("stream", e.Stream, "had not decided yet")
 	case w.traceOnly:
-		return say("stream", e.Stream, "would store it as", e.StoredSubject)
+		return makePhrase("stream", e.Stream, "would store it as", e.StoredSubject)
 	}
-	return say("stored in stream", e.Stream, "as", e.StoredSubject)
+	return makePhrase("stored in stream", e.Stream, "as", e.StoredSubject)
 }
 
 // addReceiver fills in s with the description of a delivery to a client.
@@ -241,5 +241,5 @@ func (w *waterfall) addReceiver(s *step, e *trace.Event) {
 	if e.Queue != "" {
 		s.Icon = "queue"
 	}
-	s.Phrase = say(verb, name, "in queue group", e.Queue, "in account", e.Account, "by subscription", e.Subscription)
+	s.Phrase = makePhrase(verb, name, "in queue group", e.Queue, "in account", e.Account, "by subscription", e.Subscription)
 }

@@ -8,8 +8,8 @@ import (
 	"unicode"
 )
 
-// longestText is the maximum length of an untrusted string, in characters.
-const longestText = 500
+// maxTextLength is the maximum length of an untrusted string, in characters.
+const maxTextLength = 500
 
 // Clean sanitizes an untrusted string for display. It truncates long strings, and replaces characters that are
 // invisible or that change the direction of the surrounding text.
@@ -17,7 +17,7 @@ func Clean(s string) string {
 	var b strings.Builder
 	n := 0
 	for _, r := range s {
-		if n++; n > longestText {
+		if n++; n > maxTextLength {
 			b.WriteRune('…')
 			break
 		}
@@ -35,11 +35,11 @@ func Clean(s string) string {
 const (
 	narrowLetter, usualLetter, broadLetter, wideLetter = 0.4, 0.64, 0.86, 1.1
 
-	bold = 1.12 // width factor for bold text
+	boldFactor = 1.12 // width factor for bold text
 )
 
-// fit truncates s with an ellipsis if its estimated width exceeds the given width in pixels.
-func fit(s string, width float64) string {
+// truncateToWidth truncates s with an ellipsis if its estimated width exceeds the given width in pixels.
+func truncateToWidth(s string, width float64) string {
 	at, room := 0.0, width/fontSize
 	for i, r := range s {
 		switch {
@@ -59,8 +59,8 @@ func fit(s string, width float64) string {
 	return s
 }
 
-// duration formats d with three significant digits and a unit.
-func duration(d time.Duration) string {
+// formatDuration formats d with three significant digits and a unit.
+func formatDuration(d time.Duration) string {
 	value, unit := float64(d), "ns"
 	switch {
 	case d >= time.Second:
@@ -85,16 +85,16 @@ func duration(d time.Duration) string {
 	return text + " " + unit
 }
 
-// count formats n followed by the singular or plural form of a noun.
-func count(n int, one, many string) string {
+// formatCount formats n followed by the singular or plural form of a noun.
+func formatCount(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one
 	}
 	return fmt.Sprintf("%d %s", n, many)
 }
 
-// list joins parts as in a sentence: a, b and c.
-func list(parts []string) string {
+// joinWithAnd joins parts as in a sentence: a, b and c.
+func joinWithAnd(parts []string) string {
 	if len(parts) < 2 {
 		return strings.Join(parts, "")
 	}

@@ -34,62 +34,62 @@ func (w *waterfall) conclude(r *Report) verdict {
 		}
 	}
 	if clients+streams == 0 {
-		return w.whyLost(r)
+		return w.undeliveredVerdict(r)
 	}
 	var to []string
 	if clients > 0 {
-		to = append(to, atLeast(r)+count(clients, "client", "clients"))
+		to = append(to, atLeastPrefix(r)+formatCount(clients, "client", "clients"))
 	}
 	if streams > 0 {
-		to = append(to, count(streams, "stream", "streams"))
+		to = append(to, formatCount(streams, "stream", "streams"))
 	}
-	v := verdict{Class: "good", Text: "Delivered to " + list(to)}
+	v := verdict{Class: "good", Text: "Delivered to " + joinWithAnd(to)}
 	if w.traceOnly {
-		v.Text = "Would be delivered to " + list(to)
+		v.Text = "Would be delivered to " + joinWithAnd(to)
 	}
 	if lost > 0 {
 		v.Class = "partly"
-		v.Text += ", but not to " + count(lost, "other", "others")
+		v.Text += ", but not to " + formatCount(lost, "other", "others")
 	}
 	v.Text += "."
 	if w.end > 0 {
-		v.Text += " It took " + duration(w.end) + " in all."
+		v.Text += " It took " + formatDuration(w.end) + " in all."
 	}
 	return v
 }
 
-// whyLost returns the verdict for a message that nobody received, with the reason if it is known.
-func (w *waterfall) whyLost(r *Report) verdict {
+// undeliveredVerdict returns the verdict for a message that nobody received, with the reason if it is known.
+func (w *waterfall) undeliveredVerdict(r *Report) verdict {
 	if why := r.Why; why != nil && why.Because != nil {
-		return verdict{Class: "bad", Text: sentence(why.Rule, why.Because.Text), At: Clean(why.Because.At)}
+		return verdict{Class: "bad", Text: notDeliveredSentence(why.Rule, why.Because.Text), At: Clean(why.Because.At)}
 	}
 	for _, s := range w.steps {
 		switch {
 		case s.Fault == nil:
 		// Include the step's phrase, because it names the receiver that did not get the message.
 		case s.Fault.Rule == "" && !s.Arrival && len(s.Phrase) > 0:
-			return verdict{Class: "bad", Text: capital(plain(s.Phrase)) + ": " + s.Fault.Text + "."}
+			return verdict{Class: "bad", Text: capitalize(plainText(s.Phrase)) + ": " + s.Fault.Text + "."}
 		default:
-			return verdict{Class: "bad", Text: sentence(s.Fault.Rule, s.Fault.Text)}
+			return verdict{Class: "bad", Text: notDeliveredSentence(s.Fault.Rule, s.Fault.Text)}
 		}
 	}
 	return verdict{Class: "partly", Text: "Nothing is known of who got it."}
 }
 
-func sentence(rule explain.Rule, text string) string {
+func notDeliveredSentence(rule explain.Rule, text string) string {
 	head := string(explain.NotDelivered)
 	if rule != "" {
 		head += " (" + string(rule) + ")"
 	}
-	return capital(head) + ": " + Clean(text) + "."
+	return capitalize(head) + ": " + Clean(text) + "."
 }
 
-// capital returns s with its first letter in upper case. That letter must be ASCII.
-func capital(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
+// capitalize returns s with its first letter in upper case. That letter must be ASCII.
+func capitalize(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
 
-// rules returns the configuration rules that affected the message's delivery. The final reason, which the verdict
+// appliedRules returns the configuration rules that affected the message's delivery. The final reason, which the verdict
 // already shows, is included only if other steps led up to it.
-func rules(why *explain.Answer) (list []explain.Step) {
+func appliedRules(why *explain.Answer) (list []explain.Step) {
 	list = slices.Clone(why.Steps)
 	for _, r := range why.Receivers {
 		if r.Refused != "" && (why.Because == nil || len(why.Receivers) > 1) {
@@ -110,9 +110,9 @@ func rules(why *explain.Answer) (list []explain.Step) {
 	return list
 }
 
-// atLeast returns the prefix for the number of receivers: "at least " if a server omitted events from its trace, so
+// atLeastPrefix returns the prefix for the number of receivers: "at least " if a server omitted events from its trace, so
 // that the number may be too low, and "" otherwise.
-func atLeast(r *Report) (words string) {
+func atLeastPrefix(r *Report) (words string) {
 	r.Root.Walk(func(n *link.Node) {
 		if n.Message.OmittedEvents > 0 {
 			words = "at least "
@@ -123,9 +123,9 @@ func atLeast(r *Report) (words string) {
 
 // notes returns warnings about clock skew and about missing or truncated traces.
 func (w *waterfall) notes(r *Report) (notes []string) {
-	if len(w.differ) > 0 {
+	if len(w.skewed) > 0 {
 		var names []string
-		for _, n := range w.differ {
+		for _, n := range w.skewed {
 			names = append(names, Clean(n.Message.Server.Name))
 		}
 		instead := "the order, and the time spent on the server itself (+)."
@@ -133,7 +133,7 @@ func (w *waterfall) notes(r *Report) (notes []string) {
 			instead = "the order, the time spent on the server itself (+), and how soon its trace was back (within)."
 		}
 		notes = append(notes, fmt.Sprintf("The clocks of %s differ, so the time between them is unknown. Shown instead are %s",
-			list(append(shorten(names), Clean(r.Root.Message.Server.Name))), instead))
+			joinWithAnd(append(abbreviateNames(names), Clean(r.Root.Message.Server.Name))), instead))
 	}
 	var missing []string
 	r.Root.Walk(func(n *link.Node) {
@@ -142,21 +142,21 @@ func (w *waterfall) notes(r *Report) (notes []string) {
 		}
 		if omitted := n.Message.OmittedEvents; omitted > 0 {
 			notes = append(notes, fmt.Sprintf("%s left out %s to keep its trace within max_payload: there are more receivers than are shown.",
-				Clean(n.Message.Server.Name), count(omitted, "event", "events")))
+				Clean(n.Message.Server.Name), formatCount(omitted, "event", "events")))
 		}
 	})
 	if len(missing) > 0 {
-		notes = append(notes, fmt.Sprintf("No trace came from %s.", list(shorten(missing))))
+		notes = append(notes, fmt.Sprintf("No trace came from %s.", joinWithAnd(abbreviateNames(missing))))
 	}
 	if r.Unlinked > 0 {
-		notes = append(notes, count(r.Unlinked, "trace", "traces")+" had no place on the way and is not shown.")
+		notes = append(notes, formatCount(r.Unlinked, "trace", "traces")+" had no place on the way and is not shown.")
 	}
 	return notes
 }
 
-// shorten sorts and deduplicates names. If the list is long, it replaces all but the first few names with an entry
+// abbreviateNames sorts and deduplicates names. If the list is long, it replaces all but the first few names with an entry
 // such as "3 more".
-func shorten(names []string) []string {
+func abbreviateNames(names []string) []string {
 	const most = 5
 	slices.Sort(names)
 	names = slices.Compact(names)
@@ -166,9 +166,9 @@ func shorten(names []string) []string {
 	return names
 }
 
-// secret matches the names of headers whose values are hidden, because trace pages are often shared with other
+// secretHeaderName matches the names of headers whose values are hidden, because trace pages are often shared with other
 // people.
-var secret = regexp.MustCompile(`(?i)auth|cookie|key|pass|secret|token`)
+var secretHeaderName = regexp.MustCompile(`(?i)auth|cookie|key|pass|secret|token`)
 
 // headers returns the headers of the message, except those that request the trace.
 func headers(r *Report) (list []header) {
@@ -180,7 +180,7 @@ func headers(r *Report) (list []header) {
 			continue
 		}
 		for _, value := range h[name] {
-			if secret.MatchString(name) {
+			if secretHeaderName.MatchString(name) {
 				value = "(not shown)"
 			}
 			list = append(list, header{Clean(name), Clean(value)})

@@ -18,9 +18,9 @@ type visit struct {
 	cluster string // "" for a server that is not in a cluster
 }
 
-// visitAll returns all visits of the message in depth-first order, so each visit comes after the visit that forwarded
+// collectVisits returns all visits of the message in depth-first order, so each visit comes after the visit that forwarded
 // the message to it.
-func visitAll(root *link.Node, c *clocks) []visit {
+func collectVisits(root *link.Node, c *clocks) []visit {
 	var all []visit
 	var add func(n *link.Node, from, depth int)
 	add = func(n *link.Node, from, depth int) {
@@ -73,6 +73,6 @@ func clusterOf(all []visit, v *visit) string {
 // silent reports whether the server got the message but sent no trace.
 func (v *visit) silent() bool { return v.fault == nil && (v.node == nil || v.node.Missing) }
 
-// travel returns the message's transit time from the previous server. It returns false if the timestamps do not allow
+// transitTime returns the message's transit time from the previous server. It returns false if the timestamps do not allow
 // computing that time.
-func (v *visit) travel() (time.Duration, bool) { return v.at - v.sent, v.via != nil && v.known }
+func (v *visit) transitTime() (time.Duration, bool) { return v.at - v.sent, v.via != nil && v.known }

@@ -35,8 +35,8 @@ const (
 	archiveConsumers = "consumers/"
 
 	// These names occur only in the archives of midge's first releases.
-	firstStream = "stream"
-	firstState  = "state"
+	legacyStreamEntry = "stream"
+	legacyStateEntry  = "state"
 )
 
 // archiveEntry is one entry of an archive: a message, a consumer or the stream's state.

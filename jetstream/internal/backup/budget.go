@@ -14,21 +14,21 @@ import (
 // During a restore, an archive's messages count against the storage limits and its consumers against the consumer
 // limits. These constants limit the time and memory that the rest of an archive can cost.
 const (
-	// Decompression costs time, so its output may be at most maxRatio times the bytes that the client has sent. S2
+	// Decompression costs time, so its output may be at most maxCompressionRatio times the bytes that the client has sent. S2
 	// compresses a megabyte of zeros into 20 bytes, but shrinks a real index by a factor of 40 at most. Messages and
-	// consumers are exempt from the limit, but are recognized only after they have been decompressed, so freeUnpacked
+	// consumers are exempt from the limit, but are recognized only after they have been decompressed, so decompressionAllowance
 	// adds an allowance for the largest of them.
-	maxRatio     = 128
-	freeUnpacked = 2 * store.MaxRecordBytes
+	maxCompressionRatio    = 128
+	decompressionAllowance = 2 * store.MaxRecordBytes
 
 	// The memory, in bytes, that a restore may use for indexes, for consumer state files, and for pending entries
-	// beyond the number of messages in the stream. Each archive is allowed freeMemory, plus messageMemory for each
+	// beyond the number of messages in the stream. Each archive is allowed memoryAllowance, plus allowancePerMessage for each
 	// stored message.
-	freeMemory    = 16 << 20
-	messageMemory = 64
+	memoryAllowance     = 16 << 20
+	allowancePerMessage = 64
 
-	// unpackerBytes is the memory that the S2 reader needs for one block in both compressed and decompressed form.
-	unpackerBytes = 8 << 20
+	// decompressorBytes is the memory that the S2 reader needs for one block in both compressed and decompressed form.
+	decompressorBytes = 8 << 20
 
 	// consumerBytes is the fixed overhead of a consumer in addition to its configuration and state, both in memory
 	// and as file headers in a tar archive.
@@ -41,17 +41,17 @@ const (
 // Errors for an archive that costs more decompression or memory than a real stream of its size would.
 var (
 	ErrTooLarge = fmt.Errorf("snapshot unpacks to more than %d times its size beside its messages and consumers: "+
-		"make a new backup, or copy the stream with a mirror", maxRatio)
-	errBookkeeping = fmt.Errorf("snapshot has more than %d MiB of indexes or consumer state beyond what its messages need: "+
-		"back up the stream without its consumers, or copy it with a mirror", freeMemory>>20)
+		"make a new backup, or copy the stream with a mirror", maxCompressionRatio)
+	errTooMuchMetadata = fmt.Errorf("snapshot has more than %d MiB of indexes or consumer state beyond what its messages need: "+
+		"back up the stream without its consumers, or copy it with a mirror", memoryAllowance>>20)
 )
 
 // budget decompresses an archive, and enforces the limits on the decompressed size and on the memory used for
 // reading. It implements natsstore.Memory.
 type budget struct {
-	packed   countingReader
-	unpacker *s2.Reader
-	unpacked int64 // decompressed bytes, excluding those of messages and accepted consumers
+	compressed        countingReader
+	decompressor      *s2.Reader
+	decompressedBytes int64 // decompressed bytes, excluding those of messages and accepted consumers
 
 	share     *Share
 	stored    func() uint64 // returns the number of messages stored so far
@@ -59,33 +59,33 @@ type budget struct {
 
 	// current is the memory reserved for the file or entry being read. kept is the memory that stays in use: that of
 	// the S2 reader and of the consumers read so far.
-	current, kept usage
+	current, kept memoryUsage
 }
 
-// usage is an amount of memory in bytes. total is taken from the server's Pool. limited is the part of total that
-// also counts against the freeMemory allowance.
-type usage struct{ total, limited int64 }
+// memoryUsage is an amount of memory in bytes. total is taken from the server's Pool. limited is the part of total that
+// also counts against the memoryAllowance allowance.
+type memoryUsage struct{ total, limited int64 }
 
 func newBudget(packed io.Reader, share *Share, stored func() uint64) *budget {
-	b := &budget{packed: countingReader{from: packed}, share: share, stored: stored, kept: usage{total: unpackerBytes}}
-	b.unpacker = s2.NewReader(&b.packed, s2.ReaderMaxBlockSize(4<<20))
+	b := &budget{compressed: countingReader{from: packed}, share: share, stored: stored, kept: memoryUsage{total: decompressorBytes}}
+	b.decompressor = s2.NewReader(&b.compressed, s2.ReaderMaxBlockSize(4<<20))
 	return b
 }
 
 // Read implements io.Reader. It returns the decompressed archive, or ErrTooLarge once the decompression limit is
 // exceeded.
 func (b *budget) Read(p []byte) (int, error) {
-	if b.unpacked > freeUnpacked+maxRatio*b.packed.bytes {
+	if b.decompressedBytes > decompressionAllowance+maxCompressionRatio*b.compressed.bytes {
 		return 0, ErrTooLarge
 	}
-	n, err := b.unpacker.Read(p)
-	b.unpacked += int64(n)
+	n, err := b.decompressor.Read(p)
+	b.decompressedBytes += int64(n)
 	return n, err
 }
 
 // noteMessage exempts a message's bytes from the decompression limit.
 func (b *budget) noteMessage(m *store.Record) {
-	b.unpacked -= int64(store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload)))
+	b.decompressedBytes -= int64(store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload)))
 }
 
 // noteConsumer accounts for a consumer that has been read and has passed the checks of a create request. It releases
@@ -96,12 +96,12 @@ func (b *budget) noteConsumer(config []byte, state *store.ConsumerState) error {
 	if state != nil {
 		entries = int64(state.NumPending() + len(state.Redelivered))
 	}
-	b.unpacked -= consumerBytes + int64(len(config)) + entries*pendingTextBytes
-	b.current = usage{}
+	b.decompressedBytes -= consumerBytes + int64(len(config)) + entries*pendingTextBytes
+	b.current = memoryUsage{}
 	b.kept.total += int64(consumerBytes+configMemory(config)) + entries*natsstore.PendingBytes
 	// Two entries per message are exempt from the limit, because each message may be both pending and redelivered.
-	b.kept.limited += max(entries-2*b.messages(), 0) * natsstore.PendingBytes
-	return b.take(0, 0)
+	b.kept.limited += max(entries-2*b.messageCount(), 0) * natsstore.PendingBytes
+	return b.addUsage(0, 0)
 }
 
 // configMemory estimates the memory, in bytes, of a consumer configuration after decoding its JSON text. Each filter
@@ -110,35 +110,35 @@ func configMemory(text []byte) int {
 	return len(text) + bytes.Count(text, []byte(`",`))*natsstore.PendingBytes
 }
 
-// messages returns the number of messages in the stream, stored or declared by the archive. No consumer can have more
+// messageCount returns the number of messages in the stream, stored or declared by the archive. No consumer can have more
 // pending messages than that.
-func (b *budget) messages() int64 { return int64(max(b.stored(), b.announced)) }
+func (b *budget) messageCount() int64 { return int64(max(b.stored(), b.announced)) }
 
 // Reserve implements natsstore.Memory.
-func (b *budget) Reserve(n int) error { return b.take(int64(n), int64(n)) }
+func (b *budget) Reserve(n int) error { return b.addUsage(int64(n), int64(n)) }
 
 // ReserveBuffer implements natsstore.Memory.
-func (b *budget) ReserveBuffer(n int) error { return b.take(int64(n), 0) }
+func (b *budget) ReserveBuffer(n int) error { return b.addUsage(int64(n), 0) }
 
 // ReservePending implements natsstore.Memory.
 func (b *budget) ReservePending(n int) error { return b.reserveState(int64(n), natsstore.PendingBytes) }
 
 // reserveState reserves n bytes for a consumer's state. Of these, perMessage bytes for each message in the stream are
-// exempt from the freeMemory allowance.
+// exempt from the memoryAllowance allowance.
 func (b *budget) reserveState(n, perMessage int64) error {
-	return b.take(n, max(n-perMessage*b.messages(), 0))
+	return b.addUsage(n, max(n-perMessage*b.messageCount(), 0))
 }
 
 // Release implements natsstore.Memory. The memory is returned to the pool only at the next reservation.
-func (b *budget) Release() { b.current = usage{} }
+func (b *budget) Release() { b.current = memoryUsage{} }
 
-// take reserves total more bytes for the current file or entry, of which limited bytes count against the freeMemory
+// addUsage reserves total more bytes for the current file or entry, of which limited bytes count against the memoryAllowance
 // allowance. It returns an error if the allowance or the pool is exhausted.
-func (b *budget) take(total, limited int64) error {
+func (b *budget) addUsage(total, limited int64) error {
 	b.current.total += total
 	b.current.limited += limited
-	if over := b.current.limited + b.kept.limited - freeMemory; over > 0 && over > messageMemory*int64(b.stored()) {
-		return errBookkeeping
+	if over := b.current.limited + b.kept.limited - memoryAllowance; over > 0 && over > allowancePerMessage*int64(b.stored()) {
+		return errTooMuchMetadata
 	}
 	return b.share.Resize(b.current.total + b.kept.total)
 }

@@ -28,12 +28,12 @@ type archivedConsumer struct {
 	Start   uint64              `json:"start,omitempty"`
 	Resume  uint64              `json:"resume,omitempty"`
 	Config  *api.ConsumerConfig `json:"config"`
-	State   archivedPosition    `json:"state"`
+	State   archivedState       `json:"state"`
 }
 
-// archivedPosition is the JSON form of a consumer's state in an archive. The counts in Redelivered exclude a
+// archivedState is the JSON form of a consumer's state in an archive. The counts in Redelivered exclude a
 // message's first delivery.
-type archivedPosition struct {
+type archivedState struct {
 	Delivered   archivedPair               `json:"delivered"`
 	AckFloor    archivedPair               `json:"ack_floor"`
 	Pending     map[uint64]archivedPending `json:"pending,omitempty"`
@@ -73,7 +73,7 @@ func (c *Consumer) archived() *archivedConsumer {
 }
 
 // state converts the archived state to a store.ConsumerState.
-func (p *archivedPosition) state() *store.ConsumerState {
+func (p *archivedState) state() *store.ConsumerState {
 	pending := make([]store.Pending, 0, len(p.Pending))
 	for seq, w := range p.Pending {
 		pending = append(pending, store.Pending{StreamSeq: seq, ConsumerSeq: w.Sequence, Time: w.Timestamp})
@@ -81,8 +81,8 @@ func (p *archivedPosition) state() *store.ConsumerState {
 	return natsstore.NewState(store.SeqPair(p.Delivered), store.SeqPair(p.AckFloor), pending, p.Redelivered)
 }
 
-// firstArchived is the JSON form of a consumer in the archives that midge's first releases wrote.
-type firstArchived struct {
+// legacyConsumer is the JSON form of a consumer in the archives that midge's first releases wrote.
+type legacyConsumer struct {
 	Name    string              `json:"name"`
 	Created time.Time           `json:"created"`
 	Start   uint64              `json:"start"`
@@ -91,9 +91,9 @@ type firstArchived struct {
 	State   []byte              `json:"state"` // an encoded store.ConsumerState
 }
 
-// readFirst decodes a consumer entry in the format of midge's first releases.
-func readFirst(text []byte) (*Consumer, error) {
-	var a firstArchived
+// readLegacyConsumer decodes a consumer entry in the format of midge's first releases.
+func readLegacyConsumer(text []byte) (*Consumer, error) {
+	var a legacyConsumer
 	if err := json.Unmarshal(text, &a); err != nil {
 		return nil, err
 	}

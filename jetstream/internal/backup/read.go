@@ -19,9 +19,9 @@ import (
 // new messages.
 const MaxSeq uint64 = api.MaxSeq + 1<<61
 
-// maxAnnounced caps the message count that an archive declares, so that multiplying the count by a size cannot
+// maxAnnouncedMessages caps the message count that an archive declares, so that multiplying the count by a size cannot
 // overflow. No disk can store that many messages.
-const maxAnnounced = 1 << 48
+const maxAnnouncedMessages = 1 << 48
 
 // ConfigDecoder decodes the configuration of the named consumer from the JSON form in which nats-server stores it.
 type ConfigDecoder func(text []byte, name string) (*api.ConsumerConfig, error)
@@ -56,7 +56,7 @@ type Visitor struct {
 // archived stream. The memory for reading and for the decoded consumers is reserved from share.
 func Read(from io.Reader, share *Share, v *Visitor) (last uint64, err error) {
 	rd := &reader{Visitor: v, budget: newBudget(from, share, v.Stored)}
-	if err := share.Resize(unpackerBytes); err != nil {
+	if err := share.Resize(decompressorBytes); err != nil {
 		return 0, err
 	}
 	r := bufio.NewReader(rd.budget)
@@ -74,18 +74,18 @@ func Read(from io.Reader, share *Share, v *Visitor) (last uint64, err error) {
 	}
 	// Read on to the client's final chunk, whose reply subject receives the result of the restore.
 	_, err = io.Copy(io.Discard, r)
-	return rd.last, err
+	return rd.lastSeq, err
 }
 
 // reader holds the state of one call of Read.
 type reader struct {
 	*Visitor
-	budget *budget
-	last   uint64
+	budget  *budget
+	lastSeq uint64
 }
 
-// message accounts for a message in the budget and passes it to the visitor.
-func (rd *reader) message(m *store.Record) error {
+// visitMessage accounts for a message in the budget and passes it to the visitor.
+func (rd *reader) visitMessage(m *store.Record) error {
 	rd.budget.noteMessage(m)
 	return rd.Message(m)
 }
@@ -112,12 +112,12 @@ func (rd *reader) readEntries(r *bufio.Reader) error {
 		name, consumer := strings.CutPrefix(e.name, archiveConsumers)
 		switch {
 		case e.seq > 0:
-			rd.last = max(rd.last, e.seq)
-			err = rd.message(&store.Record{Seq: e.seq, Time: e.time, Subject: []byte(e.name), Header: e.header, Payload: e.payload})
+			rd.lastSeq = max(rd.lastSeq, e.seq)
+			err = rd.visitMessage(&store.Record{Seq: e.seq, Time: e.time, Subject: []byte(e.name), Header: e.header, Payload: e.payload})
 		// The archived stream configuration is ignored in favor of the one in the restore request.
-		case e.name == firstStream:
+		case e.name == legacyStreamEntry:
 			first = true
-		case e.name == archiveState || e.name == firstState && first:
+		case e.name == archiveState || e.name == legacyStateEntry && first:
 			err = rd.readState(e.payload)
 		case consumer:
 			err = rd.readConsumer(name, e.payload, first)
@@ -141,8 +141,8 @@ func (rd *reader) readState(text []byte) error {
 	if err := json.Unmarshal(text, &st); err != nil || st.LastSeq > MaxSeq {
 		return ErrMalformed
 	}
-	rd.last = max(rd.last, st.LastSeq)
-	rd.budget.announced = min(st.Messages, maxAnnounced)
+	rd.lastSeq = max(rd.lastSeq, st.LastSeq)
+	rd.budget.announced = min(st.Messages, maxAnnouncedMessages)
 	return rd.Expect(rd.budget.announced)
 }
 
@@ -162,7 +162,7 @@ func (rd *reader) readConsumer(name string, text []byte, first bool) error {
 	// For the format of midge's first releases, the whole entry is accounted as configuration.
 	config := text
 	if first {
-		c, err = readFirst(text)
+		c, err = readLegacyConsumer(text)
 	} else {
 		c, err = readConsumer(name, text, func(raw []byte, name string) (*api.ConsumerConfig, error) {
 			config = raw
@@ -172,12 +172,12 @@ func (rd *reader) readConsumer(name string, text []byte, first bool) error {
 	if err != nil {
 		return fmt.Errorf("consumer %.255q: %w", name, err)
 	}
-	return rd.consumer(c, config)
+	return rd.visitConsumer(c, config)
 }
 
-// consumer passes a consumer to the visitor and accounts for its memory. config is the consumer's configuration as
+// visitConsumer passes a consumer to the visitor and accounts for its memory. config is the consumer's configuration as
 // JSON.
-func (rd *reader) consumer(c *Consumer, config []byte) error {
+func (rd *reader) visitConsumer(c *Consumer, config []byte) error {
 	if err := rd.Consumer(c); err != nil {
 		return err
 	}
@@ -200,10 +200,10 @@ func (rd *reader) readTar(r io.Reader) error {
 	rd.Tar()
 	notes, err := natsstore.ReadTar(r, &natsstore.BackupVisitor{
 		Visitor: natsstore.Visitor{
-			Message: rd.message,
+			Message: rd.visitMessage,
 			Dead:    rd.budget.noteMessage,
 			Deleted: rd.Deleted,
-			Block:   func(_ int, last uint64, _ int64) error { rd.last = max(rd.last, last); return nil },
+			Block:   func(_ int, last uint64, _ int64) error { rd.lastSeq = max(rd.lastSeq, last); return nil },
 		},
 		Index:  rd.Index,
 		Memory: rd.budget,
@@ -212,13 +212,13 @@ func (rd *reader) readTar(r io.Reader) error {
 			if err != nil {
 				return fmt.Errorf("consumer %.255q: %w", c.Name, err)
 			}
-			return rd.consumer(&Consumer{Name: c.Name, Created: c.Created, Config: cfg, State: c.State}, c.Config)
+			return rd.visitConsumer(&Consumer{Name: c.Name, Created: c.Created, Config: cfg, State: c.State}, c.Config)
 		},
 	})
 	for _, n := range notes {
 		rd.Note(n)
 	}
-	if rd.last > MaxSeq {
+	if rd.lastSeq > MaxSeq {
 		return ErrMalformed
 	}
 	return err

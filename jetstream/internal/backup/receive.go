@@ -14,12 +14,12 @@ import (
 // receiveTimeout is how long a restore waits for the client's next chunk.
 const receiveTimeout = 5 * time.Second
 
-// maxWaiting is the maximum number of received chunks that are queued for reading.
-const maxWaiting = 16
+// maxQueuedChunks is the maximum number of received chunks that are queued for reading.
+const maxQueuedChunks = 16
 
 var (
-	errSilent  = errors.New("restore timed out")
-	errNoReply = errors.New("a chunk without a reply subject")
+	errReceiveTimeout = errors.New("restore timed out")
+	errNoReply        = errors.New("a chunk without a reply subject")
 
 	// ErrStopped means that the server stopped before the archive was complete.
 	ErrStopped = errors.New("server shutdown")
@@ -43,14 +43,14 @@ type Receiver struct {
 	Publisher  *core.Publisher
 	rest       []byte // unread part of the current chunk
 	bytes      int64
-	end        []byte // reply subject of the last chunk
+	lastReply  []byte // reply subject of the last chunk
 	unfinished bool   // the restore has failed, and the client has more to send
 }
 
 // NewReceiver returns a Receiver that subscribes to a new, unique subject for the chunks of the named stream's
 // archive. The Receiver stops when quit is closed.
 func NewReceiver(acc *core.Account, stream string, quit <-chan struct{}) (rc *Receiver, err error) {
-	rc = &Receiver{account: acc, subject: "$JS.SNAPSHOT.RESTORE." + stream + "." + nuid.Next(), quit: quit, chunks: make(chan chunk, maxWaiting)}
+	rc = &Receiver{account: acc, subject: "$JS.SNAPSHOT.RESTORE." + stream + "." + nuid.Next(), quit: quit, chunks: make(chan chunk, maxQueuedChunks)}
 	rc.sub, err = acc.Handle(rc.subject, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		select {
 		case rc.chunks <- chunk{bytes.Clone(m.Reply), bytes.Clone(m.Payload())}:
@@ -79,7 +79,7 @@ func (rc *Receiver) Read(b []byte) (int, error) {
 	default:
 	}
 	for len(rc.rest) == 0 {
-		c, err := rc.next()
+		c, err := rc.nextChunk()
 		if err != nil {
 			return 0, err
 		}
@@ -87,12 +87,12 @@ func (rc *Receiver) Read(b []byte) (int, error) {
 			return 0, errNoReply
 		}
 		if len(c.data) == 0 {
-			rc.end = c.reply
+			rc.lastReply = c.reply
 			return 0, io.EOF
 		}
 		rc.bytes += int64(len(c.data))
 		rc.rest = c.data
-		rc.Publisher.PublishAs(rc.account, c.reply, nil, nil, nil, nil)
+		rc.Publisher.PublishOutput(rc.account, c.reply, nil, nil, nil, nil)
 		rc.Publisher.EndBatch()
 	}
 	n := copy(b, rc.rest)
@@ -102,38 +102,38 @@ func (rc *Receiver) Read(b []byte) (int, error) {
 
 // Close ends the subscription, unless the restore has failed and the client still has chunks to send. If the restore
 // failed before the final chunk, Close first waits for the client's next chunk, so that the error can be sent as the
-// response to that chunk rather than only at the end. The caller must then call Respond, followed by RefuseRest.
+// response to that chunk rather than only at the end. The caller must then call Respond, followed by RejectRemainingChunks.
 func (rc *Receiver) Close(failed bool) {
-	if failed && len(rc.end) == 0 {
+	if failed && len(rc.lastReply) == 0 {
 		// If no chunk arrives, the reply subject is empty and no response is sent.
-		c, _ := rc.next()
-		rc.end, rc.unfinished = c.reply, len(c.data) > 0
+		c, _ := rc.nextChunk()
+		rc.lastReply, rc.unfinished = c.reply, len(c.data) > 0
 	}
 	if !rc.unfinished {
-		rc.account.Unhandle(rc.sub)
+		rc.account.RemoveHandler(rc.sub)
 	}
 }
 
-// RefuseRest responds with the error in body to every further chunk of a failed restore, up to and including the
+// RejectRemainingChunks responds with the error in body to every further chunk of a failed restore, up to and including the
 // final chunk. Some clients check only the response to the final chunk.
-func (rc *Receiver) RefuseRest(body []byte) {
+func (rc *Receiver) RejectRemainingChunks(body []byte) {
 	for rc.unfinished {
-		rc.end = nil
+		rc.lastReply = nil
 		rc.Close(true)
 		rc.Respond(core.Position{}, body)
 		rc.Publisher.EndBatch()
 	}
 }
 
-// next waits for the client's next chunk.
-func (rc *Receiver) next() (chunk, error) {
+// nextChunk waits for the client's next chunk.
+func (rc *Receiver) nextChunk() (chunk, error) {
 	timeout := time.NewTimer(receiveTimeout)
 	defer timeout.Stop()
 	select {
 	case c := <-rc.chunks:
 		return c, nil
 	case <-timeout.C:
-		return chunk{}, errSilent
+		return chunk{}, errReceiveTimeout
 	case <-rc.quit:
 		return chunk{}, ErrStopped
 	}
@@ -142,7 +142,7 @@ func (rc *Receiver) next() (chunk, error) {
 // Respond sends the result of the restore to the reply subjects of the last chunk that was read and of all queued
 // chunks. The parameter at is the position of the restored stream, or the zero Position if there is none.
 func (rc *Receiver) Respond(at core.Position, body []byte) {
-	for reply := rc.end; len(reply) > 0; reply = rc.nextReply() {
+	for reply := rc.lastReply; len(reply) > 0; reply = rc.nextReply() {
 		rc.Publisher.PublishAck(core.IntentOutput, at, rc.account, reply, nil, body)
 	}
 }

@@ -33,17 +33,17 @@ var (
 // Sender sends an archive to a client in chunks. It is the io.Writer to pass to the function Write.
 type Sender struct {
 	// Immutable after construction.
-	stream string
-	id     string
-	to     []byte
-	quit   <-chan struct{}
-	window int           // maximum number of unacknowledged chunks
-	acks   chan struct{} // one element for each acknowledgement received
+	stream         string
+	id             string
+	deliverSubject []byte
+	quit           <-chan struct{}
+	window         int           // maximum number of unacknowledged chunks
+	acks           chan struct{} // one element for each acknowledgement received
 
 	account   *core.Account
 	publisher *core.Publisher
 	buf       []byte // the chunk being filled; its capacity is the chunk size
-	open      int    // number of unacknowledged chunks
+	unacked   int    // number of unacknowledged chunks
 	sent      int    // number of full chunks sent
 }
 
@@ -51,7 +51,7 @@ type Sender struct {
 func NewSender(stream string, q *api.SnapshotRequest, quit <-chan struct{}) *Sender {
 	chunk := clamp(q.ChunkSize, defaultChunkBytes, minChunkBytes, maxChunkBytes)
 	return &Sender{
-		stream: stream, id: nuid.Next(), to: []byte(q.DeliverSubject), quit: quit,
+		stream: stream, id: nuid.Next(), deliverSubject: []byte(q.DeliverSubject), quit: quit,
 		window: max(clamp(q.WindowSize, defaultWindowBytes, minChunkBytes, maxWindowBytes)/chunk, 1),
 		acks:   make(chan struct{}, maxWindowBytes/minChunkBytes), buf: make([]byte, 0, chunk),
 	}
@@ -79,7 +79,7 @@ func (sn *Sender) Send(p *core.Publisher, acc *core.Account, write func() error,
 		return true
 	})
 	if err == nil {
-		defer acc.Unhandle(sub)
+		defer acc.RemoveHandler(sub)
 		err = sn.waitForInterest()
 	}
 	if err == nil {
@@ -89,9 +89,9 @@ func (sn *Sender) Send(p *core.Publisher, acc *core.Account, write func() error,
 		err = errInterrupted
 	}
 	if err == nil && len(sn.buf) > 0 {
-		p.PublishAs(acc, sn.to, nil, nil, nil, sn.buf)
+		p.PublishOutput(acc, sn.deliverSubject, nil, nil, nil, sn.buf)
 	}
-	p.PublishAs(acc, sn.to, nil, nil, sn.status(err), nil)
+	p.PublishOutput(acc, sn.deliverSubject, nil, nil, sn.status(err), nil)
 	return err
 }
 
@@ -118,7 +118,7 @@ func (sn *Sender) waitForInterest() error {
 	defer deadline.Stop()
 	again := time.NewTicker(2 * time.Millisecond)
 	defer again.Stop()
-	for waited := false; !sn.subscribed() && !(waited && sn.account.HasInterest(sn.to)); {
+	for waited := false; !sn.hasLiteralSubscription() && !(waited && sn.account.HasInterest(sn.deliverSubject)); {
 		select {
 		case <-again.C:
 		case <-inbox.C:
@@ -132,10 +132,10 @@ func (sn *Sender) waitForInterest() error {
 	return nil
 }
 
-// subscribed reports whether the deliver subject has a subscription without wildcards.
-func (sn *Sender) subscribed() bool {
-	for _, sub := range sn.account.Index().Match(sn.to).Plain {
-		if sub.Subject() == string(sn.to) {
+// hasLiteralSubscription reports whether the deliver subject has a subscription without wildcards.
+func (sn *Sender) hasLiteralSubscription() bool {
+	for _, sub := range sn.account.Index().Match(sn.deliverSubject).Plain {
+		if sub.Subject() == string(sn.deliverSubject) {
 			return true
 		}
 	}
@@ -162,20 +162,20 @@ func (sn *Sender) Write(b []byte) (int, error) {
 func (sn *Sender) sendChunk() error {
 	timeout := time.NewTimer(chunkAckTimeout)
 	defer timeout.Stop()
-	for sn.open >= sn.window {
+	for sn.unacked >= sn.window {
 		select {
 		case <-sn.acks:
-			sn.open--
+			sn.unacked--
 		case <-timeout.C:
 			return errNoFlow
 		case <-sn.quit:
 			return errStreamGone
 		}
 	}
-	sn.open++
+	sn.unacked++
 	sn.sent++
 	reply := fmt.Appendf(nil, "$JS.SNAPSHOT.ACK.%s.%s.%d.%d", sn.stream, sn.id, len(sn.buf), sn.sent)
-	if !sn.publisher.PublishAs(sn.account, sn.to, reply, nil, nil, sn.buf) {
+	if !sn.publisher.PublishOutput(sn.account, sn.deliverSubject, reply, nil, nil, sn.buf) {
 		return errNoInterest
 	}
 	sn.publisher.EndBatch()

@@ -370,7 +370,7 @@ func (s *server) start() error {
 		return err
 	}
 	s.host, err = raft.Open(raft.Options{Server: s.name, Journal: j, Transport: s, Join: func(string) raft.StateMachine { return m }})
-	if err != nil || len(s.host.Saved()) == 0 {
+	if err != nil || len(s.host.SavedGroups()) == 0 {
 		return err
 	}
 	_, err = s.host.Restart(group, m)
@@ -419,7 +419,7 @@ func (w *world) step() error {
 	case k < 850:
 		if b := s.batch; b != nil {
 			s.batch = nil
-			s.host.Written(b, b.Write())
+			s.host.FinishWrite(b, b.Write())
 		}
 	case k < 900:
 		if g != nil && g.Leads() && (!w.calm || s.machine.staged) {
@@ -428,7 +428,7 @@ func (w *world) step() error {
 	case k < 920: // the log forgets what is in the store
 		if g != nil && len(s.machine.uncommitted) == 0 {
 			if err = s.machine.store.Sync(); err == nil {
-				err = g.Synced(s.machine.store.State().Applied)
+				err = g.NoteSynced(s.machine.store.State().Applied)
 			}
 		}
 	case k < 925:
@@ -532,7 +532,7 @@ func simulate(seed uint64, steps int, busy, damaged bool) (*world, error) {
 		if n%50 == 0 {
 			for _, s := range w.servers {
 				if s.host != nil && s.host.Group(group) != nil {
-					s.host.Group(group).Want(names)
+					s.host.Group(group).SetDesiredServers(names)
 				}
 			}
 		}

@@ -20,9 +20,9 @@ type Request struct {
 
 	// Compared, if not zero, requests the result of the receiver's comparison with its leader at this log index.
 	Compared uint64 `json:"compared,omitempty"`
-	// Wrong informs the receiver, which was the leader during a comparison, that its replica differs from the
+	// Diverged informs the receiver, which was the leader during a comparison, that its replica differs from the
 	// majority.
-	Wrong bool `json:"wrong,omitempty"`
+	Diverged bool `json:"wrong,omitempty"`
 
 	// Forwarding and Pulls are used during a change of leader (leader.go). Earlier versions ignore these fields,
 	// treat the request as one for sequence 0, and respond that they have no such message.
@@ -46,11 +46,11 @@ type Response struct {
 }
 
 const (
-	// responseBytes is the maximum size of one piece of a response.
-	responseBytes = 512 << 10
-	// followBytes is the size up to which a response is filled with the messages after the requested one. They are
+	// fetchPieceBytes is the maximum size of one piece of a response.
+	fetchPieceBytes = 512 << 10
+	// readAheadBytes is the size up to which a response is filled with the messages after the requested one. They are
 	// likely to be needed too, since damage may affect a whole segment.
-	followBytes = 64 << 10
+	readAheadBytes = 64 << 10
 )
 
 // Serve responds to another replica's request for a message, by reading the message from the local store.
@@ -65,9 +65,9 @@ func Serve(from *file.Store, q *Request) *Response {
 		return &Response{}
 	}
 	b := appendMessage(nil, &r)
-	for seq := q.Seq + 1; len(b) < followBytes && from.LoadCommitted(seq, &r) == nil; seq++ {
+	for seq := q.Seq + 1; len(b) < readAheadBytes && from.LoadCommitted(seq, &r) == nil; seq++ {
 		more := appendMessage(b, &r)
-		if len(more) > responseBytes {
+		if len(more) > fetchPieceBytes {
 			break
 		}
 		b = more
@@ -75,7 +75,7 @@ func Serve(from *file.Store, q *Request) *Response {
 	if q.Offset < 0 || q.Offset >= len(b) {
 		return &Response{}
 	}
-	return &Response{Size: len(b), Piece: b[q.Offset:min(len(b), q.Offset+responseBytes)]}
+	return &Response{Size: len(b), Piece: b[q.Offset:min(len(b), q.Offset+fetchPieceBytes)]}
 }
 
 // Fetcher fetches messages from other replicas when they are damaged on this server. Any goroutine may use it.
@@ -87,9 +87,9 @@ type Fetcher struct {
 	Ask func(server string, q *Request, a *Response) error
 
 	mu sync.Mutex
-	// more contains the encoded messages that followed the last fetched message. They cannot become stale, because
+	// buffered contains the encoded messages that followed the last fetched message. They cannot become stale, because
 	// stored messages never change.
-	more []byte
+	buffered []byte
 }
 
 // Fetch reads a message from another replica. It returns store.ErrDeleted if the message was removed, store.ErrLost
@@ -97,7 +97,7 @@ type Fetcher struct {
 func (f *Fetcher) Fetch(seq uint64, into *store.Record) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.findResponse(seq, into) {
+	if f.takeBuffered(seq, into) {
 		return nil
 	}
 	servers, err := f.Servers()
@@ -106,12 +106,12 @@ func (f *Fetcher) Fetch(seq uint64, into *store.Record) error {
 	}
 	lost := 0
 	for _, server := range servers {
-		switch err := f.askFor(server, seq); {
+		switch err := f.fetchFrom(server, seq); {
 		case errors.Is(err, store.ErrDeleted):
 			return err
 		case errors.Is(err, store.ErrLost):
 			lost++
-		case err == nil && f.findResponse(seq, into):
+		case err == nil && f.takeBuffered(seq, into):
 			return nil
 		}
 	}
@@ -121,12 +121,12 @@ func (f *Fetcher) Fetch(seq uint64, into *store.Record) error {
 	return store.ErrReplicasUnavailable
 }
 
-// askFor requests a message from one server, and collects all pieces of the response in f.more.
-func (f *Fetcher) askFor(server string, seq uint64) error {
-	f.more = nil
+// fetchFrom requests a message from one server, and collects all pieces of the response in f.more.
+func (f *Fetcher) fetchFrom(server string, seq uint64) error {
+	f.buffered = nil
 	for {
 		var a Response
-		if err := f.Ask(server, &Request{Group: f.Group, Seq: seq, Offset: len(f.more)}, &a); err != nil {
+		if err := f.Ask(server, &Request{Group: f.Group, Seq: seq, Offset: len(f.buffered)}, &a); err != nil {
 			return err
 		}
 		switch {
@@ -134,23 +134,23 @@ func (f *Fetcher) askFor(server string, seq uint64) error {
 			return store.ErrDeleted
 		case a.Lost:
 			return store.ErrLost
-		case len(a.Piece) == 0 || a.Size > maxResponseBytes || len(f.more)+len(a.Piece) > a.Size:
-			return errResponse
+		case len(a.Piece) == 0 || a.Size > maxResponseBytes || len(f.buffered)+len(a.Piece) > a.Size:
+			return errMalformedResponse
 		}
-		if f.more = append(f.more, a.Piece...); len(f.more) == a.Size {
+		if f.buffered = append(f.buffered, a.Piece...); len(f.buffered) == a.Size {
 			return nil
 		}
 	}
 }
 
-// findResponse looks for a message among the messages already received, and reports whether it was found. It discards
+// takeBuffered looks for a message among the messages already received, and reports whether it was found. It discards
 // the messages before it.
-func (f *Fetcher) findResponse(seq uint64, into *store.Record) bool {
-	for len(f.more) > 0 {
-		v := store.Varints{Rest: f.more}
+func (f *Fetcher) takeBuffered(seq uint64, into *store.Record) bool {
+	for len(f.buffered) > 0 {
+		v := store.Varints{Rest: f.buffered}
 		b := v.Bytes(v.Count(1))
-		if f.more = v.Rest; !readMessage(b, into) || into.Seq > seq {
-			f.more = nil
+		if f.buffered = v.Rest; !readMessage(b, into) || into.Seq > seq {
+			f.buffered = nil
 		} else if into.Seq == seq {
 			return true
 		}

@@ -9,8 +9,8 @@ import (
 )
 
 var (
-	errResponse    = errors.New("malformed state of a stream")
-	errUncommitted = errors.New("this replica has messages that the other one does not have")
+	errMalformedResponse = errors.New("malformed state of a stream")
+	errReplicaAhead      = errors.New("this replica has messages that the other one does not have")
 )
 
 // Receiver brings a replica up to date with the responses of a [Sender]. Its zero value is ready to use. Only the
@@ -24,16 +24,16 @@ type Receiver struct {
 // InstallSnapshot implements raft.StateMachine.InstallSnapshot for a stream's store: it installs one part of the
 // snapshot at index. It returns the request for the next part, or nil once the replica has reached that index. It
 // calls the function seen with each message that it receives.
-func (t *Receiver) InstallSnapshot(into *file.Store, index uint64, part []byte, first bool, seen func(m *store.Record)) (ask []byte, err error) {
+func (t *Receiver) InstallSnapshot(into *file.Store, index uint64, part []byte, first bool, seen func(m *store.Record)) (nextRequest []byte, err error) {
 	if first {
 		*t = Receiver{}
 	}
 	if len(part) < 2 || phase(part[0]) != t.request.phase || part[1] > 1 {
-		return nil, errResponse
+		return nil, errMalformedResponse
 	}
 	t.response = append(t.response, part[2:]...)
 	if len(t.response) > maxResponseBytes {
-		return nil, errResponse
+		return nil, errMalformedResponse
 	}
 	if part[1] == 1 {
 		t.request.offset = uint64(len(t.response))
@@ -42,7 +42,7 @@ func (t *Receiver) InstallSnapshot(into *file.Store, index uint64, part []byte, 
 	v := store.Varints{Rest: t.response}
 	next := v.Uint()
 	if v.Bad {
-		return nil, errResponse
+		return nil, errMalformedResponse
 	}
 	t.response = nil
 	done, err := t.applyResponse(into, index, next, v.Rest, seen)
@@ -66,7 +66,7 @@ func (t *Receiver) applyResponse(into *file.Store, index, next uint64, data []by
 		t.next = next
 		have := into.State().LastSeq + 1
 		if have > next {
-			return false, fmt.Errorf("%w: it has %d, the other one %d", errUncommitted, have-1, next-1)
+			return false, fmt.Errorf("%w: it has %d, the other one %d", errReplicaAhead, have-1, next-1)
 		}
 		t.request = snapshotRequest{phase: gone, from: 1, below: have}
 		return false, nil
@@ -79,7 +79,7 @@ func (t *Receiver) applyResponse(into *file.Store, index, next uint64, data []by
 		}
 	case messages:
 		if next <= t.request.from && next < t.next {
-			return false, errResponse
+			return false, errMalformedResponse
 		}
 		if err := into.Apply(0, data, seen); err != nil {
 			return false, err

@@ -23,7 +23,7 @@ const (
 	gone
 	messages
 	end
-	phases
+	numPhases
 )
 
 // snapshotRequest asks for a part of a snapshot.
@@ -39,8 +39,8 @@ func (q *snapshotRequest) encode() []byte {
 }
 
 var (
-	errRequest    = errors.New("malformed snapshot request")
-	errNoSnapshot = errors.New("the state of the stream as of that change is not there any more")
+	errMalformedRequest = errors.New("malformed snapshot request")
+	errNoSnapshot       = errors.New("the state of the stream as of that change is not there any more")
 )
 
 // Sender serves snapshots to replicas that are catching up. Its zero value is ready to use. Only the goroutine that
@@ -54,19 +54,19 @@ type Sender struct {
 
 // Snapshot implements raft.StateMachine.Snapshot for a stream's store: it returns the requested part of the snapshot
 // at index. If the request is nil, it takes a new snapshot and returns its first part.
-func (s *Sender) Snapshot(from *file.Store, index uint64, ask []byte) ([]byte, error) {
+func (s *Sender) Snapshot(from *file.Store, index uint64, request []byte) ([]byte, error) {
 	var q snapshotRequest
-	if ask == nil {
+	if request == nil {
 		snapshot, err := from.Snapshot()
 		if err != nil {
 			return nil, err
 		}
 		*s = Sender{snapshot: snapshot, index: index}
 	} else {
-		v := store.Varints{Rest: ask}
+		v := store.Varints{Rest: request}
 		q = snapshotRequest{phase(v.Byte()), v.Uint(), v.Uint(), v.Uint()}
-		if v.Bad || len(v.Rest) > 0 || q.phase >= phases {
-			return nil, errRequest
+		if v.Bad || len(v.Rest) > 0 || q.phase >= numPhases {
+			return nil, errMalformedRequest
 		}
 	}
 	if s.snapshot == nil || s.index != index {
@@ -76,7 +76,7 @@ func (s *Sender) Snapshot(from *file.Store, index uint64, ask []byte) ([]byte, e
 		return nil, err
 	}
 	if q.offset > uint64(len(s.response)) {
-		return nil, errRequest
+		return nil, errMalformedRequest
 	}
 	rest := s.response[q.offset:]
 	piece := rest[:min(len(rest), maxPieceBytes-2)]

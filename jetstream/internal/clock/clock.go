@@ -13,10 +13,10 @@ import (
 //
 // A Clock is owned by the stream's goroutine, which advances it at the start of each turn.
 type Clock struct {
-	wall  func(time.Time) int64 // returns the wall-clock time in Unix nanoseconds
-	last  time.Time             // time of the last Read, with a monotonic reading
-	shown int64                 // result of the last Read, Unix nanoseconds
-	now   int64                 // the time at the start of this turn, Unix nanoseconds
+	wall        func(time.Time) int64 // returns the wall-clock time in Unix nanoseconds
+	last        time.Time             // time of the last Read, with a monotonic reading
+	lastReading int64                 // result of the last Read, Unix nanoseconds
+	now         int64                 // the time at the start of this turn, Unix nanoseconds
 
 	timers timerHeap
 }
@@ -34,14 +34,14 @@ func (c *Clock) Advance() { c.now = c.Read() }
 func (c *Clock) Read() int64 {
 	t := time.Now()
 	elapsed := int64(t.Sub(c.last))
-	c.shown = max(c.wall(t), c.shown+elapsed-elapsed/8)
+	c.lastReading = max(c.wall(t), c.lastReading+elapsed-elapsed/8)
 	c.last = t
-	return c.shown
+	return c.lastReading
 }
 
-// Until converts the wall-clock time t to this clock's time, in Unix nanoseconds. The result is an estimate, because
+// FromWallTime converts the wall-clock time t to this clock's time, in Unix nanoseconds. The result is an estimate, because
 // the wall clock may be adjusted before t.
-func (c *Clock) Until(t time.Time) int64 {
+func (c *Clock) FromWallTime(t time.Time) int64 {
 	wall := c.wall(time.Now())
 	left := max(store.Nanos(t), 0) - wall
 	// If this clock is ahead of the wall clock, it is running 1/8 slower and will advance less until t.

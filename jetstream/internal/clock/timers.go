@@ -8,15 +8,15 @@ type Timer struct {
 	// Fire is called on the stream's goroutine, with the time of the turn.
 	Fire func(now int64)
 
-	at    int64 // Unix nanoseconds
-	place int   // index in the heap + 1; 0 while it is stopped
+	at      int64 // Unix nanoseconds
+	heapPos int   // index in the heap + 1; 0 while it is stopped
 }
 
 // Set makes t fire at the given time, whether or not t was already set.
 func (c *Clock) Set(t *Timer, at int64) {
 	t.at = at
-	if t.place > 0 {
-		heap.Fix(&c.timers, t.place-1)
+	if t.heapPos > 0 {
+		heap.Fix(&c.timers, t.heapPos-1)
 		return
 	}
 	heap.Push(&c.timers, t)
@@ -24,22 +24,22 @@ func (c *Clock) Set(t *Timer, at int64) {
 
 // SetBefore makes t fire at the given time, unless it is set to fire earlier.
 func (c *Clock) SetBefore(t *Timer, at int64) {
-	if t.place == 0 || t.at > at {
+	if t.heapPos == 0 || t.at > at {
 		c.Set(t, at)
 	}
 }
 
 // Stop stops t.
 func (c *Clock) Stop(t *Timer) {
-	if t.place > 0 {
-		heap.Remove(&c.timers, t.place-1)
+	if t.heapPos > 0 {
+		heap.Remove(&c.timers, t.heapPos-1)
 	}
 }
 
 // StopAll stops all timers.
 func (c *Clock) StopAll() {
 	for _, t := range c.timers {
-		t.place = 0
+		t.heapPos = 0
 	}
 	c.timers = nil
 }
@@ -74,14 +74,14 @@ func (h timerHeap) Less(i, j int) bool { return h[i].at < h[j].at }
 // Swap implements heap.Interface.
 func (h timerHeap) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].place, h[j].place = i+1, j+1
+	h[i].heapPos, h[j].heapPos = i+1, j+1
 }
 
 // Push implements heap.Interface.
 func (h *timerHeap) Push(x any) {
 	t := x.(*Timer)
 	*h = append(*h, t)
-	t.place = len(*h)
+	t.heapPos = len(*h)
 }
 
 // Pop implements heap.Interface.
@@ -90,6 +90,6 @@ func (h *timerHeap) Pop() any {
 	t := old[len(old)-1]
 	old[len(old)-1] = nil
 	*h = old[:len(old)-1]
-	t.place = 0
+	t.heapPos = 0
 	return t
 }

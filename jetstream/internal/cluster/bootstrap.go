@@ -125,11 +125,11 @@ func (peer *Peer) yieldsTo(o *Peer) bool {
 	return o.BootstrapServer == o.Server && o.MetaGroup != "" && o.MetaGroup != peer.MetaGroup && (o.Members > 1 || o.Members == 1 && o.Server < peer.Server)
 }
 
-// isSmaller reports whether this server's meta group is in use, but must be left for a larger meta group that is also
+// mustJoinLargerMeta reports whether this server's meta group is in use, but must be left for a larger meta group that is also
 // in use. That happens when two systems each bootstrapped a meta group before they were linked. A larger group
 // without a leader is ignored, because most of its members may have lost their data for it and then bootstrapped this
 // server's group.
-func isSmaller(self *Peer, others []*Peer) bool {
+func mustJoinLargerMeta(self *Peer, others []*Peer) bool {
 	return self.Usable && slices.ContainsFunc(others, func(o *Peer) bool {
 		if !o.Usable || o.Leaderless || o.MetaGroup == "" || o.MetaGroup == self.MetaGroup {
 			return false

@@ -20,8 +20,8 @@ const (
 	// maxEvents is how many events may be queued for the groups' goroutine before frames from other servers are
 	// dropped. Events that originate on this server are never dropped, because a caller waits for each of them.
 	maxEvents = 64 << 10
-	// fullPause is the pause before a write to a full disk is retried.
-	fullPause = time.Second
+	// diskFullRetryDelay is the pause before a write to a full disk is retried.
+	diskFullRetryDelay = time.Second
 	// maintainInterval is how often the journal frees disk space.
 	maintainInterval = time.Second
 	// inlineBytes is the size up to which a frame is processed on the goroutine that received it.
@@ -38,18 +38,18 @@ type driverOptions struct {
 	server  string
 	journal *journal.Journal
 	// These four fields are passed on to raft.Options, as Boot, Unsynced, PeersUpToDate and Join.
-	boot       uint64
-	unsynced   bool
-	allCurrent func() bool
-	join       func(group string) raft.StateMachine
+	boot          uint64
+	unsynced      bool
+	peersUpToDate func() bool
+	join          func(group string) raft.StateMachine
 	// send sends a message to another server without blocking. It must not retain the slice.
 	send func(server string, message []byte)
 	// tick is called with each tick on the groups' goroutine.
 	tick func()
-	// after is called on the groups' goroutine after each round of work, when the state of the groups may have
+	// afterWork is called on the groups' goroutine after each round of work, when the state of the groups may have
 	// changed.
-	after func()
-	logf  func(format string, v ...any) // logs a warning
+	afterWork func()
+	logf      func(format string, v ...any) // logs a warning
 }
 
 // driver runs the groups of a server, and writes their journal on a separate goroutine. A goroutine that has work for
@@ -60,33 +60,33 @@ type driver struct {
 	run  uint64 // random ID of this run of the server
 	host *raft.Host
 
-	events  *queue.Queue[func()]
-	writes  chan *raft.Batch // buffers the single batch in flight
-	clock   *time.Ticker
-	stop    chan struct{}
-	workers group.Group
-	stalled atomic.Pointer[time.Time] // when the journal began to wait for disk space; nil if it is not waiting
-	failing bool                      // the last maintainJournal call failed; owned by the goroutine that calls it
+	events       *queue.Queue[func()]
+	writes       chan *raft.Batch // buffers the single batch in flight
+	clock        *time.Ticker
+	stop         chan struct{}
+	workers      group.Group
+	stalledSince atomic.Pointer[time.Time] // when the journal began to wait for disk space; nil if it is not waiting
+	failing      bool                      // the last maintainJournal call failed; owned by the goroutine that calls it
 
 	busy sync.Mutex // held by the goroutine that runs the groups; guards all below
 
-	wires    map[string]*wire // by server
-	message  []byte           // buffer for the next message
-	batch    []func()         // buffer for events
-	notified []raft.Listener  // state machines that got work from their groups in this turn
-	stride   int              // the number of Raft ticks to run each time the ticker fires
-	stopped  bool
+	flows          map[string]*flowControl // by server
+	message        []byte                  // buffer for the next message
+	batch          []func()                // buffer for events
+	notified       []raft.Listener         // state machines that got work from their groups in this turn
+	ticksPerWakeup int                     // the number of Raft ticks to run each time the ticker fires
+	stopped        bool
 }
 
 // newDriver creates a driver and opens its raft.Host. Call start to run it.
 func newDriver(opt driverOptions) (*driver, error) {
 	d := &driver{
 		opt: opt, run: rand.Uint64(), events: queue.New[func()](math.MaxInt), writes: make(chan *raft.Batch, 1),
-		stop: make(chan struct{}), wires: make(map[string]*wire), clock: time.NewTicker(raft.TickInterval), stride: 1,
+		stop: make(chan struct{}), flows: make(map[string]*flowControl), clock: time.NewTicker(raft.TickInterval), ticksPerWakeup: 1,
 	}
 	var err error
 	d.host, err = raft.Open(raft.Options{
-		Server: opt.server, Journal: opt.journal, Transport: d, Join: opt.join, Boot: opt.boot, Unsynced: opt.unsynced, PeersUpToDate: opt.allCurrent,
+		Server: opt.server, Journal: opt.journal, Transport: d, Join: opt.join, Boot: opt.boot, Unsynced: opt.unsynced, PeersUpToDate: opt.peersUpToDate,
 	})
 	return d, err
 }
@@ -120,20 +120,20 @@ func (d *driver) close() {
 
 // Send implements raft.Transport.
 func (d *driver) Send(server string, frame []byte) {
-	m := d.findWire(server).wrapFrame(d.message[:0], d.opt.server, d.run, frame)
+	m := d.flowControlFor(server).wrapFrame(d.message[:0], d.opt.server, d.run, frame)
 	if m == nil {
 		return
 	}
-	if d.opt.send(server, m); cap(m) <= raft.KeptFrameBytes {
+	if d.opt.send(server, m); cap(m) <= raft.MaxReusedFrameBytes {
 		d.message = m
 	}
 }
 
-func (d *driver) findWire(server string) *wire {
-	w := d.wires[server]
+func (d *driver) flowControlFor(server string) *flowControl {
+	w := d.flows[server]
 	if w == nil {
-		w = new(wire)
-		d.wires[server] = w
+		w = new(flowControl)
+		d.flows[server] = w
 	}
 	return w
 }
@@ -150,7 +150,7 @@ func (d *driver) receive(message []byte, later bool) error {
 		add = d.events.PushQuietly
 	}
 	add(func() {
-		d.findWire(h.server).noteHeader(&h, d.run)
+		d.flowControlFor(h.server).noteHeader(&h, d.run)
 		if err := d.host.Receive(h.server, frame); err != nil {
 			d.opt.logf("JetStream cluster: %v", err)
 		}
@@ -219,7 +219,7 @@ func (d *driver) loop() {
 // tickGroups advances the groups' clock. It slows the ticker when all groups are quiesced, because timer wake-ups are
 // most of an idle server's work.
 func (d *driver) tickGroups() {
-	for range d.stride {
+	for range d.ticksPerWakeup {
 		d.host.Tick()
 		d.opt.tick()
 		if !d.host.Quiesced() {
@@ -227,12 +227,12 @@ func (d *driver) tickGroups() {
 			return
 		}
 	}
-	d.setStride(raft.QuiescedTicks)
+	d.setTicksPerWakeup(raft.QuiescedTicks)
 }
 
-func (d *driver) setStride(ticks int) {
-	if d.stride != ticks {
-		d.stride = ticks
+func (d *driver) setTicksPerWakeup(ticks int) {
+	if d.ticksPerWakeup != ticks {
+		d.ticksPerWakeup = ticks
 		d.clock.Reset(time.Duration(ticks) * raft.TickInterval)
 	}
 }
@@ -254,7 +254,7 @@ func (d *driver) endTurn(wake func(raft.Listener)) {
 			// Pass the batch to writeBatches, which waits for disk space on its own goroutine.
 			break
 		}
-		d.host.Written(b, err)
+		d.host.FinishWrite(b, err)
 		b = d.workOnGroups()
 	}
 	if b != nil {
@@ -268,9 +268,9 @@ func (d *driver) endTurn(wake func(raft.Listener)) {
 func (d *driver) workOnGroups() *raft.Batch {
 	d.runEvents()
 	b := d.host.Work()
-	d.opt.after()
+	d.opt.afterWork()
 	if !d.host.Quiesced() {
-		d.setStride(1)
+		d.setTicksPerWakeup(1)
 	}
 	return b
 }
@@ -300,7 +300,7 @@ func (d *driver) writeBatches() {
 		for b != nil {
 			err := d.writeBatch(b)
 			d.busy.Lock()
-			d.host.Written(b, err)
+			d.host.FinishWrite(b, err)
 			if d.stopped {
 				d.busy.Unlock()
 				return
@@ -323,13 +323,13 @@ func (d *driver) writeBatch(b *raft.Batch) error {
 		// Retry once immediately, because on a retry the store allocates no more space than it needs.
 		err = b.Write()
 	}
-	defer d.stalled.Store(nil)
+	defer d.stalledSince.Store(nil)
 	for ; errors.Is(err, store.ErrFull); err = b.Write() {
-		if d.stalled.CompareAndSwap(nil, new(time.Now())) {
+		if d.stalledSince.CompareAndSwap(nil, new(time.Now())) {
 			d.opt.logf("JetStream cluster: this server's replicas wait until you free space on its disk, or restart it: %v", err)
 		}
 		select {
-		case <-time.After(fullPause):
+		case <-time.After(diskFullRetryDelay):
 		case <-d.stop:
 			return err
 		}

@@ -44,12 +44,12 @@ func (sm *metaMachine) Follow(leader string) {
 }
 
 // InstallSnapshot implements raft.StateMachine.
-func (sm *metaMachine) InstallSnapshot(index uint64, part []byte, first bool) (ask []byte, err error) {
-	if ask, err = sm.StateMachine.InstallSnapshot(index, part, first); err == nil && ask == nil {
+func (sm *metaMachine) InstallSnapshot(index uint64, part []byte, first bool) (nextRequest []byte, err error) {
+	if nextRequest, err = sm.StateMachine.InstallSnapshot(index, part, first); err == nil && nextRequest == nil {
 		sm.committed = index
 	}
-	return ask, err
+	return nextRequest, err
 }
 
 // End implements raft.StateMachine.
-func (sm *metaMachine) End(err error) { sm.node.noteEnd(sm, err) }
+func (sm *metaMachine) End(err error) { sm.node.handleMetaEnded(sm, err) }

@@ -12,14 +12,14 @@ import (
 
 // This file finds or bootstraps the meta group of this server, and maintains it.
 
-// fastTicks is the length of the startup phase, in ticks. During that phase checkMeta runs more often, until the meta
+// startupTicks is the length of the startup phase, in ticks. During that phase checkMeta runs more often, until the meta
 // group is in use.
-const fastTicks = 600
+const startupTicks = 600
 
 // tick is called ten times a second.
 func (node *Node) tick() {
 	node.ticks++
-	if node.ticks%10 == 0 || node.ticks%2 == 0 && node.ticks < fastTicks && !node.self.Usable {
+	if node.ticks%10 == 0 || node.ticks%2 == 0 && node.ticks < startupTicks && !node.self.Usable {
 		node.checkMeta()
 	}
 }
@@ -43,8 +43,8 @@ func (node *Node) checkMeta() {
 // findMeta chooses the bootstrap server, and bootstraps the meta group if a majority has chosen this one.
 func (node *Node) findMeta(others []*Peer) {
 	for _, o := range others {
-		if o.Size != node.self.Size && !o.Counted && !node.self.Counted && !node.otherSize[o.Server] {
-			node.otherSize[o.Server] = true
+		if o.Size != node.self.Size && !o.Counted && !node.self.Counted && !node.sizeMismatchLogged[o.Server] {
+			node.sizeMismatchLogged[o.Server] = true
 			node.opt.Log.Errorf("JetStream cluster: server %q has cluster_size %d, this one %d: they form no cluster before that is the same", o.Server, o.Size, node.self.Size)
 		}
 	}
@@ -94,8 +94,8 @@ func (node *Node) maintainMeta(others []*Peer) {
 		node.leaveMeta(why)
 		return
 	}
-	if isSmaller(&node.self, others) {
-		node.leaveMeta(errSmaller)
+	if mustJoinLargerMeta(&node.self, others) {
+		node.leaveMeta(errLargerMetaExists)
 		return
 	}
 	if node.sinceSync >= syncSeconds && node.group != nil {
@@ -146,21 +146,21 @@ func (node *Node) warnNotAdded(others []*Peer) {
 }
 
 var (
-	errAbandoned = errors.New("the meta group never came into use")
-	errReplaced  = errors.New("most of its servers are in another meta group, and may have lost their disks: streams that they had replicas of may need midge js rescue")
-	errSmaller   = errors.New("there is a larger meta group, which adopts its streams")
+	errAbandoned        = errors.New("the meta group never came into use")
+	errReplaced         = errors.New("most of its servers are in another meta group, and may have lost their disks: streams that they had replicas of may need midge js rescue")
+	errLargerMetaExists = errors.New("there is a larger meta group, which adopts its streams")
 )
 
 // leaveMeta makes this server leave its meta group.
 func (node *Node) leaveMeta(why error) {
 	name := node.self.MetaGroup
 	node.opt.Log.Warnf("JetStream cluster: leave %s: %v", name, why)
-	// Forget ends the group, which makes its state machine call noteEnd.
+	// Forget ends the group, which makes its state machine call handleMetaEnded.
 	node.driver.host.Forget(name)
 }
 
-// noteEnd is called when the meta group has ended on this server.
-func (node *Node) noteEnd(sm *metaMachine, err error) {
+// handleMetaEnded is called when the meta group has ended on this server.
+func (node *Node) handleMetaEnded(sm *metaMachine, err error) {
 	if node.meta != sm {
 		return
 	}
@@ -182,8 +182,8 @@ func (node *Node) noteEnd(sm *metaMachine, err error) {
 		switch {
 		case errors.Is(err, raft.ErrLeftOut):
 			node.quarantineMeta(name)
-		case errors.Is(err, raft.ErrSetBack):
-			node.noteSetBack()
+		case errors.Is(err, raft.ErrJournalReverted):
+			node.handleJournalReverted()
 		}
 	})
 }
@@ -199,7 +199,7 @@ func (node *Node) syncMeta() {
 		node.driver.events.Push(func() {
 			if node.meta == sm {
 				// The error can be ignored: it means that the group has ended.
-				_ = g.Synced(at)
+				_ = g.NoteSynced(at)
 			}
 		})
 		// The error can be ignored, because the next periodic sync calls Maintain again.

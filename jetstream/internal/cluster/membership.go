@@ -107,8 +107,8 @@ func (node *Node) manageMembers() {
 		voters, observers = node.memberships.chooseMembers(node.group.Members(), present)
 		node.recordMembers(present)
 	}
-	node.group.Want(voters)
-	node.group.WantObservers(observers)
+	node.group.SetDesiredServers(voters)
+	node.group.SetDesiredObservers(observers)
 }
 
 // describePresent returns a membership record for each present server that is not in another meta group, including
@@ -157,14 +157,14 @@ func (ms Memberships) chooseMembers(members []raft.Member, present Memberships) 
 // the result: a record that is not committed is proposed again.
 func (node *Node) recordMembers(present Memberships) {
 	// Wait while other changes are pending, because one of them may modify the same record.
-	if !node.self.Usable || len(node.waiting) > 0 {
+	if !node.self.Usable || len(node.pendingChanges) > 0 {
 		return
 	}
 	records := node.memberships.findChanges(present)
 	if len(records) == 0 {
 		return
 	}
-	node.waiting = append(node.waiting, &change{result: make(chan error, 1), do: func(sm *meta.StateMachine) error {
+	node.pendingChanges = append(node.pendingChanges, &pendingChange{result: make(chan error, 1), do: func(sm *meta.StateMachine) error {
 		for _, r := range records {
 			if r.RenamedTo != "" {
 				node.opt.Log.Noticef("JetStream cluster: server %q has the store of %q, and takes its place", r.RenamedTo, r.Server)
@@ -177,7 +177,7 @@ func (node *Node) recordMembers(present Memberships) {
 		}
 		return nil
 	}})
-	node.proposeWaiting()
+	node.proposePending()
 }
 
 // listMembers returns the members of the meta group, without removed servers that only follow it.
@@ -199,16 +199,16 @@ func (node *Node) isRemoved() bool {
 	return node.memberships.findDisk(disk).Removed
 }
 
-// excludeRemoved returns peer, with the tag meta.NoNewReplicas added if the server was removed.
+// excludeRemoved returns peer, with the tag meta.NoNewReplicasTag added if the server was removed.
 func (ms Memberships) excludeRemoved(peer Peer) Peer {
 	if ms[peer.Server].Removed {
-		peer.Place.Tags = append(slices.Clip(peer.Place.Tags), meta.NoNewReplicas)
+		peer.Place.Tags = append(slices.Clip(peer.Place.Tags), meta.NoNewReplicasTag)
 	}
 	return peer
 }
 
-// RemovedText returns the advice for the operator of a removed server.
-func RemovedText(server string) string {
+// RemovalAdvice returns the advice for the operator of a removed server.
+func RemovalAdvice(server string) string {
 	// Marshaling a string cannot fail.
 	text, _ := json.Marshal(server)
 	return fmt.Sprintf(`this server was removed from the cluster: stop it, or admit it again with a request of the system account to $JS.API.SERVER.ADMIT with {"peer":%s}`, text)

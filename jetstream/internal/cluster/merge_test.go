@@ -33,7 +33,7 @@ func TestOldMetaGroupDoesNotEndTheNewOne(t *testing.T) {
 			n.wait(time.Second + tenths*time.Second/10)
 			n.move(0, "N1")
 			n.wait(10 * time.Second)
-			if log := n.logs["N2"].String(); strings.Contains(log, errSmaller.Error()) {
+			if log := n.logs["N2"].String(); strings.Contains(log, errLargerMetaExists.Error()) {
 				t.Fatalf("N2 has left the working meta group:\n%s", log)
 			}
 			n.leader(all...)

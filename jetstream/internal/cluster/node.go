@@ -68,18 +68,18 @@ type Node struct {
 	state           atomic.Pointer[State]
 
 	// Owned by the groups' goroutine.
-	self          Peer
-	others        peers
-	meta          *metaMachine // nil without a meta group
-	group         *raft.Group
-	ticks         int
-	leaderlessFor int             // seconds without a meta leader
-	waitedFor     int             // likewise, while this server is not in the meta group
-	sinceSync     int             // seconds since the meta store was synced
-	otherSize     map[string]bool // servers that were already logged for having a different cluster_size
-	waiting       []*change
-	stale         bool // the published State is outdated and must be rebuilt
-	closing       bool // the store of a meta group that this server has left is still open
+	self               Peer
+	others             peers
+	meta               *metaMachine // nil without a meta group
+	group              *raft.Group
+	ticks              int
+	leaderlessFor      int             // seconds without a meta leader
+	waitedFor          int             // likewise, while this server is not in the meta group
+	sinceSync          int             // seconds since the meta store was synced
+	sizeMismatchLogged map[string]bool // servers that were already logged for having a different cluster_size
+	pendingChanges     []*pendingChange
+	stale              bool // the published State is outdated and must be rebuilt
+	closing            bool // the store of a meta group that this server has left is still open
 
 	memberships Memberships // the committed membership records
 }
@@ -107,8 +107,8 @@ type State struct {
 	Misnamed error
 }
 
-// change is a change to the meta group's state that a caller waits for.
-type change struct {
+// pendingChange is a change to the meta group's state that a caller waits for.
+type pendingChange struct {
 	do     func(sm *meta.StateMachine) error
 	index  uint64 // the log index, 0 until the change is proposed
 	result chan error
@@ -127,15 +127,15 @@ const leaderlessTimeout = 10
 // Open opens the node from its directory, or creates one that has no meta group yet.
 func Open(opt Options) (*Node, error) {
 	node := &Node{
-		opt: opt, others: make(peers), otherSize: make(map[string]bool),
-		self: Peer{Server: opt.Server, Size: max(opt.Size, 1), Compares: true, Confirms: true, Level: level},
+		opt: opt, others: make(peers), sizeMismatchLogged: make(map[string]bool),
+		self: Peer{Server: opt.Server, Size: max(opt.Size, 1), Compares: true, Confirms: true, Level: protocolLevel},
 	}
 	node.countServers()
 	node.state.Store(&State{})
 	if err := node.openJournal(); err != nil {
 		return nil, fmt.Errorf("open the meta store: %w", err)
 	}
-	for _, name := range node.driver.host.Saved() {
+	for _, name := range node.driver.host.SavedGroups() {
 		if !isMetaGroup(name) {
 			continue
 		}
@@ -166,7 +166,7 @@ func (node *Node) restartMeta(name string) error {
 			return err
 		}
 		node.opt.Log.Errorf("JetStream cluster: the damaged meta store is quarantined as %s, and is restored from the other servers", to)
-		return errors.Join(node.journal.Close(), node.markSetBack(), node.openJournal())
+		return errors.Join(node.journal.Close(), node.markJournalReverted(), node.openJournal())
 	}
 	if err == nil {
 		node.group, err = node.driver.host.Restart(name, sm)
@@ -193,19 +193,19 @@ func (node *Node) countServers() {
 	}
 }
 
-// usableName is the name of the file that records which meta group is in use.
-const usableName = "usable"
+// usableFileName is the name of the file that records which meta group is in use.
+const usableFileName = "usable"
 
 // wasUsable reports whether the named meta group was in use before this server restarted. Such a group remains in
 // use, however few servers are present.
 func (node *Node) wasUsable(group string) bool {
-	m, err := metafile.Read(node.opt.Store.FS, node.opt.Store.Dir, usableName)
+	m, err := metafile.Read(node.opt.Store.FS, node.opt.Store.Dir, usableFileName)
 	return err == nil && string(m.Data) == group
 }
 
 // HasMeta reports whether the node stored in dir has ever belonged to a meta group that was in use.
 func HasMeta(fs vfs.FS, dir string) bool {
-	_, err := metafile.Read(fs, dir, usableName)
+	_, err := metafile.Read(fs, dir, usableFileName)
 	return err == nil
 }
 
@@ -217,26 +217,26 @@ func (node *Node) StartedWithMeta() bool { return node.startedWithMeta }
 func (node *Node) noteUsable() {
 	name, o := node.self.MetaGroup, node.opt.Store
 	node.driver.workers.Go("mark meta group usable", func() {
-		if err := metafile.Write(o.FS, o.Dir, usableName, []byte(name)); err != nil {
+		if err := metafile.Write(o.FS, o.Dir, usableFileName, []byte(name)); err != nil {
 			node.opt.Log.Warnf("JetStream cluster: %v", err)
 		}
 	})
 }
 
-// setBackName is the name of a marker file in the journal's directory. If the file exists, the journal is outdated
+// revertedFileName is the name of a marker file in the journal's directory. If the file exists, the journal is outdated
 // and must be quarantined.
-const setBackName = "set-back"
+const revertedFileName = "set-back"
 
-// markSetBack marks the journal to be quarantined when it is next opened.
-func (node *Node) markSetBack() error {
+// markJournalReverted marks the journal to be quarantined when it is next opened.
+func (node *Node) markJournalReverted() error {
 	o := node.opt.Store
-	return metafile.Write(o.FS, path.Join(o.Dir, "journal"), setBackName, []byte(raft.ErrSetBack.Error()))
+	return metafile.Write(o.FS, path.Join(o.Dir, "journal"), revertedFileName, []byte(raft.ErrJournalReverted.Error()))
 }
 
-// noteSetBack marks the journal as outdated, and calls Options.SetBack so that the node is reopened with a new
+// handleJournalReverted marks the journal as outdated, and calls Options.SetBack so that the node is reopened with a new
 // journal.
-func (node *Node) noteSetBack() {
-	if err := node.markSetBack(); err != nil {
+func (node *Node) handleJournalReverted() {
+	if err := node.markJournalReverted(); err != nil {
 		node.opt.Log.Errorf("JetStream cluster: %v", err)
 		return
 	}
@@ -250,14 +250,14 @@ func (node *Node) openJournal() error {
 	o.Dir = path.Join(node.opt.Store.Dir, "journal")
 	for quarantined := false; ; quarantined = true {
 		var j *journal.Journal
-		_, err := metafile.Read(o.FS, o.Dir, setBackName)
+		_, err := metafile.Read(o.FS, o.Dir, revertedFileName)
 		if err == nil {
-			err = raft.ErrSetBack
+			err = raft.ErrJournalReverted
 			// If the read failed for lack of resources, the marker file may exist, so the journal must not be opened.
 		} else if !vfs.IsShortage(err) {
 			j, err = journal.Open(journal.Options{Store: o, Unsynced: node.opt.Unsynced})
 		}
-		if (errors.Is(err, journal.ErrDamaged) || errors.Is(err, raft.ErrSetBack)) && !quarantined {
+		if (errors.Is(err, journal.ErrDamaged) || errors.Is(err, raft.ErrJournalReverted)) && !quarantined {
 			node.opt.Log.Errorf("JetStream cluster: %v", err)
 			to, aerr := journal.Quarantine(o.FS, o.Dir)
 			if aerr != nil {
@@ -271,8 +271,8 @@ func (node *Node) openJournal() error {
 		}
 		node.journal = j
 		node.driver, err = newDriver(driverOptions{
-			server: node.opt.Server, journal: j, boot: o.FS.Boot(), unsynced: node.opt.Unsynced, allCurrent: func() bool { return node.State().allCurrent() },
-			join: node.joinGroup, send: node.opt.Send, tick: node.tick, after: node.publishState, logf: node.opt.Log.Warnf,
+			server: node.opt.Server, journal: j, boot: o.FS.Boot(), unsynced: node.opt.Unsynced, peersUpToDate: func() bool { return node.State().peersUpToDate() },
+			join: node.joinGroup, send: node.opt.Send, tick: node.tick, afterWork: node.publishState, logf: node.opt.Log.Warnf,
 		})
 		if err != nil {
 			return errors.Join(err, j.Close())
@@ -318,7 +318,7 @@ func (node *Node) Close() error {
 	node.driver.close()
 	// Close the streams' groups. Otherwise a stream that leads would wait forever for the other replicas to commit
 	// its entries.
-	for _, name := range node.driver.host.Saved() {
+	for _, name := range node.driver.host.SavedGroups() {
 		if !isMetaGroup(name) {
 			node.driver.host.Close(name)
 		}
@@ -358,13 +358,13 @@ func (node *Node) NotePeer(message []byte) error {
 	return nil
 }
 
-// NoteGone records that the connections to another server are closed. The groups that the server led elect a new
+// NoteUnreachable records that the connections to another server are closed. The groups that the server led elect a new
 // leader immediately. If the server is still running, its next announcement makes it present again within a second.
-func (node *Node) NoteGone(server string) {
+func (node *Node) NoteUnreachable(server string) {
 	node.driver.events.Push(func() {
 		delete(node.others, server)
 		node.stale = true
-		node.driver.host.NoteGone(server)
+		node.driver.host.NoteUnreachable(server)
 	})
 }
 
@@ -387,8 +387,8 @@ func (node *Node) State() *State { return node.state.Load() }
 // Change calls f to change the meta group's state, and returns when the change is committed. This server must
 // be the meta leader. f must change nothing if it returns an error, and must not block.
 func (node *Node) Change(f func(sm *meta.StateMachine) error) error {
-	c := &change{do: f, result: make(chan error, 1)}
-	if err := node.driver.call(func() { node.waiting = append(node.waiting, c); node.proposeWaiting() }); err != nil {
+	c := &pendingChange{do: f, result: make(chan error, 1)}
+	if err := node.driver.call(func() { node.pendingChanges = append(node.pendingChanges, c); node.proposePending() }); err != nil {
 		return err
 	}
 	select {
@@ -410,10 +410,10 @@ func (node *Node) TransferLeadership(server string) error {
 	return cmp.Or(ended, err)
 }
 
-// proposeWaiting proposes the waiting changes that have not been proposed yet. The group may call
+// proposePending proposes the waiting changes that have not been proposed yet. The group may call
 // finishChanges during a proposal, which removes changes from node.waiting, even the one that is proposed.
-func (node *Node) proposeWaiting() {
-	for _, c := range slices.Clone(node.waiting) {
+func (node *Node) proposePending() {
+	for _, c := range slices.Clone(node.pendingChanges) {
 		if c.index != 0 {
 			continue
 		}
@@ -422,18 +422,18 @@ func (node *Node) proposeWaiting() {
 			err = node.proposeOne(c)
 		}
 		if errors.Is(err, raft.ErrTooManyUncommitted) {
-			// finishChanges calls proposeWaiting again when earlier changes are committed.
+			// finishChanges calls proposePending again when earlier changes are committed.
 			return
 		}
-		if i := slices.Index(node.waiting, c); i >= 0 && (err != nil || c.index == 0) {
+		if i := slices.Index(node.pendingChanges, c); i >= 0 && (err != nil || c.index == 0) {
 			c.result <- err
-			node.waiting = slices.Delete(node.waiting, i, i+1)
+			node.pendingChanges = slices.Delete(node.pendingChanges, i, i+1)
 		}
 	}
 }
 
 // proposeOne proposes a change and sets its index, which stays 0 if nothing changed.
-func (node *Node) proposeOne(c *change) error {
+func (node *Node) proposeOne(c *pendingChange) error {
 	var failed error
 	err := node.group.Propose(func(index uint64) (entry []byte) {
 		if failed = c.do(node.meta.StateMachine); failed != nil {
@@ -452,17 +452,17 @@ func (node *Node) proposeOne(c *change) error {
 
 // finishChanges completes the proposed changes with a log index up to index, by sending err to their waiting callers.
 func (node *Node) finishChanges(index uint64, err error) {
-	node.waiting = slices.DeleteFunc(node.waiting, func(c *change) bool {
+	node.pendingChanges = slices.DeleteFunc(node.pendingChanges, func(c *pendingChange) bool {
 		if c.index == 0 || c.index > index {
 			return false
 		}
 		c.result <- err
 		return true
 	})
-	if len(node.waiting) > 0 {
+	if len(node.pendingChanges) > 0 {
 		// Propose the remaining changes later, because this runs in a state machine callback, which must not call the
 		// group.
-		node.driver.events.Push(node.proposeWaiting)
+		node.driver.events.Push(node.proposePending)
 	}
 }
 
@@ -500,7 +500,7 @@ func (node *Node) publishState() {
 		node.group, node.stale = node.driver.host.Group(node.self.MetaGroup), true
 	}
 	old := node.State()
-	caughtUp := node.group != nil && (old.CaughtUp || node.group.Current())
+	caughtUp := node.group != nil && (old.CaughtUp || node.group.IsCurrent())
 	if !node.stale && caughtUp == old.CaughtUp && (node.group == nil || node.group.Leader() == old.Leader && (node.group.Leads() && old.Usable) == old.Leads) {
 		return
 	}
@@ -513,7 +513,7 @@ func (node *Node) publishState() {
 		list, others := node.listMembers(), node.listAdmitted()
 		// During startup, delay use of the meta group until all present servers are voters: a group with only two of
 		// three servers could not survive the loss of one.
-		if !node.self.Usable && (isUsable(node.self.Size, list) || isUsedByOthers(&node.self, list, others)) && (node.ticks > fastTicks || allAreVoters(list, others)) {
+		if !node.self.Usable && (isUsable(node.self.Size, list) || isUsedByOthers(&node.self, list, others)) && (node.ticks > startupTicks || allAreVoters(list, others)) {
 			node.self.Usable = true
 			node.noteUsable()
 		}
@@ -532,7 +532,7 @@ func (node *Node) publishState() {
 		node.opt.Log.Noticef("JetStream cluster: server %q is the meta leader", next.Leader)
 	}
 	if next.Removed && !old.Removed {
-		node.opt.Log.Warnf("JetStream cluster: %s", RemovedText(node.opt.Server))
+		node.opt.Log.Warnf("JetStream cluster: %s", RemovalAdvice(node.opt.Server))
 	}
 	if next.Leads != old.Leads || next.Leads && (!maps.Equal(next.Memberships, old.Memberships) || !slices.Equal(next.Members, old.Members)) {
 		node.driver.events.Push(node.manageMembers)

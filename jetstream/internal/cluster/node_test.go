@@ -439,7 +439,7 @@ func TestChangeFinishesDuringAProposal(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		node, calls := n.nodes["A"], 0
 		earlier := make(chan error, 1)
-		n.check(node.Call(func() { node.waiting = append(node.waiting, &change{index: 1, result: earlier}) }))
+		n.check(node.Call(func() { node.pendingChanges = append(node.pendingChanges, &pendingChange{index: 1, result: earlier}) }))
 		n.check(node.Change(func(sm *meta.StateMachine) error {
 			calls++
 			node.finishChanges(1, nil)

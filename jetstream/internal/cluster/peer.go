@@ -36,9 +36,9 @@ type Peer struct {
 	Heard time.Time `json:"-"`
 }
 
-// level is the Peer.Level that this version announces. Level 1 adds support for read index requests, and for the
+// protocolLevel is the Peer.Level that this version announces. Level 1 adds support for read index requests, and for the
 // recovery of members that may have lost entries in a power failure.
-const level = 1
+const protocolLevel = 1
 
 // Place describes a server's resources for streams.
 type Place struct {

@@ -25,24 +25,24 @@ type Placer struct {
 // placement records the servers that were chosen for a stream that is being created.
 type placement struct {
 	servers []string // the first server creates the stream
-	needs   needs
+	needs   placementNeeds
 	until   time.Time
 }
 
-// needs is the part of a stream's configuration that determines on which servers the stream may be placed.
-type needs struct {
+// placementNeeds is the part of a stream's configuration that determines on which servers the stream may be placed.
+type placementNeeds struct {
 	replicas int
 	storage  api.Storage
 	bytes    int64
 	place    string
 }
 
-func needsOf(c *api.StreamConfig) needs {
-	return needs{max(c.Replicas, 1), c.Storage, c.MaxBytes, fmt.Sprintf("%q", c.Placement)}
+func placementNeedsOf(c *api.StreamConfig) placementNeeds {
+	return placementNeeds{max(c.Replicas, 1), c.Storage, c.MaxBytes, fmt.Sprintf("%q", c.Placement)}
 }
 
-// placementAge is how long the servers chosen for a new stream are remembered, and so how long its creation may take.
-const placementAge = 3 * time.Second
+// placementTTL is how long the servers chosen for a new stream are remembered, and so how long its creation may take.
+const placementTTL = 3 * time.Second
 
 // Choose returns the servers for a new stream; the first of them is to create the stream. The argument near is the
 // name of the client's cluster.
@@ -54,7 +54,7 @@ func (p *Placer) Choose(st *State, k meta.Key, c *api.StreamConfig, near string)
 	now := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if x, ok := p.placed[k]; ok && now.Before(x.until) && x.needs == needsOf(c) && st.isOnline(x.servers[0]) {
+	if x, ok := p.placed[k]; ok && now.Before(x.until) && x.needs == placementNeedsOf(c) && st.isOnline(x.servers[0]) {
 		return x.servers, nil
 	}
 	for old, x := range p.placed {
@@ -62,7 +62,7 @@ func (p *Placer) Choose(st *State, k meta.Key, c *api.StreamConfig, near string)
 			delete(p.placed, old)
 		}
 	}
-	chosen, err := meta.Place(append(p.candidatesLocked(st), p.listAbsentLocked(st)...), &meta.Request{Config: c, Cluster: near})
+	chosen, err := meta.Place(append(p.candidatesLocked(st), p.listAbsentLocked(st)...), &meta.PlacementRequest{Config: c, Cluster: near})
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func (p *Placer) Choose(st *State, k meta.Key, c *api.StreamConfig, near string)
 	if p.placed == nil {
 		p.placed = make(map[meta.Key]placement)
 	}
-	p.placed[k] = placement{chosen, needsOf(c), now.Add(placementAge)}
+	p.placed[k] = placement{chosen, placementNeedsOf(c), now.Add(placementTTL)}
 	return chosen, nil
 }
 
@@ -106,7 +106,7 @@ func (p *Placer) candidatesLocked(st *State) (list []meta.Server) {
 
 // listAbsentLocked returns the offline members of the meta group as candidates for placement.
 func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
-	p.rememberLocked(st)
+	p.rememberPlacesLocked(st)
 	for server, place := range p.known {
 		if !st.IsPresent(server) && slices.Contains(st.Members, server) {
 			s := place.toServer(server)
@@ -156,9 +156,9 @@ func (s *State) findPresent(server string) *Peer {
 	return nil
 }
 
-// allCurrent reports whether all present servers support this version's protocol level for Raft groups.
-func (s *State) allCurrent() bool {
-	return len(s.Present) > 0 && !slices.ContainsFunc(s.Present, func(peer Peer) bool { return peer.Level < level })
+// peersUpToDate reports whether all present servers support this version's protocol level for Raft groups.
+func (s *State) peersUpToDate() bool {
+	return len(s.Present) > 0 && !slices.ContainsFunc(s.Present, func(peer Peer) bool { return peer.Level < protocolLevel })
 }
 
 // CanCompare reports whether all present servers support comparing replicas.
@@ -261,7 +261,7 @@ func (p *Placer) placeAmong(servers []meta.Server, st *State, a *meta.Assignment
 	cluster := p.ClusterOf(st, a.Members)
 	servers = slices.DeleteFunc(servers, func(x meta.Server) bool { return leaves(x.Name) || cluster != "" && x.Cluster != cluster })
 	stay := slices.DeleteFunc(slices.Clone(a.Members), leaves)
-	chosen, err := meta.Place(servers, &meta.Request{Config: a.StreamConfig, Has: stay, NeedsSpace: true})
+	chosen, err := meta.Place(servers, &meta.PlacementRequest{Config: a.StreamConfig, Has: stay, NeedsSpace: true})
 	if err != nil {
 		return nil, api.ErrPeerRemap
 	}
@@ -273,7 +273,7 @@ func (p *Placer) placeAmong(servers []meta.Server, st *State, a *meta.Assignment
 // stream. So are servers with a full disk, but only for a stream that grows and can still store messages then.
 // [JC-33] [JC-38]
 func (p *Placer) PlaceUpdated(st *State, a *meta.Assignment, next *api.StreamConfig, leader string) ([]string, *api.Error) {
-	r := &meta.Request{Config: next, Cluster: p.ClusterOf(st, []string{leader}), Has: a.Members}
+	r := &meta.PlacementRequest{Config: next, Cluster: p.ClusterOf(st, []string{leader}), Has: a.Members}
 	if next.Replicas < a.StreamConfig.Replicas {
 		r.Keeps = leader
 		return meta.Place(slices.DeleteFunc(p.Candidates(st), func(x meta.Server) bool { return !slices.Contains(a.Members, x.Name) }), r)
@@ -288,7 +288,7 @@ func (p *Placer) PlaceUpdated(st *State, a *meta.Assignment, next *api.StreamCon
 }
 
 // placeOnAny places a stream on present servers or, if those are too few, with a minority on offline ones.
-func (p *Placer) placeOnAny(st *State, r *meta.Request) ([]string, *api.Error) {
+func (p *Placer) placeOnAny(st *State, r *meta.PlacementRequest) ([]string, *api.Error) {
 	servers := p.Candidates(st)
 	chosen, refused := meta.Place(servers, r)
 	if refused == nil {
@@ -320,7 +320,7 @@ func (p *Placer) PlaceMoved(st *State, a *meta.Assignment, q *api.MoveRequest) (
 	servers := slices.DeleteFunc(p.Candidates(st), func(x meta.Server) bool {
 		return x.Name == q.Server || !slices.Contains(stay, x.Name) && !meta.MatchesPlacement("", x.Tags, &api.Placement{Tags: q.Tags})
 	})
-	return meta.Place(servers, &meta.Request{Config: a.StreamConfig, Cluster: p.ClusterOf(st, a.Members), Has: stay, NeedsSpace: true})
+	return meta.Place(servers, &meta.PlacementRequest{Config: a.StreamConfig, Cluster: p.ClusterOf(st, a.Members), Has: stay, NeedsSpace: true})
 }
 
 // ClusterOf returns the cluster name of the first of the given servers whose cluster is known, or "" if none is
@@ -328,7 +328,7 @@ func (p *Placer) PlaceMoved(st *State, a *meta.Assignment, q *api.MoveRequest) (
 func (p *Placer) ClusterOf(st *State, servers []string) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.rememberLocked(st)
+	p.rememberPlacesLocked(st)
 	for _, server := range servers {
 		if place, ok := p.known[server]; ok {
 			return place.Cluster

@@ -8,14 +8,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
-// placesName is the name of the file that stores the last announced Place of each member of the meta group. Without
+// placesFileName is the name of the file that stores the last announced Place of each member of the meta group. Without
 // it, a server that restarts while another server is offline could not assign replicas to the offline server.
-const placesName = "places"
+const placesFileName = "places"
 
 // LoadPlaces reads the file that SavePlaces has written. Call it before any other method. The file is only a hint, so
 // it is ignored if it is missing or damaged.
 func (p *Placer) LoadPlaces(node *Node) {
-	m, err := metafile.Read(node.opt.Store.FS, node.opt.Store.Dir, placesName)
+	m, err := metafile.Read(node.opt.Store.FS, node.opt.Store.Dir, placesFileName)
 	var known map[string]Place
 	if err != nil || json.Unmarshal(m.Data, &known) != nil {
 		return
@@ -29,7 +29,7 @@ func (p *Placer) LoadPlaces(node *Node) {
 // offline, and writes the places to disk when they change. It must always be called from the same goroutine.
 func (p *Placer) SavePlaces(node *Node) {
 	p.mu.Lock()
-	p.rememberLocked(node.State())
+	p.rememberPlacesLocked(node.State())
 	known := maps.Clone(p.known)
 	p.mu.Unlock()
 	if maps.EqualFunc(known, p.saved, isSamePlace) {
@@ -37,7 +37,7 @@ func (p *Placer) SavePlaces(node *Node) {
 	}
 	text, err := json.Marshal(known)
 	if err == nil {
-		err = metafile.WriteHint(node.opt.Store.FS, node.opt.Store.Dir, placesName, text)
+		err = metafile.WriteUnsynced(node.opt.Store.FS, node.opt.Store.Dir, placesFileName, text)
 	}
 	// After an error p.saved stays outdated, so the next call retries the write.
 	if err == nil {
@@ -67,7 +67,7 @@ func isSamePlace(a, b Place) bool {
 	return a.Cluster == b.Cluster && a.UniqueTag == b.UniqueTag && slices.Equal(a.Tags, b.Tags)
 }
 
-func (p *Placer) rememberLocked(st *State) {
+func (p *Placer) rememberPlacesLocked(st *State) {
 	if p.known == nil {
 		p.known = make(map[string]Place)
 	}

@@ -157,11 +157,11 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 	}
 	q.Entry.Follows = nil
 	if q.Offered && q.Entry.Migrated == nil {
-		if a := r.Streams.Get(q.Account, q.Stream); a != nil && a.Deletes(q.Entry.ID) {
+		if a := r.Streams.Get(q.Account, q.Stream); a != nil && a.RecordsDeletionOf(q.Entry.ID) {
 			return api.ErrStreamNotFound // its server has not applied the deletion yet
 		}
 		if older, ok := r.Streams.Predecessors(q.Account, config, q.Entry.Created); ok {
-			return r.assignFound(q, older)
+			return r.assignFromDisk(q, older)
 		}
 	}
 	if a := r.Streams.Live(q.Account, q.Stream); a != nil {
@@ -171,7 +171,7 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 		if !q.Offered && q.Entry.Revision != a.Revision {
 			return r.checkRepeated(&q.Entry, a.Record)
 		}
-		q.Entry.Revision, q.Entry.Found = a.Revision+1, a.Found
+		q.Entry.Revision, q.Entry.FoundOnDisk = a.Revision+1, a.FoundOnDisk
 	} else if r.Blocks(meta.Key{Account: q.Account, Stream: q.Stream}, q.Entry.ID) {
 		return api.ErrClusterNotAvail
 	} else if old := r.Streams.Get(q.Account, q.Stream); old != nil && !q.Offered && !q.Entry.Created.After(old.Created) {
@@ -204,14 +204,14 @@ func (r *Registrar) checkRepeated(change, current *meta.Record) *api.Error {
 	return errOutdated
 }
 
-// assignFound assigns a stream that a server found on its disk. The stream replaces the older assignments that
+// assignFromDisk assigns a stream that a server found on its disk. The stream replaces the older assignments that
 // conflict with it.
-func (r *Registrar) assignFound(q *assignRequest, older []*meta.Assignment) *api.Error {
+func (r *Registrar) assignFromDisk(q *assignRequest, older []*meta.Assignment) *api.Error {
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
 	if r.Streams.Live(k.Account, k.Stream) == nil && r.Blocks(k, q.Entry.ID) {
 		return api.ErrClusterNotAvail
 	}
-	q.Entry.Found = time.Now().UTC()
+	q.Entry.FoundOnDisk = time.Now().UTC()
 	return r.changeError(r.Node.Change(func(sm *meta.StateMachine) error {
 		if err := sm.Put(k, &q.Entry); err != nil {
 			return err
@@ -237,7 +237,7 @@ func (r *Registrar) unassignStream(q *unassignRequest) *api.Error {
 	switch a := r.Streams.Live(q.Account, q.Stream); {
 	case !r.Node.State().Leads:
 		return api.ErrClusterNotAvail
-	case a != nil && a.Deletes(q.ID) && q.Reply != "": // the client may mean the successor, which stays
+	case a != nil && a.RecordsDeletionOf(q.ID) && q.Reply != "": // the client may mean the successor, which stays
 		return errOutdated
 	case a == nil || a.ID != q.ID:
 		return nil

@@ -110,7 +110,7 @@ func (r *Registrar) reassign(st *State, k meta.Key, a *meta.Assignment) *meta.Re
 			r.Log.Warnf("JetStream stream '%s > %s' has one replica fewer until another server can have it", k.Account, k.Stream)
 		}
 	}
-	if a.Group != "" && a.Found.IsZero() && a.Migrated == nil { // others are older than this meta group
+	if a.Group != "" && a.FoundOnDisk.IsZero() && a.Migrated == nil { // others are older than this meta group
 		entry.Members = r.replaceUnknown(st, &meta.Assignment{Record: &entry, StreamConfig: a.StreamConfig})
 	}
 	if slices.Equal(entry.Members, a.Members) && entry.BootstrapServer == a.BootstrapServer {

@@ -64,7 +64,7 @@ func TestOutdatedChangesAreRefused(t *testing.T) {
 			Server: "A", Node: n.nodes["A"], Streams: new(meta.Assignments), Dedupe: new(rpc.Dedupe), Log: n.logs["A"],
 			Blocks: func(meta.Key, string) bool { return false }, Admit: func(string, *api.StreamConfig) *api.Error { return nil },
 		}
-		n.check(r.Node.driver.call(func() { r.Node.opt.Committed = r.Streams.Note }))
+		n.check(r.Node.driver.call(func() { r.Node.opt.Committed = r.Streams.Apply }))
 		config := new(api.StreamConfig)
 		n.check(json.Unmarshal([]byte(`{"name":"S","storage":"file","retention":"limits","discard":"old","compression":"none"}`), config))
 		assign := func(id string, revision uint64, server string) *api.Error {
@@ -115,7 +115,7 @@ func TestUnknownServerIsReplaced(t *testing.T) {
 			st.Present = append(st.Present, Peer{Server: server, Place: Place{File: 1 << 30}})
 		}
 		a := &meta.Assignment{
-			Record:       &meta.Record{Group: "G", Members: []string{"A", "B"}, BootstrapServer: "A", Found: c.found},
+			Record:       &meta.Record{Group: "G", Members: []string{"A", "B"}, BootstrapServer: "A", FoundOnDisk: c.found},
 			StreamConfig: &api.StreamConfig{Replicas: 2, Storage: api.FileStorage},
 		}
 		var got []string
@@ -131,7 +131,7 @@ func TestUnknownServerIsReplaced(t *testing.T) {
 // A server that has not applied a deletion yet cannot bring the stream back by offering it.
 func TestDeletedStreamIsNotOffered(t *testing.T) {
 	r := &Registrar{Streams: new(meta.Assignments), Blocks: func(meta.Key, string) bool { return true }}
-	r.Streams.Note(meta.Key{Account: "APP", Stream: "S"}, &meta.Record{ID: "1", Deleted: time.Now()})
+	r.Streams.Apply(meta.Key{Account: "APP", Stream: "S"}, &meta.Record{ID: "1", Deleted: time.Now()})
 	q := &assignRequest{Account: "APP", Stream: "S", Entry: meta.Record{ID: "1", Config: []byte(`{"name":"S"}`)}, Offered: true}
 	if err := r.assignStream(q); err != api.ErrStreamNotFound {
 		t.Errorf("the offer gets %v", err)

@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
-// Others returns the names of the JetStream servers that are present, except for the given name of this server.
-func (s *State) Others(own string) (list []string) {
+// OtherServers returns the names of the JetStream servers that are present, except for the given name of this server.
+func (s *State) OtherServers(own string) (list []string) {
 	for _, peer := range s.Present {
 		if peer.Server != own {
 			list = append(list, peer.Server)
@@ -75,10 +75,10 @@ func (s *State) Replicas(own string, others []raft.Progress, leader string, all 
 	return list
 }
 
-// AddLost appends to replicas the servers that are assigned to the stream but are offline and not members of its
+// AppendLostReplicas appends to replicas the servers that are assigned to the stream but are offline and not members of its
 // group, as happens after a rescue. Operators must see those servers in order to replace them, because the nats
 // command refuses to remove a peer from a stream that lists no replicas.
-func (s *State) AddLost(replicas []*api.Replica, a *meta.Assignment) []*api.Replica {
+func (s *State) AppendLostReplicas(replicas []*api.Replica, a *meta.Assignment) []*api.Replica {
 	if a == nil {
 		return replicas
 	}
@@ -118,6 +118,6 @@ func (p *Placer) DescribeOffline(st *State, a *meta.Assignment) *api.StreamInfo 
 	if a == nil || slices.ContainsFunc(a.Members, st.IsPresent) {
 		return nil
 	}
-	c := &api.ClusterInfo{Name: p.ClusterOf(st, a.Members), Replicas: st.AddLost(nil, a)}
+	c := &api.ClusterInfo{Name: p.ClusterOf(st, a.Members), Replicas: st.AppendLostReplicas(nil, a)}
 	return &api.StreamInfo{Config: a.StreamConfig, Created: &a.Created, State: new(api.StreamState), Cluster: c, Time: new(time.Now().UTC())}
 }

@@ -42,9 +42,9 @@ func (node *Node) Announce() {
 	})
 }
 
-// Stalled returns how long the journal has been waiting for disk space, or 0 if it is not waiting.
-func (node *Node) Stalled() time.Duration {
-	if since := node.driver.stalled.Load(); since != nil {
+// StalledFor returns how long the journal has been waiting for disk space, or 0 if it is not waiting.
+func (node *Node) StalledFor() time.Duration {
+	if since := node.driver.stalledSince.Load(); since != nil {
 		return time.Since(*since)
 	}
 	return 0

@@ -17,19 +17,19 @@ import (
 // dropped, which the groups tolerate. Small frames are always sent, because they carry the acknowledgements that open
 // the window.
 const (
-	messageVersion = 1
-	messageHead    = 2 + 4*8
+	messageVersion     = 1
+	messageHeaderBytes = 2 + 4*8
 
 	// windowBytes is how many bytes may be in flight to a server.
 	windowBytes = 4 << 20
-	// smallBytes is the size up to which a frame is sent even if the window is full.
-	smallBytes = 8 << 10
+	// smallFrameBytes is the size up to which a frame is sent even if the window is full.
+	smallFrameBytes = 8 << 10
 )
 
-var errMessage = errors.New("malformed Raft message from another server")
+var errMalformedMessage = errors.New("malformed Raft message from another server")
 
-// wire is the flow control state for the messages between this server and one other server.
-type wire struct {
+// flowControl is the flow control state for the messages between this server and one other server.
+type flowControl struct {
 	sent  uint64 // bytes of frames sent
 	acked uint64 // how many of the sent bytes were acknowledged
 	run   uint64 // the other server's run ID
@@ -38,13 +38,13 @@ type wire struct {
 
 // wrapFrame appends to b the message that carries a frame to the other server. It returns nil if the
 // window is full.
-func (w *wire) wrapFrame(b []byte, server string, run uint64, frame []byte) []byte {
+func (w *flowControl) wrapFrame(b []byte, server string, run uint64, frame []byte) []byte {
 	size := uint64(len(frame))
-	if size > smallBytes && w.sent-w.acked > windowBytes {
+	if size > smallFrameBytes && w.sent-w.acked > windowBytes {
 		return nil
 	}
 	w.sent += size
-	b = slices.Grow(b, messageHead+len(server)+len(frame))
+	b = slices.Grow(b, messageHeaderBytes+len(server)+len(frame))
 	b = append(append(b, messageVersion, byte(len(server))), server...)
 	for _, x := range [...]uint64{run, w.sent, w.run, w.taken} {
 		b = binary.LittleEndian.AppendUint64(b, x)
@@ -60,8 +60,8 @@ type header struct {
 
 // parseMessage splits a message into its header and its frame. The frame aliases b.
 func parseMessage(b []byte) (h header, frame []byte, err error) {
-	if len(b) < 2 || b[0] != messageVersion || b[1] == 0 || len(b) < messageHead+int(b[1]) {
-		return h, nil, errMessage
+	if len(b) < 2 || b[0] != messageVersion || b[1] == 0 || len(b) < messageHeaderBytes+int(b[1]) {
+		return h, nil, errMalformedMessage
 	}
 	nameEnd := 2 + int(b[1])
 	h.server, b = string(b[2:nameEnd]), b[nameEnd:]
@@ -73,7 +73,7 @@ func parseMessage(b []byte) (h header, frame []byte, err error) {
 
 // noteHeader updates the counters from a received header. The argument run is this server's current run ID; an
 // acknowledgement that is meant for another run is ignored.
-func (w *wire) noteHeader(h *header, run uint64) {
+func (w *flowControl) noteHeader(h *header, run uint64) {
 	w.run, w.taken = h.run, h.sent
 	if h.theirRun == run && h.taken <= w.sent {
 		w.acked = max(w.acked, h.taken)

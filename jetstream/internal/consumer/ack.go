@@ -20,10 +20,10 @@ import (
 // The acknowledgements that may be sent to a message's reply subject.
 // [jetstream-consumers.md 11]
 var (
-	ackNak  = []byte("-NAK")
-	ackWork = []byte("+WPI")
-	ackNext = []byte("+NXT")
-	ackTerm = []byte("+TERM")
+	ackNak        = []byte("-NAK")
+	ackInProgress = []byte("+WPI")
+	ackNext       = []byte("+NXT")
+	ackTerm       = []byte("+TERM")
 )
 
 // AckTokens are the numbers in an ack subject: the delivery count, the stream sequence and the consumer
@@ -76,17 +76,17 @@ func (c *Consumer) handleAck(m *Message) {
 	switch p := m.Payload; {
 	case len(p) == 0, string(p) == "+ACK", string(p) == "+OK":
 		if undelivered {
-			c.confirmIfGone(t.Stream, m.Reply)
+			c.confirmIfRemoved(t.Stream, m.Reply)
 			return
 		}
 		c.ack(t)
 	case bytes.HasPrefix(p, ackNak):
 		c.nak(t, bytes.TrimSpace(p[len(ackNak):]))
-	case bytes.HasPrefix(p, ackWork):
+	case bytes.HasPrefix(p, ackInProgress):
 		c.extendAckWait(t)
 	case bytes.HasPrefix(p, ackTerm):
 		if undelivered {
-			c.confirmIfGone(t.Stream, m.Reply)
+			c.confirmIfRemoved(t.Stream, m.Reply)
 			return
 		}
 		c.term(t, string(bytes.TrimSpace(p[len(ackTerm):])))
@@ -106,10 +106,10 @@ func (c *Consumer) handleAck(m *Message) {
 	}
 }
 
-// confirmIfGone handles the acknowledgement of a message that has not been delivered. If the message was removed from
+// confirmIfRemoved handles the acknowledgement of a message that has not been delivered. If the message was removed from
 // the stream, it can never be delivered, so the acknowledgement is confirmed. Otherwise the client gets no response,
 // because the message will still be delivered.
-func (c *Consumer) confirmIfGone(seq uint64, reply []byte) {
+func (c *Consumer) confirmIfRemoved(seq uint64, reply []byte) {
 	if len(reply) > 0 && seq <= c.env.Messages.State().LastSeq && c.isRemoved(seq) {
 		c.stream.ConfirmAck(reply)
 	}
@@ -148,7 +148,7 @@ func (c *Consumer) ack(t AckTokens) {
 		return
 	}
 	c.acked = time.Unix(0, c.env.Clock.Now())
-	if pending && c.sample > 0 && rand.IntN(100) < c.sample {
+	if pending && c.samplePercent > 0 && rand.IntN(100) < c.samplePercent {
 		// Postponing a redelivery can move the stored delivery time into the future, so the duration could be
 		// negative.
 		c.adviseAck(t, count, time.Duration(max(c.env.Clock.Now()-p.Time, 0)))
@@ -172,7 +172,7 @@ func (c *Consumer) ackLate(seq uint64) {
 	if retention == api.LimitsRetention || retention == api.InterestRetention && seq < c.start {
 		return
 	}
-	if c.env.Messages.Load(seq, &c.record) != nil || !c.Wants(c.record.Subject) {
+	if c.env.Messages.Load(seq, &c.record) != nil || !c.MatchesSubject(c.record.Subject) {
 		return
 	}
 	c.stream.Release(c, seq, c.record.Subject)
@@ -202,7 +202,7 @@ func (c *Consumer) nak(t AckTokens, arg []byte) {
 	})
 	c.stream.TraceSeq(events.Nak, t.Stream, c.name, count)
 	if delay := nakDelay(arg); delay > 0 {
-		c.redelivery.unqueue(t.Stream)
+		c.redelivery.removeFromQueue(t.Stream)
 		c.redelivery.postpone(c, t.Stream, c.env.Clock.Now()+min(int64(delay), math.MaxInt64-c.env.Clock.Now()))
 		return
 	}

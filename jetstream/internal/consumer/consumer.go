@@ -14,45 +14,45 @@ import (
 // Consumer is a cursor over a stream. Its mutable fields are owned by the stream's goroutine.
 type Consumer struct {
 	// Immutable after construction.
-	stream  Stream
-	env     *Env
-	name    string
-	created time.Time
-	start   uint64 // the first stream sequence that the consumer may deliver
-	resume  uint64 // for last_per_subject: every message after this sequence is delivered
-	address string // identifies the consumer in ack and flow control subjects
+	stream    Stream
+	env       *Env
+	name      string
+	created   time.Time
+	start     uint64 // the first stream sequence that the consumer may deliver
+	resumeSeq uint64 // for last_per_subject: every message after this sequence is delivered
+	address   string // identifies the consumer in ack and flow control subjects
 
 	cfg           *api.ConsumerConfig
 	state         store.Consumer
 	filter        *store.Filter
 	subs          []*core.Subscription
-	sample        int // percent of acknowledgements published as metrics
+	samplePercent int // percent of acknowledgements published as metrics
 	maxAckPending int // maximum number of unacknowledged deliveries, or 0 for no limit
 
-	next    uint64 // the stream sequence at which the search for the next message starts
-	last    lastSeqs
-	pending pendingCount
-	closed  bool
-	stored  bool // the state is in the stream's store even though mem_storage is set
-	// moving is set when an update has moved the metadata between the directories for short-lived and for other
+	next               uint64 // the stream sequence at which the search for the next message starts
+	lastPerSubjectSeqs lastSeqs
+	pending            pendingCount
+	closed             bool
+	stateInStore       bool // the state is in the stream's store even though mem_storage is set
+	// metaMoving is set when an update has moved the metadata between the directories for short-lived and for other
 	// consumers, and the old file may still exist.
-	moving bool
+	metaMoving bool
 
 	// Runnable is set by the stream while the consumer is in its run queue.
 	Runnable bool
 
-	redelivery redelivery
-	pulls      pulls
-	push       push
-	replay     replay
+	redelivery redeliveryState
+	pulls      pullQueue
+	push       pushState
+	replay     replayState
 
-	delivered, acked time.Time   // times of the last delivery and ack; zero if there was none
-	idle             clock.Timer // deletes the consumer after its inactive threshold
-	used             int64       // time of last use, Unix nanoseconds
-	pause            clock.Timer // ends a pause
-	readRetry        clock.Timer // retries delivery after a failed read
-	record           store.Record
-	text, wire       []byte // reusable buffers for the ack subject and the header block
+	delivered, acked      time.Time   // times of the last delivery and ack; zero if there was none
+	idle                  clock.Timer // deletes the consumer after its inactive threshold
+	lastUsed              int64       // time of last use, Unix nanoseconds
+	pause                 clock.Timer // ends a pause
+	readRetry             clock.Timer // retries delivery after a failed read
+	record                store.Record
+	subjectBuf, headerBuf []byte // reusable buffers for the ack subject and the header block
 }
 
 // Name returns the consumer's name.
@@ -70,8 +70,8 @@ func (c *Consumer) Filters() []string { return filtersOrAll(c.cfg) }
 // Closed reports whether the consumer has been closed.
 func (c *Consumer) Closed() bool { return c.closed }
 
-// Next returns the stream sequence that follows the last message which was delivered or skipped.
-func (c *Consumer) Next() uint64 { return max(c.state.State().Delivered.Stream+1, c.start) }
+// NextSeq returns the stream sequence that follows the last message which was delivered or skipped.
+func (c *Consumer) NextSeq() uint64 { return max(c.state.State().Delivered.Stream+1, c.start) }
 
 // Rewind resets the consumer to its stored state after a commit was rolled back. Deliveries that
 // were rolled back are repeated.
@@ -83,7 +83,7 @@ func (c *Consumer) Rewind() {
 
 // resumeFromState sets the consumer's in-memory position from its stored state.
 func (c *Consumer) resumeFromState() {
-	c.next, c.pending = c.Next(), pendingCount{}
+	c.next, c.pending = c.NextSeq(), pendingCount{}
 	c.findLastSeqs()
 }
 
@@ -103,7 +103,7 @@ func (c *Consumer) configure(cfg *api.ConsumerConfig) error {
 	if err != nil {
 		return err
 	}
-	c.cfg, c.sample, c.maxAckPending = cfg, sample, cfg.MaxAckPending
+	c.cfg, c.samplePercent, c.maxAckPending = cfg, sample, cfg.MaxAckPending
 	if c.maxAckPending < 0 {
 		// A consumer with unlimited max_ack_pending is still subject to the server's or account's limit.
 		c.maxAckPending = c.env.MaxAckPending()

@@ -14,13 +14,13 @@ import (
 
 // Paused reports whether the consumer is paused. [J-104]
 func (c *Consumer) Paused() bool {
-	return c.cfg.PauseUntil != nil && c.env.Clock.Until(*c.cfg.PauseUntil) > c.env.Clock.Now()
+	return c.cfg.PauseUntil != nil && c.env.Clock.FromWallTime(*c.cfg.PauseUntil) > c.env.Clock.Now()
 }
 
 // armPause sets the timer that ends a pause.
 func (c *Consumer) armPause() {
 	if c.Paused() {
-		c.env.Clock.Set(&c.pause, c.env.Clock.Until(*c.cfg.PauseUntil))
+		c.env.Clock.Set(&c.pause, c.env.Clock.FromWallTime(*c.cfg.PauseUntil))
 		c.advisePause(true)
 		return
 	}
@@ -31,7 +31,7 @@ func (c *Consumer) armPause() {
 func (c *Consumer) endPause() {
 	// If the wall clock was set back, the pause is not over yet.
 	if c.Paused() {
-		c.env.Clock.Set(&c.pause, c.env.Clock.Until(*c.cfg.PauseUntil))
+		c.env.Clock.Set(&c.pause, c.env.Clock.FromWallTime(*c.cfg.PauseUntil))
 		return
 	}
 	c.advisePause(false)
@@ -73,12 +73,12 @@ func (c *Consumer) SetPause(until time.Time) error {
 // idleJitter is the minimum extra delay between the end of a consumer's inactive threshold and its deletion.
 const idleJitter = 100 * time.Millisecond
 
-// deleteRetry is the delay before the deletion of an inactive consumer is retried after a disk error.
-const deleteRetry = 10 * time.Second
+// deleteRetryDelay is the delay before the deletion of an inactive consumer is retried after a disk error.
+const deleteRetryDelay = 10 * time.Second
 
 // noteActivity restarts the inactivity timer. [J-47]
 func (c *Consumer) noteActivity() {
-	c.used = c.env.Clock.Now()
+	c.lastUsed = c.env.Clock.Now()
 	t := c.cfg.InactiveThreshold
 	if c.closed {
 		return
@@ -103,7 +103,7 @@ func (c *Consumer) checkIdle() {
 			return
 		}
 	} else {
-		if end := store.Later(c.used, c.cfg.InactiveThreshold); end > c.env.Clock.Now() {
+		if end := store.Later(c.lastUsed, c.cfg.InactiveThreshold); end > c.env.Clock.Now() {
 			c.env.Clock.Set(&c.idle, store.Later(end, idleJitter))
 			return
 		}
@@ -123,13 +123,13 @@ func (c *Consumer) checkIdle() {
 	}
 	if err := c.stream.Delete(c); err != nil {
 		c.env.Log.Warnf("JetStream consumer '%s > %s > %s' is unused and cannot be deleted: %v", c.env.Account.Name(), c.env.Stream, c.name, err)
-		c.env.Clock.Set(&c.idle, store.Later(c.env.Clock.Now(), deleteRetry))
+		c.env.Clock.Set(&c.idle, store.Later(c.env.Clock.Now(), deleteRetryDelay))
 	}
 }
 
-// flowAck acknowledges all messages up to the sequence in a flow control response.
+// ackFromFlowResponse acknowledges all messages up to the sequence in a flow control response.
 // [J-106]
-func (c *Consumer) flowAck(header []byte) {
+func (c *Consumer) ackFromFlowResponse(header []byte) {
 	seq, err := strconv.ParseUint(string(protocol.HeaderValue(header, "Nats-Last-Stream")), 10, 64)
 	if err != nil {
 		return
@@ -160,7 +160,7 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 			return 0, api.ErrConsumerInvalidReset.With("not allowed")
 		}
 	}
-	start, resume := c.start, c.resume
+	start, resume := c.start, c.resumeSeq
 	if c.start = min(c.start, seq); seq > c.stream.LastSeq()+1 {
 		// The sequence is beyond the end of the stream. Make it the start sequence, which is saved, so that it
 		// survives a restart.
@@ -168,11 +168,11 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 	}
 	if c.cfg.DeliverPolicy == api.DeliverLastPerSubject {
 		// Deliver the messages that are the last on their subjects at the time of the reset.
-		c.resume = c.env.Messages.State().LastSeq
+		c.resumeSeq = c.env.Messages.State().LastSeq
 	}
-	if start != c.start || resume != c.resume {
+	if start != c.start || resume != c.resumeSeq {
 		if err := c.saveMeta(); err != nil {
-			c.start, c.resume = start, resume
+			c.start, c.resumeSeq = start, resume
 			return 0, api.ErrConsumerStoreFailed.With(err)
 		}
 	}
@@ -187,9 +187,9 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 // restart restarts delivery at seq, as a new consumer would.
 func (c *Consumer) restart(seq uint64) {
 	c.resetBefore(seq)
-	c.push.out, c.push.request, c.push.requestSeq = 0, "", 0
+	c.push.unconfirmedBytes, c.push.flowReplySubject, c.push.requestSeq = 0, "", 0
 	c.redelivery.stop(c)
-	c.redelivery = redelivery{}
+	c.redelivery = redeliveryState{}
 	c.redelivery.begin(c)
 	c.start = min(c.start, seq)
 	c.resumeFromState()
@@ -223,7 +223,7 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 	}
 	if moved || old.DeliverGroup != next.DeliverGroup {
 		c.push.stop()
-		c.push = push{}
+		c.push = pushState{}
 		c.push.begin(c)
 		c.push.watch()
 	}
@@ -245,7 +245,7 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 // RestartAs restarts delivery at the start position of cfg. It returns the old ack floor and the
 // next sequence to be delivered.
 func (c *Consumer) RestartAs(cfg *api.ConsumerConfig) (floor, next uint64) {
-	floor, next = c.state.State().AckFloor.Stream, c.startOf(cfg, new(uint64))
+	floor, next = c.state.State().AckFloor.Stream, c.findStartSeq(cfg, new(uint64))
 	c.restart(next)
 	return floor, next
 }

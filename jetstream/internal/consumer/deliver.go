@@ -26,8 +26,8 @@ func (c *Consumer) numPending() uint64 {
 	if !c.pending.known {
 		from := c.next
 		n := uint64(0)
-		if c.resume > 0 && c.next <= c.resume {
-			n, from = c.last.len(c.env.Messages.State().FirstSeq), c.resume+1
+		if c.resumeSeq > 0 && c.next <= c.resumeSeq {
+			n, from = c.lastPerSubjectSeqs.len(c.env.Messages.State().FirstSeq), c.resumeSeq+1
 		}
 		c.pending = pendingCount{true, n + c.env.Messages.NumPending(c.filter, from)}
 	}
@@ -96,7 +96,7 @@ func (c *Consumer) isStalled() bool {
 // next message. [jetstream-consumers.md 7]
 func (c *Consumer) loadNext() (delivery, bool) {
 	c.replay.held = false
-	if d, ok := c.redelivery.pick(c); ok {
+	if d, ok := c.redelivery.loadNext(c); ok {
 		return d, true
 	}
 	if c.isStalled() {
@@ -135,10 +135,10 @@ func (c *Consumer) retryRead() {
 // peekNext loads the stream's next message without advancing the consumer.
 func (c *Consumer) peekNext() (uint64, error) {
 	st := c.env.Messages
-	for c.resume > 0 && c.next <= c.resume {
-		seq := c.last.first()
+	for c.resumeSeq > 0 && c.next <= c.resumeSeq {
+		seq := c.lastPerSubjectSeqs.first()
 		if seq == 0 {
-			c.next = c.resume + 1
+			c.next = c.resumeSeq + 1
 			break
 		}
 		err := st.Load(seq, &c.record)
@@ -147,7 +147,7 @@ func (c *Consumer) peekNext() (uint64, error) {
 			return seq, err
 		}
 		// The message has been removed since the list was built.
-		c.last.dropBefore(seq + 1)
+		c.lastPerSubjectSeqs.dropBefore(seq + 1)
 		c.pending.known = false
 	}
 	if c.next > c.stream.LastSeq() {
@@ -162,7 +162,7 @@ func (c *Consumer) peekNext() (uint64, error) {
 
 // skipTo advances the consumer to sequence next without delivering the messages before it.
 func (c *Consumer) skipTo(next uint64) {
-	c.last.dropBefore(next)
+	c.lastPerSubjectSeqs.dropBefore(next)
 	c.next = next
 	c.pending.known = false
 }
@@ -173,7 +173,7 @@ func (c *Consumer) recordDelivery(d delivery, consumerSeq uint64) {
 	c.propose(Change{Kind: Deliver, Flag: noAck, Delivery: store.Delivery{
 		ConsumerSeq: consumerSeq, StreamSeq: d.seq, Time: c.env.Clock.Now(), Count: d.count,
 	}})
-	c.delivered, c.used = time.Unix(0, c.env.Clock.Now()), c.env.Clock.Now()
+	c.delivered, c.lastUsed = time.Unix(0, c.env.Clock.Now()), c.env.Clock.Now()
 	switch {
 	// The mirror or source that receives the message reports its own lifecycle event.
 	case FeedsStream(c.cfg):
@@ -183,7 +183,7 @@ func (c *Consumer) recordDelivery(d delivery, consumerSeq uint64) {
 		c.stream.TraceMessage(events.Redeliver, &c.record, c.name, d.count)
 	}
 	if !noAck {
-		c.redelivery.watch(c, d, c.env.Clock.Now())
+		c.redelivery.startAckWait(c, d, c.env.Clock.Now())
 	} else if c.stream.Config().Retention != api.LimitsRetention {
 		c.stream.Release(c, d.seq, c.record.Subject)
 	}
@@ -195,7 +195,7 @@ func (c *Consumer) advance(d delivery) {
 		return
 	}
 	c.next = d.seq + 1
-	c.last.dropBefore(c.next)
+	c.lastPerSubjectSeqs.dropBefore(c.next)
 	c.countFirstDelivery()
 }
 
@@ -203,13 +203,13 @@ func (c *Consumer) advance(d delivery) {
 //
 //	$JS.ACK.<address>.<deliveries>.<stream seq>.<consumer seq>.<time>.<pending>
 func (c *Consumer) ackSubject(d delivery, consumerSeq, pending uint64) []byte {
-	b := append(append(c.text[:0], protocol.AckPrefix...), c.address...)
+	b := append(append(c.subjectBuf[:0], protocol.AckPrefix...), c.address...)
 	for _, n := range [...]uint64{d.count, d.seq, consumerSeq} {
 		b = strconv.AppendUint(append(b, '.'), n, 10)
 	}
 	b = strconv.AppendInt(append(b, '.'), c.record.Time, 10)
 	b = strconv.AppendUint(append(b, '.'), pending, 10)
-	c.text = b
+	c.subjectBuf = b
 	return b
 }
 
@@ -226,14 +226,14 @@ func (c *Consumer) body() (header, payload []byte) {
 	if len(h) == 0 {
 		h = []byte(api.HeaderVersion + "\r\n\r\n")
 	}
-	c.wire = append(append(c.wire[:0], h[:len(h)-2]...), "Nats-Msg-Size: "...)
-	c.wire = strconv.AppendInt(c.wire, int64(len(c.record.Payload)), 10)
-	c.wire = append(c.wire, "\r\n\r\n"...)
-	return c.wire, nil
+	c.headerBuf = append(append(c.headerBuf[:0], h[:len(h)-2]...), "Nats-Msg-Size: "...)
+	c.headerBuf = strconv.AppendInt(c.headerBuf, int64(len(c.record.Payload)), 10)
+	c.headerBuf = append(c.headerBuf, "\r\n\r\n"...)
+	return c.headerBuf, nil
 }
 
-// Wants reports whether subj matches the consumer's filter subjects.
-func (c *Consumer) Wants(subj []byte) bool {
+// MatchesSubject reports whether subj matches the consumer's filter subjects.
+func (c *Consumer) MatchesSubject(subj []byte) bool {
 	filters := c.cfg.Filters()
 	if len(filters) == 0 {
 		return true
@@ -255,8 +255,8 @@ func (c *Consumer) handleDrained() {
 	c.pulls.endNoWait(c)
 }
 
-// Recount invalidates the pending count after messages were removed.
-func (c *Consumer) Recount() { c.pending.known = false }
+// InvalidatePendingCount invalidates the pending count after messages were removed.
+func (c *Consumer) InvalidatePendingCount() { c.pending.known = false }
 
 // CountAppended updates the cached pending count after recs were appended to the stream. last is the stream's last
 // sequence before the append, and removed is the number of messages that the append removed. The final argument
@@ -270,12 +270,12 @@ func (c *Consumer) CountAppended(recs []store.Record, last, removed uint64, some
 		c.pending.known = false
 		return
 	}
-	if c.next <= c.resume {
+	if c.next <= c.resumeSeq {
 		c.pending.known = false
 		return
 	}
 	for i := range recs {
-		if r := &recs[i]; r.Err == nil && r.Seq >= c.next && c.Wants(r.Subject) {
+		if r := &recs[i]; r.Err == nil && r.Seq >= c.next && c.MatchesSubject(r.Subject) {
 			c.pending.n++
 		}
 	}

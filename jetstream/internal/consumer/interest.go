@@ -41,12 +41,12 @@ func (i *Interest) watch(c *Consumer) (stop func()) {
 
 // SubscriptionChanged is called when a client or another server adds or removes a subscription.
 func (i *Interest) SubscriptionChanged(s *core.Subscription) {
-	i.FarInterestChanged(s.Account().Name(), s.Subject())
+	i.RemoteInterestChanged(s.Account().Name(), s.Subject())
 }
 
-// FarInterestChanged is called when another cluster gains or loses interest in a subject of an account. An empty
+// RemoteInterestChanged is called when another cluster gains or loses interest in a subject of an account. An empty
 // subject means that the interest in any subject may have changed.
-func (i *Interest) FarInterestChanged(account, subject string) {
+func (i *Interest) RemoteInterestChanged(account, subject string) {
 	for _, c := range i.consumers(account, subject) {
 		c.stream.Enqueue(c.push.checkInterest)
 	}

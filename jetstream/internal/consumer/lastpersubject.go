@@ -59,20 +59,20 @@ func (l *lastSeqs) remove(first, last uint64) (some bool) {
 
 // findLastSeqs finds the last messages per subject that are still to be delivered.
 func (c *Consumer) findLastSeqs() {
-	c.last = lastSeqs{}
-	if c.cfg.DeliverPolicy == api.DeliverLastPerSubject && c.next <= c.resume {
-		c.last.seqs = c.lastPerSubject(c.filter, c.resume)
-		c.last.dropBefore(c.next)
+	c.lastPerSubjectSeqs = lastSeqs{}
+	if c.cfg.DeliverPolicy == api.DeliverLastPerSubject && c.next <= c.resumeSeq {
+		c.lastPerSubjectSeqs.seqs = c.lastPerSubject(c.filter, c.resumeSeq)
+		c.lastPerSubjectSeqs.dropBefore(c.next)
 	}
 }
 
 // ForgetDeleted marks the messages that were deleted from the stream as removed in the last_per_subject list.
 func (c *Consumer) ForgetDeleted() {
-	if len(c.last.seqs) == 0 {
+	if len(c.lastPerSubjectSeqs.seqs) == 0 {
 		return
 	}
 	for r := range c.env.Messages.Deleted() {
-		c.last.remove(r.First, r.Last)
+		c.lastPerSubjectSeqs.remove(r.First, r.Last)
 	}
-	c.Recount()
+	c.InvalidatePendingCount()
 }

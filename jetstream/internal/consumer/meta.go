@@ -10,7 +10,7 @@ import (
 
 // Meta returns the consumer's metadata in the form in which it is stored on disk.
 func (c *Consumer) Meta() *layout.ConsumerMeta {
-	return &layout.ConsumerMeta{Name: c.name, Created: c.created, Start: c.start, Resume: c.resume, Config: c.cfg, Stored: c.stored}
+	return &layout.ConsumerMeta{Name: c.name, Created: c.created, Start: c.start, Resume: c.resumeSeq, Config: c.cfg, Stored: c.stateInStore}
 }
 
 // IsVolatile reports whether the consumer's state is kept only in memory although its stream is on disk. On a
@@ -18,7 +18,7 @@ func (c *Consumer) Meta() *layout.ConsumerMeta {
 // direct consumer is always volatile: it has no metadata file, so nothing would remove its stored state after a
 // restart. [JC-52]
 func (c *Consumer) IsVolatile() bool {
-	return (c.cfg.MemoryStorage || c.cfg.Direct) && c.env.Dir != "" && !c.stored
+	return (c.cfg.MemoryStorage || c.cfg.Direct) && c.env.Dir != "" && !c.stateInStore
 }
 
 // StoreState moves the state of a volatile consumer from memory into the stream's store. It is called when the stream
@@ -32,14 +32,14 @@ func (c *Consumer) StoreState() error {
 		return err
 	}
 	was := c.state.State().Clone()
-	c.state, c.stored = state, true
-	return c.saveFirst(&was)
+	c.state, c.stateInStore = state, true
+	return c.saveInitialState(&was)
 }
 
-// saveFirst stores a consumer's initial state and its metadata. If an earlier consumer with the same name has left
+// saveInitialState stores a consumer's initial state and its metadata. If an earlier consumer with the same name has left
 // its state on disk, that state is replaced before the metadata is written. Otherwise, after a crash between the two
 // writes, the new consumer would continue where the earlier one ended, and skip messages. [J-73]
-func (c *Consumer) saveFirst(st *store.ConsumerState) error {
+func (c *Consumer) saveInitialState(st *store.ConsumerState) error {
 	found := c.state.State().Delivered != store.SeqPair{}
 	c.propose(Change{Kind: Reset, State: st})
 	if c.survivesRestart() {
@@ -70,10 +70,10 @@ func (c *Consumer) RemoveMeta() error {
 	if c.closed || !c.survivesRestart() && !c.savesVolatileMeta() {
 		return nil
 	}
-	if err := c.finishMove(); err != nil {
+	if err := c.finishMetaMove(); err != nil {
 		return err
 	}
-	return c.stream.SaveConsumer(layout.ConsumerNote{Name: c.name, Passing: c.isPassing()})
+	return c.stream.SaveConsumer(layout.ConsumerRecord{Name: c.name, Passing: c.isShortLived()})
 }
 
 // survivesRestart reports whether the consumer survives a restart.
@@ -97,18 +97,18 @@ func (c *Consumer) saveMeta() error {
 	if err != nil {
 		return err
 	}
-	if err := c.stream.SaveConsumer(layout.ConsumerNote{Name: c.name, Passing: c.isPassing(), Text: text}); err != nil {
+	if err := c.stream.SaveConsumer(layout.ConsumerRecord{Name: c.name, Passing: c.isShortLived(), Text: text}); err != nil {
 		return err
 	}
-	return c.finishMove()
+	return c.finishMetaMove()
 }
 
 // saveConfig saves a new configuration, and installs it only if saving succeeds. If it were installed after a
 // failure, the client's retry would look like an update that changes nothing.
 func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
-	old, passing := c.cfg, c.isPassing()
+	old, passing := c.cfg, c.isShortLived()
 	c.cfg = next
-	c.moving = c.moving || passing != c.isPassing()
+	c.metaMoving = c.metaMoving || passing != c.isShortLived()
 	err := c.saveMeta()
 	if err != nil {
 		c.cfg = old
@@ -116,17 +116,17 @@ func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
 	return err
 }
 
-// isPassing reports whether the consumer's metadata belongs in the directory for short-lived consumers, whose files
+// isShortLived reports whether the consumer's metadata belongs in the directory for short-lived consumers, whose files
 // may be lost in a power loss.
-func (c *Consumer) isPassing() bool { return c.cfg.MemoryStorage || layout.IsShortLived(c.cfg) }
+func (c *Consumer) isShortLived() bool { return c.cfg.MemoryStorage || layout.IsShortLived(c.cfg) }
 
-// finishMove removes the consumer's old metadata file, if an update has moved the metadata to the other consumer
+// finishMetaMove removes the consumer's old metadata file, if an update has moved the metadata to the other consumer
 // directory.
-func (c *Consumer) finishMove() error {
-	if !c.moving {
+func (c *Consumer) finishMetaMove() error {
+	if !c.metaMoving {
 		return nil
 	}
-	err := c.stream.SaveConsumer(layout.ConsumerNote{Name: c.name, Passing: !c.isPassing()})
-	c.moving = err != nil
+	err := c.stream.SaveConsumer(layout.ConsumerRecord{Name: c.name, Passing: !c.isShortLived()})
+	c.metaMoving = err != nil
 	return err
 }

@@ -3,11 +3,11 @@ package consumer
 // maxNames is the maximum number of names that a Names set stores.
 const maxNames = 1024
 
-// Names is an approximate set of consumer names that uses bounded memory. Its zero value is empty.
-type Names struct{ set map[string]bool }
+// NameSet is an approximate set of consumer names that uses bounded memory. Its zero value is empty.
+type NameSet struct{ set map[string]bool }
 
 // Add adds a name.
-func (n *Names) Add(name string) {
+func (n *NameSet) Add(name string) {
 	if n.set == nil {
 		n.set = make(map[string]bool)
 	}
@@ -17,4 +17,4 @@ func (n *Names) Add(name string) {
 }
 
 // MayHave reports whether name may have been added. Once the set is full, it returns true for every name.
-func (n *Names) MayHave(name string) bool { return n.set[name] || len(n.set) == maxNames }
+func (n *NameSet) MayHave(name string) bool { return n.set[name] || len(n.set) == maxNames }

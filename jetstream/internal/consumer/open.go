@@ -14,12 +14,12 @@ import (
 
 // New creates a consumer.
 func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig) (*Consumer, error) {
-	c := &Consumer{stream: s, env: env, name: name, created: time.Now().UTC(), stored: env.Replicated && cfg.MemoryStorage && !cfg.Direct}
-	c.start = c.startOf(cfg, &c.resume)
+	c := &Consumer{stream: s, env: env, name: name, created: time.Now().UTC(), stateInStore: env.Replicated && cfg.MemoryStorage && !cfg.Direct}
+	c.start = c.findStartSeq(cfg, &c.resumeSeq)
 	if err := c.prepare(cfg); err != nil {
 		return nil, err
 	}
-	if err := c.saveFirst(stateBefore(c.start)); err != nil {
+	if err := c.saveInitialState(stateBefore(c.start)); err != nil {
 		return nil, err
 	}
 	c.next = c.start
@@ -29,7 +29,7 @@ func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig) (*Consumer, e
 
 // Open recovers a consumer from its stored metadata and state.
 func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
-	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, start: meta.Start, resume: meta.Resume, stored: meta.Stored}
+	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, start: meta.Start, resumeSeq: meta.Resume, stateInStore: meta.Stored}
 	if err := c.prepare(meta.Config); err != nil {
 		return nil, err
 	}
@@ -45,11 +45,11 @@ func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
 
 // Restore creates a consumer with a given state, such as one from a backup.
 func Restore(s Stream, env *Env, meta *layout.ConsumerMeta, st store.ConsumerState) (*Consumer, error) {
-	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, start: max(meta.Start, 1), resume: meta.Resume}
+	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, start: max(meta.Start, 1), resumeSeq: meta.Resume}
 	if err := c.prepare(meta.Config); err != nil {
 		return nil, err
 	}
-	if err := c.saveFirst(&st); err != nil {
+	if err := c.saveInitialState(&st); err != nil {
 		return nil, err
 	}
 	return c, c.resumeAndBegin()
@@ -155,7 +155,7 @@ func (c *Consumer) Handle(m Message) {
 	case m.Kind == pullMessage:
 		c.handlePull(&m)
 	case m.Kind == flowMessage:
-		c.handleFlow(&m)
+		c.handleFlowResponse(&m)
 	}
 }
 
@@ -166,7 +166,7 @@ func (c *Consumer) Close() bool {
 	}
 	c.closed = true
 	for _, sub := range c.subs {
-		c.env.Account.Unhandle(sub)
+		c.env.Account.RemoveHandler(sub)
 	}
 	for _, t := range []*clock.Timer{&c.idle, &c.pause, &c.readRetry} {
 		c.env.Clock.Stop(t)

@@ -12,17 +12,17 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// pin tracks the pinned client of a priority group. Only that client's pull requests are served, while the other
+// pinState tracks the pinned client of a priority group. Only that client's pull requests are served, while the other
 // clients wait. [jetstream-consumers.md 10]
-type pin struct {
+type pinState struct {
 	id    string
 	since time.Time
 	idle  clock.Timer // fires when the pinned client stops pulling
 }
 
-func (n *pin) begin(c *Consumer) { n.idle.Fire = func(int64) { n.clear(c, "timeout") } }
+func (n *pinState) begin(c *Consumer) { n.idle.Fire = func(int64) { n.clear(c, "timeout") } }
 
-func (n *pin) stop(c *Consumer) { c.env.Clock.Stop(&n.idle) }
+func (n *pinState) stop(c *Consumer) { c.env.Clock.Stop(&n.idle) }
 
 // lowestPriority is the lowest priority that a pull can have; the highest is 0.
 const lowestPriority = 9
@@ -60,7 +60,7 @@ func (c *Consumer) checkPriority(r *pullRequest) string {
 }
 
 // eligible reports whether a pull may be served now.
-func (q *pulls) eligible(c *Consumer, p *pull) bool {
+func (q *pullQueue) eligible(c *Consumer, p *pull) bool {
 	switch c.cfg.PriorityPolicy {
 	case api.PriorityOverflow:
 		if p.MinPending == 0 && p.MinAcks == 0 {
@@ -75,15 +75,15 @@ func (q *pulls) eligible(c *Consumer, p *pull) bool {
 }
 
 // noteRequest restarts the pin's timeout if p is from the pinned client.
-func (n *pin) noteRequest(c *Consumer, p *pull) {
+func (n *pinState) noteRequest(c *Consumer, p *pull) {
 	if n.id != "" && p.ID == n.id && c.cfg.PinnedTTL > 0 {
 		c.env.Clock.Set(&n.idle, store.Later(c.env.Clock.Now(), c.cfg.PinnedTTL))
 	}
 }
 
-// markMessage adds the Nats-Pin-Id header to a delivery, and returns the pin id and the new header block. It
+// addPinHeader adds the Nats-Pin-Id header to a delivery, and returns the pin id and the new header block. It
 // generates a new id if this delivery pins the client. The id is "" if no client is or becomes pinned.
-func (n *pin) markMessage(c *Consumer, p *pull, header []byte) (id string, marked []byte) {
+func (n *pinState) addPinHeader(c *Consumer, p *pull, header []byte) (id string, marked []byte) {
 	// A pull request whose body is just a number has no group, and cannot become pinned.
 	if c.cfg.PriorityPolicy != api.PriorityPinned || n.id == "" && p.Group == "" {
 		return "", header
@@ -98,7 +98,7 @@ func (n *pin) markMessage(c *Consumer, p *pull, header []byte) (id string, marke
 }
 
 // noteServed is called after a delivery to p with the given pin id. If the id is new, it pins the client that sent p.
-func (n *pin) noteServed(c *Consumer, p *pull, id string) {
+func (n *pinState) noteServed(c *Consumer, p *pull, id string) {
 	if id == n.id {
 		return
 	}
@@ -110,7 +110,7 @@ func (n *pin) noteServed(c *Consumer, p *pull, id string) {
 
 // clear unpins the pinned client, so that the client of the next pull request served becomes pinned. reason is
 // "timeout" or "admin".
-func (n *pin) clear(c *Consumer, reason string) {
+func (n *pinState) clear(c *Consumer, reason string) {
 	if n.id == "" {
 		return
 	}
@@ -131,7 +131,7 @@ func (n *pin) clear(c *Consumer, reason string) {
 }
 
 // advise publishes a pinned or unpinned advisory.
-func (n *pin) advise(c *Consumer, subj, typ, id, reason string) {
+func (n *pinState) advise(c *Consumer, subj, typ, id, reason string) {
 	c.stream.Advise(events.AdvisoryPrefix+"CONSUMER."+subj+"."+c.env.Stream+"."+c.name, "advisory.v1.consumer_group_"+typ, func(ev events.Advisory) any {
 		return &events.PinAdvisory{
 			Advisory: ev, Account: c.env.Account.Name(), Stream: c.env.Stream, Consumer: c.name, Group: c.priorityGroup(), PinnedID: id, Reason: reason,
@@ -148,7 +148,7 @@ func (c *Consumer) priorityGroup() string {
 }
 
 // groups returns the state of the priority groups for consumer info.
-func (q *pulls) groups(c *Consumer) []api.PriorityGroupState {
+func (q *pullQueue) groups(c *Consumer) []api.PriorityGroupState {
 	if c.priorityGroup() == "" {
 		return nil
 	}

@@ -36,30 +36,30 @@ const minPullHeartbeat = 10 * time.Millisecond
 // pull is a pull request that is waiting for messages.
 type pull struct {
 	pullRequest
-	reply   []byte
-	left    int   // messages still to deliver
-	bytes   int   // bytes still allowed by MaxBytes
-	got     int   // messages delivered
-	expires int64 // Unix nanoseconds, 0 for never
-	beat    int64 // time of the next heartbeat, or 0 if none is sent
-	seen    bool  // a call of EachLongPull has seen this request
+	reply         []byte
+	msgsLeft      int   // messages still to deliver
+	bytesLeft     int   // bytes still allowed by MaxBytes
+	delivered     int   // messages delivered
+	expires       int64 // Unix nanoseconds, 0 for never
+	nextHeartbeat int64 // time of the next heartbeat, or 0 if none is sent
+	seen          bool  // a call of EachLongPull has seen this request
 }
 
-// pulls is the queue of a consumer's waiting pull requests, in the order in which they are served.
-type pulls struct {
+// pullQueue is the queue of a consumer's waiting pull requests, in the order in which they are served.
+type pullQueue struct {
 	list   []*pull
 	expiry clock.Timer
-	pin    pin
+	pin    pinState
 	env    *Env
 }
 
-func (q *pulls) begin(c *Consumer) {
+func (q *pullQueue) begin(c *Consumer) {
 	q.expiry.Fire = func(now int64) { q.expire(c, now) }
 	q.pin.begin(c)
 	q.env = c.env
 }
 
-func (q *pulls) len() int { return len(q.list) }
+func (q *pullQueue) len() int { return len(q.list) }
 
 // parsePull parses the body of a pull request, which is a JSON object or a batch size. Any other body requests one
 // message. The result plain reports whether the body is not a JSON object.
@@ -113,14 +113,14 @@ func (c *Consumer) handlePull(m *Message) {
 	if r.Heartbeat > 0 {
 		r.Heartbeat = max(r.Heartbeat, minPullHeartbeat)
 	}
-	p := &pull{pullRequest: r, reply: bytes.Clone(m.Reply), left: r.Batch, bytes: r.MaxBytes}
+	p := &pull{pullRequest: r, reply: bytes.Clone(m.Reply), msgsLeft: r.Batch, bytesLeft: r.MaxBytes}
 	if r.Expires != 0 {
 		p.expires = store.Later(now, r.Expires)
 		c.env.Clock.SetBefore(&q.expiry, p.expires)
 	}
 	if r.Heartbeat > 0 {
-		p.beat = store.Later(now, r.Heartbeat)
-		c.env.Clock.SetBefore(&q.expiry, p.beat)
+		p.nextHeartbeat = store.Later(now, r.Heartbeat)
+		c.env.Clock.SetBefore(&q.expiry, p.nextHeartbeat)
 	}
 	q.list = append(q.list, p)
 	q.noteChange()
@@ -150,10 +150,10 @@ func (c *Consumer) checkNoWait(r *pullRequest) string {
 }
 
 // numRequested returns how many messages the waiting pulls still request.
-func (q *pulls) numRequested() uint64 {
+func (q *pullQueue) numRequested() uint64 {
 	n := uint64(0)
 	for _, p := range q.list {
-		n += uint64(p.left)
+		n += uint64(p.msgsLeft)
 	}
 	return n
 }
@@ -190,11 +190,11 @@ func (c *Consumer) sendStatus(to []byte, line string) {
 // finishPull ends a pull with a status that includes its remaining messages and bytes.
 func (c *Consumer) finishPull(p *pull, line string) {
 	c.stream.Send(p.reply, nil, nil, fmt.Appendf(nil, "%s %s\r\nNats-Pending-Messages: %d\r\nNats-Pending-Bytes: %d\r\n\r\n",
-		api.HeaderVersion, line, p.left, max(p.bytes, 0)), nil)
+		api.HeaderVersion, line, p.msgsLeft, max(p.bytesLeft, 0)), nil)
 }
 
 // ready reports whether any waiting pull request can be served. If none can, it ends the no_wait requests.
-func (q *pulls) ready(c *Consumer) bool {
+func (q *pullQueue) ready(c *Consumer) bool {
 	if q.nextToServe(c) >= 0 {
 		return true
 	}
@@ -204,7 +204,7 @@ func (q *pulls) ready(c *Consumer) bool {
 
 // nextToServe returns the index of the pull request that gets the next message, or -1 if no request is eligible.
 // [J-39] [jetstream-consumers.md 10]
-func (q *pulls) nextToServe(c *Consumer) int {
+func (q *pullQueue) nextToServe(c *Consumer) int {
 	best := -1
 	for i, p := range q.list {
 		if !q.eligible(c, p) {
@@ -221,7 +221,7 @@ func (q *pulls) nextToServe(c *Consumer) int {
 }
 
 // send delivers the loaded message to the pull request that is next in line.
-func (q *pulls) send(c *Consumer, d delivery) {
+func (q *pullQueue) send(c *Consumer, d delivery) {
 	i := q.nextToServe(c)
 	p := q.list[i]
 	if c.cfg.PriorityPolicy == api.PriorityPinned && q.pin.id == "" && p.ID != "" {
@@ -236,10 +236,10 @@ func (q *pulls) send(c *Consumer, d delivery) {
 		pending--
 	}
 	header, payload := c.body()
-	id, header := q.pin.markMessage(c, p, header)
+	id, header := q.pin.addPinHeader(c, p, header)
 	reply := c.ackSubject(d, seq, pending)
 	size := len(c.record.Subject) + len(reply) + len(header) + len(payload)
-	if p.MaxBytes > 0 && size > p.bytes {
+	if p.MaxBytes > 0 && size > p.bytesLeft {
 		q.remove(i)
 		c.finishPull(p, "409 Message Size Exceeds MaxBytes")
 		return
@@ -250,28 +250,28 @@ func (q *pulls) send(c *Consumer, d delivery) {
 		return
 	}
 	q.pin.noteServed(c, p, id)
-	c.redelivery.dequeue(d.seq)
+	c.redelivery.dequeueDelivered(d.seq)
 	c.advance(d)
 	c.recordDelivery(d, seq)
-	p.left--
-	p.got++
-	p.bytes -= size
+	p.msgsLeft--
+	p.delivered++
+	p.bytesLeft -= size
 	q.list = append(append(q.list[:i], q.list[i+1:]...), p)
 	if p.Heartbeat > 0 {
-		p.beat = store.Later(c.env.Clock.Now(), p.Heartbeat)
+		p.nextHeartbeat = store.Later(c.env.Clock.Now(), p.Heartbeat)
 	}
 	// The request is complete. It needs no status message, because the client counts too, unless it has bytes of
 	// max_bytes left.
-	if p.left == 0 || p.MaxBytes > 0 && p.bytes == 0 {
+	if p.msgsLeft == 0 || p.MaxBytes > 0 && p.bytesLeft == 0 {
 		q.remove(len(q.list) - 1)
-		if p.MaxBytes > 0 && p.bytes > 0 {
+		if p.MaxBytes > 0 && p.bytesLeft > 0 {
 			c.finishPull(p, "409 Batch Completed")
 		}
 	}
 }
 
 // remove removes the pull at index i.
-func (q *pulls) remove(i int) {
+func (q *pullQueue) remove(i int) {
 	q.noteChange()
 	copy(q.list[i:], q.list[i+1:])
 	q.list[len(q.list)-1] = nil
@@ -279,10 +279,10 @@ func (q *pulls) remove(i int) {
 }
 
 // endNoWait ends the no_wait pulls.
-func (q *pulls) endNoWait(c *Consumer) {
+func (q *pullQueue) endNoWait(c *Consumer) {
 	for i := 0; i < len(q.list); {
 		p := q.list[i]
-		if p.NoWait && (p.expires == 0 || p.got > 0) {
+		if p.NoWait && (p.expires == 0 || p.delivered > 0) {
 			q.remove(i)
 			c.sendStatus(p.reply, "404 No Messages")
 			continue
@@ -292,7 +292,7 @@ func (q *pulls) endNoWait(c *Consumer) {
 }
 
 // removeAbandoned removes the pulls whose reply subject has no interest.
-func (q *pulls) removeAbandoned(c *Consumer) {
+func (q *pullQueue) removeAbandoned(c *Consumer) {
 	acc := c.env.Account
 	for i := 0; i < len(q.list); {
 		if acc.HasInterest(q.list[i].reply) {
@@ -304,7 +304,7 @@ func (q *pulls) removeAbandoned(c *Consumer) {
 }
 
 // expire ends expired pulls and sends the heartbeats that are due. [J-41]
-func (q *pulls) expire(c *Consumer, now int64) {
+func (q *pullQueue) expire(c *Consumer, now int64) {
 	next := int64(0)
 	sooner := func(at int64) {
 		if at > 0 && (next == 0 || at < next) {
@@ -315,19 +315,19 @@ func (q *pulls) expire(c *Consumer, now int64) {
 		p := q.list[i]
 		if p.expires > 0 && p.expires <= now {
 			q.remove(i)
-			c.used = now
+			c.lastUsed = now
 			c.finishPull(p, "408 Request Timeout")
 			continue
 		}
-		if p.beat > 0 && p.beat <= now {
+		if p.nextHeartbeat > 0 && p.nextHeartbeat <= now {
 			if !c.sendHeartbeat(p.reply, "") {
 				q.remove(i)
 				continue
 			}
-			p.beat = store.Later(now, p.Heartbeat)
+			p.nextHeartbeat = store.Later(now, p.Heartbeat)
 		}
 		sooner(p.expires)
-		sooner(p.beat)
+		sooner(p.nextHeartbeat)
 		i++
 	}
 	if next > 0 {
@@ -346,7 +346,7 @@ func (c *Consumer) sendHeartbeat(to []byte, stalled string) bool {
 }
 
 // end ends all waiting pull requests with the given status line.
-func (q *pulls) end(c *Consumer, line string, pending bool) {
+func (q *pullQueue) end(c *Consumer, line string, pending bool) {
 	c.env.Clock.Stop(&q.expiry)
 	q.pin.stop(c)
 	for _, p := range q.list {
@@ -361,7 +361,7 @@ func (q *pulls) end(c *Consumer, line string, pending bool) {
 }
 
 // noteChange calls Env.PullsChanged, if it is set, after a pull request was added or removed.
-func (q *pulls) noteChange() {
+func (q *pullQueue) noteChange() {
 	if changed := q.env.PullsChanged; changed != nil {
 		changed()
 	}

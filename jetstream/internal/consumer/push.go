@@ -11,37 +11,37 @@ import (
 
 // The initial and the maximum size of the flow control window, in bytes. [jetstream-consumers.md 8]
 const (
-	firstWindow = 2 << 20
-	maxWindow   = 32 << 20
+	initialWindow = 2 << 20
+	maxWindow     = 32 << 20
 )
 
-// push is the delivery state of a push consumer. [J-46]
-type push struct {
-	c       *Consumer
-	subject []byte
-	bound   bool        // the deliver subject has a subscriber
-	unwatch func()      // stops watching the deliver subject's subscriptions; may be nil
-	beatAt  clock.Timer // sends the next heartbeat
-	rate    clock.Timer // resumes delivery when the rate limit allows it
-	// allowed is the time, in Unix nanoseconds, until which the bytes already sent use up the rate limit.
-	allowed int64
+// pushState is the delivery state of a push consumer. [J-46]
+type pushState struct {
+	c              *Consumer
+	subject        []byte
+	bound          bool        // the deliver subject has a subscriber
+	unwatch        func()      // stops watching the deliver subject's subscriptions; may be nil
+	heartbeatTimer clock.Timer // sends the next heartbeat
+	rateTimer      clock.Timer // resumes delivery when the rate limit allows it
+	// rateUsedUntil is the time, in Unix nanoseconds, until which the bytes already sent use up the rate limit.
+	rateUsedUntil int64
 
 	// Flow control.
-	window       int
-	out          int    // bytes sent that no flow control response has confirmed yet
-	request      string // reply subject of the outstanding request, or "" if there is none
-	requestBytes int    // bytes that the response to the outstanding request confirms
-	requestSeq   uint64 // the last consumer sequence when that request was sent
+	window           int
+	unconfirmedBytes int    // bytes sent that no flow control response has confirmed yet
+	flowReplySubject string // reply subject of the outstanding request, or "" if there is none
+	requestBytes     int    // bytes that the response to the outstanding request confirms
+	requestSeq       uint64 // the last consumer sequence when that request was sent
 }
 
-func (p *push) begin(c *Consumer) {
-	p.c, p.subject, p.window = c, []byte(c.cfg.DeliverSubject), firstWindow
-	p.beatAt.Fire = func(int64) { p.heartbeat() }
-	p.rate.Fire = func(int64) { c.stream.Wake(c) }
+func (p *pushState) begin(c *Consumer) {
+	p.c, p.subject, p.window = c, []byte(c.cfg.DeliverSubject), initialWindow
+	p.heartbeatTimer.Fire = func(int64) { p.heartbeat() }
+	p.rateTimer.Fire = func(int64) { c.stream.Wake(c) }
 }
 
 // watch starts to track whether the deliver subject has a subscriber.
-func (p *push) watch() {
+func (p *pushState) watch() {
 	if !p.c.cfg.Push() {
 		return
 	}
@@ -50,9 +50,9 @@ func (p *push) watch() {
 	p.armHeartbeat()
 }
 
-func (p *push) stop() {
-	p.c.env.Clock.Stop(&p.beatAt)
-	p.c.env.Clock.Stop(&p.rate)
+func (p *pushState) stop() {
+	p.c.env.Clock.Stop(&p.heartbeatTimer)
+	p.c.env.Clock.Stop(&p.rateTimer)
 	if p.unwatch != nil {
 		p.unwatch()
 	}
@@ -61,7 +61,7 @@ func (p *push) stop() {
 // checkInterest updates p.bound, which records whether the deliver subject has a subscriber. Only subscriptions to
 // exactly that subject count, and only those in the deliver group if the consumer has one. Otherwise a wildcard
 // subscriber such as `>` would consume the messages while the intended client is absent. [jetstream-consumers.md 8]
-func (p *push) checkInterest() {
+func (p *pushState) checkInterest() {
 	c := p.c
 	if c.closed || !c.cfg.Push() {
 		return
@@ -72,7 +72,7 @@ func (p *push) checkInterest() {
 	}
 	p.bound = bound
 	if bound {
-		p.out, p.request = 0, ""
+		p.unconfirmedBytes, p.flowReplySubject = 0, ""
 		p.armHeartbeat()
 		c.stream.Wake(c)
 	}
@@ -80,21 +80,21 @@ func (p *push) checkInterest() {
 }
 
 // armHeartbeat schedules the next heartbeat.
-func (p *push) armHeartbeat() {
+func (p *pushState) armHeartbeat() {
 	if hb := p.c.cfg.Heartbeat; hb > 0 {
-		p.c.env.Clock.Set(&p.beatAt, store.Later(p.c.env.Clock.Now(), hb))
+		p.c.env.Clock.Set(&p.heartbeatTimer, store.Later(p.c.env.Clock.Now(), hb))
 	}
 }
 
 // heartbeat sends an idle heartbeat. It is called when nothing was delivered for the heartbeat interval.
-func (p *push) heartbeat() {
+func (p *pushState) heartbeat() {
 	p.armHeartbeat()
 	if !p.bound {
 		return
 	}
 	stalled := ""
 	if p.isWindowFull() || p.responsesAreAcks() {
-		stalled = p.request
+		stalled = p.flowReplySubject
 	}
 	p.c.sendHeartbeat(p.subject, stalled)
 	// Allow the flow control request to be repeated, because the previous one may have been lost when a connection
@@ -104,49 +104,49 @@ func (p *push) heartbeat() {
 }
 
 // isWindowFull reports whether flow control holds the consumer back.
-func (p *push) isWindowFull() bool { return p.c.cfg.FlowControl && p.out >= p.window }
+func (p *pushState) isWindowFull() bool { return p.c.cfg.FlowControl && p.unconfirmedBytes >= p.window }
 
 // responsesAreAcks reports whether the consumer's ack policy treats flow control responses as acknowledgements.
 // [J-106]
-func (p *push) responsesAreAcks() bool { return p.c.cfg.AckPolicy == api.AckFlowControl }
+func (p *pushState) responsesAreAcks() bool { return p.c.cfg.AckPolicy == api.AckFlowControl }
 
 // requestAcks sends a flow control request if there are pending messages that only a flow control response can
 // acknowledge. Normally a delivery triggers the request, but there may be no further delivery soon, or none may be
 // allowed until those messages are acknowledged.
-func (p *push) requestAcks() {
+func (p *pushState) requestAcks() {
 	st := p.c.state.State()
-	if p.responsesAreAcks() && p.request == "" && st.NumPending() > 0 && p.requestSeq != st.Delivered.Consumer {
-		p.requestFlow()
+	if p.responsesAreAcks() && p.flowReplySubject == "" && st.NumPending() > 0 && p.requestSeq != st.Delivered.Consumer {
+		p.sendFlowRequest()
 	}
 }
 
 // ready reports whether a message may be sent now.
-func (p *push) ready() bool { return p.bound && !p.isWindowFull() }
+func (p *pushState) ready() bool { return p.bound && !p.isWindowFull() }
 
 // isTooEarly reports whether the rate limit forbids sending a message of size bytes at this time. If so, it sets a
 // timer that wakes the consumer when the message may be sent. If not, it charges the message to the rate limit.
-func (p *push) isTooEarly(size int) bool {
+func (p *pushState) isTooEarly(size int) bool {
 	now := p.c.env.Clock.Now()
 	if p.c.cfg.RateLimit == 0 {
 		return false
 	}
-	done := max(p.allowed, now) + p.sendTime(int64(size))
-	if at := done - p.sendTime(p.burst()); p.allowed > now && at > now {
-		p.c.env.Clock.SetBefore(&p.rate, at)
+	done := max(p.rateUsedUntil, now) + p.sendTime(int64(size))
+	if at := done - p.sendTime(p.burst()); p.rateUsedUntil > now && at > now {
+		p.c.env.Clock.SetBefore(&p.rateTimer, at)
 		return true
 	}
-	p.allowed = done
+	p.rateUsedUntil = done
 	return false
 }
 
 // sendTime returns how many nanoseconds it takes to send the given number of bytes at the rate limit.
-func (p *push) sendTime(bytes int64) int64 {
+func (p *pushState) sendTime(bytes int64) int64 {
 	return int64(float64(bytes*8) / float64(p.c.cfg.RateLimit) * float64(time.Second))
 }
 
 // burst returns how many bytes the rate limit allows to be sent at once, which is the maximum message size.
 // [jetstream-consumers.md 8]
-func (p *push) burst() int64 {
+func (p *pushState) burst() int64 {
 	if size := p.c.stream.Config().MaxMsgSize; size > 0 {
 		return int64(size)
 	}
@@ -154,7 +154,7 @@ func (p *push) burst() int64 {
 }
 
 // send delivers the loaded message and reports whether it was sent.
-func (p *push) send(d delivery) bool {
+func (p *pushState) send(d delivery) bool {
 	c := p.c
 	seq := c.state.State().Delivered.Consumer + 1
 	pending := c.numPending()
@@ -172,7 +172,7 @@ func (p *push) send(d delivery) bool {
 		c.stream.Enqueue(p.checkInterest)
 		return false
 	}
-	c.redelivery.dequeue(d.seq)
+	c.redelivery.dequeueDelivered(d.seq)
 	c.advance(d)
 	c.recordDelivery(d, seq)
 	p.armHeartbeat()
@@ -184,36 +184,36 @@ func (p *push) send(d delivery) bool {
 
 // countSent counts a delivery of size bytes against the flow control window, and sends a flow control request if one
 // is due.
-func (p *push) countSent(size int) {
-	p.out += size
-	if p.request == "" && (p.out > p.window/2 || p.responsesAreAcks() && 2*p.c.state.State().NumPending() >= p.c.maxAckPending) {
-		p.requestFlow()
+func (p *pushState) countSent(size int) {
+	p.unconfirmedBytes += size
+	if p.flowReplySubject == "" && (p.unconfirmedBytes > p.window/2 || p.responsesAreAcks() && 2*p.c.state.State().NumPending() >= p.c.maxAckPending) {
+		p.sendFlowRequest()
 	}
 }
 
-// requestFlow sends a flow control request.
-func (p *push) requestFlow() {
+// sendFlowRequest sends a flow control request.
+func (p *pushState) sendFlowRequest() {
 	const letters = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 	var id [4]byte
 	for i := range id {
 		id[i] = letters[rand.IntN(len(letters))]
 	}
-	p.request = api.FlowPrefix + p.c.address + "." + string(id[:])
-	p.requestBytes, p.requestSeq = p.out, p.c.state.State().Delivered.Consumer
-	p.c.stream.Send(p.subject, []byte(p.request), nil, []byte(api.HeaderVersion+" 100 FlowControl Request\r\n\r\n"), nil)
+	p.flowReplySubject = api.FlowPrefix + p.c.address + "." + string(id[:])
+	p.requestBytes, p.requestSeq = p.unconfirmedBytes, p.c.state.State().Delivered.Consumer
+	p.c.stream.Send(p.subject, []byte(p.flowReplySubject), nil, []byte(api.HeaderVersion+" 100 FlowControl Request\r\n\r\n"), nil)
 }
 
-// handleFlow handles the response to a flow control request.
-func (c *Consumer) handleFlow(m *Message) {
+// handleFlowResponse handles the response to a flow control request.
+func (c *Consumer) handleFlowResponse(m *Message) {
 	p := &c.push
-	if p.request == "" || string(m.Subject) != p.request {
+	if p.flowReplySubject == "" || string(m.Subject) != p.flowReplySubject {
 		return
 	}
 	if c.cfg.AckPolicy == api.AckFlowControl {
-		c.flowAck(m.Header)
+		c.ackFromFlowResponse(m.Header)
 	}
-	p.request = ""
-	p.out = max(p.out-p.requestBytes, 0)
+	p.flowReplySubject = ""
+	p.unconfirmedBytes = max(p.unconfirmedBytes-p.requestBytes, 0)
 	p.window = min(2*p.window, maxWindow)
 	c.stream.Wake(c)
 }

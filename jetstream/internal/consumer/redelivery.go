@@ -11,23 +11,23 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// redelivery tracks when a consumer's unacknowledged messages time out, and queues them for redelivery. [J-45]
+// redeliveryState tracks when a consumer's unacknowledged messages time out, and queues them for redelivery. [J-45]
 // [jetstream-consumers.md 12]
-type redelivery struct {
+type redeliveryState struct {
 	timer  clock.Timer
 	queue  []uint64 // stream sequences to redeliver, in order
 	queued map[uint64]struct{}
 }
 
-func (r *redelivery) begin(c *Consumer) {
+func (r *redeliveryState) begin(c *Consumer) {
 	r.timer.Fire = func(now int64) { r.expire(c, now) }
 	r.queued = make(map[uint64]struct{})
 }
 
-func (r *redelivery) stop(c *Consumer) { c.env.Clock.Stop(&r.timer) }
+func (r *redeliveryState) stop(c *Consumer) { c.env.Clock.Stop(&r.timer) }
 
 // recover resumes the ack waits of messages delivered before a restart.
-func (r *redelivery) recover(c *Consumer) {
+func (r *redeliveryState) recover(c *Consumer) {
 	if c.state.State().NumPending() > 0 {
 		r.expire(c, c.env.Clock.Now())
 	}
@@ -49,8 +49,8 @@ func (c *Consumer) countDeliveries(seq uint64) uint64 {
 	return 1
 }
 
-// watch makes sure that the redelivery timer fires when the ack wait of delivery d ends.
-func (r *redelivery) watch(c *Consumer, d delivery, now int64) {
+// startAckWait makes sure that the redelivery timer fires when the ack wait of delivery d ends.
+func (r *redeliveryState) startAckWait(c *Consumer, d delivery, now int64) {
 	if w := c.ackWait(d.count); w > 0 {
 		c.env.Clock.SetBefore(&r.timer, store.Later(now, w))
 	}
@@ -58,7 +58,7 @@ func (r *redelivery) watch(c *Consumer, d delivery, now int64) {
 
 // postpone reschedules the redelivery of a pending message for the given time. It does so by shifting the stored
 // delivery time, so the change survives a restart.
-func (r *redelivery) postpone(c *Consumer, seq uint64, at int64) {
+func (r *redeliveryState) postpone(c *Consumer, seq uint64, at int64) {
 	n := c.countDeliveries(seq)
 	c.propose(Change{Kind: Deliver, Delivery: store.Delivery{
 		ConsumerSeq: c.state.State().Delivered.Consumer, StreamSeq: seq, Time: at - int64(c.ackWait(n)), Count: n,
@@ -67,7 +67,7 @@ func (r *redelivery) postpone(c *Consumer, seq uint64, at int64) {
 }
 
 // dueAt returns when a pending message is due for redelivery, or 0 if it is never redelivered.
-func (r *redelivery) dueAt(c *Consumer, p store.Pending) int64 {
+func (r *redeliveryState) dueAt(c *Consumer, p store.Pending) int64 {
 	if w := c.ackWait(c.countDeliveries(p.StreamSeq)); w > 0 {
 		return store.Later(p.Time, w)
 	}
@@ -76,7 +76,7 @@ func (r *redelivery) dueAt(c *Consumer, p store.Pending) int64 {
 
 // expire queues the messages whose ack wait has ended for redelivery, and sets the timer for the next ack wait to
 // end.
-func (r *redelivery) expire(c *Consumer, now int64) {
+func (r *redeliveryState) expire(c *Consumer, now int64) {
 	var due []uint64
 	next := int64(0)
 	c.state.State().EachPending(func(p store.Pending) bool {
@@ -105,7 +105,7 @@ func (r *redelivery) expire(c *Consumer, now int64) {
 
 // queueAgain queues a message for redelivery. If the message has reached max_deliver, it stops redelivering the
 // message instead.
-func (r *redelivery) queueAgain(c *Consumer, seq uint64) {
+func (r *redeliveryState) queueAgain(c *Consumer, seq uint64) {
 	if limit := c.cfg.MaxDeliver; limit > 0 && c.countDeliveries(seq) >= uint64(limit) {
 		c.giveUp(seq)
 		return
@@ -134,8 +134,8 @@ func (c *Consumer) giveUp(seq uint64) {
 	c.stream.Wake(c)
 }
 
-// pick loads the next message that is queued for redelivery into c.record, and reports whether there is one.
-func (r *redelivery) pick(c *Consumer) (delivery, bool) {
+// loadNext loads the next message that is queued for redelivery into c.record, and reports whether there is one.
+func (r *redeliveryState) loadNext(c *Consumer) (delivery, bool) {
 	for len(r.queue) > 0 {
 		seq := r.queue[0]
 		if _, ok := c.state.State().GetPending(seq); !ok {
@@ -158,7 +158,7 @@ func (r *redelivery) pick(c *Consumer) (delivery, bool) {
 
 // countQueued returns the number of messages that are queued for redelivery, not counting those that were
 // acknowledged after they were queued.
-func (r *redelivery) countQueued(c *Consumer) (n uint64) {
+func (r *redeliveryState) countQueued(c *Consumer) (n uint64) {
 	for _, seq := range r.queue {
 		if _, ok := c.state.State().GetPending(seq); ok {
 			n++
@@ -167,23 +167,23 @@ func (r *redelivery) countQueued(c *Consumer) (n uint64) {
 	return n
 }
 
-// dequeue removes a message from the front of the redelivery queue after it has been delivered.
-func (r *redelivery) dequeue(seq uint64) {
+// dequeueDelivered removes a message from the front of the redelivery queue after it has been delivered.
+func (r *redeliveryState) dequeueDelivered(seq uint64) {
 	if len(r.queue) > 0 && r.queue[0] == seq {
 		r.pop()
 	}
 }
 
-// unqueue removes a message from any position in the redelivery queue. It is called when the message's redelivery is
+// removeFromQueue removes a message from any position in the redelivery queue. It is called when the message's redelivery is
 // postponed.
-func (r *redelivery) unqueue(seq uint64) {
+func (r *redeliveryState) removeFromQueue(seq uint64) {
 	if _, ok := r.queued[seq]; ok {
 		delete(r.queued, seq)
 		r.queue = slices.DeleteFunc(r.queue, func(s uint64) bool { return s == seq })
 	}
 }
 
-func (r *redelivery) pop() {
+func (r *redeliveryState) pop() {
 	delete(r.queued, r.queue[0])
 	r.queue = r.queue[1:]
 	if len(r.queue) == 0 {
@@ -192,7 +192,7 @@ func (r *redelivery) pop() {
 }
 
 // queueAll queues all pending messages for immediate redelivery. It is called after the deliver subject has changed.
-func (r *redelivery) queueAll(c *Consumer) {
+func (r *redeliveryState) queueAll(c *Consumer) {
 	var seqs []uint64
 	c.state.State().EachPending(func(p store.Pending) bool {
 		seqs = append(seqs, p.StreamSeq)

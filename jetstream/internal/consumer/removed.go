@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// WaitsFor returns, in ascending order, the sequences of the messages that are unacknowledged or have reached
+// UnackedSeqs returns, in ascending order, the sequences of the messages that are unacknowledged or have reached
 // max_deliver. It returns only sequences that are lower than its argument.
-func (c *Consumer) WaitsFor(before uint64) (list []uint64) {
+func (c *Consumer) UnackedSeqs(before uint64) (list []uint64) {
 	st := c.state.State()
 	st.EachPending(func(w store.Pending) bool {
 		if w.StreamSeq >= before {
@@ -29,8 +29,8 @@ func (c *Consumer) WaitsFor(before uint64) (list []uint64) {
 	return list
 }
 
-// wantsOnly reports whether filter covers all of the consumer's filters.
-func (c *Consumer) wantsOnly(filter string) bool {
+// isCoveredBy reports whether filter covers all of the consumer's filters.
+func (c *Consumer) isCoveredBy(filter string) bool {
 	return !slices.ContainsFunc(filtersOrAll(c.cfg), func(f string) bool { return !subject.IsSubset(f, filter) })
 }
 
@@ -38,10 +38,10 @@ func (c *Consumer) wantsOnly(filter string) bool {
 // none. left is the first remaining sequence that matches the filter, and first is the stream's first sequence.
 // [jetstream-api.md 6.3]
 func (c *Consumer) NotePurge(filter string, left, first uint64) {
-	c.Recount()
+	c.InvalidatePendingCount()
 	c.ForgetDeleted()
 	switch {
-	case filter == "" || c.wantsOnly(filter):
+	case filter == "" || c.isCoveredBy(filter):
 		c.skipRemoved(left)
 	case filtersOverlap(filtersOrAll(c.cfg), filter):
 		c.skipRemoved(first)
@@ -58,7 +58,7 @@ func filtersOverlap(filters []string, with string) bool {
 // skipRemoved forgets the pending messages that were removed from the stream. It then advances the consumer to the
 // sequence first, before which no matching message is left. If first is 0, the consumer's position does not change.
 func (c *Consumer) skipRemoved(first uint64) {
-	for _, seq := range c.WaitsFor(math.MaxUint64) {
+	for _, seq := range c.UnackedSeqs(math.MaxUint64) {
 		if c.isRemoved(seq) {
 			c.propose(Change{Kind: Ack, Seq: seq})
 		}
@@ -77,14 +77,14 @@ func (c *Consumer) skipRemoved(first uint64) {
 // TracksRemovals reports whether the consumer must be notified when an individual message is removed.
 func (c *Consumer) TracksRemovals() bool {
 	st := c.state.State()
-	return st.NumPending() > 0 || len(st.Redelivered) > 0 || len(c.last.seqs) > 0
+	return st.NumPending() > 0 || len(st.Redelivered) > 0 || len(c.lastPerSubjectSeqs.seqs) > 0
 }
 
 // NoteRemoved updates the consumer after a message was removed from the stream. The message may have been pending,
 // may have reached max_deliver, or may have been in the last_per_subject list.
 func (c *Consumer) NoteRemoved(seq uint64) {
-	if c.last.remove(seq, seq) {
-		c.Recount()
+	if c.lastPerSubjectSeqs.remove(seq, seq) {
+		c.InvalidatePendingCount()
 	}
 	st := c.state.State()
 	if _, pending := st.GetPending(seq); pending {
@@ -96,7 +96,9 @@ func (c *Consumer) NoteRemoved(seq uint64) {
 
 // Needs reports whether the stream must keep a message for this consumer. That is the case if the message matches the
 // filters and is undelivered, is unacknowledged or has reached max_deliver.
-func (c *Consumer) Needs(seq uint64, subj []byte) bool { return c.Wants(subj) && c.MayNeed(seq) }
+func (c *Consumer) Needs(seq uint64, subj []byte) bool {
+	return c.MatchesSubject(subj) && c.MayNeed(seq)
+}
 
 // MayNeed is like Needs, but assumes that the message's subject matches the consumer's filters.
 func (c *Consumer) MayNeed(seq uint64) bool {
@@ -118,7 +120,7 @@ func (c *Consumer) MayNeed(seq uint64) bool {
 // IsDone reports whether the consumer has finished with a message: the message matches its filters and is not before
 // its start, but the consumer does not need it any more.
 func (c *Consumer) IsDone(seq uint64, subj []byte) bool {
-	return c.Wants(subj) && seq >= c.start && !c.Needs(seq, subj)
+	return c.MatchesSubject(subj) && seq >= c.start && !c.Needs(seq, subj)
 }
 
 // isRemoved reports whether a message was removed from the stream.

@@ -5,9 +5,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 )
 
-// replay implements the replay policy "original": it delivers messages at the same intervals at which they were
+// replayState implements the replay policy "original": it delivers messages at the same intervals at which they were
 // stored. [J-49]
-type replay struct {
+type replayState struct {
 	until  uint64 // the last sequence to replay; later messages are delivered without delay
 	last   int64  // timestamp of the previous message, in Unix nanoseconds
 	sentAt int64
@@ -15,18 +15,18 @@ type replay struct {
 	timer  clock.Timer
 }
 
-func (r *replay) begin(c *Consumer) {
+func (r *replayState) begin(c *Consumer) {
 	r.timer.Fire = func(int64) { c.stream.Wake(c) }
 	if c.cfg.ReplayPolicy == api.ReplayOriginal {
 		r.until = c.stream.LastSeq()
 	}
 }
 
-func (r *replay) stop(c *Consumer) { c.env.Clock.Stop(&r.timer) }
+func (r *replayState) stop(c *Consumer) { c.env.Clock.Stop(&r.timer) }
 
 // isDue reports whether the loaded message may be delivered now. If not, it sets a timer that wakes the consumer when
 // the message is due.
-func (r *replay) isDue(c *Consumer) bool {
+func (r *replayState) isDue(c *Consumer) bool {
 	if c.record.Seq > r.until {
 		return true
 	}

@@ -7,9 +7,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// startOf returns the first sequence that a consumer with configuration cfg delivers. For the deliver policy
+// findStartSeq returns the first sequence that a consumer with configuration cfg delivers. For the deliver policy
 // last_per_subject, it also sets *resume to the stream's last sequence. [J-34] [jetstream-consumers.md 6]
-func (c *Consumer) startOf(cfg *api.ConsumerConfig, resume *uint64) uint64 {
+func (c *Consumer) findStartSeq(cfg *api.ConsumerConfig, resume *uint64) uint64 {
 	st := c.env.Messages.State()
 	first, last := max(st.FirstSeq, 1), st.LastSeq
 	switch cfg.DeliverPolicy {

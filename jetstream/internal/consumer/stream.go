@@ -29,7 +29,7 @@ type Stream interface {
 	// name may still be on disk. The parameter found reports whether the caller found such a state in the store.
 	SyncReusedName(name string, found bool) error
 	// SaveConsumer writes or removes a consumer's metadata.
-	SaveConsumer(n layout.ConsumerNote) error
+	SaveConsumer(n layout.ConsumerRecord) error
 	// ConfirmAck confirms a client's acknowledgement: it sends an empty message to reply once all changes of the
 	// current turn are durable.
 	ConfirmAck(reply []byte)

@@ -23,13 +23,13 @@ func Publish(p *core.Publisher, acc *core.Account, domain, subj, typ string, bod
 	if err != nil {
 		return err
 	}
-	p.PublishAs(acc, []byte(subj), nil, nil, nil, text)
+	p.PublishOutput(acc, []byte(subj), nil, nil, nil, text)
 	return nil
 }
 
-// ShownAccount returns the account name to put in a batch advisory. It returns "" for the global account, as
+// AdvisoryAccountName returns the account name to put in a batch advisory. It returns "" for the global account, as
 // nats-server does.
-func ShownAccount(acc *core.Account) string {
+func AdvisoryAccountName(acc *core.Account) string {
 	if acc.Name() == core.GlobalAccount {
 		return ""
 	}

@@ -33,7 +33,7 @@ func (h *Publish) CheckIncrement(c *api.StreamConfig, payload []byte) *api.Error
 		return api.ErrMessageIncrDisabled
 	case len(payload) > 0:
 		return api.ErrMessageIncrPayload
-	case h.Rollup != nil || h.Expects():
+	case h.Rollup != nil || h.HasExpectedHeaders():
 		return api.ErrMessageIncrInvalid
 	}
 	return nil

@@ -28,8 +28,8 @@ type FastReply struct {
 	Op   int
 }
 
-// ParseFast parses the reply subject of a message in a fast batch.
-func ParseFast(reply []byte) (r FastReply, ok bool) {
+// ParseFastReply parses the reply subject of a message in a fast batch.
+func ParseFastReply(reply []byte) (r FastReply, ok bool) {
 	t := bytes.Split(bytes.TrimSuffix(reply, FastSuffix), []byte("."))
 	if len(t) < 6 {
 		return r, false

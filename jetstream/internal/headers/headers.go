@@ -115,13 +115,13 @@ func (h *Publish) field(name string) *[]byte {
 	return nil
 }
 
-// Expects reports whether any Nats-Expected header is set.
-func (h *Publish) Expects() bool {
+// HasExpectedHeaders reports whether any Nats-Expected header is set.
+func (h *Publish) HasExpectedHeaders() bool {
 	return h.ExpectedStream != nil || h.ExpectedLast != nil || h.ExpectedLastSubject != nil || h.LastSubject != nil || h.ExpectedLastID != nil
 }
 
-// Scheduled reports whether the message has a header that defines a schedule or cancels one.
-func (h *Publish) Scheduled() bool {
+// HasScheduleHeaders reports whether the message has a header that defines a schedule or cancels one.
+func (h *Publish) HasScheduleHeaders() bool {
 	return h.Schedule != nil || h.ScheduleNext != nil || h.Scheduler != nil
 }
 

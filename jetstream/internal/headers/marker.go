@@ -6,7 +6,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// IsMarker reports whether a message is a delete marker for its subject.
-func IsMarker(header []byte) bool {
+// IsDeleteMarker reports whether a message is a delete marker for its subject.
+func IsDeleteMarker(header []byte) bool {
 	return protocol.HeaderValue(header, "Nats-Marker-Reason") != nil || bytes.Equal(protocol.HeaderValue(header, "KV-Operation"), []byte("PURGE"))
 }

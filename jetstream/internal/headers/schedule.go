@@ -14,16 +14,16 @@ type Schedule interface {
 	Next(t time.Time) time.Time
 }
 
-// Once is a schedule that fires once, at a fixed time.
-type Once struct{ at time.Time }
+// OnceSchedule is a schedule that fires once, at a fixed time.
+type OnceSchedule struct{ at time.Time }
 
-// Every is a schedule that fires at a fixed interval, measured from the time it last fired.
-type Every struct{ every time.Duration }
+// IntervalSchedule is a schedule that fires at a fixed interval, measured from the time it last fired.
+type IntervalSchedule struct{ every time.Duration }
 
 type cronSchedule struct{ cron cron.Schedule }
 
 // Next implements Schedule.
-func (p Once) Next(t time.Time) time.Time {
+func (p OnceSchedule) Next(t time.Time) time.Time {
 	if p.at.After(t) {
 		return p.at
 	}
@@ -31,7 +31,7 @@ func (p Once) Next(t time.Time) time.Time {
 }
 
 // Next implements Schedule.
-func (p Every) Next(t time.Time) time.Time { return t.Add(p.every) }
+func (p IntervalSchedule) Next(t time.Time) time.Time { return t.Add(p.every) }
 
 // Next implements Schedule.
 func (p cronSchedule) Next(t time.Time) time.Time { return p.cron.Next(t) }
@@ -39,8 +39,8 @@ func (p cronSchedule) Next(t time.Time) time.Time { return p.cron.Next(t) }
 var (
 	errPattern = errors.New("schedule pattern is invalid")
 
-	// ErrZone reports an unknown time zone.
-	ErrZone = errors.New("schedule time zone is invalid")
+	// ErrTimeZone reports an unknown time zone.
+	ErrTimeZone = errors.New("schedule time zone is invalid")
 
 	cronParser = cron.NewParser(cron.Second | cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor)
 )
@@ -55,7 +55,7 @@ func ParseSchedule(text string, zone []byte) (Schedule, error) {
 	if zone != nil {
 		l, err := time.LoadLocation(string(zone))
 		if err != nil || len(zone) == 0 {
-			return nil, ErrZone
+			return nil, ErrTimeZone
 		}
 		location = l
 	}
@@ -69,13 +69,13 @@ func ParseSchedule(text string, zone []byte) (Schedule, error) {
 		if err != nil {
 			return nil, errPattern
 		}
-		return Once{at}, nil
+		return OnceSchedule{at}, nil
 	case "@every":
 		d, err := time.ParseDuration(strings.TrimSpace(arg))
 		if err != nil || d < minPeriod {
 			return nil, errPattern
 		}
-		return Every{d}, nil
+		return IntervalSchedule{d}, nil
 	}
 	return parseCron(text, location)
 }

@@ -6,17 +6,17 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// notScheduled lists the prefixes of the header lines that are not copied to the messages that a schedule produces.
-var notScheduled = [][]byte{
+// scheduleOnlyPrefixes lists the prefixes of the header lines that are not copied to the messages that a schedule produces.
+var scheduleOnlyPrefixes = [][]byte{
 	[]byte("Nats-Schedule"), []byte("Nats-Expected-"), []byte("Nats-Msg-Id:"), []byte("Nats-TTL:"), []byte("Nats-Rollup:"),
 }
 
-// Scheduled returns the header block for a message that a schedule produces, based on the header block from.
+// BuildScheduledHeader returns the header block for a message that a schedule produces, based on the header block from.
 // scheduler is the subject of the schedule and h holds its parsed headers. next is the time at which the schedule
 // fires again, or the zero time if it does not.
-func Scheduled(from []byte, scheduler string, next time.Time, h *Publish) []byte {
+func BuildScheduledHeader(from []byte, scheduler string, next time.Time, h *Publish) []byte {
 	b := append([]byte{}, api.HeaderVersion+"\r\n"...)
-	b = AppendLinesWithout(b, from, notScheduled)
+	b = AppendLinesWithout(b, from, scheduleOnlyPrefixes)
 	b = append(append(append(b, "Nats-Scheduler: "...), scheduler...), "\r\nNats-Schedule-Next: "...)
 	if next.IsZero() {
 		b = append(b, "purge"...)

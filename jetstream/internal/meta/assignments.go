@@ -28,9 +28,9 @@ type Assignment struct {
 	replaced time.Time // when that stream was deleted
 }
 
-// Deletes reports whether the assignment shows that the stream with the given ID was deleted. A stream's data may be
+// RecordsDeletionOf reports whether the assignment shows that the stream with the given ID was deleted. A stream's data may be
 // removed only if it does.
-func (a *Assignment) Deletes(id string) bool {
+func (a *Assignment) RecordsDeletionOf(id string) bool {
 	return a.StreamConfig == nil && a.ID == id || a.Replaces != "" && a.Replaces == id || slices.Contains(a.Deletions, id)
 }
 
@@ -51,8 +51,8 @@ func (as *Assignments) PurgedSince(account string, t time.Time) bool {
 	return a != nil && a.Deleted.After(t)
 }
 
-// Note records a committed change.
-func (as *Assignments) Note(k Key, rec *Record) {
+// Apply records a committed change.
+func (as *Assignments) Apply(k Key, rec *Record) {
 	a := &Assignment{Record: rec}
 	if rec.Deleted.IsZero() {
 		a.StreamConfig = new(api.StreamConfig)

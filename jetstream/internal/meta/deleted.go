@@ -11,15 +11,15 @@ import (
 // maxRemembered bounds Record.Deletions and Record.Dissolved.
 const maxRemembered = 16
 
-// remember returns a copy of list with name appended. It drops the oldest elements, so that at most maxRemembered
+// appendBounded returns a copy of list with name appended. It drops the oldest elements, so that at most maxRemembered
 // remain.
-func remember(list []string, name string) []string {
+func appendBounded(list []string, name string) []string {
 	return append(slices.Clone(list[max(len(list)+1-maxRemembered, 0):]), name)
 }
 
-// inherit returns a copy of rec with the deletions of the record that it replaces, which may be nil. A stream
+// inheritDeletions returns a copy of rec with the deletions of the record that it replaces, which may be nil. A stream
 // that has formed stays so, even if rec was derived from an earlier record.
-func (rec *Record) inherit(old *Record) *Record {
+func (rec *Record) inheritDeletions(old *Record) *Record {
 	next := *rec
 	if next.Deletions = nil; old == nil {
 		return &next
@@ -27,18 +27,18 @@ func (rec *Record) inherit(old *Record) *Record {
 	next.Forming = rec.Forming && (old.Forming || old.ID != rec.ID)
 	next.Deletions = slices.DeleteFunc(slices.Clone(old.Deletions), func(id string) bool { return id == rec.ID })
 	if !old.Deleted.IsZero() && old.ID != rec.ID {
-		next.Deletions = remember(next.Deletions, old.ID)
+		next.Deletions = appendBounded(next.Deletions, old.ID)
 	}
 	return &next
 }
 
 // NoteDissolved records that the stream's Raft group has been dissolved, and that its last member has every message
 // that was ever acknowledged.
-func (rec *Record) NoteDissolved() { rec.Dissolved = remember(rec.Dissolved, rec.Group) }
+func (rec *Record) NoteDissolved() { rec.Dissolved = appendBounded(rec.Dissolved, rec.Group) }
 
-// Drops reports whether the replica that server has in the given Raft group is obsolete, because that group was
+// IsReplicaObsolete reports whether the replica that server has in the given Raft group is obsolete, because that group was
 // dissolved and the stream continued on another server.
-func (rec *Record) Drops(group, server string) bool {
+func (rec *Record) IsReplicaObsolete(group, server string) bool {
 	kept := rec.BootstrapServer == server || rec.Group == "" && slices.Contains(rec.Members, server)
 	return !kept && group != rec.Group && slices.Contains(rec.Dissolved, group)
 }

@@ -29,10 +29,10 @@ func (sm *StateMachine) applyWith(do func(seen func(*store.Record)) error) (list
 			bad = err
 			return
 		}
-		sm.streams[c.key] = c.stream
+		sm.records[c.key] = c.record
 		list = append(list, c)
 	})
-	if err = errors.Join(err, bad); err == nil && sm.store.State().Messages != uint64(len(sm.streams)) {
+	if err = errors.Join(err, bad); err == nil && sm.store.State().Messages != uint64(len(sm.records)) {
 		// The counts differ if the leader has removed old tombstones, so reload the records.
 		err = sm.loadAll()
 	}
@@ -41,7 +41,7 @@ func (sm *StateMachine) applyWith(do func(seen func(*store.Record)) error) (list
 
 func (sm *StateMachine) reportChanges(list []change) {
 	for _, c := range list {
-		sm.committed(c.key, c.stream)
+		sm.committed(c.key, c.record)
 	}
 }
 

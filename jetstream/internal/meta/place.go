@@ -30,11 +30,11 @@ type Server struct {
 	DiskFull bool
 }
 
-// NoNewReplicas is the tag of servers that keep their replicas but get no new ones. [JC-31]
-const NoNewReplicas = "!jetstream"
+// NoNewReplicasTag is the tag of servers that keep their replicas but get no new ones. [JC-31]
+const NoNewReplicasTag = "!jetstream"
 
-// Request describes a stream to be placed.
-type Request struct {
+// PlacementRequest describes a stream to be placed.
+type PlacementRequest struct {
 	Config *api.StreamConfig
 	// Cluster is the cluster of the requesting client.
 	Cluster string
@@ -52,12 +52,12 @@ type Request struct {
 // All chosen servers are in one cluster. If the stream's placement names a cluster, that cluster is used. Otherwise
 // Place tries the cluster that already has the stream, then the client's cluster, and then the other clusters.
 // [JC-30] [JC-31]
-func Place(servers []Server, r *Request) ([]string, *api.Error) {
+func Place(servers []Server, r *PlacementRequest) ([]string, *api.Error) {
 	placement := r.Config.Placement
 	if placement == nil {
 		placement = &api.Placement{}
 	}
-	var why refusal
+	var why placementFailure
 	for _, cluster := range rankClusters(servers, placement.Cluster, r) {
 		if chosen := chooseServers(servers, cluster, placement.Tags, r, &why); len(chosen) > 0 {
 			return chosen, nil
@@ -71,7 +71,7 @@ func Place(servers []Server, r *Request) ([]string, *api.Error) {
 }
 
 // rankClusters returns the clusters in which the stream may be placed, in order of preference.
-func rankClusters(servers []Server, named string, r *Request) []string {
+func rankClusters(servers []Server, named string, r *PlacementRequest) []string {
 	if named != "" {
 		return []string{named}
 	}
@@ -102,14 +102,14 @@ func compareBool(a, b bool) int {
 
 // chooseServers chooses the servers for a stream's replicas within one cluster, or returns nil if the cluster has too
 // few suitable servers. It adds the reason for each rejected server to the parameter why.
-func chooseServers(servers []Server, cluster string, tags []string, r *Request, why *refusal) (chosen []string) {
+func chooseServers(servers []Server, cluster string, tags []string, r *PlacementRequest, why *placementFailure) (chosen []string) {
 	var fit []*Server
 	for i := range servers {
 		s := &servers[i]
 		if s.Cluster != cluster {
 			continue
 		}
-		if o, tag := s.findObstacle(tags, r); o != none {
+		if o, tag := s.findObstacle(tags, r); o != noObstacle {
 			why.add(o, tag)
 		} else {
 			fit = append(fit, s)
@@ -125,7 +125,7 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Request, 
 	for _, s := range fit {
 		if s.Offline && !slices.Contains(r.Has, s.Name) {
 			if absent++; 2*absent >= r.Config.Replicas { // a majority must be online
-				why.add(offline, "")
+				why.add(serverOffline, "")
 				break
 			}
 		}
@@ -149,12 +149,12 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Request, 
 
 // findObstacle returns the first reason why a server cannot have a replica, regardless of which other servers are
 // chosen. If the reason is one of the placement's tags, it returns that tag too.
-func (s *Server) findObstacle(tags []string, r *Request) (o obstacle, tag string) {
+func (s *Server) findObstacle(tags []string, r *PlacementRequest) (o obstacle, tag string) {
 	has := slices.Contains(r.Has, s.Name)
-	if !has && s.hasTag(NoNewReplicas) {
-		return excluded, ""
+	if !has && s.hasTag(NoNewReplicasTag) {
+		return serverExcluded, ""
 	}
-	if o, tag := s.matchTags(tags); o != none || has {
+	if o, tag := s.matchTags(tags); o != noObstacle || has {
 		return o, tag
 	}
 	space := s.File
@@ -167,7 +167,7 @@ func (s *Server) findObstacle(tags []string, r *Request) (o obstacle, tag string
 	case s.Full && r.Config.Replicas > 1:
 		return tooManyGroups, ""
 	}
-	return none, ""
+	return noObstacle, ""
 }
 
 // matchTags checks the server's tags against the tags of a placement. It returns the first required tag that the
@@ -181,7 +181,7 @@ func (s *Server) matchTags(tags []string) (o obstacle, tag string) {
 			return tagMissing, name
 		}
 	}
-	return none, ""
+	return noObstacle, ""
 }
 
 // MatchesPlacement reports whether a server with the given cluster and tags matches a placement. The cluster name is
@@ -189,7 +189,7 @@ func (s *Server) matchTags(tags []string) (o obstacle, tag string) {
 func MatchesPlacement(cluster string, tags []string, p *api.Placement) bool {
 	s := Server{Tags: tags}
 	o, _ := s.matchTags(p.Tags)
-	return (p.Cluster == "" || p.Cluster == cluster) && o == none
+	return (p.Cluster == "" || p.Cluster == cluster) && o == noObstacle
 }
 
 func (s *Server) hasTag(tag string) bool {

@@ -71,7 +71,7 @@ func TestPlace(t *testing.T) {
 				row.change(&servers[i])
 			}
 		}
-		got, err := Place(servers, &Request{Config: &row.config, Cluster: "WEST", Has: row.has})
+		got, err := Place(servers, &PlacementRequest{Config: &row.config, Cluster: "WEST", Has: row.has})
 		if !slices.Equal(got, row.want) {
 			t.Errorf("%s: placed on %v, want %v", row.name, got, row.want)
 		}
@@ -87,7 +87,7 @@ func TestGrowingOntoFullServers(t *testing.T) {
 	for i := range servers {
 		servers[i].Full = true
 	}
-	_, err := Place(servers, &Request{Config: &api.StreamConfig{Replicas: 3}, Has: []string{"WEST-a"}})
+	_, err := Place(servers, &PlacementRequest{Config: &api.StreamConfig{Replicas: 3}, Has: []string{"WEST-a"}})
 	if err != api.ErrInsufficientResources {
 		t.Errorf("refused with %v", err)
 	}

@@ -8,12 +8,12 @@ import (
 // obstacle is a reason why a replica cannot be placed on a server.
 type obstacle uint8
 
-const none obstacle = 0
+const noObstacle obstacle = 0
 
 // Each obstacle is one bit. They are declared in the order in which the error description lists them.
 const (
-	offline obstacle = 1 << iota
-	excluded
+	serverOffline obstacle = 1 << iota
+	serverExcluded
 	noStorage
 	tagNotUnique
 	tooManyGroups
@@ -25,14 +25,14 @@ var obstacleTexts = [...]string{
 	"peer offline", "exclude tag set", "insufficient storage", "server tag not unique", "miscellaneous issue", "tags not matched", "tags excluded",
 }
 
-// refusal collects the obstacles of all servers that were considered for a stream.
-type refusal struct {
+// placementFailure collects the obstacles of all servers that were considered for a stream.
+type placementFailure struct {
 	obstacles obstacle
 	tags      map[obstacle][]string // the placement tags that caused tagMissing or tagUnwanted
 }
 
 // add records the obstacle of one server. tag is used only if o is tagMissing or tagUnwanted.
-func (r *refusal) add(o obstacle, tag string) {
+func (r *placementFailure) add(o obstacle, tag string) {
 	r.obstacles |= o
 	if o != tagMissing && o != tagUnwanted || slices.Contains(r.tags[o], tag) {
 		return
@@ -44,7 +44,7 @@ func (r *refusal) add(o obstacle, tag string) {
 }
 
 // String returns the description for API error 10005, "no suitable peers for placement". [JC-31]
-func (r *refusal) String() string {
+func (r *placementFailure) String() string {
 	parts := []string{"no suitable peers for placement"}
 	for i, text := range obstacleTexts {
 		o := obstacle(1) << i

@@ -53,9 +53,9 @@ type Record struct {
 	// Migrated is the position of the nats-server replica from which the group was bootstrapped, nil for other
 	// streams.
 	Migrated *layout.Migrated `json:"former,omitempty"`
-	// Found is when the stream was assigned because a server found it on its disk. It is zero if the stream was
+	// FoundOnDisk is when the stream was assigned because a server found it on its disk. It is zero if the stream was
 	// created through this meta group.
-	Found time.Time `json:"found,omitzero"`
+	FoundOnDisk time.Time `json:"found,omitzero"`
 	// Deleted is when the stream was deleted, or zero for a live stream.
 	Deleted time.Time `json:"deleted,omitzero"`
 	// Deletions are the IDs of the most recently deleted streams of the same name. StateMachine.Put fills them in.
@@ -75,8 +75,8 @@ type Origin struct {
 	Placement *api.Placement `json:"placement,omitempty"`
 }
 
-// deletedAge is how long the tombstone of a deleted stream is kept.
-const deletedAge = 30 * 24 * time.Hour
+// tombstoneLifetime is how long the tombstone of a deleted stream is kept.
+const tombstoneLifetime = 30 * 24 * time.Hour
 
 // Options configure a StateMachine.
 type Options struct {
@@ -94,7 +94,7 @@ type StateMachine struct {
 	committed func(Key, *Record)
 	sender    catchup.Sender
 	receiver  catchup.Receiver
-	streams   map[Key]*Record // including tombstones
+	records   map[Key]*Record // including tombstones
 
 	leads       bool
 	staged      []change   // the leader's changes that are not proposed yet
@@ -104,7 +104,7 @@ type StateMachine struct {
 
 type change struct {
 	key    Key
-	stream *Record
+	record *Record
 }
 
 type proposal struct {
@@ -112,14 +112,14 @@ type proposal struct {
 	changes []change
 }
 
-// identity is the identity of the meta store, the same for all replicas.
-const identity = 1
+// storeIdentity is the identity of the meta store, the same for all replicas.
+const storeIdentity = 1
 
 // Open opens or creates the meta store.
 func Open(opt Options) (*StateMachine, error) {
 	o := opt.Store
 	// A follower has no limits, because it must remove only the messages that the leader has removed.
-	o.Identity, o.Limits = identity, store.Limits{}
+	o.Identity, o.Limits = storeIdentity, store.Limits{}
 	o.Sync, o.Replicated = file.SyncInterval, true
 	st, err := file.Open(o)
 	if err != nil {
@@ -129,7 +129,7 @@ func Open(opt Options) (*StateMachine, error) {
 	if err := sm.loadAll(); err != nil {
 		return nil, errors.Join(err, st.Close())
 	}
-	for k, rec := range sm.streams {
+	for k, rec := range sm.records {
 		sm.committed(k, rec)
 	}
 	return sm, nil
@@ -137,7 +137,7 @@ func Open(opt Options) (*StateMachine, error) {
 
 // loadAll reads all records from the store.
 func (sm *StateMachine) loadAll() error {
-	sm.streams = make(map[Key]*Record)
+	sm.records = make(map[Key]*Record)
 	var r store.Record
 	for from := uint64(1); ; from = r.Seq + 1 {
 		seq, err := sm.store.Next(nil, from, &r)
@@ -151,7 +151,7 @@ func (sm *StateMachine) loadAll() error {
 		if err != nil {
 			return err
 		}
-		sm.streams[c.key] = c.stream
+		sm.records[c.key] = c.record
 	}
 }
 
@@ -170,21 +170,21 @@ func parseChange(r *store.Record) (c change, err error) {
 // Get returns the record of a live stream, or nil if there is none. On the leader, the result includes changes that
 // are not committed yet.
 func (sm *StateMachine) Get(k Key) *Record {
-	if rec := sm.streams[k]; rec != nil && rec.Deleted.IsZero() {
+	if rec := sm.records[k]; rec != nil && rec.Deleted.IsZero() {
 		return rec
 	}
 	return nil
 }
 
-// Deleted reports whether the stream with the given ID was deleted. A stream's data may be removed only if it was.
-func (sm *StateMachine) Deleted(k Key, id string) bool {
-	rec := sm.streams[k]
+// IsDeleted reports whether the stream with the given ID was deleted. A stream's data may be removed only if it was.
+func (sm *StateMachine) IsDeleted(k Key, id string) bool {
+	rec := sm.records[k]
 	return rec != nil && rec.ID == id && !rec.Deleted.IsZero()
 }
 
 // Each calls f for all streams, in no particular order.
 func (sm *StateMachine) Each(f func(k Key, rec *Record)) {
-	for k, rec := range sm.streams {
+	for k, rec := range sm.records {
 		if rec.Deleted.IsZero() {
 			f(k, rec)
 		}
@@ -199,7 +199,7 @@ func (sm *StateMachine) Put(k Key, rec *Record) error {
 	if !sm.leads {
 		return ErrNotLeader
 	}
-	rec = rec.inherit(sm.streams[k])
+	rec = rec.inheritDeletions(sm.records[k])
 	text, err := json.Marshal(rec)
 	if err != nil {
 		return fmt.Errorf("list stream %s: %w", k.Stream, err)
@@ -211,7 +211,7 @@ func (sm *StateMachine) Put(k Key, rec *Record) error {
 	if _, err := sm.store.Append(recs, false); err != nil || recs[0].Err != nil {
 		return fmt.Errorf("list stream %s: %w", k.Stream, errors.Join(err, recs[0].Err))
 	}
-	sm.streams[k] = rec
+	sm.records[k] = rec
 	sm.staged = append(sm.staged, change{k, rec})
 	return nil
 }
@@ -224,15 +224,15 @@ func (sm *StateMachine) Delete(k Key) error {
 		return nil
 	}
 	now := time.Now().UTC()
-	for old, o := range sm.streams {
-		if !o.Deleted.IsZero() && now.Sub(o.Deleted) > deletedAge {
+	for old, o := range sm.records {
+		if !o.Deleted.IsZero() && now.Sub(o.Deleted) > tombstoneLifetime {
 			if _, err := sm.store.Remove(sm.store.SubjectState(old.subject()).Last, false); err != nil {
 				return fmt.Errorf("forget stream %s: %w", old.Stream, err)
 			}
-			delete(sm.streams, old)
+			delete(sm.records, old)
 		}
 	}
-	return sm.Put(k, &Record{ID: rec.ID, Members: rec.Members, Created: rec.Created, Found: rec.Found, Deleted: now})
+	return sm.Put(k, &Record{ID: rec.ID, Members: rec.Members, Created: rec.Created, FoundOnDisk: rec.FoundOnDisk, Deleted: now})
 }
 
 // Changes returns the changes made since the last call, encoded as the Raft log entry for index, or nil if there are

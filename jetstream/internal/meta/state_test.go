@@ -166,7 +166,7 @@ func TestSnapshotForOfflineServer(t *testing.T) {
 	if offline.Applied() != index || offline.Get(orders) != nil || offline.Get(jobs).ID != "second" || offline.Get(kept).ID != "first" {
 		t.Errorf("after %d of %d entries it has %v", offline.Applied(), index, offline.ids())
 	}
-	if !offline.Deleted(orders, "first") || offline.Deleted(orders, "other") || offline.Deleted(jobs, "second") {
+	if !offline.IsDeleted(orders, "first") || offline.IsDeleted(orders, "other") || offline.IsDeleted(jobs, "second") {
 		t.Error("what was deleted is not known by its id")
 	}
 	if want := map[Key]string{jobs: "second", kept: "first"}; !maps.Equal(offline.reported, want) {
@@ -185,13 +185,13 @@ func TestDeletedStreamsAreForgotten(t *testing.T) {
 			y.must(leader.Put(k, &Record{ID: "1"}))
 			y.must(leader.Delete(k))
 			y.commit(leader)
-			<-time.After(deletedAge + time.Hour)
+			<-time.After(tombstoneLifetime + time.Hour)
 		}
 		y.must(leader.Put(old, &Record{ID: "2"}))
 		y.must(leader.Delete(old))
 		y.commit(leader)
 		for _, s := range y.servers {
-			if s.Deleted(late, "1") || !s.Deleted(old, "2") || s.store.State().Messages != 1 {
+			if s.IsDeleted(late, "1") || !s.IsDeleted(old, "2") || s.store.State().Messages != 1 {
 				t.Errorf("there are %d streams, want the one deleted last", s.store.State().Messages)
 			}
 		}

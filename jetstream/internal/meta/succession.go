@@ -11,10 +11,10 @@ import (
 // taken over its name or subjects. Two conflicting streams cannot have existed at the same time, so the older of the
 // two must be the one that was deleted. [JC-98]
 
-// YieldsTo reports whether a conflicting stream with the given creation time supersedes the stream of rec. It does if
+// IsSupersededBy reports whether a conflicting stream with the given creation time supersedes the stream of rec. It does if
 // it is newer, and already existed when the stream of rec was found on a disk.
-func (rec *Record) YieldsTo(created time.Time) bool {
-	return rec.Created.Before(created) && created.Before(rec.Found)
+func (rec *Record) IsSupersededBy(created time.Time) bool {
+	return rec.Created.Before(created) && created.Before(rec.FoundOnDisk)
 }
 
 // Conflicts returns the streams of an account that have the name of c, or a subject in common with it.
@@ -34,7 +34,7 @@ func (as *Assignments) Conflicts(account string, c *api.StreamConfig) (list []*A
 func (as *Assignments) Predecessors(account string, c *api.StreamConfig, created time.Time) (list []*Assignment, ok bool) {
 	list = as.Conflicts(account, c)
 	for _, a := range list {
-		if !a.YieldsTo(created) || a.Group != "" && a.StreamConfig.Name != c.Name {
+		if !a.IsSupersededBy(created) || a.Group != "" && a.StreamConfig.Name != c.Name {
 			return nil, false
 		}
 	}
@@ -46,7 +46,7 @@ func (as *Assignments) Predecessors(account string, c *api.StreamConfig, created
 // been found on a disk.
 func (as *Assignments) HasSuccessor(account string, c *api.StreamConfig, created time.Time) bool {
 	for _, a := range as.Conflicts(account, c) {
-		if a.Created.After(created) && (a.StreamConfig.Name == c.Name || !a.Found.IsZero()) {
+		if a.Created.After(created) && (a.StreamConfig.Name == c.Name || !a.FoundOnDisk.IsZero()) {
 			return true
 		}
 	}

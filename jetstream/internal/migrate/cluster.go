@@ -61,7 +61,7 @@ func (imp *importer) openCluster(root fs.FS) error {
 		return nil
 	}
 	for ref, a := range c.Streams {
-		l.IDs = append(l.IDs, layout.Identity(ref.Account, ref.Name, a.Created))
+		l.IDs = append(l.IDs, layout.StreamID(ref.Account, ref.Name, a.Created))
 		for name, x := range a.Consumers {
 			l.IDs = append(l.IDs, consumerID(ref, name, x.Created))
 		}
@@ -74,27 +74,27 @@ func (imp *importer) openCluster(root fs.FS) error {
 	return err
 }
 
-// settleWaiting handles a stream that was migrated earlier and whose replica may still be waiting for those of other
+// updateWaitingReplica handles a stream that was migrated earlier and whose replica may still be waiting for those of other
 // servers. If the original has changed, the waiting replica is removed. Otherwise, if Options.Alone names the stream,
 // the replica stops waiting. The result renew reports whether the stream must be migrated again: either the replica
 // was removed here, or the stream is to be served alone and has no replica.
-func (imp *importer) settleWaiting(ref natsstore.Ref, changed bool) (renew bool, err error) {
+func (imp *importer) updateWaitingReplica(ref natsstore.Ref, changed bool) (renew bool, err error) {
 	alone := slices.Contains(imp.Alone, ref.Name)
-	dir, there, err := imp.findPlace(ref)
+	dir, there, err := imp.findStreamDir(ref)
 	if err != nil || !there {
 		return alone, err
 	}
-	meta, _, err := layout.ReadPlaced(imp.FS, dir)
+	meta, _, err := layout.ReadStreamFile(imp.FS, dir)
 	if err != nil || meta.Migrated == nil || imp.DryRun || !alone && !changed {
 		return false, err
 	}
 	if changed {
 		// Drop the cached configurations, which include the replica that is removed here.
-		delete(imp.present, ref.Account)
+		delete(imp.configsByAccount, ref.Account)
 		if err := metafile.Rename(imp.FS, dir, layout.StreamFile, layout.DeletedFile); err != nil {
 			return false, err
 		}
-		return true, layout.Clear(imp.FS, dir, layout.DeletedFile, importingName)
+		return true, layout.ClearStreamDir(imp.FS, dir, layout.DeletedFile, checkpointFile)
 	}
 	meta.Migrated = nil
 	text, err := json.Marshal(meta)

@@ -16,9 +16,9 @@ import (
 // field that midge does not recognize may change the stream's behavior, so a stream with such a field is not migrated
 // unless the operator supplies a configuration.
 
-// decodeStored decodes a configuration that nats-server has stored. It returns an error for an unknown field, unless
+// decodeStoredConfig decodes a configuration that nats-server has stored. It returns an error for an unknown field, unless
 // the field's value is empty or zero.
-func decodeStored(text []byte, into any) error {
+func decodeStoredConfig(text []byte, into any) error {
 	var members map[string]json.RawMessage
 	if err := json.Unmarshal(text, &members); err != nil {
 		return err
@@ -54,11 +54,11 @@ type storedStream struct {
 	Template string `json:"template_owner"`
 }
 
-// readStream converts a stream configuration stored by nats-server to a midge configuration without replication. It
+// parseStreamConfig converts a stream configuration stored by nats-server to a midge configuration without replication. It
 // also returns the number of replicas in the stored configuration.
-func readStream(text []byte, name string) (c *api.StreamConfig, replicas int, err error) {
+func parseStreamConfig(text []byte, name string) (c *api.StreamConfig, replicas int, err error) {
 	var s storedStream
-	if err := decodeStored(text, &s); err != nil {
+	if err := decodeStoredConfig(text, &s); err != nil {
 		return nil, 0, err
 	}
 	c = &s.StreamConfig
@@ -93,9 +93,9 @@ type storedConsumer struct {
 	Created time.Time
 }
 
-func readConsumer(text []byte, name string) (*api.ConsumerConfig, error) {
+func parseConsumerConfig(text []byte, name string) (*api.ConsumerConfig, error) {
 	var s storedConsumer
-	if err := decodeStored(text, &s); err != nil {
+	if err := decodeStoredConfig(text, &s); err != nil {
 		return nil, err
 	}
 	c := &s.ConsumerConfig

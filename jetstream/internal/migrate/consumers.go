@@ -44,7 +44,7 @@ func (si *streamImport) copyConsumer(from *natsstore.Consumer) error {
 		si.from.Notes = append(si.from.Notes, fmt.Sprintf("consumer %q is left out: %v", from.Name, from.Err))
 		return nil
 	}
-	cfg, err := readConsumer(from.Config, from.Name)
+	cfg, err := parseConsumerConfig(from.Config, from.Name)
 	if err != nil {
 		si.from.Notes = append(si.from.Notes, fmt.Sprintf("consumer %q is left out: %v", from.Name, err))
 		return nil
@@ -56,8 +56,8 @@ func (si *streamImport) copyConsumer(from *natsstore.Consumer) error {
 		si.from.Notes = append(si.from.Notes, fmt.Sprintf("nats-server mirrored or sourced this stream through consumer %q. If that mirror or source is on midge now, it uses another consumer: "+
 			"delete this one (nats consumer rm %s %s), or messages are kept for it", from.Name, si.from.Name, from.Name))
 	}
-	meta := si.metaOf(from, cfg)
-	state := positionOf(si.store, from.State, &meta, si.checkpoint.Began)
+	meta := si.consumerMeta(from, cfg)
+	state := convertConsumerState(si.store, from.State, &meta, si.checkpoint.Began)
 	if err := si.resetConsumer(from.Name, state); err != nil {
 		return err
 	}
@@ -69,15 +69,15 @@ func (si *streamImport) copyConsumer(from *natsstore.Consumer) error {
 	if layout.IsShortLived(cfg) {
 		subdir = path.Join(si.dir, layout.ShortLivedDir)
 	}
-	name, err := layout.ConsumerFile(si.imp.FS, subdir, from.Name)
+	name, err := layout.ConsumerFileName(si.imp.FS, subdir, from.Name)
 	if err != nil {
 		return err
 	}
 	return metafile.Write(si.imp.FS, subdir, name, text)
 }
 
-// metaOf returns a consumer's metadata: everything that midge stores besides its position.
-func (si *streamImport) metaOf(from *natsstore.Consumer, cfg *api.ConsumerConfig) layout.ConsumerMeta {
+// consumerMeta returns a consumer's metadata: everything that midge stores besides its position.
+func (si *streamImport) consumerMeta(from *natsstore.Consumer, cfg *api.ConsumerConfig) layout.ConsumerMeta {
 	meta := layout.ConsumerMeta{Name: from.Name, Created: from.Created, Config: cfg}
 	// nats-server loses the creation time of an ephemeral consumer when it restarts.
 	if from.Created.Year() < 2 {
@@ -86,9 +86,9 @@ func (si *streamImport) metaOf(from *natsstore.Consumer, cfg *api.ConsumerConfig
 	return meta
 }
 
-// positionOf returns the state with which a nats-server consumer continues in the stream s, and sets meta.Start and
+// convertConsumerState returns the state with which a nats-server consumer continues in the stream s, and sets meta.Start and
 // meta.Resume to match. If state is nil, the consumer starts according to its deliver policy.
-func positionOf(s store.Stream, state *store.ConsumerState, meta *layout.ConsumerMeta, now time.Time) store.ConsumerState {
+func convertConsumerState(s store.Stream, state *store.ConsumerState, meta *layout.ConsumerMeta, now time.Time) store.ConsumerState {
 	st, cfg := s.State(), meta.Config
 	meta.Start = max(cfg.OptStartSeq, 1)
 	if cfg.DeliverPolicy == api.DeliverLastPerSubject && (state == nil || state.Delivered.Consumer == 0) {
@@ -96,7 +96,7 @@ func positionOf(s store.Stream, state *store.ConsumerState, meta *layout.Consume
 	}
 	if state != nil {
 		state = natsstore.TrimState(state, st.FirstSeq)
-		restartLastWait(state, cfg.MaxDeliver, now)
+		restartFinalAckWait(state, cfg.MaxDeliver, now)
 		state.Clamp(max(st.LastSeq, meta.Start-1))
 		return *state
 	}
@@ -115,9 +115,9 @@ func positionOf(s store.Stream, state *store.ConsumerState, meta *layout.Consume
 	return store.ConsumerState{Delivered: before, AckFloor: before}
 }
 
-// restartLastWait restarts the ack_wait of each pending message that has reached max_deliver. midge gives up on such
+// restartFinalAckWait restarts the ack_wait of each pending message that has reached max_deliver. midge gives up on such
 // a message when its wait ends, whereas old releases of nats-server keep it pending.
-func restartLastWait(s *store.ConsumerState, maxDeliver int, now time.Time) {
+func restartFinalAckWait(s *store.ConsumerState, maxDeliver int, now time.Time) {
 	if maxDeliver <= 0 {
 		return
 	}
@@ -146,29 +146,29 @@ func (si *streamImport) resetConsumer(name string, state store.ConsumerState) er
 
 // compareConsumers verifies that each consumer's state in the copy equals the state derived from the original.
 func (si *streamImport) compareConsumers() error {
-	return si.eachPosition(func(name string, want store.ConsumerState) error {
+	return si.eachConsumerState(func(name string, want store.ConsumerState) error {
 		got, err := si.store.Consumer(name)
 		if err == nil && !got.State().Equal(&want) {
-			err = fmt.Errorf("consumer %q: %w", name, errDiffers)
+			err = fmt.Errorf("consumer %q: %w", name, errCopyDiffers)
 		}
 		return err
 	})
 }
 
-// eachPosition calls f with the name and the converted state of each consumer that can be migrated.
-func (si *streamImport) eachPosition(f func(name string, state store.ConsumerState) error) error {
+// eachConsumerState calls f with the name and the converted state of each consumer that can be migrated.
+func (si *streamImport) eachConsumerState(f func(name string, state store.ConsumerState) error) error {
 	for i := range si.from.Consumers {
 		from := &si.from.Consumers[i]
 		if from.Err != nil {
 			continue
 		}
-		cfg, err := readConsumer(from.Config, from.Name)
+		cfg, err := parseConsumerConfig(from.Config, from.Name)
 		if err != nil {
 			// copyConsumer has skipped this consumer and added a note.
 			continue
 		}
-		meta := si.metaOf(from, cfg)
-		if err := f(from.Name, positionOf(si.store, from.State, &meta, si.checkpoint.Began)); err != nil {
+		meta := si.consumerMeta(from, cfg)
+		if err := f(from.Name, convertConsumerState(si.store, from.State, &meta, si.checkpoint.Began)); err != nil {
 			return err
 		}
 	}

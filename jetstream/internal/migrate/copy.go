@@ -33,7 +33,7 @@ type checkpoint struct {
 	Missing map[uint64]struct{} `json:"missing,omitempty"`
 	Last    uint64              `json:"last"`
 	Sources sourcePositions     `json:"sources,omitempty"`
-	Damage  damage              `json:"damage,omitzero"`
+	Damage  lossCounter         `json:"damage,omitzero"`
 }
 
 // checkpointInterval is how often the checkpoint is written. While the checkpoint lists more than
@@ -53,16 +53,16 @@ type streamImport struct {
 	from   *natsstore.Stream
 	config *api.StreamConfig
 	// replicas is the number of replicas that the stream had in nats-server.
-	replicas     int
-	dir          string // temporary directory of the copy
-	store        *file.Store
-	checkpoint   checkpoint
-	checkpointed time.Time
-	resumed      bool           // the copy was resumed from the checkpoint of an earlier attempt
-	recs         []store.Record // messages of the current block that are not stored yet
-	deleted      []uint64
-	result       store.State
-	migrated     *layout.Migrated // nil if the stream need not wait for replicas on other servers
+	replicas       int
+	dir            string // temporary directory of the copy
+	store          *file.Store
+	checkpoint     checkpoint
+	checkpointedAt time.Time
+	resumed        bool           // the copy was resumed from the checkpoint of an earlier attempt
+	recs           []store.Record // messages of the current block that are not stored yet
+	deleted        []uint64
+	result         store.State
+	migrated       *layout.Migrated // nil if the stream need not wait for replicas on other servers
 }
 
 // openStore opens the copy's store. It sets no limits, so that the copy keeps every message of the original until the
@@ -98,7 +98,7 @@ func (si *streamImport) copyAndCompare() error {
 		err = si.applyLogTail()
 	}
 	if err == nil {
-		err = si.findReturned()
+		err = si.handleReappearedMessages()
 	}
 	if err != nil {
 		return errors.Join(err, si.store.Close())
@@ -196,7 +196,7 @@ func (si *streamImport) storeBlock() error {
 func (si *streamImport) noteProgress() error {
 	si.imp.showProgress(si.from, 50*(si.checkpoint.Copied+si.checkpoint.Compared)/max(si.from.Blocks(), 1))
 	stopped := si.imp.stopped()
-	if !stopped && time.Since(si.checkpointed) < checkpointInterval {
+	if !stopped && time.Since(si.checkpointedAt) < checkpointInterval {
 		return nil
 	}
 	if err := si.writeCheckpoint(); err != nil {
@@ -210,7 +210,7 @@ func (si *streamImport) noteProgress() error {
 
 // writeCheckpoint syncs the copy's store to disk, and then writes the checkpoint.
 func (si *streamImport) writeCheckpoint() error {
-	si.checkpointed = time.Now()
+	si.checkpointedAt = time.Now()
 	if len(si.checkpoint.Missing) > maxCheckpointMissing {
 		return nil
 	}
@@ -224,10 +224,10 @@ func (si *streamImport) writeCheckpoint() error {
 	if err != nil {
 		return err
 	}
-	return metafile.Write(si.imp.FS, si.dir, importingName, text)
+	return metafile.Write(si.imp.FS, si.dir, checkpointFile, text)
 }
 
-var errDiffers = errors.New("the copy differs from the original")
+var errCopyDiffers = errors.New("the copy differs from the original")
 
 // compareWithOriginal reads the original again and verifies that the copy has the same messages and consumer
 // positions.
@@ -244,17 +244,17 @@ func (si *streamImport) compareWithOriginal() error {
 				m.Missing[want.Seq] = struct{}{}
 				return nil
 			case err != nil:
-				return fmt.Errorf("message %d: %w: %w", want.Seq, errDiffers, err)
+				return fmt.Errorf("message %d: %w: %w", want.Seq, errCopyDiffers, err)
 			}
 			if w := si.withTTL(*want); !w.Equal(&rec) {
-				return fmt.Errorf("message %d: %w", want.Seq, errDiffers)
+				return fmt.Errorf("message %d: %w", want.Seq, errCopyDiffers)
 			}
 			m.Same++
 			return nil
 		},
 		Deleted: func(seq uint64) error {
 			if err := si.store.Load(seq, &rec); err == nil {
-				return fmt.Errorf("message %d was deleted: %w", seq, errDiffers)
+				return fmt.Errorf("message %d was deleted: %w", seq, errCopyDiffers)
 			}
 			delete(m.Missing, seq)
 			return nil
@@ -268,7 +268,7 @@ func (si *streamImport) compareWithOriginal() error {
 		return err
 	}
 	if st := si.store.State(); len(m.Missing) > 0 || m.Same != st.Messages || st.LastSeq != m.Last || st.Lost.Count > 0 {
-		return fmt.Errorf("%w: %d messages up to %d, %d missing, the copy has %d up to %d", errDiffers, m.Same, m.Last, len(m.Missing), st.Messages, st.LastSeq)
+		return fmt.Errorf("%w: %d messages up to %d, %d missing, the copy has %d up to %d", errCopyDiffers, m.Same, m.Last, len(m.Missing), st.Messages, st.LastSeq)
 	}
 	return si.compareConsumers()
 }

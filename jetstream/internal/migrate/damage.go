@@ -1,7 +1,7 @@
 package migrate
 
-// damage counts the messages that were lost to damage in the original's blocks. The blocks must be read in order.
-type damage struct {
+// lossCounter counts the messages that were lost to damage in the original's blocks. The blocks must be read in order.
+type lossCounter struct {
 	// Missing counts the sequences that were skipped between the intact messages on either side of each damaged
 	// range.
 	Missing uint64 `json:"missing,omitempty"`
@@ -12,9 +12,9 @@ type damage struct {
 	Open   bool   `json:"open,omitempty"`
 }
 
-func (d *damage) noteLost(last uint64) { d.Last, d.Open = max(d.Last, last), true }
+func (d *lossCounter) noteLost(last uint64) { d.Last, d.Open = max(d.Last, last), true }
 
-func (d *damage) noteIntact(seq uint64) {
+func (d *lossCounter) noteIntact(seq uint64) {
 	if d.Open && seq > d.Intact {
 		d.Missing += seq - d.Intact - 1
 	}
@@ -22,4 +22,4 @@ func (d *damage) noteIntact(seq uint64) {
 }
 
 // countMissing returns how many messages are missing from a copy that ends at sequence last.
-func (d *damage) countMissing(last uint64) uint64 { return d.Missing + max(d.Last, last) - last }
+func (d *lossCounter) countMissing(last uint64) uint64 { return d.Missing + max(d.Last, last) - last }

@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Duplicate copies the messages, message IDs, consumers and source positions of the stopped stream from into the new
+// CopyStream copies the messages, message IDs, consumers and source positions of the stopped stream from into the new
 // stream s.
-func Duplicate(s, from *stream.Stream) error {
+func CopyStream(s, from *stream.Stream) error {
 	if err := s.BeginRestore(); err != nil {
 		return err
 	}
@@ -28,7 +28,7 @@ func Duplicate(s, from *stream.Stream) error {
 			return err
 		}
 	}
-	if err := s.EndRestored(from.Messages.State().LastSeq); err != nil {
+	if err := s.EndRestore(from.Messages.State().LastSeq); err != nil {
 		return err
 	}
 	for _, c := range from.VisibleConsumers() {
@@ -47,7 +47,7 @@ func Duplicate(s, from *stream.Stream) error {
 		}
 		s.Propose(cursor, consumer.Change{Kind: consumer.Reset, State: new(was.State().Clone())})
 	}
-	if err := s.CommitRestored(); err != nil {
+	if err := s.CommitRestore(); err != nil {
 		return err
 	}
 	s.RestoreIDs(from)

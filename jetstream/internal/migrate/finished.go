@@ -9,24 +9,24 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// reader holds the filters and the state of one migrated consumer, to determine which messages the consumer still
+// consumerProgress holds the filters and the state of one migrated consumer, to determine which messages the consumer still
 // needs.
-type reader struct {
+type consumerProgress struct {
 	filters []string // empty if the consumer has no filter
 	state   *store.ConsumerState
-	// once is set if max_deliver is 1. A message that has used up its deliveries then cannot be told from an
+	// deliversOnce is set if max_deliver is 1. A message that has used up its deliveries then cannot be told from an
 	// acknowledged one.
-	once bool
+	deliversOnce bool
 }
 
-// wants reports whether the message matches the consumer's filters.
-func (r *reader) wants(m *store.Record) bool {
+// matchesFilter reports whether the message matches the consumer's filters.
+func (r *consumerProgress) matchesFilter(m *store.Record) bool {
 	return len(r.filters) == 0 || slices.ContainsFunc(r.filters, func(f string) bool { return subject.Matches(m.Subject, f) })
 }
 
-// finished reports whether the consumer has acknowledged the message.
-func (r *reader) finished(m *store.Record) bool {
-	if r.once || m.Seq > r.state.Delivered.Stream {
+// hasAcked reports whether the consumer has acknowledged the message.
+func (r *consumerProgress) hasAcked(m *store.Record) bool {
+	if r.deliversOnce || m.Seq > r.state.Delivered.Stream {
 		return false
 	}
 	_, pending := r.state.GetPending(m.Seq)
@@ -34,16 +34,16 @@ func (r *reader) finished(m *store.Record) bool {
 	return !pending && !gaveUp
 }
 
-// findReaders returns the stream's consumers, and the highest stream sequence that any of them has delivered. It
+// loadConsumerProgress returns the stream's consumers, and the highest stream sequence that any of them has delivered. It
 // returns no consumers if any consumer could not be migrated, because the messages which that consumer needs are
 // unknown.
-func (si *streamImport) findReaders() (list []reader, last uint64, err error) {
+func (si *streamImport) loadConsumerProgress() (list []consumerProgress, last uint64, err error) {
 	for i := range si.from.Consumers {
 		from := &si.from.Consumers[i]
 		if from.Err != nil {
 			return nil, 0, nil
 		}
-		cfg, err := readConsumer(from.Config, from.Name)
+		cfg, err := parseConsumerConfig(from.Config, from.Name)
 		if err != nil {
 			return nil, 0, nil //nolint:nilerr // it was left out, with a note
 		}
@@ -51,22 +51,22 @@ func (si *streamImport) findReaders() (list []reader, last uint64, err error) {
 		if err != nil {
 			return nil, 0, err
 		}
-		r := reader{filters: cfg.Filters(), state: position.State(), once: cfg.MaxDeliver == 1}
+		r := consumerProgress{filters: cfg.Filters(), state: position.State(), deliversOnce: cfg.MaxDeliver == 1}
 		list, last = append(list, r), max(last, r.state.Delivered.Stream)
 	}
 	return list, last, nil
 }
 
-// eachFinished calls do for each message that matches at least one consumer and has been acknowledged by all
+// eachFullyAcked calls do for each message that matches at least one consumer and has been acknowledged by all
 // consumers that it matches.
-func (si *streamImport) eachFinished(do func(seq uint64) error) error {
-	readers, last, err := si.findReaders()
+func (si *streamImport) eachFullyAcked(do func(seq uint64) error) error {
+	readers, last, err := si.loadConsumerProgress()
 	if err != nil || len(readers) == 0 {
 		return err
 	}
 	var rec store.Record
-	wants := func(r reader) bool { return r.wants(&rec) }
-	needs := func(r reader) bool { return r.wants(&rec) && !r.finished(&rec) }
+	wants := func(r consumerProgress) bool { return r.matchesFilter(&rec) }
+	needs := func(r consumerProgress) bool { return r.matchesFilter(&rec) && !r.hasAcked(&rec) }
 	for seq := uint64(1); seq <= last; seq++ {
 		if seq, err = si.store.Next(nil, seq, &rec); err != nil || seq > last {
 			return nil //nolint:nilerr // no more messages: the comparison has read them all
@@ -80,17 +80,17 @@ func (si *streamImport) eachFinished(do func(seq uint64) error) error {
 	return nil
 }
 
-// findReturned looks for messages that are in an interest or work queue stream although all consumers have
+// handleReappearedMessages looks for messages that are in an interest or work queue stream although all consumers have
 // acknowledged them. Such messages reappear because nats-server before 2.10 loses its most recent deletions in a
 // crash. They are treated as that server treats them at startup: they are removed from an interest stream, and left
 // in a work queue. In both cases a note is added.
-func (si *streamImport) findReturned() error {
+func (si *streamImport) handleReappearedMessages() error {
 	if si.config.Retention == api.LimitsRetention {
 		return nil
 	}
 	queue := si.config.Retention == api.WorkQueueRetention
 	count, first := 0, "" // first lists up to ten sequences, for the note
-	err := si.eachFinished(func(seq uint64) error {
+	err := si.eachFullyAcked(func(seq uint64) error {
 		if count++; count <= 10 {
 			first += fmt.Sprint(" ", seq)
 		}

@@ -29,8 +29,8 @@ import (
 // after a crash right after the rename the stream is still recognized as migrated rather than created in midge. The
 // import record outlives the stream, so that a stream that was deleted in midge is not migrated again.
 const (
-	importingName = "importing"
-	importedDir   = "imported"
+	checkpointFile = "importing"
+	importedDir    = "imported"
 )
 
 // Options select the streams to migrate, and their destination.
@@ -82,19 +82,19 @@ type Result struct {
 	// Notes describe damage in the original, and ways in which the migrated stream differs from it.
 	Notes []string
 
-	original string // fingerprint of the original before it was read
+	fingerprint string // fingerprint of the original before it was read
 }
 
 // importer migrates the streams that nats-server has stored in this server's directory.
 type importer struct {
 	Options
-	keys    natsstore.Keys
-	present map[string][]*api.StreamConfig // configurations of midge's existing streams, by account
-	cluster *natsstore.Cluster             // the nats-server cluster that the server belonged to, or nil
+	keys             natsstore.Keys
+	configsByAccount map[string][]*api.StreamConfig // configurations of midge's existing streams, by account
+	cluster          *natsstore.Cluster             // the nats-server cluster that the server belonged to, or nil
 
 	number, total int // number of the current stream, from 1, and the number of streams
 	percent       int
-	planned       int64 // disk space in bytes that the streams of a dry run would have used so far
+	plannedBytes  int64 // disk space in bytes that the streams of a dry run would have used so far
 }
 
 // Import migrates the streams that a nats-server has stored in the directory o.Dir. No server may use the directory
@@ -121,10 +121,10 @@ func Import(o Options) (list []Result, err error) {
 		}
 		defer func() { err = errors.Join(err, unlock()) }()
 	}
-	imp := &importer{Options: o, total: len(refs), keys: o.keys(), present: make(map[string][]*api.StreamConfig)}
+	imp := &importer{Options: o, total: len(refs), keys: o.keys(), configsByAccount: make(map[string][]*api.StreamConfig)}
 	writer := ""
 	if dir != "" && !o.DryRun {
-		writer = userOf(dir, root, refs)
+		writer = findProcessUsing(dir, root, refs)
 	}
 	var clusterErr error
 	if writer == "" {
@@ -150,7 +150,7 @@ func Import(o Options) (list []Result, err error) {
 	}
 	for i := range list {
 		r := &list[i]
-		if now, err := natsstore.Fingerprint(root, natsstore.Ref{Account: r.Account, Name: r.Stream}); r.Done && !r.Before && err == nil && now != r.original {
+		if now, err := natsstore.Fingerprint(root, natsstore.Ref{Account: r.Account, Name: r.Stream}); r.Done && !r.Before && err == nil && now != r.fingerprint {
 			r.Notes = append(r.Notes, imp.describeChange(r.Stream, time.Now()))
 		}
 	}
@@ -226,8 +226,8 @@ func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) erro
 	if err != nil {
 		return withAdvice(err)
 	}
-	r.original = now
-	if done, err := imp.findEarlier(ref, now, r); done || err != nil {
+	r.fingerprint = now
+	if done, err := imp.checkAlreadyMigrated(ref, now, r); done || err != nil {
 		return err
 	}
 	s, err := natsstore.OpenStream(root, ref, imp.keys)
@@ -255,15 +255,15 @@ func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) erro
 		return withAdvice(err)
 	}
 	if err := imp.checkSpace(s, si.checkpoint.Copied); err != nil {
-		return si.giveUp(err)
+		return si.abortCopy(err)
 	}
 	if imp.DryRun {
 		return si.countMessages(r)
 	}
 	err = si.copyAndCompare()
 	// A power loss may have damaged the part that the earlier attempt had copied, so start over once.
-	if errors.Is(err, errDiffers) && si.resumed {
-		if err = layout.Clear(imp.FS, si.dir, importingName); err == nil {
+	if errors.Is(err, errCopyDiffers) && si.resumed {
+		if err = layout.ClearStreamDir(imp.FS, si.dir, checkpointFile); err == nil {
 			si = &streamImport{imp: imp, from: s, config: cfg, replicas: replicas, dir: si.dir}
 			err = si.prepareDir(now)
 		}
@@ -272,19 +272,19 @@ func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) erro
 		}
 	}
 	if err != nil {
-		return si.giveUp(err)
+		return si.abortCopy(err)
 	}
 	st := si.result
 	r.Messages, r.Bytes = st.Messages, st.Bytes
 	if again, err := natsstore.Fingerprint(root, ref); err != nil || again != now {
-		return si.giveUp(errors.Join(errWritten, err))
+		return si.abortCopy(errors.Join(errOriginalChanged, err))
 	}
 	return si.installCopy(now)
 }
 
 var (
-	errWritten = errors.New("a nats-server still writes to it: stop that one first")
-	errOwn     = errors.New("midge has a stream of that name already, which stays as it is")
+	errOriginalChanged = errors.New("a nats-server still writes to it: stop that one first")
+	errStreamExists    = errors.New("midge has a stream of that name already, which stays as it is")
 )
 
 // withAdvice adds advice for the operator to an error caused by missing permissions or a wrong encryption key. It
@@ -307,7 +307,7 @@ func (imp *importer) chooseConfig(s *natsstore.Stream) (cfg *api.StreamConfig, r
 		text, err = named, nil
 	}
 	if err == nil {
-		cfg, replicas, err = readStream(text, s.Name)
+		cfg, replicas, err = parseStreamConfig(text, s.Name)
 	}
 	if err != nil {
 		return nil, 0, fmt.Errorf("%w: name a configuration with midge store import %s --config FILE", err, imp.Dir)
@@ -323,12 +323,12 @@ func (imp *importer) checkSpace(s *natsstore.Stream, copied int) error {
 	}
 	blocks := int64(max(s.Blocks(), 1))
 	need := s.Bytes / blocks * (blocks - min(int64(copied), blocks)) / 10 * 11
-	if free := imp.Free(imp.Dir) - imp.planned; need > free {
+	if free := imp.Free(imp.Dir) - imp.plannedBytes; need > free {
 		const mib = 1 << 20
 		return fmt.Errorf("the disk has no room for a copy: it needs %.1f MiB, and %.1f MiB are left", float64(need)/mib, float64(max(free, 0))/mib)
 	}
 	if imp.DryRun {
-		imp.planned += need
+		imp.plannedBytes += need
 	}
 	return nil
 }
@@ -341,7 +341,7 @@ func (si *streamImport) prepareDir(original string) error {
 	if si.imp.DryRun {
 		return nil
 	}
-	m, err := metafile.Read(si.imp.FS, si.dir, importingName)
+	m, err := metafile.Read(si.imp.FS, si.dir, checkpointFile)
 	if err == nil {
 		var mark checkpoint
 		if json.Unmarshal(m.Data, &mark) == nil && mark.Original == original {
@@ -350,31 +350,31 @@ func (si *streamImport) prepareDir(original string) error {
 		}
 	}
 	names, listErr := si.imp.FS.List(si.dir)
-	if err != nil && !errors.Is(listErr, vfs.ErrNotExist) && (listErr != nil || !layout.IsHollow(si.imp.FS, si.dir, names)) {
+	if err != nil && !errors.Is(listErr, vfs.ErrNotExist) && (listErr != nil || !layout.IsEffectivelyEmpty(si.imp.FS, si.dir, names)) {
 		return fmt.Errorf("there is something else in %s", si.dir)
 	}
-	if err := layout.Clear(si.imp.FS, si.dir, importingName); err != nil {
+	if err := layout.ClearStreamDir(si.imp.FS, si.dir, checkpointFile); err != nil {
 		return err
 	}
 	if err := si.imp.FS.MkdirAll(si.dir); err != nil {
 		return err
 	}
-	if err := metafile.Write(si.imp.FS, si.dir, importingName, []byte("{}")); err != nil {
-		return errors.Join(err, layout.Clear(si.imp.FS, si.dir, importingName))
+	if err := metafile.Write(si.imp.FS, si.dir, checkpointFile, []byte("{}")); err != nil {
+		return errors.Join(err, layout.ClearStreamDir(si.imp.FS, si.dir, checkpointFile))
 	}
 	return nil
 }
 
-// giveUp removes the unfinished copy after the error err, and returns the error to report. It removes nothing if the
+// abortCopy removes the unfinished copy after the error err, and returns the error to report. It removes nothing if the
 // migration was only interrupted, or in a dry run.
-func (si *streamImport) giveUp(err error) error {
+func (si *streamImport) abortCopy(err error) error {
 	if errors.Is(err, errStopped) || si.imp.DryRun {
 		return err
 	}
 	if vfs.IsNoSpace(err) {
 		err = fmt.Errorf("the disk has no room for a copy: %w", err)
 	}
-	return errors.Join(withAdvice(err), layout.Clear(si.imp.FS, si.dir, importingName))
+	return errors.Join(withAdvice(err), layout.ClearStreamDir(si.imp.FS, si.dir, checkpointFile))
 }
 
 // installCopy turns the finished copy into a stream: it writes the stream's metadata, renames the directory to its
@@ -389,11 +389,11 @@ func (si *streamImport) installCopy(original string) error {
 	if created.IsZero() {
 		created = si.checkpoint.Began
 	}
-	target, taken, err := si.imp.findPlace(ref)
+	target, taken, err := si.imp.findStreamDir(ref)
 	if err == nil && taken {
-		err = errOwn
+		err = errStreamExists
 	}
-	meta := layout.PlacedMeta{StreamMeta: layout.StreamMeta{Name: ref.Name, Created: created, Config: si.config}, Migrated: si.migrated}
+	meta := layout.StreamFileMeta{StreamMeta: layout.StreamMeta{Name: ref.Name, Created: created, Config: si.config}, Migrated: si.migrated}
 	if subdir := path.Base(target); subdir != ref.Name {
 		meta.DirName = subdir
 	}
@@ -402,19 +402,19 @@ func (si *streamImport) installCopy(original string) error {
 		text, err = json.Marshal(&meta)
 	}
 	if err == nil {
-		err = errors.Join(layout.NoteRunning(fs, si.imp.Dir), metafile.Write(fs, si.dir, layout.StreamFile, text))
+		err = errors.Join(layout.ClearShutdownMarker(fs, si.imp.Dir), metafile.Write(fs, si.dir, layout.StreamFile, text))
 	}
 	if err != nil {
-		return si.giveUp(err)
+		return si.abortCopy(err)
 	}
 	// A crash may have left an empty directory under the target name.
-	if err := layout.Clear(fs, target); err != nil {
-		return si.giveUp(err)
+	if err := layout.ClearStreamDir(fs, target); err != nil {
+		return si.abortCopy(err)
 	}
 	if err := fs.Rename(si.dir, target); err != nil {
-		return si.giveUp(err)
+		return si.abortCopy(err)
 	}
-	si.imp.present[ref.Account] = append(si.imp.present[ref.Account], si.config)
+	si.imp.configsByAccount[ref.Account] = append(si.imp.configsByAccount[ref.Account], si.config)
 	if err := fs.SyncDir(path.Dir(target)); err != nil {
 		return err
 	}

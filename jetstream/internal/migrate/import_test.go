@@ -229,7 +229,7 @@ func TestImportHappensOnce(t *testing.T) {
 	if r := importFrom(t, disk, root, Options{}); r.Err != nil || !r.Before || len(r.Notes) != 0 {
 		t.Errorf("the second time: %+v", r)
 	}
-	if err := layout.Clear(disk, ordersDir); err != nil {
+	if err := layout.ClearStreamDir(disk, ordersDir); err != nil {
 		t.Fatal(err)
 	}
 	if r := importFrom(t, disk, root, Options{}); r.Err != nil || !r.Before || checkCopy(t, disk) {
@@ -268,7 +268,7 @@ func TestImportRemovesOnlyItsOwn(t *testing.T) {
 			must(t, os.WriteFile(path.Join(account, name), []byte(text), 0o600))
 		}
 		if c.begun {
-			must(t, metafile.Write(disk, path.Join(account, half), importingName, []byte(`{"original":"another"}`)))
+			must(t, metafile.Write(disk, path.Join(account, half), checkpointFile, []byte(`{"original":"another"}`)))
 		}
 		list, err := Import(Options{FS: disk, Dir: dir, Originals: original()})
 		if err != nil || len(list) != 1 || list[0].Done != c.taken {

@@ -32,7 +32,7 @@ func (si *streamImport) applyLogTail() error {
 		missing++
 		si.from.Notes = append(si.from.Notes, fmt.Sprintf("its Raft log cannot be read to its end: %v", err))
 	}
-	if err := si.finishLastMessage(); err != nil {
+	if err := si.repeatLastRollup(); err != nil {
 		return err
 	}
 	for i := range log.Behind {
@@ -47,7 +47,7 @@ func (si *streamImport) applyLogTail() error {
 	}
 	// Set the consumer positions again. They were clamped to the last sequence of the blocks, which the log may have
 	// advanced.
-	if err := si.eachPosition(si.resetConsumer); err != nil {
+	if err := si.eachConsumerState(si.resetConsumer); err != nil {
 		return err
 	}
 	if err := si.copyCursors(); err != nil {
@@ -63,7 +63,7 @@ func (si *streamImport) applyChange(x *natsstore.Change) (err error) {
 	last := si.store.State().LastSeq
 	switch {
 	case x.Message != nil:
-		return si.storeLogged(x.Message, x.Checked)
+		return si.storeLoggedMessage(x.Message, x.Checked)
 	case x.Skip > 0:
 		err = si.skipThrough(last + min(x.Skip, api.MaxSeq-min(last, api.MaxSeq)))
 	case x.Purge == nil:
@@ -74,9 +74,9 @@ func (si *streamImport) applyChange(x *natsstore.Change) (err error) {
 	return err
 }
 
-// storeLogged stores a message from the Raft log, unless nats-server would have rejected it on applying the entry.
+// storeLoggedMessage stores a message from the Raft log, unless nats-server would have rejected it on applying the entry.
 // For the parameter checked, see natsstore.Change.Checked.
-func (si *streamImport) storeLogged(m *store.Record, checked bool) error {
+func (si *streamImport) storeLoggedMessage(m *store.Record, checked bool) error {
 	if !si.isSourced(m) && (!si.meetsExpectations(m, checked) || si.isFull(m, checked)) {
 		return nil
 	}
@@ -95,10 +95,10 @@ func (si *streamImport) isSourced(m *store.Record) bool {
 	return si.config.Mirror != nil || protocol.HeaderValue(m.Header, "Nats-Stream-Source") != nil
 }
 
-// finishLastMessage repeats the rollup or schedule purge of the last message in the blocks. nats-server writes the
+// repeatLastRollup repeats the rollup or schedule purge of the last message in the blocks. nats-server writes the
 // tombstones of such a purge after the message, so a crash may have cut them off. A sourced message is skipped,
 // because it may have been stored before the stream allowed rollups.
-func (si *streamImport) finishLastMessage() error {
+func (si *streamImport) repeatLastRollup() error {
 	var m store.Record
 	if si.store.Load(si.store.State().LastSeq, &m) != nil || si.isSourced(&m) {
 		return nil //nolint:nilerr // it is gone: the comparison has read all that are there

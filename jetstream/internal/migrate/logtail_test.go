@@ -105,7 +105,7 @@ func importAndDescribe(t *testing.T, disk vfs.FS, root fstest.MapFS) string {
 	if r := importFrom(t, disk, root, Options{}); r.Err != nil {
 		t.Fatal(r.Err)
 	}
-	meta, _, err := layout.ReadPlaced(disk, ordersDir)
+	meta, _, err := layout.ReadStreamFile(disk, ordersDir)
 	must(t, err)
 	s, err := file.Open(file.Options{FS: disk, Dir: path.Join(ordersDir, layout.MsgsDir), Mirror: true})
 	must(t, err)

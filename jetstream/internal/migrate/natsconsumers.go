@@ -31,7 +31,7 @@ type NATSConsumer struct {
 
 // consumerID returns an id that distinguishes a consumer from earlier ones of the same name.
 func consumerID(stream natsstore.Ref, name string, created time.Time) string {
-	return layout.Identity(stream.Account, stream.Name+" "+name, created)
+	return layout.StreamID(stream.Account, stream.Name+" "+name, created)
 }
 
 // Consumers reads the consumers of a stream of a nats-server cluster from the nats-server files on this server.
@@ -92,7 +92,7 @@ func (s *Startup) SetConsumers(account, dir string, cfg *api.StreamConfig, list 
 	if err == nil {
 		// Discard the notes about the consumers, which were already logged during the migration.
 		from.Notes = nil
-		err = si.findReturned()
+		err = si.handleReappearedMessages()
 	}
 	for _, n := range from.Notes {
 		s.broker.Log().Warnf("JetStream stream '%s > %s' of nats-server: %s", account, cfg.Name, n)
@@ -105,7 +105,7 @@ func (s *Startup) SetConsumers(account, dir string, cfg *api.StreamConfig, list 
 
 func (si *streamImport) setConsumers(deleted []string) error {
 	var failed error
-	err := layout.EachConsumer(si.imp.FS, si.dir, func(n layout.ConsumerNote) {
+	err := layout.EachConsumer(si.imp.FS, si.dir, func(n layout.ConsumerRecord) {
 		if !slices.Contains(deleted, n.Name) {
 			return
 		}

@@ -40,7 +40,7 @@ func TestConsumersOfOthers(t *testing.T) {
 		}
 	}
 	var names []string
-	if err := layout.EachConsumer(disk, ordersDir, func(n layout.ConsumerNote) { names = append(names, n.Name) }); err != nil {
+	if err := layout.EachConsumer(disk, ordersDir, func(n layout.ConsumerRecord) { names = append(names, n.Name) }); err != nil {
 		t.Fatal(err)
 	}
 	slices.Sort(names)

@@ -63,16 +63,16 @@ func IsMigrated(disk vfs.FS, dir string, ref natsstore.Ref) bool {
 	return err == nil && rec != nil
 }
 
-// findEarlier reports whether an earlier run has already migrated the stream, and if so updates r. It returns errOwn
+// checkAlreadyMigrated reports whether an earlier run has already migrated the stream, and if so updates r. It returns errStreamExists
 // if midge has a different stream with that name. The parameter original is the original's current fingerprint.
-func (imp *importer) findEarlier(ref natsstore.Ref, original string, r *Result) (bool, error) {
+func (imp *importer) checkAlreadyMigrated(ref natsstore.Ref, original string, r *Result) (bool, error) {
 	rec, _, err := imp.findRecord(ref)
 	if err != nil {
 		return false, err
 	}
 	again := slices.Contains(imp.Again, ref.Name)
 	if rec != nil && !again {
-		if renew, err := imp.settleWaiting(ref, rec.Original != original); renew || err != nil {
+		if renew, err := imp.updateWaitingReplica(ref, rec.Original != original); renew || err != nil {
 			return false, err
 		}
 		if rec.Original != original {
@@ -81,12 +81,12 @@ func (imp *importer) findEarlier(ref natsstore.Ref, original string, r *Result) 
 		r.Before = true
 		return true, nil
 	}
-	target, taken, err := imp.findPlace(ref)
+	target, taken, err := imp.findStreamDir(ref)
 	if err != nil || !taken {
 		return false, err
 	}
-	if _, err := metafile.Read(imp.FS, target, importingName); err != nil || again {
-		return false, errOwn
+	if _, err := metafile.Read(imp.FS, target, checkpointFile); err != nil || again {
+		return false, errStreamExists
 	}
 	// The stream was migrated, but a crash occurred before its import record was written.
 	r.Before = true
@@ -98,17 +98,17 @@ func (imp *importer) describeChange(stream string, taken time.Time) string {
 	return fmt.Sprintf("nats-server has written to it since midge took it over on %s: midge does not have that. Delete the stream in midge, and \"midge store import %s --again %s\" takes it over anew", taken.Format(time.DateTime), imp.Dir, stream)
 }
 
-// findPlace returns the directory of midge's stream with the name in ref, or an unused directory name if there is no
+// findStreamDir returns the directory of midge's stream with the name in ref, or an unused directory name if there is no
 // such stream. The result taken reports whether the stream exists.
-func (imp *importer) findPlace(ref natsstore.Ref) (dir string, taken bool, err error) {
+func (imp *importer) findStreamDir(ref natsstore.Ref) (dir string, taken bool, err error) {
 	parent := imp.accountDir(ref.Account)
 	for i := range layout.MaxCandidates {
-		name := layout.Candidate(ref.Name, i)
-		if slices.ContainsFunc(layout.NATSDirs, func(other string) bool { return strings.EqualFold(name, other) }) {
+		name := layout.CandidateDirName(ref.Name, i)
+		if slices.ContainsFunc(layout.NATSServerDirs, func(other string) bool { return strings.EqualFold(name, other) }) {
 			continue
 		}
 		dir := path.Join(parent, name)
-		if names, err := imp.FS.List(dir); errors.Is(err, vfs.ErrNotExist) || err == nil && layout.IsHollow(imp.FS, dir, names) {
+		if names, err := imp.FS.List(dir); errors.Is(err, vfs.ErrNotExist) || err == nil && layout.IsEffectivelyEmpty(imp.FS, dir, names) {
 			return dir, false, nil
 		}
 		var meta layout.StreamMeta
@@ -160,7 +160,7 @@ func (imp *importer) checkSubjects(ref natsstore.Ref, cfg *api.StreamConfig) err
 // configs returns the configurations of midge's streams in an account. The result is cached: with thousands of
 // streams, rereading the configurations for each stream would take longer than copying the messages.
 func (imp *importer) configs(account string) ([]*api.StreamConfig, error) {
-	if list, ok := imp.present[account]; ok {
+	if list, ok := imp.configsByAccount[account]; ok {
 		return list, nil
 	}
 	dir := imp.accountDir(account)
@@ -179,6 +179,6 @@ func (imp *importer) configs(account string) ([]*api.StreamConfig, error) {
 			list = append(list, other.Config)
 		}
 	}
-	imp.present[account] = list
+	imp.configsByAccount[account] = list
 	return list, nil
 }

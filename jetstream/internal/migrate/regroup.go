@@ -53,15 +53,15 @@ type Regrouper struct {
 	keptLogged  map[string]bool // directories that logKept has logged
 	// awaited holds the streams that have a waiting replica on any server, each with the reason for the wait. It is
 	// nil except on the meta leader, once the leader has collected the offers of all servers.
-	awaited map[meta.Key]awaited
+	awaited map[meta.Key]awaitedStream
 
 	// These fields are used only by Run, and only on the meta leader.
-	since  time.Time // when replicas began to wait
-	logged time.Time // when the reasons for waiting were last logged
+	waitingSince time.Time // when replicas began to wait
+	loggedAt     time.Time // when the reasons for waiting were last logged
 }
 
-// awaited holds the ID of a stream that has not been bootstrapped yet, and the reason why it is waiting.
-type awaited struct{ id, why string }
+// awaitedStream holds the ID of a stream that has not been bootstrapped yet, and the reason why it is waiting.
+type awaitedStream struct{ id, why string }
 
 // NewRegrouper returns a Regrouper.
 func NewRegrouper(opt RegroupOptions) *Regrouper {
@@ -76,11 +76,11 @@ func NewRegrouper(opt RegroupOptions) *Regrouper {
 
 // HoldBack reports whether a stream on disk must not be served, because it is a migrated replica that is waiting for
 // the other replicas or has been quarantined. If so, the Regrouper starts tracking the replica.
-func (p *Regrouper) HoldBack(account, dir string, m *layout.PlacedMeta) bool {
+func (p *Regrouper) HoldBack(account, dir string, m *layout.StreamFileMeta) bool {
 	if m.Migrated == nil {
 		return false
 	}
-	c := &MigratedReplica{Account: account, Stream: m.Name, ID: layout.Identity(account, m.Name, m.Created), Migrated: *m.Migrated, Dir: dir}
+	c := &MigratedReplica{Account: account, Stream: m.Name, ID: layout.StreamID(account, m.Name, m.Created), Migrated: *m.Migrated, Dir: dir}
 	quarantined := layout.IsQuarantined(dir)
 	if a := p.opt.Streams.Live(account, m.Name); !quarantined && a != nil && a.ID == c.ID && a.BootstrapServer == p.opt.Server {
 		// This replica was chosen to bootstrap the stream, so it can be served.
@@ -146,7 +146,7 @@ func (p *Regrouper) BlocksStream(k meta.Key, id string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.awaited == nil {
-		return anyWaits(p.opt.State())
+		return anyServerHasWaiting(p.opt.State())
 	}
 	a, ok := p.awaited[k]
 	return ok && a.id != id
@@ -198,8 +198,8 @@ func (p *Regrouper) Run(stop <-chan struct{}) {
 			p.planStreams(st)
 			return
 		}
-		p.noteAwaited(nil)
-		p.since = time.Time{}
+		p.setAwaited(nil)
+		p.waitingSince = time.Time{}
 	})
 }
 
@@ -281,7 +281,7 @@ func (p *Regrouper) removeReplica(c *MigratedReplica) error {
 	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
 		return err
 	}
-	return layout.Clear(p.opt.FS, c.Dir, layout.DeletedFile)
+	return layout.ClearStreamDir(p.opt.FS, c.Dir, layout.DeletedFile)
 }
 
 // regroupRequest is a request from the meta leader to a server. A request with no field set asks for the server's
@@ -291,10 +291,10 @@ type regroupRequest struct {
 	Assigned []string `json:"listed,omitempty"`
 	// Consumers identifies a stream. The server responds with the stream's consumers from its nats-server files.
 	Consumers *MigratedReplica `json:"consumers,omitempty"`
-	// Begin orders the server to bootstrap a stream from its replica.
-	Begin *BootstrapOrder `json:"begin,omitempty"`
-	// Gone orders the server to quarantine a replica: the nats-server cluster had deleted its stream.
-	Gone *MigratedReplica `json:"gone,omitempty"`
+	// Bootstrap orders the server to bootstrap a stream from its replica.
+	Bootstrap *BootstrapOrder `json:"begin,omitempty"`
+	// Quarantine orders the server to quarantine a replica: the nats-server cluster had deleted its stream.
+	Quarantine *MigratedReplica `json:"gone,omitempty"`
 }
 
 // RegroupMethod is the RPC method name of the requests that Regroupers send to each other.
@@ -325,20 +325,20 @@ func (p *Regrouper) serveRequest(q *regroupRequest) any {
 			p.opt.Log.Warnf("JetStream stream '%s > %s': the consumers of a nats-server: %v", q.Consumers.Account, q.Consumers.Stream, err)
 		}
 		return replicaConsumers{Known: err == nil, List: list}
-	case q.Begin != nil:
-		if q.Begin.Replica = p.findReplica(q.Begin.Replica); q.Begin.Replica != nil {
-			if err := p.opt.Bootstrap(q.Begin); err != nil {
-				p.opt.Log.Warnf("JetStream stream '%s > %s' cannot start yet: %v", q.Begin.Replica.Account, q.Begin.Replica.Stream, err)
+	case q.Bootstrap != nil:
+		if q.Bootstrap.Replica = p.findReplica(q.Bootstrap.Replica); q.Bootstrap.Replica != nil {
+			if err := p.opt.Bootstrap(q.Bootstrap); err != nil {
+				p.opt.Log.Warnf("JetStream stream '%s > %s' cannot start yet: %v", q.Bootstrap.Replica.Account, q.Bootstrap.Replica.Stream, err)
 			}
 		}
 		return nil
-	case q.Gone != nil:
-		if c := p.findReplica(q.Gone); c != nil {
+	case q.Quarantine != nil:
+		if c := p.findReplica(q.Quarantine); c != nil {
 			p.keepDeletedReplica(c)
 		}
 		return nil
 	}
-	o := offer{Server: p.opt.Server, Replicas: p.unassignedReplicas(), Partial: !p.opt.Ready()}
+	o := replicaOffer{Server: p.opt.Server, Replicas: p.unassignedReplicas(), Partial: !p.opt.Ready()}
 	if p.natsMeta != nil {
 		o.Term, o.Index, o.Servers = p.natsMeta.Term, p.natsMeta.Index, p.natsMeta.Servers
 	}

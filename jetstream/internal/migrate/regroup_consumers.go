@@ -27,7 +27,7 @@ type replicaConsumers struct {
 // planBootstrap builds the BootstrapOrder for the choice c. It collects the stream's consumers from all of the
 // stream's servers to find the newest version of each. The parameter newest names the server with the newest
 // natsMeta.
-func (p *Regrouper) planBootstrap(c *choice, newest string) (*BootstrapOrder, error) {
+func (p *Regrouper) planBootstrap(c *replicaChoice, newest string) (*BootstrapOrder, error) {
 	b := &BootstrapOrder{Replica: &c.MigratedReplica, Servers: c.servers}
 	if len(c.servers) == 1 {
 		return b, nil

@@ -18,26 +18,26 @@ const (
 	// Servers that are started together do not become ready at the same time, and a consumer with a single replica
 	// may exist only on a late server.
 	gracePeriod = 10 * time.Second
-	// regroupTimeout is how long replicas may wait before the reason is logged. regroupPause is the interval at which
+	// waitLogDelay is how long replicas may wait before the reason is logged. waitLogInterval is the interval at which
 	// that log message is repeated.
-	regroupTimeout = 30 * time.Second
-	regroupPause   = 5 * time.Minute
+	waitLogDelay    = 30 * time.Second
+	waitLogInterval = 5 * time.Minute
 )
 
 // planStreams bootstraps each waiting stream for which a majority of its replicas has been reported, and has the
 // replicas of deleted streams quarantined. It runs on the meta leader.
 func (p *Regrouper) planStreams(st *cluster.State) {
-	if !anyWaits(st) {
-		p.noteAwaited(map[meta.Key]awaited{})
-		p.since = time.Time{}
+	if !anyServerHasWaiting(st) {
+		p.setAwaited(map[meta.Key]awaitedStream{})
+		p.waitingSince = time.Time{}
 		return
 	}
-	if p.since.IsZero() {
-		p.since = time.Now()
+	if p.waitingSince.IsZero() {
+		p.waitingSince = time.Now()
 	}
 	offers, whole := p.collectOffers(st)
 	newest, missing := newestMeta(offers)
-	streams, now := chooseReplicas(offers), make(map[meta.Key]awaited)
+	streams, now := chooseReplicas(offers), make(map[meta.Key]awaitedStream)
 	var ids []string
 	for id, c := range streams {
 		ids = append(ids, id)
@@ -45,10 +45,10 @@ func (p *Regrouper) planStreams(st *cluster.State) {
 		if missing > 0 {
 			why = fmt.Sprintf("%d more servers of the former cluster have to be here", missing)
 		}
-		now[c.key()] = awaited{c.ID, why}
+		now[c.key()] = awaitedStream{c.ID, why}
 	}
 	if whole || p.knowsAwaited() {
-		p.noteAwaited(now)
+		p.setAwaited(now)
 	}
 	p.logAwaited(now)
 	if missing > 0 {
@@ -63,14 +63,14 @@ func (p *Regrouper) planStreams(st *cluster.State) {
 	p.quarantineDeleted(offers, assigned)
 }
 
-// anyWaits reports whether any server that is present has waiting migrated replicas.
-func anyWaits(st *cluster.State) bool {
+// anyServerHasWaiting reports whether any server that is present has waiting migrated replicas.
+func anyServerHasWaiting(st *cluster.State) bool {
 	return slices.ContainsFunc(st.Present, func(peer cluster.Peer) bool { return peer.Place.Waiting > 0 })
 }
 
-// noteAwaited replaces the set of streams that are waiting to be bootstrapped. A nil map means that the set is
+// setAwaited replaces the set of streams that are waiting to be bootstrapped. A nil map means that the set is
 // unknown on this server.
-func (p *Regrouper) noteAwaited(now map[meta.Key]awaited) {
+func (p *Regrouper) setAwaited(now map[meta.Key]awaitedStream) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.awaited = now
@@ -82,12 +82,12 @@ func (p *Regrouper) knowsAwaited() bool {
 	return p.awaited != nil
 }
 
-// logAwaited logs the reason why each stream is waiting, once the wait has lasted for regroupTimeout.
-func (p *Regrouper) logAwaited(now map[meta.Key]awaited) {
-	if time.Since(p.since) < regroupTimeout || time.Since(p.logged) < regroupPause {
+// logAwaited logs the reason why each stream is waiting, once the wait has lasted for waitLogDelay.
+func (p *Regrouper) logAwaited(now map[meta.Key]awaitedStream) {
+	if time.Since(p.waitingSince) < waitLogDelay || time.Since(p.loggedAt) < waitLogInterval {
 		return
 	}
-	p.logged = time.Now()
+	p.loggedAt = time.Now()
 	for k, a := range now {
 		p.opt.Log.Warnf("JetStream stream '%s > %s' of a nats-server cluster waits: %s. Start midge on their store directories; if they are gone for good, "+
 			"stop a server that has a replica, and \"midge store import DIR --alone %s\" migrates that one", k.Account, k.Stream, a.why, k.Stream)
@@ -96,12 +96,12 @@ func (p *Regrouper) logAwaited(now map[meta.Key]awaited) {
 
 // collectOffers requests the offers of all servers. The result whole reports whether every server has responded with
 // a complete offer.
-func (p *Regrouper) collectOffers(st *cluster.State) (list []offer, whole bool) {
+func (p *Regrouper) collectOffers(st *cluster.State) (list []replicaOffer, whole bool) {
 	var mu sync.Mutex
-	own := p.serveRequest(&regroupRequest{}).(offer)
-	list, whole = []offer{own}, !own.Partial
-	p.opt.RPC.CallAll(st.Others(p.opt.Server), func(server string) error {
-		var o offer
+	own := p.serveRequest(&regroupRequest{}).(replicaOffer)
+	list, whole = []replicaOffer{own}, !own.Partial
+	p.opt.RPC.CallAll(st.OtherServers(p.opt.Server), func(server string) error {
+		var o replicaOffer
 		err := p.opt.RPC.Call(server, RegroupMethod, &regroupRequest{}, &o, nil)
 		mu.Lock()
 		defer mu.Unlock()
@@ -132,10 +132,10 @@ func (p *Regrouper) findAssigned(server string, ids []string) (map[string]bool, 
 
 // bootstrapStreams orders the servers with the chosen replicas to bootstrap their streams. The parameter newest names
 // the server with the newest natsMeta.
-func (p *Regrouper) bootstrapStreams(streams map[string]*choice, assigned map[string]bool, newest string) {
+func (p *Regrouper) bootstrapStreams(streams map[string]*replicaChoice, assigned map[string]bool, newest string) {
 	begun := 0
 	for _, c := range streams {
-		if !assigned[c.ID] || c.missing > 0 || begun == maxBootstraps || len(c.servers) < c.Replicas && time.Since(p.since) < gracePeriod {
+		if !assigned[c.ID] || c.missing > 0 || begun == maxBootstraps || len(c.servers) < c.Replicas && time.Since(p.waitingSince) < gracePeriod {
 			continue
 		}
 		begun++
@@ -144,17 +144,17 @@ func (p *Regrouper) bootstrapStreams(streams map[string]*choice, assigned map[st
 			p.opt.Log.Debugf("JetStream stream '%s > %s' cannot start yet: %v", c.Account, c.Stream, err)
 			continue
 		}
-		p.sendOrder(c.bootstrapServer, &regroupRequest{Begin: b})
+		p.sendOrder(c.bootstrapServer, &regroupRequest{Bootstrap: b})
 	}
 }
 
 // quarantineDeleted orders servers to quarantine their replicas of streams that the nats-server cluster had
 // deleted.
-func (p *Regrouper) quarantineDeleted(offers []offer, assigned map[string]bool) {
+func (p *Regrouper) quarantineDeleted(offers []replicaOffer, assigned map[string]bool) {
 	for _, o := range offers {
 		for i := range o.Replicas {
 			if !assigned[o.Replicas[i].ID] {
-				p.sendOrder(o.Server, &regroupRequest{Gone: &o.Replicas[i]})
+				p.sendOrder(o.Server, &regroupRequest{Quarantine: &o.Replicas[i]})
 			}
 		}
 	}

@@ -24,8 +24,8 @@ func (c *MigratedReplica) key() meta.Key { return meta.Key{Account: c.Account, S
 // countKept returns the replica's last sequence minus the number of messages that it has lost to damage.
 func (c *MigratedReplica) countKept() uint64 { return c.Last - min(c.Missing, c.Last) }
 
-// offer is a server's report to the meta leader: its waiting migrated replicas, and the log position of its natsMeta.
-type offer struct {
+// replicaOffer is a server's report to the meta leader: its waiting migrated replicas, and the log position of its natsMeta.
+type replicaOffer struct {
 	Server   string            `json:"server"`
 	Replicas []MigratedReplica `json:"copies,omitempty"`
 	Partial  bool              `json:"part,omitempty"` // the server is still loading streams, so Replicas may be incomplete
@@ -36,15 +36,15 @@ type offer struct {
 }
 
 // compareMeta returns a positive number if o's natsMeta is newer than x's.
-func (o *offer) compareMeta(x *offer) int {
+func (o *replicaOffer) compareMeta(x *replicaOffer) int {
 	return cmp.Or(cmp.Compare(o.Term, x.Term), cmp.Compare(o.Index, x.Index))
 }
 
 // newestMeta returns the server with the newest natsMeta among the offers. The result missing is the number of
 // further servers that must report a natsMeta to make a majority of the nats-server cluster, which guarantees that
 // there is no newer state. If no offer has a natsMeta, newestMeta returns "" and 0.
-func newestMeta(offers []offer) (server string, missing int) {
-	var best offer
+func newestMeta(offers []replicaOffer) (server string, missing int) {
+	var best replicaOffer
 	states := 0
 	for _, o := range offers {
 		if o.Index == 0 {
@@ -63,8 +63,8 @@ func newestMeta(offers []offer) (server string, missing int) {
 
 func majority(n int) int { return n/2 + 1 }
 
-// choice is the replica from which a stream is bootstrapped, and the servers that the stream is assigned to.
-type choice struct {
+// replicaChoice is the replica from which a stream is bootstrapped, and the servers that the stream is assigned to.
+type replicaChoice struct {
 	MigratedReplica
 	bootstrapServer string
 	servers         []string // the bootstrap server is the first
@@ -72,10 +72,10 @@ type choice struct {
 }
 
 // chooseReplicas chooses the most up-to-date replica of each stream in the offers. The result is keyed by stream ID.
-func chooseReplicas(offers []offer) map[string]*choice {
+func chooseReplicas(offers []replicaOffer) map[string]*replicaChoice {
 	type held struct {
 		MigratedReplica
-		*offer
+		*replicaOffer
 	}
 	replicas := make(map[string][]held)
 	for i := range offers {
@@ -83,18 +83,18 @@ func chooseReplicas(offers []offer) map[string]*choice {
 			replicas[c.ID] = append(replicas[c.ID], held{c, &offers[i]})
 		}
 	}
-	all := make(map[string]*choice)
+	all := make(map[string]*replicaChoice)
 	for id, list := range replicas {
 		slices.SortFunc(list, func(a, b held) int {
 			// Sort the newest log first. In a tie prefer the server with the newer natsMeta, which may have a newer
 			// stream configuration.
-			return cmp.Or(b.Compare(&a.Migrated), b.compareMeta(a.offer), cmp.Compare(a.Server, b.Server))
+			return cmp.Or(b.Compare(&a.Migrated), b.compareMeta(a.replicaOffer), cmp.Compare(a.Server, b.Server))
 		})
 		// The replica with the newest log has lost messages, so prefer the replica that has kept the most.
 		if list[0].Missing > 0 {
 			slices.SortStableFunc(list, func(a, b held) int { return cmp.Compare(b.countKept(), a.countKept()) })
 		}
-		best := &choice{MigratedReplica: list[0].MigratedReplica, bootstrapServer: list[0].Server}
+		best := &replicaChoice{MigratedReplica: list[0].MigratedReplica, bootstrapServer: list[0].Server}
 		for _, c := range list[:min(len(list), max(best.Replicas, 1))] {
 			best.servers = append(best.servers, c.Server)
 		}
@@ -105,7 +105,7 @@ func chooseReplicas(offers []offer) map[string]*choice {
 }
 
 // waitReason returns a text for operators that explains why the stream has not been bootstrapped yet.
-func (c *choice) waitReason() string {
+func (c *replicaChoice) waitReason() string {
 	if c.missing == 0 {
 		return "it begins in a moment"
 	}

@@ -14,7 +14,7 @@ func TestNewestLogIsChosen(t *testing.T) {
 	replicaOf := func(id string, replicas int, term, index, last uint64) MigratedReplica {
 		return MigratedReplica{Account: "A", Stream: id, ID: id, Migrated: layout.Migrated{Replicas: replicas, Term: term, Index: index, Last: last}}
 	}
-	got := chooseReplicas([]offer{
+	got := chooseReplicas([]replicaOffer{
 		{Server: "N1", Replicas: []MigratedReplica{replicaOf("ORDERS", 3, 4, 90, 120), replicaOf("ALONE", 3, 1, 5, 5)}},
 		{Server: "N2", Replicas: []MigratedReplica{replicaOf("ORDERS", 3, 5, 80, 100), replicaOf("SINGLE", 1, 0, 0, 7)}},
 	})
@@ -31,14 +31,14 @@ func TestNewestLogIsChosen(t *testing.T) {
 
 // The newest meta state is trusted only once a majority of the nats-server cluster has offered one.
 func TestNewestMetaNeedsAMajority(t *testing.T) {
-	states := []offer{{Server: "N1", Term: 2, Index: 50, Servers: 5}, {Server: "N2"}, {Server: "N3", Term: 3, Index: 40, Servers: 5}}
+	states := []replicaOffer{{Server: "N1", Term: 2, Index: 50, Servers: 5}, {Server: "N2"}, {Server: "N3", Term: 3, Index: 40, Servers: 5}}
 	if server, missing := newestMeta(states); server != "N3" || missing != 1 {
 		t.Errorf("that of %s, %d are missing", server, missing)
 	}
-	if server, missing := newestMeta(append(states, offer{Server: "N4", Term: 3, Index: 39, Servers: 5})); server != "N3" || missing != 0 {
+	if server, missing := newestMeta(append(states, replicaOffer{Server: "N4", Term: 3, Index: 39, Servers: 5})); server != "N3" || missing != 0 {
 		t.Errorf("that of %s, %d are missing", server, missing)
 	}
-	if server, missing := newestMeta([]offer{{Server: "N1"}}); server != "" || missing != 0 {
+	if server, missing := newestMeta([]replicaOffer{{Server: "N1"}}); server != "" || missing != 0 {
 		t.Errorf("without any meta state: that of %q, %d are missing", server, missing)
 	}
 }
@@ -68,10 +68,10 @@ func TestNewestConsumersCount(t *testing.T) {
 
 // A replica whose files have lost messages loses to one with more messages, but not to one that is far behind.
 func TestDamagedReplicaIsPassedOver(t *testing.T) {
-	on := func(server string, index, last, missing uint64) offer {
-		return offer{Server: server, Replicas: []MigratedReplica{{ID: "S", Migrated: layout.Migrated{Replicas: 3, Term: 1, Index: index, Last: last, Missing: missing}}}}
+	on := func(server string, index, last, missing uint64) replicaOffer {
+		return replicaOffer{Server: server, Replicas: []MigratedReplica{{ID: "S", Migrated: layout.Migrated{Replicas: 3, Term: 1, Index: index, Last: last, Missing: missing}}}}
 	}
-	for want, offers := range map[string][]offer{
+	for want, offers := range map[string][]replicaOffer{
 		"as new":  {on("damaged", 90, 90, 1), on("as new", 90, 90, 0)},
 		"older":   {on("damaged", 90, 90, 30), on("older", 88, 88, 0), on("far behind", 5, 5, 0)},
 		"damaged": {on("damaged", 90, 90, 30), on("far behind", 5, 5, 0)},

@@ -31,9 +31,9 @@ type Limits interface {
 	AdmitConsumer(name string, cfg *api.ConsumerConfig) error
 }
 
-// deadBytes is the number of bytes by which a tar backup may exceed the storage limits while it is being read. Such a
+// tarOverdraftBytes is the number of bytes by which a tar backup may exceed the storage limits while it is being read. Such a
 // backup contains deleted messages, which can be identified and removed only after all messages have been read.
-const deadBytes = 16 << 20
+const tarOverdraftBytes = 16 << 20
 
 // minMessageBytes is a lower bound for the accounted size of a stored message.
 const minMessageBytes = 16
@@ -60,14 +60,14 @@ func Restore(s *stream.Stream, archive io.Reader, limits Limits, pool *backup.Po
 		return err
 	}
 	last, err := backup.Read(archive, share, &backup.Visitor{
-		Tar:      func() { r.overdraft = deadBytes },
+		Tar:      func() { r.overdraft = tarOverdraftBytes },
 		Message:  r.addMessage,
 		Stored:   func() uint64 { return s.Messages.State().Messages },
 		Expect:   func(messages uint64) error { return limits.AdmitBytes(int64(messages) * minMessageBytes) },
 		Deleted:  s.RemoveRestored,
-		Index:    r.removeDead,
-		Consumer: r.noteConsumer,
-		Config:   readConsumer,
+		Index:    r.removeDeletedMessages,
+		Consumer: r.queueConsumer,
+		Config:   parseConsumerConfig,
 		Note: func(text string) {
 			s.Env.Log.Warnf("JetStream restore '%s > %s': %s", s.Env.Account.Name(), s.Name, text)
 		},
@@ -78,8 +78,8 @@ func Restore(s *stream.Stream, archive io.Reader, limits Limits, pool *backup.Po
 	return r.finishRestore(last)
 }
 
-// noteConsumer validates a consumer from the archive and queues it, to be added once the messages are stored.
-func (r *restore) noteConsumer(c *backup.Consumer) error {
+// queueConsumer validates a consumer from the archive and queues it, to be added once the messages are stored.
+func (r *restore) queueConsumer(c *backup.Consumer) error {
 	if c.Config == nil || !api.ValidName(c.Name) {
 		return backup.ErrMalformed
 	}
@@ -107,7 +107,7 @@ func (r *restore) noteConsumer(c *backup.Consumer) error {
 // the last sequence of the archived stream.
 func (r *restore) finishRestore(last uint64) error {
 	s := r.stream
-	if err := s.EndRestored(last); err != nil {
+	if err := s.EndRestore(last); err != nil {
 		return err
 	}
 	if err := r.checkDiscardNew(); err != nil {
@@ -126,7 +126,7 @@ func (r *restore) finishRestore(last uint64) error {
 		state := r.sources.state(cfg)
 		s.Propose(cursor, consumer.Change{Kind: consumer.Reset, State: &state})
 	}
-	return s.CommitRestored()
+	return s.CommitRestore()
 }
 
 // checkDiscardNew returns an error if the restored stream exceeds max_msgs or max_bytes. That can happen only with
@@ -143,8 +143,8 @@ func (r *restore) checkDiscardNew() error {
 	return nil
 }
 
-// removeDead removes the messages that the archive's index does not list as live.
-func (r *restore) removeDead(live func(seq uint64, time int64) bool) error {
+// removeDeletedMessages removes the messages that the archive's index does not list as live.
+func (r *restore) removeDeletedMessages(live func(seq uint64, time int64) bool) error {
 	s := r.stream
 	var rec store.Record
 	for seq := uint64(1); ; seq++ {
@@ -189,5 +189,5 @@ func (r *restore) addNATSConsumer(meta *layout.ConsumerMeta, state *store.Consum
 	if meta.Created.Year() < 2 {
 		meta.Created = r.stream.Created
 	}
-	return r.stream.RestoreConsumer(meta, positionOf(r.stream.Messages, state, meta, time.Now()))
+	return r.stream.RestoreConsumer(meta, convertConsumerState(r.stream.Messages, state, meta, time.Now()))
 }

@@ -15,10 +15,10 @@ import (
 
 // Startup migrates the streams of a nats-server at startup, before the server serves any stream.
 type Startup struct {
-	broker  *core.Broker
-	options Options
-	text    atomic.Pointer[string]              // progress text; nil while no migration is running
-	left    atomic.Pointer[[]api.HealthProblem] // streams that were not migrated
+	broker   *core.Broker
+	options  Options
+	progress atomic.Pointer[string]              // progress text; nil while no migration is running
+	problems atomic.Pointer[[]api.HealthProblem] // streams that were not migrated
 
 	openCluster sync.Once          // initializes the fields below on the first call of Consumers
 	cluster     *natsstore.Cluster // the nats-server cluster that the server belonged to, or nil
@@ -30,7 +30,7 @@ func NewStartup(b *core.Broker, o Options) *Startup { return &Startup{broker: b,
 
 // Progress returns a description of the migration's progress, or "" if no migration is running.
 func (s *Startup) Progress() string {
-	if text := s.text.Load(); text != nil {
+	if text := s.progress.Load(); text != nil {
 		return *text
 	}
 	return ""
@@ -38,7 +38,7 @@ func (s *Startup) Progress() string {
 
 // HealthProblems returns the streams that are not migrated, and why.
 func (s *Startup) HealthProblems() []api.HealthProblem {
-	if left := s.left.Load(); left != nil {
+	if left := s.problems.Load(); left != nil {
 		return *left
 	}
 	return nil
@@ -53,7 +53,7 @@ func (s *Startup) Run(stop, standBy <-chan struct{}) bool {
 	o.Stop, o.standBy = stop, standBy
 	o.Progress = func(text string) {
 		text = "JetStream is " + text
-		if s.text.Swap(&text) == nil {
+		if s.progress.Swap(&text) == nil {
 			log.Noticef("JetStream has found streams of a nats-server and is migrating them; the originals stay as they are")
 		}
 		if time.Since(logged) > logInterval {
@@ -62,7 +62,7 @@ func (s *Startup) Run(stop, standBy <-chan struct{}) bool {
 		}
 	}
 	list, err := Import(o)
-	s.text.Store(nil)
+	s.progress.Store(nil)
 	stopped := false
 	var left []api.HealthProblem
 	if err != nil {
@@ -84,18 +84,18 @@ func (s *Startup) Run(stop, standBy <-chan struct{}) bool {
 		}
 		stopped = stopped || errors.Is(r.Err, errStopped)
 	}
-	s.left.Store(&left)
+	s.problems.Store(&left)
 	if len(taken) > 0 {
 		s.broker.Go("jetstream originals", func() { s.watchOriginals(taken, stop) })
 	}
 	return !stopped
 }
 
-// watchOriginals first waits for firstCheck and doubles the wait after each check. It ends when the wait reaches
-// lastCheck.
+// watchOriginals first waits for firstCheckDelay and doubles the wait after each check. It ends when the wait reaches
+// maxCheckDelay.
 const (
-	firstCheck = 15 * time.Second
-	lastCheck  = time.Hour
+	firstCheckDelay = 15 * time.Second
+	maxCheckDelay   = time.Hour
 )
 
 // watchOriginals periodically checks whether a nats-server is still writing to the originals of the migrated streams,
@@ -103,7 +103,7 @@ const (
 // runs on another host or on macOS.
 func (s *Startup) watchOriginals(taken []Result, stop <-chan struct{}) {
 	root, _ := s.options.originals()
-	for wait := firstCheck; wait < lastCheck && len(taken) > 0; wait *= 2 {
+	for wait := firstCheckDelay; wait < maxCheckDelay && len(taken) > 0; wait *= 2 {
 		select {
 		case <-stop:
 			return
@@ -111,13 +111,13 @@ func (s *Startup) watchOriginals(taken []Result, stop <-chan struct{}) {
 		}
 		taken = slices.DeleteFunc(taken, func(r Result) bool {
 			ref := natsstore.Ref{Account: r.Account, Name: r.Stream}
-			if now, err := natsstore.Fingerprint(root, ref); err != nil || now == r.original || natsstore.NewestBlock(root, ref) == "" {
+			if now, err := natsstore.Fingerprint(root, ref); err != nil || now == r.fingerprint || natsstore.NewestBlock(root, ref) == "" {
 				return false
 			}
 			text := "a nats-server still writes to the original of this stream, and midge does not have that: stop that server"
 			s.broker.Log().Errorf("JetStream stream '%s > %s': %s", r.Account, r.Stream, text)
 			left := append(slices.Clone(s.HealthProblems()), api.HealthProblem{Type: "STREAM", Account: r.Account, Stream: r.Stream, Text: text, Notice: true})
-			s.left.Store(&left)
+			s.problems.Store(&left)
 			return true
 		})
 	}

@@ -23,7 +23,7 @@ func TestWritesToOriginalsAreReported(t *testing.T) {
 	must(t, err)
 	var log testutil.Log
 	s := NewStartup(core.New(new(group.Group), &log), Options{Originals: root})
-	taken := []Result{{Account: "A", Stream: "ORDERS", original: before}, {Account: "A", Stream: "REMOVED", original: before}}
+	taken := []Result{{Account: "A", Stream: "ORDERS", fingerprint: before}, {Account: "A", Stream: "REMOVED", fingerprint: before}}
 	delete(root, "A/streams/ORDERS/msgs/20.blk")
 	synctest.Test(t, func(*testing.T) { s.watchOriginals(taken, nil) })
 	lines := log.Lines()

@@ -13,11 +13,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// userOf returns a description of another process that is using nats-server's streams in dir, or "" if it finds none.
+// findProcessUsing returns a description of another process that is using nats-server's streams in dir, or "" if it finds none.
 // On Linux it finds even an idle nats-server, provided that this process may inspect it. On Linux and Windows it also
 // finds files that another process on this host has open. On macOS it can detect neither.
-func userOf(dir string, root fs.FS, refs []natsstore.Ref) string {
-	if name := processWith(dir); name != "" {
+func findProcessUsing(dir string, root fs.FS, refs []natsstore.Ref) string {
+	if name := findProcessWithOpenFiles(dir); name != "" {
 		return name
 	}
 	if servers, _ := process.StoreUsers("/proc", dir); len(servers) > 0 {
@@ -31,9 +31,9 @@ func userOf(dir string, root fs.FS, refs []natsstore.Ref) string {
 	return ""
 }
 
-// processWith returns a description of another process that has a stream file below dir open, or "" if /proc shows
+// findProcessWithOpenFiles returns a description of another process that has a stream file below dir open, or "" if /proc shows
 // none.
-func processWith(dir string) string {
+func findProcessWithOpenFiles(dir string) string {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return ""

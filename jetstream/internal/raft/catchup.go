@@ -20,8 +20,8 @@ import (
 const (
 	// maxCatchUps is the maximum number of groups on a server that fetch a snapshot at the same time.
 	maxCatchUps = 2
-	// responseTicks is how long a replica waits for a requested part of a snapshot.
-	responseTicks = 20
+	// snapshotTimeoutTicks is how long a replica waits for a requested part of a snapshot.
+	snapshotTimeoutTicks = 20
 )
 
 // catchUp tracks a replica's progress in fetching a snapshot.
@@ -31,16 +31,16 @@ type catchUp struct {
 	needed      bool
 	silentTicks int // ticks since the last message from the leader
 
-	queued      uint64 // the leader whose MsgSnap was deferred because of maxCatchUps, or 0
-	busy        bool
-	tries       int    // how many transfers this replica has started
-	from        uint64 // the member that serves the snapshot
-	number      uint64 // the number of the last request
-	answered    uint64 // the number of the last request that got a response
-	ask         []byte
-	waitedTicks int // ticks since the last request
-	at          journal.Mark
-	members     members
+	deferredLeader uint64 // the leader whose MsgSnap was deferred because of maxCatchUps, or 0
+	fetching       bool
+	tries          int    // how many transfers this replica has started
+	from           uint64 // the member that serves the snapshot
+	number         uint64 // the number of the last request
+	answered       uint64 // the number of the last request that got a response
+	nextRequest    []byte
+	waitedTicks    int // ticks since the last request
+	at             journal.Mark
+	members        members
 	// done is set once the state machine has installed the snapshot. etcd/raft may not have been informed yet.
 	done bool
 }
@@ -54,14 +54,14 @@ func (g *Group) handleSnapshot(p *peer, m *pb.Message) {
 	first := m.GetIndex()
 	commit := g.node.BasicStatus().GetCommit()
 	c := &g.catchUp
-	switch c.queued = 0; {
+	switch c.deferredLeader = 0; {
 	case c.done && c.at.Index+1 >= first && c.at.Index > commit:
 		g.reportInstalled()
 	case commit+1 >= first:
-		g.step(&pb.Message{Type: pb.MsgSnap.Enum(), From: m.From, To: m.To, Term: m.Term, Snapshot: snapshot(journal.Mark{Index: commit}, &g.members)})
-	case c.busy:
+		g.step(&pb.Message{Type: pb.MsgSnap.Enum(), From: m.From, To: m.To, Term: m.Term, Snapshot: newSnapshotMetadata(journal.Mark{Index: commit}, &g.members)})
+	case c.fetching:
 	case g.host.countCatchUps() >= maxCatchUps:
-		c.queued = m.GetFrom()
+		c.deferredLeader = m.GetFrom()
 	default:
 		g.requestSnapshot(p, m.GetFrom())
 	}
@@ -70,7 +70,7 @@ func (g *Group) handleSnapshot(p *peer, m *pb.Message) {
 // countCatchUps returns how many groups of this server are fetching a snapshot.
 func (h *Host) countCatchUps() (n int) {
 	for _, g := range h.awake {
-		if g.catchUp.busy {
+		if g.catchUp.fetching {
 			n++
 		}
 	}
@@ -84,24 +84,24 @@ func (h *Host) startCatchUps() {
 		// Rotate the starting point, so that a group whose requests get no response cannot starve the groups after
 		// it.
 		g := h.awake[(i+h.ticks)%len(h.awake)]
-		if from := g.chooseSource(); from != etcdraft.None {
+		if from := g.chooseSnapshotSource(); from != etcdraft.None {
 			g.requestSnapshot(g.findPeer(from), from)
 			free--
 		}
 	}
 }
 
-// chooseSource returns the member to request a snapshot from, or 0 if this replica needs none or can reach no
+// chooseSnapshotSource returns the member to request a snapshot from, or 0 if this replica needs none or can reach no
 // member.
-func (g *Group) chooseSource() uint64 {
+func (g *Group) chooseSnapshotSource() uint64 {
 	c := &g.catchUp
-	if c.busy || !c.needed && c.queued == 0 || g.err != nil || g.recovery != nil && g.recovery.leader == 0 {
+	if c.fetching || !c.needed && c.deferredLeader == 0 || g.err != nil || g.recovery != nil && g.recovery.leader == 0 {
 		return etcdraft.None
 	}
 	from := g.node.BasicStatus().Lead
-	if !c.needed && from != c.queued {
+	if !c.needed && from != c.deferredLeader {
 		// The leader has changed. The new leader decides whether this replica still needs a snapshot.
-		c.queued = 0
+		c.deferredLeader = 0
 		return etcdraft.None
 	}
 	// If there is no leader, try the members in rotation. Any member can serve the snapshot, or respond that this
@@ -122,7 +122,7 @@ func (g *Group) requestSnapshot(p *peer, from uint64) {
 	if c.tries++; c.tries%2 == 0 {
 		p, from = g.findOtherMember(p, from)
 	}
-	c.busy, c.done, c.queued, c.from, c.ask, c.at = true, false, 0, from, nil, journal.Mark{}
+	c.fetching, c.done, c.deferredLeader, c.from, c.nextRequest, c.at = true, false, 0, from, nil, journal.Mark{}
 	g.requestNextPart(p)
 }
 
@@ -132,7 +132,7 @@ func (g *Group) findOtherMember(p *peer, from uint64) (*peer, uint64) {
 		if m.ID == g.id || m.ID == from || m.Role&Learner != 0 {
 			continue
 		}
-		if o := g.findPeer(m.ID); o != nil && !o.gone {
+		if o := g.findPeer(m.ID); o != nil && !o.unreachable {
 			return o, m.ID
 		}
 	}
@@ -141,16 +141,16 @@ func (g *Group) findOtherMember(p *peer, from uint64) (*peer, uint64) {
 
 func (g *Group) requestNextPart(p *peer) {
 	c := &g.catchUp
-	g.host.requests++
-	c.number = g.host.requests
+	g.host.lastSnapshotRequest++
+	c.number = g.host.lastSnapshotRequest
 	c.waitedTicks = 0
-	g.host.send(p, &part{kind: partSnapshotRequest, group: g.name, to: c.from, from: g.id, number: c.number, at: c.at, data: c.ask})
+	g.host.send(p, &framePart{kind: partSnapshotRequest, group: g.name, to: c.from, from: g.id, number: c.number, at: c.at, data: c.nextRequest})
 }
 
 // snapshotRequest is a replica's request for a part of a snapshot, on the member that serves it.
 type snapshotRequest struct {
 	from  *peer
-	part  part
+	part  framePart
 	until int // a leader with uncommitted entries retries the request until this tick
 }
 
@@ -158,38 +158,38 @@ type snapshotRequest struct {
 // elected leader that is not serving yet: it may need the requesting replica in order to commit its first entry. The
 // argument appliedAtRequest is the applied index at the time when the part was first requested from the state
 // machine.
-func (g *Group) sendSnapshot(r snapshotRequest, asked uint64) {
+func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 	// Serve nothing while this replica is incomplete, or while replay of the log after a restart has not yet reached
 	// the state machine's index.
-	if g.catchUp.needed || g.recovery != nil || g.applied < g.installed {
+	if g.catchUp.needed || g.recovery != nil || g.applied < g.machineIndex {
 		return
 	}
 	x := &r.part
-	index, ask := x.at.Index, x.data
+	index, request := x.at.Index, x.data
 	if index == 0 {
-		index, ask = g.applied, nil
+		index, request = g.applied, nil
 	}
 	term, ok := g.log.Term(index)
 	if !ok {
 		// The log was compacted past the snapshot's index. The requesting replica will time out and start over.
 		return
 	}
-	data, err := g.machine.Snapshot(index, ask)
+	data, err := g.machine.Snapshot(index, request)
 	if errors.Is(err, ErrPending) {
-		if x.at.Index, x.data = index, ask; ask == nil {
+		if x.at.Index, x.data = index, request; request == nil {
 			// An empty, non-nil request asks for the first part of the snapshot that was already taken at this index.
 			x.data = []byte{}
 		}
-		g.retries = append(g.retries, func() { g.sendSnapshot(r, asked) })
+		g.retries = append(g.retries, func() { g.sendSnapshot(r, appliedAtRequest) })
 		return
 	}
 	if errors.Is(err, store.ErrUncommitted) && g.host.ticks < r.until {
-		if len(ask) == 0 {
+		if len(request) == 0 {
 			// This was a request for the first part, so let the retry take a new snapshot.
 			x.at.Index, x.data = 0, nil
 		}
 		g.snapshotRequests = append(g.snapshotRequests, r)
-		if g.applied != asked && len(g.uncommitted) == 0 {
+		if g.applied != appliedAtRequest && len(g.uncommitted) == 0 {
 			// The leader's entries were committed while the state machine handled the request. Retry immediately,
 			// because the state machine pauses until the retry.
 			g.serveSnapshotRequests()
@@ -200,16 +200,16 @@ func (g *Group) sendSnapshot(r snapshotRequest, asked uint64) {
 		return
 	}
 	g.snapshotSentAt, g.snapshotSentIndex = g.host.ticks, index
-	g.host.send(r.from, &part{
+	g.host.send(r.from, &framePart{
 		kind: partSnapshot, group: g.name, to: x.from, from: g.id, number: x.number,
 		at: journal.Mark{Index: index, Term: term}, members: g.membersAt(index), data: data,
 	})
 }
 
 // receiveSnapshot handles a part of a snapshot that this replica has requested.
-func (g *Group) receiveSnapshot(x *part) {
+func (g *Group) receiveSnapshot(x *framePart) {
 	c := &g.catchUp
-	if !c.busy || x.from != c.from || x.number != c.number || x.number == c.answered {
+	if !c.fetching || x.from != c.from || x.number != c.number || x.number == c.answered {
 		return
 	}
 	c.answered = x.number
@@ -220,16 +220,16 @@ func (g *Group) receiveSnapshot(x *part) {
 	if x.at != c.at || x.at.Index < max(g.log.Base().Index, g.applied) {
 		// Abandon the transfer: the part belongs to another snapshot, or the log would not continue where the
 		// snapshot ends.
-		c.busy = false
+		c.fetching = false
 		return
 	}
-	if !c.needed && x.at.Index <= g.installed {
+	if !c.needed && x.at.Index <= g.machineIndex {
 		// The state machine already contains everything in the snapshot, so only the log must be reset.
-		c.busy, c.done = false, true
+		c.fetching, c.done = false, true
 		g.reportInstalled()
 		return
 	}
-	c.needed, g.installed = true, 0
+	c.needed, g.machineIndex = true, 0
 	if g.saved.unusable {
 		g.installPart(x, first)
 		return
@@ -237,56 +237,56 @@ func (g *Group) receiveSnapshot(x *part) {
 	// Persist the unusable flag before installing anything: a replica that is killed during the transfer must not
 	// restart from a partial snapshot.
 	g.saved.unusable = true
-	g.writeSaved()
+	g.writePersistentState()
 	g.host.staged.installs = append(g.host.staged.installs, func() { g.installPart(x, first) })
 }
 
-// writeSaved queues g.saved for the next batch of the journal.
-func (g *Group) writeSaved() {
-	g.log.SetState(appendSaved(nil, &g.saved))
+// writePersistentState queues g.saved for the next batch of the journal.
+func (g *Group) writePersistentState() {
+	g.log.SetState(appendPersistentState(nil, &g.saved))
 	if err := g.log.Append(nil); err != nil {
 		g.end(fmt.Errorf("group %s: %w", g.name, err))
 	}
 }
 
-// noteUsable clears the unusable flag once the state machine has a complete snapshot and the log continues
+// clearUnusableIfComplete clears the unusable flag once the state machine has a complete snapshot and the log continues
 // from it.
-func (g *Group) noteUsable() {
-	if g.saved.unusable && !g.catchUp.needed && g.installed <= g.log.Last().Index {
+func (g *Group) clearUnusableIfComplete() {
+	if g.saved.unusable && !g.catchUp.needed && g.machineIndex <= g.log.Last().Index {
 		g.saved.unusable = false
-		g.writeSaved()
+		g.writePersistentState()
 	}
 }
 
 // installPart passes a part of a snapshot to the state machine.
-func (g *Group) installPart(x *part, first bool) {
+func (g *Group) installPart(x *framePart, first bool) {
 	c := &g.catchUp
-	if !c.busy || x.number != c.number || g.err != nil {
+	if !c.fetching || x.number != c.number || g.err != nil {
 		return
 	}
-	ask, err := g.machine.InstallSnapshot(x.at.Index, x.data, first)
+	request, err := g.machine.InstallSnapshot(x.at.Index, x.data, first)
 	if errors.Is(err, ErrPending) {
 		g.retries = append(g.retries, func() { g.installPart(x, first) })
 		return
 	}
 	if err != nil {
 		// startCatchUps will restart the transfer. If the disk is full, stay busy, which delays the restart by
-		// responseTicks.
-		c.busy = errors.Is(err, store.ErrFull)
+		// snapshotTimeoutTicks.
+		c.fetching = errors.Is(err, store.ErrFull)
 		return
 	}
-	if ask != nil {
-		c.ask = ask
+	if request != nil {
+		c.nextRequest = request
 		if p := g.findPeer(c.from); p != nil {
 			g.requestNextPart(p)
 		}
 		return
 	}
-	c.busy, c.needed, c.done = false, false, true
-	g.installed = c.at.Index
-	g.noteUsable()
-	waiting := g.waiting
-	g.waiting = nil
+	c.fetching, c.needed, c.done = false, false, true
+	g.machineIndex = c.at.Index
+	g.clearUnusableIfComplete()
+	waiting := g.deferredApplies
+	g.deferredApplies = nil
 	for _, m := range waiting {
 		if g.err == nil {
 			g.applyCommitted(m)
@@ -320,17 +320,17 @@ func (g *Group) reportInstalled() {
 		return
 	}
 	term := st.GetTerm()
-	g.step(&pb.Message{Type: pb.MsgSnap.Enum(), From: &st.Lead, To: &g.id, Term: &term, Snapshot: snapshot(g.catchUp.at, &g.catchUp.members)})
+	g.step(&pb.Message{Type: pb.MsgSnap.Enum(), From: &st.Lead, To: &g.id, Term: &term, Snapshot: newSnapshotMetadata(g.catchUp.at, &g.catchUp.members)})
 }
 
 // replaceLog resets the log so that it begins after a snapshot that etcd/raft has accepted.
 func (g *Group) replaceLog(s *pb.Snapshot) error {
 	at := journal.Mark{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
 	g.members, g.saved.members, g.changes = g.catchUp.members, g.catchUp.members, nil
-	g.applied, g.last = at.Index, at.Index
+	g.applied, g.lastIndex = at.Index, at.Index
 	g.catchUp.done, g.saved.unusable = false, false
 	g.host.addPeers(&g.members)
-	return g.log.Reset(at, appendSaved(nil, &g.saved))
+	return g.log.Reset(at, appendPersistentState(nil, &g.saved))
 }
 
 // serveSnapshotRequests retries the snapshot requests that arrived while this leader had uncommitted entries.
@@ -347,26 +347,26 @@ func (g *Group) serveSnapshotRequests() {
 // tickCatchUp abandons a transfer whose response is overdue. startCatchUps starts a new one.
 func (g *Group) tickCatchUp() {
 	c := &g.catchUp
-	if c.busy && len(g.retries) == 0 {
-		if c.waitedTicks++; c.waitedTicks > responseTicks {
-			c.busy = false
+	if c.fetching && len(g.retries) == 0 {
+		if c.waitedTicks++; c.waitedTicks > snapshotTimeoutTicks {
+			c.fetching = false
 		}
 	}
 }
 
-// tickIncomplete replaces etcd/raft's tick for a member that must not campaign, because it needs a snapshot or is
+// tickWithoutCampaigning replaces etcd/raft's tick for a member that must not campaign, because it needs a snapshot or is
 // recovering. All it does is forget a leader that has been silent for too long.
-func (g *Group) tickIncomplete() {
+func (g *Group) tickWithoutCampaigning() {
 	if g.catchUp.silentTicks++; g.catchUp.silentTicks > electionTicks {
 		g.catchUp.silentTicks = 0
 		g.callRaft(g.node.ForgetLeader)
 	}
 }
 
-// remindSilentReplicas makes etcd/raft on the leader repeat its MsgSnap to replicas that are behind and have
+// resendSnapshotOffers makes etcd/raft on the leader repeat its MsgSnap to replicas that are behind and have
 // not requested a snapshot.
-func (g *Group) remindSilentReplicas() {
-	if g.host.ticks-g.snapshotSentAt < 2*responseTicks {
+func (g *Group) resendSnapshotOffers() {
+	if g.host.ticks-g.snapshotSentAt < 2*snapshotTimeoutTicks {
 		return
 	}
 	var quiet []uint64

@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Want sets which servers should have a replica. It is called on every replica, and the leader makes the changes one
+// SetDesiredServers sets which servers should have a replica. It is called on every replica, and the leader makes the changes one
 // at a time: a new server joins as a learner, and once all wanted servers have caught up, a single membership change
 // promotes them and removes the unwanted members. So the number of replicas never drops along the way, and the change
 // needs a majority of both the old and the new members.
@@ -21,7 +21,7 @@ import (
 // respond. It promotes the learners that have caught up, and removes no member.
 //
 // A server whose disk has changed counts as a new server, and its former member is removed.
-func (g *Group) Want(servers []string) {
+func (g *Group) SetDesiredServers(servers []string) {
 	if slices.Equal(g.wanted, servers) {
 		return
 	}
@@ -35,13 +35,13 @@ func (g *Group) isGrowing() bool {
 	return len(g.members.list) < len(g.wanted) || g.members.countVoters() < len(g.members.list)
 }
 
-// changeNextMember proposes the next membership change that is needed to reach the set of servers passed to
+// advanceMembership proposes the next membership change that is needed to reach the set of servers passed to
 // SetDesiredServers.
-func (g *Group) changeNextMember() {
-	if len(g.wanted) == 0 || g.members.isJoint() || g.applied < g.changeIndex || g.successor != 0 || !g.membersKnowChange() {
+func (g *Group) advanceMembership() {
+	if len(g.wanted) == 0 || g.members.isJoint() || g.applied < g.changeIndex || g.successor != 0 || !g.votersHaveLastChange() {
 		return
 	}
-	if g.changeNextObserver() {
+	if g.advanceObservers() {
 		return
 	}
 	var wanted []uint64
@@ -83,7 +83,7 @@ func (g *Group) changeNextMember() {
 		}
 		return
 	}
-	g.learnerHeard = nil
+	g.learnerSeenAt = nil
 	for _, m := range g.members.list {
 		if !slices.Contains(wanted, m.ID) && m.ID != g.id && !g.isObserver(&m) {
 			remove = append(remove, m.ID)
@@ -102,29 +102,29 @@ func (g *Group) changeNextMember() {
 	}
 }
 
-// leaveJointMembers proposes to leave a joint configuration. etcd/raft normally does that by itself when it applies
+// leaveJointConfig proposes to leave a joint configuration. etcd/raft normally does that by itself when it applies
 // an entry, but not during a leadership transfer. If the transfer then fails and the group is idle, no further entry
 // is applied, and the group would stay in the joint configuration.
-func (g *Group) leaveJointMembers() {
-	if g.members.isJoint() && g.applied == g.last && g.transferTicks == 0 {
+func (g *Group) leaveJointConfig() {
+	if g.members.isJoint() && g.applied == g.lastIndex && g.transferTicks == 0 {
 		g.proposeChange(&pb.ConfChangeV2{})
 	}
 }
 
-// membersKnowChange reports whether all reachable voters have the last membership change in their logs. Until they
+// votersHaveLastChange reports whether all reachable voters have the last membership change in their logs. Until they
 // do, another change or a lost disk might leave no member that can be elected.
-func (g *Group) membersKnowChange() bool {
+func (g *Group) votersHaveLastChange() bool {
 	at := g.log.Base().Index
 	if n := len(g.changes); n > 0 {
 		at = g.changes[n-1].index
 	}
 	return !slices.ContainsFunc(g.members.list, func(m Member) bool {
-		return m.Role&Learner == 0 && g.host.reaches(&m) && g.matchOf(m.ID) < at
+		return m.Role&Learner == 0 && g.host.canReach(&m) && g.matchIndex(m.ID) < at
 	})
 }
 
-// matchOf returns the highest log index that a member is known to have.
-func (g *Group) matchOf(id uint64) (index uint64) {
+// matchIndex returns the highest log index that a member is known to have.
+func (g *Group) matchIndex(id uint64) (index uint64) {
 	g.node.WithProgress(func(other uint64, _ etcdraft.ProgressType, pr tracker.Progress) {
 		if other == id {
 			index = pr.Match
@@ -136,30 +136,30 @@ func (g *Group) matchOf(id uint64) (index uint64) {
 // isCaughtUp reports whether a learner has nearly caught up and is receiving new entries as they are appended.
 func (g *Group) isCaughtUp(id uint64) (ok bool) {
 	g.node.WithProgress(func(other uint64, _ etcdraft.ProgressType, pr tracker.Progress) {
-		ok = ok || other == id && pr.State == tracker.StateReplicate && pr.Match+maxUncommitted/4 >= g.last
+		ok = ok || other == id && pr.State == tracker.StateReplicate && pr.Match+maxUncommitted/4 >= g.lastIndex
 	})
 	return ok
 }
 
-// silentTicks is how long a learner may send nothing before other learners are promoted without it. A learner can be
+// learnerTimeoutTicks is how long a learner may send nothing before other learners are promoted without it. A learner can be
 // silent even though its server is up, if the server cannot open the state machine.
-const silentTicks = 10
+const learnerTimeoutTicks = 10
 
-// isSilent reports whether a learner is unreachable, or has sent nothing for silentTicks. If no message from the
+// isSilent reports whether a learner is unreachable, or has sent nothing for learnerTimeoutTicks. If no message from the
 // learner is on record, the silence is measured from the first call.
 func (g *Group) isSilent(m *Member) bool {
-	if _, known := g.learnerHeard[m.ID]; !known {
+	if _, known := g.learnerSeenAt[m.ID]; !known {
 		g.noteLearner(m.ID)
 	}
-	return !g.host.reaches(m) || g.host.ticks-g.learnerHeard[m.ID] >= silentTicks
+	return !g.host.canReach(m) || g.host.ticks-g.learnerSeenAt[m.ID] >= learnerTimeoutTicks
 }
 
 // noteLearner records the current tick as the time of a learner's last message.
 func (g *Group) noteLearner(id uint64) {
-	if g.learnerHeard == nil {
-		g.learnerHeard = make(map[uint64]int)
+	if g.learnerSeenAt == nil {
+		g.learnerSeenAt = make(map[uint64]int)
 	}
-	g.learnerHeard[id] = g.host.ticks
+	g.learnerSeenAt[id] = g.host.ticks
 }
 
 // addLearner proposes to add a member as a learner.
@@ -187,7 +187,7 @@ func (g *Group) proposeChange(c *pb.ConfChangeV2) {
 	g.callRaft(func() error { return g.node.ProposeConfChange(c) })
 	g.processReady()
 	// If etcd/raft refused the change, it has appended an empty entry at this index instead.
-	g.changeIndex = g.last
+	g.changeIndex = g.lastIndex
 }
 
 // applyChange applies a committed membership change.
@@ -220,7 +220,7 @@ func (g *Group) applyChange(e *pb.Entry) error {
 		return err
 	}
 	g.members = m
-	g.changes = append(g.changes, change{e.GetIndex(), m})
+	g.changes = append(g.changes, membershipChange{e.GetIndex(), m})
 	g.host.addPeers(&m)
 	// An ID above highestID was not removed: the entry that adds it has yet to be applied.
 	if m.find(g.id) == nil && g.id <= m.highestID {
@@ -231,7 +231,7 @@ func (g *Group) applyChange(e *pb.Entry) error {
 	// be committed. Those must include this change, because the members that it removes may no longer be available
 	// for an election.
 	g.saved.commit = max(g.saved.commit, e.GetIndex())
-	g.log.SetState(appendSaved(nil, &g.saved))
+	g.log.SetState(appendPersistentState(nil, &g.saved))
 	return g.log.Append(nil)
 }
 
@@ -256,10 +256,10 @@ func (g *Group) TransferLeadership(server string) error {
 	best := uint64(0)
 	for i := range g.members.list {
 		m := &g.members.list[i]
-		if m.ID == g.id || m.Role&Voter == 0 || !g.host.reaches(m) || server != "" && m.Server != server {
+		if m.ID == g.id || m.Role&Voter == 0 || !g.host.canReach(m) || server != "" && m.Server != server {
 			continue
 		}
-		if best == 0 || g.matchOf(m.ID) > g.matchOf(best) {
+		if best == 0 || g.matchIndex(m.ID) > g.matchIndex(best) {
 			best = m.ID
 		}
 	}

@@ -46,7 +46,7 @@ func TestGrowthPassesASilentLearner(t *testing.T) {
 		w.cut[0][silent] = true
 		w.wants[0] = []string{"N1", "N2", "N3"}
 		ticks := w.tickUntil(t, "two voters", func() bool { return g.members.countVoters() == 2 && !g.members.isJoint() })
-		if ticks > 2*silentTicks {
+		if ticks > 2*learnerTimeoutTicks {
 			t.Errorf("with N%d silent it took %d ticks", silent+1, ticks)
 		}
 		if err := w.propose(w.servers[0], 0); err != nil {
@@ -101,7 +101,7 @@ func TestRemovedMemberIgnoresItsOldID(t *testing.T) {
 	w.wants[0] = []string{"N1", "N2", "N4"}
 	w.tickUntil(t, "moved", w.settled)
 	heartbeat := &pb.Message{Type: pb.MsgHeartbeat.Enum(), Term: new(g.term)}
-	leader.host.send(leader.host.peer(removed.name), &part{kind: partMessage, group: g.name, to: id, from: g.id, message: heartbeat})
+	leader.host.send(leader.host.peer(removed.name), &framePart{kind: partMessage, group: g.name, to: id, from: g.id, message: heartbeat})
 	w.cut[2][0] = true // so that the leader cannot tell it again
 	w.exchange(t)
 	if back := removed.host.Group(g.name); back != nil {

@@ -44,7 +44,7 @@ func (g *Group) Propose(entry func(index uint64) []byte) error {
 		return ErrTooManyUncommitted
 	}
 	g.wake()
-	index := g.last + 1
+	index := g.lastIndex + 1
 	data := entry(index)
 	if data == nil {
 		return nil
@@ -57,8 +57,8 @@ func (g *Group) Propose(entry func(index uint64) []byte) error {
 	}
 	g.callRaft(func() error { return g.node.Propose(data) })
 	g.processReady()
-	if g.leads && g.last != index {
-		g.end(fmt.Errorf("group %s: entry %d became %d", g.name, index, g.last))
+	if g.leads && g.lastIndex != index {
+		g.end(fmt.Errorf("group %s: entry %d became %d", g.name, index, g.lastIndex))
 	}
 	return g.err
 }
@@ -74,7 +74,7 @@ func (g *Group) processReady() {
 		g.noteLeader()
 		g.noteReadIndex(ready.ReadStates)
 		if n := len(ready.Entries); n > 0 {
-			g.last, g.idle = ready.Entries[n-1].GetIndex(), 0
+			g.lastIndex, g.idleTicks = ready.Entries[n-1].GetIndex(), 0
 		}
 		for _, m := range ready.Messages {
 			switch {
@@ -135,17 +135,17 @@ func (g *Group) writeLog(m *pb.Message) {
 	if needed {
 		entries := make([]journal.Entry, len(m.GetEntries()))
 		for i, e := range m.GetEntries() {
-			if entries[i] = fromRaft(e); e.GetType() != pb.EntryNormal {
+			if entries[i] = fromRaftEntry(e); e.GetType() != pb.EntryNormal {
 				g.memberChange = e.GetIndex()
 			}
 		}
-		g.log.SetState(appendSaved(nil, &g.saved))
-		if unsynced && g.isUnsynced(m.GetEntries()) {
+		g.log.SetState(appendPersistentState(nil, &g.saved))
+		if unsynced && g.mayAckBeforeSync(m.GetEntries()) {
 			err = errors.Join(err, g.log.AppendUnsynced(entries))
 		} else {
 			err = errors.Join(err, g.log.Append(entries))
 		}
-		g.writes = h.staged
+		g.pendingBatch = h.staged
 		h.staged.groups = append(h.staged.groups, g)
 	}
 	if err != nil {
@@ -153,16 +153,16 @@ func (g *Group) writeLog(m *pb.Message) {
 		return
 	}
 	for _, r := range m.GetResponses() {
-		if g.writes == nil {
-			g.passReply(r)
+		if g.pendingBatch == nil {
+			g.deliverReply(r)
 		} else {
-			g.writes.replies = append(g.writes.replies, reply{g, r})
+			g.pendingBatch.replies = append(g.pendingBatch.replies, deferredReply{g, r})
 		}
 	}
 }
 
-// passReply delivers a response that was waiting for a write: to another member, or to the local Raft node.
-func (g *Group) passReply(m *pb.Message) {
+// deliverReply delivers a response that was waiting for a write: to another member, or to the local Raft node.
+func (g *Group) deliverReply(m *pb.Message) {
 	if g.err != nil {
 		return
 	}
@@ -175,7 +175,7 @@ func (g *Group) passReply(m *pb.Message) {
 
 func (g *Group) step(m *pb.Message) {
 	if m.GetType() == pb.MsgApp {
-		g.announced = m.GetCommit()
+		g.leaderCommit = m.GetCommit()
 	}
 	g.callRaft(func() error {
 		// A message that etcd/raft refuses is treated as lost in transit.
@@ -188,7 +188,7 @@ func (g *Group) step(m *pb.Message) {
 // applyCommitted applies the entries that were committed.
 func (g *Group) applyCommitted(m *pb.Message) {
 	if g.catchUp.needed {
-		g.waiting = append(g.waiting, m)
+		g.deferredApplies = append(g.deferredApplies, m)
 		return
 	}
 	for _, e := range m.GetEntries() {
@@ -229,15 +229,15 @@ func (g *Group) applyEntry(e *pb.Entry) error {
 		}
 		g.uncommittedBytes -= g.uncommitted[0]
 		g.uncommitted = g.uncommitted[1:]
-		g.installed = index
+		g.machineIndex = index
 		return g.machine.Committed(index)
-	case index <= g.installed:
+	case index <= g.machineIndex:
 		if r, ok := g.machine.(Recaller); ok {
 			return r.Recall(index, e.GetData())
 		}
 		return nil
 	}
-	g.installed = index
+	g.machineIndex = index
 	return g.machine.Apply(index, e.GetData())
 }
 
@@ -251,23 +251,23 @@ func (g *Group) send(m *pb.Message) {
 		first := g.log.Base().Index + 1
 		m = &pb.Message{Type: m.Type, To: m.To, From: m.From, Term: m.Term, Index: &first}
 	}
-	x := &part{kind: partMessage, group: g.name, to: m.GetTo(), from: g.id, message: m}
+	x := &framePart{kind: partMessage, group: g.name, to: m.GetTo(), from: g.id, message: m}
 	if m.GetType() == pb.MsgApp && len(m.GetEntries()) == 0 && !g.mustSendCommit(m) {
 		g.host.sendLater(p, x)
 		return
 	}
 	if m.GetType() == pb.MsgAppResp && !m.GetReject() {
-		if d := g.recovery; d != nil && m.GetTerm() == d.term && m.GetIndex() >= d.enough {
+		if d := g.recovery; d != nil && m.GetTerm() == d.term && m.GetIndex() >= d.targetIndex {
 			g.endRecovery()
 		}
 		// etcd/raft also acknowledges messages that only carry the commit index. Such an acknowledgement reports no
 		// new entries, so it can wait for the next frame.
 		at := journal.Mark{Index: m.GetIndex(), Term: m.GetTerm()}
-		if at.Term == g.confirmed.Term && at.Index <= g.confirmed.Index {
+		if at.Term == g.lastAcked.Term && at.Index <= g.lastAcked.Index {
 			g.host.sendLater(p, x)
 			return
 		}
-		g.confirmed = at
+		g.lastAcked = at
 	}
 	g.host.send(p, x)
 }
@@ -286,34 +286,34 @@ func (g *Group) mustSendCommit(m *pb.Message) bool {
 	return !follows
 }
 
-// Synced records that the state machine has everything up to index on disk, and compacts the log up to there as far
+// NoteSynced records that the state machine has everything up to index on disk, and compacts the log up to there as far
 // as possible. A replica that needs compacted entries gets a snapshot instead.
-func (g *Group) Synced(index uint64) error {
-	index = min(index, g.applied, g.lastUnneeded())
-	if g.err != nil || index <= g.log.Base().Index || g.recovery != nil && g.recovery.waiting {
+func (g *Group) NoteSynced(index uint64) error {
+	index = min(index, g.applied, g.compactableIndex())
+	if g.err != nil || index <= g.log.Base().Index || g.recovery != nil && g.recovery.resetPending {
 		return g.err
 	}
 	g.saved.members = g.membersAt(index)
-	g.changes = slices.DeleteFunc(g.changes, func(c change) bool { return c.index <= index })
-	return g.log.Compact(index, appendSaved(nil, &g.saved))
+	g.changes = slices.DeleteFunc(g.changes, func(c membershipChange) bool { return c.index <= index })
+	return g.log.Compact(index, appendPersistentState(nil, &g.saved))
 }
 
-// maxKeptBytes is the log size above which compaction no longer waits for replicas that are behind.
-const maxKeptBytes = 512 << 20
+// maxRetainedLogBytes is the log size above which compaction no longer waits for replicas that are behind.
+const maxRetainedLogBytes = 512 << 20
 
-// lastUnneeded returns the highest index up to which no reachable replica needs this log any more. A replica that is
+// compactableIndex returns the highest index up to which no reachable replica needs this log any more. A replica that is
 // receiving a snapshot needs all entries after the snapshot's index; without them it would never catch up under load.
-func (g *Group) lastUnneeded() uint64 {
+func (g *Group) compactableIndex() uint64 {
 	index := g.applied
-	if g.err != nil || g.log.Bytes() > maxKeptBytes {
+	if g.err != nil || g.log.Bytes() > maxRetainedLogBytes {
 		return index
 	}
-	if g.snapshotSentIndex > 0 && g.host.ticks-g.snapshotSentAt < 2*responseTicks {
+	if g.snapshotSentIndex > 0 && g.host.ticks-g.snapshotSentAt < 2*snapshotTimeoutTicks {
 		index = g.snapshotSentIndex
 	}
 	for i := range g.members.list {
-		if m := &g.members.list[i]; g.leads && m.ID != g.id && g.host.reaches(m) && !g.isFull(m) {
-			index = min(index, g.matchOf(m.ID))
+		if m := &g.members.list[i]; g.leads && m.ID != g.id && g.host.canReach(m) && !g.isFull(m) {
+			index = min(index, g.matchIndex(m.ID))
 		}
 	}
 	return index

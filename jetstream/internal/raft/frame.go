@@ -36,13 +36,13 @@ import (
 //
 // All input is checked against the limits below, and for anything that would make etcd/raft panic.
 const (
-	frameVersion = 1
-	frameHead    = 1 + 4*8
+	frameVersion     = 1
+	frameHeaderBytes = 1 + 4*8
 
-	// frameBytes is the size at which a frame is sent immediately, and a new frame is started.
-	frameBytes = 1 << 20
-	// KeptFrameBytes is the size up to which a frame's buffer is reused.
-	KeptFrameBytes = 256 << 10
+	// frameFlushBytes is the size at which a frame is sent immediately, and a new frame is started.
+	frameFlushBytes = 1 << 20
+	// MaxReusedFrameBytes is the size up to which a frame's buffer is reused.
+	MaxReusedFrameBytes = 256 << 10
 	// MaxPartBytes is the maximum size of one part of a snapshot.
 	MaxPartBytes = 1 << 20
 	// maxEntryBytes is the maximum size of a log entry.
@@ -52,23 +52,23 @@ const (
 	maxEntries = 1 << 14
 	// maxFrameBytes is the maximum size of a frame. It allows for an entry of the maximum size that follows other
 	// parts.
-	maxFrameBytes = maxEntryBytes + 2*frameBytes
+	maxFrameBytes = maxEntryBytes + 2*frameFlushBytes
 )
 
 type partKind uint8
 
 const (
-	partMessage         partKind = 1 + iota // an etcd/raft message
-	partQuiesce                             // the leader quiesces the group and stops sending heartbeats
-	partRemoved                             // the receiver was removed from the group
-	partSnapshotRequest                     // requests a part of a snapshot
-	partSnapshot                            // a part of a snapshot
-	partHeard                               // the receiver's last known journal position, which it must confirm
-	partConfirmed                           // the response to partHeard: the sender's journal contains that position
-	partLeftOut                             // the receiver was left out of a rescue, and its data may differ (rescue.go)
-	partAlive                               // the sender believes it is a member; the receiver responds only if that is wrong
-	partRecovering                          // the sender may have lost entries, and asks where the receiver's log ends
-	partLogEnd                              // the response to partRecovering
+	partMessage          partKind = 1 + iota // an etcd/raft message
+	partQuiesce                              // the leader quiesces the group and stops sending heartbeats
+	partRemoved                              // the receiver was removed from the group
+	partSnapshotRequest                      // requests a part of a snapshot
+	partSnapshot                             // a part of a snapshot
+	partVerifyPosition                       // the receiver's last known journal position, which it must confirm
+	partPositionVerified                     // the response to partVerifyPosition: the sender's journal contains that position
+	partLeftOut                              // the receiver was left out of a rescue, and its data may differ (rescue.go)
+	partCheckMembership                      // the sender believes it is a member; the receiver responds only if that is wrong
+	partRecovering                           // the sender may have lost entries, and asks where the receiver's log ends
+	partLogEnd                               // the response to partRecovering
 )
 
 // Flags of a message.
@@ -80,28 +80,28 @@ const (
 // campaignTransfer is the message context by which etcd/raft recognizes the vote requests of a leadership transfer.
 const campaignTransfer = "CampaignTransfer"
 
-var errFrame = errors.New("frame is malformed")
+var errMalformedFrame = errors.New("frame is malformed")
 
-// mark is the position of a server's journal: the disk ID, the ID of the server's current run, and the number of the
+// journalPosition is the position of a server's journal: the disk ID, the ID of the server's current run, and the number of the
 // last durable record. See peer.go.
-type mark struct{ disk, run, place uint64 }
+type journalPosition struct{ disk, run, place uint64 }
 
-func appendMark(b []byte, m mark) []byte {
+func appendJournalPosition(b []byte, m journalPosition) []byte {
 	for _, x := range [...]uint64{m.disk, m.run, m.place} {
 		b = binary.LittleEndian.AppendUint64(b, x)
 	}
 	return b
 }
 
-func readMark(v *store.Varints) (m mark) {
+func readJournalPosition(v *store.Varints) (m journalPosition) {
 	if b := v.Bytes(3 * 8); b != nil {
-		m = mark{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:]), binary.LittleEndian.Uint64(b[16:])}
+		m = journalPosition{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:]), binary.LittleEndian.Uint64(b[16:])}
 	}
 	return m
 }
 
-// part is one message within a frame. Which fields are used depends on its kind.
-type part struct {
+// framePart is one message within a frame. Which fields are used depends on its kind.
+type framePart struct {
 	kind      partKind
 	group     string
 	to, from  uint64
@@ -111,17 +111,17 @@ type part struct {
 	// In a partRecovering, known means that the sender already accepts the receiver as its leader. In a partLogEnd,
 	// it means that the sender has the entry that the request reported as committed.
 	known   bool
-	number  uint64  // the number of a snapshot request; in partRecovering and partLogEnd, a term
-	members members // for partSnapshot
-	data    []byte  // for partSnapshotRequest and partSnapshot
-	mark    mark    // for partHeard and partConfirmed
+	number  uint64          // the number of a snapshot request; in partRecovering and partLogEnd, a term
+	members members         // for partSnapshot
+	data    []byte          // for partSnapshotRequest and partSnapshot
+	mark    journalPosition // for partVerifyPosition and partPositionVerified
 }
 
-func appendPart(b []byte, p *part) []byte {
+func appendPart(b []byte, p *framePart) []byte {
 	u := binary.AppendUvarint
 	b = append(b, byte(p.kind))
-	if p.kind == partHeard || p.kind == partConfirmed {
-		return appendMark(b, p.mark)
+	if p.kind == partVerifyPosition || p.kind == partPositionVerified {
+		return appendJournalPosition(b, p.mark)
 	}
 	b = append(u(b, uint64(len(p.group))), p.group...)
 	b = u(u(b, p.to), p.from)
@@ -145,21 +145,21 @@ func appendPart(b []byte, p *part) []byte {
 		b = u(u(u(b, p.number), p.at.Index), p.at.Term)
 		b = appendMembers(b, &p.members)
 		b = append(u(b, uint64(len(p.data))), p.data...)
-	case partRemoved, partLeftOut, partAlive, partHeard, partConfirmed:
+	case partRemoved, partLeftOut, partCheckMembership, partVerifyPosition, partPositionVerified:
 	}
 	return b
 }
 
-func readPart(v *store.Varints) (p part, err error) {
+func readPart(v *store.Varints) (p framePart, err error) {
 	p.kind = partKind(v.Byte())
-	if p.kind == partHeard || p.kind == partConfirmed {
-		p.mark = readMark(v)
+	if p.kind == partVerifyPosition || p.kind == partPositionVerified {
+		p.mark = readJournalPosition(v)
 		return p, checkPart(v, true)
 	}
 	p.group = string(v.Bytes(v.Count(1)))
 	p.to, p.from = v.Uint(), v.Uint()
 	if v.Bad || !validName(p.group) || !validMember(p.to) || !validMember(p.from) {
-		return p, errFrame
+		return p, errMalformedFrame
 	}
 	switch p.kind {
 	case partMessage:
@@ -170,7 +170,7 @@ func readPart(v *store.Varints) (p part, err error) {
 		return p, err
 	case partQuiesce:
 		p.at.Term, p.at.Index = v.Uint(), v.Uint()
-	case partRemoved, partLeftOut, partAlive:
+	case partRemoved, partLeftOut, partCheckMembership:
 	case partRecovering, partLogEnd:
 		p.at = journal.Mark{Term: v.Uint(), Index: v.Uint()}
 		if p.kind == partRecovering {
@@ -187,14 +187,14 @@ func readPart(v *store.Varints) (p part, err error) {
 		}
 		p.data = v.Bytes(v.Count(1))
 	default:
-		return p, errFrame
+		return p, errMalformedFrame
 	}
 	return p, checkPart(v, len(p.data) <= MaxPartBytes)
 }
 
 func checkPart(v *store.Varints, ok bool) error {
 	if v.Bad || !ok {
-		return errFrame
+		return errMalformedFrame
 	}
 	return nil
 }
@@ -208,8 +208,8 @@ func validName(name string) bool {
 // validMember reports whether id is valid for a member. etcd/raft reserves the highest values.
 func validMember(id uint64) bool { return id > 0 && id < math.MaxUint32 }
 
-// fromPeers are the message types that another server may send. All others are internal to etcd/raft.
-var fromPeers = map[pb.MessageType]bool{
+// peerMessageTypes are the message types that another server may send. All others are internal to etcd/raft.
+var peerMessageTypes = map[pb.MessageType]bool{
 	pb.MsgApp: true, pb.MsgAppResp: true, pb.MsgVote: true, pb.MsgVoteResp: true, pb.MsgPreVote: true, pb.MsgPreVoteResp: true,
 	pb.MsgHeartbeat: true, pb.MsgHeartbeatResp: true, pb.MsgTimeoutNow: true, pb.MsgSnap: true,
 }
@@ -249,9 +249,9 @@ func readMessage(v *store.Varints) (*pb.Message, error) {
 	kind, flags := pb.MessageType(v.Byte()), v.Byte()
 	term, logTerm, index, commit, hint := v.Uint(), v.Uint(), v.Uint(), v.Uint(), v.Uint()
 	n := v.Count(3)
-	if v.Bad || !fromPeers[kind] || flags&^(flagReject|flagTransfer) != 0 || term == 0 || logTerm > term && kind == pb.MsgApp ||
+	if v.Bad || !peerMessageTypes[kind] || flags&^(flagReject|flagTransfer) != 0 || term == 0 || logTerm > term && kind == pb.MsgApp ||
 		n > 0 && kind != pb.MsgApp || n > maxEntries || index > math.MaxUint64/2 || commit > math.MaxUint64/2 || hint > math.MaxUint64/2 {
-		return nil, errFrame
+		return nil, errMalformedFrame
 	}
 	m := &pb.Message{Type: &kind, Term: &term, LogTerm: &logTerm, Index: &index, Commit: &commit, RejectHint: &hint}
 	if flags&flagReject != 0 {
@@ -268,10 +268,10 @@ func readMessage(v *store.Varints) (*pb.Message, error) {
 		e := journal.Entry{Mark: journal.Mark{Index: index + 1 + uint64(i), Term: v.Uint()}, Kind: v.Byte()}
 		e.Data = v.Bytes(v.Count(1))
 		if e.Term < last || e.Term > term || e.Kind != byte(pb.EntryNormal) && e.Kind != byte(pb.EntryConfChangeV2) || len(e.Data) > maxEntryBytes {
-			return nil, errFrame
+			return nil, errMalformedFrame
 		}
 		last = e.Term
-		m.Entries = append(m.Entries, toRaft(&e))
+		m.Entries = append(m.Entries, toRaftEntry(&e))
 	}
 	return m, checkPart(v, true)
 }

@@ -16,10 +16,10 @@ func FuzzFrame(f *testing.F) {
 	at := journal.Mark{Index: 7, Term: 2}
 	app := &pb.Message{
 		Type: pb.MsgApp.Enum(), Term: new(uint64(3)), LogTerm: new(uint64(2)), Index: new(uint64(7)),
-		Entries: []*pb.Entry{toRaft(&journal.Entry{Mark: journal.Mark{Index: 8, Term: 3}, Data: []byte("entry")})},
+		Entries: []*pb.Entry{toRaftEntry(&journal.Entry{Mark: journal.Mark{Index: 8, Term: 3}, Data: []byte("entry")})},
 	}
-	for _, p := range []part{
-		{kind: partHeard, mark: mark{7, 8, 9}}, {kind: partQuiesce, group: "g", to: 1, from: 2, at: at}, {kind: partRemoved, group: "g", to: 1, from: 2},
+	for _, p := range []framePart{
+		{kind: partVerifyPosition, mark: journalPosition{7, 8, 9}}, {kind: partQuiesce, group: "g", to: 1, from: 2, at: at}, {kind: partRemoved, group: "g", to: 1, from: 2},
 		{kind: partSnapshotRequest, group: "g", to: 1, from: 2, number: 1, at: journal.Mark{Index: 7}, data: []byte("ask")},
 		{kind: partRecovering, group: "g", to: 1, from: 2, at: at, committed: at, number: 3, known: true},
 		{kind: partLogEnd, group: "g", to: 1, from: 2, at: at, number: 3},
@@ -47,13 +47,13 @@ func FuzzFrame(f *testing.F) {
 }
 
 func FuzzSaved(f *testing.F) {
-	f.Add(appendSaved(nil, &saved{id: 3, term: 4, vote: 1, commit: 9, members: members{highestID: 3, list: []Member{{ID: 3, Server: "N1", Disk: 7, Role: Voter}}}}))
+	f.Add(appendPersistentState(nil, &persistentState{id: 3, term: 4, vote: 1, commit: 9, members: members{highestID: 3, list: []Member{{ID: 3, Server: "N1", Disk: 7, Role: Voter}}}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		s, err := parseSaved(b)
+		s, err := parsePersistentState(b)
 		if err != nil {
 			return
 		}
-		again, err := parseSaved(appendSaved(nil, &s))
+		again, err := parsePersistentState(appendPersistentState(nil, &s))
 		if err != nil || fmt.Sprintf("%+v", again) != fmt.Sprintf("%+v", s) {
 			t.Errorf("%+v was written and read as %+v: %v", s, again, err)
 		}

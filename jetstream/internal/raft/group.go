@@ -24,32 +24,32 @@ type Group struct {
 	node    *etcdraft.RawNode
 	log     *journal.Log
 	// saved is the latest persistent state of the log. Its member list is as of the log's base.
-	saved saved
+	saved persistentState
 	err   error
 
-	dirty    bool   // whether the group is in Host.dirty
-	quiesced bool   // if set, the group is not in Host.awake
-	writes   *Batch // the latest unwritten batch with data of this group, or nil
-	idle     int    // ticks since the group last appended an entry or woke
-	// confirmed is the last log position that this member has acknowledged to the leader.
-	confirmed journal.Mark
+	dirty        bool   // whether the group is in Host.dirty
+	quiesced     bool   // if set, the group is not in Host.awake
+	pendingBatch *Batch // the latest unwritten batch with data of this group, or nil
+	idleTicks    int    // ticks since the group last appended an entry or woke
+	// lastAcked is the last log position that this member has acknowledged to the leader.
+	lastAcked journal.Mark
 
 	// The state of applying entries.
-	applied   uint64
-	members   members  // the membership at the applied index
-	changes   []change // the applied membership changes after the base of the log
-	installed uint64   // the last index that the state machine contains; may be ahead of applied
-	// announced is the commit index in the leader's last MsgApp. It is kept here because etcd/raft caps its own
+	applied      uint64
+	members      members            // the membership at the applied index
+	changes      []membershipChange // the applied membership changes after the base of the log
+	machineIndex uint64             // the last index that the state machine contains; may be ahead of applied
+	// leaderCommit is the commit index in the leader's last MsgApp. It is kept here because etcd/raft caps its own
 	// commit index at the end of the local log.
-	announced uint64
-	waiting   []*pb.Message // committed entries to apply once the snapshot is installed
+	leaderCommit    uint64
+	deferredApplies []*pb.Message // committed entries to apply once the snapshot is installed
 
 	// Leadership.
 	leader           string // the leader's server, as last reported to the state machine
 	leaderSince      int    // the tick at which leader last changed
 	leads            bool
 	term             uint64
-	last             uint64 // the index of the last entry in the log
+	lastIndex        uint64 // the index of the last entry in the log
 	uncommitted      []int  // sizes of this leader's uncommitted entries
 	uncommittedBytes int
 	readRequested    uint64   // the number of the last read index request
@@ -64,7 +64,7 @@ type Group struct {
 	transferTicks int    // ticks until the leadership transfer times out
 	transferRead  uint64 // the last read index request before the transfer
 
-	learnerHeard map[uint64]int // by learner ID: the tick at which its last message arrived
+	learnerSeenAt map[uint64]int // by learner ID: the tick at which its last message arrived
 
 	snapshotSentAt    int    // the tick when a replica was last sent a part of a snapshot
 	snapshotSentIndex uint64 // the index of the snapshot that was last sent
@@ -78,8 +78,8 @@ type Group struct {
 	snapshotRequests []snapshotRequest // deferred while the leader has uncommitted entries
 }
 
-// change records the membership that is in effect from a log index on.
-type change struct {
+// membershipChange records the membership that is in effect from a log index on.
+type membershipChange struct {
 	index   uint64
 	members members
 }
@@ -105,11 +105,11 @@ func (g *Group) IsVoter() bool {
 	return m != nil && m.Role&Learner == 0
 }
 
-// Current reports whether this member has a leader and has applied every entry that it knows to be committed. A
+// IsCurrent reports whether this member has a leader and has applied every entry that it knows to be committed. A
 // follower compares with the commit index of the last MsgApp, because a heartbeat does not reveal how far behind the
 // follower is. [JC-91]
-func (g *Group) Current() bool {
-	if !g.leads && g.applied < max(g.announced, 1) {
+func (g *Group) IsCurrent() bool {
+	if !g.leads && g.applied < max(g.leaderCommit, 1) {
 		return false
 	}
 	st := g.node.BasicStatus()
@@ -137,12 +137,12 @@ func (g *Group) Progress() (list []Progress) {
 		if m.ID == g.id {
 			continue
 		}
-		c := Progress{Member: *m, Gone: !g.host.reaches(m)}
+		c := Progress{Member: *m, Gone: !g.host.canReach(m)}
 		if g.leads {
-			c.Lag = g.last - min(g.matchOf(m.ID), g.last)
+			c.Lag = g.lastIndex - min(g.matchIndex(m.ID), g.lastIndex)
 		}
 		if m.Server != g.host.opt.Server {
-			c.Silent = time.Duration(g.host.peer(m.Server).silent+1) * TickInterval
+			c.Silent = time.Duration(g.host.peer(m.Server).silentTicks+1) * TickInterval
 		}
 		list = append(list, c)
 	}
@@ -161,13 +161,13 @@ func (h *Host) Bootstrap(name string, machine StateMachine) (*Group, error) {
 	if l := h.opt.Journal.Log(name); !validName(name) || l != nil {
 		return nil, fmt.Errorf("found group %q: the name is taken, or none", name)
 	}
-	s := saved{id: BootstrapID, term: 1, members: members{highestID: BootstrapID, list: []Member{{ID: BootstrapID, Server: h.opt.Server, Disk: h.self.disk, Role: Voter}}}}
+	s := persistentState{id: BootstrapID, term: 1, members: members{highestID: BootstrapID, list: []Member{{ID: BootstrapID, Server: h.opt.Server, Disk: h.self.disk, Role: Voter}}}}
 	g, err := h.newGroup(name, machine, s)
 	if err != nil {
 		return nil, fmt.Errorf("found group %s: %w", name, err)
 	}
 	base := journal.Mark{Index: max(machine.Applied(), 1), Term: 1}
-	if err := g.log.Reset(base, appendSaved(nil, &g.saved)); err != nil {
+	if err := g.log.Reset(base, appendPersistentState(nil, &g.saved)); err != nil {
 		return nil, fmt.Errorf("found group %s: %w", name, err)
 	}
 	return g, g.start()
@@ -179,7 +179,7 @@ func (h *Host) Restart(name string, machine StateMachine) (*Group, error) {
 	if h.err != nil || l == nil || !validName(name) || h.Group(name) != nil {
 		return nil, errors.Join(fmt.Errorf("restart group %q: it is not there, or open", name), h.err)
 	}
-	s, err := parseSaved(l.State())
+	s, err := parsePersistentState(l.State())
 	if err == nil && s.removed {
 		err = ErrRemoved
 	}
@@ -195,12 +195,12 @@ func (h *Host) Restart(name string, machine StateMachine) (*Group, error) {
 
 // joinGroup creates the local member of a group when a leader that has added this server first contacts it. It
 // returns nil if x is not such a message, or if this server must not join.
-func (h *Host) joinGroup(x *part) *Group {
+func (h *Host) joinGroup(x *framePart) *Group {
 	if x.kind != partMessage || x.message.GetType() != pb.MsgApp && x.message.GetType() != pb.MsgHeartbeat {
 		return nil
 	}
 	if l := h.opt.Journal.Log(x.group); l != nil {
-		if s, err := parseSaved(l.State()); err != nil || !s.removed || s.id >= x.to {
+		if s, err := parsePersistentState(l.State()); err != nil || !s.removed || s.id >= x.to {
 			return nil
 		}
 	}
@@ -208,9 +208,9 @@ func (h *Host) joinGroup(x *part) *Group {
 	if machine == nil {
 		return nil
 	}
-	g, err := h.newGroup(x.group, machine, saved{id: x.to})
+	g, err := h.newGroup(x.group, machine, persistentState{id: x.to})
 	if err == nil {
-		err = g.log.Reset(journal.Mark{}, appendSaved(nil, &g.saved))
+		err = g.log.Reset(journal.Mark{}, appendPersistentState(nil, &g.saved))
 	}
 	if err == nil {
 		err = g.start()
@@ -222,31 +222,31 @@ func (h *Host) joinGroup(x *part) *Group {
 	return g
 }
 
-func (h *Host) newGroup(name string, machine StateMachine, s saved) (*Group, error) {
+func (h *Host) newGroup(name string, machine StateMachine, s persistentState) (*Group, error) {
 	l, err := h.opt.Journal.Create(name)
 	if err != nil {
 		return nil, err
 	}
-	return &Group{host: h, name: name, id: s.id, machine: machine, log: l, saved: s, installed: machine.Applied()}, nil
+	return &Group{host: h, name: name, id: s.id, machine: machine, log: l, saved: s, machineIndex: machine.Applied()}, nil
 }
 
 // start opens the Raft node at the base of the log. When the log is replayed, entries that the state machine already
 // contains are skipped, except for membership changes.
 func (g *Group) start() error {
 	base := g.log.Base()
-	g.applied, g.last, g.members = base.Index, g.log.Last().Index, g.saved.members
+	g.applied, g.lastIndex, g.members = base.Index, g.log.Last().Index, g.saved.members
 	if g.saved.recovering {
-		g.recovery = &recovery{before: g.saved.term, logEnds: make(map[uint64]logEnd)}
+		g.recovery = &recovery{termAtFailure: g.saved.term, logEnds: make(map[uint64]logEnd)}
 	}
 	if g.saved.unusable {
-		g.installed = 0
+		g.machineIndex = 0
 	}
-	g.catchUp.needed = g.saved.unusable || base.Index > 1 && g.installed < base.Index
+	g.catchUp.needed = g.saved.unusable || base.Index > 1 && g.machineIndex < base.Index
 	g.callRaft(func() error {
 		node, err := etcdraft.NewRawNode(&etcdraft.Config{
 			ID: g.id, ElectionTick: electionTicks, HeartbeatTick: heartbeatTicks, Storage: storage{g}, Applied: base.Index,
-			AsyncStorageWrites: true, MaxSizePerMsg: frameBytes, MaxCommittedSizePerReady: maxUncommittedBytes,
-			MaxInflightMsgs: maxUncommitted, MaxInflightBytes: 4 * frameBytes, CheckQuorum: true, PreVote: true,
+			AsyncStorageWrites: true, MaxSizePerMsg: frameFlushBytes, MaxCommittedSizePerReady: maxUncommittedBytes,
+			MaxInflightMsgs: maxUncommitted, MaxInflightBytes: 4 * frameFlushBytes, CheckQuorum: true, PreVote: true,
 			DisableProposalForwarding: true, StepDownOnRemoval: true, Logger: logger{},
 		})
 		g.node = node
@@ -290,7 +290,7 @@ func (g *Group) end(err error) {
 		return
 	}
 	if g.leads && !errors.Is(err, ErrRemoved) {
-		g.wakeOthers()
+		g.wakeFollowers()
 	}
 	g.err, g.leads = err, false
 	h := g.host
@@ -299,7 +299,7 @@ func (g *Group) end(err error) {
 	}
 	h.awake = slices.DeleteFunc(h.awake, func(x *Group) bool { return x == g })
 	if errors.Is(err, ErrRemoved) && !errors.Is(err, ErrLeftOut) {
-		if lerr := g.log.Reset(journal.Mark{}, appendSaved(nil, &saved{id: g.id, removed: true})); lerr != nil {
+		if lerr := g.log.Reset(journal.Mark{}, appendPersistentState(nil, &persistentState{id: g.id, removed: true})); lerr != nil {
 			err = errors.Join(err, lerr)
 		}
 	}

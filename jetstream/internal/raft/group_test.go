@@ -65,7 +65,7 @@ func (w *world) exchange(t *testing.T) {
 				}
 			}
 			for b := s.host.Work(); b != nil; b = s.host.Work() {
-				s.host.Written(b, b.Write())
+				s.host.FinishWrite(b, b.Write())
 			}
 		}
 		for n, s := range w.servers {
@@ -102,7 +102,7 @@ func TestKilledLeaderIsReplaced(t *testing.T) {
 	w.stop(first, false)
 	for _, s := range w.servers {
 		if s.host != nil {
-			s.host.NoteGone(first.name) // its connections are closed
+			s.host.NoteUnreachable(first.name) // its connections are closed
 		}
 	}
 	ticks := w.tickUntil(t, "led again", func() bool { return w.leader(0) != nil })
@@ -157,7 +157,7 @@ func TestStaleSnapshotIsRejected(t *testing.T) {
 		before := s.machines[0].now
 		old := journal.Mark{Index: g.applied - 2, Term: g.log.Last().Term}
 		g.catchUp.needed = true // as during an install
-		g.receiveSnapshot(&part{from: g.catchUp.from, number: g.catchUp.number, at: old, members: g.members, data: make([]byte, 17)})
+		g.receiveSnapshot(&framePart{from: g.catchUp.from, number: g.catchUp.number, at: old, members: g.members, data: make([]byte, 17)})
 		if s.machines[0].now != before {
 			t.Errorf("%s: it has %v, and was given a snapshot at entry %d", s.name, s.machines[0].now, old.Index)
 		}
@@ -178,10 +178,10 @@ func TestSyncedPlaceIsTold(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.exchange(t)
-	before := s.host.opt.Journal.Place() // the entry is behind that
+	before := s.host.opt.Journal.SyncedSeq() // the entry is behind that
 	w.tickUntil(t, "told", func() bool {
 		return s.host.self.place > before && !slices.ContainsFunc(w.servers[:3], func(o *server) bool {
-			return o != s && !slices.Contains(o.host.heard, s.host.self)
+			return o != s && !slices.Contains(o.host.peerPositions, s.host.self)
 		})
 	})
 	told := s.host.self.place
@@ -299,7 +299,7 @@ func TestLargeBatchIsNotQuick(t *testing.T) {
 		if want := size < quickBytes; b.IsQuick() != want {
 			t.Errorf("IsQuick with an entry of %d bytes = %v, want %v", size, !want, want)
 		}
-		h.Written(b, b.Write())
+		h.FinishWrite(b, b.Write())
 	}
 }
 
@@ -315,7 +315,7 @@ func TestQuiescedGroupsAreSilent(t *testing.T) {
 			}
 			s.host.Work()
 			for to, frames := range w.links[n] {
-				if len(frames) > 1 || len(frames) == 1 && len(frames[0]) != frameHead {
+				if len(frames) > 1 || len(frames) == 1 && len(frames[0]) != frameHeaderBytes {
 					t.Fatalf("%s sends %d frames to %s", s.name, len(frames), w.servers[to].name)
 				}
 				for _, frame := range frames {
@@ -416,7 +416,7 @@ func capture(w *world, t *testing.T, to string) [][]byte {
 		t.Fatal(err)
 	}
 	if b := s.host.Work(); b != nil {
-		s.host.Written(b, b.Write())
+		s.host.FinishWrite(b, b.Write())
 	}
 	n := slices.IndexFunc(w.servers, func(s *server) bool { return s.name == to })
 	return slices.Clone(w.links[0][n])
@@ -434,7 +434,7 @@ func TestHostileFrames(t *testing.T) {
 		frame := slices.Clone(frames[rng.IntN(len(frames))])
 		for range 1 + rng.IntN(3) {
 			// The frame header stays intact: frames of an unknown sender are ignored.
-			frame[frameHead+rng.IntN(len(frame)-frameHead)] = byte(rng.IntN(256))
+			frame[frameHeaderBytes+rng.IntN(len(frame)-frameHeaderBytes)] = byte(rng.IntN(256))
 		}
 		if host.Receive("N1", frame[:len(frame)-rng.IntN(2)]) != nil {
 			refused++
@@ -492,7 +492,7 @@ func TestDiskThatWasSetBack(t *testing.T) {
 		if w.stats.acked != 5 {
 			t.Fatalf("%d entries were acknowledged", w.stats.acked)
 		}
-		w.tickUntil(t, "written down", func() bool { return !leader.host.heardChanged })
+		w.tickUntil(t, "written down", func() bool { return !leader.host.peerPositionsChanged })
 		w.stop(leader, false)
 		w.stop(old, false)
 		old.disk = old.backup.disk.Clone()
@@ -519,7 +519,7 @@ func TestDiskThatWasSetBack(t *testing.T) {
 		if err := w.start(0); err != nil {
 			t.Fatal(err)
 		}
-		w.tickUntil(t, "told", func() bool { return errors.Is(old.host.Err(), ErrSetBack) })
+		w.tickUntil(t, "told", func() bool { return errors.Is(old.host.Err(), ErrJournalReverted) })
 		if s := w.leader(0); s != nil && s.machines[0].now.sum.count != 5 {
 			t.Errorf("%s leads with %d entries", s.name, s.machines[0].now.sum.count)
 		}
@@ -555,10 +555,10 @@ func TestLogIsKeptForLaggingReplicas(t *testing.T) {
 	w.tickUntil(t, "quiesced", w.settled)
 	leader := w.leader(0)
 	g := leader.host.Group(groupName(0))
-	w.tickUntil(t, "done with new replicas", func() bool { return g.lastUnneeded() == g.last })
+	w.tickUntil(t, "done with new replicas", func() bool { return g.compactableIndex() == g.lastIndex })
 	from := slices.Index(w.servers, leader)
 	slow := (from + 1) % 3
-	has := g.last
+	has := g.lastIndex
 	w.cut[from][slow] = true
 	for range 10 {
 		if err := w.propose(leader, 0); err != nil {
@@ -566,11 +566,11 @@ func TestLogIsKeptForLaggingReplicas(t *testing.T) {
 		}
 	}
 	w.exchange(t)
-	if err := g.Synced(g.applied); err != nil || g.applied != has+10 || g.log.Base().Index != has {
+	if err := g.NoteSynced(g.applied); err != nil || g.applied != has+10 || g.log.Base().Index != has {
 		t.Fatalf("the log of %d entries begins behind %d, the replica has %d: %v", g.applied, g.log.Base().Index, has, err)
 	}
-	leader.host.NoteGone(w.servers[slow].name)
-	if err := g.Synced(g.applied); err != nil || g.log.Base().Index != g.applied {
+	leader.host.NoteUnreachable(w.servers[slow].name)
+	if err := g.NoteSynced(g.applied); err != nil || g.log.Base().Index != g.applied {
 		t.Errorf("the log of %d entries begins behind %d: %v", g.applied, g.log.Base().Index, err)
 	}
 }

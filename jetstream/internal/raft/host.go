@@ -18,16 +18,16 @@ import (
 const TickInterval = 100 * time.Millisecond
 
 // QuiescedTicks is how many ticks the owner may run in one go while all groups of the host are quiesced. It is so far
-// below goneTicks that a heartbeat can be most of a second late without the server being considered unreachable.
+// below unreachableTicks that a heartbeat can be most of a second late without the server being considered unreachable.
 const QuiescedTicks = 3
 
 // Intervals and timeouts, in ticks.
 const (
-	electionTicks  = 10 // the election timeout, which is randomized up to twice this value
-	heartbeatTicks = 1
-	goneTicks      = 15 // how long a server may send no frame before it counts as unreachable
-	quiesceTicks   = 20 // how long a group must be idle before it quiesces
-	heardTicks     = 10 // how often the journal positions of other servers are persisted
+	electionTicks      = 10 // the election timeout, which is randomized up to twice this value
+	heartbeatTicks     = 1
+	unreachableTicks   = 15 // how long a server may send no frame before it counts as unreachable
+	quiesceTicks       = 20 // how long a group must be idle before it quiesces
+	savePositionsTicks = 10 // how often the journal positions of other servers are persisted
 )
 
 // Options configure a Host. All are required.
@@ -51,15 +51,15 @@ type Options struct {
 
 // Host runs all groups of a server. See the package comment for how it is driven.
 type Host struct {
-	opt          Options
-	self         mark // the current position of this server's journal
-	runs         []run
-	heard        []mark // the last known journal positions of other servers, one per disk
-	heardChanged bool   // heard has changes that are not in the journal yet
-	heardLog     *journal.Log
-	bootLog      *journal.Log
-	placeIsStale bool // groups have written records beyond self.place
-	lostPower    bool // the power may have failed after this server acknowledged unsynced entries
+	opt                  Options
+	self                 journalPosition // the current position of this server's journal
+	runs                 []serverRun
+	peerPositions        []journalPosition // the last known journal positions of other servers, one per disk
+	peerPositionsChanged bool              // heard has changes that are not in the journal yet
+	heardLog             *journal.Log
+	bootLog              *journal.Log
+	placeIsStale         bool // groups have written records beyond self.place
+	lostPower            bool // the power may have failed after this server acknowledged unsynced entries
 
 	names        map[uint64]string // of servers, by disk; see NoteName
 	namesChanged bool              // names has changes that the groups do not have yet
@@ -72,23 +72,23 @@ type Host struct {
 	writing *Batch   // the batch that is being written, or nil
 	ticks   int
 	err     error
-	// requests is the counter that numbers snapshot requests. It starts at a random value, so that a late response to
+	// lastSnapshotRequest is the counter that numbers snapshot requests. It starts at a random value, so that a late response to
 	// a request from before a restart is not mistaken for the response to a new request.
-	requests uint64
+	lastSnapshotRequest uint64
 }
 
 // Batch is a set of journal writes, together with the messages that may be sent only after those writes are on disk.
 type Batch struct {
 	journal *journal.Batch
 	groups  []*Group
-	replies []reply
+	replies []deferredReply
 	// restarted lists the groups whose logs this batch resets. They are reopened once the batch is written.
 	restarted []*Group
 	installs  []func() // each installs a snapshot part once the batch is written
 }
 
-// reply is a group's message that may be sent only after a batch is written.
-type reply struct {
+// deferredReply is a group's message that may be sent only after a batch is written.
+type deferredReply struct {
 	group   *Group
 	message *pb.Message
 }
@@ -107,7 +107,7 @@ func (b *Batch) IsQuick() bool { return !b.journal.WaitsForDisk() && b.journal.B
 // Open creates a Host on a journal, and writes a record that distinguishes this run of the server (from startup to
 // exit) from other runs. It does not open the groups that are in the journal; call Restart for each.
 func Open(opt Options) (*Host, error) {
-	h := &Host{opt: opt, staged: &Batch{}, names: make(map[uint64]string), requests: random() >> 32}
+	h := &Host{opt: opt, staged: &Batch{}, names: make(map[uint64]string), lastSnapshotRequest: randomID() >> 32}
 	if err := h.startRun(); err != nil {
 		return nil, fmt.Errorf("open groups: %w", err)
 	}
@@ -126,20 +126,20 @@ func (h *Host) startRun() error {
 	if err = h.beginRecovery(); err != nil {
 		return err
 	}
-	h.self.disk = random()
+	h.self.disk = randomID()
 	if state := own.State(); len(state) > 0 {
 		err = h.readIdentity(state)
 	}
-	if err := errors.Join(err, h.readHeard(h.heardLog.State())); err != nil {
+	if err := errors.Join(err, h.readPeerPositions(h.heardLog.State())); err != nil {
 		return err
 	}
-	h.self.run, h.self.place = random(), j.Place()
-	h.runs = append(h.runs, run{h.self.run, h.self.place})
+	h.self.run, h.self.place = randomID(), j.SyncedSeq()
+	h.runs = append(h.runs, serverRun{h.self.run, h.self.place})
 	h.runs = h.runs[max(0, len(h.runs)-maxRuns):]
-	if err := own.Compact(0, h.identity()); err != nil {
+	if err := own.Compact(0, h.encodeIdentity()); err != nil {
 		return err
 	}
-	b := j.Take()
+	b := j.TakeBatch()
 	if err := b.Write(); err != nil {
 		return err
 	}
@@ -147,8 +147,8 @@ func (h *Host) startRun() error {
 	return nil
 }
 
-// random returns a random, nonzero number for use as an ID.
-func random() uint64 {
+// randomID returns a random, nonzero number for use as an ID.
+func randomID() uint64 {
 	var b [8]byte
 	_, _ = rand.Read(b[:]) // never fails
 	return binary.LittleEndian.Uint64(b[:]) | 1
@@ -188,14 +188,14 @@ func (h *Host) findGroup(name string) (int, bool) {
 	})
 }
 
-// Saved returns the sorted names of the groups that can be restarted from the journal. It omits groups from which
+// SavedGroups returns the sorted names of the groups that can be restarted from the journal. It omits groups from which
 // this server was removed.
-func (h *Host) Saved() []string {
+func (h *Host) SavedGroups() []string {
 	names := slices.DeleteFunc(h.opt.Journal.Names(), func(name string) bool {
 		if !validName(name) {
 			return true
 		}
-		s, err := parseSaved(h.opt.Journal.Log(name).State())
+		s, err := parsePersistentState(h.opt.Journal.Log(name).State())
 		return err == nil && s.removed
 	})
 	slices.Sort(names)
@@ -232,13 +232,13 @@ func (h *Host) Tick() {
 	if h.namesChanged {
 		h.renameMembers()
 	}
-	if h.ticks%heardTicks == 0 {
-		h.writeHeard()
+	if h.ticks%savePositionsTicks == 0 {
+		h.writePeerPositions()
 		h.opt.Journal.Sync()
 	}
 	for _, p := range h.peers {
-		if p.silent++; p.silent == goneTicks && !p.gone {
-			p.gone = true
+		if p.silentTicks++; p.silentTicks == unreachableTicks && !p.unreachable {
+			p.unreachable = true
 			h.handleServerLost(p)
 		}
 		if !p.sent && len(p.out) == 0 {
@@ -263,16 +263,16 @@ func (h *Host) Receive(from string, frame []byte) error {
 	if h.err != nil {
 		return nil
 	}
-	if from == "" || from == h.opt.Server || len(from) > maxServerBytes || len(frame) < frameHead || len(frame) > maxFrameBytes || frame[0] != frameVersion {
-		return fmt.Errorf("frame of %d bytes from %q: %w", len(frame), from, errFrame)
+	if from == "" || from == h.opt.Server || len(from) > maxServerBytes || len(frame) < frameHeaderBytes || len(frame) > maxFrameBytes || frame[0] != frameVersion {
+		return fmt.Errorf("frame of %d bytes from %q: %w", len(frame), from, errMalformedFrame)
 	}
 	v := store.Varints{Rest: frame[1:]}
-	now := readMark(&v)
+	now := readJournalPosition(&v)
 	to := binary.LittleEndian.Uint64(v.Bytes(8))
 	p := h.peer(from)
 	accepted := h.acceptRun(p, now)
 	if accepted {
-		h.heardFrom(p, now)
+		h.noteFrameFrom(p, now)
 		accepted = to == h.self.disk+h.self.run
 	}
 	for len(v.Rest) > 0 && h.err == nil {
@@ -281,13 +281,13 @@ func (h *Host) Receive(from string, frame []byte) error {
 			return fmt.Errorf("frame from %s: %w", from, err)
 		}
 		switch {
-		case x.kind == partHeard:
-			if !h.hasMark(x.mark) {
-				h.fail(ErrSetBack)
+		case x.kind == partVerifyPosition:
+			if !h.containsPosition(x.mark) {
+				h.fail(ErrJournalReverted)
 				return nil
 			}
-			h.send(p, &part{kind: partConfirmed, mark: x.mark})
-		case x.kind == partConfirmed:
+			h.send(p, &framePart{kind: partPositionVerified, mark: x.mark})
+		case x.kind == partPositionVerified:
 			h.confirmRun(p, now, x.mark)
 		case accepted:
 			h.dispatch(p, &x)
@@ -296,9 +296,9 @@ func (h *Host) Receive(from string, frame []byte) error {
 	return nil
 }
 
-// heardFrom records that a frame has arrived from p. now is the journal position in the frame's header.
-func (h *Host) heardFrom(p *peer, now mark) {
-	p.silent = 0
+// noteFrameFrom records that a frame has arrived from p. now is the journal position in the frame's header.
+func (h *Host) noteFrameFrom(p *peer, now journalPosition) {
+	p.silentTicks = 0
 	if p.run != now.run {
 		// The server is in a new run. Drop the unsent frame, which was meant for its previous run.
 		p.run, p.out = now.run, nil
@@ -311,13 +311,13 @@ func (h *Host) heardFrom(p *peer, now mark) {
 	if before != now.disk {
 		h.noteRename(p)
 	}
-	if p.gone || before != now.disk {
+	if p.unreachable || before != now.disk {
 		h.handleServerBack(p)
 	}
 }
 
 // dispatch passes a part of a frame to the group that it is addressed to.
-func (h *Host) dispatch(p *peer, x *part) {
+func (h *Host) dispatch(p *peer, x *framePart) {
 	g := h.Group(x.group)
 	if g == nil {
 		g = h.joinGroup(x)
@@ -326,14 +326,14 @@ func (h *Host) dispatch(p *peer, x *part) {
 	case g == nil || g.err != nil:
 	case g.id == x.to:
 		g.receivePart(p, x)
-	case x.kind == partAlive && x.to == x.from: // a request sent by AskIfRemoved
+	case x.kind == partCheckMembership && x.to == x.from: // a request sent by AskIfRemoved
 		if x.from <= g.members.highestID && g.members.find(x.from) == nil {
 			g.rejectFormerMember(p, x.from)
 		}
 	// This server was added again under a new member ID. Send a message under the old ID, so that the sender responds
 	// that the old member was removed.
 	case g.id < x.to:
-		h.send(p, &part{kind: partAlive, group: g.name, to: x.from, from: g.id})
+		h.send(p, &framePart{kind: partCheckMembership, group: g.name, to: x.from, from: g.id})
 	case x.from < g.members.rescued && g.members.find(x.from) == nil:
 		// The sender was left out of a rescue, and addresses this member by its ID from before the rescue.
 		g.rejectFormerMember(p, x.from)
@@ -349,7 +349,7 @@ func (h *Host) Work() *Batch {
 		g.dirty = false
 		if g.processReady(); g.leads && g.isGrowing() {
 			// Add members without waiting for a tick, because a client may be waiting for a new stream.
-			g.changeNextMember()
+			g.advanceMembership()
 		}
 	}
 	for _, p := range h.peers {
@@ -361,15 +361,15 @@ func (h *Host) Work() *Batch {
 		return nil
 	}
 	b := h.staged
-	if b.journal = h.opt.Journal.Take(); b.journal == nil {
+	if b.journal = h.opt.Journal.TakeBatch(); b.journal == nil {
 		return nil
 	}
 	h.staged, h.writing = &Batch{}, b
 	return b
 }
 
-// Written records the result of writing a batch. An error ends all groups.
-func (h *Host) Written(b *Batch, err error) {
+// FinishWrite records the result of writing a batch. An error ends all groups.
+func (h *Host) FinishWrite(b *Batch, err error) {
 	h.writing = nil
 	for _, g := range b.restarted {
 		if errors.Is(g.err, errRescuing) {
@@ -383,19 +383,19 @@ func (h *Host) Written(b *Batch, err error) {
 	h.opt.Journal.Finish(b.journal)
 	h.placeIsStale = h.placeIsStale || len(b.groups) > 0
 	if h.placeIsStale && b.journal.WaitsForDisk() { // writing only the marks of other servers is no progress worth announcing
-		h.self.place, h.placeIsStale = h.opt.Journal.Place(), false
+		h.self.place, h.placeIsStale = h.opt.Journal.SyncedSeq(), false
 	}
 	for _, g := range b.groups {
-		if g.writes == b {
-			g.writes = nil
+		if g.pendingBatch == b {
+			g.pendingBatch = nil
 		}
 	}
 	for _, r := range b.replies {
-		r.group.passReply(r.message)
+		r.group.deliverReply(r.message)
 	}
 	for _, g := range b.restarted {
 		if g.err == nil {
-			g.restartAsRescued()
+			g.reopenAfterReset()
 		}
 	}
 	for _, install := range b.installs {

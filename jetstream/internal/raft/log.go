@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// saved is the persistent state of a group's log: Raft's hard state, and the members at the log's base.
-type saved struct {
+// persistentState is the persistent state of a group's log: Raft's hard state, and the members at the log's base.
+type persistentState struct {
 	id      uint64 // the ID of this server's member
 	term    uint64
 	vote    uint64
@@ -37,11 +37,11 @@ const (
 	savedUnusable   = 1 << 2
 )
 
-var errSaved = errors.New("state of the group is malformed")
+var errMalformedState = errors.New("state of the group is malformed")
 
-// appendSaved appends the encoding of s to b: version (1 byte) | flags (1 byte) | id | term | vote | commit |
+// appendPersistentState appends the encoding of s to b: version (1 byte) | flags (1 byte) | id | term | vote | commit |
 // members.
-func appendSaved(b []byte, s *saved) []byte {
+func appendPersistentState(b []byte, s *persistentState) []byte {
 	flags := byte(0)
 	if s.removed {
 		flags |= savedRemoved
@@ -59,16 +59,16 @@ func appendSaved(b []byte, s *saved) []byte {
 	return appendMembers(b, &s.members)
 }
 
-func parseSaved(b []byte) (s saved, err error) {
+func parsePersistentState(b []byte) (s persistentState, err error) {
 	if len(b) == 0 || b[0] != savedVersion {
-		return s, errSaved
+		return s, errMalformedState
 	}
 	v := store.Varints{Rest: b[1:]}
 	flags := v.Byte()
-	s = saved{removed: flags&savedRemoved != 0, recovering: flags&savedRecovering != 0, unusable: flags&savedUnusable != 0, id: v.Uint(), term: v.Uint(), vote: v.Uint(), commit: v.Uint()}
+	s = persistentState{removed: flags&savedRemoved != 0, recovering: flags&savedRecovering != 0, unusable: flags&savedUnusable != 0, id: v.Uint(), term: v.Uint(), vote: v.Uint(), commit: v.Uint()}
 	s.members, err = readMembers(&v)
 	if err != nil || v.Bad || len(v.Rest) > 0 || s.id == 0 || flags >= savedUnusable<<1 {
-		return s, errors.Join(errSaved, err)
+		return s, errors.Join(errMalformedState, err)
 	}
 	return s, nil
 }
@@ -80,7 +80,7 @@ type storage struct{ *Group }
 // InitialState implements etcdraft.Storage.
 func (s storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
 	// The state machine may be ahead of the saved commit index.
-	commit := min(max(s.saved.commit, s.log.Base().Index, s.installed), s.log.Last().Index)
+	commit := min(max(s.saved.commit, s.log.Base().Index, s.machineIndex), s.log.Last().Index)
 	return &pb.HardState{Term: &s.saved.term, Vote: &s.saved.vote, Commit: &commit}, s.saved.members.confState(), nil
 }
 
@@ -94,7 +94,7 @@ func (s storage) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	}
 	entries := make([]*pb.Entry, len(list))
 	for i := range list {
-		entries[i] = toRaft(&list[i])
+		entries[i] = toRaftEntry(&list[i])
 	}
 	return entries, nil
 }
@@ -123,19 +123,19 @@ func (s storage) Snapshot() (*pb.Snapshot, error) {
 	if !ok {
 		return nil, etcdraft.ErrSnapshotTemporarilyUnavailable
 	}
-	return snapshot(journal.Mark{Index: s.applied, Term: term}, &s.members), nil
+	return newSnapshotMetadata(journal.Mark{Index: s.applied, Term: term}, &s.members), nil
 }
 
-func snapshot(at journal.Mark, m *members) *pb.Snapshot {
+func newSnapshotMetadata(at journal.Mark, m *members) *pb.Snapshot {
 	return &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: &at.Index, Term: &at.Term, ConfState: m.confState()}}
 }
 
-func toRaft(e *journal.Entry) *pb.Entry {
+func toRaftEntry(e *journal.Entry) *pb.Entry {
 	index, term, kind := e.Index, e.Term, pb.EntryType(e.Kind)
 	return &pb.Entry{Index: &index, Term: &term, Type: &kind, Data: e.Data}
 }
 
-func fromRaft(e *pb.Entry) journal.Entry {
+func fromRaftEntry(e *pb.Entry) journal.Entry {
 	return journal.Entry{Mark: journal.Mark{Index: e.GetIndex(), Term: e.GetTerm()}, Kind: byte(e.GetType()), Data: e.Data}
 }
 

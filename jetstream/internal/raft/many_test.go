@@ -37,7 +37,7 @@ func newCrowd(t *testing.T, groups int) *crowd {
 		if err != nil {
 			t.Fatal(err)
 		}
-		g.Want([]string{"N1", "N2", "N3"})
+		g.SetDesiredServers([]string{"N1", "N2", "N3"})
 		c.tickUntil(t, "complete", func() bool { return i%2 == 0 || g.members.countVoters() == 3 }) // two catch up at a time
 	}
 	c.tickUntil(t, "quiesced", func() bool {
@@ -84,7 +84,7 @@ func TestFailoverOfManyGroups(t *testing.T) {
 		c := newCrowd(t, groups)
 		c.stop(c.servers[0], false)
 		for _, s := range c.servers[1:] {
-			s.host.NoteGone("N1") // its connections are closed
+			s.host.NoteUnreachable("N1") // its connections are closed
 		}
 		for ticks := 0; ; ticks++ {
 			c.exchange(t)
@@ -110,7 +110,7 @@ func TestFailoverOfManyGroups(t *testing.T) {
 func countParts(t *testing.T, frames [][]byte, kind partKind) (n int) {
 	t.Helper()
 	for _, frame := range frames {
-		for v := (store.Varints{Rest: frame[frameHead:]}); len(v.Rest) > 0; {
+		for v := (store.Varints{Rest: frame[frameHeaderBytes:]}); len(v.Rest) > 0; {
 			p, err := readPart(&v)
 			if err != nil {
 				t.Fatal(err)
@@ -138,7 +138,7 @@ func (w *world) deliverOnce(t *testing.T) {
 			}
 		}
 		for b := s.host.Work(); b != nil; b = s.host.Work() {
-			s.host.Written(b, b.Write())
+			s.host.FinishWrite(b, b.Write())
 		}
 	}
 	if len(w.errs) > 0 {
@@ -159,7 +159,7 @@ func TestReturningServerTakesLittleAtATime(t *testing.T) {
 		c.exchange(t)
 	}
 	for _, name := range c.names {
-		if g := c.findLeader(name); g.Synced(g.applied) != nil || g.log.Base().Index != g.applied {
+		if g := c.findLeader(name); g.NoteSynced(g.applied) != nil || g.log.Base().Index != g.applied {
 			t.Fatalf("the log of %s is not compacted", name)
 		}
 	}

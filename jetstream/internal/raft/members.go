@@ -46,7 +46,7 @@ type members struct {
 	list    []Member
 }
 
-var errMembers = errors.New("list of members is malformed")
+var errMalformedMembers = errors.New("list of members is malformed")
 
 // rescuedFlag is added to the encoded member count to indicate that the ID of the rescued member follows the count.
 const rescuedFlag = 64
@@ -78,7 +78,7 @@ func readMembers(v *store.Varints) (m members, err error) {
 		m.rescued = v.Uint()
 	}
 	if v.Bad || n > maxMembers || m.rescued > m.highestID {
-		return m, errMembers
+		return m, errMalformedMembers
 	}
 	for range n {
 		x := Member{ID: v.Uint(), Server: string(v.Bytes(v.Count(1)))}
@@ -87,12 +87,12 @@ func readMembers(v *store.Varints) (m members, err error) {
 		}
 		x.Role = Role(v.Byte())
 		if x.ID == 0 || x.ID > m.highestID || x.Server == "" || len(x.Server) > maxServerBytes || x.Role&^allRoles != 0 || m.find(x.ID) != nil {
-			return m, errMembers
+			return m, errMalformedMembers
 		}
 		m.list = append(m.list, x)
 	}
 	if v.Bad {
-		return m, errMembers
+		return m, errMalformedMembers
 	}
 	return m, nil
 }
@@ -172,7 +172,7 @@ func (m *members) withChange(c *pb.ConfState, added *members) (members, error) {
 					from = added.find(id)
 				}
 				if from == nil {
-					return n, errMembers
+					return n, errMalformedMembers
 				}
 				n.list = append(n.list, Member{ID: id, Server: from.Server, Disk: from.Disk})
 				x = &n.list[len(n.list)-1]

@@ -6,10 +6,10 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// WantObservers sets which servers should follow the group without a vote. Observers are learners that are never
-// promoted, and they remain members only while they can be reached. A server must not be passed to both WantObservers
+// SetDesiredObservers sets which servers should follow the group without a vote. Observers are learners that are never
+// promoted, and they remain members only while they can be reached. A server must not be passed to both SetDesiredObservers
 // and SetDesiredServers.
-func (g *Group) WantObservers(servers []string) {
+func (g *Group) SetDesiredObservers(servers []string) {
 	if slices.Equal(g.observers, servers) {
 		return
 	}
@@ -21,12 +21,12 @@ func (g *Group) WantObservers(servers []string) {
 // isObserver reports whether a member is a reachable observer, and so stays in the group although it is not wanted as
 // a voter.
 func (g *Group) isObserver(m *Member) bool {
-	return slices.Contains(g.observers, m.Server) && g.host.reaches(m)
+	return slices.Contains(g.observers, m.Server) && g.host.canReach(m)
 }
 
-// changeNextObserver proposes to add one missing observer, or to demote one voter to an observer, and reports whether
+// advanceObservers proposes to add one missing observer, or to demote one voter to an observer, and reports whether
 // it proposed a change. The leader never demotes itself; the next leader does that.
-func (g *Group) changeNextObserver() bool {
+func (g *Group) advanceObservers() bool {
 	for _, server := range g.observers {
 		disk, here := g.host.diskOf(server)
 		switch m := g.members.findOnDisk(server, disk); {
@@ -48,7 +48,7 @@ func (g *Group) hasMajorityWithout(id uint64) bool {
 	voters, reached := 0, 0
 	for i := range g.members.list {
 		if m := &g.members.list[i]; m.ID != id && m.Role&Voter != 0 {
-			if voters++; g.host.reaches(m) {
+			if voters++; g.host.canReach(m) {
 				reached++
 			}
 		}

@@ -24,7 +24,7 @@ func TestRaftPanicEndsOneGroup(t *testing.T) {
 	}
 	last := to.log.Last()
 	next := last.Index + 1
-	leader.host.send(from.findPeer(to.id), &part{kind: partMessage, group: from.name, to: to.id, from: from.id, message: &pb.Message{
+	leader.host.send(from.findPeer(to.id), &framePart{kind: partMessage, group: from.name, to: to.id, from: from.id, message: &pb.Message{
 		Type: pb.MsgApp.Enum(), Term: &last.Term, LogTerm: &last.Term, Index: &last.Index, Commit: &next,
 		Entries: []*pb.Entry{{Type: pb.EntryConfChangeV2.Enum(), Term: &last.Term, Index: &next, Data: data}},
 	}})

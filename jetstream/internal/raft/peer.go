@@ -20,44 +20,44 @@ import (
 // current place. When a server receives a frame from a new run, it ignores the frame and responds with the last
 // position that it knows for that disk. If the sender's journal contains that position, the sender confirms it, and
 // its frames are accepted from then on. If not, its disk was reverted to an earlier state, and all its groups end
-// with ErrSetBack. Each frame also identifies the run of its receiver, because a frame for an earlier run may rely on
+// with ErrJournalReverted. Each frame also identifies the run of its receiver, because a frame for an earlier run may rely on
 // entries that the receiver has lost since.
 //
 // The positions of other servers are persisted each second. So a reverted disk goes unnoticed only if the other
 // servers, too, were killed within a second.
 
-// ErrSetBack means that the journal was reverted to an earlier state, for example from a backup, and must not be used
+// ErrJournalReverted means that the journal was reverted to an earlier state, for example from a backup, and must not be used
 // any more. Call journal.Quarantine and open a new journal, with which the server joins its groups as a new member.
-var ErrSetBack = errors.New("journal has less than other servers have heard of it")
+var ErrJournalReverted = errors.New("journal has less than other servers have heard of it")
 
 const (
 	diskLog  = "$disk"  // the log that stores this journal's disk ID and runs
 	heardLog = "$heard" // the log that stores the journal positions of other servers
 
-	// maxRuns limits how many runs of this server are remembered, and maxHeard how many disks of other servers. A
+	// maxRuns limits how many runs of this server are remembered, and maxPeerPositions how many disks of other servers. A
 	// position in a run that is no longer remembered is treated as lost, which errs on the safe side.
-	maxRuns  = 1000
-	maxHeard = 1000
+	maxRuns          = 1000
+	maxPeerPositions = 1000
 )
 
-// run is one run of this server, from startup to exit: its random ID, and the journal's record number at which it
+// serverRun is one run of this server, from startup to exit: its random ID, and the journal's record number at which it
 // began.
-type run struct{ id, place uint64 }
+type serverRun struct{ id, place uint64 }
 
 // peer is another server.
 type peer struct {
-	name   string
-	disk   uint64 // the ID of the server's current disk, 0 if unknown
-	run    uint64 // the ID of the server's last accepted run
-	out    []byte // the frame that is being filled
-	urgent bool   // the next call of Work must send the frame in out
-	sent   bool   // a frame was sent since the last tick
-	silent int    // ticks since the last frame from the server
-	gone   bool
+	name        string
+	disk        uint64 // the ID of the server's current disk, 0 if unknown
+	run         uint64 // the ID of the server's last accepted run
+	out         []byte // the frame that is being filled
+	urgent      bool   // the next call of Work must send the frame in out
+	sent        bool   // a frame was sent since the last tick
+	silentTicks int    // ticks since the last frame from the server
+	unreachable bool
 }
 
-// identity encodes the state that is stored in diskLog: disk | (run id, place)...; 8 bytes each.
-func (h *Host) identity() []byte {
+// encodeIdentity encodes the state that is stored in diskLog: disk | (run id, place)...; 8 bytes each.
+func (h *Host) encodeIdentity() []byte {
 	b := binary.LittleEndian.AppendUint64(nil, h.self.disk)
 	for _, r := range h.runs {
 		b = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, r.id), r.place)
@@ -71,19 +71,19 @@ func (h *Host) readIdentity(b []byte) error {
 	}
 	h.self.disk = binary.LittleEndian.Uint64(b)
 	for b = b[8:]; len(b) > 0; b = b[16:] {
-		h.runs = append(h.runs, run{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:])})
+		h.runs = append(h.runs, serverRun{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:])})
 	}
 	return nil
 }
 
-// hasMark reports whether this server's journal still contains everything up to m, a position of it that another
+// containsPosition reports whether this server's journal still contains everything up to m, a position of it that another
 // server has recorded.
-func (h *Host) hasMark(m mark) bool {
+func (h *Host) containsPosition(m journalPosition) bool {
 	if m.disk != h.self.disk {
 		// The position belongs to an earlier disk of this server, so it says nothing about this journal.
 		return true
 	}
-	i := slices.IndexFunc(h.runs, func(r run) bool { return r.id == m.run })
+	i := slices.IndexFunc(h.runs, func(r serverRun) bool { return r.id == m.run })
 	if i < 0 {
 		return false
 	}
@@ -96,60 +96,60 @@ func (h *Host) hasMark(m mark) bool {
 
 // acceptRun reports whether to accept a frame from p, given the journal position in the frame's header. If the run is
 // new or the position has gone backwards, acceptRun sends p the last recorded position, which p has to confirm first.
-func (h *Host) acceptRun(p *peer, now mark) bool {
-	i := slices.IndexFunc(h.heard, func(m mark) bool { return m.disk == now.disk })
+func (h *Host) acceptRun(p *peer, now journalPosition) bool {
+	i := slices.IndexFunc(h.peerPositions, func(m journalPosition) bool { return m.disk == now.disk })
 	switch {
 	case i < 0: // an unknown disk
-		if len(h.heard) == maxHeard {
-			h.heard = h.heard[1:]
+		if len(h.peerPositions) == maxPeerPositions {
+			h.peerPositions = h.peerPositions[1:]
 		}
-		h.heard = append(h.heard, now)
-		h.heardChanged = true
-	case h.heard[i].run != now.run || h.heard[i].place > now.place:
-		h.send(p, &part{kind: partHeard, mark: h.heard[i]})
+		h.peerPositions = append(h.peerPositions, now)
+		h.peerPositionsChanged = true
+	case h.peerPositions[i].run != now.run || h.peerPositions[i].place > now.place:
+		h.send(p, &framePart{kind: partVerifyPosition, mark: h.peerPositions[i]})
 		return false
-	case h.heard[i].place < now.place:
-		h.heard[i] = now
-		h.heardChanged = true
+	case h.peerPositions[i].place < now.place:
+		h.peerPositions[i] = now
+		h.peerPositionsChanged = true
 	}
 	return true
 }
 
 // confirmRun accepts a server's new run, after the server has confirmed that its journal contains the position that
 // was recorded for it here.
-func (h *Host) confirmRun(p *peer, now, known mark) {
-	i := slices.IndexFunc(h.heard, func(m mark) bool { return m == known })
+func (h *Host) confirmRun(p *peer, now, known journalPosition) {
+	i := slices.IndexFunc(h.peerPositions, func(m journalPosition) bool { return m == known })
 	if i < 0 || known.disk != now.disk || known.run == now.run {
 		return
 	}
-	h.heard[i] = now
-	h.heardChanged = true
+	h.peerPositions[i] = now
+	h.peerPositionsChanged = true
 	// The server has restarted, so it no longer leads any group.
 	h.handleServerLost(p)
 	h.handleServerBack(p)
 }
 
-// writeHeard adds the journal positions of the other servers to the next batch, if they have changed.
-func (h *Host) writeHeard() {
-	if !h.heardChanged {
+// writePeerPositions adds the journal positions of the other servers to the next batch, if they have changed.
+func (h *Host) writePeerPositions() {
+	if !h.peerPositionsChanged {
 		return
 	}
-	h.heardChanged = false
-	b := make([]byte, 0, len(h.heard)*3*8)
-	for _, m := range h.heard {
-		b = appendMark(b, m)
+	h.peerPositionsChanged = false
+	b := make([]byte, 0, len(h.peerPositions)*3*8)
+	for _, m := range h.peerPositions {
+		b = appendJournalPosition(b, m)
 	}
 	if err := h.heardLog.Compact(0, b); err != nil {
 		h.fail(err)
 	}
 }
 
-func (h *Host) readHeard(b []byte) error {
+func (h *Host) readPeerPositions(b []byte) error {
 	if len(b)%(3*8) != 0 {
 		return fmt.Errorf("marks of %d bytes", len(b))
 	}
 	for v := (store.Varints{Rest: b}); len(v.Rest) > 0; {
-		h.heard = append(h.heard, readMark(&v))
+		h.peerPositions = append(h.peerPositions, readJournalPosition(&v))
 	}
 	return nil
 }
@@ -175,18 +175,18 @@ func (h *Host) addPeers(m *members) {
 }
 
 // send adds a part to the outgoing frame for a server, and makes the next call of Work send that frame.
-func (h *Host) send(p *peer, x *part) {
+func (h *Host) send(p *peer, x *framePart) {
 	p.urgent = true
 	h.sendLater(p, x)
 }
 
 // sendLater adds a part to the outgoing frame for a server, but lets the frame wait until the next tick.
-func (h *Host) sendLater(p *peer, x *part) {
+func (h *Host) sendLater(p *peer, x *framePart) {
 	if len(p.out) == 0 {
 		h.beginFrame(p)
 	}
 	p.out = appendPart(p.out, x)
-	if len(p.out) >= frameBytes {
+	if len(p.out) >= frameFlushBytes {
 		h.sendFrame(p)
 	}
 }
@@ -194,7 +194,7 @@ func (h *Host) sendLater(p *peer, x *part) {
 // beginFrame starts an outgoing frame. sendFrame later fills in the header fields for the journal's record number and
 // the receiver.
 func (h *Host) beginFrame(p *peer) {
-	p.out = append(appendMark(append(p.out, frameVersion), h.self), make([]byte, 8)...)
+	p.out = append(appendJournalPosition(append(p.out, frameVersion), h.self), make([]byte, 8)...)
 }
 
 // sendFrame sends the outgoing frame for a server, if there is one.
@@ -202,10 +202,10 @@ func (h *Host) sendFrame(p *peer) {
 	if len(p.out) == 0 {
 		return
 	}
-	binary.LittleEndian.PutUint64(p.out[frameHead-16:], h.self.place)
-	binary.LittleEndian.PutUint64(p.out[frameHead-8:], p.disk+p.run)
+	binary.LittleEndian.PutUint64(p.out[frameHeaderBytes-16:], h.self.place)
+	binary.LittleEndian.PutUint64(p.out[frameHeaderBytes-8:], p.disk+p.run)
 	h.opt.Transport.Send(p.name, p.out)
-	if p.out, p.sent, p.urgent = p.out[:0], true, false; cap(p.out) > KeptFrameBytes {
+	if p.out, p.sent, p.urgent = p.out[:0], true, false; cap(p.out) > MaxReusedFrameBytes {
 		p.out = nil
 	}
 }
@@ -221,7 +221,7 @@ func (h *Host) handleServerLost(p *peer) {
 // handleServerBack marks a server as reachable again. It wakes the groups that are led here and include that server,
 // because its replicas may have missed entries.
 func (h *Host) handleServerBack(p *peer) {
-	p.gone, p.silent = false, 0
+	p.unreachable, p.silentTicks = false, 0
 	for _, g := range h.groups {
 		if g.leads && g.hasServer(p.name) {
 			g.wake()
@@ -229,14 +229,14 @@ func (h *Host) handleServerBack(p *peer) {
 	}
 }
 
-// NoteGone records that a server cannot be reached: its connection is closed, and it accepts no new connection.
-// Without this call the host notices the loss only after goneTicks.
-func (h *Host) NoteGone(server string) {
+// NoteUnreachable records that a server cannot be reached: its connection is closed, and it accepts no new connection.
+// Without this call the host notices the loss only after unreachableTicks.
+func (h *Host) NoteUnreachable(server string) {
 	if server == h.opt.Server {
 		return
 	}
-	if p := h.peer(server); !p.gone && h.err == nil {
-		p.gone = true
+	if p := h.peer(server); !p.unreachable && h.err == nil {
+		p.unreachable = true
 		h.handleServerLost(p)
 	}
 }

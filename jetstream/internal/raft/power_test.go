@@ -28,7 +28,7 @@ func TestAcknowledgementWaitsForASecondDisk(t *testing.T) {
 		t.Fatal("an entry is acknowledged that only one disk has")
 	}
 	second := w.servers[1]
-	second.host.Written(second.batch, second.batch.Write())
+	second.host.FinishWrite(second.batch, second.batch.Write())
 	second.batch = nil
 	if w.exchange(t); w.stats.acked != 1 {
 		t.Fatal("an entry is not acknowledged that two disks have")

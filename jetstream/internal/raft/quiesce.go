@@ -15,12 +15,12 @@ import (
 
 // tick advances the clock of a group that is awake by a tenth of a second.
 func (g *Group) tick() {
-	g.idle++
+	g.idleTicks++
 	switch {
 	case g.recovery != nil:
 		g.tickRecovery()
 	case g.catchUp.needed:
-		g.tickIncomplete()
+		g.tickWithoutCampaigning()
 	default:
 		g.callRaft(func() error {
 			g.node.Tick()
@@ -28,11 +28,11 @@ func (g *Group) tick() {
 		})
 	}
 	g.serveSnapshotRequests()
-	g.noteUsable()
+	g.clearUnusableIfComplete()
 	g.tickCatchUp()
 	g.campaignSoon()
 	if g.host.ticks%electionTicks == 0 && g.err == nil {
-		g.remindSilentReplicas()
+		g.resendSnapshotOffers()
 	}
 	if g.leads && g.err == nil {
 		g.tickLeader()
@@ -41,12 +41,12 @@ func (g *Group) tick() {
 }
 
 func (g *Group) tickLeader() {
-	g.endTransfer()
-	g.changeNextMember()
+	g.tickTransfer()
+	g.advanceMembership()
 	// Queue this tick's heartbeat first: it would wake the followers again if it arrived after partQuiesce.
 	g.processReady()
 	if g.leads {
-		g.leaveJointMembers()
+		g.leaveJointConfig()
 	}
 	if g.applied >= g.memberChange {
 		g.memberChange = 0
@@ -55,16 +55,16 @@ func (g *Group) tickLeader() {
 		for i := range g.members.list {
 			m := &g.members.list[i]
 			if p := g.findPeer(m.ID); p != nil && m.ID != g.id {
-				g.host.send(p, &part{kind: partQuiesce, group: g.name, to: m.ID, from: g.id, at: g.log.Last()})
+				g.host.send(p, &framePart{kind: partQuiesce, group: g.name, to: m.ID, from: g.id, at: g.log.Last()})
 			}
 		}
 		g.quiesce()
 	}
 }
 
-// endTransfer counts down the timeout of a leadership transfer, and cancels the transfer when the timeout expires. It
+// tickTransfer counts down the timeout of a leadership transfer, and cancels the transfer when the timeout expires. It
 // then notifies the state machine, whose proposals were refused during the transfer.
-func (g *Group) endTransfer() {
+func (g *Group) tickTransfer() {
 	if g.transferTicks == 0 {
 		return
 	}
@@ -83,7 +83,7 @@ func (g *Group) endTransfer() {
 // mayQuiesce reports whether the leader may quiesce the group: the group is idle, a majority is reachable, and every
 // reachable member has all entries.
 func (g *Group) mayQuiesce() bool {
-	if !g.leads || g.idle < quiesceTicks || len(g.uncommitted) > 0 || g.readConfirmed < g.readRequested || g.applied != g.last || g.members.isJoint() || g.transferTicks != 0 {
+	if !g.leads || g.idleTicks < quiesceTicks || len(g.uncommitted) > 0 || g.readConfirmed < g.readRequested || g.applied != g.lastIndex || g.members.isJoint() || g.transferTicks != 0 {
 		return false
 	}
 	equal, voters, living := true, 0, 0
@@ -91,11 +91,11 @@ func (g *Group) mayQuiesce() bool {
 		if kind == etcdraft.ProgressTypePeer {
 			voters++
 		}
-		if !g.host.reaches(g.members.find(id)) {
+		if !g.host.canReach(g.members.find(id)) {
 			return
 		}
 		// A reachable learner keeps the group awake, because it has yet to be promoted.
-		equal = equal && pr.Match == g.last && kind == etcdraft.ProgressTypePeer
+		equal = equal && pr.Match == g.lastIndex && kind == etcdraft.ProgressTypePeer
 		if kind == etcdraft.ProgressTypePeer {
 			living++
 		}
@@ -103,8 +103,8 @@ func (g *Group) mayQuiesce() bool {
 	return equal && 2*living > voters
 }
 
-// reaches reports whether a member can be reached.
-func (h *Host) reaches(m *Member) bool {
+// canReach reports whether a member can be reached.
+func (h *Host) canReach(m *Member) bool {
 	if m == nil {
 		return false
 	}
@@ -118,7 +118,7 @@ func (h *Host) diskOf(server string) (disk uint64, ok bool) {
 		return h.self.disk, true
 	}
 	p := h.peer(server)
-	return p.disk, p.disk != 0 && !p.gone
+	return p.disk, p.disk != 0 && !p.unreachable
 }
 
 // quiesce stops ticking the group.
@@ -129,7 +129,7 @@ func (g *Group) quiesce() {
 
 // quiesceWithLeader handles the leader's partQuiesce: the group quiesces here too, provided that this replica has
 // applied all of the leader's entries.
-func (g *Group) quiesceWithLeader(x *part) {
+func (g *Group) quiesceWithLeader(x *framePart) {
 	st := g.node.BasicStatus()
 	if st.Lead == x.from && st.GetTerm() == x.at.Term && st.GetCommit() == x.at.Index && g.applied == x.at.Index && g.log.Last() == x.at &&
 		!g.catchUp.needed && g.recovery == nil && !g.quiesced {
@@ -140,20 +140,20 @@ func (g *Group) quiesceWithLeader(x *part) {
 // wake resumes ticking a quiesced group.
 func (g *Group) wake() {
 	if g.quiesced && g.err == nil {
-		g.quiesced, g.idle = false, 0
+		g.quiesced, g.idleTicks = false, 0
 		g.host.awake = append(g.host.awake, g)
 		g.scheduleWork()
 	}
 }
 
-// wakeOthers sends a last heartbeat when the group ends on its leader. The heartbeat wakes the followers, which in a
+// wakeFollowers sends a last heartbeat when the group ends on its leader. The heartbeat wakes the followers, which in a
 // quiesced group would otherwise never notice that they have lost their leader.
-func (g *Group) wakeOthers() {
+func (g *Group) wakeFollowers() {
 	term := g.term
 	for i := range g.members.list {
 		m := &g.members.list[i]
 		if p := g.findPeer(m.ID); p != nil {
-			g.host.send(p, &part{kind: partMessage, group: g.name, to: m.ID, from: g.id, message: &pb.Message{Type: pb.MsgHeartbeat.Enum(), Term: &term}})
+			g.host.send(p, &framePart{kind: partMessage, group: g.name, to: m.ID, from: g.id, message: &pb.Message{Type: pb.MsgHeartbeat.Enum(), Term: &term}})
 		}
 	}
 }
@@ -195,7 +195,7 @@ func (g *Group) campaignSoon() {
 	turn, voters := 0, 0
 	for i := range g.members.list {
 		m := &g.members.list[i]
-		if m.Role&Voter == 0 || !g.host.reaches(m) {
+		if m.Role&Voter == 0 || !g.host.canReach(m) {
 			continue
 		}
 		if m.ID == g.id {
@@ -203,13 +203,13 @@ func (g *Group) campaignSoon() {
 		}
 		voters++
 	}
-	if voters > 0 && (electionTicks-1-g.campaignTicks)%voters == turn && g.mayLead() {
+	if voters > 0 && (electionTicks-1-g.campaignTicks)%voters == turn && g.mayCampaign() {
 		g.callRaft(g.node.Campaign)
 	}
 }
 
 // receivePart handles a part of a frame that another member has sent to this group.
-func (g *Group) receivePart(p *peer, x *part) {
+func (g *Group) receivePart(p *peer, x *framePart) {
 	if m := g.members.find(x.from); m != nil && (m.Server != p.name || m.Disk != p.disk) {
 		return
 	} else if m == nil {
@@ -241,18 +241,18 @@ func (g *Group) receivePart(p *peer, x *part) {
 		g.receiveLogEnd(x)
 	case partSnapshotRequest:
 		g.wake()
-		g.sendSnapshot(snapshotRequest{from: p, part: *x, until: g.host.ticks + responseTicks}, g.applied)
+		g.sendSnapshot(snapshotRequest{from: p, part: *x, until: g.host.ticks + snapshotTimeoutTicks}, g.applied)
 	case partSnapshot:
 		g.receiveSnapshot(x)
 	case partLeftOut:
 		g.endLeftOut()
-	case partAlive, partHeard, partConfirmed:
+	case partCheckMembership, partVerifyPosition, partPositionVerified:
 	}
 }
 
 // receiveMessage passes a message to etcd/raft, unless etcd/raft would panic because of it.
 func (g *Group) receiveMessage(p *peer, m *pb.Message) {
-	if g.recovery != nil && !g.isTrusted(m) {
+	if g.recovery != nil && !g.acceptsWhileRecovering(m) {
 		return
 	}
 	switch m.GetType() {
@@ -268,13 +268,13 @@ func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 			return
 		}
 	case pb.MsgHeartbeat:
-		if m.GetCommit() > g.last {
+		if m.GetCommit() > g.lastIndex {
 			g.processReady()
 		}
-		if m.GetCommit() > g.last && m.GetTerm() >= g.node.BasicStatus().GetTerm() {
+		if m.GetCommit() > g.lastIndex && m.GetTerm() >= g.node.BasicStatus().GetTerm() {
 			// The leader's commit index shows that this member once acknowledged entries that are missing from its
 			// log.
-			g.host.fail(ErrSetBack)
+			g.host.fail(ErrJournalReverted)
 			return
 		}
 	}

@@ -38,15 +38,15 @@ const (
 
 // recovery is the state of a member that may have lost entries in a power failure.
 type recovery struct {
-	before  uint64 // the last term in which this member may have acknowledged entries and lost them
-	ticks   int
-	logEnds map[uint64]logEnd // by member ID
+	termAtFailure uint64 // the last term in which this member may have acknowledged entries and lost them
+	ticks         int
+	logEnds       map[uint64]logEnd // by member ID
 
-	leader  uint64 // the ID of the leader that has reset its progress for this member, or 0
-	term    uint64 // the term of that leader
-	enough  uint64 // recovery ends when the log matches the leader's up to this index
-	waiting bool   // set while a reset of the log is waiting to be written
-	asked   int    // the last tick at which an ignored message triggered a partRecovering request
+	leader       uint64 // the ID of the leader that has reset its progress for this member, or 0
+	term         uint64 // the term of that leader
+	targetIndex  uint64 // recovery ends when the log matches the leader's up to this index
+	resetPending bool   // set while a reset of the log is waiting to be written
+	requestedAt  int    // the last tick at which an ignored message triggered a partRecovering request
 }
 
 // logEnd is the last log position that another member has reported.
@@ -69,14 +69,14 @@ func (h *Host) beginRecovery() (err error) {
 	}
 	if len(before) > 0 && (h.opt.Boot == 0 || !bytes.Equal(before, boot)) {
 		h.lostPower = true
-		for _, name := range h.Saved() {
+		for _, name := range h.SavedGroups() {
 			l := h.opt.Journal.Log(name)
-			s, err := parseSaved(l.State())
+			s, err := parsePersistentState(l.State())
 			if err != nil {
 				continue // Restart reports the error
 			}
 			s.recovering = true
-			l.SetState(appendSaved(nil, &s))
+			l.SetState(appendPersistentState(nil, &s))
 			if err := l.Append(nil); err != nil {
 				return err
 			}
@@ -101,7 +101,7 @@ func (h *Host) End() error {
 	if err := h.bootLog.Compact(0, nil); err != nil {
 		return err
 	}
-	b := h.opt.Journal.Take()
+	b := h.opt.Journal.TakeBatch()
 	if err := b.Write(); err != nil {
 		return fmt.Errorf("end groups: %w", err)
 	}
@@ -109,8 +109,8 @@ func (h *Host) End() error {
 	return nil
 }
 
-// isUnsynced reports whether the given entries may be acknowledged before they are synced.
-func (g *Group) isUnsynced(entries []*pb.Entry) bool {
+// mayAckBeforeSync reports whether the given entries may be acknowledged before they are synced.
+func (g *Group) mayAckBeforeSync(entries []*pb.Entry) bool {
 	if f, ok := g.machine.(UnsyncedAcker); !ok || !g.host.opt.Unsynced || !f.AcksBeforeSync() || !g.host.opt.PeersUpToDate() {
 		return false
 	}
@@ -134,8 +134,8 @@ func (g *Group) lastMark() journal.Mark {
 		return journal.Mark{}
 	case g.recovery != nil && g.catchUp.done && g.catchUp.at.Index > last.Index:
 		return g.catchUp.at
-	case g.recovery != nil && g.installed > last.Index:
-		return journal.Mark{Index: g.installed, Term: last.Term}
+	case g.recovery != nil && g.machineIndex > last.Index:
+		return journal.Mark{Index: g.machineIndex, Term: last.Term}
 	}
 	return last
 }
@@ -149,8 +149,8 @@ func isBehind(a, b journal.Mark) bool {
 func (g *Group) tickRecovery() {
 	d := g.recovery
 	d.ticks++
-	g.tickIncomplete()
-	if d.waiting {
+	g.tickWithoutCampaigning()
+	if d.resetPending {
 		return
 	}
 	if g.hasLeadersLog() {
@@ -163,21 +163,21 @@ func (g *Group) tickRecovery() {
 	if d.ticks%recoveryTicks == 1 {
 		for i := range g.members.list {
 			if id := g.members.list[i].ID; id != g.id {
-				g.askForLogEnd(id)
+				g.requestLogEnd(id)
 			}
 		}
 	}
-	if !g.mayLead() {
+	if !g.mayCampaign() {
 		return
 	}
-	if g.installed > g.log.Last().Index {
+	if g.machineIndex > g.log.Last().Index {
 		g.processReady()
 		// An installed snapshot brings its own member list.
 		if g.catchUp.done {
 			g.members = g.catchUp.members
 		}
 		g.saved.unusable = false
-		g.restartLog(g.lastMark(), g.installed)
+		g.restartLog(g.lastMark(), g.machineIndex)
 	} else if g.campaignTicks == 0 {
 		g.campaignTicks = electionTicks
 	}
@@ -188,44 +188,44 @@ func (g *Group) tickRecovery() {
 // acknowledgement while it knew of no leader: an idle leader sends nothing more to acknowledge.
 func (g *Group) hasLeadersLog() bool {
 	d, last := g.recovery, g.log.Last()
-	return d.leader != 0 && last.Term == d.term && last.Index >= max(d.enough, g.installed) && g.writes == nil && !g.catchUp.needed
+	return d.leader != 0 && last.Term == d.term && last.Index >= max(d.targetIndex, g.machineIndex) && g.pendingBatch == nil && !g.catchUp.needed
 }
 
-// askForLogEnd asks another member where its log ends.
-func (g *Group) askForLogEnd(id uint64) {
+// requestLogEnd asks another member where its log ends.
+func (g *Group) requestLogEnd(id uint64) {
 	p := g.findPeer(id)
 	if p == nil {
 		return
 	}
 	st := g.node.BasicStatus()
-	committed := journal.Mark{Index: max(g.installed, st.GetCommit())}
+	committed := journal.Mark{Index: max(g.machineIndex, st.GetCommit())}
 	if last := g.log.Last(); committed.Index <= last.Index {
 		committed.Term, _ = g.log.Term(committed.Index)
-	} else if last.Term == g.recovery.before {
+	} else if last.Term == g.recovery.termAtFailure {
 		// This member has seen no later term, so the lost entry has the same term as the last entry in the log.
 		committed.Term = last.Term
 	}
-	g.host.send(p, &part{
-		kind: partRecovering, group: g.name, to: id, from: g.id, at: g.lastMark(), committed: committed, number: g.recovery.before, known: g.recovery.leader == id,
+	g.host.send(p, &framePart{
+		kind: partRecovering, group: g.name, to: id, from: g.id, at: g.lastMark(), committed: committed, number: g.recovery.termAtFailure, known: g.recovery.leader == id,
 	})
 }
 
-// mayLead reports whether this member may campaign. A recovering member may campaign only if it knows of no leader,
+// mayCampaign reports whether this member may campaign. A recovering member may campaign only if it knows of no leader,
 // and enough other members have reported logs that are not ahead of its own.
-func (g *Group) mayLead() bool {
+func (g *Group) mayCampaign() bool {
 	if g.catchUp.needed || g.recovery == nil {
 		return !g.catchUp.needed
 	}
-	if g.recovery.waiting {
+	if g.recovery.resetPending {
 		return false
 	}
-	best, ok := g.findLongest()
+	best, ok := g.findLongestLog()
 	return ok && g.recovery.leader == 0 && !isBehind(g.lastMark(), best)
 }
 
-// findLongest returns the last position of the longest log among the other members. The result ok reports whether
+// findLongestLog returns the last position of the longest log among the other members. The result ok reports whether
 // enough members have responded to rely on that position.
-func (g *Group) findLongest() (best journal.Mark, ok bool) {
+func (g *Group) findLongestLog() (best journal.Mark, ok bool) {
 	d := g.recovery
 	for _, role := range []Role{Voter, Outgoing} {
 		all, heard := 0, 0
@@ -250,23 +250,23 @@ func (g *Group) findLongest() (best journal.Mark, ok bool) {
 	return best, true
 }
 
-// isTrusted reports whether a recovering member may pass a message to etcd/raft.
-func (g *Group) isTrusted(m *pb.Message) bool {
+// acceptsWhileRecovering reports whether a recovering member may pass a message to etcd/raft.
+func (g *Group) acceptsWhileRecovering(m *pb.Message) bool {
 	d := g.recovery
-	if d.waiting {
+	if d.resetPending {
 		return false
 	}
 	switch m.GetType() {
 	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
 		known := m.GetFrom() == d.leader && m.GetTerm() == d.term
-		if !known && d.asked != g.host.ticks {
-			d.asked = g.host.ticks
+		if !known && d.requestedAt != g.host.ticks {
+			d.requestedAt = g.host.ticks
 			// Ask the sender directly, because it may not be in this member's list yet.
-			g.askForLogEnd(m.GetFrom())
+			g.requestLogEnd(m.GetFrom())
 		}
 		return known
 	case pb.MsgVote, pb.MsgPreVote:
-		best, ok := g.findLongest()
+		best, ok := g.findLongestLog()
 		// Too few members have responded. Vote anyway after the timeout, because all members that this one knows of
 		// may have left the group since.
 		if !ok {
@@ -283,15 +283,15 @@ func (g *Group) isTrusted(m *pb.Message) bool {
 
 // serveRecovery responds to a recovering member's partRecovering with the last position of this member's log, and
 // with whether this member leads.
-func (g *Group) serveRecovery(p *peer, x *part) {
-	w := &part{kind: partLogEnd, group: g.name, to: x.from, from: g.id, at: g.lastMark()}
+func (g *Group) serveRecovery(p *peer, x *framePart) {
+	w := &framePart{kind: partLogEnd, group: g.name, to: x.from, from: g.id, at: g.lastMark()}
 	st := g.node.BasicStatus()
 	if st.RaftState == etcdraft.StateLeader {
 		// The leader need not reset its progress if it has already done so, or if its term began after the member's
 		// power failure: the member cannot have lost entries that it acknowledged in this term.
 		forgotten := x.known || x.number < st.GetTerm()
 		if !forgotten && !g.members.isJoint() {
-			g.forgetProgress(x.from)
+			g.resetProgress(x.from)
 			forgotten = true
 		}
 		if forgotten {
@@ -309,10 +309,10 @@ func (g *Group) hasEntry(m journal.Mark) bool {
 	return m.Index <= g.log.Last().Index && (!ok || term == m.Term)
 }
 
-// forgetProgress makes etcd/raft on the leader probe a member's log again. etcd/raft does that only for new members,
+// resetProgress makes etcd/raft on the leader probe a member's log again. etcd/raft does that only for new members,
 // so the member is removed and added back, on this server only. Meanwhile a placeholder member with an unused ID
 // keeps the size of the majority from shrinking.
-func (g *Group) forgetProgress(id uint64) {
+func (g *Group) resetProgress(id uint64) {
 	m := g.members.find(id)
 	if m == nil {
 		return
@@ -334,10 +334,10 @@ func (g *Group) forgetProgress(id uint64) {
 	g.scheduleWork()
 }
 
-// receiveLogEnd handles another member's response to askForLogEnd.
-func (g *Group) receiveLogEnd(x *part) {
+// receiveLogEnd handles another member's response to requestLogEnd.
+func (g *Group) receiveLogEnd(x *framePart) {
 	d := g.recovery
-	if d == nil || d.waiting {
+	if d == nil || d.resetPending {
 		return
 	}
 	d.logEnds[x.from] = logEnd{x.at, d.ticks}
@@ -357,24 +357,24 @@ func (g *Group) receiveLogEnd(x *part) {
 		// Empty the log. No leader's log reaches back to index 0, so the leader will send a snapshot.
 		g.restartLog(journal.Mark{}, 0)
 	default:
-		d.leader, d.term, d.enough = x.from, x.number, x.at.Index
+		d.leader, d.term, d.targetIndex = x.from, x.number, x.at.Index
 	}
 }
 
 // restartLog resets the log so that it begins after the given position, and reopens the group once the reset is
 // written.
 func (g *Group) restartLog(at journal.Mark, installed uint64) {
-	g.saved.members, g.saved.commit, g.installed, g.recovery.waiting = g.members, at.Index, installed, true
-	if err := g.log.Reset(at, appendSaved(nil, &g.saved)); err != nil {
+	g.saved.members, g.saved.commit, g.machineIndex, g.recovery.resetPending = g.members, at.Index, installed, true
+	if err := g.log.Reset(at, appendPersistentState(nil, &g.saved)); err != nil {
 		g.end(fmt.Errorf("group %s: %w", g.name, err))
 		return
 	}
 	g.host.staged.restarted = append(g.host.staged.restarted, g)
-	g.writes = g.host.staged
+	g.pendingBatch = g.host.staged
 }
 
 // endRecovery records that this member has recovered everything it may have lost.
 func (g *Group) endRecovery() {
 	g.recovery, g.saved.recovering = nil, false
-	g.writeSaved()
+	g.writePersistentState()
 }

@@ -25,7 +25,7 @@ func (h *Host) NoteName(disk uint64, server string) {
 func (h *Host) noteRename(p *peer) {
 	for _, former := range h.peers {
 		if former != p && former.disk == p.disk {
-			former.disk, former.gone = 0, true
+			former.disk, former.unreachable = 0, true
 		}
 	}
 	h.names[p.disk] = p.name

@@ -30,8 +30,8 @@ var ErrLeftOut = fmt.Errorf("%w, which has gone on without its copy", ErrRemoved
 
 var errRescuing = errors.New("the group is about to go on alone")
 
-// rescueSpread is the size of the range from which the new ID of a rescued member is chosen at random.
-const rescueSpread = 1 << 20
+// rescueIDRange is the size of the range from which the new ID of a rescued member is chosen at random.
+const rescueIDRange = 1 << 20
 
 // Rescue makes this server the only member of the named group. It fails while the group has a leader or could elect
 // one. The member becomes the leader soon after the next batch is written.
@@ -45,8 +45,8 @@ func (h *Host) Rescue(name string) error {
 		return err
 	}
 	// Skip maxMembers IDs, because uncommitted entries in the log may add members beyond highestID.
-	id := g.members.highestID + maxMembers + random()%rescueSpread
-	if !validMember(id + rescueSpread) {
+	id := g.members.highestID + maxMembers + randomID()%rescueIDRange
+	if !validMember(id + rescueIDRange) {
 		return fmt.Errorf("group %s has no numbers left for members", name)
 	}
 	self := Member{ID: id, Server: h.opt.Server, Disk: h.self.disk, Role: Voter}
@@ -56,7 +56,7 @@ func (h *Host) Rescue(name string) error {
 	}
 	s := g.saved
 	s.id, s.term, s.vote, s.commit, s.recovering = id, g.saved.term+1, 0, g.log.Last().Index+1, false
-	g.log.SetState(appendSaved(nil, &s))
+	g.log.SetState(appendPersistentState(nil, &s))
 	e := journal.Entry{Mark: journal.Mark{Index: s.commit, Term: s.term}, Kind: byte(pb.EntryConfChangeV2), Data: data}
 	if err := g.log.Append([]journal.Entry{e}); err != nil {
 		return fmt.Errorf("rescue group %s: %w", name, err)
@@ -151,15 +151,15 @@ func (h *Host) isLost(m *Member) bool {
 		return m.Disk != h.self.disk
 	}
 	p := h.peer(m.Server)
-	return p.disk != 0 && p.disk != m.Disk || p.silent >= lostTicks
+	return p.disk != 0 && p.disk != m.Disk || p.silentTicks >= lostTicks
 }
 
-// restartAsRescued reopens the group after a rescue or a reset of its log has been written.
-func (g *Group) restartAsRescued() {
+// reopenAfterReset reopens the group after a rescue or a reset of its log has been written.
+func (g *Group) reopenAfterReset() {
 	h := g.host
 	h.groups = slices.DeleteFunc(h.groups, func(x *Group) bool { return x == g })
 	h.awake = slices.DeleteFunc(h.awake, func(x *Group) bool { return x == g })
-	*g = Group{host: h, name: g.name, id: g.saved.id, machine: g.machine, log: g.log, saved: g.saved, installed: g.installed, wanted: g.wanted, dirty: g.dirty}
+	*g = Group{host: h, name: g.name, id: g.saved.id, machine: g.machine, log: g.log, saved: g.saved, machineIndex: g.machineIndex, wanted: g.wanted, dirty: g.dirty}
 	if err := g.start(); err != nil {
 		g.machine.End(err)
 	}
@@ -193,7 +193,7 @@ func (g *Group) rejectFormerMember(p *peer, from uint64) {
 	if from < g.members.rescued {
 		kind = partLeftOut
 	}
-	g.host.send(p, &part{kind: kind, group: g.name, to: from, from: g.id})
+	g.host.send(p, &framePart{kind: kind, group: g.name, to: from, from: g.id})
 }
 
 // AskIfRemoved asks the given servers whether this member still belongs to the group. Their member IDs are not known
@@ -201,7 +201,7 @@ func (g *Group) rejectFormerMember(p *peer, from uint64) {
 func (g *Group) AskIfRemoved(servers []string) {
 	for _, server := range servers {
 		if server != g.host.opt.Server && g.err == nil {
-			g.host.send(g.host.peer(server), &part{kind: partAlive, group: g.name, to: g.id, from: g.id})
+			g.host.send(g.host.peer(server), &framePart{kind: partCheckMembership, group: g.name, to: g.id, from: g.id})
 		}
 	}
 }
@@ -209,9 +209,9 @@ func (g *Group) AskIfRemoved(servers []string) {
 // endLeftOut ends the group because it was rescued without this member. It first passes all remaining entries of the
 // log to the state machine, because some of them may have been acknowledged.
 func (g *Group) endLeftOut() {
-	from := max(g.applied, g.installed) + 1
-	for g.err == nil && !g.catchUp.needed && from <= g.last {
-		list, err := g.log.Entries(from, g.last, maxUncommittedBytes)
+	from := max(g.applied, g.machineIndex) + 1
+	for g.err == nil && !g.catchUp.needed && from <= g.lastIndex {
+		list, err := g.log.Entries(from, g.lastIndex, maxUncommittedBytes)
 		if err != nil {
 			// Give up on the remaining entries; the state machine keeps those that it has already applied.
 			break
@@ -240,9 +240,9 @@ func (h *Host) AbandonMember(name string) error {
 	if l == nil || h.Group(name) != nil || !validName(name) {
 		return nil
 	}
-	s, err := parseSaved(l.State())
+	s, err := parsePersistentState(l.State())
 	if err == nil && !s.removed {
-		err = l.Reset(journal.Mark{}, appendSaved(nil, &saved{id: s.id, removed: true}))
+		err = l.Reset(journal.Mark{}, appendPersistentState(nil, &persistentState{id: s.id, removed: true}))
 	}
 	if err != nil {
 		return fmt.Errorf("leave group %s: %w", name, err)

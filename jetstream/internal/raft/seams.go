@@ -24,12 +24,12 @@ type StateMachine interface {
 	// request is nil and index is the last applied index. For later parts, request is the value that InstallSnapshot
 	// returned on the receiving replica. A part has at most MaxPartBytes. After an error the receiving replica starts
 	// the transfer over.
-	Snapshot(index uint64, ask []byte) (part []byte, err error)
+	Snapshot(index uint64, request []byte) (part []byte, err error)
 	// InstallSnapshot installs one part of a snapshot, which replaces the state machine's content. It returns the
 	// request for the next part, or nil once the whole snapshot is on disk: the log then begins after index, and
 	// Applied returns index. The argument first is true for the first part of each transfer, even if an earlier
 	// transfer was left unfinished.
-	InstallSnapshot(index uint64, part []byte, first bool) (ask []byte, err error)
+	InstallSnapshot(index uint64, part []byte, first bool) (request []byte, err error)
 	// Snapshot and InstallSnapshot may do their work on another goroutine, and return ErrPending meanwhile. After
 	// Group.Retry they are called again with the same arguments, except that a nil request is replaced by an empty
 	// slice. That marks the call as a retry, which must return the snapshot taken at the first call.

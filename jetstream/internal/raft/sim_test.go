@@ -169,7 +169,7 @@ func (w *world) start(n int) error {
 		return fmt.Errorf("%s: %w", s.name, err)
 	}
 	w.logf("start %s disk %d run %d", s.name, s.host.self.disk%1000, len(s.host.runs))
-	for _, name := range s.host.Saved() {
+	for _, name := range s.host.SavedGroups() {
 		for i := range simGroups {
 			if name == groupName(i) {
 				holds := machineState{}
@@ -287,15 +287,15 @@ func (w *world) pretend(s *server, was *vfs.Mem) {
 		state, base := old.Log(name).State(), journal.Mark{}
 		if validName(name) {
 			base = journal.Mark{Index: 1, Term: 1}
-			known, perr := parseSaved(state)
-			state = appendSaved(nil, &saved{id: known.id, term: 1, members: known.members, removed: known.removed})
+			known, perr := parsePersistentState(state)
+			state = appendPersistentState(nil, &persistentState{id: known.id, term: 1, members: known.members, removed: known.removed})
 			err = errors.Join(err, perr)
 		}
 		if err := errors.Join(err, l.Reset(base, state)); err != nil {
 			w.problem(err)
 		}
 	}
-	if err := errors.Join(j.Take().Write(), j.Close()); err != nil {
+	if err := errors.Join(j.TakeBatch().Write(), j.Close()); err != nil {
 		w.problem(err)
 	}
 	w.trust(s.disk)
@@ -310,7 +310,7 @@ func (w *world) trust(disk *vfs.Mem) {
 	}
 	for _, o := range w.servers {
 		if o.host != nil {
-			o.host.heard = slices.DeleteFunc(o.host.heard, func(m mark) bool { return m.disk == old.self.disk })
+			o.host.peerPositions = slices.DeleteFunc(o.host.peerPositions, func(m journalPosition) bool { return m.disk == old.self.disk })
 		}
 	}
 }
@@ -321,7 +321,7 @@ func (w *world) marks(disk *vfs.Mem) (*Host, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &Host{self: mark{place: j.Place()}}
+	h := &Host{self: journalPosition{place: j.SyncedSeq()}}
 	own, oerr := j.Create(diskLog)
 	others, herr := j.Create(heardLog)
 	if err := errors.Join(oerr, herr); err != nil {
@@ -330,7 +330,7 @@ func (w *world) marks(disk *vfs.Mem) (*Host, error) {
 	if len(own.State()) == 0 {
 		return h, nil // it has never been up
 	}
-	return h, errors.Join(h.readIdentity(own.State()), h.readHeard(others.State()))
+	return h, errors.Join(h.readIdentity(own.State()), h.readPeerPositions(others.State()))
 }
 
 // restore replaces a disk with its backup, if the other servers have persisted a later mark of it. Otherwise
@@ -351,8 +351,8 @@ func (w *world) restore(s *server) error {
 		if err != nil {
 			return err
 		}
-		i := slices.IndexFunc(other.heard, func(m mark) bool { return m.disk == old.self.disk })
-		if i < 0 || old.hasMark(other.heard[i]) {
+		i := slices.IndexFunc(other.peerPositions, func(m journalPosition) bool { return m.disk == old.self.disk })
+		if i < 0 || old.containsPosition(other.peerPositions[i]) {
 			return nil
 		}
 	}
@@ -383,7 +383,7 @@ func (w *world) work(s *server) error {
 	if b := s.host.Work(); b != nil {
 		s.batch = b
 	}
-	if err := s.host.Err(); errors.Is(err, ErrSetBack) {
+	if err := s.host.Err(); errors.Is(err, ErrJournalReverted) {
 		// It returns as a new member with an empty journal.
 		w.stop(s, false)
 		s.machines, s.setBack = [simGroups]*machine{}, false
@@ -460,7 +460,7 @@ func (w *world) sync(s *server) error {
 			m.onDisk = m.now
 		}
 		if w.rng.IntN(2) == 0 {
-			if err := g.Synced(m.now.applied); err != nil {
+			if err := g.NoteSynced(m.now.applied); err != nil {
 				return err
 			}
 		}
@@ -505,7 +505,7 @@ func (w *world) step() error {
 	case k < 850:
 		if b := s.batch; b != nil {
 			s.batch = nil
-			s.host.Written(b, b.Write())
+			s.host.FinishWrite(b, b.Write())
 		}
 	case k < 930:
 		if !w.calm {
@@ -591,7 +591,7 @@ func (w *world) injectFault(n int) error {
 			_ = g.TransferLeadership("") // without a successor it keeps leading
 		}
 	case k < 94:
-		s.host.NoteGone(w.servers[w.rng.IntN(simServers)].name)
+		s.host.NoteUnreachable(w.servers[w.rng.IntN(simServers)].name)
 	}
 	return nil
 }
@@ -615,7 +615,7 @@ func (w *world) tell() {
 				continue
 			}
 			if g := s.host.Group(groupName(i)); g != nil && !slices.Equal(g.wanted, w.wants[i]) {
-				g.Want(w.wants[i])
+				g.SetDesiredServers(w.wants[i])
 			}
 		}
 	}
@@ -659,8 +659,8 @@ func (w *world) String() string {
 			}
 			st := g.node.Status()
 			fmt.Fprintf(&b, "\n%s %s: member %d, %v, term %d, leader %d, leads %v, quiesced %v; log %d to %d, commit %d, applied %d, state machine %d; want %v, members %v; %+v; recovery %+v",
-				s.name, g.name, g.id, st.RaftState, st.GetTerm(), st.Lead, g.leads, g.quiesced, g.log.Base().Index, g.last, st.GetCommit(), g.applied,
-				g.installed, g.wanted, g.members.list, g.catchUp, g.recovery)
+				s.name, g.name, g.id, st.RaftState, st.GetTerm(), st.Lead, g.leads, g.quiesced, g.log.Base().Index, g.lastIndex, st.GetCommit(), g.applied,
+				g.machineIndex, g.wanted, g.members.list, g.catchUp, g.recovery)
 		}
 	}
 	return b.String()

@@ -53,19 +53,19 @@ type Loop struct {
 
 	mu       sync.Mutex // guards the fields below, and the fields of each account
 	running  bool
-	accounts map[string]*account // the accounts with queued or out-of-sync streams, by name
+	accounts map[string]*accountWork // the accounts with queued or out-of-sync streams, by name
 }
 
-// account is the reconciliation state of one account's streams.
-type account struct {
-	queue   []string
-	queued  map[string]bool
-	changed bool // the queue contains a stream that was queued by Add rather than Retry
-	working bool // a goroutine is running for the account
-	busy    bool // the goroutine is reconciling a stream that was queued by Add
-	pending map[string]Status
-	delay   time.Duration
-	timer   *time.Timer // the retry timer; nil if no retry is scheduled
+// accountWork is the reconciliation state of one account's streams.
+type accountWork struct {
+	queue             []string
+	queued            map[string]bool
+	changeQueued      bool // the queue contains a stream that was queued by Add rather than Retry
+	hasGoroutine      bool // a goroutine is running for the account
+	reconcilingChange bool // the goroutine is reconciling a stream that was queued by Add
+	pending           map[string]Status
+	delay             time.Duration
+	timer             *time.Timer // the retry timer; nil if no retry is scheduled
 }
 
 // Start starts reconciling. Until it is called, streams are only queued.
@@ -100,59 +100,59 @@ func (l *Loop) enqueue(k meta.Key, changed bool) {
 	a := l.accounts[k.Account]
 	if a == nil {
 		if l.accounts == nil {
-			l.accounts = make(map[string]*account)
+			l.accounts = make(map[string]*accountWork)
 		}
-		a = &account{queued: make(map[string]bool), pending: make(map[string]Status)}
+		a = &accountWork{queued: make(map[string]bool), pending: make(map[string]Status)}
 		l.accounts[k.Account] = a
 	}
 	a.push(k.Stream)
-	a.changed = a.changed || changed
+	a.changeQueued = a.changeQueued || changed
 	l.wakeLocked(k.Account, a)
 }
 
-func (a *account) push(stream string) {
+func (a *accountWork) push(stream string) {
 	if !a.queued[stream] {
 		a.queued[stream], a.queue = true, append(a.queue, stream)
 	}
 }
 
-func (a *account) stopTimer() {
+func (a *accountWork) stopTimer() {
 	if a.timer != nil {
 		a.timer.Stop()
 		a.timer = nil
 	}
 }
 
-func (l *Loop) wakeLocked(name string, a *account) {
-	if l.running && !a.working && len(a.queue) > 0 {
-		a.working = true
+func (l *Loop) wakeLocked(name string, a *accountWork) {
+	if l.running && !a.hasGoroutine && len(a.queue) > 0 {
+		a.hasGoroutine = true
 		l.Go("jetstream reconcile", func() { l.work(name, a) })
 	}
 }
 
 // work reconciles an account's queued streams until there are none.
-func (l *Loop) work(name string, a *account) {
+func (l *Loop) work(name string, a *accountWork) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for l.running && len(a.queue) > 0 {
 		streams := a.queue
-		a.queue, a.queued, a.busy, a.changed = nil, make(map[string]bool), a.changed, false
+		a.queue, a.queued, a.reconcilingChange, a.changeQueued = nil, make(map[string]bool), a.changeQueued, false
 		l.mu.Unlock()
 		results := l.Reconcile(name, streams)
 		l.mu.Lock()
-		a.busy = false
+		a.reconcilingChange = false
 		for i, stream := range streams {
 			a.record(meta.Key{Account: name, Stream: stream}, results[i])
 		}
 		l.scheduleLocked(name, a)
 	}
-	if a.working = false; len(a.pending)+len(a.queue) == 0 {
+	if a.hasGoroutine = false; len(a.pending)+len(a.queue) == 0 {
 		delete(l.accounts, name)
 	}
 }
 
 // record stores a result. A stream whose state has just changed is retried soon.
-func (a *account) record(k meta.Key, r Result) {
+func (a *accountWork) record(k meta.Key, r Result) {
 	old, known := a.pending[k.Stream]
 	switch {
 	case r.State == InSync:
@@ -167,7 +167,7 @@ func (a *account) record(k meta.Key, r Result) {
 }
 
 // scheduleLocked starts the retry timer for an account's out-of-sync streams, unless the timer is already running.
-func (l *Loop) scheduleLocked(name string, a *account) {
+func (l *Loop) scheduleLocked(name string, a *accountWork) {
 	if len(a.pending) == 0 {
 		a.stopTimer()
 	}
@@ -197,7 +197,7 @@ func (l *Loop) IsSettled() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, a := range l.accounts {
-		if a.changed || a.busy {
+		if a.changeQueued || a.reconcilingChange {
 			return false
 		}
 		for _, s := range a.pending {

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 )
 
-// Local is the state that this server has locally for one stream name.
-type Local struct {
+// LocalState is the state that this server has locally for one stream name.
+type LocalState struct {
 	Server string // the name of this server
 	// MetaCurrent is set if the meta group has a leader and this server has caught up with it.
 	MetaCurrent bool
@@ -23,7 +23,7 @@ type Local struct {
 	Replica *Replica
 	// Offline is the reason why a stream on disk is not open, and Cause classifies that reason.
 	Offline string
-	Cause   Cause
+	Cause   OfflineCause
 	// OfflineID is the ID of that stream if Cause is NameTaken.
 	OfflineID string
 	// Superseded is set if a newer stream has taken the name or the subjects of the stream that is open or offline on
@@ -42,14 +42,14 @@ type Local struct {
 	Migrated bool
 }
 
-// Cause classifies why a stream is offline. It distinguishes only the causes that the reconciler can remedy.
-type Cause uint8
+// OfflineCause classifies why a stream is offline. It distinguishes only the causes that the reconciler can remedy.
+type OfflineCause uint8
 
 // The causes.
 const (
-	Other      Cause = iota
-	NameTaken        // the assignment is for another stream, or another server
-	Unassigned       // there was no assignment when the replica was opened
+	OtherCause OfflineCause = iota
+	NameTaken               // the assignment is for another stream, or another server
+	Unassigned              // there was no assignment when the replica was opened
 )
 
 // Replica is the state of an open replica.
@@ -81,31 +81,31 @@ type Action uint8
 
 // The actions. All but Done and Wait change something on this server or in the assignment.
 const (
-	Done               Action = iota // the local state matches the assignment
-	Wait                             // only another server or an operator can make progress
-	LoadAccount                      // load the account from the resolver, if there is one
-	Delete                           // delete the open stream and its files
-	DeleteFiles                      // delete the files of a stream that is not open
-	DeleteRemains                    // delete leftover files; see LocalState.Remains
-	Drop                             // remove a replica whose group was dissolved in its absence
-	Discard                          // an unjoined replica
-	Settle                           // serve or discard an unconfirmed stream
-	Unassign                         // delete the assignment of a stream whose creation was abandoned
-	Withdraw                         // a stream that is forming, unless it is confirmed first
-	ContinueAlone                    // continue as the only member of the group, which loses no data
-	Create                           // create an empty replica, which the group then adds as a member
-	Recreate                         // recreate an unreplicated memory stream that was lost when its server stopped
-	Recover                          // open an offline stream
-	Reopen                           // close and reopen a failed replica
-	Replace                          // quarantine the replica, and create a new one if the stream is assigned here
-	Quarantine                       // quarantine the directory of an offline stream
-	Retire                           // quarantine a stream that a newer stream has replaced
-	QuarantineDeleted                // see Local.Outlived
-	QuarantineMigrated               // quarantine a migrated replica, because another server's replica was chosen
-	Bootstrap                        // bootstrap the Raft group from the unreplicated stream
-	SetMembers                       // tell the group which servers it should have
-	Complete                         // assign the missing replicas to other servers
-	Dissolve                         // dissolve the Raft group, and continue as an unreplicated stream
+	Done                  Action = iota // the local state matches the assignment
+	Wait                                // only another server or an operator can make progress
+	LoadAccount                         // load the account from the resolver, if there is one
+	Delete                              // delete the open stream and its files
+	DeleteFiles                         // delete the files of a stream that is not open
+	DeleteRemains                       // delete leftover files; see LocalState.Remains
+	DropReplica                         // remove a replica whose group was dissolved in its absence
+	Discard                             // an unjoined replica
+	SettleUnconfirmed                   // serve or discard an unconfirmed stream
+	Unassign                            // delete the assignment of a stream whose creation was abandoned
+	Withdraw                            // a stream that is forming, unless it is confirmed first
+	ContinueAlone                       // continue as the only member of the group, which loses no data
+	Create                              // create an empty replica, which the group then adds as a member
+	Recreate                            // recreate an unreplicated memory stream that was lost when its server stopped
+	Recover                             // open an offline stream
+	Reopen                              // close and reopen a failed replica
+	Replace                             // quarantine the replica, and create a new one if the stream is assigned here
+	Quarantine                          // quarantine the directory of an offline stream
+	RetireSuperseded                    // quarantine a stream that a newer stream has replaced
+	QuarantineDeleted                   // see Local.Outlived
+	QuarantineMigrated                  // quarantine a migrated replica, because another server's replica was chosen
+	Bootstrap                           // bootstrap the Raft group from the unreplicated stream
+	SetMembers                          // tell the group which servers it should have
+	AssignMissingReplicas               // assign the missing replicas to other servers
+	Dissolve                            // dissolve the Raft group, and continue as an unreplicated stream
 )
 
 // Step is the next action to take. Why describes the mismatch that persists until the action has been taken.
@@ -119,11 +119,11 @@ const dissolveDelay = 200 * time.Millisecond
 
 // Next returns the next step for a stream. want is the stream's assignment, or nil if there is none. A missing
 // assignment never causes data to be deleted, because the meta group's files may have been lost.
-func Next(want *meta.Assignment, have *Local) Step {
-	deleted := want != nil && have.ID != "" && want.Deletes(have.ID)
+func Next(want *meta.Assignment, have *LocalState) Step {
+	deleted := want != nil && have.ID != "" && want.RecordsDeletionOf(have.ID)
 	switch {
 	case have.Unconfirmed && have.MetaCurrent:
-		return Step{Settle, "it has no assignment"}
+		return Step{SettleUnconfirmed, "it has no assignment"}
 	case have.Unconfirmed:
 		return Step{Wait, "it is empty and has no assignment, and is not served until there is a meta leader"}
 	case have.Withdrawn:
@@ -136,12 +136,12 @@ func Next(want *meta.Assignment, have *Local) Step {
 		return Step{DeleteFiles, "it was deleted and its files are still here"}
 	case have.Remains:
 		return Step{DeleteRemains, "files of a deleted stream are still here"}
-	case have.Replica != nil && want != nil && want.ID == have.ID && want.Drops(have.Replica.Group, have.Server):
-		return Step{Drop, "its replica was dropped and is still open"}
+	case have.Replica != nil && want != nil && want.ID == have.ID && want.IsReplicaObsolete(have.Replica.Group, have.Server):
+		return Step{DropReplica, "its replica was dropped and is still open"}
 	case have.Replica != nil && have.Replica.Failed:
 		return Step{Reopen, "its replica has failed"}
 	case have.Superseded && have.MetaCurrent:
-		return Step{Retire, "a newer stream has its name or subjects"}
+		return Step{RetireSuperseded, "a newer stream has its name or subjects"}
 	case have.Superseded:
 		return Step{Wait, "a newer stream has its name or subjects, as far as is known without a meta leader"}
 	// Recover the stream even if it is assigned to other servers or deleted: opening it handles those cases too.
@@ -169,7 +169,7 @@ func Next(want *meta.Assignment, have *Local) Step {
 }
 
 // nextForMissing is Next for a stream that is assigned to this server and not open.
-func nextForMissing(want *meta.Assignment, have *Local) Step {
+func nextForMissing(want *meta.Assignment, have *LocalState) Step {
 	switch {
 	case have.Migrated && (want.Group == "" || want.BootstrapServer == have.Server):
 		return Step{} // package migrate opens the stream
@@ -194,7 +194,7 @@ func nextForMissing(want *meta.Assignment, have *Local) Step {
 }
 
 // nextForUnreplicated is Next for an open stream that has no group.
-func nextForUnreplicated(want *meta.Assignment, have *Local) Step {
+func nextForUnreplicated(want *meta.Assignment, have *LocalState) Step {
 	switch {
 	case have.ID != want.ID:
 		// Wait until the meta leader has refused to assign the stream that is open here.
@@ -208,7 +208,7 @@ func nextForUnreplicated(want *meta.Assignment, have *Local) Step {
 }
 
 // nextForReplica is Next for an open replica.
-func nextForReplica(want *meta.Assignment, have *Local, assigned bool) Step {
+func nextForReplica(want *meta.Assignment, have *LocalState, assigned bool) Step {
 	r := have.Replica
 	switch {
 	// The name belongs to another stream and this replica has no leader: its peers have lost their disks.
@@ -237,7 +237,7 @@ func nextForReplica(want *meta.Assignment, have *Local, assigned bool) Step {
 }
 
 // nextForLeader returns the remaining steps for a Raft group, which only the group's leader takes.
-func nextForLeader(want *meta.Assignment, have *Local) Step {
+func nextForLeader(want *meta.Assignment, have *LocalState) Step {
 	r := have.Replica
 	single := want.StreamConfig.Replicas <= 1 && slices.Equal(want.Members, []string{have.Server})
 	switch {
@@ -246,9 +246,9 @@ func nextForLeader(want *meta.Assignment, have *Local) Step {
 	case single && r.Difference == "" && r.Alone >= dissolveDelay:
 		return Step{Dissolve, "it has one replica and still has a group"}
 	case len(want.Members) < want.StreamConfig.Replicas:
-		return Step{Complete, fmt.Sprintf("only %d of its %d replicas are assigned: no other server can take one", len(want.Members), want.StreamConfig.Replicas)}
+		return Step{AssignMissingReplicas, fmt.Sprintf("only %d of its %d replicas are assigned: no other server can take one", len(want.Members), want.StreamConfig.Replicas)}
 	case want.Migrated != nil && want.BootstrapServer != "":
-		return Step{Complete, "no second replica has all that was migrated"}
+		return Step{AssignMissingReplicas, "no second replica has all that was migrated"}
 	case r.Difference != "":
 		return Step{Wait, r.Difference}
 	case single:

@@ -35,48 +35,50 @@ func TestNext(t *testing.T) {
 		unformed    = &Replica{Group: "G", Members: all, BootstrapLost: true}
 		deleted     = &meta.Assignment{Record: &meta.Record{ID: "id", Members: all}}
 		r1, r3      = assign("", 1, here), assign("G", 3, all)
-		nothing     = Local{Account: true}
-		open        = func(id string) Local { return Local{Account: true, ID: id} }
-		offline     = func(c Cause) Local { return Local{Account: true, Offline: "why", Cause: c} }
-		taken       = func(id string) Local { return Local{Account: true, Offline: "why", Cause: NameTaken, OfflineID: id} }
-		replica     = func(id string, r Replica) Local { return Local{Account: true, ID: id, Replica: &r} }
+		nothing     = LocalState{Account: true}
+		open        = func(id string) LocalState { return LocalState{Account: true, ID: id} }
+		offline     = func(c OfflineCause) LocalState { return LocalState{Account: true, Offline: "why", Cause: c} }
+		taken       = func(id string) LocalState {
+			return LocalState{Account: true, Offline: "why", Cause: NameTaken, OfflineID: id}
+		}
+		replica = func(id string, r Replica) LocalState { return LocalState{Account: true, ID: id, Replica: &r} }
 	)
 	for _, c := range []struct {
 		name string
 		want *meta.Assignment
-		have Local
+		have LocalState
 		next Action
 	}{
 		{"no assignment deletes nothing", nil, open("id"), Done},
 		{"nor a replica", nil, replica("id", Replica{Group: "G", Removed: true}), Done},
-		{"left over from a create", r3, Local{Account: true, Unconfirmed: true}, Wait},
-		{"and there is a meta leader", nil, Local{Account: true, Unconfirmed: true, MetaCurrent: true}, Settle},
-		{"its create was given up", r1, Local{Account: true, Withdrawn: true}, Unassign},
-		{"its bootstrap server is lost", assign("G", 3, all, forming), Local{Account: true, MetaCurrent: true, ID: "id", Replica: unformed}, Withdraw},
+		{"left over from a create", r3, LocalState{Account: true, Unconfirmed: true}, Wait},
+		{"and there is a meta leader", nil, LocalState{Account: true, Unconfirmed: true, MetaCurrent: true}, SettleUnconfirmed},
+		{"its create was given up", r1, LocalState{Account: true, Withdrawn: true}, Unassign},
+		{"its bootstrap server is lost", assign("G", 3, all, forming), LocalState{Account: true, MetaCurrent: true, ID: "id", Replica: unformed}, Withdraw},
 		{"and it may have formed since", assign("G", 3, all, forming), replica("id", *unformed), Done},
 		{"its partner was removed", r3, replica("id", Replica{Group: "G", Members: all, PartnerRemoved: true}), ContinueAlone},
 		{"deleted", deleted, open("id"), Delete},
-		{"deleted, and written since", deleted, Local{Account: true, ID: "id", Outlived: true}, QuarantineDeleted},
+		{"deleted, and written since", deleted, LocalState{Account: true, ID: "id", Outlived: true}, QuarantineDeleted},
 		{"deleted, and failed", deleted, replica("id", Replica{Group: "G", Failed: true}), Delete},
-		{"deleted, and quarantined", deleted, Local{Remains: true}, DeleteRemains},
-		{"its group was dissolved", assign("", 1, other, dissolved), replica("id", Replica{Group: "former"}), Drop},
-		{"and it has another one", assign("G", 3, all, dissolved), replica("id", Replica{Group: "former"}), Drop},
+		{"deleted, and quarantined", deleted, LocalState{Remains: true}, DeleteRemains},
+		{"its group was dissolved", assign("", 1, other, dissolved), replica("id", Replica{Group: "former"}), DropReplica},
+		{"and it has another one", assign("G", 3, all, dissolved), replica("id", Replica{Group: "former"}), DropReplica},
 		{"it was dissolved after a rescue", assign("", 1, other), replica("id", Replica{Group: "former"}), Replace},
 		{"it is the one that continues", assign("", 1, here, dissolved), replica("id", Replica{Group: "former"}), Done},
-		{"deleted, without the account", deleted, Local{ID: "id"}, DeleteFiles},
-		{"deleted and gone needs no account", deleted, Local{}, Done},
+		{"deleted, without the account", deleted, LocalState{ID: "id"}, DeleteFiles},
+		{"deleted and gone needs no account", deleted, LocalState{}, Done},
 		{"another stream of the name was deleted", deleted, open("old"), Done},
 		{"deleted, and the name used again", assign("G", 3, all, replaces), replica("old", Replica{Group: "F"}), Delete},
 
-		{"no account", r3, Local{}, LoadAccount},
-		{"no account, unreplicated", r1, Local{}, LoadAccount},
-		{"no account, assigned elsewhere", assign("G", 3, others), Local{}, Done},
+		{"no account", r3, LocalState{}, LoadAccount},
+		{"no account, unreplicated", r1, LocalState{}, LoadAccount},
+		{"no account, assigned elsewhere", assign("G", 3, others), LocalState{}, Done},
 		{"missing replica", r3, nothing, Create},
 		{"missing, assigned elsewhere", assign("G", 3, others), nothing, Done},
 		{"the only replica is never created empty", r1, nothing, Wait},
-		{"memory stream", assign("", 1, here, inMemory), Local{Account: true, MetaCurrent: true}, Recreate},
+		{"memory stream", assign("", 1, here, inMemory), LocalState{Account: true, MetaCurrent: true}, Recreate},
 		{"memory stream, old assignment", assign("", 1, here, inMemory), nothing, Wait},
-		{"damaged", r3, offline(Other), Wait},
+		{"damaged", r3, offline(OtherCause), Wait},
 		{"offline before the assignment came", r3, offline(Unassigned), Recover},
 		{"another stream's directory", r3, offline(NameTaken), Quarantine},
 		{"unreplicated, and assigned to a former name before", r1, offline(NameTaken), Recover},
@@ -88,11 +90,11 @@ func TestNext(t *testing.T) {
 		{"a stale replica, assigned elsewhere", assign("", 1, other), offline(Unassigned), Recover},
 		{"a stale replica, deleted", deleted, offline(Unassigned), Recover},
 		{"no assignment yet", nil, offline(Unassigned), Done},
-		{"superseded", assign("", 1, other), Local{Account: true, MetaCurrent: true, ID: "old", Superseded: true}, Retire},
-		{"superseded by its subjects", nil, Local{Account: true, MetaCurrent: true, Offline: "why", Cause: NameTaken, Superseded: true}, Retire},
-		{"superseded, old assignment", assign("", 1, other), Local{Account: true, ID: "old", Superseded: true}, Wait},
-		{"migrated, not chosen", r3, Local{Account: true, Migrated: true}, QuarantineMigrated},
-		{"migrated and chosen", assign("G", 3, all, bootstraps), Local{Account: true, Migrated: true}, Done},
+		{"superseded", assign("", 1, other), LocalState{Account: true, MetaCurrent: true, ID: "old", Superseded: true}, RetireSuperseded},
+		{"superseded by its subjects", nil, LocalState{Account: true, MetaCurrent: true, Offline: "why", Cause: NameTaken, Superseded: true}, RetireSuperseded},
+		{"superseded, old assignment", assign("", 1, other), LocalState{Account: true, ID: "old", Superseded: true}, Wait},
+		{"migrated, not chosen", r3, LocalState{Account: true, Migrated: true}, QuarantineMigrated},
+		{"migrated and chosen", assign("G", 3, all, bootstraps), LocalState{Account: true, Migrated: true}, Done},
 
 		{"unreplicated", r1, open("id"), Done},
 		{"grows", assign("G", 3, all, bootstraps), open("id"), Bootstrap},
@@ -105,19 +107,19 @@ func TestNext(t *testing.T) {
 		{"new members", r3, replica("id", Replica{Group: "G", Members: others}), SetMembers},
 		{"failed", r3, replica("id", Replica{Group: "G", Members: all, Failed: true}), Reopen},
 		{"leaving, still a member", assign("G", 3, others), replica("id", Replica{Group: "G", Members: others}), Wait},
-		{"leaving, never joined", assign("G", 3, others), Local{Account: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", Members: others, Unjoined: true}}, Discard},
-		{"joining", r3, Local{Account: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", Members: all, Unjoined: true}}, Done},
+		{"leaving, never joined", assign("G", 3, others), LocalState{Account: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", Members: others, Unjoined: true}}, Discard},
+		{"joining", r3, LocalState{Account: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", Members: all, Unjoined: true}}, Done},
 		{"leaving, removed", assign("G", 3, others), replica("id", Replica{Group: "G", Removed: true}), Delete},
 		{"removed and assigned again", r3, replica("id", Replica{Group: "G", Members: all, Removed: true}), Done},
 		{"left out is kept", assign("G", 3, others), replica("id", Replica{Group: "G", Removed: true, LeftOut: true}), Replace},
 		{"of an earlier group", r3, replica("id", Replica{Group: "F"}), Replace},
 		{"its group was dissolved elsewhere", assign("", 1, other), replica("id", Replica{Group: "G"}), Replace},
 		{"the name is another stream's", assign("", 1, other), replica("old", Replica{Group: "F"}), Wait},
-		{"and its own group is gone", assign("", 1, other), Local{Account: true, MetaCurrent: true, ID: "old", Replica: &Replica{Group: "F", Leaderless: true}}, Replace},
+		{"and its own group is gone", assign("", 1, other), LocalState{Account: true, MetaCurrent: true, ID: "old", Replica: &Replica{Group: "F", Leaderless: true}}, Replace},
 		{"a learner lags", r3, replica("id", Replica{Group: "G", Members: all, Leads: true, Difference: "N3"}), Wait},
-		{"too few servers", assign("G", 5, all), replica("id", Replica{Group: "G", Members: all, Leads: true}), Complete},
+		{"too few servers", assign("G", 5, all), replica("id", Replica{Group: "G", Members: all, Leads: true}), AssignMissingReplicas},
 		{"too few servers, follower", assign("G", 5, all), replica("id", Replica{Group: "G", Members: all}), Done},
-		{"migrated", assign("G", 3, all, migrated), replica("id", Replica{Group: "G", Members: all, Leads: true}), Complete},
+		{"migrated", assign("G", 3, all, migrated), replica("id", Replica{Group: "G", Members: all, Leads: true}), AssignMissingReplicas},
 		{"shrinks", assign("G", 1, here), replica("id", Replica{Group: "G", Members: here, Leads: true, Difference: "N2"}), Wait},
 		{"has just shrunk", assign("G", 1, here), replica("id", Replica{Group: "G", Members: here, Leads: true}), Wait},
 		{"has shrunk", assign("G", 1, here), replica("id", Replica{Group: "G", Members: here, Leads: true, Alone: time.Second}), Dissolve},

@@ -35,7 +35,7 @@ func (rep *Replica) noteDifference(err error) error {
 		return err
 	}
 	leader := rep.Leadership().Leader
-	rep.differs.Store(&difference{TotalsMismatch: *d, leader: leader, until: time.Now().Add(compareTimeout)})
+	rep.mismatch.Store(&difference{TotalsMismatch: *d, leader: leader, until: time.Now().Add(compareTimeout)})
 	rep.warn("the local replica differs from that of the leader %s: it has %v, and the other %v", leader, d.Own, d.Leader)
 	return nil
 }
@@ -43,11 +43,11 @@ func (rep *Replica) noteDifference(err error) error {
 // serveComparison responds to a request for the result of this replica's comparison with its leader, or records the
 // verdict that this replica must be replaced.
 func (rep *Replica) serveComparison(q *catchup.Request) *catchup.Response {
-	if q.Wrong {
-		rep.wrong.Store(true)
+	if q.Diverged {
+		rep.diverged.Store(true)
 		return &catchup.Response{}
 	}
-	if d := rep.differs.Load(); d != nil && d.Index == q.Compared {
+	if d := rep.mismatch.Load(); d != nil && d.Index == q.Compared {
 		return &catchup.Response{Compared: true, Differs: &d.Own}
 	}
 	return &catchup.Response{Compared: rep.Stream.Messages.State().Applied >= q.Compared}
@@ -55,16 +55,16 @@ func (rep *Replica) serveComparison(q *catchup.Request) *catchup.Response {
 
 // HasDiverged reports whether this replica differs from the majority. The server stays a member of the group, because
 // only the stream's data is wrong, not the Raft log.
-func (rep *Replica) HasDiverged() bool { return rep.wrong.Load() }
+func (rep *Replica) HasDiverged() bool { return rep.diverged.Load() }
 
 // settleDifference arranges for a replica that differs from the majority to be replaced. It is called periodically,
 // always from the same goroutine.
 func (rep *Replica) settleDifference() {
-	if d := rep.differs.Load(); d != nil && !d.settled && time.Now().After(d.until) {
+	if d := rep.mismatch.Load(); d != nil && !d.settled && time.Now().After(d.until) {
 		rep.judgeDifference(d)
 	}
 	switch {
-	case !rep.wrong.Load() || rep.leftOut.Load():
+	case !rep.diverged.Load() || rep.leftOut.Load():
 	case rep.Leadership().Leads:
 		rep.PrepareTransfer()
 	default:
@@ -97,10 +97,10 @@ func (rep *Replica) judgeDifference(d *difference) {
 	switch {
 	case 2*asLeader > voters:
 		rep.warn("most replicas match that of %s: the local one is replaced", d.leader)
-		rep.wrong.Store(true)
+		rep.diverged.Store(true)
 	case 2*asThis > voters:
 		rep.warn("most replicas match the local one: that of %s is replaced", d.leader)
-		if rep.opt.Ask(d.leader, &catchup.Request{Group: rep.opt.Group, Wrong: true}, new(catchup.Response)) != nil {
+		if rep.opt.Ask(d.leader, &catchup.Request{Group: rep.opt.Group, Diverged: true}, new(catchup.Response)) != nil {
 			// The leader was not informed. Leave the difference unsettled, so that the next call retries.
 			return
 		}

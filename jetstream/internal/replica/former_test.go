@@ -22,7 +22,7 @@ func TestFormerLeaderAnswersNothing(t *testing.T) {
 		read := func() error { return former.stream.Read(func() { last = former.stream.Messages.State().LastSeq }) }
 		publishBehind := func(b *broker, seq string) {
 			header := api.HeaderVersion + "\r\nNats-Expected-Last-Sequence: " + seq + "\r\n\r\n"
-			b.client.PublishAs(b.account, []byte("s.x"), []byte("_INBOX.p"), nil, []byte(header), nil)
+			b.client.PublishOutput(b.account, []byte("s.x"), []byte("_INBOX.p"), nil, []byte(header), nil)
 			b.client.EndBatch()
 		}
 		if err := read(); err != nil || last != 1 {
@@ -31,8 +31,8 @@ func TestFormerLeaderAnswersNothing(t *testing.T) {
 		<-time.After(10 * time.Second)
 
 		x.setLost(func(to string) bool { return to == "N0" })
-		x.node(1).NoteGone("N0")
-		x.node(2).NoteGone("N0")
+		x.node(1).NoteUnreachable("N0")
+		x.node(2).NoteUnreachable("N0")
 		<-time.After(500 * time.Millisecond)
 		publishBehind(x.brokers[1], "1")
 		publishBehind(x.brokers[2], "1")

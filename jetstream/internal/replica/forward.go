@@ -15,17 +15,17 @@ import (
 // stream's inbox, so that the publishes held back by both replicas fit into the successor's inbox.
 func (rep *Replica) newForwarding(id uint64, isLeader bool) *forwarding {
 	half := publishBuffer{maxMsgs: rep.Stream.Env.MaxBufferedMsgs/2 + 1, maxBytes: rep.Stream.Env.MaxBufferedBytes/2 + 1}
-	return &forwarding{id: id, isLeader: isLeader, settled: make(chan struct{}, 1), heard: make(chan struct{}, 1), held: half, forwarded: half}
+	return &forwarding{id: id, isLeader: isLeader, settled: make(chan struct{}, 1), peerDone: make(chan struct{}, 1), held: half, forwarded: half}
 }
 
 // closeGate makes the leader hold publishes back instead of storing them. It returns the leader's term, or 0 if this
 // replica does not lead. It runs on the stream's goroutine.
 func (rep *Replica) closeGate(r *forwarding) (term uint64) {
-	if rep.lead != 0 {
-		rep.gate.change(func() { rep.gate.forwarding = r })
+	if rep.streamTerm != 0 {
+		rep.gate.withLock(func() { rep.gate.forwarding = r })
 		rep.machine.Divert(rep.gate.divert)
 	}
-	return rep.lead
+	return rep.streamTerm
 }
 
 // openGate ends a leadership transfer's hold on publishes, and returns the publishes that were held back. If a
@@ -33,7 +33,7 @@ func (rep *Replica) closeGate(r *forwarding) (term uint64) {
 // the gate's lock, before the stream processes any later publish.
 func (rep *Replica) openGate(r *forwarding, then func(held []catchup.Publish)) (held []catchup.Publish) {
 	rep.awaitTurn(func() {
-		rep.gate.change(func() {
+		rep.gate.withLock(func() {
 			if rep.gate.forwarding = nil; then != nil {
 				then(r.held.takeAll())
 			}
@@ -41,7 +41,7 @@ func (rep *Replica) openGate(r *forwarding, then func(held []catchup.Publish)) (
 		})
 	})
 	rep.unsubscribe(r)
-	rep.gate.change(func() { held = r.held.takeAll() })
+	rep.gate.withLock(func() { held = r.held.takeAll() })
 	<-rep.forwarding
 	return held
 }
@@ -49,7 +49,7 @@ func (rep *Replica) openGate(r *forwarding, then func(held []catchup.Publish)) (
 // removeIdleGate takes the gate out of the publish path if no transfer is in progress and no duplicates are expected.
 // It runs on the stream's goroutine, under the gate's lock.
 func (rep *Replica) removeIdleGate() {
-	if rep.gate.forwarding == nil && len(rep.gate.twins) == 0 {
+	if rep.gate.forwarding == nil && len(rep.gate.duplicates) == 0 {
 		rep.machine.Divert(nil)
 	}
 }
@@ -57,9 +57,9 @@ func (rep *Replica) removeIdleGate() {
 // unsubscribe removes the subscriptions that were kept for a leadership transfer.
 func (rep *Replica) unsubscribe(r *forwarding) {
 	var subs []*core.Subscription
-	rep.gate.change(func() { subs, r.subs = r.subs, nil })
+	rep.gate.withLock(func() { subs, r.subs = r.subs, nil })
 	for _, sub := range subs {
-		rep.Stream.Env.Account.Unhandle(sub)
+		rep.Stream.Env.Account.RemoveHandler(sub)
 	}
 }
 
@@ -74,7 +74,7 @@ func (rep *Replica) sendStep(server string, step *catchup.Forwarding) bool {
 // reports whether this replica accepts the step. It does not block.
 func (rep *Replica) serveForwarding(step *catchup.Forwarding) bool {
 	if step.Step == catchup.StepExpect {
-		return rep.beginTakingLead(step)
+		return rep.beginIncomingTransfer(step)
 	}
 	rep.gate.mu.Lock()
 	defer rep.gate.mu.Unlock()
@@ -86,7 +86,7 @@ func (rep *Replica) serveForwarding(step *catchup.Forwarding) bool {
 		r.forwarded.add(p)
 	}
 	r.step = step.Step
-	signal(r.heard)
+	signal(r.peerDone)
 	return true
 }
 
@@ -104,11 +104,11 @@ func (rep *Replica) awaitTurn(f func()) {
 }
 
 // await waits to receive from c. It returns false if the timeout channel fires or the stream stops first.
-func (rep *Replica) await(c <-chan struct{}, late <-chan time.Time) bool {
+func (rep *Replica) await(c <-chan struct{}, timeout <-chan time.Time) bool {
 	select {
 	case <-c:
 		return true
-	case <-late:
+	case <-timeout:
 	case <-rep.Stream.Quit():
 	}
 	return false

@@ -10,13 +10,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 )
 
-// gate holds publishes back during a leadership transfer (transfer.go). For a moment two servers subscribe to the
+// publishGate holds publishes back during a leadership transfer (transfer.go). For a moment two servers subscribe to the
 // stream's subjects, so the successor may receive a publish twice: forwarded by the former leader, and directly. The
 // gate drops the duplicate that was received directly.
-type gate struct {
+type publishGate struct {
 	mu         sync.Mutex  // guards the fields below, and the mutable fields of *forwarding
 	forwarding *forwarding // the transfer in progress, or nil if publishes are not held back
-	twins      []*twins
+	duplicates []*duplicateFilter
 }
 
 // forwarding is this replica's state in one leadership transfer.
@@ -24,7 +24,7 @@ type forwarding struct {
 	id       uint64
 	isLeader bool          // whether this replica is the outgoing leader, rather than the successor
 	settled  chan struct{} // signaled once this replica has begun or ceased to lead, or the transfer is canceled
-	heard    chan struct{} // signaled for each step of the other replica
+	peerDone chan struct{} // signaled for each step of the other replica
 
 	held      publishBuffer
 	forwarded publishBuffer        // on the successor: the publishes that the leader has forwarded
@@ -58,10 +58,10 @@ func (p *publishBuffer) takeAll() (list []catchup.Publish) {
 
 // divert is the gate's stream.Diverter. It drops duplicates of forwarded publishes, and holds back all other
 // publishes while a transfer is in progress. It returns false for a publish that the stream should process.
-func (g *gate) divert(m catchup.Publish, again bool) bool {
+func (g *publishGate) divert(m catchup.Publish, again bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !again && slices.ContainsFunc(g.twins, func(t *twins) bool { return t.consume(&m) }) {
+	if !again && slices.ContainsFunc(g.duplicates, func(t *duplicateFilter) bool { return t.consume(&m) }) {
 		return true
 	}
 	if g.forwarding != nil {
@@ -70,16 +70,16 @@ func (g *gate) divert(m catchup.Publish, again bool) bool {
 	return g.forwarding != nil
 }
 
-// change runs f with the gate's mutex held.
-func (g *gate) change(f func()) {
+// withLock runs f with the gate's mutex held.
+func (g *publishGate) withLock(f func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	f()
 }
 
 // noteSettled signals the leadership transfer in progress, if any, that its outcome is decided.
-func (g *gate) noteSettled() {
-	g.change(func() {
+func (g *publishGate) noteSettled() {
+	g.withLock(func() {
 		if g.forwarding != nil {
 			signal(g.forwarding.settled)
 		}
@@ -93,16 +93,16 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// twins counts the publishes that a former leader has forwarded, by fingerprint, so that their directly received
+// duplicateFilter counts the publishes that a former leader has forwarded, by fingerprint, so that their directly received
 // duplicates can be dropped. A separate publish with identical content is indistinguishable from such a duplicate. It
 // may be dropped, without an acknowledgement, but no publish is ever stored twice.
-type twins struct {
+type duplicateFilter struct {
 	hash   maphash.Hash
 	counts map[uint64]int
 }
 
-func newTwins(passed []catchup.Publish) *twins {
-	t := &twins{counts: make(map[uint64]int, len(passed))}
+func newDuplicateFilter(passed []catchup.Publish) *duplicateFilter {
+	t := &duplicateFilter{counts: make(map[uint64]int, len(passed))}
 	for i := range passed {
 		t.counts[t.fingerprint(&passed[i])]++
 	}
@@ -111,7 +111,7 @@ func newTwins(passed []catchup.Publish) *twins {
 
 // consume reports whether m duplicates a forwarded publish. If so it decrements the count, because each forwarded
 // publish has at most one duplicate.
-func (t *twins) consume(m *catchup.Publish) bool {
+func (t *duplicateFilter) consume(m *catchup.Publish) bool {
 	key := t.fingerprint(m)
 	if t.counts[key] == 0 {
 		return false
@@ -122,7 +122,7 @@ func (t *twins) consume(m *catchup.Publish) bool {
 
 // fingerprint hashes the parts of a publish that are the same on every path through the cluster. Servers change
 // headers in transit, so headers are included only if there is no reply subject to distinguish publishes.
-func (t *twins) fingerprint(m *catchup.Publish) uint64 {
+func (t *duplicateFilter) fingerprint(m *catchup.Publish) uint64 {
 	t.hash.Reset()
 	write := func(b []byte) {
 		_, _ = t.hash.Write(b) // it never fails

@@ -11,50 +11,50 @@ import (
 // This file implements the successor's side of an orderly leadership transfer. See transfer.go for the protocol.
 
 const (
-	// twinTimeout is how long the successor waits for duplicates of forwarded publishes that may still be in flight
+	// duplicateTimeout is how long the successor waits for duplicates of forwarded publishes that may still be in flight
 	// on a route.
-	twinTimeout = time.Minute
-	// twinMargin is extra waiting time for a duplicate that the publisher's server has not yet queued for the route.
-	twinMargin = time.Second
+	duplicateTimeout = time.Minute
+	// duplicateMargin is extra waiting time for a duplicate that the publisher's server has not yet queued for the route.
+	duplicateMargin = time.Second
 )
 
-// takeLead runs the successor's side of a leadership transfer. It holds publishes back until this replica leads and
+// runIncomingTransfer runs the successor's side of a leadership transfer. It holds publishes back until this replica leads and
 // has received the publishes that the former leader held back, and then queues both sets for the stream.
-func (rep *Replica) takeLead(r *forwarding, from *catchup.Forwarding) {
+func (rep *Replica) runIncomingTransfer(r *forwarding, from *catchup.Forwarding) {
 	broker := rep.Stream.Env.Broker
 	// Wait for the publishes that are already in flight to this server for other subscribers, and discard any that
 	// were held back so far: the leader may have stored them already.
 	broker.AwaitRoutes(routeTimeout)
 	_ = rep.Stream.Inspect(func() {
-		rep.gate.change(func() { r.held.takeAll() })
+		rep.gate.withLock(func() { r.held.takeAll() })
 		rep.subscribe(r)
 	})
 	broker.AwaitRoutes(routeTimeout)
 	if rep.sendStep(from.Leader, &catchup.Forwarding{Step: catchup.StepReady, ID: r.id}) && rep.awaitForwarded(r) {
 		rep.await(r.settled, time.After(forwardTimeout))
 	}
-	var t *twins
+	var t *duplicateFilter
 	rep.openGate(r, func(held []catchup.Publish) {
-		if r.step != catchup.StepLast || rep.lead != from.Term+1 { // a leader in between may have stored them
+		if r.step != catchup.StepLast || rep.streamTerm != from.Term+1 { // a leader in between may have stored them
 			return
 		}
-		t = newTwins(r.forwarded.list)
-		rep.gate.twins = append(rep.gate.twins, t)
-		rep.machine.PutBack(append(r.forwarded.takeAll(), slices.DeleteFunc(held, func(p catchup.Publish) bool { return t.consume(&p) })...))
+		t = newDuplicateFilter(r.forwarded.list)
+		rep.gate.duplicates = append(rep.gate.duplicates, t)
+		rep.machine.RequeuePublishes(append(r.forwarded.takeAll(), slices.DeleteFunc(held, func(p catchup.Publish) bool { return t.consume(&p) })...))
 	})
-	broker.AwaitRoutes(twinTimeout)
-	rep.await(nil, time.After(twinMargin))
+	broker.AwaitRoutes(duplicateTimeout)
+	rep.await(nil, time.After(duplicateMargin))
 	_ = rep.Stream.Inspect(func() {
-		rep.gate.change(func() {
-			rep.gate.twins = slices.DeleteFunc(rep.gate.twins, func(x *twins) bool { return x == t })
+		rep.gate.withLock(func() {
+			rep.gate.duplicates = slices.DeleteFunc(rep.gate.duplicates, func(x *duplicateFilter) bool { return x == t })
 			rep.removeIdleGate()
 		})
 	})
 }
 
 // isSuccessor reports whether this replica is the successor in a leadership transfer that is in progress.
-func (g *gate) isSuccessor() (takes bool) {
-	g.change(func() { takes = g.forwarding != nil && !g.forwarding.isLeader })
+func (g *publishGate) isSuccessor() (takes bool) {
+	g.withLock(func() { takes = g.forwarding != nil && !g.forwarding.isLeader })
 	return takes
 }
 
@@ -62,8 +62,8 @@ func (g *gate) isSuccessor() (takes bool) {
 // The timeout applies to each step, since their number depends on how much was published.
 func (rep *Replica) awaitForwarded(r *forwarding) bool {
 	step := catchup.StepMore
-	for step == catchup.StepMore && rep.await(r.heard, time.After(forwardTimeout)) {
-		rep.gate.change(func() { step = r.step })
+	for step == catchup.StepMore && rep.await(r.peerDone, time.After(forwardTimeout)) {
+		rep.gate.withLock(func() { step = r.step })
 	}
 	return step == catchup.StepLast
 }
@@ -71,13 +71,13 @@ func (rep *Replica) awaitForwarded(r *forwarding) bool {
 // subscribe subscribes a successor to the stream's subjects, unless it leads already. It runs on the
 // stream's goroutine.
 func (rep *Replica) subscribe(r *forwarding) {
-	if rep.lead != 0 {
+	if rep.streamTerm != 0 {
 		return
 	}
 	for _, subject := range rep.Stream.Config().Subjects {
 		// An error can be ignored here, because it occurs again when the replica subscribes as the leader.
 		if sub, err := rep.Stream.Subscribe(subject); err == nil {
-			rep.gate.change(func() { r.subs = append(r.subs, sub) })
+			rep.gate.withLock(func() { r.subs = append(r.subs, sub) })
 		}
 	}
 }
@@ -85,18 +85,18 @@ func (rep *Replica) subscribe(r *forwarding) {
 // takeSubscriptions returns the subscriptions that the successor made during a leadership transfer, and removes them
 // from the transfer's state. It is called when the replica begins to lead, so that the stream can adopt them.
 func (rep *Replica) takeSubscriptions() (subs []*core.Subscription) {
-	rep.gate.change(func() {
+	rep.gate.withLock(func() {
 		if r := rep.gate.forwarding; r != nil {
 			subs, r.subs = r.subs, nil
 		}
 	})
-	return rep.keepSubjects(subs)
+	return rep.filterStreamSubscriptions(subs)
 }
 
-// beginTakingLead handles StepExpect by starting the successor's side of a leadership transfer. It returns false if
+// beginIncomingTransfer handles StepExpect by starting the successor's side of a leadership transfer. It returns false if
 // the stream is not running yet, or if another transfer is in progress.
-func (rep *Replica) beginTakingLead(from *catchup.Forwarding) bool {
-	if !rep.follows.Load() {
+func (rep *Replica) beginIncomingTransfer(from *catchup.Forwarding) bool {
+	if !rep.hasFollowed.Load() {
 		return false
 	}
 	select {
@@ -105,9 +105,9 @@ func (rep *Replica) beginTakingLead(from *catchup.Forwarding) bool {
 		return false
 	}
 	r := rep.newForwarding(from.ID, false)
-	rep.gate.change(func() { rep.gate.forwarding = r })
+	rep.gate.withLock(func() { rep.gate.forwarding = r })
 	// Queue this first, so that the gate is installed before the stream learns that it leads.
 	rep.Stream.RunBetweenTurns(false, func() { rep.machine.Divert(rep.gate.divert) })
-	rep.Stream.Env.Broker.Go("stream becomes leader", func() { rep.takeLead(r, from) })
+	rep.Stream.Env.Broker.Go("stream becomes leader", func() { rep.runIncomingTransfer(r, from) })
 	return true
 }

@@ -3,20 +3,20 @@ package replica
 import "time"
 
 const (
-	// lostTimeout is how long a stream may be without a leader before an event is published.
-	lostTimeout = 7 * time.Second
-	// lostInterval is how often the event for a leaderless stream is repeated.
-	lostInterval = 15 * time.Second
+	// leaderlessTimeout is how long a stream may be without a leader before an event is published.
+	leaderlessTimeout = 7 * time.Second
+	// leaderlessReportInterval is how often the event for a leaderless stream is repeated.
+	leaderlessReportInterval = 15 * time.Second
 )
 
 // ShouldReportLeaderless reports whether it is time to publish an event that the stream has no leader. It must always
 // be called from the same goroutine.
 func (rep *Replica) ShouldReportLeaderless() bool {
 	who := rep.Leadership()
-	if who.Leader != "" || time.Since(who.Since) < lostTimeout || time.Since(rep.lost) < lostInterval {
+	if who.Leader != "" || time.Since(who.Since) < leaderlessTimeout || time.Since(rep.leaderlessReportedAt) < leaderlessReportInterval {
 		return false
 	}
-	rep.lost = time.Now()
+	rep.leaderlessReportedAt = time.Now()
 	return true
 }
 
@@ -35,5 +35,5 @@ func (rep *Replica) IsBehind(d time.Duration) bool {
 // IsNewlyLeaderless reports whether the last true result of ShouldReportLeaderless was the first since the stream
 // lost its leader. It must be called from the same goroutine as ShouldReportLeaderless.
 func (rep *Replica) IsNewlyLeaderless() bool {
-	return rep.lost.Sub(rep.Leadership().Since) < lostTimeout+lostInterval
+	return rep.leaderlessReportedAt.Sub(rep.Leadership().Since) < leaderlessTimeout+leaderlessReportInterval
 }

@@ -23,7 +23,7 @@ func TestPanicOnLeader(t *testing.T) {
 	if seq := x.publish("afterwards"); seq != before+1 {
 		t.Errorf("the next message has sequence %d, after %d", seq, before)
 	}
-	if x.replicas[0].Failed() == nil {
+	if x.replicas[0].FailedAt() == nil {
 		t.Error("the replica is not marked for reopening")
 	}
 }

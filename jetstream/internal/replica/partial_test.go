@@ -19,7 +19,7 @@ func TestKilledWhileCatchingUp(t *testing.T) {
 		if err := x.replicas[0].Bootstrap(); err != nil {
 			t.Fatal(err)
 		}
-		x.replicas[0].Want([]string{"N0", "N1", "N2"})
+		x.replicas[0].SetDesiredServers([]string{"N0", "N1", "N2"})
 		if !x.replicas[0].AwaitLeader(10 * time.Second) {
 			t.Fatal("the first server does not lead")
 		}

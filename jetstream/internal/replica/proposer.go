@@ -40,7 +40,7 @@ func (p proposer) ReadIndex() (request uint64) {
 func (p proposer) runAsLeader(f func() error) error {
 	err := raft.ErrNotLeader
 	ended := p.opt.Groups.Call(func() {
-		if p.group != nil && p.term != 0 && p.term == p.lead {
+		if p.group != nil && p.term != 0 && p.term == p.streamTerm {
 			err = f()
 		}
 	})

@@ -24,9 +24,9 @@ const (
 	// scanDelayPerPull is added to scanInterval for each pull that was last reported to the followers. This limits
 	// the traffic for long lists.
 	scanDelayPerPull = time.Millisecond
-	// remindInterval is how often an unchanged list of pulls is sent again, in case a follower has restarted and lost
+	// pullResendInterval is how often an unchanged list of pulls is sent again, in case a follower has restarted and lost
 	// it.
-	remindInterval = 5 * time.Second
+	pullResendInterval = 5 * time.Second
 	// maxPulls and maxPullBytes limit the list of pulls that is reported for one stream.
 	maxPulls     = 4096
 	maxPullBytes = 256 << 10
@@ -34,17 +34,17 @@ const (
 
 var leadershipChange = []byte(api.HeaderVersion + " " + api.LeadershipChange + "\r\n\r\n")
 
-// pulls tracks the waiting pull requests that a replica has reported to its followers, or has received from its
+// pullTracker tracks the waiting pull requests that a replica has reported to its followers, or has received from its
 // leader.
-type pulls struct {
-	timer    *time.Timer               // starts a scan
-	changed  atomic.Bool               // the pulls have changed since the last scan
-	scanning atomic.Bool               // a scan is scheduled or running
-	toldAt   atomic.Pointer[time.Time] // when the pulls were last reported; nil if that list was empty
-	told     catchup.Pulls             // the last reported list; owned by the goroutine that has set scanning
+type pullTracker struct {
+	timer      *time.Timer               // starts a scan
+	changed    atomic.Bool               // the pulls have changed since the last scan
+	scanning   atomic.Bool               // a scan is scheduled or running
+	reportedAt atomic.Pointer[time.Time] // when the pulls were last reported; nil if that list was empty
+	reported   catchup.Pulls             // the last reported list; owned by the goroutine that has set scanning
 
-	mu    sync.Mutex // guards the field below
-	heard catchup.Pulls
+	mu       sync.Mutex // guards the field below
+	received catchup.Pulls
 }
 
 // watchPulls makes the stream's consumers report changes to their pulls.
@@ -56,27 +56,27 @@ func (rep *Replica) watchPulls() {
 
 // noteChange schedules a scan of the waiting pulls. If a change is already noted, as is usual for a busy consumer, it
 // costs only an atomic load.
-func (p *pulls) noteChange() {
+func (p *pullTracker) noteChange() {
 	if !p.changed.Load() {
 		p.changed.Store(true)
 		p.scheduleScan()
 	}
 }
 
-func (p *pulls) scheduleScan() {
+func (p *pullTracker) scheduleScan() {
 	if !p.scanning.Swap(true) {
-		p.timer.Reset(scanInterval + time.Duration(len(p.told.Replies))*scanDelayPerPull)
+		p.timer.Reset(scanInterval + time.Duration(len(p.reported.Replies))*scanDelayPerPull)
 	}
 }
 
-// isDue reports whether remindInterval has passed since a nonempty list of pulls was last sent to the followers.
-func (p *pulls) isDue() bool {
-	at := p.toldAt.Load()
-	return at != nil && time.Since(*at) >= remindInterval
+// isDue reports whether pullResendInterval has passed since a nonempty list of pulls was last sent to the followers.
+func (p *pullTracker) isDue() bool {
+	at := p.reportedAt.Load()
+	return at != nil && time.Since(*at) >= pullResendInterval
 }
 
-// remindOfPulls schedules a scan if it is time to send the list of pulls to the followers again.
-func (rep *Replica) remindOfPulls() {
+// resendPullsIfDue schedules a scan if it is time to send the list of pulls to the followers again.
+func (rep *Replica) resendPullsIfDue() {
 	if rep.pulls.isDue() {
 		rep.pulls.noteChange()
 	}
@@ -87,9 +87,9 @@ func (rep *Replica) scanPulls() {
 	p := &rep.pulls
 	// Start from the term of the last report, so that a replica that no longer leads can still report that it has
 	// terminated its pulls.
-	now, size := catchup.Pulls{Term: p.told.Term}, 0
+	now, size := catchup.Pulls{Term: p.reported.Term}, 0
 	rep.awaitTurn(func() {
-		now.Term = max(now.Term, rep.lead)
+		now.Term = max(now.Term, rep.streamTerm)
 		p.changed.Store(rep.machine.EachLongPull(func(reply []byte) {
 			if size += len(reply); size <= maxPullBytes && len(now.Replies) < maxPulls {
 				now.Replies = append(now.Replies, reply)
@@ -101,21 +101,21 @@ func (rep *Replica) scanPulls() {
 	}
 	slices.SortFunc(now.Replies, bytes.Compare)
 	now.Replies = slices.CompactFunc(now.Replies, bytes.Equal)
-	if !slices.EqualFunc(now.Replies, p.told.Replies, bytes.Equal) || len(now.Replies) > 0 && (now.Term != p.told.Term || p.isDue()) {
-		p.told = now
-		if p.toldAt.Store(nil); len(now.Replies) > 0 {
-			p.toldAt.Store(new(time.Now()))
+	if !slices.EqualFunc(now.Replies, p.reported.Replies, bytes.Equal) || len(now.Replies) > 0 && (now.Term != p.reported.Term || p.isDue()) {
+		p.reported = now
+		if p.reportedAt.Store(nil); len(now.Replies) > 0 {
+			p.reportedAt.Store(new(time.Now()))
 		}
-		rep.askAboutPulls(&now, func([][]byte) {})
+		rep.sendPullsRequest(&now, func([][]byte) {})
 	}
 	if p.scanning.Store(false); p.changed.Load() {
 		p.scheduleScan()
 	}
 }
 
-// askAboutPulls sends q to all reachable replicas concurrently, passes the reply subjects in each response to the
+// sendPullsRequest sends q to all reachable replicas concurrently, passes the reply subjects in each response to the
 // callback, and waits until all requests have finished.
-func (rep *Replica) askAboutPulls(q *catchup.Pulls, answered func(replies [][]byte)) {
+func (rep *Replica) sendPullsRequest(q *catchup.Pulls, answered func(replies [][]byte)) {
 	var asking group.Group
 	for _, c := range rep.Progress() {
 		if c.Gone {
@@ -133,23 +133,23 @@ func (rep *Replica) askAboutPulls(q *catchup.Pulls, answered func(replies [][]by
 
 // serve handles a Pulls request. It stores the leader's list of pulls or, for a Collect request, returns the list
 // that was stored for the previous leader.
-func (p *pulls) serve(q *catchup.Pulls) (former [][]byte) {
+func (p *pullTracker) serve(q *catchup.Pulls) (former [][]byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case q.Collect && q.Term > p.heard.Term:
-		former, p.heard = p.heard.Replies, catchup.Pulls{Term: q.Term}
-	case !q.Collect && q.Term >= p.heard.Term:
-		p.heard = *q
+	case q.Collect && q.Term > p.received.Term:
+		former, p.received = p.received.Replies, catchup.Pulls{Term: q.Term}
+	case !q.Collect && q.Term >= p.received.Term:
+		p.received = *q
 	}
 	return former
 }
 
-// endFormerPulls terminates the pull requests that were waiting on the previous leader, so that their clients pull
+// endPreviousLeaderPulls terminates the pull requests that were waiting on the previous leader, so that their clients pull
 // again. It sends clients nothing after an orderly leadership transfer, in which the previous leader terminates the
 // pulls itself. It also collects the lists of the other replicas, since this replica may have restarted and lost its
 // own. It runs on the stream's goroutine, once the consumers accept pulls.
-func (rep *Replica) endFormerPulls(term uint64) {
+func (rep *Replica) endPreviousLeaderPulls(term uint64) {
 	s, orderly := rep.Stream, rep.gate.isSuccessor()
 	ended := make(map[string]bool)
 	end := func(replies [][]byte) {
@@ -163,7 +163,7 @@ func (rep *Replica) endFormerPulls(term uint64) {
 	q := &catchup.Pulls{Term: term, Collect: true}
 	end(rep.pulls.serve(q))
 	s.Env.Broker.Go("stream's pulls", func() {
-		rep.askAboutPulls(q, func(replies [][]byte) {
+		rep.sendPullsRequest(q, func(replies [][]byte) {
 			if len(replies) > 0 {
 				s.RunBetweenTurns(false, func() { end(replies) })
 			}

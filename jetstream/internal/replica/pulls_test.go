@@ -82,7 +82,7 @@ func TestFollowersAreRemindedOfPulls(t *testing.T) {
 		waits := x.countEnded("waits")
 		x.watchRequests(func(string, *catchup.Request) bool { return false })
 		x.send(0, pullSubject, "waits", `{"batch":1}`)
-		<-time.After(remindInterval + time.Second)
+		<-time.After(pullResendInterval + time.Second)
 		x.asked.Store(nil)
 		x.replicas[0].Maintain()
 		<-time.After(time.Second)

@@ -115,11 +115,13 @@ func (r *Registry) TransferLeadership() {
 		}
 	}
 	deadline := time.Now().Add(transferTimeout)
-	for slices.ContainsFunc(r.All(), (*Replica).isNeeded) && time.Now().Before(deadline) {
+	for slices.ContainsFunc(r.All(), (*Replica).delaysShutdown) && time.Now().Before(deadline) {
 		<-time.After(raft.TickInterval / 10)
 	}
 }
 
-// isNeeded reports whether a shutdown should wait for this replica, because it still leads or has publishes to
+// delaysShutdown reports whether a shutdown should wait for this replica, because it still leads or has publishes to
 // forward to its successor.
-func (rep *Replica) isNeeded() bool { return rep.Leadership().Leads || rep.givers.Load() > 0 }
+func (rep *Replica) delaysShutdown() bool {
+	return rep.Leadership().Leads || rep.outgoingTransfers.Load() > 0
+}

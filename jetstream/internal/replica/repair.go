@@ -35,8 +35,8 @@ func (rep *Replica) otherServers() (list []string, err error) {
 	return list, err
 }
 
-// reportFetched logs that messages are damaged on this server's disk.
-func (rep *Replica) reportFetched() {
+// logFetchedMessages logs that messages are damaged on this server's disk.
+func (rep *Replica) logFetchedMessages() {
 	if n := rep.fetched.Swap(0); n > 0 {
 		s := rep.Stream
 		s.Env.Log.Warnf("JetStream stream '%s > %s': messages are damaged on this server's disk: %d were read from other replicas, which replace them",
@@ -47,9 +47,9 @@ func (rep *Replica) reportFetched() {
 // PeerMethod is the RPC method name of requests between replicas (catchup.Request).
 const PeerMethod = "message"
 
-// AskPeers returns an implementation of Options.Ask that sends requests through ep. A request is abandoned when
+// NewPeerRequester returns an implementation of Options.Ask that sends requests through ep. A request is abandoned when
 // isPresent reports that its server is offline.
-func AskPeers(ep *rpc.Endpoint, isPresent func(server string) bool) func(string, *catchup.Request, *catchup.Response) error {
+func NewPeerRequester(ep *rpc.Endpoint, isPresent func(server string) bool) func(string, *catchup.Request, *catchup.Response) error {
 	return func(server string, q *catchup.Request, a *catchup.Response) error {
 		return ep.Call(server, PeerMethod, q, a, func() bool { return !isPresent(server) })
 	}
@@ -68,7 +68,7 @@ func (r *Registry) ServePeer(c *rpc.Request) (any, *api.Error) {
 // that server, concerns a comparison of replicas, or is part of a change of leader.
 func (r *Registry) serveRequest(q *catchup.Request) *catchup.Response {
 	rep := r.OfGroup(q.Group)
-	if rep != nil && (q.Compared > 0 || q.Wrong) {
+	if rep != nil && (q.Compared > 0 || q.Diverged) {
 		return rep.serveComparison(q)
 	}
 	if rep != nil && q.Forwarding != nil {

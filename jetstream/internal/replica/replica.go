@@ -57,16 +57,16 @@ type Options struct {
 type Replica struct {
 	Stream *stream.Stream
 
-	opt     Options
-	elected chan struct{} // signaled once this replica has been elected
-	machine *stream.StateMachine
-	state   atomic.Pointer[Leadership]
-	held    atomic.Bool // this replica leads its group, but the stream has not been told to serve yet
-	ended   atomic.Bool
+	opt             Options
+	elected         chan struct{} // signaled once this replica has been elected
+	machine         *stream.StateMachine
+	state           atomic.Pointer[Leadership]
+	servingDeferred atomic.Bool // this replica leads its group, but the stream has not been told to serve yet
+	ended           atomic.Bool
 	// leftOut is set along with ended if the group was rescued without this replica.
 	leftOut atomic.Bool
-	// failed is when the replica failed, nil if it has not.
-	failed atomic.Pointer[time.Time]
+	// failedAt is when the replica failed, nil if it has not.
+	failedAt atomic.Pointer[time.Time]
 	// servesDirect is set while the replica leads, or is current enough to respond to direct gets.
 	servesDirect atomic.Bool
 	// unsaved counts the bytes of entries and snapshots received since the replica was last saved. It starts at 1, so
@@ -79,13 +79,13 @@ type Replica struct {
 	// fetched counts the damaged messages that were fetched from other replicas since that was last logged.
 	fetched atomic.Int64
 
-	told  atomic.Pointer[[]string]  // the servers passed to the last call of SetDesiredServers
-	alone atomic.Pointer[time.Time] // since when the group has had no other members; see AloneFor
+	lastDesired atomic.Pointer[[]string]  // the servers passed to the last call of SetDesiredServers
+	aloneSince  atomic.Pointer[time.Time] // since when the group has had no other members; see AloneFor
 
-	// differs describes the last mismatch between this replica and its leader, or is nil if there was none. The flag
+	// mismatch describes the last mismatch between this replica and its leader, or is nil if there was none. The flag
 	// diverged is set once this replica is known to differ from the majority, and so must be replaced.
-	differs atomic.Pointer[difference]
-	wrong   atomic.Bool
+	mismatch atomic.Pointer[difference]
+	diverged atomic.Bool
 
 	// Owned by the goroutine of the groups.
 	group    *raft.Group              // nil while the group is not open on this server
@@ -99,20 +99,20 @@ type Replica struct {
 
 	confirming bool // Options.Confirm is running
 
-	// lead is the term in which the stream acts as the leader, or 0 while it follows. It is updated later than term,
+	// streamTerm is the term in which the stream acts as the leader, or 0 while it follows. It is updated later than term,
 	// and is owned by the stream's goroutine.
-	lead uint64
+	streamTerm uint64
 
-	pulls pulls
-	gate  gate
-	// follows is set once the stream has handled a call of Follow, which shows that its goroutine is running.
-	follows atomic.Bool
+	pulls pullTracker
+	gate  publishGate
+	// hasFollowed is set once the stream has handled a call of Follow, which shows that its goroutine is running.
+	hasFollowed atomic.Bool
 	// forwarding is a semaphore, held during a leadership transfer from or to this replica.
-	forwarding   chan struct{}
-	givers       atomic.Int32 // the number of giveLead calls in progress
-	transferring atomic.Bool  // set while a transfer started by PrepareTransferTo is in progress
+	forwarding        chan struct{}
+	outgoingTransfers atomic.Int32 // the number of runOutgoingTransfer calls in progress
+	transferring      atomic.Bool  // set while a transfer started by PrepareTransferTo is in progress
 
-	lost time.Time // when ShouldReportLeaderless last returned true; owned by the goroutine that calls it
+	leaderlessReportedAt time.Time // when ShouldReportLeaderless last returned true; owned by the goroutine that calls it
 }
 
 // The group finds the optional interfaces by type assertion, so without these compile-time checks a renamed method
@@ -163,7 +163,7 @@ func (rep *Replica) Leadership() *Leadership { return rep.state.Load() }
 func (rep *Replica) Bootstrap() error {
 	return rep.runOnGroups(func() (err error) {
 		rep.group, err = rep.opt.Groups.Host().Bootstrap(rep.opt.Group, rep)
-		rep.passWanted()
+		rep.applyDesiredServers()
 		return err
 	})
 }
@@ -175,10 +175,10 @@ func (rep *Replica) Restart() (found bool, err error) {
 		h := rep.opt.Groups.Host()
 		// The group may be open already, if its leader has added this replica in the meantime.
 		rep.group = h.Group(rep.opt.Group)
-		if found = rep.group != nil || slices.Contains(h.Saved(), rep.opt.Group); found && rep.group == nil {
+		if found = rep.group != nil || slices.Contains(h.SavedGroups(), rep.opt.Group); found && rep.group == nil {
 			rep.group, err = h.Restart(rep.opt.Group, rep)
 		}
-		rep.passWanted()
+		rep.applyDesiredServers()
 		return err
 	})
 	return found, err
@@ -197,22 +197,22 @@ func (rep *Replica) findGroup() {
 		rep.group = rep.opt.Groups.Host().Group(rep.opt.Group)
 		// Clear the ended flag if the group exists: this server may have been removed earlier and added again.
 		rep.ended.Store(rep.ended.Load() && rep.group == nil)
-		rep.passWanted()
+		rep.applyDesiredServers()
 	}
 }
 
-// Want sets which servers should have a replica.
-func (rep *Replica) Want(servers []string) {
-	rep.told.Store(&servers)
+// SetDesiredServers sets which servers should have a replica.
+func (rep *Replica) SetDesiredServers(servers []string) {
+	rep.lastDesired.Store(&servers)
 	rep.opt.Groups.Enqueue(func() {
 		rep.wanted = servers
-		rep.passWanted()
+		rep.applyDesiredServers()
 	})
 }
 
-// Wanted returns the servers that were passed to the last call of SetDesiredServers.
-func (rep *Replica) Wanted() []string {
-	if servers := rep.told.Load(); servers != nil {
+// DesiredServers returns the servers that were passed to the last call of SetDesiredServers.
+func (rep *Replica) DesiredServers() []string {
+	if servers := rep.lastDesired.Load(); servers != nil {
 		return *servers
 	}
 	return nil
@@ -221,21 +221,21 @@ func (rep *Replica) Wanted() []string {
 // AloneFor returns how long the group has had no other members, measured from the first call that found none. The
 // argument others must be the result of Progress.
 func (rep *Replica) AloneFor(others []raft.Progress) time.Duration {
-	since := rep.alone.Load()
+	since := rep.aloneSince.Load()
 	switch {
 	case len(others) > 0:
-		rep.alone.Store(nil)
+		rep.aloneSince.Store(nil)
 	case since == nil:
-		rep.alone.Store(new(time.Now()))
+		rep.aloneSince.Store(new(time.Now()))
 	default:
 		return time.Since(*since)
 	}
 	return 0
 }
 
-func (rep *Replica) passWanted() {
+func (rep *Replica) applyDesiredServers() {
 	if rep.group != nil && len(rep.wanted) > 0 {
-		rep.group.Want(rep.wanted)
+		rep.group.SetDesiredServers(rep.wanted)
 	}
 }
 
@@ -256,7 +256,7 @@ func (rep *Replica) RejoinEmpty() error {
 func (rep *Replica) AwaitLeader(timeout time.Duration) bool {
 	deadline := time.Now().Add(timeout)
 	for !rep.Leadership().Leads && time.Now().Before(deadline) {
-		rep.ServeHeld()
+		rep.ServeIfReady()
 		<-time.After(raft.TickInterval / 20)
 	}
 	return rep.Leadership().Leads
@@ -322,20 +322,20 @@ func (rep *Replica) Compare() {
 func (rep *Replica) closeFailed(err error) {
 	if rep.err == nil {
 		rep.err = err
-		rep.failed.Store(new(time.Now()))
+		rep.failedAt.Store(new(time.Now()))
 		s := rep.Stream
 		s.Env.Log.Errorf("JetStream stream '%s > %s': local replica failed, reopening it: %v", s.Env.Account.Name(), s.Name, err)
 		rep.opt.Groups.Host().Close(rep.opt.Group)
 	}
 }
 
-// Failed returns when the replica failed, nil if it has not. A failed replica has to be reopened.
-func (rep *Replica) Failed() *time.Time { return rep.failed.Load() }
+// FailedAt returns when the replica failed, nil if it has not. A failed replica has to be reopened.
+func (rep *Replica) FailedAt() *time.Time { return rep.failedAt.Load() }
 
-// runInTurn queues f to run between the stream's turns, and reports whether the stream's queue had space for it. If
+// queueOnStream queues f to run between the stream's turns, and reports whether the stream's queue had space for it. If
 // quick is set, f is short enough to be run by the goroutine that runs the groups. An error from f, or a full queue,
 // fails the replica.
-func (rep *Replica) runInTurn(quick bool, f func() error) bool {
+func (rep *Replica) queueOnStream(quick bool, f func() error) bool {
 	ok := rep.Stream.RunBetweenTurns(quick, func() {
 		if err := f(); err != nil {
 			rep.opt.Groups.Enqueue(func() { rep.closeFailed(err) })
@@ -345,12 +345,12 @@ func (rep *Replica) runInTurn(quick bool, f func() error) bool {
 		rep.opt.Groups.Notify(rep.Stream)
 	}
 	if !ok && rep.err == nil {
-		rep.opt.Groups.Enqueue(func() { rep.closeFailed(errOverrun) })
+		rep.opt.Groups.Enqueue(func() { rep.closeFailed(errStreamQueueFull) })
 	}
 	return ok
 }
 
-var errOverrun = errors.New("the stream does not keep up with its group")
+var errStreamQueueFull = errors.New("the stream does not keep up with its group")
 
 // Applied implements raft.StateMachine.
 func (rep *Replica) Applied() uint64 { return rep.machine.Applied() }
@@ -362,9 +362,9 @@ const quickBytes = 16 << 10
 // Apply implements raft.StateMachine.
 func (rep *Replica) Apply(index uint64, text []byte) error {
 	rep.noteUnsaved(len(text))
-	if !rep.runInTurn(len(text) <= quickBytes, func() error { return rep.noteDifference(rep.machine.Apply(index, text)) }) {
+	if !rep.queueOnStream(len(text) <= quickBytes, func() error { return rep.noteDifference(rep.machine.Apply(index, text)) }) {
 		// Fail immediately. Otherwise the next entry might be queued although this one was dropped.
-		return errOverrun
+		return errStreamQueueFull
 	}
 	// Start serving direct gets as soon as the replica is current. By the next call of Maintain the leader may be
 	// lost, and without a leader a replica does not count as current.
@@ -374,19 +374,19 @@ func (rep *Replica) Apply(index uint64, text []byte) error {
 
 // Recall implements raft.Recaller.
 func (rep *Replica) Recall(_ uint64, text []byte) error {
-	rep.runInTurn(false, func() error { return rep.machine.Recall(text) })
+	rep.queueOnStream(false, func() error { return rep.machine.Recall(text) })
 	return rep.err
 }
 
 // Committed implements raft.StateMachine.
 func (rep *Replica) Committed(index uint64) error {
-	rep.runInTurn(true, func() error { return rep.machine.Committed(index) })
+	rep.queueOnStream(true, func() error { return rep.machine.Committed(index) })
 	return rep.err
 }
 
 // ReadIndexConfirmed implements raft.ReadIndexer.
 func (rep *Replica) ReadIndexConfirmed(request uint64) {
-	rep.runInTurn(true, func() error {
+	rep.queueOnStream(true, func() error {
 		rep.machine.ReadIndexConfirmed(request)
 		return nil
 	})
@@ -406,25 +406,25 @@ func (rep *Replica) Lead(term uint64) {
 	case rep.elected <- struct{}{}:
 	default:
 	}
-	rep.held.Store(true)
+	rep.servingDeferred.Store(true)
 	rep.servesDirect.Store(true)
-	rep.serveHeld()
+	rep.serveIfReady()
 }
 
-// HasAll reports whether this replica is current and has stored the messages at least up to the sequence number given
+// IsCurrentThrough reports whether this replica is current and has stored the messages at least up to the sequence number given
 // as last. It returns false for a nil Replica.
-func (rep *Replica) HasAll(last uint64) bool {
+func (rep *Replica) IsCurrentThrough(last uint64) bool {
 	return rep != nil && rep.servesDirect.Load() && rep.Stream.Messages.State().LastSeq >= last
 }
 
 // Maintain does a replica's periodic work: it starts serving as soon as that is allowed, logs damaged messages, and
 // has the replica replaced if it differs from the majority. It must always be called from the same goroutine.
 func (rep *Replica) Maintain() {
-	rep.ServeHeld()
-	rep.reportFetched()
+	rep.ServeIfReady()
+	rep.logFetchedMessages()
 	rep.settleDifference()
 	rep.serveDirect()
-	rep.remindOfPulls()
+	rep.resendPullsIfDue()
 	rep.askIfRemoved()
 }
 
@@ -438,32 +438,32 @@ func (rep *Replica) serveDirect() {
 // beginServingDirect makes a follower serve direct gets if it is current, or if it has just stopped being the leader,
 // which the argument reports. It runs on the groups' goroutine. [JC-46]
 func (rep *Replica) beginServingDirect(led bool) {
-	if rep.group == nil || rep.term != 0 || !led && !rep.group.Current() {
+	if rep.group == nil || rep.term != 0 || !led && !rep.group.IsCurrent() {
 		return
 	}
 	rep.servesDirect.Store(true)
-	rep.runInTurn(false, rep.machine.ServeDirect)
+	rep.queueOnStream(false, rep.machine.ServeDirect)
 }
 
-// IsHeld reports whether this replica leads its group, but is waiting for a second replica to join before it serves
+// IsServingDeferred reports whether this replica leads its group, but is waiting for a second replica to join before it serves
 // the stream.
-func (rep *Replica) IsHeld() bool { return rep.held.Load() }
+func (rep *Replica) IsServingDeferred() bool { return rep.servingDeferred.Load() }
 
-// ServeHeld starts serving the stream if this leader was waiting for a second replica, and no longer needs to wait.
-func (rep *Replica) ServeHeld() {
-	if rep.held.Load() {
-		rep.opt.Groups.Enqueue(rep.serveHeld)
+// ServeIfReady starts serving the stream if this leader was waiting for a second replica, and no longer needs to wait.
+func (rep *Replica) ServeIfReady() {
+	if rep.servingDeferred.Load() {
+		rep.opt.Groups.Enqueue(rep.serveIfReady)
 	}
 }
 
-func (rep *Replica) serveHeld() {
-	if !rep.held.Load() || rep.group == nil || rep.isIncomplete() || !rep.confirm() {
+func (rep *Replica) serveIfReady() {
+	if !rep.servingDeferred.Load() || rep.group == nil || rep.awaitsSecondReplica() || !rep.confirm() {
 		return
 	}
-	rep.held.Store(false)
+	rep.servingDeferred.Store(false)
 	term := rep.term
-	rep.runInTurn(false, func() error {
-		rep.lead = term
+	rep.queueOnStream(false, func() error {
+		rep.streamTerm = term
 		defer rep.gate.noteSettled()
 		if err := rep.machine.Lead(rep.takeSubscriptions()...); err != nil {
 			return err
@@ -471,16 +471,16 @@ func (rep *Replica) serveHeld() {
 		if rep.opt.CanCompare() {
 			rep.machine.CompareTotals()
 		}
-		rep.endFormerPulls(term)
+		rep.endPreviousLeaderPulls(term)
 		rep.opt.Led()
 		rep.state.Store(&Leadership{Leader: rep.opt.Server, Leads: true, Since: time.Now().UTC()})
 		return nil
 	})
 }
 
-// isIncomplete reports whether a replicated stream that has never stored a message is still waiting for its second
+// awaitsSecondReplica reports whether a replicated stream that has never stored a message is still waiting for its second
 // replica. A rescued stream does not wait.
-func (rep *Replica) isIncomplete() bool {
+func (rep *Replica) awaitsSecondReplica() bool {
 	voters, bootstrapped := 0, false
 	for _, x := range rep.group.Members() {
 		if x.Role&raft.Voter != 0 {
@@ -526,7 +526,7 @@ func (rep *Replica) confirm() bool {
 		rep.opt.Groups.Enqueue(func() {
 			if rep.confirming = false; ok {
 				rep.opt.Confirm = nil
-				rep.serveHeld()
+				rep.serveIfReady()
 			}
 		})
 	})
@@ -542,14 +542,14 @@ func (rep *Replica) Follow(leader string) {
 		rep.opt.Groups.Enqueue(func() { rep.beginServingDirect(true) })
 	}
 	rep.term = 0
-	rep.held.Store(false)
-	rep.runInTurn(false, func() error {
-		if rep.lead != 0 {
+	rep.servingDeferred.Store(false)
+	rep.queueOnStream(false, func() error {
+		if rep.streamTerm != 0 {
 			rep.keepSubscriptions()
 			defer rep.gate.noteSettled()
 		}
-		rep.lead = 0
-		rep.follows.Store(true)
+		rep.streamTerm = 0
+		rep.hasFollowed.Store(true)
 		rep.state.Store(&Leadership{Leader: leader, Since: time.Now().UTC()})
 		return rep.machine.Follow()
 	})
@@ -576,37 +576,37 @@ func (rep *Replica) End(err error) {
 }
 
 // Snapshot implements raft.StateMachine.
-func (rep *Replica) Snapshot(index uint64, ask []byte) ([]byte, error) {
-	if ask != nil && len(ask) == 0 && rep.results[requestKey("state", index, nil)] == nil {
+func (rep *Replica) Snapshot(index uint64, request []byte) ([]byte, error) {
+	if request != nil && len(request) == 0 && rep.results[requestKey("state", index, nil)] == nil {
 		// This is a retry, but the result was already returned for another replica's request, and the stream has
 		// changed since.
-		return nil, errGone
+		return nil, errSnapshotUnavailable
 	}
-	return rep.askStream("state", index, ask, func() ([]byte, error) { return rep.machine.Snapshot(index, ask) })
+	return rep.runOnStreamAsync("state", index, request, func() ([]byte, error) { return rep.machine.Snapshot(index, request) })
 }
 
-var errGone = errors.New("the state of the stream as of that change is not there any more")
+var errSnapshotUnavailable = errors.New("the state of the stream as of that change is not there any more")
 
 // InstallSnapshot implements raft.StateMachine.
 func (rep *Replica) InstallSnapshot(index uint64, part []byte, first bool) ([]byte, error) {
 	rep.servesDirect.Store(false)
 	rep.noteUnsaved(len(part))
-	return rep.askStream("install", index, part, func() ([]byte, error) { return rep.installPart(index, part, first) })
+	return rep.runOnStreamAsync("install", index, part, func() ([]byte, error) { return rep.installPart(index, part, first) })
 }
 
 var requestSeed = maphash.MakeSeed()
 
 // requestKey returns the key of a request in Replica.results. The request's data may be a whole part of a snapshot,
 // so the key contains only a hash of the data.
-func requestKey(what string, index uint64, about []byte) string {
-	return fmt.Sprintf("%s %d %x", what, index, maphash.Bytes(requestSeed, about))
+func requestKey(operation string, index uint64, input []byte) string {
+	return fmt.Sprintf("%s %d %x", operation, index, maphash.Bytes(requestSeed, input))
 }
 
-// askStream runs a function on the stream's goroutine without waiting for it. The first call for a request queues the
-// function and returns raft.ErrPending. When the function has finished, the group repeats the call, and askStream
+// runOnStreamAsync runs a function on the stream's goroutine without waiting for it. The first call for a request queues the
+// function and returns raft.ErrPending. When the function has finished, the group repeats the call, and runOnStreamAsync
 // returns the function's result.
-func (rep *Replica) askStream(what string, index uint64, about []byte, find func() ([]byte, error)) ([]byte, error) {
-	key := requestKey(what, index, about)
+func (rep *Replica) runOnStreamAsync(operation string, index uint64, input []byte, find func() ([]byte, error)) ([]byte, error) {
+	key := requestKey(operation, index, input)
 	if a := rep.results[key]; a != nil {
 		if !a.done {
 			return nil, raft.ErrPending
@@ -616,7 +616,7 @@ func (rep *Replica) askStream(what string, index uint64, about []byte, find func
 	}
 	a := new(streamResult)
 	rep.results[key] = a
-	rep.runInTurn(false, func() error {
+	rep.queueOnStream(false, func() error {
 		data, err := find()
 		rep.opt.Groups.Enqueue(func() {
 			a.data, a.err, a.done = data, err, true

@@ -209,7 +209,7 @@ func (x *trio) publish(text string) (seq uint64) {
 		if err != nil {
 			x.t.Fatal(err)
 		}
-		defer b.account.Unhandle(sub)
+		defer b.account.RemoveHandler(sub)
 	}
 	for range 100 {
 		for i, b := range x.brokers {
@@ -217,7 +217,7 @@ func (x *trio) publish(text string) (seq uint64) {
 				continue
 			}
 			header := fmt.Sprintf("%s\r\nNats-Msg-Id: %s\r\n\r\n", api.HeaderVersion, text)
-			b.client.PublishAs(b.account, []byte("s.x"), []byte(reply), nil, []byte(header), []byte(text))
+			b.client.PublishOutput(b.account, []byte("s.x"), []byte(reply), nil, []byte(header), []byte(text))
 			b.client.EndBatch()
 		}
 		select {
@@ -255,7 +255,7 @@ func (x *trio) begin() *trio {
 	if err := x.replicas[0].Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	x.replicas[0].Want([]string{"N0", "N1", "N2"})
+	x.replicas[0].SetDesiredServers([]string{"N0", "N1", "N2"})
 	if !x.replicas[0].AwaitLeader(10 * time.Second) {
 		t.Fatal("the first server does not lead")
 	}
@@ -316,7 +316,7 @@ func TestServerEndsWhileItLeads(t *testing.T) {
 		x.nodes[1], x.nodes[2] = nil, nil
 		x.mu.Unlock()
 		b := x.brokers[0]
-		b.client.PublishAs(b.account, []byte("s.x"), nil, nil, nil, []byte("text"))
+		b.client.PublishOutput(b.account, []byte("s.x"), nil, nil, nil, []byte("text"))
 		b.client.EndBatch()
 		stopped := make(chan bool)
 		go func() {
@@ -436,7 +436,7 @@ func TestNewStreamWaitsForItsSecondReplica(t *testing.T) {
 			if err := x.replicas[0].Bootstrap(); err != nil {
 				t.Fatal(err)
 			}
-			x.replicas[0].Want([]string{"N0", "N1", "N2"})
+			x.replicas[0].SetDesiredServers([]string{"N0", "N1", "N2"})
 			if x.replicas[0].AwaitLeader(5 * time.Second) {
 				t.Errorf("with first_seq %d the stream is served by one replica", first)
 			}

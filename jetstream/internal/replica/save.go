@@ -16,8 +16,8 @@ const (
 	// saveBytes is how many bytes all groups together may add to their logs before replicas are saved ahead of
 	// saveInterval.
 	saveBytes = 64 << 20
-	// saveShare limits the time spent on saves ahead of saveInterval to the fraction 1/saveShare.
-	saveShare = 4
+	// saveTimeDivisor limits the time spent on saves ahead of saveInterval to the fraction 1/saveTimeDivisor.
+	saveTimeDivisor = 4
 	// urgentInterval is how often replicas are saved while a disk is full.
 	urgentInterval = 2 * time.Second
 	// saveCheckInterval is how often SaveAll checks whether a save is due.
@@ -48,7 +48,7 @@ func (r *Registry) SaveAll(stop <-chan struct{}) {
 			}
 		}
 		r.unsaved.Store(r.countUnsaved())
-		if earliest = began.Add(saveShare * time.Since(began)); due {
+		if earliest = began.Add(saveTimeDivisor * time.Since(began)); due {
 			regular = began.Add(saveInterval)
 		}
 	})
@@ -104,7 +104,7 @@ func (rep *Replica) compactLog() {
 	rep.opt.Groups.Enqueue(func() {
 		if rep.group != nil {
 			// The error can be ignored: it means that the group has ended.
-			_ = rep.group.Synced(index)
+			_ = rep.group.NoteSynced(index)
 		}
 	})
 }

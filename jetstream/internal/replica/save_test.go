@@ -27,7 +27,7 @@ func TestReplicasAreSavedEarly(t *testing.T) {
 		}
 		b, large := x.brokers[0], make([]byte, 512<<10)
 		for i := range saveBytes / len(large) {
-			b.client.PublishAs(b.account, []byte("s.x"), nil, nil, nil, large)
+			b.client.PublishOutput(b.account, []byte("s.x"), nil, nil, nil, large)
 			x.publish(fmt.Sprint("behind large one ", i))
 		}
 		if <-time.After(time.Second); rep.saved.Load() != rep.machine.Applied() {

@@ -60,10 +60,10 @@ type stall struct {
 	since time.Time // zero while no entries are waiting
 }
 
-// YieldIfStalled closes this replica if it leads and cannot get its entries committed. Such entries block all later
+// CloseIfStalled closes this replica if it leads and cannot get its entries committed. Such entries block all later
 // ones, including a purge that would free space. The other replicas then elect a leader that does not have those
-// entries. YieldIfStalled is called each second while most replicas are on full disks.
-func (rep *Replica) YieldIfStalled() {
+// entries. CloseIfStalled is called each second while most replicas are on full disks.
+func (rep *Replica) CloseIfStalled() {
 	rep.opt.Groups.Enqueue(func() {
 		if rep.group == nil {
 			return

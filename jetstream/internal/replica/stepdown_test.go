@@ -57,7 +57,7 @@ func (x *trio) addReader(name string, pulls bool) *reader {
 // send publishes a message on a server.
 func (x *trio) send(server int, subject, reply, text string) {
 	b := x.brokers[server]
-	b.client.PublishFor(core.IntentServer, b.account, []byte(subject), []byte(reply), nil, []byte(text))
+	b.client.PublishWithIntent(core.IntentServer, b.account, []byte(subject), []byte(reply), nil, []byte(text))
 	b.client.EndBatch()
 }
 

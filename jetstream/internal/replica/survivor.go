@@ -40,7 +40,7 @@ func (rep *Replica) HasAllAcknowledged() (yes bool) {
 // servers whether the replica was removed from the group. That works even if all the members that this replica knows
 // of have left.
 func (rep *Replica) askIfRemoved() {
-	if servers := rep.Wanted(); len(servers) == 0 || slices.Contains(servers, rep.opt.Server) || rep.Leadership().Leader != "" {
+	if servers := rep.DesiredServers(); len(servers) == 0 || slices.Contains(servers, rep.opt.Server) || rep.Leadership().Leader != "" {
 		return
 	}
 	rep.opt.Groups.Enqueue(func() {

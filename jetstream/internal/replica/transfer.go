@@ -43,8 +43,8 @@ func (rep *Replica) TransferLeadership(server string) error {
 		return raft.ErrNotLeader
 	}
 	begun := make(chan error, 1)
-	rep.givers.Add(1)
-	rep.Stream.Env.Broker.Go("stream transfers leadership", func() { rep.giveLead(server, begun) })
+	rep.outgoingTransfers.Add(1)
+	rep.Stream.Env.Broker.Go("stream transfers leadership", func() { rep.runOutgoingTransfer(server, begun) })
 	select {
 	case err := <-begun:
 		return err
@@ -62,25 +62,25 @@ func (rep *Replica) PrepareTransferTo(server string) {
 	if rep.transferring.Swap(true) {
 		return
 	}
-	rep.givers.Add(1)
+	rep.outgoingTransfers.Add(1)
 	rep.Stream.Env.Broker.Go("stream transfers leadership", func() {
 		defer rep.transferring.Store(false)
-		rep.giveLead(server, make(chan error, 1))
+		rep.runOutgoingTransfer(server, make(chan error, 1))
 	})
 }
 
 // CancelTransfer implements raft.Transferrer.
 func (rep *Replica) CancelTransfer() {
-	rep.runInTurn(true, func() error {
+	rep.queueOnStream(true, func() error {
 		rep.gate.noteSettled()
 		return nil
 	})
 }
 
-// giveLead runs the outgoing leader's side of a leadership transfer. It sends one result on the channel begun: nil
+// runOutgoingTransfer runs the outgoing leader's side of a leadership transfer. It sends one result on the channel begun: nil
 // once the Raft transfer has started, or the error that prevented it.
-func (rep *Replica) giveLead(server string, begun chan<- error) {
-	defer rep.givers.Add(-1)
+func (rep *Replica) runOutgoingTransfer(server string, begun chan<- error) {
+	defer rep.outgoingTransfers.Add(-1)
 	led := rep.Leadership()
 	select {
 	case rep.forwarding <- struct{}{}:
@@ -105,20 +105,20 @@ func (rep *Replica) giveLead(server string, begun chan<- error) {
 		rep.resumeStoring(r, term)
 		// Inspect acts as a barrier: the publishes that were held back are stored before the transfer begins.
 		_ = rep.Stream.Inspect(func() {})
-		begun <- rep.transferLead(server)
+		begun <- rep.startRaftTransfer(server)
 		return
 	}
-	err := rep.transferLead(successor)
+	err := rep.startRaftTransfer(successor)
 	if begun <- err; err == nil {
 		rep.await(r.settled, nil)
 	}
 	stays := false
-	if rep.awaitTurn(func() { stays = rep.lead == term }); stays {
+	if rep.awaitTurn(func() { stays = rep.streamTerm == term }); stays {
 		rep.resumeStoring(r, term)
 		rep.sendStep(successor, &catchup.Forwarding{Step: catchup.StepCancel, ID: r.id})
 		return
 	}
-	rep.await(r.heard, time.After(forwardTimeout))
+	rep.await(r.peerDone, time.After(forwardTimeout))
 	rep.Stream.Env.Broker.AwaitRoutes(routeTimeout)
 	rep.unsubscribe(r)
 	// Inspect acts as a barrier: when it returns, every publish that was in the inbox has been held back by the gate.
@@ -138,8 +138,8 @@ func (rep *Replica) chooseSuccessor(server string) string {
 	return best.Server
 }
 
-// transferLead starts the Raft leadership transfer, once the stream has proposed all its deliveries.
-func (rep *Replica) transferLead(server string) error {
+// startRaftTransfer starts the Raft leadership transfer, once the stream has proposed all its deliveries.
+func (rep *Replica) startRaftTransfer(server string) error {
 	done := make(chan error, 1)
 	queued := rep.Stream.RunBetweenTurns(false, func() {
 		rep.machine.BeginTransfer(func() error {
@@ -168,8 +168,8 @@ func (rep *Replica) transferLead(server string) error {
 // requeued for the local stream; otherwise they are dropped.
 func (rep *Replica) resumeStoring(r *forwarding, term uint64) {
 	rep.openGate(r, func(held []catchup.Publish) {
-		if term != 0 && rep.lead == term {
-			rep.machine.PutBack(held)
+		if term != 0 && rep.streamTerm == term {
+			rep.machine.RequeuePublishes(held)
 		}
 	})
 }
@@ -194,20 +194,20 @@ func (rep *Replica) forwardHeld(successor string, id uint64, held []catchup.Publ
 // keepSubscriptions keeps an outgoing leader subscribed to the stream's subjects when it begins to follow. It
 // runs on the stream's goroutine.
 func (rep *Replica) keepSubscriptions() {
-	rep.gate.change(func() {
+	rep.gate.withLock(func() {
 		if r := rep.gate.forwarding; r != nil && r.isLeader {
-			r.subs = append(r.subs, rep.keepSubjects(rep.Stream.TakeSubscriptions())...)
+			r.subs = append(r.subs, rep.filterStreamSubscriptions(rep.Stream.TakeSubscriptions())...)
 		}
 	})
 }
 
-// keepSubjects returns those of subs that are subscriptions to the stream's configured subjects, and unsubscribes the
+// filterStreamSubscriptions returns those of subs that are subscriptions to the stream's configured subjects, and unsubscribes the
 // others.
-func (rep *Replica) keepSubjects(subs []*core.Subscription) []*core.Subscription {
+func (rep *Replica) filterStreamSubscriptions(subs []*core.Subscription) []*core.Subscription {
 	return slices.DeleteFunc(subs, func(sub *core.Subscription) bool {
 		other := !slices.Contains(rep.Stream.Config().Subjects, sub.Subject())
 		if other {
-			rep.Stream.Env.Account.Unhandle(sub)
+			rep.Stream.Env.Account.RemoveHandler(sub)
 		}
 		return other
 	})

@@ -58,7 +58,7 @@ func TestForwardingStoresEachPublishOnce(t *testing.T) {
 			}
 			return true
 		})
-		<-time.After(twinMargin / 2)
+		<-time.After(duplicateMargin / 2)
 		x.send(1, "s.x", "", "late")
 		x.send(1, "s.x", "", "both")
 		x.send(1, "s.x", "", "successor")
@@ -151,7 +151,7 @@ func TestTwinsOfTracedPublishes(t *testing.T) {
 	publish := func(header string) catchup.Publish {
 		return catchup.Publish{Subject: []byte("s"), Header: []byte("NATS/1.0\r\n" + header + "\r\n")}
 	}
-	twins := newTwins([]catchup.Publish{publish("Id: 1\r\n")})
+	twins := newDuplicateFilter([]catchup.Publish{publish("Id: 1\r\n")})
 	if twins.consume(new(publish("Id: 2\r\n"))) {
 		t.Error("another publish is taken for a twin")
 	}

@@ -12,9 +12,9 @@ import (
 // Dedupe remembers for a few seconds which requests this server has accepted. It keeps the server from executing a
 // request twice when the request is repeated, or is forwarded by another server that had held it.
 type Dedupe struct {
-	mu          sync.Mutex // guards the fields below
-	rotated     time.Time
-	now, before map[requestKey]struct{}
+	mu                sync.Mutex // guards the fields below
+	rotated           time.Time
+	current, previous map[requestKey]struct{}
 }
 
 type requestKey struct{ reply, scope string }
@@ -35,12 +35,12 @@ func (d *Dedupe) Admit(reply, scope string, again bool) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if now := time.Now(); now.Sub(d.rotated) > dedupeWindow {
-		d.rotated, d.before, d.now = now, d.now, make(map[requestKey]struct{})
+		d.rotated, d.previous, d.current = now, d.current, make(map[requestKey]struct{})
 	}
 	// The copy that a gateway has delivered may have a prefix which a forwarded one lacks.
 	k := requestKey{string(core.PlainReply([]byte(reply))), scope}
-	_, now := d.now[k]
-	_, before := d.before[k]
-	d.now[k] = struct{}{}
+	_, now := d.current[k]
+	_, before := d.previous[k]
+	d.current[k] = struct{}{}
 	return !now && !before || !again && !strings.Contains(reply, protocol.ServiceReplyPrefix)
 }

@@ -23,9 +23,9 @@ const (
 	// UsageSubject is the subject on which each server reports the storage usage of its accounts.
 	UsageSubject = prefix + "USE"
 
-	groups    = ".GROUPS"
-	requests  = ".CALL"
-	responses = ".ANSWER"
+	groupsSuffix   = ".GROUPS"
+	requestSuffix  = ".CALL"
+	responseSuffix = ".ANSWER"
 )
 
 const (
@@ -35,7 +35,7 @@ const (
 	cancelInterval = 20 * time.Millisecond
 	maxRequests    = 10_000
 	maxOutbox      = 64 << 10
-	workers        = 8
+	requestWorkers = 8
 )
 
 func subjectOf(server, kind string) string { return prefix + token.ShortName(server, 16) + kind }
@@ -52,22 +52,22 @@ type Options struct {
 // Endpoint exchanges messages with the other servers. It is safe for concurrent use.
 type Endpoint struct {
 	opt     Options
-	outbox  *queue.Queue[outgoing]
+	outbox  *queue.Queue[outgoingMessage]
 	inbox   chan *Request
 	subs    []*core.Subscription // accessed only by Open and Close
 	stop    chan struct{}
 	workers group.Group
 
-	groupPublisher *core.Publisher // used by SendGroups
+	groupPublisher *core.Publisher // used by SendRaftMessage
 
 	mu sync.Mutex // guards the fields below
-	// last is the ID of the last request. It starts at a random value, so that a late response to a request from
+	// lastID is the ID of the last request. It starts at a random value, so that a late response to a request from
 	// before a restart matches no new request.
-	last    uint64
+	lastID  uint64
 	waiting map[uint64]chan *response
 }
 
-type outgoing struct {
+type outgoingMessage struct {
 	subject string
 	payload []byte
 }
@@ -98,13 +98,13 @@ type response struct {
 // NewEndpoint returns an Endpoint. Messages are queued until Open is called.
 func NewEndpoint(opt Options) *Endpoint {
 	return &Endpoint{
-		opt: opt, outbox: queue.New[outgoing](maxOutbox), inbox: make(chan *Request, maxRequests), stop: make(chan struct{}),
-		last: uint64(rand.Uint32()) << 16, waiting: make(map[uint64]chan *response), groupPublisher: opt.Broker.NewPublisher(core.KindJetStream),
+		opt: opt, outbox: queue.New[outgoingMessage](maxOutbox), inbox: make(chan *Request, maxRequests), stop: make(chan struct{}),
+		lastID: uint64(rand.Uint32()) << 16, waiting: make(map[uint64]chan *response), groupPublisher: opt.Broker.NewPublisher(core.KindJetStream),
 	}
 }
 
-// Groups receives the messages of other servers' Raft groups.
-type Groups interface {
+// RaftReceiver receives the messages of other servers' Raft groups.
+type RaftReceiver interface {
 	// Receive queues a message, and retains the slice. If later is true, the message is not processed until the
 	// caller calls Work.
 	Receive(message []byte, later bool) error
@@ -113,7 +113,7 @@ type Groups interface {
 
 // Open subscribes to the messages of the other servers. It calls onAnnouncement with each message on AnnounceSubject,
 // calls onUsage with each message on UsageSubject, and passes Raft messages to g.
-func (ep *Endpoint) Open(all, use func(message []byte) error, g Groups) error {
+func (ep *Endpoint) Open(onAnnouncement, onUsage func(message []byte) error, g RaftReceiver) error {
 	alone := func(handle func([]byte) error) func(*core.Publisher, []byte) error {
 		return func(_ *core.Publisher, b []byte) error { return handle(b) }
 	}
@@ -121,18 +121,18 @@ func (ep *Endpoint) Open(all, use func(message []byte) error, g Groups) error {
 		subject string
 		handle  func(*core.Publisher, []byte) error
 	}{
-		{AnnounceSubject, alone(all)},
-		{UsageSubject, alone(use)},
-		{subjectOf(ep.opt.Server, groups), func(from *core.Publisher, b []byte) error { return g.Receive(b, from.DeferWork(g)) }},
-		{subjectOf(ep.opt.Server, requests), alone(ep.receiveRequest)},
-		{subjectOf(ep.opt.Server, responses), alone(ep.receiveResponse)},
+		{AnnounceSubject, alone(onAnnouncement)},
+		{UsageSubject, alone(onUsage)},
+		{subjectOf(ep.opt.Server, groupsSuffix), func(from *core.Publisher, b []byte) error { return g.Receive(b, from.DeferWork(g)) }},
+		{subjectOf(ep.opt.Server, requestSuffix), alone(ep.receiveRequest)},
+		{subjectOf(ep.opt.Server, responseSuffix), alone(ep.receiveResponse)},
 	} {
 		if err := ep.subscribe(x.subject, x.handle); err != nil {
 			return err
 		}
 	}
 	ep.workers.Go("jetstream send", ep.sendAll)
-	for range workers {
+	for range requestWorkers {
 		ep.workers.Go("jetstream rpc", ep.serveRequests)
 	}
 	return nil
@@ -141,7 +141,7 @@ func (ep *Endpoint) Open(all, use func(message []byte) error, g Groups) error {
 // Close unsubscribes, sends what is in the outbox, and stops the goroutines.
 func (ep *Endpoint) Close() {
 	for _, sub := range ep.subs {
-		ep.opt.System.Unhandle(sub)
+		ep.opt.System.RemoveHandler(sub)
 	}
 	close(ep.stop)
 	ep.outbox.Close()
@@ -169,25 +169,27 @@ func (ep *Endpoint) subscribe(subject string, handle func(from *core.Publisher, 
 // sendAll sends the messages in the outbox, in order.
 func (ep *Endpoint) sendAll() {
 	pub := ep.opt.Broker.NewPublisher(core.KindJetStream)
-	var batch []outgoing
+	var batch []outgoingMessage
 	for range ep.outbox.Ready() {
 		batch = ep.outbox.PopAll(batch)
 		for _, o := range batch {
-			pub.PublishFor(core.IntentServer, ep.opt.System, []byte(o.subject), nil, nil, o.payload)
+			pub.PublishWithIntent(core.IntentServer, ep.opt.System, []byte(o.subject), nil, nil, o.payload)
 		}
 		pub.EndBatch()
 	}
 }
 
-// SendGroups sends a message from this server's Raft groups to those of another server. It bypasses the outbox,
+// SendRaftMessage sends a message from this server's Raft groups to those of another server. It bypasses the outbox,
 // because a client's publish may be waiting for the message. Only one goroutine at a time may call it.
-func (ep *Endpoint) SendGroups(server string, message []byte) {
-	ep.groupPublisher.PublishFor(core.IntentServer, ep.opt.System, []byte(subjectOf(server, groups)), nil, nil, message)
+func (ep *Endpoint) SendRaftMessage(server string, message []byte) {
+	ep.groupPublisher.PublishWithIntent(core.IntentServer, ep.opt.System, []byte(subjectOf(server, groupsSuffix)), nil, nil, message)
 	ep.groupPublisher.EndBatch()
 }
 
 // Send queues a message for the other servers that subscribe to subject.
-func (ep *Endpoint) Send(subject string, message []byte) { ep.outbox.Push(outgoing{subject, message}) }
+func (ep *Endpoint) Send(subject string, message []byte) {
+	ep.outbox.Push(outgoingMessage{subject, message})
+}
 
 // Publish is like Send, but encodes body as JSON.
 func (ep *Endpoint) Publish(subject string, body any) {
@@ -204,15 +206,15 @@ var ErrNoResponse = errors.New("the other server does not answer")
 
 // Call sends req to another server and waits for the response, which it decodes into resp unless resp is nil. If
 // canceled is not nil, Call polls it and gives up as soon as it returns true.
-func (ep *Endpoint) Call(server, method string, q, a any, canceled func() bool) error {
-	body, err := json.Marshal(q)
+func (ep *Endpoint) Call(server, method string, req, resp any, canceled func() bool) error {
+	body, err := json.Marshal(req)
 	if err != nil {
 		return err
 	}
 	responded := make(chan *response, 1)
 	ep.mu.Lock()
-	ep.last++
-	id := ep.last
+	ep.lastID++
+	id := ep.lastID
 	ep.waiting[id] = responded
 	ep.mu.Unlock()
 	defer func() {
@@ -220,7 +222,7 @@ func (ep *Endpoint) Call(server, method string, q, a any, canceled func() bool) 
 		delete(ep.waiting, id)
 		ep.mu.Unlock()
 	}()
-	ep.Publish(subjectOf(server, requests), &Request{From: ep.opt.Server, ID: id, Method: method, Body: body})
+	ep.Publish(subjectOf(server, requestSuffix), &Request{From: ep.opt.Server, ID: id, Method: method, Body: body})
 	tick := time.NewTicker(cancelInterval)
 	defer tick.Stop()
 	for deadline := time.Now().Add(Timeout); ; {
@@ -229,10 +231,10 @@ func (ep *Endpoint) Call(server, method string, q, a any, canceled func() bool) 
 			if x.Error != nil {
 				return x.Error
 			}
-			if a == nil {
+			if resp == nil {
 				return nil
 			}
-			return json.Unmarshal(x.Body, a)
+			return json.Unmarshal(x.Body, resp)
 		case now := <-tick.C:
 			if now.After(deadline) || canceled != nil && canceled() {
 				return fmt.Errorf("ask %q for %q: %w", server, method, ErrNoResponse)
@@ -255,10 +257,10 @@ func (ep *Endpoint) CallAll(servers []string, call func(server string) error) {
 }
 
 // Notify sends a request to another server without waiting for a response.
-func (ep *Endpoint) Notify(server, method string, q any) error {
-	body, err := json.Marshal(q)
+func (ep *Endpoint) Notify(server, method string, req any) error {
+	body, err := json.Marshal(req)
 	if err == nil {
-		ep.Publish(subjectOf(server, requests), &Request{From: ep.opt.Server, Method: method, Body: body})
+		ep.Publish(subjectOf(server, requestSuffix), &Request{From: ep.opt.Server, Method: method, Body: body})
 	}
 	return err
 }
@@ -277,16 +279,16 @@ func (ep *Endpoint) receiveRequest(b []byte) error {
 }
 
 func (ep *Endpoint) receiveResponse(b []byte) error {
-	a := new(response)
-	if err := json.Unmarshal(b, a); err != nil {
+	resp := new(response)
+	if err := json.Unmarshal(b, resp); err != nil {
 		return err
 	}
 	ep.mu.Lock()
 	defer ep.mu.Unlock()
-	if w := ep.waiting[a.ID]; w != nil {
+	if w := ep.waiting[resp.ID]; w != nil {
 		// This send cannot block: the channel has a buffer for the single response.
-		w <- a
-		delete(ep.waiting, a.ID)
+		w <- resp
+		delete(ep.waiting, resp.ID)
 	}
 	return nil
 }
@@ -310,12 +312,12 @@ func (ep *Endpoint) serveRequests() {
 			if c.ID == 0 {
 				continue
 			}
-			a := &response{ID: c.ID, Error: err}
+			resp := &response{ID: c.ID, Error: err}
 			// The error from Marshal is ignored, because every result can be encoded as JSON.
-			if a.Body, _ = json.Marshal(body); err != nil {
-				a.Body = nil
+			if resp.Body, _ = json.Marshal(body); err != nil {
+				resp.Body = nil
 			}
-			ep.Publish(subjectOf(c.From, responses), a)
+			ep.Publish(subjectOf(c.From, responseSuffix), resp)
 		case <-ep.stop:
 			return
 		}

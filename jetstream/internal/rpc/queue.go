@@ -24,9 +24,9 @@ func CallerOf(p *core.Publisher, m *core.Msg) Caller {
 	return Caller{p, inboxOf(m.Reply)}
 }
 
-// CallerAt returns the caller of a request that another server has forwarded. Such a caller is identified only by the
+// CallerOfReply returns the caller of a request that another server has forwarded. Such a caller is identified only by the
 // inbox of the reply subject.
-func CallerAt(reply []byte) Caller { return Caller{inbox: inboxOf(reply)} }
+func CallerOfReply(reply []byte) Caller { return Caller{inbox: inboxOf(reply)} }
 
 func inboxOf(reply []byte) string { return string(reply[:max(bytes.LastIndexByte(reply, '.'), 0)]) }
 
@@ -36,21 +36,21 @@ func inboxOf(reply []byte) string { return string(reply[:max(bytes.LastIndexByte
 type Queue[T any] struct {
 	// Immutable after construction.
 	limit int
-	first chan queued[T] // requests that are ready for a worker, at most one per caller; its capacity is limit
+	ready chan queuedRequest[T] // requests that are ready for a worker, at most one per caller; its capacity is limit
 
-	mu     sync.Mutex     // guards the fields below
-	behind map[Caller][]T // requests that wait for an earlier request from the same caller
-	count  int
+	mu      sync.Mutex     // guards the fields below
+	backlog map[Caller][]T // requests that wait for an earlier request from the same caller
+	count   int
 }
 
-type queued[T any] struct {
+type queuedRequest[T any] struct {
 	who     Caller
 	request T
 }
 
 // NewQueue returns a queue that holds at most limit requests.
 func NewQueue[T any](limit int) *Queue[T] {
-	return &Queue[T]{limit: limit, first: make(chan queued[T], limit), behind: make(map[Caller][]T)}
+	return &Queue[T]{limit: limit, ready: make(chan queuedRequest[T], limit), backlog: make(map[Caller][]T)}
 }
 
 // Push queues a request, and reports whether there was space. It never waits.
@@ -61,13 +61,13 @@ func (q *Queue[T]) Push(who Caller, request T) bool {
 		return false
 	}
 	q.count++
-	waiting, busy := q.behind[who]
+	waiting, busy := q.backlog[who]
 	if busy {
-		q.behind[who] = append(waiting, request)
+		q.backlog[who] = append(waiting, request)
 		return true
 	}
-	q.behind[who] = nil
-	q.first <- queued[T]{who, request}
+	q.backlog[who] = nil
+	q.ready <- queuedRequest[T]{who, request}
 	return true
 }
 
@@ -76,24 +76,24 @@ func (q *Queue[T]) Drop(unwanted func(T) bool) (n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	defer func() { q.count -= n }()
-	for who, waiting := range q.behind {
+	for who, waiting := range q.backlog {
 		kept := slices.DeleteFunc(waiting, unwanted)
 		n += len(waiting) - len(kept)
-		q.behind[who] = kept
+		q.backlog[who] = kept
 	}
-	for range len(q.first) {
+	for range len(q.ready) {
 		select {
-		case e := <-q.first:
+		case e := <-q.ready:
 			if unwanted(e.request) {
 				n++
-				waiting := q.behind[e.who]
+				waiting := q.backlog[e.who]
 				if len(waiting) == 0 {
-					delete(q.behind, e.who)
+					delete(q.backlog, e.who)
 					continue
 				}
-				e.request, q.behind[e.who] = waiting[0], waiting[1:]
+				e.request, q.backlog[e.who] = waiting[0], waiting[1:]
 			}
-			q.first <- e
+			q.ready <- e
 		default: // a worker has taken the request in the meantime
 		}
 	}
@@ -105,18 +105,18 @@ func (q *Queue[T]) next(who Caller) (request T, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.count--
-	waiting := q.behind[who]
+	waiting := q.backlog[who]
 	if len(waiting) == 0 {
-		delete(q.behind, who)
+		delete(q.backlog, who)
 		return request, false
 	}
-	request, q.behind[who] = waiting[0], waiting[1:]
+	request, q.backlog[who] = waiting[0], waiting[1:]
 	return request, true
 }
 
 // Work handles requests until the queue is closed and empty. Several goroutines may call it.
 func (q *Queue[T]) Work(do func(T)) {
-	for e := range q.first {
+	for e := range q.ready {
 		for more := true; more; e.request, more = q.next(e.who) {
 			do(e.request)
 		}
@@ -131,4 +131,4 @@ func (q *Queue[T]) Len() int {
 }
 
 // Close stops the workers once the queue is empty. Push must not be called afterwards.
-func (q *Queue[T]) Close() { close(q.first) }
+func (q *Queue[T]) Close() { close(q.ready) }

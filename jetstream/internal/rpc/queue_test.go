@@ -51,8 +51,8 @@ func TestRequestQueueKeepsCallerOrder(t *testing.T) {
 			t.Fatalf("done: %v", done)
 		}
 	}
-	if len(q.behind) != 0 {
-		t.Errorf("%d callers are kept", len(q.behind))
+	if len(q.backlog) != 0 {
+		t.Errorf("%d callers are kept", len(q.backlog))
 	}
 }
 

@@ -12,14 +12,14 @@ import (
 // therefore publishes the request again until there is a response. [JC-23]
 
 const (
-	// firstRepeat is the delay before a request is first repeated. The delay doubles with each repetition.
-	firstRepeat = 200 * time.Millisecond
+	// firstRepeatDelay is the delay before a request is first repeated. The delay doubles with each repetition.
+	firstRepeatDelay = 200 * time.Millisecond
 	// maxRepeats is how many times a request is repeated at most. The last repetition happens after three seconds,
 	// and clients give up after five.
 	maxRepeats = 4
-	// maxRepeated is the maximum number of requests that are being repeated at the same time. It is limited because
+	// maxRepeatingRequests is the maximum number of requests that are being repeated at the same time. It is limited because
 	// repetitions add to the load of servers that are already slow.
-	maxRepeated = 256
+	maxRepeatingRequests = 256
 )
 
 // Message is a request as it was published in the system account.
@@ -42,9 +42,9 @@ type Repeater struct {
 // service import, and must be harmless if two servers execute it. A repetition takes the same path as the original
 // request, so it cannot overtake the original. Watch retains m and does not block.
 func (r *Repeater) Watch(m Message) {
-	time.AfterFunc(firstRepeat, func() {
+	time.AfterFunc(firstRepeatDelay, func() {
 		defer r.repeated.Add(-1)
-		if r.repeated.Add(1) <= maxRepeated {
+		if r.repeated.Add(1) <= maxRepeatingRequests {
 			r.repeat(m)
 		}
 	})
@@ -59,13 +59,13 @@ func (r *Repeater) repeat(m Message) {
 		default:
 		}
 		p := r.Broker.NewPublisher(core.KindJetStream)
-		p.PublishFor(core.IntentServer, r.System, []byte(m.Subject), reply, m.Header, m.Payload)
+		p.PublishWithIntent(core.IntentServer, r.System, []byte(m.Subject), reply, m.Header, m.Payload)
 		p.EndBatch()
 		if n == maxRepeats {
 			return
 		}
 		select {
-		case <-time.After(firstRepeat << n):
+		case <-time.After(firstRepeatDelay << n):
 		case <-r.Stop:
 			return
 		}

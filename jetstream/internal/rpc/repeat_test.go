@@ -46,7 +46,7 @@ func TestRequestsAreRepeatedUntilAnswered(t *testing.T) {
 				}
 				switch len(arrivals) {
 				case c.answers:
-					p.PublishAs(system, slices.Clone(m.Reply), nil, nil, nil, []byte("answer"))
+					p.PublishOutput(system, slices.Clone(m.Reply), nil, nil, nil, []byte("answer"))
 				case c.stops:
 					close(stop)
 				}
@@ -56,7 +56,7 @@ func TestRequestsAreRepeatedUntilAnswered(t *testing.T) {
 				t.Fatal(err)
 			}
 			p := b.NewPublisher(core.KindJetStream)
-			p.PublishAs(app, []byte("call"), []byte("inbox"), nil, nil, nil)
+			p.PublishOutput(app, []byte("call"), []byte("inbox"), nil, nil, nil)
 			p.EndBatch()
 			<-time.After(time.Minute)
 			var got []int64

@@ -16,50 +16,50 @@ import (
 // report. An account can therefore exceed a limit by the amount that it stores in one second. [JC-60]
 
 const (
-	// useRounds is the number of rounds between two full reports. A round is one call of StoredElsewhere.Publish.
-	useRounds = 15
+	// fullReportRounds is the number of rounds between two full reports. A round is one call of RemoteUsage.Publish.
+	fullReportRounds = 15
 	// expiryRounds is the number of rounds after which reported usage expires unless it is reported again. Expiry is
 	// needed for older versions of midge, which do not mark their full reports, and never retract the usage that they
 	// reported before a restart.
-	expiryRounds = 3 * useRounds
+	expiryRounds = 3 * fullReportRounds
 )
 
-// Stored is how many bytes an account has in memory and on disk.
-type Stored [2]int64
+// StoredBytes is how many bytes an account has in memory and on disk.
+type StoredBytes [2]int64
 
 // Of returns the bytes of one kind of storage.
-func (s Stored) Of(kind api.Storage) int64 { return s[indexOf(kind)] }
+func (s StoredBytes) Of(kind api.Storage) int64 { return s[storageIndex(kind)] }
 
-func indexOf(kind api.Storage) int {
+func storageIndex(kind api.Storage) int {
 	if kind == api.MemoryStorage {
 		return 0
 	}
 	return 1
 }
 
-// Meter counts the bytes that an account has stored on this server. Tier 0 is the total, and tier n counts the
+// UsageMeter counts the bytes that an account has stored on this server. Tier 0 is the total, and tier n counts the
 // streams with n replicas. It is safe for concurrent use.
-type Meter struct {
+type UsageMeter struct {
 	tiers [api.MaxReplicas + 1][2]atomic.Int64
 }
 
 // Add adds to the count the bytes that a stream has stored. A negative number means that bytes were freed.
-func (m *Meter) Add(c *api.StreamConfig, by int64) {
-	m.tiers[0][indexOf(c.Storage)].Add(by)
-	m.tiers[min(max(c.Replicas, 1), api.MaxReplicas)][indexOf(c.Storage)].Add(by)
+func (m *UsageMeter) Add(c *api.StreamConfig, by int64) {
+	m.tiers[0][storageIndex(c.Storage)].Add(by)
+	m.tiers[min(max(c.Replicas, 1), api.MaxReplicas)][storageIndex(c.Storage)].Add(by)
 }
 
-// Here returns the bytes stored on this server in a tier.
-func (m *Meter) Here(tier int) Stored {
+// InTier returns the bytes stored on this server in a tier.
+func (m *UsageMeter) InTier(tier int) StoredBytes {
 	t := &m.tiers[min(tier, api.MaxReplicas)]
-	return Stored{t[0].Load(), t[1].Load()}
+	return StoredBytes{t[0].Load(), t[1].Load()}
 }
 
 // Report adds an account's usage to the map that is passed to Publish.
-func (m *Meter) Report(into map[string]Stored, account string, tiers bool) {
-	into[account] = m.Here(0)
+func (m *UsageMeter) Report(into map[string]StoredBytes, account string, tiers bool) {
+	into[account] = m.InTier(0)
 	for tier := 1; tiers && tier <= api.MaxReplicas; tier++ {
-		into[account+tierSeparator+api.TierName(tier)] = m.Here(tier)
+		into[account+tierSeparator+api.TierName(tier)] = m.InTier(tier)
 	}
 }
 
@@ -72,38 +72,38 @@ type accountTier struct {
 	tier    int
 }
 
-// useMessage is one server's report of its accounts' storage usage.
-type useMessage struct {
-	From string            `json:"from"`
-	Use  map[string]Stored `json:"use"` // by account
+// usageReport is one server's report of its accounts' storage usage.
+type usageReport struct {
+	From string                 `json:"from"`
+	Use  map[string]StoredBytes `json:"use"` // by account
 	// Full is set if Use replaces all earlier reports from the server.
 	Full bool `json:"full,omitempty"`
 	// Ask is set if the server wants a full report from the others.
 	Ask bool `json:"ask,omitempty"`
 }
 
-// reportedUse is the usage that another server has reported for one tier of an account.
-type reportedUse struct {
-	stored Stored
+// reportedUsage is the usage that another server has reported for one tier of an account.
+type reportedUsage struct {
+	stored StoredBytes
 	round  int // this server's round when the report arrived
 }
 
-// StoredElsewhere tracks how many bytes each account has stored on the other servers that are online.
-type StoredElsewhere struct {
+// RemoteUsage tracks how many bytes each account has stored on the other servers that are online.
+type RemoteUsage struct {
 	// Owned by the caller of Publish.
-	reported map[string]Stored // the usage that this server reported in the last round
-	online   []string          // the other servers that were online in the last round
+	reported map[string]StoredBytes // the usage that this server reported in the last round
+	online   []string               // the other servers that were online in the last round
 
 	mu      sync.RWMutex // guards the fields below
 	round   int
-	asked   bool                                   // another server wants a full report
-	servers map[accountTier]map[string]reportedUse // the reported usage, by account and tier, then by server name
+	asked   bool                                     // another server wants a full report
+	servers map[accountTier]map[string]reportedUsage // the reported usage, by account and tier, then by server name
 }
 
 // Publish reports the accounts' usage on this server to the other servers. It also discards the reports of servers
 // that are not online. Those reports may be outdated, because streams can be purged, moved and deleted while a server
 // is offline.
-func (x *StoredElsewhere) Publish(ep *Endpoint, here map[string]Stored, online []string) {
+func (x *RemoteUsage) Publish(ep *Endpoint, here map[string]StoredBytes, online []string) {
 	if m := x.nextReport(here, online); m != nil {
 		m.From = ep.opt.Server
 		ep.Publish(UsageSubject, m)
@@ -111,24 +111,24 @@ func (x *StoredElsewhere) Publish(ep *Endpoint, here map[string]Stored, online [
 }
 
 // nextReport runs one round and returns the report to send, or nil if there is nothing to report.
-func (x *StoredElsewhere) nextReport(here map[string]Stored, online []string) *useMessage {
-	m := &useMessage{Use: make(map[string]Stored)}
+func (x *RemoteUsage) nextReport(here map[string]StoredBytes, online []string) *usageReport {
+	m := &usageReport{Use: make(map[string]StoredBytes)}
 	m.Ask = slices.ContainsFunc(online, func(server string) bool { return !slices.Contains(x.online, server) })
 	x.mu.Lock()
-	m.Full = m.Ask || x.asked || x.round%useRounds == 0
+	m.Full = m.Ask || x.asked || x.round%fullReportRounds == 0
 	x.round, x.asked = x.round+1, false
-	x.forgetLocked(func(server string, u reportedUse) bool {
+	x.forgetLocked(func(server string, u reportedUsage) bool {
 		return !slices.Contains(online, server) || x.round-u.round > expiryRounds
 	})
 	x.mu.Unlock()
 	for account, now := range here {
-		if now != x.reported[account] || m.Full && now != (Stored{}) {
+		if now != x.reported[account] || m.Full && now != (StoredBytes{}) {
 			m.Use[account] = now
 		}
 	}
 	for account, was := range x.reported {
-		if _, ok := here[account]; !ok && was != (Stored{}) {
-			m.Use[account] = Stored{}
+		if _, ok := here[account]; !ok && was != (StoredBytes{}) {
+			m.Use[account] = StoredBytes{}
 		}
 	}
 	x.reported, x.online = here, online
@@ -139,7 +139,7 @@ func (x *StoredElsewhere) nextReport(here map[string]Stored, online []string) *u
 }
 
 // forgetLocked drops the reports for which outdated returns true.
-func (x *StoredElsewhere) forgetLocked(outdated func(server string, u reportedUse) bool) {
+func (x *RemoteUsage) forgetLocked(outdated func(server string, u reportedUsage) bool) {
 	for k, servers := range x.servers {
 		if maps.DeleteFunc(servers, outdated); len(servers) == 0 {
 			delete(x.servers, k)
@@ -148,33 +148,33 @@ func (x *StoredElsewhere) forgetLocked(outdated func(server string, u reportedUs
 }
 
 // NoteUsage records another server's report.
-func (x *StoredElsewhere) NoteUsage(b []byte) error {
-	var m useMessage
+func (x *RemoteUsage) NoteUsage(b []byte) error {
+	var m usageReport
 	if err := json.Unmarshal(b, &m); err != nil {
 		return err
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.servers == nil {
-		x.servers = make(map[accountTier]map[string]reportedUse)
+		x.servers = make(map[accountTier]map[string]reportedUsage)
 	}
 	x.asked = x.asked || m.Ask
 	if m.Full {
-		x.forgetLocked(func(server string, _ reportedUse) bool { return server == m.From })
+		x.forgetLocked(func(server string, _ reportedUsage) bool { return server == m.From })
 	}
 	for name, s := range m.Use {
 		account, tier, _ := strings.Cut(name, tierSeparator)
 		k := accountTier{account, api.ParseTier(tier)}
 		if x.servers[k] == nil {
-			x.servers[k] = make(map[string]reportedUse)
+			x.servers[k] = make(map[string]reportedUsage)
 		}
-		x.servers[k][m.From] = reportedUse{s, x.round}
+		x.servers[k][m.From] = reportedUsage{s, x.round}
 	}
 	return nil
 }
 
 // OfAccount returns the bytes that an account has stored on other servers in a tier. For tier 0 it returns the total.
-func (x *StoredElsewhere) OfAccount(account string, tier int) (sum Stored) {
+func (x *RemoteUsage) OfAccount(account string, tier int) (sum StoredBytes) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	for _, u := range x.servers[accountTier{account, tier}] {

@@ -6,7 +6,7 @@ import (
 )
 
 // deliver passes a report of server B to x.
-func deliver(t *testing.T, x *StoredElsewhere, m *useMessage) {
+func deliver(t *testing.T, x *RemoteUsage, m *usageReport) {
 	t.Helper()
 	if m == nil {
 		return
@@ -23,37 +23,37 @@ func deliver(t *testing.T, x *StoredElsewhere, m *useMessage) {
 
 // Another server's report counts only while it is valid. [JC-60]
 func TestUsageOfAnotherServer(t *testing.T) {
-	withA, withB, some := []string{"A"}, []string{"B"}, Stored{10, 20}
+	withA, withB, some := []string{"A"}, []string{"B"}, StoredBytes{10, 20}
 	for name, c := range map[string]struct {
-		then func(t *testing.T, a, b *StoredElsewhere)
-		want Stored
+		then func(t *testing.T, a, b *RemoteUsage)
+		want StoredBytes
 	}{
-		"it stays online": {func(t *testing.T, a, b *StoredElsewhere) {
+		"it stays online": {func(t *testing.T, a, b *RemoteUsage) {
 			for range 2 * expiryRounds {
 				a.nextReport(nil, withB)
-				deliver(t, a, b.nextReport(map[string]Stored{"X": some}, withA))
+				deliver(t, a, b.nextReport(map[string]StoredBytes{"X": some}, withA))
 			}
 		}, some},
-		"it is gone": {func(_ *testing.T, a, _ *StoredElsewhere) { a.nextReport(nil, nil) }, Stored{}},
-		"it restarts empty, unnoticed": {func(t *testing.T, a, _ *StoredElsewhere) {
-			deliver(t, a, new(StoredElsewhere).nextReport(nil, withA))
-		}, Stored{}},
-		"it loses the account": {func(t *testing.T, a, b *StoredElsewhere) { deliver(t, a, b.nextReport(nil, withA)) }, Stored{}},
-		"an earlier version restarts empty": {func(_ *testing.T, a, _ *StoredElsewhere) {
+		"it is gone": {func(_ *testing.T, a, _ *RemoteUsage) { a.nextReport(nil, nil) }, StoredBytes{}},
+		"it restarts empty, unnoticed": {func(t *testing.T, a, _ *RemoteUsage) {
+			deliver(t, a, new(RemoteUsage).nextReport(nil, withA))
+		}, StoredBytes{}},
+		"it loses the account": {func(t *testing.T, a, b *RemoteUsage) { deliver(t, a, b.nextReport(nil, withA)) }, StoredBytes{}},
+		"an earlier version restarts empty": {func(_ *testing.T, a, _ *RemoteUsage) {
 			for range expiryRounds + 1 {
 				a.nextReport(nil, withB)
 			}
-		}, Stored{}},
-		"it was silent, and has not noticed": {func(t *testing.T, a, b *StoredElsewhere) {
+		}, StoredBytes{}},
+		"it was silent, and has not noticed": {func(t *testing.T, a, b *RemoteUsage) {
 			a.nextReport(nil, nil)
 			deliver(t, b, a.nextReport(nil, withB))
-			deliver(t, a, b.nextReport(map[string]Stored{"X": some}, withA))
+			deliver(t, a, b.nextReport(map[string]StoredBytes{"X": some}, withA))
 		}, some},
 	} {
 		t.Run(name, func(t *testing.T) {
-			a, b := new(StoredElsewhere), new(StoredElsewhere)
+			a, b := new(RemoteUsage), new(RemoteUsage)
 			a.nextReport(nil, withB)
-			deliver(t, a, b.nextReport(map[string]Stored{"X": some}, withA))
+			deliver(t, a, b.nextReport(map[string]StoredBytes{"X": some}, withA))
 			if got := a.OfAccount("X", 0); got != some {
 				t.Fatalf("at first the account uses %v", got)
 			}

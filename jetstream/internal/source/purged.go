@@ -30,12 +30,12 @@ type purgeCheck struct {
 }
 
 const (
-	minMarkerTTL = time.Second // minimum TTL of a delete marker
-	maxCompared  = 100_000     // maximum number of subjects in one STREAM.INFO response
+	minMarkerTTL        = time.Second // minimum TTL of a delete marker
+	maxComparedSubjects = 100_000     // maximum number of subjects in one STREAM.INFO response
 )
 
-// originStream holds the relevant fields of the response to STREAM.INFO.
-type originStream struct {
+// streamInfoResponse holds the relevant fields of the response to STREAM.INFO.
+type streamInfoResponse struct {
 	Error  *api.Error `json:"error"`
 	Config struct {
 		Retention   api.Retention `json:"retention"`
@@ -56,10 +56,10 @@ type originStream struct {
 // checkForPurges starts the check for subjects that the origin purged while sourcing was interrupted.
 func (src *Source) checkForPurges(pending uint64) {
 	c := src.stream.Config()
-	if !c.AllowRollup || c.SubjectTransform != nil || src.seq == 0 || src.env.Clock.Now()-src.sourced < int64(minMarkerTTL) {
+	if !c.AllowRollup || c.SubjectTransform != nil || src.seq == 0 || src.env.Clock.Now()-src.sourcedAt < int64(minMarkerTTL) {
 		return
 	}
-	for _, m := range src.maps {
+	for _, m := range src.transforms {
 		if m.to != nil {
 			return
 		}
@@ -80,7 +80,7 @@ func (src *Source) requestSubjects(filter string) {
 		body, _ = json.Marshal(&api.StreamInfoRequest{SubjectsFilter: filter}) // cannot fail: a string always encodes
 	}
 	id := nuid.Next()
-	sub, err := src.handleWith("$JSC.R."+id, id, true)
+	sub, err := src.subscribeAndForward("$JSC.R."+id, id, true)
 	if err != nil {
 		return // cannot happen: the subject is valid
 	}
@@ -90,14 +90,14 @@ func (src *Source) requestSubjects(filter string) {
 
 func (src *Source) endPurgeCheck() {
 	if src.purgeCheck.request.sub != nil {
-		src.env.Account.Unhandle(src.purgeCheck.request.sub)
+		src.env.Account.RemoveHandler(src.purgeCheck.request.sub)
 	}
 	src.purgeCheck.request = originRequest{}
 }
 
 // compareSubjects handles the response to requestSubjects.
 func (src *Source) compareSubjects(body []byte) {
-	var is originStream
+	var is streamInfoResponse
 	if err := json.Unmarshal(body, &is); err != nil {
 		return
 	}
@@ -111,7 +111,7 @@ func (src *Source) compareSubjects(body []byte) {
 		src.requestSubjects(">")
 		return
 	}
-	if gone, ok := src.findGone(&is); !ok {
+	if gone, ok := src.findLocalOnlySubjects(&is); !ok {
 		src.env.Log.Warnf("JetStream stream '%s > %s': %q has too many subjects to find out what was purged there while it could not be reached",
 			src.env.Account.Name(), src.env.Stream, src.config.Name)
 	} else if len(gone) > 0 {
@@ -121,14 +121,14 @@ func (src *Source) compareSubjects(body []byte) {
 	}
 }
 
-// findGone returns the subjects that the local stream has and the origin lacks, leaving out subjects that a limit or
+// findLocalOnlySubjects returns the subjects that the local stream has and the origin lacks, leaving out subjects that a limit or
 // a TTL may have removed from the origin. The result ok is false if there are too many subjects to compare, or if a
 // message cannot be read.
-func (src *Source) findGone(is *originStream) (list []string, ok bool) {
+func (src *Source) findLocalOnlySubjects(is *streamInfoResponse) (list []string, ok bool) {
 	if is.State.NumSubjects > len(is.State.Subjects) {
 		return nil, false
 	}
-	seqs, ok := src.env.Messages.LastSeqs(store.NewFilter(">"), 0, maxCompared)
+	seqs, ok := src.env.Messages.LastSeqs(store.NewFilter(">"), 0, maxComparedSubjects)
 	c := &is.Config
 	var rec store.Record
 	for _, seq := range seqs {

@@ -15,50 +15,50 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Readers tracks the durable consumers that an account's mirrors and sources have created on their origins, and
+// ConsumerCleaner tracks the durable consumers that an account's mirrors and sources have created on their origins, and
 // deletes the consumers that are no longer used. An origin retains messages for such a consumer, so the consumer must
 // be deleted when its mirror or source is removed. The origin may be unreachable at that time, so pending deletions
 // are saved in a file.
 //
 // A memory stream is lost when its server stops, which may happen without warning. The consumers of its mirror or
 // sources are therefore added to the file as soon as they are created.
-type Readers struct {
+type ConsumerCleaner struct {
 	// Immutable after construction.
 	account *core.Account
 	log     core.Logger
-	file    ReadersFile
+	file    DeletionsFile
 
-	mu      sync.Mutex // guards the fields below
-	loaded  bool
-	begun   bool           // all existing mirrors and sources have registered their consumers
-	users   map[string]int // number of mirrors and sources that use each consumer, by its key
-	list    []*reader      // consumers to delete once they are unused; saved in the file
-	publish *core.Publisher
+	mu        sync.Mutex // guards the fields below
+	loaded    bool
+	enabled   bool              // all existing mirrors and sources have registered their consumers
+	users     map[string]int    // number of mirrors and sources that use each consumer, by its key
+	deletions []*originConsumer // consumers to delete once they are unused; saved in the file
+	publisher *core.Publisher
 }
 
-// ReadersFile persists the pending consumer deletions. Load returns an empty slice if nothing was saved.
-type ReadersFile interface {
+// DeletionsFile persists the pending consumer deletions. Load returns an empty slice if nothing was saved.
+type DeletionsFile interface {
 	Load() ([]byte, error)
 	Save(text []byte) error
 }
 
-// reader describes a durable consumer that a mirror or source has created on its origin.
-type reader struct {
+// originConsumer describes a durable consumer that a mirror or source has created on its origin.
+type originConsumer struct {
 	API      string            `json:"api"` // subject prefix of the origin's API
 	Stream   string            `json:"stream"`
 	Name     string            `json:"name"`
 	Metadata map[string]string `json:"metadata"` // distinguishes the consumer from one that another client has created
 
-	next     time.Time // when to send the next request
-	wait     time.Duration
-	sub      *core.Subscription // receives the response to the pending request; nil if there is none
-	response chan *readerResponse
-	bound    int  // number of responses that showed a subscriber bound to the consumer
-	logged   bool // the pending deletion has been logged
+	nextRequestAt time.Time // when to send the next request
+	retryDelay    time.Duration
+	sub           *core.Subscription // receives the response to the pending request; nil if there is none
+	response      chan *consumerResponse
+	timesBound    int  // number of responses that showed a subscriber bound to the consumer
+	logged        bool // the pending deletion has been logged
 }
 
-// readerResponse holds the relevant fields of the responses to CONSUMER.INFO and CONSUMER.DELETE.
-type readerResponse struct {
+// consumerResponse holds the relevant fields of the responses to CONSUMER.INFO and CONSUMER.DELETE.
+type consumerResponse struct {
 	Error     *api.Error `json:"error"`
 	Success   bool       `json:"success"`
 	PushBound bool       `json:"push_bound"`
@@ -69,41 +69,41 @@ type readerResponse struct {
 }
 
 const (
-	// maxReaders limits the number of pending deletions in the file.
-	maxReaders = 1000
-	maxBound   = 10
+	// maxPendingDeletions limits the number of pending deletions in the file.
+	maxPendingDeletions = 1000
+	maxTimesBound       = 10
 )
 
-// NewReaders returns the tracker for the consumers of an account's mirrors and sources.
-func NewReaders(account *core.Account, b *core.Broker, file ReadersFile) *Readers {
-	return &Readers{account: account, log: b.Log(), file: file, publish: b.NewPublisher(core.KindJetStream), users: make(map[string]int)}
+// NewConsumerCleaner returns the tracker for the consumers of an account's mirrors and sources.
+func NewConsumerCleaner(account *core.Account, b *core.Broker, file DeletionsFile) *ConsumerCleaner {
+	return &ConsumerCleaner{account: account, log: b.Log(), file: file, publisher: b.NewPublisher(core.KindJetStream), users: make(map[string]int)}
 }
 
-func (e *reader) key() string { return e.API + " " + e.Stream + " " + e.Name }
+func (e *originConsumer) key() string { return e.API + " " + e.Stream + " " + e.Name }
 
 // loadLocked reads the pending deletions from the file, unless they are already loaded.
-func (r *Readers) loadLocked() {
+func (r *ConsumerCleaner) loadLocked() {
 	if r.loaded {
 		return
 	}
 	r.loaded = true
 	text, err := r.file.Load()
 	if err == nil && len(text) > 0 {
-		err = json.Unmarshal(text, &r.list)
+		err = json.Unmarshal(text, &r.deletions)
 	}
 	if err != nil {
 		r.log.Errorf("JetStream account %q: the list of consumers to delete at other streams cannot be read: %v", r.account.Name(), err)
 	}
-	r.list = slices.DeleteFunc(r.list, func(e *reader) bool { return e == nil })
+	r.deletions = slices.DeleteFunc(r.deletions, func(e *originConsumer) bool { return e == nil })
 	// Earlier versions of midge leave a file with an empty list. Saving the list removes that file.
-	if err == nil && len(text) > 0 && len(r.list) == 0 {
+	if err == nil && len(text) > 0 && len(r.deletions) == 0 {
 		r.saveLocked()
 	}
 }
 
-func (r *Readers) saveLocked() {
-	text, err := json.Marshal(r.list)
-	if len(r.list) == 0 {
+func (r *ConsumerCleaner) saveLocked() {
+	text, err := json.Marshal(r.deletions)
+	if len(r.deletions) == 0 {
 		// Saving no bytes removes the file.
 		text = nil
 	}
@@ -117,7 +117,7 @@ func (r *Readers) saveLocked() {
 
 // addUser records that a mirror or source uses the consumer e. If onDisk is true, the local stream will be recovered
 // after a restart and will still need the consumer, so any pending deletion of the consumer is canceled.
-func (r *Readers) addUser(e *reader, onDisk bool) {
+func (r *ConsumerCleaner) addUser(e *originConsumer, onDisk bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.loadLocked()
@@ -129,25 +129,25 @@ func (r *Readers) addUser(e *reader, onDisk bool) {
 }
 
 // scheduleDeletion records that a consumer is to be deleted when no mirror or source uses it.
-func (r *Readers) scheduleDeletion(e *reader) {
+func (r *ConsumerCleaner) scheduleDeletion(e *originConsumer) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.loadLocked()
 	if r.indexLocked(e.key()) >= 0 {
 		return
 	}
-	if len(r.list) >= maxReaders {
-		if i := slices.IndexFunc(r.list, func(e *reader) bool { return r.users[e.key()] == 0 }); i >= 0 {
+	if len(r.deletions) >= maxPendingDeletions {
+		if i := slices.IndexFunc(r.deletions, func(e *originConsumer) bool { return r.users[e.key()] == 0 }); i >= 0 {
 			r.giveUpLocked(i, "there are too many")
 		}
 	}
-	r.list = append(r.list, e)
+	r.deletions = append(r.deletions, e)
 	r.saveLocked()
 }
 
 // removeUser records that a mirror or source has stopped using a consumer, and reports whether the consumer has no
 // users left.
-func (r *Readers) removeUser(e *reader) bool {
+func (r *ConsumerCleaner) removeUser(e *originConsumer) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	key := e.key()
@@ -158,41 +158,41 @@ func (r *Readers) removeUser(e *reader) bool {
 	return true
 }
 
-func (r *Readers) indexLocked(key string) int {
-	return slices.IndexFunc(r.list, func(e *reader) bool { return e.key() == key })
+func (r *ConsumerCleaner) indexLocked(key string) int {
+	return slices.IndexFunc(r.deletions, func(e *originConsumer) bool { return e.key() == key })
 }
 
-func (r *Readers) removeLocked(i int) {
-	r.endRequest(r.list[i])
-	r.list = slices.Delete(r.list, i, i+1)
+func (r *ConsumerCleaner) removeLocked(i int) {
+	r.endRequest(r.deletions[i])
+	r.deletions = slices.Delete(r.deletions, i, i+1)
 	r.saveLocked()
 }
 
-func (r *Readers) giveUpLocked(i int, why string) {
-	e := r.list[i]
+func (r *ConsumerCleaner) giveUpLocked(i int, why string) {
+	e := r.deletions[i]
 	r.log.Warnf("JetStream account %q: consumer %s of stream %q (%s) is not deleted, %s. If nobody uses it, delete it by hand: it keeps messages", r.account.Name(), e.Name, e.Stream, e.API, why)
 	r.removeLocked(i)
 }
 
-// Begin enables DeleteUnused. It must be called only after all existing mirrors and sources have registered their
+// EnableDeletion enables DeleteUnused. It must be called only after all existing mirrors and sources have registered their
 // consumers, which would otherwise appear to be unused.
-func (r *Readers) Begin() {
+func (r *ConsumerCleaner) EnableDeletion() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.begun = true
+	r.enabled = true
 }
 
 // DeleteUnused advances the pending deletion of each consumer that no mirror or source uses: it handles the origin's
 // response if one has arrived, and otherwise sends a request when one is due. It is called about once a second.
-func (r *Readers) DeleteUnused() {
+func (r *ConsumerCleaner) DeleteUnused() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.begun {
+	if !r.enabled {
 		return
 	}
 	r.loadLocked()
-	for i := len(r.list) - 1; i >= 0; i-- {
-		e := r.list[i]
+	for i := len(r.deletions) - 1; i >= 0; i-- {
+		e := r.deletions[i]
 		if r.users[e.key()] > 0 {
 			r.endRequest(e)
 			continue
@@ -201,16 +201,16 @@ func (r *Readers) DeleteUnused() {
 		case a := <-e.response:
 			r.handleResponseLocked(i, a)
 		default:
-			r.checkReader(e)
+			r.requestConsumerInfo(e)
 		}
 	}
-	r.publish.EndBatch()
+	r.publisher.EndBatch()
 }
 
 // handleResponseLocked handles the response to a CONSUMER.INFO or CONSUMER.DELETE request for the consumer of the
 // pending deletion with index i.
-func (r *Readers) handleResponseLocked(i int, a *readerResponse) {
-	e := r.list[i]
+func (r *ConsumerCleaner) handleResponseLocked(i int, a *consumerResponse) {
+	e := r.deletions[i]
 	r.endRequest(e)
 	missing := a.Error != nil && (errors.Is(a.Error, api.ErrConsumerNotFound) || errors.Is(a.Error, api.ErrStreamNotFound))
 	switch {
@@ -225,7 +225,7 @@ func (r *Readers) handleResponseLocked(i int, a *readerResponse) {
 	// The consumer has a subscriber. That may only be the removed source, whose unsubscribe has not reached the
 	// origin yet, so check several times before giving up.
 	case a.PushBound:
-		if e.bound++; e.bound >= maxBound {
+		if e.timesBound++; e.timesBound >= maxTimesBound {
 			r.giveUpLocked(i, "another client uses it")
 		}
 	default:
@@ -240,30 +240,30 @@ func commonEntries(m, other map[string]string) map[string]string {
 	return m
 }
 
-// checkReader sends a CONSUMER.INFO request, to verify before the deletion that the consumer still exists and was not
+// requestConsumerInfo sends a CONSUMER.INFO request, to verify before the deletion that the consumer still exists and was not
 // replaced by another client's. Repeated requests back off exponentially.
-func (r *Readers) checkReader(e *reader) {
+func (r *ConsumerCleaner) requestConsumerInfo(e *originConsumer) {
 	now := time.Now()
-	if now.Before(e.next) {
+	if now.Before(e.nextRequestAt) {
 		return
 	}
-	if e.wait > originRetry && !e.logged {
+	if e.retryDelay > minRetryDelay && !e.logged {
 		e.logged = true
 		r.log.Noticef("JetStream account %q: consumer %s of stream %q (%s) is not needed any more and will be deleted when it can be reached", r.account.Name(), e.Name, e.Stream, e.API)
 	}
-	e.wait = min(max(2*e.wait, originRetry), originTimeout)
-	e.next = now.Add(e.wait)
+	e.retryDelay = min(max(2*e.retryDelay, minRetryDelay), maxRetryDelay)
+	e.nextRequestAt = now.Add(e.retryDelay)
 	r.sendRequest(e, "INFO")
 }
 
 // sendRequest sends the API request CONSUMER.<what> for the consumer e. If a response arrives, the next call of
 // DeleteUnused handles it.
-func (r *Readers) sendRequest(e *reader, what string) {
+func (r *ConsumerCleaner) sendRequest(e *originConsumer, what string) {
 	r.endRequest(e)
 	reply := "$JSC.R." + nuid.Next()
-	response := make(chan *readerResponse, 1)
-	sub, err := r.account.HandleImporting(reply, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-		a := new(readerResponse)
+	response := make(chan *consumerResponse, 1)
+	sub, err := r.account.HandleWithImports(reply, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		a := new(consumerResponse)
 		if json.Unmarshal(m.Payload(), a) != nil {
 			return true
 		}
@@ -278,14 +278,14 @@ func (r *Readers) sendRequest(e *reader, what string) {
 	}
 	e.sub, e.response = sub, response
 	to := apiSubject(r.account, e.API, "CONSUMER."+what+"."+e.Stream+"."+e.Name)
-	if !r.publish.PublishFor(core.IntentSourcing, r.account, to, []byte(reply), nil, nil) {
+	if !r.publisher.PublishWithIntent(core.IntentSourcing, r.account, to, []byte(reply), nil, nil) {
 		r.endRequest(e)
 	}
 }
 
-func (r *Readers) endRequest(e *reader) {
+func (r *ConsumerCleaner) endRequest(e *originConsumer) {
 	if e.sub != nil {
-		r.account.Unhandle(e.sub)
+		r.account.RemoveHandler(e.sub)
 	}
 	e.sub, e.response = nil, nil
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// incoming is a message that the consumer on the origin has delivered.
-type incoming struct {
+// originMessage is a message that the consumer on the origin has delivered.
+type originMessage struct {
 	consumer, stream         uint64 // consumer sequence and stream sequence in the origin
 	time                     int64
 	subject, header, payload []byte
@@ -31,7 +31,7 @@ func (src *Source) Handle(it *Message) {
 		src.handleResponse(it.Header, it.Payload)
 	case it.Response && it.Attempt == src.purgeCheck.request.id:
 		src.compareSubjects(it.Payload)
-	case !it.Response && it.Attempt == src.feed:
+	case !it.Response && it.Attempt == src.deliverSubID:
 		src.noteAlive()
 		if bytes.HasPrefix(it.Header, []byte(api.HeaderVersion+" 100")) {
 			src.handleStatus(it)
@@ -44,32 +44,32 @@ func (src *Source) Handle(it *Message) {
 // handleStatus handles a heartbeat or a flow control request.
 func (src *Source) handleStatus(it *Message) {
 	if len(it.Reply) > 0 {
-		src.answerFlowControl(it.Reply)
+		src.respondToFlowControl(it.Reply)
 		return
 	}
 	if v := protocol.HeaderValue(it.Header, "Nats-Consumer-Stalled"); len(v) > 0 {
-		src.answerFlowControl(v)
+		src.respondToFlowControl(v)
 	}
 	last, err := strconv.ParseUint(string(protocol.HeaderValue(it.Header, "Nats-Last-Consumer")), 10, 64)
-	if err == nil && (!src.fresh && last != src.lastConsumerSeq || src.fresh && last != 0) {
+	if err == nil && (!src.awaitingFirst && last != src.lastConsumerSeq || src.awaitingFirst && last != 0) {
 		src.requestMissing()
 		return
 	}
 	// nats-server 2.9 may never resume a consumer whose subscriber was briefly disconnected: the consumer then sends
 	// heartbeats but no messages. So recreate a consumer that has delivered nothing for a long time.
-	if !src.durable && !src.waiting.hasMessages() && src.env.Clock.Now()-src.activeAt > int64(originStall) {
-		src.Begin()
+	if !src.durable && !src.waiting.hasMessages() && src.env.Clock.Now()-src.activeAt > int64(originStallTimeout) {
+		src.RequestConsumer()
 	}
 }
 
-// answerFlowControl responds to a flow control request once all earlier messages are durable in the local stream. It
+// respondToFlowControl responds to a flow control request once all earlier messages are durable in the local stream. It
 // is also called for a heartbeat that reports the consumer as stalled on such a request. While messages are waiting
 // for space, the response is postponed, so that the origin sends no more than one flow control window.
-func (src *Source) answerFlowControl(reply []byte) {
+func (src *Source) respondToFlowControl(reply []byte) {
 	reply = bytes.Clone(reply)
 	switch {
 	case src.waiting.hasMessages():
-		src.waiting.confirm = reply
+		src.waiting.flowControlReply = reply
 		return
 	case !src.durable:
 		src.stream.AfterTurn(func(err error) {
@@ -78,11 +78,11 @@ func (src *Source) answerFlowControl(reply []byte) {
 			}
 		})
 		return
-	case src.fresh:
+	case src.awaitingFirst:
 		// Ignore the request: the consumer sent it before it was reset.
 		return
 	}
-	header := fmt.Appendf(nil, "%s\r\nNats-Last-Consumer: %d\r\nNats-Last-Stream: %d\r\n\r\n", api.HeaderVersion, src.done.Consumer, src.done.Stream)
+	header := fmt.Appendf(nil, "%s\r\nNats-Last-Consumer: %d\r\nNats-Last-Stream: %d\r\n\r\n", api.HeaderVersion, src.lastStored.Consumer, src.lastStored.Stream)
 	src.stream.RequireCommit()
 	src.stream.AfterTurn(func(err error) {
 		if err == nil {
@@ -95,10 +95,10 @@ func (src *Source) answerFlowControl(reply []byte) {
 func (src *Source) requestMissing() {
 	switch {
 	case !src.durable:
-		src.Begin()
+		src.RequestConsumer()
 	// Do not reset again while a recent reset is pending: the message that revealed the gap was sent before that
 	// reset.
-	case !src.fresh || src.env.Clock.Now()-src.requestedAt > int64(originSilence):
+	case !src.awaitingFirst || src.env.Clock.Now()-src.requestedAt > int64(originSilenceTimeout):
 		src.resetConsumer(0)
 	}
 }
@@ -110,20 +110,20 @@ func (src *Source) handleMessage(it *Message) {
 		return
 	}
 	src.activeAt = src.env.Clock.Now()
-	m := incoming{consumer: t.Consumer, stream: t.Stream, time: at, subject: it.Subject, header: it.Header, payload: it.Payload}
+	m := originMessage{consumer: t.Consumer, stream: t.Stream, time: at, subject: it.Subject, header: it.Header, payload: it.Payload}
 	switch {
-	case !src.fresh && t.Consumer == src.lastConsumerSeq+1:
-	case t.Consumer != 1 || !src.fresh && !src.durable:
+	case !src.awaitingFirst && t.Consumer == src.lastConsumerSeq+1:
+	case t.Consumer != 1 || !src.awaitingFirst && !src.durable:
 		src.requestMissing()
 		return
-	case src.durable && !src.exact && src.seq > 0 && t.Stream > src.seq+1:
+	case src.durable && !src.trustStart && src.seq > 0 && t.Stream > src.seq+1:
 		// The first message skips origin sequences. Either the skipped messages were deleted, or another client has
 		// reset the consumer past them. Reset it to the next expected sequence, so that no message is lost.
 		src.resetConsumer(src.seq + 1)
 		return
 	// This is the first message since the consumer was created or reset, by this stream or by another client.
 	default:
-		src.fresh, src.exact = false, false
+		src.awaitingFirst, src.trustStart = false, false
 	}
 	src.lastConsumerSeq, src.pending = t.Consumer, pending
 	if src.waiting.hasMessages() || !src.storeMessage(&m) {
@@ -149,42 +149,42 @@ func parseDelivery(reply []byte) (t consumer.AckTokens, at int64, pending uint64
 
 // storeMessage stores a message, unless it is filtered out or already stored. It returns false if the stream
 // currently has no space for the message.
-func (src *Source) storeMessage(m *incoming) bool {
+func (src *Source) storeMessage(m *originMessage) bool {
 	if m.stream > src.seq && !src.sourceMessage(m) {
 		return false
 	}
-	src.done = store.SeqPair{Consumer: m.consumer, Stream: m.stream}
-	src.missing -= min(src.missing, 1)
+	src.lastStored = store.SeqPair{Consumer: m.consumer, Stream: m.stream}
+	src.initialBacklog -= min(src.initialBacklog, 1)
 	src.updateDirectGets()
 	return true
 }
 
-func (src *Source) sourceMessage(m *incoming) bool {
+func (src *Source) sourceMessage(m *originMessage) bool {
 	subj, wanted := src.mapSubject(m.subject)
 	switch {
 	case !wanted:
-		src.notePosition(m.stream)
+		src.savePosition(m.stream)
 	case src.mirror:
-		if !src.stream.StoreMirrored(store.Record{Seq: m.stream, Time: m.time, Subject: subj, Header: src.keepTrace(m.header), Payload: m.payload}) {
+		if !src.stream.StoreMirrored(store.Record{Seq: m.stream, Time: m.time, Subject: subj, Header: src.stripUntrustedTrace(m.header), Payload: m.payload}) {
 			return false
 		}
 	default:
-		from := Sourced{Source: src.config.Name, Subject: m.subject}
+		from := MessageOrigin{Source: src.config.Name, Subject: m.subject}
 		if !src.stream.StoreSourced(from, subj, src.sourceHeader(m), m.payload) {
 			return false
 		}
-		src.notePosition(m.stream)
+		src.savePosition(m.stream)
 	}
-	src.seq, src.sourced = m.stream, src.env.Clock.Now()
+	src.seq, src.sourcedAt = m.stream, src.env.Clock.Now()
 	return true
 }
 
 // mapSubject returns the subject to store a message under, or nil and false if it is filtered out.
 func (src *Source) mapSubject(subj []byte) ([]byte, bool) {
-	if len(src.maps) == 0 {
+	if len(src.transforms) == 0 {
 		return subj, true
 	}
-	for _, m := range src.maps {
+	for _, m := range src.transforms {
 		if !subject.Matches(subj, m.source) {
 			continue
 		}
@@ -195,7 +195,7 @@ func (src *Source) mapSubject(subj []byte) ([]byte, bool) {
 		switch {
 		case !ok:
 			return nil, false
-		case src.env.Account.Broker().Outgrows(subj, []byte(to)):
+		case src.env.Account.Broker().SubjectGrewTooLong(subj, []byte(to)):
 			// The transformed subject is too long. Keep the original subject, rather than lose the message or block
 			// all later ones.
 			return subj, true
@@ -205,8 +205,8 @@ func (src *Source) mapSubject(subj []byte) ([]byte, bool) {
 	return nil, false
 }
 
-// notePosition records a source's position in the origin, in the same commit as the message.
-func (src *Source) notePosition(seq uint64) {
+// savePosition records a source's position in the origin, in the same commit as the message.
+func (src *Source) savePosition(seq uint64) {
 	if src.mirror {
 		return
 	}
@@ -216,12 +216,12 @@ func (src *Source) notePosition(seq uint64) {
 	}})
 }
 
-// notSourced lists the prefixes of the header lines that are removed from a sourced message.
-var notSourced = [][]byte{[]byte("Nats-Expected-"), []byte("Nats-Batch-"), []byte("Nats-Stream-Source:")}
+// strippedHeaderPrefixes lists the prefixes of the header lines that are removed from a sourced message.
+var strippedHeaderPrefixes = [][]byte{[]byte("Nats-Expected-"), []byte("Nats-Batch-"), []byte("Nats-Stream-Source:")}
 
-// keepTrace returns the header block to store for a message. If the origin is external, the lifecycle trace headers
+// stripUntrustedTrace returns the header block to store for a message. If the origin is external, the lifecycle trace headers
 // are removed, because a trace destination is trusted only from streams of the same account.
-func (src *Source) keepTrace(header []byte) []byte {
+func (src *Source) stripUntrustedTrace(header []byte) []byte {
 	if src.config.External == nil {
 		return header
 	}
@@ -229,14 +229,14 @@ func (src *Source) keepTrace(header []byte) []byte {
 }
 
 // sourceHeader returns the header block to store for a sourced message: the message's own headers, except those in
-// notSourced, followed by a header that identifies the origin:
+// strippedHeaderPrefixes, followed by a header that identifies the origin:
 //
 //	Nats-Stream-Source: <stream> <seq> <filter> <dest> <original subject> <origin>
-func (src *Source) sourceHeader(m *incoming) []byte {
+func (src *Source) sourceHeader(m *originMessage) []byte {
 	b := append([]byte{}, api.HeaderVersion+"\r\n"...)
-	b = headers.AppendLinesWithout(b, src.keepTrace(m.header), notSourced)
+	b = headers.AppendLinesWithout(b, src.stripUntrustedTrace(m.header), strippedHeaderPrefixes)
 	filter, dest := src.config.FilterSubject, ""
-	for _, by := range src.maps {
+	for _, by := range src.transforms {
 		if subject.Matches(m.subject, by.source) {
 			filter, dest = by.source, by.dest
 			break
@@ -266,23 +266,23 @@ func (src *Source) originHash() string {
 }
 
 // updateDirectGets makes a mirror start serving direct gets for its origin once two conditions hold. Its lag must be
-// below mirrorLag. It must also have stored all messages that existed when its consumer was created, so that it never
+// below directGetLagLimit. It must also have stored all messages that existed when its consumer was created, so that it never
 // reports an old message as not found. A mirror that filters or transforms subjects never serves these direct gets.
 // [J-94]
 func (src *Source) updateDirectGets() {
 	if src.config.FilterSubject != "" || len(src.config.SubjectTransforms) > 0 {
 		return
 	}
-	if !src.mirror || !src.stream.Config().MirrorDirect || src.direct != nil || src.missing > 0 || src.lag() >= mirrorLag || src.config.External != nil {
+	if !src.mirror || !src.stream.Config().MirrorDirect || src.directGetSubs != nil || src.initialBacklog > 0 || src.lag() >= directGetLagLimit || src.config.External != nil {
 		return
 	}
 	src.stream.RequireCommit()
 	// Start serving only after the messages of this turn are committed.
 	src.stream.AfterTurn(func(err error) {
-		if err != nil || src.direct != nil || src.messages == nil {
+		if err != nil || src.directGetSubs != nil || src.deliverSub == nil {
 			return
 		}
-		if src.direct, err = src.stream.ServeDirectFor(src.config.Name); err != nil {
+		if src.directGetSubs, err = src.stream.ServeDirectFor(src.config.Name); err != nil {
 			src.env.Log.Errorf("JetStream stream '%s > %s': %v", src.env.Account.Name(), src.env.Stream, err)
 		}
 	})

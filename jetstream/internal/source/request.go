@@ -20,9 +20,9 @@ type originRequest struct {
 	sub *core.Subscription
 }
 
-// Begin requests a consumer on the origin that starts after the last message that the local stream has stored. If the
+// RequestConsumer requests a consumer on the origin that starts after the last message that the local stream has stored. If the
 // configuration names an existing consumer, that consumer is reset instead.
-func (src *Source) Begin() {
+func (src *Source) RequestConsumer() {
 	if !src.durable {
 		src.subscribeTo("")
 	}
@@ -31,19 +31,19 @@ func (src *Source) Begin() {
 		src.resetConsumer(0)
 		return
 	}
-	if src.deliver == "" {
-		src.deliver = src.newDeliver()
+	if src.deliverSubject == "" {
+		src.deliverSubject = src.newDeliverSubject()
 	}
 	body, err := json.Marshal(&api.ConsumerRequest{Stream: src.config.Name, Config: src.consumerConfig()})
 	if err != nil { // cannot happen: a configuration always encodes
 		return
 	}
-	src.exact = false
+	src.trustStart = false
 	src.requestOrigin("CONSUMER.CREATE."+src.config.Name, body)
 }
 
-// newDeliver returns a new deliver subject for the consumer.
-func (src *Source) newDeliver() string {
+// newDeliverSubject returns a new deliver subject for the consumer.
+func (src *Source) newDeliverSubject() string {
 	prefix := "$JS.S"
 	if src.mirror {
 		prefix = "$JS.M"
@@ -57,19 +57,19 @@ func (src *Source) newDeliver() string {
 // consumerConfig returns the configuration of the consumer that reads the origin.
 func (src *Source) consumerConfig() api.ConsumerConfig {
 	c := api.ConsumerConfig{
-		DeliverSubject: src.deliver, AckPolicy: api.AckNone, MaxDeliver: 1, DeliverPolicy: api.DeliverAll, ReplayPolicy: api.ReplayInstant,
+		DeliverSubject: src.deliverSubject, AckPolicy: api.AckNone, MaxDeliver: 1, DeliverPolicy: api.DeliverAll, ReplayPolicy: api.ReplayInstant,
 		FlowControl: true, Heartbeat: originHeartbeat, Direct: true, InactiveThreshold: 10 * time.Second,
 		FilterSubject: src.config.FilterSubject,
 	}
-	if src.plain {
+	if src.legacyOrigin {
 		c.MemoryStorage = true
 	} else {
-		c.Name, c.Sourcing, c.Metadata = src.consumer, true, src.metadata()
+		c.Name, c.Sourcing, c.Metadata = src.consumerName, true, src.metadata()
 	}
-	if len(src.maps) == 1 {
-		c.FilterSubject = src.maps[0].source
+	if len(src.transforms) == 1 {
+		c.FilterSubject = src.transforms[0].source
 	} else {
-		for _, m := range src.maps {
+		for _, m := range src.transforms {
 			c.FilterSubjects = append(c.FilterSubjects, m.source)
 		}
 	}
@@ -102,10 +102,10 @@ func (src *Source) metadata() map[string]string {
 // restarts after the last message that was acknowledged to it.
 func (src *Source) resetConsumer(seq uint64) {
 	var body []byte
-	if src.exact = seq > 0; src.exact {
+	if src.trustStart = seq > 0; src.trustStart {
 		body, _ = json.Marshal(&api.ResetRequest{Seq: seq}) // cannot fail: a number always encodes
 	}
-	src.requestOrigin("CONSUMER.RESET."+src.config.Name+"."+src.consumer, body)
+	src.requestOrigin("CONSUMER.RESET."+src.config.Name+"."+src.consumerName, body)
 }
 
 // requestOrigin sends a create or reset request to the origin's API. The request is sent only after the current turn
@@ -113,19 +113,19 @@ func (src *Source) resetConsumer(seq uint64) {
 // earlier messages.
 func (src *Source) requestOrigin(endpoint string, body []byte) {
 	src.endRequest()
-	src.pending, src.lastConsumerSeq, src.done = src.lag(), 0, store.SeqPair{}
-	src.fresh, src.requestedAt, src.activeAt = true, src.env.Clock.Now(), src.env.Clock.Now()
+	src.pending, src.lastConsumerSeq, src.lastStored = src.lag(), 0, store.SeqPair{}
+	src.awaitingFirst, src.requestedAt, src.activeAt = true, src.env.Clock.Now(), src.env.Clock.Now()
 	src.waiting.clear()
 	id := nuid.Next()
 	// The reply subject is not below $JS., because servers accept only their own responses there.
 	reply := "$JSC.R." + id
-	sub, err := src.handleWith(reply, id, true)
+	sub, err := src.subscribeAndForward(reply, id, true)
 	if err != nil {
 		src.retryLater()
 		return
 	}
 	src.request = originRequest{id, sub}
-	src.env.Clock.Set(&src.retry, src.env.Clock.Now()+int64(src.wait+originSilence))
+	src.env.Clock.Set(&src.retry, src.env.Clock.Now()+int64(src.retryDelay+originSilenceTimeout))
 	src.stream.RequireCommit()
 	src.stream.AfterTurn(func(err error) {
 		if err != nil || src.request.id != id {
@@ -133,15 +133,15 @@ func (src *Source) requestOrigin(endpoint string, body []byte) {
 		}
 		if src.sendRequest(endpoint, []byte(reply), body) {
 			// Assume that the request creates a durable consumer, until the response shows otherwise.
-			src.mayExist = true
+			src.durableMayExist = true
 			return
 		}
-		if src.unheard = src.isResetRequest(endpoint); src.unheard {
+		if src.resetHadNoResponders = src.isResetRequest(endpoint); src.resetHadNoResponders {
 			src.env.Clock.Set(&src.retry, src.env.Clock.Now())
 			return
 		}
 		// The request had no responders, so retry soon.
-		src.env.Clock.Set(&src.retry, src.env.Clock.Now()+int64(originRetry))
+		src.env.Clock.Set(&src.retry, src.env.Clock.Now()+int64(minRetryDelay))
 	})
 }
 
@@ -156,7 +156,7 @@ func (src *Source) isResetRequest(endpoint string) bool {
 func (src *Source) sendRequest(endpoint string, reply, body []byte) bool {
 	to := apiSubject(src.env.Account, apiPrefix(src.config), endpoint)
 	var header []byte
-	if !src.plain {
+	if !src.legacyOrigin {
 		header = []byte(api.HeaderVersion + "\r\n" + api.StreamIdentityHeader + ": ")
 		// A mirror sends no identity, because it may continue with a restored origin, whose identity differs. See
 		// findMismatch.
@@ -171,7 +171,7 @@ func (src *Source) sendRequest(endpoint string, reply, body []byte) bool {
 // endRequest stops waiting for the response to the pending request, if there is one.
 func (src *Source) endRequest() {
 	if src.request.sub != nil {
-		src.env.Account.Unhandle(src.request.sub)
+		src.env.Account.RemoveHandler(src.request.sub)
 	}
 	src.request = originRequest{}
 }
@@ -179,30 +179,30 @@ func (src *Source) endRequest() {
 // subscribeTo subscribes to the consumer's deliver subject, replacing any subscription to a different subject. If
 // deliver is "", it only unsubscribes.
 func (src *Source) subscribeTo(deliver string) {
-	if src.messages != nil && deliver == src.deliver {
+	if src.deliverSub != nil && deliver == src.deliverSubject {
 		return
 	}
-	if src.messages != nil {
-		src.env.Account.Unhandle(src.messages)
+	if src.deliverSub != nil {
+		src.env.Account.RemoveHandler(src.deliverSub)
 	}
-	src.messages, src.feed, src.deliver = nil, "", deliver
+	src.deliverSub, src.deliverSubID, src.deliverSubject = nil, "", deliver
 	src.waiting.clear()
 	if deliver == "" {
 		return
 	}
-	src.feed = nuid.Next()
-	sub, err := src.handleWith(deliver, src.feed, false)
+	src.deliverSubID = nuid.Next()
+	sub, err := src.subscribeAndForward(deliver, src.deliverSubID, false)
 	if err != nil {
 		src.env.Log.Errorf("JetStream stream '%s > %s': %v", src.env.Account.Name(), src.env.Stream, err)
 		return
 	}
-	src.messages = sub
+	src.deliverSub = sub
 }
 
-// handleWith subscribes to subj and passes each message to the stream's goroutine, tagged with id. The parameter
+// subscribeAndForward subscribes to subj and passes each message to the stream's goroutine, tagged with id. The parameter
 // response is true if subj is the reply subject of an API request.
-func (src *Source) handleWith(subj, id string, response bool) (*core.Subscription, error) {
-	return src.env.Account.HandleImporting(subj, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+func (src *Source) subscribeAndForward(subj, id string, response bool) (*core.Subscription, error) {
+	return src.env.Account.HandleWithImports(subj, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		shown := m.Subject
 		if len(m.Deliver) > 0 {
 			shown = m.Deliver
@@ -215,36 +215,36 @@ func (src *Source) handleWith(subj, id string, response bool) (*core.Subscriptio
 // origin has been silent for too long.
 func (src *Source) checkAlive() {
 	now := src.env.Clock.Now()
-	if src.unheard {
-		src.unheard = false
-		src.Begin()
-		src.exact = true
+	if src.resetHadNoResponders {
+		src.resetHadNoResponders = false
+		src.RequestConsumer()
+		src.trustStart = true
 		return
 	}
-	if src.alive && now-src.contact < int64(originSilence) {
-		src.env.Clock.Set(&src.retry, src.contact+int64(originSilence))
+	if src.alive && now-src.lastContact < int64(originSilenceTimeout) {
+		src.env.Clock.Set(&src.retry, src.lastContact+int64(originSilenceTimeout))
 		return
 	}
 	if src.config.Consumer != nil && src.err == nil {
 		// A reset request for a consumer that does not exist gets no response, so report the silence as that error.
 		src.err = api.ErrConsumerNotFound
 	}
-	src.Begin()
+	src.RequestConsumer()
 }
 
 // retryLater schedules another consumer request, with exponential backoff.
 func (src *Source) retryLater() {
 	src.endRequest()
 	src.alive = false
-	src.env.Clock.Set(&src.retry, src.env.Clock.Now()+int64(src.wait))
-	src.wait = min(2*src.wait, originTimeout)
+	src.env.Clock.Set(&src.retry, src.env.Clock.Now()+int64(src.retryDelay))
+	src.retryDelay = min(2*src.retryDelay, maxRetryDelay)
 }
 
 // noteAlive records that a message has arrived from the origin. It clears the error and the backoff, and restarts the
 // timer that detects silence.
 func (src *Source) noteAlive() {
-	src.contact, src.alive, src.wait, src.err = src.env.Clock.Now(), true, originRetry, nil
-	src.env.Clock.Set(&src.retry, src.contact+int64(originSilence))
+	src.lastContact, src.alive, src.retryDelay, src.err = src.env.Clock.Now(), true, minRetryDelay, nil
+	src.env.Clock.Set(&src.retry, src.lastContact+int64(originSilenceTimeout))
 }
 
 // originResponse holds the relevant fields of the response to a consumer create or reset request.
@@ -272,29 +272,29 @@ func (src *Source) handleResponse(header, body []byte) {
 		r.Error = src.findMismatch(identity, &r)
 	}
 	if r.Error != nil {
-		src.handleRefusal(r.Error)
+		src.handleErrorResponse(r.Error)
 		return
 	}
 	src.noteAlive()
 	src.durable = r.Config.AckPolicy == api.AckFlowControl
-	if src.mayExist = src.durable; src.durable && src.env.InMemory {
+	if src.durableMayExist = src.durable; src.durable && src.env.InMemory {
 		src.ScheduleConsumerDeletion()
 	}
 	// Messages may arrive before the response. Their pending count is then more recent than the response's, and is
 	// kept.
-	if src.fresh {
+	if src.awaitingFirst {
 		src.pending = r.NumPending
 	}
-	src.missing = r.NumPending - min(src.done.Consumer, r.NumPending)
+	src.initialBacklog = r.NumPending - min(src.lastStored.Consumer, r.NumPending)
 	from := r.Delivered.Stream
 	// Messages that a durable consumer has delivered may never have arrived here, so use its ack floor.
 	if src.durable {
 		from = r.AckFloor.Stream
 	}
 	if src.mirror && src.stream.LastSeq() == 0 && from > 0 && from < api.MaxSeq {
-		src.beginAt(from)
+		src.startMirrorAfter(from)
 	}
-	src.rememberIdentity(identity)
+	src.saveIdentity(identity)
 	if c := src.config.Consumer; c != nil && c.DeliverSubject != "" {
 		r.Config.DeliverSubject = c.DeliverSubject
 	}
@@ -312,49 +312,49 @@ func (src *Source) findMismatch(identity string, r *originResponse) *api.Error {
 		}
 		return api.ErrSourceConsumerRequiresAckFC
 	}
-	if src.isOtherStream(identity, r.Origin) {
+	if src.isOriginRecreated(identity, r.Origin) {
 		return api.ErrConsumerStreamIdentityMismatch.With(identity)
 	}
 	return nil
 }
 
-// isOtherStream reports whether the origin has been deleted and recreated under the same name. For a mirror, a
+// isOriginRecreated reports whether the origin has been deleted and recreated under the same name. For a mirror, a
 // recreated origin counts as the same stream if it has reached the mirror's last sequence, as a stream restored from
 // a backup may have.
-func (src *Source) isOtherStream(identity string, is *api.OriginInfo) bool {
+func (src *Source) isOriginRecreated(identity string, is *api.OriginInfo) bool {
 	behind := is != nil && is.LastSeq < src.seq
 	if identity == "" || src.identity == "" {
-		return behind && src.sourced > 0 && is.Created.UnixNano() > src.sourced
+		return behind && src.sourcedAt > 0 && is.Created.UnixNano() > src.sourcedAt
 	}
 	return identity != src.identity && (behind || !src.mirror)
 }
 
-// handleRefusal handles an error response to a consumer create or reset request.
-func (src *Source) handleRefusal(err *api.Error) {
+// handleErrorResponse handles an error response to a consumer create or reset request.
+func (src *Source) handleErrorResponse(err *api.Error) {
 	switch {
-	case errors.Is(err, api.ErrConsumerInvalidReset) && src.exact:
+	case errors.Is(err, api.ErrConsumerInvalidReset) && src.trustStart:
 		// The consumer has rejected the start sequence. Reset it without one, and accept the position that it resumes
 		// from.
 		src.resetConsumer(0)
-		src.exact = true
+		src.trustStart = true
 		return
 	case errors.Is(err, api.ErrConsumerStreamIdentityMismatch):
 		if !src.mirror {
-			src.restart()
+			src.restartFromBeginning()
 			return
 		}
 		err = api.ErrConsumerStreamIdentityMismatch.With("the mirror has messages of another stream of this name")
 	case errors.Is(err, api.ErrInvalidJSON), errors.Is(err, api.ErrRequiredAPILevel):
 		// The origin's server may be too old for the newer consumer options, so try the other form of the request.
-		src.plain = !src.plain
+		src.legacyOrigin = !src.legacyOrigin
 	}
 	src.err = err
 	src.retryLater()
 }
 
-// restart discards the saved position and sources the origin from its first message. It is called when the origin has
+// restartFromBeginning discards the saved position and sources the origin from its first message. It is called when the origin has
 // been recreated.
-func (src *Source) restart() {
+func (src *Source) restartFromBeginning() {
 	src.env.Log.Noticef("JetStream stream '%s > %s' sources a new stream %q from its beginning", src.env.Account.Name(), src.env.Stream, src.config.Name)
 	src.stream.RequireCommit()
 	src.stream.RemoveState(src.cursor.Name())
@@ -363,12 +363,12 @@ func (src *Source) restart() {
 		src.env.Log.Errorf("JetStream stream '%s > %s': %v", src.env.Account.Name(), src.env.Stream, err)
 		return
 	}
-	src.Begin()
+	src.RequestConsumer()
 }
 
-// beginAt makes an empty mirror skip all sequences up to and including from, so that it continues where the origin's
+// startMirrorAfter makes an empty mirror skip all sequences up to and including from, so that it continues where the origin's
 // consumer starts. [J-92]
-func (src *Source) beginAt(from uint64) {
+func (src *Source) startMirrorAfter(from uint64) {
 	src.stream.Skip(from)
 	src.seq = from
 }

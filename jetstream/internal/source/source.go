@@ -26,52 +26,52 @@ import (
 // A Source must be used only on the local stream's goroutine.
 type Source struct {
 	// Immutable after construction.
-	stream   Stream
-	env      *Env
-	config   *api.StreamSource
-	mirror   bool
-	maps     []originMap
-	consumer string // name of the consumer on the origin
+	stream       Stream
+	env          *Env
+	config       *api.StreamSource
+	mirror       bool
+	transforms   []subjectTransform
+	consumerName string // name of the consumer on the origin
 
 	// The position in the origin.
-	cursor   store.Consumer // persists seq; nil for a mirror, whose position is the stream's last sequence
-	identity string         // identity of the origin stream, or "" if the origin never reported one
-	seq      uint64         // last origin sequence that was stored or filtered out
-	sourced  int64          // when seq last advanced, or a later time; in Unix nanoseconds
+	cursor    store.Consumer // persists seq; nil for a mirror, whose position is the stream's last sequence
+	identity  string         // identity of the origin stream, or "" if the origin never reported one
+	seq       uint64         // last origin sequence that was stored or filtered out
+	sourcedAt int64          // when seq last advanced, or a later time; in Unix nanoseconds
 
 	// The state of the communication with the consumer on the origin.
-	request         originRequest
-	messages        *core.Subscription
-	feed            string // ID of the current subscription, to recognize messages from an older one
-	deliver         string // deliver subject of the consumer
-	durable         bool   // the consumer is durable and expects acknowledgements
-	mayExist        bool   // a durable consumer may exist on the origin, possibly from an earlier attempt
-	fresh           bool   // a create or reset was requested, and the first message has not arrived yet
-	exact           bool   // a gap before the first message is accepted without another reset
-	unheard         bool   // the last reset request had no responders
-	requestedAt     int64  // when the last request was sent, Unix nanoseconds
-	activeAt        int64  // time of the last delivered message or the last request, in Unix nanoseconds
-	lastConsumerSeq uint64 // the consumer sequence of the last message received
-	done            store.SeqPair
-	retry           clock.Timer // runs checkAlive, which also retries failed requests
-	wait            time.Duration
-	alive           bool
-	plain           bool // omit the newer consumer options, which the origin's server does not support
+	request              originRequest
+	deliverSub           *core.Subscription
+	deliverSubID         string // ID of the current subscription, to recognize messages from an older one
+	deliverSubject       string // deliver subject of the consumer
+	durable              bool   // the consumer is durable and expects acknowledgements
+	durableMayExist      bool   // a durable consumer may exist on the origin, possibly from an earlier attempt
+	awaitingFirst        bool   // a create or reset was requested, and the first message has not arrived yet
+	trustStart           bool   // a gap before the first message is accepted without another reset
+	resetHadNoResponders bool   // the last reset request had no responders
+	requestedAt          int64  // when the last request was sent, Unix nanoseconds
+	activeAt             int64  // time of the last delivered message or the last request, in Unix nanoseconds
+	lastConsumerSeq      uint64 // the consumer sequence of the last message received
+	lastStored           store.SeqPair
+	retry                clock.Timer // runs checkAlive, which also retries failed requests
+	retryDelay           time.Duration
+	alive                bool
+	legacyOrigin         bool // omit the newer consumer options, which the origin's server does not support
 
-	waiting    originQueue // received messages for which the stream has no space yet
+	waiting    waitQueue // received messages for which the stream has no space yet
 	purgeCheck purgeCheck
 
 	// The progress and status, as reported in the stream info.
-	pending uint64 // number of origin messages after the last one received
-	missing uint64 // number of messages that existed when the consumer was created and are not stored yet
-	contact int64  // when the origin last sent anything, in Unix nanoseconds; 0 if never
-	err     *api.Error
-	direct  []*core.Subscription // subscriptions through which a mirror serves direct gets for its origin
+	pending        uint64 // number of origin messages after the last one received
+	initialBacklog uint64 // number of messages that existed when the consumer was created and are not stored yet
+	lastContact    int64  // when the origin last sent anything, in Unix nanoseconds; 0 if never
+	err            *api.Error
+	directGetSubs  []*core.Subscription // subscriptions through which a mirror serves direct gets for its origin
 }
 
-// originMap is one subject transform of a mirror or source. The first transform whose source matches a message's
+// subjectTransform is one subject transform of a mirror or source. The first transform whose source matches a message's
 // subject applies. If the field to is nil, the transform only filters and leaves the subject unchanged.
-type originMap struct {
+type subjectTransform struct {
 	source, dest string
 	to           *subject.Transform
 }
@@ -79,24 +79,24 @@ type originMap struct {
 const (
 	originHeartbeat = time.Second
 	// If the consumer sends nothing for this long, it is presumed lost.
-	originSilence = 3 * originHeartbeat
-	originRetry   = time.Second
-	originTimeout = 15 * time.Second
+	originSilenceTimeout = 3 * originHeartbeat
+	minRetryDelay        = time.Second
+	maxRetryDelay        = 15 * time.Second
 	// An ephemeral consumer that sends only heartbeats for this long is recreated; see handleStatus.
-	originStall = 5 * time.Minute
+	originStallTimeout = 5 * time.Minute
 	// A mirror starts to serve direct gets only when it lags by fewer messages than this.
-	mirrorLag    = 10
-	cursorPrefix = "$source "
-	mirrorPrefix = "$mirror "
+	directGetLagLimit = 10
+	cursorPrefix      = "$source "
+	mirrorPrefix      = "$mirror "
 )
 
 // New returns a Source for the stream s. It acts as a mirror if the parameter mirror is true. lastTime is the time of
 // the last message stored in s, in Unix nanoseconds.
 func New(s Stream, env *Env, cfg *api.StreamSource, mirror bool, lastTime int64) (*Source, error) {
-	src := &Source{stream: s, env: env, config: cfg, mirror: mirror, wait: originRetry, sourced: lastTime}
+	src := &Source{stream: s, env: env, config: cfg, mirror: mirror, retryDelay: minRetryDelay, sourcedAt: lastTime}
 	src.retry.Fire = func(int64) { src.checkAlive() }
 	for _, t := range cfg.SubjectTransforms {
-		m := originMap{source: t.Source, dest: t.Destination}
+		m := subjectTransform{source: t.Source, dest: t.Destination}
 		if t.Destination != "" {
 			tr, err := api.NewTransform(t)
 			if err != nil {
@@ -107,38 +107,38 @@ func New(s Stream, env *Env, cfg *api.StreamSource, mirror bool, lastTime int64)
 		if m.source == "" {
 			m.source = ">"
 		}
-		src.maps = append(src.maps, m)
+		src.transforms = append(src.transforms, m)
 	}
 	kind := "JS_SRC_"
 	if mirror {
 		kind = "JS_MIRROR_"
 	}
-	src.consumer = kind + token.ShortName(src.env.Domain+" "+src.env.Account.Name()+" "+src.env.Stream+" "+src.key(), 8)
+	src.consumerName = kind + token.ShortName(src.env.Domain+" "+src.env.Account.Name()+" "+src.env.Stream+" "+src.key(), 8)
 	if cfg.Consumer != nil {
-		src.consumer, src.durable = cfg.Consumer.Name, true
+		src.consumerName, src.durable = cfg.Consumer.Name, true
 	}
 	if err := src.openCursor(); err != nil {
 		return nil, err
 	}
 	// A saved identity shows that the origin was reached before, so it may still have the consumer.
-	src.mayExist = src.identity != ""
+	src.durableMayExist = src.identity != ""
 	if cfg.Consumer == nil {
-		env.Readers.addUser(src.reader(), !env.InMemory)
+		env.Readers.addUser(src.originConsumer(), !env.InMemory)
 	}
 	return src, nil
 }
 
-// reader describes the consumer that this mirror or source has on its origin, so that the consumer can be tracked for
+// originConsumer describes the consumer that this mirror or source has on its origin, so that the consumer can be tracked for
 // deletion.
-func (src *Source) reader() *reader {
-	return &reader{API: apiPrefix(src.config), Stream: src.config.Name, Name: src.consumer, Metadata: src.metadata()}
+func (src *Source) originConsumer() *originConsumer {
+	return &originConsumer{API: apiPrefix(src.config), Stream: src.config.Name, Name: src.consumerName, Metadata: src.metadata()}
 }
 
 // ScheduleConsumerDeletion records that the consumer on the origin must be deleted once no mirror or source uses it.
 // The record survives a restart of this server.
 func (src *Source) ScheduleConsumerDeletion() {
-	if src.mayExist && src.config.Consumer == nil {
-		src.env.Readers.scheduleDeletion(src.reader())
+	if src.durableMayExist && src.config.Consumer == nil {
+		src.env.Readers.scheduleDeletion(src.originConsumer())
 	}
 }
 
@@ -176,9 +176,9 @@ func (src *Source) cursorName(identity string) string {
 	return name + " " + identity
 }
 
-// rememberIdentity persists the identity of the origin stream, by moving the cursor to a name that includes the
+// saveIdentity persists the identity of the origin stream, by moving the cursor to a name that includes the
 // identity.
-func (src *Source) rememberIdentity(identity string) {
+func (src *Source) saveIdentity(identity string) {
 	if identity == "" || identity == src.identity {
 		return
 	}
@@ -227,26 +227,26 @@ func (src *Source) Rewind() {
 	}
 	src.endRequest()
 	src.subscribeTo("")
-	src.pending, src.lastConsumerSeq, src.done = src.lag()+had-min(src.seq, had), 0, store.SeqPair{}
-	src.fresh, src.alive = true, false
-	src.env.Clock.Set(&src.retry, src.env.Clock.Now()+int64(originRetry))
+	src.pending, src.lastConsumerSeq, src.lastStored = src.lag()+had-min(src.seq, had), 0, store.SeqPair{}
+	src.awaitingFirst, src.alive = true, false
+	src.env.Clock.Set(&src.retry, src.env.Clock.Now()+int64(minRetryDelay))
 }
 
 // Stop ends sourcing permanently. It has the durable consumer on the origin deleted, unless the user created it, so
 // that the origin stops retaining messages for this mirror or source.
 func (src *Source) Stop() {
 	src.ScheduleConsumerDeletion()
-	if src.config.Consumer == nil && src.env.Readers.removeUser(src.reader()) && src.durable {
-		src.sendRequest("CONSUMER.DELETE."+src.config.Name+"."+src.consumer, nil, nil) // best effort
+	if src.config.Consumer == nil && src.env.Readers.removeUser(src.originConsumer()) && src.durable {
+		src.sendRequest("CONSUMER.DELETE."+src.config.Name+"."+src.consumerName, nil, nil) // best effort
 	}
 	src.endSourcing()
 }
 
-// Leave ends sourcing on this server but keeps the consumer on the origin, so that the stream's next leader can
+// StopLocally ends sourcing on this server but keeps the consumer on the origin, so that the stream's next leader can
 // continue with it.
-func (src *Source) Leave() {
+func (src *Source) StopLocally() {
 	if src.config.Consumer == nil {
-		src.env.Readers.removeUser(src.reader())
+		src.env.Readers.removeUser(src.originConsumer())
 	}
 	src.endSourcing()
 }
@@ -255,10 +255,10 @@ func (src *Source) endSourcing() {
 	src.endRequest()
 	src.endPurgeCheck()
 	src.subscribeTo("")
-	for _, sub := range src.direct {
-		src.env.Account.Unhandle(sub)
+	for _, sub := range src.directGetSubs {
+		src.env.Account.RemoveHandler(sub)
 	}
-	src.direct = nil
+	src.directGetSubs = nil
 	src.env.Clock.Stop(&src.retry)
 }
 
@@ -271,14 +271,14 @@ func (src *Source) Info() *api.SourceInfo {
 	if !src.mirror {
 		i.Seq = src.seq
 	}
-	if src.contact > 0 {
-		i.Active = time.Duration(src.env.Clock.Read() - src.contact)
+	if src.lastContact > 0 {
+		i.Active = time.Duration(src.env.Clock.Read() - src.lastContact)
 	}
 	return i
 }
 
 // lag returns the number of origin messages that are known to exist and that the local stream has not stored yet.
-func (src *Source) lag() uint64 { return src.pending + src.lastConsumerSeq - src.done.Consumer }
+func (src *Source) lag() uint64 { return src.pending + src.lastConsumerSeq - src.lastStored.Consumer }
 
 // IsMirror reports whether the stream is a mirror of the origin.
 func (src *Source) IsMirror() bool { return src.mirror }

@@ -20,7 +20,7 @@ type Stream interface {
 	// message under a new sequence, like a published one. Both return false if the stream currently has no space for
 	// the message.
 	StoreMirrored(m store.Record) bool
-	StoreSourced(from Sourced, subj, header, payload []byte) bool
+	StoreSourced(from MessageOrigin, subj, header, payload []byte) bool
 	// Skip advances the last sequence of an empty stream to seq, so that the next message gets seq+1.
 	Skip(seq uint64)
 
@@ -50,8 +50,8 @@ type Env struct {
 	Clock    *clock.Clock
 	Log      core.Logger
 	Domain   string
-	Readers  *Readers // shared by all streams of the account
-	InMemory bool     // the stream has no directory, so it is lost when the server stops
+	Readers  *ConsumerCleaner // shared by all streams of the account
+	InMemory bool             // the stream has no directory, so it is lost when the server stops
 }
 
 // Message is one message from an origin. Its slices are valid until the end of the
@@ -62,8 +62,8 @@ type Message struct {
 	Subject, Reply, Header, Payload []byte
 }
 
-// Sourced identifies the origin of a sourced message.
-type Sourced struct {
+// MessageOrigin identifies the origin of a sourced message.
+type MessageOrigin struct {
 	Source  string // the origin's name
 	Subject []byte // the message's subject in the origin
 }

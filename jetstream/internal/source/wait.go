@@ -2,30 +2,30 @@ package source
 
 import "bytes"
 
-// maxWaiting limits the total size in bytes of the messages that wait for space in the local stream. Messages beyond
+// maxWaitingBytes limits the total size in bytes of the messages that wait for space in the local stream. Messages beyond
 // the limit are dropped, though they still count towards the lag, and are requested again later.
-const maxWaiting = 1 << 20
+const maxWaitingBytes = 1 << 20
 
-// originQueue holds received messages that the local stream cannot store yet, either because it is full and refuses
+// waitQueue holds received messages that the local stream cannot store yet, either because it is full and refuses
 // new messages, or because the account, server or disk is full. The origin still has these messages, or sends them
 // again. [J-93]
-type originQueue struct {
-	messages   []incoming
-	bytes      int
-	overflowed bool   // the queue was full, and later messages were dropped
-	confirm    []byte // reply subject of a flow control request to respond to once the queue is empty, or nil
+type waitQueue struct {
+	messages         []originMessage
+	bytes            int
+	overflowed       bool   // the queue was full, and later messages were dropped
+	flowControlReply []byte // reply subject of a flow control request to respond to once the queue is empty, or nil
 }
 
 // hasMessages reports whether the queue contains any message.
-func (q *originQueue) hasMessages() bool { return len(q.messages) > 0 }
+func (q *waitQueue) hasMessages() bool { return len(q.messages) > 0 }
 
 // clear drops the queued messages. The origin will send them again.
-func (q *originQueue) clear() { *q = originQueue{} }
+func (q *waitQueue) clear() { *q = waitQueue{} }
 
 // push appends a copy of m to the queue. Once a message has not fit, it drops that message and all later ones.
-func (q *originQueue) push(m *incoming) {
+func (q *waitQueue) push(m *originMessage) {
 	size := len(m.subject) + len(m.header) + len(m.payload)
-	if q.overflowed = q.overflowed || q.hasMessages() && q.bytes+size > maxWaiting; q.overflowed {
+	if q.overflowed = q.overflowed || q.hasMessages() && q.bytes+size > maxWaitingBytes; q.overflowed {
 		return
 	}
 	kept := *m
@@ -44,20 +44,20 @@ func (src *Source) StoreWaiting() {
 	for q.hasMessages() && src.storeMessage(&q.messages[0]) {
 		m := &q.messages[0]
 		q.bytes -= len(m.subject) + len(m.header) + len(m.payload)
-		*m = incoming{}
+		*m = originMessage{}
 		q.messages = q.messages[1:]
 	}
 	if q.hasMessages() {
 		return
 	}
-	behind, confirm := q.overflowed, q.confirm
+	behind, confirm := q.overflowed, q.flowControlReply
 	q.clear()
 	switch {
 	case behind && src.durable:
 		src.resetConsumer(0)
 	case behind:
-		src.Begin()
+		src.RequestConsumer()
 	case confirm != nil:
-		src.answerFlowControl(confirm)
+		src.respondToFlowControl(confirm)
 	}
 }

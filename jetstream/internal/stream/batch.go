@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// maxBatchID is the maximum length of a batch id.
-const maxBatchID = 64
+// maxBatchIDLen is the maximum length of a batch id.
+const maxBatchIDLen = 64
 
 // atomicBatch is an atomic batch whose messages are still arriving. They are kept in memory only, because the
 // publisher is guaranteed nothing until the batch is committed. [J-101] [jetstream-api.md 8.11]
@@ -26,19 +26,19 @@ type atomicBatch struct {
 	idle  clock.Timer
 }
 
-// staging is used while an atomic batch is checked before its commit. It records the changes that the earlier
+// batchStaging is used while an atomic batch is checked before its commit. It records the changes that the earlier
 // messages of the batch would make, so that the later messages can be checked against them.
-type staging struct {
+type batchStaging struct {
 	subjects map[string]bool
 	ids      map[string]bool
 	counters map[string]*big.Int
 	n        uint64
 }
 
-// handleAtomic handles one message of an atomic batch.
-func (s *Stream) handleAtomic(p *publication) {
+// handleAtomicBatch handles one message of an atomic batch.
+func (s *Stream) handleAtomicBatch(p *publication) {
 	s.appendAccepted()
-	if why := s.admitBatch(p); why != nil {
+	if why := s.checkBatchMessage(p); why != nil {
 		s.refuse(p, &refusal{err: why})
 		return
 	}
@@ -50,7 +50,7 @@ func (s *Stream) handleAtomic(p *publication) {
 	}
 	b := s.batches[id]
 	if b == nil {
-		if why := s.admitFirst(p, seq); why != nil {
+		if why := s.checkBatchStart(p, seq); why != nil {
 			s.refuse(p, &refusal{err: why})
 			if seq != 1 && !p.traceOnly {
 				s.adviseAbandoned(id, "incomplete")
@@ -62,9 +62,9 @@ func (s *Stream) handleAtomic(p *publication) {
 			s.openBatch(b)
 		}
 	}
-	why, reason := s.admitNext(b, p, seq)
+	why, reason := s.checkBatchAppend(b, p, seq)
 	if p.traceOnly {
-		s.tryAtomic(b, p, why)
+		s.traceAtomic(b, p, why)
 		return
 	}
 	if why != nil {
@@ -72,19 +72,19 @@ func (s *Stream) handleAtomic(p *publication) {
 		s.refuse(p, &refusal{err: why})
 		return
 	}
-	s.stage(b, p)
+	s.stageMessage(b, p)
 	s.clock.Set(&b.idle, s.clock.Now()+int64(s.Env.Limits.MaxBatchTimeout))
 	if h.BatchCommit == nil {
-		s.finish(p, &effect{kind: effectEmpty}, trace.Outcome{Subject: string(p.subject)})
+		s.queueReply(p, &effect{kind: effectEmpty}, trace.Outcome{Subject: string(p.subject)})
 		return
 	}
 	s.commitBatch(b, p)
 }
 
-// tryAtomic handles a trace-only message of an atomic batch: it records in the trace what would happen to the
+// traceAtomic handles a trace-only message of an atomic batch: it records in the trace what would happen to the
 // message, without changing the batch. The parameter why is the error from the earlier checks, or nil if the message
 // passed them. [T-41]
-func (s *Stream) tryAtomic(b *atomicBatch, p *publication, why *api.Error) {
+func (s *Stream) traceAtomic(b *atomicBatch, p *publication, why *api.Error) {
 	if why != nil {
 		s.refuse(p, &refusal{err: why})
 		return
@@ -101,27 +101,27 @@ func (s *Stream) tryAtomic(b *atomicBatch, p *publication, why *api.Error) {
 			return
 		}
 	}
-	s.finishTraced(p, trace.Outcome{Subject: string(p.subject)})
+	s.queueTraceOutcome(p, trace.Outcome{Subject: string(p.subject)})
 }
 
-// admitBatch applies the checks that every message of a batch must pass.
-func (s *Stream) admitBatch(p *publication) *api.Error {
+// checkBatchMessage applies the checks that every message of a batch must pass.
+func (s *Stream) checkBatchMessage(p *publication) *api.Error {
 	c := s.Config()
 	switch {
 	case c.Sealed:
 		return api.ErrStreamSealed
 	case !c.AllowAtomicPublish:
 		return api.ErrAtomicPublishDisabled
-	case len(p.headers.BatchID) > maxBatchID:
+	case len(p.headers.BatchID) > maxBatchIDLen:
 		return api.ErrAtomicPublishInvalidBatchID
-	case tooLarge(p, c) && !bytes.Equal(p.headers.BatchCommit, batchEOB):
+	case exceedsMaxMsgSize(p, c) && !bytes.Equal(p.headers.BatchCommit, batchEOB):
 		return api.ErrStreamMessageExceedsMaximum
 	}
 	return nil
 }
 
-// admitFirst returns an error if a message may not begin a new atomic batch.
-func (s *Stream) admitFirst(p *publication, seq uint64) *api.Error {
+// checkBatchStart returns an error if a message may not begin a new atomic batch.
+func (s *Stream) checkBatchStart(p *publication, seq uint64) *api.Error {
 	l := &s.Env.Limits
 	switch {
 	case seq != 1 || bytes.Equal(p.headers.BatchCommit, batchEOB):
@@ -144,9 +144,9 @@ func (s *Stream) openBatch(b *atomicBatch) {
 
 var batchEOB = []byte("eob")
 
-// admitNext checks whether a message may be added to batch b. If not, the batch must be abandoned: admitNext returns
+// checkBatchAppend checks whether a message may be added to batch b. If not, the batch must be abandoned: checkBatchAppend returns
 // the error for the publisher and the reason for the advisory. An empty reason means that no advisory is published.
-func (s *Stream) admitNext(b *atomicBatch, p *publication, seq uint64) (*api.Error, string) {
+func (s *Stream) checkBatchAppend(b *atomicBatch, p *publication, seq uint64) (*api.Error, string) {
 	h := &p.headers
 	commit := h.BatchCommit
 	eob := bytes.Equal(commit, batchEOB)
@@ -171,9 +171,9 @@ func (s *Stream) admitNext(b *atomicBatch, p *publication, seq uint64) (*api.Err
 	return nil, ""
 }
 
-// stage adds a copy of a message to its batch. An end-of-batch marker is not added; it marks the previous message as
+// stageMessage adds a copy of a message to its batch. An end-of-batch marker is not added; it marks the previous message as
 // the commit instead.
-func (s *Stream) stage(b *atomicBatch, p *publication) {
+func (s *Stream) stageMessage(b *atomicBatch, p *publication) {
 	if bytes.Equal(p.headers.BatchCommit, batchEOB) {
 		last := &b.msgs[len(b.msgs)-1]
 		last.header = protocol.AppendWithHeader(nil, last.header, "Nats-Batch-Commit", "1")
@@ -204,17 +204,17 @@ func (s *Stream) commitBatch(b *atomicBatch, p *publication) {
 		})
 	}
 	s.mustCommit = true
-	before, displaced, previous := s.Messages.State(), s.findDisplaced(recs), s.findPrevious(recs)
-	if _, err := s.change().Append(recs, true); err != nil {
+	before, displaced, previous := s.Messages.State(), s.findDisplaced(recs), s.findPreviousSeqs(recs)
+	if _, err := s.changeStore().Append(recs, true); err != nil {
 		s.refuse(p, &refusal{err: api.ErrStreamStoreFailed.With(err), trace: err.Error()})
 		return
 	}
-	s.last = s.Messages.State().LastSeq
+	s.lastSeq = s.Messages.State().LastSeq
 	for i := range recs {
 		r := &recs[i]
 		s.dedupe.lastID = string(b.msgs[i].headers.MsgID)
 		s.dedupe.add(s.dedupe.lastID, r.Seq, s.clock.Now())
-		if previous != nil && !s.nobodyWants(r.Subject) {
+		if previous != nil && !s.lacksInterest(r.Subject) {
 			s.effects = append(s.effects, effect{kind: effectRepublish, record: r, seq: previous[i]})
 		}
 		s.noteStored(r)
@@ -222,18 +222,18 @@ func (s *Stream) commitBatch(b *atomicBatch, p *publication) {
 	s.messagesAppended(before, recs)
 	s.notifyReplaced(before, recs, displaced)
 	for i := range recs {
-		if s.nobodyWants(recs[i].Subject) {
+		if s.lacksInterest(recs[i].Subject) {
 			s.remove(recs[i].Seq)
 		}
 	}
 	last := &b.msgs[len(b.msgs)-1]
-	s.finish(p, &effect{kind: effectStored, seq: s.last, batch: b.id, count: len(b.msgs), value: last.value}, trace.Outcome{Subject: string(last.subject)})
+	s.queueReply(p, &effect{kind: effectStored, seq: s.lastSeq, batch: b.id, count: len(b.msgs), value: last.value}, trace.Outcome{Subject: string(last.subject)})
 }
 
 // checkBatch checks each message of a batch against the store and against the earlier messages of the batch.
 func (s *Stream) checkBatch(b *atomicBatch) *refusal {
-	s.countUsage()
-	s.staged = &staging{subjects: map[string]bool{}, ids: map[string]bool{}, counters: map[string]*big.Int{}}
+	s.updateUsage()
+	s.staged = &batchStaging{subjects: map[string]bool{}, ids: map[string]bool{}, counters: map[string]*big.Int{}}
 	defer func() { s.staged = nil }()
 	for i := range b.msgs {
 		m := &b.msgs[i]
@@ -249,7 +249,7 @@ func (s *Stream) checkBatch(b *atomicBatch) *refusal {
 		if why := s.check(m); why != nil {
 			return why
 		}
-		if why := s.admit(m); why != nil {
+		if why := s.checkStorable(m); why != nil {
 			return why
 		}
 		s.raiseTTL(m)
@@ -275,8 +275,8 @@ func (s *Stream) closeBatches() {
 	for _, b := range s.batches {
 		s.closeBatch(b)
 	}
-	for _, b := range s.fast {
-		s.closeFast(b)
+	for _, b := range s.fastBatches {
+		s.closeFastBatch(b)
 	}
 }
 
@@ -291,7 +291,7 @@ func (s *Stream) dropBatch(b *atomicBatch, reason string) {
 // adviseAbandoned publishes the advisory for an abandoned batch.
 func (s *Stream) adviseAbandoned(id, reason string) {
 	s.Advise(events.AdvisoryPrefix+"STREAM.BATCH_ABANDONED."+s.Name, "advisory.v1.stream_batch_abandoned", func(ev events.Advisory) any {
-		return &events.BatchAdvisory{Advisory: ev, Account: events.ShownAccount(s.Env.Account), Stream: s.Name, Batch: id, Reason: reason}
+		return &events.BatchAdvisory{Advisory: ev, Account: events.AdvisoryAccountName(s.Env.Account), Stream: s.Name, Batch: id, Reason: reason}
 	})
 }
 
@@ -303,8 +303,8 @@ func (s *Stream) reconfigureBatches(c *api.StreamConfig) {
 		}
 	}
 	if !c.AllowBatchPublish {
-		for _, b := range s.fast {
-			s.closeFast(b)
+		for _, b := range s.fastBatches {
+			s.closeFastBatch(b)
 		}
 	}
 }

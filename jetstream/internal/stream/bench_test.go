@@ -82,7 +82,7 @@ func newBenchOn(t *testing.T, disk vfs.FS, cfg *api.StreamConfig) *bench {
 			Limits: BatchLimits{MaxBatchInflightPerStream: 1000, MaxBatchInflightTotal: 1000, MaxBatchSize: 100, MaxBatchTimeout: 10 * time.Second},
 		},
 		Account: b.account, Broker: b.broker, Log: log, Interest: new(consumer.Interest), Batches: new(OpenBatches), Host: host{},
-		Readers: source.NewReaders(b.account, b.broker, noFile{}),
+		Readers: source.NewConsumerCleaner(b.account, b.broker, noFile{}),
 	}
 	b.stream = New(env, cfg, time.Now(), "data")
 	b.stream.Identity, b.stream.Replicated = 7, cfg.Replicas > 1
@@ -117,7 +117,7 @@ func (b *bench) beginFeed(p *core.Publisher, _ *core.Subscription, m *core.Msg) 
 	}
 	b.from.deliver, b.from.next, b.from.sent = q.Config.DeliverSubject, max(q.Config.OptStartSeq, 1), 0
 	response := fmt.Sprintf(`{"num_pending":%d,"config":{"ack_policy":"none","deliver_subject":%q}}`, b.from.messages+1-b.from.next, b.from.deliver)
-	p.PublishAs(b.account, bytes.Clone(m.Reply), nil, nil, nil, []byte(response))
+	p.PublishOutput(b.account, bytes.Clone(m.Reply), nil, nil, nil, []byte(response))
 	return true
 }
 
@@ -126,7 +126,7 @@ func (b *bench) feed() {
 	f := &b.from
 	for f.deliver != "" && f.next <= f.messages {
 		reply := fmt.Sprintf("$JS.ACK.FROM.C.1.%d.%d.%d.%d", f.next, f.sent+1, time.Now().UnixNano(), f.messages-f.next)
-		if !b.client.PublishAs(b.account, []byte(f.deliver), []byte(reply), fmt.Append(nil, "s.", f.next%3), nil, fmt.Append(nil, "from ", f.next)) {
+		if !b.client.PublishOutput(b.account, []byte(f.deliver), []byte(reply), fmt.Append(nil, "s.", f.next%3), nil, fmt.Append(nil, "from ", f.next)) {
 			return
 		}
 		f.next, f.sent = f.next+1, f.sent+1
@@ -138,7 +138,7 @@ func (b *bench) numSourced() uint64 {
 	if src := b.stream.sources[0]; !src.IsMirror() {
 		return src.Info().Seq
 	}
-	return b.stream.last
+	return b.stream.lastSeq
 }
 
 func (b *bench) stop() {
@@ -176,7 +176,7 @@ func (b *bench) delivered() []string { return slices.Sorted(maps.Keys(b.acks)) }
 
 // publish sends a message from the client.
 func (b *bench) publish(subj, reply, header, payload string) {
-	b.client.PublishFor(core.IntentServer, b.account, []byte(subj), []byte(reply), []byte(header), []byte(payload))
+	b.client.PublishWithIntent(core.IntentServer, b.account, []byte(subj), []byte(reply), []byte(header), []byte(payload))
 }
 
 // call queues fn for the stream's next turn, as an API request does.
@@ -192,7 +192,7 @@ func (b *bench) turn(a action) {
 	a.do(b)
 	b.client.EndBatch()
 	s := b.stream
-	s.work = s.inbox.takeAll(s.freeWork())
+	s.work = s.inbox.takeAll(s.reusableInput())
 	s.runTurn()
 	s.publisher.EndBatch()
 }
@@ -265,7 +265,7 @@ func (b *bench) replicate(t *testing.T) {
 // lead makes the stream the leader.
 func (b *bench) lead() error {
 	s := b.stream
-	s.lead()
+	s.initLeaderState()
 	if err := errors.Join(s.RecoverConsumers(), s.Serve()); err != nil {
 		return err
 	}
@@ -287,7 +287,7 @@ func (b *bench) commit() error {
 			}
 		}
 		b.changes, b.committing = nil, true
-		err := s.release(s.index)
+		err := s.completeTurns(s.index)
 		if b.committing = false; err != nil {
 			return err
 		}

@@ -56,7 +56,7 @@ func (s *Stream) checkRecordSize(p *publication, replicated bool) *refusal {
 	if n := len(p.subject) + len(p.header) + len(p.payload); n > store.MaxRecordBytes || n > maxMessageBytes && replicated {
 		return &refusal{err: api.ErrStreamStoreFailed.With(store.ErrTooLarge)}
 	}
-	if len(p.subject) > s.Env.Broker.MaxSubject() {
+	if len(p.subject) > s.Env.Broker.MaxSubjectLen() {
 		return &refusal{err: api.ErrStreamStoreFailed.With(errSubjectTooLong)}
 	}
 	return nil
@@ -64,7 +64,7 @@ func (s *Stream) checkRecordSize(p *publication, replicated bool) *refusal {
 
 // checkSize refuses a message or a header that is larger than the stream allows.
 func checkSize(p *publication, c *api.StreamConfig) *refusal {
-	if tooLarge(p, c) {
+	if exceedsMaxMsgSize(p, c) {
 		return &refusal{err: api.ErrStreamMessageExceedsMaximum, trace: "maximum payload exceeded"}
 	}
 	if len(p.header) > maxHeaderBytes {
@@ -73,8 +73,8 @@ func checkSize(p *publication, c *api.StreamConfig) *refusal {
 	return nil
 }
 
-// tooLarge reports whether a message is larger than the stream allows.
-func tooLarge(p *publication, c *api.StreamConfig) bool {
+// exceedsMaxMsgSize reports whether a message is larger than the stream allows.
+func exceedsMaxMsgSize(p *publication, c *api.StreamConfig) bool {
 	return c.MaxMsgSize >= 0 && len(p.header)+len(p.payload) > int(c.MaxMsgSize)
 }
 
@@ -88,9 +88,9 @@ func (s *Stream) transformSubject(subj []byte) []byte {
 	return subj
 }
 
-// admit runs the checks that apply only to a message that will take up storage. An interest stream
+// checkStorable runs the checks that apply only to a message that will take up storage. An interest stream
 // skips them for a message that no consumer wants.
-func (s *Stream) admit(p *publication) *refusal {
+func (s *Stream) checkStorable(p *publication) *refusal {
 	if err := s.checkSpace(p); err != nil {
 		return &refusal{err: err}
 	}
@@ -108,15 +108,15 @@ func (s *Stream) admit(p *publication) *refusal {
 // message's size to the bytes accepted in this turn. [J-25]
 func (s *Stream) checkSpace(p *publication) *api.Error {
 	cfg, size := s.Config(), int64(store.FileMsgBytes(len(p.subject), len(p.header), len(p.payload)))
-	why := s.checkLimits(cfg, s.uncounted+size)
+	why := s.checkLimits(cfg, s.uncountedBytes+size)
 	// Update the usage and check again, unless this is an atomic batch, for which checkBatch has just updated it.
 	if why != nil && s.staged == nil {
 		s.appendAccepted()
-		s.countUsage() // the append may have evicted messages
+		s.updateUsage() // the append may have evicted messages
 		why = s.checkLimits(cfg, size)
 	}
 	if why == nil {
-		s.uncounted += size
+		s.uncountedBytes += size
 	}
 	return why
 }
@@ -139,7 +139,7 @@ func (s *Stream) checkHeaders(p *publication, c *api.StreamConfig) *refusal {
 	if why := s.checkExpected(p); why != nil {
 		return why
 	}
-	if h.Scheduled() {
+	if h.HasScheduleHeaders() {
 		if err := s.checkSchedule(p, c); err != nil {
 			return &refusal{err: err}
 		}
@@ -149,7 +149,7 @@ func (s *Stream) checkHeaders(p *publication, c *api.StreamConfig) *refusal {
 	}
 	if h.MsgID != nil {
 		// A message that is too large gets the size error, even if its id is a duplicate.
-		if seq, ok := s.findDuplicate(h.MsgID); ok && !tooLarge(p, c) {
+		if seq, ok := s.findDuplicate(h.MsgID); ok && !exceedsMaxMsgSize(p, c) {
 			return &refusal{seq: seq, trace: "msgid is duplicate"}
 		}
 	}
@@ -178,9 +178,9 @@ func (s *Stream) checkExpected(p *publication) *refusal {
 		if s.staged != nil && (s.staged.subjects[string(p.subject)] || s.staged.subjects[string(h.LastSubject)]) {
 			return &refusal{err: api.ErrStreamWrongLastSequenceConstant}
 		}
-		want, last := parseExpected(h.ExpectedLastSubject), s.lastFor(p.subject)
+		want, last := parseExpected(h.ExpectedLastSubject), s.lastSeqFor(p.subject)
 		if h.LastSubject != nil {
-			last = s.lastFor(h.LastSubject)
+			last = s.lastSeqFor(h.LastSubject)
 		}
 		if want != last {
 			return &refusal{err: api.ErrStreamWrongLastSequence.With(last), trace: fmt.Sprintf("last sequence by subject mismatch: %d vs %d", want, last)}
@@ -192,7 +192,7 @@ func (s *Stream) checkExpected(p *publication) *refusal {
 		return nil
 	}
 	s.appendAccepted()
-	last := s.last
+	last := s.lastSeq
 	if s.staged != nil {
 		last += s.staged.n
 	}
@@ -212,9 +212,9 @@ func parseExpected(value []byte) uint64 {
 	return n
 }
 
-// lastFor returns the sequence of the last message on subj, which may contain wildcards, or 0 if there is no such
+// lastSeqFor returns the sequence of the last message on subj, which may contain wildcards, or 0 if there is no such
 // message.
-func (s *Stream) lastFor(subj []byte) uint64 {
+func (s *Stream) lastSeqFor(subj []byte) uint64 {
 	text := string(subj)
 	if !subject.HasWildcard(text) {
 		return s.Messages.SubjectState(text).Last

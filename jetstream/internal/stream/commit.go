@@ -8,26 +8,26 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// lazyCommit is the longest time for which a change stays uncommitted if no reply waits for it. Such changes are
+// lazyCommitDelay is the longest time for which a change stays uncommitted if no reply waits for it. Such changes are
 // deliveries, and acknowledgements without a reply subject; losing them in a crash only causes redelivery. [J-71]
-const lazyCommit = 100 * time.Millisecond
+const lazyCommitDelay = 100 * time.Millisecond
 
-// change returns the store so that the caller can modify it, and marks the stream as changed. The modification is
-// committed with the next turn that requires a commit, or after lazyCommit. If the modification causes a disk error,
+// changeStore returns the store so that the caller can modify it, and marks the stream as changed. The modification is
+// committed with the next turn that requires a commit, or after lazyCommitDelay. If the modification causes a disk error,
 // that commit fails too.
-func (s *Stream) change() store.Stream {
+func (s *Stream) changeStore() store.Stream {
 	s.changed = true
 	if !s.mustCommit {
-		s.clock.SetBefore(&s.lazy, s.clock.Now()+int64(lazyCommit))
+		s.clock.SetBefore(&s.lazyCommitTimer, s.clock.Now()+int64(lazyCommitDelay))
 	}
 	return s.Messages
 }
 
-// remove removes a message, skipTo sets the next sequence, and forgetState removes the stored state of a consumer,
+// remove removes a message, skipTo sets the next sequence, and removeStoredState removes the stored state of a consumer,
 // source or schedule. All three ignore disk errors, because the next commit reports them.
-func (s *Stream) remove(seq uint64)       { _, _ = s.change().Remove(seq, false) }
-func (s *Stream) skipTo(next uint64)      { _ = s.change().Skip(next) }
-func (s *Stream) forgetState(name string) { _ = s.change().RemoveConsumer(name) }
+func (s *Stream) remove(seq uint64)             { _, _ = s.changeStore().Remove(seq, false) }
+func (s *Stream) skipTo(next uint64)            { _ = s.changeStore().Skip(next) }
+func (s *Stream) removeStoredState(name string) { _ = s.changeStore().RemoveConsumer(name) }
 
 // commit makes the turn's changes durable and reports whether the turn is finished. If the commit fails, the queued
 // effects are completed with the error. [J-70]
@@ -46,15 +46,15 @@ func (s *Stream) commit() (done bool) {
 		return false
 	}
 	s.mustCommit = false
-	s.clock.Stop(&s.lazy)
+	s.clock.Stop(&s.lazyCommitTimer)
 	if err != nil {
 		s.commitFailed(err)
 	}
-	s.replanned = false
+	s.schedulesChanged = false
 	if s.Config().PersistMode == api.AsyncPersist {
-		s.clock.SetBefore(&s.flush, s.clock.Now()+int64(flushDelay))
+		s.clock.SetBefore(&s.flushTimer, s.clock.Now()+int64(flushDelay))
 	}
-	s.countUsage()
+	s.updateUsage()
 	return true
 }
 
@@ -81,6 +81,6 @@ const flushDelay = 5 * time.Millisecond
 // flushNow passes the committed changes of a stream with asynchronous persistence to the operating system.
 func (s *Stream) flushNow() {
 	if f := s.FileStore(); f != nil && s.failed.Load() == nil {
-		s.noteMaintenance(f.Flush())
+		s.handleMaintenanceError(f.Flush())
 	}
 }

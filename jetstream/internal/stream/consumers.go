@@ -23,11 +23,11 @@ func (s *Stream) AddConsumer(name string, cfg *api.ConsumerConfig) (*consumer.Co
 	if err != nil {
 		return nil, err
 	}
-	return c, s.register(c)
+	return c, s.registerConsumer(c)
 }
 
-// register adds a started consumer to the stream.
-func (s *Stream) register(c *consumer.Consumer) error {
+// registerConsumer adds a started consumer to the stream.
+func (s *Stream) registerConsumer(c *consumer.Consumer) error {
 	s.consumers[c.Name()] = c
 	if err := s.addFilters(c); err != nil {
 		return err
@@ -88,12 +88,12 @@ func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleted bool) {
 		return
 	}
 	if !c.IsVolatile() {
-		s.forgetState(c.Name())
-		s.deleted.Add(c.Name())
+		s.removeStoredState(c.Name())
+		s.deletedConsumers.Add(c.Name())
 		s.mustCommit = true
 	}
 	if c.Config().Sourcing {
-		s.releaseSourced(c.Filters())
+		s.releaseAfterSourcingDeleted(c.Filters())
 	} else {
 		s.ReleaseAll(c.Filters())
 	}
@@ -119,7 +119,7 @@ func (s *Stream) UndoConsumer(c *consumer.Consumer) error {
 
 // DeleteConsumers deletes all consumers of a stream that is being deleted.
 func (s *Stream) DeleteConsumers() {
-	s.ending = true
+	s.deleting = true
 	for _, c := range s.SortedConsumers() {
 		c.Advise("DELETED", "delete")
 		// The consumer's files are removed later, atomically with the stream's directory. [J-73]
@@ -145,7 +145,7 @@ func (s *Stream) Backlog() (waiting uint64) {
 
 // Propose implements consumer.Stream.
 func (s *Stream) Propose(state store.Consumer, ch consumer.Change) (count uint64) {
-	s.change()
+	s.changeStore()
 	return ch.Apply(state)
 }
 
@@ -156,14 +156,14 @@ func (s *Stream) ConfirmAck(reply []byte) {
 }
 
 // LastSeq implements consumer.Stream.
-func (s *Stream) LastSeq() uint64 { return s.last }
+func (s *Stream) LastSeq() uint64 { return s.lastSeq }
 
 // LastCommitted implements consumer.Stream.
 func (s *Stream) LastCommitted() uint64 { return s.lastCommitted }
 
 // Receive implements consumer.Stream.
 func (s *Stream) Receive(c *consumer.Consumer, kind consumer.MessageKind, p *core.Publisher, m *core.Msg) bool {
-	it := item{kind: itemConsumer, consumer: c, message: kind, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload()}
+	it := item{kind: itemConsumer, consumer: c, messageKind: kind, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload()}
 	return s.inbox.enqueue(it, p.DeferClientWork(s))
 }
 
@@ -191,10 +191,10 @@ func (s *Stream) messagesAppended(before store.State, recs []store.Record) {
 	for _, c := range s.consumers {
 		c.CountAppended(recs, before.LastSeq, removed, some)
 		s.Wake(c)
-		early = early || c.Next() > before.LastSeq+1
+		early = early || c.NextSeq() > before.LastSeq+1
 	}
 	if early {
-		s.dropEarly(recs)
+		s.removeBeforeStart(recs)
 	}
 	s.armExpiry()
 }
@@ -205,7 +205,7 @@ func (s *Stream) messagesRemoved(before store.State) {
 		return
 	}
 	for _, c := range s.consumers {
-		c.Recount()
+		c.InvalidatePendingCount()
 	}
 }
 
@@ -218,8 +218,8 @@ func (s *Stream) EndPulls() {
 	}))
 }
 
-// FreeConsumerName returns a random consumer name that is not in use.
-func (s *Stream) FreeConsumerName() string {
+// UnusedConsumerName returns a random consumer name that is not in use.
+func (s *Stream) UnusedConsumerName() string {
 	for {
 		id := nuid.Next()
 		if name := id[len(id)-8:]; s.consumers[name] == nil {
@@ -240,5 +240,5 @@ func (s *Stream) Consumer(name string) *consumer.Consumer { return s.consumers[n
 // offline.
 func (s *Stream) OfflineReason(name string) string { return s.offline[layout.FileName(name)] }
 
-// NumVisible returns the number of consumers that are visible to users. Any goroutine may call it.
-func (s *Stream) NumVisible() int { return int(s.numVisible.Load()) }
+// NumVisibleConsumers returns the number of consumers that are visible to users. Any goroutine may call it.
+func (s *Stream) NumVisibleConsumers() int { return int(s.numVisible.Load()) }

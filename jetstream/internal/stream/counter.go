@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-const counterSources = "Nats-Counter-Sources"
+const counterSourcesHeader = "Nats-Counter-Sources"
 
 // addIncrement adds the value of a message's Nats-Incr header to the counter on its subject, and makes the new total
 // the message's payload.
@@ -27,9 +27,9 @@ func (s *Stream) addIncrement(p *publication) *refusal {
 		return &refusal{err: err}
 	}
 	if sources != "" {
-		p.header = protocol.AppendWithHeader(nil, p.header, counterSources, sources)
-	} else if protocol.HeaderValue(p.header, counterSources) != nil {
-		p.header = protocol.AppendWithoutHeader(nil, p.header, counterSources)
+		p.header = protocol.AppendWithHeader(nil, p.header, counterSourcesHeader, sources)
+	} else if protocol.HeaderValue(p.header, counterSourcesHeader) != nil {
+		p.header = protocol.AppendWithoutHeader(nil, p.header, counterSourcesHeader)
 	}
 	return s.setCounter(p, value.Add(value, now))
 }
@@ -45,7 +45,7 @@ func (s *Stream) readCounter(subj string) (value *big.Int, sources string, err *
 	case missing != nil:
 		value = new(big.Int)
 	default:
-		sources = string(protocol.HeaderValue(s.scratch.Header, counterSources))
+		sources = string(protocol.HeaderValue(s.scratch.Header, counterSourcesHeader))
 	}
 	if s.staged != nil {
 		if v := s.staged.counters[subj]; v != nil {
@@ -75,10 +75,10 @@ func (s *Stream) setCounter(p *publication, v *big.Int) *refusal {
 	return nil
 }
 
-// countSource applies a sourced message to a counter stream, and reports whether the message is to be stored. The
+// addSourcedCounter applies a sourced message to a counter stream, and reports whether the message is to be stored. The
 // message carries the total of the origin's counter, so only the difference from the origin's previous total is
 // added; adding the whole value would count increments twice. [jetstream-api.md 8.9]
-func (s *Stream) countSource(of source.Sourced, p *publication) bool {
+func (s *Stream) addSourcedCounter(of source.MessageOrigin, p *publication) bool {
 	value, ok := headers.ParseCounterPayload(p.payload)
 	if !ok {
 		return false
@@ -91,7 +91,7 @@ func (s *Stream) countSource(of source.Sourced, p *publication) bool {
 	if grown == nil {
 		return false
 	}
-	p.header = protocol.AppendWithHeader(nil, p.header, counterSources, next)
+	p.header = protocol.AppendWithHeader(nil, p.header, counterSourcesHeader, next)
 	p.header = protocol.AppendWithHeader(nil, p.header, "Nats-Incr", grown.String())
 	return s.setCounter(p, grown.Add(grown, total)) == nil
 }

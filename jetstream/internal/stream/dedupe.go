@@ -23,24 +23,24 @@ func (s *Stream) findDuplicate(id []byte) (uint64, bool) {
 }
 
 const (
-	dedupeName = "dedupe"
-	// dedupeEvery is the number of new messages after which the message ids are saved to disk again.
-	dedupeEvery = 100_000
+	dedupeFileName = "dedupe"
+	// dedupeSaveInterval is the number of new messages after which the message ids are saved to disk again.
+	dedupeSaveInterval = 100_000
 )
 
 // saveDedupe saves the message ids of the duplicate window to disk.
 func (s *Stream) saveDedupe() {
 	// A replicated stream saves its ids in StateMachine.Save instead.
-	if s.Dir == "" || s.failed.Load() != nil || s.savedIDs.Load() == s.last || s.isReplicated() {
+	if s.Dir == "" || s.failed.Load() != nil || s.savedIDsSeq.Load() == s.lastSeq || s.isReplicated() {
 		return
 	}
 	s.dedupe.expire(s.clock.Now())
-	m := savedIDs{Seq: s.last, Last: s.dedupe.lastID, IDs: s.dedupe.rows()}
+	m := savedIDs{Seq: s.lastSeq, Last: s.dedupe.lastID, IDs: s.dedupe.rows()}
 	if err := s.writeIDs(&m); err != nil {
 		s.Env.Log.Warnf("JetStream stream '%s > %s': save message ids: %v", s.Env.Account.Name(), s.Name, err)
 		return
 	}
-	s.savedIDs.Store(s.last)
+	s.savedIDsSeq.Store(s.lastSeq)
 }
 
 // writeIDs encodes and encrypts message ids, and writes them to the stream's directory.
@@ -53,7 +53,7 @@ func (s *Stream) writeIDs(m *savedIDs) error {
 	if err != nil {
 		return err
 	}
-	return metafile.WriteHint(o.FS, s.Dir, dedupeName, text)
+	return metafile.WriteUnsynced(o.FS, s.Dir, dedupeFileName, text)
 }
 
 // saveDedupeLater calls saveDedupe once the current turn is committed. Saving earlier would be unsafe: if a message
@@ -73,7 +73,7 @@ func (s *Stream) loadDedupe() (uint64, error) {
 		return 0, nil
 	}
 	o := s.Env
-	meta, err := metafile.Read(o.FS, s.Dir, dedupeName)
+	meta, err := metafile.Read(o.FS, s.Dir, dedupeFileName)
 	if err != nil || meta.Damaged {
 		// Only a resource shortage is an error. In all other cases the caller recovers the ids from the messages.
 		return 0, vfs.Shortage(err)
@@ -96,7 +96,7 @@ func (s *Stream) loadDedupe() (uint64, error) {
 func (s *Stream) recoverDedupe(now int64) error {
 	s.dedupe = msgIDs{window: s.Config().Duplicates}
 	known, err := s.loadDedupe()
-	s.savedIDs.Store(known)
+	s.savedIDsSeq.Store(known)
 	state := s.Messages.State()
 	if err != nil || state.Messages == 0 || known == state.LastSeq {
 		return err
@@ -124,16 +124,16 @@ func (s *Stream) recoverDedupe(now int64) error {
 
 // rewindIDs resets the stream's last sequence to last after a rollback, and forgets the ids of the later messages.
 func (s *Stream) rewindIDs(last uint64) {
-	before := s.last
-	s.last = last
-	s.dedupe.removeAfter(s.last)
-	if s.last == before {
+	before := s.lastSeq
+	s.lastSeq = last
+	s.dedupe.removeAfter(s.lastSeq)
+	if s.lastSeq == before {
 		return
 	}
 	// An error is ignored, because the duplicate window may still have the last message's id.
 	s.dedupe.lastID, _ = s.lastID()
 	// Prefer the id in the duplicate window, because the message itself may have been removed.
-	if id := s.dedupe.findID(s.last); id != "" {
+	if id := s.dedupe.findID(s.lastSeq); id != "" {
 		s.dedupe.lastID = id
 	}
 }
@@ -149,11 +149,11 @@ func (s *Stream) lastID() (string, error) {
 
 // rewind resets the stream to the state of its store after a commit was rolled back.
 func (s *Stream) rewind(last uint64) {
-	s.recs, s.owners, s.appended = s.recs[:0], s.owners[:0], 0
+	s.recs, s.owners, s.numAppended = s.recs[:0], s.owners[:0], 0
 	s.rewindIDs(last)
 	s.rewindSchedules()
 	for _, c := range s.consumers {
 		c.Rewind()
 	}
-	s.clock.SetBefore(&s.expiry, s.clock.Now()+int64(expireStep))
+	s.clock.SetBefore(&s.expiryTimer, s.clock.Now()+int64(minExpiryInterval))
 }

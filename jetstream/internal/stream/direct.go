@@ -44,8 +44,8 @@ type DirectGet struct {
 // Serve responds to the direct get. It returns false, and sends nothing, if this replica has not reached the position
 // that the request requires. [J-18] [JC-83] [jetstream-api.md 7]
 func (g *DirectGet) Serve(p *core.Publisher) bool {
-	if g.hasNeeds() {
-		if g.snapshots = g.Stream.Snapshots(); !g.Stream.HasReached(g.Needs) {
+	if g.requiresPosition() {
+		if g.snapshots = g.Stream.SnapshotInstallCount(); !g.Stream.HasReached(g.Needs) {
 			return false
 		}
 	}
@@ -65,7 +65,7 @@ func (g *DirectGet) Serve(p *core.Publisher) bool {
 	return true
 }
 
-func (g *DirectGet) hasNeeds() bool { return g.Needs != core.Position{} }
+func (g *DirectGet) requiresPosition() bool { return g.Needs != core.Position{} }
 
 // parse decodes the request into q. It returns the status line for an invalid request, or "".
 func (g *DirectGet) parse(q *api.MsgGetRequest) string {
@@ -101,7 +101,7 @@ func (g *DirectGet) Fail(p *core.Publisher, err error) { g.sendStatus(p, "500 "+
 func (g *DirectGet) Refuse(p *core.Publisher) {
 	if !g.refused {
 		g.refused = true
-		p.PublishAs(g.Stream.Env.Account, g.Reply, nil, nil, statusHeader("503 No Current Replica"), nil)
+		p.PublishOutput(g.Stream.Env.Account, g.Reply, nil, nil, statusHeader("503 No Current Replica"), nil)
 	}
 }
 
@@ -112,11 +112,11 @@ func statusHeader(line string) []byte { return []byte(api.HeaderVersion + " " + 
 // publish sends one message of the response. If the request requires a position and the replica has begun to install
 // a snapshot since Serve began, the data read may be incomplete, so publish refuses the request instead.
 func (g *DirectGet) publish(p *core.Publisher, header, payload []byte) {
-	if g.hasNeeds() && g.snapshots != g.Stream.Snapshots() {
+	if g.requiresPosition() && g.snapshots != g.Stream.SnapshotInstallCount() {
 		g.Refuse(p)
 		return
 	}
-	p.PublishAs(g.Stream.Env.Account, g.Reply, nil, nil, header, payload)
+	p.PublishOutput(g.Stream.Env.Account, g.Reply, nil, nil, header, payload)
 }
 
 // sendOne sends one message.
@@ -174,7 +174,7 @@ func (g *DirectGet) sendBatch(p *core.Publisher, q *api.MsgGetRequest) {
 			from = seq + 1
 			continue
 		}
-		if g.endUnreadable(p, err) {
+		if g.failIfUnreadable(p, err) {
 			return
 		}
 		if err != nil {
@@ -192,9 +192,9 @@ func (g *DirectGet) sendBatch(p *core.Publisher, q *api.MsgGetRequest) {
 	g.sendStatus(p, fmt.Sprintf("204 EOB\r\nNats-Num-Pending: %d\r\nNats-Last-Sequence: %d", s.Messages.NumPending(f, from), last))
 }
 
-// endUnreadable ends a multi-message response with an error status if err is a temporary read failure,
+// failIfUnreadable ends a multi-message response with an error status if err is a temporary read failure,
 // and reports whether it did.
-func (g *DirectGet) endUnreadable(p *core.Publisher, err error) bool {
+func (g *DirectGet) failIfUnreadable(p *core.Publisher, err error) bool {
 	unreadable := errors.Is(store.ReadFailure(err), store.ErrUnreadable)
 	if unreadable {
 		g.sendStatus(p, "500 "+store.ErrUnreadable.Error())
@@ -250,7 +250,7 @@ func (g *DirectGet) sendAll(p *core.Publisher, q *api.MsgGetRequest, seqs []uint
 			break
 		}
 		sent++
-		if err := s.Messages.Load(seq, &rec); g.endUnreadable(p, err) {
+		if err := s.Messages.Load(seq, &rec); g.failIfUnreadable(p, err) {
 			return
 		} else if err != nil {
 			// The message was removed in the meantime, or is damaged.

@@ -81,7 +81,7 @@ func TestFullDiskSavedIDs(t *testing.T) {
 		b.full(false)
 		b.send("s.1", "", "more")
 		b.stream.clock.StopAll()
-		b.stream.lead() // as a restart does
+		b.stream.initLeaderState() // as a restart does
 		b.stream.recoverDedupe(b.stream.clock.Read())
 		b.send("s.1", id, "again")
 		if last := b.heard[len(b.heard)-1]; !strings.Contains(last, `\"seq\":3}`) {

@@ -6,7 +6,7 @@ import (
 )
 
 // Diverter intercepts each publish before the stream processes it, and reports whether it has taken the publish over.
-// m is valid only during the call. The parameter again is true for a publish that PutBack has requeued.
+// m is valid only during the call. The parameter again is true for a publish that RequeuePublishes has requeued.
 type Diverter func(m catchup.Publish, again bool) bool
 
 // Divert installs a Diverter, or removes the current one if d is nil. [JC-40]
@@ -19,16 +19,16 @@ func (s *Stream) isDiverted(it *item) bool {
 	if it.trace != nil && len(m.Header) > 0 {
 		m.Header = headers.DisableTrace(m.Header)
 	}
-	return (it.trace == nil || !it.trace.Only()) && s.divert(m, it.again)
+	return (it.trace == nil || !it.trace.Only()) && s.divert(m, it.requeued)
 }
 
-// PutBack requeues diverted publishes at the front of the inbox, ahead of the items that have arrived since.
-func (sm *StateMachine) PutBack(list []catchup.Publish) {
+// RequeuePublishes requeues diverted publishes at the front of the inbox, ahead of the items that have arrived since.
+func (sm *StateMachine) RequeuePublishes(list []catchup.Publish) {
 	b, items := sm.stream.inbox, make([]item, len(list))
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i, m := range list {
-		items[i] = item{kind: itemPublish, subject: m.Subject, reply: m.Reply, header: m.Header, payload: m.Payload, again: true}
+		items[i] = item{kind: itemPublish, subject: m.Subject, reply: m.Reply, header: m.Header, payload: m.Payload, requeued: true}
 		b.bytes += items[i].size()
 	}
 	b.items, b.woken = append(items, b.items...), true

@@ -30,9 +30,9 @@ func (s *Stream) countRefused(p *publication, why *api.Error) {
 // countUnwanted counts a message as dropped because no consumer of an interest stream is interested in it.
 func (s *Stream) countUnwanted(p *publication) { s.countDropped(drops.StreamNoInterest, 1, p.subject) }
 
-// countUnstored counts a message that the store has refused as dropped. Mirrored and sourced messages are not
+// countStoreRefusal counts a message that the store has refused as dropped. Mirrored and sourced messages are not
 // counted, because they are retried.
-func (s *Stream) countUnstored(r *store.Record, o *owner) {
+func (s *Stream) countStoreRefusal(r *store.Record, o *recordOwner) {
 	if o.item == nil {
 		return
 	}
@@ -53,20 +53,20 @@ func (s *Stream) countEvicted(recs []store.Record) {
 	}
 }
 
-// countEnded counts a message as dropped if the lifecycle event says that it has expired or reached a consumer's
+// countUndeliverable counts a message as dropped if the lifecycle event says that it has expired or reached a consumer's
 // max_deliver. Other events, such as acknowledgements, are not losses and are ignored.
-func (s *Stream) countEnded(event string, seq uint64, consumer string) {
+func (s *Stream) countUndeliverable(event string, seq uint64, consumer string) {
 	switch event {
 	case events.Expire:
-		s.Env.Account.Drop(drops.Expired, 1, func() drops.Example { return s.example(seq, "Stream", s.Name) })
+		s.Env.Account.Drop(drops.Expired, 1, func() drops.Example { return s.dropExample(seq, "Stream", s.Name) })
 	case events.MaxDeliveries:
-		s.Env.Account.Drop(drops.MaxDeliveries, 1, func() drops.Example { return s.example(seq, "Consumer", s.Name+" > "+consumer) })
+		s.Env.Account.Drop(drops.MaxDeliveries, 1, func() drops.Example { return s.dropExample(seq, "Consumer", s.Name+" > "+consumer) })
 	}
 }
 
-// example describes the stored message at seq as an example for the drop statistics. kind and name identify the
+// dropExample describes the stored message at seq as an example for the drop statistics. kind and name identify the
 // stream or consumer that dropped it.
-func (s *Stream) example(seq uint64, kind, name string) drops.Example {
+func (s *Stream) dropExample(seq uint64, kind, name string) drops.Example {
 	x := drops.Example{To: &drops.Party{Kind: kind, Name: name}}
 	var m store.Record
 	if s.Messages.Load(seq, &m) == nil {

@@ -29,9 +29,9 @@ type effect struct {
 	event   *trace.JetStreamEvent
 	outcome trace.Outcome
 
-	message *message        // the message to send, for effectMessage
-	record  *store.Record   // the stored message, for effectRepublish
-	fn      func(err error) // if not nil, called with the result of the commit
+	message *outgoingMessage // the message to send, for effectMessage
+	record  *store.Record    // the stored message, for effectRepublish
+	fn      func(err error)  // if not nil, called with the result of the commit
 }
 
 // effectKind selects the message that an effect sends.
@@ -47,11 +47,11 @@ const (
 	effectMessage                     // sends effect.message
 )
 
-// message is an outgoing message, held until the changes it depends on are committed.
-type message struct{ to, reply, shown, header, payload []byte }
+// outgoingMessage is an outgoing message, held until the changes it depends on are committed.
+type outgoingMessage struct{ to, reply, shown, header, payload []byte }
 
-// outcome is a finished turn whose effects are held back until its log index is committed.
-type outcome struct {
+// waitingTurn is a finished turn whose effects are held back until its log index is committed.
+type waitingTurn struct {
 	index     uint64
 	readIndex uint64 // read index request that must also be confirmed, or 0 if there is none
 	last      uint64 // the stream's last sequence after the turn
@@ -67,8 +67,8 @@ type turnMemory struct {
 }
 
 const (
-	keptTurns   = 4    // maximum number of turnMemory values kept for reuse
-	keptEffects = 4096 // a turnMemory with a larger capacity is not kept
+	maxSpareTurns   = 4    // maximum number of turnMemory values kept for reuse
+	maxSpareEffects = 4096 // a turnMemory with a larger capacity is not kept
 )
 
 // finishEffects sends the turn's effects, or queues them if the turn is not committed yet.
@@ -76,16 +76,16 @@ func (s *Stream) finishEffects() {
 	if s.hasRead && s.isLeading() {
 		s.readIndex = s.log.ReadIndex()
 	}
-	if s.hasRead = false; s.committed < s.index || s.confirmed < s.readIndex || len(s.waiting) > 0 {
-		s.waiting = append(s.waiting, outcome{index: s.index, readIndex: s.readIndex, last: s.last, notes: s.notes, turnMemory: turnMemory{s.effects, s.recs}})
+	if s.hasRead = false; s.committed < s.index || s.confirmedReadIndex < s.readIndex || len(s.waitingTurns) > 0 {
+		s.waitingTurns = append(s.waitingTurns, waitingTurn{index: s.index, readIndex: s.readIndex, last: s.lastSeq, notes: s.notes, turnMemory: turnMemory{s.effects, s.recs}})
 		next := turnMemory{}
-		if n := len(s.spare); n > 0 {
-			next, s.spare = s.spare[n-1], s.spare[:n-1]
+		if n := len(s.spareMemory); n > 0 {
+			next, s.spareMemory = s.spareMemory[n-1], s.spareMemory[:n-1]
 		}
 		s.notes, s.effects, s.recs = nil, next.effects, next.recs
 		return
 	}
-	s.lastCommitted = s.last
+	s.lastCommitted = s.lastSeq
 	for i := range s.effects {
 		s.finishEffect(&s.effects[i], nil)
 	}
@@ -93,11 +93,11 @@ func (s *Stream) finishEffects() {
 	s.effects = s.effects[:0]
 }
 
-// release completes the leader's turns up to a committed index. It writes their notes to disk, sends their effects,
+// completeTurns completes the leader's turns up to a committed index. It writes their notes to disk, sends their effects,
 // and then has the store write their changes.
-func (s *Stream) release(index uint64) error {
-	for i := range s.waiting {
-		if o := &s.waiting[i]; o.index <= index {
+func (s *Stream) completeTurns(index uint64) error {
+	for i := range s.waitingTurns {
+		if o := &s.waitingTurns[i]; o.index <= index {
 			if err := s.writeNotes(o.notes); err != nil {
 				return err
 			}
@@ -128,9 +128,9 @@ func (s *Stream) noteCommitted(index uint64) {
 // finishWaiting sends the effects of the waiting turns, oldest first. It stops at the first turn that is not
 // committed yet or whose read index request is not confirmed yet.
 func (s *Stream) finishWaiting() {
-	for len(s.waiting) > 0 {
-		o := &s.waiting[0]
-		if o.index > s.committed || o.index == s.committed && o.readIndex > s.confirmed {
+	for len(s.waitingTurns) > 0 {
+		o := &s.waitingTurns[0]
+		if o.index > s.committed || o.index == s.committed && o.readIndex > s.confirmedReadIndex {
 			return
 		}
 		for i := range o.effects {
@@ -138,12 +138,12 @@ func (s *Stream) finishWaiting() {
 		}
 		s.lastCommitted = o.last
 		s.inbox.recycle(o.chunks)
-		if len(s.spare) < keptTurns && cap(o.effects) <= keptEffects && cap(o.recs) <= keptEffects {
+		if len(s.spareMemory) < maxSpareTurns && cap(o.effects) <= maxSpareEffects && cap(o.recs) <= maxSpareEffects {
 			clear(o.effects)
 			clear(o.recs)
-			s.spare = append(s.spare, turnMemory{o.effects[:0], o.recs[:0]})
+			s.spareMemory = append(s.spareMemory, turnMemory{o.effects[:0], o.recs[:0]})
 		}
-		s.waiting = slices.Delete(s.waiting, 0, 1)
+		s.waitingTurns = slices.Delete(s.waitingTurns, 0, 1)
 	}
 }
 
@@ -158,7 +158,7 @@ func (s *Stream) finishEffect(e *effect, err error) {
 	}
 	switch {
 	case e.kind == effectRepublish && s.republish != nil:
-		if subj, header, payload := s.republish.apply(s.Name, e.record, e.seq); s.Env.Broker.Outgrows(e.record.Subject, subj) {
+		if subj, header, payload := s.republish.apply(s.Name, e.record, e.seq); s.Env.Broker.SubjectGrewTooLong(e.record.Subject, subj) {
 			s.countDropped(drops.SubjectTooLong, 1, e.record.Subject)
 		} else if subj != nil {
 			s.SendNow(subj, nil, nil, header, payload)
@@ -174,12 +174,12 @@ func (s *Stream) finishEffect(e *effect, err error) {
 			s.acknowledge(e.reply, nil)
 		}
 	default:
-		ack := api.PubAck{Stream: s.quoted, Domain: s.Env.Domain, Seq: e.seq, Duplicate: e.kind == effectDuplicate, Value: e.value, Batch: e.batch, Count: e.count}
+		ack := api.PubAck{Stream: s.quotedName, Domain: s.Env.Domain, Seq: e.seq, Duplicate: e.kind == effectDuplicate, Value: e.value, Batch: e.batch, Count: e.count}
 		if e.kind == effectRefused {
 			ack.Error = e.err
 		}
-		s.ack = ack.AppendJSON(s.ack[:0])
-		s.acknowledge(e.reply, s.ack)
+		s.ackBuf = ack.AppendJSON(s.ackBuf[:0])
+		s.acknowledge(e.reply, s.ackBuf)
 	}
 }
 
@@ -189,7 +189,7 @@ func (s *Stream) finishEffect(e *effect, err error) {
 func (s *Stream) commitFailed(err error) {
 	full := errors.Is(err, store.ErrFull)
 	if !full {
-		s.fail(err)
+		s.makeReadOnly(err)
 	}
 	// A store that cannot read its files yet still reports the failed turn's last sequence, so do not go beyond the
 	// last committed one.
@@ -217,8 +217,8 @@ func (s *Stream) commitFailed(err error) {
 	}
 }
 
-// fail makes the stream read only and logs the error. Only the first call has an effect.
-func (s *Stream) fail(err error) {
+// makeReadOnly makes the stream read only and logs the error. Only the first call has an effect.
+func (s *Stream) makeReadOnly(err error) {
 	if s.failed.CompareAndSwap(nil, &err) {
 		s.Env.Log.Errorf("JetStream stream '%s > %s' is read only: %v", s.Env.Account.Name(), s.Name, err)
 	}

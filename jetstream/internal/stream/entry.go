@@ -26,7 +26,7 @@ import (
 //	totals:        messages | bytes | first | last | subjects | consumers
 type note struct {
 	Kind     noteKind
-	Consumer layout.ConsumerNote
+	Consumer layout.ConsumerRecord
 	ID       idRow
 	Config   *api.StreamConfig
 	Totals   catchup.Totals
@@ -46,8 +46,8 @@ const (
 const (
 	entryVersion = 1
 
-	flagPassing   = 1
-	flagForgotten = 2
+	flagShortLived = 1
+	flagRemoved    = 2
 )
 
 // errMalformedEntry is returned for a log entry that cannot be decoded.
@@ -69,10 +69,10 @@ func encodeEntry(notes []note, changes []byte) ([]byte, error) {
 		case noteConsumer:
 			flags := byte(0)
 			if n.Consumer.Passing {
-				flags |= flagPassing
+				flags |= flagShortLived
 			}
 			if n.Consumer.Text == nil {
-				flags |= flagForgotten
+				flags |= flagRemoved
 			}
 			b = text(text(append(b, flags), n.Consumer.Name), string(n.Consumer.Text))
 		case noteID:
@@ -102,8 +102,8 @@ func ParseEntry(b []byte) (notes []note, changes []byte, err error) {
 		switch n.Kind {
 		case noteConsumer:
 			flags := v.Byte()
-			n.Consumer = layout.ConsumerNote{Name: string(v.Bytes(v.Count(1))), Passing: flags&flagPassing != 0}
-			if text := v.Bytes(v.Count(1)); flags&flagForgotten == 0 {
+			n.Consumer = layout.ConsumerRecord{Name: string(v.Bytes(v.Count(1))), Passing: flags&flagShortLived != 0}
+			if text := v.Bytes(v.Count(1)); flags&flagRemoved == 0 {
 				n.Consumer.Text = append([]byte{}, text...)
 			}
 			v.Bad = v.Bad || n.Consumer.Name == ""

@@ -13,8 +13,8 @@ import (
 // Log entries come from other servers. Any input is either rejected or survives a round trip.
 func FuzzEntry(f *testing.F) {
 	whole, err := encodeEntry([]note{
-		{Kind: noteConsumer, Consumer: layout.ConsumerNote{Name: "C", Passing: true, Text: []byte(`{"name":"C"}`)}},
-		{Kind: noteConsumer, Consumer: layout.ConsumerNote{Name: "GONE"}},
+		{Kind: noteConsumer, Consumer: layout.ConsumerRecord{Name: "C", Passing: true, Text: []byte(`{"name":"C"}`)}},
+		{Kind: noteConsumer, Consumer: layout.ConsumerRecord{Name: "GONE"}},
 		{Kind: noteID, ID: idRow{ID: "id", Seq: 7, At: 1e18}},
 		{Kind: noteConfig, Config: &api.StreamConfig{Name: "S"}},
 		{Kind: noteTotals, Totals: catchup.Totals{Messages: 1, Bytes: 2, First: 3, Last: 4, Subjects: 5, Consumers: 6}},

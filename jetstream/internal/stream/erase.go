@@ -21,18 +21,18 @@ import (
 // sweep is resumed after a restart.
 const sweepFile = "sweep"
 
-// erased tracks erased messages whose data may still be on this server's disk. Any goroutine may use it.
-type erased struct {
+// erasureState tracks erased messages whose data may still be on this server's disk. Any goroutine may use it.
+type erasureState struct {
 	index atomic.Uint64 // last log entry that erases a message; reset to 0 by TakeErasure
 
-	mu     sync.Mutex  // guards the fields below, and sweepFile
-	looked bool        // the directory has been checked for sweepFile since the stream was opened
-	sweep  *file.Sweep // the sweep in progress, or nil; only RunMaintenance advances it
+	mu            sync.Mutex  // guards the fields below, and sweepFile
+	markerChecked bool        // the directory has been checked for sweepFile since the stream was opened
+	sweep         *file.Sweep // the sweep in progress, or nil; only RunMaintenance advances it
 }
 
 // noteErasures records the index of a committed entry for TakeErasure, if the entry's changes erase a message.
 func (s *Stream) noteErasures(index uint64, changes []byte) {
-	if format.Erases(changes) {
+	if format.HasErasures(changes) {
 		s.maintenance.erased.index.Store(index)
 	}
 }
@@ -59,7 +59,7 @@ func (s *Stream) scheduleSweep() error {
 	e := &s.maintenance.erased
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.looked, e.sweep = true, new(file.Sweep)
+	e.markerChecked, e.sweep = true, new(file.Sweep)
 	return metafile.Write(s.Env.FS, s.Dir, sweepFile, []byte("removed messages may still be in the files"))
 }
 
@@ -68,9 +68,9 @@ func (s *Stream) dueSweep() *file.Sweep {
 	e := &s.maintenance.erased
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if !e.looked {
+	if !e.markerChecked {
 		_, err := metafile.Read(s.Env.FS, s.Dir, sweepFile)
-		if e.looked = !vfs.IsShortage(err); e.looked && !errors.Is(err, vfs.ErrNotExist) {
+		if e.markerChecked = !vfs.IsShortage(err); e.markerChecked && !errors.Is(err, vfs.ErrNotExist) {
 			e.sweep = new(file.Sweep)
 		}
 	}

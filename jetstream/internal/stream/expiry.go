@@ -14,15 +14,15 @@ import (
 const (
 	// expireBatch is how many messages may expire in one turn.
 	expireBatch = 1024
-	// expireStep is the minimum time between two expiry checks. [J-26]
-	expireStep = 50 * time.Millisecond
+	// minExpiryInterval is the minimum time between two expiry checks. [J-26]
+	minExpiryInterval = 50 * time.Millisecond
 )
 
 // expire removes expired messages and leaves delete markers if configured. [J-26] [J-97] [J-98]
 func (s *Stream) expire() {
 	c := s.Config()
 	if c.MaxAge <= 0 && !c.AllowMsgTTL {
-		s.clock.Stop(&s.expiry)
+		s.clock.Stop(&s.expiryTimer)
 		return
 	}
 	s.appendAccepted()
@@ -30,11 +30,11 @@ func (s *Stream) expire() {
 	before := s.Messages.State()
 	switch {
 	case len(due) == expireBatch:
-		s.clock.Set(&s.expiry, s.clock.Now()+1)
+		s.clock.Set(&s.expiryTimer, s.clock.Now()+1)
 	case next > 0:
-		s.clock.Set(&s.expiry, max(next, s.clock.Now()+int64(expireStep)))
+		s.clock.Set(&s.expiryTimer, max(next, s.clock.Now()+int64(minExpiryInterval)))
 	default:
-		s.clock.Stop(&s.expiry)
+		s.clock.Stop(&s.expiryTimer)
 	}
 	for _, seq := range due {
 		// This must follow the setting of the timer above, because storing a delete marker may set the timer to an
@@ -54,7 +54,7 @@ func (s *Stream) expireOne(seq uint64, c *api.StreamConfig) {
 	subj := ""
 	if c.SubjectDeleteMarkerTTL > 0 && s.Messages.Load(seq, &s.scratch) == nil {
 		subj = string(s.scratch.Subject)
-		marker = s.Messages.SubjectState(subj).Last == seq && !headers.IsMarker(s.scratch.Header)
+		marker = s.Messages.SubjectState(subj).Last == seq && !headers.IsDeleteMarker(s.scratch.Header)
 	}
 	s.TraceSeq(events.Expire, seq, "", 0)
 	s.remove(seq)
@@ -69,22 +69,22 @@ func (s *Stream) storeDeleteMarker(subj string, ttl time.Duration) {
 	header := fmt.Sprintf(api.HeaderVersion+"\r\nNats-Marker-Reason: MaxAge\r\nNats-TTL: %v\r\nNats-Rollup: sub\r\n\r\n", ttl)
 	s.mustCommit = true
 	s.recs = append(s.recs, store.Record{Time: s.nextTime(), TTL: ttl, Subject: []byte(subj), Header: []byte(header), Rollup: store.RollupSubject})
-	s.owners = append(s.owners, owner{})
-	s.last++
+	s.owners = append(s.owners, recordOwner{})
+	s.lastSeq++
 	s.appendAccepted()
 }
 
 // armExpiry makes sure that the expiry timer fires within max_age.
 func (s *Stream) armExpiry() {
 	if age := s.Config().MaxAge; age > 0 {
-		s.clock.SetBefore(&s.expiry, store.Later(s.clock.Now(), age))
+		s.clock.SetBefore(&s.expiryTimer, store.Later(s.clock.Now(), age))
 	}
 }
 
 // noteStored arms the timers for a new message's TTL and schedule.
 func (s *Stream) noteStored(r *store.Record) {
 	if at := r.Expires(); at > 0 {
-		s.clock.SetBefore(&s.expiry, at)
+		s.clock.SetBefore(&s.expiryTimer, at)
 	}
 	if s.Config().AllowMsgSchedules {
 		s.noteSchedule(r)

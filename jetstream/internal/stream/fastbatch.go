@@ -19,43 +19,43 @@ const (
 
 // fastBatch is a batch whose messages are stored as they arrive.
 type fastBatch struct {
-	id    string
-	next  uint64 // the next expected sequence within the batch
-	every uint64 // messages per acknowledgement
-	count int    // number of messages stored
-	last  uint64 // stream sequence of the last stored message
-	idle  clock.Timer
+	id          string
+	next        uint64 // the next expected sequence within the batch
+	ackInterval uint64 // messages per acknowledgement
+	count       int    // number of messages stored
+	last        uint64 // stream sequence of the last stored message
+	idle        clock.Timer
 }
 
 func (s *Stream) isFastBatch(reply []byte) bool { return bytes.HasSuffix(reply, headers.FastSuffix) }
 
-// handleFast handles one message of a fast batch. [J-102]
-func (s *Stream) handleFast(p *publication) {
+// handleFastBatch handles one message of a fast batch. [J-102]
+func (s *Stream) handleFastBatch(p *publication) {
 	s.appendAccepted()
 	if len(p.header) > 0 {
 		p.headers.Parse(p.header)
 	}
-	r, ok := headers.ParseFast(p.reply)
-	if why := s.admitFast(&r, ok); why != nil {
+	r, ok := headers.ParseFastReply(p.reply)
+	if why := s.checkFastMessage(&r, ok); why != nil {
 		s.refuse(p, &refusal{err: why})
 		return
 	}
 	if p.traceOnly {
 		if r.Op == headers.FastPing || r.Op == headers.FastEnd {
-			s.finishTraced(p, trace.Outcome{})
+			s.queueTraceOutcome(p, trace.Outcome{})
 			return
 		}
 		s.storeOrRefuse(p)
 		return
 	}
-	b := s.fast[r.ID]
+	b := s.fastBatches[r.ID]
 	if b == nil {
-		b = s.openFast(&r)
+		b = s.openFastBatch(&r)
 	}
 	s.clock.Set(&b.idle, s.clock.Now()+int64(s.Env.Limits.MaxBatchTimeout))
 	if r.Op == headers.FastPing {
-		s.finishTraced(p, trace.Outcome{})
-		s.ackFast(p, b.next-1, b)
+		s.queueTraceOutcome(p, trace.Outcome{})
+		s.ackFastBatch(p, b.next-1, b)
 		return
 	}
 	if r.Seq > b.next {
@@ -67,41 +67,41 @@ func (s *Stream) handleFast(p *publication) {
 	s.storeFastMessage(p, b, &r)
 }
 
-// admitFast returns an error if a message of a fast batch must be refused.
-func (s *Stream) admitFast(r *headers.FastReply, parsed bool) *api.Error {
+// checkFastMessage returns an error if a message of a fast batch must be refused.
+func (s *Stream) checkFastMessage(r *headers.FastReply, parsed bool) *api.Error {
 	switch {
 	case !s.Config().AllowBatchPublish:
 		return api.ErrBatchPublishDisabled
 	case !parsed:
 		return api.ErrBatchPublishInvalidPattern
-	case len(r.ID) > maxBatchID:
+	case len(r.ID) > maxBatchIDLen:
 		return api.ErrBatchPublishInvalidBatchID
-	case s.fast[r.ID] == nil && r.Seq != 1:
+	case s.fastBatches[r.ID] == nil && r.Seq != 1:
 		return api.ErrBatchPublishUnknownBatchID
-	case s.fast[r.ID] == nil && (len(s.fast) >= maxFastPerStream || s.Env.Batches.Fast.Load() >= maxFastTotal):
+	case s.fastBatches[r.ID] == nil && (len(s.fastBatches) >= maxFastPerStream || s.Env.Batches.Fast.Load() >= maxFastTotal):
 		return api.ErrBatchPublishTooManyInflight
 	}
 	return nil
 }
 
-func (s *Stream) openFast(r *headers.FastReply) *fastBatch {
+func (s *Stream) openFastBatch(r *headers.FastReply) *fastBatch {
 	b := &fastBatch{id: r.ID, next: 1}
-	b.idle.Fire = func(int64) { s.closeFast(b) }
-	if s.fast == nil {
-		s.fast = make(map[string]*fastBatch)
+	b.idle.Fire = func(int64) { s.closeFastBatch(b) }
+	if s.fastBatches == nil {
+		s.fastBatches = make(map[string]*fastBatch)
 	}
-	s.fast[r.ID] = b
+	s.fastBatches[r.ID] = b
 	s.Env.Batches.Fast.Add(1)
-	b.every = max(min(r.Flow, uint64(fastAckBudget/len(s.fast))), 1)
+	b.ackInterval = max(min(r.Flow, uint64(fastAckBudget/len(s.fastBatches))), 1)
 	return b
 }
 
-func (s *Stream) closeFast(b *fastBatch) {
-	if s.fast[b.id] != b {
+func (s *Stream) closeFastBatch(b *fastBatch) {
+	if s.fastBatches[b.id] != b {
 		return
 	}
 	s.Env.Batches.Fast.Add(-1)
-	delete(s.fast, b.id)
+	delete(s.fastBatches, b.id)
 	s.clock.Stop(&b.idle)
 }
 
@@ -112,7 +112,7 @@ func (s *Stream) reportGap(p *publication, b *fastBatch, r *headers.FastReply) {
 	s.respondWhenDurable(p, text)
 	b.next = r.Seq
 	if r.Fail {
-		s.endFast(p, b)
+		s.endFastBatch(p, b)
 	}
 }
 
@@ -121,41 +121,41 @@ func (s *Stream) reportGap(p *publication, b *fastBatch, r *headers.FastReply) {
 func (s *Stream) storeFastMessage(p *publication, b *fastBatch, r *headers.FastReply) {
 	b.next = r.Seq + 1
 	if r.Op == headers.FastEnd {
-		s.endFast(p, b)
+		s.endFastBatch(p, b)
 		return
 	}
 	seq, why := s.storeNow(p)
 	if why != nil {
-		s.fastRefused(p, b, r, why)
+		s.refuseFastMessage(p, b, r, why)
 		return
 	}
 	b.count++
 	b.last = seq
 	switch {
 	case r.Op == headers.FastCommit:
-		s.endFast(p, b)
+		s.endFastBatch(p, b)
 	case r.Op == headers.FastStart:
-		s.ackFast(p, 0, b)
-	case r.Seq%b.every == 0:
-		s.ackFast(p, r.Seq, b)
+		s.ackFastBatch(p, 0, b)
+	case r.Seq%b.ackInterval == 0:
+		s.ackFastBatch(p, r.Seq, b)
 	}
 }
 
-// fastRefused reports to the publisher that a message was not stored.
-func (s *Stream) fastRefused(p *publication, b *fastBatch, r *headers.FastReply, why *refusal) {
+// refuseFastMessage reports to the publisher that a message was not stored.
+func (s *Stream) refuseFastMessage(p *publication, b *fastBatch, r *headers.FastReply, why *refusal) {
 	if why.err == nil {
 		why.err = api.ErrStreamDuplicateMessageConflict
 	}
 	if r.Fail && b.count == 0 && r.Seq == 1 {
-		s.closeFast(b)
+		s.closeFastBatch(b)
 		s.refuse(p, why)
 		return
 	}
-	s.finishTraced(p, trace.Outcome{Error: traceError(why.err)})
+	s.queueTraceOutcome(p, trace.Outcome{Error: traceError(why.err)})
 	text := why.err.AppendJSON([]byte(`{"type":"err","seq":` + strconv.FormatUint(r.Seq, 10) + `,"error":`))
 	s.respondWhenDurable(p, string(append(text, '}')))
 	if r.Fail || r.Op == headers.FastCommit {
-		s.endFast(p, b)
+		s.endFastBatch(p, b)
 	}
 }
 
@@ -164,9 +164,9 @@ func (s *Stream) storeNow(p *publication) (uint64, *refusal) {
 	if why := s.check(p); why != nil {
 		return 0, why
 	}
-	unwanted := s.nobodyWants(p.subject)
+	unwanted := s.lacksInterest(p.subject)
 	if !unwanted {
-		if why := s.admit(p); why != nil {
+		if why := s.checkStorable(p); why != nil {
 			return 0, why
 		}
 	}
@@ -174,20 +174,20 @@ func (s *Stream) storeNow(p *publication) (uint64, *refusal) {
 	p.reply = nil
 	defer func() { p.reply, p.item = reply, nil }()
 	if unwanted {
-		s.skip(p)
-		return s.last, nil
+		s.skipUnwanted(p)
+		return s.lastSeq, nil
 	}
 	s.accept(p)
 	s.appendAccepted()
 	if err := s.recs[len(s.recs)-1].Err; err != nil {
-		return 0, &refusal{err: refusedBy(err)}
+		return 0, &refusal{err: storeErrorToAPI(err)}
 	}
-	return s.last, nil
+	return s.lastSeq, nil
 }
 
-// ackFast sends a flow-control acknowledgement for the batch up to seq.
-func (s *Stream) ackFast(p *publication, seq uint64, b *fastBatch) {
-	s.respondWhenDurable(p, `{"type":"ack","seq":`+strconv.FormatUint(seq, 10)+`,"msgs":`+strconv.FormatUint(b.every, 10)+`}`)
+// ackFastBatch sends a flow-control acknowledgement for the batch up to seq.
+func (s *Stream) ackFastBatch(p *publication, seq uint64, b *fastBatch) {
+	s.respondWhenDurable(p, `{"type":"ack","seq":`+strconv.FormatUint(seq, 10)+`,"msgs":`+strconv.FormatUint(b.ackInterval, 10)+`}`)
 }
 
 // respondWhenDurable replies with body once the turn is durable.
@@ -201,9 +201,9 @@ func (s *Stream) respondWhenDurable(p *publication, body string) {
 	}})
 }
 
-// endFast closes a fast batch and queues the acknowledgement for the whole batch.
-func (s *Stream) endFast(p *publication, b *fastBatch) {
-	s.closeFast(b)
+// endFastBatch closes a fast batch and queues the acknowledgement for the whole batch.
+func (s *Stream) endFastBatch(p *publication, b *fastBatch) {
+	s.closeFastBatch(b)
 	s.mustCommit = true
-	s.finish(p, &effect{kind: effectStored, seq: b.last, batch: b.id, count: b.count}, trace.Outcome{})
+	s.queueReply(p, &effect{kind: effectStored, seq: b.last, batch: b.id, count: b.count}, trace.Outcome{})
 }

@@ -4,9 +4,9 @@ package stream
 // as if the process had been killed: nothing more is committed, no pending request is acknowledged, and the store is
 // closed without writing. The server then reopens the stream from disk, which contains only complete commits.
 
-// guard runs a turn, recovers from a panic in it, and reports whether the turn ended normally. The caller holds
+// runGuarded runs a turn, recovers from a panic in it, and reports whether the turn ended normally. The caller holds
 // s.busy. After a panic s.busy is still held, and the stream must halt.
-func (s *Stream) guard(turn func()) bool {
+func (s *Stream) runGuarded(turn func()) bool {
 	err := s.publisher.Guard("JetStream stream", s.Name, turn)
 	if err == nil {
 		return true
@@ -25,7 +25,7 @@ func (s *Stream) guard(turn func()) bool {
 func (s *Stream) halt() {
 	s.inbox.close()
 	s.unsubscribe()
-	s.effects, s.waiting = nil, nil
+	s.effects, s.waitingTurns = nil, nil
 	// The steps below only release resources, but they work on state that may be corrupt, so each step recovers from
 	// its own panic.
 	release := func(f func()) { _ = s.publisher.Guard("halted JetStream stream", s.Name, f) }
@@ -34,7 +34,7 @@ func (s *Stream) halt() {
 		release(func() { c.Close() })
 	}
 	for _, src := range s.sources {
-		release(src.Leave)
+		release(src.StopLocally)
 	}
 	release(s.closeBatches)
 	s.publisher.EndBatch()

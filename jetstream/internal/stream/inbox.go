@@ -14,15 +14,15 @@ import (
 // item is one entry of a stream's inbox. The slices point into the inbox's memory and are valid
 // until the end of the turn that takes the item.
 type item struct {
-	kind     itemKind
-	again    bool // the publish was diverted and has been requeued
-	subject  []byte
-	reply    []byte
-	header   []byte
-	payload  []byte
-	consumer *consumer.Consumer
-	message  consumer.MessageKind // the kind of message, for an itemConsumer
-	call     func()
+	kind        itemKind
+	requeued    bool // the publish was diverted and has been requeued
+	subject     []byte
+	reply       []byte
+	header      []byte
+	payload     []byte
+	consumer    *consumer.Consumer
+	messageKind consumer.MessageKind // the kind of message, for an itemConsumer
+	call        func()
 
 	// These fields are set for a message from the origin of a mirror or source. attempt identifies the attempt to
 	// read from the origin that the message belongs to. response is set if the message is the response to the
@@ -50,18 +50,18 @@ const (
 	itemCall                     // a function to run on the stream's goroutine
 )
 
-// limitOf is the inbox limit for each kind of item, as a multiple of the limit for publishes. Acknowledgements must
+// limitFactor is the inbox limit for each kind of item, as a multiple of the limit for publishes. Acknowledgements must
 // still be accepted when the inbox is too full for publishes, and function calls are effectively unlimited.
-var limitOf = [...]int{itemPublish: 1, itemConsumer: 4, itemSource: 4, itemCall: 1 << 20}
+var limitFactor = [...]int{itemPublish: 1, itemConsumer: 4, itemSource: 4, itemCall: 1 << 20}
 
 const (
 	// chunkBytes is the size of the memory chunks into which the inbox copies messages.
 	chunkBytes = 256 << 10
-	// keptChunks is the maximum number of free chunks that are kept for reuse.
-	keptChunks = 16
-	// fewItems is the largest number of items that a client's goroutine processes itself, because that is cheaper
+	// maxFreeChunks is the maximum number of free chunks that are kept for reuse.
+	maxFreeChunks = 16
+	// maxInlineItems is the largest number of items that a client's goroutine processes itself, because that is cheaper
 	// than waking the stream's goroutine.
-	fewItems = 8
+	maxInlineItems = 8
 )
 
 // inbox is a stream's input queue. Many goroutines add items, and the stream's goroutine takes all items at once.
@@ -74,15 +74,15 @@ type inbox struct {
 	throttleOnce sync.Once // creates throttle, which most streams never need
 	throttle     *Throttle // slows down the publishers on this server
 
-	mu       sync.Mutex // guards the fields below
-	items    []item
-	chunks   [][]byte // memory that the items point to; the last chunk is being filled
-	free     [][]byte
-	bytes    int
-	received int64 // bytes ever enqueued
-	most     int   // most chunks used by one turn since the last call of shrink
-	woken    bool  // the stream's goroutine has been woken for the queued items
-	closed   bool
+	mu         sync.Mutex // guards the fields below
+	items      []item
+	chunks     [][]byte // memory that the items point to; the last chunk is being filled
+	free       [][]byte
+	bytes      int
+	received   int64 // bytes ever enqueued
+	peakChunks int   // most chunks used by one turn since the last call of shrink
+	woken      bool  // the stream's goroutine has been woken for the queued items
+	closed     bool
 }
 
 func newInbox(maxItems, maxBytes int) *inbox {
@@ -93,11 +93,11 @@ func newInbox(maxItems, maxBytes int) *inbox {
 func (b *inbox) push(it item) bool { return b.enqueue(it, false) }
 
 // enqueue is like push, but can skip the wake-up. By setting the parameter later, the caller promises to call
-// Stream.Work; the stream's goroutine is then woken only if more than fewItems items are queued.
+// Stream.Work; the stream's goroutine is then woken only if more than maxInlineItems items are queued.
 func (b *inbox) enqueue(it item, later bool) bool {
 	n := it.size()
 	b.mu.Lock()
-	if b.closed || len(b.items)/limitOf[it.kind] >= b.maxItems || (b.bytes+n)/limitOf[it.kind] > b.maxBytes {
+	if b.closed || len(b.items)/limitFactor[it.kind] >= b.maxItems || (b.bytes+n)/limitFactor[it.kind] > b.maxBytes {
 		b.mu.Unlock()
 		return false
 	}
@@ -111,7 +111,7 @@ func (b *inbox) enqueue(it item, later bool) bool {
 	b.bytes += n
 	b.received += int64(n)
 	b.items = append(b.items, it)
-	wake := !b.woken && (!later || len(b.items) > fewItems)
+	wake := !b.woken && (!later || len(b.items) > maxInlineItems)
 	b.woken = b.woken || wake
 	b.mu.Unlock()
 	if wake {
@@ -163,18 +163,18 @@ func (b *inbox) signal() {
 	}
 }
 
-// work is the input of one turn: the items taken from the inbox and the chunks that they point to.
-type work struct {
+// turnInput is the input of one turn: the items taken from the inbox and the chunks that they point to.
+type turnInput struct {
 	items  []item
 	chunks [][]byte
 }
 
 // takeAll removes and returns all queued items. t is the input of the previous turn, whose memory is reused.
-func (b *inbox) takeAll(t work) work { return b.take(t, math.MaxInt) }
+func (b *inbox) takeAll(t turnInput) turnInput { return b.take(t, math.MaxInt) }
 
 // take is like takeAll, but takes only the oldest items that fit into maxBytes. It takes at least one item if the
 // inbox is not empty.
-func (b *inbox) take(t work, maxBytes int) work {
+func (b *inbox) take(t turnInput, maxBytes int) turnInput {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.bytes <= maxBytes || len(b.items) == 1 {
@@ -190,12 +190,12 @@ func (b *inbox) take(t work, maxBytes int) work {
 	// The remaining items may share chunks with the items taken, so none of the current chunks is reused.
 	b.items, b.chunks, b.bytes, b.woken = b.items[n:], nil, b.bytes-size, true
 	b.signal()
-	return work{items: items}
+	return turnInput{items: items}
 }
 
 // takeFew is the variant of takeAll for a client that enqueued its items without waking the stream's goroutine. If
 // that goroutine has been woken since, takeFew takes nothing and returns false.
-func (b *inbox) takeFew(t work) (work, bool) {
+func (b *inbox) takeFew(t turnInput) (turnInput, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.woken {
@@ -204,14 +204,14 @@ func (b *inbox) takeFew(t work) (work, bool) {
 	return b.takeLocked(t), true
 }
 
-func (b *inbox) takeLocked(t work) work {
+func (b *inbox) takeLocked(t turnInput) turnInput {
 	clear(t.items)
 	b.keepLocked(t.chunks)
 	clear(t.chunks) // let the GC have the chunks that were not kept
-	b.most = max(b.most, len(b.chunks))
+	b.peakChunks = max(b.peakChunks, len(b.chunks))
 	items, chunks := b.items, b.chunks
 	b.items, b.chunks, b.bytes, b.woken = t.items[:0], t.chunks[:0], 0, false
-	return work{items, chunks}
+	return turnInput{items, chunks}
 }
 
 // recycle returns chunks that are not referenced any more to the free list.
@@ -223,7 +223,7 @@ func (b *inbox) recycle(chunks [][]byte) {
 
 func (b *inbox) keepLocked(chunks [][]byte) {
 	for _, c := range chunks {
-		if cap(c) == chunkBytes && len(b.free) < keptChunks {
+		if cap(c) == chunkBytes && len(b.free) < maxFreeChunks {
 			b.free = append(b.free, c[:0])
 		}
 	}
@@ -232,18 +232,18 @@ func (b *inbox) keepLocked(chunks [][]byte) {
 // shrink frees the memory that no turn has needed since the previous call, and reports whether the stream was idle
 // during that time. A stream that used a single chunk counts as idle, because mirrors and sources receive a heartbeat
 // every second. The caller holds Stream.busy and passes the previous turn's input as t.
-func (b *inbox) shrink(t work) (work, bool) {
+func (b *inbox) shrink(t turnInput) (turnInput, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	most := b.most
-	b.most = 0
+	most := b.peakChunks
+	b.peakChunks = 0
 	if len(b.items) > 0 {
 		return t, false
 	}
 	t = b.takeLocked(t)
 	if most <= 1 {
 		b.items, b.chunks, b.free = nil, nil, nil
-		return work{}, true
+		return turnInput{}, true
 	}
 	if len(b.free) > most {
 		clear(b.free[most:])

@@ -10,7 +10,7 @@ func TestInboxGivesMemoryBack(t *testing.T) {
 	for range 300 {
 		b.push(item{payload: text})
 	}
-	w := b.takeAll(work{})
+	w := b.takeAll(turnInput{})
 	for range 3 {
 		b.push(item{header: text[:100]})
 		w = b.takeAll(w)
@@ -22,7 +22,7 @@ func TestInboxGivesMemoryBack(t *testing.T) {
 			kept += cap(block)
 		}
 	}
-	if items := cap(b.items) + cap(w.items); kept > 2*chunkBytes || items > 2*fewItems {
+	if items := cap(b.items) + cap(w.items); kept > 2*chunkBytes || items > 2*maxInlineItems {
 		t.Errorf("%d bytes and capacity for %d items are kept", kept, items)
 	}
 }

@@ -15,7 +15,7 @@ import (
 // Describe fills in info, after everything already in the inbox has been processed. [J-7]
 func (s *Stream) Describe(info *api.StreamInfo, q *api.StreamInfoRequest, page *api.Paged) *api.Error {
 	var state api.StreamState
-	if err := s.Inspect(func() { state = s.ShownState(q, page) }); err != nil {
+	if err := s.Inspect(func() { state = s.APIState(q, page) }); err != nil {
 		return api.ErrStreamNotFound
 	}
 	now := time.Now().UTC()
@@ -23,8 +23,8 @@ func (s *Stream) Describe(info *api.StreamInfo, q *api.StreamInfoRequest, page *
 	return nil
 }
 
-// ShownState returns the stream's state as the API reports it.
-func (s *Stream) ShownState(q *api.StreamInfoRequest, page *api.Paged) api.StreamState {
+// APIState returns the stream's state as the API reports it.
+func (s *Stream) APIState(q *api.StreamInfoRequest, page *api.Paged) api.StreamState {
 	st := s.Messages.State()
 	out := api.StreamState{
 		Messages: st.Messages, Bytes: st.Bytes, FirstSeq: st.FirstSeq, LastSeq: st.LastSeq,
@@ -90,7 +90,7 @@ func (s *Stream) HealthProblems() []api.HealthProblem {
 			Type: "STREAM", Account: s.Env.Account.Name(), Stream: s.Name, Text: fmt.Sprintf("JetStream stream '%s > %s' is read only: %v", s.Env.Account.Name(), s.Name, *err),
 		})
 	}
-	for _, name := range *cmp.Or(s.unopened.Load(), new([]string)) {
+	for _, name := range *cmp.Or(s.offlineNames.Load(), new([]string)) {
 		list = append(list, api.HealthProblem{
 			Type: "CONSUMER", Account: s.Env.Account.Name(), Stream: s.Name, Consumer: name,
 			Text: fmt.Sprintf("JetStream consumer '%s > %s > %s' could not be recovered", s.Env.Account.Name(), s.Name, name),

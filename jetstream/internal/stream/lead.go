@@ -13,50 +13,50 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// leading is the state that only a stream's leader has, apart from its subscriptions. All of this state is derived
+// leaderState is the state that only a stream's leader has, apart from its subscriptions. All of this state is derived
 // from the store, so it can be discarded and rebuilt between any two turns.
-type leading struct {
-	recs       []store.Record // the publishes accepted in this turn
-	owners     []owner        // owners[i] is the publisher of recs[i]
-	appended   int            // how many of recs have been appended to the store
-	uncounted  int64          // accepted bytes not yet counted in the account's usage
-	restored   uint64         // bytes that a restore has stored since its last commit
-	last       uint64         // the stream's last sequence, including the messages in recs
-	lastTime   int64          // timestamp of the last message, in Unix nanoseconds
-	mustCommit bool           // the turn must be committed before it ends
-	pause      pause          // stops new turns while a follower waits for a snapshot
-	lazy       clock.Timer    // commits changes that no reply waits for
-	flush      clock.Timer    // flushes a stream with asynchronous persistence
-	expiry     clock.Timer    // removes messages that exceed max_age or their TTL
-	replan     clock.Timer    // retries loading the schedules after a read error
+type leaderState struct {
+	recs                []store.Record // the publishes accepted in this turn
+	owners              []recordOwner  // owners[i] is the publisher of recs[i]
+	numAppended         int            // how many of recs have been appended to the store
+	uncountedBytes      int64          // accepted bytes not yet counted in the account's usage
+	restoredBytes       uint64         // bytes that a restore has stored since its last commit
+	lastSeq             uint64         // the stream's last sequence, including the messages in recs
+	lastTime            int64          // timestamp of the last message, in Unix nanoseconds
+	mustCommit          bool           // the turn must be committed before it ends
+	pause               pause          // stops new turns while a follower waits for a snapshot
+	lazyCommitTimer     clock.Timer    // commits changes that no reply waits for
+	flushTimer          clock.Timer    // flushes a stream with asynchronous persistence
+	expiryTimer         clock.Timer    // removes messages that exceed max_age or their TTL
+	scheduleReloadTimer clock.Timer    // retries loading the schedules after a read error
 
-	notes         []note       // the notes of the current turn
-	effects       []effect     // the effects of the current turn, sent when it is committed
-	waiting       []outcome    // turns that are not committed yet
-	spare         []turnMemory // memory of finished turns, for reuse
-	lastCommitted uint64       // the last sequence that is committed
+	notes         []note        // the notes of the current turn
+	effects       []effect      // the effects of the current turn, sent when it is committed
+	waitingTurns  []waitingTurn // turns that are not committed yet
+	spareMemory   []turnMemory  // memory of finished turns, for reuse
+	lastCommitted uint64        // the last sequence that is committed
 
 	// A response to a read is correct only if this replica is still the leader. The commit of the next entry proves
 	// that it is, and so does a confirmed read index request.
-	hasRead   bool   // the current turn responds to a read
-	readIndex uint64 // the last read index request since the last entry, or 0 if there is none
-	confirmed uint64 // the last read index request that the Raft group has confirmed
+	hasRead            bool   // the current turn responds to a read
+	readIndex          uint64 // the last read index request since the last entry, or 0 if there is none
+	confirmedReadIndex uint64 // the last read index request that the Raft group has confirmed
 
-	consumers     map[string]*consumer.Consumer
-	offline       map[string]string                    // why a consumer could not be opened, by file name
-	byFilter      *sublist.Sublist[*consumer.Consumer] // consumers by filter subject
-	runnable      []*consumer.Consumer                 // consumers that may have messages to deliver
-	spareRunnable []*consumer.Consumer                 // reusable buffer for runnable
-	numSourcing   int                                  // number of consumers that feed mirrors or sources
-	deleted       consumer.Names                       // deleted consumers whose state may still be on disk
+	consumers        map[string]*consumer.Consumer
+	offline          map[string]string                    // why a consumer could not be opened, by file name
+	byFilter         *sublist.Sublist[*consumer.Consumer] // consumers by filter subject
+	runnable         []*consumer.Consumer                 // consumers that may have messages to deliver
+	spareRunnable    []*consumer.Consumer                 // reusable buffer for runnable
+	numSourcing      int                                  // number of consumers that feed mirrors or sources
+	deletedConsumers consumer.NameSet                     // deleted consumers whose state may still be on disk
 
-	sources    []*source.Source
-	batches    map[string]*atomicBatch
-	batchBytes int // total size of the messages staged in atomic batches
-	fast       map[string]*fastBatch
-	staged     *staging             // non-nil only while an atomic batch is being checked
-	schedules  map[string]*schedule // by subject
-	replanned  bool                 // schedules have changed since the last commit
+	sources          []*source.Source
+	batches          map[string]*atomicBatch
+	batchBytes       int // total size of the messages staged in atomic batches
+	fastBatches      map[string]*fastBatch
+	staged           *batchStaging        // non-nil only while an atomic batch is being checked
+	schedules        map[string]*schedule // by subject
+	schedulesChanged bool                 // schedules have changed since the last commit
 }
 
 // ErrNotLeader is returned for a turn that was not committed because another server is the leader.
@@ -65,10 +65,10 @@ var ErrNotLeader = api.ErrLeaderLost
 // isLeading reports whether this replica is the stream's leader. It is always true for an unreplicated stream.
 func (s *Stream) isLeading() bool { return s.consumers != nil }
 
-// LeadThen is like RunThen, for a function that needs the leader's state. On a follower it calls neither function and
+// RunAsLeaderThen is like RunThen, for a function that needs the leader's state. On a follower it calls neither function and
 // returns ErrNotLeader. The check is made on the stream's goroutine, because the leader may change while fn is queued
 // in the inbox.
-func (s *Stream) LeadThen(fn, then func()) error {
+func (s *Stream) RunAsLeaderThen(fn, then func()) error {
 	led := false
 	err := s.RunThen(func() {
 		if led = s.isLeading(); led {
@@ -85,17 +85,17 @@ func (s *Stream) LeadThen(fn, then func()) error {
 	return err
 }
 
-// lead initializes the leader's state from the store. The caller completes the setup by calling RecoverConsumers,
+// initLeaderState initializes the leader's state from the store. The caller completes the setup by calling RecoverConsumers,
 // Serve, Resume and StartSources.
-func (s *Stream) lead() {
-	s.leading = leading{consumers: make(map[string]*consumer.Consumer), offline: make(map[string]string), byFilter: sublist.New[*consumer.Consumer]()}
-	s.lazy.Fire = func(int64) { s.mustCommit = true }
-	s.flush.Fire = func(int64) { s.flushNow() }
-	s.expiry.Fire = func(int64) { s.expire() }
-	s.replan.Fire = func(int64) { s.appendAccepted(); s.replanned = true; s.rewindSchedules() }
+func (s *Stream) initLeaderState() {
+	s.leaderState = leaderState{consumers: make(map[string]*consumer.Consumer), offline: make(map[string]string), byFilter: sublist.New[*consumer.Consumer]()}
+	s.lazyCommitTimer.Fire = func(int64) { s.mustCommit = true }
+	s.flushTimer.Fire = func(int64) { s.flushNow() }
+	s.expiryTimer.Fire = func(int64) { s.expire() }
+	s.scheduleReloadTimer.Fire = func(int64) { s.appendAccepted(); s.schedulesChanged = true; s.rewindSchedules() }
 	state := s.Messages.State()
 	s.changed = false
-	s.last, s.lastCommitted = state.LastSeq, state.LastSeq
+	s.lastSeq, s.lastCommitted = state.LastSeq, state.LastSeq
 	s.index, s.committed = state.Applied, state.Applied
 	s.committedIndex.Store(state.Applied)
 	if !state.LastTime.IsZero() {
@@ -108,10 +108,10 @@ func (s *Stream) lead() {
 func (s *Stream) stopLeading(rollback func() error) error {
 	s.unsubscribe()
 	// Include the effects of the current turn, which remain if the turn could not be proposed.
-	s.waiting = append(s.waiting, outcome{turnMemory: turnMemory{effects: s.effects}})
+	s.waitingTurns = append(s.waitingTurns, waitingTurn{turnMemory: turnMemory{effects: s.effects}})
 	// A follower applies only committed entries, so it needs no upper bound on what is committed.
 	defer s.committedIndex.Store(math.MaxUint64)
-	for _, o := range s.waiting {
+	for _, o := range s.waitingTurns {
 		for i := range o.effects {
 			e := &o.effects[i]
 			e.kind, e.outcome.Error = effectNothing, ErrNotLeader.Error()
@@ -119,13 +119,13 @@ func (s *Stream) stopLeading(rollback func() error) error {
 		}
 	}
 	// With no effects queued, Send publishes at once, so the pull requests below get their status immediately.
-	s.waiting, s.effects = nil, nil
+	s.waitingTurns, s.effects = nil, nil
 	for _, c := range s.consumers {
 		c.EndPulls(api.LeadershipChange, false)
 		c.Close()
 	}
 	for _, src := range s.sources {
-		src.Leave()
+		src.StopLocally()
 	}
 	s.closeBatches()
 	err := rollback()
@@ -133,8 +133,8 @@ func (s *Stream) stopLeading(rollback func() error) error {
 	s.rewindIDs(s.Messages.State().LastSeq)
 	s.clock.StopAll()
 	s.numVisible.Store(0)
-	s.unopened.Store(nil)
-	s.leading = leading{}
+	s.offlineNames.Store(nil)
+	s.leaderState = leaderState{}
 	if s.committedConfig != s.Config() {
 		err = errors.Join(err, s.configure(s.committedConfig))
 	}

@@ -40,7 +40,7 @@ func TestSimulationDetectsLostLeaderState(t *testing.T) {
 	for name, forget := range map[string]func(s *Stream){
 		"ids":       func(s *Stream) { s.dedupe = msgIDs{window: s.dedupe.window} },
 		"schedules": func(s *Stream) { s.schedules = nil },
-		"expiry":    func(s *Stream) { s.clock.Stop(&s.expiry) },
+		"expiry":    func(s *Stream) { s.clock.Stop(&s.expiryTimer) },
 		"consumers": func(s *Stream) {
 			for _, c := range s.consumers {
 				c.Close()
@@ -48,12 +48,12 @@ func TestSimulationDetectsLostLeaderState(t *testing.T) {
 		},
 		"sourcing": func(s *Stream) {
 			for _, src := range s.sources {
-				src.Leave()
+				src.StopLocally()
 			}
 		},
 		"position of the source": func(s *Stream) {
 			if len(s.Config().Sources) > 0 {
-				s.forgetState(source.CursorName(s.Config().Sources[0]))
+				s.removeStoredState(source.CursorName(s.Config().Sources[0]))
 			}
 		},
 		"ids of unwanted messages": func(s *Stream) {
@@ -63,7 +63,7 @@ func TestSimulationDetectsLostLeaderState(t *testing.T) {
 				}
 			}
 		},
-		"last sequence": func(s *Stream) { s.last++ },
+		"last sequence": func(s *Stream) { s.lastSeq++ },
 		"rollback":      nil,
 	} {
 		found := false
@@ -390,7 +390,7 @@ func (r *rivals) header() string {
 	case 1:
 		h += "Nats-Rollup: sub\r\n"
 	case 2:
-		h += fmt.Sprintf("Nats-Expected-Last-Sequence: %d\r\n", r.steady.stream.last)
+		h += fmt.Sprintf("Nats-Expected-Last-Sequence: %d\r\n", r.steady.stream.lastSeq)
 	case 3:
 		h += fmt.Sprintf("Nats-Expected-Last-Msg-Id: %s\r\n", r.steady.stream.dedupe.lastID)
 	}
@@ -468,7 +468,7 @@ func (r *rivals) remove() action {
 			b.call(func() { _, _ = b.stream.purge(p) })
 		}}
 	}
-	seq, erase := r.steady.stream.last-min(r.rng.Uint64N(6), r.steady.stream.last), r.rng.IntN(2) == 0
+	seq, erase := r.steady.stream.lastSeq-min(r.rng.Uint64N(6), r.steady.stream.lastSeq), r.rng.IntN(2) == 0
 	return action{name: fmt.Sprintf("delete %d, erased %v", seq, erase), do: func(b *bench) {
 		b.call(func() { _ = b.stream.DeleteMsg(seq, erase) })
 	}}

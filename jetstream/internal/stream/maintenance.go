@@ -13,11 +13,11 @@ import (
 // maintenance is the state of a stream's background work. It is owned by the goroutine that calls RunMaintenance,
 // except for the pace and the record of erased messages, which any goroutine may use.
 type maintenance struct {
-	pace     maintenancePace
-	scrub    scrub
-	reported int       // number of lost messages already reported
-	seen     time.Time // when unreported losses were first seen; replicas may still repair them
-	erased   erased
+	pace       maintenancePace
+	scrub      scrubber
+	reported   int       // number of lost messages already reported
+	lossSeenAt time.Time // when unreported losses were first seen; replicas may still repair them
+	erased     erasureState
 }
 
 // RunMaintenance does the stream's background work for one maintenance tick, if any is due. It reads up to about
@@ -34,7 +34,7 @@ func (s *Stream) RunMaintenance(tick, scrubBytes int) (read int) {
 		if read, err = c.scrub.advance(s.Messages, scrubBytes); read > 0 {
 			c.pace.noteActive()
 		}
-		s.noteMaintenance(err)
+		s.handleMaintenanceError(err)
 	}
 	s.reportLost()
 	return read
@@ -52,13 +52,13 @@ func (s *Stream) reportLost() {
 		c.pace.noteActive()
 	}
 	if int(lost.Count) <= c.reported {
-		c.reported, c.seen = int(lost.Count), time.Time{}
+		c.reported, c.lossSeenAt = int(lost.Count), time.Time{}
 		return
 	}
-	if c.seen.IsZero() {
-		c.seen = time.Now()
+	if c.lossSeenAt.IsZero() {
+		c.lossSeenAt = time.Now()
 	}
-	if s.Replicated && time.Since(c.seen) < repairTimeout {
+	if s.Replicated && time.Since(c.lossSeenAt) < repairTimeout {
 		return
 	}
 	c.reported = int(lost.Count)
@@ -74,26 +74,26 @@ func (s *Stream) reportLost() {
 const maintainBytes = 4 << 20
 
 // Sync syncs all acknowledged changes to disk.
-func (s *Stream) Sync() { s.noteMaintenance(s.Messages.Sync()) }
+func (s *Stream) Sync() { s.handleMaintenanceError(s.Messages.Sync()) }
 
 // Maintain frees memory and runs the store's deferred work.
 func (s *Stream) Maintain() {
 	s.shrink()
 	more, err := s.Messages.Maintain(maintainBytes)
-	if s.noteMaintenance(err); more {
+	if s.handleMaintenanceError(err); more {
 		s.maintenance.pace.noteActive()
 	}
 	// Save the message ids from time to time. A replicated stream does that in StateMachine.Save instead.
-	if s.events == nil && s.Messages.State().LastSeq > s.savedIDs.Load()+dedupeEvery {
+	if s.groupEvents == nil && s.Messages.State().LastSeq > s.savedIDsSeq.Load()+dedupeSaveInterval {
 		s.inbox.push(item{kind: itemCall, call: s.saveDedupeLater})
 	}
 }
 
-// noteMaintenance makes the stream read only if background work has failed with err. It ignores a full disk and a
+// handleMaintenanceError makes the stream read only if background work has failed with err. It ignores a full disk and a
 // lack of file descriptors, because both may be temporary. [J-70]
-func (s *Stream) noteMaintenance(err error) {
+func (s *Stream) handleMaintenanceError(err error) {
 	if err != nil && !errors.Is(err, store.ErrClosed) && !errors.Is(err, store.ErrFull) && !vfs.IsShortage(err) && !s.stopping.Load() {
-		s.fail(err)
+		s.makeReadOnly(err)
 	}
 }
 

@@ -6,8 +6,8 @@ const (
 	// activeTicks is the number of maintenance ticks for which a stream counts as active after its last activity.
 	// Maintenance needs three ticks to free the memory and close the files that a burst has used.
 	activeTicks = 4
-	// idleEvery is the number of ticks between maintenance runs of an idle stream.
-	idleEvery = 5
+	// idleTickInterval is the number of ticks between maintenance runs of an idle stream.
+	idleTickInterval = 5
 )
 
 // maintenancePace decides on which ticks a stream's maintenance runs: on every tick while the stream is active, and
@@ -34,5 +34,5 @@ func (p *maintenancePace) isDue(tick int) bool {
 		p.idle.Add(1)
 		return true
 	}
-	return tick%idleEvery == 0
+	return tick%idleTickInterval == 0
 }

@@ -28,7 +28,7 @@ func (s *Stream) writeNotes(notes []note) error {
 }
 
 // SaveConsumer implements consumer.Stream.
-func (s *Stream) SaveConsumer(n layout.ConsumerNote) error {
+func (s *Stream) SaveConsumer(n layout.ConsumerRecord) error {
 	if !s.isReplicated() {
 		return n.Write(s.Env.FS, s.Dir)
 	}
@@ -40,7 +40,7 @@ func (s *Stream) SaveConsumer(n layout.ConsumerNote) error {
 // SyncReusedName implements consumer.Stream. A replicated stream needs no sync, because a consumer's metadata and
 // state are committed atomically in one log entry.
 func (s *Stream) SyncReusedName(name string, found bool) (err error) {
-	if s.isReplicated() || !found && !s.deleted.MayHave(name) {
+	if s.isReplicated() || !found && !s.deletedConsumers.MayHave(name) {
 		return nil
 	}
 	s.mustCommit = true
@@ -49,8 +49,8 @@ func (s *Stream) SyncReusedName(name string, found bool) (err error) {
 		return err
 	}
 	err = s.Messages.Sync()
-	if s.noteMaintenance(err); err == nil {
-		s.deleted = consumer.Names{}
+	if s.handleMaintenanceError(err); err == nil {
+		s.deletedConsumers = consumer.NameSet{}
 	}
 	return err
 }

@@ -20,7 +20,7 @@ import (
 // New returns a stream whose store is not open yet. dir is the stream's directory, or "" for a memory stream.
 func New(env *Env, cfg *api.StreamConfig, created time.Time, dir string) *Stream {
 	s := &Stream{
-		Env: env, Name: cfg.Name, quoted: api.QuoteJSON(cfg.Name), Created: created, Dir: dir,
+		Env: env, Name: cfg.Name, quotedName: api.QuoteJSON(cfg.Name), Created: created, Dir: dir,
 		inbox: newInbox(env.MaxBufferedMsgs, env.MaxBufferedBytes), quit: make(chan struct{}), done: make(chan struct{}),
 		publisher: env.Broker.NewPublisher(core.KindJetStream), timer: time.NewTimer(time.Hour), clock: clock.New(env.Wall),
 	}
@@ -38,7 +38,7 @@ func (s *Stream) Save(cfg *api.StreamConfig) error {
 
 // Open opens the store and recovers the stream's state from it.
 func (s *Stream) Open(cfg *api.StreamConfig) error {
-	st, err := s.open(cfg)
+	st, err := s.openStore(cfg)
 	if err != nil {
 		return err
 	}
@@ -54,16 +54,16 @@ func (s *Stream) Open(cfg *api.StreamConfig) error {
 		return errors.Join(err, st.Close())
 	}
 	s.committedConfig = cfg
-	s.lead()
+	s.initLeaderState()
 	if err := s.recoverDedupe(s.clock.Read()); err != nil {
 		return errors.Join(err, st.Close())
 	}
-	s.countUsage()
+	s.updateUsage()
 	return nil
 }
 
-// open opens the store.
-func (s *Stream) open(cfg *api.StreamConfig) (store.Stream, error) {
+// openStore opens the store.
+func (s *Stream) openStore(cfg *api.StreamConfig) (store.Stream, error) {
 	if s.Dir == "" {
 		return memory.Open(layout.LimitsOf(cfg), cfg.FirstSeq), nil
 	}
@@ -103,7 +103,7 @@ func (s *Stream) configure(cfg *api.StreamConfig) error {
 		}
 		s.republish = rp
 	}
-	if used := s.used.Load(); cfg.Replicas != s.Config().Replicas { // the usage moves to another tier
+	if used := s.usedBytes.Load(); cfg.Replicas != s.Config().Replicas { // the usage moves to another tier
 		s.Env.Host.AddUsage(s.Config(), -used)
 		s.Env.Host.AddUsage(cfg, used)
 	}
@@ -145,7 +145,7 @@ func (s *Stream) Serve(before ...*core.Subscription) error {
 
 // Subscribe subscribes the stream's inbox to a subject.
 func (s *Stream) Subscribe(subj string) (*core.Subscription, error) {
-	return s.Env.Account.HandleImporting(subj, "", s.ingest)
+	return s.Env.Account.HandleWithImports(subj, "", s.ingest)
 }
 
 // StopServing marks the stream as stopping and ends its subscriptions.
@@ -156,7 +156,7 @@ func (s *Stream) StopServing() {
 
 func (s *Stream) unsubscribe() {
 	for _, sub := range s.TakeSubscriptions() {
-		s.Env.Account.Unhandle(sub)
+		s.Env.Account.RemoveHandler(sub)
 	}
 }
 

@@ -29,7 +29,7 @@ func TestBusyLeaderSendsSnapshot(t *testing.T) {
 		}
 		write := func() {
 			for b := m.host.Work(); b != nil; b = m.host.Work() {
-				m.host.Written(b, b.Write())
+				m.host.FinishWrite(b, b.Write())
 			}
 		}
 		for !m.sm.stream.isLeading() {

@@ -5,7 +5,7 @@ import "github.com/midge-nats/midge/core"
 // Position returns the position in the stream's history up to which this replica has the committed changes. Any
 // goroutine may call it.
 func (s *Stream) Position() core.Position {
-	if s.events == nil {
+	if s.groupEvents == nil {
 		return s.positionAt(s.Messages.State().Applied)
 	}
 	// Load committedIndex before the applied index. A leader that steps down first rolls back its uncommitted changes
@@ -20,10 +20,10 @@ func (s *Stream) positionAt(index uint64) core.Position {
 		// above 1.
 		index = min(index, 1)
 	}
-	if s.key.Load() == 0 {
-		s.key.Store(core.StreamKey(s.Env.Account.Name(), []byte(s.Name)))
+	if s.positionKey.Load() == 0 {
+		s.positionKey.Store(core.StreamKey(s.Env.Account.Name(), []byte(s.Name)))
 	}
-	return core.Position{Stream: s.key.Load(), Created: s.Created.UnixNano(), Index: index}
+	return core.Position{Stream: s.positionKey.Load(), Created: s.Created.UnixNano(), Index: index}
 }
 
 // HasReached reports whether this replica may serve a direct get that must see all writes up to the given position.
@@ -31,9 +31,9 @@ func (s *Stream) positionAt(index uint64) core.Position {
 // it. [JC-83]
 func (s *Stream) HasReached(at core.Position) bool { return !s.Position().Before(at) }
 
-// Snapshots returns how many snapshots this replica has begun to install. If the number changes during a read, the
+// SnapshotInstallCount returns how many snapshots this replica has begun to install. If the number changes during a read, the
 // read may have missed messages.
-func (s *Stream) Snapshots() uint32 { return s.snapshots.Load() }
+func (s *Stream) SnapshotInstallCount() uint32 { return s.snapshots.Load() }
 
 // acknowledge sends the response to a write whose turn is committed.
 func (s *Stream) acknowledge(reply, body []byte) {

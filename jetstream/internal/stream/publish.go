@@ -33,8 +33,8 @@ type publication struct {
 	traceOnly bool   // the message is only checked and traced, not stored [T-41]
 }
 
-// owner describes the publish that produced a record: it has the data needed to respond once the record is appended.
-type owner struct {
+// recordOwner describes the publish that produced a record: it has the data needed to respond once the record is appended.
+type recordOwner struct {
 	reply []byte
 	value string
 	msgID string
@@ -69,14 +69,14 @@ func (s *Stream) ingest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bo
 	}
 	countOverflow(p, m)
 	if len(m.Reply) > 0 && !s.Config().NoAck {
-		body := (&api.PubAck{Error: api.ErrStreamTooManyRequests, Stream: s.quoted}).AppendJSON(nil)
-		p.PublishAs(s.Env.Account, bytes.Clone(m.Reply), nil, nil, tooManyRequests, body)
+		body := (&api.PubAck{Error: api.ErrStreamTooManyRequests, Stream: s.quotedName}).AppendJSON(nil)
+		p.PublishOutput(s.Env.Account, bytes.Clone(m.Reply), nil, nil, tooManyRequestsHeader, body)
 	}
 	return true
 }
 
-// tooManyRequests is the header of a response that asks the publisher to slow down. [J-30]
-var tooManyRequests = []byte("NATS/1.0 429 Too Many Requests\r\n\r\n")
+// tooManyRequestsHeader is the header of a response that asks the publisher to slow down. [J-30]
+var tooManyRequestsHeader = []byte("NATS/1.0 429 Too Many Requests\r\n\r\n")
 
 // publish processes one message from a client.
 func (s *Stream) publish(it *item) {
@@ -85,13 +85,13 @@ func (s *Stream) publish(it *item) {
 		p.traceOnly = it.trace.Only()
 	}
 	if s.isFastBatch(it.reply) {
-		s.handleFast(&p)
+		s.handleFastBatch(&p)
 		return
 	}
 	if len(p.header) > 0 {
 		p.headers.Parse(p.header)
 		if len(p.headers.BatchID) > 0 {
-			s.handleAtomic(&p)
+			s.handleAtomicBatch(&p)
 			return
 		}
 	}
@@ -104,9 +104,9 @@ func (s *Stream) storeOrRefuse(p *publication) {
 		s.refuse(p, why)
 		return
 	}
-	unwanted := s.nobodyWants(p.subject)
+	unwanted := s.lacksInterest(p.subject)
 	if !unwanted {
-		if why := s.admit(p); why != nil {
+		if why := s.checkStorable(p); why != nil {
 			s.refuse(p, why)
 			return
 		}
@@ -121,9 +121,9 @@ func (s *Stream) storeOrRefuse(p *publication) {
 				o = trace.Outcome{Error: err.Error()}
 			}
 		}
-		s.finishTraced(p, o)
+		s.queueTraceOutcome(p, o)
 	case unwanted:
-		s.skip(p)
+		s.skipUnwanted(p)
 	default:
 		s.accept(p)
 	}
@@ -139,12 +139,12 @@ func (s *Stream) refuse(p *publication, why *refusal) {
 	} else if text == "" {
 		text = traceError(why.err)
 	}
-	s.finish(p, &e, trace.Outcome{Error: text})
+	s.queueReply(p, &e, trace.Outcome{Error: text})
 }
 
-// finish queues the reply to a message. If the message's trace has not been completed yet, the same effect completes
+// queueReply queues the reply to a message. If the message's trace has not been completed yet, the same effect completes
 // it with outcome o.
-func (s *Stream) finish(p *publication, e *effect, o trace.Outcome) {
+func (s *Stream) queueReply(p *publication, e *effect, o trace.Outcome) {
 	if !s.Config().NoAck {
 		e.reply = p.reply
 	}
@@ -156,17 +156,17 @@ func (s *Stream) finish(p *publication, e *effect, o trace.Outcome) {
 	s.effects = append(s.effects, *e)
 }
 
-// finishTraced completes a message's trace without queuing a reply.
-func (s *Stream) finishTraced(p *publication, o trace.Outcome) {
+// queueTraceOutcome completes a message's trace without queuing a reply.
+func (s *Stream) queueTraceOutcome(p *publication, o trace.Outcome) {
 	if p.item != nil && p.item.trace != nil {
 		s.effects = append(s.effects, effect{trace: p.item.trace, event: p.item.event, outcome: o})
 		p.item = nil
 	}
 }
 
-// skip assigns a sequence to a message that no consumer is interested in, and acknowledges the message without
+// skipUnwanted assigns a sequence to a message that no consumer is interested in, and acknowledges the message without
 // storing it. [J-27]
-func (s *Stream) skip(p *publication) {
+func (s *Stream) skipUnwanted(p *publication) {
 	s.appendAccepted()
 	s.countUnwanted(p)
 	s.mustCommit = true
@@ -176,30 +176,30 @@ func (s *Stream) skip(p *publication) {
 	case store.RollupAll:
 		_, _ = s.purge(store.Purge{}) // the commit reports any error
 	}
-	s.last++
-	s.skipTo(s.last + 1)
+	s.lastSeq++
+	s.skipTo(s.lastSeq + 1)
 	s.dedupe.lastID = string(p.headers.MsgID)
 	if p.headers.MsgID != nil {
-		s.dedupe.add(s.dedupe.lastID, s.last, s.clock.Now())
+		s.dedupe.add(s.dedupe.lastID, s.lastSeq, s.clock.Now())
 	}
 	if s.isReplicated() {
-		s.notes = append(s.notes, note{Kind: noteID, ID: idRow{ID: s.dedupe.lastID, Seq: s.last, At: s.clock.Now()}})
+		s.notes = append(s.notes, note{Kind: noteID, ID: idRow{ID: s.dedupe.lastID, Seq: s.lastSeq, At: s.clock.Now()}})
 	}
-	s.finish(p, &effect{kind: effectStored, seq: s.last}, trace.Outcome{Subject: string(p.subject), NoInterest: true})
+	s.queueReply(p, &effect{kind: effectStored, seq: s.lastSeq}, trace.Outcome{Subject: string(p.subject), NoInterest: true})
 }
 
 // accept queues a message that has passed all checks. appendAccepted later appends it to the store.
 func (s *Stream) accept(p *publication) {
 	s.raiseTTL(p)
 	s.mustCommit = true
-	s.last++
+	s.lastSeq++
 	s.recs = append(s.recs, store.Record{
 		Time: s.nextTime(), TTL: p.ttl, Subject: p.subject, Header: s.storedHeader(p), Payload: p.payload, Rollup: p.rollup,
 	})
-	o := owner{reply: p.reply, value: p.value, item: p.item}
+	o := recordOwner{reply: p.reply, value: p.value, item: p.item}
 	if p.headers.MsgID != nil {
 		o.msgID = string(p.headers.MsgID)
-		s.dedupe.add(o.msgID, s.last, s.clock.Now())
+		s.dedupe.add(o.msgID, s.lastSeq, s.clock.Now())
 	}
 	s.owners = append(s.owners, o)
 }
@@ -232,48 +232,48 @@ func (s *Stream) storedHeader(p *publication) []byte {
 		hdr = headers.StripStatus(hdr)
 	}
 	if !p.sourced {
-		hdr = s.rememberTrace(p, events.StripLifecycleHeaders(hdr))
+		hdr = s.addLifecycleHeaders(p, events.StripLifecycleHeaders(hdr))
 	}
 	return hdr
 }
 
 // appendAccepted appends all accepted messages to the store in one call.
 func (s *Stream) appendAccepted() {
-	if s.appended == len(s.recs) {
+	if s.numAppended == len(s.recs) {
 		return
 	}
-	recs, owners := s.recs[s.appended:], s.owners[s.appended:]
-	s.appended = len(s.recs)
+	recs, owners := s.recs[s.numAppended:], s.owners[s.numAppended:]
+	s.numAppended = len(s.recs)
 	before := s.Messages.State()
-	previous, displaced := s.findPrevious(recs), s.findDisplaced(recs)
-	_, err := s.change().Append(recs, false)
+	previous, displaced := s.findPreviousSeqs(recs), s.findDisplaced(recs)
+	_, err := s.changeStore().Append(recs, false)
 	for i := range recs {
 		s.finishAppended(&recs[i], &owners[i], err)
 		if previous != nil && recs[i].Err == nil {
 			s.effects = append(s.effects, effect{kind: effectRepublish, record: &recs[i], seq: previous[i]})
 		}
 	}
-	s.last = s.Messages.State().LastSeq
+	s.lastSeq = s.Messages.State().LastSeq
 	s.messagesAppended(before, recs)
 	s.notifyReplaced(before, recs, displaced)
 }
 
 // finishAppended queues the acknowledgement for a record that was passed to the store, or the error response if the
 // store refused it.
-func (s *Stream) finishAppended(r *store.Record, o *owner, err error) {
+func (s *Stream) finishAppended(r *store.Record, o *recordOwner, err error) {
 	p := publication{reply: o.reply, item: o.item}
 	if r.Err == nil && err != nil {
 		r.Err = err
 	}
 	if r.Err != nil {
-		s.countUnstored(r, o)
+		s.countStoreRefusal(r, o)
 		if o.msgID != "" {
 			s.dedupe.remove(o.msgID)
 		}
 		if errors.Is(r.Err, store.ErrFull) {
 			s.Env.Host.NoteRefused(r.Err)
 		}
-		s.finish(&p, &effect{kind: effectRefused, err: refusedBy(r.Err)}, trace.Outcome{Subject: string(r.Subject), Error: r.Err.Error()})
+		s.queueReply(&p, &effect{kind: effectRefused, err: storeErrorToAPI(r.Err)}, trace.Outcome{Subject: string(r.Subject), Error: r.Err.Error()})
 		return
 	}
 	s.dedupe.lastID = o.msgID
@@ -284,21 +284,21 @@ func (s *Stream) finishAppended(r *store.Record, o *owner, err error) {
 	if o.item != nil && o.item.trace != nil {
 		outcome.Subject = string(r.Subject)
 	}
-	s.finish(&p, &effect{kind: effectStored, seq: r.Seq, value: o.value}, outcome)
+	s.queueReply(&p, &effect{kind: effectStored, seq: r.Seq, value: o.value}, outcome)
 	s.noteStored(r)
 }
 
-// refusedBy returns the API error for a message that the store has refused with err.
-func refusedBy(err error) *api.Error {
+// storeErrorToAPI returns the API error for a message that the store has refused with err.
+func storeErrorToAPI(err error) *api.Error {
 	if errors.Is(err, store.ErrFull) {
 		return api.ErrInsufficientResources
 	}
 	return api.ErrStreamStoreFailed.With(err)
 }
 
-// findPrevious returns, for each record, the sequence of the previous message on the same subject, which republished
+// findPreviousSeqs returns, for each record, the sequence of the previous message on the same subject, which republished
 // messages carry in a header. It returns nil if the stream does not republish. [J-91]
-func (s *Stream) findPrevious(recs []store.Record) []uint64 {
+func (s *Stream) findPreviousSeqs(recs []store.Record) []uint64 {
 	if s.republish == nil {
 		return nil
 	}

@@ -14,7 +14,7 @@ import (
 // Reconfigure applies a new configuration. Call it on the stream's goroutine.
 func (s *Stream) Reconfigure(next *api.StreamConfig) *api.Error {
 	old := s.Config()
-	if err := s.findViolation(next.ConsumerLimits); err != nil {
+	if err := s.checkConsumerLimits(next.ConsumerLimits); err != nil {
 		return err
 	}
 	if err := s.configure(next); err != nil {
@@ -27,13 +27,13 @@ func (s *Stream) Reconfigure(next *api.StreamConfig) *api.Error {
 		s.logFailure(c.FitReplicas(next))
 	}
 	before := s.Messages.State()
-	if err := s.change().SetLimits(layout.LimitsOf(next)); err != nil {
+	if err := s.changeStore().SetLimits(layout.LimitsOf(next)); err != nil {
 		return api.ErrStreamUpdate.With(err)
 	}
 	s.messagesRemoved(before)
 	s.notifyLimits()
 	if next.Retention == api.InterestRetention && old.Retention != next.Retention {
-		s.releaseDone()
+		s.removeConsumed()
 	}
 	s.expire()
 	s.reconfigureBatches(next)
@@ -48,16 +48,16 @@ func (s *Stream) Resubscribe() error {
 	}
 	for _, sub := range old {
 		if !slices.Contains(s.subs, sub) {
-			s.Env.Account.Unhandle(sub)
+			s.Env.Account.RemoveHandler(sub)
 		}
 	}
 	return nil
 }
 
-// findViolation returns an error that names the consumers whose settings exceed the new consumer limits l, or nil if
+// checkConsumerLimits returns an error that names the consumers whose settings exceed the new consumer limits l, or nil if
 // there are none. A consumer that sets no limit itself is not a violation, because it could also be created under the
 // new limits.
-func (s *Stream) findViolation(l api.StreamConsumerLimits) *api.Error {
+func (s *Stream) checkConsumerLimits(l api.StreamConsumerLimits) *api.Error {
 	var names []string
 	for _, c := range s.VisibleConsumers() {
 		acks := l.MaxAckPending > 0 && c.Config().AckPolicy != api.AckNone && c.Config().MaxAckPending > l.MaxAckPending
@@ -78,7 +78,7 @@ func (s *Stream) DeleteMsg(seq uint64, erase bool) *api.Error {
 	}
 	s.TraceSeq(events.Delete, seq, "", 0)
 	before := s.Messages.State()
-	found, err := s.change().Remove(seq, erase)
+	found, err := s.changeStore().Remove(seq, erase)
 	if err != nil && !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrDeleted) {
 		return api.ErrStreamMsgDeleteFailed.With(err)
 	}
@@ -104,11 +104,11 @@ func (s *Stream) Purge(p store.Purge) (purged uint64, err error) {
 
 // purge implements Purge. It runs on the stream's goroutine.
 func (s *Stream) purge(p store.Purge) (purged uint64, err error) {
-	purged, err = s.change().Purge(p)
+	purged, err = s.changeStore().Purge(p)
 	// A purge up to a sequence beyond the end makes the stream continue at that sequence, as on nats-server.
-	if p.Filter == "" && p.Seq > s.last+1 && s.Config().Mirror == nil {
+	if p.Filter == "" && p.Seq > s.lastSeq+1 && s.Config().Mirror == nil {
 		s.skipTo(p.Seq)
-		s.last = p.Seq - 1
+		s.lastSeq = p.Seq - 1
 	}
 	s.notifyPurged(&p)
 	return purged, err

@@ -17,8 +17,8 @@ import (
 
 // Resume restarts expiry, schedules and delivery after recovery. Call it on the stream's goroutine.
 func (s *Stream) Resume() {
-	if s.orphaned && s.Config().Retention == api.InterestRetention {
-		s.releaseDone()
+	if s.lostMemoryConsumers && s.Config().Retention == api.InterestRetention {
+		s.removeConsumed()
 	}
 	s.expire()
 	s.recoverSchedules()
@@ -27,14 +27,14 @@ func (s *Stream) Resume() {
 	}
 }
 
-// damageLogged is the maximum number of damaged regions of a stream that are logged individually.
-const damageLogged = 20
+// maxDamageLogged is the maximum number of damaged regions of a stream that are logged individually.
+const maxDamageLogged = 20
 
 // logRecovery logs the damage and the incomplete writes that the store found when it was opened. [J-66]
 func (s *Stream) logRecovery(r file.Recovery) {
 	log, name := s.Env.Log, fmt.Sprintf("JetStream stream '%s > %s'", s.Env.Account.Name(), s.Name)
 	for i, d := range r.Damage {
-		if i == damageLogged {
+		if i == maxDamageLogged {
 			log.Errorf("%s: %d more regions are damaged", name, len(r.Damage)-i)
 			break
 		}
@@ -68,7 +68,7 @@ func (s *Stream) RecoverConsumers() error {
 			s.offline[n] = err.Error()
 		}
 	}
-	s.unopened.Store(new(slices.Sorted(maps.Keys(s.offline))))
+	s.offlineNames.Store(new(slices.Sorted(maps.Keys(s.offline))))
 	dir = path.Join(s.Dir, layout.ShortLivedDir)
 	if names, err = metafile.List(fs, dir); err != nil {
 		return err
@@ -80,7 +80,7 @@ func (s *Stream) RecoverConsumers() error {
 		} else if err != nil {
 			// If the consumer was in memory, the messages that only it needed may be removed. If its file is merely
 			// unreadable, all messages are kept.
-			s.orphaned = s.orphaned || errors.Is(err, layout.ErrInMemory)
+			s.lostMemoryConsumers = s.lostMemoryConsumers || errors.Is(err, layout.ErrInMemory)
 			s.Env.Log.Debugf("JetStream consumer '%s > %s > %s' is gone: %v", s.Env.Account.Name(), s.Name, n, err)
 			if err := metafile.Remove(fs, dir, n); err != nil {
 				return err
@@ -102,5 +102,5 @@ func (s *Stream) recoverConsumer(dir, fileName string) error {
 	if err != nil {
 		return err
 	}
-	return s.register(c)
+	return s.registerConsumer(c)
 }

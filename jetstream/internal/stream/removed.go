@@ -17,8 +17,8 @@ func (s *Stream) isRemoved(seq uint64) bool {
 	return errors.Is(err, store.ErrDeleted) || errors.Is(err, store.ErrNotFound)
 }
 
-// hasWaitingConsumers reports whether any consumer must be notified when an individual message is removed.
-func (s *Stream) hasWaitingConsumers() bool {
+// anyTracksRemovals reports whether any consumer must be notified when an individual message is removed.
+func (s *Stream) anyTracksRemovals() bool {
 	return s.anyConsumer((*consumer.Consumer).TracksRemovals)
 }
 
@@ -27,7 +27,7 @@ func (s *Stream) hasWaitingConsumers() bool {
 // consumer tracks removals.
 func (s *Stream) findDisplaced(recs []store.Record) (list []uint64) {
 	limit := s.Config().MaxMsgsPerSubject
-	if limit <= 0 || !s.hasWaitingConsumers() {
+	if limit <= 0 || !s.anyTracksRemovals() {
 		return nil
 	}
 	added := make(map[string]int64)
@@ -69,11 +69,11 @@ func (s *Stream) notifyReplaced(before store.State, recs []store.Record, displac
 		}
 	}
 	first := s.Messages.State().FirstSeq
-	if first <= before.FirstSeq || !s.hasWaitingConsumers() {
+	if first <= before.FirstSeq || !s.anyTracksRemovals() {
 		return
 	}
 	for _, c := range s.SortedConsumers() {
-		for _, seq := range c.WaitsFor(first) {
+		for _, seq := range c.UnackedSeqs(first) {
 			c.NoteRemoved(seq)
 		}
 	}
@@ -84,7 +84,7 @@ func (s *Stream) notifyReplaced(before store.State, recs []store.Record, displac
 func (s *Stream) notifyLimits() {
 	for _, c := range s.SortedConsumers() {
 		c.ForgetDeleted()
-		for _, seq := range c.WaitsFor(math.MaxUint64) {
+		for _, seq := range c.UnackedSeqs(math.MaxUint64) {
 			if s.isRemoved(seq) {
 				c.NoteRemoved(seq)
 			}
@@ -94,7 +94,7 @@ func (s *Stream) notifyLimits() {
 
 // notifyRemoved notifies the consumers of the removal of a message that they may be waiting for.
 func (s *Stream) notifyRemoved(seq uint64) {
-	if !s.hasWaitingConsumers() {
+	if !s.anyTracksRemovals() {
 		return
 	}
 	for _, c := range s.SortedConsumers() {

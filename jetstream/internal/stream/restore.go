@@ -13,13 +13,13 @@ import (
 // A stream is restored from a backup before its goroutine starts, while no other code can reach it. Its limits are
 // disabled during the restore.
 
-// uncommittedBytes is how many bytes of messages a restore stores between two commits.
-const uncommittedBytes = 16 << 20
+// restoreCommitBytes is how many bytes of messages a restore stores between two commits.
+const restoreCommitBytes = 16 << 20
 
 // BeginRestore prepares the stream for a restore by disabling its limits.
 func (s *Stream) BeginRestore() error {
 	s.clock.Advance()
-	return s.change().SetLimits(store.Limits{})
+	return s.changeStore().SetLimits(store.Limits{})
 }
 
 // addedHeaderBytes is the allowance for headers that a server adds to a message after checking its size, such as the
@@ -43,7 +43,7 @@ func (s *Stream) CheckRestored(rec *store.Record) error {
 	switch why := checkSize(&p, c); {
 	case why == nil:
 		return nil
-	case tooLarge(&p, c):
+	case exceedsMaxMsgSize(&p, c):
 		return fmt.Errorf("%w: raise max_msg_size in the configuration that is restored", why.err)
 	default:
 		return why.err
@@ -56,18 +56,18 @@ func (s *Stream) StoreRestored(rec store.Record) error {
 		return err
 	}
 	recs := []store.Record{rec}
-	_, err := s.change().Append(recs, false)
+	_, err := s.changeStore().Append(recs, false)
 	if err == nil {
 		err = recs[0].Err
 	}
 	if err != nil {
 		return fmt.Errorf("message %d: %w", rec.Seq, err)
 	}
-	s.countUsage()
-	if s.restored += store.FileMsgBytes(len(rec.Subject), len(rec.Header), len(rec.Payload)); s.restored < uncommittedBytes {
+	s.updateUsage()
+	if s.restoredBytes += store.FileMsgBytes(len(rec.Subject), len(rec.Header), len(rec.Payload)); s.restoredBytes < restoreCommitBytes {
 		return nil
 	}
-	s.restored = 0
+	s.restoredBytes = 0
 	if err := s.commitChanges(); err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (s *Stream) jumpTo(next uint64) error {
 	if f == nil || next <= f.State().LastSeq+file.MaxGap {
 		return nil
 	}
-	if err := s.change().Skip(next); err != nil {
+	if err := s.changeStore().Skip(next); err != nil {
 		return err
 	}
 	if err := s.commitChanges(); err != nil {
@@ -97,46 +97,46 @@ func (s *Stream) jumpTo(next uint64) error {
 
 // RemoveRestored removes a restored message that the backup marks as deleted.
 func (s *Stream) RemoveRestored(seq uint64) error {
-	_, err := s.change().Remove(seq, false)
-	s.countUsage()
+	_, err := s.changeStore().Remove(seq, false)
+	s.updateUsage()
 	return err
 }
 
-// EndRestored finishes restoring the messages: it advances the stream to last, the last sequence of the original
+// EndRestore finishes restoring the messages: it advances the stream to last, the last sequence of the original
 // stream, and enables the limits again.
-func (s *Stream) EndRestored(last uint64) error {
+func (s *Stream) EndRestore(last uint64) error {
 	if err := s.jumpTo(last + 1); err != nil {
 		return err
 	}
 	if last > s.Messages.State().LastSeq {
-		if err := s.change().Skip(last + 1); err != nil {
+		if err := s.changeStore().Skip(last + 1); err != nil {
 			return err
 		}
 	}
-	if err := s.change().SetLimits(layout.LimitsOf(s.Config())); err != nil {
+	if err := s.changeStore().SetLimits(layout.LimitsOf(s.Config())); err != nil {
 		return err
 	}
-	s.last = s.Messages.State().LastSeq
-	s.lastCommitted = s.last
+	s.lastSeq = s.Messages.State().LastSeq
+	s.lastCommitted = s.lastSeq
 	return nil
 }
 
 // RestoreConsumer adds a consumer with a saved state.
 func (s *Stream) RestoreConsumer(meta *layout.ConsumerMeta, st store.ConsumerState) error {
-	st.Clamp(max(s.last, meta.Start-min(meta.Start, 1)))
+	st.Clamp(max(s.lastSeq, meta.Start-min(meta.Start, 1)))
 	c, err := consumer.Restore(s, &s.consumerEnv, meta, st)
 	if err != nil {
 		return err
 	}
-	return s.register(c)
+	return s.registerConsumer(c)
 }
 
-// CommitRestored makes the restored messages and consumers durable.
-func (s *Stream) CommitRestored() error {
+// CommitRestore makes the restored messages and consumers durable.
+func (s *Stream) CommitRestore() error {
 	if err := s.commitChanges(); err != nil {
 		return err
 	}
-	s.countUsage()
+	s.updateUsage()
 	return s.recoverDedupe(s.clock.Now())
 }
 

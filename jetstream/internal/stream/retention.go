@@ -8,15 +8,15 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// nobodyWants reports whether this is an interest stream and no consumer is interested in subj, so that a message on
+// lacksInterest reports whether this is an interest stream and no consumer is interested in subj, so that a message on
 // that subject need not be stored. [J-27] [T-42]
-func (s *Stream) nobodyWants(subj []byte) bool {
+func (s *Stream) lacksInterest(subj []byte) bool {
 	return s.Config().Retention == api.InterestRetention && len(s.offline) == 0 && !s.byFilter.HasInterest(subj)
 }
 
-// keepsEverything reports whether an interest stream must keep all messages because a consumer is
+// mustKeepAllMessages reports whether an interest stream must keep all messages because a consumer is
 // offline and its interest is unknown. [J-68]
-func (s *Stream) keepsEverything() bool {
+func (s *Stream) mustKeepAllMessages() bool {
 	return len(s.offline) > 0 && s.Config().Retention == api.InterestRetention
 }
 
@@ -29,7 +29,7 @@ func (s *Stream) sharesMessages() bool {
 // Release implements consumer.Stream. It removes a message that a consumer has finished with, unless another consumer
 // needs the message. [jetstream-api.md 8.7]
 func (s *Stream) Release(by *consumer.Consumer, seq uint64, subj []byte) {
-	if s.keepsEverything() {
+	if s.mustKeepAllMessages() {
 		return
 	}
 	needs := func(c *consumer.Consumer) bool {
@@ -40,17 +40,17 @@ func (s *Stream) Release(by *consumer.Consumer, seq uint64, subj []byte) {
 			subj = s.scratch.Subject
 		}
 		// If the message's subject is not known, assume that the consumer needs the message.
-		return subj == nil || c.Wants(subj)
+		return subj == nil || c.MatchesSubject(subj)
 	}
 	if !s.sharesMessages() || !s.anyConsumer(needs) {
 		s.remove(seq)
 	}
 }
 
-// dropEarly removes newly appended messages from an interest stream if they precede the start sequence of every
+// removeBeforeStart removes newly appended messages from an interest stream if they precede the start sequence of every
 // consumer, because they would never be acknowledged.
-func (s *Stream) dropEarly(recs []store.Record) {
-	if s.Config().Retention != api.InterestRetention || s.keepsEverything() {
+func (s *Stream) removeBeforeStart(recs []store.Record) {
+	if s.Config().Retention != api.InterestRetention || s.mustKeepAllMessages() {
 		return
 	}
 	for i := range recs {
@@ -77,7 +77,7 @@ func (s *Stream) anyConsumer(is func(c *consumer.Consumer) bool) bool {
 // ReleaseAll removes the messages that match filters and that no consumer needs. It is called after a consumer was
 // deleted or changed its filters. On a work queue it removes only messages that a consumer has already processed.
 func (s *Stream) ReleaseAll(filters []string) {
-	if s.Config().Retention == api.LimitsRetention || s.ending {
+	if s.Config().Retention == api.LimitsRetention || s.deleting {
 		return
 	}
 	queue := s.Config().Retention == api.WorkQueueRetention
@@ -86,12 +86,12 @@ func (s *Stream) ReleaseAll(filters []string) {
 	})
 }
 
-// releaseDone removes the messages that all interested consumers have finished with. It runs when a limits stream
+// removeConsumed removes the messages that all interested consumers have finished with. It runs when a limits stream
 // becomes an interest stream, and when in-memory consumers were lost in a restart. Messages that match no consumer's
 // filters are kept for consumers that are created later. [J-12] [J-27]
-func (s *Stream) releaseDone() {
+func (s *Stream) removeConsumed() {
 	s.removeUnneeded(nil, func(seq uint64, subj []byte) bool {
-		return s.anyConsumer(func(c *consumer.Consumer) bool { return c.Wants(subj) }) && !s.isNeeded(seq, subj)
+		return s.anyConsumer(func(c *consumer.Consumer) bool { return c.MatchesSubject(subj) }) && !s.isNeeded(seq, subj)
 	})
 }
 
@@ -99,7 +99,7 @@ func (s *Stream) releaseDone() {
 // messages.
 func (s *Stream) removeUnneeded(f *store.Filter, useless func(seq uint64, subj []byte) bool) {
 	before := s.Messages.State()
-	if s.keepsEverything() || before.Messages == 0 {
+	if s.mustKeepAllMessages() || before.Messages == 0 {
 		return
 	}
 	var rec store.Record
@@ -133,12 +133,12 @@ func (s *Stream) ReleaseSourced(c *consumer.Consumer, from, to uint64) {
 	s.messagesRemoved(before)
 }
 
-// releaseSourced is the variant of ReleaseAll for a deleted sourcing consumer. If a work queue has only sourcing
+// releaseAfterSourcingDeleted is the variant of ReleaseAll for a deleted sourcing consumer. If a work queue has only sourcing
 // consumers, it also removes the messages that one of the remaining consumers has finished with. Those messages would
 // already have been removed if the deleted consumer had never existed.
-func (s *Stream) releaseSourced(filters []string) {
+func (s *Stream) releaseAfterSourcingDeleted(filters []string) {
 	list := s.SortedConsumers()
-	if s.Config().Retention != api.WorkQueueRetention || s.ending || slices.ContainsFunc(list, func(c *consumer.Consumer) bool { return !c.Config().Sourcing }) {
+	if s.Config().Retention != api.WorkQueueRetention || s.deleting || slices.ContainsFunc(list, func(c *consumer.Consumer) bool { return !c.Config().Sourcing }) {
 		s.ReleaseAll(filters)
 		return
 	}

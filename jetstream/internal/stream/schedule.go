@@ -33,8 +33,8 @@ type schedule struct {
 // time. It is followed by the sequence of the schedule's message.
 const scheduleStatePrefix = "$schedule "
 
-// scheduleStep is the minimum delay before a schedule fires.
-const scheduleStep = 250 * time.Millisecond
+// minScheduleDelay is the minimum delay before a schedule fires.
+const minScheduleDelay = 250 * time.Millisecond
 
 // checkSchedule validates the headers of a message that defines or cancels a schedule.
 func (s *Stream) checkSchedule(p *publication, c *api.StreamConfig) *api.Error {
@@ -46,7 +46,7 @@ func (s *Stream) checkSchedule(p *publication, c *api.StreamConfig) *api.Error {
 		return s.checkScheduleEnd(p)
 	}
 	switch _, err := headers.ParseSchedule(string(h.Schedule), h.ScheduleZone); {
-	case errors.Is(err, headers.ErrZone):
+	case errors.Is(err, headers.ErrTimeZone):
 		return api.ErrMessageSchedulesTimeZoneInvalid
 	case err != nil:
 		return api.ErrMessageSchedulesPatternInvalid
@@ -81,9 +81,9 @@ func (s *Stream) checkScheduleSubjects(own string, h *headers.Publish) *api.Erro
 	target, source := string(h.ScheduleTarget), string(h.ScheduleSource)
 	hasSource := h.ScheduleSource != nil
 	switch {
-	case !subject.ValidLiteral(target) || target == own || len(target) > s.Env.Broker.MaxSubject():
+	case !subject.ValidLiteral(target) || target == own || len(target) > s.Env.Broker.MaxSubjectLen():
 		return api.ErrMessageSchedulesTargetInvalid
-	case hasSource && (!subject.ValidLiteral(source) || source == target || source == own || len(source) > s.Env.Broker.MaxSubject()):
+	case hasSource && (!subject.ValidLiteral(source) || source == target || source == own || len(source) > s.Env.Broker.MaxSubjectLen()):
 		return api.ErrMessageSchedulesSourceInvalid
 	case !s.hasSubject(target):
 		return api.ErrMessageSchedulesTargetInvalid
@@ -134,9 +134,9 @@ func (s *Stream) noteSchedule(r *store.Record) {
 // endSchedule removes a schedule after its last firing, or when a client cancels it.
 func (s *Stream) endSchedule(subj string) {
 	s.forgetSchedule(subj)
-	_, _ = s.change().Purge(store.Purge{Filter: subj}) // the commit reports any error
+	_, _ = s.changeStore().Purge(store.Purge{Filter: subj}) // the commit reports any error
 	for _, c := range s.consumers {
-		c.Recount()
+		c.InvalidatePendingCount()
 	}
 }
 
@@ -149,9 +149,9 @@ func (s *Stream) forgetSchedule(subj string) {
 	}
 	s.clock.Stop(&old.timer)
 	delete(s.schedules, subj)
-	s.replanned = true
+	s.schedulesChanged = true
 	if old.state != nil {
-		s.forgetState(old.state.Name())
+		s.removeStoredState(old.state.Name())
 	}
 }
 
@@ -163,7 +163,7 @@ func (s *Stream) addSchedule(subj string, seq uint64, from time.Time, h *headers
 		// Ignore the schedule: it was stored by a server that supports more schedule patterns.
 		return
 	}
-	if !subject.ValidLiteral(h.ScheduleTarget) || len(h.ScheduleTarget) > s.Env.Broker.MaxSubject() {
+	if !subject.ValidLiteral(h.ScheduleTarget) || len(h.ScheduleTarget) > s.Env.Broker.MaxSubjectLen() {
 		// Ignore the schedule. Its target was never validated, because the message was restored from a backup or
 		// stored before the stream allowed schedules.
 		return
@@ -174,15 +174,15 @@ func (s *Stream) addSchedule(subj string, seq uint64, from time.Time, h *headers
 		s.schedules = make(map[string]*schedule)
 	}
 	s.schedules[subj] = sc
-	s.replanned = true
+	s.schedulesChanged = true
 	at := when.Next(from)
 	if at.IsZero() {
 		at = from
 	}
-	if _, once := when.(headers.Once); !once && s.Dir != "" {
+	if _, once := when.(headers.OnceSchedule); !once && s.Dir != "" {
 		at = s.findNextTime(sc, at, h)
 	}
-	s.wakeSchedule(sc, at)
+	s.armSchedule(sc, at)
 }
 
 // findNextTime returns the next firing time of a recurring schedule. It returns the stored time if there is one;
@@ -198,7 +198,7 @@ func (s *Stream) findNextTime(sc *schedule, at time.Time, h *headers.Publish) ti
 	if kept := sc.state.State().Delivered.Consumer; kept != 0 {
 		return clock.UnixTime(int64(kept))
 	}
-	if s.clock.Until(at) < s.clock.Now() {
+	if s.clock.FromWallTime(at) < s.clock.Now() {
 		at = sc.when.Next(time.Unix(0, s.Env.Wall(time.Now())))
 		if s.Messages.LastFor(string(h.ScheduleTarget), 0, &s.scratch) == nil {
 			var made headers.Publish
@@ -221,10 +221,10 @@ func (s *Stream) storeNextTime(sc *schedule, at time.Time) {
 	}
 }
 
-// wakeSchedule arms a schedule's timer for a wall-clock time.
-func (s *Stream) wakeSchedule(sc *schedule, at time.Time) {
+// armSchedule arms a schedule's timer for a wall-clock time.
+func (s *Stream) armSchedule(sc *schedule, at time.Time) {
 	sc.at = at
-	s.clock.Set(&sc.timer, max(s.clock.Until(at), s.clock.Now()+int64(scheduleStep)))
+	s.clock.Set(&sc.timer, max(s.clock.FromWallTime(at), s.clock.Now()+int64(minScheduleDelay)))
 }
 
 // fireSchedule stores the message that a schedule produces.
@@ -232,9 +232,9 @@ func (s *Stream) fireSchedule(sc *schedule) {
 	if s.schedules[sc.subject] != sc {
 		return
 	}
-	if _, every := sc.when.(headers.Every); !every && s.clock.Until(sc.at) > s.clock.Now()+int64(scheduleStep) {
+	if _, every := sc.when.(headers.IntervalSchedule); !every && s.clock.FromWallTime(sc.at) > s.clock.Now()+int64(minScheduleDelay) {
 		// The wall clock was set back, so the schedule is not due yet.
-		s.wakeSchedule(sc, sc.at)
+		s.armSchedule(sc, sc.at)
 		return
 	}
 	if err := s.Messages.Load(sc.seq, &s.scratch); s.retryUnreadable(&sc.timer, err) {
@@ -248,7 +248,7 @@ func (s *Stream) fireSchedule(sc *schedule) {
 	h.Parse(header)
 	now := time.Unix(0, s.Env.Wall(time.Now()))
 	next := time.Time{}
-	if _, once := sc.when.(headers.Once); !once {
+	if _, once := sc.when.(headers.OnceSchedule); !once {
 		next = sc.when.Next(now)
 	}
 	if h.ScheduleSource != nil {
@@ -259,7 +259,7 @@ func (s *Stream) fireSchedule(sc *schedule) {
 		}
 	}
 	p := publication{subject: bytes.Clone(h.ScheduleTarget), payload: payload}
-	p.header = headers.Scheduled(header, sc.subject, next, &h)
+	p.header = headers.BuildScheduledHeader(header, sc.subject, next, &h)
 	p.headers.Parse(p.header)
 	if ttl, ok := headers.ParseTTL(h.ScheduleTTL); ok && h.ScheduleTTL != nil {
 		p.ttl = ttl
@@ -271,7 +271,7 @@ func (s *Stream) fireSchedule(sc *schedule) {
 		s.forgetSchedule(sc.subject)
 	} else {
 		s.storeNextTime(sc, next)
-		s.wakeSchedule(sc, next)
+		s.armSchedule(sc, next)
 	}
 	s.accept(&p)
 	s.appendAccepted()
@@ -289,7 +289,7 @@ func (s *Stream) retryUnreadable(retry *clock.Timer, err error) bool {
 
 // rewindSchedules reloads the schedules from the store after a commit was rolled back.
 func (s *Stream) rewindSchedules() {
-	if !s.replanned {
+	if !s.schedulesChanged {
 		return
 	}
 	for _, sc := range s.schedules {
@@ -311,7 +311,7 @@ func (s *Stream) recoverSchedules() {
 	}
 	kept := s.Messages.Consumers()
 	for _, seq := range last {
-		if err := s.Messages.Load(seq, &s.scratch); s.retryUnreadable(&s.replan, err) {
+		if err := s.Messages.Load(seq, &s.scratch); s.retryUnreadable(&s.scheduleReloadTimer, err) {
 			// Skip the cleanup below: until all schedules are loaded, it is not known which stored firing times are
 			// obsolete.
 			return
@@ -328,7 +328,7 @@ func (s *Stream) recoverSchedules() {
 	for _, name := range kept {
 		belongs := func(sc *schedule) bool { return sc.state != nil && sc.state.Name() == name }
 		if strings.HasPrefix(name, scheduleStatePrefix) && !slices.ContainsFunc(slices.Collect(maps.Values(s.schedules)), belongs) {
-			s.forgetState(name)
+			s.removeStoredState(name)
 		}
 	}
 }

@@ -8,17 +8,17 @@ import (
 )
 
 const (
-	scrubEvery = 7 * 24 * time.Hour // from the end of one pass to the next
-	scrubDelay = time.Hour          // from startup to the first pass
+	scrubInterval = 7 * 24 * time.Hour // from the end of one pass to the next
+	scrubDelay    = time.Hour          // from startup to the first pass
 )
 
 // ScrubBytes is how many bytes all streams together read per maintenance tick to check for damaged messages.
 const ScrubBytes = 1 << 20
 
-// scrub reads all messages of a store once a week, so that the store detects damaged messages. Without it, damage to
+// scrubber reads all messages of a store once a week, so that the store detects damaged messages. Without it, damage to
 // a message that is not read for years could go unnoticed until the other replicas have lost the message too. [J-66]
 // [J-129]
-type scrub struct {
+type scrubber struct {
 	due  time.Time // when the next pass begins; zero before the first tick
 	next uint64    // the next sequence to read
 	last store.Record
@@ -26,7 +26,7 @@ type scrub struct {
 
 // advance continues the current pass, if one is due, by reading about budget bytes. It returns the number of bytes
 // read. A read error ends the pass, but a damaged message is skipped and is not an error.
-func (c *scrub) advance(messages store.Stream, budget int) (read int, err error) {
+func (c *scrubber) advance(messages store.Stream, budget int) (read int, err error) {
 	now := time.Now()
 	if c.due.IsZero() {
 		c.due = now.Add(scrubDelay)
@@ -37,7 +37,7 @@ func (c *scrub) advance(messages store.Stream, budget int) (read int, err error)
 	for read < budget {
 		seq, err := messages.Next(nil, c.next, &c.last)
 		if err != nil && !errors.Is(err, store.ErrLost) {
-			*c = scrub{due: now.Add(scrubEvery)}
+			*c = scrubber{due: now.Add(scrubInterval)}
 			if errors.Is(err, store.ErrNotFound) {
 				err = nil
 			}

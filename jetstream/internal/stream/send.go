@@ -19,22 +19,22 @@ func (s *Stream) isReplicated() bool {
 
 // hasUncommitted reports whether the stream has changes that are not committed yet.
 func (s *Stream) hasUncommitted() bool {
-	return s.isReplicated() && (s.changed || len(s.notes) > 0 || s.committed < s.index || s.appended < len(s.recs))
+	return s.isReplicated() && (s.changed || len(s.notes) > 0 || s.committed < s.index || s.numAppended < len(s.recs))
 }
 
 // SendFor implements source.Stream.
 func (s *Stream) SendFor(intent core.Intent, subj, reply, header, payload []byte) bool {
-	return s.publisher.PublishFor(intent, s.Env.Account, subj, reply, header, payload)
+	return s.publisher.PublishWithIntent(intent, s.Env.Account, subj, reply, header, payload)
 }
 
 // SendNow publishes a message at once. deliver is the subject that subscribers see, or nil if that is subj.
 func (s *Stream) SendNow(subj, reply, deliver, header, payload []byte) bool {
-	return s.publisher.PublishAs(s.Env.Account, subj, reply, deliver, header, payload)
+	return s.publisher.PublishOutput(s.Env.Account, subj, reply, deliver, header, payload)
 }
 
 // Send implements consumer.Stream. The message never overtakes queued effects.
 func (s *Stream) Send(subj, reply, deliver, header, payload []byte) bool {
-	if !s.isReplicated() || len(s.effects)+len(s.waiting) == 0 {
+	if !s.isReplicated() || len(s.effects)+len(s.waitingTurns) == 0 {
 		return s.SendNow(subj, reply, deliver, header, payload)
 	}
 	return s.sendLater(subj, reply, deliver, header, payload)
@@ -55,7 +55,7 @@ func (s *Stream) sendLater(subj, reply, deliver, header, payload []byte) bool {
 	if !s.Env.Account.HasInterest(subj) {
 		return false
 	}
-	m := &message{bytes.Clone(subj), bytes.Clone(reply), bytes.Clone(deliver), bytes.Clone(header), bytes.Clone(payload)}
+	m := &outgoingMessage{bytes.Clone(subj), bytes.Clone(reply), bytes.Clone(deliver), bytes.Clone(header), bytes.Clone(payload)}
 	s.effects = append(s.effects, effect{kind: effectMessage, message: m})
 	return true
 }

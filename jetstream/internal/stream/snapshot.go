@@ -29,7 +29,7 @@ func (sm *StateMachine) Snapshot(index uint64, request []byte) (part []byte, err
 	defer func() { s.mustCommit = s.pause.update(err, s.inbox.signal) || s.mustCommit }()
 	switch {
 	case request == nil:
-		if sm.first, err = sm.source.Snapshot(messages, index, nil); err == nil {
+		if sm.firstStorePart, err = sm.source.Snapshot(messages, index, nil); err == nil {
 			sm.notes, err = s.allNotes()
 		}
 		if err != nil {
@@ -43,7 +43,7 @@ func (sm *StateMachine) Snapshot(index uint64, request []byte) (part []byte, err
 		}
 		return sm.packNotes(int(from))
 	case len(request) == 1:
-		return append([]byte{partStore}, sm.first...), nil
+		return append([]byte{partStore}, sm.firstStorePart...), nil
 	}
 	part, err = sm.source.Snapshot(messages, index, request[1:])
 	return append([]byte{partStore}, part...), err
@@ -58,7 +58,7 @@ func (sm *StateMachine) packNotes(from int) ([]byte, error) {
 // allNotes returns, as notes, all of the stream's state that is kept outside its store.
 func (s *Stream) allNotes() ([]note, error) {
 	notes := []note{{Kind: noteConfig, Config: s.committedConfig}}
-	err := layout.EachConsumer(s.Env.FS, s.Dir, func(n layout.ConsumerNote) {
+	err := layout.EachConsumer(s.Env.FS, s.Dir, func(n layout.ConsumerRecord) {
 		notes = append(notes, note{Kind: noteConsumer, Consumer: n})
 	})
 	if err != nil {
@@ -76,7 +76,7 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 	s := sm.stream
 	if first {
 		s.unsubscribe()
-		sm.target, sm.begun, sm.current = catchup.Receiver{}, false, false
+		sm.target, sm.storePartBegun, sm.servesDirect = catchup.Receiver{}, false, false
 		s.dedupe = msgIDs{window: s.dedupe.window}
 		if err = s.FileStore().BeginSnapshot(); err == nil {
 			// Increment the counter after BeginSnapshot has reset the replica's position to 0 and before anything is
@@ -94,9 +94,9 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 	if part[0] == partNotes {
 		return sm.installNotes(part[1:])
 	}
-	request, err = sm.target.InstallSnapshot(s.FileStore(), index, part[1:], !sm.begun, func(*store.Record) {})
-	sm.begun = true
-	s.countUsage()
+	request, err = sm.target.InstallSnapshot(s.FileStore(), index, part[1:], !sm.storePartBegun, func(*store.Record) {})
+	sm.storePartBegun = true
+	s.updateUsage()
 	if err != nil || request != nil {
 		return append([]byte{partStore}, request...), err
 	}

@@ -52,7 +52,7 @@ func TestInstallIsInterrupted(t *testing.T) {
 			}
 			for i, wreck := range append(wrecks, disk.Clone()) {
 				consumers := 0
-				if err := layout.EachConsumer(wreck, "data", func(layout.ConsumerNote) { consumers++ }); err != nil && !errors.Is(err, vfs.ErrNotExist) {
+				if err := layout.EachConsumer(wreck, "data", func(layout.ConsumerRecord) { consumers++ }); err != nil && !errors.Is(err, vfs.ErrNotExist) {
 					t.Fatal(err)
 				}
 				b := newBenchOn(t, wreck, cfg)

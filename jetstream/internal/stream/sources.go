@@ -40,7 +40,7 @@ func (s *Stream) syncSources() {
 			return
 		}
 		s.sources = append(s.sources, src)
-		src.Begin()
+		src.RequestConsumer()
 	}
 	if c.Mirror != nil {
 		keep(c.Mirror, true)
@@ -108,9 +108,9 @@ func (s *Stream) isDuplicate(id []byte) bool {
 	return dup
 }
 
-// admitsSourced reports whether a mirrored or sourced message can be stored at the moment. It also applies the
+// prepareSourced reports whether a mirrored or sourced message can be stored at the moment. It also applies the
 // message's TTL and rollup headers, if this stream allows them. [J-28] [J-97]
-func (s *Stream) admitsSourced(p *publication) bool {
+func (s *Stream) prepareSourced(p *publication) bool {
 	c := s.Config()
 	p.headers.Parse(p.header)
 	if p.headers.TTL != nil && c.AllowMsgTTL {
@@ -118,7 +118,7 @@ func (s *Stream) admitsSourced(p *publication) bool {
 	}
 	// The result is ignored: if the stream does not allow rollups, the message is stored as an ordinary message.
 	checkRollup(p, c)
-	if s.failed.Load() != nil || c.Sealed || tooLarge(p, c) {
+	if s.failed.Load() != nil || c.Sealed || exceedsMaxMsgSize(p, c) {
 		return false
 	}
 	return s.checkSpace(p) == nil
@@ -142,14 +142,14 @@ func (s *Stream) storeWaitingSourced() {
 // sequence and time. [J-92]
 func (s *Stream) StoreMirrored(m store.Record) bool {
 	p := publication{subject: m.Subject, header: m.Header, payload: m.Payload, sourced: true}
-	if !s.admitsSourced(&p) {
+	if !s.prepareSourced(&p) {
 		return false
 	}
 	s.mustCommit = true
 	s.recs = append(s.recs, store.Record{
 		Seq: m.Seq, Time: m.Time, TTL: p.ttl, Subject: p.subject, Header: p.header, Payload: p.payload, Rollup: p.rollup,
 	})
-	s.owners = append(s.owners, owner{})
+	s.owners = append(s.owners, recordOwner{})
 	if !s.appendSourced() {
 		return false
 	}
@@ -159,9 +159,9 @@ func (s *Stream) StoreMirrored(m store.Record) bool {
 
 // StoreSourced implements source.Stream: it stores a message from a source under a new sequence and timestamp of this
 // stream. [J-93]
-func (s *Stream) StoreSourced(from source.Sourced, subj, header, payload []byte) bool {
+func (s *Stream) StoreSourced(from source.MessageOrigin, subj, header, payload []byte) bool {
 	p := publication{subject: bytes.Clone(s.transformSubject(subj)), header: header, payload: payload, sourced: true}
-	if !s.admitsSourced(&p) {
+	if !s.prepareSourced(&p) {
 		return false
 	}
 	accepted := true
@@ -169,11 +169,11 @@ func (s *Stream) StoreSourced(from source.Sourced, subj, header, payload []byte)
 	case p.headers.MsgID != nil && s.dedupe.window > 0 && s.isDuplicate(p.headers.MsgID):
 		accepted = false
 	case s.Config().AllowMsgCounter:
-		if accepted = s.countSource(from, &p); accepted {
+		if accepted = s.addSourcedCounter(from, &p); accepted {
 			s.accept(&p)
 		}
-	case s.nobodyWants(p.subject):
-		s.skip(&p)
+	case s.lacksInterest(p.subject):
+		s.skipUnwanted(&p)
 		accepted = false
 	default:
 		s.accept(&p)
@@ -191,11 +191,11 @@ func (s *Stream) StoreSourced(from source.Sourced, subj, header, payload []byte)
 func (s *Stream) Skip(seq uint64) {
 	s.mustCommit = true
 	s.skipTo(seq + 1)
-	s.last = seq
+	s.lastSeq = seq
 }
 
 // RemoveState implements source.Stream.
-func (s *Stream) RemoveState(name string) { s.forgetState(name) }
+func (s *Stream) RemoveState(name string) { s.removeStoredState(name) }
 
 // RequireCommit implements source.Stream.
 func (s *Stream) RequireCommit() { s.mustCommit = true }

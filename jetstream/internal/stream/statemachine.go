@@ -20,19 +20,19 @@ import (
 type StateMachine struct {
 	stream *Stream
 
-	current bool // this replica may serve direct gets while it is a follower
+	servesDirect bool // this replica may serve direct gets while it is a follower
 
 	// Used while sending a snapshot to another replica.
-	source catchup.Sender
-	first  []byte // the first part of the store's snapshot
-	notes  []note // the snapshot's state that is kept outside the store
+	source         catchup.Sender
+	firstStorePart []byte // the first part of the store's snapshot
+	notes          []note // the snapshot's state that is kept outside the store
 
-	saving   sync.Mutex // held by Save
-	compared uint64     // index of the last entry that asked followers to compare their totals
+	saving        sync.Mutex // held by Save
+	comparedIndex uint64     // index of the last entry that asked followers to compare their totals
 
 	// Used while receiving a snapshot.
-	target catchup.Receiver
-	begun  bool // the first part of the store's snapshot has been received
+	target         catchup.Receiver
+	storePartBegun bool // the first part of the store's snapshot has been received
 }
 
 // Replicate makes an open stream a replica in its Raft group. The stream is a follower until Lead is
@@ -40,7 +40,7 @@ type StateMachine struct {
 // replica must then lead.
 func (s *Stream) Replicate(group Proposer, onFailure func(error)) (*StateMachine, error) {
 	err := s.stopLeading(s.commitChanges)
-	s.log, s.events, s.stepDown = groupLog{Messages: s.FileStore(), Proposer: group}, queue.New[func()](maxEvents), onFailure
+	s.log, s.groupEvents, s.stepDown = groupLog{Messages: s.FileStore(), Proposer: group}, queue.New[func()](maxEvents), onFailure
 	return &StateMachine{stream: s}, err
 }
 
@@ -62,10 +62,10 @@ const maxEvents = 1 << 20
 // caller must call Work or Notify soon.
 func (s *Stream) RunBetweenTurns(later bool, do func()) bool {
 	if later {
-		return s.events.PushQuietly(do)
+		return s.groupEvents.PushQuietly(do)
 	}
 	defer s.inbox.signal()
-	return s.events.Push(do)
+	return s.groupEvents.Push(do)
 }
 
 // Notify wakes the stream's goroutine.
@@ -116,12 +116,12 @@ func (sm *StateMachine) Save(m *Mark) error {
 
 // Apply applies a committed entry that another replica has proposed.
 func (sm *StateMachine) Apply(index uint64, text []byte) error {
-	defer sm.stream.countUsage()
+	defer sm.stream.updateUsage()
 	var notes []note
 	if err := sm.stream.unlessBroken(func() (err error) { notes, err = sm.stream.applyEntry(index, text); return err }); err != nil {
 		return err
 	}
-	if sm.current && slices.ContainsFunc(notes, func(n note) bool { return n.Kind == noteConfig }) {
+	if sm.servesDirect && slices.ContainsFunc(notes, func(n note) bool { return n.Kind == noteConfig }) {
 		if err := sm.ServeDirect(); err != nil {
 			return err
 		}
@@ -146,14 +146,14 @@ func (sm *StateMachine) Recall(text []byte) error {
 // Committed is called when the entries that this leader proposed are committed up to index. Changes that could not be
 // proposed before this commit are proposed by the next turn.
 func (sm *StateMachine) Committed(index uint64) error {
-	return sm.stream.unlessBroken(func() error { return sm.stream.release(index) })
+	return sm.stream.unlessBroken(func() error { return sm.stream.completeTurns(index) })
 }
 
 // CompareTotals proposes an entry that makes the followers compare their totals (message count, bytes and so on) with
 // the leader's. It does nothing on a follower, or if the stream has not changed since the last comparison.
 func (sm *StateMachine) CompareTotals() {
-	if s := sm.stream; s.isLeading() && s.Messages.State().LastSeq > 0 && sm.Applied() > sm.compared {
-		sm.compared = sm.Applied() + 1
+	if s := sm.stream; s.isLeading() && s.Messages.State().LastSeq > 0 && sm.Applied() > sm.comparedIndex {
+		sm.comparedIndex = sm.Applied() + 1
 		s.mustCommit, s.notes = true, append(s.notes, note{Kind: noteTotals})
 	}
 }
@@ -163,7 +163,7 @@ func (sm *StateMachine) CompareTotals() {
 func (sm *StateMachine) Lead(before ...*core.Subscription) error {
 	s := sm.stream
 	s.unsubscribe()
-	s.lead()
+	s.initLeaderState()
 	// Take over the subscriptions even if the replica has failed, so that Follow ends them.
 	failed := errors.Join(s.adoptLimits(), s.RecoverConsumers(), s.Serve(before...))
 	if err := s.unlessBroken(func() error { return failed }); err != nil {
@@ -181,7 +181,7 @@ func (s *Stream) adoptLimits() error {
 	err := s.Messages.SetLimits(layout.LimitsOf(s.Config()))
 	// If the limits removed messages, the previous leader had not enforced them, and the removals must be committed.
 	if s.Messages.State().Messages != before {
-		s.change()
+		s.changeStore()
 	}
 	return err
 }
@@ -195,7 +195,7 @@ func (sm *StateMachine) BeginTransfer(next func() error) {
 	}
 	// The turn could not be proposed because too many entries are uncommitted. Retry when some have been committed.
 	if s.mustCommit {
-		s.events.Push(func() { sm.BeginTransfer(next) })
+		s.groupEvents.Push(func() { sm.BeginTransfer(next) })
 	} else if next() == nil && s.isLeading() {
 		// Require another commit. It cannot be proposed during the transfer, which keeps the next turn from starting.
 		s.changed, s.mustCommit = true, true
@@ -218,7 +218,7 @@ func (sm *StateMachine) EachLongPull(f func(reply []byte)) (newer bool) {
 // and stops serving them whenever the allow_direct setting changes.
 func (sm *StateMachine) ServeDirect() error {
 	s := sm.stream
-	if sm.current = true; !s.isLeading() && !s.Config().AllowDirect {
+	if sm.servesDirect = true; !s.isLeading() && !s.Config().AllowDirect {
 		s.unsubscribe()
 	}
 	s.subsMu.Lock()
@@ -234,7 +234,7 @@ func (sm *StateMachine) ServeDirect() error {
 // ReadIndexConfirmed is called when the group has confirmed a request from entryLog.ReadIndex.
 func (sm *StateMachine) ReadIndexConfirmed(request uint64) {
 	if s := sm.stream; s.isLeading() {
-		s.confirmed = request
+		s.confirmedReadIndex = request
 		s.finishWaiting()
 	}
 }
@@ -242,7 +242,7 @@ func (sm *StateMachine) ReadIndexConfirmed(request uint64) {
 // AwaitCommitted waits until all changes that can currently be read from the store are committed. It returns at once
 // if the stream is not replicated or has no uncommitted changes.
 func (s *Stream) AwaitCommitted() error {
-	if s.events == nil || s.Messages.State().Applied <= s.committedIndex.Load() {
+	if s.groupEvents == nil || s.Messages.State().Applied <= s.committedIndex.Load() {
 		return nil
 	}
 	return s.RunThen(func() {}, nil)

@@ -181,7 +181,7 @@ func (m *member) start() error {
 	}
 	x := machine{m.sm, m}
 	m.host, err = raft.Open(raft.Options{Server: m.name, Journal: j, Transport: m, Join: func(string) raft.StateMachine { return x }, PeersUpToDate: func() bool { return true }})
-	if err != nil || len(m.host.Saved()) == 0 {
+	if err != nil || len(m.host.SavedGroups()) == 0 {
 		return err
 	}
 	_, err = m.host.Restart(groupName, x)
@@ -315,7 +315,7 @@ func (all *members) step() error {
 	case k < 850:
 		if b := m.batch; b != nil {
 			m.batch = nil
-			m.host.Written(b, b.Write())
+			m.host.FinishWrite(b, b.Write())
 		}
 	case k < 910:
 		if g != nil && g.Leads() && m.sm.stream.isLeading() && (!m.broken || !m.sm.stream.isStuck()) {
@@ -327,7 +327,7 @@ func (all *members) step() error {
 		if g != nil {
 			mark := m.sm.Mark()
 			if err = m.sm.Save(&mark); err == nil {
-				err = g.Synced(mark.Index)
+				err = g.NoteSynced(mark.Index)
 			}
 		}
 	case k < 930 && !all.calm:
@@ -388,7 +388,7 @@ func (all *members) String() string {
 		}
 		g, s := m.host.Group(groupName), m.bench.stream
 		fmt.Fprintf(&b, "\n%s: leader %q, replica leads %v, members %v; applied %d, turn %d, committed %d, %d wait, changed %v, must %v, %d notes",
-			m.name, g.Leader(), m.sm.stream.isLeading(), g.Members(), m.sm.Applied(), s.index, s.committed, len(s.waiting), s.changed, s.mustCommit, len(s.notes))
+			m.name, g.Leader(), m.sm.stream.isLeading(), g.Members(), m.sm.Applied(), s.index, s.committed, len(s.waitingTurns), s.changed, s.mustCommit, len(s.notes))
 	}
 	return b.String()
 }
@@ -445,7 +445,7 @@ func (all *members) run(steps int) error {
 func (all *members) wantAll() {
 	for _, m := range all.servers {
 		if m.host != nil && m.host.Group(groupName) != nil {
-			m.host.Group(groupName).Want([]string{"N1", "N2", "N3"})
+			m.host.Group(groupName).SetDesiredServers([]string{"N1", "N2", "N3"})
 		}
 	}
 }

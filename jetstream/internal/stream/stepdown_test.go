@@ -20,7 +20,7 @@ func TestQueuedPublishAfterStepDown(t *testing.T) {
 		if err := former.stopLeading(former.Messages.(*file.Store).Rollback); err != nil {
 			t.Fatal(err)
 		}
-		former.work = former.inbox.takeAll(former.freeWork())
+		former.work = former.inbox.takeAll(former.reusableInput())
 		former.runTurn()
 		b.stream = b.follower()
 		if err := b.lead(); err != nil {

@@ -25,7 +25,7 @@ type Stream struct {
 	// Immutable after construction.
 	Env        *Env
 	Name       string
-	quoted     []byte // Name as a JSON string
+	quotedName []byte // Name as a JSON string
 	Dir        string // the stream's directory, or "" for a memory stream
 	Created    time.Time
 	Replicated bool // the stream is replicated, or about to be
@@ -37,22 +37,22 @@ type Stream struct {
 	done     chan struct{} // closed when the stream's goroutine has exited
 	Messages store.Stream
 	log      entryLog // immutable once the store is open
-	// events queues callbacks from the stream's Raft group. It is nil if the stream has no group. The field is
+	// groupEvents queues callbacks from the stream's Raft group. It is nil if the stream has no group. The field is
 	// immutable once the stream's goroutine runs.
-	events   *queue.Queue[func()]
-	stepDown func(error) // gives up the Raft leadership after an error
+	groupEvents *queue.Queue[func()]
+	stepDown    func(error) // gives up the Raft leadership after an error
 
 	config         atomic.Pointer[api.StreamConfig] // replaced on update, never modified in place
 	failed         atomic.Pointer[error]            // the error that made the stream read only, or nil
-	used           atomic.Int64                     // stored bytes counted in the account's usage
+	usedBytes      atomic.Int64                     // stored bytes counted in the account's usage
 	numVisible     atomic.Int64                     // number of consumers that are visible to users
 	committedIndex atomic.Uint64                    // index of the last committed turn of a replicated stream
-	unopened       atomic.Pointer[[]string]         // file names of offline consumers, for health checks; may be nil
-	key            atomic.Uint64                    // the stream's key in a core.Position; 0 until first use
+	offlineNames   atomic.Pointer[[]string]         // file names of offline consumers, for health checks; may be nil
+	positionKey    atomic.Uint64                    // the stream's key in a core.Position; 0 until first use
 	snapshots      atomic.Uint32                    // number of snapshot installations begun; see Snapshots
 	stopping       atomic.Bool
 	sourceCount    atomic.Int64
-	savedIDs       atomic.Uint64 // last sequence covered by the message ids saved on disk
+	savedIDsSeq    atomic.Uint64 // last sequence covered by the message ids saved on disk
 	drain          drain         // lets maintenance briefly stop the leader's turns
 	maintenance    maintenance
 
@@ -62,13 +62,13 @@ type Stream struct {
 	// has been saved. It may be set before the stream's goroutine starts.
 	Group string
 
-	publisher *core.Publisher
-	clock     clock.Clock
-	work      work // the inbox items of the current turn
-	timer     *time.Timer
-	armed     int64        // when timer fires, in Unix nanoseconds; 0 if it is not set
-	scratch   store.Record // reusable buffer for loading a message
-	ack       []byte       // reusable buffer for publish acknowledgements
+	publisher     *core.Publisher
+	clock         clock.Clock
+	work          turnInput // the inbox items of the current turn
+	timer         *time.Timer
+	timerDeadline int64        // when timer fires, in Unix nanoseconds; 0 if it is not set
+	scratch       store.Record // reusable buffer for loading a message
+	ackBuf        []byte       // reusable buffer for publish acknowledgements
 
 	changed   bool   // the store has staged changes that are not in the log yet
 	index     uint64 // log index of the last turn that changed anything
@@ -86,14 +86,14 @@ type Stream struct {
 	// committedConfig is the last committed configuration, which all replicas have or will have. Config may return a
 	// newer one on the leader.
 	committedConfig *api.StreamConfig
-	// orphaned is set if in-memory consumers were lost in a restart. An interest stream may still have messages that
+	// lostMemoryConsumers is set if in-memory consumers were lost in a restart. An interest stream may still have messages that
 	// only those consumers needed.
-	orphaned    bool
-	ending      bool         // the stream is being deleted
-	consumerEnv consumer.Env // shared by all consumers; immutable once the store is open
-	sourceEnv   source.Env   // shared by the mirror or sources; immutable once the store is open
+	lostMemoryConsumers bool
+	deleting            bool         // the stream is being deleted
+	consumerEnv         consumer.Env // shared by all consumers; immutable once the store is open
+	sourceEnv           source.Env   // shared by the mirror or sources; immutable once the store is open
 
-	leading
+	leaderState
 }
 
 // Config returns the stream's current configuration.
@@ -104,7 +104,7 @@ func (s *Stream) loop() {
 	defer close(s.done)
 	defer s.timer.Stop()
 	s.busy.Lock()
-	if !s.guard(s.runTurns) || s.halted != nil {
+	if !s.runGuarded(s.runTurns) || s.halted != nil {
 		s.halt()
 	}
 }
@@ -122,7 +122,7 @@ func (s *Stream) runTurns() {
 			s.waitForGroup()
 			continue
 		}
-		s.work = s.inbox.take(s.freeWork(), s.turnBytes())
+		s.work = s.inbox.take(s.reusableInput(), s.turnByteLimit())
 		s.runTurn()
 		s.deliver(deliveryBudget)
 		s.commitDeliveries()
@@ -132,13 +132,13 @@ func (s *Stream) runTurns() {
 		return
 	}
 	// Process the items that were queued before the inbox was closed.
-	s.work = s.inbox.takeAll(s.freeWork())
+	s.work = s.inbox.takeAll(s.reusableInput())
 	s.runTurn()
 	if s.commit() {
 		s.finishEffects()
 	}
 	s.publisher.EndBatch()
-	if !s.ending {
+	if !s.deleting {
 		s.saveDedupe()
 	}
 	s.closeBatches()
@@ -152,7 +152,7 @@ func (s *Stream) awaitWork() bool {
 		s.busy.Lock()
 	case <-s.timer.C:
 		s.busy.Lock()
-		s.armed = 0
+		s.timerDeadline = 0
 	case <-s.quit:
 		s.busy.Lock()
 		return false
@@ -160,16 +160,16 @@ func (s *Stream) awaitWork() bool {
 	return true
 }
 
-// freeWork returns the buffers of the previous turn that the next turn may reuse. It leaves out buffers that unsent
+// reusableInput returns the buffers of the previous turn that the next turn may reuse. It leaves out buffers that unsent
 // effects still point to.
-func (s *Stream) freeWork() work {
+func (s *Stream) reusableInput() turnInput {
 	if len(s.effects) > 0 && s.isReplicated() {
-		return work{}
+		return turnInput{}
 	}
 	// The last turn is still waiting for its commit, so its chunks are recycled only after that.
-	if n := len(s.waiting); n > 0 {
-		s.waiting[n-1].chunks = append(s.waiting[n-1].chunks, s.work.chunks...)
-		return work{items: s.work.items}
+	if n := len(s.waitingTurns); n > 0 {
+		s.waitingTurns[n-1].chunks = append(s.waitingTurns[n-1].chunks, s.work.chunks...)
+		return turnInput{items: s.work.items}
 	}
 	return s.work
 }
@@ -181,8 +181,8 @@ func (s *Stream) endTurn() {
 	if len(s.runnable) > 0 {
 		s.inbox.signal()
 	}
-	if at := s.clock.Next(); at != 0 && (s.armed == 0 || at < s.armed) {
-		s.armed = at
+	if at := s.clock.Next(); at != 0 && (s.timerDeadline == 0 || at < s.timerDeadline) {
+		s.timerDeadline = at
 		s.timer.Reset(time.Duration(at - s.clock.Read()))
 	}
 	s.busy.Unlock()
@@ -196,7 +196,7 @@ func (s *Stream) Work() {
 		s.inbox.signal()
 		return
 	}
-	if s.halted != nil || !s.guard(s.runQuickTurn) {
+	if s.halted != nil || !s.runGuarded(s.runQuickTurn) {
 		s.busy.Unlock()
 		// A turn has panicked. Wake the stream's goroutine so that it halts the stream.
 		s.inbox.signal()
@@ -211,14 +211,14 @@ func (s *Stream) runQuickTurn() {
 		return
 	}
 	var ok bool
-	if s.work, ok = s.inbox.takeFew(s.freeWork()); !ok {
+	if s.work, ok = s.inbox.takeFew(s.reusableInput()); !ok {
 		s.endTurn()
 		s.inbox.signal()
 		return
 	}
 	s.runTurn()
-	if len(s.runnable) <= fewConsumers {
-		s.deliver(fewDeliveries)
+	if len(s.runnable) <= maxInlineConsumers {
+		s.deliver(maxInlineDeliveries)
 		s.commitDeliveries()
 	}
 	s.endTurn()
@@ -227,10 +227,10 @@ func (s *Stream) runQuickTurn() {
 // runEvents runs the callbacks that the stream's Raft group has queued. They take precedence over the items in the
 // inbox.
 func (s *Stream) runEvents() {
-	if s.events == nil {
+	if s.groupEvents == nil {
 		return
 	}
-	for _, do := range s.events.PopAll(nil) {
+	for _, do := range s.groupEvents.PopAll(nil) {
 		do()
 	}
 }
@@ -238,10 +238,10 @@ func (s *Stream) runEvents() {
 // runQuietEvents is the variant of runEvents that Work uses: it runs the Raft group's callbacks only if they were
 // queued without waking the stream's goroutine. It reports whether Work may go on to run a turn.
 func (s *Stream) runQuietEvents() bool {
-	if s.events == nil {
+	if s.groupEvents == nil {
 		return true
 	}
-	events, ok := s.events.PopQuiet(nil)
+	events, ok := s.groupEvents.PopQuiet(nil)
 	for _, do := range events {
 		do()
 	}
@@ -256,7 +256,7 @@ func (s *Stream) runQuietEvents() bool {
 //
 // While the stream waits, the inbox is not read, so it fills up and publishes are refused.
 func (s *Stream) isStuck() bool {
-	if s.events == nil {
+	if s.groupEvents == nil {
 		return false
 	}
 	draining := s.drain.isRequested()
@@ -273,15 +273,15 @@ func (s *Stream) isStuck() bool {
 // run either until the next event from the Raft group wakes the stream.
 func (s *Stream) waitForGroup() {
 	s.publisher.EndBatch()
-	s.armed = 0
-	s.timer.Reset(lazyCommit)
+	s.timerDeadline = 0
+	s.timer.Reset(lazyCommitDelay)
 	s.busy.Unlock()
 }
 
-// turnBytes returns the maximum number of bytes that one turn takes from the inbox. A turn takes at least one item,
+// turnByteLimit returns the maximum number of bytes that one turn takes from the inbox. A turn takes at least one item,
 // even if that item is larger.
-func (s *Stream) turnBytes() int {
-	if s.events == nil {
+func (s *Stream) turnByteLimit() int {
+	if s.groupEvents == nil {
 		return math.MaxInt
 	}
 	return maxTurnBytes
@@ -289,8 +289,8 @@ func (s *Stream) turnBytes() int {
 
 // Limits on the deliveries that Work makes on a client's goroutine.
 const (
-	fewConsumers  = 4
-	fewDeliveries = 16
+	maxInlineConsumers  = 4
+	maxInlineDeliveries = 16
 )
 
 // runTurn handles the items taken from the inbox, commits the result and sends the replies.
@@ -299,7 +299,7 @@ func (s *Stream) runTurn() {
 	size := 0
 	for i := range s.work.items {
 		it := &s.work.items[i]
-		if size += len(it.header) + len(it.payload); size > commitBytes {
+		if size += len(it.header) + len(it.payload); size > maxCommitBytes {
 			s.commitTurn()
 			s.publisher.EndBatch()
 			size = 0
@@ -311,9 +311,9 @@ func (s *Stream) runTurn() {
 	s.commitTurn()
 }
 
-// commitBytes is the approximate maximum size of one commit. If the disk is slow, the inbox can grow so large that a
+// maxCommitBytes is the approximate maximum size of one commit. If the disk is slow, the inbox can grow so large that a
 // second copy of all its messages would take too much memory.
-const commitBytes = 8 << 20
+const maxCommitBytes = 8 << 20
 
 // commitTurn commits the changes that the turn has made so far, and sends the responses that were waiting for the
 // commit.
@@ -324,7 +324,7 @@ func (s *Stream) commitTurn() {
 	}
 	s.finishEffects()
 	clear(s.recs)
-	s.recs, s.owners, s.appended = s.recs[:0], s.owners[:0], 0
+	s.recs, s.owners, s.numAppended = s.recs[:0], s.owners[:0], 0
 }
 
 // handle dispatches one item by its kind.
@@ -333,7 +333,7 @@ func (s *Stream) handle(it *item) {
 	case itemPublish:
 		// A diverted publish is stored later. A publish that reaches a follower is dropped, and the client retries.
 		if s.divert != nil && s.isDiverted(it) || !s.isLeading() {
-			s.finishTraced(&publication{item: it}, trace.Outcome{Error: ErrNotLeader.Error()})
+			s.queueTraceOutcome(&publication{item: it}, trace.Outcome{Error: ErrNotLeader.Error()})
 			return
 		}
 		s.publish(it)
@@ -346,7 +346,7 @@ func (s *Stream) handle(it *item) {
 	s.appendAccepted()
 	switch it.kind {
 	case itemConsumer:
-		it.consumer.Handle(consumer.Message{Kind: it.message, Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload})
+		it.consumer.Handle(consumer.Message{Kind: it.messageKind, Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload})
 	case itemCall:
 		it.call()
 	}
@@ -396,17 +396,17 @@ func (s *Stream) shrink() {
 		return
 	}
 	var quiet bool
-	if s.work, quiet = s.inbox.shrink(s.freeWork()); quiet && len(s.effects) == 0 {
-		s.recs, s.owners, s.effects, s.spare, s.scratch = nil, nil, nil, nil, store.Record{}
+	if s.work, quiet = s.inbox.shrink(s.reusableInput()); quiet && len(s.effects) == 0 {
+		s.recs, s.owners, s.effects, s.spareMemory, s.scratch = nil, nil, nil, nil, store.Record{}
 		s.publisher.Release()
 	}
 }
 
-// countUsage reports the change in stored bytes to the account.
-func (s *Stream) countUsage() {
-	s.uncounted = 0
+// updateUsage reports the change in stored bytes to the account.
+func (s *Stream) updateUsage() {
+	s.uncountedBytes = 0
 	n := int64(s.Messages.State().Bytes)
-	if by := n - s.used.Swap(n); by != 0 {
+	if by := n - s.usedBytes.Swap(n); by != 0 {
 		s.Env.Host.AddUsage(s.Config(), by)
 	}
 }
@@ -479,7 +479,7 @@ func (s *Stream) Now() int64 { return s.clock.Now() }
 func (s *Stream) Quit() <-chan struct{} { return s.quit }
 
 // ReturnQuota subtracts the stream's bytes from the account's usage.
-func (s *Stream) ReturnQuota() { s.Env.Host.AddUsage(s.Config(), -s.used.Swap(0)) }
+func (s *Stream) ReturnQuota() { s.Env.Host.AddUsage(s.Config(), -s.usedBytes.Swap(0)) }
 
 // FileStore returns Messages as a file store, or nil if the stream is in memory.
 func (s *Stream) FileStore() *file.Store {

@@ -96,7 +96,7 @@ func (x *SubjectIndex) Find(acc *core.Account, subject []byte) string {
 	}
 	// A pull request or acknowledgement also finds no subscriber if its consumer does not exist. So attribute it to
 	// the stream only if the stream has no leader.
-	if e := x.findByName(acc.Name(), consumerStream(subject)); e != nil && e.lacksLeader() {
+	if e := x.findByName(acc.Name(), streamOfConsumerSubject(subject)); e != nil && e.lacksLeader() {
 		return e.name
 	}
 	return ""
@@ -118,9 +118,9 @@ func (x *SubjectIndex) findByName(account string, stream []byte) *indexEntry {
 // an account.
 const fullAckDots = 8
 
-// consumerStream returns the stream name in the subject of a pull request or an acknowledgement. It returns nil for
+// streamOfConsumerSubject returns the stream name in the subject of a pull request or an acknowledgement. It returns nil for
 // other subjects.
-func consumerStream(subject []byte) []byte {
+func streamOfConsumerSubject(subject []byte) []byte {
 	dot := []byte{'.'}
 	rest, ok := bytes.CutPrefix(subject, []byte("$JS.API.CONSUMER.MSG.NEXT."))
 	if !ok {

@@ -75,7 +75,7 @@ func (t *Throttle) Add(size int) (wait bool) {
 	t.sent += int64(size)
 	if !t.polling && t.isDueLocked() {
 		t.polling = true
-		t.broker.Go("stream throttle", t.confirm)
+		t.broker.Go("stream throttle", t.pollBacklog)
 	}
 	return t.isFullLocked()
 }
@@ -96,9 +96,9 @@ func (t *Throttle) Relief() <-chan struct{} {
 	return t.relief
 }
 
-// confirm polls the stream's backlog and frees the send window as the stream catches up. It runs on its own
+// pollBacklog polls the stream's backlog and frees the send window as the stream catches up. It runs on its own
 // goroutine, and returns when at most 1/pollShare of the window is in use.
-func (t *Throttle) confirm() {
+func (t *Throttle) pollBacklog() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for t.isDueLocked() {

@@ -7,9 +7,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// rememberTrace adds the headers for lifecycle tracing to the header block of a traced message that is about to be
+// addLifecycleHeaders adds the headers for lifecycle tracing to the header block of a traced message that is about to be
 // stored. It adds the trace destination only if that is in the stream's account.
-func (s *Stream) rememberTrace(p *publication, hdr []byte) []byte {
+func (s *Stream) addLifecycleHeaders(p *publication, hdr []byte) []byte {
 	if !s.Env.Lifecycle || p.item == nil || p.item.trace == nil {
 		return hdr
 	}
@@ -49,7 +49,7 @@ func (s *Stream) reportLifecycle(what string, at int64, m *store.Record, consume
 
 // TraceSeq is like TraceMessage, but loads the message and reports it once the turn is durable.
 func (s *Stream) TraceSeq(typ string, seq uint64, consumer string, deliveries uint64) {
-	s.countEnded(typ, seq, consumer)
+	s.countUndeliverable(typ, seq, consumer)
 	if !s.Env.Lifecycle {
 		return
 	}

@@ -33,7 +33,7 @@ func TestEveryTraceIsFinished(t *testing.T) {
 			t.Errorf("a message that is %s keeps its trace", m.what)
 		}
 	}
-	if last := b.stream.last; last == 0 {
+	if last := b.stream.lastSeq; last == 0 {
 		t.Error("nothing was stored")
 	}
 	b.stream.StopServing()

@@ -27,11 +27,11 @@ func (s *Store) accountedSize(size uint64, hasHeader bool) uint64 {
 	if !s.opt.MemorySizes {
 		return size
 	}
-	return size - min(size, messageOverhead+headerOverhead*bit(hasHeader))
+	return size - min(size, messageOverhead+headerOverhead*boolToUint(hasHeader))
 }
 
-// accountedLocked returns the totals that are reported in the stream's state and compared with its limits.
-func (s *Store) accountedLocked() store.Totals {
+// accountedTotalsLocked returns the totals that are reported in the stream's state and compared with its limits.
+func (s *Store) accountedTotalsLocked() store.Totals {
 	t := s.totals
 	if s.opt.MemorySizes {
 		t.Bytes -= min(t.Bytes, messageOverhead*t.Messages+headerOverhead*s.withHeaders)
@@ -39,15 +39,15 @@ func (s *Store) accountedLocked() store.Totals {
 	return t
 }
 
-// setWithHeadersLocked sets how many live messages of a segment have headers.
-func (s *Store) setWithHeadersLocked(g *segment, n uint64) {
+// setHeaderCountLocked sets how many live messages of a segment have headers.
+func (s *Store) setHeaderCountLocked(g *segment, n uint64) {
 	s.withHeaders += n - g.withHeaders
 	g.withHeaders = n
 }
 
-// appendWithHeadersLocked appends the optional last section of a checkpoint: the number of messages with headers in
+// appendHeaderCountsLocked appends the optional last section of a checkpoint: the number of messages with headers in
 // each segment. Only stores with Options.MemorySizes write this section.
-func (s *Store) appendWithHeadersLocked(b []byte) []byte {
+func (s *Store) appendHeaderCountsLocked(b []byte) []byte {
 	if !s.opt.MemorySizes || s.withHeaders == 0 {
 		return b
 	}
@@ -57,12 +57,12 @@ func (s *Store) appendWithHeadersLocked(b []byte) []byte {
 	return b
 }
 
-// decodeWithHeaders decodes the section written by appendWithHeadersLocked, if the checkpoint has one.
-func (s *Store) decodeWithHeaders(v *store.Varints, table []*segment) {
+// decodeHeaderCounts decodes the section written by appendHeaderCountsLocked, if the checkpoint has one.
+func (s *Store) decodeHeaderCounts(v *store.Varints, table []*segment) {
 	if len(v.Rest) == 0 {
 		return
 	}
 	for _, g := range table {
-		s.setWithHeadersLocked(g, min(v.Uint(), g.live))
+		s.setHeaderCountLocked(g, min(v.Uint(), g.live))
 	}
 }

@@ -14,11 +14,11 @@ import (
 // Hot path.
 
 const (
-	// fillBytes is the most that the active segment is preallocated with zeros in one step at SyncAlways. Writing
+	// maxPreallocBytes is the most that the active segment is preallocated with zeros in one step at SyncAlways. Writing
 	// into preallocated space makes the sync a third cheaper, because the file's size and extents do not change. A
-	// stream that writes little preallocates only as much as it has written so far, but at least fillLeast.
-	fillBytes = 1 << 20
-	fillLeast = 24 << 10
+	// stream that writes little preallocates only as much as it has written so far, but at least minPreallocBytes.
+	maxPreallocBytes = 1 << 20
+	minPreallocBytes = 24 << 10
 	// paddingBytes is the minimum number of zero bytes after the log in a segment's file.
 	paddingBytes = 8
 	// batchSlack is the space reserved for a batch's frames other than messages.
@@ -29,7 +29,7 @@ const (
 	keptTailBytes  = 8 << 20
 )
 
-var zeros [fillBytes]byte
+var zeros [maxPreallocBytes]byte
 
 // Append implements store.Stream.
 func (s *Store) Append(recs []store.Record, atomic bool) (int, error) {
@@ -40,7 +40,7 @@ func (s *Store) Append(recs []store.Record, atomic bool) (int, error) {
 		r := &recs[i]
 		size += int64(format.MessageOverhead + len(r.Subject) + len(r.Header) + len(r.Payload))
 	}
-	if err := s.prepare(size); err != nil {
+	if err := s.prepareToStage(size); err != nil {
 		s.diskFull = s.diskFull || errors.Is(err, store.ErrFull)
 		return 0, err
 	}
@@ -59,13 +59,13 @@ func (s *Store) Append(recs []store.Record, atomic bool) (int, error) {
 		}
 		stored++
 	}
-	return stored, s.writable()
+	return stored, s.checkWritable()
 }
 
 // checkAtomicLocked checks whether an atomic batch fits within the limits as a whole. It ignores the space that is
 // freed when one message of the batch replaces another, so near a limit it may refuse a batch that would just fit.
 func (s *Store) checkAtomicLocked(recs []store.Record) error {
-	have, before := s.accountedLocked(), map[string]uint64{}
+	have, before := s.accountedTotalsLocked(), map[string]uint64{}
 	for i := range recs {
 		r := &recs[i]
 		size, err := s.admitLocked(r, have, before[string(r.Subject)])
@@ -86,7 +86,7 @@ func (s *Store) checkAtomicLocked(recs []store.Record) error {
 func (s *Store) CheckRoom(r *store.Record) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, err := s.admitLocked(r, s.accountedLocked(), 0)
+	_, err := s.admitLocked(r, s.accountedTotalsLocked(), 0)
 	return err
 }
 
@@ -110,9 +110,9 @@ func (s *Store) admitLocked(r *store.Record, have store.Totals, before uint64) (
 		a.OnSubject = s.subjects.Entry(id).Messages
 		replaces = replaces || a.OnSubject >= uint64(s.limits.MaxMsgsPerSubject)
 		if replaces && a.OnSubject > 0 && s.limits.MaxBytes > 0 {
-			if first, ferr := s.firstOfLocked(id); ferr == nil {
+			if first, ferr := s.firstOfSubjectLocked(id); ferr == nil {
 				if m, merr := s.inspectLocked(first); merr == nil {
-					a.Oldest = s.accountedSize(m.account, m.hasHeader)
+					a.Oldest = s.accountedSize(m.accountedBytes, m.hasHeader)
 				}
 			}
 		}
@@ -123,7 +123,7 @@ func (s *Store) admitLocked(r *store.Record, have store.Totals, before uint64) (
 
 // appendLocked stages one message, along with the removals that its rollup or the limits cause.
 func (s *Store) appendLocked(r *store.Record) error {
-	size, err := s.admitLocked(r, s.accountedLocked(), 0)
+	size, err := s.admitLocked(r, s.accountedTotalsLocked(), 0)
 	if err != nil {
 		return err
 	}
@@ -136,32 +136,32 @@ func (s *Store) appendLocked(r *store.Record) error {
 		return store.ErrSequence // too far for this segment; the next batch starts a new one
 	}
 	off := s.encodeMessage(r)
-	s.addLocked(s.active, r, off, int64(len(s.tail.buf))+s.tail.off-off, size)
+	s.addMessageLocked(s.active, r, off, int64(len(s.tail.buf))+s.tail.off-off, size)
 	switch r.Rollup {
 	case store.RollupSubject:
-		s.purgeSubjectLocked(r.Subject, r.Seq)
+		s.rollupSubjectLocked(r.Subject, r.Seq)
 	case store.RollupAll:
 		s.dropBelowLocked(r.Seq)
 	}
-	s.enforceSubjectLocked(r.Subject)
-	r.Evicted, r.EvictedSubject = s.enforceLocked()
+	s.enforceSubjectLimitLocked(r.Subject)
+	r.Evicted, r.EvictedSubject = s.enforceLimitsLocked()
 	return nil
 }
 
-// addLocked adds a message that is stored in segment g to the in-memory state, as the stream's newest message.
-func (s *Store) addLocked(g *segment, r *store.Record, off, frame int64, size uint64) {
+// addMessageLocked adds a message that is stored in segment g to the in-memory state, as the stream's newest message.
+func (s *Store) addMessageLocked(g *segment, r *store.Record, off, frame int64, size uint64) {
 	id := s.subjects.Intern(r.Subject)
 	s.subjects.Add(id, r.Seq)
-	if len(s.missed) > 0 {
-		delete(s.missed, string(r.Subject))
+	if len(s.lostNewest) > 0 {
+		delete(s.lostNewest, string(r.Subject))
 	}
-	g.ents = append(g.ents, format.MakePosition(uint32(r.Seq-g.base), off))
-	g.ids = append(g.ids, id)
+	g.positions = append(g.positions, format.MakePosition(uint32(r.Seq-g.base), off))
+	g.subjectIDs = append(g.subjectIDs, id)
 	g.lastSeq = r.Seq
 	g.live++
 	g.liveBytes += frame
 	g.msgBytes += size
-	s.setWithHeadersLocked(g, g.withHeaders+bit(len(r.Header) > 0))
+	s.setHeaderCountLocked(g, g.withHeaders+boolToUint(len(r.Header) > 0))
 	if g.firstTime == 0 {
 		g.firstTime = r.Time
 	}
@@ -173,7 +173,7 @@ func (s *Store) addLocked(g *segment, r *store.Record, off, frame int64, size ui
 	s.totals.Bytes += size
 	s.next = r.Seq + 1
 	s.lastTime = r.Time
-	s.used = true
+	s.everUsed = true
 	if e := r.Expires(); e != 0 {
 		s.ttls.Add(e, r.Seq)
 	}
@@ -181,9 +181,9 @@ func (s *Store) addLocked(g *segment, r *store.Record, off, frame int64, size ui
 
 // encodeMessage appends the frame of a message to the tail and returns its offset.
 func (s *Store) encodeMessage(r *store.Record) int64 {
-	s.begin()
+	s.beginBatch()
 	off := s.tail.off + int64(len(s.tail.buf))
-	s.tail.buf = s.active.codec.AppendMessage(s.tail.buf, off, r, s.pack(r))
+	s.tail.buf = s.active.codec.AppendMessage(s.tail.buf, off, r, s.compressMessage(r))
 	s.active.end = s.tail.off + int64(len(s.tail.buf))
 	return off
 }
@@ -191,16 +191,16 @@ func (s *Store) encodeMessage(r *store.Record) int64 {
 // SetCompress changes Options.Compress for the messages that are appended from now on.
 func (s *Store) SetCompress(on bool) { s.compress.Store(on) }
 
-// pack compresses headers and payload as one block. It returns nil if they are stored uncompressed.
-func (s *Store) pack(r *store.Record) []byte {
+// compressMessage compresses headers and payload as one block. It returns nil if they are stored uncompressed.
+func (s *Store) compressMessage(r *store.Record) []byte {
 	if !s.compress.Load() {
 		return nil
 	}
-	return format.Pack(r, &s.scratch)
+	return format.Pack(r, &s.compressBuf)
 }
 
-// begin starts a batch at the end of the active segment, unless a batch is already open.
-func (s *Store) begin() {
+// beginBatch starts a batch at the end of the active segment, unless a batch is already open.
+func (s *Store) beginBatch() {
 	if !s.batch.dirty {
 		s.batch.dirty = true
 		s.batch.start = s.active.end
@@ -210,7 +210,7 @@ func (s *Store) begin() {
 // openFrame begins a frame other than a message. The caller appends the frame's body to the returned slice and passes
 // the result to closeFrame.
 func (s *Store) openFrame(k format.Kind, flags byte) []byte {
-	s.begin()
+	s.beginBatch()
 	return s.active.codec.Begin(s.tail.buf, k, flags)
 }
 
@@ -225,8 +225,8 @@ func (s *Store) closeFrame(b []byte) {
 func (s *Store) Skip(next uint64) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.prepare(batchSlack); err != nil {
-		return s.spoil(err)
+	if err := s.prepareToStage(batchSlack); err != nil {
+		return s.failBatch(err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -242,22 +242,22 @@ func (s *Store) Skip(next uint64) error {
 // skipLocked stages a skip frame and advances the stream's next sequence to next.
 func (s *Store) skipLocked(next uint64) {
 	s.closeFrame(binary.LittleEndian.AppendUint64(s.openFrame(format.KindSkip, 0), next))
-	s.advanceLocked(next)
+	s.setNextSeqLocked(next)
 }
 
-// advanceLocked sets the stream's next sequence in memory, without staging a frame.
-func (s *Store) advanceLocked(next uint64) {
+// setNextSeqLocked sets the stream's next sequence in memory, without staging a frame.
+func (s *Store) setNextSeqLocked(next uint64) {
 	s.next = next
-	s.used = true
+	s.everUsed = true
 	if s.totals.Messages == 0 {
 		s.floor = next
 	}
 }
 
-// prepare makes sure that there is an active segment with space on disk for size more bytes, so that they can be
+// prepareToStage makes sure that there is an active segment with space on disk for size more bytes, so that they can be
 // staged. It may do I/O. If it fails, the stream is unchanged. REQUIRES: wmu.
-func (s *Store) prepare(size int64) error {
-	if err := s.writable(); err != nil {
+func (s *Store) prepareToStage(size int64) error {
+	if err := s.checkWritable(); err != nil {
 		return err
 	}
 	if s.active != nil && !s.batch.dirty &&
@@ -267,48 +267,48 @@ func (s *Store) prepare(size int64) error {
 		}
 	}
 	if s.active == nil {
-		if err := s.roll(); err != nil {
+		if err := s.startSegment(); err != nil {
 			return err
 		}
 	}
 	s.trimTail()
 	s.growTail(int(size))
-	return s.fill(size)
+	return s.preallocate(size)
 }
 
-// fill preallocates at least size zero bytes after the end of the log. At SyncAlways a segment file is therefore
+// preallocate preallocates at least size zero bytes after the end of the log. At SyncAlways a segment file is therefore
 // always longer than the log in it, and recovery can treat a file without trailing zeros as truncated. REQUIRES: wmu.
-func (s *Store) fill(size int64) error {
+func (s *Store) preallocate(size int64) error {
 	need := s.active.end + size
 	if s.opt.Sync != SyncAlways || need <= s.allocated {
 		return nil
 	}
 	f, err := s.files.Acquire(s.active.file)
 	if err != nil {
-		return full(err)
+		return wrapShortage(err)
 	}
 	defer s.files.Release(s.active.file)
 	from := max(s.allocated, s.active.end)
-	step := min(max(s.loggedTotal, s.active.end, fillLeast), fillBytes)
+	step := min(max(s.loggedTotal, s.active.end, minPreallocBytes), maxPreallocBytes)
 	to := max(need, min(from+step, s.opt.SegmentBytes))
 	if s.isDiskFull() {
 		to = need
 	}
-	if to-from <= fillBytes {
+	if to-from <= maxPreallocBytes {
 		_, err = f.WriteAt(zeros[:to-from], from)
 	} else {
 		err = f.Truncate(to) // extend without writing zeros: the batch will fill nearly all of the space
 	}
 	if err != nil {
-		return full(err)
+		return wrapShortage(err)
 	}
 	s.allocated = to
 	return nil
 }
 
-// full wraps err in ErrFull if err reports a full disk or another resource shortage. It returns other errors
+// wrapShortage wraps err in ErrFull if err reports a full disk or another resource shortage. It returns other errors
 // unchanged.
-func full(err error) error {
+func wrapShortage(err error) error {
 	if vfs.IsShortage(err) && !errors.Is(err, store.ErrFull) {
 		return fmt.Errorf("%w: %w", store.ErrFull, err)
 	}

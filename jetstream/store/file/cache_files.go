@@ -137,8 +137,8 @@ func (p *fileCache) ReadAt(h *cachedFile, b []byte, off int64) (int, error) {
 	return n, err
 }
 
-// Tidy closes the files that have not been used since the previous call.
-func (p *fileCache) Tidy() {
+// CloseIdle closes the files that have not been used since the previous call.
+func (p *fileCache) CloseIdle() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i := len(p.open) - 1; i >= 0; i-- {
@@ -150,8 +150,8 @@ func (p *fileCache) Tidy() {
 	}
 }
 
-// Open returns the number of files that are open.
-func (p *fileCache) Open() int {
+// NumOpen returns the number of files that are open.
+func (p *fileCache) NumOpen() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.open)

@@ -12,12 +12,12 @@ type pageCache struct {
 	mu sync.Mutex
 	// limit is the maximum number of slots. Slots are allocated on demand, because most of a server's stores are
 	// idle.
-	limit int
-	slots []pageSlot
-	where map[pageKey]int
-	hand  int
-	// wanted is set when a page is requested, and cleared by DropIfIdle.
-	wanted bool
+	limit     int
+	slots     []pageSlot
+	slotByKey map[pageKey]int
+	hand      int
+	// requested is set when a page is requested, and cleared by DropIfIdle.
+	requested bool
 }
 
 // pageKey identifies a page in the cache.
@@ -34,15 +34,15 @@ type pageSlot struct {
 
 // newPageCache returns a cache with a capacity of about the given number of bytes.
 func newPageCache(bytes int) *pageCache {
-	return &pageCache{limit: max(16, bytes/format.PageBytes), where: map[pageKey]int{}}
+	return &pageCache{limit: max(16, bytes/format.PageBytes), slotByKey: map[pageKey]int{}}
 }
 
 // Get returns a cached page, or nil if the page is not in the cache.
 func (c *pageCache) Get(k pageKey) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.wanted = true
-	i, ok := c.where[k]
+	c.requested = true
+	i, ok := c.slotByKey[k]
 	if !ok {
 		return nil
 	}
@@ -54,11 +54,11 @@ func (c *pageCache) Get(k pageKey) []byte {
 func (c *pageCache) Put(k pageKey, data []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if _, ok := c.where[k]; ok {
+	if _, ok := c.slotByKey[k]; ok {
 		return
 	}
 	if len(c.slots) < c.limit {
-		c.where[k] = len(c.slots)
+		c.slotByKey[k] = len(c.slots)
 		c.slots = append(c.slots, pageSlot{key: k, data: data})
 		return
 	}
@@ -66,9 +66,9 @@ func (c *pageCache) Put(k pageKey, data []byte) {
 		c.slots[c.hand].used = false
 		c.hand = (c.hand + 1) % len(c.slots)
 	}
-	delete(c.where, c.slots[c.hand].key)
+	delete(c.slotByKey, c.slots[c.hand].key)
 	c.slots[c.hand] = pageSlot{key: k, data: data}
-	c.where[k] = c.hand
+	c.slotByKey[k] = c.hand
 	c.hand = (c.hand + 1) % len(c.slots)
 }
 
@@ -76,15 +76,15 @@ func (c *pageCache) Put(k pageKey, data []byte) {
 func (c *pageCache) Drop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	clear(c.where)
+	clear(c.slotByKey)
 	c.slots, c.hand = nil, 0
 }
 
-// Tidy drops all pages if no page has been requested since the previous call.
-func (c *pageCache) Tidy() {
+// DropIfIdle drops all pages if no page has been requested since the previous call.
+func (c *pageCache) DropIfIdle() {
 	c.mu.Lock()
-	wanted := c.wanted
-	c.wanted = false
+	wanted := c.requested
+	c.requested = false
 	c.mu.Unlock()
 	if !wanted {
 		c.Drop()

@@ -12,7 +12,7 @@ func TestPageCacheIsBounded(t *testing.T) {
 	for i := range 1000 {
 		k := pageKey{Index: uint64(i % 7), Page: uint32(i)}
 		c.Put(k, make([]byte, format.PageBytes))
-		if len(c.slots) > 32 || len(c.where) > 32 {
+		if len(c.slots) > 32 || len(c.slotByKey) > 32 {
 			t.Fatalf("%d pages after %d", len(c.slots), i+1)
 		}
 		if c.Get(k) == nil {

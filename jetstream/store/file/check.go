@@ -40,31 +40,31 @@ func Check(opt Options, progress Progress) (*CheckReport, error) {
 		return nil, err
 	}
 	defer c.close()
-	for i, g := range c.r.order {
-		if err := c.segment(i, g); err != nil {
+	for i, g := range c.r.segments {
+		if err := c.checkSegment(i, g); err != nil {
 			return nil, err
 		}
-		c.index(g)
+		c.checkIndex(g)
 	}
-	c.checkpoint()
+	c.checkCheckpoint()
 	c.report.Problems = append(c.r.report.Damage, c.report.Problems...)
 	return c.report, nil
 }
 
 // checker is the state of one check.
 type checker struct {
-	s        *Store
-	r        *recoverer
-	report   *CheckReport
-	progress Progress
-	done     int64
-	total    int64
-	unlock   func() error
-	last     uint64 // number of the previously checked segment
+	s           *Store
+	r           *recoverer
+	report      *CheckReport
+	progress    Progress
+	done        int64
+	total       int64
+	unlock      func() error
+	previousSeg uint64 // number of the previously checked segment
 }
 
 func newChecker(opt Options, progress Progress) (*checker, error) {
-	if err := opt.defaults(); err != nil {
+	if err := opt.setDefaults(); err != nil {
 		return nil, err
 	}
 	if progress == nil {
@@ -74,8 +74,8 @@ func newChecker(opt Options, progress Progress) (*checker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("lock stream directory %s: %w", opt.Dir, err)
 	}
-	s := &Store{opt: opt, cache: newPageCache(0), files: newFileCache(readOnly{opt.FS}, opt.Dir)}
-	s.opt.FS = readOnly{opt.FS}
+	s := &Store{opt: opt, cache: newPageCache(0), files: newFileCache(readOnlyFS{opt.FS}, opt.Dir)}
+	s.opt.FS = readOnlyFS{opt.FS}
 	s.consumers = map[string]*consumer{}
 	r := &recoverer{s: s, report: &Recovery{}, files: map[uint64]*segment{}}
 	c := &checker{s: s, r: r, report: &CheckReport{}, progress: progress, unlock: unlock}
@@ -83,7 +83,7 @@ func newChecker(opt Options, progress Progress) (*checker, error) {
 		c.close()
 		return nil, err
 	}
-	for _, g := range r.order {
+	for _, g := range r.segments {
 		size, err := s.files.Size(g.file)
 		if err != nil {
 			c.close()
@@ -95,20 +95,20 @@ func newChecker(opt Options, progress Progress) (*checker, error) {
 }
 
 func (c *checker) close() {
-	for _, g := range c.r.order {
+	for _, g := range c.r.segments {
 		c.s.files.Retire(g.file)
 	}
 	_ = c.unlock() // the error does not matter, since nothing was written
 }
 
-// segment checks every frame of one segment.
-func (c *checker) segment(i int, g *segment) error {
+// checkSegment checks every frame of one segment.
+func (c *checker) checkSegment(i int, g *segment) error {
 	size, err := c.s.files.Size(g.file)
 	if err != nil {
 		return err
 	}
 	name := format.SegmentName(g.id)
-	end, known := c.r.endOf(i)
+	end, known := c.r.logEndOf(i)
 	stop := size
 	if end > 0 {
 		stop = min(size, end)
@@ -118,10 +118,10 @@ func (c *checker) segment(i int, g *segment) error {
 		return fmt.Errorf("read %s: %w", name, err)
 	}
 	sc := g.codec.Scan(b, format.DataStart)
-	if c.last != 0 && g.head.Previous > c.last {
-		c.problem(Damage{File: format.SegmentName(g.head.Previous), What: "segment is missing"})
+	if c.previousSeg != 0 && g.head.Previous > c.previousSeg {
+		c.reportProblem(Damage{File: format.SegmentName(g.head.Previous), What: "segment is missing"})
 	}
-	c.last = g.head.Last
+	c.previousSeg = g.head.Last
 	g.end = end
 	if known {
 		if sc.Rest.Size > 0 {
@@ -132,25 +132,25 @@ func (c *checker) segment(i int, g *segment) error {
 		}
 	} else {
 		c.r.buf = b
-		c.r.cutTail(g, &sc, size, name)
+		c.r.findLogEnd(g, &sc, size, name)
 		c.report.Torn = c.r.report.Torn
 	}
 	c.report.Segments++
-	c.frames(g, b, &sc, name)
+	c.checkFrames(g, b, &sc, name)
 	c.done += size
 	c.progress(c.done, c.total)
 	return nil
 }
 
-// frames counts the messages of a segment, and reports each damaged region with the sequences that were lost in it.
-func (c *checker) frames(g *segment, b []byte, sc *format.Scanned, name string) {
+// checkFrames counts the messages of a segment, and reports each damaged region with the sequences that were lost in it.
+func (c *checker) checkFrames(g *segment, b []byte, sc *format.ScanResult, name string) {
 	var m store.Record
 	last := g.base - 1
 	damage := sc.Damage
 	var open *Damage
 	for _, f := range sc.Frames {
 		for len(damage) > 0 && damage[0].Off < f.Off {
-			open = c.problem(Damage{File: name, Offset: damage[0].Off, Bytes: damage[0].Size, What: "record does not verify"})
+			open = c.reportProblem(Damage{File: name, Offset: damage[0].Off, Bytes: damage[0].Size, What: "record does not verify"})
 			damage = damage[1:]
 		}
 		if f.Kind != format.KindMessage {
@@ -159,7 +159,7 @@ func (c *checker) frames(g *segment, b []byte, sc *format.Scanned, name string) 
 		frame := m.Bytes(int(f.Size))
 		copy(frame, b[f.Off-format.DataStart:])
 		if g.codec.DecodeMessage(frame, f.Off, &m) != nil {
-			open = c.problem(Damage{File: name, Offset: f.Off, Bytes: f.Size, What: "message does not open"})
+			open = c.reportProblem(Damage{File: name, Offset: f.Off, Bytes: f.Size, What: "message does not open"})
 			continue
 		}
 		if open != nil && m.Seq > last+1 {
@@ -171,17 +171,17 @@ func (c *checker) frames(g *segment, b []byte, sc *format.Scanned, name string) 
 		c.report.Bytes += f.Size
 	}
 	for _, d := range damage {
-		c.problem(Damage{File: name, Offset: d.Off, Bytes: d.Size, What: "record does not verify"})
+		c.reportProblem(Damage{File: name, Offset: d.Off, Bytes: d.Size, What: "record does not verify"})
 	}
 }
 
-func (c *checker) problem(d Damage) *Damage {
+func (c *checker) reportProblem(d Damage) *Damage {
 	c.report.Problems = append(c.report.Problems, d)
 	return &c.report.Problems[len(c.report.Problems)-1]
 }
 
-// index checks the pages of a segment's index.
-func (c *checker) index(g *segment) {
+// checkIndex checks the pages of a segment's index.
+func (c *checker) checkIndex(g *segment) {
 	h := &cachedFile{Name: format.IndexName(g.id)}
 	b := make([]byte, format.PageBytes)
 	defer c.s.files.Retire(h)
@@ -200,8 +200,8 @@ func (c *checker) index(g *segment) {
 	}
 }
 
-// checkpoint checks the checkpoint file.
-func (c *checker) checkpoint() {
+// checkCheckpoint checks the checkpoint file.
+func (c *checker) checkCheckpoint() {
 	h := &cachedFile{Name: format.CheckpointName}
 	f, err := c.s.files.Acquire(h)
 	if errors.Is(err, vfs.ErrNotExist) {
@@ -223,19 +223,19 @@ func (c *checker) checkpoint() {
 	}
 }
 
-// readOnly is a file system that refuses to create, remove or rename files, so that Check cannot change the stream.
-type readOnly struct{ vfs.FS }
+// readOnlyFS is a file system that refuses to create, remove or rename files, so that Check cannot change the stream.
+type readOnlyFS struct{ vfs.FS }
 
 var errReadOnly = errors.New("a check changes nothing")
 
 // Create implements vfs.FS.
-func (readOnly) Create(string) (vfs.File, error) { return nil, errReadOnly }
+func (readOnlyFS) Create(string) (vfs.File, error) { return nil, errReadOnly }
 
 // Remove implements vfs.FS.
-func (readOnly) Remove(string) error { return errReadOnly }
+func (readOnlyFS) Remove(string) error { return errReadOnly }
 
 // Rename implements vfs.FS.
-func (readOnly) Rename(string, string) error { return errReadOnly }
+func (readOnlyFS) Rename(string, string) error { return errReadOnly }
 
 // RepairReport is the result of Repair.
 type RepairReport struct {
@@ -253,7 +253,7 @@ func Repair(opt Options, progress Progress) (*RepairReport, error) {
 	if progress == nil {
 		progress = func(int64, int64) {}
 	}
-	if err := metafile.RemoveOwn(opt.FS, opt.Dir+"/"+format.CheckpointName); err != nil {
+	if err := metafile.RemoveOwnFile(opt.FS, opt.Dir+"/"+format.CheckpointName); err != nil {
 		return nil, fmt.Errorf("repair: %w", err)
 	}
 	s, err := Open(opt)

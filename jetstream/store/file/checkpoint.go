@@ -35,13 +35,13 @@ import (
 func (s *Store) encodeCheckpointLocked() []byte {
 	u, v := binary.AppendUvarint, binary.AppendVarint
 	b := make([]byte, format.CheckpointHead, format.CheckpointOverhead+256+len(s.segs)*96+s.subjects.Len()*40)
-	at := s.endLocked()
+	at := s.logEndLocked()
 	for _, x := range [...]uint64{at.segment, uint64(at.off), s.next, s.floor} {
 		b = u(b, x)
 	}
 	b = v(b, s.lastTime)
-	for _, x := range [...]uint64{s.applied, s.totals.Messages, s.totals.Bytes, bit(s.used), s.ageFrom, s.snapshotAt,
-		uint64(s.logged), s.lostBytes, uint64(len(s.lost.Ranges))} {
+	for _, x := range [...]uint64{s.applied, s.totals.Messages, s.totals.Bytes, boolToUint(s.everUsed), s.ageFrom, s.consumerSnapshotSeg,
+		uint64(s.loggedSinceSnapshot), s.lostBytes, uint64(len(s.lost.Ranges))} {
 		b = u(b, x)
 	}
 	for _, r := range s.lost.Ranges {
@@ -53,7 +53,7 @@ func (s *Store) encodeCheckpointLocked() []byte {
 			g.live, uint64(g.liveBytes), g.msgBytes} {
 			b = u(b, x)
 		}
-		b = u(v(v(b, g.firstTime), g.lastTime), bit(g.damaged))
+		b = u(v(v(b, g.firstTime), g.lastTime), boolToUint(g.damaged))
 		b = u(b, uint64(len(g.dead)))
 		for _, w := range g.dead {
 			b = binary.LittleEndian.AppendUint64(b, w)
@@ -68,16 +68,16 @@ func (s *Store) encodeCheckpointLocked() []byte {
 	for name, c := range s.consumers {
 		b = c.state.AppendState(format.AppendName(b, name))
 	}
-	b = u(b, uint64(len(s.missed)))
-	for name, seq := range s.missed {
+	b = u(b, uint64(len(s.lostNewest)))
+	for name, seq := range s.lostNewest {
 		b = u(append(u(b, uint64(len(name))), name...), seq)
 	}
-	return s.appendWithHeadersLocked(b)
+	return s.appendHeaderCountsLocked(b)
 }
 
 func (s *Store) appendSubjectsLocked(b []byte) []byte {
 	u := binary.AppendUvarint
-	b = u(b, uint64(s.subjects.Live()))
+	b = u(b, uint64(s.subjects.NumLive()))
 	for id := range s.subjects.Len() {
 		e := s.subjects.Entry(subjectID(id))
 		if e.Messages == 0 {
@@ -85,20 +85,20 @@ func (s *Store) appendSubjectsLocked(b []byte) []byte {
 		}
 		name := s.subjects.Name(subjectID(id))
 		b = append(u(b, uint64(len(name))), name...)
-		b = u(u(u(u(b, e.Messages), e.First), e.Last-min(e.First, e.Last)), bit(e.FirstStale))
+		b = u(u(u(u(b, e.Messages), e.First), e.Last-min(e.First, e.Last)), boolToUint(e.FirstStale))
 	}
 	return b
 }
 
-func bit(v bool) uint64 {
+func boolToUint(v bool) uint64 {
 	if v {
 		return 1
 	}
 	return 0
 }
 
-// endLocked returns the position of the end of the log. It assumes that there is no active segment.
-func (s *Store) endLocked() logPosition {
+// logEndLocked returns the position of the end of the log. It assumes that there is no active segment.
+func (s *Store) logEndLocked() logPosition {
 	if n := len(s.segs); n > 0 {
 		g := s.segs[n-1]
 		return logPosition{g.head.Last, g.end}
@@ -115,8 +115,8 @@ func (s *Store) endLocked() logPosition {
 func (s *Store) sealCheckpoint() (b []byte, at logPosition, trash int, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	b, err = format.SealCheckpoint(s.encodeCheckpointLocked(), s.stream, s.opt.Cipher, s.opt.Key)
-	return b, s.endLocked(), len(s.trash), err
+	b, err = format.SealCheckpoint(s.encodeCheckpointLocked(), s.streamID, s.opt.Cipher, s.opt.Key)
+	return b, s.logEndLocked(), len(s.trash), err
 }
 
 // writeCheckpoint writes the state to disk and removes the files that only the old checkpoint needed.
@@ -128,7 +128,7 @@ func (s *Store) writeCheckpoint() error {
 	}
 	if err := metafile.ReplaceFile(s.opt.FS, s.path(format.CheckpointName), b, true); err != nil {
 		s.diskFull = s.diskFull || trash > 0 && vfs.IsNoSpace(err)
-		return fmt.Errorf("checkpoint: %w", full(err))
+		return fmt.Errorf("checkpoint: %w", wrapShortage(err))
 	}
 	s.diskFull = false
 	s.mu.Lock()
@@ -160,27 +160,27 @@ func (s *Store) readCheckpoint(r *recoverer) error {
 	if err != nil {
 		return err
 	}
-	if s.stream != 0 && s.stream != stream {
+	if s.streamID != 0 && s.streamID != stream {
 		return fmt.Errorf("%w: it belongs to another stream", format.ErrCheckpoint)
 	}
-	s.stream, s.subjects.Seed = stream, stream
+	s.streamID, s.subjects.Seed = stream, stream
 	v := &store.Varints{Rest: body}
 	s.decodeTotals(v)
 	table := decodeSegments(v)
-	s.decodeRest(v)
-	s.decodeWithHeaders(v, table)
+	s.decodeTables(v)
+	s.decodeHeaderCounts(v, table)
 	if v.Bad || len(v.Rest) > 0 || s.floor > s.next || s.next == 0 {
 		return format.ErrCheckpoint
 	}
-	return r.attach(table)
+	return r.attachSegments(table)
 }
 
 func (s *Store) decodeTotals(v *store.Varints) {
 	s.checkpoint = logPosition{v.Uint(), int64(v.Uint())}
 	s.next, s.floor, s.lastTime, s.applied = v.Uint(), v.Uint(), v.Int(), v.Uint()
 	s.totals = store.Totals{Messages: v.Uint(), Bytes: v.Uint()}
-	s.used, s.ageFrom, s.snapshotAt = v.Uint() == 1, v.Uint(), v.Uint()
-	s.logged, s.lostBytes = int64(v.Uint()), v.Uint()
+	s.everUsed, s.ageFrom, s.consumerSnapshotSeg = v.Uint() == 1, v.Uint(), v.Uint()
+	s.loggedSinceSnapshot, s.lostBytes = int64(v.Uint()), v.Uint()
 	for range v.Count(2) {
 		first := v.Uint()
 		s.lost.Add(first, first+v.Uint())
@@ -207,7 +207,7 @@ func decodeSegments(v *store.Varints) (table []*segment) {
 	return table
 }
 
-func (s *Store) decodeRest(v *store.Varints) {
+func (s *Store) decodeTables(v *store.Varints) {
 	for range v.Count(5) {
 		name := v.Bytes(int(min(v.Uint(), math.MaxUint16)))
 		messages, first := v.Uint(), v.Uint()
@@ -238,16 +238,16 @@ func (s *Store) decodeRest(v *store.Varints) {
 	}
 	for range v.Count(2) {
 		name := string(v.Bytes(int(min(v.Uint(), math.MaxUint16))))
-		if s.missed == nil {
-			s.missed = map[string]uint64{}
+		if s.lostNewest == nil {
+			s.lostNewest = map[string]uint64{}
 		}
-		s.missed[name] = v.Uint()
+		s.lostNewest[name] = v.Uint()
 	}
 }
 
-// attach matches the segments listed in the checkpoint with the segment files on disk, and opens their indexes. A
+// attachSegments matches the segments listed in the checkpoint with the segment files on disk, and opens their indexes. A
 // compaction may have merged several listed segments into one file since the checkpoint was written.
-func (r *recoverer) attach(table []*segment) error {
+func (r *recoverer) attachSegments(table []*segment) error {
 	s := r.s
 	var again []*segment
 	known := map[uint64]bool{}
@@ -255,7 +255,7 @@ func (r *recoverer) attach(table []*segment) error {
 		if t.lastSeq < t.base-1 || t.lastSeq >= s.next {
 			return format.ErrCheckpoint
 		}
-		g := r.covering(t.id)
+		g := r.findCoveringSegment(t.id)
 		if g == nil && s.opt.Replicated && t.live > 0 {
 			r.createPlaceholder(t)
 			g = t
@@ -280,11 +280,11 @@ func (r *recoverer) attach(table []*segment) error {
 		}
 		s.segs = append(s.segs, g)
 	}
-	for _, g := range r.order {
+	for _, g := range r.segments {
 		if g.head.Last > s.checkpoint.segment || known[g.id] {
 			continue
 		}
-		if next := r.after(g); next > s.floor {
+		if next := r.seqAfter(g); next > s.floor {
 			return fmt.Errorf("%w: it does not know segment %d", format.ErrCheckpoint, g.id)
 		}
 		s.trash = append(s.trash, g) // the file was to be deleted, but the deletion did not reach the disk
@@ -295,7 +295,7 @@ func (r *recoverer) attach(table []*segment) error {
 		}
 		x, err := s.openIndex(g)
 		g.idx = x
-		if err != nil || !s.opt.Replicated && s.cutShort(g) {
+		if err != nil || !s.opt.Replicated && s.isShorterThanLog(g) {
 			again = append(again, g)
 		}
 	}
@@ -313,16 +313,16 @@ func (r *recoverer) attach(table []*segment) error {
 	return nil
 }
 
-// cutShort reports whether a segment's file is shorter than the log that it should contain.
-func (s *Store) cutShort(g *segment) bool {
+// isShorterThanLog reports whether a segment's file is shorter than the log that it should contain.
+func (s *Store) isShorterThanLog(g *segment) bool {
 	size, err := s.files.Size(g.file)
 	return err != nil || size < g.end
 }
 
-// covering returns the segment on disk that has the number id, or into which that segment was merged. It returns nil
+// findCoveringSegment returns the segment on disk that has the number id, or into which that segment was merged. It returns nil
 // if there is none.
-func (r *recoverer) covering(id uint64) *segment {
-	for _, g := range r.order {
+func (r *recoverer) findCoveringSegment(id uint64) *segment {
+	for _, g := range r.segments {
 		if g.id <= id && id <= g.head.Last {
 			return g
 		}
@@ -330,11 +330,11 @@ func (r *recoverer) covering(id uint64) *segment {
 	return nil
 }
 
-// after returns the first sequence after segment g: the base of the next segment or, if g is the last, the stream's
+// seqAfter returns the first sequence after segment g: the base of the next segment or, if g is the last, the stream's
 // next sequence.
-func (r *recoverer) after(g *segment) uint64 {
-	if i := slices.Index(r.order, g); i+1 < len(r.order) {
-		return r.order[i+1].base
+func (r *recoverer) seqAfter(g *segment) uint64 {
+	if i := slices.Index(r.segments, g); i+1 < len(r.segments) {
+		return r.segments[i+1].base
 	}
 	return r.s.next
 }

@@ -15,8 +15,8 @@ import (
 
 // Hot path.
 
-// asyncBytes is how many committed bytes a SyncAsync stream may keep in memory before a commit writes them.
-const asyncBytes = 1 << 20
+// maxUnwrittenBytes is how many committed bytes a SyncAsync stream may keep in memory before a commit writes them.
+const maxUnwrittenBytes = 1 << 20
 
 // Commit implements store.Stream.
 //
@@ -30,14 +30,14 @@ func (s *Store) Commit(applied uint64) error { return s.CommitAt(applied, s.opt.
 func (s *Store) CommitAt(applied uint64, level SyncLevel) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	err := s.shortage()
+	err := s.shortageError()
 	if err == nil {
-		err = s.spoiled
+		err = s.stageErr
 	}
-	if s.spoiled = nil; err != nil {
-		return s.undo(err)
+	if s.stageErr = nil; err != nil {
+		return s.undoUnwritten(err)
 	}
-	if err := s.writable(); err != nil {
+	if err := s.checkWritable(); err != nil {
 		return err
 	}
 	return s.commit(applied, level)
@@ -59,18 +59,18 @@ func (s *Store) commit(applied uint64, level SyncLevel) error {
 		return store.ErrUncommitted
 	}
 	if !s.batch.dirty {
-		if len(s.changed) == 0 && (applied == s.applied || s.active == nil) {
+		if len(s.changedConsumers) == 0 && (applied == s.applied || s.active == nil) {
 			return nil
 		}
 		if err := s.prepareToRemove(); err != nil {
 			if errors.Is(err, store.ErrFull) {
-				return s.undo(err)
+				return s.undoUnwritten(err)
 			}
 			return err
 		}
 	}
-	s.locked(func() {
-		s.begin()
+	s.withLock(func() {
+		s.beginBatch()
 		s.stageConsumersLocked()
 		s.finishBatchLocked(applied)
 		s.eraseStagedLocked()
@@ -81,14 +81,14 @@ func (s *Store) commit(applied uint64, level SyncLevel) error {
 // writeBatch writes and syncs the finished batches as the sync level requires, and then overwrites erased messages.
 // The parameter from is the offset of the first of these batches.
 func (s *Store) writeBatch(from int64, level SyncLevel) error {
-	if level == SyncAsync && s.active.end-s.written < asyncBytes && len(s.batch.erase) == 0 {
+	if level == SyncAsync && s.active.end-s.written < maxUnwrittenBytes && len(s.batch.erase) == 0 {
 		return nil
 	}
 	// The staged frames may have used up the zeros that were preallocated after the log. Restore the padding, because
 	// recovery treats a file without it as truncated.
-	err := s.noteShortage(s.fill(paddingBytes))
+	err := s.noteDiskFull(s.preallocate(paddingBytes))
 	if errors.Is(err, store.ErrFull) {
-		return s.undo(err)
+		return s.undoUnwritten(err)
 	} else if err != nil {
 		return s.fail(err)
 	}
@@ -102,7 +102,7 @@ func (s *Store) writeBatch(from int64, level SyncLevel) error {
 			return err
 		}
 	}
-	return s.eraseNow()
+	return s.overwriteErased()
 }
 
 // finishBatchLocked appends the frames that list the batch's removed, erased and lost messages, followed by the
@@ -118,9 +118,9 @@ func (s *Store) finishBatchLocked(applied uint64) {
 	for i := range s.batch.erase {
 		s.closeFrame(format.AppendVoid(s.openFrame(format.KindErase, 0), &s.batch.erase[i].void))
 	}
-	if s.batch.settled.Count > 0 {
-		s.closeFrame(format.AppendRanges(s.openFrame(format.KindRemove, 0), s.batch.settled.List(math.MaxInt)))
-		s.batch.settled = seqSet{}
+	if s.batch.dismissedLost.Count > 0 {
+		s.closeFrame(format.AppendRanges(s.openFrame(format.KindRemove, 0), s.batch.dismissedLost.List(math.MaxInt)))
+		s.batch.dismissedLost = seqSet{}
 	}
 	if s.batch.lost.Count > 0 {
 		s.closeFrame(format.AppendRanges(s.openFrame(format.KindLost, 0), s.batch.lost.List(math.MaxInt)))
@@ -128,7 +128,7 @@ func (s *Store) finishBatchLocked(applied uint64) {
 	}
 	c := format.Commit{Start: uint32(s.batch.start), Applied: applied, Next: s.next, Floor: s.floor, Time: s.lastTime}
 	s.closeFrame(format.AppendCommit(s.openFrame(format.KindCommit, 0), &c))
-	s.logged += s.active.end - s.batch.start
+	s.loggedSinceSnapshot += s.active.end - s.batch.start
 	s.sinceCheckpoint += s.active.end - s.batch.start
 	s.loggedTotal += s.active.end - s.batch.start
 	s.applied = applied
@@ -151,9 +151,9 @@ func (s *Store) flush() error {
 	if s.written >= end {
 		return nil
 	}
-	err := s.noteShortage(s.writeActive(end))
+	err := s.noteDiskFull(s.writeActive(end))
 	if vfs.IsShortage(err) {
-		return s.undo(err)
+		return s.undoUnwritten(err)
 	} else if err != nil {
 		return s.fail(fmt.Errorf("write segment %d: %w", s.active.id, err))
 	}
@@ -171,27 +171,27 @@ func (s *Store) writeActive(end int64) error {
 	return err
 }
 
-// undo discards all unwritten changes by reloading the state from disk, typically because the disk is full. None of
+// undoUnwritten discards all unwritten changes by reloading the state from disk, typically because the disk is full. None of
 // these changes was acknowledged. The next batch starts a new segment, which leaves any partial write behind. If the
 // reload fails for lack of file descriptors, the next commit retries it. REQUIRES: wmu.
-func (s *Store) undo(cause error) error {
+func (s *Store) undoUnwritten(cause error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.undone.Add(1)
+	s.undoCount.Add(1)
 	before, limits := s.state, s.limits
 	s.noteUnsynced()
-	s.retireAll()
+	s.retireAllFiles()
 	if err := s.reloadLocked(true); vfs.IsShortage(err) {
-		s.retireAll()
+		s.retireAllFiles()
 		s.state = before
 		s.written, s.synced = 0, 0 // noteUnsynced has recorded the unsynced part
 		s.broken.Store(&err)
-		return full(cause)
+		return wrapShortage(cause)
 	} else if err != nil {
 		return s.fail(errors.Join(cause, err))
 	}
 	s.limits = limits
-	return full(cause)
+	return wrapShortage(cause)
 }
 
 // fail makes the stream read-only and returns err wrapped in ErrFailed. The result never matches ErrFull or
@@ -212,13 +212,13 @@ func (s *Store) sync() error {
 	if err := s.flush(); err != nil {
 		return err
 	}
-	err := s.syncEarlier()
+	err := s.syncEarlierSegments()
 	if err == nil && s.active != nil && s.synced < s.written {
 		err = s.syncActive()
-		s.stale = err != nil
+		s.syncFailed = err != nil
 	}
 	if vfs.IsShortage(err) {
-		return full(err)
+		return wrapShortage(err)
 	} else if err != nil {
 		return s.fail(fmt.Errorf("sync: %w", err))
 	}
@@ -244,7 +244,7 @@ func (s *Store) emptyTrash(n int) {
 			return
 		}
 		_ = s.opt.FS.Remove(s.path(format.IndexName(g.id))) // the index may never have been written
-		s.retire(g)
+		s.retireSegmentFiles(g)
 		s.mu.Lock()
 		s.trash = slices.Delete(s.trash, 0, 1)
 		s.mu.Unlock()
@@ -256,7 +256,7 @@ func (s *Store) emptyTrash(n int) {
 func (s *Store) Flush() error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.writable(); err != nil {
+	if err := s.checkWritable(); err != nil {
 		return err
 	}
 	return s.flush()
@@ -266,7 +266,7 @@ func (s *Store) Flush() error {
 func (s *Store) Sync() error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.writable(); err != nil {
+	if err := s.checkWritable(); err != nil {
 		return err
 	}
 	return s.sync()
@@ -286,14 +286,14 @@ func (s *Store) eraseStagedLocked() {
 	})
 }
 
-// eraseNow overwrites the erased messages whose removal is durable. Each message frame is replaced by a void frame of
+// overwriteErased overwrites the erased messages whose removal is durable. Each message frame is replaced by a void frame of
 // the same size, so the neighbouring frames are not affected. An erasure that fails for lack of disk space or file
 // descriptors is retried with the next batch. [J-14: erase]
-func (s *Store) eraseNow() error {
+func (s *Store) overwriteErased() error {
 	for len(s.batch.erase) > 0 {
 		e := &s.batch.erase[0]
-		if err := s.eraseOne(e); vfs.IsShortage(err) {
-			e.again = true
+		if err := s.overwriteMessage(e); vfs.IsShortage(err) {
+			e.isRetry = true
 			return nil
 		} else if err != nil && !errors.Is(err, vfs.ErrNotExist) {
 			return s.fail(fmt.Errorf("erase in segment %d: %w", e.seg.id, err))
@@ -312,10 +312,10 @@ func (s *Store) finishErasures() error {
 	if len(s.unsyncedParts) > 0 {
 		return nil
 	}
-	return s.eraseNow()
+	return s.overwriteErased()
 }
 
-func (s *Store) eraseOne(e *erasure) error {
+func (s *Store) overwriteMessage(e *erasure) error {
 	f, err := s.files.Acquire(e.seg.file)
 	if err != nil {
 		return err
@@ -328,7 +328,7 @@ func (s *Store) eraseOne(e *erasure) error {
 		return err
 	}
 	n := format.FrameLen(head[:])
-	if n < format.MinMessageSize || !e.again && !format.IsMessage(head[:], e.void.Seq) {
+	if n < format.MinMessageSize || !e.isRetry && !format.IsMessage(head[:], e.void.Seq) {
 		return nil // the frame is damaged or has already been erased
 	}
 	blank := e.seg.codec.VoidFrame(n, e.off, &e.void)
@@ -341,7 +341,7 @@ func (s *Store) eraseOne(e *erasure) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e.seg.erased++
-	s.peek = readAhead{}
+	s.removalWindow = readAhead{}
 	if e.seg == s.active && e.off >= s.tail.off {
 		copy(s.tail.buf[e.off-s.tail.off:], blank)
 	}

@@ -30,10 +30,10 @@ func (s *Store) Maintain(budget int64) (bool, error) {
 	if budget <= 0 {
 		budget = defaultBudget
 	}
-	s.tidy()
-	if s.rounds++; s.rounds%repairRounds == 0 {
+	s.releaseIfIdle()
+	if s.maintainCalls++; s.maintainCalls%repairRetryCalls == 0 {
 		s.mu.Lock()
-		s.lastRepaired = 0
+		s.lastRepairAttempt = 0
 		s.mu.Unlock()
 	}
 	run, err := s.planMaintenance(budget)
@@ -68,7 +68,7 @@ type compactionInput struct {
 func (s *Store) planMaintenance(budget int64) ([]compactionInput, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if s.closed || s.failed != nil || s.broken.Load() != nil || s.spoiled != nil {
+	if s.closed || s.failed != nil || s.broken.Load() != nil || s.stageErr != nil {
 		return nil, nil
 	}
 	s.mu.RLock()
@@ -85,10 +85,10 @@ func (s *Store) planMaintenance(budget int64) ([]compactionInput, error) {
 	// The checkpoint includes consumer changes that are not committed yet. That is harmless unless they can be rolled
 	// back, so only a replicated stream waits until there are none. An unreplicated stream does not wait, because
 	// with busy consumers there are always uncommitted changes.
-	if s.batch.dirty || len(s.uncommitted) > 0 || s.opt.Replicated && len(s.changed) > 0 {
+	if s.batch.dirty || len(s.uncommitted) > 0 || s.opt.Replicated && len(s.changedConsumers) > 0 {
 		return nil, store.ErrUncommitted
 	}
-	if err := s.seal(); err != nil {
+	if err := s.sealActive(); err != nil {
 		return nil, err
 	}
 	if err := s.writeCheckpoint(); err != nil {
@@ -123,7 +123,7 @@ func (s *Store) chooseRunLocked(budget int64) []*segment {
 		for ; j < len(s.segs); j++ {
 			g := s.segs[j]
 			garbage, n := worth(g)
-			if g == s.active || g.damaged || g.idx == nil && len(g.ents) > 0 || 2*garbage < n && n > s.opt.SegmentBytes/4 {
+			if g == s.active || g.damaged || g.idx == nil && len(g.positions) > 0 || 2*garbage < n && n > s.opt.SegmentBytes/4 {
 				break
 			}
 			if j > i && g.base-s.segs[j-1].lastSeq > MaxGap {
@@ -147,17 +147,17 @@ func (s *Store) chooseRunLocked(budget int64) []*segment {
 
 // compaction is the state of one compaction, which builds a new segment in memory.
 type compaction struct {
-	s    *Store
-	g    *segment
-	buf  []byte // frames of the new segment, starting at offset format.DataStart
-	ents []format.Position
-	rec  store.Record
-	// names has the subjects of the copied messages, concatenated. subjectLens has their lengths.
-	names []byte
-	lens  []uint16
-	last  format.Commit
-	found bool
-	older bool // the log has segments before those being compacted
+	s         *Store
+	newSeg    *segment
+	buf       []byte // frames of the new segment, starting at offset format.DataStart
+	positions []format.Position
+	rec       store.Record
+	// subjectNames has the subjects of the copied messages, concatenated. subjectLens has their lengths.
+	subjectNames     []byte
+	subjectLens      []uint16
+	lastCommit       format.Commit
+	hasCommit        bool
+	hasOlderSegments bool // the log has segments before those being compacted
 	// repairing makes the compaction skip damaged regions instead of aborting.
 	repairing bool
 	repairState
@@ -189,16 +189,16 @@ func (s *Store) compact(run []compactionInput) error {
 			return s.reindexLocked(e.seg)
 		}
 	}
-	if ok, err := c.hasRepaired(run[0].seg); !ok {
+	if ok, err := c.acceptRepair(run[0].seg); !ok {
 		return err
 	}
 	c.finish()
-	tmp := format.SegmentName(c.g.id) + format.TempSuffix
-	data := append(c.g.head.Encode(), c.buf...)
+	tmp := format.SegmentName(c.newSeg.id) + format.TempSuffix
+	data := append(c.newSeg.head.Encode(), c.buf...)
 	if err := metafile.CreateFile(s.opt.FS, s.path(tmp), data, true); err != nil {
-		return full(err)
+		return wrapShortage(err)
 	}
-	return c.swap(run, tmp)
+	return c.replaceSegments(run, tmp)
 }
 
 func (s *Store) newCompaction(run []compactionInput) (*compaction, error) {
@@ -219,7 +219,7 @@ func (s *Store) newCompaction(run []compactionInput) (*compaction, error) {
 	s.mu.RLock()
 	older := len(s.segs) > 0 && s.segs[0] != first
 	s.mu.RUnlock()
-	return &compaction{s: s, g: g, older: older}, nil
+	return &compaction{s: s, newSeg: g, hasOlderSegments: older}, nil
 }
 
 // copySegment copies the frames of one segment that are still needed into the new segment. Unless c.repairing is set,
@@ -236,10 +236,10 @@ func (c *compaction) copySegment(e compactionInput) (damaged bool, err error) {
 		return true, nil
 	}
 	if e.repair && len(sc.Damage)+int(sc.Rest.Size)+len(b)-n > 0 {
-		c.frame(format.KindLost, 0, nil) // an empty KindLost frame marks repaired damage; see endAtDamage
+		c.appendFrame(format.KindLost, 0, nil) // an empty KindLost frame marks repaired damage; see endAtDamage
 	}
 	s.mu.RLock()
-	snapshotAt := s.snapshotAt
+	snapshotAt := s.consumerSnapshotSeg
 	s.mu.RUnlock()
 	dead := segment{base: e.seg.base, dead: e.dead}
 	for _, fr := range sc.Frames {
@@ -272,10 +272,10 @@ func (c *compaction) copySegment(e compactionInput) (damaged bool, err error) {
 func (c *compaction) copyMessage(from *segment, frame format.Frame, off int64) bool {
 	b := c.rec.Bytes(len(frame))
 	copy(b, frame)
-	if from.codec.DecodeMessage(b, off, &c.rec) != nil || c.rec.Seq < c.g.base {
+	if from.codec.DecodeMessage(b, off, &c.rec) != nil || c.rec.Seq < c.newSeg.base {
 		return false
 	}
-	c.writeMessage(from.codec.Packed(frame, off))
+	c.writeMessage(from.codec.PackedBlock(frame, off))
 	return true
 }
 
@@ -283,12 +283,12 @@ func (c *compaction) copyMessage(from *segment, frame format.Frame, off int64) b
 // ended the log before the message's erase frame. The position is kept so that the removal, when it is applied again,
 // can subtract the message from the totals.
 func (c *compaction) copyVoid(from *segment, v *format.Void) bool {
-	if v.Seq < c.g.base {
+	if v.Seq < c.newSeg.base {
 		return false
 	}
 	at := format.DataStart + int64(len(c.buf))
-	c.note(v.Seq, c.subjectOf(from, v.Seq), at, v.Account)
-	c.buf = append(c.buf, c.g.codec.VoidFrame(format.MinMessageSize, at, v)...)
+	c.recordMessage(v.Seq, c.subjectOf(from, v.Seq), at, v.Account)
+	c.buf = append(c.buf, c.newSeg.codec.VoidFrame(format.MinMessageSize, at, v)...)
 	return true
 }
 
@@ -308,18 +308,18 @@ func (c *compaction) subjectOf(g *segment, seq uint64) []byte {
 // header and payload.
 func (c *compaction) writeMessage(packed []byte) {
 	r, at := &c.rec, format.DataStart+int64(len(c.buf))
-	c.buf = c.g.codec.AppendMessage(c.buf, at, r, packed)
-	c.note(r.Seq, r.Subject, at, store.FileMsgBytes(len(r.Subject), len(r.Header), len(r.Payload)))
+	c.buf = c.newSeg.codec.AppendMessage(c.buf, at, r, packed)
+	c.recordMessage(r.Seq, r.Subject, at, store.FileMsgBytes(len(r.Subject), len(r.Header), len(r.Payload)))
 }
 
-// note records the position, subject and accounted size of a message in the new segment.
-func (c *compaction) note(seq uint64, subject []byte, at int64, size uint64) {
-	c.ents = append(c.ents, format.MakePosition(uint32(seq-c.g.base), at))
-	c.names = append(c.names, subject...)
-	c.lens = append(c.lens, uint16(len(subject)))
+// recordMessage records the position, subject and accounted size of a message in the new segment.
+func (c *compaction) recordMessage(seq uint64, subject []byte, at int64, size uint64) {
+	c.positions = append(c.positions, format.MakePosition(uint32(seq-c.newSeg.base), at))
+	c.subjectNames = append(c.subjectNames, subject...)
+	c.subjectLens = append(c.subjectLens, uint16(len(subject)))
 	c.sizes = append(c.sizes, size)
-	if len(c.wanted) > 0 && c.wanted[0] == seq {
-		c.wanted = c.wanted[1:]
+	if len(c.remaining) > 0 && c.remaining[0] == seq {
+		c.remaining = c.remaining[1:]
 	}
 }
 
@@ -332,37 +332,37 @@ func (c *compaction) copyFrame(e compactionInput, frame format.Frame, off int64,
 	}
 	switch k {
 	case format.KindCommit:
-		c.last, ok = format.ParseCommit(b)
-		c.found = true
+		c.lastCommit, ok = format.ParseCommit(b)
+		c.hasCommit = true
 		return ok
 	case format.KindRemove:
 		// Removed messages of the compacted segments are not copied, so their removals can be dropped. Keep only the
 		// removals of messages in older segments, whose files may still contain them.
 		var seqs []uint64
 		ok = format.EachRange(b, func(first, last uint64) bool {
-			for seq := max(first, e.floor); seq <= last && seq < c.g.base; seq++ {
+			for seq := max(first, e.floor); seq <= last && seq < c.newSeg.base; seq++ {
 				seqs = append(seqs, seq)
 			}
 			return true
 		})
 		if len(seqs) > 0 {
-			c.frame(k, 0, format.AppendRanges(nil, seqs))
+			c.appendFrame(k, 0, format.AppendRanges(nil, seqs))
 		}
 		return ok
 	case format.KindErase:
-		if v, vok := format.ParseVoid(b); vok && v.Seq >= e.floor && v.Seq < c.g.base {
-			c.frame(k, 0, b)
+		if v, vok := format.ParseVoid(b); vok && v.Seq >= e.floor && v.Seq < c.newSeg.base {
+			c.appendFrame(k, 0, b)
 		}
 	case format.KindPurge:
-		if c.older {
-			c.frame(k, frame.Flags()&format.FlagLiteral, b)
+		if c.hasOlderSegments {
+			c.appendFrame(k, frame.Flags()&format.FlagLiteral, b)
 		}
 	case format.KindConsumer, format.KindConsumers, format.KindSnapshot, format.KindForget:
 		if e.seg.head.Last >= snapshotAt {
-			c.frame(k, 0, b)
+			c.appendFrame(k, 0, b)
 		}
 	case format.KindLost:
-		c.frame(k, 0, b)
+		c.appendFrame(k, 0, b)
 	case format.KindSkip:
 	default:
 		return false
@@ -370,23 +370,23 @@ func (c *compaction) copyFrame(e compactionInput, frame format.Frame, off int64,
 	return true
 }
 
-func (c *compaction) frame(k format.Kind, flags byte, b []byte) {
-	c.buf = c.g.codec.Append(c.buf, format.DataStart+int64(len(c.buf)), k, flags, b)
+func (c *compaction) appendFrame(k format.Kind, flags byte, b []byte) {
+	c.buf = c.newSeg.codec.Append(c.buf, format.DataStart+int64(len(c.buf)), k, flags, b)
 }
 
 // finish appends a commit frame, so that the whole new segment is a single batch, and records the segment's end.
 func (c *compaction) finish() {
-	if c.found {
-		c.last.Start = format.DataStart
-		c.frame(format.KindCommit, 0, format.AppendCommit(nil, &c.last))
+	if c.hasCommit {
+		c.lastCommit.Start = format.DataStart
+		c.appendFrame(format.KindCommit, 0, format.AppendCommit(nil, &c.lastCommit))
 	}
-	c.g.end = int64(format.DataStart + len(c.buf))
-	c.g.head.End = c.g.end
+	c.newSeg.end = int64(format.DataStart + len(c.buf))
+	c.newSeg.head.End = c.newSeg.end
 }
 
-// swap replaces the old segments with the new segment. If an old segment was dropped, had a message erased or was
+// replaceSegments replaces the old segments with the new segment. If an old segment was dropped, had a message erased or was
 // found damaged during the compaction, the new segment is out of date and is discarded instead.
-func (c *compaction) swap(run []compactionInput, tmp string) error {
+func (c *compaction) replaceSegments(run []compactionInput, tmp string) error {
 	s := c.s
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -400,35 +400,35 @@ func (c *compaction) swap(run []compactionInput, tmp string) error {
 	if !ok {
 		return s.opt.FS.Remove(s.path(tmp)) // the new segment is out of date; a later compaction retries
 	}
-	if err := s.opt.FS.Rename(s.path(tmp), s.path(format.SegmentName(c.g.id))); err != nil {
+	if err := s.opt.FS.Rename(s.path(tmp), s.path(format.SegmentName(c.newSeg.id))); err != nil {
 		return err
 	}
 	// The rename has replaced the first old file, so the in-memory state must switch to the new segment even if a
 	// later step fails.
 	err := s.opt.FS.SyncDir(s.opt.Dir)
-	s.replaced(run)
-	c.inherit(run)
+	s.dropPendingWrites(run)
+	c.inheritState(run)
 	c.finishRepairLocked()
-	s.segs = slices.Replace(s.segs, at, at+len(run), c.g)
+	s.segs = slices.Replace(s.segs, at, at+len(run), c.newSeg)
 	for i, e := range run {
 		if i > 0 && err == nil {
 			_ = s.opt.FS.Remove(s.path(format.SegmentName(e.seg.id))) // on failure, recovery removes the file
 			_ = s.opt.FS.Remove(s.path(format.IndexName(e.seg.id)))
 		}
-		s.retire(e.seg)
+		s.retireSegmentFiles(e.seg)
 	}
-	s.indexLocked(c.g)
-	if c.repairing && !c.g.damaged && s.miscounted {
-		s.miscounted = false
-		s.recountLocked()
+	s.buildIndexLocked(c.newSeg)
+	if c.repairing && !c.newSeg.damaged && s.subjectsMiscounted {
+		s.subjectsMiscounted = false
+		s.recountSubjectsLocked()
 	}
 	return err
 }
 
-// inherit computes the new segment's totals, positions and removed sequences from the current state of the old
+// inheritState computes the new segment's totals, positions and removed sequences from the current state of the old
 // segments.
-func (c *compaction) inherit(run []compactionInput) {
-	g := c.g
+func (c *compaction) inheritState(run []compactionInput) {
+	g := c.newSeg
 	for _, e := range run {
 		g.addTotals(e.seg)
 	}
@@ -436,15 +436,15 @@ func (c *compaction) inherit(run []compactionInput) {
 	// A sequence counts as removed if it was not copied, or if it was removed during the compaction. Mark all as
 	// removed, then unmark the live messages.
 	g.setAllDead()
-	g.ents = c.ents
+	g.positions = c.positions
 	name, k := 0, 0
-	for i, p := range c.ents {
+	for i, p := range c.positions {
 		seq := g.seqOf(p)
 		for k+1 < len(run) && run[k].seg.lastSeq < seq {
 			k++
 		}
-		g.ids = append(g.ids, c.s.subjects.Intern(c.names[name:name+int(c.lens[i])]))
-		name += int(c.lens[i])
+		g.subjectIDs = append(g.subjectIDs, c.s.subjects.Intern(c.subjectNames[name:name+int(c.subjectLens[i])]))
+		name += int(c.subjectLens[i])
 		if !run[k].seg.isDead(seq) && seq >= c.s.floor {
 			d := seq - g.base
 			g.dead[d>>6] &^= 1 << (d & 63)

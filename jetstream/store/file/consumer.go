@@ -27,12 +27,12 @@ var errConsumerName = errors.New("consumer name must have 1 to 255 bytes")
 // The changes are encoded as described at store.ConsumerOp. Deliveries are relative to the two delivered sequences
 // (uvarints) in the same frame, so a frame can be decoded even if the previous frame is damaged.
 type consumer struct {
-	s     *Store
-	name  string
-	state store.ConsumerState
-	from  store.SeqPair // state.Delivered before the first staged change
-	log   []byte
-	gone  bool
+	s               *Store
+	name            string
+	state           store.ConsumerState
+	deliveredBefore store.SeqPair // state.Delivered before the first staged change
+	stagedChanges   []byte
+	removed         bool
 }
 
 // Name implements store.Consumer.
@@ -51,7 +51,7 @@ func (s *Store) Consumer(name string) (store.Consumer, error) {
 	if c := s.consumers[name]; c != nil {
 		return c, nil
 	}
-	if err := s.prepare(batchSlack); err != nil {
+	if err := s.prepareToStage(batchSlack); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
@@ -67,7 +67,7 @@ func (s *Store) RemoveConsumer(name string) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if err := s.prepareToRemove(); err != nil {
-		return s.spoil(err)
+		return s.failBatch(err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -75,64 +75,64 @@ func (s *Store) RemoveConsumer(name string) error {
 	if c == nil {
 		return store.ErrConsumer
 	}
-	c.gone, c.log = true, nil
+	c.removed, c.stagedChanges = true, nil
 	delete(s.consumers, name)
 	s.closeFrame(format.AppendName(s.openFrame(format.KindForget, 0), name))
 	return nil
 }
 
-// change calls fn, which changes the consumer's state, with the store's locks held. If the consumer was removed or
+// stageChange calls fn, which changes the consumer's state, with the store's locks held. If the consumer was removed or
 // the store is not writable, fn is not called; the next Commit reports the store's error.
-func (c *consumer) change(fn func()) {
+func (c *consumer) stageChange(fn func()) {
 	c.s.wmu.Lock()
 	defer c.s.wmu.Unlock()
-	if c.gone || c.s.writable() != nil {
+	if c.removed || c.s.checkWritable() != nil {
 		return
 	}
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
-	if len(c.log) == 0 {
-		c.from = c.state.Delivered
-		c.s.changed = append(c.s.changed, c)
+	if len(c.stagedChanges) == 0 {
+		c.deliveredBefore = c.state.Delivered
+		c.s.changedConsumers = append(c.s.changedConsumers, c)
 	}
 	fn()
 }
 
 // Deliver implements store.Consumer.
 func (c *consumer) Deliver(d store.Delivery, noAck bool) {
-	c.change(func() { c.log = c.state.AppendDeliver(c.log, d, noAck) })
+	c.stageChange(func() { c.stagedChanges = c.state.AppendDeliver(c.stagedChanges, d, noAck) })
 }
 
 // Ack implements store.Consumer.
 func (c *consumer) Ack(streamSeq uint64, all bool) (found bool) {
-	c.change(func() { c.log, found = c.state.AppendAck(c.log, streamSeq, all) })
+	c.stageChange(func() { c.stagedChanges, found = c.state.AppendAck(c.stagedChanges, streamSeq, all) })
 	return found
 }
 
 // GiveUp implements store.Consumer.
 func (c *consumer) GiveUp(streamSeq uint64, keep bool) (found bool) {
-	c.change(func() { c.log, found = c.state.AppendGiveUp(c.log, streamSeq, keep) })
+	c.stageChange(func() { c.stagedChanges, found = c.state.AppendGiveUp(c.stagedChanges, streamSeq, keep) })
 	return found
 }
 
 // Reset implements store.Consumer.
 func (c *consumer) Reset(n store.ConsumerState) {
-	c.change(func() { c.log = c.state.AppendReset(c.log, n) })
+	c.stageChange(func() { c.stagedChanges = c.state.AppendReset(c.stagedChanges, n) })
 }
 
 // stageConsumersLocked puts the changes of all consumers into the batch.
 func (s *Store) stageConsumersLocked() {
-	for _, c := range s.changed {
-		if len(c.log) == 0 || c.gone {
+	for _, c := range s.changedConsumers {
+		if len(c.stagedChanges) == 0 || c.removed {
 			continue
 		}
 		b := format.AppendName(s.openFrame(format.KindConsumer, 0), c.name)
-		b = binary.AppendUvarint(b, c.from.Consumer)
-		b = binary.AppendUvarint(b, c.from.Stream)
-		s.closeFrame(append(b, c.log...))
-		c.log = c.log[:0]
+		b = binary.AppendUvarint(b, c.deliveredBefore.Consumer)
+		b = binary.AppendUvarint(b, c.deliveredBefore.Stream)
+		s.closeFrame(append(b, c.stagedChanges...))
+		c.stagedChanges = c.stagedChanges[:0]
 	}
-	s.changed = s.changed[:0]
+	s.changedConsumers = s.changedConsumers[:0]
 }
 
 // snapshotConsumers stages the whole state of every consumer at the start of a new segment. This makes the consumer
@@ -146,16 +146,16 @@ func (s *Store) snapshotConsumers() error {
 	for _, c := range s.consumers {
 		size += int64(40 + len(c.name) + 12*c.state.NumPending())
 	}
-	if s.snapshotAt != 0 && 4*size > s.logged {
+	if s.consumerSnapshotSeg != 0 && 4*size > s.loggedSinceSnapshot {
 		return nil
 	}
 	s.closeFrame(s.openFrame(format.KindConsumers, 0))
 	for _, name := range slices.Sorted(maps.Keys(s.consumers)) {
 		c := s.consumers[name]
 		s.closeFrame(c.state.AppendState(format.AppendName(s.openFrame(format.KindSnapshot, 0), name)))
-		c.log = c.log[:0] // the snapshot includes these changes
+		c.stagedChanges = c.stagedChanges[:0] // the snapshot includes these changes
 	}
-	s.snapshotAt, s.logged = s.active.id, 0
+	s.consumerSnapshotSeg, s.loggedSinceSnapshot = s.active.id, 0
 	s.raiseFloorLocked(s.floor)
 	return nil
 }

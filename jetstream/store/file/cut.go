@@ -16,7 +16,7 @@ import (
 //
 // An empty KindLost frame, which marks a segment that was repaired, also counts as damage here. The repair restored
 // the messages from other replicas, but the other frames in the damaged region are reflected only in a checkpoint.
-func (r *recoverer) endAtDamage(g *segment, sc *format.Scanned, name string) bool {
+func (r *recoverer) endAtDamage(g *segment, sc *format.ScanResult, name string) bool {
 	for _, f := range sc.Frames {
 		if f.Kind == format.KindLost && f.Size == format.FrameOverhead {
 			sc.Damage = slices.Insert(sc.Damage, 0, f.Span)
@@ -30,7 +30,7 @@ func (r *recoverer) endAtDamage(g *segment, sc *format.Scanned, name string) boo
 	for n < len(sc.Frames) && sc.Frames[n].Off < sc.Damage[0].Off {
 		n++
 	}
-	n = lastCommit(sc.Frames[:n])
+	n = countCommittedFrames(sc.Frames[:n])
 	end := g.end
 	if g.end = format.DataStart; n > 0 {
 		g.end = sc.Frames[n-1].End()
@@ -41,28 +41,28 @@ func (r *recoverer) endAtDamage(g *segment, sc *format.Scanned, name string) boo
 	return true
 }
 
-// startOver discards the whole log of a replica whose first segments are missing. Otherwise the messages in those
+// discardLog discards the whole log of a replica whose first segments are missing. Otherwise the messages in those
 // segments would appear to have been removed. Other replicas then send the whole stream.
-func (r *recoverer) startOver() error {
+func (r *recoverer) discardLog() error {
 	s := r.s
-	r.damage(Damage{File: format.SegmentName(r.order[0].head.Previous), What: "segment is missing"})
-	s.retireAll()
+	r.reportDamage(Damage{File: format.SegmentName(r.segments[0].head.Previous), What: "segment is missing"})
+	s.retireAllFiles()
 	s.resetState()
-	r.suspect, r.hole, r.rawFloor = seqSet{}, nil, 0
+	r.maybeLost, r.pendingDamage, r.commitFloor = seqSet{}, nil, 0
 	return r.quarantineFrom(0)
 }
 
 // resetState resets the state to that of a stream that was never used.
 func (s *Store) resetState() {
-	s.state = state{stream: s.stream, maxUnusableID: s.maxUnusableID, consumers: map[string]*consumer{}, next: s.opt.FirstSeq, floor: s.opt.FirstSeq}
-	s.subjects.Seed = s.stream
+	s.state = state{streamID: s.streamID, maxUnusableID: s.maxUnusableID, consumers: map[string]*consumer{}, next: s.opt.FirstSeq, floor: s.opt.FirstSeq}
+	s.subjects.Seed = s.streamID
 }
 
 // quarantineFrom ends the log before the ith segment, and quarantines that segment and all later ones by renaming
 // their files to lost-*.
 func (r *recoverer) quarantineFrom(i int) error {
 	s := r.s
-	for _, g := range r.order[i:] {
+	for _, g := range r.segments[i:] {
 		s.files.Retire(g.file)
 		s.maxUnusableID = max(s.maxUnusableID, g.head.Last)
 		if err := s.quarantine(g.id); err != nil {
@@ -72,7 +72,7 @@ func (r *recoverer) quarantineFrom(i int) error {
 			return err
 		}
 	}
-	r.order = r.order[:i]
-	r.ended = true
+	r.segments = r.segments[:i]
+	r.logShortened = true
 	return nil
 }

@@ -254,7 +254,7 @@ func TestCutIndexIsClosed(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if n := s.files.Open(); n > 0 {
+	if n := s.files.NumOpen(); n > 0 {
 		t.Errorf("%d files are open after %d indexes were cut", n, cut)
 	}
 }

@@ -48,7 +48,7 @@ func failCall(seed uint64, n int, cause error) error {
 		if errors.Is(err, store.ErrFull) {
 			// Undone, or not begun, or undone by the next commit: the stream goes on as of
 			// the last one.
-			if s.shortage() != nil {
+			if s.shortageError() != nil {
 				if err := runner.Commit(); !errors.Is(err, store.ErrFull) {
 					return fmt.Errorf("a commit of what is half staged: %w", err)
 				}

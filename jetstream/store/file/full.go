@@ -20,23 +20,23 @@ func (s *Store) hasGarbageLocked() bool {
 	return len(s.trash) > 0 || g != nil && g.end-g.liveBytes >= max(g.liveBytes, minGarbageBytes)
 }
 
-// noteShortage records whether err reports a full disk, in which case the next Maintain frees as much space as it
+// noteDiskFull records whether err reports a full disk, in which case the next Maintain frees as much space as it
 // can. It returns err. REQUIRES: wmu.
-func (s *Store) noteShortage(err error) error {
+func (s *Store) noteDiskFull(err error) error {
 	s.diskFull = s.diskFull || err != nil && vfs.IsNoSpace(err)
 	return err
 }
 
 // prepareToRemove makes sure that a change other than a new message, such as a removal, can be staged. REQUIRES: wmu.
-func (s *Store) prepareToRemove() error { return s.noteShortage(s.prepare(batchSlack)) }
+func (s *Store) prepareToRemove() error { return s.noteDiskFull(s.prepareToStage(batchSlack)) }
 
-// spoil handles the failure to stage one change, and returns the error. After ErrFull the next Commit discards the
+// failBatch handles the failure to stage one change, and returns the error. After ErrFull the next Commit discards the
 // whole batch, even if the disk has space again by then; any other error makes the stream read-only. This keeps
 // related changes atomic, such as an acknowledgement and the removal of its message.
-func (s *Store) spoil(err error) error {
+func (s *Store) failBatch(err error) error {
 	if errors.Is(err, store.ErrFull) {
-		s.spoiled = err
-	} else if s.writable() == nil {
+		s.stageErr = err
+	} else if s.checkWritable() == nil {
 		return s.fail(err)
 	}
 	return err

@@ -20,7 +20,7 @@ func FuzzState(f *testing.F) {
 		s.consumers = map[string]*consumer{}
 		s.decodeTotals(v)
 		decodeSegments(v)
-		s.decodeRest(v)
+		s.decodeTables(v)
 		s.replayConsumer(format.KindConsumer, b)
 		s.replayConsumer(format.KindSnapshot, b)
 	})

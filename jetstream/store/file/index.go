@@ -18,17 +18,17 @@ var indexCount atomic.Uint64
 // index reads the index file of one segment through the page cache. It is
 // immutable after construction.
 type index struct {
-	unique uint64 // identifies this index in the page cache
-	file   *cachedFile
-	files  *fileCache
-	cache  *pageCache
-	aead   cipher.AEAD
+	cacheID uint64 // identifies this index in the page cache
+	file    *cachedFile
+	files   *fileCache
+	cache   *pageCache
+	aead    cipher.AEAD
 	format.IndexHeader
 }
 
 // page reads one page's contents.
 func (x *index) page(n int) ([]byte, error) {
-	key := pageKey{Index: x.unique, Page: uint32(n)}
+	key := pageKey{Index: x.cacheID, Page: uint32(n)}
 	if p := x.cache.Get(key); p != nil {
 		return p, nil
 	}
@@ -73,12 +73,12 @@ func (x *index) row(i int) (hash uint64, first, count int, err error) {
 	return r.Hash, first, count, nil
 }
 
-// find returns the range of posts (message positions) of the subject with the given hash. The count is 0 if the
+// findSubject returns the range of posts (message positions) of the subject with the given hash. The count is 0 if the
 // segment has no message on that subject.
 //
 // Hashes are evenly distributed, so the search starts at the row estimated from the hash. From there it takes growing
 // steps until it has passed the hash, and then bisects.
-func (x *index) find(hash uint64) (first, count int, err error) {
+func (x *index) findSubject(hash uint64) (first, count int, err error) {
 	lo, hi := 0, x.Rows
 	mid := min(int(float64(hash)/(1<<64)*float64(x.Rows)), x.Rows-1)
 	for step := 8; lo < hi; step *= 2 {
@@ -117,7 +117,7 @@ func (s *Store) openIndex(g *segment) (*index, error) {
 		ih.End != g.end || ih.Base != g.base) {
 		err = fmt.Errorf("%w: belongs to another state of the segment", format.ErrIndex)
 	}
-	x := &index{unique: indexCount.Add(1), file: h, files: s.files, cache: s.cache, IndexHeader: ih}
+	x := &index{cacheID: indexCount.Add(1), file: h, files: s.files, cache: s.cache, IndexHeader: ih}
 	if err == nil {
 		if x.aead, err = ih.OpenKey(s.opt.keys()); err != nil {
 			err = fmt.Errorf("%w: %w", format.ErrIndex, err)

@@ -8,66 +8,66 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// loseLocked records an unreadable message as lost, and removes it from the in-memory state. In a replicated stream
+// markLostLocked records an unreadable message as lost, and removes it from the in-memory state. In a replicated stream
 // the message stays in the state, because other replicas have it.
-func (s *Store) loseLocked(g *segment, seq uint64, off int64) {
+func (s *Store) markLostLocked(g *segment, seq uint64, off int64) {
 	if s.lost.Has(seq) {
 		return
 	}
-	g.damaged, g.missed, s.lastRepaired = true, s.opt.Replicated, 0
-	f := s.guessLocked(g, seq, off)
+	g.damaged, g.needsRepair, s.lastRepairAttempt = true, s.opt.Replicated, 0
+	f := s.estimateMessageInfoLocked(g, seq, off)
 	s.lost.Add(seq, seq)
 	s.batch.lost.Add(seq, seq) // the next batch logs the loss
-	s.lostBytes += uint64(f.frame)
+	s.lostBytes += uint64(f.frameBytes)
 	if s.opt.Replicated {
 		return
 	}
 	if f.id != subjects.None {
-		s.missLocked(f.id, seq)
+		s.noteLostNewestLocked(f.id, seq)
 	}
-	s.unlinkLocked(seq, &f)
+	s.removeFromStateLocked(seq, &f)
 }
 
-// guessLocked returns the messageInfo of a message that cannot be read. It takes the subject from the index, and
+// estimateMessageInfoLocked returns the messageInfo of a message that cannot be read. It takes the subject from the index, and
 // estimates the accounted size from the size of the frame.
-func (s *Store) guessLocked(g *segment, seq uint64, off int64) messageInfo {
-	f := messageInfo{seg: g, off: off, frame: s.frameSizeLocked(g, off), seq: seq, id: s.subjectOfLocked(g, seq)}
-	if f.id == subjects.None && g.idx != nil && s.opt.Replicated && !s.loadingLocked() {
+func (s *Store) estimateMessageInfoLocked(g *segment, seq uint64, off int64) messageInfo {
+	f := messageInfo{seg: g, off: off, frameBytes: s.frameSizeLocked(g, off), seq: seq, id: s.subjectOfLocked(g, seq)}
+	if f.id == subjects.None && g.idx != nil && s.opt.Replicated && !s.isLoadingLocked() {
 		_ = s.reindexLocked(g) // marks the store as broken if the index is damaged, too
 	}
-	f.account = uint64(max(f.frame-format.MinMessageSize+30, 30))
+	f.accountedBytes = uint64(max(f.frameBytes-format.MinMessageSize+30, 30))
 	return f
 }
 
-// missLocked records the loss of the message seq if it is the newest on its subject, so that a key-value read reports
+// noteLostNewestLocked records the loss of the message seq if it is the newest on its subject, so that a key-value read reports
 // the loss instead of returning the key's previous value. [J-66]
-func (s *Store) missLocked(id subjects.ID, seq uint64) {
+func (s *Store) noteLostNewestLocked(id subjects.ID, seq uint64) {
 	name := string(s.subjects.Name(id))
-	if s.subjects.Entry(id).Last != seq || seq < s.missed[name] || len(s.missed) >= store.LostListed {
+	if s.subjects.Entry(id).Last != seq || seq < s.lostNewest[name] || len(s.lostNewest) >= store.LostListed {
 		return
 	}
-	if s.missed == nil {
-		s.missed = map[string]uint64{}
+	if s.lostNewest == nil {
+		s.lostNewest = map[string]uint64{}
 	}
-	s.missed[name] = seq
+	s.lostNewest[name] = seq
 }
 
-// settleLocked takes the sequences from first to last off the list of lost messages, and stages that change. It is
+// dismissLostLocked takes the sequences from first to last off the list of lost messages, and stages that change. It is
 // called when these messages or newer ones are removed, after which their loss no longer matters.
-func (s *Store) settleLocked(first, last uint64) {
+func (s *Store) dismissLostLocked(first, last uint64) {
 	for _, r := range s.lost.Ranges {
-		s.batch.settled.Add(max(r.First, first), min(r.Last, last))
+		s.batch.dismissedLost.Add(max(r.First, first), min(r.Last, last))
 	}
-	if s.batch.settled.Count == 0 {
+	if s.batch.dismissedLost.Count == 0 {
 		return
 	}
-	s.begin()
+	s.beginBatch()
 	s.forgetLostLocked(first, last)
 }
 
 func (s *Store) forgetLostLocked(first, last uint64) {
 	s.lost.Remove(first, last)
-	maps.DeleteFunc(s.missed, func(_ string, seq uint64) bool { return first <= seq && seq <= last })
+	maps.DeleteFunc(s.lostNewest, func(_ string, seq uint64) bool { return first <= seq && seq <= last })
 	if s.lost.Count == 0 {
 		s.lostBytes = 0
 	}
@@ -93,8 +93,8 @@ func (s *Store) frameSizeLocked(g *segment, off int64) int64 {
 // the subject is unknown.
 func (s *Store) subjectOfLocked(g *segment, seq uint64) subjects.ID {
 	if g.idx == nil {
-		if i, err := g.seek(seq); err == nil && i < len(g.ids) {
-			return g.ids[i]
+		if i, err := g.seek(seq); err == nil && i < len(g.subjectIDs) {
+			return g.subjectIDs[i]
 		}
 		return subjects.None
 	}

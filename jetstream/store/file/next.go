@@ -32,7 +32,7 @@ type cursor struct {
 	window readAhead
 }
 
-func (s *Store) cursor(f *store.Filter) *cursor {
+func (s *Store) cursorFor(f *store.Filter) *cursor {
 	if f == nil {
 		return &cursor{match: subjects.NewMatch(nil)}
 	}
@@ -47,7 +47,7 @@ func (s *Store) cursor(f *store.Filter) *cursor {
 // nextLocal is like Next, but reads only this server's files and never fetches a damaged message from another
 // replica.
 func (s *Store) nextLocal(f *store.Filter, from uint64, into *store.Record) (uint64, error) {
-	c := s.cursor(f)
+	c := s.cursorFor(f)
 	for {
 		seq, at, err := s.locateNext(c, from, into)
 		g, off := at.seg, at.off
@@ -68,7 +68,7 @@ func (s *Store) nextLocal(f *store.Filter, from uint64, into *store.Record) (uin
 			}
 			continue
 		}
-		if c.match.All() || c.match.Has(into.Subject) {
+		if c.match.MatchesAll() || c.match.Has(into.Subject) {
 			return seq, nil
 		}
 		from = seq + 1 // hash collision: the message is on a different subject
@@ -84,7 +84,7 @@ func (s *Store) locateNext(c *cursor, from uint64, into *store.Record) (seq uint
 		return 0, at, store.ErrClosed
 	}
 	seq, at.seg, at.off, err = s.nextLocked(c, from)
-	if i := s.lost.At(from); i < len(s.lost.Ranges) && !s.opt.Replicated {
+	if i := s.lost.Search(from); i < len(s.lost.Ranges) && !s.opt.Replicated {
 		if l := max(s.lost.Ranges[i].First, from); err == nil && l < seq || errors.Is(err, store.ErrNotFound) {
 			return l, at, store.ErrLost
 		}
@@ -105,8 +105,8 @@ func (s *Store) locateNext(c *cursor, from uint64, into *store.Record) (seq uint
 func (s *Store) loadWindow(c *cursor, g *segment, off, end int64, prefetch bool, into *store.Record) error {
 	w := &c.window
 	f := w.frame(g, off)
-	if f == nil && prefetch && w.near(g, off) {
-		w.move(s, g, off, end)
+	if f == nil && prefetch && w.isNear(g, off) {
+		w.refill(s, g, off, end)
 		f = w.frame(g, off)
 	}
 	if f != nil {
@@ -114,7 +114,7 @@ func (s *Store) loadWindow(c *cursor, g *segment, off, end int64, prefetch bool,
 		copy(b, f)
 		return g.codec.DecodeMessage(b, off, into)
 	}
-	w.mark(g, off)
+	w.markPosition(g, off)
 	return s.loadDisk(g, off, into)
 }
 
@@ -123,7 +123,7 @@ func (s *Store) nextLocked(c *cursor, from uint64) (uint64, *segment, int64, err
 	from = max(from, s.floor)
 	last := s.next - 1
 	c.match.Update(&s.subjects)
-	if !c.match.Every() {
+	if !c.match.MatchesAllSeen() {
 		first, end := s.boundsLocked(c.match)
 		from, last = max(from, first), min(last, end)
 	}
@@ -138,7 +138,7 @@ func (s *Store) nextLocked(c *cursor, from uint64) (uint64, *segment, int64, err
 		if g.base > last {
 			break
 		}
-		p, ok, err := s.nextInLocked(c, g, from)
+		p, ok, err := s.nextInSegmentLocked(c, g, from)
 		if err != nil {
 			return 0, g, 0, err
 		}
@@ -164,9 +164,9 @@ func (s *Store) boundsLocked(m *subjects.Match) (first, last uint64) {
 	return first, last
 }
 
-// nextInLocked finds the first matching live message of one segment.
-func (s *Store) nextInLocked(c *cursor, g *segment, from uint64) (format.Position, bool, error) {
-	if c.match.Every() {
+// nextInSegmentLocked finds the first matching live message of one segment.
+func (s *Store) nextInSegmentLocked(c *cursor, g *segment, from uint64) (format.Position, bool, error) {
+	if c.match.MatchesAllSeen() {
 		k, err := g.seek(from)
 		for n := g.count(); err == nil && k < n; k++ {
 			var e format.Position
@@ -176,7 +176,7 @@ func (s *Store) nextInLocked(c *cursor, g *segment, from uint64) (format.Positio
 		}
 		return 0, false, err
 	}
-	if err := s.planLocked(c, g); err != nil {
+	if err := s.collectMatchesLocked(c, g); err != nil {
 		return 0, false, err
 	}
 	k := 0
@@ -191,8 +191,8 @@ func (s *Store) nextInLocked(c *cursor, g *segment, from uint64) (format.Positio
 	return 0, false, nil
 }
 
-// planLocked updates c.posts to list the positions of all matching messages in segment g. c.match must be up to date.
-func (s *Store) planLocked(c *cursor, g *segment) error {
+// collectMatchesLocked updates c.posts to list the positions of all matching messages in segment g. c.match must be up to date.
+func (s *Store) collectMatchesLocked(c *cursor, g *segment) error {
 	if c.seg != g {
 		c.seg, c.scanned, c.posts = g, 0, c.posts[:0]
 	}
@@ -200,15 +200,15 @@ func (s *Store) planLocked(c *cursor, g *segment) error {
 		return nil
 	}
 	if g.idx == nil {
-		for ; c.scanned < len(g.ids); c.scanned++ {
-			if c.match.HasID(g.ids[c.scanned]) {
-				c.posts = append(c.posts, g.ents[c.scanned])
+		for ; c.scanned < len(g.subjectIDs); c.scanned++ {
+			if c.match.HasID(g.subjectIDs[c.scanned]) {
+				c.posts = append(c.posts, g.positions[c.scanned])
 			}
 		}
 		return nil
 	}
 	c.posts = c.posts[:0]
-	if err := s.planIndexLocked(c, g); err != nil {
+	if err := s.collectIndexMatchesLocked(c, g); err != nil {
 		c.seg = nil
 		return err
 	}
@@ -216,9 +216,9 @@ func (s *Store) planLocked(c *cursor, g *segment) error {
 	return nil
 }
 
-// planIndexLocked collects the positions of the matching messages from a sealed segment's index. If few subjects
+// collectIndexMatchesLocked collects the positions of the matching messages from a sealed segment's index. If few subjects
 // match, it looks up each of them; otherwise it scans all subjects in the index.
-func (s *Store) planIndexLocked(c *cursor, g *segment) error {
+func (s *Store) collectIndexMatchesLocked(c *cursor, g *segment) error {
 	runs := 0
 	add := func(first, count int) error {
 		for k := first; k < first+count; k++ {
@@ -237,7 +237,7 @@ func (s *Store) planIndexLocked(c *cursor, g *segment) error {
 			if e.Messages == 0 || e.First > g.lastSeq || e.Last < g.base {
 				continue
 			}
-			first, count, err := g.idx.find(e.Hash)
+			first, count, err := g.idx.findSubject(e.Hash)
 			if err == nil && count > 0 {
 				err = add(first, count)
 			}
@@ -284,19 +284,19 @@ func searchPosts(g *segment, first, count int, seq uint64) (int, error) {
 	return first + i, err
 }
 
-// firstOfLocked returns the first sequence of a subject, which must have messages. If the subject table has only a
+// firstOfSubjectLocked returns the first sequence of a subject, which must have messages. If the subject table has only a
 // lower bound, it searches for the sequence and caches it. REQUIRES: mu for writing.
-func (s *Store) firstOfLocked(id subjects.ID) (uint64, error) {
+func (s *Store) firstOfSubjectLocked(id subjects.ID) (uint64, error) {
 	e := s.subjects.Entry(id)
 	if !e.FirstStale {
 		return e.First, nil
 	}
-	seq, err := s.firstAfterLocked(id, e.First)
+	seq, err := s.nextOfSubjectLocked(id, e.First)
 	for errors.Is(err, format.ErrIndex) {
 		if rerr := s.reindexAllLocked(); rerr != nil {
 			return 0, s.markBroken(rerr)
 		}
-		seq, err = s.firstAfterLocked(id, e.First)
+		seq, err = s.nextOfSubjectLocked(id, e.First)
 	}
 	if err != nil {
 		return 0, err
@@ -306,8 +306,8 @@ func (s *Store) firstOfLocked(id subjects.ID) (uint64, error) {
 	return seq, nil
 }
 
-// firstAfterLocked finds the first live message of one subject at or after from.
-func (s *Store) firstAfterLocked(id subjects.ID, from uint64) (uint64, error) {
+// nextOfSubjectLocked finds the first live message of one subject at or after from.
+func (s *Store) nextOfSubjectLocked(id subjects.ID, from uint64) (uint64, error) {
 	e := s.subjects.Entry(id)
 	from = max(from, s.floor)
 	for i := s.findSegment(from); i < len(s.segs) && s.segs[i].base <= e.Last; i++ {
@@ -317,14 +317,14 @@ func (s *Store) firstAfterLocked(id subjects.ID, from uint64) (uint64, error) {
 		}
 		if g.idx == nil {
 			k, _ := g.seek(from)
-			for ; k < len(g.ids); k++ {
-				if g.ids[k] == id && !g.isDead(g.seqOf(g.ents[k])) {
-					return g.seqOf(g.ents[k]), nil
+			for ; k < len(g.subjectIDs); k++ {
+				if g.subjectIDs[k] == id && !g.isDead(g.seqOf(g.positions[k])) {
+					return g.seqOf(g.positions[k]), nil
 				}
 			}
 			continue
 		}
-		first, count, err := g.idx.find(e.Hash)
+		first, count, err := g.idx.findSubject(e.Hash)
 		if err != nil {
 			return 0, err
 		}
@@ -345,8 +345,8 @@ func (s *Store) firstAfterLocked(id subjects.ID, from uint64) (uint64, error) {
 	return 0, store.ErrNotFound
 }
 
-// lastOfLocked finds the last live message of one subject at or below upTo.
-func (s *Store) lastOfLocked(id subjects.ID, upTo uint64) (uint64, error) {
+// lastOfSubjectLocked finds the last live message of one subject at or below upTo.
+func (s *Store) lastOfSubjectLocked(id subjects.ID, upTo uint64) (uint64, error) {
 	e := s.subjects.Entry(id)
 	for i := min(s.findSegment(upTo), len(s.segs)-1); i >= 0 && s.segs[i].lastSeq >= e.First; i-- {
 		g := s.segs[i]
@@ -356,13 +356,13 @@ func (s *Store) lastOfLocked(id subjects.ID, upTo uint64) (uint64, error) {
 		if g.idx == nil {
 			k, _ := g.seek(upTo + 1)
 			for k--; k >= 0; k-- {
-				if g.ids[k] == id && !g.isDead(g.seqOf(g.ents[k])) {
-					return g.seqOf(g.ents[k]), nil
+				if g.subjectIDs[k] == id && !g.isDead(g.seqOf(g.positions[k])) {
+					return g.seqOf(g.positions[k]), nil
 				}
 			}
 			continue
 		}
-		first, count, err := g.idx.find(e.Hash)
+		first, count, err := g.idx.findSubject(e.Hash)
 		if err != nil {
 			return 0, err
 		}

@@ -107,8 +107,8 @@ const (
 	maxSegmentBytes = 1 << 30
 )
 
-// defaults validates the options and sets the default for each field that is zero.
-func (o *Options) defaults() error {
+// setDefaults validates the options and sets the default for each field that is zero.
+func (o *Options) setDefaults() error {
 	if o.FS == nil || o.Dir == "" {
 		return errors.New("file store: FS and Dir are required")
 	}

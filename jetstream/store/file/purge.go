@@ -28,22 +28,22 @@ func (s *Store) Purge(p store.Purge) (uint64, error) {
 	if p.Keep > 0 {
 		below = s.keepBoundLocked(p.Filter, p.Keep)
 	}
-	s.begin()
+	s.beginBatch()
 	if all {
-		s.settleLocked(1, below-1)
+		s.dismissLostLocked(1, below-1)
 		s.dropBelowLocked(below)
 	} else {
 		s.closeFrame(format.AppendPurge(s.openFrame(format.KindPurge, 0), below, []byte(p.Filter)))
-		for name, seq := range s.missed {
+		for name, seq := range s.lostNewest {
 			if seq < below && subject.Matches(name, p.Filter) {
-				s.settleLocked(seq, seq)
+				s.dismissLostLocked(seq, seq)
 			}
 		}
 		for id := range subjects.NewMatch([]string{p.Filter}).Resolve(&s.subjects) {
-			s.purgeIDLocked(id, below)
+			s.purgeSubjectIDLocked(id, below)
 		}
 	}
-	return before - s.totals.Messages, s.writable()
+	return before - s.totals.Messages, s.checkWritable()
 }
 
 // keepBoundLocked returns the sequence below which matching messages must be purged so that only the newest keep of
@@ -53,7 +53,7 @@ func (s *Store) keepBoundLocked(filter string, keep uint64) uint64 {
 	if filter != "" {
 		f = store.NewFilter(filter)
 	}
-	have, err := s.numPendingLocked(s.cursor(f), s.floor) // counting from the first sequence reads no index
+	have, err := s.numPendingLocked(s.cursorFor(f), s.floor) // counting from the first sequence reads no index
 	if err != nil {
 		return s.floor
 	}
@@ -61,7 +61,7 @@ func (s *Store) keepBoundLocked(filter string, keep uint64) uint64 {
 		return s.floor
 	}
 	// Step over the oldest matching messages until only keep of them are left.
-	c := s.cursor(f)
+	c := s.cursorFor(f)
 	seq := s.floor
 	for range have - keep {
 		at, g, _, err := s.nextLocked(c, seq)
@@ -79,21 +79,21 @@ func (s *Store) keepBoundLocked(filter string, keep uint64) uint64 {
 	return seq
 }
 
-// purgeSubjectLocked performs a subject rollup: it removes the subject's messages before the given sequence, and
+// rollupSubjectLocked performs a subject rollup: it removes the subject's messages before the given sequence, and
 // stages a purge frame for them.
-func (s *Store) purgeSubjectLocked(name []byte, below uint64) {
+func (s *Store) rollupSubjectLocked(name []byte, below uint64) {
 	id, ok := s.subjects.Get(name)
 	if !ok || s.subjects.Entry(id).Messages < 2 {
 		return // the subject has only the rollup message itself
 	}
 	s.closeFrame(format.AppendPurge(s.openFrame(format.KindPurge, format.FlagLiteral), below, name))
-	s.purgeIDLocked(id, below)
+	s.purgeSubjectIDLocked(id, below)
 }
 
-// purgeIDLocked removes the messages of one subject before the given sequence. It does not log the removals.
-func (s *Store) purgeIDLocked(id subjects.ID, below uint64) {
+// purgeSubjectIDLocked removes the messages of one subject before the given sequence. It does not log the removals.
+func (s *Store) purgeSubjectIDLocked(id subjects.ID, below uint64) {
 	for s.subjects.Entry(id).Messages > 0 {
-		first, err := s.firstOfLocked(id)
+		first, err := s.firstOfSubjectLocked(id)
 		if err != nil || first >= below {
 			return
 		}
@@ -134,9 +134,9 @@ func (s *Store) dropAllLocked() {
 	s.ttls = nil
 	for _, g := range s.segs {
 		g.live, g.liveBytes, g.msgBytes = 0, 0, 0
-		s.setWithHeadersLocked(g, 0)
-		for i := range g.ids {
-			g.ids[i] = subjects.None
+		s.setHeaderCountLocked(g, 0)
+		for i := range g.subjectIDs {
+			g.subjectIDs[i] = subjects.None
 		}
 		g.setAllDead()
 	}
@@ -183,7 +183,7 @@ func (s *Store) dropSegmentLocked(g *segment) bool {
 	}
 	s.totals.Messages -= g.live
 	s.totals.Bytes -= g.msgBytes
-	s.setWithHeadersLocked(g, 0)
+	s.setHeaderCountLocked(g, 0)
 	g.live, g.liveBytes, g.msgBytes = 0, 0, 0
 	g.setAllDead()
 	return true

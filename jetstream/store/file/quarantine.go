@@ -17,11 +17,11 @@ func (s *Store) rewriteDamaged(g *segment) error {
 	if !g.damaged || g.file == nil {
 		return nil
 	}
-	if err := s.keepCopy(g); err != nil {
+	if err := s.keepSegmentCopy(g); err != nil {
 		return err
 	}
 	s.wmu.Lock()
-	err := s.prepare(batchSlack)
+	err := s.prepareToStage(batchSlack)
 	if err == nil {
 		// Log the lost sequences first, because the rewrite removes the damaged regions that show them to be lost.
 		s.mu.Lock()
@@ -30,7 +30,7 @@ func (s *Store) rewriteDamaged(g *segment) error {
 				s.batch.lost.Add(max(x.First, g.base), min(x.Last, g.lastSeq))
 			}
 		}
-		s.begin()
+		s.beginBatch()
 		s.mu.Unlock()
 		err = s.commit(s.applied, s.opt.Sync)
 	}
@@ -55,15 +55,15 @@ func (s *Store) rewriteDamaged(g *segment) error {
 		return err
 	}
 	c.finish()
-	tmp := format.SegmentName(c.g.id) + format.TempSuffix
-	if err := metafile.CreateFile(s.opt.FS, s.path(tmp), append(c.g.head.Encode(), c.buf...), true); err != nil {
+	tmp := format.SegmentName(c.newSeg.id) + format.TempSuffix
+	if err := metafile.CreateFile(s.opt.FS, s.path(tmp), append(c.newSeg.head.Encode(), c.buf...), true); err != nil {
 		return err
 	}
-	return c.swap(run, tmp)
+	return c.replaceSegments(run, tmp)
 }
 
-// keepCopy saves a copy of a segment's file in the same directory, under an unused lost-* name.
-func (s *Store) keepCopy(g *segment) error {
+// keepSegmentCopy saves a copy of a segment's file in the same directory, under an unused lost-* name.
+func (s *Store) keepSegmentCopy(g *segment) error {
 	f, err := s.files.Acquire(g.file)
 	if err != nil {
 		return err

@@ -16,11 +16,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// retryIndex runs query under the read lock. If the query fails because of a damaged index, retryIndex rebuilds all
+// withIndexRetry runs query under the read lock. If the query fails because of a damaged index, withIndexRetry rebuilds all
 // damaged indexes and runs the query once more.
-func (s *Store) retryIndex(query func() error) error {
+func (s *Store) withIndexRetry(query func() error) error {
 	var err error
-	s.readLocked(func() { err = query() })
+	s.withReadLock(func() { err = query() })
 	if !errors.Is(err, format.ErrIndex) {
 		return err
 	}
@@ -36,8 +36,8 @@ func (s *Store) retryIndex(query func() error) error {
 func (s *Store) LastFor(filter string, upTo uint64, into *store.Record) error {
 	for {
 		best := uint64(0)
-		err := s.retryIndex(func() error {
-			if best = s.missed[filter]; upTo == 0 && s.lost.Has(best) {
+		err := s.withIndexRetry(func() error {
+			if best = s.lostNewest[filter]; upTo == 0 && s.lost.Has(best) {
 				return nil
 			}
 			best = 0
@@ -81,7 +81,7 @@ func (s *Store) lastUpToLocked(id subjects.ID, upTo uint64, yield func(uint64)) 
 		yield(e.Last)
 		return nil
 	}
-	seq, err := s.lastOfLocked(id, upTo)
+	seq, err := s.lastOfSubjectLocked(id, upTo)
 	if err == nil {
 		yield(seq)
 	}
@@ -93,9 +93,9 @@ func (s *Store) lastUpToLocked(id subjects.ID, upTo uint64, yield func(uint64)) 
 
 // LastSeqs implements store.Stream.
 func (s *Store) LastSeqs(f *store.Filter, upTo uint64, limit int) ([]uint64, bool) {
-	c := s.cursor(f)
+	c := s.cursorFor(f)
 	var seqs []uint64
-	err := s.retryIndex(func() error {
+	err := s.withIndexRetry(func() error {
 		seqs = seqs[:0]
 		for id := range c.match.Resolve(&s.subjects) {
 			if err := s.lastUpToLocked(id, upTo, func(seq uint64) { seqs = append(seqs, seq) }); err != nil {
@@ -116,8 +116,8 @@ func (s *Store) LastSeqs(f *store.Filter, upTo uint64, limit int) ([]uint64, boo
 
 // NumPending implements store.Stream.
 func (s *Store) NumPending(f *store.Filter, from uint64) (n uint64) {
-	match := s.cursor(f).match
-	if err := s.retryIndex(func() (err error) {
+	match := s.cursorFor(f).match
+	if err := s.withIndexRetry(func() (err error) {
 		n, err = s.numPendingLocked(&cursor{match: match}, from)
 		return err
 	}); err != nil {
@@ -130,7 +130,7 @@ func (s *Store) NumPending(f *store.Filter, from uint64) (n uint64) {
 func (s *Store) numPendingLocked(c *cursor, from uint64) (n uint64, err error) {
 	if from <= s.floor {
 		c.match.Update(&s.subjects)
-		if c.match.Every() {
+		if c.match.MatchesAllSeen() {
 			return s.totals.Messages, nil
 		}
 		for id := range c.match.Each {
@@ -139,14 +139,14 @@ func (s *Store) numPendingLocked(c *cursor, from uint64) (n uint64, err error) {
 		return n, nil
 	}
 	c.match.Update(&s.subjects)
-	if !c.match.Every() {
+	if !c.match.MatchesAllSeen() {
 		first, last := s.boundsLocked(c.match)
 		if from = max(from, first); from > last {
 			return 0, nil
 		}
 	}
 	for i := s.findSegment(from); i < len(s.segs); i++ {
-		k, err := s.countInLocked(c, s.segs[i], from)
+		k, err := s.countInSegmentLocked(c, s.segs[i], from)
 		if err != nil {
 			return 0, err
 		}
@@ -155,16 +155,16 @@ func (s *Store) numPendingLocked(c *cursor, from uint64) (n uint64, err error) {
 	return n, nil
 }
 
-// countInLocked counts the matching messages of one segment.
-func (s *Store) countInLocked(c *cursor, g *segment, from uint64) (n uint64, err error) {
+// countInSegmentLocked counts the matching messages of one segment.
+func (s *Store) countInSegmentLocked(c *cursor, g *segment, from uint64) (n uint64, err error) {
 	if g.live == 0 {
 		return 0, nil
 	}
-	if c.match.Every() && from <= g.base {
+	if c.match.MatchesAllSeen() && from <= g.base {
 		return g.live, nil
 	}
 	for at := from; ; n++ {
-		p, ok, err := s.nextInLocked(c, g, at)
+		p, ok, err := s.nextInSegmentLocked(c, g, at)
 		if err != nil || !ok {
 			return n, err
 		}
@@ -175,14 +175,14 @@ func (s *Store) countInLocked(c *cursor, g *segment, from uint64) (n uint64, err
 // SubjectState implements store.Stream.
 func (s *Store) SubjectState(name string) store.SubjectState {
 	st := store.SubjectState{Subject: name}
-	_ = s.retryIndex(func() error { // on an index error, st.First is only a lower bound
-		st.Last = s.missed[name]
+	_ = s.withIndexRetry(func() error { // on an index error, st.First is only a lower bound
+		st.Last = s.lostNewest[name]
 		id, ok := s.subjects.GetString(name)
 		if !ok {
 			return nil
 		}
 		err := s.subjectStateLocked(id, &st)
-		st.Last = max(st.Last, s.missed[name])
+		st.Last = max(st.Last, s.lostNewest[name])
 		return err
 	})
 	return st
@@ -192,7 +192,7 @@ func (s *Store) subjectStateLocked(id subjects.ID, st *store.SubjectState) error
 	e := s.subjects.Entry(id)
 	st.Messages, st.First, st.Last = e.Messages, e.First, e.Last
 	if e.Messages > 0 && e.FirstStale {
-		first, err := s.firstAfterLocked(id, e.First)
+		first, err := s.nextOfSubjectLocked(id, e.First)
 		if err != nil {
 			return err
 		}
@@ -204,7 +204,7 @@ func (s *Store) subjectStateLocked(id subjects.ID, st *store.SubjectState) error
 // Subjects implements store.Stream.
 func (s *Store) Subjects(f *store.Filter) iter.Seq[store.SubjectState] {
 	return func(yield func(store.SubjectState) bool) {
-		c := s.cursor(f)
+		c := s.cursorFor(f)
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 		for id := range c.match.Resolve(&s.subjects) {
@@ -325,13 +325,13 @@ func (s *Store) Consumers() []string {
 func (s *Store) State() store.State {
 	s.mu.RLock()
 	st := store.State{
-		Messages: s.totals.Messages, Bytes: s.accountedLocked().Bytes, FirstSeq: s.floor, LastSeq: s.next - 1,
-		Subjects: s.subjects.Live(), Applied: s.applied,
+		Messages: s.totals.Messages, Bytes: s.accountedTotalsLocked().Bytes, FirstSeq: s.floor, LastSeq: s.next - 1,
+		Subjects: s.subjects.NumLive(), Applied: s.applied,
 		Lost:     store.Lost{Seqs: s.lost.List(store.LostListed), Count: s.lost.Count, Bytes: s.lostBytes},
 		LastSync: time.Unix(0, s.lastSync.Load()),
 	}
 	st.Overhead = s.totals.Bytes - st.Bytes
-	if !s.used && s.opt.FirstSeq == 1 {
+	if !s.everUsed && s.opt.FirstSeq == 1 {
 		st.FirstSeq = 0 // a stream that was never used reports 0 [J-13]
 	}
 	if s.lastTime != 0 {
@@ -351,14 +351,14 @@ func (s *Store) State() store.State {
 // firstTime returns the timestamp of the stream's first message, whose sequence is seq. The result is cached until
 // the first message changes.
 func (s *Store) firstTime(seq uint64) time.Time {
-	s.firstSeen.mu.Lock()
-	defer s.firstSeen.mu.Unlock()
-	if undone := s.undone.Load(); s.firstSeen.seq != seq || s.firstSeen.undone != undone {
-		if err := s.loadLocal(seq, &s.firstSeen.rec); err != nil {
+	s.firstTimeCache.mu.Lock()
+	defer s.firstTimeCache.mu.Unlock()
+	if undone := s.undoCount.Load(); s.firstTimeCache.seq != seq || s.firstTimeCache.undoCount != undone {
+		if err := s.loadLocal(seq, &s.firstTimeCache.rec); err != nil {
 			return time.Time{} // the message was removed or lost in the meantime
 		}
-		s.firstSeen.undone = undone
-		s.firstSeen.seq, s.firstSeen.time = seq, time.Unix(0, s.firstSeen.rec.Time)
+		s.firstTimeCache.undoCount = undone
+		s.firstTimeCache.seq, s.firstTimeCache.time = seq, time.Unix(0, s.firstTimeCache.rec.Time)
 	}
-	return s.firstSeen.time
+	return s.firstTimeCache.time
 }

@@ -11,9 +11,9 @@ import (
 
 // Hot path.
 
-// firstRead is the number of bytes to read for a message whose size is not known yet. Most messages are smaller, and
+// firstReadBytes is the number of bytes to read for a message whose size is not known yet. Most messages are smaller, and
 // a second system call would cost more than reading a few extra kilobytes.
-const firstRead = 1024
+const firstReadBytes = 1024
 
 // loadLocal is like Load, but reads only this server's files and never fetches a damaged message from another
 // replica.
@@ -119,7 +119,7 @@ func (s *Store) readError(g *segment, seq uint64, off int64, err error) error {
 		}
 		return nil
 	}
-	s.loseLocked(g, seq, off)
+	s.markLostLocked(g, seq, off)
 	return store.ErrLost
 }
 
@@ -154,7 +154,7 @@ func (s *Store) readFrame(g *segment, off int64, into *store.Record) (format.Fra
 		return nil, err
 	}
 	defer s.files.Release(g.file)
-	b := into.Bytes(max(firstRead, cap(into.Bytes(0))))
+	b := into.Bytes(max(firstReadBytes, cap(into.Bytes(0))))
 	n, err := f.ReadAt(b, off)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
@@ -197,15 +197,15 @@ func (r *readAhead) frame(g *segment, off int64) format.Frame {
 	return g.codec.Check(r.buf[off-r.off:], off)
 }
 
-// near reports whether offset off of segment g is in the window or shortly after it, which indicates sequential
+// isNear reports whether offset off of segment g is in the window or shortly after it, which indicates sequential
 // reading.
-func (r *readAhead) near(g *segment, off int64) bool {
+func (r *readAhead) isNear(g *segment, off int64) bool {
 	return r.seg == g && off >= r.off && off < r.off+2*readAheadBytes
 }
 
-// move refills the window from offset off of segment g, reading no further than the offset end. For the active
+// refill refills the window from offset off of segment g, reading no further than the offset end. For the active
 // segment, end must not exceed the part that has been written.
-func (r *readAhead) move(s *Store, g *segment, off, end int64) {
+func (r *readAhead) refill(s *Store, g *segment, off, end int64) {
 	if cap(r.buf) < readAheadBytes {
 		r.buf = make([]byte, readAheadBytes)
 	}
@@ -222,8 +222,8 @@ func (r *readAhead) move(s *Store, g *segment, off, end int64) {
 	r.buf = r.buf[:got]
 }
 
-// mark records the position of a read without filling the window. If the next read is shortly after this position,
+// markPosition records the position of a read without filling the window. If the next read is shortly after this position,
 // the reader is considered sequential and the window is filled.
-func (r *readAhead) mark(g *segment, off int64) {
+func (r *readAhead) markPosition(g *segment, off int64) {
 	r.seg, r.off, r.buf = g, off, r.buf[:0]
 }

@@ -64,27 +64,27 @@ func (d Damage) String() string {
 	return fmt.Sprintf("%s: %s at offset %d, %d bytes%s", d.File, d.What, d.Offset, d.Bytes, lost.String())
 }
 
-// maxBatch is an upper bound on the number of messages in a segment's last batch, which may extend beyond the
+// maxBatchMessages is an upper bound on the number of messages in a segment's last batch, which may extend beyond the
 // configured segment size.
-const maxBatch = 1 << 16
+const maxBatchMessages = 1 << 16
 
 // recoverer is the state of one recovery.
 type recoverer struct {
-	s        *Store
-	report   *Recovery
-	files    map[uint64]*segment // by segment number
-	order    []*segment
-	suspect  seqSet  // sequences that are lost, unless a later frame shows that they were removed
-	hole     *Damage // the latest damaged region, while its sequences are still unknown
-	single   bool    // the latest damaged region is exactly one message
-	rawFloor uint64  // Floor of the last commit frame
+	s                  *Store
+	report             *Recovery
+	files              map[uint64]*segment // by segment number
+	segments           []*segment
+	maybeLost          seqSet  // sequences that are lost, unless a later frame shows that they were removed
+	pendingDamage      *Damage // the latest damaged region, while its sequences are still unknown
+	damageIsOneMessage bool    // the latest damaged region is exactly one message
+	commitFloor        uint64  // Floor of the last commit frame
 	// rebuilt lists the segments in the checkpoint whose index had to be rebuilt. After the log has been replayed,
 	// they are checked for messages that the checkpoint counts but the file lacks.
-	rebuilt  []*segment
-	replayed bool
-	trusted  bool
-	ended    bool // recovery ended the log early and discarded the data that follows
-	buf      []byte
+	rebuilt      []*segment
+	replayed     bool
+	trusted      bool
+	logShortened bool // recovery ended the log early and discarded the data that follows
+	buf          []byte
 }
 
 // load fills the state from disk.
@@ -101,7 +101,7 @@ func (s *Store) reloadLocked(trusted bool) error {
 	s.state = state{consumers: map[string]*consumer{}, limits: store.Limits{}, next: s.opt.FirstSeq, floor: s.opt.FirstSeq}
 	s.batch, s.uncommitted = batch{}, nil
 	s.broken.Store(nil)
-	s.peek = readAhead{}
+	s.removalWindow = readAhead{}
 	s.cache.Drop()
 	s.recovery = Recovery{}
 	r := &recoverer{s: s, report: &s.recovery, files: map[uint64]*segment{}}
@@ -117,10 +117,10 @@ func (s *Store) reloadLocked(trusted bool) error {
 	// Carry over the old consumer objects, so that the engine's handles stay valid for the consumers that still
 	// exist.
 	for name, c := range old {
-		c.log = nil
+		c.stagedChanges = nil
 		n := s.consumers[name]
 		if n == nil {
-			c.state, c.gone = store.ConsumerState{}, true // the consumer was created by a batch that has been undone
+			c.state, c.removed = store.ConsumerState{}, true // the consumer was created by a batch that has been undone
 			continue
 		}
 		c.state = n.state
@@ -147,11 +147,11 @@ func (r *recoverer) run() error {
 		return err
 	}
 	if err != nil {
-		if len(r.order) > 0 || !errors.Is(err, vfs.ErrNotExist) {
+		if len(r.segments) > 0 || !errors.Is(err, vfs.ErrNotExist) {
 			r.report.Rebuilt, r.report.Why = true, err.Error()
 		}
 		r.rebuilt = nil
-		for _, g := range r.order { // reset the segments, which the bad checkpoint may have partly filled in
+		for _, g := range r.segments { // reset the segments, which the bad checkpoint may have partly filled in
 			if g.idx != nil {
 				s.files.Retire(g.idx.file)
 			}
@@ -159,26 +159,26 @@ func (r *recoverer) run() error {
 		}
 		s.resetState()
 		if !errors.Is(err, vfs.ErrNotExist) {
-			r.damage(Damage{File: format.CheckpointName, What: "checkpoint is damaged: " + err.Error()})
+			r.reportDamage(Damage{File: format.CheckpointName, What: "checkpoint is damaged: " + err.Error()})
 		}
 	}
 	if err := r.replayAll(); err != nil {
 		return err
 	}
-	if s.opt.Replicated && r.lacksFront() {
-		if err := r.startOver(); err != nil {
+	if s.opt.Replicated && r.lacksFirstSegments() {
+		if err := r.discardLog(); err != nil {
 			return err
 		}
 	}
 	r.finish()
-	s.shortened = r.ended
+	s.logShortened = r.logShortened
 	if b := s.broken.Load(); b != nil {
 		return *b
 	}
 	return nil
 }
 
-func (r *recoverer) damage(d Damage) *Damage {
+func (r *recoverer) reportDamage(d Damage) *Damage {
 	r.report.Damage = append(r.report.Damage, d)
 	return &r.report.Damage[len(r.report.Damage)-1]
 }
@@ -193,7 +193,7 @@ func (r *recoverer) readHeaders() error {
 	}
 	for _, name := range names {
 		if strings.HasSuffix(name, format.TempSuffix) {
-			_ = metafile.RemoveOwn(s.opt.FS, s.path(name)) // a leftover from an interrupted write
+			_ = metafile.RemoveOwnFile(s.opt.FS, s.path(name)) // a leftover from an interrupted write
 			continue
 		}
 		id, ok := format.ParseName(name, format.SegmentSuffix)
@@ -205,12 +205,12 @@ func (r *recoverer) readHeaders() error {
 			return err
 		}
 		if g != nil {
-			r.order = append(r.order, g)
+			r.segments = append(r.segments, g)
 		}
 	}
 	// Remove the segments that an interrupted compaction has replaced.
-	kept := r.order[:0]
-	for _, g := range r.order {
+	kept := r.segments[:0]
+	for _, g := range r.segments {
 		if n := len(kept); n > 0 && g.id <= kept[n-1].head.Last {
 			s.files.Retire(g.file)
 			_ = s.opt.FS.Remove(s.path(format.SegmentName(g.id))) // on failure, the next recovery retries
@@ -220,7 +220,7 @@ func (r *recoverer) readHeaders() error {
 		kept = append(kept, g)
 		r.files[g.id] = g
 	}
-	r.order = kept
+	r.segments = kept
 	return nil
 }
 
@@ -241,54 +241,54 @@ func (r *recoverer) readHeader(id uint64, name string) (*segment, error) {
 	if err == nil && head.ID != id {
 		err = fmt.Errorf("%w: it is that of segment %d", format.ErrHeader, head.ID)
 	}
-	if err == nil && s.stream != 0 && head.Stream != s.stream {
+	if err == nil && s.streamID != 0 && head.Stream != s.streamID {
 		err = fmt.Errorf("%w: it belongs to another stream", format.ErrHeader)
 	}
 	if err != nil {
 		// Leave the unusable file in place, and make sure that its segment number is not reused.
 		s.files.Retire(h)
 		s.maxUnusableID = max(s.maxUnusableID, id)
-		r.damage(Damage{File: name, Bytes: int64(n), What: err.Error()})
+		r.reportDamage(Damage{File: name, Bytes: int64(n), What: err.Error()})
 		return nil, nil
 	}
 	if !healthy {
-		r.damage(Damage{File: name, Bytes: format.HeaderBytes, What: "one of two header copies is damaged"})
+		r.reportDamage(Damage{File: name, Bytes: format.HeaderBytes, What: "one of two header copies is damaged"})
 	}
 	g := &segment{head: head, id: id, base: head.Base, lastSeq: head.Base - 1, file: h, end: head.End}
 	if g.codec, err = head.OpenCodec(s.opt.keys()); err != nil {
 		return nil, fmt.Errorf("open %s: %w", name, err)
 	}
-	s.stream = head.Stream
+	s.streamID = head.Stream
 	return g, nil
 }
 
 // replayAll reads the log after the checkpoint.
 func (r *recoverer) replayAll() error {
 	s := r.s
-	if s.stream == 0 {
-		if s.stream = s.opt.Identity; s.stream == 0 {
+	if s.streamID == 0 {
+		if s.streamID = s.opt.Identity; s.streamID == 0 {
 			var b [8]byte
 			_, _ = rand.Read(b[:]) // never fails
-			s.stream = binary.LittleEndian.Uint64(b[:]) | 1
+			s.streamID = binary.LittleEndian.Uint64(b[:]) | 1
 		}
 	}
-	s.subjects.Seed = s.stream
+	s.subjects.Seed = s.streamID
 	last := s.checkpoint
-	for i, g := range r.order {
+	for i, g := range r.segments {
 		if g.head.Last <= s.checkpoint.segment {
 			continue // readCheckpoint has already handled this segment
 		}
-		if s.opt.Replicated && (r.ended || g.head.Previous > last.segment && last.segment > 0) {
+		if s.opt.Replicated && (r.logShortened || g.head.Previous > last.segment && last.segment > 0) {
 			return r.quarantineFrom(i)
 		}
 		s.segs = append(s.segs, g)
 		r.checkChain(g, last)
-		end, known := r.endOf(i)
+		end, known := r.logEndOf(i)
 		if err := r.replaySegment(g, end, known); err != nil {
 			return err
 		}
 		last = logPosition{g.head.Last, g.end}
-		s.indexLocked(g)
+		s.buildIndexLocked(g)
 	}
 	return nil
 }
@@ -302,26 +302,26 @@ func (r *recoverer) checkChain(g *segment, last logPosition) {
 		return // earlier segments may have been deleted normally; finish checks that
 	}
 	if missing {
-		r.hole, r.single = r.damage(Damage{File: format.SegmentName(g.head.Previous), What: "segment is missing"}), false
+		r.pendingDamage, r.damageIsOneMessage = r.reportDamage(Damage{File: format.SegmentName(g.head.Previous), What: "segment is missing"}), false
 	}
-	r.settle(g.base)
+	r.resolvePendingDamage(g.base)
 	if g.base > s.next {
-		s.advanceLocked(g.base)
+		s.setNextSeqLocked(g.base)
 	}
 }
 
-// endOf returns the offset at which the log ends in the ith segment, taken from the segment's own header or from the
+// logEndOf returns the offset at which the log ends in the ith segment, taken from the segment's own header or from the
 // next segment's header. If neither has it, end is 0. The result known is false only for the last segment, whose end
 // must then be found by scanning.
-func (r *recoverer) endOf(i int) (end int64, known bool) {
-	g := r.order[i]
+func (r *recoverer) logEndOf(i int) (end int64, known bool) {
+	g := r.segments[i]
 	if g.head.End > 0 {
 		return g.head.End, true
 	}
-	if i+1 < len(r.order) && r.order[i+1].head.Previous == g.head.Last {
-		return r.order[i+1].head.PreviousEnd, true
+	if i+1 < len(r.segments) && r.segments[i+1].head.Previous == g.head.Last {
+		return r.segments[i+1].head.PreviousEnd, true
 	}
-	return 0, i+1 < len(r.order)
+	return 0, i+1 < len(r.segments)
 }
 
 // replaySegment applies the frames of one segment.
@@ -366,36 +366,36 @@ func (r *recoverer) replaySegment(g *segment, end int64, known bool) error {
 			}
 		}
 	} else {
-		r.cutTail(g, &sc, size, name)
+		r.findLogEnd(g, &sc, size, name)
 	}
 	endsAtGap := r.s.opt.Replicated || r.s.opt.EndAtGap && !known && g.level() != SyncAlways && !r.isSameBoot(g)
-	r.ended = endsAtGap && r.endAtDamage(g, &sc, name)
-	r.applyAll(g, &sc, name)
-	r.syncFound(g, f)
+	r.logShortened = endsAtGap && r.endAtDamage(g, &sc, name)
+	r.applyFrames(g, &sc, name)
+	r.syncReplayedSegment(g, f)
 	return nil
 }
 
-// syncFound syncs a segment that has just been replayed. A killed process may have left it unsynced, and future
+// syncReplayedSegment syncs a segment that has just been replayed. A killed process may have left it unsynced, and future
 // acknowledgements and newer segments depend on its contents. If the sync fails, the segment's data is written again
 // by the store's next sync. [J-60]
-func (r *recoverer) syncFound(g *segment, f vfs.File) {
+func (r *recoverer) syncReplayedSegment(g *segment, f vfs.File) {
 	// A reload within the running process needs no sync, because unsyncedParts already lists the unsynced data.
 	if r.trusted || g.end <= format.DataStart {
 		return
 	}
 	if f.Sync() != nil {
-		r.s.unsyncedParts = append(r.s.unsyncedParts, unsynced{g.file.Name, g.codec, format.DataStart, g.end})
+		r.s.unsyncedParts = append(r.s.unsyncedParts, unsyncedPart{g.file.Name, g.codec, format.DataStart, g.end})
 	}
 }
 
-// lacksFront reports whether a segment that may have had live messages is missing before the first segment on disk.
+// lacksFirstSegments reports whether a segment that may have had live messages is missing before the first segment on disk.
 // It returns false if there is a checkpoint, because missing segments are then detected from the checkpoint's segment
 // list.
-func (r *recoverer) lacksFront() bool {
-	if r.s.checkpoint.segment > 0 || len(r.order) == 0 || r.order[0].head.Previous == 0 {
+func (r *recoverer) lacksFirstSegments() bool {
+	if r.s.checkpoint.segment > 0 || len(r.segments) == 0 || r.segments[0].head.Previous == 0 {
 		return false
 	}
-	return r.rawFloor < r.order[0].base && (r.rawFloor != 0 || r.s.opt.Replicated)
+	return r.commitFloor < r.segments[0].base && (r.commitFloor != 0 || r.s.opt.Replicated)
 }
 
 // finish completes the recovery after the whole log has been replayed: it determines which messages are lost and how
@@ -403,20 +403,20 @@ func (r *recoverer) lacksFront() bool {
 func (r *recoverer) finish() {
 	s := r.s
 	for _, g := range r.rebuilt {
-		r.compare(g)
+		r.checkRebuiltSegment(g)
 	}
 	for _, g := range slices.Clone(s.segs) {
 		if g.file == nil {
-			r.loseSegment(g)
+			r.markSegmentLost(g)
 		}
 	}
-	if r.lacksFront() {
-		first := r.order[0]
-		d := r.damage(Damage{File: format.SegmentName(first.head.Previous), What: "segment is missing"})
-		d.Lost = []store.SeqRange{{First: r.rawFloor, Last: first.base - 1}}
-		r.suspect.Add(r.rawFloor, first.base-1)
+	if r.lacksFirstSegments() {
+		first := r.segments[0]
+		d := r.reportDamage(Damage{File: format.SegmentName(first.head.Previous), What: "segment is missing"})
+		d.Lost = []store.SeqRange{{First: r.commitFloor, Last: first.base - 1}}
+		r.maybeLost.Add(r.commitFloor, first.base-1)
 	}
-	if n := len(r.order); s.maxUnusableID > 0 && (n == 0 || s.maxUnusableID > r.order[n-1].head.Last) {
+	if n := len(r.segments); s.maxUnusableID > 0 && (n == 0 || s.maxUnusableID > r.segments[n-1].head.Last) {
 		// The newest segment is unusable and its contents are unknown, so skip as many sequences as a segment can
 		// hold.
 		r.report.Skipped += uint64(s.opt.SegmentBytes)/format.MinMessageSize + 1
@@ -425,10 +425,10 @@ func (r *recoverer) finish() {
 		r.report.Skipped = 0
 	}
 	if n := r.report.Skipped; n > 0 {
-		s.advanceLocked(s.next + n)
+		s.setNextSeqLocked(s.next + n)
 	}
 	r.dropErasedDamage()
-	for _, x := range r.suspect.Ranges {
+	for _, x := range r.maybeLost.Ranges {
 		s.lost.Add(x.First, x.Last)
 		r.markDead(x)
 	}
@@ -441,22 +441,22 @@ func (r *recoverer) finish() {
 	r.report.Clean = !r.replayed && !r.report.Rebuilt && len(r.report.Damage) == 0
 }
 
-// compare checks a segment whose index was rebuilt. Messages that the checkpoint counts in that segment but that the
+// checkRebuiltSegment checks a segment whose index was rebuilt. Messages that the checkpoint counts in that segment but that the
 // file lacks are recorded as lost.
-func (r *recoverer) compare(g *segment) {
+func (r *recoverer) checkRebuiltSegment(g *segment) {
 	s := r.s
 	if !slices.Contains(s.segs, g) || !s.lacksMessagesLocked(g) {
 		return
 	}
 	before := s.lost
 	before.Ranges = slices.Clone(before.Ranges)
-	s.loseMissingLocked(g)
-	d := r.damage(Damage{File: format.SegmentName(g.id), What: "messages of the checkpoint are missing"})
+	s.markMissingLostLocked(g)
+	d := r.reportDamage(Damage{File: format.SegmentName(g.id), What: "messages of the checkpoint are missing"})
 	for _, x := range s.lost.Ranges {
 		for seq := max(x.First, g.base); seq <= min(x.Last, g.lastSeq); seq++ {
 			if !before.Has(seq) {
 				d.Lost = append(d.Lost, store.SeqRange{First: seq, Last: seq})
-				r.suspect.Add(seq, seq)
+				r.maybeLost.Add(seq, seq)
 			}
 		}
 	}
@@ -469,14 +469,14 @@ func (r *recoverer) dropErasedDamage() {
 	r.report.Damage = slices.DeleteFunc(r.report.Damage, func(d Damage) bool {
 		gone := len(d.Lost) > 0
 		for _, x := range d.Lost {
-			i := r.suspect.At(x.First)
-			gone = gone && (i == len(r.suspect.Ranges) || r.suspect.Ranges[i].First > x.Last)
+			i := r.maybeLost.Search(x.First)
+			gone = gone && (i == len(r.maybeLost.Ranges) || r.maybeLost.Ranges[i].First > x.Last)
 		}
 		bad[d.File] = bad[d.File] || !gone
 		return gone
 	})
 	for _, g := range r.s.segs {
-		if g.file != nil && g.damaged && !g.missed && !bad[g.file.Name] && g.id > r.s.checkpoint.segment {
+		if g.file != nil && g.damaged && !g.needsRepair && !bad[g.file.Name] && g.id > r.s.checkpoint.segment {
 			g.damaged = false
 		}
 	}
@@ -494,15 +494,15 @@ func (r *recoverer) markDead(x store.SeqRange) {
 	}
 }
 
-// loseSegment records as lost the messages of a segment that is listed in the checkpoint but missing on disk.
-func (r *recoverer) loseSegment(g *segment) {
+// markSegmentLost records as lost the messages of a segment that is listed in the checkpoint but missing on disk.
+func (r *recoverer) markSegmentLost(g *segment) {
 	s := r.s
 	d := Damage{File: format.SegmentName(g.id), Bytes: g.end, What: "segment is missing"}
 	for seq := max(g.base, s.floor); seq <= g.lastSeq && g.live > 0; seq++ {
 		if g.isDead(seq) {
 			continue
 		}
-		r.suspect.Add(seq, seq)
+		r.maybeLost.Add(seq, seq)
 		if n := len(d.Lost); n > 0 && d.Lost[n-1].Last == seq-1 {
 			d.Lost[n-1].Last = seq
 		} else {
@@ -512,11 +512,11 @@ func (r *recoverer) loseSegment(g *segment) {
 	if g.live == 0 {
 		d.What = "segment without messages is missing"
 	}
-	r.damage(d)
+	r.reportDamage(d)
 	s.segs = slices.DeleteFunc(s.segs, func(o *segment) bool { return o == g })
 	s.totals.Messages -= g.live
 	s.totals.Bytes -= g.msgBytes
-	s.setWithHeadersLocked(g, 0)
+	s.setHeaderCountLocked(g, 0)
 	// The subjects of the lost messages are unknown, so recount the messages of all subjects.
-	s.recountLocked()
+	s.recountSubjectsLocked()
 }

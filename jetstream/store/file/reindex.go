@@ -13,13 +13,13 @@ import (
 // reindexLocked rebuilds a sealed segment's index from the segment's file. Messages that the state counts as live but
 // that the file lacks are recorded as lost.
 func (s *Store) reindexLocked(g *segment) error {
-	if err := s.rebuildLocked(g); err != nil {
+	if err := s.rebuildIndexLocked(g); err != nil {
 		return err
 	}
 	if s.recovering || !s.lacksMessagesLocked(g) {
 		return nil
 	}
-	s.loseMissingLocked(g)
+	s.markMissingLostLocked(g)
 	return nil
 }
 
@@ -38,35 +38,35 @@ func (s *Store) lacksMessagesLocked(g *segment) bool {
 	return live < g.live
 }
 
-// loadingLocked reports whether the state is being loaded from disk. s.recovering alone does not show that, because
+// isLoadingLocked reports whether the state is being loaded from disk. s.recovering alone does not show that, because
 // Apply sets it too.
-func (s *Store) loadingLocked() bool { return s.recovering && s.active == nil }
+func (s *Store) isLoadingLocked() bool { return s.recovering && s.active == nil }
 
 // errMissingMessages means that a segment's index and some of its messages are both damaged, so that the replica must
 // be reopened.
 var errMissingMessages = errors.New("index and messages are damaged")
 
-// rebuildLocked scans a sealed segment and writes a new index for it.
+// rebuildIndexLocked scans a sealed segment and writes a new index for it.
 //
 // If the stream is replicated and the segment lacks messages, a new index would make them appear to have been
-// removed. So rebuildLocked deletes the index and marks the store as broken instead. When the replica is reopened,
+// removed. So rebuildIndexLocked deletes the index and marks the store as broken instead. When the replica is reopened,
 // recovery ends the log at the segment without an index, and the other replicas send the rest.
-func (s *Store) rebuildLocked(g *segment) error {
-	ents, names, err := s.surveyLocked(g)
+func (s *Store) rebuildIndexLocked(g *segment) error {
+	ents, names, err := s.scanMessagesLocked(g)
 	if err != nil {
 		return fmt.Errorf("rebuild index of segment %d: %w", g.id, err)
 	}
 	short := false
 	if s.opt.Replicated {
 		found := *g
-		found.idx, found.ents = nil, ents
+		found.idx, found.positions = nil, ents
 		short = s.lacksMessagesLocked(&found)
 	}
 	if short {
 		if err := s.opt.FS.Remove(s.path(format.IndexName(g.id))); err != nil && !errors.Is(err, vfs.ErrNotExist) {
 			return s.markBroken(fmt.Errorf("remove index of segment %d: %w", g.id, err))
 		}
-		if !s.loadingLocked() || g.idx != nil {
+		if !s.isLoadingLocked() || g.idx != nil {
 			return s.markBroken(fmt.Errorf("segment %d: %w", g.id, errMissingMessages))
 		}
 	}
@@ -74,16 +74,16 @@ func (s *Store) rebuildLocked(g *segment) error {
 		s.files.Retire(g.idx.file)
 		g.idx = nil
 	}
-	if g.ents, g.ids = ents, names; !short {
-		s.indexLocked(g)
+	if g.positions, g.subjectIDs = ents, names; !short {
+		s.buildIndexLocked(g)
 	}
 	return nil
 }
 
-// surveyLocked scans a sealed segment's file and returns the positions and subjects of its messages, including erased
+// scanMessagesLocked scans a sealed segment's file and returns the positions and subjects of its messages, including erased
 // messages. It uses the store's scratch record. Although wmu normally guards that record, some callers hold only mu;
 // see reindex.
-func (s *Store) surveyLocked(g *segment) ([]format.Position, []subjects.ID, error) {
+func (s *Store) scanMessagesLocked(g *segment) ([]format.Position, []subjects.ID, error) {
 	b := make([]byte, max(0, g.end-format.DataStart))
 	n, err := s.files.ReadAt(g.file, b, format.DataStart)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -96,7 +96,7 @@ func (s *Store) surveyLocked(g *segment) ([]format.Position, []subjects.ID, erro
 		if fr.Kind != format.KindMessage && fr.Kind != format.KindVoid {
 			continue
 		}
-		frame := s.meta.Bytes(int(fr.Size))
+		frame := s.scratchRecord.Bytes(int(fr.Size))
 		copy(frame, b[fr.Off-format.DataStart:])
 		fact, err := s.messageInfoLocked(g, frame, fr.Off)
 		if err != nil || fact.seq < g.base || fact.seq > g.lastSeq {
@@ -108,10 +108,10 @@ func (s *Store) surveyLocked(g *segment) ([]format.Position, []subjects.ID, erro
 	return ents, ids, nil
 }
 
-// loseMissingLocked records as lost the messages that a segment should contain but that are missing from its rebuilt
+// markMissingLostLocked records as lost the messages that a segment should contain but that are missing from its rebuilt
 // index. Their subjects are unknown, so the message counts of all subjects are recomputed from the remaining
 // messages.
-func (s *Store) loseMissingLocked(g *segment) {
+func (s *Store) markMissingLostLocked(g *segment) {
 	g.damaged = true
 	have := map[uint64]bool{}
 	for i := range g.count() {
@@ -126,15 +126,15 @@ func (s *Store) loseMissingLocked(g *segment) {
 		s.lost.Add(seq, seq)
 		s.batch.lost.Add(seq, seq)
 		if g.live > 0 {
-			s.uncountLocked(g, seq, 0, g.msgBytes/g.live)
+			s.removeFromTotalsLocked(g, seq, 0, g.msgBytes/g.live)
 		}
 	}
-	s.recountLocked()
+	s.recountSubjectsLocked()
 }
 
-// recountLocked recomputes each subject's message count and its first and last sequence from the positions in all
+// recountSubjectsLocked recomputes each subject's message count and its first and last sequence from the positions in all
 // segments.
-func (s *Store) recountLocked() {
+func (s *Store) recountSubjectsLocked() {
 	type sum struct{ n, first, last uint64 }
 	sums := make([]sum, s.subjects.Len())
 	count := func(g *segment, id subjects.ID, p format.Position) {
@@ -151,9 +151,9 @@ func (s *Store) recountLocked() {
 	}
 	for _, g := range s.segs {
 		if g.idx == nil {
-			for i, id := range g.ids {
+			for i, id := range g.subjectIDs {
 				if id != subjects.None {
-					count(g, id, g.ents[i])
+					count(g, id, g.positions[i])
 				}
 			}
 			continue

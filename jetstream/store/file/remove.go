@@ -13,14 +13,14 @@ import (
 
 // messageInfo is the information about a message that is needed to remove it.
 type messageInfo struct {
-	seg     *segment
-	off     int64
-	frame   int64 // size of the message's frame in bytes
-	account uint64
-	seq     uint64
-	id      subjects.ID // the message's subject, or None if it is unknown
-	time    int64
-	ttl     time.Duration
+	seg            *segment
+	off            int64
+	frameBytes     int64 // size of the message's frame in bytes
+	accountedBytes uint64
+	seq            uint64
+	id             subjects.ID // the message's subject, or None if it is unknown
+	time           int64
+	ttl            time.Duration
 
 	hasHeader bool // false if unknown
 }
@@ -41,7 +41,7 @@ func (s *Store) inspectLocked(seq uint64) (messageInfo, error) {
 		}
 		return messageInfo{}, err
 	}
-	b, err := s.peekFrameLocked(g, off, &s.meta)
+	b, err := s.peekFrameLocked(g, off, &s.scratchRecord)
 	if err == nil {
 		var f messageInfo
 		if f, err = s.messageInfoLocked(g, b, off); err == nil && f.seq == seq {
@@ -52,7 +52,7 @@ func (s *Store) inspectLocked(seq uint64) (messageInfo, error) {
 		}
 	}
 	if errors.Is(err, format.ErrFrame) {
-		s.loseLocked(g, seq, off)
+		s.markLostLocked(g, seq, off)
 		return messageInfo{}, store.ErrLost
 	}
 	// The read failed. The message that was to be removed is still there, so the batch must not be
@@ -68,16 +68,16 @@ func (s *Store) peekFrameLocked(g *segment, off int64, m *store.Record) (format.
 		if f = g.codec.Check(s.tail.buf[off-s.tail.off:], off); f == nil {
 			return nil, format.ErrFrame
 		}
-	} else if f = s.peek.frame(g, off); f == nil && s.peek.near(g, off) {
+	} else if f = s.removalWindow.frame(g, off); f == nil && s.removalWindow.isNear(g, off) {
 		end := g.end
 		if g == s.active {
 			end = s.written
 		}
-		s.peek.move(s, g, off, end)
-		f = s.peek.frame(g, off)
+		s.removalWindow.refill(s, g, off, end)
+		f = s.removalWindow.frame(g, off)
 	}
 	if f == nil {
-		s.peek.mark(g, off)
+		s.removalWindow.markPosition(g, off)
 		return s.readFrame(g, off, m)
 	}
 	b := m.Bytes(len(f))
@@ -87,16 +87,16 @@ func (s *Store) peekFrameLocked(g *segment, off int64, m *store.Record) (format.
 
 // messageInfoLocked decodes the messageInfo from a message frame, or from the void frame of an erased message.
 func (s *Store) messageInfoLocked(g *segment, frame format.Frame, off int64) (messageInfo, error) {
-	f := messageInfo{seg: g, off: off, frame: int64(len(frame)), id: subjects.None}
+	f := messageInfo{seg: g, off: off, frameBytes: int64(len(frame)), id: subjects.None}
 	if frame.Kind() == format.KindVoid {
 		v, ok := format.ParseVoid(frame.Body())
 		if !ok {
 			return f, format.ErrFrame
 		}
-		f.seq, f.account, f.id = v.Seq, v.Account, s.subjectByHash(v.Hash)
+		f.seq, f.accountedBytes, f.id = v.Seq, v.Account, s.subjectByHash(v.Hash)
 		return f, nil
 	}
-	m := &s.meta
+	m := &s.scratchRecord
 	if err := g.codec.DecodeMessage(frame, off, m); err != nil {
 		return f, err
 	}
@@ -104,33 +104,33 @@ func (s *Store) messageInfoLocked(g *segment, frame format.Frame, off int64) (me
 	// been removed.
 	f.id = s.subjects.Intern(m.Subject)
 	f.seq, f.time, f.ttl, f.hasHeader = m.Seq, m.Time, m.TTL, len(m.Header) > 0
-	f.account = store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload))
+	f.accountedBytes = store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload))
 	return f, nil
 }
 
-// unlinkLocked removes one message from the in-memory state. It does not log the removal.
-func (s *Store) unlinkLocked(seq uint64, f *messageInfo) {
+// removeFromStateLocked removes one message from the in-memory state. It does not log the removal.
+func (s *Store) removeFromStateLocked(seq uint64, f *messageInfo) {
 	if s.opt.Replicated && s.lost.Has(seq) { // a removed message is not reported as lost
 		s.clearLostLocked(seq, seq)
-		s.lastRepaired = 0
+		s.lastRepairAttempt = 0
 	}
-	s.setWithHeadersLocked(f.seg, f.seg.withHeaders-min(f.seg.withHeaders, bit(f.hasHeader)))
-	s.uncountLocked(f.seg, seq, f.frame, f.account)
+	s.setHeaderCountLocked(f.seg, f.seg.withHeaders-min(f.seg.withHeaders, boolToUint(f.hasHeader)))
+	s.removeFromTotalsLocked(f.seg, seq, f.frameBytes, f.accountedBytes)
 	if f.id != subjects.None {
-		s.unsubjectLocked(f.id, seq)
+		s.removeFromSubjectLocked(f.id, seq)
 	} else {
-		s.miscounted = true
+		s.subjectsMiscounted = true
 	}
 	if seq == s.floor {
 		s.raiseFloorLocked(seq + 1)
 	}
 }
 
-// uncountLocked marks one message as removed, and subtracts it from the totals of its segment and of the stream.
-func (s *Store) uncountLocked(g *segment, seq uint64, frame int64, account uint64) {
+// removeFromTotalsLocked marks one message as removed, and subtracts it from the totals of its segment and of the stream.
+func (s *Store) removeFromTotalsLocked(g *segment, seq uint64, frame int64, account uint64) {
 	g.setDead(seq)
 	g.live--
-	s.setWithHeadersLocked(g, min(g.withHeaders, g.live))
+	s.setHeaderCountLocked(g, min(g.withHeaders, g.live))
 	g.liveBytes = max(0, g.liveBytes-frame)
 	if account = min(account, g.msgBytes); g.live == 0 {
 		// With the segment's last message, subtract all remaining bytes. This corrects any error from the estimated
@@ -142,9 +142,9 @@ func (s *Store) uncountLocked(g *segment, seq uint64, frame int64, account uint6
 	s.totals.Bytes -= account
 }
 
-// unsubjectLocked updates a subject's message count and its first and last sequence after the removal of the message
+// removeFromSubjectLocked updates a subject's message count and its first and last sequence after the removal of the message
 // seq.
-func (s *Store) unsubjectLocked(id subjects.ID, seq uint64) {
+func (s *Store) removeFromSubjectLocked(id subjects.ID, seq uint64) {
 	e := s.subjects.Entry(id)
 	first, last := e.First, e.Last
 	if !s.subjects.Drop(id, 1) {
@@ -159,10 +159,10 @@ func (s *Store) unsubjectLocked(id subjects.ID, seq uint64) {
 		e.First, e.FirstStale = seq+1, true
 	}
 	if seq == last {
-		prev, err := s.lastOfLocked(id, seq-1)
+		prev, err := s.lastOfSubjectLocked(id, seq-1)
 		if errors.Is(err, format.ErrIndex) {
 			if err = s.reindexAllLocked(); err == nil {
-				prev, err = s.lastOfLocked(id, seq-1)
+				prev, err = s.lastOfSubjectLocked(id, seq-1)
 			}
 		}
 		if err != nil && !errors.Is(err, store.ErrNotFound) {
@@ -188,7 +188,7 @@ func (s *Store) raiseFloorLocked(seq uint64) {
 	}
 	n := 0
 	for n < len(s.segs) && s.segs[n] != s.active && s.segs[n].live == 0 && s.segs[n].lastSeq < s.floor &&
-		s.segs[n].head.Last < s.snapshotAt {
+		s.segs[n].head.Last < s.consumerSnapshotSeg {
 		s.trash = append(s.trash, s.segs[n])
 		n++
 	}
@@ -232,15 +232,15 @@ func (s *Store) removeLocked(seq uint64, logged bool) (messageInfo, error) {
 	if s.opt.Replicated && errors.Is(err, store.ErrLost) {
 		var g *segment
 		if g, f.off, err = s.findLocked(seq); err == nil {
-			f = s.guessLocked(g, seq, f.off)
+			f = s.estimateMessageInfoLocked(g, seq, f.off)
 		}
 	}
 	if err != nil {
 		return f, err
 	}
-	s.unlinkLocked(seq, &f)
+	s.removeFromStateLocked(seq, &f)
 	if !logged {
-		s.begin()
+		s.beginBatch()
 		s.batch.removed = append(s.batch.removed, seq)
 	}
 	return f, nil
@@ -253,8 +253,8 @@ func (s *Store) dropFirstLocked() (subjects.ID, bool) {
 		return subjects.None, false
 	}
 	if s.active != nil { // there is no active segment during recovery
-		s.begin()
-		s.settleLocked(1, s.floor)
+		s.beginBatch()
+		s.dismissLostLocked(1, s.floor)
 	}
 	f, err := s.removeLocked(s.floor, true)
 	if err != nil {
@@ -263,10 +263,10 @@ func (s *Store) dropFirstLocked() (subjects.ID, bool) {
 	return f.id, true
 }
 
-// enforceLocked removes the oldest messages until the stream is within its limits. It returns the number of removed
+// enforceLimitsLocked removes the oldest messages until the stream is within its limits. It returns the number of removed
 // messages and the subject of the last one.
-func (s *Store) enforceLocked() (removed int, subject []byte) {
-	for s.limits.Exceeded(s.accountedLocked()) {
+func (s *Store) enforceLimitsLocked() (removed int, subject []byte) {
+	for s.limits.Exceeded(s.accountedTotalsLocked()) {
 		id, ok := s.dropFirstLocked()
 		if !ok {
 			break
@@ -278,8 +278,8 @@ func (s *Store) enforceLocked() (removed int, subject []byte) {
 	return removed, subject
 }
 
-// enforceSubjectLocked removes the oldest messages of a subject until the subject is within MaxMsgsPerSubject.
-func (s *Store) enforceSubjectLocked(name []byte) {
+// enforceSubjectLimitLocked removes the oldest messages of a subject until the subject is within MaxMsgsPerSubject.
+func (s *Store) enforceSubjectLimitLocked(name []byte) {
 	if s.limits.MaxMsgsPerSubject <= 0 {
 		return
 	}
@@ -291,7 +291,7 @@ func (s *Store) enforceSubjectLocked(name []byte) {
 // trimSubjectLocked removes the oldest messages of a subject until at most keep messages remain.
 func (s *Store) trimSubjectLocked(id subjects.ID, keep uint64) {
 	for s.subjects.Entry(id).Messages > keep {
-		first, err := s.firstOfLocked(id)
+		first, err := s.firstOfSubjectLocked(id)
 		if err == nil {
 			_, err = s.removeLocked(first, false)
 		}
@@ -306,17 +306,17 @@ func (s *Store) Remove(seq uint64, secure bool) (bool, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if err := s.prepareToRemove(); err != nil {
-		return false, s.spoil(err)
+		return false, s.failBatch(err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, _, err := s.findLocked(seq); errors.Is(err, store.ErrLost) {
-		s.settleLocked(seq, seq)
+		s.dismissLostLocked(seq, seq)
 		return true, nil
 	}
 	if seq == s.floor && s.limits.MaxAge > 0 {
 		// Lost messages before this one are at least as old, so treat them as expired too.
-		s.settleLocked(1, seq)
+		s.dismissLostLocked(1, seq)
 	}
 	f, err := s.removeLocked(seq, secure) // a secure removal is logged by its erase frame instead
 	switch {
@@ -326,8 +326,8 @@ func (s *Store) Remove(seq uint64, secure bool) (bool, error) {
 		return false, err
 	}
 	if secure {
-		s.begin()
-		v := format.Void{Seq: seq, Account: f.account}
+		s.beginBatch()
+		v := format.Void{Seq: seq, Account: f.accountedBytes}
 		if f.id != subjects.None {
 			v.Hash = s.subjects.Entry(f.id).Hash
 		}
@@ -352,10 +352,10 @@ func (s *Store) SetLimits(l store.Limits) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	var lower bool
-	s.locked(func() {
+	s.withLock(func() {
 		old := s.limits
 		s.limits = l
-		lower = s.limits.Exceeded(s.accountedLocked()) ||
+		lower = s.limits.Exceeded(s.accountedTotalsLocked()) ||
 			l.MaxMsgsPerSubject > 0 && (old.MaxMsgsPerSubject <= 0 || l.MaxMsgsPerSubject < old.MaxMsgsPerSubject) && s.anySubjectAboveLocked(uint64(l.MaxMsgsPerSubject))
 	})
 	if !lower || s.totals.Messages == 0 {
@@ -371,6 +371,6 @@ func (s *Store) SetLimits(l store.Limits) error {
 			s.trimSubjectLocked(id, uint64(l.MaxMsgsPerSubject))
 		}
 	}
-	s.enforceLocked()
-	return s.writable()
+	s.enforceLimitsLocked()
+	return s.checkWritable()
 }

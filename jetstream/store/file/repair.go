@@ -35,7 +35,7 @@ func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, 
 			return seq, err
 		}
 		err = s.fetch(seq, into)
-		if m := s.cursor(f).match; err == nil && (m.All() || m.Has(into.Subject)) || err != nil && !errors.Is(err, store.ErrDeleted) {
+		if m := s.cursorFor(f).match; err == nil && (m.MatchesAll() || m.Has(into.Subject)) || err != nil && !errors.Is(err, store.ErrDeleted) {
 			return seq, err
 		}
 		from = seq + 1
@@ -52,20 +52,20 @@ func (s *Store) LoadCommitted(seq uint64, into *store.Record) error {
 	g, off, err := s.findLocked(seq)
 	uncommitted := err == nil && g == s.active && off >= s.written
 	s.mu.RUnlock()
-	if uncommitted || errors.Is(err, store.ErrDeleted) && (len(s.uncommitted) > 0 || s.batch.dirty || s.writable() != nil) {
+	if uncommitted || errors.Is(err, store.ErrDeleted) && (len(s.uncommitted) > 0 || s.batch.dirty || s.checkWritable() != nil) {
 		return store.ErrNotFound
 	}
 	return s.loadLocal(seq, into)
 }
 
-// repairRounds is the number of Maintain calls after which a failed repair is retried.
-const repairRounds = 60
+// repairRetryCalls is the number of Maintain calls after which a failed repair is retried.
+const repairRetryCalls = 60
 
 // chooseDamagedLocked returns a damaged segment whose repair has not been attempted recently, or nil if there is
 // none.
 func (s *Store) chooseDamagedLocked() *segment {
 	for _, g := range s.segs {
-		if s.fetch != nil && g.damaged && g.id > s.lastRepaired {
+		if s.fetch != nil && g.damaged && g.id > s.lastRepairAttempt {
 			return g
 		}
 	}
@@ -74,10 +74,10 @@ func (s *Store) chooseDamagedLocked() *segment {
 
 // repairState tracks the messages of a damaged segment while a compaction repairs it.
 type repairState struct {
-	wanted  []uint64 // sequences of the live messages that are still to be written
-	gaps    []uint64 // sequences of the messages that no replica could supply
-	fetched int
-	sizes   []uint64 // accounted size of each message in the new segment
+	remaining  []uint64 // sequences of the live messages that are still to be written
+	unrepaired []uint64 // sequences of the messages that no replica could supply
+	fetched    int
+	sizes      []uint64 // accounted size of each message in the new segment
 }
 
 // beginRepair turns the compaction into a repair, which fetches the segment's unreadable messages from other
@@ -85,27 +85,27 @@ type repairState struct {
 func (c *compaction) beginRepair(e *compactionInput) error {
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
-	c.s.lastRepaired, c.repairing = e.seg.id, true
-	err := c.wantLocked(e)
+	c.s.lastRepairAttempt, c.repairing = e.seg.id, true
+	err := c.listLiveMessagesLocked(e)
 	if errors.Is(err, format.ErrIndex) {
 		if err = c.s.reindexLocked(e.seg); err == nil {
-			err = c.wantLocked(e)
+			err = c.listLiveMessagesLocked(e)
 		}
 	}
 	return err
 }
 
-// wantLocked lists the sequences of the segment's live messages, all of which the repaired segment must contain.
-func (c *compaction) wantLocked(e *compactionInput) error {
+// listLiveMessagesLocked lists the sequences of the segment's live messages, all of which the repaired segment must contain.
+func (c *compaction) listLiveMessagesLocked(e *compactionInput) error {
 	dead := segment{base: e.seg.base, dead: e.dead}
-	c.wanted = nil
+	c.remaining = nil
 	for i := range e.seg.count() {
 		p, err := e.seg.entry(i)
 		if err != nil {
 			return err
 		}
 		if seq := e.seg.seqOf(p); seq >= e.floor && !dead.isDead(seq) {
-			c.wanted = append(c.wanted, seq)
+			c.remaining = append(c.remaining, seq)
 		}
 	}
 	return nil
@@ -115,8 +115,8 @@ func (c *compaction) wantLocked(e *compactionInput) error {
 // the damaged segment, and writes them to the new segment. A message that no replica supplies is recorded as lost.
 func (c *compaction) fetchMissing(g *segment, below uint64) bool {
 	s := c.s
-	for len(c.wanted) > 0 && c.wanted[0] < below {
-		seq := c.wanted[0]
+	for len(c.remaining) > 0 && c.remaining[0] < below {
+		seq := c.remaining[0]
 		if s.fetch(seq, &c.rec) == nil {
 			c.fetched++
 			c.writeMessage(nil)
@@ -128,23 +128,23 @@ func (c *compaction) fetchMissing(g *segment, below uint64) bool {
 			s.batch.lost.Add(seq, seq)
 		}
 		s.mu.Unlock()
-		c.gaps = append(c.gaps, seq)
-		c.note(seq, c.subjectOf(g, seq), int64(format.DataStart+len(c.buf)), 0)
+		c.unrepaired = append(c.unrepaired, seq)
+		c.recordMessage(seq, c.subjectOf(g, seq), int64(format.DataStart+len(c.buf)), 0)
 		c.buf = append(c.buf, make([]byte, format.MinMessageSize)...) // zeros as a placeholder, so that the message keeps a position
 	}
 	return true
 }
 
-// hasRepaired reports whether the new segment should replace the old segment g. It should not if messages are missing
-// and none could be fetched. After a partial repair, hasRepaired first saves a copy of the old file.
-func (c *compaction) hasRepaired(g *segment) (bool, error) {
-	if len(c.gaps) == 0 {
+// acceptRepair reports whether the new segment should replace the old segment g. It should not if messages are missing
+// and none could be fetched. After a partial repair, acceptRepair first saves a copy of the old file.
+func (c *compaction) acceptRepair(g *segment) (bool, error) {
+	if len(c.unrepaired) == 0 {
 		return true, nil
 	}
 	if c.fetched == 0 {
 		return false, nil
 	}
-	err := c.s.keepCopy(g)
+	err := c.s.keepSegmentCopy(g)
 	return err == nil, err
 }
 
@@ -159,13 +159,13 @@ func (s *Store) clearLostLocked(first, last uint64) {
 // recomputes the segment's byte count, because only an estimated size was subtracted for each message that was
 // removed while damaged.
 func (c *compaction) finishRepairLocked() {
-	s, g, sum := c.s, c.g, uint64(0)
+	s, g, sum := c.s, c.newSeg, uint64(0)
 	if s.fetch == nil || !c.repairing {
 		return
 	}
-	for i, p := range c.ents {
+	for i, p := range c.positions {
 		seq := g.seqOf(p)
-		if _, gap := slices.BinarySearch(c.gaps, seq); gap {
+		if _, gap := slices.BinarySearch(c.unrepaired, seq); gap {
 			g.damaged = true
 		} else if !g.isDead(seq) {
 			s.clearLostLocked(seq, seq)
@@ -182,8 +182,8 @@ func (c *compaction) finishRepairLocked() {
 // segment can be repaired: the segment's index still lists the messages, and other replicas supply their contents.
 func (r *recoverer) createPlaceholder(g *segment) {
 	s := r.s
-	r.damage(Damage{File: format.SegmentName(g.id), Bytes: g.end, What: "segment is missing"})
-	g.file, g.damaged, g.head.Stream = &cachedFile{Name: format.SegmentName(g.id)}, true, s.stream
+	r.reportDamage(Damage{File: format.SegmentName(g.id), Bytes: g.end, What: "segment is missing"})
+	g.file, g.damaged, g.head.Stream = &cachedFile{Name: format.SegmentName(g.id)}, true, s.streamID
 	if n := len(s.segs); n > 0 {
 		g.head.Previous, g.head.PreviousEnd = s.segs[n-1].head.Last, s.segs[n-1].end
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// applyAll applies the valid frames of a scanned segment, and records the damaged regions between them along with the
+// applyFrames applies the valid frames of a scanned segment, and records the damaged regions between them along with the
 // sequences that they contained.
-func (r *recoverer) applyAll(g *segment, sc *format.Scanned, name string) {
+func (r *recoverer) applyFrames(g *segment, sc *format.ScanResult, name string) {
 	const from = int64(format.DataStart)
 	s := r.s
 	r.replayed = r.replayed || len(sc.Frames) > 0
@@ -19,32 +19,32 @@ func (r *recoverer) applyAll(g *segment, sc *format.Scanned, name string) {
 	damage, erasedTo := sc.Damage, 0
 	for i, f := range sc.Frames {
 		if f.Kind == format.KindPurge && i >= erasedTo {
-			erasedTo = i + r.eraseFirst(sc.Frames[i:])
+			erasedTo = i + r.replayErasuresFirst(sc.Frames[i:])
 		}
 		for len(damage) > 0 && damage[0].Off < f.Off {
-			r.openHole(g, damage[0], name)
+			r.recordDamagedRegion(g, damage[0], name)
 			damage = damage[1:]
 		}
 		frame := r.buf[f.Off-from : f.End()-from]
-		if !r.apply(g, frame, f.Off) {
-			r.openHole(g, f.Span, name)
+		if !r.applyFrame(g, frame, f.Off) {
+			r.recordDamagedRegion(g, f.Span, name)
 		}
 	}
 	for _, d := range damage {
-		r.openHole(g, d, name)
+		r.recordDamagedRegion(g, d, name)
 	}
 	s.sinceCheckpoint += g.end - from
-	s.logged += g.end - from
+	s.loggedSinceSnapshot += g.end - from
 }
 
-// eraseFirst replays the erase frames of a batch ahead of its purge frames, although they come later in the log.
+// replayErasuresFirst replays the erase frames of a batch ahead of its purge frames, although they come later in the log.
 // Otherwise a purge could read a message whose overwriting was interrupted by a kill, and mistake it for a damaged
 // message. The result is the number of frames before the batch's commit frame.
-func (r *recoverer) eraseFirst(frames []format.Found) (n int) {
+func (r *recoverer) replayErasuresFirst(frames []format.ScannedFrame) (n int) {
 	for ; n < len(frames) && frames[n].Kind != format.KindCommit; n++ {
 		if f := frames[n]; f.Kind == format.KindErase {
 			v, ok := format.ParseVoid(format.Frame(r.buf[f.Off-format.DataStart : f.End()-format.DataStart]).Body())
-			if ok && v.Seq < r.s.next && !r.suspect.Has(v.Seq) {
+			if ok && v.Seq < r.s.next && !r.maybeLost.Has(v.Seq) {
 				r.replayErase(&v) // has no effect when the frame is replayed again in log order
 			}
 		}
@@ -52,14 +52,14 @@ func (r *recoverer) eraseFirst(frames []format.Found) (n int) {
 	return n
 }
 
-// openHole records a damaged region of a segment. If the segment has an index that predates the damage, the lost
+// recordDamagedRegion records a damaged region of a segment. If the segment has an index that predates the damage, the lost
 // sequences are taken from it; an index built after the damage does not list them. Otherwise they are determined
 // later, from the next frame that contains a sequence.
-func (r *recoverer) openHole(g *segment, d format.Span, name string) {
+func (r *recoverer) recordDamagedRegion(g *segment, d format.Span, name string) {
 	s := r.s
 	g.damaged = true
-	r.single = r.hole == nil && r.isOneMessage(d)
-	r.hole = r.damage(Damage{File: name, Offset: d.Off, Bytes: d.Size, What: "record does not verify"})
+	r.damageIsOneMessage = r.pendingDamage == nil && r.isOneMessage(d)
+	r.pendingDamage = r.reportDamage(Damage{File: name, Offset: d.Off, Bytes: d.Size, What: "record does not verify"})
 	x, err := s.openIndex(g)
 	if err != nil {
 		return
@@ -73,7 +73,7 @@ func (r *recoverer) openHole(g *segment, d format.Span, name string) {
 		}
 		if p.Off() >= d.Off && p.Off() < d.End() {
 			seq := g.seqOf(p)
-			r.lose(seq, seq)
+			r.addLostRange(seq, seq)
 			known = true
 			if seq >= s.next {
 				s.next = seq + 1 // so that this sequence is not recorded as lost a second time
@@ -81,7 +81,7 @@ func (r *recoverer) openHole(g *segment, d format.Span, name string) {
 		}
 	}
 	if known {
-		r.hole = nil
+		r.pendingDamage = nil
 	}
 }
 
@@ -97,34 +97,34 @@ func (r *recoverer) isOneMessage(d format.Span) bool {
 	return int64(format.FrameLen(head)) == d.Size && (format.Frame(head).Kind() == format.KindMessage || format.Frame(head).Kind() == format.KindVoid)
 }
 
-// lose adds the sequences from first to last to the lost sequences of the most recently reported damage.
-func (r *recoverer) lose(first, last uint64) {
+// addLostRange adds the sequences from first to last to the lost sequences of the most recently reported damage.
+func (r *recoverer) addLostRange(first, last uint64) {
 	d := &r.report.Damage[len(r.report.Damage)-1]
-	if r.hole != nil {
-		d = r.hole
+	if r.pendingDamage != nil {
+		d = r.pendingDamage
 	}
 	if n := len(d.Lost); n > 0 && d.Lost[n-1].Last+1 == first {
 		d.Lost[n-1].Last = last
 	} else {
 		d.Lost = append(d.Lost, store.SeqRange{First: first, Last: last})
 	}
-	r.suspect.Add(first, last)
+	r.maybeLost.Add(first, last)
 }
 
-// settle determines the sequences of the latest damaged region, if they are still unknown. seq is the first sequence
+// resolvePendingDamage determines the sequences of the latest damaged region, if they are still unknown. seq is the first sequence
 // that the log shows after the region, so the sequences from s.next up to seq-1 are recorded as lost.
-func (r *recoverer) settle(seq uint64) {
+func (r *recoverer) resolvePendingDamage(seq uint64) {
 	s := r.s
-	if r.hole != nil && seq > s.next {
-		r.lose(s.next, seq-1)
-		s.advanceLocked(seq)
+	if r.pendingDamage != nil && seq > s.next {
+		r.addLostRange(s.next, seq-1)
+		s.setNextSeqLocked(seq)
 	}
-	r.hole = nil
+	r.pendingDamage = nil
 }
 
-// apply applies one frame. It reports false if the contents are malformed; since the checksum is valid,
+// applyFrame applies one frame. It reports false if the contents are malformed; since the checksum is valid,
 // that points to a bug rather than to the disk.
-func (r *recoverer) apply(g *segment, frame format.Frame, off int64) bool {
+func (r *recoverer) applyFrame(g *segment, frame format.Frame, off int64) bool {
 	s := r.s
 	k := frame.Kind()
 	if k == format.KindMessage {
@@ -160,17 +160,17 @@ func (r *recoverer) apply(g *segment, frame format.Frame, off int64) bool {
 		next := binary.LittleEndian.Uint64(b)
 		// The skip frame does not record where the skip began. So if a damaged region precedes it, the lost sequences
 		// cannot be told from the skipped ones, unless the region was exactly one message.
-		if r.hole != nil && r.single {
-			r.settle(s.next + 1)
+		if r.pendingDamage != nil && r.damageIsOneMessage {
+			r.resolvePendingDamage(s.next + 1)
 		}
-		r.hole = nil
+		r.pendingDamage = nil
 		if next > s.next {
-			s.advanceLocked(next)
+			s.setNextSeqLocked(next)
 		}
 		return true
 	case format.KindConsumer, format.KindConsumers, format.KindSnapshot, format.KindForget:
 		if k == format.KindConsumers {
-			s.snapshotAt, s.logged = g.id, 0
+			s.consumerSnapshotSeg, s.loggedSinceSnapshot = g.id, 0
 		}
 		return s.replayConsumer(k, b)
 	case format.KindLost:
@@ -191,14 +191,14 @@ func (r *recoverer) apply(g *segment, frame format.Frame, off int64) bool {
 
 func (r *recoverer) applyMessage(g *segment, frame format.Frame, off int64) bool {
 	s := r.s
-	m := &s.meta
+	m := &s.scratchRecord
 	b := m.Bytes(len(frame))
 	copy(b, frame)
 	if g.codec.DecodeMessage(b, off, m) != nil || m.Seq < s.next || m.Seq-g.base > 1<<31 {
 		return false
 	}
-	r.settle(m.Seq)
-	s.addLocked(g, m, off, int64(len(frame)), store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload)))
+	r.resolvePendingDamage(m.Seq)
+	s.addMessageLocked(g, m, off, int64(len(frame)), store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload)))
 	return true
 }
 
@@ -210,18 +210,18 @@ func (r *recoverer) applyVoid(g *segment, v *format.Void, off int64) bool {
 	if v.Seq < s.next || v.Seq-g.base > 1<<31 {
 		return false
 	}
-	r.settle(v.Seq)
-	g.ents = append(g.ents, format.MakePosition(uint32(v.Seq-g.base), off))
-	g.ids = append(g.ids, subjects.None)
+	r.resolvePendingDamage(v.Seq)
+	g.positions = append(g.positions, format.MakePosition(uint32(v.Seq-g.base), off))
+	g.subjectIDs = append(g.subjectIDs, subjects.None)
 	g.lastSeq = v.Seq
 	g.setDead(v.Seq)
-	s.advanceLocked(v.Seq + 1)
+	s.setNextSeqLocked(v.Seq + 1)
 	return true
 }
 
 func (r *recoverer) replayRemove(first, last uint64) bool {
 	s := r.s
-	r.suspect.Remove(first, last)
+	r.maybeLost.Remove(first, last)
 	for seq := first; seq <= last && seq < s.next; seq++ {
 		_, _ = s.removeLocked(seq, true) // fails only if the message is already removed or lost
 	}
@@ -233,8 +233,8 @@ func (r *recoverer) replayRemove(first, last uint64) bool {
 // already be partly or fully overwritten.
 func (r *recoverer) replayErase(v *format.Void) {
 	s := r.s
-	if r.suspect.Has(v.Seq) {
-		r.suspect.Remove(v.Seq, v.Seq)
+	if r.maybeLost.Has(v.Seq) {
+		r.maybeLost.Remove(v.Seq, v.Seq)
 		r.markDead(store.SeqRange{First: v.Seq, Last: v.Seq}) // a power loss may bring back the half-overwritten message
 		return
 	}
@@ -253,19 +253,19 @@ func (r *recoverer) replayErase(v *format.Void) {
 	if err == nil && off > 0 && !r.trusted { // the process may have ended before it overwrote the message
 		s.batch.erase = append(s.batch.erase, erasure{seg: g, off: off, void: *v})
 	}
-	s.unlinkLocked(v.Seq, &messageInfo{seg: g, account: v.Account, id: s.subjectByHash(v.Hash)})
+	s.removeFromStateLocked(v.Seq, &messageInfo{seg: g, accountedBytes: v.Account, id: s.subjectByHash(v.Hash)})
 }
 
 func (r *recoverer) replayPurge(below uint64, filter string, literal bool) {
 	s := r.s
 	if literal {
 		if id, ok := s.subjects.GetString(filter); ok {
-			s.purgeIDLocked(id, below)
+			s.purgeSubjectIDLocked(id, below)
 		}
 		return
 	}
 	for id := range subjects.NewMatch([]string{filter}).Resolve(&s.subjects) {
-		s.purgeIDLocked(id, below)
+		s.purgeSubjectIDLocked(id, below)
 	}
 }
 
@@ -274,7 +274,7 @@ func (r *recoverer) replayLost(first, last uint64) {
 	s := r.s
 	for seq := first; seq <= last && seq < s.next; seq++ {
 		if g, off, err := s.findLocked(seq); err == nil {
-			s.loseLocked(g, seq, off)
+			s.markLostLocked(g, seq, off)
 		}
 	}
 	s.batch.lost = seqSet{}
@@ -283,22 +283,22 @@ func (r *recoverer) replayLost(first, last uint64) {
 
 func (r *recoverer) replayCommit(c *format.Commit) {
 	s := r.s
-	r.settle(c.Next)
+	r.resolvePendingDamage(c.Next)
 	if c.Next > s.next {
-		s.advanceLocked(c.Next)
+		s.setNextSeqLocked(c.Next)
 	}
 	if c.Floor > s.floor {
 		s.dropBelowLocked(min(c.Floor, s.next))
 	}
 	if c.Floor > 1 {
-		r.suspect.Remove(1, c.Floor-1)
+		r.maybeLost.Remove(1, c.Floor-1)
 	}
-	r.rawFloor = c.Floor
+	r.commitFloor = c.Floor
 	s.applied = c.Applied
 	if c.Time != 0 {
 		s.lastTime = c.Time
 	}
-	s.used = true
+	s.everUsed = true
 	s.batch.removed = s.batch.removed[:0]
 }
 

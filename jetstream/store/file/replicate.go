@@ -30,14 +30,14 @@ type uncommittedBatch struct {
 func (s *Store) Changes(applied uint64) ([]byte, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.writable(); err != nil {
+	if err := s.checkWritable(); err != nil {
 		return nil, err
 	}
-	if s.spoiled != nil { // the error persists until Rollback
-		return nil, s.spoiled
+	if s.stageErr != nil { // the error persists until Rollback
+		return nil, s.stageErr
 	}
 	if !s.batch.dirty {
-		if len(s.changed) == 0 {
+		if len(s.changedConsumers) == 0 {
 			return nil, nil
 		}
 		if err := s.prepareToRemove(); err != nil {
@@ -46,7 +46,7 @@ func (s *Store) Changes(applied uint64) ([]byte, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.begin()
+	s.beginBatch()
 	s.stageConsumersLocked()
 	before := s.applied
 	s.finishBatchLocked(applied)
@@ -66,22 +66,22 @@ func (s *Store) Begin() error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.begin()
-	return s.writable()
+	s.beginBatch()
+	return s.checkWritable()
 }
 
 // encodeChangesLocked encodes the frames from the given offset to the end of the log as changes for the other
 // replicas. It leaves out the commit frame.
 func (s *Store) encodeChangesLocked(from int64) ([]byte, error) {
 	log := s.tail.buf[from-s.tail.off:]
-	b := format.AppendChangesHead(make([]byte, 0, len(log)+64), s.stream, &format.Commit{Next: s.next, Floor: s.floor, Time: s.lastTime})
+	b := format.AppendChangesHead(make([]byte, 0, len(log)+64), s.streamID, &format.Commit{Next: s.next, Floor: s.floor, Time: s.lastTime})
 	for off := from; len(log) > 0; {
 		n := format.FrameLen(log)
 		frame := format.Frame(log[:n])
 		log = log[n:]
 		if k := frame.Kind(); k != format.KindCommit && k != format.KindLost { // damage is local to this replica
 			var ok bool
-			if b, ok = s.active.codec.AppendLogged(b, frame, off); !ok {
+			if b, ok = s.active.codec.AppendFrameChange(b, frame, off); !ok {
 				return nil, s.fail(fmt.Errorf("frame at %d cannot be read back", off))
 			}
 		}
@@ -102,7 +102,7 @@ func (s *Store) IsSegmentFull() bool {
 // it reaches maxSegmentBytes and ErrUncommitted is returned.
 func (s *Store) endSegment() error {
 	if len(s.uncommitted) == 0 {
-		return s.seal()
+		return s.sealActive()
 	}
 	if s.active.end >= maxSegmentBytes {
 		return store.ErrUncommitted
@@ -115,7 +115,7 @@ func (s *Store) endSegment() error {
 func (s *Store) WriteCommitted(applied uint64) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.writable(); err != nil {
+	if err := s.checkWritable(); err != nil {
 		return err
 	}
 	n := 0
@@ -146,9 +146,9 @@ func (s *Store) Rollback() error {
 	if s.closed {
 		return store.ErrClosed
 	}
-	spoiled := s.spoiled != nil
-	s.spoiled = nil
-	if !spoiled && len(s.uncommitted) == 0 && !s.batch.dirty && len(s.changed) == 0 && s.shortage() == nil {
+	spoiled := s.stageErr != nil
+	s.stageErr = nil
+	if !spoiled && len(s.uncommitted) == 0 && !s.batch.dirty && len(s.changedConsumers) == 0 && s.shortageError() == nil {
 		return nil
 	}
 	return s.rollback()
@@ -162,15 +162,15 @@ func (s *Store) rollback() error {
 	if len(s.uncommitted) > 0 {
 		committed = s.uncommitted[0].before
 	}
-	if s.writable() == nil {
+	if s.checkWritable() == nil {
 		if err := s.sync(); err != nil && !errors.Is(err, store.ErrFull) {
 			return err
 		}
 	}
-	if err := s.undo(nil); err != nil {
+	if err := s.undoUnwritten(nil); err != nil {
 		return err
 	}
-	if err := s.shortage(); err != nil || s.applied >= committed || !s.opt.Replicated {
+	if err := s.shortageError(); err != nil || s.applied >= committed || !s.opt.Replicated {
 		return err
 	}
 	// Committed changes are missing from the files. Fail the store, because the Raft group learns of the loss only
@@ -191,15 +191,15 @@ func (s *Store) Apply(applied uint64, changes []byte, seen func(m *store.Record)
 	}
 	v := store.Varints{Rest: changes}
 	stream, c, ok := format.ReadChangesHead(&v)
-	if c.Applied = applied; !ok || stream != s.stream || c.Next < s.next || c.Next > math.MaxInt64 || c.Floor > c.Next {
+	if c.Applied = applied; !ok || stream != s.streamID || c.Next < s.next || c.Next > math.MaxInt64 || c.Floor > c.Next {
 		return format.ErrChanges
 	}
-	if err := s.prepareFor(c.Next, int64(len(changes))); err != nil {
+	if err := s.prepareForChanges(c.Next, int64(len(changes))); err != nil {
 		return errors.Join(err, s.rollback()) // starting a new segment may have staged frames
 	}
 	r := &applier{recoverer: recoverer{s: s, report: &Recovery{}, trusted: true}, next: c.Next, seen: seen}
-	s.locked(func() {
-		s.begin()
+	s.withLock(func() {
+		s.beginBatch()
 		s.recovering = true
 		if ok = r.applyChanges(&v); ok {
 			r.replayCommit(&c)
@@ -207,7 +207,7 @@ func (s *Store) Apply(applied uint64, changes []byte, seen func(m *store.Record)
 		}
 		s.recovering = false
 	})
-	if err := s.writable(); !ok || err != nil {
+	if err := s.checkWritable(); !ok || err != nil {
 		if err == nil {
 			err = format.ErrChanges
 		}
@@ -216,15 +216,15 @@ func (s *Store) Apply(applied uint64, changes []byte, seen func(m *store.Record)
 	return s.writeBatch(s.batch.start, s.opt.Sync)
 }
 
-// prepareFor makes sure that size bytes of changes can be staged. The parameter next is the stream's next sequence
+// prepareForChanges makes sure that size bytes of changes can be staged. The parameter next is the stream's next sequence
 // after the changes; if it is too far from the active segment's base, a new segment is started.
-func (s *Store) prepareFor(next uint64, size int64) error {
+func (s *Store) prepareForChanges(next uint64, size int64) error {
 	if s.active != nil && next-s.active.base > math.MaxInt32/2 {
-		if err := s.seal(); err != nil {
+		if err := s.sealActive(); err != nil {
 			return err
 		}
 	}
-	return s.prepare(size + batchSlack)
+	return s.prepareToStage(size + batchSlack)
 }
 
 // applier applies the changes from a leader, using the code with which recovery replays the log.
@@ -254,16 +254,16 @@ func (r *applier) applyChange(k format.Kind, flags byte, b []byte) bool {
 		if !format.EachRange(b, s.removeRangeLocked) {
 			return false
 		}
-		frame, _ := s.adoptLocked(k, flags, b)
+		frame, _ := s.stageLeaderFrameLocked(k, flags, b)
 		return frame != nil
 	case format.KindMessage, format.KindVoid, format.KindPurge, format.KindSkip, format.KindConsumer, format.KindConsumers, format.KindSnapshot, format.KindForget:
 	default:
 		return false
 	}
-	frame, off := s.adoptLocked(k, flags, b)
-	ok := frame != nil && r.apply(s.active, frame, off)
+	frame, off := s.stageLeaderFrameLocked(k, flags, b)
+	ok := frame != nil && r.applyFrame(s.active, frame, off)
 	if ok && k == format.KindMessage {
-		r.seen(&s.meta)
+		r.seen(&s.scratchRecord)
 	}
 	return ok
 }
@@ -294,7 +294,7 @@ func (r *applier) applyErase(b []byte) bool {
 	}
 	v, _ := format.ParseVoid(b)
 	if f, err := s.inspectLocked(v.Seq); err == nil {
-		s.unlinkLocked(v.Seq, &f)
+		s.removeFromStateLocked(v.Seq, &f)
 		s.batch.erase = append(s.batch.erase, erasure{seg: f.seg, off: f.off, void: v})
 	} else if errors.Is(err, store.ErrLost) {
 		_, _ = s.removeLocked(v.Seq, true) // the damaged bytes are dropped when the segment is repaired
@@ -303,9 +303,9 @@ func (r *applier) applyErase(b []byte) bool {
 	return true
 }
 
-// adoptLocked appends a frame from the leader to the log, with this replica's encryption and checksum. It returns the
+// stageLeaderFrameLocked appends a frame from the leader to the log, with this replica's encryption and checksum. It returns the
 // frame to apply and its offset, or nil if the frame is malformed.
-func (s *Store) adoptLocked(k format.Kind, flags byte, b []byte) (frame format.Frame, off int64) {
+func (s *Store) stageLeaderFrameLocked(k format.Kind, flags byte, b []byte) (frame format.Frame, off int64) {
 	start := len(s.tail.buf)
 	off = s.tail.off + int64(start)
 	log := s.active.codec.Append(s.tail.buf, off, k, flags, b)

@@ -15,9 +15,9 @@ import (
 // clean although they are not on disk: they can still be read, and a second sync would succeed without writing them.
 // The store therefore writes the data again before it retries the sync.
 
-// unsynced is a part of a segment that is not known to be on stable storage, and must be written again before it is
+// unsyncedPart is a part of a segment that is not known to be on stable storage, and must be written again before it is
 // synced.
-type unsynced struct {
+type unsyncedPart struct {
 	name     string
 	codec    format.Codec
 	from, to int64
@@ -25,8 +25,8 @@ type unsynced struct {
 
 // syncActive syncs the active segment. REQUIRES: wmu.
 func (s *Store) syncActive() error {
-	if s.stale {
-		return s.writeAgain(&unsynced{s.active.file.Name, s.active.codec, s.synced, s.written})
+	if s.syncFailed {
+		return s.writeAgain(&unsyncedPart{s.active.file.Name, s.active.codec, s.synced, s.written})
 	}
 	f, err := s.files.Acquire(s.active.file)
 	if err != nil {
@@ -36,8 +36,8 @@ func (s *Store) syncActive() error {
 	return f.Sync()
 }
 
-// syncEarlier rewrites and syncs the unsynced parts of segments that are no longer active. REQUIRES: wmu.
-func (s *Store) syncEarlier() error {
+// syncEarlierSegments rewrites and syncs the unsynced parts of segments that are no longer active. REQUIRES: wmu.
+func (s *Store) syncEarlierSegments() error {
 	for len(s.unsyncedParts) > 0 {
 		if err := s.writeAgain(&s.unsyncedParts[0]); err != nil && !errors.Is(err, vfs.ErrNotExist) {
 			return err
@@ -51,15 +51,15 @@ func (s *Store) syncEarlier() error {
 // wmu.
 func (s *Store) noteUnsynced() {
 	if s.active != nil && s.synced < s.written {
-		s.unsyncedParts = append(s.unsyncedParts, unsynced{s.active.file.Name, s.active.codec, s.synced, s.written})
+		s.unsyncedParts = append(s.unsyncedParts, unsyncedPart{s.active.file.Name, s.active.codec, s.synced, s.written})
 	}
-	s.stale = false
+	s.syncFailed = false
 }
 
-// replaced drops the pending syncs and erasures of segments that a compaction has replaced. They are unnecessary,
+// dropPendingWrites drops the pending syncs and erasures of segments that a compaction has replaced. They are unnecessary,
 // because the new file is synced and does not contain the removed messages.
-func (s *Store) replaced(run []compactionInput) {
-	s.unsyncedParts = slices.DeleteFunc(s.unsyncedParts, func(u unsynced) bool {
+func (s *Store) dropPendingWrites(run []compactionInput) {
+	s.unsyncedParts = slices.DeleteFunc(s.unsyncedParts, func(u unsyncedPart) bool {
 		return slices.ContainsFunc(run, func(c compactionInput) bool { return u.name == format.SegmentName(c.seg.id) })
 	})
 	s.batch.erase = slices.DeleteFunc(s.batch.erase, func(e erasure) bool {
@@ -68,7 +68,7 @@ func (s *Store) replaced(run []compactionInput) {
 }
 
 // writeAgain reads an unsynced part of a segment, verifies it, writes it back to the same offset and syncs the file.
-func (s *Store) writeAgain(u *unsynced) error {
+func (s *Store) writeAgain(u *unsyncedPart) error {
 	f, err := s.opt.FS.Open(s.path(u.name))
 	if err != nil {
 		return err
@@ -101,12 +101,12 @@ func (s *Store) undoWrite(cause error, from int64) error {
 		return s.fail(errors.Join(cause, err))
 	}
 	s.written = from
-	return s.undo(cause)
+	return s.undoUnwritten(cause)
 }
 
-// shortage returns ErrFull if the state in memory is out of date, because a resource shortage has made a read
+// shortageError returns ErrFull if the state in memory is out of date, because a resource shortage has made a read
 // from disk fail.
-func (s *Store) shortage() error {
+func (s *Store) shortageError() error {
 	if b := s.broken.Load(); b != nil && vfs.IsShortage(*b) {
 		return fmt.Errorf("%w: %w", store.ErrFull, *b)
 	}

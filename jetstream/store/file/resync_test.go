@@ -120,8 +120,8 @@ func TestOutOfDescriptors(t *testing.T) {
 			out = true
 			for i := range 100 {
 				if i%5 == 0 {
-					s.files.Tidy()
-					s.files.Tidy()
+					s.files.CloseIdle()
+					s.files.CloseIdle()
 				}
 				recs := []store.Record{{Time: 1, Subject: []byte("a"), Payload: []byte(fmt.Sprint(i, strings.Repeat(".", 300)))}}
 				n, err := s.Append(recs, false)

@@ -17,17 +17,17 @@ const MaxGap = 1 << 16
 func (s *Store) EndSegment() error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.writable(); err != nil || s.active == nil || s.batch.dirty {
+	if err := s.checkWritable(); err != nil || s.active == nil || s.batch.dirty {
 		return err
 	}
 	return s.endSegment()
 }
 
-// roll starts a new segment. It syncs the segment's header and directory entry, which must be durable before any data
+// startSegment starts a new segment. It syncs the segment's header and directory entry, which must be durable before any data
 // in the segment is acknowledged. [J-63] REQUIRES: wmu, no active segment.
-func (s *Store) roll() error {
+func (s *Store) startSegment() error {
 	h := format.Header{
-		Cipher: s.opt.Cipher, Level: uint8(s.opt.Sync), Stream: s.stream, ID: 1, Base: s.next,
+		Cipher: s.opt.Cipher, Level: uint8(s.opt.Sync), Stream: s.streamID, ID: 1, Base: s.next,
 		Created: time.Now().UnixNano(), Boot: s.opt.FS.Boot(), SegmentBytes: s.opt.SegmentBytes,
 	}
 	if n := len(s.segs); n > 0 {
@@ -41,7 +41,7 @@ func (s *Store) roll() error {
 	h.Last = h.ID
 	g, err := s.createSegment(&h, format.SegmentName(h.ID))
 	if err != nil {
-		return fmt.Errorf("start segment %d: %w", h.ID, full(err))
+		return fmt.Errorf("start segment %d: %w", h.ID, wrapShortage(err))
 	}
 	s.mu.Lock()
 	s.segs = append(s.segs, g)
@@ -61,7 +61,7 @@ func (s *Store) createSegment(h *format.Header, name string) (*segment, error) {
 	}
 	g := &segment{head: *h, id: h.ID, base: h.Base, lastSeq: h.Base - 1, file: &cachedFile{Name: name}, codec: codec, end: format.DataStart}
 	tmp := s.path(name + format.TempSuffix)
-	if err := metafile.RemoveOwn(s.opt.FS, tmp); err != nil {
+	if err := metafile.RemoveOwnFile(s.opt.FS, tmp); err != nil {
 		return nil, err
 	}
 	f, err := s.opt.FS.Create(tmp)
@@ -87,9 +87,9 @@ func (s *Store) createSegment(h *format.Header, name string) (*segment, error) {
 	return g, nil
 }
 
-// seal closes the active segment to further writes. It syncs the segment, writes its index file and frees the
+// sealActive closes the active segment to further writes. It syncs the segment, writes its index file and frees the
 // in-memory positions. REQUIRES: wmu, nothing staged.
-func (s *Store) seal() error {
+func (s *Store) sealActive() error {
 	g := s.active
 	if g == nil {
 		return nil
@@ -109,28 +109,28 @@ func (s *Store) seal() error {
 			s.files.Release(g.file)
 		}
 	}
-	s.indexLocked(g)
-	if s.subjects.Wasteful() {
+	s.buildIndexLocked(g)
+	if s.subjects.NeedsCompaction() {
 		s.compactSubjectsLocked()
 	}
 	return nil
 }
 
-// indexLocked writes the index file of a segment whose positions are in memory, and frees them. If writing fails, the
+// buildIndexLocked writes the index file of a segment whose positions are in memory, and frees them. If writing fails, the
 // positions stay in memory and no error is reported, since the store works without the index.
 //
 // The index also lists removed messages. Recovery may start from a checkpoint that is older than the index, and must
 // then find the messages that were live when that checkpoint was written.
-func (s *Store) indexLocked(g *segment) {
-	s.builder.build(g.ents, g.ids, &s.subjects)
-	if err := s.writeIndex(g, &s.builder, g.ents); err != nil {
+func (s *Store) buildIndexLocked(g *segment) {
+	s.builder.build(g.positions, g.subjectIDs, &s.subjects)
+	if err := s.writeIndex(g, &s.builder, g.positions); err != nil {
 		return
 	}
 	x, err := s.openIndex(g)
 	if err != nil {
 		return
 	}
-	g.idx, g.ents, g.ids = x, nil, nil
+	g.idx, g.positions, g.subjectIDs = x, nil, nil
 }
 
 // compactSubjectsLocked removes the subjects that have no messages from the subject table, and updates the subject
@@ -138,9 +138,9 @@ func (s *Store) indexLocked(g *segment) {
 func (s *Store) compactSubjectsLocked() {
 	ids := s.subjects.Compact()
 	for _, g := range s.segs {
-		for i, id := range g.ids {
+		for i, id := range g.subjectIDs {
 			if id != subjects.None {
-				g.ids[i] = ids[id]
+				g.subjectIDs[i] = ids[id]
 			}
 		}
 	}

@@ -37,16 +37,16 @@ type segment struct {
 	lastTime  int64
 	// dead is a bitmap of the removed sequences, in which bit 0 stands for base. It is nil if none was removed.
 	dead []uint64
-	// ents has the position of each message, in sequence order, and subjectIDs has the subject of each. Both are used
+	// positions has the position of each message, in sequence order, and subjectIDs has the subject of each. Both are used
 	// only while the segment has no index.
-	ents []format.Position
-	ids  []subjects.ID
-	idx  *index
+	positions  []format.Position
+	subjectIDs []subjects.ID
+	idx        *index
 	// damaged is set if a part of the file fails verification. When the segment is no longer needed, its file is then
 	// quarantined instead of deleted.
 	damaged bool
-	// missed is set if the stream is replicated and one of the segment's messages could not be read on this replica.
-	missed bool
+	// needsRepair is set if the stream is replicated and one of the segment's messages could not be read on this replica.
+	needsRepair bool
 	// overhead is the number of bytes other than live messages that the last compaction had to keep in the segment.
 	overhead int64
 	// erased counts the messages that were overwritten in place. A compaction compares it to detect an erasure that
@@ -102,7 +102,7 @@ func (g *segment) count() int {
 	if g.idx != nil {
 		return g.idx.Entries
 	}
-	return len(g.ents)
+	return len(g.positions)
 }
 
 // seqOf returns the sequence of a position in this segment.
@@ -113,7 +113,7 @@ func (g *segment) entry(i int) (format.Position, error) {
 	if g.idx != nil {
 		return g.idx.entry(i)
 	}
-	return g.ents[i], nil
+	return g.positions[i], nil
 }
 
 // seek returns the index of the first position whose sequence is at least seq, or count() if there is none. It first

@@ -14,14 +14,14 @@ type seqSet struct {
 	Count  uint64 // number of sequences in the set
 }
 
-// At returns the index of the first range that ends at or after seq, or len(s.Ranges) if there is none.
-func (s *seqSet) At(seq uint64) int {
+// Search returns the index of the first range that ends at or after seq, or len(s.Ranges) if there is none.
+func (s *seqSet) Search(seq uint64) int {
 	return sort.Search(len(s.Ranges), func(i int) bool { return s.Ranges[i].Last >= seq })
 }
 
 // Has reports whether a sequence is in the set.
 func (s *seqSet) Has(seq uint64) bool {
-	i := s.At(seq)
+	i := s.Search(seq)
 	return i < len(s.Ranges) && s.Ranges[i].First <= seq
 }
 
@@ -30,7 +30,7 @@ func (s *seqSet) Add(first, last uint64) {
 	if first > last || first == 0 {
 		return
 	}
-	i := s.At(first - 1)
+	i := s.Search(first - 1)
 	j := i
 	for j < len(s.Ranges) && (last == ^uint64(0) || s.Ranges[j].First <= last+1) {
 		first, last = min(first, s.Ranges[j].First), max(last, s.Ranges[j].Last)
@@ -43,7 +43,7 @@ func (s *seqSet) Add(first, last uint64) {
 
 // Remove removes the sequences from first to last from the set.
 func (s *seqSet) Remove(first, last uint64) {
-	for i := s.At(first); i < len(s.Ranges) && s.Ranges[i].First <= last; {
+	for i := s.Search(first); i < len(s.Ranges) && s.Ranges[i].First <= last; {
 		r := s.Ranges[i]
 		var keep []store.SeqRange
 		if r.First < first {

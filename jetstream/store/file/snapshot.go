@@ -52,10 +52,10 @@ func (s *Store) Snapshot() (*Snapshot, error) {
 
 // checkShareable returns an error if the state cannot be sent to other replicas now. REQUIRES: wmu.
 func (s *Store) checkShareable() error {
-	if err := s.writable(); err != nil {
+	if err := s.checkWritable(); err != nil {
 		return err
 	}
-	if len(s.uncommitted) > 0 || s.batch.dirty || len(s.changed) > 0 {
+	if len(s.uncommitted) > 0 || s.batch.dirty || len(s.changedConsumers) > 0 {
 		return store.ErrUncommitted
 	}
 	if s.lost.Count > 0 {
@@ -78,9 +78,9 @@ func (x *Snapshot) Removed(from, below uint64) (gone []byte, next uint64, err er
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	c, last := s.cursor(nil), uint64(0)
+	c, last := s.cursorFor(nil), uint64(0)
 	below = min(below, x.state.Next)
-	for range maxScanned {
+	for range maxScannedMessages {
 		if from >= below {
 			break
 		}
@@ -99,9 +99,9 @@ func (x *Snapshot) Removed(from, below uint64) (gone []byte, next uint64, err er
 	return gone, min(from, below), nil
 }
 
-// maxScanned limits the number of messages that one call of Snapshot.Removed visits, because the call holds the
+// maxScannedMessages limits the number of messages that one call of Snapshot.Removed visits, because the call holds the
 // store's locks.
-const maxScanned = 1 << 15
+const maxScannedMessages = 1 << 15
 
 // BeginSnapshot durably sets the applied index to 0 before a snapshot is installed. It must be called before any
 // state kept outside the store is removed, so that after a crash the replica does not resume from its old index
@@ -124,14 +124,14 @@ func (s *Store) ApplyRemoved(gone []byte) error {
 		return err
 	}
 	var err error
-	s.locked(func() { err = s.removeGoneLocked(gone) })
+	s.withLock(func() { err = s.applyRemovedLocked(gone) })
 	if err != nil {
 		return errors.Join(err, s.rollback())
 	}
 	return s.commit(0, s.opt.Sync)
 }
 
-func (s *Store) removeGoneLocked(gone []byte) error {
+func (s *Store) applyRemovedLocked(gone []byte) error {
 	last := uint64(0)
 	for v := (store.Varints{Rest: gone}); len(v.Rest) > 0; {
 		first := last + v.Uint()
@@ -146,7 +146,7 @@ func (s *Store) removeGoneLocked(gone []byte) error {
 		}
 		last = end
 	}
-	return s.writable()
+	return s.checkWritable()
 }
 
 // Messages returns about size bytes of messages, starting at the sequence from and encoded as changes, and the
@@ -181,15 +181,15 @@ func (x *Snapshot) Messages(from uint64, size int) (changes []byte, next uint64,
 			next = min(seq, x.state.Next)
 			break
 		}
-		frames, time = format.AppendMessageChange(frames, &r, s.pack(&r)), r.Time
+		frames, time = format.AppendMessageChange(frames, &r, s.compressMessage(&r)), r.Time
 	}
 	x.frames = frames
-	x.changes = append(format.AppendChangesHead(x.changes[:0], s.stream, &format.Commit{Next: next, Floor: 1, Time: time}), frames...)
+	x.changes = append(format.AppendChangesHead(x.changes[:0], s.streamID, &format.Commit{Next: next, Floor: 1, Time: time}), frames...)
 	return x.changes, next, nil
 }
 
 // End returns the last part of the snapshot, which contains the state of the consumers.
 func (x *Snapshot) End() []byte {
 	x.frames, x.changes = nil, nil
-	return append(format.AppendChangesHead(nil, x.s.stream, &x.state), x.consumers...)
+	return append(format.AppendChangesHead(nil, x.s.streamID, &x.state), x.consumers...)
 }

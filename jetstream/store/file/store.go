@@ -24,49 +24,49 @@ type Store struct {
 	compress atomic.Bool  // see SetCompress
 	// broken is the error that has made the in-memory state unsafe to write to disk, such as the failure of a read
 	// that a removal needed. It is nil while the state is sound.
-	broken     atomic.Pointer[error]
-	recovery   Recovery
-	maintainMu sync.Mutex // one Maintain at a time
-	firstSeen  struct {
+	broken         atomic.Pointer[error]
+	recovery       Recovery
+	maintainMu     sync.Mutex // one Maintain at a time
+	firstTimeCache struct {
 		mu   sync.Mutex
 		seq  uint64
 		time time.Time
 		rec  store.Record // scratch
 
-		undone uint64 // the store's undo count when time was read
+		undoCount uint64 // the store's undo count when time was read
 	}
-	undone atomic.Uint64 // how often changes were rolled back
+	undoCount atomic.Uint64 // how often changes were rolled back
 
 	// The writer's state, guarded by wmu.
-	wmu     sync.Mutex
-	failed  error
-	closed  bool
-	written int64 // offset up to which the active segment has been written
-	synced  int64 // offset up to which the active segment is on stable storage
-	stale   bool  // a sync has failed, so the unsynced part must be written again
+	wmu        sync.Mutex
+	failed     error
+	closed     bool
+	written    int64 // offset up to which the active segment has been written
+	synced     int64 // offset up to which the active segment is on stable storage
+	syncFailed bool  // a sync has failed, so the unsynced part must be written again
 	// unsyncedParts are the parts of earlier segments that are not synced.
-	unsyncedParts []unsynced
+	unsyncedParts []unsyncedPart
 	allocated     int64 // offset up to which the active segment is preallocated with zeros
 	batch         batch
 	uncommitted   []uncommittedBatch // batches that Raft has not committed yet, oldest first
 	builder       indexBuilder
-	scratch       []byte // buffer for compression
-	meta          store.Record
-	peek          readAhead // read-ahead window over the oldest messages, which limits remove
+	compressBuf   []byte // buffer for compression
+	scratchRecord store.Record
+	removalWindow readAhead // read-ahead window over the oldest messages, which limits remove
 
 	diskFull bool  // the disk was found full, so the next checkpoint frees as much as it can
-	spoiled  error // set if a change could not be staged; the next Commit discards the batch
+	stageErr error // set if a change could not be staged; the next Commit discards the batch
 
-	// shortened is set if recovery ended the log early and discarded data that follows on disk.
-	shortened bool
+	// logShortened is set if recovery ended the log early and discarded data that follows on disk.
+	logShortened bool
 
 	// fetch reads a message from another replica. It is nil if the stream is not replicated, and does not change once
 	// the store is in use.
-	fetch  func(seq uint64, into *store.Record) error
-	rounds int // calls of Maintain; guarded by maintainMu
+	fetch         func(seq uint64, into *store.Record) error
+	maintainCalls int // calls of Maintain; guarded by maintainMu
 
-	loggedTotal  int64 // bytes logged since Open
-	loggedAtTidy int64 // loggedTotal when the store last checked whether it is idle
+	loggedTotal       int64 // bytes logged since Open
+	loggedAtIdleCheck int64 // loggedTotal when the store last checked whether it is idle
 
 	// recovering is set while the log is being replayed. A message that is missing during the replay is not yet
 	// considered lost, because a later frame may show that it was removed.
@@ -80,7 +80,7 @@ type Store struct {
 
 // state is everything that recovery rebuilds.
 type state struct {
-	stream   uint64 // random ID that all replicas share
+	streamID uint64 // random ID that all replicas share
 	limits   store.Limits
 	segs     []*segment // sorted by number, and so by sequence; the last may be the active segment
 	active   *segment   // nil until something is staged
@@ -95,24 +95,24 @@ type state struct {
 
 	withHeaders uint64 // number of live messages with headers, in all segments
 
-	lost      seqSet
-	lostBytes uint64
-	missed    map[string]uint64 // by subject: the sequence of its newest message, if that message is lost
+	lost       seqSet
+	lostBytes  uint64
+	lostNewest map[string]uint64 // by subject: the sequence of its newest message, if that message is lost
 
-	consumers map[string]*consumer
-	changed   []*consumer // consumers changed since the last commit; may contain duplicates
-	// snapshotAt is the number of the segment with the latest snapshot of all consumers; consumer frames in earlier
+	consumers        map[string]*consumer
+	changedConsumers []*consumer // consumers changed since the last commit; may contain duplicates
+	// consumerSnapshotSeg is the number of the segment with the latest snapshot of all consumers; consumer frames in earlier
 	// segments are obsolete. loggedSinceSnapshot counts the bytes logged since that snapshot.
-	snapshotAt      uint64
-	logged          int64
-	ageFrom         uint64 // sequence at which the search for messages older than max_age begins
-	checkpoint      logPosition
-	sinceCheckpoint int64      // bytes of log after the checkpoint
-	trash           []*segment // segments without live messages; the next checkpoint deletes them
-	maxUnusableID   uint64     // highest number of an unusable segment, which must not be reused
-	used            bool       // a message was stored or a sequence skipped at some time
-	lastRepaired    uint64     // number of the last segment whose repair was attempted; 0 retries all
-	miscounted      bool       // a damaged message with an unknown subject was removed
+	consumerSnapshotSeg uint64
+	loggedSinceSnapshot int64
+	ageFrom             uint64 // sequence at which the search for messages older than max_age begins
+	checkpoint          logPosition
+	sinceCheckpoint     int64      // bytes of log after the checkpoint
+	trash               []*segment // segments without live messages; the next checkpoint deletes them
+	maxUnusableID       uint64     // highest number of an unusable segment, which must not be reused
+	everUsed            bool       // a message was stored or a sequence skipped at some time
+	lastRepairAttempt   uint64     // number of the last segment whose repair was attempted; 0 retries all
+	subjectsMiscounted  bool       // a damaged message with an unknown subject was removed
 }
 
 // logPosition is a position in the log: a segment number and an offset in that segment.
@@ -130,12 +130,12 @@ type tail struct {
 
 // batch describes the changes that have been staged since the last commit.
 type batch struct {
-	start   int64 // offset of the batch's first frame in the active segment
-	dirty   bool
-	removed []uint64
-	erase   []erasure
-	lost    seqSet // sequences found unreadable since the last commit
-	settled seqSet // sequences to take off the list of lost messages
+	start         int64 // offset of the batch's first frame in the active segment
+	dirty         bool
+	removed       []uint64
+	erase         []erasure
+	lost          seqSet // sequences found unreadable since the last commit
+	dismissedLost seqSet // sequences to take off the list of lost messages
 }
 
 // erasure is a securely deleted message whose bytes must be overwritten once its removal is durable.
@@ -143,15 +143,15 @@ type erasure struct {
 	seg  *segment
 	off  int64
 	void format.Void
-	// again is set if an earlier attempt to overwrite the message failed, so that its write may not have reached the
+	// isRetry is set if an earlier attempt to overwrite the message failed, so that its write may not have reached the
 	// disk.
-	again bool
+	isRetry bool
 }
 
 // Open opens or creates the store of a stream. Damaged data does not make Open fail; Store.Recovery reports it. Open
 // fails if the directory is in use or cannot be read, or if none of the keys decrypts the stream.
 func Open(opt Options) (*Store, error) {
-	if err := opt.defaults(); err != nil {
+	if err := opt.setDefaults(); err != nil {
 		return nil, err
 	}
 	if err := opt.FS.MkdirAll(opt.Dir); err != nil {
@@ -171,11 +171,11 @@ func Open(opt Options) (*Store, error) {
 	if err = s.load(); err == nil {
 		err = s.finishErasures()
 	}
-	if err == nil && s.shortened {
+	if err == nil && s.logShortened {
 		err = s.writeCheckpoint() // so that later recoveries do not replay the discarded data
 	}
 	if err != nil {
-		s.retireAll()
+		s.retireAllFiles()
 		_ = unlock() // report the first error instead
 		return nil, fmt.Errorf("open stream store %s: %w", opt.Dir, err)
 	}
@@ -184,7 +184,7 @@ func Open(opt Options) (*Store, error) {
 	if opt.MemorySizes && opt.Replicated {
 		s.limits = opt.Limits
 	} else if err := s.SetLimits(opt.Limits); err != nil {
-		s.retireAll()
+		s.retireAllFiles()
 		_ = unlock()
 		return nil, fmt.Errorf("open stream store %s: limits: %w", opt.Dir, err)
 	}
@@ -194,18 +194,18 @@ func Open(opt Options) (*Store, error) {
 // Recovery returns the report of the recovery that Open performed.
 func (s *Store) Recovery() Recovery { return s.recovery }
 
-// retireAll closes all files.
-func (s *Store) retireAll() {
+// retireAllFiles closes all files.
+func (s *Store) retireAllFiles() {
 	for _, g := range s.segs {
-		s.retire(g)
+		s.retireSegmentFiles(g)
 	}
 	for _, g := range s.trash {
-		s.retire(g)
+		s.retireSegmentFiles(g)
 	}
 }
 
-// retire closes the files of one segment when their readers are done.
-func (s *Store) retire(g *segment) {
+// retireSegmentFiles closes the files of one segment when their readers are done.
+func (s *Store) retireSegmentFiles(g *segment) {
 	if g.file != nil { // nil if the segment is missing on disk
 		s.files.Retire(g.file)
 	}
@@ -221,16 +221,16 @@ func (s *Store) path(name string) string { return path.Join(s.opt.Dir, name) }
 func (s *Store) Identity() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.stream
+	return s.streamID
 }
 
-// writable returns nil if changes can be staged, and otherwise the error that prevents it. REQUIRES: wmu.
-func (s *Store) writable() error {
+// checkWritable returns nil if changes can be staged, and otherwise the error that prevents it. REQUIRES: wmu.
+func (s *Store) checkWritable() error {
 	if s.closed {
 		return store.ErrClosed
 	}
 	if s.failed == nil {
-		if err := s.shortage(); err != nil {
+		if err := s.shortageError(); err != nil {
 			return err // temporary: the next commit reloads the state
 		}
 		if b := s.broken.Load(); b != nil {
@@ -253,14 +253,14 @@ func (s *Store) markBroken(err error) error {
 // the staged or in-memory state. Reopening the store restores the state of the last commit.
 func (s *Store) Abandon(why error) { s.broken.Store(&why) }
 
-// locked calls f with mu held, and releases mu even if f panics. readLocked does the same with mu held for reading.
-func (s *Store) locked(f func()) {
+// withLock calls f with mu held, and releases mu even if f panics. withReadLock does the same with mu held for reading.
+func (s *Store) withLock(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f()
 }
 
-func (s *Store) readLocked(f func()) {
+func (s *Store) withReadLock(f func()) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	f()
@@ -276,18 +276,18 @@ func (s *Store) Close() error {
 	if s.closed {
 		return nil
 	}
-	err := s.writable()
-	if err == nil && (len(s.uncommitted) > 0 || s.spoiled != nil) {
+	err := s.checkWritable()
+	if err == nil && (len(s.uncommitted) > 0 || s.stageErr != nil) {
 		err = s.rollback()
 	}
 	if err == nil {
-		err = s.closeClean()
-	} else if !s.batch.dirty && len(s.changed) == 0 {
+		err = s.closeCleanly()
+	} else if !s.batch.dirty && len(s.changedConsumers) == 0 {
 		err = nil
 	}
 	s.mu.Lock()
 	s.closed = true
-	s.retireAll()
+	s.retireAllFiles()
 	s.mu.Unlock()
 	if uerr := s.unlock(); err == nil {
 		err = uerr
@@ -298,28 +298,28 @@ func (s *Store) Close() error {
 	return nil
 }
 
-// closeClean commits, seals the active segment and writes the checkpoint.
-func (s *Store) closeClean() error {
+// closeCleanly commits, seals the active segment and writes the checkpoint.
+func (s *Store) closeCleanly() error {
 	if err := s.commit(s.applied, s.opt.Sync); err != nil {
 		return err
 	}
 	if err := s.sync(); err != nil {
 		return err
 	}
-	if err := s.seal(); err != nil {
+	if err := s.sealActive(); err != nil {
 		return err
 	}
-	if s.unchanged() {
+	if s.isCheckpointCurrent() {
 		return nil
 	}
 	return s.writeCheckpoint()
 }
 
-// unchanged reports whether the checkpoint on disk is up to date. Close then does not rewrite it, so a server with
+// isCheckpointCurrent reports whether the checkpoint on disk is up to date. Close then does not rewrite it, so a server with
 // many idle streams stops and starts without writing.
-func (s *Store) unchanged() bool {
+func (s *Store) isCheckpointCurrent() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.recovery.Clean && s.checkpoint.segment > 0 && s.checkpoint == s.endLocked() &&
+	return s.recovery.Clean && s.checkpoint.segment > 0 && s.checkpoint == s.logEndLocked() &&
 		s.sinceCheckpoint == 0 && len(s.trash) == 0 && s.batch.lost.Count == 0
 }

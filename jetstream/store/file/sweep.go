@@ -30,7 +30,7 @@ func (g *segment) holdsRemoved() bool {
 	if g.idx != nil {
 		return uint64(g.idx.Entries) > g.live
 	}
-	return uint64(len(g.ents)) > g.live
+	return uint64(len(g.positions)) > g.live
 }
 
 // Sweep continues the pass w by rewriting about defaultBudget bytes of segments. The result done reports that the
@@ -73,22 +73,22 @@ func (s *Store) Sweep(w *Sweep) (done bool, err error) {
 func (s *Store) planSweep(w *Sweep) ([]compactionInput, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.writable(); err != nil {
+	if err := s.checkWritable(); err != nil {
 		return nil, err
 	}
-	if s.batch.dirty || len(s.uncommitted) > 0 || s.opt.Replicated && len(s.changed) > 0 || s.spoiled != nil {
+	if s.batch.dirty || len(s.uncommitted) > 0 || s.opt.Replicated && len(s.changedConsumers) > 0 || s.stageErr != nil {
 		return nil, store.ErrUncommitted
 	}
 	s.mu.RLock()
 	if w.below == 0 {
 		w.below = s.next
 	}
-	due := len(s.trash) > 0 || slices.ContainsFunc(s.segs, w.wants)
+	due := len(s.trash) > 0 || slices.ContainsFunc(s.segs, w.needsRewrite)
 	s.mu.RUnlock()
 	if !due {
 		return nil, nil
 	}
-	if err := s.seal(); err != nil {
+	if err := s.sealActive(); err != nil {
 		return nil, err
 	}
 	if err := s.writeCheckpoint(); err != nil {
@@ -99,7 +99,7 @@ func (s *Store) planSweep(w *Sweep) ([]compactionInput, error) {
 	var plan []compactionInput
 	size := int64(0)
 	for _, g := range s.segs {
-		if size < defaultBudget && w.wants(g) {
+		if size < defaultBudget && w.needsRewrite(g) {
 			size += g.end
 			plan = append(plan, compactionInput{seg: g, dead: slices.Clone(g.dead), erased: g.erased, floor: s.floor})
 		}
@@ -107,7 +107,7 @@ func (s *Store) planSweep(w *Sweep) ([]compactionInput, error) {
 	return plan, nil
 }
 
-// wants reports whether this pass still has to rewrite the segment g.
-func (w *Sweep) wants(g *segment) bool {
+// needsRewrite reports whether this pass still has to rewrite the segment g.
+func (w *Sweep) needsRewrite(g *segment) bool {
 	return g.lastSeq >= w.from && g.base < w.below && !g.damaged && g.holdsRemoved()
 }

@@ -15,18 +15,18 @@ func trailingZeros(b []byte) int64 {
 	return int64(len(b) - n)
 }
 
-// cutTail finds the end of the log in the last segment, which is the end of the last intact batch, and works out how
+// findLogEnd finds the end of the log in the last segment, which is the end of the last intact batch, and works out how
 // many sequences recovery must skip. Data after the end was never acknowledged, so it is not applied. It can stay on
 // disk, because the next batch starts a new segment. [J-65] [J-67]
-func (r *recoverer) cutTail(g *segment, sc *format.Scanned, size int64, name string) {
-	n := lastCommit(sc.Frames)
-	if n > 0 && r.tornBatch(sc, n-1) {
+func (r *recoverer) findLogEnd(g *segment, sc *format.ScanResult, size int64, name string) {
+	n := countCommittedFrames(sc.Frames)
+	if n > 0 && r.isBatchTorn(sc, n-1) {
 		// The commit frame reached the disk before other parts of its batch, so drop that batch. At SyncAlways only
 		// the last batch can be torn like this: the previous batch was synced first, so any invalid part of it is
 		// damage.
-		n = lastCommit(sc.Frames[:n-1])
-		for g.level() != SyncAlways && n > 0 && r.tornBatch(sc, n-1) {
-			n = lastCommit(sc.Frames[:n-1])
+		n = countCommittedFrames(sc.Frames[:n-1])
+		for g.level() != SyncAlways && n > 0 && r.isBatchTorn(sc, n-1) {
+			n = countCommittedFrames(sc.Frames[:n-1])
 		}
 	}
 	g.end = format.DataStart
@@ -59,7 +59,7 @@ func (r *recoverer) cutTail(g *segment, sc *format.Scanned, size int64, name str
 	}
 	sc.Frames = sc.Frames[:n]
 	capacity := uint64(max(g.head.SegmentBytes-g.end, 0)) / format.MinMessageSize
-	cut := g.level() == SyncAlways && r.cutOff(sc.Rest, tornEnd, size)
+	cut := g.level() == SyncAlways && r.isTruncated(sc.Rest, tornEnd, size)
 	sameBoot := r.isSameBoot(g)
 	switch {
 	case cut:
@@ -70,12 +70,12 @@ func (r *recoverer) cutTail(g *segment, sc *format.Scanned, size int64, name str
 	case g.level() != SyncAlways && !sameBoot:
 		// The system may have lost power. Messages that were acknowledged before they were synced may be missing, and
 		// their sequences must not be reused. [J-67]
-		skip += capacity + maxBatch
+		skip += capacity + maxBatchMessages
 	case g.level() == SyncAsync:
 		// The process may have been killed while acknowledged messages were only in memory, and their sequences must
 		// not be reused. [J-67]
-		skip += asyncBytes/format.MinMessageSize + maxBatch
-	case sameBoot && whole && r.interrupted(tornEnd, sc.Rest):
+		skip += maxUnwrittenBytes/format.MinMessageSize + maxBatchMessages
+	case sameBoot && whole && r.endsInInterruptedWrite(tornEnd, sc.Rest):
 		skip = 0
 	}
 	if tornEnd > g.end || cut {
@@ -94,10 +94,10 @@ func (r *recoverer) isSameBoot(g *segment) bool {
 // boundary.
 const memoryPage = 4096
 
-// interrupted reports whether the log looks as if the process was killed in the middle of a write: it ends at a page
+// endsInInterruptedWrite reports whether the log looks as if the process was killed in the middle of a write: it ends at a page
 // boundary, inside a frame. Nothing in that batch was acknowledged, so its sequences can be reused. In contrast, a
 // batch that was fully written and damaged later may have been acknowledged; such a batch ends with its commit frame.
-func (r *recoverer) interrupted(end int64, rest format.Span) bool {
+func (r *recoverer) endsInInterruptedWrite(end int64, rest format.Span) bool {
 	if rest.Size == 0 {
 		rest.Off = end
 	}
@@ -113,9 +113,9 @@ func (r *recoverer) interrupted(end int64, rest format.Span) bool {
 	return rest.Off+int64(n) > border && (format.Frame(head).Kind() != format.KindCommit || n == format.CommitSize)
 }
 
-// cutOff reports whether a segment's file was truncated: it ends right after its contents, without padding,
+// isTruncated reports whether a segment's file was truncated: it ends right after its contents, without padding,
 // or within its last frame.
-func (r *recoverer) cutOff(rest format.Span, end, size int64) bool {
+func (r *recoverer) isTruncated(rest format.Span, end, size int64) bool {
 	if size-end < paddingBytes {
 		return true
 	}
@@ -126,8 +126,8 @@ func (r *recoverer) cutOff(rest format.Span, end, size int64) bool {
 	return rest.Off+int64(n) > size
 }
 
-// lastCommit returns the number of frames up to and including the last commit frame, or 0 if there is none.
-func lastCommit(frames []format.Found) int {
+// countCommittedFrames returns the number of frames up to and including the last commit frame, or 0 if there is none.
+func countCommittedFrames(frames []format.ScannedFrame) int {
 	n := len(frames)
 	for n > 0 && frames[n-1].Kind != format.KindCommit {
 		n--
@@ -135,8 +135,8 @@ func lastCommit(frames []format.Found) int {
 	return n
 }
 
-// tornBatch reports whether any part is invalid in the batch that ends with the commit frame sc.Frames[i].
-func (r *recoverer) tornBatch(sc *format.Scanned, i int) bool {
+// isBatchTorn reports whether any part is invalid in the batch that ends with the commit frame sc.Frames[i].
+func (r *recoverer) isBatchTorn(sc *format.ScanResult, i int) bool {
 	f := sc.Frames[i]
 	c, ok := format.ParseCommit(format.Frame(r.buf[f.Off-format.DataStart : f.End()-format.DataStart]).Body())
 	return !ok || slices.ContainsFunc(sc.Damage, func(d format.Span) bool { return d.Off < f.Off && d.End() > int64(c.Start) })

@@ -5,33 +5,33 @@ import "github.com/midge-nats/midge/jetstream/store"
 // idleBytes is the most that a stream may log between two calls of Maintain and still count as idle.
 const idleBytes = 64 << 10
 
-// tidy releases the resources of a stream that has been idle since the previous call: the in-memory tail of the log,
+// releaseIfIdle releases the resources of a stream that has been idle since the previous call: the in-memory tail of the log,
 // scratch buffers, cached index pages and open files. A server may have thousands of streams, of which only a few are
 // busy at a time.
-func (s *Store) tidy() {
-	s.cache.Tidy()
-	s.firstSeen.mu.Lock()
-	s.firstSeen.rec = store.Record{}
-	s.firstSeen.mu.Unlock()
+func (s *Store) releaseIfIdle() {
+	s.cache.DropIfIdle()
+	s.firstTimeCache.mu.Lock()
+	s.firstTimeCache.rec = store.Record{}
+	s.firstTimeCache.mu.Unlock()
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if s.closed || s.batch.dirty || s.failed != nil {
 		return
 	}
-	moved := s.loggedTotal - s.loggedAtTidy
-	s.loggedAtTidy = s.loggedTotal
+	moved := s.loggedTotal - s.loggedAtIdleCheck
+	s.loggedAtIdleCheck = s.loggedTotal
 	if moved > idleBytes {
 		return
 	}
 	s.mu.Lock()
-	s.scratch, s.meta, s.builder, s.peek = nil, store.Record{}, indexBuilder{}, readAhead{}
+	s.compressBuf, s.scratchRecord, s.builder, s.removalWindow = nil, store.Record{}, indexBuilder{}, readAhead{}
 	if cap(s.tail.buf) > idleBytes && (s.active == nil || s.written == s.active.end) {
 		s.tail = tail{off: s.written}
 	}
 	s.mu.Unlock()
 	// Keep the files open while data is unsynced: the next sync needs the same open file to learn of write errors.
 	if s.synced == s.written {
-		s.files.Tidy()
+		s.files.CloseIdle()
 	}
 }
 
@@ -41,7 +41,7 @@ func (s *Store) CloseIdleFiles() {
 	defer s.wmu.Unlock()
 	// Keep the files open while data is unsynced: the next sync needs the same open file to learn of write errors.
 	if s.synced == s.written {
-		s.files.Tidy()
-		s.files.Tidy()
+		s.files.CloseIdle()
+		s.files.CloseIdle()
 	}
 }

@@ -18,7 +18,7 @@ func TestCloseIdleFiles(t *testing.T) {
 		}
 		for j := range uint64(2) {
 			s.CloseIdleFiles()
-			if n := s.files.Open(); n != 0 {
+			if n := s.files.NumOpen(); n != 0 {
 				t.Errorf("%d files are open", n)
 			}
 			if n, err := s.Append([]store.Record{{Time: 1, Subject: []byte("a")}}, false); n != 1 || err != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// ConsumerNote holds the content to write to a consumer's metadata file, or that was read from it.
-type ConsumerNote struct {
+// ConsumerRecord holds the content to write to a consumer's metadata file, or that was read from it.
+type ConsumerRecord struct {
 	Name string
 	// Passing is set for a short-lived consumer, whose file is not synced and may be lost in a power loss.
 	Passing bool
@@ -20,12 +20,12 @@ type ConsumerNote struct {
 }
 
 // Write writes or removes the consumer's file in a stream's directory.
-func (n *ConsumerNote) Write(fs vfs.FS, dir string) error {
+func (n *ConsumerRecord) Write(fs vfs.FS, dir string) error {
 	dirName, write := path.Join(dir, ConsumersDir), metafile.Write
 	if n.Passing {
-		dirName, write = path.Join(dir, ShortLivedDir), metafile.WriteHint
+		dirName, write = path.Join(dir, ShortLivedDir), metafile.WriteUnsynced
 	}
-	name, err := ConsumerFile(fs, dirName, n.Name)
+	name, err := ConsumerFileName(fs, dirName, n.Name)
 	if err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func (n *ConsumerNote) Write(fs vfs.FS, dir string) error {
 }
 
 // EachConsumer calls f for each consumer that has a metadata file in a stream's directory.
-func EachConsumer(fs vfs.FS, streamDir string, f func(n ConsumerNote)) error {
+func EachConsumer(fs vfs.FS, streamDir string, f func(n ConsumerRecord)) error {
 	for _, dirName := range []string{ConsumersDir, ShortLivedDir} {
 		dir := path.Join(streamDir, dirName)
 		names, err := metafile.List(fs, dir)
@@ -48,7 +48,7 @@ func EachConsumer(fs vfs.FS, streamDir string, f func(n ConsumerNote)) error {
 			if err != nil {
 				return fmt.Errorf("consumer %s: %w", name, err)
 			}
-			f(ConsumerNote{Name: meta.Name, Passing: dirName == ShortLivedDir, Text: text})
+			f(ConsumerRecord{Name: meta.Name, Passing: dirName == ShortLivedDir, Text: text})
 		}
 	}
 	return nil
@@ -82,7 +82,7 @@ func readConsumer(fs vfs.FS, dirName, name string) (meta ConsumerMeta, text []by
 // ClearConsumers removes the consumers' files from a stream's directory.
 func ClearConsumers(fs vfs.FS, dir string) error {
 	for _, dirName := range []string{ConsumersDir, ShortLivedDir} {
-		if err := metafile.ClearOwn(fs, path.Join(dir, dirName)); err != nil {
+		if err := metafile.ClearOwnFiles(fs, path.Join(dir, dirName)); err != nil {
 			return err
 		}
 	}

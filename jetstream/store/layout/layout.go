@@ -58,17 +58,19 @@ func FileName(name string) string {
 	e := strings.ReplaceAll(url.PathEscape(name), ".", "%2E")
 	if len(e) > maxFileName {
 		sum := digest(name)
-		e = e[:maxFileName-len(sum)] + foldedMark + sum
+		e = e[:maxFileName-len(sum)] + digestSeparator + sum
 	}
 	return e
 }
 
 // DistinctFileName returns FileName with a digest of the name appended. It is used for a name that differs only in
 // case from an existing name, so that the two do not collide on a case-insensitive file system.
-func DistinctFileName(name string) string { return FileName(name) + foldedMark + digest(name)[:16] }
+func DistinctFileName(name string) string {
+	return FileName(name) + digestSeparator + digest(name)[:16]
+}
 
-// foldedMark separates a file name from the digest that is appended to it. It cannot occur in an escaped name.
-const foldedMark = "%~"
+// digestSeparator separates a file name from the digest that is appended to it. It cannot occur in an escaped name.
+const digestSeparator = "%~"
 
 func digest(name string) string {
 	sum := sha256.Sum256([]byte(name))
@@ -84,9 +86,9 @@ func AccountDir(names []string, account string) string {
 	return name
 }
 
-// Accounts returns the names of the accounts that have a subdirectory in dir. It derives them from the
+// ListAccounts returns the names of the accounts that have a subdirectory in dir. It derives them from the
 // subdirectories' names.
-func Accounts(fs vfs.FS, dir string) (list []string) {
+func ListAccounts(fs vfs.FS, dir string) (list []string) {
 	names, err := fs.List(dir)
 	// The directory may not exist yet.
 	if err != nil {
@@ -107,9 +109,9 @@ type StreamMeta struct {
 	Config  *api.StreamConfig `json:"config"`
 }
 
-// PlacedMeta is the content of a stream's metadata file: a StreamMeta plus the stream's directory name and Raft
+// StreamFileMeta is the content of a stream's metadata file: a StreamMeta plus the stream's directory name and Raft
 // group.
-type PlacedMeta struct {
+type StreamFileMeta struct {
 	StreamMeta
 	DirName string `json:"folder,omitempty"` // the directory's name, or "" if it equals the stream's name
 	Group   string `json:"group,omitempty"`  // the stream's Raft group, "" if it is not replicated
@@ -121,7 +123,7 @@ type PlacedMeta struct {
 // WriteStream writes a stream's metadata file in dir. The parameter group is the stream's Raft group, or "" if the
 // stream is not replicated.
 func WriteStream(fs vfs.FS, dir string, stream StreamMeta, group string) error {
-	meta := PlacedMeta{StreamMeta: stream, Group: group}
+	meta := StreamFileMeta{StreamMeta: stream, Group: group}
 	if dirName := path.Base(dir); dirName != stream.Name {
 		meta.DirName = dirName
 	}
@@ -132,14 +134,14 @@ func WriteStream(fs vfs.FS, dir string, stream StreamMeta, group string) error {
 	return metafile.Write(fs, dir, StreamFile, text)
 }
 
-// ReadPlaced reads the metadata file of the stream in dir. The result damaged reports whether one of the file's two
+// ReadStreamFile reads the metadata file of the stream in dir. The result damaged reports whether one of the file's two
 // generations (see package metafile) is damaged.
-func ReadPlaced(fs vfs.FS, dir string) (m *PlacedMeta, damaged bool, err error) {
+func ReadStreamFile(fs vfs.FS, dir string) (m *StreamFileMeta, damaged bool, err error) {
 	text, err := metafile.Read(fs, dir, StreamFile)
 	if err != nil {
 		return nil, false, err
 	}
-	m = new(PlacedMeta)
+	m = new(StreamFileMeta)
 	if err := json.Unmarshal(text.Data, m); err != nil {
 		return nil, text.Damaged, err
 	}
@@ -149,26 +151,26 @@ func ReadPlaced(fs vfs.FS, dir string) (m *PlacedMeta, damaged bool, err error) 
 	return m, text.Damaged, nil
 }
 
-// Content classifies an entry in an account's directory by what it contains.
-type Content int
+// DirContent classifies an entry in an account's directory by what it contains.
+type DirContent int
 
 // The kinds of Content.
 const (
-	HoldsStream  Content = iota // a midge stream, possibly damaged
-	HoldsRemains                // leftovers of a deletion or restore that a crash interrupted [J-73]
-	HoldsNothing                // an empty directory, as left by a crash during stream creation
-	HoldsOthers                 // anything else
+	HoldsStream  DirContent = iota // a midge stream, possibly damaged
+	HoldsRemains                   // leftovers of a deletion or restore that a crash interrupted [J-73]
+	HoldsNothing                   // an empty directory, as left by a crash during stream creation
+	HoldsOthers                    // anything else
 )
 
-// Inspect classifies the content of a directory. A directory counts as midge's only if it contains files that midge
+// ClassifyDir classifies the content of a directory. A directory counts as midge's only if it contains files that midge
 // has written.
-func Inspect(fs vfs.FS, dir string) Content {
+func ClassifyDir(fs vfs.FS, dir string) DirContent {
 	names, err := fs.List(dir)
 	switch {
 	// The path is a regular file, or a directory that this process may not read.
 	case err != nil:
 		return HoldsOthers
-	case IsHollow(fs, dir, names):
+	case IsEffectivelyEmpty(fs, dir, names):
 		if slices.ContainsFunc(names, func(n string) bool { return metafile.IsUnfinished(fs, dir, n) }) {
 			return HoldsRemains
 		}
@@ -188,16 +190,16 @@ func Inspect(fs vfs.FS, dir string) Content {
 		return HoldsStream
 	case has(RestoringFile):
 		return HoldsRemains
-	case metafile.HoldsOwn(fs, path.Join(dir, MsgsDir)):
+	case metafile.HasSegments(fs, path.Join(dir, MsgsDir)):
 		return HoldsStream
 	}
 	return HoldsOthers
 }
 
-// IsHollow reports whether dir, whose entries are given in names, is effectively empty. It may contain only what a
+// IsEffectivelyEmpty reports whether dir, whose entries are given in names, is effectively empty. It may contain only what a
 // power loss can leave behind while a stream is being created or removed: empty subdirectories and unfinished
 // metadata files.
-func IsHollow(fs vfs.FS, dir string, names []string) bool {
+func IsEffectivelyEmpty(fs vfs.FS, dir string, names []string) bool {
 	for _, n := range names {
 		if metafile.IsUnfinished(fs, dir, n) {
 			continue
@@ -213,19 +215,19 @@ func IsHollow(fs vfs.FS, dir string, names []string) bool {
 // ErrOtherFiles is returned by Clear for a directory that also contains files of other programs.
 var ErrOtherFiles = errors.New("holds files that are not midge's")
 
-// Clear removes midge's files from a stream's directory, and then the directory itself. The metadata files named in
+// ClearStreamDir removes midge's files from a stream's directory, and then the directory itself. The metadata files named in
 // marks are removed last. If the directory contains other programs' files, Clear leaves them in place and returns
 // ErrOtherFiles.
-func Clear(fs vfs.FS, dir string, marks ...string) error {
+func ClearStreamDir(fs vfs.FS, dir string, marks ...string) error {
 	for _, sub := range []string{MsgsDir, ConsumersDir, ShortLivedDir} {
-		if err := metafile.ClearOwn(fs, path.Join(dir, sub)); err != nil {
+		if err := metafile.ClearOwnFiles(fs, path.Join(dir, sub)); err != nil {
 			return err
 		}
 	}
-	if err := metafile.ClearOwn(fs, dir, marks...); err != nil {
+	if err := metafile.ClearOwnFiles(fs, dir, marks...); err != nil {
 		return err
 	}
-	if err := metafile.ClearOwn(fs, dir); err != nil {
+	if err := metafile.ClearOwnFiles(fs, dir); err != nil {
 		return err
 	}
 	if _, err := fs.List(dir); err == nil {
@@ -234,21 +236,21 @@ func Clear(fs vfs.FS, dir string, marks ...string) error {
 	return nil
 }
 
-// NATSDirs lists the subdirectories that nats-server creates in an account's directory.
-var NATSDirs = []string{"streams", "templates", "__snapshots__", "_js_"}
+// NATSServerDirs lists the subdirectories that nats-server creates in an account's directory.
+var NATSServerDirs = []string{"streams", "templates", "__snapshots__", "_js_"}
 
-// FreeDir returns the path of an available directory in parent for a new stream. It picks the first name from
+// FindFreeDir returns the path of an available directory in parent for a new stream. It picks the first name from
 // Candidate that is not one of NATSDirs, for which inUse returns false, and whose directory is missing or effectively
 // empty.
-func FreeDir(fs vfs.FS, parent, stream string, inUse func(name string) bool) (dir string, err error) {
+func FindFreeDir(fs vfs.FS, parent, stream string, inUse func(name string) bool) (dir string, err error) {
 	for i := range MaxCandidates {
-		name := Candidate(stream, i)
-		if slices.ContainsFunc(NATSDirs, func(other string) bool { return strings.EqualFold(name, other) }) || inUse(name) {
+		name := CandidateDirName(stream, i)
+		if slices.ContainsFunc(NATSServerDirs, func(other string) bool { return strings.EqualFold(name, other) }) || inUse(name) {
 			continue
 		}
 		dir := path.Join(parent, name)
 		names, err := fs.List(dir)
-		if errors.Is(err, vfs.ErrNotExist) || err == nil && IsHollow(fs, dir, names) {
+		if errors.Is(err, vfs.ErrNotExist) || err == nil && IsEffectivelyEmpty(fs, dir, names) {
 			return dir, nil
 		}
 	}
@@ -258,9 +260,9 @@ func FreeDir(fs vfs.FS, parent, stream string, inUse func(name string) bool) (di
 // MaxCandidates is the maximum number of directory names that are tried for one stream.
 const MaxCandidates = 1000
 
-// Candidate returns the nth possible name for a stream's directory: the stream's name for n == 0, and otherwise the
+// CandidateDirName returns the nth possible name for a stream's directory: the stream's name for n == 0, and otherwise the
 // stream's name with n as a suffix.
-func Candidate(stream string, n int) string {
+func CandidateDirName(stream string, n int) string {
 	if n == 0 {
 		return stream
 	}
@@ -279,9 +281,9 @@ type ConsumerMeta struct {
 	Stored bool `json:"stored,omitempty"`
 }
 
-// ConsumerFile returns the name of a consumer's metadata file in a directory. If a case-insensitive file system maps
-// the plain name to another consumer's file, ConsumerFile returns the name with a digest appended.
-func ConsumerFile(fs vfs.FS, dirName, consumer string) (string, error) {
+// ConsumerFileName returns the name of a consumer's metadata file in a directory. If a case-insensitive file system maps
+// the plain name to another consumer's file, ConsumerFileName returns the name with a digest appended.
+func ConsumerFileName(fs vfs.FS, dirName, consumer string) (string, error) {
 	name, apart := FileName(consumer), DistinctFileName(consumer)
 	if _, err := metafile.Read(fs, dirName, apart); !errors.Is(err, vfs.ErrNotExist) {
 		return apart, err

@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/internal/base/token"
 )
 
-// Identity returns an ID that distinguishes a stream from earlier ones of the same name, and from those in
+// StreamID returns an ID that distinguishes a stream from earlier ones of the same name, and from those in
 // other accounts.
-func Identity(account, stream string, created time.Time) string {
+func StreamID(account, stream string, created time.Time) string {
 	return token.ShortName(account+" "+stream+" "+strconv.FormatInt(created.UnixNano(), 10), 8)
 }
 

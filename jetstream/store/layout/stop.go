@@ -12,45 +12,47 @@ import (
 // stoppedFile is the marker file that a clean shutdown leaves in the store_dir. The next startup removes it.
 const stoppedFile = "stopped"
 
-// Disk is a file system that remembers whether a directory sync has failed.
-type Disk struct {
+// SyncTrackingFS is a file system that remembers whether a directory sync has failed.
+type SyncTrackingFS struct {
 	vfs.FS
 	failed atomic.Bool
 }
 
 // SyncDir implements vfs.FS.
-func (d *Disk) SyncDir(name string) error { return d.noteFailure(d.FS.SyncDir(name)) }
+func (d *SyncTrackingFS) SyncDir(name string) error { return d.noteFailure(d.FS.SyncDir(name)) }
 
 // MkdirAll implements vfs.FS. It syncs directories, too.
-func (d *Disk) MkdirAll(name string) error { return d.noteFailure(d.FS.MkdirAll(name)) }
+func (d *SyncTrackingFS) MkdirAll(name string) error { return d.noteFailure(d.FS.MkdirAll(name)) }
 
-func (d *Disk) noteFailure(err error) error {
+func (d *SyncTrackingFS) noteFailure(err error) error {
 	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
 		d.failed.Store(true)
 	}
 	return err
 }
 
-// NoteStopped writes the marker of a clean shutdown to a store_dir, so that SyncAfterKill can skip its syncs at the
+// MarkCleanShutdown writes the marker of a clean shutdown to a store_dir, so that SyncAfterKill can skip its syncs at the
 // next startup. It writes nothing if a directory sync has failed, or if there are no streams and so no syncs to skip.
-func (d *Disk) NoteStopped(storeDir string) {
-	if !d.failed.Load() && len(Accounts(d, path.Join(storeDir, "jetstream"))) > 0 {
+func (d *SyncTrackingFS) MarkCleanShutdown(storeDir string) {
+	if !d.failed.Load() && len(ListAccounts(d, path.Join(storeDir, "jetstream"))) > 0 {
 		// An error is harmless: without the marker, the next startup is only slower.
 		_ = metafile.Write(d, storeDir, stoppedFile, nil)
 	}
 }
 
-// NoteRunning removes the marker that NoteStopped wrote. It must be called before any directory in the store_dir
+// ClearShutdownMarker removes the marker that MarkCleanShutdown wrote. It must be called before any directory in the store_dir
 // changes.
-func NoteRunning(fs vfs.FS, storeDir string) error { return metafile.Remove(fs, storeDir, stoppedFile) }
+func ClearShutdownMarker(fs vfs.FS, storeDir string) error {
+	return metafile.Remove(fs, storeDir, stoppedFile)
+}
 
 // SyncAfterKill syncs the directories of a store_dir, unless the previous server shut down cleanly. A killed server
 // may have left directory entries unsynced, and the new server must make them durable before it relies on them.
 // [J-63]
 func SyncAfterKill(fs vfs.FS, storeDir string) error {
 	_, unread := metafile.Read(fs, storeDir, stoppedFile)
-	// NoteRunning also syncs storeDir itself.
-	failed := NoteRunning(fs, storeDir)
+	// ClearShutdownMarker also syncs storeDir itself.
+	failed := ClearShutdownMarker(fs, storeDir)
 	if unread == nil {
 		return failed
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Stored identifies a stream on disk, based on its metadata file.
-type Stored struct {
+// StoredStream identifies a stream on disk, based on its metadata file.
+type StoredStream struct {
 	Name, Dir string
 	ID        string // see Identity
 	Group     string // the stream's Raft group, or "" if it is not replicated
@@ -21,7 +21,7 @@ type Stored struct {
 
 // ListStored returns the streams that an account has on disk. The parameter root is the parent of all account
 // directories.
-func ListStored(fs vfs.FS, root, account string) (list []Stored) {
+func ListStored(fs vfs.FS, root, account string) (list []StoredStream) {
 	// Errors are ignored, because the directories may not exist.
 	accounts, _ := fs.List(root)
 	dir := path.Join(root, AccountDir(accounts, account))
@@ -36,23 +36,23 @@ func ListStored(fs vfs.FS, root, account string) (list []Stored) {
 
 // ReadStored identifies the stream in a directory. It returns false if the metadata cannot be read, or if the
 // directory's name does not match the metadata because the directory was quarantined or copied.
-func ReadStored(fs vfs.FS, dir, account string) (s Stored, ok bool) {
-	m, _, err := ReadPlaced(fs, dir)
+func ReadStored(fs vfs.FS, dir, account string) (s StoredStream, ok bool) {
+	m, _, err := ReadStreamFile(fs, dir)
 	if err != nil || cmp.Or(m.DirName, m.Name) != path.Base(dir) {
 		return s, false
 	}
-	return Stored{Name: m.Name, Dir: dir, ID: Identity(account, m.Name, m.Created), Group: m.Group}, true
+	return StoredStream{Name: m.Name, Dir: dir, ID: StreamID(account, m.Name, m.Created), Group: m.Group}, true
 }
 
-// Quarantined describes a quarantined stream directory. Name and ID are "" if its metadata cannot be read.
-type Quarantined struct {
-	Stored
+// QuarantinedStream describes a quarantined stream directory. Name and ID are "" if its metadata cannot be read.
+type QuarantinedStream struct {
+	StoredStream
 	Since time.Time
 }
 
 // ListQuarantined returns an account's quarantined stream directories. It recognizes them by the names that
 // Quarantine gave them, so it omits any that were renamed later.
-func ListQuarantined(fs vfs.FS, root, account string) (list []Quarantined) {
+func ListQuarantined(fs vfs.FS, root, account string) (list []QuarantinedStream) {
 	// Errors are ignored, because the directories may not exist.
 	accounts, _ := fs.List(root)
 	dir := path.Join(root, AccountDir(accounts, account))
@@ -63,26 +63,26 @@ func ListQuarantined(fs vfs.FS, root, account string) (list []Quarantined) {
 			continue
 		}
 		nanos, err := strconv.ParseInt(stamp, 36, 64)
-		a := Quarantined{Stored{Dir: path.Join(dir, name)}, time.Unix(0, nanos)}
-		if err != nil || Inspect(fs, a.Dir) != HoldsStream {
+		a := QuarantinedStream{StoredStream{Dir: path.Join(dir, name)}, time.Unix(0, nanos)}
+		if err != nil || ClassifyDir(fs, a.Dir) != HoldsStream {
 			continue
 		}
-		if m, _, err := ReadPlaced(fs, a.Dir); err == nil {
-			a.Name, a.ID = m.Name, Identity(account, m.Name, m.Created)
+		if m, _, err := ReadStreamFile(fs, a.Dir); err == nil {
+			a.Name, a.ID = m.Name, StreamID(account, m.Name, m.Created)
 		}
 		list = append(list, a)
 	}
 	return list
 }
 
-// Discard removes the files of a stream whose store is closed. A crash during Discard leaves either the whole stream,
+// DiscardStream removes the files of a stream whose store is closed. A crash during Discard leaves either the whole stream,
 // or a directory that Inspect classifies as HoldsRemains. If the directory contains other programs' files, Discard
 // leaves them in place and returns ErrOtherFiles.
-func Discard(fs vfs.FS, dir string) error {
+func DiscardStream(fs vfs.FS, dir string) error {
 	err := metafile.Rename(fs, dir, StreamFile, DeletedFile)
 	// ErrNotExist only means that the stream's metadata file has not been written yet.
 	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
 		return err
 	}
-	return Clear(fs, dir, RestoringFile, DeletedFile)
+	return ClearStreamDir(fs, dir, RestoringFile, DeletedFile)
 }

@@ -9,24 +9,24 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// OtherDirError reports that a stream's metadata names a different directory than the one it was found in. Somebody
+// DirMismatchError reports that a stream's metadata names a different directory than the one it was found in. Somebody
 // has renamed or copied the directory.
-type OtherDirError struct{ Stream, DirName string }
+type DirMismatchError struct{ Stream, DirName string }
 
 // Error implements error.
-func (e *OtherDirError) Error() string {
+func (e *DirMismatchError) Error() string {
 	return fmt.Sprintf("the configuration is that of stream %q, whose folder is called %q", e.Stream, e.DirName)
 }
 
 // ReadStream reads the metadata of the stream in dir, and checks that this server can serve the stream from that
-// directory. If the error is an OtherDirError, the metadata is returned as well. The result damaged reports whether
+// directory. If the error is an DirMismatchError, the metadata is returned as well. The result damaged reports whether
 // one of the metadata file's two generations is damaged.
-func ReadStream(fs vfs.FS, dir string) (meta *PlacedMeta, damaged bool, err error) {
-	if meta, damaged, err = ReadPlaced(fs, dir); err != nil {
+func ReadStream(fs vfs.FS, dir string) (meta *StreamFileMeta, damaged bool, err error) {
+	if meta, damaged, err = ReadStreamFile(fs, dir); err != nil {
 		return nil, damaged, err
 	}
 	if dirName := cmp.Or(meta.DirName, meta.Name); dirName != path.Base(dir) {
-		return meta, damaged, &OtherDirError{meta.Name, dirName}
+		return meta, damaged, &DirMismatchError{meta.Name, dirName}
 	}
 	if level := api.RequiredLevel(meta.Config.Metadata); level > api.Level {
 		return nil, damaged, fmt.Errorf("unsupported - required API level: %d, current API level: %d", level, api.Level)

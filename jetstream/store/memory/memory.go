@@ -22,22 +22,22 @@ const blockMessages = 1024
 // Store is the memory store of one stream. It implements store.Stream.
 type Store struct {
 	// Guarded by mu.
-	mu        sync.RWMutex
-	closed    bool
-	limits    store.Limits
-	first     uint64 // configured first sequence
-	blocks    map[uint64]*block
-	table     subjects.Table
-	posts     []postings // by subject ID
-	totals    store.Totals
-	next      uint64
-	floor     uint64
-	lastTime  int64
-	applied   uint64
-	used      bool
-	ttls      store.ExpiryHeap
-	ageFrom   uint64
-	consumers map[string]*consumer
+	mu            sync.RWMutex
+	closed        bool
+	limits        store.Limits
+	first         uint64 // configured first sequence
+	blocks        map[uint64]*block
+	table         subjects.Table
+	seqsBySubject []subjectSeqs // by subject ID
+	totals        store.Totals
+	next          uint64
+	floor         uint64
+	lastTime      int64
+	applied       uint64
+	used          bool
+	ttls          store.ExpiryHeap
+	ageFrom       uint64
+	consumers     map[string]*consumer
 }
 
 // block holds the messages of blockMessages sequences.
@@ -48,16 +48,16 @@ type block struct {
 
 // message is one slot of a block. Its data is nil if no message is stored at that sequence.
 type message struct {
-	data    []byte // subject, header, payload
-	time    int64
-	ttl     time.Duration
-	id      subjects.ID
-	subject uint16
-	header  uint32
+	data       []byte // subject, header, payload
+	time       int64
+	ttl        time.Duration
+	id         subjects.ID
+	subjectLen uint16
+	headerLen  uint32
 }
 
-// postings is the sorted list of one subject's sequences. The entries before index head belong to removed messages.
-type postings struct {
+// subjectSeqs is the sorted list of one subject's sequences. The entries before index head belong to removed messages.
+type subjectSeqs struct {
 	seqs []uint64
 	head int
 }
@@ -71,8 +71,8 @@ func Open(limits store.Limits, firstSeq uint64) *Store {
 	}
 }
 
-// at returns the message at a sequence, or nil if there is none.
-func (s *Store) at(seq uint64) *message {
+// messageAt returns the message at a sequence, or nil if there is none.
+func (s *Store) messageAt(seq uint64) *message {
 	b := s.blocks[seq/blockMessages]
 	if b == nil {
 		return nil
@@ -85,10 +85,10 @@ func (s *Store) at(seq uint64) *message {
 
 func (m *message) size() uint64 { return 16 + uint64(len(m.data)) }
 
-// fill copies a message into a record.
-func (s *Store) fill(m *message, seq uint64, into *store.Record) {
-	h := int(m.subject) + int(m.header)
-	into.SetBody(m.data[:m.subject], m.data[m.subject:h], m.data[h:])
+// fillRecord copies a message into a record.
+func (s *Store) fillRecord(m *message, seq uint64, into *store.Record) {
+	h := int(m.subjectLen) + int(m.headerLen)
+	into.SetBody(m.data[:m.subjectLen], m.data[m.subjectLen:h], m.data[h:])
 	into.Seq, into.Time, into.TTL, into.Rollup, into.Err = seq, m.time, m.ttl, store.RollupNone, nil
 }
 
@@ -102,7 +102,7 @@ func (s *Store) Append(recs []store.Record, atomic bool) (int, error) {
 	if atomic {
 		have, before := s.totals, map[string]uint64{}
 		for i := range recs {
-			size, err := s.admit(&recs[i], have, before[string(recs[i].Subject)])
+			size, err := s.checkLimits(&recs[i], have, before[string(recs[i].Subject)])
 			if err != nil {
 				for j := range recs {
 					recs[j].Seq, recs[j].Err = 0, err
@@ -129,13 +129,13 @@ func (s *Store) Append(recs []store.Record, atomic bool) (int, error) {
 func (s *Store) CheckRoom(r *store.Record) error {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	_, err := s.admit(r, s.totals, 0)
+	_, err := s.checkLimits(r, s.totals, 0)
 	return err
 }
 
-// admit checks whether a message may be stored under the limits, and returns its accounted size. The parameter before
+// checkLimits checks whether a message may be stored under the limits, and returns its accounted size. The parameter before
 // is the number of messages on the same subject that precede it in its batch and are not stored yet.
-func (s *Store) admit(r *store.Record, have store.Totals, before uint64) (uint64, error) {
+func (s *Store) checkLimits(r *store.Record, have store.Totals, before uint64) (uint64, error) {
 	if len(r.Subject)+len(r.Header)+len(r.Payload) > store.MaxRecordBytes || len(r.Subject) > 1<<16-1 {
 		return 0, store.ErrTooLarge
 	}
@@ -146,7 +146,7 @@ func (s *Store) admit(r *store.Record, have store.Totals, before uint64) (uint64
 	a := store.Arrival{Size: size, Rollup: r.Rollup, Least: store.MemoryMsgBytes(len(r.Subject), 0, 0)}
 	if id, ok := s.table.Get(r.Subject); ok && s.limits.DiscardNew {
 		if e := s.table.Entry(id); e.Messages > 0 {
-			a.OnSubject, a.Oldest = e.Messages, s.at(e.First).size()
+			a.OnSubject, a.Oldest = e.Messages, s.messageAt(e.First).size()
 		}
 	}
 	a.OnSubject += before
@@ -154,7 +154,7 @@ func (s *Store) admit(r *store.Record, have store.Totals, before uint64) (uint64
 }
 
 func (s *Store) append(r *store.Record) error {
-	size, err := s.admit(r, s.totals, 0)
+	size, err := s.checkLimits(r, s.totals, 0)
 	if err != nil {
 		return err
 	}
@@ -163,10 +163,10 @@ func (s *Store) append(r *store.Record) error {
 	}
 	id := s.table.Intern(r.Subject)
 	s.table.Add(id, r.Seq)
-	for int(id) >= len(s.posts) {
-		s.posts = append(s.posts, postings{})
+	for int(id) >= len(s.seqsBySubject) {
+		s.seqsBySubject = append(s.seqsBySubject, subjectSeqs{})
 	}
-	s.posts[id].seqs = append(s.posts[id].seqs, r.Seq)
+	s.seqsBySubject[id].seqs = append(s.seqsBySubject[id].seqs, r.Seq)
 	b := s.blocks[r.Seq/blockMessages]
 	if b == nil {
 		b = &block{}
@@ -175,7 +175,7 @@ func (s *Store) append(r *store.Record) error {
 	b.live++
 	data := make([]byte, 0, len(r.Subject)+len(r.Header)+len(r.Payload))
 	data = append(append(append(data, r.Subject...), r.Header...), r.Payload...)
-	b.msgs[r.Seq%blockMessages] = message{data: data, time: r.Time, ttl: r.TTL, id: id, subject: uint16(len(r.Subject)), header: uint32(len(r.Header))}
+	b.msgs[r.Seq%blockMessages] = message{data: data, time: r.Time, ttl: r.TTL, id: id, subjectLen: uint16(len(r.Subject)), headerLen: uint32(len(r.Header))}
 	if s.totals.Messages == 0 {
 		s.floor = r.Seq
 	}
@@ -187,24 +187,24 @@ func (s *Store) append(r *store.Record) error {
 	}
 	switch r.Rollup {
 	case store.RollupSubject:
-		s.purgeID(id, r.Seq)
+		s.purgeSubject(id, r.Seq)
 	case store.RollupAll:
-		s.dropBelow(r.Seq)
+		s.removeBelow(r.Seq)
 	}
-	s.enforceSubject(id)
-	r.Evicted, r.EvictedSubject = s.enforce()
+	s.enforceSubjectLimit(id)
+	r.Evicted, r.EvictedSubject = s.enforceLimits()
 	return nil
 }
 
 // remove removes the message at seq, and reports whether there was one.
 func (s *Store) remove(seq uint64) bool {
-	m := s.at(seq)
+	m := s.messageAt(seq)
 	if m == nil {
 		return false
 	}
 	s.totals.Messages--
 	s.totals.Bytes -= m.size()
-	p := &s.posts[m.id]
+	p := &s.seqsBySubject[m.id]
 	if i, ok := slices.BinarySearch(p.seqs[p.head:], seq); ok && i == 0 {
 		p.head++
 		if p.head > 64 && 2*p.head > len(p.seqs) {
@@ -218,7 +218,7 @@ func (s *Store) remove(seq uint64) bool {
 		e := s.table.Entry(m.id)
 		e.First, e.Last = p.seqs[p.head], p.seqs[len(p.seqs)-1]
 	} else {
-		*p = postings{}
+		*p = subjectSeqs{}
 	}
 	*m = message{}
 	if b := s.blocks[seq/blockMessages]; b != nil {
@@ -268,11 +268,11 @@ func (s *Store) nextBlock(seq uint64) uint64 {
 	return best
 }
 
-// enforce removes the oldest messages until the stream is within its limits. It returns the number of messages
+// enforceLimits removes the oldest messages until the stream is within its limits. It returns the number of messages
 // removed, and the subject of the last removed message.
-func (s *Store) enforce() (removed int, subject []byte) {
+func (s *Store) enforceLimits() (removed int, subject []byte) {
 	for s.limits.Exceeded(s.totals) {
-		if m := s.at(s.floor); m != nil {
+		if m := s.messageAt(s.floor); m != nil {
 			subject = s.table.Name(m.id)
 		}
 		if !s.remove(s.floor) {
@@ -283,7 +283,7 @@ func (s *Store) enforce() (removed int, subject []byte) {
 	return removed, subject
 }
 
-func (s *Store) enforceSubject(id subjects.ID) {
+func (s *Store) enforceSubjectLimit(id subjects.ID) {
 	if s.limits.MaxMsgsPerSubject <= 0 {
 		return
 	}
@@ -292,13 +292,13 @@ func (s *Store) enforceSubject(id subjects.ID) {
 	}
 }
 
-func (s *Store) purgeID(id subjects.ID, below uint64) {
+func (s *Store) purgeSubject(id subjects.ID, below uint64) {
 	for e := s.table.Entry(id); e.Messages > 0 && e.First < below; {
 		s.remove(e.First)
 	}
 }
 
-func (s *Store) dropBelow(below uint64) {
+func (s *Store) removeBelow(below uint64) {
 	for s.totals.Messages > 0 && s.floor < below {
 		s.remove(s.floor)
 	}
@@ -346,7 +346,7 @@ func (s *Store) Purge(p store.Purge) (uint64, error) {
 		below = min(p.Seq, s.next)
 	}
 	all := p.Filter == "" || p.Filter == ">"
-	ids := slices.Collect(subjects.NewMatch(filters(p.Filter)).Resolve(&s.table))
+	ids := slices.Collect(subjects.NewMatch(filterList(p.Filter)).Resolve(&s.table))
 	if p.Keep > 0 {
 		seqs := s.sequences(ids)
 		if uint64(len(seqs)) <= p.Keep {
@@ -355,16 +355,16 @@ func (s *Store) Purge(p store.Purge) (uint64, error) {
 		below = seqs[uint64(len(seqs))-p.Keep]
 	}
 	if all {
-		s.dropBelow(below)
+		s.removeBelow(below)
 	} else {
 		for _, id := range ids {
-			s.purgeID(id, below)
+			s.purgeSubject(id, below)
 		}
 	}
 	return before - s.totals.Messages, nil
 }
 
-func filters(filter string) []string {
+func filterList(filter string) []string {
 	if filter == "" {
 		return nil
 	}
@@ -374,8 +374,8 @@ func filters(filter string) []string {
 // sequences returns the sequences of all messages on the given subjects, in ascending order.
 func (s *Store) sequences(ids []subjects.ID) (seqs []uint64) {
 	for _, id := range ids {
-		if int(id) < len(s.posts) {
-			seqs = append(seqs, s.posts[id].seqs[s.posts[id].head:]...)
+		if int(id) < len(s.seqsBySubject) {
+			seqs = append(seqs, s.seqsBySubject[id].seqs[s.seqsBySubject[id].head:]...)
 		}
 	}
 	slices.Sort(seqs)
@@ -390,10 +390,10 @@ func (s *Store) SetLimits(l store.Limits) error {
 		return store.ErrClosed
 	}
 	s.limits = l
-	for id := range s.posts {
-		s.enforceSubject(subjects.ID(id))
+	for id := range s.seqsBySubject {
+		s.enforceSubjectLimit(subjects.ID(id))
 	}
-	s.enforce()
+	s.enforceLimits()
 	return nil
 }
 
@@ -418,17 +418,17 @@ func (s *Store) Sync() error { return nil }
 func (s *Store) Maintain(int64) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || !s.table.Wasteful() {
+	if s.closed || !s.table.NeedsCompaction() {
 		return false, nil
 	}
 	ids := s.table.Compact()
-	posts := make([]postings, s.table.Len())
+	posts := make([]subjectSeqs, s.table.Len())
 	for old, id := range ids {
-		if id != subjects.None && old < len(s.posts) {
-			posts[id] = s.posts[old]
+		if id != subjects.None && old < len(s.seqsBySubject) {
+			posts[id] = s.seqsBySubject[old]
 		}
 	}
-	s.posts = posts
+	s.seqsBySubject = posts
 	for _, b := range s.blocks {
 		for i := range b.msgs {
 			if b.msgs[i].data != nil {
@@ -444,7 +444,7 @@ func (s *Store) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true
-	s.blocks, s.posts, s.ttls = nil, nil, nil
+	s.blocks, s.seqsBySubject, s.ttls = nil, nil, nil
 	s.table.Reset()
 	return nil
 }

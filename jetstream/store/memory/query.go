@@ -12,16 +12,16 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// cursor is the state that this store caches in a store.Filter: the filter's compiled subject patterns.
-type cursor struct{ match *subjects.Match }
+// filterCache is the state that this store caches in a store.Filter: the filter's compiled subject patterns.
+type filterCache struct{ match *subjects.Match }
 
-func match(f *store.Filter) *subjects.Match {
+func matchForFilter(f *store.Filter) *subjects.Match {
 	if f == nil {
 		return subjects.NewMatch(nil)
 	}
-	c, ok := f.Cache.(*cursor)
+	c, ok := f.Cache.(*filterCache)
 	if !ok {
-		c = &cursor{match: subjects.NewMatch(f.Subjects())}
+		c = &filterCache{match: subjects.NewMatch(f.Subjects())}
 		f.Cache = c
 	}
 	return c.match
@@ -37,11 +37,11 @@ func (s *Store) Load(seq uint64, into *store.Record) error {
 	case seq == 0 || seq >= s.next:
 		return store.ErrNotFound
 	}
-	m := s.at(seq)
+	m := s.messageAt(seq)
 	if m == nil {
 		return store.ErrDeleted
 	}
-	s.fill(m, seq, into)
+	s.fillRecord(m, seq, into)
 	return nil
 }
 
@@ -53,18 +53,18 @@ func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, 
 	if s.closed {
 		return 0, store.ErrClosed
 	}
-	seq := s.nextSeq(match(f), from)
+	seq := s.nextSeq(matchForFilter(f), from)
 	if seq == 0 {
 		return 0, store.ErrNotFound
 	}
-	s.fill(s.at(seq), seq, into)
+	s.fillRecord(s.messageAt(seq), seq, into)
 	return seq, nil
 }
 
 // nextSeq returns the sequence of the first message at or after from that matches m, or 0 if there is none.
 func (s *Store) nextSeq(m *subjects.Match, from uint64) uint64 {
 	from = max(from, s.floor)
-	if m.All() {
+	if m.MatchesAll() {
 		if seq := s.firstLive(from); seq < s.next {
 			return seq
 		}
@@ -73,10 +73,10 @@ func (s *Store) nextSeq(m *subjects.Match, from uint64) uint64 {
 	if m.Update(&s.table) <= 64 {
 		best := uint64(0)
 		for id := range m.Each {
-			if int(id) >= len(s.posts) || s.table.Entry(id).Last < from {
+			if int(id) >= len(s.seqsBySubject) || s.table.Entry(id).Last < from {
 				continue
 			}
-			p := &s.posts[id]
+			p := &s.seqsBySubject[id]
 			if i, _ := slices.BinarySearch(p.seqs[p.head:], from); p.head+i < len(p.seqs) {
 				if seq := p.seqs[p.head+i]; best == 0 || seq < best {
 					best = seq
@@ -86,7 +86,7 @@ func (s *Store) nextSeq(m *subjects.Match, from uint64) uint64 {
 		return best
 	}
 	for seq := s.firstLive(from); seq < s.next; seq = s.firstLive(seq + 1) {
-		if m.HasID(s.at(seq).id) {
+		if m.HasID(s.messageAt(seq).id) {
 			return seq
 		}
 	}
@@ -106,23 +106,23 @@ func (s *Store) LastFor(filter string, upTo uint64, into *store.Record) error {
 			best = s.lastUpTo(id, upTo)
 		}
 	} else {
-		for id := range subjects.NewMatch(filters(filter)).Resolve(&s.table) {
+		for id := range subjects.NewMatch(filterList(filter)).Resolve(&s.table) {
 			best = max(best, s.lastUpTo(id, upTo))
 		}
 	}
 	if best == 0 {
 		return store.ErrNotFound
 	}
-	s.fill(s.at(best), best, into)
+	s.fillRecord(s.messageAt(best), best, into)
 	return nil
 }
 
 // lastUpTo returns a subject's last sequence at or below upTo, or 0 if there is none. An upTo of 0 means no bound.
 func (s *Store) lastUpTo(id subjects.ID, upTo uint64) uint64 {
-	if int(id) >= len(s.posts) || s.table.Entry(id).Messages == 0 {
+	if int(id) >= len(s.seqsBySubject) || s.table.Entry(id).Messages == 0 {
 		return 0
 	}
-	p := &s.posts[id]
+	p := &s.seqsBySubject[id]
 	if upTo == 0 {
 		return p.seqs[len(p.seqs)-1]
 	}
@@ -137,7 +137,7 @@ func (s *Store) LastSeqs(f *store.Filter, upTo uint64, limit int) ([]uint64, boo
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	var seqs []uint64
-	for id := range match(f).Resolve(&s.table) {
+	for id := range matchForFilter(f).Resolve(&s.table) {
 		if seq := s.lastUpTo(id, upTo); seq != 0 {
 			seqs = append(seqs, seq)
 		}
@@ -153,12 +153,12 @@ func (s *Store) LastSeqs(f *store.Filter, upTo uint64, limit int) ([]uint64, boo
 func (s *Store) NumPending(f *store.Filter, from uint64) (n uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if m := match(f); !m.All() || from > s.floor {
+	if m := matchForFilter(f); !m.MatchesAll() || from > s.floor {
 		for id := range m.Resolve(&s.table) {
-			if int(id) >= len(s.posts) {
+			if int(id) >= len(s.seqsBySubject) {
 				continue
 			}
-			p := &s.posts[id]
+			p := &s.seqsBySubject[id]
 			i, _ := slices.BinarySearch(p.seqs[p.head:], from)
 			n += uint64(len(p.seqs) - p.head - i)
 		}
@@ -178,7 +178,7 @@ func (s *Store) SeqByTime(unixNano int64) uint64 {
 	// has a message.
 	n := sort.Search(int(s.next-s.floor), func(i int) bool {
 		seq := s.firstLive(s.floor + uint64(i))
-		return seq == s.next || s.at(seq).time >= unixNano
+		return seq == s.next || s.messageAt(seq).time >= unixNano
 	})
 	return s.firstLive(s.floor + uint64(n))
 }
@@ -200,7 +200,7 @@ func (s *Store) Subjects(f *store.Filter) iter.Seq[store.SubjectState] {
 	return func(yield func(store.SubjectState) bool) {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
-		for id := range match(f).Resolve(&s.table) {
+		for id := range matchForFilter(f).Resolve(&s.table) {
 			e := s.table.Entry(id)
 			if e.Messages == 0 {
 				continue
@@ -231,12 +231,12 @@ func (s *Store) Deleted() iter.Seq[store.SeqRange] {
 func (s *Store) Expired(now int64, limit int, into []uint64) (due []uint64, next int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	due, next = s.ttls.Due(now, limit, func(seq uint64) bool { return s.at(seq) != nil }, into[:0])
+	due, next = s.ttls.Due(now, limit, func(seq uint64) bool { return s.messageAt(seq) != nil }, into[:0])
 	return store.Aged(now, s.limits.MaxAge, &s.ageFrom, func(seq uint64) (store.AgedMessage, bool) {
 		if seq = s.firstLive(max(seq, s.floor)); seq >= s.next {
 			return store.AgedMessage{}, false
 		}
-		m := s.at(seq)
+		m := s.messageAt(seq)
 		return store.AgedMessage{Seq: seq, Time: m.time, TTL: m.ttl}, true
 	}, limit, due, next)
 }
@@ -254,7 +254,7 @@ func (s *Store) State() store.State {
 	defer s.mu.RUnlock()
 	st := store.State{
 		Messages: s.totals.Messages, Bytes: s.totals.Bytes, FirstSeq: s.floor, LastSeq: s.next - 1,
-		Subjects: s.table.Live(), Applied: s.applied,
+		Subjects: s.table.NumLive(), Applied: s.applied,
 	}
 	if !s.used && s.first == 1 {
 		// A stream that has never been used reports 0 as its first sequence. [J-13]
@@ -263,7 +263,7 @@ func (s *Store) State() store.State {
 	if s.lastTime != 0 {
 		st.LastTime = time.Unix(0, s.lastTime)
 	}
-	if m := s.at(s.floor); m != nil {
+	if m := s.messageAt(s.floor); m != nil {
 		st.FirstTime = time.Unix(0, m.time)
 		st.Deleted = st.LastSeq - st.FirstSeq + 1 - st.Messages
 	}

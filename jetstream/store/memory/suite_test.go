@@ -40,8 +40,8 @@ func TestLimitsFreeMemory(t *testing.T) {
 	if n := len(s.blocks); n > 7 {
 		t.Errorf("%d blocks for 5000 messages", n)
 	}
-	for id := range s.posts {
-		if n := cap(s.posts[id].seqs); n > 2000 {
+	for id := range s.seqsBySubject {
+		if n := cap(s.seqsBySubject[id].seqs); n > 2000 {
 			t.Errorf("postings of 500 messages have capacity for %d", n)
 		}
 	}

@@ -35,9 +35,9 @@ func Write(fs vfs.FS, dir, name string, data []byte) error {
 	return write(fs, dir, name, data, true)
 }
 
-// WriteHint is like Write, but does not sync, so a power loss may damage the file or bring back the previous
+// WriteUnsynced is like Write, but does not sync, so a power loss may damage the file or bring back the previous
 // generation. It is meant for data that only saves time and can be recomputed.
-func WriteHint(fs vfs.FS, dir, name string, data []byte) error {
+func WriteUnsynced(fs vfs.FS, dir, name string, data []byte) error {
 	return write(fs, dir, name, data, false)
 }
 
@@ -48,8 +48,8 @@ func write(fs vfs.FS, dir, name string, data []byte, sync bool) error {
 	if err := fs.MkdirAll(dir); err != nil {
 		return fmt.Errorf("metadata %s: %w", name, err)
 	}
-	cur, curErr := read(fs, path.Join(dir, name+format.MetaSuffix))
-	old, oldErr := read(fs, path.Join(dir, name+format.MetaOldSuffix))
+	cur, curErr := readGeneration(fs, path.Join(dir, name+format.MetaSuffix))
+	old, oldErr := readGeneration(fs, path.Join(dir, name+format.MetaOldSuffix))
 	// If a resource shortage prevents reading a generation, it is unknown which of the two is safe to overwrite.
 	if err := cmp.Or(vfs.Shortage(curErr), vfs.Shortage(oldErr)); err != nil {
 		return fmt.Errorf("metadata %s: %w: %w", name, store.ErrFull, err)
@@ -61,7 +61,7 @@ func write(fs vfs.FS, dir, name string, data []byte, sync bool) error {
 		if err == nil || errors.Is(err, vfs.ErrNotExist) {
 			return false
 		}
-		made, err := isOwn(fs, dir, name+suffix)
+		made, err := isOwnFile(fs, dir, name+suffix)
 		unknown = errors.Join(unknown, err)
 		return !made
 	}
@@ -91,8 +91,8 @@ func write(fs vfs.FS, dir, name string, data []byte, sync bool) error {
 // generation exists. It returns store.ErrMeta if the metadata exists but cannot be read; the stream or consumer must
 // then stay offline and keep its data. Any other error is a temporary resource shortage; see vfs.IsShortage.
 func Read(fs vfs.FS, dir, name string) (Meta, error) {
-	cur, curErr := read(fs, path.Join(dir, name+format.MetaSuffix))
-	old, oldErr := read(fs, path.Join(dir, name+format.MetaOldSuffix))
+	cur, curErr := readGeneration(fs, path.Join(dir, name+format.MetaSuffix))
+	old, oldErr := readGeneration(fs, path.Join(dir, name+format.MetaOldSuffix))
 	missing := func(err error) bool { return errors.Is(err, vfs.ErrNotExist) }
 	switch {
 	case missing(curErr) && missing(oldErr):
@@ -131,7 +131,7 @@ func Salvage(fs vfs.FS, dir, name string) (list [][]byte) {
 	return list
 }
 
-func read(fs vfs.FS, name string) (Meta, error) {
+func readGeneration(fs vfs.FS, name string) (Meta, error) {
 	f, err := fs.Open(name)
 	if err != nil {
 		return Meta{}, err
@@ -180,8 +180,8 @@ func List(fs vfs.FS, dir string) ([]string, error) {
 // Rename renames metadata durably and atomically, without needing free disk space. Only the newest generation is
 // renamed; the previous generation stays under the old name.
 func Rename(fs vfs.FS, dir, from, to string) error {
-	newest, newestErr := read(fs, path.Join(dir, from+format.MetaSuffix))
-	old, oldErr := read(fs, path.Join(dir, from+format.MetaOldSuffix))
+	newest, newestErr := readGeneration(fs, path.Join(dir, from+format.MetaSuffix))
+	old, oldErr := readGeneration(fs, path.Join(dir, from+format.MetaOldSuffix))
 	suffix := format.MetaSuffix
 	if newestErr != nil && !errors.Is(oldErr, vfs.ErrNotExist) || oldErr == nil && old.Generation > newest.Generation {
 		suffix = format.MetaOldSuffix
@@ -200,12 +200,12 @@ func Rename(fs vfs.FS, dir, from, to string) error {
 // the previous generation current again.
 func Remove(fs vfs.FS, dir, name string) error {
 	first, last := path.Join(dir, name+format.MetaOldSuffix), path.Join(dir, name+format.MetaSuffix)
-	old, oldErr := read(fs, first)
-	if cur, curErr := read(fs, last); oldErr == nil && (curErr != nil || old.Generation > cur.Generation) {
+	old, oldErr := readGeneration(fs, first)
+	if cur, curErr := readGeneration(fs, last); oldErr == nil && (curErr != nil || old.Generation > cur.Generation) {
 		first, last = last, first
 	}
 	for _, file := range []string{first, last} {
-		if err := RemoveOwn(fs, file); err != nil {
+		if err := RemoveOwnFile(fs, file); err != nil {
 			return fmt.Errorf("metadata: %w", err)
 		}
 	}

@@ -105,8 +105,8 @@ func TestHoldsOwn(t *testing.T) {
 		if err := errors.Join(disk.MkdirAll("x"), CreateFile(disk, "x/"+name, nil, true)); err != nil {
 			t.Fatal(err)
 		}
-		if got := HoldsOwn(disk, "x"); got != want {
-			t.Errorf("HoldsOwn with %s = %v, want %v", name, got, want)
+		if got := HasSegments(disk, "x"); got != want {
+			t.Errorf("HasSegments with %s = %v, want %v", name, got, want)
 		}
 	}
 }

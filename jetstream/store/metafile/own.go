@@ -13,9 +13,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// HoldsOwn reports whether a directory contains segment files, intact or damaged, which only a file.Store creates. It
+// HasSegments reports whether a directory contains segment files, intact or damaged, which only a file.Store creates. It
 // does not modify the directory.
-func HoldsOwn(fs vfs.FS, dir string) bool {
+func HasSegments(fs vfs.FS, dir string) bool {
 	names, err := fs.List(dir)
 	if err != nil {
 		return false
@@ -28,10 +28,10 @@ func HoldsOwn(fs vfs.FS, dir string) bool {
 	return false
 }
 
-// ClearOwn removes the files that a file.Store or Write created in dir, except for the metadata named in keep. Other
-// programs' files are left in place. If dir is then empty, ClearOwn removes it too. The removal of the files is
+// ClearOwnFiles removes the files that a file.Store or Write created in dir, except for the metadata named in keep. Other
+// programs' files are left in place. If dir is then empty, ClearOwnFiles removes it too. The removal of the files is
 // durable on return, but the removal of dir is not synced. It is not an error if dir does not exist.
-func ClearOwn(fs vfs.FS, dir string, keep ...string) error {
+func ClearOwnFiles(fs vfs.FS, dir string, keep ...string) error {
 	names, err := fs.List(dir)
 	if errors.Is(err, vfs.ErrNotExist) {
 		return nil
@@ -44,7 +44,7 @@ func ClearOwn(fs vfs.FS, dir string, keep ...string) error {
 		if slices.Contains(keep, strings.TrimSuffix(n, format.MetaSuffix)) {
 			continue
 		}
-		removed, err := removeOwn(fs, path.Join(dir, n))
+		removed, err := removeOwnFile(fs, path.Join(dir, n))
 		if err != nil {
 			return fmt.Errorf("clear: %w", err)
 		}
@@ -65,10 +65,10 @@ func ClearOwn(fs vfs.FS, dir string, keep ...string) error {
 	return nil
 }
 
-// isOwn reports whether a file was written by a file.Store or by Write. Segments and indexes are recognized
+// isOwnFile reports whether a file was written by a file.Store or by Write. Segments and indexes are recognized
 // by their names, other files by their first bytes. An error means that the file could not be read.
-func isOwn(fs vfs.FS, dir, name string) (bool, error) {
-	made, err := recognize(fs, dir, name)
+func isOwnFile(fs vfs.FS, dir, name string) (bool, error) {
+	made, err := recognizeOwnFile(fs, dir, name)
 	if err == nil || errors.Is(err, vfs.ErrNotExist) || errors.Is(err, os.ErrPermission) {
 		return made, nil
 	}
@@ -79,8 +79,8 @@ func isOwn(fs vfs.FS, dir, name string) (bool, error) {
 	return false, err
 }
 
-// recognize implements isOwn. Unlike isOwn, it returns every error that occurs while reading the file.
-func recognize(fs vfs.FS, dir, name string) (bool, error) {
+// recognizeOwnFile implements isOwnFile. Unlike isOwnFile, it returns every error that occurs while reading the file.
+func recognizeOwnFile(fs vfs.FS, dir, name string) (bool, error) {
 	base := strings.TrimSuffix(name, format.TempSuffix)
 	if isStoreFile(trimLostPrefix(base)) {
 		return true, nil
@@ -89,9 +89,9 @@ func recognize(fs vfs.FS, dir, name string) (bool, error) {
 	case name == lockName:
 		return isEmpty(fs, path.Join(dir, name))
 	case base == format.CheckpointName:
-		return beginsWith(fs, path.Join(dir, name), format.CheckpointMagic)
+		return hasMagic(fs, path.Join(dir, name), format.CheckpointMagic)
 	case strings.HasSuffix(base, format.MetaSuffix), strings.HasSuffix(base, format.MetaOldSuffix):
-		return beginsWith(fs, path.Join(dir, name), format.MetaMagic)
+		return hasMagic(fs, path.Join(dir, name), format.MetaMagic)
 	}
 	return false, nil
 }
@@ -113,7 +113,7 @@ func IsUnfinished(fs vfs.FS, dir, name string) bool {
 		return false
 	}
 	// A file that cannot be read is treated as another program's, so that it is left alone.
-	made, _ := isOwn(fs, dir, name)
+	made, _ := isOwnFile(fs, dir, name)
 	return made
 }
 
@@ -138,16 +138,16 @@ func isEmpty(fs vfs.FS, name string) (bool, error) {
 	return err == nil && size == 0, err
 }
 
-// RemoveOwn removes a file only if midge created it. Other files are left in place, because users and other programs
+// RemoveOwnFile removes a file only if midge created it. Other files are left in place, because users and other programs
 // may keep their own files in a server's directory.
-func RemoveOwn(fs vfs.FS, name string) error {
-	_, err := removeOwn(fs, name)
+func RemoveOwnFile(fs vfs.FS, name string) error {
+	_, err := removeOwnFile(fs, name)
 	return err
 }
 
-// removeOwn is like RemoveOwn, but also reports whether the file was midge's.
-func removeOwn(fs vfs.FS, name string) (bool, error) {
-	made, err := isOwn(fs, path.Dir(name), path.Base(name))
+// removeOwnFile is like RemoveOwnFile, but also reports whether the file was midge's.
+func removeOwnFile(fs vfs.FS, name string) (bool, error) {
+	made, err := isOwnFile(fs, path.Dir(name), path.Base(name))
 	if made {
 		err = fs.Remove(name)
 	}
@@ -157,9 +157,9 @@ func removeOwn(fs vfs.FS, name string) (bool, error) {
 	return made, nil
 }
 
-// beginsWith reports whether a file begins with the given magic bytes. It also accepts an empty file or a header of
+// hasMagic reports whether a file begins with the given magic bytes. It also accepts an empty file or a header of
 // zeros, which a power loss can leave, and a header with one damaged byte.
-func beginsWith(fs vfs.FS, name string, mark [8]byte) (bool, error) {
+func hasMagic(fs vfs.FS, name string, mark [8]byte) (bool, error) {
 	f, err := fs.Open(name)
 	if err != nil {
 		return false, err

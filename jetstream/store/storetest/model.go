@@ -244,7 +244,7 @@ func (m *Model) checkLoads(s store.Stream) error {
 			}
 		} else if err != nil {
 			return fmt.Errorf("load %d: %w", seq, err)
-		} else if err := x.equal(&r); err != nil {
+		} else if err := x.checkEqual(&r); err != nil {
 			return err
 		}
 	}
@@ -262,7 +262,7 @@ func (m *Model) checkLoads(s store.Stream) error {
 	return nil
 }
 
-func (x *Message) equal(r *store.Record) error {
+func (x *Message) checkEqual(r *store.Record) error {
 	if r.Seq != x.Seq || r.Time != x.Time || r.TTL != x.TTL || string(r.Subject) != x.Subject || string(r.Header) != x.Header ||
 		!bytes.Equal(r.Payload, []byte(x.Payload)) {
 		return fmt.Errorf("message %d is (%d %d %v %q %q %d bytes), want %d %v %q %q %d bytes", x.Seq, r.Seq, r.Time, r.TTL,
@@ -284,7 +284,7 @@ func (m *Model) checkFilter(s store.Stream, filters []string) error {
 		if err != nil || seq != list[i].Seq {
 			return fmt.Errorf("next from %d is %d, %w; want %d", at, seq, err, list[i].Seq)
 		}
-		if err := list[i].equal(&r); err != nil {
+		if err := list[i].checkEqual(&r); err != nil {
 			return err
 		}
 		at = seq + 1

@@ -27,12 +27,12 @@ func NewRunner(seed uint64, s store.Stream, m *Model) *Runner {
 	return &Runner{Rand: rand.New(rand.NewPCG(seed, 7)), Stream: s, Model: m, Clock: 1_700_000_000_000_000_000}
 }
 
-func (r *Runner) subject() string {
+func (r *Runner) randomSubject() string {
 	return fmt.Sprintf("%c.%d", 'a'+rune(r.Rand.IntN(2)), r.Rand.IntN(8))
 }
 
-// record makes a random message.
-func (r *Runner) record() store.Record {
+// randomRecord makes a random message.
+func (r *Runner) randomRecord() store.Record {
 	var rec store.Record
 	header := ""
 	if r.Rand.IntN(4) == 0 {
@@ -46,7 +46,7 @@ func (r *Runner) record() store.Record {
 	for i := range payload {
 		payload[i] = byte(r.Rand.IntN(4))
 	}
-	rec.SetBody([]byte(r.subject()), []byte(header), payload)
+	rec.SetBody([]byte(r.randomSubject()), []byte(header), payload)
 	r.Clock += int64(r.Rand.IntN(1e6))
 	rec.Time = r.Clock
 	switch r.Rand.IntN(30) {
@@ -80,9 +80,9 @@ func (r *Runner) Step() error {
 		r.Model.Next = next
 		return r.Stream.Skip(next)
 	case k < 82:
-		return r.limits()
+		return r.setRandomLimits()
 	default:
-		return r.consumer()
+		return r.exerciseConsumer()
 	}
 }
 
@@ -96,7 +96,7 @@ func (r *Runner) Commit() error {
 func (r *Runner) append() error {
 	recs := make([]store.Record, 1+r.Rand.IntN(6))
 	for i := range recs {
-		recs[i] = r.record()
+		recs[i] = r.randomRecord()
 		recs[i].Seq = 0
 	}
 	if r.Rand.IntN(10) == 0 {
@@ -153,7 +153,7 @@ func (r *Runner) purge() error {
 	var p store.Purge
 	switch r.Rand.IntN(4) {
 	case 0:
-		p.Filter = r.subject()
+		p.Filter = r.randomSubject()
 	case 1:
 		p.Filter = []string{"a.*", "b.>", "*.3", ">"}[r.Rand.IntN(4)]
 	}
@@ -178,7 +178,7 @@ func (r *Runner) purge() error {
 	return nil
 }
 
-func (r *Runner) limits() error {
+func (r *Runner) setRandomLimits() error {
 	var l store.Limits
 	if r.Rand.IntN(2) == 0 {
 		l.MaxMsgs = int64(20 + r.Rand.IntN(200))
@@ -195,7 +195,7 @@ func (r *Runner) limits() error {
 	return r.Stream.SetLimits(l)
 }
 
-func (r *Runner) consumer() error {
+func (r *Runner) exerciseConsumer() error {
 	name := fmt.Sprintf("c%d", r.Rand.IntN(3))
 	m := r.Model.Consumers[name]
 	if m == nil {

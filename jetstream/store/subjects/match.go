@@ -48,8 +48,8 @@ func NewMatch(patterns []string) *Match {
 	return m
 }
 
-// All reports whether the filters match every possible subject, in which case no IDs need to be looked up.
-func (m *Match) All() bool { return m.all }
+// MatchesAll reports whether the filters match every possible subject, in which case no IDs need to be looked up.
+func (m *Match) MatchesAll() bool { return m.all }
 
 // Has reports whether the filters match the given subject.
 func (m *Match) Has(name []byte) bool {
@@ -64,8 +64,8 @@ func (m *Match) Has(name []byte) bool {
 	return false
 }
 
-// Every reports whether the filters match all subjects that Update has tested so far.
-func (m *Match) Every() bool { return m.all || !m.listed && m.seen > 0 }
+// MatchesAllSeen reports whether the filters match all subjects that Update has tested so far.
+func (m *Match) MatchesAllSeen() bool { return m.all || !m.listed && m.seen > 0 }
 
 // Update tests the subjects that were added to the table since the last call, and returns the total number of
 // matching IDs. The count may include subjects that have no messages.
@@ -83,7 +83,7 @@ func (m *Match) Update(t *Table) int {
 			id := ID(m.seen)
 			matches := m.Has(t.Name(id))
 			if !matches && !m.listed {
-				m.list(id)
+				m.switchToList(id)
 			}
 			if matches {
 				m.add(id)
@@ -109,8 +109,8 @@ func (m *Match) updateLiterals(t *Table) {
 	m.seen = t.Len()
 }
 
-// list switches to storing the matching IDs explicitly. It begins with all IDs below end, which are known to match.
-func (m *Match) list(end ID) {
+// switchToList switches to storing the matching IDs explicitly. It begins with all IDs below end, which are known to match.
+func (m *Match) switchToList(end ID) {
 	m.listed, m.count = true, 0
 	for id := range end {
 		m.add(id)
@@ -123,20 +123,20 @@ func (m *Match) add(id ID) {
 	switch {
 	case !m.listed:
 	case m.bits != nil:
-		m.set(id)
+		m.setBit(id)
 	case len(m.ids) >= 64 && len(m.ids) > int(id)/32:
 		m.bits = make([]uint64, 0, id>>6+1)
 		for _, before := range m.ids {
-			m.set(before)
+			m.setBit(before)
 		}
-		m.set(id)
+		m.setBit(id)
 		m.ids = nil
 	default:
 		m.ids = append(m.ids, id)
 	}
 }
 
-func (m *Match) set(id ID) {
+func (m *Match) setBit(id ID) {
 	for int(id>>6) >= len(m.bits) {
 		m.bits = append(m.bits, 0)
 	}

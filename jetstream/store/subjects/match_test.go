@@ -34,8 +34,8 @@ func TestMatchOfAnySize(t *testing.T) {
 			if n := m.Update(&table); n != len(want) || !slices.Equal(slices.Collect(m.Each), want) {
 				t.Fatalf("seed %d, round %d: %d of %d subjects match, want %d", seed, round, n, table.Len(), len(want))
 			}
-			if every := len(want) == table.Len(); m.Every() != (every && len(want) > 0) {
-				t.Fatalf("seed %d, round %d: Every says %v of %d of %d", seed, round, m.Every(), len(want), table.Len())
+			if every := len(want) == table.Len(); m.MatchesAllSeen() != (every && len(want) > 0) {
+				t.Fatalf("seed %d, round %d: Every says %v of %d of %d", seed, round, m.MatchesAllSeen(), len(want), table.Len())
 			}
 			for id := range ID(table.Len()) {
 				if _, ok := slices.BinarySearch(want, id); m.HasID(id) != ok {

@@ -48,8 +48,8 @@ type Table struct {
 	epoch uint32
 }
 
-// Live returns the number of subjects with at least one message.
-func (t *Table) Live() int { return t.live }
+// NumLive returns the number of subjects with at least one message.
+func (t *Table) NumLive() int { return t.live }
 
 // Len returns the number of assigned IDs. Every valid ID is less than Len.
 func (t *Table) Len() int { return len(t.entries) }
@@ -159,9 +159,9 @@ func (t *Table) Drop(id ID, n uint64) bool {
 	return true
 }
 
-// Wasteful reports whether Compact, which rebuilds the whole table, is worthwhile: the table is large, and most of
+// NeedsCompaction reports whether Compact, which rebuilds the whole table, is worthwhile: the table is large, and most of
 // its subjects have no messages.
-func (t *Table) Wasteful() bool {
+func (t *Table) NeedsCompaction() bool {
 	return len(t.entries) > 1024 && len(t.entries) > 2*t.live
 }
 

@@ -11,8 +11,8 @@ func TestTableCountsMessages(t *testing.T) {
 	for seq := uint64(1); seq <= 10000; seq++ {
 		table.Add(table.Intern(fmt.Appendf(nil, "orders.%d.new", seq%1000)), seq)
 	}
-	if table.Live() != 1000 || table.Len() != 1000 {
-		t.Fatalf("live %d, len %d; want 1000 both", table.Live(), table.Len())
+	if table.NumLive() != 1000 || table.Len() != 1000 {
+		t.Fatalf("live %d, len %d; want 1000 both", table.NumLive(), table.Len())
 	}
 	id, ok := table.GetString("orders.7.new")
 	if !ok {
@@ -36,12 +36,12 @@ func TestCompactForgetsOnlyEmptySubjects(t *testing.T) {
 	for i := range 3000 {
 		table.Drop(ID(i), 1)
 	}
-	if !table.Wasteful() {
+	if !table.NeedsCompaction() {
 		t.Fatal("3000 of 4000 subjects are empty: the table should be wasteful")
 	}
 	ids := table.Compact()
-	if table.Len() != 1000 || table.Live() != 1000 {
-		t.Errorf("after Compact len %d, live %d; want 1000", table.Len(), table.Live())
+	if table.Len() != 1000 || table.NumLive() != 1000 {
+		t.Errorf("after Compact len %d, live %d; want 1000", table.Len(), table.NumLive())
 	}
 	if ids[0] != None || string(table.Name(ids[3500])) != "s.3500" || table.Entry(ids[3500]).First != 3501 {
 		t.Errorf("renumbering is wrong: %v, %v", ids[0], ids[3500])
@@ -72,7 +72,7 @@ func TestMatchCatchesUp(t *testing.T) {
 	if got := names(wild); !slices.Equal(got, []string{"a.b", "a.c", "d"}) {
 		t.Errorf("wildcard filters resolve to %q", got)
 	}
-	if !all.All() || !all.Has([]byte("anything")) || !all.HasID(5) {
+	if !all.MatchesAll() || !all.Has([]byte("anything")) || !all.HasID(5) {
 		t.Error("no filter must match everything")
 	}
 }

@@ -19,14 +19,14 @@ import (
 )
 
 const (
-	// firstWait is the delay between the first two probes (see Tracer.Trace). The delay doubles with each probe.
-	firstWait = 50 * time.Millisecond
+	// firstProbeWait is the delay between the first two probes (see Tracer.Trace). The delay doubles with each probe.
+	firstProbeWait = 50 * time.Millisecond
 
-	// propagation is the typical time for a new subscription to propagate across gateways. [trace.md 15]
-	propagation = 250 * time.Millisecond
+	// propagationDelay is the typical time for a new subscription to propagate across gateways. [trace.md 15]
+	propagationDelay = 250 * time.Millisecond
 
-	// probing is the maximum time spent on probes before sending a message that is to be delivered.
-	probing = time.Second
+	// maxProbeTime is the maximum time spent on probes before sending a message that is to be delivered.
+	maxProbeTime = time.Second
 )
 
 // Request is the message to trace.
@@ -38,9 +38,9 @@ type Request struct {
 	Compress       bool // let servers compress their traces
 }
 
-// HasEffects reports whether the message may have side effects even if it is trace-only. That is the case for $JS.
+// HasSideEffects reports whether the message may have side effects even if it is trace-only. That is the case for $JS.
 // and $SYS. subjects, because the server's internal services execute such requests anyway. [trace.md 13]
-func (r *Request) HasEffects() bool {
+func (r *Request) HasSideEffects() bool {
 	return strings.HasPrefix(r.Subject, "$JS.") || strings.HasPrefix(r.Subject, "$SYS.")
 }
 
@@ -70,27 +70,27 @@ func (s *Message) shape() string {
 // traces are read by whichever method is running, and only one method may run at a time.
 type Tracer struct {
 	// Immutable after construction.
-	nc      *nats.Conn
-	request Request
-	inbox   string // prefix of all trace destinations
-	traces  chan *nats.Msg
-	refused <-chan error // asynchronous errors of the connection
+	nc          *nats.Conn
+	request     Request
+	inbox       string // prefix of all trace destinations
+	traces      chan *nats.Msg
+	asyncErrors <-chan error // asynchronous errors of the connection
 
 	// Accessed only by the method that is currently running.
-	sent    []*Message
-	byDest  map[string]*Message
-	refusal error // permission violation for the message; reported if no trace arrives
+	sent          []*Message
+	byDest        map[string]*Message
+	permissionErr error // permission violation for the message; reported if no trace arrives
 }
 
 // New returns a Tracer that is subscribed to a new inbox. The channel refused must deliver the connection's
 // asynchronous errors. New returns an error if the server does not support tracing.
 func New(nc *nats.Conn, request Request, refused <-chan error) (*Tracer, error) {
-	if err := canTrace(nc); err != nil {
+	if err := checkTracingSupport(nc); err != nil {
 		return nil, err
 	}
 	const backlog = 1024 // each probe yields one trace per server
 	t := &Tracer{nc: nc, request: request, inbox: nc.NewInbox(), traces: make(chan *nats.Msg, backlog),
-		refused: refused, byDest: make(map[string]*Message)}
+		asyncErrors: refused, byDest: make(map[string]*Message)}
 	if _, err := nc.ChanSubscribe(t.inbox+".*", t.traces); err != nil {
 		return nil, fmt.Errorf("subscribe to trace destination %q: %w", t.inbox+".*", err)
 	}
@@ -106,8 +106,8 @@ func New(nc *nats.Conn, request Request, refused <-chan error) (*Tracer, error) 
 // has a trace from every server that it reached. That probe is returned as the result, unless the message is to be
 // delivered or has a reply subject; then the real message is sent next.
 func (t *Tracer) Trace(ctx context.Context) (*Message, error) {
-	if t.request.HasEffects() {
-		if err := t.await(ctx, propagation, func() bool { return false }); err != nil {
+	if t.request.HasSideEffects() {
+		if err := t.await(ctx, propagationDelay, func() bool { return false }); err != nil {
 			return nil, err
 		}
 	} else {
@@ -131,9 +131,9 @@ func (t *Tracer) Trace(ctx context.Context) (*Message, error) {
 	return final, nil
 }
 
-// Repeat sends count trace-only messages, one per interval, and returns them when all their
+// TraceRepeatedly sends count trace-only messages, one per interval, and returns them when all their
 // traces have arrived. timeout bounds the probes before the first message, and the wait after the last.
-func (t *Tracer) Repeat(count int, interval, timeout time.Duration) ([]*Message, error) {
+func (t *Tracer) TraceRepeatedly(count int, interval, timeout time.Duration) ([]*Message, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	// This initial trace ensures that the inbox subscription has reached all servers.
@@ -173,23 +173,23 @@ func (t *Tracer) sendProbes(ctx context.Context) (*Message, error) {
 	limited := ctx
 	if t.request.Deliver || t.request.Reply != "" {
 		var cancel context.CancelFunc
-		limited, cancel = context.WithTimeout(ctx, probing)
+		limited, cancel = context.WithTimeout(ctx, maxProbeTime)
 		defer cancel()
 	}
 	begin, last := time.Now(), ""
-	for wait := firstWait; ; wait *= 2 {
+	for wait := firstProbeWait; ; wait *= 2 {
 		p, err := t.send(false, "")
 		if err != nil {
 			return nil, err
 		}
-		if err := t.await(limited, wait, func() bool { return t.complete() != nil }); err != nil {
+		if err := t.await(limited, wait, func() bool { return t.findComplete() != nil }); err != nil {
 			return nil, err
 		}
-		if done := t.complete(); done != nil {
+		if done := t.findComplete(); done != nil {
 			return done, nil
 		}
 		shape := p.shape()
-		settled := limited != ctx && shape != "" && shape == last && time.Since(begin) > propagation
+		settled := limited != ctx && shape != "" && shape == last && time.Since(begin) > propagationDelay
 		if settled || limited.Err() != nil {
 			return t.mostTraced()
 		}
@@ -197,8 +197,8 @@ func (t *Tracer) sendProbes(ctx context.Context) (*Message, error) {
 	}
 }
 
-// complete returns a sent message for which all traces have arrived, or nil if there is none.
-func (t *Tracer) complete() *Message {
+// findComplete returns a sent message for which all traces have arrived, or nil if there is none.
+func (t *Tracer) findComplete() *Message {
 	for _, s := range t.sent {
 		if s.Collector.Complete() {
 			return s
@@ -257,11 +257,11 @@ func (t *Tracer) await(ctx context.Context, d time.Duration, done func() bool) e
 		select {
 		case m := <-t.traces:
 			t.addTrace(m)
-		case err := <-t.refused:
+		case err := <-t.asyncErrors:
 			if strings.Contains(err.Error(), t.inbox) || !errors.Is(err, nats.ErrPermissionViolation) {
-				return t.explain(err)
+				return t.addAdvice(err)
 			}
-			t.refusal = err
+			t.permissionErr = err
 		case <-timer.C:
 			return nil
 		case <-ctx.Done():
@@ -296,9 +296,9 @@ func (t *Tracer) addTrace(m *nats.Msg) {
 	}
 }
 
-// explain wraps an error from the server. For a permission violation it adds advice on which permissions the user
+// addAdvice wraps an error from the server. For a permission violation it adds advice on which permissions the user
 // needs.
-func (t *Tracer) explain(err error) error {
+func (t *Tracer) addAdvice(err error) error {
 	if errors.Is(err, nats.ErrPermissionViolation) {
 		return remedy.With(fmt.Errorf("the server refused: %w", err),
 			"the user must be allowed to publish to %q, and to publish and subscribe to %q;\nuse --inbox-prefix to receive the traces on other subjects",
@@ -309,8 +309,8 @@ func (t *Tracer) explain(err error) error {
 
 // errNoTrace returns the error to report when no trace was received.
 func (t *Tracer) errNoTrace() error {
-	if t.refusal != nil {
-		return t.explain(t.refusal)
+	if t.permissionErr != nil {
+		return t.addAdvice(t.permissionErr)
 	}
 	how := "no trace came back"
 	if t.request.Deliver {
@@ -320,9 +320,9 @@ func (t *Tracer) errNoTrace() error {
 		"the server needs a system account, and the user permission to publish to the trace's destination;\nor try a longer --timeout")
 }
 
-// canTrace returns an error if the connected server does not support message tracing. Such a server would deliver a
+// checkTracingSupport returns an error if the connected server does not support message tracing. Such a server would deliver a
 // trace-only message like any other.
-func canTrace(nc *nats.Conn) error {
+func checkTracingSupport(nc *nats.Conn) error {
 	v := nc.ConnectedServerVersion()
 	var major, minor int
 	if _, err := fmt.Sscanf(v, "%d.%d", &major, &minor); err != nil || major < 2 || major == 2 && minor < 11 || !nc.HeadersSupported() {

@@ -62,7 +62,7 @@ func TestTraceDeliversAtMostOnce(t *testing.T) {
 
 func TestRepeatTracesEachMessage(t *testing.T) {
 	inBubble(t, Request{Subject: "foo"}, func(t *testing.T, tr *Tracer, sub *nats.Subscription) {
-		list, err := tr.Repeat(3, time.Second, time.Minute)
+		list, err := tr.TraceRepeatedly(3, time.Second, time.Minute)
 		if err != nil || len(list) != 3 {
 			t.Fatalf("got %d messages, %v, want 3", len(list), err)
 		}

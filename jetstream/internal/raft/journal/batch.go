@@ -24,7 +24,7 @@ type write struct {
 	log string
 	// content has its own slice of the entries, because the in-memory record may be truncated before it is written.
 	// The entries are still written in full, and a later record expresses the truncation.
-	content content
+	content recordContent
 	record  *record // nil if the write contains only the log's state
 	seq     uint64  // assigned by the store
 }
@@ -43,7 +43,7 @@ type purge struct {
 
 // stageWrite adds a record to the next batch, or only the log's state if r is nil.
 func (j *Journal) stageWrite(l *Log, r *record, sync bool) {
-	w := write{log: l.name, record: r, content: content{reset: l.reset, base: l.base, state: l.state}}
+	w := write{log: l.name, record: r, content: recordContent{reset: l.reset, base: l.base, state: l.state}}
 	l.reset = false
 	if r != nil {
 		w.content.entries = r.entries
@@ -62,9 +62,9 @@ func (j *Journal) stagePurge(l *Log) {
 	j.staged.purges = append(j.staged.purges, p)
 }
 
-// Take returns the next batch to write, or nil if there is nothing to write. Finish must have been called for the
+// TakeBatch returns the next batch to write, or nil if there is nothing to write. Finish must have been called for the
 // previous batch.
-func (j *Journal) Take() *Batch {
+func (j *Journal) TakeBatch() *Batch {
 	if len(j.staged.writes) == 0 && len(j.staged.purges) == 0 && !j.staged.sync {
 		return nil
 	}
@@ -160,10 +160,10 @@ func (j *Journal) Finish(b *Batch) {
 		if w.record != nil {
 			w.record.seq = w.seq
 		}
-		j.written = w.seq
+		j.writtenSeq = w.seq
 	}
 	if b.sync {
-		j.place = j.written
+		j.syncedSeq = j.writtenSeq
 	}
 	for _, p := range b.purges {
 		if !p.done {

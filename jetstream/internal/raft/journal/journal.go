@@ -39,12 +39,12 @@ type Journal struct {
 	logs   map[string]*Log
 	staged Batch
 	// scratch is the buffer for the records of a batch, owned by the goroutine that writes it.
-	scratch []byte
-	place   uint64 // the store sequence of the last durable record
-	// written is the store sequence of the last written record. In an Unsynced journal that record survives a crash
+	scratch   []byte
+	syncedSeq uint64 // the store sequence of the last durable record
+	// writtenSeq is the store sequence of the last written record. In an Unsynced journal that record survives a crash
 	// of the process, but not necessarily a power loss.
-	written  uint64
-	unsynced bool // Options.Unsynced; immutable
+	writtenSeq uint64
+	unsynced   bool // Options.Unsynced; immutable
 
 	recent      list.List // the *record values whose data is in memory, oldest first
 	recentBytes int
@@ -112,8 +112,8 @@ func (j *Journal) load() error {
 		j.evictOldest()
 		from = seq + 1
 	}
-	j.place = j.store.State().LastSeq
-	j.written = j.place
+	j.syncedSeq = j.store.State().LastSeq
+	j.writtenSeq = j.syncedSeq
 	j.sweeper.interrupted = true
 	return nil
 }
@@ -162,11 +162,11 @@ func (j *Journal) Remove(name string) {
 }
 
 // Sync makes the next batch sync the entries that AppendUnsynced has left unsynced.
-func (j *Journal) Sync() { j.staged.sync = j.staged.sync || j.written > j.place }
+func (j *Journal) Sync() { j.staged.sync = j.staged.sync || j.writtenSeq > j.syncedSeq }
 
-// Place returns the sequence number of the last durable record. It never decreases, unless the disk is reverted to an
+// SyncedSeq returns the sequence number of the last durable record. It never decreases, unless the disk is reverted to an
 // earlier state.
-func (j *Journal) Place() uint64 { return j.place }
+func (j *Journal) SyncedSeq() uint64 { return j.syncedSeq }
 
 // Bytes returns the size of the records in the journal's store.
 func (j *Journal) Bytes() uint64 { return j.store.State().Bytes }
@@ -233,7 +233,7 @@ func (j *Journal) readEntries(r *record) ([]Entry, error) {
 		c.entries = c.entries[1:]
 	}
 	if len(c.entries) < len(r.entries) {
-		return nil, fmt.Errorf("read record %d: %w", r.seq, errRecord)
+		return nil, fmt.Errorf("read record %d: %w", r.seq, errMalformedRecord)
 	}
 	return c.entries[:len(r.entries)], nil
 }

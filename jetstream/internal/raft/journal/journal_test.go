@@ -43,7 +43,7 @@ func mustCreate(t *testing.T, j *Journal, name string) *Log {
 
 // flush writes what is staged.
 func flush(j *Journal) error {
-	b := j.Take()
+	b := j.TakeBatch()
 	if b == nil {
 		return nil
 	}
@@ -143,14 +143,14 @@ func TestUnsyncedEntries(t *testing.T) {
 			if rng.IntN(20) == 0 {
 				j.Sync()
 			}
-			if b := j.Take(); err != nil || b.Write() != nil {
+			if b := j.TakeBatch(); err != nil || b.Write() != nil {
 				t.Fatal(err)
 			} else if j.Finish(b); b.WaitsForDisk() {
 				synced = i
 			}
 		}
-		if j.Place() < synced {
-			t.Errorf("seed %d: the journal has synced %d records, and says %d", seed, synced, j.Place())
+		if j.SyncedSeq() < synced {
+			t.Errorf("seed %d: the journal has synced %d records, and says %d", seed, synced, j.SyncedSeq())
 		}
 		killed, powerless := small(disk.Clone()), small(disk.Crash(rng))
 		if got := mustOpen(t, killed).Log("a").Last().Index; got != 60 {
@@ -196,7 +196,7 @@ func TestFullDisk(t *testing.T) {
 	if err := errors.Join(l.Append(entries(2, 1, "two")), l.Compact(1, nil)); err != nil {
 		t.Fatal(err)
 	}
-	b := j.Take()
+	b := j.TakeBatch()
 	if err := b.Write(); !errors.Is(err, store.ErrFull) {
 		t.Fatalf("writing to a full disk: %v", err)
 	}
@@ -399,7 +399,7 @@ func crashOnce(seed uint64) error {
 			if err = flush(j); err != nil {
 				break
 			}
-			durable, place = under, j.Place()
+			durable, place = under, j.SyncedSeq()
 			if rng.IntN(8) == 0 {
 				err = j.Maintain()
 			}
@@ -421,8 +421,8 @@ func crashOnce(seed uint64) error {
 			}
 			durable = under
 		}
-		if j.Place() < place {
-			return fmt.Errorf("life %d: place is %d, and was %d", life, j.Place(), place)
+		if j.SyncedSeq() < place {
+			return fmt.Errorf("life %d: place is %d, and was %d", life, j.SyncedSeq(), place)
 		}
 		if err := j.Close(); err != nil {
 			return err
@@ -444,8 +444,8 @@ func TestCrashAnywhere(t *testing.T) {
 }
 
 func FuzzParseRecord(f *testing.F) {
-	f.Add(appendRecord(nil, &content{base: Mark{3, 1}, state: []byte("state"), entries: entries(4, 2, "four", "")}))
-	f.Add(appendRecord(nil, &content{}))
+	f.Add(appendRecord(nil, &recordContent{base: Mark{3, 1}, state: []byte("state"), entries: entries(4, 2, "four", "")}))
+	f.Add(appendRecord(nil, &recordContent{}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c, err := parseRecord(b)
 		if err != nil {

@@ -31,13 +31,13 @@ type record struct {
 	start   uint64        // the index of the first entry on disk, which compaction does not change
 }
 
-// entryCost is the memory overhead of an entry, in bytes, in addition to its data.
-const entryCost = 64
+// entryOverheadBytes is the memory overhead of an entry, in bytes, in addition to its data.
+const entryOverheadBytes = 64
 
 func newRecord(entries []Entry) *record {
 	r := &record{entries: entries, start: entries[0].Index}
 	for i := range entries {
-		r.bytes += len(entries[i].Data) + entryCost
+		r.bytes += len(entries[i].Data) + entryOverheadBytes
 	}
 	return r
 }
@@ -114,7 +114,7 @@ func (l *Log) Entries(first, last, maxBytes uint64) ([]Entry, error) {
 			if e.Index < first {
 				continue
 			}
-			size += uint64(len(e.Data)) + entryCost
+			size += uint64(len(e.Data)) + entryOverheadBytes
 			if e.Index > last || len(list) > 0 && size > maxBytes {
 				return list, nil
 			}
@@ -233,7 +233,7 @@ func (l *Log) Reset(base Mark, state []byte) error {
 }
 
 // replayRecord applies a record that was read from disk.
-func (l *Log) replayRecord(c *content, seq uint64) error {
+func (l *Log) replayRecord(c *recordContent, seq uint64) error {
 	l.state = c.state
 	first := l.Last().Index + 1
 	if len(c.entries) > 0 {
@@ -255,7 +255,7 @@ func (l *Log) replayRecord(c *content, seq uint64) error {
 		return nil
 	}
 	if first <= l.base.Index || first > l.Last().Index+1 {
-		return fmt.Errorf("%w: entry %d does not follow %d to %d", errRecord, first, l.base.Index, l.Last().Index)
+		return fmt.Errorf("%w: entry %d does not follow %d to %d", errMalformedRecord, first, l.base.Index, l.Last().Index)
 	}
 	r := newRecord(c.entries)
 	r.seq = seq

@@ -30,7 +30,7 @@ const (
 	minEntryBytes = 3
 )
 
-var errRecord = errors.New("record is malformed")
+var errMalformedRecord = errors.New("record is malformed")
 
 // Mark is a position in a log: an index, and the term of the entry at that index.
 type Mark struct{ Index, Term uint64 }
@@ -42,8 +42,8 @@ type Entry struct {
 	Data []byte
 }
 
-// content is a decoded record.
-type content struct {
+// recordContent is a decoded record.
+type recordContent struct {
 	reset   bool
 	base    Mark
 	state   []byte
@@ -51,7 +51,7 @@ type content struct {
 }
 
 // maxRecordBytes returns an upper bound on the encoded size of c.
-func maxRecordBytes(c *content) int {
+func maxRecordBytes(c *recordContent) int {
 	size := 2 + 5*binary.MaxVarintLen64 + len(c.state)
 	for i := range c.entries {
 		size += 1 + 2*binary.MaxVarintLen64 + len(c.entries[i].Data)
@@ -60,7 +60,7 @@ func maxRecordBytes(c *content) int {
 }
 
 // appendRecord appends the encoding of c to b.
-func appendRecord(b []byte, c *content) []byte {
+func appendRecord(b []byte, c *recordContent) []byte {
 	u := binary.AppendUvarint
 	b = append(b, recordVersion, 0)
 	if c.reset {
@@ -82,17 +82,17 @@ func appendRecord(b []byte, c *content) []byte {
 }
 
 // parseRecord decodes a record that was encoded by appendRecord. The state and the entries' data alias b.
-func parseRecord(b []byte) (content, error) {
+func parseRecord(b []byte) (recordContent, error) {
 	if len(b) == 0 || b[0] != recordVersion {
-		return content{}, errRecord
+		return recordContent{}, errMalformedRecord
 	}
 	v := store.Varints{Rest: b[1:]}
-	c := content{reset: v.Byte() != 0, base: Mark{v.Uint(), v.Uint()}}
+	c := recordContent{reset: v.Byte() != 0, base: Mark{v.Uint(), v.Uint()}}
 	c.state = v.Bytes(v.Count(1))
 	first := v.Uint()
 	n := v.Count(minEntryBytes)
 	if v.Bad || len(c.state) > maxStateBytes || n > 0 && (first == 0 || first > math.MaxUint64-uint64(n)) {
-		return content{}, errRecord
+		return recordContent{}, errMalformedRecord
 	}
 	if n > 0 {
 		c.entries = make([]Entry, n)
@@ -104,7 +104,7 @@ func parseRecord(b []byte) (content, error) {
 		e.Data = v.Bytes(v.Count(1))
 	}
 	if v.Bad || len(v.Rest) > 0 {
-		return content{}, errRecord
+		return recordContent{}, errMalformedRecord
 	}
 	return c, nil
 }

@@ -38,14 +38,14 @@ func AppendChange(b []byte, k Kind, flags byte, body []byte) []byte {
 	return append(append(binary.AppendUvarint(b, uint64(len(body))), byte(k), flags), body...)
 }
 
-// AppendLogged decrypts the log frame f, which is stored at offset off, and appends it to the encoded changes in b.
+// AppendFrameChange decrypts the log frame f, which is stored at offset off, and appends it to the encoded changes in b.
 // It reports whether the frame could be decoded.
-func (c *Codec) AppendLogged(b []byte, f Frame, off int64) ([]byte, bool) {
+func (c *Codec) AppendFrameChange(b []byte, f Frame, off int64) ([]byte, bool) {
 	if f.Kind() == KindVoid {
-		return AppendChange(b, KindVoid, f[5], f.Body()[:messageFixed]), true // the rest of the body is zeros
+		return AppendChange(b, KindVoid, f[5], f.Body()[:messageFixedBytes]), true // the rest of the body is zeros
 	}
-	area := clearBytes(f.Kind(), f[5])
-	if len(f) < area+frameSum {
+	area := unencryptedBytes(f.Kind(), f[5])
+	if len(f) < area+checksumBytes {
 		return b, false
 	}
 	if f.Encrypted() {
@@ -97,7 +97,7 @@ func EachMessage(changes []byte, seen func(m *store.Record)) error {
 		if k != KindMessage {
 			continue
 		}
-		frame := append(append(c.Begin(nil, k, flags), body...), make([]byte, frameSum)...)
+		frame := append(append(c.Begin(nil, k, flags), body...), make([]byte, checksumBytes)...)
 		if err := c.DecodeMessage(frame, 0, &m); err != nil {
 			return err
 		}

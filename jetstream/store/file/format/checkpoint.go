@@ -17,7 +17,7 @@ import (
 // everything except the body.
 const (
 	CheckpointHead     = 80
-	CheckpointOverhead = CheckpointHead + tagBytes + frameSum
+	CheckpointOverhead = CheckpointHead + tagBytes + checksumBytes
 )
 
 // CheckpointMagic is the magic number at the start of a checkpoint file.
@@ -50,7 +50,7 @@ func SealCheckpoint(b []byte, stream uint64, c Cipher, key []byte) ([]byte, erro
 
 // OpenCheckpoint verifies and decrypts a file written by SealCheckpoint, and returns the stream's ID and the body.
 func OpenCheckpoint(b []byte, keys [][]byte) (stream uint64, body []byte, err error) {
-	if len(b) < CheckpointHead+frameSum || [8]byte(b[:8]) != CheckpointMagic ||
+	if len(b) < CheckpointHead+checksumBytes || [8]byte(b[:8]) != CheckpointMagic ||
 		binary.LittleEndian.Uint32(b[CheckpointHead-4:]) != crc32.Checksum(b[:CheckpointHead-4], castagnoli) {
 		return 0, nil, ErrCheckpoint
 	}
@@ -58,9 +58,9 @@ func OpenCheckpoint(b []byte, keys [][]byte) (stream uint64, body []byte, err er
 		return 0, nil, fmt.Errorf("%w: version %d", ErrCheckpoint, v)
 	}
 	stream = binary.LittleEndian.Uint64(b[12:])
-	body = b[CheckpointHead : len(b)-frameSum]
+	body = b[CheckpointHead : len(b)-checksumBytes]
 	if binary.LittleEndian.Uint64(b[68:]) != uint64(len(body)) ||
-		binary.LittleEndian.Uint32(b[len(b)-frameSum:]) != crc32.Checksum(body, castagnoli) {
+		binary.LittleEndian.Uint32(b[len(b)-checksumBytes:]) != crc32.Checksum(body, castagnoli) {
 		return 0, nil, ErrCheckpoint
 	}
 	a, err := openFileKey(Cipher(b[10]), keys, keyHint(b[20:68]), "checkpoint")

@@ -32,20 +32,20 @@ func (c *Codec) Begin(b []byte, k Kind, flags byte) []byte {
 // and fills in the length and checksum.
 func (c *Codec) End(b []byte, start int, off int64) []byte {
 	if flags := b[start+5]; flags&flagEncrypted != 0 {
-		area := start + clearBytes(Kind(b[start+4]), flags)
+		area := start + unencryptedBytes(Kind(b[start+4]), flags)
 		b = append(b, make([]byte, tagBytes)...)
 		plain := b[area : len(b)-tagBytes]
 		var nonce [nonceBytes]byte
 		c.aead.Seal(plain[:0], nonceAt(&nonce, uint64(off)), plain, b[start+4:area])
 	}
-	binary.LittleEndian.PutUint32(b[start:], uint32(len(b)-start+frameSum))
-	return binary.LittleEndian.AppendUint32(b, sumAt(c.seed, off, b[start:]))
+	binary.LittleEndian.PutUint32(b[start:], uint32(len(b)-start+checksumBytes))
+	return binary.LittleEndian.AppendUint32(b, frameChecksum(c.seed, off, b[start:]))
 }
 
 // Append appends a whole frame that will be stored at offset off. It returns nil if the body is too short for the
 // frame's kind.
 func (c *Codec) Append(b []byte, off int64, k Kind, flags byte, body []byte) []byte {
-	if FrameHead+len(body) < clearBytes(k, flags) {
+	if FrameHead+len(body) < unencryptedBytes(k, flags) {
 		return nil
 	}
 	return c.End(append(c.Begin(b, k, flags), body...), len(b), off)
@@ -62,7 +62,7 @@ func (c *Codec) Check(b []byte, off int64) Frame {
 		return nil
 	}
 	f := b[:n]
-	if binary.LittleEndian.Uint32(f[n-frameSum:]) != sumAt(c.seed, off, f[:n-frameSum]) {
+	if binary.LittleEndian.Uint32(f[n-checksumBytes:]) != frameChecksum(c.seed, off, f[:n-checksumBytes]) {
 		return nil
 	}
 	return f
@@ -77,7 +77,7 @@ func (c *Codec) Open(f Frame, off int64) ([]byte, bool) {
 // open decrypts in place the part of a frame that starts at index area, and returns the plaintext. The bytes before
 // that index are never encrypted.
 func (c *Codec) open(f Frame, area int, off int64) ([]byte, error) {
-	b := f[area : len(f)-frameSum]
+	b := f[area : len(f)-checksumBytes]
 	if f[5]&flagEncrypted == 0 {
 		return b, nil
 	}

@@ -2,8 +2,8 @@ package format
 
 import "github.com/midge-nats/midge/jetstream/store"
 
-// Erases reports whether the encoded changes include the secure erasure of a message.
-func Erases(changes []byte) bool {
+// HasErasures reports whether the encoded changes include the secure erasure of a message.
+func HasErasures(changes []byte) bool {
 	v := store.Varints{Rest: changes}
 	ReadChangesHead(&v)
 	for len(v.Rest) > 0 {

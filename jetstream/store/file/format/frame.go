@@ -23,8 +23,8 @@ type Frame []byte
 // Sizes in bytes of a frame's header, its checksum, the two together, and the largest allowed frame.
 const (
 	FrameHead     = 6
-	frameSum      = 4
-	FrameOverhead = FrameHead + frameSum
+	checksumBytes = 4
+	FrameOverhead = FrameHead + checksumBytes
 	maxFrame      = 64 << 20
 )
 
@@ -52,7 +52,7 @@ const (
 const (
 	flagTTL       = 1 << iota // message: has a TTL field
 	flagS2                    // message: headers and payload are compressed
-	flagEncrypted             // the body is encrypted, except for the prefix given by clearBytes
+	flagEncrypted             // the body is encrypted, except for the prefix given by unencryptedBytes
 	FlagLiteral               // purge: the subject is literal, even if it contains wildcard characters
 	flagAll       = flagTTL | flagS2 | flagEncrypted | FlagLiteral
 )
@@ -67,7 +67,7 @@ func (f Frame) Flags() byte { return f[5] }
 func (f Frame) Encrypted() bool { return f[5]&flagEncrypted != 0 }
 
 // Body returns the bytes between the frame's header and its checksum.
-func (f Frame) Body() []byte { return f[FrameHead : len(f)-frameSum] }
+func (f Frame) Body() []byte { return f[FrameHead : len(f)-checksumBytes] }
 
 // FrameLen returns the length stated in the frame header at the start of b, or 0 if those bytes are not a valid frame
 // header. b must have at least FrameHead bytes.
@@ -90,23 +90,23 @@ func (k Kind) hasNames() bool {
 	}
 }
 
-// clearBytes returns how many leading bytes of a frame stay unencrypted in an encrypted segment. These bytes are
+// unencryptedBytes returns how many leading bytes of a frame stay unencrypted in an encrypted segment. These bytes are
 // authenticated together with the encrypted part.
-func clearBytes(k Kind, flags byte) int {
+func unencryptedBytes(k Kind, flags byte) int {
 	switch {
 	case k != KindMessage:
 		return FrameHead
 	case flags&flagTTL != 0:
-		return FrameHead + messageFixed + 8
+		return FrameHead + messageFixedBytes + 8
 	default:
-		return FrameHead + messageFixed
+		return FrameHead + messageFixedBytes
 	}
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// sumAt returns the checksum of a frame that is stored at offset off. The argument frame excludes the four checksum
+// frameChecksum returns the checksum of a frame that is stored at offset off. The argument frame excludes the four checksum
 // bytes.
-func sumAt(seed uint32, off int64, frame []byte) uint32 {
+func frameChecksum(seed uint32, off int64, frame []byte) uint32 {
 	return crc32.Update(seed^uint32(off)*0x9E3779B1, castagnoli, frame)
 }

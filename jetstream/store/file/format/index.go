@@ -25,12 +25,12 @@ import (
 //	entry and post: 0 offset 4 | 4 sequence - base 4
 //	row:            0 hash 8   | 8 first post 4 | 12 posts 4
 const (
-	PageBytes = 4096
-	pageData  = PageBytes - tagBytes - frameSum
-	entBytes  = 8
-	rowBytes  = 16
-	entsPage  = pageData / entBytes
-	rowsPage  = pageData / rowBytes
+	PageBytes      = 4096
+	pageDataBytes  = PageBytes - tagBytes - checksumBytes
+	entryBytes     = 8
+	rowBytes       = 16
+	entriesPerPage = pageDataBytes / entryBytes
+	rowsPerPage    = pageDataBytes / rowBytes
 )
 
 var indexMagic = [8]byte{'M', 'I', 'D', 'G', 'E', 'I', 'D', 'X'}
@@ -116,22 +116,24 @@ func (h *IndexHeader) OpenKey(keys [][]byte) (cipher.AEAD, error) {
 
 // Pages returns the number of pages.
 func (h *IndexHeader) Pages() int {
-	return 1 + pagesFor(h.Entries, entsPage) + pagesFor(h.Rows, rowsPage) + pagesFor(h.Posts, entsPage)
+	return 1 + pagesFor(h.Entries, entriesPerPage) + pagesFor(h.Rows, rowsPerPage) + pagesFor(h.Posts, entriesPerPage)
 }
 
 func pagesFor(n, perPage int) int { return (n + perPage - 1) / perPage }
 
 // EntryAt returns the page of the ith entry, and its offset there.
-func (h *IndexHeader) EntryAt(i int) (page, off int) { return 1 + i/entsPage, i % entsPage * entBytes }
+func (h *IndexHeader) EntryAt(i int) (page, off int) {
+	return 1 + i/entriesPerPage, i % entriesPerPage * entryBytes
+}
 
 // RowAt returns the page of the ith row, and its offset there.
 func (h *IndexHeader) RowAt(i int) (page, off int) {
-	return 1 + pagesFor(h.Entries, entsPage) + i/rowsPage, i % rowsPage * rowBytes
+	return 1 + pagesFor(h.Entries, entriesPerPage) + i/rowsPerPage, i % rowsPerPage * rowBytes
 }
 
 // PostAt returns the page of the ith post, and its offset there.
 func (h *IndexHeader) PostAt(i int) (page, off int) {
-	return 1 + pagesFor(h.Entries, entsPage) + pagesFor(h.Rows, rowsPage) + i/entsPage, i % entsPage * entBytes
+	return 1 + pagesFor(h.Entries, entriesPerPage) + pagesFor(h.Rows, rowsPerPage) + i/entriesPerPage, i % entriesPerPage * entryBytes
 }
 
 // ParsePosition decodes a message position from the entries or posts section of an index.
@@ -142,34 +144,34 @@ func ParseRow(b []byte) IndexRow {
 	return IndexRow{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint32(b[8:]), binary.LittleEndian.Uint32(b[12:])}
 }
 
-func pageSum(b []byte, n int) uint32 {
-	return crc32.Update(uint32(n)*0x9E3779B1, castagnoli, b[:PageBytes-frameSum])
+func pageChecksum(b []byte, n int) uint32 {
+	return crc32.Update(uint32(n)*0x9E3779B1, castagnoli, b[:PageBytes-checksumBytes])
 }
 
 // OpenPage verifies page n and returns its contents. If a is not nil, it decrypts them in place.
 func OpenPage(b []byte, n int, a cipher.AEAD) ([]byte, error) {
-	if binary.LittleEndian.Uint32(b[PageBytes-frameSum:]) != pageSum(b, n) {
+	if binary.LittleEndian.Uint32(b[PageBytes-checksumBytes:]) != pageChecksum(b, n) {
 		return nil, fmt.Errorf("%w: page %d", ErrIndex, n)
 	}
 	if a == nil {
-		return b[:pageData], nil
+		return b[:pageDataBytes], nil
 	}
 	var nonce [nonceBytes]byte
-	p, err := a.Open(b[:0], nonceAt(&nonce, uint64(n)), b[:pageData+tagBytes], nil)
+	p, err := a.Open(b[:0], nonceAt(&nonce, uint64(n)), b[:pageDataBytes+tagBytes], nil)
 	if err != nil {
 		return nil, fmt.Errorf("%w: page %d does not open", ErrIndex, n)
 	}
 	return p, nil
 }
 
-// sealPage completes page n, whose contents are b[:pageData]: it encrypts them if a is not nil, and writes the
+// sealPage completes page n, whose contents are b[:pageDataBytes]: it encrypts them if a is not nil, and writes the
 // checksum.
 func sealPage(b []byte, n int, a cipher.AEAD) {
 	if a != nil {
 		var nonce [nonceBytes]byte
-		a.Seal(b[:0], nonceAt(&nonce, uint64(n)), b[:pageData], nil)
+		a.Seal(b[:0], nonceAt(&nonce, uint64(n)), b[:pageDataBytes], nil)
 	}
-	binary.LittleEndian.PutUint32(b[PageBytes-frameSum:], pageSum(b, n))
+	binary.LittleEndian.PutUint32(b[PageBytes-checksumBytes:], pageChecksum(b, n))
 }
 
 // EncodeIndex returns the contents of a segment's index file. It fills in the Entries, Rows and Posts counts of h;
@@ -182,14 +184,14 @@ func EncodeIndex(h IndexHeader, key []byte, ents []Position, rows []IndexRow, po
 	}
 	h.key = hint
 	out := append(make([]byte, 0, PageBytes*h.Pages()), h.encode()...)
-	out = appendPages(out, a, entsPage, ents, func(b []byte, p Position) []byte {
+	out = appendPages(out, a, entriesPerPage, ents, func(b []byte, p Position) []byte {
 		return binary.LittleEndian.AppendUint64(b, uint64(p))
 	})
-	out = appendPages(out, a, rowsPage, rows, func(b []byte, r IndexRow) []byte {
+	out = appendPages(out, a, rowsPerPage, rows, func(b []byte, r IndexRow) []byte {
 		b = binary.LittleEndian.AppendUint64(b, r.Hash)
 		return binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(b, r.First), r.Count)
 	})
-	return appendPages(out, a, entsPage, posts, func(b []byte, p Position) []byte {
+	return appendPages(out, a, entriesPerPage, posts, func(b []byte, p Position) []byte {
 		return binary.LittleEndian.AppendUint64(b, uint64(p))
 	}), nil
 }

@@ -25,12 +25,12 @@ import (
 // nanoseconds. ttl is present only with flagTTL; it is in nanoseconds, and -1 means that the message never expires.
 // With flagS2, the header and payload are one S2 block. With flagEncrypted, everything from the subject on is
 // encrypted and followed by the authentication tag.
-const messageFixed = 26
+const messageFixedBytes = 26
 
 // MinMessageSize is the smallest size of a message frame in bytes. MessageOverhead is the most that a message frame
 // adds to the subject, header and payload.
 const (
-	MinMessageSize  = FrameOverhead + messageFixed
+	MinMessageSize  = FrameOverhead + messageFixedBytes
 	MessageOverhead = MinMessageSize + 8 + tagBytes
 )
 
@@ -81,7 +81,7 @@ func appendMessageBody(b []byte, r *store.Record, packed []byte) []byte {
 // the frame; for a compressed message only a partial check is possible.
 func parseMessageHead(f Frame) (h messageHead, ok bool) {
 	b, flags := f.Body(), f[5]
-	rest := len(f) - frameSum - clearBytes(KindMessage, flags)
+	rest := len(f) - checksumBytes - unencryptedBytes(KindMessage, flags)
 	if rest < 0 {
 		return h, false
 	}
@@ -93,7 +93,7 @@ func parseMessageHead(f Frame) (h messageHead, ok bool) {
 		payload: int(binary.LittleEndian.Uint32(b[22:])),
 	}
 	if flags&flagTTL != 0 {
-		h.ttl = int64(binary.LittleEndian.Uint64(b[messageFixed:]))
+		h.ttl = int64(binary.LittleEndian.Uint64(b[messageFixedBytes:]))
 	}
 	if flags&flagEncrypted != 0 {
 		rest -= tagBytes
@@ -126,7 +126,7 @@ func (c *Codec) DecodeMessage(f Frame, off int64, into *store.Record) error {
 	if !ok {
 		return ErrFrame
 	}
-	area, err := c.open(f, clearBytes(KindMessage, f[5]), off)
+	area, err := c.open(f, unencryptedBytes(KindMessage, f[5]), off)
 	if err != nil {
 		return err
 	}
@@ -141,25 +141,25 @@ func (c *Codec) DecodeMessage(f Frame, off int64, into *store.Record) error {
 	return nil
 }
 
-// Packed returns the compressed block with the header and payload of a message frame, or nil if they are
+// PackedBlock returns the compressed block with the header and payload of a message frame, or nil if they are
 // not compressed. The frame must have been decoded successfully before. It decrypts in place.
-func (c *Codec) Packed(f Frame, off int64) []byte {
+func (c *Codec) PackedBlock(f Frame, off int64) []byte {
 	if f[5]&flagS2 == 0 {
 		return nil
 	}
 	h, _ := parseMessageHead(f)
-	area, _ := c.open(f, clearBytes(KindMessage, f[5]), off)
+	area, _ := c.open(f, unencryptedBytes(KindMessage, f[5]), off)
 	return area[h.subject:]
 }
 
-// compressMin is the smallest size in bytes for which S2 compression is worthwhile.
-const compressMin = 128
+// minCompressBytes is the smallest size in bytes for which S2 compression is worthwhile.
+const minCompressBytes = 128
 
 // Pack compresses a message's headers and payload into one S2 block, which aliases scratch. It returns nil if
 // compression would save too little.
 func Pack(r *store.Record, scratch *[]byte) []byte {
 	n := len(r.Header) + len(r.Payload)
-	if n < compressMin {
+	if n < minCompressBytes {
 		return nil
 	}
 	limit := s2.MaxEncodedLen(n)

@@ -15,7 +15,7 @@ import (
 //	  8        2         4          8           length 4
 const (
 	MetaHead     = 22
-	MetaOverhead = MetaHead + frameSum
+	MetaOverhead = MetaHead + checksumBytes
 )
 
 // MetaMagic is the magic number at the start of a metadata file.
@@ -32,7 +32,7 @@ func EncodeMeta(generation uint64, data []byte) []byte {
 
 // DecodeMeta decodes a file written by EncodeMeta. The result ok is false if the file fails verification.
 func DecodeMeta(b []byte) (generation uint64, data []byte, ok bool) {
-	end := len(b) - frameSum
+	end := len(b) - checksumBytes
 	if end < MetaHead || [8]byte(b[:8]) != MetaMagic || binary.LittleEndian.Uint16(b[8:]) != version1 ||
 		int(binary.LittleEndian.Uint32(b[10:])) != end-MetaHead ||
 		binary.LittleEndian.Uint32(b[end:]) != crc32.Checksum(b[:end], castagnoli) {

@@ -43,11 +43,11 @@ func ParseVoid(b []byte) (v Void, ok bool) {
 
 // VoidFrame returns the frame of n bytes that overwrites an erased message at offset off.
 func (c *Codec) VoidFrame(n int, off int64, v *Void) []byte {
-	blank := make([]byte, n-frameSum, n)
+	blank := make([]byte, n-checksumBytes, n)
 	binary.LittleEndian.PutUint32(blank, uint32(n))
 	blank[4] = byte(KindVoid)
 	AppendVoid(blank[:FrameHead], v)
-	return binary.LittleEndian.AppendUint32(blank, sumAt(c.seed, off, blank))
+	return binary.LittleEndian.AppendUint32(blank, frameChecksum(c.seed, off, blank))
 }
 
 // Commit is the body of the commit frame, which ends a batch. A batch without a commit frame has no effect.
@@ -65,10 +65,10 @@ type Commit struct {
 	Time    int64  // timestamp of the last message, in Unix nanoseconds
 }
 
-const commitBody = 4 + 4*8
+const commitBodyBytes = 4 + 4*8
 
 // CommitSize is the size of a commit frame in bytes.
-const CommitSize = FrameOverhead + commitBody
+const CommitSize = FrameOverhead + commitBodyBytes
 
 // AppendCommit appends the body of a commit frame.
 func AppendCommit(b []byte, c *Commit) []byte {
@@ -81,7 +81,7 @@ func AppendCommit(b []byte, c *Commit) []byte {
 
 // ParseCommit reads the body of a commit frame.
 func ParseCommit(b []byte) (c Commit, ok bool) {
-	if len(b) != commitBody {
+	if len(b) != commitBodyBytes {
 		return c, false
 	}
 	return Commit{
