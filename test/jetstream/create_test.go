@@ -324,3 +324,24 @@ func upload(t *testing.T, nc *nats.Conn, about archived, chunks [][]byte) string
 	}
 	return to.Subject
 }
+
+// A stream that is created while one of its three servers is down has two voters. If one of them is lost before
+// the third has joined, removing that server lets the stream continue with every message. [JC-37]
+func TestSecondVoterIsLostBeforeTheThirdJoins(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, 3, 0)
+	s.stop(2)
+	retry(t, "the stream is created", func(ctx context.Context) error {
+		_, err := s.clients[0].CreateStream(ctx, jetstream.StreamConfig{Name: "S", Replicas: 3})
+		return err
+	})
+	for range 3 {
+		must[*jetstream.PubAck](t)(s.clients[0].Publish(t.Context(), "S", nil))
+	}
+	s.stop(1)
+	s.start(2)
+	s.awaitHealth(2, "?js-meta-only=1", http.StatusOK, "ok")
+	s.expectCode(s.system(0), "SERVER.REMOVE", peerRequest(1), 0)
+	s.awaitPeers("S", 2, "N2")
+	s.awaitMessages("S", 3)
+}
