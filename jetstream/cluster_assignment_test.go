@@ -12,7 +12,7 @@ import (
 
 // startMetaLeader starts a cluster of one server, in a synctest bubble.
 func startMetaLeader(t *testing.T, disk vfs.FS) *bench {
-	b := startBench(t, disk, func(o *Options) { o.ClusterSize = 1 })
+	b := startBench(t, disk, func(o *Options) { o.ClusterSize, o.ServerName = 1, "N1" })
 	time.Sleep(leaderTimeout)
 	return b
 }
@@ -30,6 +30,10 @@ func TestScalingNeedsTheAssignment(t *testing.T) {
 			if err := b.call("STREAM.UPDATE.S", update, nil); !errors.Is(err, api.ErrClusterNotAvail) {
 				t.Errorf("the update to %v gets %v", update, err)
 			}
+		}
+		peer := map[string]string{"peer": b.engine.opts.ServerName}
+		if err := b.call("STREAM.PEER.REMOVE.S", peer, nil); !errors.Is(err, api.ErrClusterNotAvail) {
+			t.Errorf("the removal of its replica gets %v", err)
 		}
 	})
 }

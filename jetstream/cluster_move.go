@@ -139,7 +139,10 @@ func removePeer(r *request, resp *api.SuccessResponse) *api.Error {
 		return err
 	}
 	a := acc.assignment(s.Name)
-	if a == nil || !slices.ContainsFunc(a.Members, cluster.MatchServer(q)) {
+	if !a.IsLive() { // this server is rejoining the meta group
+		return api.ErrClusterNotAvail
+	}
+	if !slices.ContainsFunc(a.Members, cluster.MatchServer(q)) {
 		return api.ErrClusterPeerNotMember
 	}
 	servers, err := ce.placer.PlaceWithout(ce.node.State(), a, cluster.MatchServer(q))
@@ -169,7 +172,7 @@ func moveStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	a := ce.assignments.Live(acc.name, r.tokens[4])
 	switch {
 	case err != nil || a == nil:
-		return cmp.Or(err, api.ErrStreamNotFound)
+		return cmp.Or(err, api.ErrClusterNotAvail)
 	case q.Domain != "" && q.Domain != r.engine.opts.Domain:
 		return api.ErrClusterServerNotMember
 	case acc.isMoving(s, a):
