@@ -177,7 +177,7 @@ func newDurationDecoder[T any](target func(*T) *time.Duration, quiet bool) decod
 				*target(to) = t
 			}
 		case int64:
-			if v > int64(maxDurationSeconds) || v < -int64(maxDurationSeconds) {
+			if v > maxDurationSeconds || v < -maxDurationSeconds {
 				d.fail(f.Pos, "%s value is too big", f.Key)
 				return
 			}
@@ -192,7 +192,7 @@ func newDurationDecoder[T any](target func(*T) *time.Duration, quiet bool) decod
 }
 
 // maxDurationSeconds is the largest number of seconds that a time.Duration can represent.
-const maxDurationSeconds = (1<<63 - 1) / time.Second
+const maxDurationSeconds = (1<<63 - 1) / int64(time.Second)
 
 // secondsOption returns a decoder for a timeout that is stored in seconds. The value is a number of seconds or a duration
 // string such as "2s".

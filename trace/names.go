@@ -19,7 +19,7 @@ const (
 // ContentEncodingHeader is the only header a trace message ever has. [T-35]
 const ContentEncodingHeader = "Content-Encoding"
 
-// RoomHeader, with any value, asks midge's streams to also check whether a trace-only message would fit within
+// RoomHeader asks midge's streams, by any value, to also check whether a trace-only message would fit within
 // their limits. nats-server does not report that.
 const RoomHeader = "Midge-Trace-Room"
 
