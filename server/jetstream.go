@@ -321,7 +321,11 @@ func (s *Server) startJetStream(opts *Options) error {
 	if dir := s.streamsDir(opts); dir == conf.DefaultStoreDir() {
 		s.log.Warnf("Temporary storage directory used, data could be lost on system reboot: replace %s by setting store_dir or -sd", dir)
 	}
-	if err := s.jetstream.Load().Start(); err != nil {
+	e := s.jetstream.Load()
+	if e == nil {
+		return nil // a reload has disabled JetStream while the server was starting
+	}
+	if err := e.Start(); err != nil {
 		return err
 	}
 	sync := `always: acknowledged messages are on stable storage (tests are faster with sync_interval: "2m")`

@@ -16,7 +16,8 @@ func (s *Server) migrateAndStartJetStream(opts *Options) error {
 	if err := s.checkClientPort(opts); err != nil {
 		return err
 	}
-	if !s.jetstream.Load().Migrate(s.stopping) {
+	// A reload may have disabled JetStream while the server was starting.
+	if e := s.jetstream.Load(); e == nil || !e.Migrate(s.stopping) {
 		return nil
 	}
 	return s.startJetStream(opts)

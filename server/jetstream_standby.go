@@ -40,7 +40,11 @@ func (s *Server) resumeJetStreamRole(opts *Options) (wait bool, err error) {
 	if err := s.findStoreDir(opts); err != nil {
 		return false, err
 	}
-	switch s.jetstream.Load().Standby().InitialRole(!hasLinks(opts)) {
+	e := s.jetstream.Load() // findStoreDir may have replaced the engine, and a reload may have removed it
+	if e == nil {
+		return false, nil
+	}
+	switch e.Standby().InitialRole(!hasLinks(opts)) {
 	case jetstream.RoleStandby:
 		s.broker.SetServer(s.describeServer(opts))
 		return false, nil
@@ -55,12 +59,16 @@ func (s *Server) resumeJetStreamRole(opts *Options) (wait bool, err error) {
 // startJetStreamUnlessReplaced waits for leaderDiscoveryTimeout and then starts JetStream, unless another server announces in the meantime that
 // it serves streams.
 func (s *Server) startJetStreamUnlessReplaced(opts *Options) error {
+	e := s.jetstream.Load()
+	if e == nil {
+		return nil // a reload has disabled JetStream while the server was starting
+	}
 	timer := time.NewTimer(leaderDiscoveryTimeout)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
 		return s.migrateAndStartJetStream(opts)
-	case <-s.jetstream.Load().Standby().Replaced():
+	case <-e.Standby().Replaced():
 	case <-s.stopping:
 	}
 	return nil

@@ -40,11 +40,12 @@ func (s *Server) JetStreamEnabled() bool { return s.JetStreamConfig() != nil }
 // JetStreamIsLeader reports whether this server is the meta leader or, if JetStream is not clustered, the server that
 // serves the streams.
 func (s *Server) JetStreamIsLeader() bool {
-	if !s.JetStreamEnabled() || !s.isReady() || s.isStandby() {
+	e := s.jetstream.Load()
+	if e == nil || !s.isReady() || s.isStandby() {
 		return false
 	}
-	site := s.jetstream.Load().Node()
-	return site == nil || site.State().Leads
+	node := e.Node()
+	return node == nil || node.State().Leads
 }
 
 // streamsDir returns the store directory: the configured one, the one that findStoreDir created, or the default. A

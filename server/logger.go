@@ -33,20 +33,31 @@ func (s *Server) ConfigureLogger() {
 			s.fallBackToStderr(format, err)
 			return
 		}
-		s.mu.Lock()
-		s.logFile = f
-		s.mu.Unlock()
-		s.log.SetLogger(f)
+		s.setLogOutput(f)
 	case opts.Syslog || opts.RemoteSyslog != "":
 		l, err := logging.OpenSyslog(opts.RemoteSyslog, "midge")
 		if err != nil {
 			s.fallBackToStderr(format, err)
 			return
 		}
-		s.log.SetLogger(l)
+		s.setLogOutput(l)
 	default:
 		s.log.SetLogger(logging.NewStderr(format))
 	}
+}
+
+// logOutput is a log destination that the server has opened and must close: a file or a connection to syslog.
+type logOutput interface {
+	Logger
+	Close() error
+}
+
+// setLogOutput makes the server log to out until closeLog closes it.
+func (s *Server) setLogOutput(out logOutput) {
+	s.mu.Lock()
+	s.logOutput = out
+	s.mu.Unlock()
+	s.log.SetLogger(out)
 }
 
 // fallBackToStderr switches to standard error because the configured log cannot be opened.
@@ -94,7 +105,7 @@ func (s *Server) applyLogLevels() {
 // ReopenLogFile reopens the log file, after log rotation. [C-15]
 func (s *Server) ReopenLogFile() {
 	s.mu.Lock()
-	f := s.logFile
+	f, _ := s.logOutput.(*logging.File)
 	s.mu.Unlock()
 	if f == nil {
 		s.log.Noticef("File log re-open ignored, not a file logger")
@@ -108,15 +119,15 @@ func (s *Server) ReopenLogFile() {
 
 func (s *Server) closeLog() {
 	s.mu.Lock()
-	f := s.logFile
-	s.logFile = nil
+	out := s.logOutput
+	s.logOutput = nil
 	s.mu.Unlock()
-	if f == nil {
+	if out == nil {
 		return
 	}
 	s.log.SetLogger(nil)
-	if err := f.Close(); err != nil {
-		s.log.Errorf("Close log file: %v", err)
+	if err := out.Close(); err != nil {
+		s.log.Errorf("Close log: %v", err)
 	}
 }
 

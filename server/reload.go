@@ -222,7 +222,7 @@ func (s *Server) reconfigureLog(old, next *Options) {
 	}
 	s.mu.Unlock()
 	moved := old.LogFile != next.LogFile || old.Logtime != next.Logtime || old.LogtimeUTC != next.LogtimeUTC ||
-		old.Syslog != next.Syslog || old.RemoteSyslog != next.RemoteSyslog
+		old.LogJSON != next.LogJSON || old.Syslog != next.Syslog || old.RemoteSyslog != next.RemoteSyslog
 	if moved && !given && !next.NoLog {
 		s.closeLog()
 		s.ConfigureLogger()

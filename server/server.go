@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -34,6 +33,8 @@ type Options = conf.Options
 
 // ErrServerNotRunning is returned by methods that need a running server.
 var ErrServerNotRunning = errors.New("server is not running")
+
+var errStartedBefore = errors.New("server was started before")
 
 // Server is one NATS server.
 type Server struct {
@@ -77,12 +78,11 @@ type Server struct {
 	clientListener  net.Listener
 	http            *httpServer
 	profile         *httpServer
-	extraHTTP       map[string]http.Handler
 	signals         chan os.Signal // nil unless the server handles signals
-	logFile         *logging.File
-	ownsLogger      bool       // the logger was set up by ConfigureLogger
-	levels          *logLevels // set by SetLogger; nil if the levels in the options apply
-	storeDir        string     // temporary store directory that findStoreDir created, if any
+	logOutput       logOutput      // opened by ConfigureLogger, or nil
+	ownsLogger      bool           // the logger was set up by ConfigureLogger
+	levels          *logLevels     // set by SetLogger; nil if the levels in the options apply
+	storeDir        string         // temporary store directory that findStoreDir created, if any
 	startErr        error
 	reloadMu        sync.Mutex   // serializes reloads
 	optionsLoadedAt atomic.Int64 // when the current options were loaded, in Unix nanoseconds
@@ -124,7 +124,7 @@ func NewServer(opts *Options) (*Server, error) {
 	s := &Server{
 		callerOptions: opts, id: id, log: logging.New(nil), goroutines: new(group.Group),
 		ready: make(chan struct{}), startDone: make(chan struct{}), stopping: make(chan struct{}), stopped: make(chan struct{}),
-		started: time.Now(), extraHTTP: make(map[string]http.Handler),
+		started: time.Now(),
 	}
 	own := *opts
 	s.options.Store(&own)
@@ -137,13 +137,23 @@ func NewServer(opts *Options) (*Server, error) {
 
 // Start opens the listeners and returns; the server then runs until Shutdown. If startup fails, the error is logged
 // as fatal and is available from StartError. If the logger was set up by ConfigureLogger, the process also exits with
-// status 1. [E-5] The exception is a revoked certificate, which only shuts the server down.
+// status 1. [E-5] The exception is a revoked certificate, which only shuts the server down. A server starts
+// only once: a further call logs an error and leaves the server as it is.
 //
 // Unless NoSigs or DontListen is set, the server handles the signals of the process: SIGINT and SIGTERM shut down the
 // server and exit the process, and SIGHUP reloads the configuration. [E-1]
 func (s *Server) Start() {
 	err := s.start()
 	if err == nil {
+		return
+	}
+	if errors.Is(err, errStartedBefore) {
+		s.log.Errorf("%v", err)
+		s.mu.Lock()
+		if s.state == stateStopping && s.startErr == nil {
+			s.startErr = err
+		}
+		s.mu.Unlock()
 		return
 	}
 	s.mu.Lock()
@@ -174,7 +184,7 @@ func (s *Server) start() error {
 	s.mu.Lock()
 	if s.state != stateNew {
 		s.mu.Unlock()
-		return errors.New("server was started before")
+		return errStartedBefore
 	}
 	s.state = stateRunning
 	// startErr is already set if ConfigureLogger could not open the log.

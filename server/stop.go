@@ -23,7 +23,7 @@ func (s *Server) Shutdown() {
 		<-s.stopped
 		return
 	}
-	started := s.state == stateRunning
+	started := s.state != stateNew
 	s.state = stateStopping
 	close(s.stopping)
 	s.mu.Unlock()
