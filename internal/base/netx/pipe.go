@@ -85,8 +85,16 @@ func (s *pipeBuffer) setDeadline(d *deadline, t time.Time) {
 		d.timer = nil
 	}
 	if d.at = t; !t.IsZero() {
-		d.timer = time.AfterFunc(time.Until(t), s.changed.Broadcast)
+		d.timer = time.AfterFunc(time.Until(t), s.wake)
 	}
+	s.changed.Broadcast()
+}
+
+// wake wakes the waiting reads and writes. It takes mu so that it cannot run between a call's check of the deadline
+// and its Wait.
+func (s *pipeBuffer) wake() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.changed.Broadcast()
 }
 
