@@ -205,10 +205,10 @@ func gatherResponses(nc *nats.Conn, subject string, request []byte, first, wait 
 	if err := nc.PublishRequest(subject, inbox, request); err != nil {
 		return err
 	}
-	for limit := first; ; limit = wait {
+	for limit, answered := first, false; ; limit, answered = wait, true {
 		m, err := sub.NextMsg(limit)
 		switch {
-		case errors.Is(err, nats.ErrTimeout) && limit == wait:
+		case errors.Is(err, nats.ErrTimeout) && answered:
 			return nil
 		case errors.Is(err, nats.ErrNoResponders), errors.Is(err, nats.ErrTimeout):
 			return remedy.With(fmt.Errorf("no server answers on %q", subject), "is it midge? If so, %s", systemUserAdvice)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 	"unicode/utf16"
@@ -71,5 +72,19 @@ func TestConnectWithFilesFromWindows(t *testing.T) {
 	c = &connectFlags{creds: filepath.Join(t.TempDir(), "none.creds")}
 	if _, err := c.options("tool", time.Second); err == nil {
 		t.Error("a missing credentials file is no error")
+	}
+}
+
+// Silence is an error, also if --timeout equals --wait.
+func TestGatherResponsesWithoutAny(t *testing.T) {
+	_, url := newFakeNATS(t, "2.15.2", nil)
+	nc, err := (&connectFlags{server: url}).connect("tool", 5*time.Second)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	err = gatherResponses(nc, "ping", nil, time.Millisecond, time.Millisecond, nil)
+	if err == nil || !strings.Contains(err.Error(), "no server answers") {
+		t.Errorf("got %v, want that no server answers", err)
 	}
 }

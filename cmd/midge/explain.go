@@ -42,7 +42,10 @@ Nothing is published. Exit status 1 if the message would not be delivered.`,
 		Args: oneArgument,
 		RunE: func(c *cobra.Command, args []string) error {
 			f.question.Subject = args[0]
-			if (f.question.User == "") == (f.question.Account == "") {
+			if f.question.User != "" && f.question.Account != "" {
+				return remedy.With(errors.New("--as and --account exclude each other"), "leave one of them out")
+			}
+			if f.question.User == "" && f.question.Account == "" {
 				return remedy.With(errors.New("the publisher is missing"), "name a user with --as, or an account with --account")
 			}
 			if f.config != "" && c.Flags().Changed("server") {

@@ -95,7 +95,7 @@ func TestExplainForScripts(t *testing.T) {
 		}
 	}
 	for _, c := range []struct{ args, text string }{
-		{"x -c a.conf", "the publisher is missing"}, {"x --as a --account A -c a.conf", "the publisher is missing"},
+		{"x -c a.conf", "the publisher is missing"}, {"x --as a --account A -c a.conf", "--as and --account exclude each other"},
 		{"x.* --as a -c a.conf", "not a subject to publish to"}, {"x --as b -c a.conf", `no user "b" is configured, did you mean "a"?`},
 		{"x --account B -c a.conf", `there is no account "B", did you mean`}, {"x --as a -c none.conf", "none.conf"},
 		{"x --as a -c a.conf --server nats://x", "exclude each other"},

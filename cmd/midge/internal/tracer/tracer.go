@@ -296,15 +296,15 @@ func (t *Tracer) addTrace(m *nats.Msg) {
 	}
 }
 
-// addAdvice wraps an error from the server. For a permission violation it adds advice on which permissions the user
-// needs.
+// addAdvice adds to a permission violation advice on which permissions the user needs. It returns other errors, such
+// as a lost connection, unchanged.
 func (t *Tracer) addAdvice(err error) error {
 	if errors.Is(err, nats.ErrPermissionViolation) {
 		return remedy.With(fmt.Errorf("the server refused: %w", err),
 			"the user must be allowed to publish to %q, and to publish and subscribe to %q;\nuse --inbox-prefix to receive the traces on other subjects",
 			t.request.Subject, t.inbox+".>")
 	}
-	return fmt.Errorf("the server refused: %w", err)
+	return err
 }
 
 // errNoTrace returns the error to report when no trace was received.

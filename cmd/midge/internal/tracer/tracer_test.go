@@ -2,6 +2,7 @@ package tracer
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -94,4 +95,13 @@ func TestFollowCollectsStreamEvents(t *testing.T) {
 			t.Errorf("got events %+v, want that of message 7", m.Events)
 		}
 	})
+}
+
+func TestLostConnectionIsNoRefusal(t *testing.T) {
+	lost, errs := errors.New("connection lost: EOF"), make(chan error, 1)
+	errs <- lost
+	tr := &Tracer{asyncErrors: errs}
+	if err := tr.await(t.Context(), time.Minute, func() bool { return false }); err == nil || err.Error() != lost.Error() {
+		t.Errorf("got %v, want %v", err, lost)
+	}
 }
