@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/internal/monitor"
+	"github.com/midge-nats/midge/jetstream/api"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write testdata from what the handler answers")
@@ -125,5 +126,13 @@ func TestDuration(t *testing.T) {
 		if got, ok := parseDurationSeconds(text); ok {
 			t.Errorf("duration(%q) = %v, want refused", text, got)
 		}
+	}
+}
+
+func TestJetStreamLabelsNameTheMetaGroup(t *testing.T) {
+	s := snapshot(t)
+	s.Jsz.Meta = &api.MetaGroup{Name: "C", Leader: "two"}
+	if got, want := scrape(t, s, nil), `cluster="C",domain="hub",meta_leader="two"`; !strings.Contains(got, want) {
+		t.Errorf("no %s in\n%s", want, got)
 	}
 }

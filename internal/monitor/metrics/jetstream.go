@@ -20,9 +20,12 @@ func (s *sink) emitJsz(z *api.Jsz) {
 	s.gauge("jetstream_server_reserved_storage", float64(z.ReservedStorage))
 	s.gauge("jetstream_server_api_total", float64(z.API.Total))
 	s.gauge("jetstream_server_api_errors", float64(z.API.Errors))
-	// Dashboards group by the labels cluster and meta_leader, so the labels must exist, although midge leaves them
-	// empty.
-	labels := []label{{"cluster", ""}, {"domain", z.Config.Domain}, {"meta_leader", ""}}
+	// Dashboards group by the labels cluster and meta_leader, so the labels exist even without a meta group.
+	var cluster, leader string
+	if z.Meta != nil {
+		cluster, leader = z.Meta.Name, z.Meta.Leader
+	}
+	labels := []label{{"cluster", cluster}, {"domain", z.Config.Domain}, {"meta_leader", leader}}
 	for _, a := range z.Details {
 		s.emitJetStreamAccount(a, labels)
 	}
