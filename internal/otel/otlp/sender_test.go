@@ -431,3 +431,18 @@ func TestSecretsAreNotLogged(t *testing.T) {
 		}
 	})
 }
+
+// A new address that fails as the old one did gets a warning of its own. [O-34]
+func TestFailureAtNewAddressIsLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := start(t, conf.OTLP{}, reply{status: 503, retryAfter: "50"})
+		b.Add(spans("a"), nil)
+		<-time.After(10 * time.Second)
+		b.Configure(settings(t, conf.OTLP{URL: "http://127.0.0.1:9/base"}))
+		synctest.Wait()
+		if log := strings.Join(b.log.Lines(), "\n"); !strings.Contains(log, "127.0.0.1:9") {
+			t.Errorf("the new address is not in the log:\n%s", log)
+		}
+		b.Close(time.Second)
+	})
+}

@@ -15,9 +15,9 @@ type outage struct {
 	lost int    // number of spans lost during the failure
 }
 
-// begin logs a failure, unless the last one was of the same kind.
+// begin logs a failure, unless the last one was of the same kind and at the same address.
 func (t *outage) begin(log Log, to *target, a response) {
-	kind := fmt.Sprint(a.status, a.html)
+	kind := fmt.Sprint(a.status, a.html, to.settings.Address())
 	if t.kind == kind {
 		return
 	}
