@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -89,18 +90,22 @@ func (n *Node) computeSizeAndDepth() {
 // EffectiveFields returns the fields of t in order. If a key occurs several times, only its last field is returned, since that
 // one overrides the earlier ones.
 func (t *Tree) EffectiveFields() []*Field {
-	seen := make(map[string]int, len(t.Fields))
+	seen := make(map[string]int, len(t.Fields))   // index in list by key
+	latest := make(map[string]int, len(t.Fields)) // index in list of the last spelling, by lower-case key
 	var list []*Field
 	for _, f := range t.Fields {
 		key := strings.ToLower(f.Key)
-		if i, again := seen[key]; again && list[i].Key == f.Key {
-			list[i] = f
-			continue
+		if i, again := seen[f.Key]; again {
+			if i == latest[key] {
+				list[i] = f
+				continue
+			}
+			list[i] = nil // f goes to the end, so that it also overrides the key's other spellings
 		}
-		seen[key] = len(list)
+		seen[f.Key], latest[key] = len(list), len(list)
 		list = append(list, f)
 	}
-	return list
+	return slices.DeleteFunc(list, func(f *Field) bool { return f == nil })
 }
 
 // PlainValue converts the value to ordinary maps, slices and scalars, which encoding/json can encode.
