@@ -111,9 +111,12 @@ func (src *Source) compareSubjects(body []byte) {
 		src.requestSubjects(">")
 		return
 	}
-	if gone, ok := src.findLocalOnlySubjects(&is); !ok {
+	if gone, err := src.findLocalOnlySubjects(&is); errors.Is(err, errTooManySubjects) {
 		src.env.Log.Warnf("JetStream stream '%s > %s': %q has too many subjects to find out what was purged there while it could not be reached",
 			src.env.Account.Name(), src.env.Stream, src.config.Name)
+	} else if err != nil {
+		src.env.Log.Warnf("JetStream stream '%s > %s': cannot find out what was purged in %q while it could not be reached: %v",
+			src.env.Account.Name(), src.env.Stream, src.config.Name, err)
 	} else if len(gone) > 0 {
 		src.env.Log.Warnf("JetStream stream '%s > %s': subjects that only this stream has: %d, such as %q. %q has purged or lost them while it could not be reached. "+
 			"If they are meant to go: nats stream purge %s --subject SUBJECT",
@@ -121,20 +124,24 @@ func (src *Source) compareSubjects(body []byte) {
 	}
 }
 
+var errTooManySubjects = errors.New("too many subjects to compare")
+
 // findLocalOnlySubjects returns the subjects that the local stream has and the origin lacks, leaving out subjects that a limit or
-// a TTL may have removed from the origin. The result ok is false if there are too many subjects to compare, or if a
-// message cannot be read.
-func (src *Source) findLocalOnlySubjects(is *streamInfoResponse) (list []string, ok bool) {
+// a TTL may have removed from the origin. It fails with errTooManySubjects, or if a message cannot be read.
+func (src *Source) findLocalOnlySubjects(is *streamInfoResponse) (list []string, err error) {
 	if is.State.NumSubjects > len(is.State.Subjects) {
-		return nil, false
+		return nil, errTooManySubjects
 	}
 	seqs, ok := src.env.Messages.LastSeqs(store.NewFilter(">"), 0, maxComparedSubjects)
+	if !ok {
+		return nil, errTooManySubjects
+	}
 	c := &is.Config
 	var rec store.Record
 	for _, seq := range seqs {
 		if err := src.env.Messages.Load(seq, &rec); err != nil {
 			if !errors.Is(err, store.ErrDeleted) && !errors.Is(err, store.ErrNotFound) {
-				return nil, false
+				return nil, err
 			}
 			continue
 		}
@@ -154,7 +161,7 @@ func (src *Source) findLocalOnlySubjects(is *streamInfoResponse) (list []string,
 			list = append(list, string(rec.Subject))
 		}
 	}
-	return list, ok
+	return list, nil
 }
 
 // originSeq returns the sequence that a stored message has in the origin, or 0 if the message did not come from this
