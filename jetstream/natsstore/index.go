@@ -189,7 +189,7 @@ func parseIndex(r *bufio.Reader, reserve reserver) (*index, error) {
 	x.messages = n.uint()
 	n.uint() // bytes
 	x.first = n.uint()
-	base := n.int()
+	n.int() // first time
 	x.last = n.uint()
 	x.lastTime = n.int()
 	for subjects := n.uint(); subjects > 0 && n.err == nil; subjects-- {
@@ -228,8 +228,6 @@ func parseIndex(r *bufio.Reader, reserve reserver) (*index, error) {
 			x.blocks, n.err = append(x.blocks, s), reserve(16)
 		}
 	}
-	// The base time is not needed, because each record carries its own time.
-	_ = base
 	x.lastBlock = n.uint()
 	n.readFull(x.lastSum[:])
 	if n.err != nil {

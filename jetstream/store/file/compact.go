@@ -251,11 +251,15 @@ func (c *compaction) copySegment(e compactionInput) (damaged bool, err error) {
 			if seq, ok = format.MessageSeq(frame); ok && (seq < e.floor || dead.isDead(seq)) {
 				continue
 			}
-			ok = ok && c.fetchMissing(e.seg, seq) && c.copyMessage(e.seg, frame, fr.Off)
+			if ok {
+				c.fetchMissing(e.seg, seq)
+				ok = c.copyMessage(e.seg, frame, fr.Off)
+			}
 		case format.KindVoid:
 			var v format.Void
 			if v, ok = format.ParseVoid(frame.Body()); ok && v.Seq >= e.floor && !dead.isDead(v.Seq) {
-				ok = c.fetchMissing(e.seg, v.Seq) && c.copyVoid(e.seg, &v)
+				c.fetchMissing(e.seg, v.Seq)
+				ok = c.copyVoid(e.seg, &v)
 			}
 		default:
 			ok = c.copyFrame(e, frame, fr.Off, snapshotAt)

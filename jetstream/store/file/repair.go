@@ -113,7 +113,7 @@ func (c *compaction) listLiveMessagesLocked(e *compactionInput) error {
 
 // fetchMissing fetches from other replicas the live messages before the given sequence that could not be copied from
 // the damaged segment, and writes them to the new segment. A message that no replica supplies is recorded as lost.
-func (c *compaction) fetchMissing(g *segment, below uint64) bool {
+func (c *compaction) fetchMissing(g *segment, below uint64) {
 	s := c.s
 	for len(c.remaining) > 0 && c.remaining[0] < below {
 		seq := c.remaining[0]
@@ -132,7 +132,6 @@ func (c *compaction) fetchMissing(g *segment, below uint64) bool {
 		c.recordMessage(seq, c.subjectOf(g, seq), int64(format.DataStart+len(c.buf)), 0)
 		c.buf = append(c.buf, make([]byte, format.MinMessageSize)...) // zeros as a placeholder, so that the message keeps a position
 	}
-	return true
 }
 
 // acceptRepair reports whether the new segment should replace the old segment g. It should not if messages are missing

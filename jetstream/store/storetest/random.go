@@ -16,10 +16,8 @@ type Runner struct {
 	Stream store.Stream
 	Model  *Model
 	// Clock is the time of the next message.
-	Clock int64
-	// NoAtomic has no effect: the Runner never appends atomic batches.
-	NoAtomic bool
-	applied  uint64
+	Clock   int64
+	applied uint64
 }
 
 // NewRunner returns a Runner for the store s and the model m, which must both be empty.
