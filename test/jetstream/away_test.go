@@ -109,7 +109,7 @@ func TestRefusalsLeaveTimeForTheLeader(t *testing.T) {
 	for _, stream := range []string{"TWO", "TWO", "TWO", one} { // the first waits for an election
 		s.await("the purge is refused", func() error {
 			began := time.Now()
-			m, err := nc.Request("$JS.API.STREAM.PURGE."+stream, nil, 3*time.Second)
+			m, err := nc.Request("$JS.API.STREAM.PURGE."+stream, nil, clientTimeout)
 			if err == nil && (!strings.Contains(string(m.Data), `"code":50`) || time.Since(began) < 500*time.Millisecond) {
 				t.Fatalf("%s: the response after %v is %s", stream, time.Since(began), m.Data)
 			}

@@ -19,6 +19,10 @@ func TestMain(m *testing.M) { harness.Main(m) }
 // timeout is how long anything may take before a test gives up.
 const timeout = 20 * time.Second
 
+// clientTimeout is how long NATS clients wait for a JetStream API response by default. A server may take three
+// seconds to refuse a request.
+const clientTimeout = 5 * time.Second
+
 // withStreams returns the configuration of a server with streams in a directory of the test's.
 func withStreams(t *testing.T) string {
 	return fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir())

@@ -35,7 +35,7 @@ func (s *jsCluster) call(nc *nats.Conn, subject, body string) *apiResponse {
 	s.t.Helper()
 	a := new(apiResponse)
 	s.await("a response to "+subject, func() error {
-		m, err := nc.Request(api.Prefix+subject, []byte(body), 3*time.Second)
+		m, err := nc.Request(api.Prefix+subject, []byte(body), clientTimeout)
 		if err != nil {
 			return err
 		}
