@@ -10,6 +10,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/backup"
 	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/migrate"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
@@ -170,7 +171,7 @@ func (rs *restore) commit(s *stream.Stream, info *api.StreamInfo) error {
 		err = api.ErrStreamNameExist
 	}
 	if err == nil {
-		err = acc.assignNewStream(s, rs.config, rs.servers, nil)
+		err = acc.assignNewStream(s, rs.config, rs.servers, meta.Precondition{})
 	}
 	if err != nil && errors.Is(err, api.ErrStreamNameExist) {
 		err = api.ErrStreamNameExistRestoreFailed
@@ -236,7 +237,7 @@ func (rs *restore) reserve() (*stream.Stream, error) {
 	return s, nil
 }
 
-// isRestoringInto reports whether a running restore owns a directory. change is held.
+// isRestoringInto reports whether a running restore owns a directory. The caller holds changeMu.
 func (acc *account) isRestoringInto(dir string) bool {
 	for _, s := range acc.restoring {
 		if s.Dir == dir {

@@ -44,7 +44,7 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if done, err := r.placeStream(&q.StreamConfig); done {
 		return err
 	}
-	s, made, err := acc.findOrAddStream(&q, r.Servers, r.follows())
+	s, made, err := acc.findOrAddStream(&q, r.Servers, r.precondition())
 	if made && err != nil && errors.Is(err, api.ErrStreamNameExist) {
 		return r.followAssignment(&q.StreamConfig)
 	}
@@ -73,7 +73,7 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 }
 
 // findOrAddStream returns the stream that a request describes, and whether it had to be created.
-func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, follows *string) (s *stream.Stream, made bool, err *api.Error) {
+func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, pre meta.Precondition) (s *stream.Stream, made bool, err *api.Error) {
 	acc.changeMu.Lock()
 	defer acc.changeMu.Unlock()
 	if s = acc.stream(q.Name); s == nil {
@@ -101,7 +101,7 @@ func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, foll
 		return nil, false, api.ErrClusterNotAvail
 	}
 	if s == nil {
-		s, err = acc.addStream(&q.StreamConfig, servers, follows)
+		s, err = acc.addStream(&q.StreamConfig, servers, pre)
 		return s, true, err
 	}
 	if !s.Config().Equal(&q.StreamConfig) {
@@ -128,8 +128,8 @@ func (e *Engine) admitOnMetaLeader(account string, c *api.StreamConfig) *api.Err
 	return nil
 }
 
-// admitToAccount returns an error if the account has no space for another stream. One whose name is assigned
-// needs none: it is refused for its name, which may be held by an earlier attempt of the same request.
+// admitToAccount returns an error if another stream would exceed the account's limits. It skips the check if the
+// name is already assigned: that may be the result of an earlier attempt of the same request, and is counted already.
 func (acc *account) admitToAccount(c *api.StreamConfig) *api.Error {
 	if acc.assignment(c.Name).IsLive() {
 		return nil
@@ -231,8 +231,8 @@ func (acc *account) overlapsOtherStream(c *api.StreamConfig) (yes bool) {
 }
 
 // addStream creates a stream on disk and then serves it. In a cluster, servers are the ones that get a
-// replica, and follows is meta.Record.Follows. [J-63]
-func (acc *account) addStream(c *api.StreamConfig, servers []string, follows *string) (*stream.Stream, *api.Error) {
+// replica, and the meta leader checks pre. [J-63]
+func (acc *account) addStream(c *api.StreamConfig, servers []string, pre meta.Precondition) (*stream.Stream, *api.Error) {
 	if acc.overlapsOtherStream(c) {
 		return nil, api.ErrStreamSubjectOverlap
 	}
@@ -248,9 +248,9 @@ func (acc *account) addStream(c *api.StreamConfig, servers []string, follows *st
 		return nil, api.ErrStreamCreate.With(errors.Join(err, acc.discardStream(s)))
 	}
 	if c.Replicas > 1 {
-		return s, acc.addReplicas(s, c, servers, follows)
+		return s, acc.addReplicas(s, c, servers, pre)
 	}
-	if err := acc.assignNewStream(s, c, nil, follows); err != nil {
+	if err := acc.assignNewStream(s, c, nil, pre); err != nil {
 		if lost := errors.Join(s.Messages.Close(), acc.discardStream(s)); lost != nil {
 			acc.engine.log.Warnf("JetStream stream '%s > %s': clean up after a failed create: %v", acc.name, s.Name, lost)
 		}
@@ -267,18 +267,20 @@ func (acc *account) addStream(c *api.StreamConfig, servers []string, follows *st
 
 // assignNewStream records a newly created or restored stream in the meta group, whose leader checks the account's limits
 // again. If servers lists more than one server, the stream is then scaled up to those servers.
-func (acc *account) assignNewStream(s *stream.Stream, c *api.StreamConfig, servers []string, follows *string) *api.Error {
+func (acc *account) assignNewStream(s *stream.Stream, c *api.StreamConfig, servers []string, pre meta.Precondition) *api.Error {
 	if !acc.engine.clustered() {
 		return nil
 	}
 	here := &meta.Assignment{Record: &meta.Record{ID: streamID(s), Members: []string{acc.engine.opts.ServerName}, Created: s.Created}}
-	here.Follows = follows
+	here.Precondition = pre
 	from := &meta.Origin{Members: here.Members, Placement: c.Placement}
 	if len(servers) <= 1 {
 		servers, from = here.Members, nil
 	}
 	err := acc.assignToServers(s, here, c, servers, from)
-	acc.noteAbandonedCreate(s, err)
+	if pre.Recreates == "" { // an assigned memory stream that is not open is recreated again, not withdrawn
+		acc.noteAbandonedCreate(s, err)
+	}
 	return err
 }
 

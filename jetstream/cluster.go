@@ -356,14 +356,21 @@ func (ce *clusterEngine) offerStream(s *stream.Stream) {
 // consumers are lost too, and without consumers every message published to it would be dropped. The caller holds
 // changeMu.
 func (acc *account) recreateInMemory(a *meta.Assignment) error {
-	err := acc.engine.cluster.Load().registrar.Unassign(acc.name, a.StreamConfig.Name, a.ID, "")
-	if err == nil && a.StreamConfig.Retention != api.InterestRetention {
-		_, err = acc.addStream(a.StreamConfig, nil, nil)
+	ce, c := acc.engine.cluster.Load(), a.StreamConfig
+	var err *api.Error
+	if c.Retention == api.InterestRetention {
+		err = ce.registrar.Unassign(acc.name, c.Name, a.ID, "")
+	} else if _, err = acc.addStream(c, nil, meta.Precondition{Recreates: a.ID}); err != nil && errors.Is(err, api.ErrStreamNameExist) {
+		// A meta leader of an earlier version cannot replace a stream in one change.
+		if err = ce.registrar.Unassign(acc.name, c.Name, a.ID, ""); err == nil {
+			_, err = acc.addStream(c, nil, meta.Precondition{})
+		}
 	}
-	if err != nil {
+	// The next step must see the result, or the change that has made the meta leader refuse.
+	ce.assignments.AwaitChanged(meta.Key{Account: acc.name, Stream: c.Name}, a)
+	if err != nil && acc.assignment(c.Name) == a {
 		return err
 	}
-	// Returning err here would wrap a nil *api.Error in a non-nil error.
 	return nil
 }
 

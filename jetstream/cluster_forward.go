@@ -29,8 +29,8 @@ type forwardingInfo struct {
 	Servers []string `json:"servers,omitempty"`
 	// Replaces is the ID of a deleted stream of the same name, which the receiver may still have.
 	Replaces string `json:"replaces,omitempty"`
-	// Placed is set if Replaces is the name's tombstone at the time of the placement, so that any other one is
-	// of a later deletion. Earlier versions send neither.
+	// Placed is set if the sender has filled in Replaces, which earlier versions do not. A tombstone with another
+	// ID then shows that the stream was deleted after it was placed.
 	Placed bool `json:"vacant,omitempty"`
 	// About is the name of the replicated stream whose leader must respond. It may be "" if the request's subject
 	// names the stream.
@@ -39,16 +39,16 @@ type forwardingInfo struct {
 	Again bool `json:"again,omitempty"`
 	// HeldFor is the ID of the stream whose election the request has waited for, or "" if the request was not held.
 	HeldFor string `json:"held_for,omitempty"`
-	// StandIn is set if the receiver responds while the stream has no leader: the sender has only a placeholder.
+	// StandIn is set if the stream has no leader and the sender has only a placeholder, so the receiver must respond.
 	StandIn bool `json:"stand_in,omitempty"`
 }
 
-// follows returns the meta.Record.Follows of the stream that a request creates.
-func (f *forwardingInfo) follows() *string {
+// precondition returns what the meta leader checks before it assigns the stream that a request creates.
+func (f *forwardingInfo) precondition() meta.Precondition {
 	if !f.Placed {
-		return nil
+		return meta.Precondition{}
 	}
-	return &f.Replaces
+	return meta.Precondition{Follows: &f.Replaces}
 }
 
 // forward forwards the request to another server.

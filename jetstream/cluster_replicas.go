@@ -31,13 +31,13 @@ func (acc *account) replica(s *stream.Stream) *replica.Replica {
 
 // addReplicas assigns a new, open stream and bootstraps its Raft group, which the given servers then join. The stream
 // begins to serve once one of the other servers has created its replica.
-func (acc *account) addReplicas(s *stream.Stream, c *api.StreamConfig, servers []string, follows *string) *api.Error {
+func (acc *account) addReplicas(s *stream.Stream, c *api.StreamConfig, servers []string, pre meta.Precondition) *api.Error {
 	ce := acc.engine.cluster.Load()
 	if ce == nil {
 		return api.ErrStreamReplicasNotSupported
 	}
 	entry := &meta.Record{ID: streamID(s), Members: servers, Created: s.Created, BootstrapServer: acc.engine.opts.ServerName, Group: "S-" + streamID(s), Identity: s.FileStore().Identity()}
-	entry.Follows = follows
+	entry.Precondition = pre
 	entry.Forming = ce.node.State().CanConfirm(servers)
 	if err := ce.registrar.Assign(acc.name, entry, c, false); err != nil {
 		acc.noteAbandonedCreate(s, err)

@@ -115,7 +115,7 @@ type pendingChange struct {
 }
 
 // ErrNoLeader means that the meta group has no leader, or that this server is not the leader.
-var ErrNoLeader = errors.New("this server does not lead the list of streams")
+var ErrNoLeader = errors.New("this server is not the meta leader")
 
 // syncSeconds is how often the meta store is synced, so that the Raft log can be compacted.
 const syncSeconds = 30

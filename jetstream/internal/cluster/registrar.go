@@ -152,6 +152,9 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 	}
 	r.changes.Lock()
 	defer r.changes.Unlock()
+	if q.Entry.Recreates != "" {
+		return r.assignRecreated(q)
+	}
 	if old := r.Streams.Get(q.Account, q.Stream); old.IsDeleted() && q.Entry.Follows != nil && *q.Entry.Follows != old.ID {
 		return errOutdated // a repetition may have created the stream, and the client deleted it
 	}
@@ -189,6 +192,22 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 	}
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
 	return r.changeError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Put(k, &q.Entry) }))
+}
+
+// assignRecreated replaces a lost memory stream with its empty successor, unless the lost stream has been deleted or
+// moved in the meantime. [JC-59]
+func (r *Registrar) assignRecreated(q *assignRequest) *api.Error {
+	switch a := r.Streams.Live(q.Account, q.Stream); {
+	case !r.Node.State().Leads:
+		return api.ErrClusterNotAvail
+	case a != nil && a.ID == q.Entry.ID: // the request is repeated
+		return nil
+	case a == nil || a.ID != q.Entry.Recreates || !slices.Equal(a.Members, q.Entry.Members):
+		return errOutdated
+	}
+	q.Entry.Precondition = meta.Precondition{}
+	k := meta.Key{Account: q.Account, Stream: q.Stream}
+	return r.changeError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Replace(k, &q.Entry) }))
 }
 
 // checkRepeated returns an error for a change that is not derived from the current record, unless that is its own

@@ -53,20 +53,56 @@ func TestFormingEndsOnce(t *testing.T) {
 	})
 }
 
+// startRegistrar returns the registrar of a meta group with one server, and the configuration of a stream S.
+func startRegistrar(t *testing.T) (*Registrar, *api.StreamConfig) {
+	n := newNetwork(t, 1)
+	n.start("A")
+	t.Cleanup(func() { n.stop("A") })
+	time.Sleep(10 * time.Second)
+	r := &Registrar{
+		Server: "A", Node: n.nodes["A"], Streams: new(meta.Assignments), Dedupe: new(rpc.Dedupe), Log: n.logs["A"],
+		Blocks: func(meta.Key, string) bool { return false }, Admit: func(string, *api.StreamConfig) *api.Error { return nil },
+	}
+	n.check(r.Node.driver.call(func() { r.Node.opt.Committed = r.Streams.Apply }))
+	config := new(api.StreamConfig)
+	n.check(json.Unmarshal([]byte(`{"name":"S","storage":"file","retention":"limits","discard":"old","compression":"none"}`), config))
+	return r, config
+}
+
+// A lost memory stream is replaced in one change, so that no delete is lost in between, and not after its
+// deletion. [JC-59]
+func TestRecreateDoesNotUndoADeletion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, config := startRegistrar(t)
+		assign := func(id, recreates, server string) *api.Error {
+			rec := &meta.Record{ID: id, Members: []string{server}, Created: time.Now(), Precondition: meta.Precondition{Recreates: recreates}}
+			return r.Assign("APP", rec, config, false)
+		}
+		expect := func(what string, got, want *api.Error, assigned string) {
+			t.Helper()
+			id := ""
+			if a := r.Streams.Live("APP", "S"); a != nil {
+				id = a.ID + a.Recreates
+			}
+			if got != want || id != assigned {
+				t.Fatalf("%s: error %v and stream %q, want %v and %q", what, got, id, want, assigned)
+			}
+		}
+		expect("create", assign("1", "", "A"), nil, "1")
+		expect("recreate on another server", assign("2", "1", "B"), api.ErrClusterNotAvail, "1")
+		expect("recreate", assign("2", "1", "A"), nil, "2")
+		expect("the same request again", assign("2", "1", "A"), nil, "2")
+		expect("recreate the predecessor", assign("3", "1", "A"), api.ErrClusterNotAvail, "2")
+		expect("a client's delete reaches the predecessor", r.Unassign("APP", "S", "1", "inbox"), api.ErrClusterNotAvail, "2")
+		expect("the client repeats it", r.Unassign("APP", "S", "2", "other"), nil, "")
+		expect("recreate after the deletion", assign("3", "2", "A"), api.ErrClusterNotAvail, "")
+	})
+}
+
 // A server that was frozen changes nothing on the strength of what it knew before. [JC-24]
 func TestOutdatedChangesAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork(t, 1)
-		n.start("A")
-		defer n.stop("A")
-		time.Sleep(10 * time.Second)
-		r := &Registrar{
-			Server: "A", Node: n.nodes["A"], Streams: new(meta.Assignments), Dedupe: new(rpc.Dedupe), Log: n.logs["A"],
-			Blocks: func(meta.Key, string) bool { return false }, Admit: func(string, *api.StreamConfig) *api.Error { return nil },
-		}
-		n.check(r.Node.driver.call(func() { r.Node.opt.Committed = r.Streams.Apply }))
-		config := new(api.StreamConfig)
-		n.check(json.Unmarshal([]byte(`{"name":"S","storage":"file","retention":"limits","discard":"old","compression":"none"}`), config))
+		r, config := startRegistrar(t)
 		assign := func(id string, revision uint64, server string) *api.Error {
 			rec := &meta.Record{ID: id, Revision: revision, Members: []string{server}, Created: time.Now()}
 			return r.Assign("APP", rec, config, false)

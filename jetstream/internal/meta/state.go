@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -64,9 +65,16 @@ type Record struct {
 	Dissolved []string `json:"dissolved,omitempty"`
 	// Membership is set if this is the record of a server rather than a stream.
 	Membership *Membership `json:"membership,omitempty"`
-	// Follows is set in the proposed record of a stream that is created, and is not stored. It is the ID of the
-	// name's tombstone when the stream was placed, "" if there was none.
+	Precondition
+}
+
+// Precondition is what must hold of a name for a new stream to be assigned to it. It is set in the proposed record,
+// and is not stored.
+type Precondition struct {
+	// Follows is the ID of the name's tombstone when the stream was placed, "" if there was none. Nil accepts any.
 	Follows *string `json:"follows,omitempty"`
+	// Recreates is the ID of the lost memory stream that the new stream replaces, which must still be assigned.
+	Recreates string `json:"recreates,omitempty"`
 }
 
 // Origin is the placement of a stream before a move.
@@ -192,24 +200,38 @@ func (sm *StateMachine) Each(f func(k Key, rec *Record)) {
 }
 
 // ErrNotLeader means that this server is not the meta leader.
-var ErrNotLeader = errors.New("this server does not lead the list of streams")
+var ErrNotLeader = errors.New("this server is not the meta leader")
 
 // Put adds or changes a stream. Only the leader may call it.
 func (sm *StateMachine) Put(k Key, rec *Record) error {
+	return sm.stage(k, rec.inheritDeletions(sm.records[k]))
+}
+
+// Replace deletes a stream and assigns another of the same name in one change, so that no server sees the name
+// unassigned. Only the leader may call it.
+func (sm *StateMachine) Replace(k Key, rec *Record) error {
+	old := sm.Get(k)
+	if old != nil {
+		old = &Record{ID: old.ID, Deletions: old.Deletions, Deleted: time.Now().UTC()}
+	}
+	return sm.stage(k, rec.inheritDeletions(cmp.Or(old, sm.records[k])))
+}
+
+// stage stores a record, and adds it to the changes that are proposed next.
+func (sm *StateMachine) stage(k Key, rec *Record) error {
 	if !sm.leads {
 		return ErrNotLeader
 	}
-	rec = rec.inheritDeletions(sm.records[k])
 	text, err := json.Marshal(rec)
 	if err != nil {
-		return fmt.Errorf("list stream %s: %w", k.Stream, err)
+		return fmt.Errorf("assign stream %s: %w", k.Stream, err)
 	}
 	var r store.Record
 	r.SetBody([]byte(k.subject()), nil, text)
 	r.Time = max(time.Now().UnixNano(), sm.store.State().LastTime.UnixNano())
 	recs := []store.Record{r}
 	if _, err := sm.store.Append(recs, false); err != nil || recs[0].Err != nil {
-		return fmt.Errorf("list stream %s: %w", k.Stream, errors.Join(err, recs[0].Err))
+		return fmt.Errorf("assign stream %s: %w", k.Stream, errors.Join(err, recs[0].Err))
 	}
 	sm.records[k] = rec
 	sm.staged = append(sm.staged, change{k, rec})
