@@ -116,17 +116,17 @@ func TestDamageAtStart(t *testing.T) {
 	}
 	// Deleting a lost message confirms the loss, and the stream is healthy again.
 	for _, seen := range []struct {
-		call string
+		subj string
 		body any
 	}{{"STREAM.MSG.DELETE.S", map[string]any{"seq": 2}}, {"STREAM.PURGE.S", map[string]any{"seq": 3}}} {
 		after := disk.Clone()
 		b := startBench(t, after, nil)
-		must(t, b.call(seen.call, seen.body, nil))
+		must(t, b.call(seen.subj, seen.body, nil))
 		for _, when := range []string{"at once", "after a kill", "after a stop"} {
 			info, err := b.streamInfo("S")
 			must(t, err)
 			if problems := b.engine.Health("", "", ""); len(problems) > 0 || info.State.Lost != nil || info.State.LastSeq != 3 {
-				t.Errorf("%s, %s: health says %v, the stream %+v", seen.call, when, problems, info.State)
+				t.Errorf("%s, %s: health says %v, the stream %+v", seen.subj, when, problems, info.State)
 			}
 			if when == "at once" {
 				after = after.Clone()

@@ -228,8 +228,8 @@ func TestMirrorAfterPowerCut(t *testing.T) {
 		must(t, err)
 	}
 	b.await(t, "M", func(i *api.StreamInfo) bool { return i.State.Messages == messages })
-	copied := time.Now()
-	b.await(t, "M", func(i *api.StreamInfo) bool { return i.Sync.Last.After(copied) })
+	mirrored := time.Now()
+	b.await(t, "M", func(i *api.StreamInfo) bool { return i.Sync.Last.After(mirrored) })
 	disk = disk.Crash(rand.New(rand.NewPCG(1, 1)))
 	b.stop()
 	b = startBench(t, disk, nil)
@@ -319,9 +319,9 @@ func TestDamagedStreamMeta(t *testing.T) {
 	if _, err := b.put("c", "other"); err != nil {
 		t.Errorf("another stream: %v", err)
 	}
-	for _, call := range []string{"STREAM.INFO.S", "STREAM.DELETE.S", "STREAM.PURGE.S"} {
-		if err := b.call(call, nil, nil); code(err) != 10194 {
-			t.Errorf("%s: %v", call, err)
+	for _, subj := range []string{"STREAM.INFO.S", "STREAM.DELETE.S", "STREAM.PURGE.S"} {
+		if err := b.call(subj, nil, nil); code(err) != 10194 {
+			t.Errorf("%s: %v", subj, err)
 		}
 	}
 	if err := b.createStream(cfg); code(err) != 10194 {

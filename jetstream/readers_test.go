@@ -13,8 +13,8 @@ import (
 // meanwhile. A consumer of the same name that somebody has created since stays. [J-27] [J-93]
 func TestEndedSourceKeepsNothing(t *testing.T) {
 	from := map[string]any{"name": "FROM", "external": map[string]any{"api": "FAR.API"}}
-	file, memory := streamConfig{"name": "COPY", "sources": []any{from}}, streamConfig{"name": "COPY", "sources": []any{from}, "storage": "memory"}
-	remove := func(p *pair) error { return p.hub.call("STREAM.DELETE.COPY", nil, nil) }
+	file, memory := streamConfig{"name": "DEST", "sources": []any{from}}, streamConfig{"name": "DEST", "sources": []any{from}, "storage": "memory"}
+	remove := func(p *pair) error { return p.hub.call("STREAM.DELETE.DEST", nil, nil) }
 	for name, c := range map[string]struct {
 		hub          streamConfig
 		end          func(*pair) error
@@ -24,9 +24,9 @@ func TestEndedSourceKeepsNothing(t *testing.T) {
 		"deleted, killed":   {hub: file, end: remove, kill: true},
 		"in memory, killed": {hub: memory, end: func(*pair) error { return nil }, kill: true},
 		"source taken out, killed": {hub: file, end: func(p *pair) error {
-			return p.hub.call("STREAM.UPDATE.COPY", streamConfig{"name": "COPY", "subjects": []string{"b"}}, nil)
+			return p.hub.call("STREAM.UPDATE.DEST", streamConfig{"name": "DEST", "subjects": []string{"b"}}, nil)
 		}, kill: true},
-		"mirror deleted, killed":         {hub: streamConfig{"name": "COPY", "mirror": from}, end: remove, kill: true},
+		"mirror deleted, killed":         {hub: streamConfig{"name": "DEST", "mirror": from}, end: remove, kill: true},
 		"deleted, made by hand since":    {hub: file, end: remove, remade: true},
 		"deleted, sourced again, killed": {hub: file, end: func(p *pair) error { return errors.Join(remove(p), p.hub.createStream(file)) }, kill: true, remade: true},
 	} {

@@ -68,7 +68,7 @@ func TestPurgedWhileSourceWasDisconnected(t *testing.T) {
 				maps.Copy(origin, c.origin)
 				origin["name"], origin["subjects"] = "FROM", []string{"a.*"}
 				check(p.edge.createStream(origin))
-				far["name"], far["sources"] = "COPY", []any{map[string]any{"name": "FROM", "external": map[string]any{"api": "FAR.API"}}}
+				far["name"], far["sources"] = "DEST", []any{map[string]any{"name": "FROM", "external": map[string]any{"api": "FAR.API"}}}
 				if c.hub != nil {
 					c.hub(far)
 				}
@@ -86,7 +86,7 @@ func TestPurgedWhileSourceWasDisconnected(t *testing.T) {
 				check(p.connect())
 				<-time.After(time.Minute)
 				for key := range strings.FieldsSeq(c.keys + " new") {
-					if last := p.hub.engine.account("APP").stream("COPY").Messages.NumPending(store.NewFilter("a."+key), 1); last != 1 {
+					if last := p.hub.engine.account("APP").stream("DEST").Messages.NumPending(store.NewFilter("a."+key), 1); last != 1 {
 						t.Errorf("the sourcing stream has %d messages of %s, want 1", last, key)
 					}
 				}

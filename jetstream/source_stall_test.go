@@ -18,7 +18,7 @@ func TestStalledOriginGetsANewConsumer(t *testing.T) {
 		b := startBench(t, vfs.NewMem(), nil)
 		requests := b.listen("FAR.API.CONSUMER.CREATE.FROM")
 		defer requests.close()
-		must(t, b.createStream(streamConfig{"name": "COPY", "sources": []any{
+		must(t, b.createStream(streamConfig{"name": "DEST", "sources": []any{
 			map[string]any{"name": "FROM", "external": map[string]any{"api": "FAR.API"}},
 		}}))
 		deliver, created := "", 0
@@ -37,7 +37,7 @@ func TestStalledOriginGetsANewConsumer(t *testing.T) {
 			}
 			b.send(deliver, "", api.HeaderVersion+" 100 Idle Heartbeat\r\nNats-Last-Consumer: 0\r\nNats-Last-Stream: 0\r\n\r\n", nil)
 		}
-		info, err := b.streamInfo("COPY")
+		info, err := b.streamInfo("DEST")
 		must(t, err)
 		if info.State.Messages != 1 || created != 3 {
 			t.Errorf("the sourcing stream has %d messages after %d consumers", info.State.Messages, created)

@@ -16,9 +16,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// An edge stores messages and a hub mirrors or sources them into stream COPY. Meanwhile links die, disks fill
+// An edge stores messages and a hub mirrors or sources them into stream DEST. Meanwhile links die, disks fill
 // up, servers are killed and lose unsynced data, and the consumer is reset by hand. At every moment each
-// acknowledged message is in one of the two streams, or has been read from COPY. In the end COPY has had each
+// acknowledged message is in one of the two streams, or has been read from DEST. In the end DEST has had each
 // once, in order, and the edge has what its retention requires. [J-27] [J-92] [J-93]
 func TestSourcingLosesNothing(t *testing.T) {
 	from, to := testutil.Seeds(36)
@@ -93,9 +93,9 @@ func (p *pair) run() error {
 
 func (p *pair) hubConfig() streamConfig {
 	from := map[string]any{"name": "FROM", "external": map[string]any{"api": "FAR.API"}}
-	c := streamConfig{"name": "COPY", "sources": []any{from}}
+	c := streamConfig{"name": "DEST", "sources": []any{from}}
 	if p.mirror {
-		c = streamConfig{"name": "COPY", "mirror": from}
+		c = streamConfig{"name": "DEST", "mirror": from}
 	}
 	if p.narrow {
 		c["discard"], c["max_msgs"] = "new", 20
@@ -222,12 +222,12 @@ func (p *pair) resetConsumer() error {
 
 // take reads the hub's stream, and purges it there.
 func (p *pair) take() error {
-	got, last := contents(p.hub, "COPY", p.read)
+	got, last := contents(p.hub, "DEST", p.read)
 	if len(got) == 0 {
 		return nil
 	}
 	p.taken, p.read = append(p.taken, got...), last
-	return p.hub.call("STREAM.PURGE.COPY", map[string]any{"seq": last + 1}, nil)
+	return p.hub.call("STREAM.PURGE.DEST", map[string]any{"seq": last + 1}, nil)
 }
 
 // contents returns the messages of a stream after a sequence, and the last sequence.
@@ -247,10 +247,10 @@ func contents(b *bench, name string, behind uint64) (list []string, last uint64)
 func (p *pair) audit() error {
 	synctest.Wait()
 	kept, _ := contents(p.edge, "FROM", 0)
-	copied, _ := contents(p.hub, "COPY", p.read)
+	sourced, _ := contents(p.hub, "DEST", p.read)
 	for _, id := range p.sent {
-		if !slices.Contains(kept, id) && !slices.Contains(copied, id) && !slices.Contains(p.taken, id) {
-			return fmt.Errorf("message %s of %d is nowhere: the edge has %d, the hub %d, taken were %d", id, len(p.sent), len(kept), len(copied), len(p.taken))
+		if !slices.Contains(kept, id) && !slices.Contains(sourced, id) && !slices.Contains(p.taken, id) {
+			return fmt.Errorf("message %s of %d is nowhere: the edge has %d, the hub %d, taken were %d", id, len(p.sent), len(kept), len(sourced), len(p.taken))
 		}
 	}
 	return nil
@@ -296,14 +296,14 @@ func TestWorkQueueOfEndedSource(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"q.*"}, "retention": "workqueue"}))
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "AWAY", "ack_policy": "flow_control", "deliver_subject": "nobody", "sourcing": true}))
-	must(t, b.createStream(streamConfig{"name": "COPY", "sources": []any{map[string]any{"name": "S", "filter_subject": "q.copied"}}}))
-	fill(t, b, "q.copied", "q.other", "q.copied")
-	for copied := false; !copied; {
-		info, err := b.streamInfo("COPY")
+	must(t, b.createStream(streamConfig{"name": "DEST", "sources": []any{map[string]any{"name": "S", "filter_subject": "q.sourced"}}}))
+	fill(t, b, "q.sourced", "q.other", "q.sourced")
+	for sourced := false; !sourced; {
+		info, err := b.streamInfo("DEST")
 		must(t, err)
 		consumers, err := b.streamInfo("S")
 		must(t, err)
-		copied = info.State.Messages == 2 && consumers.State.Consumers == 2
+		sourced = info.State.Messages == 2 && consumers.State.Consumers == 2
 	}
 	holds(t, b, "while one source is away", 3, 1)
 	must(t, b.call("CONSUMER.DELETE.S.AWAY", nil, nil))

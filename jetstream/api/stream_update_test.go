@@ -144,7 +144,7 @@ func TestRequiredLevel(t *testing.T) {
 	}
 }
 
-// [J-6] [jetstream-api.md 3] Which streams a listing by subject has.
+// [J-6] [jetstream-api.md 3] Which streams a list request with a subject filter returns.
 func TestCaptures(t *testing.T) {
 	c := prepared(t, `{"name":"S","subjects":["s.a.>","s.b"]}`)
 	mirror := prepared(t, `{"name":"M","mirror":{"name":"S"}}`)
