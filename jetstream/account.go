@@ -38,8 +38,8 @@ type account struct {
 	// changeMu serializes the creation, update and deletion of streams. It is held during disk I/O, and is taken before
 	// mu.
 	changeMu        sync.Mutex
-	restoring       map[string]*stream.Stream // streams that are being restored, by name; guarded by change
-	withheld        []*stream.Stream          // see serveRecovered; guarded by change
+	restoring       map[string]*stream.Stream // streams that are being restored, by name; guarded by changeMu
+	withheld        []*stream.Stream          // recovered streams that wait for the meta group; guarded by changeMu
 	restores        group.Group
 	runningRestores atomic.Int32 // number of running restores
 

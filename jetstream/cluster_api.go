@@ -62,8 +62,8 @@ func (r *request) claimResponse() (bool, *api.Error) {
 // maxHeldRequests is the maximum number of requests that may be waiting for a leader.
 const maxHeldRequests = 1000
 
-// electionWait returns how long a request waits for a leader that has been missing since a time: not at all
-// once an election should have ended.
+// electionWait returns how long a request waits for a leader that has been missing since the given time. It returns
+// 0 if an election should have ended by now.
 func electionWait(since time.Time) time.Duration {
 	if time.Since(since) > cluster.ElectionTimeout {
 		return 0
@@ -71,8 +71,8 @@ func electionWait(since time.Time) time.Duration {
 	return cluster.ElectionTimeout
 }
 
-// holdRequest holds a request until find knows a server for it, for wait at most, and reports whether it did.
-// The number of held requests is bounded.
+// holdRequest holds a request until find returns a server for it, or until wait has passed. It reports whether it
+// held the request: a request is held only once, and the number of held requests is bounded.
 func (ce *clusterEngine) holdRequest(r *request, wait time.Duration, find func() (server string, known bool)) bool {
 	if r.held || wait == 0 || ce.heldRequests.Load() >= maxHeldRequests {
 		return false
@@ -152,8 +152,9 @@ func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 	return true, r.forward(r.Servers[0], forwardingInfo{Chosen: true, Servers: r.Servers, Replaces: r.Replaces, Placed: true})
 }
 
-// followAssignment responds to a create whose name the meta leader has given to another stream. If that has the
-// same configuration, an earlier attempt of the client was placed elsewhere, and its server gets the request.
+// followAssignment handles a create request for a name that the meta leader has assigned to another stream. If
+// that stream has the same configuration, it comes from an earlier attempt of the client that was placed elsewhere,
+// and the request is forwarded to its server.
 func (r *request) followAssignment(c *api.StreamConfig) *api.Error {
 	ce, k := r.engine.cluster.Load(), meta.Key{Account: r.account.name, Stream: c.Name}
 	if a := ce.assignments.Get(k.Account, k.Stream); !a.IsLive() {
@@ -174,8 +175,8 @@ func (r *request) followAssignment(c *api.StreamConfig) *api.Error {
 	return api.ErrClusterNotAvail // the reconciler is about to open it here
 }
 
-// awaitVacancy waits until this server has reconciled the deletion of the stream that a new one replaces, which
-// the request would otherwise find. It returns true and an error if that takes too long.
+// awaitVacancy waits until this server has reconciled the deletion of the stream that the new stream replaces.
+// Otherwise the request would find the old stream. After a timeout it returns true and an error.
 func (r *request) awaitVacancy(name string) (bool, *api.Error) {
 	for deadline := time.Now().Add(rpc.Timeout); r.Replaces != "" && !r.account.isRemoved(name, r.Replaces); {
 		if time.Now().After(deadline) || !r.account.sleep(time.Millisecond) {
@@ -185,8 +186,8 @@ func (r *request) awaitVacancy(name string) (bool, *api.Error) {
 	return false, nil
 }
 
-// isRemoved reports whether this server knows that the stream with an ID is deleted, and has it neither open nor
-// offline.
+// isRemoved reports whether this server knows that the stream with the given ID is deleted, and has it neither
+// open nor offline.
 func (acc *account) isRemoved(name, id string) bool {
 	if a := acc.assignment(name); a == nil || !a.RecordsDeletionOf(id) {
 		if ce := acc.engine.cluster.Load(); a != nil && a.ID == id || ce != nil && !ce.isMetaCurrent() {

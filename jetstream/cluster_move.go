@@ -24,7 +24,7 @@ func (acc *account) assignUpdatedStream(s *stream.Stream, next *api.StreamConfig
 	a := acc.assignment(s.Name)
 	if !a.IsLive() {
 		if moved, scaled := comparePlacement(s.Config(), next); acc.engine.clustered() && (moved || scaled) {
-			return api.ErrClusterNotAvail // the stream would be assigned as it is, and stay so
+			return api.ErrClusterNotAvail // the stream would be assigned to its current servers, and never move
 		}
 		return acc.assign(s, next)
 	}

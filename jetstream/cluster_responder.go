@@ -17,8 +17,9 @@ import (
 //	an unreplicated stream    its server; while that is offline, the meta leader
 //	anything else             the meta leader; without one, the server that the client is connected to
 
-// standInDelay is the least time that a server waits before it responds in place of a stream's leader or only
-// server. It may just be cut off from that server, whose response must reach the client first. [JC-21]
+// standInDelay is the minimum time that a server waits before it responds in place of a stream's leader or only
+// server. That server may be running and merely unreachable from here, and then its response must reach the client
+// first. [JC-21]
 const standInDelay = 500 * time.Millisecond
 
 // requestView is the information from which a server decides whether to respond to a request.
@@ -45,7 +46,7 @@ type requestView struct {
 	ownerOnline         bool   // the server that the stream is assigned to is online
 	openID              string // the ID of the stream that is open on this server, or ""
 	starting            bool   // see clusterEngine.isStarting
-	pending             bool   // it may still be opened here, or this server's view of its assignment may be outdated
+	pending             bool   // the stream may still be opened here, or this server's view of its assignment may be outdated
 	offline             bool   // the stream is on this server's disk but could not be opened
 	migrationWaitReason string // why the stream's migration from a nats-server cluster is waiting, or ""
 }
@@ -58,8 +59,8 @@ const (
 	actionRespond                              // respond with the error if there is one, and otherwise run the handler
 	actionHoldForMeta                          // hold the request until there is a meta leader; respond if it cannot be held
 	actionHoldForLeader                        // hold the request until the stream has a leader; respond if it cannot be held
-	actionHoldForServer                        // until a server of the stream is online; likewise
-	actionHoldForStart                         // until this server has finished starting; likewise
+	actionHoldForServer                        // hold the request until a server of the stream is online; respond if it cannot be held
+	actionHoldForStart                         // hold the request until this server has started; respond if it cannot be held
 )
 
 // chooseAction returns the action that a server takes on a request, and the error to respond with, if any.
@@ -95,7 +96,7 @@ func chooseForReplicated(v *requestView) (responderAction, *api.Error) {
 func leaderlessError(v *requestView) *api.Error {
 	switch {
 	case v.endpoint == "stream_delete" && v.metaLeaderLost:
-		return api.ErrClusterNotAvail // the client would time out while this server waits for one
+		return api.ErrClusterNotAvail // the client would time out while this server waits for a meta leader
 	case v.endpoint == "stream_delete":
 		return nil // deleting a stream needs only the meta group
 	case v.replica == nil:
@@ -243,7 +244,7 @@ func (r *request) holdForLeader(ce *clusterEngine, a *meta.Assignment, leadershi
 		since = leadership.Since
 	}
 	wait := electionWait(since)
-	if !r.StandIn { // or the sender has waited that long
+	if !r.StandIn { // otherwise the sender has already waited for standInDelay
 		wait = max(wait, standInDelay)
 	}
 	return ce.holdRequest(r, wait, func() (string, bool) {
@@ -257,13 +258,13 @@ func (r *request) holdForLeader(ce *clusterEngine, a *meta.Assignment, leadershi
 }
 
 // forwardToStandIn forwards a request about a stream without a leader to the next of its servers, which may
-// have the data that this one lacks. It reports whether there is one.
+// have the data that this server lacks. It reports whether it forwarded the request.
 func (r *request) forwardToStandIn(ce *clusterEngine, a *meta.Assignment) bool {
 	next := ce.node.State().NextStandIn(r.engine.opts.ServerName, a.Members)
 	return next != "" && r.forward(next, forwardingInfo{About: r.About, Again: true, HeldFor: r.HeldFor, StandIn: true}) == nil
 }
 
-// holdForServer holds a request until a server of its stream is online, and reports whether it did.
+// holdForServer holds a request until a server of its stream is online, and reports whether it held the request.
 func (r *request) holdForServer(ce *clusterEngine, a *meta.Assignment) bool {
 	r.About, r.HeldFor = a.StreamConfig.Name, a.ID
 	return ce.holdRequest(r, standInDelay, func() (string, bool) {

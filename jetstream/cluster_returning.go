@@ -18,14 +18,14 @@ import (
 const (
 	// returnTimeout is how long a returning server waits for the meta group.
 	returnTimeout = leaderTimeout
-	// returnPollInterval is how often it checks.
+	// returnPollInterval is how often a returning server checks whether it has caught up.
 	returnPollInterval = 2 * time.Millisecond
 )
 
 // returningState is the progress of a server that has started with the assignments on its own disk.
 type returningState struct {
-	withholds atomic.Bool // recovered streams are not served yet
-	active    atomic.Bool // until the withheld streams are served
+	withholds atomic.Bool // streams that are recovered now must wait for the meta group
+	active    atomic.Bool // the withheld streams have not all been served yet
 }
 
 func (r *returningState) begin() {
@@ -39,7 +39,7 @@ func (ce *clusterEngine) isStarting() bool {
 }
 
 // serveRecovered subscribes an unreplicated stream from disk to its subjects, unless it is or may be deleted.
-// change is held.
+// The caller holds changeMu.
 func (acc *account) serveRecovered(s *stream.Stream) error {
 	if ce := acc.engine.cluster.Load(); ce != nil && ce.returning.withholds.Load() {
 		acc.withheld = append(acc.withheld, s)
@@ -84,7 +84,8 @@ func (acc *account) serveWithheld() {
 }
 
 // outlivesDeletion reports whether an unreplicated stream has messages on disk that it stored after its deletion.
-// A mirror has no messages of its own, and the purge of an account is to leave nothing.
+// It returns false for a mirror, which has no messages of its own, and after an account purge, which must leave
+// nothing behind.
 func (p *reconcilePass) outlivesDeletion(s *stream.Stream, want *meta.Assignment) bool {
 	id := streamID(s)
 	if want == nil || !want.RecordsDeletionOf(id) || s.Dir == "" || s.Config().Mirror != nil || p.assignments.PurgedSince(p.accountName, s.Created) {
@@ -95,7 +96,7 @@ func (p *reconcilePass) outlivesDeletion(s *stream.Stream, want *meta.Assignment
 }
 
 // quarantineDeleted quarantines a stream that has outlived its deletion. It gets a new identity first, or its
-// directory would be removed as the remains of a deleted stream. change is held.
+// directory would be removed as the remains of a deleted stream. The caller holds changeMu.
 func (acc *account) quarantineDeleted(s *stream.Stream) error {
 	acc.engine.log.Warnf("JetStream stream '%s > %s' was deleted while this server was away, and has stored messages since: its files are kept", acc.name, s.Name)
 	if err := acc.closeStream(s); err != nil {

@@ -135,7 +135,7 @@ func (ce *clusterEngine) isBootstrapLost(rep *replica.Replica, a *meta.Assignmen
 }
 
 // withdrawWithoutMajority deletes a forming stream if half of its servers have turned out to be offline, so that
-// the client's next attempt is placed on others. If that fails, the stream forms when they return.
+// the client's next attempt is placed on others. If the deletion fails, the stream forms when they return.
 func (ce *clusterEngine) withdrawWithoutMajority(k meta.Key, rep *replica.Replica, a *meta.Assignment) {
 	offline := slices.DeleteFunc(slices.Clone(a.Members), ce.node.State().IsPresent)
 	if !a.Forming || a.Group != rep.Group() || !rep.IsUnused() || 2*len(offline) < len(a.Members) {

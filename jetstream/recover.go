@@ -91,8 +91,8 @@ func (acc *account) recoverDir(dir string) error {
 	return acc.recoverStream(dir)
 }
 
-// hasLeftCluster reports whether a stream is known to be deleted, or to be on other servers only. An empty directory
-// of its name is then the end of a removal that a crash has interrupted.
+// hasLeft reports whether a stream is known to be deleted, or to be on other servers only. An empty directory with
+// its name is then left over from a removal that a crash has interrupted.
 func (acc *account) hasLeft(name string) bool {
 	a := acc.assignment(name)
 	return a.IsDeleted() || a.IsLive() && !slices.Contains(a.Members, acc.engine.opts.ServerName)

@@ -36,7 +36,7 @@ type reserveOptions struct {
 	Log core.Logger
 	// Size is the size of the reserve in bytes. Zero disables the reserve.
 	Size int64
-	// Free returns the free bytes on the disk, and Used the bytes that streams occupy. Both are nil on a server
+	// These return the free bytes on the disk, and the bytes that streams occupy. Both are nil on a server
 	// without a journal, which is allowed to fill its disk completely.
 	Free, Used func() int64
 	// Changed is called when the result of isFull has changed. It must not block, and may be nil.
@@ -61,8 +61,8 @@ type reserve struct {
 	isOwnFile bool       // the file has been verified to be midge's reserve file
 
 	// Owned by the caller of update.
-	logged      bool  // the last log line on the matter said that messages are refused
-	lastWritten int64 // value of written at the last update
+	logged      bool  // the log says that messages are refused, and not yet that they are stored again
+	lastWritten int64 // total bytes written, as of the last update
 }
 
 // newReserve returns the reserve for a directory. The reserve's file is not created until fill is called.

@@ -25,11 +25,11 @@ const (
 type diskSpace struct {
 	full      atomic.Bool
 	spare     atomic.Int64 // bytes available for messages: the free space, plus the reserve beyond half its configured size
-	nextCheck atomic.Int64 // value of reserve.written at which the next check is due
+	nextCheck atomic.Int64 // total bytes written at which the next check is due
 
 	mu              sync.Mutex // held during a check; guards the fields below
 	claimed         int64      // bytes claimed by claimSpace and not written yet
-	written         int64      // value of reserve.written when claimed was last reduced
+	written         int64      // total bytes written when the claimed bytes were last reduced
 	fullUpdatesLeft int        // remaining calls of update during which the disk counts as full; see markFullFor
 }
 
@@ -88,6 +88,7 @@ func (r *reserve) expireClaims() {
 	r.checkSpace()
 }
 
+// checkSpaceIfDue calls checkSpace once per checkIntervalBytes. promised is the number of bytes about to be written.
 func (r *reserve) checkSpaceIfDue(promised int64) {
 	if at := r.written.Load() + promised; at >= r.space.nextCheck.Load() {
 		r.checkSpace()

@@ -178,7 +178,7 @@ type Claim struct {
 	Since   time.Time `json:"since"`            // when the server began to serve streams
 	Streams bool      `json:"streams"`          // the server has at least one stream
 	Shared  bool      `json:"shared,omitempty"` // the server forms a JetStream cluster with the others that set Shared
-	Foreign bool      `json:"-"`                // the server is not a midge server
+	Foreign bool      `json:"-"`                // the server is a nats-server, not midge
 }
 
 // Before reports whether c, the claim of server, takes precedence over other, the claim of otherServer. A claim with

@@ -17,9 +17,9 @@ type Paged struct {
 
 // The maximum number of items per page, for names, for info lists and for subject counts.
 const (
-	NamesPage    = 1024
-	ListPage     = 256
-	SubjectsPage = 100_000
+	NamesPage    = 1024    // names in a NAMES response
+	ListPage     = 256     // infos in a LIST response
+	SubjectsPage = 100_000 // subjects in a STREAM.INFO response
 )
 
 // Cut fills in p for the page that starts at offset in a list of total items, and returns the page's index range

@@ -57,13 +57,12 @@ type budget struct {
 	stored    func() uint64 // returns the number of messages stored so far
 	announced uint64        // message count that the archive declares, checked against the storage limits
 
-	// current is the memory reserved for the file or entry being read. kept is the memory that stays in use: that of
-	// the S2 reader and of the consumers read so far.
-	current, kept memoryUsage
+	current memoryUsage // reserved for the file or entry being read
+	kept    memoryUsage // stays in use: the memory of the S2 reader and of the consumers read so far
 }
 
 // memoryUsage is an amount of memory in bytes. total is taken from the server's Pool. limited is the part of total that
-// also counts against the memoryAllowance allowance.
+// also counts against memoryAllowance.
 type memoryUsage struct{ total, limited int64 }
 
 func newBudget(packed io.Reader, share *Share, stored func() uint64) *budget {
@@ -124,7 +123,7 @@ func (b *budget) ReserveBuffer(n int) error { return b.addUsage(int64(n), 0) }
 func (b *budget) ReservePending(n int) error { return b.reserveState(int64(n), natsstore.PendingBytes) }
 
 // reserveState reserves n bytes for a consumer's state. Of these, perMessage bytes for each message in the stream are
-// exempt from the memoryAllowance allowance.
+// exempt from memoryAllowance.
 func (b *budget) reserveState(n, perMessage int64) error {
 	return b.addUsage(n, max(n-perMessage*b.messageCount(), 0))
 }
@@ -132,8 +131,8 @@ func (b *budget) reserveState(n, perMessage int64) error {
 // Release implements natsstore.Memory. The memory is returned to the pool only at the next reservation.
 func (b *budget) Release() { b.current = memoryUsage{} }
 
-// addUsage reserves total more bytes for the current file or entry, of which limited bytes count against the memoryAllowance
-// allowance. It returns an error if the allowance or the pool is exhausted.
+// addUsage reserves total more bytes for the current file or entry, of which limited bytes count against
+// memoryAllowance. It returns an error if the allowance or the pool is exhausted.
 func (b *budget) addUsage(total, limited int64) error {
 	b.current.total += total
 	b.current.limited += limited

@@ -13,12 +13,13 @@ import (
 type Consumer struct {
 	Name    string
 	Created time.Time
-	// Start is the first stream sequence that the consumer may deliver, or 0 if nats-server wrote the archive. Resume
-	// applies to the deliver policy last_per_subject: up to this sequence the consumer delivers only the last message
-	// of each subject, and after it every message.
-	Start, Resume uint64
-	Config        *api.ConsumerConfig
-	State         *store.ConsumerState // nil if the archive has no state for the consumer
+	// Start is the first stream sequence that the consumer may deliver, or 0 if nats-server wrote the archive.
+	Start uint64
+	// Resume applies to the deliver policy last_per_subject: up to this sequence the consumer delivers only the last
+	// message of each subject, and after it every message.
+	Resume uint64
+	Config *api.ConsumerConfig
+	State  *store.ConsumerState // nil if the archive has no state for the consumer
 }
 
 // archivedConsumer is the JSON form of a consumer in an archive. nats-server ignores the fields that it does

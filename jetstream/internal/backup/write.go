@@ -16,8 +16,8 @@ import (
 type Contents struct {
 	// Shown is the stream's state as the API reports it. It is written to the archive.
 	Shown *api.StreamState
-	// State is the state of the store, taken at the same moment as Shown. Messages after its last sequence are left
-	// out of the archive.
+	// State is the state of the store, taken at the same moment as the state above. Messages after its last sequence
+	// are left out of the archive.
 	State     store.State
 	Consumers []Consumer
 	Messages  store.Stream

@@ -259,14 +259,14 @@ func (c *Consumer) handleDrained() {
 func (c *Consumer) InvalidatePendingCount() { c.pending.known = false }
 
 // CountAppended updates the cached pending count after recs were appended to the stream. last is the stream's last
-// sequence before the append, and removed is the number of messages that the append removed. The final argument
-// reports whether some of the new messages may be among those removed. If any removed message may have been
-// undelivered, the count is invalidated instead.
-func (c *Consumer) CountAppended(recs []store.Record, last, removed uint64, some bool) {
+// sequence before the append, and removed is the number of messages that the append removed. newRemoved reports
+// whether some of the new messages may be among those removed. If any removed message may have been undelivered,
+// the count is invalidated instead.
+func (c *Consumer) CountAppended(recs []store.Record, last, removed uint64, newRemoved bool) {
 	if !c.pending.known {
 		return
 	}
-	if removed > 0 && (some || c.next <= last) {
+	if removed > 0 && (newRemoved || c.next <= last) {
 		c.pending.known = false
 		return
 	}

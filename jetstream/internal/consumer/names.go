@@ -1,6 +1,6 @@
 package consumer
 
-// maxNames is the maximum number of names that a Names set stores.
+// maxNames is the maximum number of names that a NameSet stores.
 const maxNames = 1024
 
 // NameSet is an approximate set of consumer names that uses bounded memory. Its zero value is empty.

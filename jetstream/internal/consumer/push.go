@@ -27,7 +27,7 @@ type pushState struct {
 	rateUsedUntil int64
 
 	// Flow control.
-	window           int
+	window           int    // maximum number of unconfirmed bytes
 	unconfirmedBytes int    // bytes sent that no flow control response has confirmed yet
 	flowReplySubject string // reply subject of the outstanding request, or "" if there is none
 	requestBytes     int    // bytes that the response to the outstanding request confirms
@@ -58,7 +58,7 @@ func (p *pushState) stop() {
 	}
 }
 
-// checkInterest updates p.bound, which records whether the deliver subject has a subscriber. Only subscriptions to
+// checkInterest records whether the deliver subject has a subscriber. Only subscriptions to
 // exactly that subject count, and only those in the deliver group if the consumer has one. Otherwise a wildcard
 // subscriber such as `>` would consume the messages while the intended client is absent. [jetstream-consumers.md 8]
 func (p *pushState) checkInterest() {

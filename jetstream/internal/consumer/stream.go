@@ -43,9 +43,9 @@ type Stream interface {
 	// Send publishes a message on the subject "to" and reports whether it had a receiver. If shown is not nil, the
 	// receiver sees it as the message's subject instead.
 	Send(to, reply, shown, header, payload []byte) bool
-	// Deliver is like Send, for the delivery of a stored message. If the parameter counts is true, the message is
+	// Deliver is like Send, for the delivery of a stored message. If needsCommit is true, the message is
 	// held back until the stream's Raft group has committed the delivery.
-	Deliver(counts bool, to, reply, shown, header, payload []byte) bool
+	Deliver(needsCommit bool, to, reply, shown, header, payload []byte) bool
 	// Advise publishes an advisory; see events.Publish.
 	Advise(subj, typ string, body func(events.Advisory) any)
 	// TraceMessage reports a lifecycle event of a traced message; see events.Lifecycle. TraceSeq does the same for
