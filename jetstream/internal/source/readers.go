@@ -71,7 +71,8 @@ type consumerResponse struct {
 const (
 	// maxPendingDeletions limits the number of pending deletions in the file.
 	maxPendingDeletions = 1000
-	maxTimesBound       = 10
+	// maxTimesBound is how often a consumer may be found with a subscriber bound to it before its deletion is given up.
+	maxTimesBound = 10
 )
 
 // NewConsumerCleaner returns the tracker for the consumers of an account's mirrors and sources.

@@ -70,7 +70,7 @@ type Source struct {
 }
 
 // subjectTransform is one subject transform of a mirror or source. The first transform whose source matches a message's
-// subject applies. If the field to is nil, the transform only filters and leaves the subject unchanged.
+// subject applies. Without a compiled transform, it only filters and leaves the subject unchanged.
 type subjectTransform struct {
 	source, dest string
 	to           *subject.Transform

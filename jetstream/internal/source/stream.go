@@ -36,8 +36,8 @@ type Stream interface {
 	// SendFor publishes a message immediately and reports whether any subscriber received it.
 	SendFor(intent core.Intent, to, reply, header, payload []byte) bool
 	// ReceiveFrom queues a message from the origin, to be passed to src.Handle in the stream's next turn. The
-	// parameters attempt, response and shown become the fields Attempt, Response and Subject of the Message.
-	ReceiveFrom(src *Source, attempt string, response bool, shown []byte, m *core.Msg) bool
+	// parameters attempt, response and subject become the corresponding fields of the Message.
+	ReceiveFrom(src *Source, attempt string, response bool, subject []byte, m *core.Msg) bool
 	// ServeDirectFor makes the stream serve the direct get requests that are addressed to the named origin stream.
 	ServeDirectFor(name string) ([]*core.Subscription, error)
 }

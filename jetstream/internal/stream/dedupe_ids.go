@@ -125,7 +125,7 @@ func (d *msgIDs) findID(seq uint64) string {
 	return ""
 }
 
-// savedIDsSeq is the on-disk form of the message ids up to sequence Seq. With it, a restart does not have to read those
+// savedIDs is the on-disk form of the message ids up to sequence Seq. With it, a restart does not have to read those
 // messages to find their ids. [J-74]
 type savedIDs struct {
 	Seq  uint64  `json:"seq"`

@@ -37,7 +37,7 @@ type DirectGet struct {
 	Caller rpc.Caller
 	Held   bool // the request has already waited once for a replica to catch up
 
-	snapshots uint32 // the result of Stream.Snapshots when Serve began
+	snapshots uint32 // the result of Stream.SnapshotInstallCount when Serve began
 	refused   bool
 }
 

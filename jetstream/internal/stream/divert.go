@@ -5,7 +5,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/headers"
 )
 
-// Diverter intercepts each publish before the stream processes it, and reports whether it has taken the publish over.
+// Diverter intercepts each publish before the stream processes it, and reports whether it will handle the publish.
 // m is valid only during the call. The parameter again is true for a publish that RequeuePublishes has requeued.
 type Diverter func(m catchup.Publish, again bool) bool
 

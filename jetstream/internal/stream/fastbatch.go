@@ -14,7 +14,7 @@ import (
 const (
 	maxFastPerStream = 1000
 	maxFastTotal     = 50_000
-	fastAckBudget    = 500
+	fastAckBudget    = 500 // divided by the number of open batches, it limits the messages per acknowledgement
 )
 
 // fastBatch is a batch whose messages are stored as they arrive.

@@ -17,7 +17,7 @@ import (
 // from the store, so it can be discarded and rebuilt between any two turns.
 type leaderState struct {
 	recs                []store.Record // the publishes accepted in this turn
-	owners              []recordOwner  // owners[i] is the publisher of recs[i]
+	owners              []recordOwner  // element i has what is needed to acknowledge recs[i]
 	numAppended         int            // how many of recs have been appended to the store
 	uncountedBytes      int64          // accepted bytes not yet counted in the account's usage
 	restoredBytes       uint64         // bytes that a restore has stored since its last commit

@@ -474,7 +474,7 @@ func (r *rivals) remove() action {
 	}}
 }
 
-// acknowledge answers a message that was delivered.
+// acknowledge responds to a message that was delivered.
 func (r *rivals) acknowledge(inbox string) action {
 	list := r.steady.delivered()
 	if len(list) == 0 {

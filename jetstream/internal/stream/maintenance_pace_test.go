@@ -18,6 +18,6 @@ func TestPace(t *testing.T) {
 		}
 	}
 	if want := []int{1, 2, 3, 4, 5, 10, 15, 17, 18, 19, 20, 25, 30}; !slices.Equal(due, want) {
-		t.Errorf("upkeep is due on %v, want %v", due, want)
+		t.Errorf("maintenance is due on %v, want %v", due, want)
 	}
 }

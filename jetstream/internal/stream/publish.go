@@ -29,7 +29,7 @@ type publication struct {
 	rollup    store.Rollup
 	value     string // the new value on a counter stream, for the acknowledgement
 	item      *item  // the inbox item, or nil if the stream itself produced the message
-	sourced   bool   // copied by a mirror or source, so the server's own headers are kept
+	sourced   bool   // mirrored or sourced, so the server's own headers are kept
 	traceOnly bool   // the message is only checked and traced, not stored [T-41]
 }
 

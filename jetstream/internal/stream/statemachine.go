@@ -159,12 +159,12 @@ func (sm *StateMachine) CompareTotals() {
 }
 
 // Lead makes this replica the leader: the stream accepts publishes, and its consumers deliver. The arguments are
-// existing subscriptions to the stream's subjects, which the stream takes over.
+// existing subscriptions to the stream's subjects, which the stream adopts.
 func (sm *StateMachine) Lead(before ...*core.Subscription) error {
 	s := sm.stream
 	s.unsubscribe()
 	s.initLeaderState()
-	// Take over the subscriptions even if the replica has failed, so that Follow ends them.
+	// Adopt the subscriptions even if the replica has failed, so that Follow ends them.
 	failed := errors.Join(s.adoptLimits(), s.RecoverConsumers(), s.Serve(before...))
 	if err := s.unlessBroken(func() error { return failed }); err != nil {
 		return fmt.Errorf("lead stream %s: %w", s.Name, err)
@@ -206,7 +206,8 @@ func (sm *StateMachine) BeginTransfer(next func() error) {
 // consumer.Env.PullsChanged. Call it before the stream starts.
 func (sm *StateMachine) WatchPulls(changed func()) { sm.stream.consumerEnv.PullsChanged = changed }
 
-// EachLongPull calls Consumer.EachLongPull on all consumers.
+// EachLongPull calls f with the reply subject of each pull request, of any consumer, that was already waiting at the
+// previous call. The result reports whether there are also newer requests; see Consumer.EachLongPull.
 func (sm *StateMachine) EachLongPull(f func(reply []byte)) (newer bool) {
 	for _, x := range sm.stream.consumers {
 		newer = x.EachLongPull(f) || newer

@@ -232,7 +232,7 @@ func (m *member) hear(x *core.Msg) {
 	if err := json.Unmarshal(x.Payload(), &a); err == nil && a.Error != nil && m.faulty {
 		return
 	} else if err != nil || a.Error != nil {
-		all.err = fmt.Errorf("message %d is answered with %q", n, x.Payload())
+		all.err = fmt.Errorf("message %d got the response %q", n, x.Payload())
 		return
 	}
 	if before := all.stored[all.sent[n]]; before != 0 && before != a.Seq {

@@ -15,13 +15,13 @@ func TestQueuedPublishAfterStepDown(t *testing.T) {
 		b := newBench(t, &api.StreamConfig{Name: "S", Subjects: []string{"s"}, Storage: api.FileStorage, MaxMsgs: -1, MaxBytes: -1, MaxMsgSize: -1, MaxMsgsPerSubject: -1})
 		defer b.stop()
 		b.replicate(t)
-		former := b.stream
+		oldLeader := b.stream
 		b.publish("s", "_INBOX.x", "", "late")
-		if err := former.stopLeading(former.Messages.(*file.Store).Rollback); err != nil {
+		if err := oldLeader.stopLeading(oldLeader.Messages.(*file.Store).Rollback); err != nil {
 			t.Fatal(err)
 		}
-		former.work = former.inbox.takeAll(former.reusableInput())
-		former.runTurn()
+		oldLeader.work = oldLeader.inbox.takeAll(oldLeader.reusableInput())
+		oldLeader.runTurn()
 		b.stream = b.follower()
 		if err := b.lead(); err != nil {
 			t.Fatal(err)

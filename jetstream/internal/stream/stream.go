@@ -49,7 +49,7 @@ type Stream struct {
 	committedIndex atomic.Uint64                    // index of the last committed turn of a replicated stream
 	offlineNames   atomic.Pointer[[]string]         // file names of offline consumers, for health checks; may be nil
 	positionKey    atomic.Uint64                    // the stream's key in a core.Position; 0 until first use
-	snapshots      atomic.Uint32                    // number of snapshot installations begun; see Snapshots
+	snapshots      atomic.Uint32                    // see SnapshotInstallCount
 	stopping       atomic.Bool
 	sourceCount    atomic.Int64
 	savedIDsSeq    atomic.Uint64 // last sequence covered by the message ids saved on disk
