@@ -34,7 +34,7 @@ type Assignment struct {
 	Consumers map[string]Listed // by name
 }
 
-// Listed holds the fields that the meta group records for both streams and consumers.
+// Listed is the part of an assignment in the meta group that streams and consumers have in common.
 type Listed struct {
 	// Created is the creation time, which is the same on all servers. It can differ from the time in a replica's own
 	// files, because old releases store a different time with each replica.
@@ -102,7 +102,7 @@ func OpenCluster(root fs.FS, keys Keys) (*Cluster, error) {
 		c := &Cluster{Streams: make(map[Ref]*Assignment), groups: groups, keys: keys}
 		if err := c.readAssignments(); err != nil {
 			clear(c.Streams)
-			return c, fmt.Errorf("the list of the cluster's streams: %w", err)
+			return c, fmt.Errorf("the meta group's assignments: %w", err)
 		}
 		return c, nil
 	}

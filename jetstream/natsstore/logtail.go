@@ -41,7 +41,7 @@ type Change struct {
 	Purge  *store.Purge
 }
 
-// Stored describes the stream whose log is read.
+// Stored describes what a stream already has in its blocks, and the settings that ReadLog needs to replay its log.
 type Stored struct {
 	// Last is the last sequence in the stream's blocks.
 	Last uint64
@@ -59,8 +59,8 @@ const (
 )
 
 var (
-	errLogTailTooLarge = errors.New("there is more behind the newest message than any server leaves")
-	errOrder           = errors.New("the messages behind the newest one are out of order")
+	errLogTailTooLarge = errors.New("the log has more after the newest message than any server leaves")
+	errOrder           = errors.New("the logged messages after the newest one are out of order")
 )
 
 // ReadLog reads a stream's Raft log and returns the changes that the stream's blocks lack. If it returns an error,

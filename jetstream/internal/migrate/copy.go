@@ -24,14 +24,15 @@ type checkpoint struct {
 	// Original is the fingerprint of the nats-server stream that is being copied.
 	Original string    `json:"original"`
 	Began    time.Time `json:"began"`
-	// Copied and Compared are the numbers of blocks that have been copied, and compared with the copy.
+	// Copied is the number of the original's blocks that have been copied, and Compared the number that have been
+	// compared with the copy.
 	Copied   int `json:"copied"`
 	Compared int `json:"compared"`
 	// Same counts the messages that are equal in the original and the copy. Missing holds the sequences of original
 	// messages that the copy lacks. A later block must mark each of these as deleted, or the comparison fails.
 	Same    uint64              `json:"same"`
 	Missing map[uint64]struct{} `json:"missing,omitempty"`
-	Last    uint64              `json:"last"`
+	Last    uint64              `json:"last"` // the last sequence that the copy must have
 	Sources sourcePositions     `json:"sources,omitempty"`
 	Damage  lossCounter         `json:"damage,omitzero"`
 }
@@ -45,7 +46,7 @@ const (
 )
 
 // errStopped is returned when the migration is interrupted, for example because the server is stopping.
-var errStopped = errors.New("the server is stopping: the copy goes on at its next start")
+var errStopped = errors.New("the server is stopping: the migration resumes at its next start")
 
 // streamImport copies one nats-server stream into a midge stream directory.
 type streamImport struct {

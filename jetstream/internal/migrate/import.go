@@ -42,7 +42,7 @@ type Options struct {
 	// Originals is the directory in which nats-server has stored its accounts. If it is nil, the originals are looked
 	// for under Dir on the disk.
 	Originals fs.FS
-	// Free returns the number of free bytes on the disk that contains dir. If Free is nil, free space is not checked.
+	// Free returns the number of free bytes on the disk that contains dir. If it is nil, free space is not checked.
 	Free func(dir string) int64
 	// Cipher, Key and PreviousKey are the encryption settings of midge's streams. The same keys are used to decrypt
 	// the originals.
@@ -325,7 +325,7 @@ func (imp *importer) checkSpace(s *natsstore.Stream, copied int) error {
 	need := s.Bytes / blocks * (blocks - min(int64(copied), blocks)) / 10 * 11
 	if free := imp.Free(imp.Dir) - imp.plannedBytes; need > free {
 		const mib = 1 << 20
-		return fmt.Errorf("the disk has no room for a copy: it needs %.1f MiB, and %.1f MiB are left", float64(need)/mib, float64(max(free, 0))/mib)
+		return fmt.Errorf("the disk has no space for a copy: it needs %.1f MiB, and %.1f MiB are left", float64(need)/mib, float64(max(free, 0))/mib)
 	}
 	if imp.DryRun {
 		imp.plannedBytes += need
@@ -372,7 +372,7 @@ func (si *streamImport) abortCopy(err error) error {
 		return err
 	}
 	if vfs.IsNoSpace(err) {
-		err = fmt.Errorf("the disk has no room for a copy: %w", err)
+		err = fmt.Errorf("the disk has no space for a copy: %w", err)
 	}
 	return errors.Join(withAdvice(err), layout.ClearStreamDir(si.imp.FS, si.dir, checkpointFile))
 }

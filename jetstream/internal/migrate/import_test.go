@@ -335,7 +335,7 @@ func TestImportNeedsSpaceForAllStreams(t *testing.T) {
 		if err != nil || len(list) != 2 {
 			t.Fatal(list, err)
 		}
-		if list[0].Err != nil || list[1].Err == nil || !strings.Contains(list[1].Err.Error(), "no room for a copy: it needs 0.0 MiB") {
+		if list[0].Err != nil || list[1].Err == nil || !strings.Contains(list[1].Err.Error(), "no space for a copy: it needs 0.0 MiB") {
 			t.Errorf("dry run %v: %v and %v, want space for the first", dry, list[0].Err, list[1].Err)
 		}
 		if names, err := disk.List("/data/jetstream/A"); err == nil && slices.ContainsFunc(names, func(n string) bool { return strings.HasPrefix(n, layout.ImportingPrefix) }) {
@@ -371,7 +371,7 @@ func TestImportLeavesAloneWhatItIsNotSureOf(t *testing.T) {
 		why  string
 	}{
 		"a stream of midge's own":  {own, original(), "has a stream of that name already"},
-		"a full disk":              {full, original(), "no room"},
+		"a full disk":              {full, original(), "no space for a copy"},
 		"another user's directory": {locked, original(), "user has to be allowed to read and write there"},
 		"an unknown setting":       {vfs.NewMem(), config(`{"name":"ORDERS","subjects":["a"],"storage":"file","keeps_secrets":true}`), `does not know the setting "keeps_secrets"`},
 		"a damaged configuration":  {vfs.NewMem(), config(`{"name":"ORD`), "--config FILE"},

@@ -37,7 +37,7 @@ func (si *streamImport) applyLogTail() error {
 	}
 	for i := range log.Behind {
 		if err := si.applyChange(&log.Behind[i]); err != nil {
-			return fmt.Errorf("the log of its copies: %w", err)
+			return fmt.Errorf("apply its Raft log: %w", err)
 		}
 	}
 	missing += si.checkpoint.Damage.countMissing(si.store.State().LastSeq)

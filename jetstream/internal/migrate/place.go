@@ -48,13 +48,13 @@ func (imp *importer) findRecord(ref natsstore.Ref) (rec *importRecord, name stri
 			err = json.Unmarshal(m.Data, rec)
 		}
 		if err != nil {
-			return nil, name, fmt.Errorf("the note whether it was taken over before cannot be read: %w", err)
+			return nil, name, fmt.Errorf("its import record cannot be read: %w", err)
 		}
 		if rec.Account == ref.Account && rec.Stream == ref.Name {
 			return rec, name, nil
 		}
 	}
-	return nil, name, fmt.Errorf("the notes about %s are those of another stream", full)
+	return nil, name, fmt.Errorf("the import records for %s belong to other streams", full)
 }
 
 // IsMigrated reports whether midge has migrated the nats-server stream ref in the store directory dir.
@@ -95,7 +95,7 @@ func (imp *importer) checkAlreadyMigrated(ref natsstore.Ref, original string, r 
 
 // describeChange returns the note for a stream whose original has changed since it was migrated.
 func (imp *importer) describeChange(stream string, taken time.Time) string {
-	return fmt.Sprintf("nats-server has written to it since midge took it over on %s: midge does not have that. Delete the stream in midge, and \"midge store import %s --again %s\" takes it over anew", taken.Format(time.DateTime), imp.Dir, stream)
+	return fmt.Sprintf("nats-server has written to it since midge migrated it on %s: midge does not have that. Delete the stream in midge, and \"midge store import %s --again %s\" migrates it again", taken.Format(time.DateTime), imp.Dir, stream)
 }
 
 // findStreamDir returns the directory of midge's stream with the name in ref, or an unused directory name if there is no
@@ -116,7 +116,7 @@ func (imp *importer) findStreamDir(ref natsstore.Ref) (dir string, taken bool, e
 			return dir, true, nil
 		}
 	}
-	return "", false, fmt.Errorf("no folder in %s is free for stream %s: other files have all its possible names", parent, ref.Name)
+	return "", false, fmt.Errorf("no directory in %s is free for stream %s: other files have all its possible names", parent, ref.Name)
 }
 
 // saveRecord writes the import record that marks a stream as migrated.
