@@ -29,7 +29,7 @@ type Conn struct {
 
 	// Safe to read from any goroutine.
 	proxy         *netx.ProxyConn // the socket, if it may begin with a PROXY protocol header
-	firstPongSent atomic.Bool     // whether the client's first PING after CONNECT has been answered
+	firstPongSent atomic.Bool     // whether the client has been sent the PONG for its first PING after CONNECT
 	authTimer     atomic.Pointer[time.Timer]
 }
 

@@ -147,7 +147,7 @@ func TestTraceOfChain(t *testing.T) {
 	}
 }
 
-// A traced answer is traced up to the requester's account and not beyond; a
+// A traced response is traced up to the requester's account and not beyond; a
 // trace-only one is not delivered. [T-48]
 func TestTraceOfResponse(t *testing.T) {
 	c := newCrossing(t, "SUB svc 1|SUB tr 2|")
@@ -161,7 +161,7 @@ func TestTraceOfResponse(t *testing.T) {
 		if only {
 			headers = append(headers, "Nats-Trace-Only: true")
 		}
-		c.remote.send(hpub(request.reply, headers, "answer"))
+		c.remote.send(hpub(request.reply, headers, "response"))
 		m := c.remote.readMsg()
 		tm, err := trace.Parse([]byte(m.payload), "")
 		if err != nil {
@@ -174,7 +174,7 @@ func TestTraceOfResponse(t *testing.T) {
 			ask.idle()
 			continue
 		}
-		if m := ask.readMsg(); m.payload != "answer" || !strings.Contains(m.header, "Nats-Trace-Dest: trace disabled") {
+		if m := ask.readMsg(); m.payload != "response" || !strings.Contains(m.header, "Nats-Trace-Dest: trace disabled") {
 			t.Errorf("the requester got %+v", m)
 		}
 	}

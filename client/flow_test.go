@@ -20,7 +20,7 @@ func TestPublishReachesSubscribers(t *testing.T) {
 	w.wants("hi", "PONG")
 }
 
-// A request without a responder is answered at once. [P-12]
+// A request without a responder gets its status at once. [P-12]
 func TestNoResponders(t *testing.T) {
 	b := newBench(t, defaults())
 	w := b.dial(quiet + "SUB rep.* 4\r\nPUB nobody rep.5 0\r\n\r\nPING\r\n")

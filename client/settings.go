@@ -18,7 +18,7 @@ type Settings struct {
 	WriteDeadline  time.Duration
 	RetryWrites    bool // keep a client whose writes time out but make progress
 	PingInterval   time.Duration
-	PingMax        int  // maximum number of unanswered PINGs
+	PingMax        int  // maximum number of outstanding PINGs
 	NoEarlyPing    bool // wait a full PingInterval before the first PING
 	NoHeaders      bool // headers are not supported at all
 	AuthRequired   bool // CONNECT must carry credentials

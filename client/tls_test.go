@@ -97,7 +97,7 @@ func TestTLSHandshakeFailure(t *testing.T) {
 				t.Fatal(err)
 			}
 			if len(rest) > 0 && rest[0] != 21 { // a TLS alert
-				t.Errorf("%q was answered with %q", say, rest)
+				t.Errorf("%q got the response %q", say, rest)
 			}
 			if got := b.reason(w.info.ClientID); got != "TLS Handshake Failure" {
 				t.Errorf("%q closed for %s", say, got)

@@ -171,7 +171,7 @@ func TestTranscriptsWithPermissions(t *testing.T) {
 	}
 }
 
-// A service that may only answer: its answers pass, twice here, and nothing
+// A service that may only respond: its responses pass, twice here, and nothing
 // else. [P-19]
 func TestAllowResponses(t *testing.T) {
 	b := newBench(t, defaults())

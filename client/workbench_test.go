@@ -246,8 +246,8 @@ func (w *wire) idle() {
 // crlf writes lines as transcripts do: "|" ends each.
 func crlf(text string) string { return strings.ReplaceAll(text, "|", "\r\n") }
 
-// talk sends text on a new connection and expects an answer; "|" stands for
-// CRLF in both. The answer ends with "EOF reason" when the server closes, and
+// talk sends text on a new connection and expects a response; "|" stands for
+// CRLF in both. The response ends with "EOF reason" when the server closes, and
 // nothing may come behind it else. INFO is written as "INFO".
 func (b *bench) talk(text, want string) {
 	b.t.Helper()

@@ -72,8 +72,8 @@ func (k Kind) AdvertisedToRoutes() bool { return advertisedToRoutes&(1<<k) != 0 
 
 // ReceivesInterestFrom reports whether the interest of a subscriber of the given kind is announced over a leafnode connection of
 // kind k.
-func (k Kind) ReceivesInterestFrom(holder Kind) bool {
-	return advertisedToLeafnodes[k]&(1<<holder) != 0
+func (k Kind) ReceivesInterestFrom(subscriber Kind) bool {
+	return advertisedToLeafnodes[k]&(1<<subscriber) != 0
 }
 
 // IsSpoke reports whether this server is the spoke of a connection of kind k.

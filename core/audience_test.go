@@ -2,7 +2,7 @@ package core
 
 import "testing"
 
-// The audience table, row by row: local holders, routes, leafnodes of which this server
+// The audience table, row by row: local subscribers, routes, leafnodes of which this server
 // is the hub, leafnodes of which it is the spoke, other clusters.
 func TestAudienceRows(t *testing.T) {
 	for from, want := range map[Kind]struct{ local, route, hub, spoke, gateways bool }{

@@ -281,7 +281,7 @@ func TestSlowConsumerCountsOnce(t *testing.T) {
 	}
 }
 
-// Answers count like messages: who sends PINGs and never reads is a slow
+// Responses count like messages: a peer that sends PINGs and never reads is a slow
 // consumer too. [P-24]
 func TestSlowConsumerOfResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

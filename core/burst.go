@@ -46,7 +46,7 @@ const maxBurst = 1024
 // sizes. A long sid exceeds it, and the delivery may then need another outbound block.
 const maxLinePrefix = 32
 
-// burstBuffers pools the arrays for burst.waiting, which a connection needs only briefly.
+// burstBuffers pools the arrays for burst.buffered, which a connection needs only briefly.
 var burstBuffers = sync.Pool{New: func() any { return new([maxBurst][]byte) }}
 
 // StartBurst begins a burst with m, which has just been published. Later messages join the burst if their control

@@ -37,7 +37,7 @@ type Export struct {
 	Latency *Latency
 }
 
-// defaultThreshold is how long the server waits for a service's response if Export.Threshold is not set.
+// defaultThreshold is how long the server waits for a service's response if the export sets no threshold.
 const defaultThreshold = 2 * time.Minute
 
 // threshold returns how long the server waits for the service's response before it forgets the request's reply

@@ -34,7 +34,7 @@ func TestMappedReplies(t *testing.T) {
 	}
 }
 
-// An answer finds the latest request of its subject for a while; then nothing is kept. [G-27]
+// A response finds the latest request of its subject for a while; then nothing is kept. [G-27]
 func TestRepliesAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r gatewayReplies
@@ -46,15 +46,15 @@ func TestRepliesAreForgotten(t *testing.T) {
 				t.Errorf("the client is shown %q", plain)
 			}
 			if got := r.Find([]byte("inbox")); got != reply {
-				t.Errorf("the answer goes to %q, want %q", got, reply)
+				t.Errorf("the response goes to %q, want %q", got, reply)
 			}
 		}
 		if !r.Any() || r.Find([]byte("other")) != "" {
-			t.Error("an answer to another subject is taken for one")
+			t.Error("a response to another subject is taken for one")
 		}
 		<-time.After(GatewayReplyLifetime + time.Millisecond)
 		if got := r.Find([]byte("inbox")); got != "" || r.Any() {
-			t.Errorf("the answer still goes to %q", got)
+			t.Errorf("the response still goes to %q", got)
 		}
 	})
 }

@@ -43,7 +43,7 @@ func (b *bench) measures() func() []*Measurement {
 	return f.take
 }
 
-// A measured request says when it was sent, how long its answer took and who
+// A measured request says when it was sent, how long its response took and who
 // gave it.
 func TestLatencyOfResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -58,9 +58,9 @@ func TestLatencyOfResponse(t *testing.T) {
 		inbox, _ := asker.asks(svc, "svc", "inbox")
 		pass(time.Second)
 		if early := measured(); early != nil {
-			t.Errorf("reported before the answer: %+v", early[0])
+			t.Errorf("reported before the response: %+v", early[0])
 		}
-		svc.pub(inbox, "answer")
+		svc.pub(inbox, "response")
 		list := measured()
 		if len(list) != 1 {
 			t.Fatalf("%d measurements", len(list))
@@ -86,7 +86,7 @@ func TestLatencyOfSomeRequests(t *testing.T) {
 		asker.sub("inbox 2")
 		for range 1000 {
 			inbox, _ := asker.asks(svc, "svc", "inbox")
-			svc.pub(inbox, "answer")
+			svc.pub(inbox, "response")
 		}
 		if n := len(measured()); n < 300 || n > 500 {
 			t.Errorf("%d of 1000 are measured, want 400 or so", n)
@@ -94,7 +94,7 @@ func TestLatencyOfSomeRequests(t *testing.T) {
 	})
 }
 
-// Requests that get no answer are reported with the reason.
+// Requests that get no response are reported with the reason.
 func TestLatencyWithoutResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
@@ -107,7 +107,7 @@ func TestLatencyWithoutResponse(t *testing.T) {
 			for _, m := range measured() {
 				got = append(got, m.Status)
 				if m.Responder != nil || m.Total != 0 || m.ServiceTime != 0 {
-					t.Errorf("%s: figures without an answer: %+v", what, m)
+					t.Errorf("%s: figures without a response: %+v", what, m)
 				}
 			}
 			if fmt.Sprint(got) != fmt.Sprint(want) {
@@ -135,17 +135,17 @@ func TestLatencyWithoutResponse(t *testing.T) {
 		asker.UnsubscribeSID([]byte("4"), 0)
 		synctest.Wait()
 		expect("requester gone", LatencyRequesterGone)
-		svc.pub(inbox, "answer")
+		svc.pub(inbox, "response")
 		expect("after the requester had gone")
 		inbox, _ = asker.asks(svc, "svc", "nobody")
-		svc.pub(inbox, "answer")
+		svc.pub(inbox, "response")
 		if list := measured(); len(list) != 1 || list[0].Status != LatencyOK {
-			t.Errorf("an answer that nobody ever waited for: %v", list)
+			t.Errorf("a response that nobody ever waited for: %v", list)
 		}
 	})
 }
 
-// A client that answers another server's measured request has its time taken: that
+// A client that responds to another server's measured request has its time taken: that
 // server is told by the name in the reply subject. Other requests are not.
 func TestLatencyForAnotherServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -160,10 +160,10 @@ func TestLatencyForAnotherServer(t *testing.T) {
 		}
 		pass(time.Second)
 		for _, subject := range []string{plain, "_R_.abcdef.unknwn.SERVER12.T", "orders.T", measured, measured} {
-			svc.pub(subject, "answer")
+			svc.pub(subject, "response")
 		}
 		if len(f.timed) != 1 {
-			t.Fatalf("%d answers were timed", len(f.timed))
+			t.Fatalf("%d responses were timed", len(f.timed))
 		}
 		if a := f.timed[0]; a.Request != measured || a.Measurer != "SERVER12" || a.Responder != svc.Conn || a.Total != time.Second || a.Account != svc.Account() {
 			t.Errorf("timed %+v", a)

@@ -43,12 +43,11 @@ type Msg struct {
 
 	// These fields are set by imports. importedBy is the service import that pushed this frame. In a chain of
 	// imports, firstImport is the first import and request is the original message. traceDest, if set, overrides the
-	// destination in Trace. imported is true if the message has already crossed an account boundary, in which case
-	// stream imports skip it.
+	// destination in Trace.
 	importedBy, firstImport *ServiceImport
 	request                 *Msg
 	traceDest               string
-	imported                bool
+	imported                bool // the message has crossed an account boundary, so stream imports skip it
 
 	frameMemory
 }

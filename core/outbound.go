@@ -18,7 +18,7 @@ const blockBytes = bufpool.Full
 const (
 	outDirty    uint8 = 1 << iota // a publisher has queued data and will flush it
 	outFlushing                   // a goroutine is writing; no other may
-	outSlow                       // the backlog is above the stall threshold, stallThreshold
+	outSlow                       // the backlog is above stallThreshold
 	outPaced                      // a publisher waits for the backlog to shrink
 	outClosed                     // no more data may be queued
 	outHeaders                    // the peer supports headers
@@ -39,8 +39,8 @@ type Outbound struct {
 	lastTailLen int
 
 	pending        int64 // bytes queued but not yet written to the socket
-	maxPending     int64 // if pending exceeds this, the connection is a slow consumer
-	stallThreshold int64 // if pending exceeds this, publishers are stalled
+	maxPending     int64 // if the backlog exceeds this, the connection is a slow consumer
+	stallThreshold int64 // if the backlog exceeds this, publishers are stalled
 
 	sent Traffic // total of the messages queued so far
 	// takenMsgs is the total number of messages in all blocks that have been taken for writing. writtenMsgs is the
@@ -48,7 +48,7 @@ type Outbound struct {
 	takenMsgs, writtenMsgs int64
 	msgsAtLastActivity     int64         // value of sent.Msgs when Conn.lastActivity was last updated by a flush
 	stalls                 int64         // how often a publisher was stalled
-	relief                 chan struct{} // closed when pending falls below stallThreshold; nil when nobody waits
+	relief                 chan struct{} // closed when the backlog falls below stallThreshold; nil when nobody waits
 	drained                chan struct{} // closed when the current flush ends; nil when nobody waits
 }
 

@@ -96,13 +96,13 @@ func TestOutboundModel(t *testing.T) {
 // quiet one does not.
 func TestOutboundGrowth(t *testing.T) {
 	var o Outbound
-	steps := []struct{ queue, room int }{
+	steps := []struct{ queue, space int }{
 		{10, 512}, {500, 512}, {3, 4096}, {4000, 64 << 10}, {62_000, blockBytes},
 	}
 	for _, s := range steps {
 		o.appendLocked(make([]byte, s.queue))
-		if cap(o.tail) != s.room {
-			t.Errorf("%d more bytes: the tail has room for %d, want %d", s.queue, cap(o.tail), s.room)
+		if cap(o.tail) != s.space {
+			t.Errorf("%d more bytes: the tail has space for %d, want %d", s.queue, cap(o.tail), s.space)
 		}
 	}
 	for b := o.takeLocked(); b != nil; b = o.takeLocked() {

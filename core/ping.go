@@ -22,7 +22,7 @@ type pinger struct {
 	mu            sync.Mutex
 	timer         *time.Timer // nil before the first ping is due and after stop
 	interval      time.Duration
-	maxUnanswered int // maximum number of unanswered PINGs before the connection is stale
+	maxUnanswered int // maximum number of outstanding PINGs before the connection is stale
 	unanswered    int // number of PINGs sent since the last PONG
 	sentAt        time.Time
 	measuredAt    time.Time // when the round-trip time was last measured
@@ -34,7 +34,8 @@ type pinger struct {
 }
 
 // StartPing starts pinging the peer at the given interval. The connection is closed as stale when more than max PINGs
-// would be unanswered. If early is set, the first PING is sent after about firstPingDelay, unless the interval is shorter.
+// would be outstanding. If early is set, the first PING is sent after about firstPingDelay, unless the interval is
+// shorter.
 // StartPing may be called again with other values; an interval of zero or less stops the pinging.
 func (c *Conn) StartPing(interval time.Duration, max int, early bool) {
 	p := &c.ping
@@ -87,7 +88,7 @@ func (p *pinger) endOldestLocked() {
 }
 
 // onPingTimer runs when the ping timer fires. It sends a PING if the peer was quiet for a whole interval or the
-// round-trip time has to be measured. If too many PINGs are unanswered, it closes the connection as stale instead.
+// round-trip time has to be measured. If too many PINGs are outstanding, it closes the connection as stale instead.
 func (c *Conn) onPingTimer() {
 	p := &c.ping
 	p.mu.Lock()

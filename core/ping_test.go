@@ -91,7 +91,7 @@ func TestStaleConnection(t *testing.T) {
 }
 
 // The first PING comes within two seconds and a little, however long the
-// interval; a peer that answers is not pinged again while it sends anything.
+// interval; a peer that responds is not pinged again while it sends anything.
 // [P-23]
 func TestPingQuietPeersOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -254,7 +254,7 @@ func TestReadLoopBuffers(t *testing.T) {
 	})
 }
 
-// AwaitRoutes returns with the answer to its own PING and not with that to an earlier one. It gives up on a
+// AwaitRoutes returns with the PONG for its own PING, not with the PONG for an earlier one. It gives up on a
 // route that is silent, and does not wait for one that closes. [JC-40]
 func TestAwaitRoutes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/access"
 )
 
-// answers publishes to a subject until it is refused and returns how often it
+// countResponses publishes to a subject until it is refused and returns how often it
 // went well, at most 10 times.
-func (m *member) answers(subj string) int {
+func (m *member) countResponses(subj string) int {
 	for n := range 10 {
 		if !m.Publisher().MayPublish([]byte(subj)) {
 			return n
@@ -20,14 +20,14 @@ func (m *member) answers(subj string) int {
 	return 10
 }
 
-// request sends m a message that wants an answer.
+// request sends m a message that wants a response.
 func request(from, m *member, reply string) {
 	from.queue("req", reply, "x")
 	from.Publisher().EndBatch()
 	m.got()
 }
 
-// How often a message may be answered: once by default, as often as allowed, without end when negative; each
+// How many responses a message may get: once by default, as often as allowed, without end when negative; each
 // message counts separately, and nothing else may be published. [P-19]
 func TestResponsesMax(t *testing.T) {
 	for _, row := range []struct{ max, want int }{{0, 1}, {1, 1}, {2, 2}, {-1, 10}} {
@@ -35,22 +35,22 @@ func TestResponsesMax(t *testing.T) {
 		svc := b.join(KindClient, "", access.Rules{PublishDeny: []string{"rep.deny"}, Responses: &access.Responses{Max: row.max}})
 		asker := b.join(KindClient, "")
 		svc.sub("req 1")
-		if n := svc.answers("rep.1"); n != 0 {
-			t.Errorf("max %d: %d answers before any request", row.max, n)
+		if n := svc.countResponses("rep.1"); n != 0 {
+			t.Errorf("max %d: %d responses before any request", row.max, n)
 		}
 		request(asker, svc, "rep.1")
-		request(asker, svc, "rep.deny") // a denied subject may be answered all the same
+		request(asker, svc, "rep.deny") // a response is allowed even on a denied subject
 		for _, reply := range []string{"rep.1", "rep.deny"} {
-			if n := svc.answers(reply); n != row.want {
-				t.Errorf("max %d: %d answers to %s, want %d", row.max, n, reply, row.want)
+			if n := svc.countResponses(reply); n != row.want {
+				t.Errorf("max %d: %d responses to %s, want %d", row.max, n, reply, row.want)
 			}
 		}
 		request(asker, svc, "rep.1")
-		if n := svc.answers("rep.1"); n != row.want {
-			t.Errorf("max %d: %d answers to the second request, want %d", row.max, n, row.want)
+		if n := svc.countResponses("rep.1"); n != row.want {
+			t.Errorf("max %d: %d responses to the second request, want %d", row.max, n, row.want)
 		}
-		if svc.answers("other") != 0 || svc.Publisher().MayPublishTraces([]byte("rep.1")) {
-			t.Errorf("max %d: permission to answer is more than that [T-14]", row.max)
+		if svc.countResponses("other") != 0 || svc.Publisher().MayPublishTraces([]byte("rep.1")) {
+			t.Errorf("max %d: permission to respond is more than that [T-14]", row.max)
 		}
 	}
 }
@@ -70,12 +70,12 @@ func TestResponsesExpire(t *testing.T) {
 			svc.sub("req 1")
 			request(asker, svc, "rep")
 			pass(row.early)
-			if svc.answers("rep") == 0 {
+			if svc.countResponses("rep") == 0 {
 				t.Errorf("expires %v: refused after %v", row.expires, row.early)
 			}
 			if row.late > 0 {
 				pass(row.late - row.early)
-				if svc.answers("rep") != 0 {
+				if svc.countResponses("rep") != 0 {
 					t.Errorf("expires %v: allowed after %v", row.expires, row.late)
 				}
 			}
@@ -91,15 +91,15 @@ func TestAllowedSubjectsNeedNoResponse(t *testing.T) {
 	svc.sub("req 1")
 	request(asker, svc, "free")
 	if svc.useResponsePermission([]byte("free")) {
-		t.Error("the permission to answer was kept")
+		t.Error("the permission to respond was kept")
 	}
 	request(asker, svc, "rep")
 	if !svc.useResponsePermission([]byte("rep")) {
-		t.Error("no permission to answer")
+		t.Error("no permission to respond")
 	}
 }
 
-// A message may be answered from the moment on that it can leave: a client on
+// A response is allowed as soon as the request can be written: a client on
 // another processor is fast. [P-19]
 func TestResponsesAreAllowedInTime(t *testing.T) {
 	b := newBench(t)
@@ -110,8 +110,8 @@ func TestResponsesAreAllowedInTime(t *testing.T) {
 	b.log.Also = func(line string) { // the message is queued
 		if strings.Contains(line, "MSG req 1 rep") {
 			asked = true
-			if svc.answers("rep") != 1 {
-				t.Error("the message may leave and must not be answered yet")
+			if svc.countResponses("rep") != 1 {
+				t.Error("the message may leave but a response is not allowed yet")
 			}
 		}
 	}
@@ -129,7 +129,7 @@ func TestResponsesNeedADelivery(t *testing.T) {
 	svc.SetDelivery(true, false)
 	svc.sub("req 1")
 	request(svc, svc, "rep")
-	if svc.answers("rep") != 0 {
+	if svc.countResponses("rep") != 0 {
 		t.Error("it may publish to a reply subject of its own choice")
 	}
 }

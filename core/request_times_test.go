@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// How many requests of a client are timed at once is limited, and those that are never answered are evicted.
+// How many requests of a client are timed at once is limited, and those that get no response are evicted.
 func TestTimesAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c requestTimes
@@ -26,12 +26,12 @@ func TestTimesAreForgotten(t *testing.T) {
 			t.Error("the latest request is not timed")
 		}
 		if _, found := c.End([]byte("_R_.new.T")); found {
-			t.Error("a second answer is timed")
+			t.Error("a second response is timed")
 		}
 	})
 }
 
-// Whoever waits for several answers at one subject waits until the last has come, and a
+// Whoever waits for several responses at one subject waits until the last has come, and a
 // subscription to a pattern may be theirs.
 func TestWaiting(t *testing.T) {
 	var w latencyReplies
@@ -49,6 +49,6 @@ func TestWaiting(t *testing.T) {
 		w.Remove([]byte("inbox.1"))
 	}
 	if w.Any() || w.Matches("inbox.*") {
-		t.Error("somebody waits after the last answer")
+		t.Error("somebody waits after the last response")
 	}
 }

@@ -45,7 +45,7 @@ func TestOnlyTheAskingAccountSharesItsUsers(t *testing.T) {
 	}
 }
 
-// An answer that comes back is mapped as a message of the asking account; one that
+// A response that comes back is mapped as a message of the asking account; one that
 // the mapping loses goes nowhere.
 func TestResponseIsMapped(t *testing.T) {
 	b := newBench(t)

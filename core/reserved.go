@@ -31,7 +31,7 @@ const (
 	// IntentOutput is for this server's messages to a subject that a user may have chosen.
 	IntentOutput
 	// IntentAPIResponse is like IntentOutput, for the JetStream API's responses to accounts other than the system
-	// account. These responses are published in the system account, and a leafnode receives them only if it relays
+	// account. These responses are published in the system account, and a leafnode receives them only if it forwards
 	// the API; see SetRelaysAPI.
 	IntentAPIResponse
 	// IntentFlowControl is for the response to a flow control request.
@@ -266,7 +266,7 @@ func leafnodeMayReceivePrivate(pattern string) bool {
 }
 
 // SetRelaysAPI sets whether a leafnode link carries the JetStream API's responses to other accounts.
-func (c *Conn) SetRelaysAPI(relays bool) { c.relaysAPI.Store(relays) }
+func (c *Conn) SetRelaysAPI(on bool) { c.relaysAPI.Store(on) }
 
 // MarkRemoteEvent marks m, if it is a server event, as having arrived over a link that does not carry this server's
 // API requests. The mark is forwarded to other servers with the message.
@@ -280,7 +280,7 @@ func (m *Msg) MarkRemoteEvent() {
 func (m *Msg) IsRemoteEvent() bool { return m.intent == intentRemoteEvent }
 
 // mustWithhold reports whether m must not be sent over the link c even though c has matching interest. That applies to
-// API responses and leafnodes that do not relay the API. Interest alone proves nothing, because a server's reply
+// API responses and leafnodes that do not forward the API. Interest alone proves nothing, because a server's reply
 // prefix is announced to every leafnode of the system account, and any of them could subscribe to it.
 func (c *Conn) mustWithhold(m *Msg) bool {
 	return m.intent == IntentAPIResponse && c.Kind().IsLeafnode() && !c.relaysAPI.Load()

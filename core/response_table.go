@@ -47,7 +47,7 @@ type responseEntry struct {
 
 // responseExtras has the fields that few entries of a responseTable need.
 type responseExtras struct {
-	reply       []byte         // the reply subject, if it is too long for response.reply
+	reply       []byte         // the reply subject, if it is too long for responseEntry.reply
 	measurement *Measurement   // nil unless the request is measured
 	returns     *trace.Returns // counts the returning trace messages; nil if the entry awaits responses
 }

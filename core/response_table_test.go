@@ -11,20 +11,20 @@ import (
 )
 
 // crossings returns a function that sends a request through an import to a handler,
-// and its answer back to another one.
+// and its response back to another one.
 func crossings(t testing.TB, hdr string) (round func()) {
 	b := newBench(t)
 	b.imports("svc.*", "my.*", new(Export))
 	svc, asker := b.join(KindClient, "EXP"), b.join(KindClient, "IMP")
 	var reply []byte
-	answers := 0
+	responses := 0
 	for subject, h := range map[string]MsgHandler{
 		"svc.*": func(_ *Publisher, _ *Subscription, m *Msg) bool {
 			reply = append(reply[:0], m.Reply...)
 			return true
 		},
 		"inbox": func(*Publisher, *Subscription, *Msg) bool {
-			answers++
+			responses++
 			return true
 		},
 	} {
@@ -35,7 +35,7 @@ func crossings(t testing.TB, hdr string) (round func()) {
 		}
 	}
 	payload := strings.Repeat("m", 128) + crlf
-	ask, answer, subject, inbox, size := []byte(hdr+payload), []byte(payload), []byte("my.a"), []byte("inbox"), []byte("128")
+	ask, response, subject, inbox, size := []byte(hdr+payload), []byte(payload), []byte("my.a"), []byte("inbox"), []byte("128")
 	send := func(m *member, subject, reply, wire []byte, header int) {
 		p := m.Publisher()
 		msg := p.Push()
@@ -45,16 +45,16 @@ func crossings(t testing.TB, hdr string) (round func()) {
 		p.EndBatch()
 	}
 	return func() {
-		before := answers
+		before := responses
 		send(asker, subject, inbox, ask, len(hdr))
-		send(svc, reply, nil, answer, 0)
-		if answers != before+1 {
-			t.Fatalf("%d answers came", answers-before)
+		send(svc, reply, nil, response, 0)
+		if responses != before+1 {
+			t.Fatalf("%d responses came", responses-before)
 		}
 	}
 }
 
-// A request to another account's service and its answer allocate nothing, whether
+// A request to another account's service and its response allocate nothing, whether
 // the request has headers or not.
 func TestServiceRequestAllocs(t *testing.T) {
 	for _, hdr := range []string{"", "NATS/1.0\r\nA: b\r\n\r\n"} {
@@ -73,7 +73,7 @@ func BenchmarkServiceRequest(b *testing.B) {
 	}
 }
 
-// Whatever the table's size, an answer finds the request that it belongs to, once,
+// Whatever the table's size, a response finds the request that it belongs to, once,
 // however many are open and in whatever order they come.
 func TestManyRequestsAreOpen(t *testing.T) {
 	b := newBench(t)
@@ -90,17 +90,17 @@ func TestManyRequestsAreOpen(t *testing.T) {
 		t.Fatal("no frame")
 	}
 	p.Pop()
-	answer := &Msg{Wire: []byte("answer" + crlf)}
+	response := &Msg{Wire: []byte("response" + crlf)}
 	for i := range 5_000 {
 		name := strings.Repeat("long.", random.IntN(40)) + string(token.New(i%64, 64).Append(nil))
 		open[name] = table.addEntry(p, im, []byte(name), nil)
 		for random.IntN(3) == 0 && len(open) > 0 {
 			for name, id := range open {
-				if _, reply, _ := table.lookup(p, id, answer, nil); string(reply) != name {
-					t.Fatalf("seed %d: the answer to %q goes to %q", seed, name, reply)
+				if _, reply, _ := table.lookup(p, id, response, nil); string(reply) != name {
+					t.Fatalf("seed %d: the response to %q goes to %q", seed, name, reply)
 				}
-				if im, _, _ := table.lookup(p, id, answer, nil); im != nil {
-					t.Fatalf("seed %d: a second answer is taken", seed)
+				if im, _, _ := table.lookup(p, id, response, nil); im != nil {
+					t.Fatalf("seed %d: a second response is taken", seed)
 				}
 				delete(open, name)
 				break
@@ -137,7 +137,7 @@ func TestResponsesAreForgotten(t *testing.T) {
 	})
 }
 
-// Answers are seen by everybody who listens to them: to all, or to a single one as
+// Responses are seen by everybody who listens to them: to all, or to a single one as
 // some servers behind leafnodes do. [leafnode.md 7.1]
 func TestResponsesAreOverheard(t *testing.T) {
 	b := newBench(t)
@@ -157,8 +157,8 @@ func TestResponsesAreOverheard(t *testing.T) {
 		}
 		sid := string('a' + rune(i))
 		spy.sub(subject + " " + sid)
-		svc.pub(inbox, "answer")
-		asker.wants("2 inbox answer")
+		svc.pub(inbox, "response")
+		asker.wants("2 inbox response")
 		want := pattern != "other" && pattern != "*.*"
 		if got := spy.got(); (len(got) == 1) != want {
 			t.Errorf("%s: overheard %q", pattern, got)
@@ -166,6 +166,6 @@ func TestResponsesAreOverheard(t *testing.T) {
 		spy.UnsubscribeSID([]byte(sid), 0)
 	}
 	if n := svc.Account().singleResponseSubs.Load(); n != 0 {
-		t.Errorf("%d subscriptions to single answers are left", n)
+		t.Errorf("%d subscriptions to single responses are left", n)
 	}
 }

@@ -46,7 +46,7 @@ func (m *member) asks(svc *member, subj, reply string) (inbox, request string) {
 }
 
 // A request crosses under the service's subject with a reply subject of the
-// exporter's; the answer comes back under the requester's, once. [A-10]
+// exporter's; the response comes back under the requester's, once. [A-10]
 func TestServiceRequest(t *testing.T) {
 	b := newBench(t)
 	b.imports("svc.*", "my.*", new(Export))
@@ -61,18 +61,18 @@ func TestServiceRequest(t *testing.T) {
 		t.Errorf("the service got %q, want %q", request, want)
 	}
 	if n := svc.Account().PendingResponses(); n != 1 {
-		t.Errorf("%d answers are awaited", n)
+		t.Errorf("%d responses are awaited", n)
 	}
-	if !svc.pub(inbox, "answer") || svc.pub(inbox, "again") {
-		t.Error("one answer should pass, and one only")
+	if !svc.pub(inbox, "response") || svc.pub(inbox, "again") {
+		t.Error("one response should pass, and one only")
 	}
-	asker.wants("2 inbox.1 answer")
+	asker.wants("2 inbox.1 response")
 	if n := svc.Account().PendingResponses(); n != 0 {
-		t.Errorf("%d answers are awaited", n)
+		t.Errorf("%d responses are awaited", n)
 	}
 }
 
-// Nobody serves: the request counts as not delivered and no answer is awaited.
+// Nobody serves: the request counts as not delivered and no response is awaited.
 // [A-13]
 func TestServiceWithoutResponder(t *testing.T) {
 	b := newBench(t)
@@ -82,11 +82,11 @@ func TestServiceWithoutResponder(t *testing.T) {
 		t.Error("delivered")
 	}
 	if n := b.broker.Account("EXP").PendingResponses(); n != 0 {
-		t.Errorf("%d answers are awaited", n)
+		t.Errorf("%d responses are awaited", n)
 	}
 }
 
-// A stream of answers goes on until an empty message, and each puts the end off.
+// A stream of responses goes on until an empty message, and each puts the end off.
 // [A-27]
 func TestServiceStreamOfResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -105,12 +105,12 @@ func TestServiceStreamOfResponses(t *testing.T) {
 		m.Account, m.Subject = svc.Account(), []byte(inbox)
 		m.setWire([]byte("NATS/1.0\r\nState: busy\r\n\r\n"), nil)
 		if !p.Publish(m) {
-			t.Error("an answer of headers was not delivered")
+			t.Error("a response of headers was not delivered")
 		}
 		p.Pop()
 		svc.pub(inbox, "")
 		if svc.pub(inbox, "late") {
-			t.Error("an answer behind the last")
+			t.Error("a response behind the last")
 		}
 		if got := fmt.Sprint(asker.got()); got != "[2 inbox chunk 2 inbox chunk 2 inbox chunk 2 inbox chunk 2 inbox chunk 2 inbox NATS/1.0\r\nState: busy\r\n\r\n 2 inbox ]" {
 			t.Errorf("got %s", got)
@@ -118,7 +118,7 @@ func TestServiceStreamOfResponses(t *testing.T) {
 	})
 }
 
-// An answer that is too late is nobody's: two minutes, or the export's
+// A response that is too late is nobody's: two minutes, or the export's
 // threshold, whatever other exports wait for. [A-10]
 func TestServiceThreshold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -131,13 +131,13 @@ func TestServiceThreshold(t *testing.T) {
 		fast, _ := hasty.asks(svc, "fast", "inbox")
 		pass(1100 * time.Millisecond)
 		if n := svc.Account().PendingResponses(); n != 1 {
-			t.Errorf("%d answers are awaited after a second", n)
+			t.Errorf("%d responses are awaited after a second", n)
 		}
 		svc.pub(fast, "late")
 		pass(2 * time.Minute)
 		svc.pub(slow, "late")
 		if n := svc.Account().PendingResponses(); n != 0 {
-			t.Errorf("%d answers are awaited after two minutes", n)
+			t.Errorf("%d responses are awaited after two minutes", n)
 		}
 		asker.wants()
 		hasty.wants()
@@ -166,7 +166,7 @@ func TestServiceHeaders(t *testing.T) {
 	}
 }
 
-// A chain of imports carries the request through and the answer back; the last
+// A chain of imports carries the request through and the response back; the last
 // service learns who asked first and who passed it on. [A-10]
 func TestServiceChain(t *testing.T) {
 	b := newBench(t)
@@ -179,13 +179,13 @@ func TestServiceChain(t *testing.T) {
 	if want := `svc.a NATS/1.0|Nats-Request-Info: {"acc":"C","svc":"B"}||ask`; request != want {
 		t.Errorf("the service got %q, want %q", request, want)
 	}
-	if !svc.pub(inbox, "answer") {
-		t.Error("the answer was not delivered")
+	if !svc.pub(inbox, "response") {
+		t.Error("the response was not delivered")
 	}
-	asker.wants("2 inbox answer")
+	asker.wants("2 inbox response")
 	for _, name := range []string{"A", "B"} {
 		if n := b.broker.Account(name).PendingResponses(); n != 0 {
-			t.Errorf("%s waits for %d answers", name, n)
+			t.Errorf("%s waits for %d responses", name, n)
 		}
 	}
 }

@@ -15,7 +15,7 @@ const (
 )
 
 // SetReply sets the reply subject of a message that arrived over a link. If reply is a JetStream ack subject followed
-// by "@" and a stored subject, the stored subject is split off into m.Deliver.
+// by "@" and a stored subject, the stored subject is split off and becomes m's deliver subject.
 func (m *Msg) SetReply(reply []byte) {
 	m.Reply = reply
 	if len(reply) == 0 || reply[0] != ackPrefix[0] && reply[0] != protocol.GatewayReplyPrefix[0] {

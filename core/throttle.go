@@ -10,7 +10,7 @@ import (
 // Throttle slows down the connections that publish to a receiver that has fallen behind.
 type Throttle interface {
 	// Relief returns nil if publishers may continue. Otherwise it returns a channel that is closed when they should
-	// call Relief again.
+	// ask again.
 	Relief() <-chan struct{}
 }
 

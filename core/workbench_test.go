@@ -169,7 +169,7 @@ func (m *member) end() string {
 	return reason.String()
 }
 
-// fakePeer answers PING and takes nothing else.
+// fakePeer responds to PING and takes nothing else.
 type fakePeer struct {
 	Operations
 	mu     sync.Mutex
@@ -177,7 +177,7 @@ type fakePeer struct {
 	ops    int
 }
 
-// HandleOp answers PING and counts the rest.
+// HandleOp responds to PING and counts the rest.
 func (p *fakePeer) HandleOp(op protocol.Op, _ *protocol.Parser) error {
 	switch op {
 	case protocol.OpPing:

@@ -5,7 +5,7 @@
 // The package is a part of the server, and its API may change. Programs that embed a server use package server.
 //
 // A [Manager] listens for connections, and dials the clusters that are configured or that other servers announce. A
-// [Conn] is one connection, either outbound (see [Conn.Outbound]) or inbound; unlike on a route, the two ends have
+// [Conn] is one connection, either outbound (dialed by this server) or inbound; unlike on a route, the two ends have
 // different roles. A message received from a gateway stays in the cluster. The exception is a response, which follows
 // its mapped reply subject back to the requester's server.
 //

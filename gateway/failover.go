@@ -18,7 +18,7 @@ func (c *Conn) startFailover(serverID string) {
 	m.deps.Broker.Go("gateway failover", func() { failover.Watch(c.ended) })
 }
 
-// probeServerID implements link.Failover.Greet: it connects to address and returns the server ID in the INFO that it
+// probeServerID serves link.Failover: it connects to address and returns the server ID in the INFO that it
 // receives, or "" on failure. It sends no credentials.
 func (r *remote) probeServerID(address string) (serverID string) {
 	host, port, err := netx.SplitHostPort(address, defaultPort)

@@ -42,7 +42,7 @@ func member(cluster string, routes ...*server.Server) func(o *server.Options) {
 }
 
 // Clusters that are a chain in their files find each other, and requests with a
-// reply that nobody else has heard of are answered. [G-8] [G-9] [G-26] [G-27]
+// reply that nobody else has heard of get responses. [G-8] [G-9] [G-26] [G-27]
 func TestThreeClustersFindEachOther(t *testing.T) {
 	a := start(t, "A", "GA", nil)
 	b := start(t, "B", "GB", nil, a)
@@ -70,11 +70,11 @@ func TestThreeClustersFindEachOther(t *testing.T) {
 	harness.Reaches(t, nb, nc, "probe.4")
 	fresh := harness.ConnectTo(t, b.ClientURL())
 	if m, err := fresh.Request("ask", []byte("x"), 10*time.Second); err != nil || string(m.Data) != "x" {
-		t.Errorf("answer %v, %v", m, err)
+		t.Errorf("response %v, %v", m, err)
 	}
 }
 
-// An answer reaches a requester on the other server of its cluster, and messages
+// A response reaches a requester on the other server of its cluster, and messages
 // every server there. [G-10] [G-21] [G-28] [G-31]
 func TestClustersOfTwo(t *testing.T) {
 	a1 := start(t, "A1", "GA", member("GA"))
@@ -157,14 +157,14 @@ func TestQueueGroupAtHomeFirst(t *testing.T) {
 	}
 }
 
-// A queue group that listens to answers gets each of them once: in the cluster that asked
-// if it has a member there, or else in another, even in the one that answered. [G-23]
+// A queue group that listens to responses gets each of them once: in the cluster that asked
+// if it has a member there, or else in another, even in the one that responded. [G-23]
 func TestQueueGroupGetsResponses(t *testing.T) {
 	a := start(t, "A", "GA", nil)
 	b := start(t, "B", "GB", nil, a)
 	na, nb := harness.ConnectTo(t, a.ClientURL()), harness.ConnectTo(t, b.ClientURL())
 	listen := func(nc *nats.Conn) *nats.Subscription {
-		sub, err := nc.QueueSubscribeSync("answer.*", "listeners")
+		sub, err := nc.QueueSubscribeSync("response.*", "listeners")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -174,21 +174,21 @@ func TestQueueGroupGetsResponses(t *testing.T) {
 		t.Fatal(err)
 	}
 	ask := func(reply string) {
-		answers := harness.Subscribe(t, na, reply)
+		responses := harness.Subscribe(t, na, reply)
 		if err := na.PublishRequest("ask", reply, []byte(reply)); err != nil {
 			t.Fatal(err)
 		}
-		harness.Next(t, answers)
+		harness.Next(t, responses)
 	}
 	there := listen(nb)
 	harness.Reaches(t, na, nb, "probe.1")
-	ask("answer.1")
-	if m := harness.Next(t, there); m.Subject != "answer.1" {
+	ask("response.1")
+	if m := harness.Next(t, there); m.Subject != "response.1" {
 		t.Errorf("the group got %q", m.Subject)
 	}
 	here := listen(na)
-	ask("answer.2")
-	if m := harness.Next(t, here); m.Subject != "answer.2" {
+	ask("response.2")
+	if m := harness.Next(t, here); m.Subject != "response.2" {
 		t.Errorf("the group's member at home got %q", m.Subject)
 	}
 	harness.Nothing(t, nb, there)
@@ -204,8 +204,8 @@ func TestStrangersAtTheGatewayPort(t *testing.T) {
 		`CONNECT {"gateway":"GX"|`:  "",
 		"\x16\x03\x01":              "-ERR",
 	} {
-		if answer := harness.FirstResponse(t, a.GatewayAddr(), hello); !strings.HasPrefix(answer, want) || want == "" && answer != "" {
-			t.Errorf("%q was answered %q, want %q", hello, answer, want)
+		if response := harness.FirstResponse(t, a.GatewayAddr(), hello); !strings.HasPrefix(response, want) || want == "" && response != "" {
+			t.Errorf("%q got the response %q, want %q", hello, response, want)
 		}
 	}
 }

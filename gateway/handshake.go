@@ -46,7 +46,7 @@ func (m *Manager) serveDialed(nc net.Conn, r *remote, host string) *Conn {
 	return c
 }
 
-// handshakeTLS performs the TLS handshake and reports whether it succeeded. If it fails, secure closes the connection.
+// handshakeTLS performs the TLS handshake and reports whether it succeeded. If it fails, it closes the connection.
 func (c *Conn) handshakeTLS(tc *tls.Conn, limit time.Duration) bool {
 	if err := netx.Handshake(tc, limit); err != nil {
 		c.manager.deps.Broker.Log().Errorf("%s - TLS gateway handshake error: %v", c.conn, err)

@@ -47,7 +47,7 @@ type remoteInterest struct {
 
 // accountInterest is another cluster's interest in one account.
 type accountInterest struct {
-	mode       atomic.Uint32 // a mode
+	mode       atomic.Uint32 // an interestMode
 	noInterest atomic.Bool   // the cluster has declared no interest in the account
 	subs       *sublist.Sublist[*interestEntry]
 	entries    map[string]*interestEntry

@@ -14,7 +14,7 @@ import (
 
 // Requests cross gateways to and from servers that hang below one as leafnodes,
 // or below such a leafnode, in both directions, and between two of those; each is
-// answered once, by one member of a group. [G-30] [gateway.md 8.3] [leafnode.md 7.1]
+// served once, by one member of a group. [G-30] [gateway.md 8.3] [leafnode.md 7.1]
 func TestRequestsThroughLeafnodes(t *testing.T) {
 	withLeafs := func(o *server.Options) {
 		o.LeafNode = conf.LeafNodeOpts{Host: "127.0.0.1", Port: -1}
@@ -29,7 +29,7 @@ func TestRequestsThroughLeafnodes(t *testing.T) {
 		clients[name] = harness.ConnectTo(t, s.ClientURL())
 	}
 	for name, nc := range clients {
-		for range 2 { // two members of a group, one answer
+		for range 2 { // two members of a group, one response
 			if _, err := nc.QueueSubscribe("ask."+name, "q", func(m *nats.Msg) {
 				if err := m.Respond([]byte(name)); err != nil {
 					t.Error(err)
@@ -45,9 +45,9 @@ func TestRequestsThroughLeafnodes(t *testing.T) {
 				m, err := nc.Request("ask."+to, nil, 200*time.Millisecond)
 				return err == nil && string(m.Data) == to
 			})
-			// Now that the interest is known everywhere: one answer, no more.
+			// Now that the interest is known everywhere: one response, no more.
 			inbox := nats.NewInbox()
-			sub, err := nc.QueueSubscribeSync(inbox, "answers")
+			sub, err := nc.QueueSubscribeSync(inbox, "responses")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -61,7 +61,7 @@ func TestRequestsThroughLeafnodes(t *testing.T) {
 				t.Errorf("%s asks %s again: %v", from, to, err)
 			}
 			if n, _, err := sub.Pending(); n != 0 || err != nil {
-				t.Errorf("%s got %d more answers of %s; %v", from, n, to, err)
+				t.Errorf("%s got %d more responses of %s; %v", from, n, to, err)
 			}
 		}
 	}
@@ -86,8 +86,8 @@ func below(t *testing.T, name string, hub *server.Server, user ...*url.Userinfo)
 // may publish is about the rest. [gateway.md 8.3] [L-14]
 func TestRestrictedLeafnodesRespond(t *testing.T) {
 	for name, p := range map[string]*conf.Permissions{
-		"inboxes": {Publish: &conf.SubjectPermission{Allow: []string{"_INBOX.>"}}},
-		"answers": {Response: &conf.ResponsePermission{MaxMsgs: 1, Expires: time.Minute}},
+		"inboxes":   {Publish: &conf.SubjectPermission{Allow: []string{"_INBOX.>"}}},
+		"responses": {Response: &conf.ResponsePermission{MaxMsgs: 1, Expires: time.Minute}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p.Subscribe = &conf.SubjectPermission{Allow: []string{"svc.>"}}
@@ -101,8 +101,8 @@ func TestRestrictedLeafnodesRespond(t *testing.T) {
 			far := start(t, "F", "GF", users, hub)
 			spoke := below(t, "L", hub, url.UserPassword("leaf", "pw"))
 			asker, service := harness.ConnectTo(t, far.ClientURL(), nats.UserInfo("c", "pw")), harness.ConnectTo(t, spoke.ClientURL())
-			harness.Respond(t, service, "svc.a", func(*nats.Msg) []byte { return []byte("answer") })
-			harness.Until(t, "an answer", func() bool {
+			harness.Respond(t, service, "svc.a", func(*nats.Msg) []byte { return []byte("response") })
+			harness.Until(t, "a response", func() bool {
 				inbox := nats.NewInbox() // nobody has heard of it when the request leaves
 				sub, err := asker.SubscribeSync(inbox)
 				if err != nil {
@@ -112,7 +112,7 @@ func TestRestrictedLeafnodesRespond(t *testing.T) {
 					t.Fatal(err)
 				}
 				m, err := sub.NextMsg(200 * time.Millisecond)
-				return err == nil && string(m.Data) == "answer"
+				return err == nil && string(m.Data) == "response"
 			})
 		})
 	}

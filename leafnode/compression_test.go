@@ -87,7 +87,7 @@ func connect(t *testing.T, s *server.Server) *nats.Conn {
 	return nc
 }
 
-// asked waits until the echo beyond the leafnode connection answers.
+// asked waits until the echo beyond the leafnode connection responds.
 func asked(t *testing.T, nc *nats.Conn, payload []byte) {
 	t.Helper()
 	deadline := time.Now().Add(20 * time.Second)

@@ -20,7 +20,7 @@ func (d *dialer) newFailover(c *Conn, serverID string) *link.Failover {
 	}
 }
 
-// probeServerID implements link.Failover.Greet: it connects to the address a, using the timeouts of the remote r, and returns
+// probeServerID serves link.Failover: it connects to the address a, using the timeouts of the remote r, and returns
 // the server ID in the INFO that it receives, or "" on failure. It sends no credentials.
 func (d *dialer) probeServerID(r *Remote, a string) (serverID string) {
 	urls := *d.knownURLs.Load()

@@ -82,7 +82,7 @@ func (c *Conn) shouldAnnounce(s *core.Subscription) bool {
 	return c.conn.Kind().ReceivesInterestFrom(o.Kind())
 }
 
-// countInterest adjusts the count of an interest in c.sent, and sends LS+ or LS- if the change matters to the other
+// countInterest adjusts the count of an announced interest, and sends LS+ or LS- if the change matters to the other
 // server.
 func (c *Conn) countInterest(i link.Interest, by int32) {
 	before, now := c.sent.Add(i, by)

@@ -26,7 +26,7 @@ func (c *Conn) setAPIRules(denied []string, peerExtends bool) error {
 		return protocol.ErrBadArguments
 	}
 	c.mappedPermissions, c.peerUsesJetStream = mapped, c.peerUsesJetStream || peerExtends
-	// A hub can change the permissions of an open connection. Stop relaying API responses if API requests are no
+	// A hub can change the permissions of an open connection. Stop forwarding API responses if API requests are no
 	// longer allowed.
 	if !c.mayReceive(sampleAPISubject) {
 		c.conn.SetRelaysAPI(false)
@@ -37,12 +37,12 @@ func (c *Conn) setAPIRules(denied []string, peerExtends bool) error {
 // admitSystemMessage reports whether a message that arrived on a connection of the system account is published. The
 // parameter sent is the message's subject before mappings were applied.
 //
-// Servers relay the requests of other accounts only on subjects under $JS.API. If a request arrives under a domain's
+// Servers forward the requests of other accounts only on subjects under $JS.API. If a request arrives under a domain's
 // prefix or on any other subject, the server that sent it did not recognize it as an API request, so it is attributed
 // to the system account.
 //
 // A leafnode declares its own domain, and may deny the API on its side. Therefore it is sent the API responses for
-// other accounts only after it has relayed a request.
+// other accounts only after it has forwarded a request.
 func (c *Conn) admitSystemMessage(m *core.Msg, sent []byte) bool {
 	switch {
 	case !m.Account.IsSystemAPI(m.Subject):

@@ -65,7 +65,7 @@ var (
 	ErrMaxAccountConnections = &Error{Text: "maximum account active connections exceeded", Close: true, Reason: MaxAccountConnectionsExceeded}
 	// ErrThrottled refuses a connection that exceeds the rate limit for TLS handshakes. [client.md 11]
 	ErrThrottled = &Error{Text: "Connection throttling is active. Please try again later.", Close: true, Reason: MaxConnectionsExceeded}
-	// ErrStale ends a connection that left too many PINGs unanswered. [P-23]
+	// ErrStale ends a connection that has too many outstanding PINGs. [P-23]
 	ErrStale = &Error{Text: "Stale Connection", Close: true, Reason: StaleConnection}
 	// ErrWrongPortRoute is the error for a client on the route port.
 	ErrWrongPortRoute = &Error{Text: "attempted to connect to route port", Close: true, Reason: WrongPort}

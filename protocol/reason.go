@@ -26,7 +26,7 @@ const (
 	ReadError
 	// ParseError means that a client sent -ERR. Despite the name, malformed input is recorded as ProtocolViolation.
 	ParseError
-	// StaleConnection means that PINGs went unanswered.
+	// StaleConnection means that the peer stopped responding to PINGs.
 	StaleConnection
 	// ProtocolViolation means that the peer sent input that is not valid on this kind of connection.
 	ProtocolViolation

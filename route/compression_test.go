@@ -102,7 +102,7 @@ func TestNegotiationOnTheWire(t *testing.T) {
 	}
 	nc, clear := dial("zip")
 	if line, err := clear.ReadString('\n'); line != "-ERR 'unsupported route compression mode \"zip\"'\r\n" {
-		t.Errorf("another mode was answered %q, %v", line, err)
+		t.Errorf("another mode got the response %q, %v", line, err)
 	}
 	nc.Close()
 	nc, clear = dial("s2_better")

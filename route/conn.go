@@ -25,9 +25,9 @@ type Conn struct {
 	url          *url.URL  // the URL that was dialed; nil for an accepted connection
 	address      string    // the address that url resolved to
 	explicit     bool      // url is a configured route
-	configuredAs string    // see target.configuredAs
+	configuredAs string    // see dialTarget.configuredAs
 	gossip       int       // the gossip mode, if the server was discovered by gossip
-	server       string    // see target.server
+	server       string    // id of the server for an additional connection; "" for a first connection
 
 	// Owned by the read loop.
 	core.Operations
@@ -42,7 +42,7 @@ type Conn struct {
 	// Set on registration and immutable from then on.
 	slot      int    // index in the connection pool
 	dedicated string // the account that the connection is dedicated to; "" for a pool connection
-	// dedicatedName is dedicated as a byte slice, or nil for a pool connection.
+	// dedicatedName is the dedicated account's name as a byte slice, or nil for a pool connection.
 	dedicatedName []byte
 
 	compressionMode string     // compression mode, as negotiated
@@ -60,7 +60,7 @@ type Conn struct {
 	login           link.Login                       // this server's credentials, on a dialed connection
 
 	// sent is the set of accounts whose complete interest was sent to the other server. An account's entry changes
-	// under that account's interest lock; sent.mu guards against concurrent changes for different accounts.
+	// under that account's interest lock; the set's mutex guards against concurrent changes for different accounts.
 	sent sentAccounts
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/conf"
 )
 
-// A server whose reload gives an account connections of its own is answered, and
+// A server whose reload gives an account connections of its own gets a response, and
 // from then on all of the account is on the one that it dials. [route.md 7.5]
 func TestAccountIsDedicatedLater(t *testing.T) {
 	a := pooled(t, "A", conf.ClusterOpts{PoolSize: 1})
@@ -22,7 +22,7 @@ func TestAccountIsDedicatedLater(t *testing.T) {
 	}
 	send(one, "RS+ APP want\r\nINFO {\"server_id\":\"\",\"route_pool_size\":1,\"route_account\":\"APP\",\"route_acc_add_reqid\":\"id\"}\r\n")
 	if info := one.hears(t); info.RouteAccReqID != "id" || info.RouteAccount != "" {
-		t.Errorf("answered %+v", info)
+		t.Errorf("response %+v", info)
 	}
 	two := joins(t, a, "X", `"route_pool_size":1,"route_account":"APP"`)
 	send(two, "RS+ want\r\nPING\r\n")

@@ -105,7 +105,7 @@ func TestServerIsAnnouncedAgain(t *testing.T) {
 }
 
 // Monitoring knows how long the way to a server takes as soon as it shows the
-// server, also one that has answered no PING yet. [M-1]
+// server, also one that has responded to no PING yet. [M-1]
 func TestRoundTripIsKnownAtOnce(t *testing.T) {
 	s := member(t, "A")
 	joins(t, s, "X", `"domain":"x"`)

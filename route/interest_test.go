@@ -15,8 +15,8 @@ import (
 )
 
 // newRoutedManager returns a manager with a route to a server that the test plays. That server
-// answers each PING after it has received from answer.
-func newRoutedManager(t *testing.T, answer <-chan struct{}) *Manager {
+// responds to each PING after it has received from the channel.
+func newRoutedManager(t *testing.T, respond <-chan struct{}) *Manager {
 	t.Helper()
 	goroutines := new(group.Group)
 	m := New(Deps{
@@ -35,7 +35,7 @@ func newRoutedManager(t *testing.T, answer <-chan struct{}) *Manager {
 		_, _ = io.WriteString(far, "CONNECT {\"name\":\"B\",\"cluster\":\"C\"}\r\nINFO {\"server_id\":\"B\",\"server_name\":\"B\",\"cluster\":\"C\"}\r\n")
 		for lines := bufio.NewScanner(far); lines.Scan(); {
 			if lines.Text() == "PING" {
-				<-answer
+				<-respond
 				_, _ = io.WriteString(far, "PONG\r\n")
 			}
 		}
@@ -47,13 +47,13 @@ func newRoutedManager(t *testing.T, answer <-chan struct{}) *Manager {
 	return m
 }
 
-// A server that does not answer costs one wait, not one for each new stream or consumer. When it
+// A server that does not respond costs one wait, not one for each new stream or consumer. When it
 // has caught up it is waited for again.
 func TestSlowServerIsAwaitedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		answer := make(chan struct{})
-		m := newRoutedManager(t, answer)
-		defer close(answer)
+		respond := make(chan struct{})
+		m := newRoutedManager(t, respond)
+		defer close(respond)
 		expectWait := func(when string, want time.Duration) {
 			t.Helper()
 			began := time.Now()
@@ -66,9 +66,9 @@ func TestSlowServerIsAwaitedOnce(t *testing.T) {
 		expectWait("it is still silent", 0)
 
 		const delay = interestTimeout / 5
-		answer <- struct{}{}
+		respond <- struct{}{}
 		synctest.Wait()
-		time.AfterFunc(delay, func() { answer <- struct{}{} })
+		time.AfterFunc(delay, func() { respond <- struct{}{} })
 		expectWait("it has caught up", delay)
 	})
 }

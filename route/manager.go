@@ -36,15 +36,15 @@ type Deps struct {
 	WebURLs func() []string
 	// LeafURLs returns the addresses at which leafnodes can reach this server.
 	LeafURLs func() []string
-	// Joined is called with the first connection to a server that has joined the cluster. Gossip is called with each
-	// INFO about gateways that another server sends. [G-10]
+	// Joined is called with the first connection to a server that has joined the cluster. [G-10]
 	Joined func(c *core.Conn)
 	// Left is called with the name of a server when the last connection to it is closed.
-	Left   func(server string)
+	Left func(server string)
+	// Gossip is called with each INFO about gateways that another server sends. [G-10]
 	Gossip func(info *protocol.Info)
-	// Changed is called, with no lock held, when the cluster's client URLs have changed. Renamed is called when the
-	// cluster's name has changed.
+	// Changed is called, with no lock held, when the cluster's client URLs have changed.
 	Changed func()
+	// Renamed is called when the cluster's name has changed.
 	Renamed func()
 }
 

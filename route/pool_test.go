@@ -178,7 +178,7 @@ func TestPlacesThatDoNotExist(t *testing.T) {
 			}
 		}
 		if got != "-ERR '"+want+"'" {
-			t.Errorf("%s was answered %q, want %q", says, got, want)
+			t.Errorf("%s got the response %q, want %q", says, got, want)
 		}
 		if err := nc.Close(); err != nil {
 			t.Log(err)

@@ -64,7 +64,7 @@ func TestThreeServersFindEachOther(t *testing.T) {
 	}
 	harness.Reaches(t, nb, na, "probe.4")
 	if m, err := nb.Request("ask", []byte("x"), 10*time.Second); err != nil || string(m.Data) != "x" {
-		t.Errorf("answer %v, %v", m, err)
+		t.Errorf("response %v, %v", m, err)
 	}
 }
 
@@ -143,8 +143,8 @@ func TestStrangersAtTheClusterPort(t *testing.T) {
 		`CONNECT {"name":"X","cluster":"C"}|RMSG $G a 99999999999|`: "",
 		"\x16\x03\x01":                                              "-ERR",
 	} {
-		if answer := harness.FirstResponse(t, a.ClusterAddr(), hello); !strings.HasPrefix(answer, want) || want == "" && answer != "" {
-			t.Errorf("%q was answered %q, want %q", hello, answer, want)
+		if response := harness.FirstResponse(t, a.ClusterAddr(), hello); !strings.HasPrefix(response, want) || want == "" && response != "" {
+			t.Errorf("%q got the response %q, want %q", hello, response, want)
 		}
 	}
 	b := member(t, "B", a)

@@ -27,9 +27,9 @@ type Settings struct {
 	TLSTimeout  time.Duration
 	KnownOnly   bool // a dialing server's certificate must name a host in Routes
 	Routes      []*url.URL
-	// PoolSize is the number of pool connections to each other server, or 0 if pooling is turned off. Accounts lists
-	// the accounts that have dedicated connections.
-	PoolSize       int
+	// PoolSize is the number of pool connections to each other server, or 0 if pooling is turned off.
+	PoolSize int
+	// Accounts lists the accounts that have dedicated connections.
 	Accounts       []string
 	Compression    link.Compression
 	ConnectBackoff bool

@@ -9,13 +9,13 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 
-// patternSet is an index of the subjects in an allow or deny list. A nil *patterns matches nothing.
+// patternSet is an index of the subjects in an allow or deny list. A nil *patternSet matches nothing.
 //
 // A check of the first byte rules out most subjects without an index lookup: the subjects that servers deny to each
 // other begin with a dollar sign, and most other subjects do not.
 type patternSet struct {
 	index      *sublist.Sublist[int]
-	firstBytes [256]bool // first[b] reports whether a subject that begins with byte b can match
+	firstBytes [256]bool // firstBytes[b] reports whether a subject that begins with byte b can match
 }
 
 // newPatternSet builds an index of the subjects in list. It returns nil if list is empty.

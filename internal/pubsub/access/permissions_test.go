@@ -16,7 +16,7 @@ func compile(t testing.TB, r Rules) *Permissions {
 }
 
 // Permissions to publish: no allow list and an empty one allow everything, deny counts
-// over allow, and an answer alone needs no list. [P-19]
+// over allow, and a response permission alone needs no list. [P-19]
 func TestPublishPermissions(t *testing.T) {
 	responses := &Responses{}
 	for _, row := range []struct {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Outdated permissions to answer are thrown away when there are many.
+// Outdated permissions to respond are thrown away when there are many.
 func TestRepliesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r Replies
@@ -22,7 +22,7 @@ func TestRepliesAreBounded(t *testing.T) {
 			t.Errorf("%d permissions kept, most of them outdated", n)
 		}
 		if !r.Use(fmt.Appendf(nil, "rep.%d", 4*replySweepThreshold-1)) {
-			t.Error("the latest message cannot be answered")
+			t.Error("a response to the latest message is not allowed")
 		}
 	})
 }

@@ -169,7 +169,7 @@ func BenchmarkMatchHot(b *testing.B) {
 	}
 }
 
-// BenchmarkInboxChurn subscribes, answers and unsubscribes an inbox between two
+// BenchmarkInboxChurn subscribes, matches and unsubscribes an inbox between two
 // messages on a subject that has nothing to do with it.
 func BenchmarkInboxChurn(b *testing.B) {
 	s, subjects := withPatterns()

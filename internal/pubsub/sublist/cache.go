@@ -45,6 +45,7 @@ type Cache[T comparable] struct {
 	slots []slot[T] // the table; each run of ways consecutive slots is one set
 
 	// Statistics since the last call to resize, which uses them to decide whether to grow the table.
+	// A late hit is one in the older half of its set, which a table of half the size would have missed.
 	lookups, hits, lateHits, evictions int
 	sparse                             bool
 

@@ -17,7 +17,7 @@ func numbered(n int) [][]byte {
 }
 
 // hits publishes once to each subject, in the order of next, and returns how
-// many of the answers the Cache had.
+// many of the results the Cache had.
 func hits(c *Cache[*int], s *Sublist[*int], subjects [][]byte, next func(i int) int) uint64 {
 	c.report()
 	before := s.Stats().CacheHits
@@ -31,7 +31,7 @@ func hits(c *Cache[*int], s *Sublist[*int], subjects [][]byte, next func(i int) 
 func inTurn(i int) int { return i }
 
 // TestInboxChurnKeepsOtherResults: a literal that comes and goes puts only its
-// share of the answers out of date, a pattern all.
+// share of the results out of date, a pattern all.
 func TestInboxChurnKeepsOtherResults(t *testing.T) {
 	s, v := New[*int](), new(int)
 	mustInsert(t, s, v, "*")
@@ -111,7 +111,7 @@ func TestCacheStaysSmallForLongResults(t *testing.T) {
 		}
 	}
 	if n := len(c.slots); n > 256 {
-		t.Errorf("%d slots for answers of 10000 members", n)
+		t.Errorf("%d slots for results of 10000 members", n)
 	}
 }
 
@@ -122,7 +122,7 @@ func TestLongSubjectsAreNotKept(t *testing.T) {
 	long := []byte(strings.Repeat("a", maxCachedSubjectBytes+1))
 	for range 3 {
 		if len(c.Match(s, long).Plain) != 1 {
-			t.Error("a long subject is not answered")
+			t.Error("a long subject is not matched")
 		}
 	}
 	for i := range c.slots {
@@ -132,14 +132,14 @@ func TestLongSubjectsAreNotKept(t *testing.T) {
 	}
 }
 
-// TestCacheFollowsItsIndex: the answers of one account are not another's.
+// TestCacheFollowsItsIndex: the results of one account are not another's.
 func TestCacheFollowsItsIndex(t *testing.T) {
 	one, two := New[*int](), New[*int]()
 	mustInsert(t, one, new(int), "a")
 	var c Cache[*int]
 	for range 3 {
 		if c.Match(one, []byte("a")).IsEmpty() || !c.Match(two, []byte("a")).IsEmpty() {
-			t.Fatal("the Cache answers for the wrong index")
+			t.Fatal("the Cache returns a result for the wrong index")
 		}
 	}
 }
@@ -156,7 +156,7 @@ func TestMatchAllocs(t *testing.T) {
 	hot, warm, nobody := []byte("hot"), []byte("warm"), []byte("no.body")
 	var c, small Cache[*int]
 	for _, subj := range subjects {
-		s.Match(subj) // each leaf makes its answer once
+		s.Match(subj) // each leaf makes its result once
 		small.Match(s, subj)
 	}
 	i := 0
@@ -172,7 +172,7 @@ func TestMatchAllocs(t *testing.T) {
 		{"random, no cache", func() { i++; s.Match(subjects[i*61%len(subjects)]) }, 0},
 		// A table that grows or sees a longer subject allocates, rarely.
 		{"random", func() { i++; small.Match(s, subjects[i*61%len(subjects)]) }, 0.1},
-		// The leaf, and its answer.
+		// The leaf, and its result.
 		{"inbox", func() {
 			if err := s.Insert("_INBOX.1", "", v); err != nil {
 				t.Error(err)

@@ -28,7 +28,7 @@ func (m *model) remove(k Key, v *int) bool {
 	return true
 }
 
-// match returns the answer as sorted text, one member a line.
+// match returns the result as sorted text, one member a line.
 func (m *model) match(subj string) string {
 	var lines []string
 	for _, e := range m.entries {

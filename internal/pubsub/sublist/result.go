@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 )
 
-// Result holds the subscriptions that match a published subject. It is immutable except for Note, and callers may
+// Result holds the subscriptions that match a published subject. It is immutable except for its atomic field, and callers may
 // retain it, but must not modify its slices. A retained Result may contain subscriptions that have since been
 // removed; the caller must detect those.
 type Result[T any] struct {

@@ -7,11 +7,11 @@ import (
 )
 
 // cachedTrie is what the benchmarks compare with: a tree of tokens with a map of
-// answers in front, both shared and locked. Matching only.
+// results in front, both shared and locked. Matching only.
 type cachedTrie struct {
 	mu      sync.RWMutex
 	root    trieNode
-	answers map[string][]*subscription
+	results map[string][]*subscription
 }
 
 type trieNode struct {
@@ -19,11 +19,11 @@ type trieNode struct {
 	subs []*subscription
 }
 
-// trieAnswers is the number of answers kept; of more, some are dropped.
-const trieAnswers = 1024
+// trieResults is the number of results kept; of more, some are dropped.
+const trieResults = 1024
 
 func newCachedTrie() *cachedTrie {
-	return &cachedTrie{answers: make(map[string][]*subscription)}
+	return &cachedTrie{results: make(map[string][]*subscription)}
 }
 
 func (t *cachedTrie) insert(sub *subscription) {
@@ -42,37 +42,37 @@ func (t *cachedTrie) insert(sub *subscription) {
 
 func (t *cachedTrie) match(subj []byte) []*subscription {
 	t.mu.RLock()
-	answer, ok := t.answers[string(subj)]
+	result, ok := t.results[string(subj)]
 	t.mu.RUnlock()
 	if ok {
-		return answer
+		return result
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	answer = t.root.match(bytes.Split(subj, []byte(".")), nil)
-	if len(t.answers) > trieAnswers {
-		for subj := range t.answers {
-			if delete(t.answers, subj); len(t.answers) < trieAnswers*3/4 {
+	result = t.root.match(bytes.Split(subj, []byte(".")), nil)
+	if len(t.results) > trieResults {
+		for subj := range t.results {
+			if delete(t.results, subj); len(t.results) < trieResults*3/4 {
 				break
 			}
 		}
 	}
-	t.answers[string(subj)] = answer
-	return answer
+	t.results[string(subj)] = result
+	return result
 }
 
-func (n *trieNode) match(tokens [][]byte, answer []*subscription) []*subscription {
+func (n *trieNode) match(tokens [][]byte, result []*subscription) []*subscription {
 	if len(tokens) == 0 {
-		return append(answer, n.subs...)
+		return append(result, n.subs...)
 	}
 	if full := n.next[">"]; full != nil {
-		answer = append(answer, full.subs...)
+		result = append(result, full.subs...)
 	}
 	if star := n.next["*"]; star != nil {
-		answer = star.match(tokens[1:], answer)
+		result = star.match(tokens[1:], result)
 	}
 	if next := n.next[string(tokens[0])]; next != nil {
-		answer = next.match(tokens[1:], answer)
+		result = next.match(tokens[1:], result)
 	}
-	return answer
+	return result
 }

@@ -25,7 +25,7 @@ const (
 type Compression struct {
 	Mode string
 	// RTT holds the thresholds of mode Auto: the highest round-trip times at which it uses the levels Uncompressed,
-	// Fast and Better, in that order. A zero entry skips its level. If RTT is empty, defaultRTT applies.
+	// Fast and Better, in that order. A zero entry skips its level. If there are none, defaultRTT applies.
 	RTT []time.Duration
 }
 
@@ -58,7 +58,7 @@ func (c Compression) Negotiate(theirs string) (mode string, err error) {
 	return theirs, nil
 }
 
-// Compresses reports whether a mode returned by Choose uses the S2 format.
+// Compresses reports whether a mode returned by Negotiate uses the S2 format.
 func Compresses(mode string) bool { return strings.HasPrefix(mode, "s2_") }
 
 // levelForRTT returns the compression level that mode Auto uses for the given round-trip time.

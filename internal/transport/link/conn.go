@@ -47,7 +47,7 @@ const (
 	readAhead = 16 << 10
 )
 
-// NewConn wraps nc in compression. mode is the mode that Compression.Choose returned.
+// NewConn wraps nc in compression. mode is the mode that Compression.Negotiate returned.
 func NewConn(nc net.Conn, mode string, c Compression) *Conn {
 	l := &Conn{Conn: nc, compression: c, auto: mode == Auto, start: time.Now(), tryWriter: netx.NewTryWriter(nc)}
 	l.in = s2.NewReader(bufio.NewReaderSize(nc, readAhead), s2.ReaderMaxBlockSize(maxBlock), s2.ReaderAllocBlock(initialBlockSize))

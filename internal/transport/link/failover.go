@@ -15,7 +15,7 @@ const (
 	// time that no replacement server is found.
 	minSilence = 2 * time.Second
 	maxSilence = 30 * time.Second
-	// GreetTimeout is the timeout of each step in Failover.Greet, such as dialing or reading the INFO.
+	// GreetTimeout is the timeout of each step of probing a server's ID, such as dialing or reading the INFO.
 	GreetTimeout = time.Second
 	// maxCandidates is the maximum number of addresses that are tried in one search for a replacement server.
 	maxCandidates = 16

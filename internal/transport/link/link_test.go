@@ -90,12 +90,12 @@ func TestStreams(t *testing.T) {
 // narrow is a connection that takes a few bytes at a time, and then none.
 type narrow struct {
 	wire
-	room int
+	space int
 }
 
 func (n *narrow) TryWrite(p []byte) (int, error) {
-	taken := min(len(p), n.room)
-	n.room -= taken
+	taken := min(len(p), n.space)
+	n.space -= taken
 	return n.wire.Write(p[:taken])
 }
 
@@ -103,15 +103,15 @@ func (n *narrow) TryWrite(p []byte) (int, error) {
 // one stream.
 func TestPartsOfFrames(t *testing.T) {
 	block := bytes.Repeat([]byte("0123456789"), 20)
-	for room := range len(block) + 2*frameHeader {
-		w := &narrow{room: room}
+	for space := range len(block) + 2*frameHeader {
+		w := &narrow{space: space}
 		out := NewConn(w, Auto, Compression{Mode: Auto})
 		n, err := out.TryWrite(block)
-		if err != nil || n != min(max(room-frameHeader, 0), len(block)) {
-			t.Fatalf("with room for %d: %d, %v", room, n, err)
+		if err != nil || n != min(max(space-frameHeader, 0), len(block)) {
+			t.Fatalf("with space for %d: %d, %v", space, n, err)
 		}
-		if room%2 == 0 {
-			w.room = 30
+		if space%2 == 0 {
+			w.space = 30
 			more, err := out.TryWrite(block[n:])
 			if err != nil {
 				t.Fatal(err)
@@ -126,7 +126,7 @@ func TestPartsOfFrames(t *testing.T) {
 		}
 		got, err := io.ReadAll(NewConn(&w.wire, Fast, Compression{}))
 		if err != nil || !bytes.Equal(got, append(block[:len(block):len(block)], block...)) {
-			t.Fatalf("with room for %d: read %q, %v", room, got, err)
+			t.Fatalf("with space for %d: read %q, %v", space, got, err)
 		}
 	}
 }

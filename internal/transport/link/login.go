@@ -27,7 +27,7 @@ type Login struct {
 }
 
 // SendConnect sends the CONNECT that hello returns, unless its credentials equal the ones that were sent last. hello is
-// called under a lock, so that with concurrent calls the newest credentials are sent last. Present reports whether
+// called under a lock, so that with concurrent calls the newest credentials are sent last. It reports whether
 // the peer is trusted; nothing is sent to an untrusted peer.
 func (l *Login) SendConnect(c *core.Conn, hello func() *protocol.LinkConnect, trust TrustCheck) bool {
 	l.mu.Lock()
@@ -49,5 +49,5 @@ func (l *Login) SendConnect(c *core.Conn, hello func() *protocol.LinkConnect, tr
 // handshake.
 type TrustCheck func(*core.Conn) bool
 
-// KeepIfTrusted calls t and reports whether the link c stays open. A nil Trust accepts every link.
+// KeepIfTrusted calls t and reports whether the link c stays open. A nil TrustCheck accepts every link.
 func (t TrustCheck) KeepIfTrusted(c *core.Conn) bool { return t == nil || t(c) }

@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// PingPolicy configures how often another server is pinged, and how many PINGs it may leave unanswered.
+// PingPolicy configures how often another server is pinged, and how many PINGs may be outstanding.
 type PingPolicy struct {
 	Interval time.Duration
 	Max      int
@@ -22,7 +22,7 @@ func NewPingPolicy(interval time.Duration, maxOutstanding int, longest time.Dura
 	return PingPolicy{min(interval, longest), maxOutstanding}
 }
 
-// StartHandshakeTimer starts a timer that closes c as stale after the time that unanswered PINGs would take. The
+// StartHandshakeTimer starts a timer that closes c as stale after the time that the PINGs would take to time out. The
 // caller stops the timer when the other server has completed the handshake. The timer is needed because no PINGs are
 // sent before then.
 func (p PingPolicy) StartHandshakeTimer(c *core.Conn) *time.Timer {

@@ -16,7 +16,7 @@ import (
 	"github.com/gobwas/ws"
 )
 
-// ask sends a request to rules and returns the answer and what became of it.
+// ask sends a request to rules and returns the response and what became of it.
 func ask(t *testing.T, r *AcceptOptions, text string) (*http.Response, *Conn, error) {
 	t.Helper()
 	near, far := net.Pipe()
@@ -25,9 +25,9 @@ func ask(t *testing.T, r *AcceptOptions, text string) (*http.Response, *Conn, er
 		_ = far.Close()
 		_ = near.Close()
 	}()
-	answered := make(chan *http.Response, 1)
+	responses := make(chan *http.Response, 1)
 	go func() {
-		// Errors show as a missing answer.
+		// Errors show as a missing response.
 		_, _ = io.WriteString(far, text)
 		resp, err := http.ReadResponse(bufio.NewReader(far), nil)
 		if err == nil && resp.StatusCode != http.StatusSwitchingProtocols {
@@ -36,7 +36,7 @@ func ask(t *testing.T, r *AcceptOptions, text string) (*http.Response, *Conn, er
 		if err != nil {
 			resp = nil
 		}
-		answered <- resp
+		responses <- resp
 	}()
 	c, err := r.Accept(near)
 	if err != nil && c != nil {
@@ -45,7 +45,7 @@ func ask(t *testing.T, r *AcceptOptions, text string) (*http.Response, *Conn, er
 	if err != nil {
 		_ = near.Close() // as the caller has to
 	}
-	return <-answered, c, err
+	return <-responses, c, err
 }
 
 func TestHandshake(t *testing.T) {
@@ -69,7 +69,7 @@ func TestHandshake(t *testing.T) {
 			t.Parallel()
 			resp, _, err := ask(t, open(), request(tc.ask))
 			if resp == nil || resp.StatusCode != tc.status {
-				t.Fatalf("answer %+v, want %d; %v", resp, tc.status, err)
+				t.Fatalf("response %+v, want %d; %v", resp, tc.status, err)
 			}
 			if tc.err != "" {
 				if err == nil || err.Error() != tc.err {
@@ -158,7 +158,7 @@ func TestOrigins(t *testing.T) {
 	r.SameOrigin = true
 	if resp, _, err := ask(t, r, request(map[string]string{"Origin": "http://evil.example"})); resp == nil || resp.StatusCode != http.StatusForbidden ||
 		err.Error() != "origin not allowed: not same origin" {
-		t.Errorf("answer %+v, %v", resp, err)
+		t.Errorf("response %+v, %v", resp, err)
 	}
 }
 
@@ -187,7 +187,7 @@ func TestFramesBehindTheRequest(t *testing.T) {
 	near, far := net.Pipe()
 	defer func() { _ = far.Close() }()
 	go func() {
-		// The answer is thrown away.
+		// The response is thrown away.
 		_, _ = far.Write(append([]byte(request(nil)), frame(ws.OpBinary, "PING\r\n")...))
 		_, _ = io.Copy(io.Discard, far)
 	}()
@@ -255,7 +255,7 @@ func TestHandshakeHasADeadline(t *testing.T) {
 }
 
 // A peer that sends PINGs and reads nothing ends its own connection, not
-// longer after than an answer may take.
+// longer after than a response may take.
 func TestPeerThatDoesNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
@@ -298,7 +298,7 @@ func TestCloseDoesNotWait(t *testing.T) {
 	})
 }
 
-// The answer to a PING does not change how long the owner's writes may take.
+// The response to a PING does not change how long the owner's writes may take.
 func TestPongLeavesTheWriteDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
@@ -321,9 +321,9 @@ func TestPongLeavesTheWriteDeadline(t *testing.T) {
 	})
 }
 
-// A server that answers otherwise than it should is no server.
+// A server that sends an invalid handshake response is refused.
 func TestDialIsPicky(t *testing.T) {
-	for _, answer := range []string{
+	for _, response := range []string{
 		"", "INFO {}\r\n", "HTTP/1.1 403 Forbidden\r\n\r\n",
 		"HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: AAAA\r\n\r\n",
 		"HTTP/1.1 101 Switching Protocols\r\nX: " + strings.Repeat("x", 2*maxHeaderBytes) + "\r\n\r\n",
@@ -332,13 +332,13 @@ func TestDialIsPicky(t *testing.T) {
 		go func() {
 			r := bufio.NewReader(far)
 			if _, err := http.ReadRequest(r); err == nil {
-				_, _ = io.WriteString(far, answer)
+				_, _ = io.WriteString(far, response)
 			}
 			_ = far.Close()
 		}()
 		_, err := Dial(near, mustParse(t, "ws://h"), DialOptions{Timeout: testTimeout, MaxMessage: 100})
 		if err == nil {
-			t.Errorf("%.40q was taken", answer)
+			t.Errorf("%.40q was taken", response)
 		}
 		_ = near.Close()
 	}
@@ -366,7 +366,7 @@ func FuzzAccept(f *testing.F) {
 		}
 		resp, bad := http.ReadResponse(bufio.NewReader(&s.out), nil)
 		if bad != nil || (resp.StatusCode == http.StatusSwitchingProtocols) != (err == nil) {
-			t.Errorf("answer %+v, %v; accepted with %v", resp, bad, err)
+			t.Errorf("response %+v, %v; accepted with %v", resp, bad, err)
 		}
 	})
 }

@@ -71,7 +71,7 @@ func (c *Conn) NetConn() net.Conn { return c.Conn }
 // Deflate reports whether messages are compressed.
 func (c *Conn) Deflate() bool { return c.deflate }
 
-// Cookie returns the value of the named cookie from the handshake request. Only the cookies listed in Rules.Cookies
+// Cookie returns the value of the named cookie from the handshake request. Only the cookies listed in AcceptOptions.Cookies
 // are available.
 func (c *Conn) Cookie(name string) string { return c.cookies[name] }
 

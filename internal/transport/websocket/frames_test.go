@@ -33,12 +33,12 @@ func TestReadTakesFramesApart(t *testing.T) {
 	zeros := strings.Repeat("\x00", 1<<20+1)
 	deflate := connParams{masked: true, deflate: true}
 	for _, tc := range []struct {
-		name    string
-		a       connParams
-		in      [][]byte
-		want    string // that is read
-		err     string // that ends it, "EOF" for the regular end
-		answers []string
+		name      string
+		a         connParams
+		in        [][]byte
+		want      string // that is read
+		err       string // that ends it, "EOF" for the regular end
+		responses []string
 	}{
 		{"one message", connParams{masked: true}, [][]byte{frame(ws.OpBinary, "PING\r\n")}, "PING\r\n", "EOF", nil},
 		{"text is as good", connParams{masked: true}, [][]byte{frame(ws.OpText, "PING\r\n")}, "PING\r\n", "EOF", nil},
@@ -48,7 +48,7 @@ func TestReadTakesFramesApart(t *testing.T) {
 			[][]byte{frame(ws.OpBinary, "PI", more), frame(ws.OpPing, "hi"), frame(ws.OpContinuation, "", more), frame(ws.OpContinuation, "NG")},
 			"PING", "EOF", []string{"PONG hi"}},
 		{"a pong is ignored", connParams{masked: true}, [][]byte{frame(ws.OpPong, "x"), frame(ws.OpBinary, "a")}, "a", "EOF", nil},
-		{"no masking where that was agreed", connParams{}, [][]byte{frame(ws.OpBinary, "a", unmasked)}, "a", "EOF", nil},
+		{"no masking where that was negotiated", connParams{}, [][]byte{frame(ws.OpBinary, "a", unmasked)}, "a", "EOF", nil},
 		{"masked all the same", connParams{}, [][]byte{frame(ws.OpBinary, "a")}, "a", "EOF", nil},
 		{"compressed", deflate, [][]byte{frame(ws.OpBinary, packed(t, long), rsv(4))}, long, "EOF", nil},
 		{"compressed, in fragments", deflate,
@@ -116,8 +116,8 @@ func TestReadTakesFramesApart(t *testing.T) {
 				if err.Error() != tc.err {
 					t.Errorf("%s: error %q, want %q", way, err, tc.err)
 				}
-				if list := answers(t, f.out.Bytes()); !slices.Equal(list, tc.answers) {
-					t.Errorf("%s: answers %q, want %q", way, list, tc.answers)
+				if list := responses(t, f.out.Bytes()); !slices.Equal(list, tc.responses) {
+					t.Errorf("%s: responses %q, want %q", way, list, tc.responses)
 				}
 			}
 		})
@@ -144,9 +144,9 @@ func TestClientTakesUnmaskedFramesOnly(t *testing.T) {
 	if _, err := c.Read(make([]byte, 10)); err == nil || err.Error() != ws.ErrProtocolMaskUnexpected.Error() {
 		t.Errorf("error %v", err)
 	}
-	answer, err := ws.ReadFrame(&f.out)
-	if err != nil || !answer.Header.Masked || answer.Header.OpCode != ws.OpClose {
-		t.Errorf("answer %+v, %v", answer.Header, err)
+	response, err := ws.ReadFrame(&f.out)
+	if err != nil || !response.Header.Masked || response.Header.OpCode != ws.OpClose {
+		t.Errorf("response %+v, %v", response.Header, err)
 	}
 }
 
@@ -168,7 +168,7 @@ func TestCloseSendsReason(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := answers(t, f.out.Bytes()); !slices.Equal(got, want) {
+		if got := responses(t, f.out.Bytes()); !slices.Equal(got, want) {
 			t.Errorf("%v: %q, want %q", reason, got, want)
 		}
 		if _, err := c.Write([]byte("late")); want != nil && err == nil {

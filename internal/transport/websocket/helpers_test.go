@@ -123,14 +123,14 @@ func serverOn(in io.Reader, a connParams) (*Conn, *fed) {
 	return newConn(f, a), f
 }
 
-// answers takes frames of a server apart: "text" of data, "PONG x", "CLOSE 1002
+// responses parses the frames of a server: "text" of data, "PONG x", "CLOSE 1002
 // reason".
-func answers(t *testing.T, raw []byte) (list []string) {
+func responses(t *testing.T, raw []byte) (list []string) {
 	t.Helper()
 	for r := bytes.NewReader(raw); r.Len() > 0; {
 		f, err := ws.ReadFrame(r)
 		if err != nil {
-			t.Fatalf("an answer that is no frame: %q: %v", raw, err)
+			t.Fatalf("a response that is no frame: %q: %v", raw, err)
 		}
 		if f.Header.Masked {
 			t.Errorf("a server's frame is masked")

@@ -27,7 +27,7 @@ var errTooBig = newViolation(ws.StatusMessageTooBig, "message too big")
 type receiver struct {
 	// Immutable after construction.
 	src        *bufio.Reader
-	side       ws.State // 0 if both sides agreed not to mask
+	side       ws.State // 0 if masking was turned off in the handshake
 	deflate    bool
 	maxMessage int64
 	control    func(op ws.OpCode, payload []byte) error
