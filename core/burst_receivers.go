@@ -38,7 +38,7 @@ const (
 	needsSingleDelivery                   // messages have to be delivered one by one
 )
 
-// classifyReceivers returns the class of the receivers in r, and caches it in r.Note. A client with two matching
+// classifyReceivers returns the class of the receivers in r, and caches it in r. A client with two matching
 // subscriptions must get each message for both before it gets the next message, so such a client rules out delivering
 // a burst together.
 func classifyReceivers(r *sublist.Result[*Subscription]) uint32 {

@@ -71,8 +71,8 @@ func (c *Conn) NetConn() net.Conn { return c.Conn }
 // Deflate reports whether messages are compressed.
 func (c *Conn) Deflate() bool { return c.deflate }
 
-// Cookie returns the value of the named cookie from the handshake request. Only the cookies listed in AcceptOptions.Cookies
-// are available.
+// Cookie returns the value of the named cookie from the handshake request. Only the cookies listed in
+// AcceptOptions.Cookies are available.
 func (c *Conn) Cookie(name string) string { return c.cookies[name] }
 
 // Read reads the payloads of the incoming messages as one byte stream. On an invalid frame, it sends a close frame
