@@ -351,7 +351,7 @@ func (s *server) fetcher() *Fetcher {
 					return nil
 				}
 			}
-			return errors.New("it does not answer")
+			return errors.New("it does not respond")
 		},
 	}
 }

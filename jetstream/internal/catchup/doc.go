@@ -4,7 +4,7 @@
 // The replica that is behind requests the snapshot part by part, in four phases:
 //
 //	begin     the stream's next sequence at the index of the snapshot
-//	gone      which of the replica's messages have since been removed from the stream
+//	removed   which of the replica's messages have since been removed from the stream
 //	messages  the messages that the replica does not have yet
 //	end       the consumers; after this phase the replica has reached the snapshot's index
 //

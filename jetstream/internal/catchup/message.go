@@ -121,7 +121,7 @@ func (f *Fetcher) Fetch(seq uint64, into *store.Record) error {
 	return store.ErrReplicasUnavailable
 }
 
-// fetchFrom requests a message from one server, and collects all pieces of the response in f.more.
+// fetchFrom requests a message from one server, and collects all pieces of the response in f.buffered.
 func (f *Fetcher) fetchFrom(server string, seq uint64) error {
 	f.buffered = nil
 	for {

@@ -264,7 +264,7 @@ func (g *Group) TransferLeadership(server string) error {
 		}
 	}
 	if best == 0 {
-		return fmt.Errorf("group %s: no server to hand over to", g.name)
+		return fmt.Errorf("group %s: no server to transfer leadership to", g.name)
 	}
 	g.wake()
 	g.successor, g.transferTicks, g.transferRead = best, 2*electionTicks, g.readRequested

@@ -24,9 +24,9 @@ var (
 	ErrNotLeader = errors.New("not the leader of the group")
 	// ErrTooManyUncommitted means that the leader has too many uncommitted entries. Retry after the next call of
 	// StateMachine.Committed.
-	ErrTooManyUncommitted = errors.New("too much is not agreed on yet")
+	ErrTooManyUncommitted = errors.New("too many uncommitted entries")
 	// ErrTransferring means that the leader is about to transfer leadership.
-	ErrTransferring = errors.New("the leader of the group is handing over")
+	ErrTransferring = errors.New("a leadership transfer is in progress")
 )
 
 // Propose calls the function entry with the next log index, and appends the returned data to the log unless it is

@@ -14,9 +14,9 @@ import (
 // The format of a frame between two servers. A number after a field name is its size in bytes; such fields are little
 // endian. All other numbers are uvarints.
 //
-//	version 1 | disk 8 | run 8 | place 8 | to 8 | parts...
+//	version 1 | disk 8 | run 8 | seq 8 | to 8 | parts...
 //
-// The fields disk, run and place identify the sender and the position of its journal; see peer.go. The field "to" is
+// The fields disk, run and seq identify the sender and the position of its journal; see peer.go. The field "to" is
 // the sum of the receiver's disk ID and run ID, so that a server that has lost its disk accepts nothing that was
 // meant for its former member. A part is
 //
@@ -26,13 +26,12 @@ import (
 //
 //	message: type 1 | flags 1 | term | log term | index | commit | hint | entries: n, (term, kind 1, length, bytes)...
 //	quiesce: term | index
-//	removed, left out, alive: nothing
+//	removed, left out, check membership: nothing
 //	snapshot request: number | index | length, bytes
 //	snapshot: number | index | term | members | length, bytes
 //	recovering: last term | last index | committed term | committed index | term | known 1
 //	log end: last term | last index | term, 0 if the sender does not lead | known 1
-//	heard:   disk 8 | run 8 | place 8       (without group)
-//	confirmed: disk 8 | run 8 | place 8     (without group)
+//	verify position, position verified: disk 8 | run 8 | seq 8 (without group)
 //
 // All input is checked against the limits below, and for anything that would make etcd/raft panic.
 const (

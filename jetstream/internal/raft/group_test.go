@@ -279,7 +279,7 @@ func TestTransferWaitsForReads(t *testing.T) {
 		t.Fatalf("nobody else leads:%s", w)
 	}
 	if w.stats.reads != 1 {
-		t.Errorf("%d reads were answered, want 1", w.stats.reads)
+		t.Errorf("%d reads were served, want 1", w.stats.reads)
 	}
 }
 

@@ -55,14 +55,14 @@ type Host struct {
 	self                 journalPosition // the current position of this server's journal
 	runs                 []serverRun
 	peerPositions        []journalPosition // the last known journal positions of other servers, one per disk
-	peerPositionsChanged bool              // heard has changes that are not in the journal yet
+	peerPositionsChanged bool              // peerPositions has changes that are not in the journal yet
 	heardLog             *journal.Log
 	bootLog              *journal.Log
-	placeIsStale         bool // groups have written records beyond self.place
+	placeIsStale         bool // groups have written records beyond the position in self
 	lostPower            bool // the power may have failed after this server acknowledged unsynced entries
 
-	names        map[uint64]string // of servers, by disk; see NoteName
-	namesChanged bool              // names has changes that the groups do not have yet
+	names        map[uint64]string // server names by disk ID; see NoteName
+	namesChanged bool              // the groups have yet to apply a change of server names
 
 	groups  []*Group // sorted by name
 	awake   []*Group // the groups that are not quiesced
@@ -101,7 +101,7 @@ func (b *Batch) Write() error { return b.journal.Write() }
 const quickBytes = 256 << 10
 
 // IsQuick reports whether Write has little to write and does not wait for the disk. Any other batch is for
-// another goroutine: no group sends or answers heartbeats while the host's own is busy.
+// another goroutine: no group sends or acknowledges heartbeats while the host's own is busy.
 func (b *Batch) IsQuick() bool { return !b.journal.WaitsForDisk() && b.journal.Bytes() <= quickBytes }
 
 // Open creates a Host on a journal, and writes a record that distinguishes this run of the server (from startup to

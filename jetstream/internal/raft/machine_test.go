@@ -151,20 +151,20 @@ func (m *machine) Lead(term uint64) {
 	}
 }
 
-// read is a read on a leader, which is answered when the request is confirmed.
+// read is a read on a leader, which is served when the request is confirmed.
 type read struct {
 	request uint64
 	has     uint64 // the last entry that the state machine had then
 	acked   uint64 // the last entry that had been acknowledged then, by anybody
 }
 
-// ReadIndexConfirmed implements ReadIndexer: the reads are answered, and must not miss what was acknowledged
+// ReadIndexConfirmed implements ReadIndexer: the reads are served, and must not miss what was acknowledged
 // before them.
 func (m *machine) ReadIndexConfirmed(request uint64) {
 	for ; len(m.reads) > 0 && m.reads[0].request <= request; m.reads = m.reads[1:] {
 		m.world.stats.reads++
 		if r := m.reads[0]; r.has < r.acked {
-			m.world.problem(fmt.Errorf("%s: answers a read as of entry %d, %d was acknowledged before", m.at, r.has, r.acked))
+			m.world.problem(fmt.Errorf("%s: serves a read as of entry %d, %d was acknowledged before", m.at, r.has, r.acked))
 		}
 	}
 }

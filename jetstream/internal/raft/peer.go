@@ -56,7 +56,7 @@ type peer struct {
 	unreachable bool
 }
 
-// encodeIdentity encodes the state that is stored in diskLog: disk | (run id, place)...; 8 bytes each.
+// encodeIdentity encodes the state that is stored in diskLog: disk | (run id, first record number)...; 8 bytes each.
 func (h *Host) encodeIdentity() []byte {
 	b := binary.LittleEndian.AppendUint64(nil, h.self.disk)
 	for _, r := range h.runs {

@@ -32,11 +32,11 @@ func (g *Group) ReadIndex() (request uint64, err error) {
 }
 
 // noteReadIndex notifies the state machine of the latest read index request that a majority has confirmed.
-func (g *Group) noteReadIndex(answers []etcdraft.ReadState) {
-	if len(answers) == 0 || !g.leads {
+func (g *Group) noteReadIndex(states []etcdraft.ReadState) {
+	if len(states) == 0 || !g.leads {
 		return
 	}
-	g.readConfirmed = binary.LittleEndian.Uint64(answers[len(answers)-1].RequestCtx)
+	g.readConfirmed = binary.LittleEndian.Uint64(states[len(states)-1].RequestCtx)
 	if c, ok := g.machine.(ReadIndexer); ok {
 		c.ReadIndexConfirmed(g.readConfirmed)
 	}

@@ -13,7 +13,7 @@ func (h *Host) AddPeer(server string) { h.peer(server) }
 
 // NoteName records the name that a disk had last. The logs keep the name under which a member was added, so a
 // host that has restarted cannot otherwise know the name of a renamed member that is offline or lost. The groups
-// use it from the next tick on, unless the disk is heard under another name.
+// use it from the next tick on, unless a frame shows the disk under another name.
 func (h *Host) NoteName(disk uint64, server string) {
 	if h.names[disk] != server {
 		h.names[disk], h.namesChanged = server, true

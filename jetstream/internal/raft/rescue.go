@@ -26,7 +26,7 @@ import (
 // ErrLeftOut is the error with which a group ends on a server when the group was rescued on another server, without
 // this member. It wraps ErrRemoved, and means in addition that the state machine's data must not be used in the group
 // again.
-var ErrLeftOut = fmt.Errorf("%w, which has gone on without its copy", ErrRemoved)
+var ErrLeftOut = fmt.Errorf("%w, which was rescued without this replica", ErrRemoved)
 
 var errRescuing = errors.New("the group is about to go on alone")
 

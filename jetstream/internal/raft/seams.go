@@ -39,7 +39,7 @@ type StateMachine interface {
 }
 
 // Recaller is a state machine with extra state that is not saved along with its applied index, and so has to be
-// rebuilt from the log. After a restart, Recall is called with each already applied entry that is still in the log.
+// rebuilt from the log. After a restart, it is passed each already applied entry that is still in the log.
 type Recaller interface {
 	Recall(index uint64, entry []byte) error
 }
@@ -72,7 +72,7 @@ type Listener interface {
 
 // Reader is a state machine whose followers may serve reads. While ServesReads is false, the leader sends followers a
 // new commit index only with the next entry or after a tick, which saves a third of the messages between servers. If
-// a state machine does not implement Reader, the commit index is always sent immediately.
+// a state machine does not implement this interface, the commit index is always sent immediately.
 type Reader interface {
 	// ServesReads reports whether followers currently serve reads. Any goroutine may call it.
 	ServesReads() bool

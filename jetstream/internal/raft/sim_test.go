@@ -55,7 +55,7 @@ const (
 	compactsTooMuch             // the log is compacted before the state machines have it on disk
 	keepsID                     // an empty disk keeps the member IDs of the lost one
 	votesWhileRecovering        // a server that has forgotten something votes as if it had not
-	readsUnasked                // a leader answers reads without asking whether it still leads
+	readsUnasked                // a leader serves reads without asking whether it still leads
 )
 
 type world struct {
@@ -793,7 +793,7 @@ func TestPlantedDefectsAreFound(t *testing.T) {
 	}{
 		{lyingDisk, "a disk that has not synced what it says"},
 		{keepsUncommitted, "a former leader that keeps what was not committed"},
-		{readsUnasked, "a former leader that answers reads"},
+		{readsUnasked, "a former leader that serves reads"},
 		{compactsTooMuch, "a log that is compacted before the state machine is on disk"},
 		{keepsID, "a server that has lost its disk, and votes as who it was"},
 		{votesWhileRecovering, "a server that has lost power, and votes for whoever has more than is left to it"},

@@ -29,7 +29,7 @@ func TestLargestBatchIsReplicated(t *testing.T) {
 			synctest.Wait() // the inbox holds one such message
 		}
 		select {
-		case response := <-x.answers:
+		case response := <-x.responses:
 			if !strings.Contains(response, `"count":24`) {
 				t.Fatalf("the response is %s", response)
 			}

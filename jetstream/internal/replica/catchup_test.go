@@ -13,7 +13,7 @@ import (
 // when all goroutines wait.
 func TestCatchingUpStallsNoPublish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := (&trio{t: t, answers: make(chan string, 100), perSubject: 1}).begin()
+		x := (&trio{t: t, responses: make(chan string, 100), perSubject: 1}).begin()
 		<-time.After(10 * time.Second) // all replicas have joined
 		x.stop(2)
 		<-time.After(2 * time.Second) // the leader keeps no log for it any more

@@ -15,7 +15,7 @@ import (
 func TestReplicaThatDiffersIsReplaced(t *testing.T) {
 	for odd, says := range []string{"that of N0 is replaced", "the local one is replaced"} {
 		synctest.Test(t, func(t *testing.T) {
-			x := &trio{t: t, answers: make(chan string, 100)}
+			x := &trio{t: t, responses: make(chan string, 100)}
 			for i := range x.nodes {
 				x.start(i)
 			}

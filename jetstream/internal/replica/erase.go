@@ -23,7 +23,7 @@ type erasures struct {
 	next    time.Time           // when to check for erasures next
 }
 
-// expungeIfDue calls expunge if the next check for erasures is due. The caller must hold r.saving.
+// expungeIfDue calls expunge if the next check for erasures is due. The caller must hold the lock for saving replicas.
 func (r *Registry) expungeIfDue() {
 	e := &r.erasures
 	if time.Now().Before(e.next) {

@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// A leader that is cut off does not know at once that a new leader has stored more. It answers no read from
+// A leader that is cut off does not know at once that a new leader has stored more. It serves no read from
 // its stale data, and rejects no message because of it. [JC-80] [JC-81]
 func TestFormerLeaderAnswersNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -36,8 +36,8 @@ func TestFormerLeaderAnswersNothing(t *testing.T) {
 		<-time.After(500 * time.Millisecond)
 		publishBehind(x.brokers[1], "1")
 		publishBehind(x.brokers[2], "1")
-		if answer := <-x.answers; answer != `{"stream":"S","seq":2}` || !x.replicas[0].Leadership().Leads {
-			t.Fatalf("the next leader answers %s, and the first has %+v", answer, x.replicas[0].Leadership())
+		if response := <-x.responses; response != `{"stream":"S","seq":2}` || !x.replicas[0].Leadership().Leads {
+			t.Fatalf("the next leader responds with %s, and the first has %+v", response, x.replicas[0].Leadership())
 		}
 
 		publishBehind(former, "2")
@@ -45,8 +45,8 @@ func TestFormerLeaderAnswersNothing(t *testing.T) {
 			t.Errorf("the former leader reads %d: %v", last, err)
 		}
 		synctest.Wait()
-		if len(x.answers) > 0 {
-			t.Errorf("the former leader answers %s", <-x.answers)
+		if len(x.responses) > 0 {
+			t.Errorf("the former leader answers %s", <-x.responses)
 		}
 		for i := range x.nodes {
 			x.stop(i)

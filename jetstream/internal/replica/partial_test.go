@@ -12,7 +12,7 @@ import (
 // transfer over.
 func TestKilledWhileCatchingUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := &trio{t: t, answers: make(chan string, 100)}
+		x := &trio{t: t, responses: make(chan string, 100)}
 		for i := range x.nodes {
 			x.start(i)
 		}

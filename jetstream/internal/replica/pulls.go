@@ -115,7 +115,7 @@ func (rep *Replica) scanPulls() {
 
 // sendPullsRequest sends q to all reachable replicas concurrently, passes the reply subjects in each response to the
 // callback, and waits until all requests have finished.
-func (rep *Replica) sendPullsRequest(q *catchup.Pulls, answered func(replies [][]byte)) {
+func (rep *Replica) sendPullsRequest(q *catchup.Pulls, onResponse func(replies [][]byte)) {
 	var asking group.Group
 	for _, c := range rep.Progress() {
 		if c.Gone {
@@ -124,7 +124,7 @@ func (rep *Replica) sendPullsRequest(q *catchup.Pulls, answered func(replies [][
 		asking.Go("ask about pulls", func() {
 			var a catchup.Response
 			if rep.opt.Ask(c.Server, &catchup.Request{Group: rep.opt.Group, Pulls: q}, &a) == nil {
-				answered(a.Replies)
+				onResponse(a.Replies)
 			}
 		})
 	}
@@ -133,16 +133,16 @@ func (rep *Replica) sendPullsRequest(q *catchup.Pulls, answered func(replies [][
 
 // serve handles a Pulls request. It stores the leader's list of pulls or, for a Collect request, returns the list
 // that was stored for the previous leader.
-func (p *pullTracker) serve(q *catchup.Pulls) (former [][]byte) {
+func (p *pullTracker) serve(q *catchup.Pulls) (replies [][]byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case q.Collect && q.Term > p.received.Term:
-		former, p.received = p.received.Replies, catchup.Pulls{Term: q.Term}
+		replies, p.received = p.received.Replies, catchup.Pulls{Term: q.Term}
 	case !q.Collect && q.Term >= p.received.Term:
 		p.received = *q
 	}
-	return former
+	return replies
 }
 
 // endPreviousLeaderPulls terminates the pull requests that were waiting on the previous leader, so that their clients pull

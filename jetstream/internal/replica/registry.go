@@ -17,7 +17,7 @@ type Registry struct {
 	// before SaveAll is called.
 	Urgent func() bool
 
-	// unsaved approximates the sum of Replica.unsaved over all replicas, which would take too long to compute four
+	// unsaved approximates the sum of unsaved bytes over all replicas, which would take too long to compute four
 	// times a second. SaveAll recomputes it after each round of saves.
 	unsaved atomic.Int64
 

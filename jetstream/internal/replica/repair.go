@@ -47,7 +47,7 @@ func (rep *Replica) logFetchedMessages() {
 // PeerMethod is the RPC method name of requests between replicas (catchup.Request).
 const PeerMethod = "message"
 
-// NewPeerRequester returns an implementation of Options.Ask that sends requests through ep. A request is abandoned when
+// NewPeerRequester returns the function for Options that sends requests through ep. A request is abandoned when
 // isPresent reports that its server is offline.
 func NewPeerRequester(ep *rpc.Endpoint, isPresent func(server string) bool) func(string, *catchup.Request, *catchup.Response) error {
 	return func(server string, q *catchup.Request, a *catchup.Response) error {

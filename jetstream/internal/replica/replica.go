@@ -29,7 +29,7 @@ type Groups interface {
 	Notify(l raft.Listener)
 }
 
-// Options configure a Replica. All but Confirm, HasSpace and IsFull are required.
+// Options configure a Replica. All are required, except HasSpace, IsFull and the confirmation of a new stream.
 type Options struct {
 	Server string // the name of this server
 	Group  string // the name of the stream's group
@@ -97,7 +97,7 @@ type Replica struct {
 	survived bool // the group's first rescue was by ContinueAlone, which loses nothing
 	left     bool // set once Leave has run
 
-	confirming bool // Options.Confirm is running
+	confirming bool // the meta group is being asked to confirm that the stream has formed
 
 	// streamTerm is the term in which the stream acts as the leader, or 0 while it follows. It is updated later than term,
 	// and is owned by the stream's goroutine.
@@ -510,8 +510,8 @@ func (rep *Replica) IsPlaceholder() (yes bool) {
 	return yes
 }
 
-// confirm reports whether the stream is known to have formed. If not, it has that recorded once the group
-// can elect another leader, which a joint configuration with the bootstrap member cannot.
+// confirm reports whether the stream is known to have formed. If not, it asks the meta group to record that, as
+// soon as the group can elect another leader. A joint configuration with the bootstrap member cannot.
 func (rep *Replica) confirm() bool {
 	confirm := rep.opt.Confirm
 	if confirm == nil || !rep.IsUnused() {

@@ -50,8 +50,8 @@ func (host) ServeDirect(*stream.Stream, string) ([]*core.Subscription, error) {
 	return nil, nil
 }
 
-// newBroker opens a stream on a disk. What its clients hear goes to answers.
-func newBroker(t *testing.T, disk vfs.FS, cfg *api.StreamConfig, answers chan<- string) *broker {
+// newBroker opens a stream on a disk. What its clients hear goes to responses.
+func newBroker(t *testing.T, disk vfs.FS, cfg *api.StreamConfig, responses chan<- string) *broker {
 	t.Helper()
 	b, log := new(broker), new(testutil.Log)
 	b.core = core.New(&b.group, log)
@@ -65,7 +65,7 @@ func newBroker(t *testing.T, disk vfs.FS, cfg *api.StreamConfig, answers chan<- 
 		t.Fatal(err)
 	}
 	_, err := b.account.Handle("_INBOX.*", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-		answers <- string(m.Payload())
+		responses <- string(m.Payload())
 		return true
 	})
 	if err != nil {
@@ -82,9 +82,9 @@ type trio struct {
 	disks      [3]*vfs.Mem
 	logs       [3]*testutil.Log
 	registries [3]Registry
-	answers    chan string  // to publishers
+	responses  chan string  // to publishers
 	old        atomic.Bool  // some servers do not support comparisons
-	silent     atomic.Bool  // replicas do not answer each other's requests
+	silent     atomic.Bool  // replicas do not respond to each other's requests
 	published  atomic.Int64 // calls of publish
 	// asked sees each request to another replica, and reports whether it is delivered and understood.
 	asked atomic.Pointer[func(server string, q *catchup.Request) bool]
@@ -128,7 +128,7 @@ func (x *trio) start(i int) {
 		x.disks[i] = vfs.NewMem()
 	}
 	disk := x.disks[i]
-	b := newBroker(x.t, disk, cfg, x.answers)
+	b := newBroker(x.t, disk, cfg, x.responses)
 	log := new(testutil.Log)
 	b.stream.Env.Log, x.logs[i] = log, log
 	node, err := cluster.Open(cluster.Options{
@@ -199,11 +199,11 @@ func (x *trio) stop(i int) {
 // publish has a client publish wherever the stream is led, until that is acknowledged.
 func (x *trio) publish(text string) (seq uint64) {
 	x.t.Helper()
-	answers := make(chan string, 300) // its own: a publish that was repeated may be answered late, and twice
+	responses := make(chan string, 300) // its own: a publish that was repeated may be acknowledged late, and twice
 	reply := fmt.Sprint("reply.", x.published.Add(1))
 	for _, b := range x.brokers {
 		sub, err := b.account.Handle(reply, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-			answers <- string(m.Payload())
+			responses <- string(m.Payload())
 			return true
 		})
 		if err != nil {
@@ -221,13 +221,13 @@ func (x *trio) publish(text string) (seq uint64) {
 			b.client.EndBatch()
 		}
 		select {
-		case answer := <-answers:
+		case response := <-responses:
 			var a struct {
 				Seq   uint64
 				Error *api.Error
 			}
-			if err := json.Unmarshal([]byte(answer), &a); err != nil || a.Error != nil {
-				x.t.Fatalf("%q is answered with %q", text, answer)
+			if err := json.Unmarshal([]byte(response), &a); err != nil || a.Error != nil {
+				x.t.Fatalf("the response to %q is %q", text, response)
 			}
 			return a.Seq
 		case <-time.After(100 * time.Millisecond):
@@ -239,12 +239,12 @@ func (x *trio) publish(text string) (seq uint64) {
 
 // startTrio starts three servers, the first of which leads a stream that is assigned to all.
 func startTrio(t *testing.T) *trio {
-	return (&trio{t: t, answers: make(chan string, 100)}).begin()
+	return (&trio{t: t, responses: make(chan string, 100)}).begin()
 }
 
 // startUnsyncedTrio is startTrio with a sync_interval.
 func startUnsyncedTrio(t *testing.T) *trio {
-	return (&trio{t: t, answers: make(chan string, 100), unsynced: true}).begin()
+	return (&trio{t: t, responses: make(chan string, 100), unsynced: true}).begin()
 }
 
 func (x *trio) begin() *trio {
@@ -372,7 +372,7 @@ func TestIdleReplicaIsRepairedLater(t *testing.T) {
 		x.silent.Store(true)
 		_ = s.Messages.Load(8, new(store.Record)) // finds the damage
 		if n := lostAfter(30); n != 1 {
-			t.Errorf("%d messages are lost while no other replica answers, want 1", n)
+			t.Errorf("%d messages are lost while no other replica responds, want 1", n)
 		}
 		x.silent.Store(false)
 		if n := lostAfter(60); n != 0 {
@@ -428,7 +428,7 @@ func (x *trio) rot(i int, text string) (n int) {
 func TestNewStreamWaitsForItsSecondReplica(t *testing.T) {
 	for _, first := range []uint64{0, 1, 10} {
 		synctest.Test(t, func(t *testing.T) {
-			x := &trio{t: t, answers: make(chan string, 100), firstSeq: first}
+			x := &trio{t: t, responses: make(chan string, 100), firstSeq: first}
 			x.setLost(func(string) bool { return true })
 			for i := range x.nodes {
 				x.start(i)

@@ -34,7 +34,7 @@ const (
 	forwardBytes = 512 << 10
 )
 
-var errBusy = errors.New("the stream has too much to do to hand over")
+var errBusy = errors.New("the stream is too busy to transfer leadership")
 
 // TransferLeadership transfers leadership to the named server or, if server is empty, to the voter with the longest
 // log. The transfer begins only after all of this leader's consumer deliveries have been proposed to the group.

@@ -274,7 +274,7 @@ func (ep *Endpoint) receiveRequest(b []byte) error {
 	case ep.inbox <- c:
 		return nil
 	default:
-		return errors.New("too many calls wait")
+		return errors.New("too many requests are waiting")
 	}
 }
 

@@ -12,25 +12,25 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// A request is repeated at growing intervals until it is answered, the server stops, or its client has given
+// A request is repeated at growing intervals until it gets a response, the server stops, or its client has given
 // up. [JC-23]
-func TestRequestsAreRepeatedUntilAnswered(t *testing.T) {
+func TestRequestsAreRepeatedUntilResponse(t *testing.T) {
 	const never = 0
 	for _, c := range []struct {
-		name           string
-		answers, stops int     // at which arrival of the request
-		want           []int64 // when it arrives, in milliseconds
+		name            string
+		responds, stops int     // at which arrival of the request
+		want            []int64 // when it arrives, in milliseconds
 	}{
-		{"answered at once", 1, never, []int64{0}},
-		{"answered the third time", 3, never, []int64{0, 200, 600}},
-		{"never answered", never, never, []int64{0, 200, 600, 1400, 3000}},
+		{"response at once", 1, never, []int64{0}},
+		{"response the third time", 3, never, []int64{0, 200, 600}},
+		{"no response", never, never, []int64{0, 200, 600, 1400, 3000}},
 		{"the server stops", never, 1, []int64{0}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			workers, stop := new(group.Group), make(chan struct{})
 			b := core.New(workers, new(testutil.Log))
 			system, app := b.Account("SYS"), b.Account("APP")
-			im, err := core.NewServiceImport(system, "call", "call", false, &core.Export{Subject: "call", Service: true})
+			im, err := core.NewServiceImport(system, "service", "service", false, &core.Export{Subject: "service", Service: true})
 			if err == nil {
 				err = app.SetServiceImports([]*core.ServiceImport{im})
 			}
@@ -39,14 +39,14 @@ func TestRequestsAreRepeatedUntilAnswered(t *testing.T) {
 			}
 			r, began := &Repeater{Broker: b, System: system, Stop: stop}, time.Now()
 			arrivals := make(chan int64, 100)
-			_, err = system.Handle("call", "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+			_, err = system.Handle("service", "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 				arrivals <- time.Since(began).Milliseconds()
 				if len(arrivals) == 1 {
-					r.Watch(Message{Subject: "call", Reply: string(m.Reply)})
+					r.Watch(Message{Subject: "service", Reply: string(m.Reply)})
 				}
 				switch len(arrivals) {
-				case c.answers:
-					p.PublishOutput(system, slices.Clone(m.Reply), nil, nil, nil, []byte("answer"))
+				case c.responds:
+					p.PublishOutput(system, slices.Clone(m.Reply), nil, nil, nil, []byte("response"))
 				case c.stops:
 					close(stop)
 				}
@@ -56,7 +56,7 @@ func TestRequestsAreRepeatedUntilAnswered(t *testing.T) {
 				t.Fatal(err)
 			}
 			p := b.NewPublisher(core.KindJetStream)
-			p.PublishOutput(app, []byte("call"), []byte("inbox"), nil, nil, nil)
+			p.PublishOutput(app, []byte("service"), []byte("inbox"), nil, nil, nil)
 			p.EndBatch()
 			<-time.After(time.Minute)
 			var got []int64

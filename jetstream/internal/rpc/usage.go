@@ -76,7 +76,7 @@ type accountTier struct {
 type usageReport struct {
 	From string                 `json:"from"`
 	Use  map[string]StoredBytes `json:"use"` // by account
-	// Full is set if Use replaces all earlier reports from the server.
+	// Full is set if this report replaces all earlier ones from the server.
 	Full bool `json:"full,omitempty"`
 	// Ask is set if the server wants a full report from the others.
 	Ask bool `json:"ask,omitempty"`

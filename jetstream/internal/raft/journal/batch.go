@@ -29,13 +29,13 @@ type write struct {
 	seq     uint64  // assigned by the store
 }
 
-// purge is a request to remove a log's old records from the store. It removes the records before the one in the field
-// keep or, if that field is nil, before the batch's write at position nth.
+// purge is a request to remove a log's old records from the store. It removes the records before the first one to
+// keep, which is either an existing record or one of the batch's writes.
 type purge struct {
 	log  string
-	keep *record
-	nth  int
-	seq  uint64 // the sequence to purge below, if an earlier batch has computed it
+	keep *record // the first record to keep, or nil
+	nth  int     // otherwise, the index in Batch.writes of the first record to keep
+	seq  uint64  // the sequence to purge below, if an earlier batch has computed it
 
 	below uint64 // the sequence to purge below, as computed by Batch.Write
 	done  bool

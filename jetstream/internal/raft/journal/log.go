@@ -9,7 +9,7 @@ import (
 )
 
 // ErrCompacted is returned for entries that were compacted from the log.
-var ErrCompacted = errors.New("entries were cut from the log")
+var ErrCompacted = errors.New("entries were compacted from the log")
 
 // Log is one log of a journal. Only the goroutine that owns the journal may use it.
 type Log struct {
