@@ -16,7 +16,7 @@
 //
 // # Bootstrap
 //
-// Each server is told how many servers to expect (Options.Size). Servers without a meta group choose a bootstrap
+// Each server is told how many servers to expect (see Options). Servers without a meta group choose a bootstrap
 // server: of the servers that are present, the one whose name sorts first. Once a majority has chosen that server, it
 // creates the meta group and adds the others. A meta group may not be used before a majority of all servers belongs
 // to it, and each server belongs to only one meta group. So two meta groups are never in use, however slowly the

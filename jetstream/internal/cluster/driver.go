@@ -244,7 +244,7 @@ func (d *driver) runEvents() {
 	}
 }
 
-// endTurn does all pending work of the groups, releases d.busy, and calls the function wake for each state machine
+// endTurn does all pending work of the groups, unlocks them, and calls the function wake for each state machine
 // that has work.
 func (d *driver) endTurn(wake func(raft.Listener)) {
 	b := d.workOnGroups()

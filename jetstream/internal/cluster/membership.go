@@ -33,7 +33,7 @@ func (ms Memberships) CurrentNames(servers []string) (names []string) {
 	return names
 }
 
-// Errors of Remove and Admit.
+// Errors of removing and readmitting a server.
 var (
 	ErrNotMember  = errors.New("the server is not a member of the meta group")
 	ErrNoMajority = errors.New("the remaining servers that are online would be no majority of the meta group")
@@ -55,7 +55,7 @@ func (node *Node) noteCommitted(k meta.Key, st *meta.Record) {
 }
 
 // Remove records in the meta group that a server is removed. This server must be the meta leader. The removed server
-// loses its vote soon after. Renaming the server does not undo the removal; only Admit or a new disk does.
+// loses its vote soon after. Renaming the server does not undo the removal; only readmission or a new disk does.
 func (node *Node) Remove(server string) error {
 	return node.Change(func(sm *meta.StateMachine) error {
 		record, known := node.memberships[server]

@@ -25,8 +25,8 @@ import (
 type Options struct {
 	// Server is the name of this server, System the name of the system account.
 	Server, System string
-	// Size is how many JetStream servers the system should have. If it is 0, the number comes from Count instead.
-	// Count is called repeatedly until there is a meta group, since its result may become more accurate.
+	// Size is how many JetStream servers the system should have. If it is 0, the function below counts them instead.
+	// That function is called repeatedly until there is a meta group, since its result may become more accurate.
 	Size  int
 	Count func() int
 	// Store gives the node's directory and the encryption keys; the node sets the other fields.
@@ -44,7 +44,7 @@ type Options struct {
 	// goroutine and must not block.
 	Committed func(k meta.Key, rec *meta.Record)
 	// LeftMeta is called on the groups' goroutine when this server leaves its meta group. The assignments that
-	// Committed has reported are then no longer valid. It may be nil.
+	// were reported so far are then no longer valid. It may be nil.
 	LeftMeta func()
 	// BecameLeader is called on the groups' goroutine when this server becomes the meta leader. It may be nil.
 	BecameLeader func(*State)
@@ -74,7 +74,7 @@ type Node struct {
 	group              *raft.Group
 	ticks              int
 	leaderlessFor      int             // seconds without a meta leader
-	waitedFor          int             // likewise, while this server is not in the meta group
+	waitedFor          int             // seconds without a meta leader that could add this server
 	sinceSync          int             // seconds since the meta store was synced
 	sizeMismatchLogged map[string]bool // servers that were already logged for having a different cluster_size
 	pendingChanges     []*pendingChange
@@ -411,7 +411,7 @@ func (node *Node) TransferLeadership(server string) error {
 }
 
 // proposePending proposes the waiting changes that have not been proposed yet. The group may call
-// finishChanges during a proposal, which removes changes from node.waiting, even the one that is proposed.
+// finishChanges during a proposal, which removes changes from node.pendingChanges, even the one that is proposed.
 func (node *Node) proposePending() {
 	for _, c := range slices.Clone(node.pendingChanges) {
 		if c.index != 0 {

@@ -10,12 +10,12 @@ type Peer struct {
 	Server string `json:"server"`
 	// Size is how many JetStream servers the announcing server expects in the system.
 	Size int `json:"size"`
-	// Counted is set if Size was counted rather than configured, and so may change.
+	// Counted is set if that number was counted rather than configured, and so may change.
 	Counted bool `json:"counted,omitempty"`
-	// MetaGroup is the name of the server's meta group, or "" if it has none. Usable is set once a majority of all
-	// servers has joined that group.
+	// MetaGroup is the name of the server's meta group, or "" if it has none.
 	MetaGroup string `json:"list,omitempty"`
-	Usable    bool   `json:"usable,omitempty"`
+	// Usable is set once a majority of all servers has joined that group.
+	Usable bool `json:"usable,omitempty"`
 	// Members is the number of voters in the server's meta group.
 	Members int `json:"members,omitempty"`
 	// Leaderless is set while the server knows of no leader of its meta group.
@@ -26,7 +26,7 @@ type Peer struct {
 	Leaving bool `json:"leaving,omitempty"`
 	// Compares is set if the server supports comparing replicas, which earlier versions do not.
 	Compares bool `json:"compares,omitempty"`
-	// Confirms is set if it knows meta.Record.Forming, which earlier versions ignore.
+	// Confirms is set if the server supports meta.Record.Forming, which earlier versions ignore.
 	Confirms bool `json:"confirms,omitempty"`
 	// Level is the version of the protocol between Raft groups that the server supports.
 	Level int `json:"level,omitempty"`
@@ -36,8 +36,8 @@ type Peer struct {
 	Heard time.Time `json:"-"`
 }
 
-// protocolLevel is the Peer.Level that this version announces. Level 1 adds support for read index requests, and for the
-// recovery of members that may have lost entries in a power failure.
+// protocolLevel is the protocol level that this version announces. Level 1 adds support for read index requests, and
+// for the recovery of members that may have lost entries in a power failure.
 const protocolLevel = 1
 
 // Place describes a server's resources for streams.

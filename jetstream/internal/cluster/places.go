@@ -39,7 +39,7 @@ func (p *Placer) SavePlaces(node *Node) {
 	if err == nil {
 		err = metafile.WriteUnsynced(node.opt.Store.FS, node.opt.Store.Dir, placesFileName, text)
 	}
-	// After an error p.saved stays outdated, so the next call retries the write.
+	// After an error the places do not count as saved, so the next call retries the write.
 	if err == nil {
 		p.saved = known
 	}

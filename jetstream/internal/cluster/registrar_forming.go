@@ -11,7 +11,7 @@ import (
 // have votes. So its assignment is forming at first, which ends in one of two ways: the stream's leader
 // confirms it before serving, or another server withdraws it. The meta leader admits whichever comes first.
 
-// formedRequest ends the forming of a stream.
+// formedRequest asks the meta leader to confirm or withdraw a stream that is forming.
 type formedRequest struct {
 	Account string `json:"account"`
 	Stream  string `json:"stream"`

@@ -9,10 +9,10 @@ import (
 // A message between two servers carries one frame of their Raft groups, and acknowledges the frames that the sender
 // has received from the other server. Field sizes are in bytes, and numbers are little endian.
 //
-//	version 1 | length 1, name of the sender | run 8 | sent 8 | their run 8 | taken 8 | frame
+//	version 1 | length 1, name of the sender | run 8 | sent 8 | their run 8 | received 8 | frame
 //
-// The field "sent" counts the bytes of all frames sent to the receiver, this frame included. The field "taken" counts
-// the bytes of the receiver's frames that the sender has processed or that were lost. These counters provide flow
+// The field "sent" counts the bytes of all frames sent to the receiver, this frame included. The field "received"
+// counts the bytes of the receiver's frames that the sender has processed or that were lost. These counters provide flow
 // control, so that a slow server is not sent more than it can handle: a frame that does not fit into the window is
 // dropped, which the groups tolerate. Small frames are always sent, because they carry the acknowledgements that open
 // the window.

@@ -34,7 +34,8 @@ func (a *Assignment) RecordsDeletionOf(id string) bool {
 	return a.StreamConfig == nil && a.ID == id || a.Replaces != "" && a.Replaces == id || slices.Contains(a.Deletions, id)
 }
 
-// DeletedBy returns when a stream that a deletes was deleted or, if that is not known, a later time.
+// DeletedBy returns when the stream with the given ID was deleted or, if that is not known, a later time. The
+// assignment must record that deletion.
 func (a *Assignment) DeletedBy(id string) time.Time {
 	switch {
 	case a.Replaces == id:

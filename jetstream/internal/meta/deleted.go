@@ -8,7 +8,7 @@ import (
 // A server that was offline may remove a stream's data only if it is certain that the data is obsolete. The records
 // in this file show which streams and Raft groups were removed deliberately.
 
-// maxRemembered bounds Record.Deletions and Record.Dissolved.
+// maxRemembered is how many deleted streams, and how many dissolved groups, a Record lists at most.
 const maxRemembered = 16
 
 // appendBounded returns a copy of list with name appended. It drops the oldest elements, so that at most maxRemembered

@@ -20,7 +20,7 @@ func (sm *StateMachine) Apply(index uint64, entry []byte) error {
 }
 
 // applyWith calls do, which adds records to the store and passes each of them to seen. It applies the changes in
-// those records to sm.streams, and returns the changes.
+// those records to sm.records, and returns the changes.
 func (sm *StateMachine) applyWith(do func(seen func(*store.Record)) error) (list []change, err error) {
 	var bad error
 	err = do(func(r *store.Record) {
@@ -80,18 +80,18 @@ func (sm *StateMachine) Follow(string) {
 
 // Snapshot returns one part of a snapshot of the state, for a replica that needs entries which have been compacted
 // out of the log.
-func (sm *StateMachine) Snapshot(index uint64, ask []byte) ([]byte, error) {
-	return sm.sender.Snapshot(sm.store, index, ask)
+func (sm *StateMachine) Snapshot(index uint64, request []byte) ([]byte, error) {
+	return sm.sender.Snapshot(sm.store, index, request)
 }
 
 // InstallSnapshot installs a part that Snapshot has returned on another replica.
-func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (ask []byte, err error) {
+func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (request []byte, err error) {
 	list, err := sm.applyWith(func(seen func(*store.Record)) error {
-		ask, err = sm.receiver.InstallSnapshot(sm.store, index, part, first, seen)
+		request, err = sm.receiver.InstallSnapshot(sm.store, index, part, first, seen)
 		return err
 	})
 	sm.reportChanges(list)
-	return ask, err
+	return request, err
 }
 
 // Sync syncs the store to disk and returns the applied index that is now durable. The group's log may be compacted up

@@ -16,7 +16,7 @@ type Server struct {
 	// UniqueTag is a tag prefix: no two replicas of a stream may be on servers that have the same tag with this
 	// prefix. It is "" if there is no such restriction.
 	UniqueTag string
-	// Memory and File are how many bytes of each storage type streams may still reserve on the server.
+	// How many bytes of each storage type streams may still reserve on the server.
 	Memory, File int64
 	// Streams is the number of stream replicas on the server.
 	Streams int
@@ -25,8 +25,8 @@ type Server struct {
 	Offline bool
 	// Full is set if the server has more replicated streams than max_ha_assets allows.
 	Full bool
-	// DiskFull is set while it refuses messages. It gets a replica only if there are too few others; see also
-	// Request.NeedsSpace.
+	// DiskFull is set while the server refuses messages. It gets a replica only if there are too few others; see also
+	// PlacementRequest.NeedsSpace.
 	DiskFull bool
 }
 
@@ -40,7 +40,7 @@ type PlacementRequest struct {
 	Cluster string
 	// Has lists the servers that already have a replica. They keep their replicas if possible.
 	Has []string
-	// Keeps is the server in Has that is preferred for keeping its replica, or "" if there is no preference.
+	// Keeps is the one of those servers that should keep its replica, or "" if there is no preference.
 	Keeps string
 	// NeedsSpace is set if a server with a full disk must not get a new replica, even if there is no other.
 	NeedsSpace bool

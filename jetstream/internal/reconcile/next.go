@@ -16,7 +16,7 @@ type LocalState struct {
 	MetaCurrent bool
 	// Account is set if the account is loaded and has JetStream. Its streams are open only then.
 	Account bool
-	// ID is the ID of the open stream, or "" if no stream is open. If Account is false, it is instead the ID of a
+	// ID is the ID of the open stream, or "" if no stream is open. If the account is not loaded, it is instead the ID of a
 	// deleted stream whose files are still on this server.
 	ID string
 	// Replica is set if the open stream is replicated.
@@ -60,7 +60,7 @@ type Replica struct {
 	LeftOut bool     // the group has continued without the replica, whose data may therefore differ
 	Failed  bool     // the replica has failed and is due to be reopened
 	Leads   bool
-	// Unjoined is set if it is empty, and its group has not added it.
+	// Unjoined is set if the replica is empty, and its group has not added it.
 	Unjoined bool
 	// Leaderless is set if the replica has had no leader for longer than an election takes.
 	Leaderless bool
@@ -70,9 +70,9 @@ type Replica struct {
 	// BootstrapLost is set if the stream is forming, this replica is empty and knows no other leader, and the
 	// group's first member is offline or has lost its disk.
 	BootstrapLost bool
-	// Alone and Difference are set only on a leader. Alone is how long the leader has been the only member of its
-	// group. Difference is the result of the function Difference.
-	Alone      time.Duration
+	// Alone is how long the leader has been the only member of its group. It is set only on a leader.
+	Alone time.Duration
+	// Difference is the result of the function Difference. It is set only on a leader.
 	Difference string
 }
 
@@ -86,12 +86,12 @@ const (
 	LoadAccount                         // load the account from the resolver, if there is one
 	Delete                              // delete the open stream and its files
 	DeleteFiles                         // delete the files of a stream that is not open
-	DeleteRemains                       // delete leftover files; see LocalState.Remains
+	DeleteRemains                       // delete the quarantined or offline files of a deleted stream
 	DropReplica                         // remove a replica whose group was dissolved in its absence
-	Discard                             // an unjoined replica
+	Discard                             // discard an unjoined replica
 	SettleUnconfirmed                   // serve or discard an unconfirmed stream
 	Unassign                            // delete the assignment of a stream whose creation was abandoned
-	Withdraw                            // a stream that is forming, unless it is confirmed first
+	Withdraw                            // withdraw a stream that is forming, unless it is confirmed first
 	ContinueAlone                       // continue as the only member of the group, which loses no data
 	Create                              // create an empty replica, which the group then adds as a member
 	Recreate                            // recreate an unreplicated memory stream that was lost when its server stopped
@@ -100,7 +100,7 @@ const (
 	Replace                             // quarantine the replica, and create a new one if the stream is assigned here
 	Quarantine                          // quarantine the directory of an offline stream
 	RetireSuperseded                    // quarantine a stream that a newer stream has replaced
-	QuarantineDeleted                   // see Local.Outlived
+	QuarantineDeleted                   // quarantine a stream that has stored messages after its deletion
 	QuarantineMigrated                  // quarantine a migrated replica, because another server's replica was chosen
 	Bootstrap                           // bootstrap the Raft group from the unreplicated stream
 	SetMembers                          // tell the group which servers it should have
