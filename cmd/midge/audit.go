@@ -93,34 +93,34 @@ func (f *auditFlags) queryInterest(nc *nats.Conn) (*auditResult, error) {
 	var all []*monitor.Interestz
 	r := &auditResult{Servers: []string{}, Unsupported: []string{}, Differences: []monitor.InterestDifference{}}
 	err := gatherResponses(nc, "$SYS.REQ.SERVER.PING.INTERESTZ", nil, f.timeout, f.wait, func(data []byte) error {
-		var answer struct {
+		var response struct {
 			Data *monitor.Interestz `json:"data"`
 		}
-		err := json.Unmarshal(data, &answer)
-		if err == nil && answer.Data == nil {
+		err := json.Unmarshal(data, &response)
+		if err == nil && response.Data == nil {
 			err = errNoData
 		}
 		if err != nil {
 			return fmt.Errorf("response from a server: %w", err)
 		}
-		all = append(all, answer.Data)
-		r.Servers = append(r.Servers, answer.Data.Name)
+		all = append(all, response.Data)
+		r.Servers = append(r.Servers, response.Data.Name)
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
 	err = gatherResponses(nc, "$SYS.REQ.SERVER.PING", nil, f.timeout, f.wait, func(data []byte) error {
-		var answer struct {
+		var response struct {
 			Server struct {
 				Name string `json:"name"`
 			} `json:"server"`
 		}
-		if err := json.Unmarshal(data, &answer); err != nil {
+		if err := json.Unmarshal(data, &response); err != nil {
 			return fmt.Errorf("response from a server: %w", err)
 		}
-		if !slices.Contains(r.Servers, answer.Server.Name) {
-			r.Unsupported = append(r.Unsupported, answer.Server.Name)
+		if !slices.Contains(r.Servers, response.Server.Name) {
+			r.Unsupported = append(r.Unsupported, response.Server.Name)
 		}
 		return nil
 	})

@@ -46,8 +46,8 @@ func TestUsageText(t *testing.T) {
 	golden(t, "testdata/usage.golden", p.out.String())
 }
 
-// A wrong flag is answered with the usage and status 0, a wrong word with 1, as
-// scripts expect; both with what may have been meant.
+// A wrong flag gets the usage and status 0, a wrong word status 1, as
+// scripts expect; both get a hint at what may have been meant.
 func TestWrongCommandLines(t *testing.T) {
 	for _, c := range []struct {
 		args   string

@@ -193,9 +193,9 @@ func withoutPassword(urls string) string {
 	return strings.Join(list, ",")
 }
 
-// gatherResponses publishes a request and calls take with the payload of each response. It waits up to the duration first for
-// the first response, which may be slow, and returns once no further response has arrived for the duration wait.
-func gatherResponses(nc *nats.Conn, subject string, request []byte, first, wait time.Duration, take func(data []byte) error) error {
+// gatherResponses publishes a request and calls handle with the payload of each response. It waits up to timeout for
+// the first response, which may be slow, and returns once no further response has arrived for maxGap.
+func gatherResponses(nc *nats.Conn, subject string, request []byte, timeout, maxGap time.Duration, handle func(data []byte) error) error {
 	inbox := nc.NewInbox()
 	sub, err := nc.SubscribeSync(inbox)
 	if err != nil {
@@ -205,20 +205,20 @@ func gatherResponses(nc *nats.Conn, subject string, request []byte, first, wait 
 	if err := nc.PublishRequest(subject, inbox, request); err != nil {
 		return err
 	}
-	for limit, answered := first, false; ; limit, answered = wait, true {
+	for limit, responded := timeout, false; ; limit, responded = maxGap, true {
 		m, err := sub.NextMsg(limit)
 		switch {
-		case errors.Is(err, nats.ErrTimeout) && answered:
+		case errors.Is(err, nats.ErrTimeout) && responded:
 			return nil
 		case errors.Is(err, nats.ErrNoResponders), errors.Is(err, nats.ErrTimeout):
-			return remedy.With(fmt.Errorf("no server answers on %q", subject), "is it midge? If so, %s", systemUserAdvice)
+			return remedy.With(fmt.Errorf("no server responds on %q", subject), "is it midge? If so, %s", systemUserAdvice)
 		case err != nil:
 			return err
 		}
 		if len(m.Data) == 0 {
 			continue
 		}
-		if err := take(m.Data); err != nil {
+		if err := handle(m.Data); err != nil {
 			return err
 		}
 	}

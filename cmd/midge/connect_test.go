@@ -84,7 +84,7 @@ func TestGatherResponsesWithoutAny(t *testing.T) {
 	}
 	defer nc.Close()
 	err = gatherResponses(nc, "ping", nil, time.Millisecond, time.Millisecond, nil)
-	if err == nil || !strings.Contains(err.Error(), "no server answers") {
-		t.Errorf("got %v, want that no server answers", err)
+	if err == nil || !strings.Contains(err.Error(), "no server responds") {
+		t.Errorf("got %v, want that no server responds", err)
 	}
 }

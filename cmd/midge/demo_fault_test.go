@@ -13,15 +13,15 @@ import (
 func decisive(out string) string {
 	var b strings.Builder
 	_, out, _ = strings.Cut(out, "\nMessage on ")
-	trace, answer, _ := strings.Cut(out, "\nEgress count: ")
+	trace, explanation, _ := strings.Cut(out, "\nEgress count: ")
 	for line := range strings.Lines(trace) {
 		if strings.HasPrefix(line, "--X") {
 			b.WriteString(line)
 		}
 	}
-	if _, answer, _ = strings.Cut(answer, "\n\n"); strings.Contains(answer, " of account ") {
-		answer, _, _ = strings.Cut(answer, "\n\n")
-		b.WriteString("\n" + answer + "\n")
+	if _, explanation, _ = strings.Cut(explanation, "\n\n"); strings.Contains(explanation, " of account ") {
+		explanation, _, _ = strings.Cut(explanation, "\n\n")
+		b.WriteString("\n" + explanation + "\n")
 	}
 	text := regexp.MustCompile(`\[[^]]*s\] `).ReplaceAllString(b.String(), "")
 	return regexp.MustCompile(`(cid:|Client )\d+`).ReplaceAllString(text, "${1}15")

@@ -110,34 +110,34 @@ func (f *explainFlags) explainFromServer() (*explain.Answer, error) {
 		return nil, err
 	}
 	defer nc.Close()
-	question, err := json.Marshal(f.question)
+	request, err := json.Marshal(f.question)
 	if err != nil {
 		return nil, fmt.Errorf("encode the request: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), f.timeout)
 	defer cancel()
-	m, err := nc.RequestWithContext(ctx, "$SYS.REQ.SERVER."+nc.ConnectedServerId()+".EXPLAIN", question)
+	m, err := nc.RequestWithContext(ctx, "$SYS.REQ.SERVER."+nc.ConnectedServerId()+".EXPLAIN", request)
 	switch {
 	case errors.Is(err, nats.ErrNoResponders), errors.Is(err, context.DeadlineExceeded):
-		return nil, remedy.With(errors.New("the server does not answer"),
+		return nil, remedy.With(errors.New("the server does not respond"),
 			"is it midge? If not, use -c FILE to read a configuration instead. If so, %s", systemUserAdvice)
 	case err != nil:
 		return nil, fmt.Errorf("ask the server: %w", err)
 	}
-	var answer struct {
+	var response struct {
 		Data  *explain.Answer `json:"data"`
 		Error *struct {
 			Description string `json:"description"`
 		} `json:"error"`
 	}
-	if err := json.Unmarshal(m.Data, &answer); err != nil {
+	if err := json.Unmarshal(m.Data, &response); err != nil {
 		return nil, fmt.Errorf("response from the server: %w", err)
 	}
 	switch {
-	case answer.Error != nil:
-		return nil, errors.New(answer.Error.Description)
-	case answer.Data == nil:
+	case response.Error != nil:
+		return nil, errors.New(response.Error.Description)
+	case response.Data == nil:
 		return nil, errors.New("the server's response is empty")
 	}
-	return answer.Data, nil
+	return response.Data, nil
 }

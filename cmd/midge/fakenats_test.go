@@ -18,7 +18,7 @@ import (
 type fakeNATS struct {
 	// Immutable after construction.
 	version string
-	answer  func(p published) []string // bodies to send to the trace destination, or lines that start with -ERR
+	respond func(p published) []string // bodies to send to the trace destination, or lines that start with -ERR
 
 	mu  sync.Mutex // guards got
 	got []published
@@ -34,13 +34,13 @@ type published struct {
 
 // newFakeNATS runs a server on a free port until the test ends and returns its
 // url.
-func newFakeNATS(t *testing.T, version string, answer func(published) []string) (*fakeNATS, string) {
+func newFakeNATS(t *testing.T, version string, respond func(published) []string) (*fakeNATS, string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &fakeNATS{version: version, answer: answer}
+	f := &fakeNATS{version: version, respond: respond}
 	var done sync.WaitGroup
 	done.Go(func() {
 		for {
@@ -114,7 +114,7 @@ func (f *fakeNATS) publish(w io.Writer, r io.Reader, sid string, args []string) 
 	f.got = append(f.got, p)
 	p.n = len(f.got)
 	f.mu.Unlock()
-	for _, a := range f.answer(p) {
+	for _, a := range f.respond(p) {
 		if strings.HasPrefix(a, "-ERR") {
 			fmt.Fprintf(w, "%s\r\n", a)
 		} else {

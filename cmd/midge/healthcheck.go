@@ -121,7 +121,7 @@ func (h *healthcheck) checkHealthz(ctx context.Context, out io.Writer) error {
 		return fmt.Errorf("unhealthy: read response from %q: %w", target, err)
 	}
 	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("unhealthy: %q answered %s: %s", target, resp.Status, oneLine(string(body)))
+		return fmt.Errorf("unhealthy: %q responded with %s: %s", target, resp.Status, oneLine(string(body)))
 	}
 	fmt.Fprintln(out, "ok")
 	return nil

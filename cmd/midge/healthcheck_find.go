@@ -90,8 +90,8 @@ func dialHost(host string) string {
 	return host
 }
 
-// checkClientPort connects to the server's client port and checks that the server sends INFO. If the server requires TLS,
-// greeted also completes the handshake. The check needs no credentials.
+// checkClientPort connects to the server's client port and checks that the server sends INFO. If the server requires
+// TLS, it also completes the handshake. The check needs no credentials.
 func checkClientPort(ctx context.Context, o *conf.Options) error {
 	addr := net.JoinHostPort(dialHost(o.Host), strconv.Itoa(o.Port))
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)

@@ -10,7 +10,9 @@ import (
 
 // addLivePage adds the live page to the monitoring pages of a server that is not started yet.
 func addLivePage(srv *server.Server, o *conf.Options) {
-	source := func(receive func(page string, answer []byte)) (livepage.Survey, error) { return srv.NewSurvey(receive) }
+	source := func(receive func(page string, response []byte)) (livepage.Survey, error) {
+		return srv.NewSurvey(receive)
+	}
 	for path, h := range livepage.Handlers(cmp.Or(o.HTTPHost, o.Host), livepage.System{Source: source, Watch: srv.WatchTraces, Trace: pageTracer{srv}.trace}) {
 		srv.HandleHTTP(path, h)
 	}

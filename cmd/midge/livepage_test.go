@@ -24,24 +24,24 @@ func TestPageTracesAsUser(t *testing.T) {
 	}
 	trace := pageTracer{s.servers["one"]}.trace
 	for name, c := range map[string]struct {
-		question livepage.TraceRequest
-		verdict  explain.Verdict
-		rule     explain.Rule
-		err      string
+		request livepage.TraceRequest
+		verdict explain.Verdict
+		rule    explain.Rule
+		err     string
 	}{
-		"may publish":           {question: livepage.TraceRequest{Subject: "orders.new", User: "shop", Password: "demo"}, verdict: explain.Delivered},
-		"may not publish":       {question: livepage.TraceRequest{Subject: "orders.new", User: "apprentice", Password: "demo"}, verdict: explain.NotDelivered, rule: explain.ByPermission},
-		"nobody subscribes":     {question: livepage.TraceRequest{Subject: "odrers.new", User: "shop", Password: "demo"}, verdict: explain.NotDelivered, rule: explain.ByInterest},
-		"wrong password":        {question: livepage.TraceRequest{Subject: "orders.new", User: "shop", Password: "no"}, err: livepage.ErrCredentials.Error()},
-		"no password":           {question: livepage.TraceRequest{Subject: "orders.new", User: "shop"}, err: livepage.ErrCredentials.Error()},
-		"no user":               {question: livepage.TraceRequest{Subject: "orders.new"}, err: livepage.ErrCredentials.Error()},
-		"no subject":            {question: livepage.TraceRequest{Subject: "a b", User: "shop", Password: "demo"}, err: "not a subject"},
-		"no credentials":        {question: livepage.TraceRequest{Subject: "orders.new", Credentials: "hello"}, err: "nkey"},
-		"a command":             {question: livepage.TraceRequest{Subject: "$SYS.REQ.SERVER.PING", User: "admin", Password: "demo"}, err: errHasSideEffects.Error()},
-		"a request by a detour": {question: livepage.TraceRequest{Subject: "ask", User: "shop", Password: "demo"}, err: errHasSideEffects.Error()},
+		"may publish":           {request: livepage.TraceRequest{Subject: "orders.new", User: "shop", Password: "demo"}, verdict: explain.Delivered},
+		"may not publish":       {request: livepage.TraceRequest{Subject: "orders.new", User: "apprentice", Password: "demo"}, verdict: explain.NotDelivered, rule: explain.ByPermission},
+		"nobody subscribes":     {request: livepage.TraceRequest{Subject: "odrers.new", User: "shop", Password: "demo"}, verdict: explain.NotDelivered, rule: explain.ByInterest},
+		"wrong password":        {request: livepage.TraceRequest{Subject: "orders.new", User: "shop", Password: "no"}, err: livepage.ErrCredentials.Error()},
+		"no password":           {request: livepage.TraceRequest{Subject: "orders.new", User: "shop"}, err: livepage.ErrCredentials.Error()},
+		"no user":               {request: livepage.TraceRequest{Subject: "orders.new"}, err: livepage.ErrCredentials.Error()},
+		"no subject":            {request: livepage.TraceRequest{Subject: "a b", User: "shop", Password: "demo"}, err: "not a subject"},
+		"no credentials":        {request: livepage.TraceRequest{Subject: "orders.new", Credentials: "hello"}, err: "nkey"},
+		"a command":             {request: livepage.TraceRequest{Subject: "$SYS.REQ.SERVER.PING", User: "admin", Password: "demo"}, err: errHasSideEffects.Error()},
+		"a request by a detour": {request: livepage.TraceRequest{Subject: "ask", User: "shop", Password: "demo"}, err: errHasSideEffects.Error()},
 	} {
 		t.Run(name, func(t *testing.T) {
-			report, err := trace(t.Context(), c.question)
+			report, err := trace(t.Context(), c.request)
 			if c.err != "" {
 				if err == nil || !strings.Contains(err.Error(), c.err) {
 					t.Errorf("the error is %v, want %q", err, c.err)

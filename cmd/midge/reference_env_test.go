@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/internal/otel/otlp"
 )
 
-// The reference lists every environment variable that the program reads, and no other.
+// The reference page lists every environment variable that the program reads, and no other.
 func TestEnvironmentReference(t *testing.T) {
 	page, err := os.ReadFile(referencePage)
 	if err != nil {

@@ -19,7 +19,7 @@ const (
 	generatedEnd   = "<!-- End of the generated part. -->\n"
 )
 
-// The reference shows the commands and flags as they are.
+// The reference page shows the commands and flags as they are.
 func TestCommandReference(t *testing.T) {
 	page, err := os.ReadFile(referencePage)
 	if err != nil {

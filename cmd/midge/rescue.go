@@ -337,7 +337,7 @@ func (f *rescueFlags) rescueGroup(nc *nats.Conn, g *stuckGroup) error {
 	if err != nil {
 		return err
 	}
-	var answer struct {
+	var response struct {
 		Error *struct {
 			Description string `json:"description"`
 		} `json:"error"`
@@ -346,13 +346,13 @@ func (f *rescueFlags) rescueGroup(nc *nats.Conn, g *stuckGroup) error {
 	ask := func(what string) error {
 		m, err := nc.Request("$SYS.REQ.SERVER."+best.id+"."+what, q, f.timeout)
 		if err != nil {
-			return fmt.Errorf("%s does not answer: %w", best.server, err)
+			return fmt.Errorf("%s does not respond: %w", best.server, err)
 		}
-		if err := json.Unmarshal(m.Data, &answer); err != nil {
+		if err := json.Unmarshal(m.Data, &response); err != nil {
 			return fmt.Errorf("response from %s: %w", best.server, err)
 		}
-		if answer.Error != nil {
-			return fmt.Errorf("%s: %s", best.server, answer.Error.Description)
+		if response.Error != nil {
+			return fmt.Errorf("%s: %s", best.server, response.Error.Description)
 		}
 		return nil
 	}
@@ -363,7 +363,7 @@ func (f *rescueFlags) rescueGroup(nc *nats.Conn, g *stuckGroup) error {
 		if err := ask("RAFTZ"); err != nil {
 			return err
 		}
-		if x := answer.Data[g.account][g.name]; x != nil && x.Leader != "" {
+		if x := response.Data[g.account][g.name]; x != nil && x.Leader != "" {
 			return nil
 		}
 	}

@@ -26,7 +26,7 @@ import (
 )
 
 func (p *program) storeImportCommand(f *storeFlags) *cobra.Command {
-	var what jetstream.ImportOptions
+	var importOpts jetstream.ImportOptions
 	var configs []string
 	c := &cobra.Command{
 		Use:   "import DIR",
@@ -47,21 +47,21 @@ of "nats stream info --json", or the backup.json of a backup. It may be repeated
 		Example: `  midge store import /var/lib/nats --dry-run
   midge store import /var/lib/nats --config nats-server.conf --config ORDERS.json`,
 		Args: oneArgument,
-		RunE: func(_ *cobra.Command, args []string) error { return p.importStore(args[0], f, configs, what) },
+		RunE: func(_ *cobra.Command, args []string) error { return p.importStore(args[0], f, configs, importOpts) },
 	}
-	c.Flags().StringSliceVar(&what.Again, "again", nil, "import this stream again, after it was deleted from midge")
-	c.Flags().StringSliceVar(&what.Alone, "alone", nil, "use this server's replica of the stream, since the other servers of its cluster are lost")
-	c.Flags().BoolVar(&what.DryRun, "dry-run", false, "read everything and write nothing")
+	c.Flags().StringSliceVar(&importOpts.Again, "again", nil, "import this stream again, after it was deleted from midge")
+	c.Flags().StringSliceVar(&importOpts.Alone, "alone", nil, "use this server's replica of the stream, since the other servers of its cluster are lost")
+	c.Flags().BoolVar(&importOpts.DryRun, "dry-run", false, "read everything and write nothing")
 	c.Flags().StringArrayVar(&configs, "config", nil, "a server's configuration, or a stream's as JSON")
 	return c
 }
 
-func (p *program) importStore(dir string, f *storeFlags, configs []string, what jetstream.ImportOptions) error {
-	what.Configs, what.Progress = map[string][]byte{}, p.importProgress()
+func (p *program) importStore(dir string, f *storeFlags, configs []string, importOpts jetstream.ImportOptions) error {
+	importOpts.Configs, importOpts.Progress = map[string][]byte{}, p.importProgress()
 	flags := *f
 	for _, name := range configs {
-		server, err := readConfig(name, &flags, what.Configs)
-		if err == nil && server != nil && !what.DryRun {
+		server, err := readConfig(name, &flags, importOpts.Configs)
+		if err == nil && server != nil && !importOpts.DryRun {
 			err = checkPortFree(name, server)
 		}
 		if err != nil {
@@ -75,18 +75,18 @@ func (p *program) importStore(dir string, f *storeFlags, configs []string, what 
 	if err != nil {
 		return err
 	}
-	what.Dir, what.Free = filepath.ToSlash(dir), freeBytes
-	what.Cipher, what.Key, what.PreviousKey = o.Cipher, o.Key, o.PreviousKey
-	list, err := jetstream.Import(what)
+	importOpts.Dir, importOpts.Free = filepath.ToSlash(dir), freeBytes
+	importOpts.Cipher, importOpts.Key, importOpts.PreviousKey = o.Cipher, o.Key, o.PreviousKey
+	list, err := jetstream.Import(importOpts)
 	fmt.Fprint(p.progressWriter(), "\r\033[K")
 	if err == nil && len(list) == 0 {
 		return remedy.With(fmt.Errorf("no streams of a nats-server in %s", dir), "name its store_dir: the directory that contains jetstream/")
 	}
-	for _, name := range unmatchedConfigs(list, what.Configs) {
+	for _, name := range unmatchedConfigs(list, importOpts.Configs) {
 		err = errors.Join(err, fmt.Errorf("--config has a configuration for stream %q, which does not exist", name))
 	}
-	failed := p.printImportResults(list, what.DryRun)
-	p.warnAboutNATSServers(list, dir, what.DryRun)
+	failed := p.printImportResults(list, importOpts.DryRun)
+	p.warnAboutNATSServers(list, dir, importOpts.DryRun)
 	if err == nil && failed > 0 {
 		return exitError(1)
 	}

@@ -48,7 +48,7 @@ func fillStore(t *testing.T) string {
 	return dir
 }
 
-// A flipped bit is found, named by its sequence, and mended without the other
+// A flipped bit is found, named by its sequence, and repaired without the other
 // messages.
 func TestStoreCheckAndRepair(t *testing.T) {
 	dir := fillStore(t)

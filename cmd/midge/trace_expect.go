@@ -111,7 +111,7 @@ func readRecording(file string) (string, *link.Node, error) {
 	case root == nil || !subject.ValidLiteral(recording.Subject):
 		return "", nil, fmt.Errorf("it contains no trace")
 	case !c.Complete():
-		return "", nil, fmt.Errorf("not all servers had answered")
+		return "", nil, fmt.Errorf("not all servers had responded")
 	}
 	return recording.Subject, root, nil
 }

@@ -43,7 +43,7 @@ func TestTraceExpect(t *testing.T) {
 	for text, want := range map[string]string{
 		"{}":    "it contains no trace",
 		"hello": "invalid character",
-		`{"subject":"foo","messages":[` + traceOfA + `]}`: "not all servers had answered",
+		`{"subject":"foo","messages":[` + traceOfA + `]}`: "not all servers had responded",
 		`{"subject":"*","messages":[` + traceOfB + `]}`:   "it contains no trace",
 	} {
 		if status, _, errs := expect(write("wrong.json", text)); status != 1 || !strings.Contains(errs, want) || !strings.Contains(errs, "--json >") {
@@ -52,7 +52,7 @@ func TestTraceExpect(t *testing.T) {
 	}
 }
 
-// What many messages have in common: who is lost now and then, who never answers, and how a
+// What many messages have in common: who is lost now and then, who never responds, and how a
 // queue group shares its work.
 func TestTraceRoute(t *testing.T) {
 	first := strings.Replace(traceOfA, `"hop":"1"}`, `"hop":"1"},{"type":"eg","ts":"2026-01-01T00:00:00Z","kind":2,"name":"SILENT","hop":"2"}`, 1)
@@ -96,7 +96,7 @@ func TestTraceRoute(t *testing.T) {
 			t.Errorf("no %s in\n%s", want, out)
 		}
 	}
-	for args, want := range map[string]string{"foo --count 0": "1 to 1000 messages", "$JS.API.INFO": "which each message would call", "": "for example: midge trace route"} {
+	for args, want := range map[string]string{"foo --count 0": "1 to 1000 messages", "$JS.API.INFO": "which would execute each message as a request", "": "for example: midge trace route"} {
 		if status, _, errs := run(strings.Fields(args)...); status != 1 || !strings.Contains(errs, want) {
 			t.Errorf("%s: status %d, stderr %s", args, status, errs)
 		}

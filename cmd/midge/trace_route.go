@@ -61,7 +61,7 @@ func (p *program) traceRoute(f *routeFlags, topic string) error {
 	case f.count < 1 || f.count > maxRouteCount:
 		return fmt.Errorf("--count %d: it takes 1 to %d messages", f.count, maxRouteCount)
 	case request.HasSideEffects():
-		return remedy.With(fmt.Errorf("%q is a service of the server, which each message would call", topic), "use midge trace %s, which sends one message", topic)
+		return remedy.With(fmt.Errorf("%q is a service of the server, which would execute each message as a request", topic), "use midge trace %s, which sends one message", topic)
 	}
 	t, err := f.connectTracer(request)
 	if err != nil {

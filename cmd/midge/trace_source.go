@@ -40,7 +40,7 @@ type traceSource struct {
 	stop  func()
 	group group.Group
 
-	mu      sync.Mutex // guards unsettled
+	mu      sync.Mutex // guards unacked
 	unacked map[jetstream.Msg]bool
 }
 

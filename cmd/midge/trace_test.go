@@ -28,7 +28,7 @@ func runTrace(t *testing.T, url string, args ...string) (status int, stdout, std
 	return status, out.String(), errs.String()
 }
 
-// One probe that all servers answer is the result; nothing is delivered and
+// One probe that all servers respond to is the result; nothing is delivered and
 // nobody waits.
 func TestTraceOnlyIsOneMessage(t *testing.T) {
 	f, url := newFakeNATS(t, "2.15.2", bothTraces)
@@ -66,8 +66,8 @@ func TestTraceAsDiagram(t *testing.T) {
 	}
 }
 
-// B hears of the inbox late: the first probe is not answered by it, the second
-// is, and only then the message is published for delivery.
+// B hears of the inbox late: it does not respond to the first probe but to the second,
+// and only then the message is published for delivery.
 func TestTraceDeliverAfterInterestIsEverywhere(t *testing.T) {
 	f, url := newFakeNATS(t, "2.15.2", func(p published) []string {
 		if p.n == 1 {
@@ -75,7 +75,7 @@ func TestTraceDeliverAfterInterestIsEverywhere(t *testing.T) {
 		}
 		return bothTraces(p)
 	})
-	status, _, errs := runTrace(t, url, "foo", "hello", "--deliver", "--reply", "answers")
+	status, _, errs := runTrace(t, url, "foo", "hello", "--deliver", "--reply", "responses")
 	if status != 0 {
 		t.Fatalf("status %d, stderr %s", status, errs)
 	}
@@ -89,7 +89,7 @@ func TestTraceDeliverAfterInterestIsEverywhere(t *testing.T) {
 		if only := m.header.Get("Nats-Trace-Only") != ""; only == last {
 			t.Errorf("message %d: trace only %v", i, only)
 		}
-		if (m.reply == "answers") != last {
+		if (m.reply == "responses") != last {
 			t.Errorf("message %d: reply %q", i, m.reply)
 		}
 		dests[m.header.Get("Nats-Trace-Dest")] = true
@@ -99,7 +99,7 @@ func TestTraceDeliverAfterInterestIsEverywhere(t *testing.T) {
 	}
 }
 
-// A server that never answers does not hold the message up.
+// A server that never responds does not hold the message up.
 func TestTraceDeliversPastSilentServer(t *testing.T) {
 	f, url := newFakeNATS(t, "2.15.2", func(published) []string { return []string{traceOfA} })
 	status, out, errs := runTrace(t, url, "foo", "--deliver", "--timeout", "1s")
@@ -112,7 +112,7 @@ func TestTraceDeliversPastSilentServer(t *testing.T) {
 	}
 }
 
-// Probing a service inside the server would call it again and again.
+// Probing a service inside the server would send it the request again and again.
 func TestTraceOfServerServiceIsSentOnce(t *testing.T) {
 	f, url := newFakeNATS(t, "2.15.2", bothTraces)
 	if status, _, errs := runTrace(t, url, "$JS.API.INFO"); status != 0 {
@@ -147,7 +147,7 @@ func TestTraceFailures(t *testing.T) {
 	silent := func(published) []string { return nil }
 	for _, c := range []struct {
 		name, version string
-		answer        func(published) []string
+		respond       func(published) []string
 		args          []string
 		want          []string
 	}{
@@ -163,7 +163,7 @@ func TestTraceFailures(t *testing.T) {
 		{"header injection", "2.15.2", silent, []string{"foo", "--header", "a:b\r\nc:d"}, []string{"is not key:value"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f, url := newFakeNATS(t, c.version, c.answer)
+			f, url := newFakeNATS(t, c.version, c.respond)
 			status, out, errs := runTrace(t, url, c.args...)
 			if status != 1 || out != "" {
 				t.Errorf("status %d, stdout %q", status, out)

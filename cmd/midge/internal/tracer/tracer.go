@@ -82,15 +82,15 @@ type Tracer struct {
 	permissionErr error // permission violation for the message; reported if no trace arrives
 }
 
-// New returns a Tracer that is subscribed to a new inbox. The channel refused must deliver the connection's
+// New returns a Tracer that is subscribed to a new inbox. The channel asyncErrors must deliver the connection's
 // asynchronous errors. New returns an error if the server does not support tracing.
-func New(nc *nats.Conn, request Request, refused <-chan error) (*Tracer, error) {
+func New(nc *nats.Conn, request Request, asyncErrors <-chan error) (*Tracer, error) {
 	if err := checkTracingSupport(nc); err != nil {
 		return nil, err
 	}
 	const backlog = 1024 // each probe yields one trace per server
 	t := &Tracer{nc: nc, request: request, inbox: nc.NewInbox(), traces: make(chan *nats.Msg, backlog),
-		asyncErrors: refused, byDest: make(map[string]*Message)}
+		asyncErrors: asyncErrors, byDest: make(map[string]*Message)}
 	if _, err := nc.ChanSubscribe(t.inbox+".*", t.traces); err != nil {
 		return nil, fmt.Errorf("subscribe to trace destination %q: %w", t.inbox+".*", err)
 	}
