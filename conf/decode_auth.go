@@ -13,7 +13,7 @@ type authBlock struct {
 	defaultPermissions    *Permissions
 	callout               *AuthCallout
 	account, nkey         string   // leafnodes only
-	passwords             []string // passwords and others are used only for routes and gateways
+	passwords             []string // passwords and otherUsers are used only for routes and gateways
 	otherUsers            []LinkUser
 }
 

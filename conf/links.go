@@ -12,12 +12,12 @@ type TLS struct {
 	Verify, Map               bool
 	Insecure                  bool
 	Timeout                   float64
-	KnownURLs                 bool // verify_cert_and_check_known_urls
-	Pinned                    []string
+	KnownURLs                 bool     // verify_cert_and_check_known_urls
+	Pinned                    []string // pinned_certs: SHA-256 hashes of public keys
 	RateLimit                 int64
 	HandshakeFirst            bool
-	Fallback                  time.Duration
-	OCSPPeer                  *OCSPPeer // nil if the block has no ocsp_peer option
+	Fallback                  time.Duration // with HandshakeFirst, how long to wait for the client's handshake before sending INFO
+	OCSPPeer                  *OCSPPeer     // nil if the block has no ocsp_peer option
 	Pos                       Pos
 }
 
@@ -102,7 +102,7 @@ type LeafNodeOpts struct {
 	DialTimeout       time.Duration
 	WriteDeadline     time.Duration
 	WriteTimeout      string
-	Isolate           bool
+	Isolate           bool // do not pass one leafnode's subscriptions on to the others
 	MinVersion        string
 	Compression       string          // off, accept, s2_auto, s2_fast, s2_better, s2_best or not supported; empty for the default
 	CompressionRTT    []time.Duration // round-trip times at which s2_auto changes the compression level
@@ -128,9 +128,9 @@ type RemoteLeafOpts struct {
 
 	FirstInfoTimeout time.Duration
 	DialTimeout      time.Duration
-	Isolate          bool
-	RequestIsolation bool
-	IgnoreDiscovered bool
+	Isolate          bool // do not send other leafnodes' subscriptions over this connection
+	RequestIsolation bool // ask the hub to do the same
+	IgnoreDiscovered bool // do not use the addresses that the hub advertises
 	WSCompression    bool
 	WSNoMasking      bool
 	Proxy            *ProxyOpts // nil if the hub is dialed directly
@@ -211,9 +211,9 @@ type MQTTOpts struct {
 type JSLimitOpts struct {
 	MaxAckPending             int
 	MaxHAAssets               int
-	MaxRequestBatch           int // maximum number of messages per pull request
-	Duplicates                time.Duration
-	DefaultMaxConsumers       int // consumer limit for streams that do not set their own
+	MaxRequestBatch           int           // maximum number of messages per pull request
+	Duplicates                time.Duration // longest duplicate_window of a stream
+	DefaultMaxConsumers       int           // consumer limit for streams that do not set their own
 	MaxBatchInflightPerStream int
 	MaxBatchInflightTotal     int
 	MaxBatchSize              int // maximum number of messages per batch

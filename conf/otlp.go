@@ -37,10 +37,10 @@ type OTLP struct {
 	Queue    int           // maximum number of spans waiting to be sent
 	Batch    int           // maximum number of spans per request
 
-	RedactSubjects bool
-	RedactNames    bool
-	Adhoc          bool
-	Collector      bool
+	RedactSubjects bool // keep only the first token of each subject
+	RedactNames    bool // leave out client names
+	Adhoc          bool // also export messages that have Nats-Trace-Dest but no traceparent
+	Collector      bool // midge trace export exports the spans of the other servers on a message's path
 }
 
 // The values of OTLP.Compression.

@@ -59,7 +59,7 @@ func acceptedKeys(t *testing.T, at surrounding, keys []string) []string {
 	return slices.DeleteFunc(slices.Clone(keys), func(k string) bool { return unknown[k] })
 }
 
-// The reference has exactly the blocks, options and aliases that the decoder has. [C-9]
+// The reference page has exactly the blocks, options and aliases that the decoder has. [C-9]
 func TestReferenceHasEveryOption(t *testing.T) {
 	t.Parallel()
 	r, keys, reached := readReference(t), possibleKeys(t), map[string]bool{}
@@ -96,7 +96,7 @@ func TestReferenceHasEveryOption(t *testing.T) {
 	}
 }
 
-// The configuration files in the reference are valid, without a warning or a note.
+// The configuration files on the reference page are valid, without a warning or a note.
 func TestReferenceFiles(t *testing.T) {
 	r := readReference(t)
 	provideExampleFiles(t)
@@ -115,7 +115,7 @@ func TestReferenceFiles(t *testing.T) {
 	}
 }
 
-// Each row of the reference is true: its example, aliases, verdict, default and reload column. [C-9] [C-18] [C-19]
+// Each row of the reference page is true: its example, aliases, verdict, default and reload column. [C-9] [C-18] [C-19]
 func TestReferenceRows(t *testing.T) {
 	r := readReference(t)
 	repository, err := filepath.Abs("..")

@@ -35,8 +35,8 @@ type Arrival struct {
 }
 
 // Refuse returns the error with which the "discard new" policy refuses a message, or nil if the message fits. Older
-// messages that the new message would replace, through a rollup or the per-subject limit, count as free space. [J-25:
-// A 8.6]
+// messages that the new message would replace, through a rollup or the per-subject limit, count as free space.
+// [J-25: A 8.6]
 func (l *Limits) Refuse(have Totals, a *Arrival) error {
 	if !l.DiscardNew {
 		return nil

@@ -217,7 +217,7 @@ func TestHostileFiles(t *testing.T) {
 		"many files":               {strings.Repeat("include empty.conf\n", 10_001), "more than 10000 files in all"},
 		"nul bytes":                {"a: \x00 \x00", "Expected a top-level value to end"},
 		"not UTF-8":                {"a: \xff\xfe b", "line 1, column 4: byte 0xFF is not UTF-8"},
-		"a folder":                 {"include .", "is a directory"},
+		"a directory":              {"include .", "is a directory"},
 	} {
 		main := write(t, "main.conf", c.text, "twice.conf", "include twice.conf\ninclude twice.conf", "empty.conf", "")
 		if _, err := ParseFile(main); err == nil || !strings.Contains(err.Error(), c.want) {

@@ -21,7 +21,7 @@ type fileCache struct {
 	// Guarded by mu.
 	mu   sync.Mutex
 	open []*cachedFile
-	hand int
+	hand int // position in open of the clock hand that picks a file to close
 }
 
 // newFileCache returns a cache for the files in dir.

@@ -111,7 +111,7 @@ func (s *Store) logEndLocked() logPosition {
 }
 
 // sealCheckpoint returns the contents of a checkpoint file for the current state, the log position that it covers,
-// and the number of segments in s.trash.
+// and the number of obsolete segments that wait to be deleted.
 func (s *Store) sealCheckpoint() (b []byte, at logPosition, trash int, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

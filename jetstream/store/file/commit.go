@@ -229,7 +229,7 @@ func (s *Store) sync() error {
 	return nil
 }
 
-// emptyTrash removes the files of the first n segments in s.trash, which the checkpoint on disk no longer refers to.
+// emptyTrash removes the files of the first n obsolete segments, which the checkpoint on disk no longer refers to.
 // Failing to remove a file is harmless; the removal is retried after the next checkpoint.
 func (s *Store) emptyTrash(n int) {
 	for ; n > 0; n-- {

@@ -22,11 +22,10 @@ import (
 type cursor struct {
 	match *subjects.Match
 
-	// seg is the segment being read, and posts lists the positions of its matching messages. scanned is the number of
-	// the segment's positions that have been examined, so that only new messages of the active segment need to be
-	// examined later.
-	seg     *segment
-	posts   []format.Position
+	seg   *segment          // the segment being read
+	posts []format.Position // positions of the matching messages in seg
+	// scanned is the number of the segment's positions that have been examined, so that only new messages of the
+	// active segment need to be examined later.
 	scanned int
 
 	window readAhead
@@ -191,7 +190,8 @@ func (s *Store) nextInSegmentLocked(c *cursor, g *segment, from uint64) (format.
 	return 0, false, nil
 }
 
-// collectMatchesLocked updates c.posts to list the positions of all matching messages in segment g. c.match must be up to date.
+// collectMatchesLocked updates the cursor to list the positions of all matching messages in segment g. c.match must
+// be up to date.
 func (s *Store) collectMatchesLocked(c *cursor, g *segment) error {
 	if c.seg != g {
 		c.seg, c.scanned, c.posts = g, 0, c.posts[:0]

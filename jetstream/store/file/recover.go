@@ -81,8 +81,8 @@ type recoverer struct {
 	// rebuilt lists the segments in the checkpoint whose index had to be rebuilt. After the log has been replayed,
 	// they are checked for messages that the checkpoint counts but the file lacks.
 	rebuilt      []*segment
-	replayed     bool
-	trusted      bool
+	replayed     bool // at least one frame was replayed
+	trusted      bool // incomplete data at the end of the log is known not to have been acknowledged
 	logShortened bool // recovery ended the log early and discarded the data that follows
 	buf          []byte
 }

@@ -23,7 +23,7 @@ func (s *Store) reindexLocked(g *segment) error {
 	return nil
 }
 
-// lacksMessagesLocked reports whether a segment's positions include fewer live messages than its counter g.live.
+// lacksMessagesLocked reports whether a segment's positions include fewer live messages than the segment has counted.
 func (s *Store) lacksMessagesLocked(g *segment) bool {
 	live := uint64(0)
 	for i := range g.count() {

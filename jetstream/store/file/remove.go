@@ -174,8 +174,8 @@ func (s *Store) removeFromSubjectLocked(id subjects.ID, seq uint64) {
 	}
 }
 
-// raiseFloorLocked advances s.floor, the stream's first sequence, to the first live message at or after seq. Leading
-// segments that are no longer needed are moved to s.trash.
+// raiseFloorLocked advances the stream's first sequence to the first live message at or after seq. Leading
+// segments that are no longer needed become obsolete, and the next checkpoint deletes them.
 func (s *Store) raiseFloorLocked(seq uint64) {
 	floor := s.next
 	if s.totals.Messages > 0 {

@@ -37,7 +37,7 @@ func (r *recoverer) applyFrames(g *segment, sc *format.ScanResult, name string) 
 	s.loggedSinceSnapshot += g.end - from
 }
 
-// replayErasuresFirst replays the erase frames of a batch ahead of its purge frames, although they come later in the log.
+// replayErasuresFirst replays the erase frames of a batch before its purge frames, although they come later in the log.
 // Otherwise a purge could read a message whose overwriting was interrupted by a kill, and mistake it for a damaged
 // message. The result is the number of frames before the batch's commit frame.
 func (r *recoverer) replayErasuresFirst(frames []format.ScannedFrame) (n int) {
@@ -111,8 +111,9 @@ func (r *recoverer) addLostRange(first, last uint64) {
 	r.maybeLost.Add(first, last)
 }
 
-// resolvePendingDamage determines the sequences of the latest damaged region, if they are still unknown. seq is the first sequence
-// that the log shows after the region, so the sequences from s.next up to seq-1 are recorded as lost.
+// resolvePendingDamage determines the sequences of the latest damaged region, if they are still unknown. seq is the
+// first sequence that the log shows after the region, so all from the stream's next sequence up to seq-1 are recorded
+// as lost.
 func (r *recoverer) resolvePendingDamage(seq uint64) {
 	s := r.s
 	if r.pendingDamage != nil && seq > s.next {

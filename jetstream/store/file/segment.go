@@ -116,8 +116,8 @@ func (g *segment) entry(i int) (format.Position, error) {
 	return g.positions[i], nil
 }
 
-// seek returns the index of the first position whose sequence is at least seq, or count() if there is none. It first
-// tries the index that seq would have in a segment without gaps, and falls back to binary search.
+// seek returns the index of the first position whose sequence is at least seq, or the number of positions if there is
+// none. It first tries the index that seq would have in a segment without gaps, and falls back to binary search.
 func (g *segment) seek(seq uint64) (int, error) {
 	n := g.count()
 	if n == 0 || seq <= g.base {

@@ -89,9 +89,9 @@ type state struct {
 	ttls     store.ExpiryHeap
 	totals   store.Totals
 	next     uint64 // sequence of the next message
-	floor    uint64 // sequence of the first live message; equal to next if there is none
+	floor    uint64 // sequence of the first live message; the next sequence if there is none
 	lastTime int64
-	applied  uint64
+	applied  uint64 // index of the last applied Raft entry
 
 	withHeaders uint64 // number of live messages with headers, in all segments
 
@@ -132,7 +132,7 @@ type tail struct {
 type batch struct {
 	start         int64 // offset of the batch's first frame in the active segment
 	dirty         bool
-	removed       []uint64
+	removed       []uint64 // sequences of the removed messages
 	erase         []erasure
 	lost          seqSet // sequences found unreadable since the last commit
 	dismissedLost seqSet // sequences to take off the list of lost messages

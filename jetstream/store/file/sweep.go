@@ -68,8 +68,8 @@ func (s *Store) Sweep(w *Sweep) (done bool, err error) {
 }
 
 // planSweep returns the next segments to rewrite. Like Maintain, it first writes a checkpoint, because a compaction
-// may drop only messages that the checkpoint records as removed. Writing the checkpoint also deletes the segments in
-// s.trash.
+// may drop only messages that the checkpoint records as removed. Writing the checkpoint also deletes the obsolete
+// segments.
 func (s *Store) planSweep(w *Sweep) ([]compactionInput, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()

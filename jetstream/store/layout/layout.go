@@ -212,12 +212,12 @@ func IsEffectivelyEmpty(fs vfs.FS, dir string, names []string) bool {
 	return true
 }
 
-// ErrOtherFiles is returned by Clear for a directory that also contains files of other programs.
+// ErrOtherFiles is returned by ClearStreamDir for a directory that also contains files of other programs.
 var ErrOtherFiles = errors.New("holds files that are not midge's")
 
-// ClearStreamDir removes midge's files from a stream's directory, and then the directory itself. The metadata files named in
-// marks are removed last. If the directory contains other programs' files, Clear leaves them in place and returns
-// ErrOtherFiles.
+// ClearStreamDir removes midge's files from a stream's directory, and then the directory itself. The metadata files
+// named in marks are removed last. If the directory contains other programs' files, they stay in place and the result
+// is ErrOtherFiles.
 func ClearStreamDir(fs vfs.FS, dir string, marks ...string) error {
 	for _, sub := range []string{MsgsDir, ConsumersDir, ShortLivedDir} {
 		if err := metafile.ClearOwnFiles(fs, path.Join(dir, sub)); err != nil {
@@ -240,8 +240,8 @@ func ClearStreamDir(fs vfs.FS, dir string, marks ...string) error {
 var NATSServerDirs = []string{"streams", "templates", "__snapshots__", "_js_"}
 
 // FindFreeDir returns the path of an available directory in parent for a new stream. It picks the first name from
-// Candidate that is not one of NATSDirs, for which inUse returns false, and whose directory is missing or effectively
-// empty.
+// CandidateDirName that is not one of NATSServerDirs, for which inUse returns false, and whose directory is missing or
+// effectively empty.
 func FindFreeDir(fs vfs.FS, parent, stream string, inUse func(name string) bool) (dir string, err error) {
 	for i := range MaxCandidates {
 		name := CandidateDirName(stream, i)
@@ -273,8 +273,8 @@ func CandidateDirName(stream string, n int) string {
 type ConsumerMeta struct {
 	Name    string              `json:"name"`
 	Created time.Time           `json:"created"`
-	Start   uint64              `json:"start"`
-	Resume  uint64              `json:"resume,omitempty"`
+	Start   uint64              `json:"start"`            // the first stream sequence that the consumer may deliver
+	Resume  uint64              `json:"resume,omitempty"` // for last_per_subject: all later messages are delivered
 	Config  *api.ConsumerConfig `json:"config"`
 	// Stored is set if the consumer keeps its state in the store of a replicated stream, although it is configured
 	// with mem_storage.

@@ -15,7 +15,7 @@ import (
 // StoredStream identifies a stream on disk, based on its metadata file.
 type StoredStream struct {
 	Name, Dir string
-	ID        string // see Identity
+	ID        string // see StreamID
 	Group     string // the stream's Raft group, or "" if it is not replicated
 }
 
@@ -75,9 +75,9 @@ func ListQuarantined(fs vfs.FS, root, account string) (list []QuarantinedStream)
 	return list
 }
 
-// DiscardStream removes the files of a stream whose store is closed. A crash during Discard leaves either the whole stream,
-// or a directory that Inspect classifies as HoldsRemains. If the directory contains other programs' files, Discard
-// leaves them in place and returns ErrOtherFiles.
+// DiscardStream removes the files of a stream whose store is closed. A crash during the removal leaves either the whole
+// stream, or a directory that ClassifyDir reports as HoldsRemains. If the directory contains other programs' files,
+// they stay in place and the result is ErrOtherFiles.
 func DiscardStream(fs vfs.FS, dir string) error {
 	err := metafile.Rename(fs, dir, StreamFile, DeletedFile)
 	// ErrNotExist only means that the stream's metadata file has not been written yet.

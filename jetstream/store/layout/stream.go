@@ -19,7 +19,7 @@ func (e *DirMismatchError) Error() string {
 }
 
 // ReadStream reads the metadata of the stream in dir, and checks that this server can serve the stream from that
-// directory. If the error is an DirMismatchError, the metadata is returned as well. The result damaged reports whether
+// directory. If the error is a DirMismatchError, the metadata is returned as well. The result damaged reports whether
 // one of the metadata file's two generations is damaged.
 func ReadStream(fs vfs.FS, dir string) (meta *StreamFileMeta, damaged bool, err error) {
 	if meta, damaged, err = ReadStreamFile(fs, dir); err != nil {

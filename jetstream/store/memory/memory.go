@@ -30,11 +30,11 @@ type Store struct {
 	table         subjects.Table
 	seqsBySubject []subjectSeqs // by subject ID
 	totals        store.Totals
-	next          uint64
-	floor         uint64
+	next          uint64 // sequence of the next message
+	floor         uint64 // sequence of the first message
 	lastTime      int64
 	applied       uint64
-	used          bool
+	used          bool // a message was stored or a sequence skipped at some time
 	ttls          store.ExpiryHeap
 	ageFrom       uint64
 	consumers     map[string]*consumer

@@ -111,7 +111,7 @@ func (r *Runner) append() error {
 		}
 	}
 	if err := r.Stream.CheckRoom(&recs[0]); !errors.Is(err, want[0]) {
-		return fmt.Errorf("check room gave %w; want %w", err, want[0])
+		return fmt.Errorf("CheckRoom gave %w; want %w", err, want[0])
 	}
 	n, err := r.Stream.Append(recs, false)
 	if err != nil {

@@ -8,14 +8,14 @@ import (
 )
 
 // Open opens a store for one test. A second call with the same place must reopen the same stream, unless
-// Options.Forgets declares that the store keeps nothing after Close.
+// the Options declare that the store keeps nothing after Close.
 type Open func(t testing.TB, place string, limits store.Limits, first uint64) store.Stream
 
 // Options describes the store under test.
 type Options struct {
 	Open    Open
 	Size    func(subject, header, payload int) uint64
-	Forgets bool
+	Forgets bool // the store keeps nothing after Close
 }
 
 // Run runs the whole suite.

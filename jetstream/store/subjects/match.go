@@ -20,7 +20,7 @@ type Match struct {
 	seen  int // all IDs below this value have been tested
 	count int // number of tested IDs that match
 
-	// The matching IDs are stored in the most compact of three forms. While listed is false, every tested ID matches
+	// The matching IDs are stored in the most compact of three forms. While this flag is false, every tested ID matches
 	// and nothing is stored. Otherwise they are in the ascending list ids or, if there are many, in the bitmap bits.
 	// The aim is that a thousand consumers on a million subjects cost only kilobytes each.
 	listed bool

@@ -43,18 +43,18 @@ var segmentMagic = [8]byte{'M', 'I', 'D', 'G', 'E', 'S', 'E', 'G'}
 // Header is the decoded header of a segment.
 type Header struct {
 	Cipher       Cipher
-	Level        uint8
-	Generation   uint32
-	Stream       uint64
-	ID           uint64
-	Last         uint64
-	Base         uint64
-	Previous     uint64
-	PreviousEnd  int64
-	Created      int64
-	End          int64
-	Boot         uint64
-	SegmentBytes int64
+	Level        uint8  // sync level when the segment was created
+	Generation   uint32 // how often the segment was compacted
+	Stream       uint64 // random ID of the stream
+	ID           uint64 // segment number
+	Last         uint64 // highest segment number that this segment replaces; ID unless compacted
+	Base         uint64 // lower bound on the sequences of the segment's messages
+	Previous     uint64 // number of the previous segment, or 0
+	PreviousEnd  int64  // offset at which the log ends in the previous segment
+	Created      int64  // Unix nanoseconds
+	End          int64  // offset at which the log ends in this segment; if 0, see the next segment's PreviousEnd
+	Boot         uint64 // boot ID of the system when the segment was created
+	SegmentBytes int64  // configured segment size when the segment was created
 	key          keyHint
 }
 

@@ -65,13 +65,13 @@ type IndexRow struct {
 type IndexHeader struct {
 	Cipher     Cipher
 	Generation uint32
-	Stream     uint64
-	Segment    uint64
+	Stream     uint64 // ID of the stream
+	Segment    uint64 // segment number
 	End        int64
 	Base       uint64
-	Entries    int
-	Rows       int
-	Posts      int
+	Entries    int // number of positions in sequence order
+	Rows       int // number of subjects
+	Posts      int // number of positions in the posting lists of all subjects
 	key        keyHint
 }
 
