@@ -22,7 +22,7 @@ func BenchmarkReplicatedBucket(b *testing.B) {
 		b.Fatal(err)
 	}
 	const get = "$JS.API.DIRECT.GET.KV_B.$KV.B.k"
-	harness.Within(b, time.Minute, "three replicas answer direct gets", func() bool {
+	harness.Within(b, time.Minute, "three replicas serve direct gets", func() bool {
 		_, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "B", Replicas: 3})
 		var subsz struct{ Total int }
 		harness.GetJSON(b, servers[0], "/subsz?subs=1&acc=$G&test="+get, &subsz)

@@ -30,7 +30,7 @@ func cpuPerOp(b *testing.B, srv harness.Server, run func()) {
 	b.ReportMetric(float64(harness.CPU(b, srv)-before)/float64(b.N), "cpu-ns/op")
 }
 
-// requests calls a service as clients do, each time with another reply subject.
+// requests sends requests to a service as clients do, each time with another reply subject.
 func requests(subject string) []*nats.Msg {
 	list := make([]*nats.Msg, 1<<16)
 	for i := range list {
@@ -47,9 +47,9 @@ func BenchmarkServiceImport(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			srv := harness.StartAny(b, importing)
 			harness.Respond(b, harness.Connect(b, srv, user("exp")), "bench.service", func(m *nats.Msg) []byte { return m.Data })
-			answers := count(b, harness.Connect(b, srv, user(c.user)), "_INBOX.Xk8mXvCkrEVBBVoy0kN2bS.*", "")
+			responses := count(b, harness.Connect(b, srv, user(c.user)), "_INBOX.Xk8mXvCkrEVBBVoy0kN2bS.*", "")
 			nc, list := harness.Connect(b, srv, user(c.user)), requests(c.subject)
-			cpuPerOp(b, srv, func() { publishEach(b, nc, list, answers, int64(b.N), 1) })
+			cpuPerOp(b, srv, func() { publishEach(b, nc, list, responses, int64(b.N), 1) })
 		})
 	}
 }

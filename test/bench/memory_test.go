@@ -92,7 +92,7 @@ func TestMirrorsReleaseMemory(t *testing.T) {
 	check(t, err)
 	publishMany(t, nc, messages, fullConsumers)
 	for i := range mirrors {
-		cfg := jetstream.StreamConfig{Name: fmt.Sprintf("COPY%d", i), Mirror: &jetstream.StreamSource{Name: "MANY"}}
+		cfg := jetstream.StreamConfig{Name: fmt.Sprintf("MIRROR%d", i), Mirror: &jetstream.StreamSource{Name: "MANY"}}
 		if i == 0 {
 			cfg.Mirror, cfg.Sources = nil, []*jetstream.StreamSource{cfg.Mirror}
 		}

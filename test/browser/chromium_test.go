@@ -30,7 +30,7 @@ type browser struct {
 	problems []string // the page's errors, and its requests to other hosts
 }
 
-// browserLimit ends a browser that does not answer.
+// browserLimit ends a browser that does not respond.
 const browserLimit = 5 * time.Minute
 
 // startBrowser starts the browser until the test ends.
@@ -46,7 +46,7 @@ func startBrowser(t *testing.T) *browser {
 	if err != nil {
 		t.Fatal(err)
 	}
-	answers, replies, err := os.Pipe()
+	responses, replies, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,13 +56,13 @@ func startBrowser(t *testing.T) *browser {
 	}
 	theirs.Close()
 	replies.Close()
-	b := &browser{t: t, to: ours, from: bufio.NewReader(answers)}
+	b := &browser{t: t, to: ours, from: bufio.NewReader(responses)}
 	t.Cleanup(func() {
 		b.call("Browser.close", nil, nil)
 		cmd.Wait() // its profile is removed after that
 		cancel()
 		ours.Close()
-		answers.Close()
+		responses.Close()
 	})
 	var target struct{ TargetID string }
 	b.call("Target.createTarget", map[string]any{"url": "about:blank"}, &target)
@@ -176,17 +176,17 @@ func (b *browser) visit(url string, s screen) {
 // eval returns the value of a JavaScript expression.
 func eval[T any](b *browser, expression string) T {
 	b.t.Helper()
-	var answer struct {
+	var response struct {
 		Result           struct{ Value T }
 		ExceptionDetails *struct {
 			Exception struct{ Description string }
 		}
 	}
-	b.call("Runtime.evaluate", map[string]any{"expression": expression, "returnByValue": true, "awaitPromise": true}, &answer)
-	if answer.ExceptionDetails != nil {
-		b.t.Fatalf("%s: %s", expression, answer.ExceptionDetails.Exception.Description)
+	b.call("Runtime.evaluate", map[string]any{"expression": expression, "returnByValue": true, "awaitPromise": true}, &response)
+	if response.ExceptionDetails != nil {
+		b.t.Fatalf("%s: %s", expression, response.ExceptionDetails.Exception.Description)
 	}
-	return answer.Result.Value
+	return response.Result.Value
 }
 
 // screenshot keeps a picture of the page where MIDGE_SCREENSHOTS names a directory.

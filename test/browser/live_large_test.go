@@ -16,7 +16,7 @@ import (
 type generated struct {
 	clusters, servers int
 	name              string // before that of each cluster
-	receive           func(page string, answer []byte)
+	receive           func(page string, response []byte)
 }
 
 func (g generated) Ask(map[string]any) error {

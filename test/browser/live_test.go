@@ -68,9 +68,9 @@ const liveLook = `(async () => {
 const liveAsk = `(async () => {
 	const form = document.querySelector("#where"), frame = document.querySelector("#answer");
 	for (const [name, value] of Object.entries({ subject: "orders.new", user: "shop", password: "demo" })) form.elements[name].value = value;
-	const answered = new Promise(done => frame.addEventListener("load", done, { once: true }));
+	const loaded = new Promise(done => frame.addEventListener("load", done, { once: true }));
 	form.querySelector("button").click();
-	await answered;
+	await loaded;
 	const page = frame.contentDocument;
 	return page.querySelector(".verdict").innerText + (page.documentElement.scrollWidth > page.documentElement.clientWidth ? " (too wide)" : "");
 })()`
@@ -128,9 +128,9 @@ const askWhy = `(async user => {
 	const asks = document.activeElement.name;
 	form.elements.user.value ||= user;
 	form.elements.password.value = "demo";
-	const answered = new Promise(done => frame.addEventListener("load", done, { once: true }));
+	const loaded = new Promise(done => frame.addEventListener("load", done, { once: true }));
 	form.querySelector("button").click();
-	await answered;
+	await loaded;
 	return asks + ": " + frame.contentDocument.querySelector(".verdict").innerText;
 })`
 
@@ -158,9 +158,9 @@ const openTrace = `(async () => {
 	while (!document.querySelector("#traces a"))
 		await new Promise(done => new MutationObserver((_, o) => { o.disconnect(); done(); }).observe(document.body, { subtree: true, childList: true }));
 	const frame = document.querySelector("#answer");
-	const answered = new Promise(done => frame.addEventListener("load", done, { once: true }));
+	const loaded = new Promise(done => frame.addEventListener("load", done, { once: true }));
 	document.querySelector("#traces a").click();
-	await answered;
+	await loaded;
 	return frame.contentDocument.querySelector("h1").innerText + ": " + frame.contentDocument.querySelector(".verdict").innerText;
 })()`
 

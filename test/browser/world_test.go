@@ -46,10 +46,10 @@ func sent(at time.Duration, kind trace.Kind, to, hop string) trace.Event {
 }
 
 // write makes a page of trace messages and returns its file.
-func write(t *testing.T, subject string, answers ...*trace.Message) string {
+func write(t *testing.T, subject string, messages ...*trace.Message) string {
 	t.Helper()
 	var c link.Collector
-	for _, m := range answers {
+	for _, m := range messages {
 		if !c.Add(m) {
 			t.Fatalf("the trace of %s has no place", m.Server.Name)
 		}

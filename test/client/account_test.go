@@ -64,12 +64,12 @@ func TestImportsAndExports(t *testing.T) {
 		for i := range 20 {
 			want := fmt.Sprintf("order.tea %d", i)
 			if got := harness.Request(t, b, "buy.tea", fmt.Sprint(i)); string(got.Data) != want {
-				t.Fatalf("answer %q, want %q", got.Data, want)
+				t.Fatalf("response %q, want %q", got.Data, want)
 			}
 		}
 		harness.Respond(t, shop, "only.b", func(*nats.Msg) []byte { return []byte("yours") })
 		if got := harness.Request(t, b, "only.b", ""); string(got.Data) != "yours" {
-			t.Errorf("answer %q", got.Data)
+			t.Errorf("response %q", got.Data)
 		}
 	})
 }

@@ -188,7 +188,7 @@ func TestInboxPrefix(t *testing.T) {
 			return m.Data
 		})
 		if got := harness.Request(t, joe, "svc.echo", "hi"); string(got.Data) != "hi" {
-			t.Errorf("answer %q", got.Data)
+			t.Errorf("response %q", got.Data)
 		}
 	})
 }

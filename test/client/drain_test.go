@@ -91,7 +91,7 @@ func TestDrainQueueMember(t *testing.T) {
 	})
 }
 
-// Draining a connection finishes the work, answers included, and closes it.
+// Draining a connection finishes the work, responses included, and closes it.
 func TestDrainConnection(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		const n = 200
@@ -102,16 +102,16 @@ func TestDrainConnection(t *testing.T) {
 		_, err := nc.Subscribe("ask", func(m *nats.Msg) {
 			<-hold
 			if err := m.Respond(m.Data); err != nil {
-				t.Errorf("answer while draining: %v", err)
+				t.Errorf("response while draining: %v", err)
 			}
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
 		harness.Flush(t, nc)
-		answers := harness.Subscribe(t, asker, "answers")
+		responses := harness.Subscribe(t, asker, "responses")
 		for i := range n {
-			if err := asker.PublishRequest("ask", "answers", fmt.Append(nil, i)); err != nil {
+			if err := asker.PublishRequest("ask", "responses", fmt.Append(nil, i)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -124,7 +124,7 @@ func TestDrainConnection(t *testing.T) {
 		}
 		close(hold)
 		for i := range n {
-			harness.Expect(t, answers, "answers", fmt.Sprint(i))
+			harness.Expect(t, responses, "responses", fmt.Sprint(i))
 		}
 		harness.Receive(t, "the connection is closed", closed)
 		if reason := harness.ClosedFor(t, srv, "drained", 0); reason != "Client Closed" {

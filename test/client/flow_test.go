@@ -83,7 +83,7 @@ func TestPingPong(t *testing.T) {
 		nc := harness.Connect(t, srv, nats.NoReconnect())
 		w := harness.OpenWire(t, srv)
 		w.Send(t, `CONNECT {"verbose":false}|`)
-		// More pings than ping_max, each answered, and both are still there.
+		// More pings than ping_max, each with its PONG, and both are still there.
 		for range 10 {
 			w.Want(t, "PING")
 			w.Send(t, "PONG|")
@@ -92,7 +92,7 @@ func TestPingPong(t *testing.T) {
 	})
 }
 
-// A client that answers no PING is stale. [P-23]
+// A client that responds to no PING is stale. [P-23]
 func TestStaleConnection(t *testing.T) {
 	harness.Everywhere(t, `ping_interval: "50ms", ping_max: 2`, func(t *testing.T, srv harness.Server) {
 		w := harness.OpenWire(t, srv)
@@ -105,7 +105,7 @@ func TestStaleConnection(t *testing.T) {
 	})
 }
 
-// A server answers the client's own pings, however often they come.
+// A server responds to the client's own pings, however often they come.
 func TestClientPings(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv, nats.PingInterval(time.Millisecond), nats.MaxPingsOutstanding(1000), nats.NoReconnect())
@@ -177,7 +177,7 @@ func TestSlowCallback(t *testing.T) {
 		for range 20 {
 			harness.Publish(t, nc, "s", "x")
 		}
-		if err := harness.Receive(t, "the library says so", errs); !errors.Is(err, nats.ErrSlowConsumer) {
+		if err := harness.Receive(t, "the client reports a slow consumer", errs); !errors.Is(err, nats.ErrSlowConsumer) {
 			t.Errorf("error %v, want %v", err, nats.ErrSlowConsumer)
 		}
 		close(hold)

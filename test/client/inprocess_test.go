@@ -22,7 +22,7 @@ func TestInProcessConnection(t *testing.T) {
 		harness.Expect(t, sub, "a", "in")
 		harness.Respond(t, nc, "ask", func(m *nats.Msg) []byte { return m.Data })
 		if got := harness.Request(t, outside, "ask", "hi"); string(got.Data) != "hi" {
-			t.Errorf("answer %q", got.Data)
+			t.Errorf("response %q", got.Data)
 		}
 	})
 }

@@ -132,7 +132,7 @@ func TestAllowResponses(t *testing.T) {
 			svc, errs := complaints(t, srv, user)
 			sub := harness.Subscribe(t, svc, user)
 			reply := "reply." + user
-			answers := harness.Subscribe(t, all, reply)
+			responses := harness.Subscribe(t, all, reply)
 			if err := all.PublishRequest(user, reply, nil); err != nil {
 				t.Fatal(err)
 			}
@@ -145,9 +145,9 @@ func TestAllowResponses(t *testing.T) {
 			}
 			harness.Flush(t, svc)
 			for i := range max {
-				harness.Expect(t, answers, reply, fmt.Sprint(i))
+				harness.Expect(t, responses, reply, fmt.Sprint(i))
 			}
-			harness.Nothing(t, all, answers)
+			harness.Nothing(t, all, responses)
 			expectComplaint(t, errs, fmt.Sprintf(`permissions violation for publish to "%s"`, reply))
 			// Without an allow list everything else is forbidden.
 			harness.Publish(t, svc, "elsewhere", "x")
@@ -186,6 +186,6 @@ func TestAllowResponsesExpire(t *testing.T) {
 			case <-tick.C:
 			}
 		}
-		t.Error("the right to answer did not end")
+		t.Error("the right to respond did not end")
 	})
 }

@@ -27,20 +27,20 @@ func TestRequest(t *testing.T) {
 			for i := range 100 {
 				want := fmt.Sprint(name, i)
 				if got := harness.Request(t, nc, "echo", want); string(got.Data) != want {
-					t.Fatalf("answer %q, want %q", got.Data, want)
+					t.Fatalf("response %q, want %q", got.Data, want)
 				}
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), longest)
 			got, err := nc.RequestWithContext(ctx, "echo", []byte("context"))
 			cancel()
 			if err != nil || string(got.Data) != "context" {
-				t.Errorf("%s: answer %v (%v)", name, got, err)
+				t.Errorf("%s: response %v (%v)", name, got, err)
 			}
 		}
 	})
 }
 
-// Many goroutines share one connection, each gets its own answer.
+// Many goroutines share one connection, each gets its own response.
 func TestConcurrentRequests(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		server, nc := harness.Connect(t, srv), harness.Connect(t, srv)
@@ -62,7 +62,7 @@ func TestConcurrentRequests(t *testing.T) {
 	})
 }
 
-// Several answers to one request, gathered until the count is reached.
+// Several responses to one request, gathered until the count is reached.
 func TestRequestMany(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		const servers = 5
@@ -71,17 +71,17 @@ func TestRequestMany(t *testing.T) {
 		}
 		nc := harness.Connect(t, srv)
 		inbox := nc.NewInbox()
-		answers := harness.Subscribe(t, nc, inbox)
-		if err := answers.AutoUnsubscribe(servers); err != nil {
+		responses := harness.Subscribe(t, nc, inbox)
+		if err := responses.AutoUnsubscribe(servers); err != nil {
 			t.Fatal(err)
 		}
 		if err := nc.PublishRequest("who", inbox, nil); err != nil {
 			t.Fatal(err)
 		}
 		seen := map[string]bool{}
-		for m, err := range answers.MsgsTimeout(longest) {
+		for m, err := range responses.MsgsTimeout(longest) {
 			if err != nil {
-				// The client library says so when the last expected answer was read.
+				// The client library says so when the last expected response was read.
 				if !errors.Is(err, nats.ErrMaxMessages) {
 					t.Fatal(err)
 				}
@@ -90,12 +90,12 @@ func TestRequestMany(t *testing.T) {
 			seen[string(m.Data)] = true
 		}
 		if len(seen) != servers {
-			t.Errorf("answers of %d servers, want %d: %v", len(seen), servers, seen)
+			t.Errorf("responses of %d servers, want %d: %v", len(seen), servers, seen)
 		}
 	})
 }
 
-// Answers until a sentinel, an empty message.
+// Responses until a sentinel, an empty message.
 func TestRequestManySentinel(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		server, nc := harness.Connect(t, srv), harness.Connect(t, srv)
@@ -111,12 +111,12 @@ func TestRequestManySentinel(t *testing.T) {
 		}
 		harness.Flush(t, server)
 		inbox := nc.NewInbox()
-		answers := harness.Subscribe(t, nc, inbox)
+		responses := harness.Subscribe(t, nc, inbox)
 		if err := nc.PublishRequest("count", inbox, nil); err != nil {
 			t.Fatal(err)
 		}
 		for _, want := range []string{"one", "two", "three", ""} {
-			harness.Expect(t, answers, inbox, want)
+			harness.Expect(t, responses, inbox, want)
 		}
 	})
 }
@@ -186,7 +186,7 @@ func TestMicroService(t *testing.T) {
 		}
 		harness.Flush(t, server)
 		if got := harness.Request(t, nc, "math.double", "ab"); string(got.Data) != "abab" {
-			t.Errorf("answer %q", got.Data)
+			t.Errorf("response %q", got.Data)
 		}
 		var info micro.Info
 		harness.RequestJSON(t, nc, "$SRV.INFO.sum", "", &info)

@@ -39,14 +39,14 @@ func TestSystemPing(t *testing.T) {
 	withAdmin(t, func(t *testing.T, srv harness.Server, admin, app *nats.Conn) {
 		var got map[string]any
 		harness.RequestJSON(t, admin, "$SYS.REQ.SERVER.PING", "", &got)
-		hasKeys(t, "the answer", got, "server", "statsz")
+		hasKeys(t, "the response", got, "server", "statsz")
 		hasKeys(t, "server", object(got, "server"), "name", "host", "id", "ver", "jetstream", "seq", "time", "tags")
 		stats := object(got, "statsz")
 		hasKeys(t, "statsz", stats, "start", "mem", "cores", "cpu", "connections", "total_connections", "active_accounts", "subscriptions", "sent", "received", "slow_consumers")
 		if stats["connections"] != 2.0 || object(got, "server")["id"] != admin.ConnectedServerId() {
-			t.Errorf("answer %v", got)
+			t.Errorf("response %v", got)
 		}
-		// A user of another account gets no such answer.
+		// A user of another account gets no such response.
 		if _, err := app.Request("$SYS.REQ.SERVER.PING", nil, longest); !errors.Is(err, nats.ErrNoResponders) {
 			t.Errorf("request of a user: %v", err)
 		}
@@ -108,19 +108,19 @@ func TestSystemRequestOptions(t *testing.T) {
 		}
 		harness.RequestJSON(t, admin, "$SYS.REQ.SERVER.PING.VARZ", `{bad`, &bad)
 		if bad.Error.Code != 400 {
-			t.Errorf("answer to malformed options: %+v", bad)
+			t.Errorf("response to malformed options: %+v", bad)
 		}
-		// Only the named server answers. Its answer comes after those that others would
+		// Only the named server responds. Its response comes after those that others would
 		// have sent.
 		inbox := admin.NewInbox()
-		answers := harness.Subscribe(t, admin, inbox)
+		responses := harness.Subscribe(t, admin, inbox)
 		for _, filter := range []string{`{"server_name":"other"}`, `{"tags":["dc:two"]}`, `{"server_name":"","exact_match":true,"cluster":"X"}`, `{"server_name":"S","exact_match":true}`} {
 			if err := admin.PublishRequest("$SYS.REQ.SERVER.PING.VARZ", inbox, []byte(filter)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		harness.Next(t, answers)
-		harness.Nothing(t, admin, answers)
+		harness.Next(t, responses)
+		harness.Nothing(t, admin, responses)
 	})
 }
 
@@ -142,7 +142,7 @@ func TestSystemAccountRequests(t *testing.T) {
 		var unknown map[string]any
 		harness.RequestJSON(t, admin, "$SYS.REQ.ACCOUNT.NOPE.INFO", "", &unknown)
 		if object(unknown, "error")["code"] != 500.0 {
-			t.Errorf("answer about an unknown account: %v", unknown)
+			t.Errorf("response about an unknown account: %v", unknown)
 		}
 	})
 }
@@ -167,7 +167,7 @@ func TestUserMayAskAboutItsAccount(t *testing.T) {
 func TestUserInfo(t *testing.T) {
 	withAdmin(t, func(t *testing.T, srv harness.Server, admin, app *nats.Conn) {
 		harness.Needs(t, srv, "2.10", "$SYS.REQ.USER.INFO")
-		type answer struct {
+		type response struct {
 			Data struct {
 				User        string `json:"user"`
 				Account     string `json:"account"`
@@ -181,13 +181,13 @@ func TestUserInfo(t *testing.T) {
 				} `json:"permissions"`
 			} `json:"data"`
 		}
-		var free answer
+		var free response
 		harness.RequestJSON(t, app, "$SYS.REQ.USER.INFO", "", &free)
 		if free.Data.User != "app" || free.Data.Account != "APP" || free.Data.Permissions != nil {
 			t.Errorf("user without permissions: %+v", free.Data)
 		}
 		few := harness.Connect(t, srv, nats.UserInfo("few", "pw"))
-		var bound answer
+		var bound response
 		harness.RequestJSON(t, few, "$SYS.REQ.USER.INFO", "", &bound)
 		p := bound.Data.Permissions
 		if p == nil || len(p.Publish.Allow) != 2 || strings.Join(p.Subscribe.Deny, "") != "b" || p.Responses.Max != 1 || p.Responses.TTL != 2*time.Minute {

@@ -170,7 +170,7 @@ func TestTraceTellsWhyNot(t *testing.T) {
 }
 
 // A message that nobody wants is traced, too, and its sender gets the usual
-// answer.
+// response.
 func TestTraceOfNoResponders(t *testing.T) {
 	tracing(t, "", func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv)

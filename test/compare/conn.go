@@ -14,8 +14,8 @@ import (
 
 const (
 	connectLine = `CONNECT {"verbose":false,"pedantic":false,"headers":true,"no_responders":true,"protocol":1}` + "\r\n"
-	writeBytes  = 64 << 10  // of one write of a publisher, roughly
-	drainBytes  = 256 << 10 // of one read of a subscriber
+	writeBytes  = 64 << 10  // approximate size of one write of a publisher
+	drainBytes  = 256 << 10 // size of one read of a subscriber
 )
 
 // conn is a raw client connection: no client library stands between the load and the server.
@@ -127,7 +127,7 @@ func (c *conn) blast(operation string, n int) error {
 	return nil
 }
 
-// await reads up to a control line with one of the prefixes. On the way it answers PING.
+// await reads up to a control line with one of the prefixes. On the way it responds to PING.
 func (c *conn) await(prefixes ...string) error {
 	for {
 		if c.queued.Len() > 0 && c.reader.Buffered() == 0 {

@@ -16,7 +16,7 @@ type figure string
 const (
 	rate          figure = "rate"         // messages per second; deliveries, where there are subscribers
 	cpu           figure = "cpu-µs"       // processor time per message
-	kernelShare   figure = "kernel-%"     // of that time
+	kernelShare   figure = "kernel-%"     // the kernel's share of that time
 	memory        figure = "memory-MB"    // resident
 	memoryEach    figure = "each-KB"      // resident, per connection or subscription
 	latency50     figure = "p50-µs"       // median
@@ -51,10 +51,10 @@ func (r result) median(binary string, f figure) (float64, bool) {
 	return (values[(n-1)/2] + values[n/2]) / 2, true
 }
 
-// factor returns how many times better a binary is than the reference, or 0 if that is unknown.
-func (r result) factor(binary, reference string, f figure) float64 {
+// factor returns how many times better a binary is than the baseline, or 0 if that is unknown.
+func (r result) factor(binary, baseline string, f figure) float64 {
 	own, _ := r.median(binary, f)
-	other, _ := r.median(reference, f)
+	other, _ := r.median(baseline, f)
 	switch {
 	case own <= 0 || other <= 0 || f == kernelShare:
 		return 0
@@ -70,7 +70,7 @@ func printResult(w io.Writer, workload string, binaries []binary, r result) {
 	for _, rounds := range r {
 		maps.Copy(measured, rounds[0])
 	}
-	reference := binaries[len(binaries)-1].name
+	baseline := binaries[len(binaries)-1].name
 	for _, f := range slices.Sorted(maps.Keys(measured)) {
 		line := fmt.Sprintf("%-20s %-12s", workload, f)
 		for _, b := range binaries {
@@ -78,7 +78,7 @@ func printResult(w io.Writer, workload string, binaries []binary, r result) {
 			if v, ok := r.median(b.name, f); ok {
 				value = formatValue(v)
 			}
-			if x := r.factor(b.name, reference, f); x > 0 && b.name != reference {
+			if x := r.factor(b.name, baseline, f); x > 0 && b.name != baseline {
 				factor = fmt.Sprintf("x%.2f", x)
 			}
 			line += fmt.Sprintf("  %s %7s %-7s", b.name, value, factor)

@@ -15,7 +15,7 @@ import (
 const (
 	streamName     = "PERF"
 	streamPrefix   = "perf.js."
-	streamSubjects = 1000 // that publishAll spreads messages over
+	streamSubjects = 1000 // number of subjects that publishAll spreads messages over
 )
 
 // connect returns a connection of the client library. It stays with its server.

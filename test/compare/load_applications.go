@@ -26,7 +26,7 @@ func overWebSocket(e *env) (*nats.Conn, error) { return e.connect("ws://" + e.we
 
 // libraryPubSub publishes to some subscribers. It counts deliveries.
 func libraryPubSub(connect func(*env) (*nats.Conn, error), subscribers int) load {
-	const maxAhead = 20_000 // messages; the library drops them if a subscriber is far behind
+	const maxAhead = 20_000 // messages; the client library drops them if a subscriber is far behind
 	return func(e *env, n int) (figures, error) {
 		var got atomic.Int64
 		for range subscribers {

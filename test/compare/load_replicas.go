@@ -89,7 +89,7 @@ func (e *env) publishUntilAcknowledged(js jetstream.JetStream, data []byte) erro
 
 // The load of catchUp.
 const (
-	catchUpBytes = 16 << 10 // of a message
+	catchUpBytes = 16 << 10 // size of one message
 	catchUpRate  = 500      // messages per second
 )
 

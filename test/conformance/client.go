@@ -73,7 +73,7 @@ type client struct {
 	mu       sync.Mutex
 	info     serverInfo
 	handlers map[string]func(*message) // by sid
-	pongs    []chan struct{}           // one for each PING that is unanswered
+	pongs    []chan struct{}           // one for each PING that still awaits its PONG
 }
 
 var errHandshake = errors.New("TLS handshake failed")

@@ -14,7 +14,7 @@ const maxHopDepth = 12
 // hopTree is the trace messages of one traced message.
 type hopTree struct {
 	byHop      map[string]*trace // by hop as received
-	renumbered map[string]string // the same to the hop in the outcome
+	renumbered map[string]string // maps a hop as received to the hop in the outcome
 }
 
 // renumberHops numbers the hops by what happened behind them, and returns the new

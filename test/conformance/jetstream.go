@@ -17,7 +17,7 @@ const (
 	errCodeUnavailable = 10008
 
 	// askAgainAfter is how long a request that may be repeated waits for its
-	// response. A group without a leader leaves requests unanswered.
+	// response. A group without a leader does not respond.
 	askAgainAfter = time.Second
 )
 

@@ -48,7 +48,7 @@ func asObject(v any) map[string]any { object, _ := v.(map[string]any); return ob
 func asList(v any) []any            { list, _ := v.([]any); return list }
 func asString(v any) string         { text, _ := v.(string); return text }
 
-// without returns a copy of an object that lacks a member.
+// without returns a copy of an object with one member removed.
 func without(object map[string]any, key string) map[string]any {
 	object = maps.Clone(object)
 	delete(object, key)
@@ -93,7 +93,7 @@ func sortRuns(list []any, key func(any) string) {
 	}
 }
 
-// lineWidth is up to where pretty keeps a value on one line.
+// lineWidth is the longest line on which pretty keeps a whole value.
 const lineWidth = 150
 
 // leadingKeys are those that a reader looks for first.

@@ -52,7 +52,7 @@ type rawSpec struct {
 	Chunk int    `json:"chunk"`
 }
 
-// subscription is what it takes to unsubscribe.
+// subscription holds what is needed to unsubscribe.
 type subscription struct {
 	client *client
 	sid    string

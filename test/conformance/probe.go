@@ -20,7 +20,7 @@ const (
 	// probeToken marks the subjects of probes, wherever a wildcard or an import takes them.
 	probeToken = "_probe_"
 
-	// learnTime is how long a pair gets, while recording, to prove that it is connected.
+	// learnTime is how long a recording waits for a probe between a pair of servers.
 	learnTime = 2500 * time.Millisecond
 )
 

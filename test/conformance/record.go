@@ -46,7 +46,7 @@ func record(t *testing.T, sc *scenario, p programs) {
 	check(t, err)
 	rec := &recording{Recorded: strings.TrimSpace(string(version))}
 	for range recordRuns {
-		agreed := t.Run("run", func(t *testing.T) {
+		passed := t.Run("run", func(t *testing.T) {
 			r := newRun(t, sc, p)
 			for i, got := range r.observe() {
 				if i == len(rec.Steps) {
@@ -57,7 +57,7 @@ func record(t *testing.T, sc *scenario, p programs) {
 			}
 			rec.Reach = r.reach
 		})
-		if !agreed {
+		if !passed {
 			return
 		}
 	}

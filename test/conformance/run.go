@@ -16,7 +16,7 @@ import (
 type programs struct {
 	main     string   // the one under test, or the one to record from
 	old      string   // for the servers that a scenario lists as "old"
-	peer     string   // for the servers in assigned
+	peer     string   // for the servers named below
 	assigned []string // names of servers
 }
 
@@ -50,8 +50,8 @@ type run struct {
 	logins       map[string]connSpec // for probes, by loginName
 	reach        []string            // the pairs that probes connect
 	serial       int                 // makes subjects unique
-	nextFrom     time.Time           // from when events are the next step's, if that has after_ms
-	doing        string              // for failures
+	nextFrom     time.Time           // later events belong to the next step, if that has after_ms
+	doing        string              // what the run is doing, for failure messages
 }
 
 // newRun writes the files of a scenario and starts nothing yet.

@@ -143,7 +143,7 @@ func (r *run) act(st step) outcome {
 	return direct
 }
 
-// result does the steps that have one.
+// result performs a step that has a result, and returns that result.
 func (r *run) result(st step) any {
 	switch {
 	case st.JS != nil:

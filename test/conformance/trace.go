@@ -19,7 +19,7 @@ type trace struct {
 	shown      map[string]any
 	server     string   // its real name
 	hop        string   // as received; "" at the origin
-	renumbered string   // the same in the outcome
+	renumbered string   // the hop as the outcome shows it
 	missing    []string // members that are absent or invalid
 	misplaced  []string // events that are out of order
 }

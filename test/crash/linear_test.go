@@ -32,7 +32,7 @@ type call struct {
 	last  uint64 // the revision that a write expects, 0 for any
 }
 
-// outcome is the result of a call.
+// outcome is the result of an operation.
 type outcome struct {
 	entry
 	refused bool // the write's expectation was wrong
@@ -57,7 +57,7 @@ var bucket = porcupine.NondeterministicModel{
 	DescribeOperation: func(input, output any) string { return fmt.Sprintf("%+v -> %+v", input, output) },
 }
 
-// next returns the possible states of a key after a call with an outcome, or none if that outcome is impossible.
+// next returns the possible states of a key after an operation with an outcome, or none if that outcome is impossible.
 func next(e entry, c call, a outcome) []any {
 	fits := c.last == 0 || e.revision == 0 && e.value != "" || e.revision == c.last
 	switch {
@@ -112,7 +112,7 @@ func TestLinearizable(t *testing.T) {
 	h.judge(t)
 }
 
-// useBucket has a client on each server use a bucket with three replicas, whose leader answers all reads, until judge
+// useBucket has a client on each server use a bucket with three replicas, whose leader serves all reads, until judge
 // is called.
 func (x *trio) useBucket(seed uint64) (judge func()) {
 	x.t.Helper()
@@ -163,7 +163,7 @@ func (h *history) judge(t *testing.T) {
 		t.Error("the search for an order took too long")
 	case result == porcupine.Illegal:
 		file := t.ArtifactDir() + "/history.html"
-		t.Errorf("no order explains the answers; see %s (%v)", file, porcupine.VisualizePath(bucket.ToModel(), info, file))
+		t.Errorf("no order explains the responses; see %s (%v)", file, porcupine.VisualizePath(bucket.ToModel(), info, file))
 	case !slices.ContainsFunc(h.all, func(o porcupine.Operation) bool { return o.Output.(outcome).refused }):
 		t.Error("no write was refused: the clients did not meet")
 	}
@@ -172,7 +172,7 @@ func (h *history) judge(t *testing.T) {
 const (
 	// keyAge is how long the same three keys are used. The search slows down with the length of a key's history.
 	keyAge = time.Second
-	// callPace is how long a client waits between two calls.
+	// callPace is how long a client waits between two operations.
 	callPace = time.Millisecond
 )
 
@@ -211,7 +211,7 @@ func (h *history) work(ctx context.Context, js jetstream.JetStream, kv jetstream
 	}
 }
 
-// do makes the call.
+// do performs the operation.
 func (c call) do(ctx context.Context, js jetstream.JetStream, kv jetstream.KeyValue) (a outcome) {
 	var err error
 	switch {

@@ -39,6 +39,6 @@ func TestPullOutlivesAKilledLeader(t *testing.T) {
 		m = harness.Next(t, waits)
 	}
 	if m.Header.Get("Status") != "409" || m.Header.Get("Description") != "Leadership Change" {
-		t.Errorf("the pull is answered with %v", m.Header)
+		t.Errorf("the pull gets the response %v", m.Header)
 	}
 }

@@ -49,7 +49,7 @@ func (x *trio) expectOnlyLeaderAnswers() {
 			continue
 		}
 		if c := s.CachedInfo().Cluster; c.Leader != "" && c.LeaderSince == nil {
-			x.t.Fatalf("on N%d a replica answers that follows %s", i+1, c.Leader)
+			x.t.Fatalf("on N%d a replica responds that follows %s", i+1, c.Leader)
 		}
 	}
 }
@@ -63,17 +63,17 @@ func (x *trio) complete(groups int) bool {
 		}
 		defer nc.Close()
 		m, err := nc.Request("$SYS.REQ.SERVER."+nc.ConnectedServerId()+".RAFTZ", []byte(`{"all":true}`), 2*time.Second)
-		var answer struct {
+		var response struct {
 			Data map[string]map[string]struct {
 				Size     int
 				Changing bool
 			}
 		}
-		if err != nil || json.Unmarshal(m.Data, &answer) != nil {
+		if err != nil || json.Unmarshal(m.Data, &response) != nil {
 			return false
 		}
 		found := 0
-		for _, account := range answer.Data {
+		for _, account := range response.Data {
 			for _, g := range account {
 				if g.Size == 3 && !g.Changing {
 					found++

@@ -63,7 +63,7 @@ func TestNothingLost(t *testing.T) {
 	}
 }
 
-// The example in docs/reference/drops.md is what a server answers.
+// The example in docs/reference/drops.md is a server's real response.
 func TestDocument(t *testing.T) {
 	text, err := os.ReadFile("../../docs/reference/drops.md")
 	if err != nil {
@@ -76,11 +76,11 @@ func TestDocument(t *testing.T) {
 	harness.Publish(t, alice, "orders.new", "")
 	harness.Publish(t, alice, "orders.secret", "")
 
-	command, answer, _ := strings.Cut(strings.TrimPrefix(blocks[3], "console\n"), "\n")
+	command, response, _ := strings.Cut(strings.TrimPrefix(blocks[3], "console\n"), "\n")
 	path := strings.TrimSuffix(strings.TrimPrefix(command, "$ curl 'http://127.0.0.1:8222"), "'")
 	_, got := harness.Get(t, srv, path)
-	if want := lasting(t, []byte(answer)); !reflect.DeepEqual(lasting(t, got), want) {
-		t.Errorf("%s\ngives %s\nand not %s", command, got, answer)
+	if want := lasting(t, []byte(response)); !reflect.DeepEqual(lasting(t, got), want) {
+		t.Errorf("%s\ngives %s\nand not %s", command, got, response)
 	}
 }
 

@@ -267,10 +267,10 @@ func TestMonitoringTypes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var answer server.ServerAPIConnzResponse
-	harness.RequestJSON(t, connect(t, s, nats.UserInfo("admin", "p")), "$SYS.REQ.SERVER.PING.CONNZ", string(ask), &answer)
-	if answer.Server.ID != s.ID() || answer.Error != nil || answer.Data.NumConns == 0 {
-		t.Errorf("%+v", answer)
+	var response server.ServerAPIConnzResponse
+	harness.RequestJSON(t, connect(t, s, nats.UserInfo("admin", "p")), "$SYS.REQ.SERVER.PING.CONNZ", string(ask), &response)
+	if response.Server.ID != s.ID() || response.Error != nil || response.Data.NumConns == 0 {
+		t.Errorf("%+v", response)
 	}
 	var account server.ServerAPIAccountzResponse
 	harness.RequestJSON(t, connect(t, s, nats.UserInfo("admin", "p")), "$SYS.REQ.SERVER.PING.ACCOUNTZ", `{"account":"SYS"}`, &account)

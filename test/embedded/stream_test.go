@@ -176,7 +176,7 @@ func TestSwitchStreams(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := jetStream(t, connect(t, s)).AccountInfo(); err == nil {
-			t.Error("the API answers after it was switched off")
+			t.Error("the API responds after it was switched off")
 		}
 	}
 	if err := s.EnableJetStream(config); err != nil {

@@ -138,11 +138,11 @@ func Reaches(t testing.TB, from, to *nats.Conn, subject string) {
 	})
 }
 
-// again is how long a message may take before it is sent once more.
+// again is how long to wait for a message before sending it once more.
 const again = 50 * time.Millisecond
 
 // Nothing checks that no message is pending or in flight. Publishers must have been flushed, so that their messages
-// are queued for nc ahead of the PONG that Nothing waits for.
+// are queued for nc ahead of the PONG that this function waits for.
 func Nothing(t testing.TB, nc *nats.Conn, sub *nats.Subscription) {
 	t.Helper()
 	Flush(t, nc)
@@ -155,11 +155,11 @@ func Nothing(t testing.TB, nc *nats.Conn, sub *nats.Subscription) {
 	}
 }
 
-// Respond responds to each request with the result of answer, until the test ends.
-func Respond(t testing.TB, nc *nats.Conn, subject string, answer func(m *nats.Msg) []byte) {
+// Respond responds to each request with the result of respond, until the test ends.
+func Respond(t testing.TB, nc *nats.Conn, subject string, respond func(m *nats.Msg) []byte) {
 	t.Helper()
 	_, err := nc.Subscribe(subject, func(m *nats.Msg) {
-		if err := m.Respond(answer(m)); err != nil {
+		if err := m.Respond(respond(m)); err != nil {
 			t.Errorf("respond on %q: %v", subject, err)
 		}
 	})

@@ -79,7 +79,7 @@ func beCrowd(task string) error {
 	return c.talk(conns, gone)
 }
 
-// joinCrowd connects a client, and answers the server's pings as long as it is there.
+// joinCrowd connects a client, and responds to the server's pings as long as it is there.
 func joinCrowd(addr string, i int) (net.Conn, error) {
 	nc, err := net.DialTimeout("tcp", addr, timeout)
 	if err != nil {

@@ -26,6 +26,6 @@ func TestLeafnodeMayAddHeadersToAFullMessage(t *testing.T) {
 	w.Alive(t)
 	send(2001)
 	if rest := w.Rest(t); !slices.Contains(rest, "-ERR 'Maximum Payload Violation'") {
-		t.Errorf("a payload above the limit is answered with %q", rest)
+		t.Errorf("a payload above the limit gets the response %q", rest)
 	}
 }

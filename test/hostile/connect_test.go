@@ -31,7 +31,7 @@ func TestDeepJSON(t *testing.T) {
 			w.Send(t, "CONNECT "+right+"|PING|")
 			if line, ok := w.Line(t); ok {
 				if next, _ := w.Line(t); line != "+OK" || next != "PONG" {
-					t.Errorf("answers %q, %q", line, next)
+					t.Errorf("responses %q, %q", line, next)
 				}
 			}
 		})

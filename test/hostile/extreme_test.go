@@ -153,7 +153,7 @@ func (x *extremes) consumerConfigs() {
 	}
 }
 
-// sendAll sends requests that need not be answered, each followed by one that must.
+// sendAll sends requests that need not get a response, each followed by one that must.
 func (x *extremes) sendAll(from *asker, subject string, bodies []any, then string) {
 	for _, body := range bodies {
 		if x.skips() {
@@ -218,7 +218,7 @@ type apiCall struct {
 func (x *extremes) apiCalls() {
 	list, step, peer := fieldsOf[api.ListRequest](), fieldsOf[api.StepDownRequest](), fieldsOf[api.PeerRequest]()
 	nowhere := object{"placement": object{"preferred": "nobody"}}
-	calls := []apiCall{
+	requests := []apiCall{
 		{"INFO", nil, nil}, {"STREAM.CREATE.N", nil, nil}, {"STREAM.UPDATE.N", nil, nil}, {"STREAM.DELETE.N", nil, nil},
 		{"CONSUMER.CREATE.S", nil, nil}, {"CONSUMER.CREATE.S.N", nil, nil}, {"CONSUMER.CREATE.S.N.f", nil, nil}, {"CONSUMER.DURABLE.CREATE.S.N", nil, nil},
 		{"CONSUMER.INFO.S.C", nil, nil}, {"CONSUMER.DELETE.S.N", nil, nil}, {"STREAM.CANCEL_MOVE.S", nil, nil},
@@ -239,21 +239,21 @@ func (x *extremes) apiCalls() {
 	}
 	for _, m := range inSource(x.t, `(newSystemEndpoint\()?newEndpoint\("([^"]+)"`, "jetstream/*.go") {
 		pattern := strings.Split(m[2], ".")
-		i := slices.IndexFunc(calls, func(c apiCall) bool {
+		i := slices.IndexFunc(requests, func(c apiCall) bool {
 			return slices.EqualFunc(pattern, strings.Split(c.subject, "."), func(p, s string) bool { return p == s || p == "*" || p == ">" })
 		})
 		if i < 0 {
-			x.t.Errorf("$JS.API.%s is not tried: add it to the calls of this test", m[2])
+			x.t.Errorf("$JS.API.%s is not tried: add it to the requests of this test", m[2])
 			continue
 		}
-		bodies := variants(x.rand, calls[i].valid, calls[i].fields)
+		bodies := variants(x.rand, requests[i].valid, requests[i].fields)
 		if strings.Contains(m[2], "STEPDOWN") && len(x.servers) > 1 { // each may take an election
 			bodies = bodies[:len(bodies)/4]
 		}
 		if m[1] == "" {
-			x.sendAll(x.app, api.Prefix+calls[i].subject, bodies, "$JS.API.STREAM.INFO.S")
+			x.sendAll(x.app, api.Prefix+requests[i].subject, bodies, "$JS.API.STREAM.INFO.S")
 		} else {
-			x.sendAll(x.sys, api.Prefix+calls[i].subject, bodies, "$JS.API.INFO")
+			x.sendAll(x.sys, api.Prefix+requests[i].subject, bodies, "$JS.API.INFO")
 		}
 	}
 }

@@ -18,7 +18,7 @@ func hello(name string) string {
 // mute stands for a close without -ERR.
 const mute = ""
 
-// ends checks that the server answers bad input by its -ERR, or by nothing, and
+// ends checks that the server responds to bad input with its -ERR, or not at all, and
 // ends the connection for the reason that /connz then shows. [P-8] [P-29] [P-30]
 func ends(t *testing.T, srv harness.Server, w *harness.Wire, errText, reason string) {
 	t.Helper()
@@ -27,7 +27,7 @@ func ends(t *testing.T, srv harness.Server, w *harness.Wire, errText, reason str
 		want = "-ERR '" + errText + "'"
 	}
 	if got := strings.Join(w.Rest(t), "|"); got != want {
-		t.Errorf("answer %q, want %q", got, want)
+		t.Errorf("response %q, want %q", got, want)
 	}
 	closedFor(t, srv, w, reason)
 }
@@ -38,7 +38,7 @@ func endsUnread(t *testing.T, srv harness.Server, w *harness.Wire, errText, reas
 	t.Helper()
 	want := "-ERR '" + errText + "'"
 	if got := strings.Join(w.Rest(t), "|"); got != want && got != "" {
-		t.Errorf("answer %q, want %q or a reset", got, want)
+		t.Errorf("response %q, want %q or a reset", got, want)
 	}
 	closedFor(t, srv, w, reason)
 }

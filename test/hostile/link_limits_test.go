@@ -249,7 +249,7 @@ func TestLeafnodeClusterNameWithLineEnd(t *testing.T) {
 		w := harness.OpenLeaf(t, srv)
 		w.Send(t, `CONNECT {"name":"L","cluster":"`+name+`"}|`)
 		if got := strings.Join(w.Rest(t), "|"); !strings.Contains(got, "cluster name cannot contain spaces") {
-			t.Errorf("%s is answered with %q", name, got)
+			t.Errorf("%s gets the response %q", name, got)
 		}
 	}
 }

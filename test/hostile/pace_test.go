@@ -180,7 +180,7 @@ func TestSubscriptionFlood(t *testing.T) {
 		}
 		w.SendBytes(t, []byte(b.String()))
 		if got := w.Alive(t); len(got) != 5 || got[0] != "-ERR 'maximum subscriptions exceeded'" {
-			t.Errorf("answers %q", got)
+			t.Errorf("responses %q", got)
 		}
 		w.Close()
 		harness.Until(t, "its subscriptions are gone", func() bool {

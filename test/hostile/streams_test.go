@@ -106,7 +106,7 @@ func askerOf(t *testing.T, nc *nats.Conn) *asker {
 	return a
 }
 
-// send sends a request whose answers are discarded.
+// send sends a request whose responses are discarded.
 func (a *asker) send(subject string, body any) {
 	a.t.Helper()
 	if err := a.nc.PublishRequest(subject, a.inbox+"sink", asJSON(body)); err != nil {
@@ -115,7 +115,7 @@ func (a *asker) send(subject string, body any) {
 }
 
 // try returns the error in the response to a request, "" for none.
-func (a *asker) try(subject string, body any, timeout time.Duration) (failure string, answered bool) {
+func (a *asker) try(subject string, body any, timeout time.Duration) (failure string, responded bool) {
 	a.t.Helper()
 	a.last++
 	reply := fmt.Sprint(a.inbox, "ask", a.last)
@@ -141,12 +141,12 @@ func (a *asker) try(subject string, body any, timeout time.Duration) (failure st
 	}
 }
 
-// ask is like try for a request that must be answered.
+// ask is like try for a request that must get a response.
 func (a *asker) ask(subject string, body any) (failure string) {
 	a.t.Helper()
-	failure, answered := a.try(subject, body, linkTimeout)
-	if !answered {
-		a.t.Fatalf("%s is not answered, after %s", subject, a.about)
+	failure, responded := a.try(subject, body, linkTimeout)
+	if !responded {
+		a.t.Fatalf("%s gets no response, after %s", subject, a.about)
 	}
 	if strings.Contains(failure, "internal error") {
 		a.t.Fatalf("%s: %s, after %s", subject, failure, a.about)
@@ -154,12 +154,12 @@ func (a *asker) ask(subject string, body any) (failure string) {
 	return failure
 }
 
-// await repeats a request until it is answered: one may be lost while a leader changes.
+// await repeats a request until it gets a response: one may be lost while a leader changes.
 func (a *asker) await(subject string, body any) {
 	a.t.Helper()
 	harness.Until(a.t, "a response to "+subject+", after "+a.about, func() bool {
-		_, answered := a.try(subject, body, 2*time.Second)
-		return answered
+		_, responded := a.try(subject, body, 2*time.Second)
+		return responded
 	})
 }
 
@@ -167,7 +167,7 @@ func (a *asker) await(subject string, body any) {
 func (a *asker) must(subject string, body any) {
 	a.t.Helper()
 	harness.Until(a.t, "the success of "+subject+", after "+a.about, func() bool {
-		failure, answered := a.try(subject, body, 5*time.Second)
-		return answered && failure == ""
+		failure, responded := a.try(subject, body, 5*time.Second)
+		return responded && failure == ""
 	})
 }

@@ -33,7 +33,7 @@ func TestNastySubjects(t *testing.T) {
 				w.Send(t, fmt.Sprintf(sent, s))
 				got := w.Alive(t)
 				if len(got) != 1 || !sameText(got[0], fmt.Sprintf(want, s)) {
-					t.Errorf("%q: answer %q, want one line %q", s, got, fmt.Sprintf(want, s))
+					t.Errorf("%q: response %q, want one line %q", s, got, fmt.Sprintf(want, s))
 				}
 			}
 		}

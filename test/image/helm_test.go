@@ -81,13 +81,13 @@ func TestHelmChart(t *testing.T) {
 	})
 }
 
-// passesProbes waits until the server answers what the chart's startup, readiness and
-// liveness probes ask.
+// passesProbes waits until the server passes the chart's startup, readiness and
+// liveness probes.
 func (c *container) passesProbes(t *testing.T) {
 	t.Helper()
-	for _, question := range []string{"", "?js-server-only=true", "?js-enabled-only=true"} {
-		harness.Until(t, "the probe /healthz"+question+" is passed", func() bool {
-			resp, err := http.Get("http://" + docker(t, "port", c.id, "8222/tcp") + "/healthz" + question)
+	for _, query := range []string{"", "?js-server-only=true", "?js-enabled-only=true"} {
+		harness.Until(t, "the probe /healthz"+query+" is passed", func() bool {
+			resp, err := http.Get("http://" + docker(t, "port", c.id, "8222/tcp") + "/healthz" + query)
 			if err != nil {
 				return false
 			}

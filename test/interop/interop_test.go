@@ -208,11 +208,11 @@ func queueGroup(t *testing.T, from, to *nats.Conn) {
 	unsubscribe(t, subs...)
 }
 
-// requests are answered, by a member of a group and by a plain subscriber, over
+// requests get responses, from a member of a group and from a plain subscriber, over
 // an inbox that the far side has not heard of before.
 func requests(t *testing.T, from, to *nats.Conn) {
 	t.Helper()
-	answer := func(m *nats.Msg) {
+	respond := func(m *nats.Msg) {
 		if strings.HasPrefix(m.Reply, "_GR_.") {
 			t.Errorf("a client sees the reply %q", m.Reply) // [G-31]
 		}
@@ -223,7 +223,7 @@ func requests(t *testing.T, from, to *nats.Conn) {
 		}
 	}
 	for _, group := range []string{"", "q"} {
-		sub, err := to.QueueSubscribe("ask", group, answer)
+		sub, err := to.QueueSubscribe("ask", group, respond)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -233,10 +233,10 @@ func requests(t *testing.T, from, to *nats.Conn) {
 			t.Fatal(err)
 		}
 		m := nats.NewMsg("ask")
-		m.Data = []byte("question")
+		m.Data = []byte("request")
 		m.Header.Set("Say", "hello")
 		got, err := fresh.RequestMsg(m, 10*time.Second)
-		if err != nil || string(got.Data) != "question" || got.Header.Get("Heard") != "hello" {
+		if err != nil || string(got.Data) != "request" || got.Header.Get("Heard") != "hello" {
 			t.Fatalf("the response of group %q from %s is %v, %v", group, to.ConnectedServerName(), got, err)
 		}
 		fresh.Close()

@@ -69,7 +69,7 @@ type stream struct {
 	server harness.Server
 }
 
-func (s stream) ask(call, body string) (messages int) {
+func (s stream) ask(operation, body string) (messages int) {
 	s.t.Helper()
 	nc := harness.Connect(s.t, s.server)
 	defer nc.Close()
@@ -77,9 +77,9 @@ func (s stream) ask(call, body string) (messages int) {
 		Error *nats.APIError
 		State struct{ Messages int }
 	}
-	harness.RequestJSON(s.t, nc, "$JS.API.STREAM."+call, body, &a)
+	harness.RequestJSON(s.t, nc, "$JS.API.STREAM."+operation, body, &a)
 	if a.Error != nil {
-		s.t.Fatalf("%s: %v", call, a.Error)
+		s.t.Fatalf("%s: %v", operation, a.Error)
 	}
 	return a.State.Messages
 }

@@ -154,11 +154,11 @@ type streamInfo struct {
 	Sources []struct{ Active int64 }
 }
 
-func (n *node) ask(call, body string) (i streamInfo) {
+func (n *node) ask(operation, body string) (i streamInfo) {
 	n.t.Helper()
-	harness.RequestJSON(n.t, n.nc, "$JS.API.STREAM."+call, body, &i)
+	harness.RequestJSON(n.t, n.nc, "$JS.API.STREAM."+operation, body, &i)
 	if i.Error != nil {
-		n.t.Fatalf("%s: %v", call, i.Error)
+		n.t.Fatalf("%s: %v", operation, i.Error)
 	}
 	return i
 }

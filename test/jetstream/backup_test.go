@@ -92,7 +92,7 @@ func restore(t *testing.T, nc *nats.Conn, stream string, about archived, chunks 
 	}
 	for _, chunk := range chunks {
 		if m := must[*nats.Msg](t)(nc.Request(to.Subject, chunk, timeout)); len(m.Data) != 0 {
-			t.Fatalf("a chunk is answered with %s", m.Data)
+			t.Fatalf("a chunk gets the response %s", m.Data)
 		}
 	}
 	var end struct {

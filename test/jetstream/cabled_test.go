@@ -163,7 +163,7 @@ func (c *cabled) awaitAnswering(stream string) {
 	c.roles(stream)
 	last := must[jetstream.Stream](c.t)(c.admin.Stream(c.t.Context(), stream)).CachedInfo().State.LastSeq
 	for i := range outsider {
-		harness.Within(c.t, timeout, "the replica answers direct gets", func() bool {
+		harness.Within(c.t, timeout, "the replica serves direct gets", func() bool {
 			return c.countAnswering(i, stream) > 0 && c.lastSeqOn(i, stream) >= last
 		})
 		nc := c.connect(i).Conn()

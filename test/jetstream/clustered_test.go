@@ -224,7 +224,7 @@ func TestClusteredStreamsInMemory(t *testing.T) {
 	}
 }
 
-// A mirror on another server than its origin does not answer for it: it may lack what is there, or
+// A mirror on another server than its origin does not serve its direct gets: it may lack what is there, or
 // have what was purged. [J-94]
 func TestMirrorElsewhereLeavesReadsToItsOrigin(t *testing.T) {
 	t.Parallel()
@@ -539,9 +539,9 @@ func TestRecreatedStreamIsPlacedAgain(t *testing.T) {
 	}
 }
 
-// A delete is answered by the server that carries it out. The meta leader, which may get to the request when the
+// The response to a delete comes from the server that carries it out. The meta leader, which may get to the request when the
 // stream is gone, does not say "not found" instead. [JC-21]
-func TestDeleteIsAnsweredOnce(t *testing.T) {
+func TestDeleteGetsOneResponse(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 0)
 	leader := indexOf(s.describeMeta(0).Leader)
@@ -564,14 +564,14 @@ func TestDeleteIsAnsweredOnce(t *testing.T) {
 			t.Fatalf("delete S%d: %s", i, m.Data)
 		}
 	}
-	harness.Request(t, nc, "$JS.API.STREAM.INFO.LAST", "") // the leader answers it after all the others
+	harness.Request(t, nc, "$JS.API.STREAM.INFO.LAST", "") // the leader responds to it after all the others
 	for {
 		event := string(harness.Next(t, audits).Data)
 		if strings.Contains(event, "STREAM.INFO.LAST") {
 			return
 		}
 		if strings.Contains(event, "stream not found") {
-			t.Fatalf("a second answer: %s", event)
+			t.Fatalf("a second response: %s", event)
 		}
 	}
 }

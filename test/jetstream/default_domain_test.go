@@ -17,7 +17,7 @@ func TestDefaultDomain(t *testing.T) {
 		_, js := client(t, leaf, "")
 		info := eventually(t, "account info", func() (*jetstream.AccountInfo, error) { return js.AccountInfo(t.Context()) })
 		if info.Domain != want {
-			t.Errorf("domain %q has answered, want %q", info.Domain, want)
+			t.Errorf("domain %q has responded, want %q", info.Domain, want)
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// While a consumer is new, another cluster answers its deliveries through a mapped reply. An
+// While a consumer is new, another cluster responds to its deliveries through a mapped reply. An
 // acknowledgement from an importing account still finds the import. [G-35]
 func TestImportedAckCrossesAGateway(t *testing.T) {
 	t.Parallel()

@@ -45,7 +45,7 @@ func TestLateCreateDoesNotUndoADelete(t *testing.T) {
 	c.release()
 
 	if response := must[*nats.Msg](t)(late.NextMsg(timeout)).Data; !strings.Contains(string(response), `"error"`) {
-		t.Errorf("the late create is answered with %s", response)
+		t.Errorf("the late create gets the response %s", response)
 	}
 	if _, err := js.Stream(t.Context(), "S"); !errors.Is(err, jetstream.ErrStreamNotFound) {
 		t.Errorf("info of the deleted stream: %v", err)

@@ -56,18 +56,18 @@ func (p *publishers) publishOn(server, window int) {
 	acks := must[*nats.Subscription](p.t)(nc.SubscribeSync(inbox + "*"))
 	p.workers.Go(func() {
 		var stored []uint64 // the sequence of each message
-		for answered := 0; ; answered++ {
-			for len(stored) < answered+window && !p.ended.Load() {
+		for acked := 0; ; acked++ {
+			for len(stored) < acked+window && !p.ended.Load() {
 				_ = nc.PublishRequest("s.x", fmt.Sprint(inbox, len(stored)), nil) // or its acknowledgement is missed
 				stored = append(stored, 0)
 			}
-			if answered == len(stored) {
+			if acked == len(stored) {
 				break
 			}
 			var ack struct{ Seq uint64 }
 			m, err := acks.NextMsg(ackTimeout)
 			if err != nil || json.Unmarshal(m.Data, &ack) != nil || ack.Seq == 0 {
-				p.t.Errorf("a publisher on N%d is answered with %+v, %v", server+1, m, err)
+				p.t.Errorf("a publisher on N%d gets the response %+v, %v", server+1, m, err)
 				return
 			}
 			n, _ := strconv.Atoi(m.Subject[len(inbox):])

@@ -55,7 +55,7 @@ func TestBurstStaysBelowLimit(t *testing.T) {
 			for range burst {
 				check(t, nc.PublishMsg(m))
 			}
-			harness.Request(t, nc, kind, "") // answered when those before it are dealt with
+			harness.Request(t, nc, kind, "") // the response comes when those before it are dealt with
 			harness.RequestJSON(t, nc, "$JS.API.INFO", "", &account)
 			if used := max(account.Memory, account.Storage); used > limit || used < limit-2*message {
 				t.Errorf("after a burst the account uses %+v", account)
@@ -70,9 +70,9 @@ func TestBurstStaysBelowLimit(t *testing.T) {
 				}
 			}
 			m.Header.Set("Nats-Batch-Commit", "1")
-			answer := must[*nats.Msg](t)(nc.RequestMsg(m, timeout))
-			if !strings.Contains(string(answer.Data), "10002") {
-				t.Errorf("a batch that is larger than the account's limit: %s", answer.Data)
+			response := must[*nats.Msg](t)(nc.RequestMsg(m, timeout))
+			if !strings.Contains(string(response.Data), "10002") {
+				t.Errorf("a batch that is larger than the account's limit: %s", response.Data)
 			}
 			harness.Request(t, nc, fmt.Sprintf(api, "DELETE"), "")
 		}

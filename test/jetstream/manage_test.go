@@ -28,11 +28,11 @@ func all[T any](t *testing.T, ch <-chan T, failed func() error) (list []T) {
 // Streams and consumers are listed, over an API prefix too, and every request can be traced by the client.
 func TestListing(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
-		calls := make(map[string]int)
+		pending := make(map[string]int)
 		nc := harness.Connect(t, srv)
 		js := must[jetstream.JetStream](t)(jetstream.NewWithAPIPrefix(nc, "$JS.API", jetstream.WithDefaultTimeout(timeout), jetstream.WithClientTrace(&jetstream.ClientTrace{
-			RequestSent:      func(subj string, _ []byte) { calls[subj]++ },
-			ResponseReceived: func(subj string, _ []byte, _ nats.Header) { calls[subj]-- },
+			RequestSent:      func(subj string, _ []byte) { pending[subj]++ },
+			ResponseReceived: func(subj string, _ []byte, _ nats.Header) { pending[subj]-- },
 		})))
 		ctx, cancel := context.WithTimeout(t.Context(), 3*timeout)
 		defer cancel()
@@ -58,8 +58,8 @@ func TestListing(t *testing.T) {
 		if list := all(t, names.Name(), names.Err); !slices.Equal(list, []string{"A", "B", "C"}) {
 			t.Errorf("streams %q", list)
 		}
-		if calls["$JS.API.STREAM.CREATE.A"] != 0 || len(calls) < 10 || !strings.HasPrefix(js.Options().APIPrefix, "$JS.API") {
-			t.Errorf("calls without a response among %v, options %+v", calls, js.Options())
+		if pending["$JS.API.STREAM.CREATE.A"] != 0 || len(pending) < 10 || !strings.HasPrefix(js.Options().APIPrefix, "$JS.API") {
+			t.Errorf("requests without a response among %v, options %+v", pending, js.Options())
 		}
 	})
 }

@@ -200,7 +200,7 @@ func TestPublishesNeedNoMetaLeader(t *testing.T) {
 	for n := range uint64(10) {
 		ack, err := s.clients[stay[n%2]].Publish(t.Context(), "S", nil, jetstream.WithRetryAttempts(20))
 		if err != nil || ack.Sequence != fillCount+n+1 {
-			t.Fatalf("without a meta leader a publish is answered with %+v, %v", ack, err)
+			t.Fatalf("without a meta leader a publish gets the response %+v, %v", ack, err)
 		}
 	}
 }

@@ -216,7 +216,7 @@ func TestSystemAccountMovesAndPurges(t *testing.T) {
 	}
 }
 
-// The leader of a stream with two replicas loses its follower. It continues answering direct gets, and after a restart
+// The leader of a stream with two replicas loses its follower. It continues serving direct gets, and after a restart
 // its /healthz is red until the other one is back. [JC-46] [JC-96] [JC-102]
 func TestLeaderThatIsLeftAlone(t *testing.T) {
 	t.Parallel()

@@ -80,7 +80,7 @@ func TestOwnWritesAndMirrors(t *testing.T) {
 		return mirror != leader
 	})
 	c.awaitAnswering("M")
-	harness.Within(t, timeout, "the mirror answers for its origin", func() bool { return c.countAnswering(mirror, "KV_B") == 2 })
+	harness.Within(t, timeout, "the mirror serves direct gets for its origin", func() bool { return c.countAnswering(mirror, "KV_B") == 2 })
 	// Neither stream gets the write on the mirror's leader, so the two are equal there.
 	c.hold(mirror, leader)
 	c.cables[[2]int{max(mirror, leader), min(mirror, leader)}].Hold("$")

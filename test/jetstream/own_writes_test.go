@@ -184,7 +184,7 @@ func TestOwnObjectsAndKeys(t *testing.T) {
 }
 
 // A write is seen under the next leader, and a former leader that has not noticed its successor does not
-// answer with what it has. A replica that reaches no other waits, and in the end refuses. [JC-83]
+// respond with what it has. A replica that reaches no other waits, and in the end refuses. [JC-83]
 func TestOwnWritesThroughAChangeOfLeader(t *testing.T) {
 	t.Parallel()
 	c := startCabled(t, nil)
@@ -212,7 +212,7 @@ func TestOwnWritesThroughAChangeOfLeader(t *testing.T) {
 	waiting.expect("second")
 }
 
-// A replica of a deleted stream answers neither the connection that has deleted it, nor one that has
+// A replica of a deleted stream serves neither the connection that has deleted it, nor one that has
 // created, restored or written to its successor. [JC-83]
 func TestOwnWritesToAStreamCreatedAgain(t *testing.T) {
 	t.Parallel()
@@ -251,7 +251,7 @@ func TestOwnWritesToAStreamCreatedAgain(t *testing.T) {
 }
 
 // Readers need no other server, and neither does a writer whose replicas have caught up: with all
-// traffic between servers' JetStream stalled, each replica answers its share. [JC-83]
+// traffic between servers' JetStream stalled, each replica serves its share. [JC-83]
 func TestReadsStayWithTheirReplica(t *testing.T) {
 	t.Parallel()
 	c := startCabled(t, nil)

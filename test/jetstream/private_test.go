@@ -48,7 +48,7 @@ func readSecret(t *testing.T, nc *nats.Conn) {
 	}
 }
 
-// No client or leafnode of the system account receives an account's messages, whether servers replicate them or answer
+// No client or leafnode of the system account receives an account's messages, whether servers replicate them or respond
 // with them, and whatever it subscribes to. [P-32]
 func TestSystemUsersHearNoServerTraffic(t *testing.T) {
 	t.Parallel()
@@ -198,15 +198,15 @@ func TestSystemUsersForgeNoServerTraffic(t *testing.T) {
 			t.Errorf("N%d has dropped %d of %d requests", i+1, n, sent)
 		}
 
-		var answer struct {
+		var response struct {
 			Error struct {
 				Code int `json:"err_code"`
 			}
 		}
 		m := must[*nats.Msg](t)(harness.Connect(t, srv, nats.UserInfo("sys", "sys")).RequestMsg(
 			&nats.Msg{Subject: "$JS.API.STREAM.PURGE.PAY", Header: nats.Header{"Nats-Request-Info": {`{"acc":"A"}`}}}, timeout))
-		if check(t, json.Unmarshal(m.Data, &answer)); answer.Error.Code != 10039 {
-			t.Errorf("a purge in the name of another account is answered with %s", m.Data)
+		if check(t, json.Unmarshal(m.Data, &response)); response.Error.Code != 10039 {
+			t.Errorf("a purge in the name of another account gets the response %s", m.Data)
 		}
 	}
 	if st := must[jetstream.Stream](t)(s.clients[0].Stream(t.Context(), "PAY")); st.CachedInfo().State.Msgs != 1 {

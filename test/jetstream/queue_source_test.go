@@ -222,9 +222,9 @@ func TestUserCreatedSourcingConsumer(t *testing.T) {
 		nc := js.Conn()
 		must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "Q", Subjects: []string{"q.*"}, Retention: jetstream.WorkQueuePolicy}))
 		must[jetstream.Consumer](t)(js.CreateConsumer(ctx, "Q", jetstream.ConsumerConfig{Durable: "worker", AckPolicy: jetstream.AckExplicitPolicy}))
-		answer := harness.Request(t, nc, "$JS.API.CONSUMER.CREATE.Q.copy", `{"stream_name":"Q","config":{"durable_name":"copy","ack_policy":"flow_control","deliver_subject":"to.copy","sourcing":true}}`)
-		if strings.Contains(string(answer.Data), `"error"`) {
-			t.Fatalf("%s", answer.Data)
+		response := harness.Request(t, nc, "$JS.API.CONSUMER.CREATE.Q.copy", `{"stream_name":"Q","config":{"durable_name":"copy","ack_policy":"flow_control","deliver_subject":"to.copy","sourcing":true}}`)
+		if strings.Contains(string(response.Data), `"error"`) {
+			t.Fatalf("%s", response.Data)
 		}
 		sent := 0
 		send := func(n int) {

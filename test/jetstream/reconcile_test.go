@@ -189,7 +189,7 @@ func TestOneOfTwoReplicasIsLost(t *testing.T) {
 	s.expectMessages("KEPT", 6)
 }
 
-// Followers start and stop answering direct gets with an update, and one that becomes the leader has the new limits:
+// Followers start and stop serving direct gets with an update, and one that becomes the leader has the new limits:
 // with the old ones it would remove acknowledged messages.
 func TestFollowersAdoptAnUpdate(t *testing.T) {
 	t.Parallel()
@@ -200,7 +200,7 @@ func TestFollowersAdoptAnUpdate(t *testing.T) {
 	for _, config.AllowDirect = range []bool{true, false} {
 		update()
 		for _, srv := range s.servers {
-			harness.Until(t, fmt.Sprint("direct gets are answered: ", config.AllowDirect), func() bool {
+			harness.Until(t, fmt.Sprint("direct gets are served: ", config.AllowDirect), func() bool {
 				_, body := harness.Get(t, srv, "/subsz?subs=1&acc=A")
 				return strings.Contains(string(body), "DIRECT.GET.S") == config.AllowDirect
 			})

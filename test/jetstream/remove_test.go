@@ -14,9 +14,9 @@ import (
 // askToRemove sends a request that names a server, and returns its error code, 0 for none.
 func askToRemove(t *testing.T, nc *nats.Conn, subject string, server int) jetstream.ErrorCode {
 	t.Helper()
-	var answer struct{ Error jetstream.APIError }
-	harness.RequestJSON(t, nc, subject, fmt.Sprintf(`{"peer":"N%d"}`, server+1), &answer)
-	return answer.Error.ErrorCode
+	var response struct{ Error jetstream.APIError }
+	harness.RequestJSON(t, nc, subject, fmt.Sprintf(`{"peer":"N%d"}`, server+1), &response)
+	return response.Error.ErrorCode
 }
 
 // Each original peer of a stream is removed in turn, also the only one of an R1 stream. The stream has all its
@@ -51,7 +51,7 @@ func TestLastReplicaIsNotRemoved(t *testing.T) {
 	s := startCluster(t, 1, 0)
 	s.fill(s.clients[0], "S", 1)
 	if code := askToRemove(t, s.conns[0], "$JS.API.STREAM.PEER.REMOVE.S", 0); code != 10075 {
-		t.Fatalf("removing the last replica is answered with %d", code)
+		t.Fatalf("removing the last replica gets the error code %d", code)
 	}
 	s.awaitFilled(s.clients[0], "S")
 }

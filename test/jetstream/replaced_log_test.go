@@ -66,8 +66,8 @@ func (c *replacedCluster) fillLogs(js jetstream.JetStream) {
 		t.Helper()
 		config := fmt.Appendf(nil, `{"name":%q,"num_replicas":3,%s}`, name, settings)
 		harness.Within(t, time.Minute, "the cluster makes "+name, func() bool {
-			answer, err := nc.Request("$JS.API.STREAM.CREATE."+name, config, time.Second)
-			return err == nil && !bytes.Contains(answer.Data, []byte(`"error"`))
+			response, err := nc.Request("$JS.API.STREAM.CREATE."+name, config, time.Second)
+			return err == nil && !bytes.Contains(response.Data, []byte(`"error"`))
 		})
 		c.awaitCurrent(js, name) // a replica that has to catch up would have the log shortened
 		ask(name+".first", "first")
@@ -93,7 +93,7 @@ func (c *replacedCluster) fillLogs(js jetstream.JetStream) {
 
 	create("FULL", `"subjects":["FULL.>"],"max_msgs":3,"discard":"new"`)
 	for range 4 {
-		ask("FULL.a", "while there is room")
+		ask("FULL.a", "while there is space")
 	}
 }
 

@@ -130,7 +130,7 @@ func TestStreamWithThreeReplicas(t *testing.T) {
 	other := s.clients[(first+1)%3]
 	publish(30, 60)
 	if ack, err := other.Publish(ctx, "orders.7", []byte("text"), jetstream.WithMsgID("7")); err != nil || !ack.Duplicate || ack.Sequence != 8 {
-		t.Errorf("a message that was stored before is answered with %+v, %v", ack, err)
+		t.Errorf("a message that was stored before gets the response %+v, %v", ack, err)
 	}
 	if got := consume(other, 3); !slices.Equal(got, []uint64{4, 5, 6}) {
 		t.Errorf("the consumer continues with %d", got)
@@ -247,7 +247,7 @@ func TestPullThroughAStepDown(t *testing.T) {
 		t.Fatal(err)
 	}
 	if m, err := waits.NextMsg(5 * time.Second); err != nil || m.Header.Get("Description") != "Leadership Change" {
-		t.Errorf("the pull is answered with %+v, %v", m, err)
+		t.Errorf("the pull gets the response %+v, %v", m, err)
 	}
 	if now := s.leaderOf("S", 3); now == first {
 		t.Errorf("N%d still leads", first+1)

@@ -13,7 +13,7 @@ import (
 
 // tryRestore returns why a restore is refused, "" if it is not.
 func tryRestore(nc *nats.Conn, cfg jetstream.StreamConfig, chunks [][]byte) (refusal string, err error) {
-	var answer struct {
+	var response struct {
 		Subject string `json:"deliver_subject"`
 		Error   struct{ Description string }
 	}
@@ -21,14 +21,14 @@ func tryRestore(nc *nats.Conn, cfg jetstream.StreamConfig, chunks [][]byte) (ref
 	if err != nil {
 		return "", err
 	}
-	answer.Subject = "$JS.API.STREAM.RESTORE." + cfg.Name
+	response.Subject = "$JS.API.STREAM.RESTORE." + cfg.Name
 	for _, body := range append(append([][]byte{request}, chunks...), nil) {
-		m, err := nc.Request(answer.Subject, body, timeout)
+		m, err := nc.Request(response.Subject, body, timeout)
 		if err == nil && len(m.Data) > 0 {
-			err = json.Unmarshal(m.Data, &answer)
+			err = json.Unmarshal(m.Data, &response)
 		}
-		if err != nil || answer.Error.Description != "" {
-			return answer.Error.Description, err
+		if err != nil || response.Error.Description != "" {
+			return response.Error.Description, err
 		}
 	}
 	return "", nil

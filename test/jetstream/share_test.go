@@ -51,14 +51,14 @@ func TestMirrorSharesDirectGets(t *testing.T) {
 		if !mirror.CachedInfo().Config.MirrorDirect {
 			t.Error("the mirror does not do as its origin")
 		}
-		answered := map[string]bool{}
-		harness.Until(t, "both have answered", func() bool {
+		responded := map[string]bool{}
+		harness.Until(t, "both have responded", func() bool {
 			m := must[*nats.Msg](t)(js.Conn().Request("$JS.API.DIRECT.GET.ORIGIN.o", nil, timeout))
 			if string(m.Data) != "x" {
-				t.Fatalf("answered %q %v", m.Data, m.Header)
+				t.Fatalf("response %q %v", m.Data, m.Header)
 			}
-			answered[m.Header.Get("Nats-Stream")] = true
-			return len(answered) == 2
+			responded[m.Header.Get("Nats-Stream")] = true
+			return len(responded) == 2
 		})
 		if n := must[*jetstream.StreamInfo](t)(origin.Info(ctx)).State.Consumers; n != 0 {
 			t.Errorf("the origin shows %d consumers", n)
@@ -82,7 +82,7 @@ func TestMirrorWithOtherSubjectsIsNotAsked(t *testing.T) {
 		harness.Until(t, "it is mirrored", func() bool { return must[*jetstream.StreamInfo](t)(mirror.Info(ctx)).State.Msgs == 1 })
 		for range 50 {
 			if m := must[*nats.Msg](t)(js.Conn().Request("$JS.API.DIRECT.GET.ORIGIN.o.1", nil, timeout)); m.Header.Get("Nats-Stream") != "ORIGIN" {
-				t.Fatalf("answered %v", m.Header)
+				t.Fatalf("response %v", m.Header)
 			}
 		}
 	})

@@ -49,7 +49,7 @@ func TestDomains(t *testing.T) {
 	}
 	_, js := client(t, leaf, "nowhere")
 	if _, err := js.AccountInfo(ctx); err == nil {
-		t.Error("a domain that is nowhere answers")
+		t.Error("a domain that is nowhere responds")
 	}
 }
 
@@ -228,7 +228,7 @@ func TestAPIOfAnotherAccount(t *testing.T) {
 			}
 		}
 		if _, err := as("one").StreamInfo("S"); !errors.Is(err, nats.ErrNoStreamResponse) && !errors.Is(err, nats.ErrNoResponders) && !errors.Is(err, nats.ErrJetStreamNotEnabled) {
-			t.Errorf("a call that is not imported: %v", err)
+			t.Errorf("a request that is not imported: %v", err)
 		}
 		if _, err := as("none").AccountInfo(); !errors.Is(err, nats.ErrJetStreamNotEnabledForAccount) {
 			t.Errorf("an account without any: %v", err)

@@ -84,7 +84,7 @@ func TestServerOfOneOfTwoReplicasIsRemoved(t *testing.T) {
 	}
 }
 
-// A server that is cut off from a stream's leader holds a delete, which the leader answers. It does not carry
+// A server that is cut off from a stream's leader holds a delete, to which the leader responds. It does not carry
 // that out later, on a new stream of the same name. [JC-23]
 func TestHeldDeleteSparesTheSuccessor(t *testing.T) {
 	t.Parallel()

@@ -109,7 +109,7 @@ func TestImportBesideLinkedAccounts(t *testing.T) {
 		for i := range 10 {
 			harness.Expect(t, events, "ev.x", fmt.Sprint(i))
 		}
-		if err := app.PublishRequest("buy", "answers", []byte("one")); err != nil {
+		if err := app.PublishRequest("buy", "responses", []byte("one")); err != nil {
 			t.Fatal(err)
 		}
 		harness.Expect(t, served, "buy", "one")

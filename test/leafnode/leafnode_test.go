@@ -65,7 +65,7 @@ func client(t *testing.T, addr string) *nats.Conn {
 	return nc
 }
 
-// answers has a client answer requests for a subject with a text.
+// answers has a client respond to requests for a subject with a text.
 func answers(t *testing.T, nc *nats.Conn, subj, queue, text string) {
 	t.Helper()
 	if _, err := nc.QueueSubscribe(subj, queue, func(m *nats.Msg) {
@@ -88,10 +88,10 @@ func asks(t *testing.T, nc *nats.Conn, subj, want string) {
 			return
 		}
 	}
-	t.Fatalf("%s: nobody answers", subj)
+	t.Fatalf("%s: nobody responds", subj)
 }
 
-// Requests and answers cross in both directions, and between two spokes of one
+// Requests and responses cross in both directions, and between two spokes of one
 // hub. [L-2] [L-9]
 func TestRequestsCross(t *testing.T) {
 	h, addr := hub(t)

@@ -23,19 +23,19 @@ func TestRepliesOfRestrictedLeafnodes(t *testing.T) {
 		asker, service := harness.Connect(t, hub, nats.UserInfo("c", "pw")), harness.Connect(t, spoke)
 		harness.Reaches(t, asker, service, "svc.first")
 		requests := harness.Subscribe(t, service, "svc.a")
-		answers := harness.Subscribe(t, asker, "answers")
-		harness.Until(t, "the interest has come", func() bool { return harness.Knows(t, hub, "svc.a") && harness.Knows(t, spoke, "answers") })
-		if err := asker.PublishRequest("svc.a", "answers", nil); err != nil {
+		responses := harness.Subscribe(t, asker, "responses")
+		harness.Until(t, "the interest has come", func() bool { return harness.Knows(t, hub, "svc.a") && harness.Knows(t, spoke, "responses") })
+		if err := asker.PublishRequest("svc.a", "responses", nil); err != nil {
 			t.Fatal(err)
 		}
 		request := harness.Next(t, requests)
 		for i := range 3 {
 			harness.Publish(t, service, request.Reply, fmt.Sprint(i))
 		}
-		harness.Expect(t, answers, "answers", "0")
-		harness.Expect(t, answers, "answers", "1")
+		harness.Expect(t, responses, "responses", "0")
+		harness.Expect(t, responses, "responses", "1")
 		harness.Reaches(t, service, asker, "up.last")
-		harness.Nothing(t, asker, answers)
+		harness.Nothing(t, asker, responses)
 		if strings.Contains(hub.Log(), "Leafnode connection closed") {
 			t.Error("the leafnode's connection was closed")
 		}
@@ -90,10 +90,10 @@ func TestRepliesOfOtherServers(t *testing.T) {
 		hub := harness.StartEmbedded(t, hubConfig("HUB", "", fmt.Sprintf(restricted, `publish: "up.>", subscribe: "svc.>", allow_responses: true`)))
 		spoke := peer(t, spokeConfig("SPOKE", at(hub, "leaf:pw"), "", ""))
 		asker := harness.Connect(t, hub, nats.UserInfo("c", "pw"))
-		harness.Respond(t, harness.Connect(t, spoke), "svc.a", func(*nats.Msg) []byte { return []byte("answer") })
+		harness.Respond(t, harness.Connect(t, spoke), "svc.a", func(*nats.Msg) []byte { return []byte("response") })
 		harness.Until(t, "a response", func() bool {
 			m, err := asker.Request("svc.a", nil, waitTimeout/20)
-			return err == nil && string(m.Data) == "answer"
+			return err == nil && string(m.Data) == "response"
 		})
 	})
 }

@@ -178,7 +178,7 @@ func TestRequesterIsRenamed(t *testing.T) {
 		harness.Respond(t, below, "ask", func(m *nats.Msg) []byte { return []byte(m.Header.Get("Nats-Request-Info")) })
 		nc := harness.ConnectTo(t, "nats://c:pw@"+hub.Addr())
 		var info struct{ Acc string }
-		harness.Until(t, "the service answers", func() bool {
+		harness.Until(t, "the service responds", func() bool {
 			m, err := nc.Request("ask", nil, 300*time.Millisecond)
 			return err == nil && json.Unmarshal(m.Data, &info) == nil
 		})

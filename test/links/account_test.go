@@ -46,18 +46,18 @@ func TestAccountLimitIsForAllServers(t *testing.T) {
 		t.Errorf("routes %+v", r)
 	}
 
-	// A request for the number of subscribers gets one answer, with those of all
+	// A request for the number of subscribers gets one response, with those of all
 	// servers.
 	harness.Subscribe(t, sys, "news.*")
 	harness.Subscribe(t, harness.Connect(t, one, nats.UserInfo("s", "s")), "news.1")
 	for _, srv := range []harness.Server{one, two} {
 		nc := harness.Connect(t, srv, nats.UserInfo("s", "s"))
-		answers := harness.Subscribe(t, nc, "answers")
-		if err := nc.PublishRequest("$SYS.DEBUG.SUBSCRIBERS", "answers", []byte("news.1")); err != nil {
+		responses := harness.Subscribe(t, nc, "responses")
+		if err := nc.PublishRequest("$SYS.DEBUG.SUBSCRIBERS", "responses", []byte("news.1")); err != nil {
 			t.Fatal(err)
 		}
-		harness.Expect(t, answers, "answers", "2")
-		harness.Nothing(t, nc, answers)
+		harness.Expect(t, responses, "responses", "2")
+		harness.Nothing(t, nc, responses)
 	}
 
 	one.Stop(t)

@@ -43,7 +43,7 @@ func startFar(t *testing.T, config string) (servers [2]harness.Server, addresses
 	return servers, addresses
 }
 
-// echoes reports whether a request is answered soon.
+// echoes reports whether a request gets a response soon.
 func echoes(nc *nats.Conn, size int) bool {
 	_, err := nc.Request("echo", make([]byte, size), 200*time.Millisecond)
 	return err == nil

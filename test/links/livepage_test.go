@@ -22,12 +22,12 @@ func TestLivePageShowsOtherServers(t *testing.T) {
 			server_name: here
 			ui: true`+harness.Cluster{}.String())
 		start(t, accounts+"server_name: there"+harness.Cluster{}.Join(srv).String())
-		answer, err := http.Get(srv.MonitorURL() + "/ui/events")
+		response, err := http.Get(srv.MonitorURL() + "/ui/events")
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer answer.Body.Close()
-		views, seen := bufio.NewScanner(answer.Body), false
+		defer response.Body.Close()
+		views, seen := bufio.NewScanner(response.Body), false
 		views.Buffer(nil, 1<<20)
 		for !seen && views.Scan() {
 			text, ok := strings.CutPrefix(views.Text(), "data: ")
@@ -65,12 +65,12 @@ func TestLivePageShowsTraces(t *testing.T) {
 	packer := harness.Connect(t, there, nats.UserInfo("app", "a"), nats.Name("packer"))
 	harness.Subscribe(t, packer, "orders.new")
 	harness.Reaches(t, shop, packer, "ready")
-	answer, err := http.Get(there.MonitorURL() + "/ui/events")
+	response, err := http.Get(there.MonitorURL() + "/ui/events")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer answer.Body.Close()
-	views := bufio.NewScanner(answer.Body)
+	defer response.Body.Close()
+	views := bufio.NewScanner(response.Body)
 	views.Buffer(nil, 1<<20)
 	for n := 1; views.Scan(); {
 		text, ok := strings.CutPrefix(views.Text(), "data: ")
@@ -109,6 +109,6 @@ func TestLivePageShowsTraces(t *testing.T) {
 func TestLivePageIsOff(t *testing.T) {
 	srv := harness.StartBinary(t, "")
 	if status, _ := harness.Get(t, srv, "/ui/"); status != http.StatusNotFound {
-		t.Errorf("/ui/ answers with status %d, want 404", status)
+		t.Errorf("/ui/ responds with status %d, want 404", status)
 	}
 }

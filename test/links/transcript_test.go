@@ -98,7 +98,7 @@ var transcripts = map[string]string{
 		g> RMSG $G x 1|1|RMSG $G x | q 1|2|
 		a< MSG x 1 1|1|MSG x 1 1|2|MSG x 2 1|2|
 		r< RS+ $G x|RS+ $G x q 1|RMSG $G x 1|1|RMSG $G x 1|2|`,
-	"answers for another cluster than this are dropped [G-29]": `
+	"responses for another cluster than this are dropped [G-29]": `
 		a> SUB > 1|
 		g> RMSG $G _GR_.AAAAAA.BBBBBB.x 1|1|
 		a<`,

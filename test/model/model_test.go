@@ -1,5 +1,5 @@
 // Package model_test compares servers of random configurations with an oracle:
-// permissions, queue groups, mappings, imports and the right to answer, all at
+// permissions, queue groups, mappings, imports and the right to respond, all at
 // once, over an alphabet so small that they meet.
 //
 // MIDGE_MODEL_CONFIGS is the number of configurations, for long runs;
@@ -143,13 +143,13 @@ func (r *trial) publish() bool {
 	u.client.flush(r.T)
 	to := r.mapped(u.account, subj)
 	allowed := u.rules.mayPublish(to)
-	answer, err := r.explained.Ask(explain.Question{Subject: subj, User: u.name})
+	explanation, err := r.explained.Ask(explain.Question{Subject: subj, User: u.name})
 	if err != nil {
 		r.tell("%s: explain %s: %v", u.name, subj, err)
 		return false
 	}
-	if (answer.Rule == explain.ByPermission) == allowed {
-		r.tell("%s: explain %s, permitted %v: %+v", u.name, subj, allowed, answer)
+	if (explanation.Rule == explain.ByPermission) == allowed {
+		r.tell("%s: explain %s, permitted %v: %+v", u.name, subj, allowed, explanation)
 		return false
 	}
 	if !allowed && u.replies[to] > 0 {
@@ -163,14 +163,14 @@ func (r *trial) publish() bool {
 	}
 	var want outcome
 	r.deliver(&want, u.account, to, false)
-	r.tell("  wanted %+v, explained %+v", want, answer)
-	if len(got) > 0 && answer.Verdict == explain.NotDelivered && answer.Rule != explain.ByPermission { // a response may be permitted
+	r.tell("  wanted %+v, explained %+v", want, explanation)
+	if len(got) > 0 && explanation.Verdict == explain.NotDelivered && explanation.Rule != explain.ByPermission { // a response may be permitted
 		return false
 	}
 	return len(errs) == 0 && want.fits(got)
 }
 
-// collect returns what everybody received, and notes whom they may answer.
+// collect returns what everybody received, and notes whom they may respond to.
 func (r *trial) collect(reply string) (got []delivery, errs []string) {
 	for _, u := range r.users {
 		u.client.flush(r.T)

@@ -45,7 +45,7 @@ type entry struct{ subject, queue string }
 type rules struct {
 	pubAllow, pubDeny []string
 	subAllow, subDeny []entry
-	responses         int // how often a message may be answered; 0 for not at all
+	responses         int // how many responses a message may get; 0 for none
 }
 
 // mayPublish ignores the permission to reply.

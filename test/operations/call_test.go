@@ -132,7 +132,7 @@ func (a attempt) unlessDone(err error, codes ...int) error {
 }
 
 // call repeats a request until it succeeds, and judges each refusal. s is the stream that it needs, or nil.
-// If the trouble is a valid reason for the refusal, call ends the trouble: every step takes effect in the end,
+// If the trouble is a valid reason for the refusal, it ends the trouble: every step takes effect in the end,
 // so that the model does not depend on timing.
 func (w *world) call(acc *account, s *stream, what string, try func(attempt) error) {
 	w.t.Helper()
@@ -169,13 +169,13 @@ func (w *world) call(acc *account, s *stream, what string, try func(attempt) err
 	}
 }
 
-// callAPI is call for a single request about a stream. done are the codes for attempt.unlessDone.
+// callAPI repeats, until it succeeds, a single request about a stream. done are the codes for attempt.unlessDone.
 func (w *world) callAPI(s *stream, subject string, body, response any, done ...int) {
 	w.t.Helper()
 	w.call(s.account, s, subject, func(a attempt) error { return a.unlessDone(a.request(a.ctx, subject, body, response), done...) })
 }
 
-// callSystem is call for a single request of the system account.
+// callSystem repeats, until it succeeds, a single request of the system account.
 func (w *world) callSystem(d *domain, subject string, body any, done ...int) {
 	w.t.Helper()
 	w.call(d.system, nil, subject, func(a attempt) error { return a.unlessDone(a.request(a.ctx, subject, body, nil), done...) })

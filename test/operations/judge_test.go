@@ -213,16 +213,16 @@ func (w *world) checkFiles(srv *server) error {
 	seen := map[string]bool{} // the streams with a directory that is not quarantined
 	for _, path := range must[[]string](w.t)(filepath.Glob(filepath.Join(root, "*", "*"))) {
 		id, name := filepath.Base(filepath.Dir(path)), filepath.Base(path)
-		name, _, aside := strings.Cut(name, ".aside-")
+		name, _, quarantined := strings.Cut(name, ".aside-")
 		name, _, _ = strings.Cut(name, ".")
-		if !aside && seen[id+"/"+name] {
+		if !quarantined && seen[id+"/"+name] {
 			return fmt.Errorf("%s is a second directory of its stream", strings.TrimPrefix(path, root))
 		}
-		seen[id+"/"+name] = seen[id+"/"+name] || !aside
-		if aside && strings.Contains(string(must[[]byte](w.t)(os.ReadFile(srv.logFile()))), "> "+name+outlivedText) {
+		seen[id+"/"+name] = seen[id+"/"+name] || !quarantined
+		if quarantined && strings.Contains(string(must[[]byte](w.t)(os.ReadFile(srv.logFile()))), "> "+name+outlivedText) {
 			continue
 		}
-		if !slices.ContainsFunc(w.streams, func(s *stream) bool { return s.account.id == id && s.name == name && (aside || s.mayBeOn(srv)) }) {
+		if !slices.ContainsFunc(w.streams, func(s *stream) bool { return s.account.id == id && s.name == name && (quarantined || s.mayBeOn(srv)) }) {
 			return fmt.Errorf("files are left in %s", strings.TrimPrefix(path, root))
 		}
 	}

@@ -28,12 +28,12 @@ func (s *service) run(t testing.TB, nc *nats.Conn) {
 	t.Helper()
 	s.asked = make(chan *jwt.AuthorizationRequestClaims, 64)
 	_, err := nc.Subscribe("$SYS.REQ.USER.AUTH", func(m *nats.Msg) {
-		answer, err := s.answer(m)
+		response, err := s.answer(m)
 		if err != nil {
 			t.Errorf("authorization request: %v", err)
 			return
 		}
-		if err := m.Respond(answer); err != nil {
+		if err := m.Respond(response); err != nil {
 			t.Errorf("authorization response: %v", err)
 		}
 	})
@@ -108,7 +108,7 @@ func TestStaticCallout(t *testing.T) {
 				  timeout: 1
 				  auth_callout { issuer: %s, auth_users: [ auth ], account: AUTH, allowed_accounts: [ APP ], %s }
 				}`, s.issuer.public, xkey))
-			refused(t, srv, nats.UserInfo("u", "APP")) // nobody answers yet
+			refused(t, srv, nats.UserInfo("u", "APP")) // nobody responds yet
 			options, errs := ended()
 			nc := harness.Connect(t, srv, append(options, nats.UserInfo("auth", "auth"))...)
 			s.run(t, nc)

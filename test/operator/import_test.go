@@ -154,9 +154,9 @@ func TestOwnExportUnderAnotherName(t *testing.T) {
 	})))
 	asApp, _ := user(t, r.app, nil)
 	nc := harness.Connect(t, srv, asApp)
-	harness.Respond(t, nc, "svc", func(*nats.Msg) []byte { return []byte("answer") })
-	if m := harness.Request(t, nc, "other", ""); string(m.Data) != "answer" {
-		t.Errorf("answered %q", m.Data)
+	harness.Respond(t, nc, "svc", func(*nats.Msg) []byte { return []byte("response") })
+	if m := harness.Request(t, nc, "other", ""); string(m.Data) != "response" {
+		t.Errorf("response %q", m.Data)
 	}
 	news := harness.Subscribe(t, nc, "news.*")
 	harness.Publish(t, nc, "ev.1", "x")

@@ -34,12 +34,12 @@ func TestLivePageTakesCredentials(t *testing.T) {
 		"orders.new":    "Would be delivered to 1 client.",
 		"orders.secret": "Not delivered (permission): its sender may not publish to",
 	} {
-		answer, err := http.PostForm(srv.MonitorURL()+"/ui/where", url.Values{"subject": {subject}, "credentials": {string(file)}})
+		response, err := http.PostForm(srv.MonitorURL()+"/ui/where", url.Values{"subject": {subject}, "credentials": {string(file)}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		page, err := io.ReadAll(answer.Body)
-		answer.Body.Close()
+		page, err := io.ReadAll(response.Body)
+		response.Body.Close()
 		if _, verdict, _ := strings.Cut(string(page), `<div class="verdict`); err != nil || !strings.Contains(verdict, want) {
 			t.Errorf("%s: the page does not say %q, but\n%.600s", subject, want, verdict)
 		}

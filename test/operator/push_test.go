@@ -88,7 +88,7 @@ func TestPushToMemoryResolverIsRefused(t *testing.T) {
 	sys := harness.Connect(t, srv, asSystem)
 	a := request(t, sys, "$SYS.REQ.CLAIMS.UPDATE", r.account(t, r.app, "NEW", nil))
 	if a.Error.Code != 500 || !strings.Contains(a.Error.Description, "resolver_preload") {
-		t.Errorf("the push is answered with %+v", a)
+		t.Errorf("the push gets the response %+v", a)
 	}
 	if m := harness.Request(t, sys, "$SYS.REQ.ACCOUNT."+r.app.public+".CLAIMS.LOOKUP", ""); string(m.Data) != kept {
 		t.Errorf("the account is now %s", m.Data)

@@ -53,23 +53,23 @@ func newCollector(t testing.TB) *collector {
 	return c
 }
 
-// misbehave has all requests from now on answered by answer, nil for as usual.
-func (c *collector) misbehave(answer func(w http.ResponseWriter)) {
+// misbehave passes all further requests to respond. nil restores the usual behavior.
+func (c *collector) misbehave(respond func(w http.ResponseWriter)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.answer = answer
+	c.answer = respond
 }
 
 // ServeHTTP takes spans.
 func (c *collector) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c.mu.Lock()
-	answer := c.answer
-	if answer != nil {
+	respond := c.answer
+	if respond != nil {
 		c.refused++
 	}
 	c.mu.Unlock()
-	if answer != nil {
-		answer(w)
+	if respond != nil {
+		respond(w)
 		return
 	}
 	z, err := gzip.NewReader(r.Body)

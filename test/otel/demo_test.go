@@ -111,7 +111,7 @@ func TestStoredMessageInSystem(t *testing.T) {
 // settle has a message delivered three times: it is refused, forgotten, and acknowledged.
 func settle(ctx context.Context, t *testing.T, consumer jetstream.Consumer, traceparent string) {
 	t.Helper()
-	for _, answer := range []func(m jetstream.Msg) error{
+	for _, respond := range []func(m jetstream.Msg) error{
 		func(m jetstream.Msg) error { return m.Nak() },
 		func(jetstream.Msg) error { return nil }, // until the ack wait is over
 		func(m jetstream.Msg) error { return m.DoubleAck(ctx) },
@@ -120,7 +120,7 @@ func settle(ctx context.Context, t *testing.T, consumer jetstream.Consumer, trac
 		if h := m.Headers(); h.Get("traceparent") != traceparent || h.Get("Midge-Trace-Parent") != "" {
 			t.Errorf("delivered with the headers %v", h)
 		}
-		if err := answer(m); err != nil {
+		if err := respond(m); err != nil {
 			t.Fatal(err)
 		}
 	}

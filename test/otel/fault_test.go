@@ -49,15 +49,15 @@ func sampled(subject, traceparent string) *nats.Msg {
 // faults are what collectors do wrong.
 var faults = map[string]func(w http.ResponseWriter){
 	"takes all":      nil,
-	"answers 500":    func(w http.ResponseWriter) { w.WriteHeader(http.StatusInternalServerError) },
-	"answers 503":    func(w http.ResponseWriter) { w.WriteHeader(http.StatusServiceUnavailable) },
+	"responds 500":   func(w http.ResponseWriter) { w.WriteHeader(http.StatusInternalServerError) },
+	"responds 503":   func(w http.ResponseWriter) { w.WriteHeader(http.StatusServiceUnavailable) },
 	"closes":         func(http.ResponseWriter) { panic(http.ErrAbortHandler) },
 	"talks nonsense": func(w http.ResponseWriter) { _, _ = w.Write([]byte(strings.Repeat("\xff", 10<<20))) }, // whoever hears it hangs up
 	"redirects":      func(w http.ResponseWriter) { w.Header().Set("Location", "/elsewhere"); w.WriteHeader(http.StatusFound) },
 	"is silent":      func(w http.ResponseWriter) { hang(w) },
 }
 
-// hang answers when the client has gone.
+// hang responds when the client has gone.
 func hang(w http.ResponseWriter) {
 	conn, _, err := w.(http.Hijacker).Hijack()
 	if err != nil {
@@ -70,11 +70,11 @@ func hang(w http.ResponseWriter) {
 // Whatever the collector does, messages are delivered, and the server ends in time.
 // [O-32] [O-33]
 func TestCollectorsFaultsAreItsOwn(t *testing.T) {
-	for name, answer := range faults {
+	for name, respond := range faults {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := newCollector(t)
-			c.misbehave(answer)
+			c.misbehave(respond)
 			srv := start(t, fmt.Sprintf(`url: %q, interval: "5ms", queue: 100, batch: 10, limit: 0`, c.URL))
 			nc := harness.ConnectTo(t, srv.ClientURL())
 			sub := harness.Subscribe(t, nc, "orders.>")
@@ -148,10 +148,10 @@ func TestLameDuckSendsSpans(t *testing.T) {
 // BenchmarkFaults is the way of a sampled message to its receiver, with each fault of the
 // collector and without any. [O-32]
 func BenchmarkFaults(b *testing.B) {
-	for name, answer := range faults {
+	for name, respond := range faults {
 		b.Run(strings.ReplaceAll(name, " ", "-"), func(b *testing.B) {
 			c := newCollector(b)
-			c.misbehave(answer)
+			c.misbehave(respond)
 			oneWay(b, start(b, fmt.Sprintf(`url: %q`, c.URL)))
 		})
 	}
@@ -200,7 +200,7 @@ func TestCommandInAContainer(t *testing.T) {
 		return strings.Contains(string(page), `midge_otlp_spans_total{result="sent",server_id=`) && strings.Contains(string(page), "midge_otlp_queue_spans") &&
 			c.trace(trace) != nil
 	})
-	c.misbehave(faults["answers 500"])
+	c.misbehave(faults["responds 500"])
 	harness.PublishMsg(t, nc, sampled("orders.new", header))
 	harness.Until(t, "the log tells of the trouble", func() bool { return strings.Contains(srv.Log(), "it answers 500") })
 	c.misbehave(nil)

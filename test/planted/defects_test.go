@@ -97,7 +97,7 @@ var defects = []defect{
 	{
 		invariant: 10, what: "a replica is removed although no server can replace it",
 		file: "jetstream/internal/cluster/placer.go", old: "return nil, api.ErrPeerRemap", new: "return stay, nil",
-		pkg: "test/jetstream", test: "TestLastReplicaIsNotRemoved", says: `removing the last replica is answered with 0`,
+		pkg: "test/jetstream", test: "TestLastReplicaIsNotRemoved", says: `removing the last replica gets the error code 0`,
 	},
 	{
 		invariant: 10, what: "a stream whose only replica was on a removed server is assigned to another",
@@ -112,7 +112,7 @@ var defects = []defect{
 	{
 		invariant: 11, what: "streams propose nothing while the meta group has no leader",
 		file: "jetstream/internal/cluster/node.go", old: "return node.driver.call(f)", new: `if node.State().Leader == "" { return ErrNoLeader }; return node.driver.call(f)`,
-		pkg: "test/jetstream", test: "TestPublishesNeedNoMetaLeader", says: `without a meta leader a publish is answered`,
+		pkg: "test/jetstream", test: "TestPublishesNeedNoMetaLeader", says: `without a meta leader a publish gets the response`,
 	},
 	{
 		invariant: 12, what: "a new leader does not redeliver unacknowledged messages",
@@ -122,7 +122,7 @@ var defects = []defect{
 	{
 		invariant: 12, what: "waiting pulls are not told that the leader changes",
 		file: "jetstream/internal/stream/lead.go", old: `c.EndPulls(api.LeadershipChange, false)`, new: "_ = api.LeadershipChange",
-		pkg: "test/jetstream", test: "TestPullThroughAStepDown", says: `the pull is answered with`,
+		pkg: "test/jetstream", test: "TestPullThroughAStepDown", says: `the pull gets the response`,
 	},
 	{
 		invariant: 13, what: "all groups of a server catch up at once",

@@ -50,7 +50,7 @@ type certificate struct {
 	answer   atomic.Pointer[answer]
 }
 
-// answer responds to a request about a certificate.
+// answer handles a request about a certificate.
 type answer func(c *certificate, w http.ResponseWriter, r *http.Request)
 
 func newAuthority(t *testing.T) *authority {
@@ -134,7 +134,7 @@ func writePEM(file, kind string, blocks ...[]byte) string {
 	return must(file, os.WriteFile(file, text, 0o600))
 }
 
-// set changes how the responder answers for the certificate.
+// set changes what the responder sends for the certificate.
 func (c *certificate) set(a answer) *certificate {
 	c.answer.Store(&a)
 	return c
@@ -186,7 +186,7 @@ func signedBy(c *certificate) func(*draft) {
 // justExpired is within the default clock skew: accepted, but requested again.
 var justExpired = validFor(-time.Minute, -time.Second)
 
-// Common answers.
+// Common responses.
 var (
 	good    = says()
 	revoked = says(isRevoked)

@@ -62,8 +62,8 @@ func TestResponses(t *testing.T) {
 	}
 	const valid, invalid, unreachable = "++++", "---+", "--++" // admitted, by option
 	for name, c := range map[string]struct {
-		answer answer
-		want   string
+		respond answer
+		want    string
 	}{
 		"good":                    {good, valid},
 		"revoked":                 {revoked, invalid},
@@ -90,7 +90,7 @@ func TestResponses(t *testing.T) {
 		"endless redirects":       {redirectTo(a.url, 1000), unreachable},
 		"redirect to https":       {redirectTo(secure.URL, 1), unreachable},
 	} {
-		peer := a.issue(name).set(c.answer)
+		peer := a.issue(name).set(c.respond)
 		for i, srv := range servers {
 			peer.requests.Store(0)
 			if got := admits(srv.URL(), peer); got != (c.want[i] == '+') {

@@ -184,15 +184,15 @@ func (c *canaries) readPages(srv harness.Server, accounts ...string) {
 	c.record("the live page", must(bufio.NewReader(events.Body).ReadBytes('\n')))
 }
 
-// askWhere records the live page's answer to its form.
+// askWhere records the live page's response to its form.
 func (c *canaries) askWhere(srv harness.Server, form url.Values) {
 	form.Set("subject", "work")
-	answer := must(http.PostForm(srv.MonitorURL()+"/ui/where", form))
-	defer answer.Body.Close()
-	c.record("the live page", must(io.ReadAll(answer.Body)))
+	response := must(http.PostForm(srv.MonitorURL()+"/ui/where", form))
+	defer response.Body.Close()
+	c.record("the live page", must(io.ReadAll(response.Body)))
 }
 
-// askSystem records the answers of the system's services. A watcher gets those of the other servers.
+// askSystem records the responses of the system's services. A watcher gets those of the other servers.
 func (c *canaries) askSystem(sys, app *nats.Conn, account string) {
 	const all = `{"auth":true,"state":2,"subscriptions":true,"accounts":true,"config":true}`
 	ask := func(nc *nats.Conn, subject string) {
@@ -233,7 +233,7 @@ func (c *canaries) deadEnd() string {
 	return l.Addr().String()
 }
 
-// sendBadLogins sends wrong and malformed credentials to ports, and records the answers.
+// sendBadLogins sends wrong and malformed credentials to ports, and records the responses.
 func (c *canaries) sendBadLogins(bearer string, addrs ...string) {
 	seed := c.key(nkeys.CreateUser).seed
 	for _, addr := range addrs {
@@ -247,8 +247,8 @@ func (c *canaries) sendBadLogins(bearer string, addrs ...string) {
 			nc := must(net.Dial("tcp", addr))
 			_, _ = io.WriteString(nc, c.fill("%s\r\n", line)) // the server may close first
 			_ = nc.(*net.TCPConn).CloseWrite()
-			answer, _ := io.ReadAll(nc) // it may end with a reset
-			c.record("the refusals", answer)
+			response, _ := io.ReadAll(nc) // it may end with a reset
+			c.record("the refusals", response)
 			nc.Close()
 		}
 	}

@@ -69,15 +69,15 @@ func TestUserInfoIsNotForged(t *testing.T) {
 	nc := harness.Connect(t, srv, nats.UserInfo("b", "pw"))
 	m := nats.NewMsg("$SYS.REQ.USER.INFO")
 	m.Header.Set("Nats-Request-Info", `{"acc":"SHOP","user":"shop"}`)
-	answer, err := nc.RequestMsg(m, 20*time.Second)
+	response, err := nc.RequestMsg(m, 20*time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var info struct {
 		Data struct{ User, Account string }
 	}
-	if err := json.Unmarshal(answer.Data, &info); err != nil || info.Data.User != "b" || info.Data.Account != "B" {
-		t.Errorf("%s (%v)", answer.Data, err)
+	if err := json.Unmarshal(response.Data, &info); err != nil || info.Data.User != "b" || info.Data.Account != "B" {
+		t.Errorf("%s (%v)", response.Data, err)
 	}
 }
 

@@ -20,7 +20,7 @@ const (
 	asTenant    = `Nats-Request-Info: {"acc":"B"}`
 )
 
-// systemConfig returns a configuration with the tenant B and the system users sys and mon, of which
+// systemConfig returns a configuration with the account B and the system users sys and mon, of which
 // mon is denied the API. system is added to the system account, and remotes are its hubs.
 func systemConfig(jetstream, system string, remotes ...string) string {
 	return fmt.Sprintf(`%s
@@ -50,7 +50,7 @@ func login(t *testing.T, srv harness.Server, user string) *nats.Conn {
 	return harness.Connect(t, srv, nats.UserInfo(user, "pw"))
 }
 
-// createStream creates the stream S of the tenant, and returns the tenant's connection.
+// createStream creates the stream S in the account B, and returns a connection of B.
 func createStream(t *testing.T, srv harness.Server) *nats.Conn {
 	t.Helper()
 	nc := login(t, srv, "b")
@@ -89,7 +89,7 @@ func readUntil(t *testing.T, w *harness.Wire, text string) string {
 	}
 }
 
-// forgeries are header lines that name the tenant.
+// forgeries are header lines that name the account B.
 var forgeries = []string{
 	asTenant, `Nats-Request-Info: {"svc":"B"}`, `Nats-Request-Info: {"acc":"SYS","SVC":"B"}`,
 	`nats-request-info: {"acc":"B"}`, `Nats-Request-Info: {"acc":"SYS"}|` + asTenant,
@@ -121,7 +121,7 @@ func TestOnlyRelayedRequestsNameAnAccount(t *testing.T) {
 func TestDeniedAPIHasNoOtherName(t *testing.T) {
 	const mappings = `mappings: {"api.>": "$JS.API.>"}`
 	check := func(t *testing.T, srv harness.Server, send func(subject string), flush func()) {
-		tenant := createStream(t, srv)
+		userB := createStream(t, srv)
 		send("$JS.hub.API.ACCOUNT.PURGE.B")
 		send("api.ACCOUNT.PURGE.B")
 		flush()
@@ -136,8 +136,8 @@ func TestDeniedAPIHasNoOtherName(t *testing.T) {
 		if denied != 2 {
 			t.Errorf("%d requests were denied, want 2", denied)
 		}
-		if m := harness.Request(t, tenant, "$JS.API.STREAM.INFO.S", ""); !strings.Contains(string(m.Data), streamFound) {
-			t.Errorf("the tenant's stream: %s", m.Data)
+		if m := harness.Request(t, userB, "$JS.API.STREAM.INFO.S", ""); !strings.Contains(string(m.Data), streamFound) {
+			t.Errorf("B's stream: %s", m.Data)
 		}
 	}
 	for _, connect := range []string{`"domain":"hub"`, `"domain":"edge"`, `"domain":"hub","is_hub":true`} {
@@ -204,7 +204,7 @@ func TestReplyPrefixesHideNoDeniedSubject(t *testing.T) {
 	}
 }
 
-// A hub that has relayed no API request gets no API response, although this server dialed it. [P-32]
+// A hub that has forwarded no API request gets no API response, although this server dialed it. [P-32]
 func TestDialedHubHearsNoResponse(t *testing.T) {
 	for _, c := range []struct{ name, domain, user, options string }{
 		{"denied by the remote", "hub", "sys", denyRemote},
@@ -219,7 +219,7 @@ func TestDialedHubHearsNoResponse(t *testing.T) {
 			}
 			hub := harness.StartEmbedded(t, systemConfig(config, ""))
 			edge := harness.StartEmbedded(t, systemConfig(withJetStream(t, c.domain), "", systemRemote(hub, c.user, c.options)))
-			tenant, atEdge, atHub := createStream(t, edge), login(t, edge, "sys"), login(t, hub, "sys")
+			userB, atEdge, atHub := createStream(t, edge), login(t, edge, "sys"), login(t, hub, "sys")
 			harness.Reaches(t, atHub, atEdge, "linked")
 
 			// The hub forwards the interest of a leafnode of its own.
@@ -250,10 +250,10 @@ func TestDialedHubHearsNoResponse(t *testing.T) {
 				return leafz.Leafs[0].OutBytes
 			}
 			const size = 500_000 // far more than the servers' events meanwhile
-			harness.Request(t, tenant, "S", strings.Repeat("x", size))
+			harness.Request(t, userB, "S", strings.Repeat("x", size))
 			before := received()
-			if m := harness.Request(t, tenant, "$JS.API.STREAM.MSG.GET.S", `{"seq":1}`); len(m.Data) < size {
-				t.Fatalf("the tenant reads %s", m.Data)
+			if m := harness.Request(t, userB, "$JS.API.STREAM.MSG.GET.S", `{"seq":1}`); len(m.Data) < size {
+				t.Fatalf("B reads %s", m.Data)
 			}
 			harness.Reaches(t, atEdge, atHub, "read")
 			if n := received() - before; n >= size {
@@ -264,7 +264,7 @@ func TestDialedHubHearsNoResponse(t *testing.T) {
 }
 
 // A server that dials the one with JetStream, or is dialed by it, gets the responses to the requests
-// that it relays. [L-23]
+// that it forwards. [L-23]
 func TestExtendedDomainGetsResponses(t *testing.T) {
 	for _, options := range []string{"", "hub: true"} {
 		first := harness.StartEmbedded(t, systemConfig(withoutJetStream, ""))

@@ -60,15 +60,15 @@ func TestRepliesAreNoTraceDestinations(t *testing.T) {
 	]}`)
 	all, u := harness.Connect(t, srv, nats.UserInfo("all", "pw")), harness.Connect(t, srv, nats.UserInfo("u", "pw"))
 	asked := harness.Subscribe(t, u, "ask")
-	answers := harness.Subscribe(t, all, "reply")
+	responses := harness.Subscribe(t, all, "reply")
 	if err := all.PublishRequest("ask", "reply", nil); err != nil {
 		t.Fatal(err)
 	}
 	m := nats.NewMsg(harness.Next(t, asked).Reply)
 	m.Header.Set("Nats-Trace-Dest", "reply")
 	harness.PublishMsg(t, u, m)
-	harness.Nothing(t, all, answers)
+	harness.Nothing(t, all, responses)
 	m.Header = nil
 	harness.PublishMsg(t, u, m)
-	harness.Expect(t, answers, "reply", "")
+	harness.Expect(t, responses, "reply", "")
 }

@@ -17,7 +17,7 @@ import (
 
 // The servers of a cluster are behind one name, which each of them dials, and so do
 // another cluster and a leafnode. The name leads to the dialing server itself as well,
-// and to one that does not answer. [R-6] [R-50] [G-7] [L-21]
+// and to one that does not respond. [R-6] [R-50] [G-7] [L-21]
 func TestServersBehindOneName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const name = "cluster.test"

@@ -31,7 +31,7 @@ const (
 const (
 	// pingInterval is that of gateways, for all links: with the default of two
 	// minutes most of the work would be the statistics that servers exchange
-	// while they find out that nobody answers. [G-37]
+	// while they find out that nobody responds. [G-37]
 	pingInterval = 15 * time.Second
 	// settle is longer than the pings need for that, and then any pause before a
 	// server dials again. [R-50] [L-22]

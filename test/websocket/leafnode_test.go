@@ -21,7 +21,7 @@ func remote(url, more string) string {
 // asks repeats a request until the interest has propagated and it gets a response.
 func asks(t *testing.T, nc *nats.Conn, subject, want string) {
 	t.Helper()
-	harness.Until(t, subject+" is answered", func() bool {
+	harness.Until(t, subject+" gets a response", func() bool {
 		m, err := nc.Request(subject, nil, 300*time.Millisecond)
 		return err == nil && string(m.Data) == want
 	})

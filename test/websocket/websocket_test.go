@@ -58,12 +58,12 @@ func TestClients(t *testing.T) {
 				m := nats.NewMsg("ask")
 				m.Header.Set("Q", "header and")
 				m.Data = []byte("body")
-				answer, err := tcp.RequestMsg(m, 10*time.Second)
-				if err != nil || string(answer.Data) != "header andbody" {
-					t.Errorf("answer %v, %v", answer, err)
+				response, err := tcp.RequestMsg(m, 10*time.Second)
+				if err != nil || string(response.Data) != "header andbody" {
+					t.Errorf("response %v, %v", response, err)
 				}
 				if _, err := web.Request("nobody", nil, 10*time.Second); !errors.Is(err, nats.ErrNoResponders) {
-					t.Errorf("a request that nobody answers: %v", err)
+					t.Errorf("a request that nobody responds to: %v", err)
 				}
 			})
 		})

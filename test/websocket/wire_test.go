@@ -48,7 +48,7 @@ func ask(t *testing.T, srv harness.Server, path string) *wire {
 	w.send(t, []byte("GET "+path+" HTTP/1.1\r\nHost: h\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: a\r\nSec-WebSocket-Version: 13\r\n\r\n"))
 	resp, err := http.ReadResponse(w.r, nil)
 	if err != nil || resp.StatusCode != http.StatusSwitchingProtocols {
-		t.Fatalf("answer %+v, %v", resp, err)
+		t.Fatalf("response %+v, %v", resp, err)
 	}
 	return w
 }
@@ -146,7 +146,7 @@ func TestOneByteFrames(t *testing.T) {
 			if i%10 == 0 {
 				w.say(t, ws.OpPing, fmt.Sprint(i))
 				if got := w.next(t); got != fmt.Sprint(i) {
-					t.Fatalf("answer to a ping: %q", got)
+					t.Fatalf("response to a ping: %q", got)
 				}
 			}
 		}

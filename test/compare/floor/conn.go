@@ -23,7 +23,7 @@ type table struct {
 
 type subscription struct {
 	conn *conn
-	lead string // of the control line of a delivery
+	lead string // the start of the control line of each delivery
 }
 
 type conn struct {

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// shortPayloadBytes is up to where a text is kept; of the others there is a checksum.
+	// shortPayloadBytes is the longest payload that is kept as text. Longer ones are kept as a checksum.
 	shortPayloadBytes = 80
 
 	// askAgainAfter is the timeout of a request: a group without a leader gives no response.
