@@ -30,7 +30,7 @@ type User struct {
 type Rules struct {
 	Users map[string]*User // by name
 	NKeys map[string]*User // by public key
-	// Token is the authentication token and Single is the sole user of a configuration without a list of users. Both
+	// Token is the authentication token and SingleUser is the sole user of a configuration without a list of users. Both
 	// admit clients to the global account.
 	Token  string
 	Single *User
@@ -134,7 +134,7 @@ func IsAnonymous(req *protocol.Connect) bool {
 	return req.User == "" && req.Pass == "" && req.Token == "" && req.NKey == ""
 }
 
-// isAnonymous is like Anonymous, but it ignores an nkey in req if no nkey users are configured.
+// isAnonymous is like IsAnonymous, but it ignores an nkey in req if no nkey users are configured.
 func (r *Rules) isAnonymous(req *protocol.Connect) bool {
 	if len(r.NKeys) > 0 {
 		return IsAnonymous(req)

@@ -95,7 +95,7 @@ func TestRegrant(t *testing.T) {
 		"other":   {perms("x"), perms("y"), true},
 		"gained":  {nil, perms("x"), true},
 		"lost":    {perms("x"), nil, true},
-		"answers": {perms(), perms("z"), true},
+		"responses": {perms(), perms("z"), true},
 	} {
 		g := rules(row.before).Users["u"].Grant()
 		next := rules(row.after).Regrant(g)

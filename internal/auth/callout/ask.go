@@ -17,7 +17,7 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// Config holds the dependencies that the server provides to an Asker.
+// Config holds the dependencies that the server provides to a Requester.
 type Config struct {
 	Broker *core.Broker
 	Keys   func() (nkeys.KeyPair, error) // returns the signing key; called at the first request
@@ -50,7 +50,7 @@ type signer struct {
 	id   string // public key
 }
 
-// NewRequester returns an Asker with the given configuration.
+// NewRequester returns a Requester with the given configuration.
 func NewRequester(c Config) (*Requester, error) {
 	k := &Requester{
 		Config: c, inbox: "$SYS._INBOX." + rand.Text()[:8] + ".",
@@ -136,11 +136,11 @@ func (k *Requester) requestUser(c *core.Conn, req *protocol.Connect, t Target) (
 	if err != nil {
 		return nil, fmt.Errorf("authorization request: %w", err)
 	}
-	answer, err := k.exchange(t.Account, header, payload)
+	response, err := k.exchange(t.Account, header, payload)
 	if err != nil {
 		return nil, fmt.Errorf("authorization request: %w", err)
 	}
-	claims, err := k.decodeResponse(answer, server, t, key)
+	claims, err := k.decodeResponse(response, server, t, key)
 	if err != nil {
 		return nil, fmt.Errorf("authorization response: %w", err)
 	}
@@ -198,16 +198,16 @@ func (k *Requester) exchange(acc *core.Account, header, payload []byte) ([]byte,
 	timeout := time.NewTimer(k.Timeout())
 	defer timeout.Stop()
 	select {
-	case answer := <-ch:
-		return answer, nil
+	case response := <-ch:
+		return response, nil
 	case <-timeout.C:
-		return nil, errors.New("no answer in time")
+		return nil, errors.New("no response in time")
 	case <-k.context.Done():
 		return nil, errors.New("server is shutting down")
 	}
 }
 
-// subscribeToReplies subscribes to the Asker's reply subjects in acc, unless it has already done so.
+// subscribeToReplies subscribes to the Requester's reply subjects in acc, unless it has already done so.
 func (k *Requester) subscribeToReplies(acc *core.Account) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -244,20 +244,20 @@ const jwtPrefix = "eyJ"
 
 // decodeResponse decodes a response and returns the user claims in it. It checks that the response was signed by the service,
 // is addressed to this server, and belongs to the request for userKey.
-func (k *Requester) decodeResponse(answer []byte, server *signer, t Target, userKey string) (claims *jwt.UserClaims, err error) {
+func (k *Requester) decodeResponse(response []byte, server *signer, t Target, userKey string) (claims *jwt.UserClaims, err error) {
 	defer resolver.RecoverPanic(&err)
-	if len(answer) == 0 {
+	if len(response) == 0 {
 		return nil, errors.New("empty")
 	}
-	if !strings.HasPrefix(string(answer), jwtPrefix) {
+	if !strings.HasPrefix(string(response), jwtPrefix) {
 		if t.XKey == "" {
 			return nil, errors.New("sealed, but no xkey is configured")
 		}
-		if answer, err = k.Curve.Open(answer, t.XKey); err != nil {
+		if response, err = k.Curve.Open(response, t.XKey); err != nil {
 			return nil, fmt.Errorf("open: %w", err)
 		}
 	}
-	r, err := jwt.DecodeAuthorizationResponseClaims(string(answer))
+	r, err := jwt.DecodeAuthorizationResponseClaims(string(response))
 	if err != nil {
 		return nil, err
 	}

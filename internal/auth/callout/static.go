@@ -44,7 +44,7 @@ func NewStatic(inner core.Authenticator, asker *Requester, r *Rules) *Static {
 func (s *Static) Apply(r *Rules) { s.rules.Store(r) }
 
 // Authenticate delegates a client to the authorization service. Two kinds of user are checked against the
-// configuration instead: those listed in Rules.Users, and those of an account, other than the global one, in which
+// configuration instead: those that the rules exempt, and those of an account, other than the global one, in which
 // the service may not place users.
 func (s *Static) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
 	r := s.rules.Load()
@@ -84,7 +84,7 @@ func (r *Rules) allows(account string) bool {
 }
 
 // DenyAuthRequests adds a rule to the grant g that denies publishing authorization requests, if g is for the account of the
-// authorization service. This keeps the users of that account from posing as the server. If err is not nil, Guard
+// authorization service. This keeps the users of that account from posing as the server. If err is not nil, it
 // returns its arguments unchanged.
 func (s *Static) DenyAuthRequests(g *core.Grant, err error) (*core.Grant, error) {
 	r := s.rules.Load()

@@ -6,8 +6,8 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// Claims ask for figures about a service by percent or, with 0, by headers; a
-// stream has none, and figures go to one subject.
+// Claims ask for latency reports about a service by percent or, with 0, by headers; a
+// stream has none, and reports go to one subject.
 func TestExportLatency(t *testing.T) {
 	claim := func(typ jwt.ExportType, sampling jwt.SamplingRate, results jwt.Subject) *jwt.Export {
 		return &jwt.Export{Subject: "svc", Type: typ, Latency: &jwt.ServiceLatency{Sampling: sampling, Results: results}}

@@ -26,7 +26,7 @@ type Service struct {
 	manager       *Manager
 	dir           *resolver.Dir // nil unless the resolver keeps JWTs in files
 	syncInterval  time.Duration // how often JWTs are compared with other servers; 0 for never
-	refusesPushes bool          // see ServiceConfig.Forgets
+	refusesPushes bool          // the resolver would lose a pushed JWT at the next restart
 	gateway       string
 
 	inbox   string // prefix of reply subjects of this server's own requests
@@ -129,7 +129,7 @@ func (s *Service) subscribeDirSubjects() error {
 // subject alone, a cluster that has missed a push would never receive the JWT.
 const packClustersSubject = "$SYS.REQ.CLAIMS.PACK.CLUSTERS"
 
-func (s *Service) subscribe(subject, group string, answer func(p *core.Publisher, r *claimsRequest)) error {
+func (s *Service) subscribe(subject, group string, handle func(p *core.Publisher, r *claimsRequest)) error {
 	sub, err := s.account.Handle(subject, group, func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		if group != "" && bytes.HasPrefix(m.Reply, []byte(s.inbox)) {
 			// This server sent the request, so leave it to another member of the queue group.
@@ -137,7 +137,7 @@ func (s *Service) subscribe(subject, group string, answer func(p *core.Publisher
 		}
 		r := &claimsRequest{account: accountToken(string(m.Subject)), reply: string(m.Reply), payload: bytes.Clone(m.Payload())}
 		return s.jobs.Push(func(p *core.Publisher) {
-			if err := p.Guard("claims request", subject, func() { answer(p, r) }); err != nil {
+			if err := p.Guard("claims request", subject, func() { handle(p, r) }); err != nil {
 				s.replyError(p, r, r.account, "request failed", err)
 			}
 		})

@@ -15,7 +15,7 @@ type Store interface {
 type Source struct {
 	Store Store
 	// Remote requests an account's JWT from other servers. It returns ErrUnknown if no server responds before the
-	// context is done. Remote is nil if there are no other servers.
+	// context is done. It is nil if there are no other servers.
 	Remote func(ctx context.Context, id string) (string, error)
 }
 

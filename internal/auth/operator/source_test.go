@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/internal/auth/resolver"
 )
 
-// A manager that has no source yet says so, and answers from the store once it has one.
+// A manager that has no source yet says so, and loads from the store once it has one.
 func TestManagerBeforeOpen(t *testing.T) {
 	m := New(Config{})
 	defer m.Stop()

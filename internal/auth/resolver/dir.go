@@ -248,7 +248,7 @@ func (d *Dir) save(id, token string, replaces func(iat int64, e *entry) bool) (b
 			return false, err
 		}
 		// The account is not in the index, so if a file with this name exists, it does not hold a token of the
-		// account. Move it aside rather than overwrite it.
+		// account. Quarantine it rather than overwrite it.
 		if err := d.quarantine(d.path(id)); err != nil {
 			return false, err
 		}

@@ -48,7 +48,7 @@ func (d *Dir) write(id, token string) (err error) {
 	return errors.Join(f.Close(), d.syncDir())
 }
 
-// errCrash is returned by Dir.step in tests to simulate a crash: write stops without removing its temporary file.
+// errCrash is returned by Dir.stepHook in tests to simulate a crash: write stops without removing its temporary file.
 var errCrash = errors.New("crash")
 
 // syncDir makes the changes to a directory's entries durable.

@@ -56,7 +56,7 @@ func TestDamagedLinesAreSkipped(t *testing.T) {
 	}
 }
 
-// A file is foreign unless it has the header, and what is read from it can be written again.
+// A file is midge's only if it has the header, and what is read from it can be written again.
 func FuzzReadEntries(f *testing.F) {
 	f.Add([]byte("{}"))
 	f.Add(appendEntry([]byte(cacheHeader), fingerprint{1}, entry{raw: []byte("der"), updated: time.Unix(5, 0)}))

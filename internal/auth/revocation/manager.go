@@ -20,7 +20,7 @@ import (
 type Deps struct {
 	Log        logging.Logger
 	Goroutines *group.Group
-	// Invalid is called for each certificate in a peer's chains that fails the OCSP check. Rejected is called for
+	// Invalid is called for each certificate in a peer's chains that fails the OCSP check. OnPeerRejected is called for
 	// each connection that is refused as a result. [V-4]
 	Invalid  func(peer, link *x509.Certificate, reason string)
 	Rejected func(kind string, peer *x509.Certificate, reason string)
@@ -28,7 +28,7 @@ type Deps struct {
 	Revoked func(error)
 }
 
-// Manager performs OCSP checks and stapling for a server. Prepare, Fetch, Apply and Start must not be called
+// Manager performs OCSP checks and stapling for a server. Prepare, FetchNewStaples, Apply and Start must not be called
 // concurrently.
 type Manager struct {
 	// Immutable after construction.

@@ -104,7 +104,7 @@ func (m *Manager) lookUpChains(p *peerPolicy, chains [][]*x509.Certificate) map[
 	return lookups
 }
 
-// checkStatus waits for a certificate's status and applies the policy p. If the certificate is not acceptable, judge logs
+// checkStatus waits for a certificate's status and applies the policy p. If the certificate is not acceptable, it logs
 // and returns the reason. Otherwise it returns "". [V-3]
 func (m *Manager) checkStatus(p *peerPolicy, l *lookup) (reason string) {
 	log, name := m.deps.Log, subject(l.cert)

@@ -120,7 +120,7 @@ func (m *Manager) Prepare(o *conf.Options) (*Plan, error) {
 }
 
 // OriginalConfig returns the original TLS configuration, without OCSP callbacks, that the current plan replaced with cfg. If
-// cfg is not such a replacement, Plain returns cfg.
+// cfg is not such a replacement, it returns cfg.
 func (m *Manager) OriginalConfig(cfg *tls.Config) *tls.Config {
 	return cmp.Or(m.plan.Load().originals[cfg], cfg)
 }

@@ -5,7 +5,7 @@ import (
 	"net"
 )
 
-// layeredConn is a connection on top of another one, as TLS and IsWebSocket
+// layeredConn is a connection on top of another one, as TLS and WebSocket
 // connections are.
 type layeredConn interface{ NetConn() net.Conn }
 
@@ -23,7 +23,7 @@ func FindTLSConn(nc net.Conn) (*tls.Conn, bool) {
 	}
 }
 
-// IsWebSocket reports whether nc is a IsWebSocket connection or wraps one.
+// IsWebSocket reports whether nc is a WebSocket connection or wraps one.
 func IsWebSocket(nc net.Conn) bool {
 	for {
 		switch c := nc.(type) {

@@ -199,7 +199,7 @@ func TestNonBlockingWriteAfterClose(t *testing.T) {
 	}
 }
 
-// framed is a connection that changes what is written, as IsWebSocket does.
+// framed is a connection that changes what is written, as WebSocket does.
 type framed struct{ *net.TCPConn }
 
 // peeked is a connection that changes only how it is read.

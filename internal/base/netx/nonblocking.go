@@ -12,7 +12,7 @@ import (
 type writeThroughConn interface{ WritesTo() net.Conn }
 
 // RawConn returns the file descriptor of nc if nc writes directly to a TCP or Unix socket. It returns false for TLS,
-// compressed and IsWebSocket connections, which transform the bytes; for net.Pipe, which has no descriptor; and on
+// compressed and WebSocket connections, which transform the bytes; for net.Pipe, which has no descriptor; and on
 // systems for which this package has no non-blocking write. It checks the concrete type rather than for a SyscallConn
 // method, because a wrapper that embeds a *net.TCPConn has that method too.
 func RawConn(nc net.Conn) (syscall.RawConn, bool) {

@@ -39,6 +39,6 @@ func TestDeque(t *testing.T) {
 		}
 	}
 	if cap(q.list) > 256 {
-		t.Errorf("seed %d: the queue holds room for %d values, at most 61 were in it", seed, cap(q.list))
+		t.Errorf("seed %d: the queue has space for %d values, at most 61 were in it", seed, cap(q.list))
 	}
 }
