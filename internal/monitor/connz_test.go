@@ -49,7 +49,7 @@ func TestConnzSort(t *testing.T) {
 		}
 		for _, o := range []monitor.ConnzOptions{{Sort: "zzz"}, {Sort: "stop"}, {Sort: "reason", State: monitor.StateAll}, {Subject: "a"}} {
 			if _, err := b.monitor.Connz(o); err == nil {
-				t.Errorf("%+v was answered", o)
+				t.Errorf("%+v was accepted", o)
 			}
 		}
 	})
@@ -195,7 +195,7 @@ func TestClosedList(t *testing.T) {
 	}
 	again, err := b.monitor.Connz(monitor.ConnzOptions{State: monitor.StateClosed})
 	if err != nil || strings.Contains(again.Conns[0].Reason, "changed") {
-		t.Errorf("the list was changed by who read it: %v", err)
+		t.Errorf("the list was changed by its reader: %v", err)
 	}
 	b.options.MaxClosedClients = 0
 	b.join("A", "none").Discard(protocol.ClientClosed)

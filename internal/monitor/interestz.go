@@ -94,9 +94,9 @@ type linkEnd struct{ kind, server, peer string }
 // the number of links compared. A link is compared only if the servers at both ends are in the list.
 func CompareInterest(servers []*Interestz) (all []InterestDifference, compared int) {
 	told, held := make(map[linkEnd]InterestSet), make(map[linkEnd]InterestSet)
-	answered := make(map[string]bool)
+	responded := make(map[string]bool)
 	for _, z := range servers {
-		answered[z.Name] = true
+		responded[z.Name] = true
 		for _, l := range z.Links {
 			e := linkEnd{l.Type, z.Name, l.Peer}
 			mergeInterest(told, e, l.Told)
@@ -104,7 +104,7 @@ func CompareInterest(servers []*Interestz) (all []InterestDifference, compared i
 		}
 	}
 	for e, t := range told {
-		if !answered[e.peer] {
+		if !responded[e.peer] {
 			continue
 		}
 		compared++
@@ -116,7 +116,7 @@ func CompareInterest(servers []*Interestz) (all []InterestDifference, compared i
 		all = append(all, diffInterest(e, t, h)...)
 	}
 	for e := range held {
-		if _, linked := told[linkEnd{e.kind, e.peer, e.server}]; answered[e.peer] && !linked {
+		if _, linked := told[linkEnd{e.kind, e.peer, e.server}]; responded[e.peer] && !linked {
 			all = append(all, InterestDifference{Type: e.kind, Wants: e.server, Knows: e.peer, Missing: true})
 		}
 	}

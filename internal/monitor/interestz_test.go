@@ -7,7 +7,7 @@ import (
 )
 
 // Each way in which two servers can disagree is told, in words; those that agree,
-// and those of whom only one has answered, are not.
+// and those of whom only one has responded, are not.
 func TestCompareInterest(t *testing.T) {
 	set := func(entries ...string) InterestSet {
 		s := make(InterestSet)

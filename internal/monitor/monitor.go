@@ -17,8 +17,8 @@ type Source struct {
 	Broker  *core.Broker
 	Started time.Time
 	Build   string // midge's own version, a tag or a commit
-	// Options returns the current options. Loaded returns the time when they were loaded. Digest returns the digest
-	// of the configuration file, or "" if there is no file.
+	// Options returns the current options. ConfigLoadTime returns when they were loaded. ConfigDigest returns the
+	// digest of the configuration file, or "" if there is no file.
 	Options func() *conf.Options
 	Loaded  func() time.Time
 	Digest  func() string
@@ -38,7 +38,7 @@ type Source struct {
 	OCSPCache func() *OCSPCacheInfo
 	// Gateways describes the gateways. It returns nil if none are configured.
 	Gateways func() *GatewayState
-	// Leafnodes lists the leafnode connections, and Leaf describes the leafnode configuration. Both may be nil.
+	// Leafnodes lists the leafnode connections, and LeafOptions describes their configuration. Both may be nil.
 	Leafnodes func() []*LeafInfo
 	Leaf      func() LeafNodeOptsVarz
 	// Interest returns the interest exchanged over each link to another server. It may be nil if the server has no
@@ -93,7 +93,7 @@ func New(src Source) *Monitor {
 	return &Monitor{Source: src, closed: newClosedList(), requestsByPath: make(map[string]uint64), extraPages: make(map[string]http.Handler)}
 }
 
-// Opened implements core.Events. It does nothing, because Accepted counts the connections.
+// Opened implements core.Events. It does nothing, because connections are counted when they are accepted.
 func (m *Monitor) Opened(*core.Conn) {}
 
 // Left implements core.Events.

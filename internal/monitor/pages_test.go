@@ -61,7 +61,7 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// Questions that cannot be read are answered with 400 and the reason. [M-2]
+// Malformed requests get status 400 and the reason. [M-2]
 func TestQueryErrors(t *testing.T) {
 	b := newBench(t)
 	for path, want := range map[string]string{
@@ -148,7 +148,7 @@ func (r *recorder) Header() http.Header         { return r.header }
 func (r *recorder) WriteHeader(code int)        { r.code = code }
 func (r *recorder) Write(b []byte) (int, error) { return len(b), nil }
 
-// General figures follow what happens.
+// General statistics follow what happens.
 func TestVarzFigures(t *testing.T) {
 	b := newBench(t)
 	one := b.join("A", "one", "x", "y")
@@ -197,7 +197,7 @@ func TestSubsz(t *testing.T) {
 	}
 }
 
-// Accounts with connections have figures, others when asked for. [M-1] [M-11]
+// Accounts with connections have statistics, others when asked for. [M-1] [M-11]
 func TestAccounts(t *testing.T) {
 	b := newBench(t)
 	one := b.join("A", "one", "a")

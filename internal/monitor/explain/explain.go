@@ -66,7 +66,7 @@ type Receiver struct {
 	User string `json:"-"` // user name, if the receiver is a client
 }
 
-// Answer is whether and to whom the message is delivered, and why.
+// Answer says whether and to whom the message is delivered, and why.
 type Answer struct {
 	Question
 	Verdict   Verdict    `json:"verdict"`
@@ -107,7 +107,7 @@ type user struct {
 	at            conf.Pos
 }
 
-// New returns a World for the configuration o. The parameter more lists additional accounts that are not in the
+// New returns a Model for the configuration o. The parameter more lists additional accounts that are not in the
 // configuration. The parameter interest provides the subscriptions of a running server, and is nil if there is none.
 func New(o *conf.Options, more []*conf.Account, interest Interest) *Model {
 	w := &Model{
@@ -136,7 +136,7 @@ func New(o *conf.Options, more []*conf.Account, interest Interest) *Model {
 	return w
 }
 
-// Ask explains the delivery of the message that q describes. It returns an error if q is invalid.
+// Ask explains what happens to the message that q describes. It returns an error if q is invalid.
 func (w *Model) Ask(q Question) (*Answer, error) {
 	if !subject.ValidLiteral(q.Subject) {
 		return nil, fmt.Errorf("%q is not a subject to publish to", q.Subject)

@@ -43,7 +43,7 @@ func load(t *testing.T) *conf.Options {
 	return o
 }
 
-// told returns an answer in few words: verdict, rule, receivers.
+// told summarizes an explanation: verdict, rule, receivers.
 func told(a *explain.Answer) string {
 	text := []string{string(a.Verdict)}
 	if a.Rule != "" {

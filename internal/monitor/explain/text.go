@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// WriteTo writes the answer to w as human-readable text.
+// WriteTo writes the explanation to w as human-readable text.
 func (a *Answer) WriteTo(w io.Writer) (int64, error) {
 	var b strings.Builder
 	who := "account " + a.Account

@@ -256,7 +256,7 @@ func (k *deliveryWalk) crossImport(acc *conf.Account, im *conf.Import, subj stri
 	k.enterAccount(from, remote, append(slices.Clone(importChain), im))
 }
 
-// addPotentialReceivers adds every user of the account who may subscribe to subj to the answer's receivers.
+// addPotentialReceivers adds every user of the account who may subscribe to subj to the receivers.
 func (k *deliveryWalk) addPotentialReceivers(account, subj string) {
 	for _, u := range k.model.accountUsers(account) {
 		if u.maySubscribe(subj) {

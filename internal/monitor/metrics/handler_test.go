@@ -15,7 +15,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write testdata from what the handler answers")
+var rewrite = flag.Bool("rewrite", false, "write testdata from the handler's response")
 
 // pages is a server with something on every page.
 const pages = `{

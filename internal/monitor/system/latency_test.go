@@ -9,7 +9,7 @@ import (
 )
 
 // The exporter hears how a request fared: times that add up, who asked, who
-// answered, by which headers the request was chosen. [A-14]
+// responded, by which headers the request was chosen. [A-14]
 func TestServiceLatency(t *testing.T) {
 	b := newBench(t, true)
 	b.broker.SetRequesterInfo(b.system.RequestInfo)
@@ -54,7 +54,7 @@ func TestServiceLatency(t *testing.T) {
 // farHalf is what the responder's server reports about a response.
 const farHalf = `{"account":"EXP","req_id":"_R_.a.b.c.T","m2":{"status":200,"responder":{"acc":"EXP","user":"far","rtt":500},"service":4000,"total":4500}}`
 
-// When a client of another server answers, both servers' halves become one
+// When a client of another server responds, both servers' halves become one
 // measurement, whichever comes first. [A-14]
 func TestLatencyOfAnotherServersClient(t *testing.T) {
 	for _, farFirst := range []bool{false, true} {

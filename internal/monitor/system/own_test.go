@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/access"
 )
 
-// ask sends a request as a client of some account and returns the answer.
+// ask sends a request as a client of some account and returns the response.
 func (b *bench) ask(c *core.Conn, subject string) said {
 	b.t.Helper()
 	b.listen(c.Account(), "_INBOX."+subject)

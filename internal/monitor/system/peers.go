@@ -172,12 +172,12 @@ func (s *System) handleServerStatsz(p *core.Publisher, id, body string, remote b
 	if remote {
 		m.Claim = nil
 	}
-	foreign := !remote && m.Claim == nil && m.Server.JetStream && m.Server.Flags != JetStreamFlags
+	natsServer := !remote && m.Claim == nil && m.Server.JetStream && m.Server.Flags != JetStreamFlags
 	// A nats-server sends no claim and never becomes a standby for midge, so create a claim on its behalf.
-	if foreign {
+	if natsServer {
 		m.Claim = &api.Claim{Since: m.Statsz.Start, Streams: true, Foreign: true}
 	}
-	if s.peers.update(id, Peer{Name: m.Server.Name, Cluster: m.Server.Cluster, Domain: m.Server.Domain, HasJetStream: m.Server.JetStream || m.Claim != nil, IsNATSServer: foreign}) {
+	if s.peers.update(id, Peer{Name: m.Server.Name, Cluster: m.Server.Cluster, Domain: m.Server.Domain, HasJetStream: m.Server.JetStream || m.Claim != nil, IsNATSServer: natsServer}) {
 		s.sendStatsz(p)
 		s.publishAllConnCounts()
 		s.requestAllConnCounts(p)

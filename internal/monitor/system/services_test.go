@@ -22,7 +22,7 @@ func pipe(t *testing.T) net.Conn {
 // next0 waits for a message as long as it takes, in a bubble.
 func (b *bench) next0() said { return <-b.heard }
 
-// Every page answers to all servers' subject and to its own, in an envelope of
+// Every page responds on the subject of all servers and on its own, in an envelope of
 // server and data. [M-6] [M-16]
 func TestPages(t *testing.T) {
 	b := newBench(t, true)
@@ -66,7 +66,7 @@ func TestPageOptions(t *testing.T) {
 		t.Errorf("connections %v", conns)
 	}
 	if m := b.request("$SYS.REQ.SERVER.PING", "", "{").object(t); m["error"] == nil {
-		t.Errorf("a ping that cannot be read is answered with %v", m)
+		t.Errorf("a malformed ping got the response %v", m)
 	}
 	for payload, code := range map[string]float64{"{": 400, "x": 400, `{"limit":"x"}`: 400, "[]": 400, `{"sort":"zzz"}`: 500} {
 		e, ok := b.request("$SYS.REQ.SERVER.NID.CONNZ", "", payload).object(t)["error"].(map[string]any)
@@ -179,10 +179,10 @@ func TestCommands(t *testing.T) {
 		t.Errorf("KICK of nobody: %q", e)
 	}
 	if e := problem("KICK", `{`); e == "" {
-		t.Error("a KICK that cannot be read was answered")
+		t.Error("a malformed KICK was accepted")
 	}
 	if e := problem("LDM", `{`); e == "" {
-		t.Error("an LDM that cannot be read was answered")
+		t.Error("a malformed LDM was accepted")
 	}
 	for _, c := range []*core.Conn{c, b.broker.NewConn(pipe(t), core.KindLeafHub, new(fakePeer))} {
 		if e := problem("KICK", `{"cid":`+digits(c.ID())+`}`); e != "" {
@@ -201,7 +201,7 @@ func TestCommands(t *testing.T) {
 	}
 }
 
-// Answers are compressed for who accepts it. [M-15]
+// Responses are compressed if the requester accepts that. [M-15]
 func TestCompressedResponses(t *testing.T) {
 	b := newBench(t, true)
 	got := b.request("$SYS.REQ.SERVER.NID.VARZ", "NATS/1.0\r\nAccept-Encoding: snappy\r\n\r\n", "")
@@ -238,7 +238,7 @@ func TestSubscribersCount(t *testing.T) {
 	}
 }
 
-// A request without a reply subject does nothing, and a stopped system answers
+// A request without a reply subject does nothing, and a stopped system responds to
 // nobody.
 func TestNoReplySubjectNoResponse(t *testing.T) {
 	b := newBench(t, true)

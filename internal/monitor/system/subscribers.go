@@ -47,7 +47,7 @@ type pendingCount struct {
 // servers.
 func (s *System) serveSubscriberCounts() error {
 	inbox := "$SYS._INBOX." + s.ShortName() + ".NSUBS."
-	asked := func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	onRequest := func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		f := strings.Fields(string(m.Payload()))
 		c := p.Conn()
 		if len(m.Reply) == 0 || len(f) == 0 || c != nil && (c.Kind().IsRoute() || c.Kind().IsGateway()) {
@@ -65,7 +65,7 @@ func (s *System) serveSubscriberCounts() error {
 		reply := string(m.Reply)
 		return s.jobs.Push(func(p *core.Publisher) { s.countAllSubscribers(p, &i, inbox, reply) })
 	}
-	askedByServer := func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	onServerRequest := func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		var i subscriberQuery
 		reply := string(m.Reply)
 		if reply == "" || strings.HasPrefix(reply, inbox) || json.Unmarshal(m.Payload(), &i) != nil {
@@ -73,7 +73,7 @@ func (s *System) serveSubscriberCounts() error {
 		}
 		return s.jobs.Push(func(p *core.Publisher) { s.sendCount(p, reply, s.countLocalSubscribers(&i)) })
 	}
-	answered := func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	onResponse := func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		which := string(m.Subject)
 		n, err := strconv.Atoi(string(m.Payload()))
 		return err != nil || s.jobs.Push(func(p *core.Publisher) {
@@ -82,7 +82,7 @@ func (s *System) serveSubscriberCounts() error {
 			}
 		})
 	}
-	for subject, h := range map[string]core.MsgHandler{subscribersSubject: asked, serverSubscribersSubject: askedByServer, inbox + "*": answered} {
+	for subject, h := range map[string]core.MsgHandler{subscribersSubject: onRequest, serverSubscribersSubject: onServerRequest, inbox + "*": onResponse} {
 		sub, err := s.account.Handle(subject, "", h)
 		if err != nil {
 			return fmt.Errorf("system service %q: %w", subject, err)
@@ -96,13 +96,13 @@ func (s *System) serveSubscriberCounts() error {
 // to reply.
 func (s *System) countAllSubscribers(p *core.Publisher, i *subscriberQuery, inbox, reply string) {
 	c := &pendingCount{reply: reply, sum: s.countLocalSubscribers(i), outstanding: s.peers.count()}
-	question, err := json.Marshal(i)
+	payload, err := json.Marshal(i)
 	if c.outstanding == 0 || err != nil {
 		s.sendCount(p, reply, c.sum)
 		return
 	}
 	which := s.subscriberCounts.begin(inbox, c)
-	p.PublishInternalWithIntent(core.IntentServer, s.account, []byte(serverSubscribersSubject), []byte(which), nil, question)
+	p.PublishInternalWithIntent(core.IntentServer, s.account, []byte(serverSubscribersSubject), []byte(which), nil, payload)
 	time.AfterFunc(countTimeout, func() {
 		s.jobs.Push(func(p *core.Publisher) {
 			if c := s.subscriberCounts.end(which); c != nil {

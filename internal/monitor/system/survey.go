@@ -19,7 +19,7 @@ type Survey struct {
 
 // NewSurvey returns a Survey that passes each response to receive, together with the name of the page. The receive
 // function may be called concurrently and must return quickly.
-func (s *System) NewSurvey(receive func(page string, answer []byte)) (*Survey, error) {
+func (s *System) NewSurvey(receive func(page string, body []byte)) (*Survey, error) {
 	v := &Survey{system: s, inbox: "$SYS._INBOX." + s.ShortName() + ".PAGES." + strconv.FormatUint(s.surveys.Add(1), 10) + "."}
 	var err error
 	v.sub, err = s.account.Handle(v.inbox+"*", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
@@ -36,16 +36,16 @@ func (s *System) NewSurvey(receive func(page string, answer []byte)) (*Survey, e
 // for each page. Responses go to the function passed to NewSurvey. All requests are sent together, so that one
 // request does not show up as pending bytes in the response to another.
 func (v *Survey) Ask(pages map[string]any) error {
-	questions := make(map[string][]byte, len(pages))
+	payloads := make(map[string][]byte, len(pages))
 	for page, options := range pages {
 		q, err := json.Marshal(options)
 		if err != nil {
-			return fmt.Errorf("ask for %s: %w", page, err)
+			return fmt.Errorf("request %s: %w", page, err)
 		}
-		questions[page] = q
+		payloads[page] = q
 	}
 	v.system.jobs.Push(func(p *core.Publisher) {
-		for page, q := range questions {
+		for page, q := range payloads {
 			p.PublishInternalWithIntent(core.IntentServer, v.system.account, []byte("$SYS.REQ.SERVER.PING."+page), []byte(v.inbox+page), nil, q)
 		}
 	})

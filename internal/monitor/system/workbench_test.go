@@ -151,7 +151,7 @@ func (s said) object(t *testing.T) map[string]any {
 	return m
 }
 
-// request asks in the system account, "" for no header, and returns the answer.
+// request asks in the system account, "" for no header, and returns the response.
 func (b *bench) request(subject, header, payload string) said {
 	b.t.Helper()
 	if _, ok := b.replies(); !ok {
@@ -171,7 +171,7 @@ func (b *bench) replies() (*core.Subscription, bool) {
 	return nil, false
 }
 
-// silent proves that a request has no answer: another one that comes later has.
+// silent proves that a request gets no response: a later request gets its response first.
 func (b *bench) silent(subject, payload string) {
 	b.t.Helper()
 	if _, ok := b.replies(); !ok {
@@ -179,7 +179,7 @@ func (b *bench) silent(subject, payload string) {
 	}
 	b.asker.PublishInternalWithIntent(core.IntentServer, b.account, []byte(subject), []byte("_INBOX.test"), nil, []byte(payload))
 	if got := b.request("$SYS.REQ.SERVER.NID.IDZ", "", ""); !strings.Contains(string(got.payload), `"id":"NID"`) || strings.Contains(string(got.payload), "server") && strings.Contains(string(got.payload), "data") {
-		b.t.Errorf("%s %s was answered with %s", subject, payload, got.payload)
+		b.t.Errorf("%s %s got the response %s", subject, payload, got.payload)
 	}
 }
 

@@ -24,7 +24,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// collector is one without a network. It answers with its status.
+// collector is one without a network. It responds with its status.
 type collector struct {
 	t *testing.T
 
@@ -42,7 +42,7 @@ func (c *collector) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: c.status, Header: http.Header{}, Body: http.NoBody}, nil
 }
 
-func (c *collector) answer(status int) {
+func (c *collector) respondWith(status int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.status = status
@@ -162,12 +162,12 @@ func TestKeptMessagesWaitForTheCollector(t *testing.T) {
 			x.Add(m)
 		}
 		<-time.After(time.Hour)
-		c.answer(http.StatusNotFound) // another program on its port
+		c.respondWith(http.StatusNotFound) // another program on its port
 		<-time.After(time.Hour)
 		if len(settled) > 0 {
 			t.Errorf("%d messages were done without a collector", len(settled))
 		}
-		c.answer(http.StatusOK)
+		c.respondWith(http.StatusOK)
 		done.Wait()
 		if n := len(c.got()); n != 10 {
 			t.Errorf("%d spans, want 10", n)

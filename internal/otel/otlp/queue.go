@@ -183,7 +183,7 @@ func (q *queue) resize(maxSpans int) {
 
 // reportOutcome records the outcome o for the spans of a batch, and calls each done callback whose spans all have an
 // outcome. The parameter rejected is the number of spans that the collector rejected; they are taken to be the last
-// spans of the batch. Only the sender's goroutine calls settle.
+// spans of the batch. Only the sender's goroutine calls it.
 func reportOutcome(batch []queuedSpan, o Outcome, rejected int) {
 	for i := range batch {
 		m := batch[i].submission

@@ -22,9 +22,9 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// reply is what a collector answers to one request.
+// reply is a collector's response to one request.
 type reply struct {
-	status     int // 0 for no answer at all
+	status     int // 0 for no response at all
 	retryAfter string
 	kind       string
 	body       []byte
@@ -136,7 +136,7 @@ func (b *bench) counts() string {
 	return fmt.Sprintf("sent %d rejected %d refused %d expired %d", b.Count(Sent), b.Count(Rejected), b.Count(Refused), b.Count(Expired))
 }
 
-// partial returns the answer of a collector that rejects some spans.
+// partial returns the response of a collector that rejects some spans.
 func partial(rejected int64, words string) []byte {
 	body, err := proto.Marshal(&collectorpb.ExportTraceServiceResponse{
 		PartialSuccess: &collectorpb.ExportTracePartialSuccess{RejectedSpans: rejected, ErrorMessage: words},
@@ -175,7 +175,7 @@ func TestBatches(t *testing.T) {
 	})
 }
 
-// Each answer has its consequence, for this batch and the next. [O-31]
+// Each response has its consequence, for this batch and the next. [O-31]
 func TestResponses(t *testing.T) {
 	for name, c := range map[string]struct {
 		replies []reply
@@ -241,7 +241,7 @@ func TestDeadCollector(t *testing.T) {
 			t.Errorf("%d lines: %s", n, b.log)
 		}
 		if b.QueueLen() > 100 || refused == 0 {
-			t.Errorf("%d spans wait, and %d found no room", b.QueueLen(), refused)
+			t.Errorf("%d spans wait, and %d did not fit", b.QueueLen(), refused)
 		}
 		lost := b.Count(Expired)
 		b.mu.Lock()
@@ -348,7 +348,7 @@ func TestClose(t *testing.T) {
 
 // Somebody who reads a stream acknowledges what the collector has, however long that
 // takes. [O-42]
-func TestPatientSenderReportsOutcomes(t *testing.T) {
+func TestRetryForeverSenderReportsOutcomes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &collector{t: t, start: time.Now(), replies: []reply{{}}}
 		s := NewSender(settings(t, conf.OTLP{}), Options{Transport: c, RetryForever: true})
@@ -383,7 +383,7 @@ func TestQueueIsBounded(t *testing.T) {
 	now := time.Now()
 	for i := range 2 {
 		if !q.hasSpace("", 2, 2) || !added(&q, spans("a", "b")) {
-			t.Fatalf("no room for message %d", i)
+			t.Fatalf("no space for message %d", i)
 		}
 	}
 	if q.hasSpace("", 2, 2) || !q.hasSpace("", 1, 1) {

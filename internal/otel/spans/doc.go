@@ -3,7 +3,7 @@
 //
 // A [Maker] builds the spans, and [IDs] specifies their ids and parents. A server that exports its own spans chooses
 // a random id and announces it to the next server. A program that exports on behalf of servers that announce no ids
-// uses a [Register], which derives the ids from the parts of a message that are the same on all servers:
+// uses a [Registry], which derives the ids from the parts of a message that are the same on all servers:
 //
 //	maker := &spans.Maker{Version: version}
 //	var register spans.Register

@@ -24,20 +24,20 @@ func (k *Maker) makeEvents(m *trace.Message) (list []*tracepb.Span_Event, droppe
 			}
 		}
 	}
-	room := min(total, maxEvents)
-	plainRoom := max(0, room-(total-plain))
+	space := min(total, maxEvents)
+	plainSpace := max(0, space-(total-plain))
 	for i := range m.Events {
 		e := &m.Events[i]
 		switch {
 		case !inServerSpan(e):
 			continue
 		case isSuccessfulDelivery(e):
-			if plainRoom == 0 {
+			if plainSpace == 0 {
 				continue
 			}
-			plainRoom--
+			plainSpace--
 		}
-		if len(list) == room {
+		if len(list) == space {
 			break
 		}
 		list = append(list, k.makeEvent(m, e))

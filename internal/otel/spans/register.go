@@ -36,9 +36,9 @@ const maxGenerationSize = 1 << 17
 // span, and for servers downstream of a server that is too old to assign hop ids. Second, if a server's trace message
 // is missing, the span of the next server needs a different parent.
 //
-// The zero value is ready for use. A Register is not safe for concurrent use.
+// The zero value is ready for use. It is not safe for concurrent use.
 type Register struct {
-	// Shared must be set if several exporters share the work. A trace message that this Register has not seen is then
+	// Shared must be set if several exporters share the work. A trace message that this registry has not seen is then
 	// assumed to have been exported by another exporter.
 	Shared bool
 
@@ -85,7 +85,7 @@ func (r *Register) Enter(m *trace.Message, now time.Time) (IDs, bool) {
 	return r.EnterAt(m, &p, now)
 }
 
-// EnterAt is Enter for a message whose place is known.
+// EnterAt assigns the ids for a message whose place is already known.
 func (r *Register) EnterAt(m *trace.Message, p *Place, now time.Time) (IDs, bool) {
 	r.rotateGenerations(now)
 	derived := p.ServerSpanID()

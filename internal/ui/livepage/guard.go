@@ -36,7 +36,7 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "Other pages may not use this one.", http.StatusForbidden)
 	case g.postOnly && r.Method != http.MethodPost:
 		h.Set("Allow", "POST")
-		http.Error(w, "This answers the form of the live page.", http.StatusMethodNotAllowed)
+		http.Error(w, "This address accepts only the form of the live page.", http.StatusMethodNotAllowed)
 	case !g.postOnly && r.Method != http.MethodGet && r.Method != http.MethodHead:
 		h.Set("Allow", "GET, HEAD")
 		http.Error(w, "This page only reads.", http.StatusMethodNotAllowed)

@@ -98,10 +98,10 @@ func (l *pollLoop) latest() ([]byte, <-chan struct{}) {
 }
 
 // receive queues a server's response for the next view.
-func (l *pollLoop) receive(page string, answer []byte) {
+func (l *pollLoop) receive(page string, body []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.in.add(page, answer)
+	l.in.add(page, body)
 }
 
 // run polls the servers until the loop is stopped. Just before each new poll, it builds and publishes a view from the

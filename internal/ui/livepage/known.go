@@ -18,7 +18,7 @@ type server struct {
 	lastHeard time.Time // when its last STATSZ response arrived
 
 	serverStats
-	hasStats bool    // figures has been set at least once
+	hasStats bool    // statistics have arrived at least once
 	in, out  float64 // messages per second, or -1 if not known yet
 
 	routez   routez
@@ -46,7 +46,7 @@ func (k *systemState) update(in *inbox, now time.Time) *View {
 	}
 	v := k.view(now)
 	if in.dropped > 0 {
-		v.Notes = append(v.Notes, "Some servers said more than the page can take: "+plural(in.dropped, "answer is", "answers are")+" left out.")
+		v.Notes = append(v.Notes, "Some servers sent more than the page can process: "+plural(in.dropped, "response is", "responses are")+" left out.")
 	}
 	return v
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A minute with a page that is open: what servers answer in a word is asked for in every round, and
+// A minute with a page that is open: small responses are requested in every round, and
 // what fills megabytes so seldom that it stays within its rate.
 func TestLargePagesAreRequestedLessOften(t *testing.T) {
 	const rounds = int(time.Minute / usualInterval)

@@ -30,7 +30,7 @@ type Survey interface {
 
 // Source starts a Survey. The function receive is called with each response and the name of the monitoring page that
 // it belongs to.
-type Source func(receive func(page string, answer []byte)) (Survey, error)
+type Source func(receive func(page string, body []byte)) (Survey, error)
 
 // Watcher calls receive for each trace message sent to an account's configured trace destination, until stop is
 // called.

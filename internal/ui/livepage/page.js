@@ -169,11 +169,11 @@ function draw(view, d, size) {
 
 /** @param {View} view */
 function show(view) {
-  const answering = view.servers.filter(s => !s.outside && !s.silent);
-  const sum = (/** @type {(s: Server) => number} */ of) => answering.reduce((n, s) => n + Math.max(0, of(s)), 0);
+  const responding = view.servers.filter(s => !s.outside && !s.silent);
+  const sum = (/** @type {(s: Server) => number} */ of) => responding.reduce((n, s) => n + Math.max(0, of(s)), 0);
   const state = find("state");
   state.className = "quiet";
-  write(state, `${answering.length === 1 ? "1 server" : answering.length + " servers"}, ${clients(sum(s => s.clients))}`);
+  write(state, `${responding.length === 1 ? "1 server" : responding.length + " servers"}, ${clients(sum(s => s.clients))}`);
   grow(find("notes"), view.notes.length, () => document.createElement("li")).forEach((item, i) => write(item, view.notes[i]));
   find("drawings").replaceChildren(...view.drawings.map((d, i) => draw(view, d, ["wide", "narrow"][i])));
   fill("servers", view.servers.filter(s => !s.outside).map(s => [
@@ -257,7 +257,7 @@ function workOf(s) {
   return list.concat(s.more ? [`and ${s.more} more`] : []).join("; ");
 }
 
-// The answer of the form is a page of its own, as high as it needs to be.
+// The response to the form is a page of its own, as high as it needs to be.
 find("where").addEventListener("submit", () => find("answer").removeAttribute("hidden"));
 find("drops").addEventListener("click", event => {
   const button = event.target;
@@ -289,7 +289,7 @@ function listen() {
   events.onerror = () => {
     const state = find("state");
     state.className = "lost";
-    write(state, "The server does not answer, or too many pages are open. What is below is old.");
+    write(state, "The server does not respond, or too many pages are open. What is below is old.");
     if (events.readyState === EventSource.CLOSED) setTimeout(restart, 5000);
   };
   return events;

@@ -20,9 +20,9 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// system answers surveys as servers do, at once.
+// system responds to surveys as servers do, at once.
 type system struct {
-	answers map[string][]string // by page
+	responses map[string][]string // by page
 
 	mu     sync.Mutex // guards the fields below
 	open   int        // surveys
@@ -32,10 +32,10 @@ type system struct {
 
 type survey struct {
 	*system
-	receive func(page string, answer []byte)
+	receive func(page string, body []byte)
 }
 
-func (s *system) source(receive func(page string, answer []byte)) (Survey, error) {
+func (s *system) source(receive func(page string, body []byte)) (Survey, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.open++
@@ -47,7 +47,7 @@ func (s *survey) Ask(pages map[string]any) error {
 	s.asked++
 	s.mu.Unlock()
 	for page := range pages {
-		for _, a := range s.answers[page] {
+		for _, a := range s.responses[page] {
 			s.receive(page, []byte(a))
 		}
 	}
@@ -95,15 +95,15 @@ func watch(t *testing.T, url string) (next func() *View, stop func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	answer, err := http.DefaultClient.Do(r)
+	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { stop(); answer.Body.Close() })
-	if kind := answer.Header.Get("Content-Type"); answer.StatusCode != http.StatusOK || kind != "text/event-stream" {
-		t.Fatalf("the events are %s of type %q", answer.Status, kind)
+	t.Cleanup(func() { stop(); resp.Body.Close() })
+	if kind := resp.Header.Get("Content-Type"); resp.StatusCode != http.StatusOK || kind != "text/event-stream" {
+		t.Fatalf("the events are %s of type %q", resp.Status, kind)
 	}
-	lines := bufio.NewReader(answer.Body)
+	lines := bufio.NewReader(resp.Body)
 	return func() *View {
 		t.Helper()
 		for {
@@ -161,15 +161,15 @@ func TestPagesOfOthersAreRefused(t *testing.T) {
 			for k, v := range c.headers {
 				r.Header.Set(k, v)
 			}
-			answer, err := http.DefaultClient.Do(r)
+			resp, err := http.DefaultClient.Do(r)
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer answer.Body.Close()
-			if answer.StatusCode != c.want {
-				t.Errorf("status %d, want %d", answer.StatusCode, c.want)
+			defer resp.Body.Close()
+			if resp.StatusCode != c.want {
+				t.Errorf("status %d, want %d", resp.StatusCode, c.want)
 			}
-			h := answer.Header
+			h := resp.Header
 			if !strings.HasPrefix(h.Get("Content-Security-Policy"), "default-src 'none'") || h.Get("Set-Cookie") != "" || h.Get("Access-Control-Allow-Origin") != "" {
 				t.Errorf("headers %v", h)
 			}
@@ -181,7 +181,7 @@ func TestPagesOfOthersAreRefused(t *testing.T) {
 // behind: all of it is on the page, once for everybody who looks.
 func TestEverybodySeesTheSystem(t *testing.T) {
 	const a, b = `{"server": {"id": "A", "name": "east-1", "cluster": "EAST", "ver": "2.15.3"}, `, `{"server": {"id": "B", "name": "east-2\u202e", "cluster": "EAST"}, `
-	s := &system{closed: make(chan struct{}, 1), answers: map[string][]string{
+	s := &system{closed: make(chan struct{}, 1), responses: map[string][]string{
 		"STATSZ": {a + `"statsz": {"connections": 3, "slow_consumers": 1}}`, b + `"statsz": {"connections": 1}}`, "no JSON", `{"server": {}}`},
 		"ROUTEZ": {a + `"data": {"routes": [{"remote_id": "B", "rtt": "1.5ms", "pending_size": 50000}, {"remote_id": "B", "rtt": "1ms"}]}}`,
 			b + `"data": {"routes": [{"remote_id": "A", "rtt": "2ms", "pending_size": 30000}]}}`},
@@ -249,17 +249,17 @@ func TestListenersAreLimited(t *testing.T) {
 	}
 	broken := errors.New("no system account")
 	url := serve(t, func(func(string, []byte)) (Survey, error) { return nil, broken })
-	answer, err := http.Get(url + "events")
+	resp, err := http.Get(url + "events")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusServiceUnavailable {
-		t.Errorf("without a system account the answer is %s", answer.Status)
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusServiceUnavailable {
+		t.Errorf("without a system account the response is %s", resp.Status)
 	}
 }
 
-// The page's script gets a list where there is nothing too: before any server has answered, and of
+// The page's script gets a list where there is nothing too: before any server has responded, and of
 // one that stands alone.
 func TestSmallSystem(t *testing.T) {
 	var none, one inbox
@@ -288,14 +288,14 @@ func TestLargeSystem(t *testing.T) {
 		t.Errorf("%d servers and %d drawings are shown", len(v.Servers), len(v.Drawings))
 	}
 	notes := strings.Join(v.Notes, "\n")
-	for _, want := range []string{"200 of 250 servers are shown.", "A drawing shows 40 servers at most", "1 answer is left out"} {
+	for _, want := range []string{"200 of 250 servers are shown.", "A drawing shows 40 servers at most", "1 response is left out"} {
 		if !strings.Contains(notes, want) {
 			t.Errorf("the notes do not say %q:\n%s", want, notes)
 		}
 	}
 }
 
-// The form is answered by a page for the frame: that of the trace, or why there is none.
+// The response to the form is a page for the frame: that of the trace, or why there is none.
 func TestWhereWouldThisGo(t *testing.T) {
 	url := serveWith(t, (&system{}).source, func(_ context.Context, q TraceRequest) (*tracepage.Report, error) {
 		if q != (TraceRequest{Subject: "orders.new", User: "shop", Password: "p&q"}) {
@@ -314,34 +314,34 @@ func TestWhereWouldThisGo(t *testing.T) {
 		for i := 0; i < len(headers); i += 2 {
 			r.Header.Set(headers[i], headers[i+1])
 		}
-		answer, err := http.DefaultClient.Do(r)
+		resp, err := http.DefaultClient.Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer answer.Body.Close()
-		text, err := io.ReadAll(answer.Body)
+		defer resp.Body.Close()
+		text, err := io.ReadAll(resp.Body)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return answer.StatusCode, answer.Header, string(text)
+		return resp.StatusCode, resp.Header, string(text)
 	}
 	status, header, text := ask("subject=orders.new&user=shop&password=p%26q")
 	if status != http.StatusOK || !strings.Contains(text, "<title>orders.new</title>") || !strings.Contains(header.Get("Content-Security-Policy"), "frame-ancestors 'self'") {
 		t.Errorf("status %d, headers %v:\n%s", status, header, text)
 	}
 	if _, _, text := ask("subject=<script>"); !strings.Contains(text, "&lt;script&gt;") || strings.Contains(text, "<script>") {
-		t.Errorf("a wrong subject is answered by\n%s", text)
+		t.Errorf("a wrong subject gets\n%s", text)
 	}
 	if _, _, text := ask("subject=" + strings.Repeat("a", maxFormBytes)); !strings.Contains(text, "the form cannot be read") {
-		t.Errorf("a long form is answered by\n%s", text)
+		t.Errorf("a long form gets\n%s", text)
 	}
 	if status, _, _ := ask("subject=orders.new", "Origin", "https://evil.example"); status != http.StatusForbidden {
 		t.Errorf("a form of another page gets status %d", status)
 	}
-	if answer, err := http.Get(url + "where?subject=orders.new"); err != nil || answer.StatusCode != http.StatusMethodNotAllowed {
-		t.Errorf("an address with the question is answered by %v, %v", answer, err)
+	if resp, err := http.Get(url + "where?subject=orders.new"); err != nil || resp.StatusCode != http.StatusMethodNotAllowed {
+		t.Errorf("a GET with the form in its URL gets %v, %v", resp, err)
 	} else {
-		answer.Body.Close()
+		resp.Body.Close()
 	}
 }
 

@@ -150,7 +150,7 @@ type (
 	}
 	jsz struct {
 		Accounts []account `json:"account_details"`
-		Streams  int       `json:"streams"` // total over all accounts, including unlisted streams
+		Streams  int       `json:"streams"` // total over all accounts, including streams omitted from Accounts
 	}
 	dropz struct {
 		Ledgers []accountDrops `json:"accounts"`

@@ -161,13 +161,13 @@ func (t *traceStore) addPart(p *tracePart) bool {
 // preceding server cannot be matched yet, and is retried during the next few views.
 func (t *traceStore) assignParts() {
 	const maxViews = 3
-	parts, room := t.early, maxTraceMemory
+	parts, space := t.early, maxTraceMemory
 	for i := range parts {
-		room -= parts[i].bytes
+		space -= parts[i].bytes
 	}
 	for _, r := range t.waiting {
-		if p, ok := r.decode(); ok && p.bytes <= room {
-			parts, room = append(parts, p), room-p.bytes
+		if p, ok := r.decode(); ok && p.bytes <= space {
+			parts, space = append(parts, p), space-p.bytes
 		}
 	}
 	t.waiting, t.bytes = nil, 0
@@ -184,9 +184,9 @@ func (t *traceStore) assignParts() {
 
 // evictOldest removes the oldest messages until the others fit into maxTraceMemory.
 func (t *traceStore) evictOldest() {
-	room := maxTraceMemory
+	space := maxTraceMemory
 	for i, m := range slices.Backward(t.list) {
-		if room -= m.bytes; room < 0 {
+		if space -= m.bytes; space < 0 {
 			t.list = slices.Delete(t.list, 0, i+1)
 			return
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 )
 
-// Somebody who hangs up after a wrong password is not waited for and gets no answer, and the next
+// Somebody who hangs up after a wrong password is not waited for and gets no response, and the next
 // guess is not checked any sooner.
 func TestHangingUpDoesNotSpeedUpGuessing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -32,7 +32,7 @@ func TestHangingUpDoesNotSpeedUpGuessing(t *testing.T) {
 		for range 100 {
 			ctx, cancel := context.WithCancel(t.Context())
 			hangUp = cancel
-			if answer := ask(ctx); strings.Contains(answer, ErrCredentials.Error()) {
+			if body := ask(ctx); strings.Contains(body, ErrCredentials.Error()) {
 				t.Fatal("the refusal was sent without delay")
 			}
 			cancel()
@@ -44,8 +44,8 @@ func TestHangingUpDoesNotSpeedUpGuessing(t *testing.T) {
 		<-time.After(refusalDelay)
 		synctest.Wait()
 		hangUp, start = func() {}, time.Now()
-		if answer := ask(t.Context()); !strings.Contains(answer, ErrCredentials.Error()) || time.Since(start) != refusalDelay {
-			t.Errorf("after %v: %q, want the refusal after %v", time.Since(start), answer, refusalDelay)
+		if body := ask(t.Context()); !strings.Contains(body, ErrCredentials.Error()) || time.Since(start) != refusalDelay {
+			t.Errorf("after %v: %q, want the refusal after %v", time.Since(start), body, refusalDelay)
 		}
 	})
 }

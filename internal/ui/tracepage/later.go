@@ -57,8 +57,10 @@ func (l *StreamEvent) phrase() []word {
 		return makePhrase("became too old and was removed")
 	case "delete":
 		return makePhrase("was deleted")
-	case "mirror", "source":
-		return makePhrase("was copied")
+	case "mirror":
+		return makePhrase("was mirrored")
+	case "source":
+		return makePhrase("was sourced")
 	}
 	return makePhrase("", l.Type, "by consumer", l.Consumer) // an unknown type, from a newer server
 }

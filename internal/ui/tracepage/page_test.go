@@ -160,8 +160,8 @@ func TestFaultsAreExplained(t *testing.T) {
 	}
 }
 
-// The answer of a server or configuration names the rule and its place.
-func TestPageHasTheAnswerOfExplain(t *testing.T) {
+// The explanation from a server or configuration names the rule and its place.
+func TestPageHasTheExplanation(t *testing.T) {
 	r := report(t, message("S1", "", 0, came(trace.Client)))
 	because := explain.Step{Text: "nobody subscribes to <it>", At: "shop.conf:7:8"}
 	r.Why = &explain.Answer{Verdict: explain.NotDelivered, Rule: explain.ByInterest, Because: &because, Notes: []explain.Step{because},

@@ -40,7 +40,7 @@ const (
 
 // truncateToWidth truncates s with an ellipsis if its estimated width exceeds the given width in pixels.
 func truncateToWidth(s string, width float64) string {
-	at, room := 0.0, width/fontSize
+	at, space := 0.0, width/fontSize
 	for i, r := range s {
 		switch {
 		case r >= 0x1100 && !unicode.In(r, unicode.Arabic):
@@ -52,7 +52,7 @@ func truncateToWidth(s string, width float64) string {
 		default:
 			at += usualLetter
 		}
-		if at > room {
+		if at > space {
 			return strings.TrimRight(s[:i], " .") + "…"
 		}
 	}
