@@ -184,7 +184,7 @@ func compilePermissions(p *conf.Permissions) (*access.Permissions, error) {
 	return access.NewPermissions(r)
 }
 
-// applyAccounts applies a setup to the running accounts and users.
+// applyAccounts applies the compiled options to the running accounts and users.
 func (s *Server) applyAccounts(st *compiledAccounts) error {
 	for _, a := range st.accounts {
 		a.account.SetMappings(a.mappings)

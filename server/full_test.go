@@ -352,7 +352,7 @@ func TestDisksFilledUnderLoad(t *testing.T) {
 }
 
 // Where max_file_store is the size of the volume, publishes that would fill it are refused, none goes
-// unanswered, and the meta group keeps working. [J-70]
+// without a response, and the meta group keeps working. [J-70]
 func TestLimitIsTheWholeVolume(t *testing.T) {
 	t.Parallel()
 	const capacity, size = 64 << 20, 256 << 10

@@ -153,7 +153,7 @@ var errNoSurvey = errors.New("no system account: other servers cannot be asked")
 
 // NewSurvey returns a survey, which requests monitoring pages from all servers and passes each response to receive.
 // It is meant for HTTP handlers in other midge packages.
-func (s *Server) NewSurvey(receive func(page string, answer []byte)) (*system.Survey, error) {
+func (s *Server) NewSurvey(receive func(page string, body []byte)) (*system.Survey, error) {
 	if s.system == nil {
 		return nil, errNoSurvey
 	}

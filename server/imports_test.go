@@ -82,7 +82,7 @@ func TestStreamImport(t *testing.T) {
 }
 
 // A request crosses into the service's account with its subject rearranged, and
-// the answer comes back; without a responder the requester is told so.
+// the response comes back; without a responder the requester is told so.
 // [A-10] [A-13]
 func TestServiceImport(t *testing.T) {
 	s := harness.Run(t, twoAccounts())
@@ -102,7 +102,7 @@ func TestServiceImport(t *testing.T) {
 		t.Fatal(err)
 	}
 	if m := must[*nats.Msg](t)(app.Request("sum.1.2", []byte("x"), 5*time.Second)); string(m.Data) != `add.2.1 {"acc":"APP"` {
-		t.Errorf("answer %q", m.Data)
+		t.Errorf("response %q", m.Data)
 	}
 	inbox := must[*nats.Subscription](t)(app.SubscribeSync("in"))
 	if err := app.PublishRequest("many", "in", nil); err != nil {
@@ -115,7 +115,7 @@ func TestServiceImport(t *testing.T) {
 	}
 }
 
-// A service whose export asks for it has its answers measured. [A-14]
+// A service whose export asks for it has its responses measured. [A-14]
 func TestServiceLatency(t *testing.T) {
 	o := twoAccounts()
 	o.Accounts[1].Exports[1].Latency = &conf.Latency{Sampling: 100, Subject: "lat"}

@@ -101,7 +101,7 @@ func (s *Server) replaceNATSServers(e *jetstream.Engine) {
 	if s.jetstream.Load() != e {
 		return
 	}
-	s.log.Noticef("JetStream: the last nats-server with streams is gone, this server takes over")
+	s.log.Noticef("JetStream: the last nats-server with streams is gone, this server serves streams now")
 	opts := s.getOpts()
 	next := s.newJetStream(opts)
 	next.Standby().ClearRecord()

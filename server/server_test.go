@@ -31,12 +31,12 @@ func TestEmbedded(t *testing.T) {
 	if _, err := nc.Subscribe("greet", func(m *nats.Msg) { m.Respond([]byte("hello " + string(m.Data))) }); err != nil {
 		t.Fatal(err)
 	}
-	answer, err := nc.Request("greet", []byte("world"), 5*time.Second)
+	response, err := nc.Request("greet", []byte("world"), 5*time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := string(answer.Data); got != "hello world" {
-		t.Errorf("answer %q", got)
+	if got := string(response.Data); got != "hello world" {
+		t.Errorf("response %q", got)
 	}
 	if _, err := nc.Request("nobody", nil, 5*time.Second); err != nats.ErrNoResponders {
 		t.Errorf("request without responder: %v", err)

@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// stuckNetwork is one in which nobody answers for a minute, whatever is asked.
+// stuckNetwork is a network in which nothing responds for a minute.
 type stuckNetwork struct{ deadNetwork }
 
 func (n stuckNetwork) Dial(addr string, timeout time.Duration) (net.Conn, error) {

@@ -31,21 +31,21 @@ func convert[To any](from any) (*To, error) {
 	return to, nil
 }
 
-// queryPage converts o to the internal options type Asked, calls page, and converts the result to the public type
-// Answer. o may be nil.
-func queryPage[Answer, Options, Asked, Page any](o *Options, page func(Asked) (Page, error)) (*Answer, error) {
-	asked := new(Asked)
+// queryPage converts o to the internal options type Internal, calls page, and converts the result to the public type
+// Result. o may be nil.
+func queryPage[Result, Options, Internal, Page any](o *Options, page func(Internal) (Page, error)) (*Result, error) {
+	internal := new(Internal)
 	if o != nil {
 		var err error
-		if asked, err = convert[Asked](o); err != nil {
+		if internal, err = convert[Internal](o); err != nil {
 			return nil, err
 		}
 	}
-	p, err := page(*asked)
+	p, err := page(*internal)
 	if err != nil {
 		return nil, err
 	}
-	return convert[Answer](p)
+	return convert[Result](p)
 }
 
 // VarzOptions are the options of Varz. There are none.

@@ -120,7 +120,7 @@ func (r *Recorder) Dest() string { return r.headers.Dest }
 // Only reports whether the message is trace-only, that is, traced but not delivered to its final recipients.
 func (r *Recorder) Only() bool { return r.headers.Only }
 
-// AsksForRoom reports whether a stream should check that the message fits within its limits.
+// AsksForRoom reports whether a stream should check that it has space for the message within its limits.
 func (r *Recorder) AsksForRoom() bool { return r.headers.Room }
 
 // Account returns the ingress account, in which the trace message is to be

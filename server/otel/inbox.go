@@ -95,9 +95,9 @@ func (b *inbox) takeAll(before []inboxItem) []inboxItem {
 	return list
 }
 
-// usage returns the number of queued items of the given account (own) and of all accounts (all). hasRoom reports
+// usage returns the number of queued items of the given account (own) and of all accounts (all). hasSpace reports
 // whether the account is within its share of the capacity.
-func (b *inbox) usage(account string) (own, all int, hasRoom bool) {
+func (b *inbox) usage(account string) (own, all int, hasSpace bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	held := b.used[account]

@@ -22,8 +22,8 @@ type Node struct {
 	Parent *Node
 	Via    *trace.Event
 
-	// children holds all child nodes, keyed by hop id. kids lists, in hop id order, only the children for which a
-	// trace message arrived, either from the child itself or from one of its descendants.
+	// children holds all child nodes, keyed by hop id. reportedChildren lists, in hop id order, only the children
+	// for which a trace message arrived, either from the child itself or from one of its descendants.
 	children         map[string]*Node
 	reportedChildren []*Node
 }
