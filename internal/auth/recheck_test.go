@@ -90,11 +90,11 @@ func TestRegrant(t *testing.T) {
 		before, after *access.Permissions
 		changed       bool
 	}{
-		"none":    {nil, nil, false},
-		"equal":   {perms("x"), perms("x"), false},
-		"other":   {perms("x"), perms("y"), true},
-		"gained":  {nil, perms("x"), true},
-		"lost":    {perms("x"), nil, true},
+		"none":      {nil, nil, false},
+		"equal":     {perms("x"), perms("x"), false},
+		"other":     {perms("x"), perms("y"), true},
+		"gained":    {nil, perms("x"), true},
+		"lost":      {perms("x"), nil, true},
 		"responses": {perms(), perms("z"), true},
 	} {
 		g := rules(row.before).Users["u"].Grant()
