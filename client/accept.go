@@ -15,7 +15,7 @@ const requireCert = tls.RequireAndVerifyClientCert
 
 // Serve serves a client connection on the caller's goroutine until the connection closes.
 func (s *Server) Serve(nc net.Conn) {
-	if s.handshakes.countAndCheck(s.Settings().TLSRate) {
+	if s.tlsThrottle.exceedsLimit(s.Settings().MaxTLSHandshakeRate) {
 		s.Refuse(nc, protocol.ErrThrottled)
 		return
 	}

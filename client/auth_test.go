@@ -15,14 +15,14 @@ import (
 // anonymous there is a user for those who say nothing, in account ANY.
 func guarded(t testing.TB, make func(testing.TB, *client.Settings) *bench, anonymous bool) *bench {
 	s := defaults()
-	s.AuthRequired, s.DefaultUser, s.AuthTimeout = true, anonymous, time.Second
+	s.AuthRequired, s.HasNoAuthUser, s.AuthTimeout = true, anonymous, time.Second
 	b := make(t, s)
 	b.grant = func(o *protocol.Connect) (*core.Grant, error) {
 		switch {
 		case o.User == "u" && o.Pass == "p":
-			return &core.Grant{Account: b.broker.Account("A"), User: "u", Configured: true}, nil
+			return &core.Grant{Account: b.broker.Account("A"), User: "u", Authenticated: true}, nil
 		case anonymous && o.User == "":
-			return &core.Grant{Account: b.broker.Account("ANY"), User: "nobody", Configured: true}, nil
+			return &core.Grant{Account: b.broker.Account("ANY"), User: "nobody", Authenticated: true}, nil
 		case o.User == "late":
 			return nil, protocol.ErrUserExpired
 		}

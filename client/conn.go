@@ -20,12 +20,12 @@ type Conn struct {
 
 	// Owned by the read loop.
 	core.Operations
-	verbose      bool
-	pedantic     bool
-	noResponders bool
-	headers      bool
-	connected    bool // CONNECT was accepted
-	scratch      []byte
+	verbose         bool
+	pedantic        bool
+	noResponders    bool
+	headers         bool
+	connectAccepted bool // CONNECT was accepted
+	scratch         []byte
 
 	// Safe to read from any goroutine.
 	proxy         *netx.ProxyConn // the socket, if it may begin with a PROXY protocol header
@@ -43,7 +43,7 @@ func (s *Server) newConn(nc net.Conn) *Conn {
 	c.Operations = core.NewOperations(c.conn, protocol.Client, c)
 	s.conns.Store(c.conn.ID(), c)
 	c.applyLimits(s.Settings())
-	if s.Settings().Nonce {
+	if s.Settings().SendNonce {
 		var raw [nonceBytes]byte
 		rand.Read(raw[:]) // never fails: the runtime aborts first
 		c.conn.SetNonce(base64.RawURLEncoding.EncodeToString(raw[:]))
@@ -66,7 +66,7 @@ func (c *Conn) applyLimits(s *Settings) {
 	c.conn.SetLimits(s.MaxPending, s.WriteDeadline, subs)
 	c.conn.SetRetryWrites(s.RetryWrites)
 	c.conn.SetInputLimits(payload, s.MaxControlLine)
-	c.conn.StartPing(s.PingInterval, s.PingMax, false)
+	c.conn.StartPing(s.PingInterval, s.MaxPingsOut, false)
 }
 
 // stricterLimit returns the stricter of two limits, where zero or a negative value means unlimited.
@@ -100,7 +100,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	case protocol.OpPing:
 		c.handlePing()
 	case protocol.OpPong:
-		c.conn.NotePong()
+		c.conn.HandlePong()
 	case protocol.OpConnect:
 		return c.handleConnect(p.Arg)
 	case protocol.OpErr:
@@ -116,7 +116,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 // handlePing responds to PING. After the first PONG, a client with protocol version 1 is also sent an INFO that names
 // its account. [P-6]
 func (c *Conn) handlePing() {
-	c.conn.AnswerPing()
+	c.conn.HandlePing()
 	c.conn.LogSent("PONG")
 	if o := c.conn.Connect(); o == nil || o.Protocol < 1 || c.firstPongSent.Swap(true) {
 		return
@@ -126,7 +126,7 @@ func (c *Conn) handlePing() {
 	info.ConnectInfo = true
 	acc := c.conn.Account()
 	info.RemoteAccount = acc.Name()
-	info.IsSystem = acc == c.server.system()
+	info.IsSystem = acc == c.server.systemAccount()
 	info.AuthRequired = c.server.Settings().AuthRequired
 	c.conn.Reply(info.text())
 }

@@ -16,7 +16,7 @@ func (c *Conn) expectConnect() {
 	if !s.AuthRequired {
 		return
 	}
-	c.Parser.ConnectFirst = !s.DefaultUser && !s.Open
+	c.Parser.ConnectFirst = !s.HasNoAuthUser && !s.AllowAnonymous
 	if s.AuthTimeout > 0 {
 		c.authTimer.Store(time.AfterFunc(s.AuthTimeout, func() { c.conn.Fail(protocol.ErrAuthTimeout) }))
 	}
@@ -91,13 +91,13 @@ func (c *Conn) handleConnect(arg []byte) error {
 	}
 	c.Parser.ConnectFirst = false
 	c.Parser.Headers = c.headers
-	c.conn.SetDelivery(c.headers, o.Echo)
+	c.conn.SetDeliveryOptions(c.headers, o.Echo)
 	c.firstPongSent.Store(false)
-	if !c.connected {
-		c.connected = true
+	if !c.connectAccepted {
+		c.connectAccepted = true
 		c.conn.EstimateRTT()
 		s := c.server.Settings()
-		c.conn.StartPing(s.PingInterval, s.PingMax, !s.NoEarlyPing)
+		c.conn.StartPing(s.PingInterval, s.MaxPingsOut, !s.NoEarlyPing)
 	}
 	c.replyOK()
 	return nil

@@ -21,7 +21,7 @@ var jsonMember = sync.OnceValue(func() *regexp.Regexp {
 func redactConnect(arg []byte) string {
 	o, err := protocol.ParseConnect(arg, nil)
 	if err != nil {
-		return redact.Mark
+		return redact.Placeholder
 	}
 	return redact.Keys(jsonMember().ReplaceAllStringFunc(string(arg), func(member string) string {
 		m := jsonMember().FindStringSubmatch(member)
@@ -29,7 +29,7 @@ func redactConnect(arg []byte) string {
 		if json.Unmarshal([]byte(m[1]), &key) == nil && !isCredential(key, o) {
 			return member
 		}
-		return m[1] + m[2] + `"` + redact.Mark + `"`
+		return m[1] + m[2] + `"` + redact.Placeholder + `"`
 	}))
 }
 

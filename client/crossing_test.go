@@ -35,7 +35,7 @@ func newCrossing(t *testing.T, subs string) *crossing {
 // service has one account import a subject of another.
 func (c *crossing) service(importer, exporter, subj, local string, allow bool) {
 	c.t.Helper()
-	im, err := core.NewServiceImport(c.broker.Account(exporter), subj, local, false, &core.Export{Subject: subj, Service: true, AllowTrace: allow})
+	im, err := core.NewServiceImport(c.broker.Account(exporter), subj, local, false, &core.Export{Subject: subj, IsService: true, AllowTrace: allow})
 	if err != nil {
 		c.t.Fatal(err)
 	}

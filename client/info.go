@@ -19,7 +19,7 @@ var infoPool = sync.Pool{New: func() any { return new(infoLine) }}
 func (c *Conn) newInfo() *infoLine {
 	s := c.server.Settings()
 	i := infoPool.Get().(*infoLine)
-	c.server.info(&i.Info)
+	c.server.fillInfo(&i.Info)
 	i.Proto = 1
 	i.Headers = !s.NoHeaders
 	i.MaxPayload = c.conn.MaxPayload()
@@ -29,7 +29,7 @@ func (c *Conn) newInfo() *infoLine {
 		i.ClientIP, _ = c.conn.RemoteHost()
 	}
 	i.Nonce = c.conn.Nonce()
-	i.AuthRequired = s.AuthRequired && !s.DefaultUser
+	i.AuthRequired = s.AuthRequired && !s.HasNoAuthUser
 	if s.TLS != nil {
 		i.TLSRequired = !s.AllowNonTLS
 		i.TLSAvailable = s.AllowNonTLS

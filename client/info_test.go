@@ -53,7 +53,7 @@ func TestFirstInfo(t *testing.T) {
 // A nonce is 15 characters, another one for everybody. [P-22]
 func TestNonce(t *testing.T) {
 	s := defaults()
-	s.Nonce = true
+	s.SendNonce = true
 	b := newBench(t, s)
 	seen := make(map[string]bool)
 	for range 10 {

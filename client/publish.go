@@ -105,7 +105,7 @@ func (c *Conn) isReservedSubject(s []byte) bool {
 		return false
 	}
 	acc := c.conn.Account()
-	return protocol.ForGateways(s) || subject.HasPrefix(s, protocol.GroupPrefix) && acc != c.server.system() || acc.IsServerOnlySubject(s)
+	return protocol.ForGateways(s) || subject.HasPrefix(s, protocol.GroupPrefix) && acc != c.server.systemAccount() || acc.IsServerOnlySubject(s)
 }
 
 // isReservedReply reports whether a reply subject is reserved.

@@ -10,19 +10,19 @@ import (
 
 // Server is the state that all clients of a listener share.
 type Server struct {
-	broker     *core.Broker
-	auth       core.Authenticator
-	info       func(*protocol.Info) // fills in this server's INFO, without the per-client fields
-	settings   atomic.Pointer[Settings]
-	system     func() *core.Account // returns the system account, or nil if there is none
-	handshakes handshakeThrottle
-	conns      sync.Map // connection id -> *Conn, for each open client
+	broker        *core.Broker
+	auth          core.Authenticator
+	fillInfo      func(*protocol.Info) // fills in this server's INFO, without the per-client fields
+	settings      atomic.Pointer[Settings]
+	systemAccount func() *core.Account // returns the system account, or nil if there is none
+	tlsThrottle   handshakeThrottle
+	conns         sync.Map // connection id -> *Conn, for each open client
 }
 
 // NewServer returns a Server for the clients of one listener. The function info fills in the server's current INFO.
 // The function system returns the system account, whose users may publish to $NRG subjects.
 func NewServer(b *core.Broker, auth core.Authenticator, info func(*protocol.Info), system func() *core.Account, s *Settings) *Server {
-	srv := &Server{broker: b, auth: auth, info: info, system: system}
+	srv := &Server{broker: b, auth: auth, fillInfo: info, systemAccount: system}
 	srv.settings.Store(s)
 	b.SetProtocolLog(s.ProtocolLog)
 	return srv

@@ -18,21 +18,21 @@ type Settings struct {
 	WriteDeadline  time.Duration
 	RetryWrites    bool // keep a client whose writes time out but make progress
 	PingInterval   time.Duration
-	PingMax        int  // maximum number of outstanding PINGs
+	MaxPingsOut    int  // maximum number of outstanding PINGs
 	NoEarlyPing    bool // wait a full PingInterval before the first PING
 	NoHeaders      bool // headers are not supported at all
 	AuthRequired   bool // CONNECT must carry credentials
-	DefaultUser    bool // there is a no_auth_user
-	Open           bool // clients without credentials are admitted, although INFO asks for them
+	HasNoAuthUser  bool // there is a no_auth_user
+	AllowAnonymous bool // clients without credentials are admitted, although INFO asks for them
 	AuthTimeout    time.Duration
-	Nonce          bool // INFO carries a nonce to sign
+	SendNonce      bool // INFO carries a nonce to sign
 	TLS            *tls.Config
 	TLSTimeout     time.Duration
 	AllowNonTLS    bool // TLS is offered, not required
 	// HandshakeFirst makes the TLS handshake precede INFO. If TLSFallback is set, the server waits only that long for
 	// the handshake to begin, and then sends INFO unencrypted. [P-25]
-	HandshakeFirst bool
-	TLSFallback    time.Duration
-	TLSRate        int64             // maximum TLS handshakes per second; 0 means unlimited
-	ProtocolLog    *core.ProtocolLog // how operations are logged; nil disables the protocol log
+	HandshakeFirst      bool
+	TLSFallback         time.Duration
+	MaxTLSHandshakeRate int64             // maximum TLS handshakes per second; 0 means unlimited
+	ProtocolLog         *core.ProtocolLog // how operations are logged; nil disables the protocol log
 }

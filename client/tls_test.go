@@ -235,7 +235,7 @@ func TestTLSLargeMessages(t *testing.T) {
 // come back in the next. [client.md 11]
 func TestTLSRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newPipes(t, secure(func(s *client.Settings) { s.TLSRate = 2 }))
+		b := newPipes(t, secure(func(s *client.Settings) { s.MaxTLSHandshakeRate = 2 }))
 		const away = "-ERR 'Connection throttling is active. Please try again later.'"
 		for second := range 2 {
 			for range 2 {

@@ -12,7 +12,7 @@ import (
 
 // startTrace decides whether a message with tracing headers is traced.
 func (c *Conn) startTrace(m *core.Msg) (process bool) {
-	return c.conn.StartTrace(m, core.TraceRules{Sampled: shouldSample, MayTrace: c.mayTrace})
+	return c.conn.StartTrace(m, core.TraceRules{ShouldSample: shouldSample, MayTrace: c.mayTrace})
 }
 
 // mayTrace reports whether the client may itself publish to the trace destination dest, and sends the client an error

@@ -164,7 +164,7 @@ func TestTranscriptsWithPermissions(t *testing.T) {
 				t.Fatal(err)
 			}
 			b.grant = func(*protocol.Connect) (*core.Grant, error) {
-				return &core.Grant{Account: b.broker.Account("A"), Permissions: perms, User: "u", Configured: true}, nil
+				return &core.Grant{Account: b.broker.Account("A"), Permissions: perms, User: "u", Authenticated: true}, nil
 			}
 			b.talk(row.send, row.want)
 		})

@@ -60,8 +60,8 @@ func (b *bench) regrant(grant func(*protocol.Connect) (*core.Grant, error)) {
 // Opened is nothing to a bench.
 func (b *bench) Opened(*core.Conn) {}
 
-// Left is nothing to a bench either.
-func (b *bench) Left(*core.Account) {}
+// LeftAccount is nothing to a bench either.
+func (b *bench) LeftAccount(*core.Account) {}
 
 // Closed keeps the reason.
 func (b *bench) Closed(c *core.Conn, reason protocol.CloseReason) {
@@ -88,7 +88,7 @@ func (b *bench) reason(cid uint64) string {
 func defaults() *client.Settings {
 	return &client.Settings{
 		MaxPayload: 1 << 20, MaxControlLine: 4096, MaxPending: 64 << 20, WriteDeadline: 10 * time.Second,
-		PingInterval: 2 * time.Minute, PingMax: 2,
+		PingInterval: 2 * time.Minute, MaxPingsOut: 2,
 	}
 }
 

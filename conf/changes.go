@@ -18,8 +18,8 @@ func describeChanges(old, next *Options) *Changes {
 	return c
 }
 
-// differ reports whether the option values a and b differ, ignoring their positions in the configuration file.
-func differ[T any](a, b T) bool {
+// optionsDiffer reports whether the option values a and b differ, ignoring their positions in the configuration file.
+func optionsDiffer[T any](a, b T) bool {
 	return !sameValue(reflect.ValueOf(&a).Elem(), reflect.ValueOf(&b).Elem())
 }
 
@@ -46,7 +46,7 @@ func (c *Changes) compareLog(old, next *Options) {
 
 func (c *Changes) compareUsers(old, next *Options) {
 	c.addIf(old.MaxConn != next.MaxConn, "max_connections", next.MaxConn)
-	c.addIf(differ(old.Nkeys, next.Nkeys), "authorization nkey users")
+	c.addIf(optionsDiffer(old.Nkeys, next.Nkeys), "authorization nkey users")
 	// nats-server logs these two lines on every reload, whether or not anything changed.
 	c.addIf(true, "authorization users")
 	c.addIf(true, "accounts")
@@ -55,7 +55,7 @@ func (c *Changes) compareUsers(old, next *Options) {
 	c.addIf(old.Authorization != next.Authorization, "authorization token")
 	a, b := &old.LeafNode, &next.LeafNode
 	c.addIf(a.Username != b.Username || a.Password != b.Password || a.Nkey != b.Nkey || a.Account != b.Account || a.ProxyRequired != b.ProxyRequired ||
-		differ(a.Users, b.Users), "leafnode authorization")
+		optionsDiffer(a.Users, b.Users), "leafnode authorization")
 }
 
 func (c *Changes) compareLimits(old, next *Options) {
@@ -67,9 +67,9 @@ func (c *Changes) compareLimits(old, next *Options) {
 }
 
 func (c *Changes) compareLinks(old, next *Options) {
-	c.addIf(differ(old.Cluster, next.Cluster), "cluster")
-	c.addIf(differ(old.Gateway.Users(), next.Gateway.Users()) || !slices.EqualFunc(old.Gateway.Gateways, next.Gateway.Gateways,
-		func(a, b *RemoteGatewayOpts) bool { return !differ(a.URLs, b.URLs) }), "gateway authorization")
+	c.addIf(optionsDiffer(old.Cluster, next.Cluster), "cluster")
+	c.addIf(optionsDiffer(old.Gateway.Users(), next.Gateway.Users()) || !slices.EqualFunc(old.Gateway.Gateways, next.Gateway.Gateways,
+		func(a, b *RemoteGatewayOpts) bool { return !optionsDiffer(a.URLs, b.URLs) }), "gateway authorization")
 	c.addIf(old.JetStream != next.JetStream || next.JetStream &&
 		(old.JetStreamMaxMemory != next.JetStreamMaxMemory || old.JetStreamMaxStore != next.JetStreamMaxStore), "JetStream")
 	c.addIf(old.LogFile != next.LogFile, "log_file", next.LogFile)
@@ -77,7 +77,7 @@ func (c *Changes) compareLinks(old, next *Options) {
 	c.addIf(old.RemoteSyslog != next.RemoteSyslog, "remote_syslog", next.RemoteSyslog)
 	c.addIf(old.PidFile != next.PidFile, "pid_file", next.PidFile)
 	c.addIf(old.PortsFileDir != next.PortsFileDir, "ports_file_dir", next.PortsFileDir)
-	c.addIf(differ(old.Routes, next.Routes), "cluster routes")
+	c.addIf(optionsDiffer(old.Routes, next.Routes), "cluster routes")
 }
 
 func (c *Changes) compareOther(old, next *Options) {
@@ -87,8 +87,8 @@ func (c *Changes) compareOther(old, next *Options) {
 		state = "enabled"
 	}
 	c.addIf(tlsChanged(old, next), "tls", state)
-	c.addIf(differ(old.OCSPConfig, next.OCSPConfig), "OCSP")
-	if differ(old.OCSPCacheConfig, next.OCSPCacheConfig) {
+	c.addIf(optionsDiffer(old.OCSPConfig, next.OCSPConfig), "OCSP")
+	if optionsDiffer(old.OCSPCacheConfig, next.OCSPCacheConfig) {
 		c.Lines = append(c.Lines, "Reloaded OCSP peer cache")
 	}
 	c.addIf(old.WriteDeadline != next.WriteDeadline, "write_deadline", next.WriteDeadline)
@@ -96,17 +96,17 @@ func (c *Changes) compareOther(old, next *Options) {
 	c.addIf(old.ConnectErrorReports != next.ConnectErrorReports, "connect_error_reports", next.ConnectErrorReports)
 	c.addIf(old.ReconnectErrorReports != next.ReconnectErrorReports, "reconnect_error_reports", next.ReconnectErrorReports)
 	// The new OTLP settings are not logged, because their headers are secret.
-	c.addIf(differ(old.OTLP, next.OTLP), "otlp")
+	c.addIf(optionsDiffer(old.OTLP, next.OTLP), "otlp")
 	c.addIf(old.ProxyProtocol != next.ProxyProtocol || !slices.Equal(old.ProxyProtocolTrusted, next.ProxyProtocolTrusted), "proxy_protocol", next.ProxyProtocol)
 	c.addIf(old.DefaultSentinel != next.DefaultSentinel, "default_sentinel")
-	c.addIf(differ(old.Tags, next.Tags), "tags")
-	c.addIf(differ(old.Metadata, next.Metadata), "metadata")
+	c.addIf(optionsDiffer(old.Tags, next.Tags), "tags")
+	c.addIf(optionsDiffer(old.Metadata, next.Metadata), "metadata")
 }
 
 // tlsChanged reports whether the TLS settings of the client listener changed. It ignores the TLS timeout, which is
 // logged separately.
 func tlsChanged(old, next *Options) bool {
-	if differ(old.TLSConfig, next.TLSConfig) {
+	if optionsDiffer(old.TLSConfig, next.TLSConfig) {
 		return true
 	}
 	if old.TLSBlock == nil || next.TLSBlock == nil {
@@ -114,5 +114,5 @@ func tlsChanged(old, next *Options) bool {
 	}
 	a, b := *old.TLSBlock, *next.TLSBlock
 	a.Timeout, b.Timeout = 0, 0
-	return differ(a, b)
+	return optionsDiffer(a, b)
 }

@@ -5,9 +5,9 @@ import "github.com/midge-nats/midge/internal/pubsub/subject"
 // accountEntry holds an account that is being decoded, together with its users.
 type accountEntry struct {
 	*Account
-	users   []*User
-	nkeys   []*NkeyUser
-	usersAt position
+	users    []*User
+	nkeys    []*NkeyUser
+	usersPos position
 }
 
 var accountFields block[accountEntry]
@@ -24,7 +24,7 @@ func init() {
 			}
 		},
 		"users": func(d *decoder, a *A, f *field) {
-			a.usersAt = f.Pos
+			a.usersPos = f.Pos
 			a.users, a.nkeys = d.userList(f, a.Account)
 		},
 		"default_permissions": func(d *decoder, a *A, f *field) { a.DefaultPermissions = d.permissions(f) },
@@ -58,7 +58,7 @@ func decodeAccounts(d *decoder, o *Options, f *field) {
 		for _, e := range v.EffectiveFields() {
 			t, ok := e.Node.Value.(*tree)
 			if !ok {
-				if !e.Used {
+				if !e.UsedAsVariable {
 					d.fail(e.Pos, "Expected map entries for accounts")
 				}
 				continue
@@ -70,9 +70,9 @@ func decodeAccounts(d *decoder, o *Options, f *field) {
 			entry := &accountEntry{Account: a}
 			decodeBlock(d, accountFields, entry, t, unknownField)
 			applyDefaultPermissions(entry.users, entry.nkeys, a.DefaultPermissions)
-			d.refuseDuplicates(entry.usersAt, entry.users, entry.nkeys)
+			d.refuseDuplicates(entry.usersPos, entry.users, entry.nkeys)
 			if len(entry.users)+len(entry.nkeys) > 0 && d.accountUsersPos.Line == 0 {
-				d.accountUsersPos = entry.usersAt
+				d.accountUsersPos = entry.usersPos
 			}
 			o.Users = append(o.Users, entry.users...)
 			o.Nkeys = append(o.Nkeys, entry.nkeys...)
@@ -100,20 +100,20 @@ func (d *decoder) addAccount(o *Options, at position, name string) *Account {
 	return a
 }
 
-var limitFields block[AccountLimits]
+var accountLimitFields block[AccountLimits]
 
 func init() {
 	type L = AccountLimits
-	limitFields = block[L]{
+	accountLimitFields = block[L]{
 		"max_connections":   intOption(func(l *L) *int { return &l.MaxConn }),
 		"max_subscriptions": intOption(func(l *L) *int { return &l.MaxSubs }),
 		"max_payload":       intOption(func(l *L) *int64 { return &l.MaxPayload }),
 		"max_leafnodes":     intOption(func(l *L) *int { return &l.MaxLeafs }),
 	}
-	limitFields.alias("max_connections", "max_conn")
-	limitFields.alias("max_subscriptions", "max_subs")
-	limitFields.alias("max_payload", "max_pay")
-	limitFields.alias("max_leafnodes", "max_leafs")
+	accountLimitFields.alias("max_connections", "max_conn")
+	accountLimitFields.alias("max_subscriptions", "max_subs")
+	accountLimitFields.alias("max_payload", "max_pay")
+	accountLimitFields.alias("max_leafnodes", "max_leafs")
 }
 
 // accountLimits decodes an account's limits block. Limits that the block omits are unlimited.
@@ -124,7 +124,7 @@ func (d *decoder) accountLimits(f *field) *AccountLimits {
 		return nil
 	}
 	l := &AccountLimits{MaxConn: -1, MaxLeafs: -1, MaxSubs: -1, MaxPayload: -1}
-	decodeBlock(d, limitFields, l, t, unknownLimits)
+	decodeBlock(d, accountLimitFields, l, t, unknownLimits)
 	return l
 }
 
@@ -213,18 +213,18 @@ func (d *decoder) accountJetStream(f *field) *JetStreamLimits {
 			d.fail(f.Pos, "Expected 'enabled' or 'disabled' for string value, got '%s'", v)
 		}
 	case *tree:
-		decodeBlock(d, jsLimitFields, l, v, unknownField)
+		decodeBlock(d, accountJSLimitFields, l, v, unknownField)
 	default:
 		d.fail(f.Pos, "Expected map, bool or string to define JetStream, got %s", typeName(v))
 	}
 	return l
 }
 
-var jsLimitFields block[JetStreamLimits]
+var accountJSLimitFields block[JetStreamLimits]
 
 func init() {
 	type L = JetStreamLimits
-	jsLimitFields = block[L]{
+	accountJSLimitFields = block[L]{
 		"max_memory":              sizeOption(func(l *L) *int64 { return &l.MaxMemory }),
 		"max_store":               sizeOption(func(l *L) *int64 { return &l.MaxStore }),
 		"max_streams":             intOption(func(l *L) *int { return &l.MaxStreams }),
@@ -235,11 +235,11 @@ func init() {
 		"max_ack_pending":         intOption(func(l *L) *int { return &l.MaxAckPending }),
 		"cluster_traffic":         withNoEffectNote(stringOption(func(l *L) *string { return &l.ClusterTraffic }), "replication always uses the system account"),
 	}
-	jsLimitFields.alias("max_memory", "max_mem", "mem", "memory")
-	jsLimitFields.alias("max_store", "max_file", "max_disk", "store", "disk")
-	jsLimitFields.alias("max_streams", "streams")
-	jsLimitFields.alias("max_consumers", "consumers")
-	jsLimitFields.alias("max_bytes_required", "max_stream_bytes", "max_bytes")
-	jsLimitFields.alias("memory_max_stream_bytes", "mem_max_stream_bytes", "memory_stream_bytes")
-	jsLimitFields.alias("store_max_stream_bytes", "disk_max_stream_bytes", "disk_stream_bytes")
+	accountJSLimitFields.alias("max_memory", "max_mem", "mem", "memory")
+	accountJSLimitFields.alias("max_store", "max_file", "max_disk", "store", "disk")
+	accountJSLimitFields.alias("max_streams", "streams")
+	accountJSLimitFields.alias("max_consumers", "consumers")
+	accountJSLimitFields.alias("max_bytes_required", "max_stream_bytes", "max_bytes")
+	accountJSLimitFields.alias("memory_max_stream_bytes", "mem_max_stream_bytes", "memory_stream_bytes")
+	accountJSLimitFields.alias("store_max_stream_bytes", "disk_max_stream_bytes", "disk_stream_bytes")
 }

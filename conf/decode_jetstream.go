@@ -34,7 +34,7 @@ func init() {
 		},
 		"prev_key":     stringOption(func(j *J) *string { return &j.JetStreamOldKey }),
 		"cipher":       decodeCipher,
-		"limits":       blockOption(&jetStreamLimits, func(j *J) *JSLimitOpts { return &j.JetStreamLimits }, unknownField),
+		"limits":       blockOption(&serverJSLimitFields, func(j *J) *JSLimitOpts { return &j.JetStreamLimits }, unknownField),
 		"cluster_size": intOption(func(j *J) *int { return &j.JetStreamClusterSize }),
 		"tpm":          unsupportedOption[J](remedyTPM),
 
@@ -93,19 +93,19 @@ func decodeCipher(d *decoder, j *jetStreamEntry, f *field) {
 	}
 }
 
-var jetStreamLimits, batchLimits block[JSLimitOpts]
+var serverJSLimitFields, batchLimitFields block[JSLimitOpts]
 
 func init() {
 	type L = JSLimitOpts
-	jetStreamLimits = block[L]{
+	serverJSLimitFields = block[L]{
 		"max_ack_pending":       intOption(func(l *L) *int { return &l.MaxAckPending }),
 		"max_ha_assets":         intOption(func(l *L) *int { return &l.MaxHAAssets }),
 		"max_request_batch":     intOption(func(l *L) *int { return &l.MaxRequestBatch }),
 		"duplicate_window":      durationOption(func(l *L) *time.Duration { return &l.Duplicates }),
 		"default_max_consumers": intOption(func(l *L) *int { return &l.DefaultMaxConsumers }),
-		"batch":                 blockOption(&batchLimits, func(l *L) *L { return l }, unknownField),
+		"batch":                 blockOption(&batchLimitFields, func(l *L) *L { return l }, unknownField),
 	}
-	batchLimits = block[L]{
+	batchLimitFields = block[L]{
 		"max_inflight_per_stream": intOption(func(l *L) *int { return &l.MaxBatchInflightPerStream }),
 		"max_inflight_total":      intOption(func(l *L) *int { return &l.MaxBatchInflightTotal }),
 		"max_msgs":                intOption(func(l *L) *int { return &l.MaxBatchSize }),

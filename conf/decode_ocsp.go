@@ -4,14 +4,14 @@ import "strings"
 
 // Error formats for unknown keys in the OCSP blocks. They begin with the same text as nats-server's errors.
 const (
-	unknownOCSP      unknownFormat = "error parsing ocsp config: unsupported field %q"
-	unknownOCSPPeer  unknownFormat = "error parsing tls peer config, unknown field [%q]"
-	unknownOCSPCache unknownFormat = "error parsing OCSP peer cache config, unknown field [%q]"
+	unknownOCSP      unknownKeyFormat = "error parsing ocsp config: unsupported field %q"
+	unknownOCSPPeer  unknownKeyFormat = "error parsing tls peer config, unknown field [%q]"
+	unknownOCSPCache unknownKeyFormat = "error parsing OCSP peer cache config, unknown field [%q]"
 )
 
 // decodeBoolOrMap decodes an option whose value is a boolean or a map. A boolean is passed to the function set, and a map
 // is decoded with the decoders in fields.
-func decodeBoolOrMap[T any](d *decoder, f *field, to *T, set func(bool), fields block[T], unknown unknownFormat) {
+func decodeBoolOrMap[T any](d *decoder, f *field, to *T, set func(bool), fields block[T], unknown unknownKeyFormat) {
 	switch v := f.Node.Value.(type) {
 	case bool:
 		set(v)
@@ -85,7 +85,7 @@ func decodeOCSP(d *decoder, o *Options, f *field) {
 			c.Mode = OCSPModeNever
 		}
 	}
-	decodeBoolOrMap(d, f, c, set, block[OCSPConfig]{"mode": decodeOCSPMode, "url": decodeResponders, "urls": decodeResponders}, unknownOCSP)
+	decodeBoolOrMap(d, f, c, set, block[OCSPConfig]{"mode": decodeOCSPMode, "url": decodeOCSPResponders, "urls": decodeOCSPResponders}, unknownOCSP)
 	o.OCSPConfig = c
 }
 
@@ -100,7 +100,7 @@ func decodeOCSPMode(d *decoder, c *OCSPConfig, f *field) {
 	}
 }
 
-func decodeResponders(d *decoder, c *OCSPConfig, f *field) {
+func decodeOCSPResponders(d *decoder, c *OCSPConfig, f *field) {
 	for _, w := range d.stringsWithPos(f) {
 		if err := checkResponderURL(w.text); err != nil {
 			d.fail(w.pos, "%v", err)

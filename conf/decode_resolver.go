@@ -105,7 +105,7 @@ func decodePreload(d *decoder, o *Options, f *field) {
 	for _, e := range t.EffectiveFields() {
 		jwt, ok := e.Node.Value.(string)
 		switch {
-		case e.Used:
+		case e.UsedAsVariable:
 			continue
 		case !ok:
 			d.fail(e.Pos, "preload map value should be a string JWT")

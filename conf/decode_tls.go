@@ -49,7 +49,7 @@ func init() {
 		"min_version":       decodeMinVersion,
 		"cipher_suites":     decodeCipherSuites,
 		"curve_preferences": decodeCurves,
-		"pinned_certs":      decodePinned,
+		"pinned_certs":      decodePinnedCerts,
 
 		"connection_rate_limit":        intOption(func(t *T) *int64 { return &t.RateLimit }),
 		"allow_insecure_cipher_suites": ignoredOption[T]("insecure suites in cipher_suites are always refused"),
@@ -240,8 +240,8 @@ func decodeTLSNames[T any](d *decoder, f *field, known map[string]T, what string
 	return ids
 }
 
-// decodePinned decodes pinned_certs, a list of hexadecimal SHA-256 hashes of public keys. See pinnedCertVerifier.
-func decodePinned(d *decoder, t *tlsEntry, f *field) {
+// decodePinnedCerts decodes pinned_certs, a list of hexadecimal SHA-256 hashes of public keys. See pinnedCertVerifier.
+func decodePinnedCerts(d *decoder, t *tlsEntry, f *field) {
 	for _, w := range d.stringsWithPos(f) {
 		if sum, err := hex.DecodeString(w.text); err != nil || len(sum) != sha256.Size {
 			d.fail(w.pos, "error parsing tls config, '%s' key %s does not look like hex-encoded sha256 of DER encoded SubjectPublicKeyInfo", f.Key, w.text)

@@ -12,7 +12,7 @@ type userEntry struct {
 	permissions          *Permissions
 	connectionTypes      []string
 	proxyRequired        bool
-	nkeyAt               position
+	nkeyPos              position
 }
 
 // entryPos returns the position at which to report an error about the map t as a whole: the position of its last
@@ -32,7 +32,7 @@ func init() {
 		"user":     stringOption(func(u *U) *string { return &u.user }),
 		"password": stringOption(func(u *U) *string { return &u.password }),
 		"nkey": func(d *decoder, u *U, f *field) {
-			u.nkeyAt = f.Pos
+			u.nkeyPos = f.Pos
 			stringOption(func(u *U) *string { return &u.nkey })(d, u, f)
 		},
 		"permissions":              func(d *decoder, u *U, f *field) { u.permissions = d.permissions(f) },
@@ -66,7 +66,7 @@ func (d *decoder) userList(f *field, acc *Account) (users []*User, nkeys []*Nkey
 		case e.nkey != "" && (e.user != "" || e.password != ""):
 			d.fail(entryPos(n, t), "Nkey users do not take usernames or passwords")
 		case e.nkey != "" && !validUserKey(e.nkey):
-			d.fail(e.nkeyAt, "Not a valid public nkey for a user")
+			d.fail(e.nkeyPos, "Not a valid public nkey for a user")
 		case e.nkey != "":
 			nkeys = append(nkeys, &NkeyUser{Nkey: e.nkey, Account: acc, Permissions: e.permissions, AllowedConnectionTypes: e.connectionTypes, ProxyRequired: e.proxyRequired, Pos: Pos(n.Pos)})
 		case e.user == "":

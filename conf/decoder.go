@@ -55,16 +55,16 @@ func (b block[T]) only(names ...string) block[T] {
 	return part
 }
 
-// unknownFormat is the format string of the error for an unknown key. Its only argument is the key.
-type unknownFormat string
+// unknownKeyFormat is the format string of the error for an unknown key. Its only argument is the key.
+type unknownKeyFormat string
 
 const (
-	unknownField             unknownFormat = "unknown field %q"
-	unknownPerms             unknownFormat = "Unknown field %q parsing permissions"
-	unknownLimits            unknownFormat = "Unknown field %q parsing account limits"
-	unknownTLS               unknownFormat = "error parsing tls config, unknown field %q"
-	unknownTrace             unknownFormat = "Unknown field %q parsing account message trace map/struct \"msg_trace\""
-	unknownSubjectPermission unknownFormat = "Unknown field name %q parsing subject permissions, only 'allow' or 'deny' are permitted"
+	unknownField             unknownKeyFormat = "unknown field %q"
+	unknownPerms             unknownKeyFormat = "Unknown field %q parsing permissions"
+	unknownLimits            unknownKeyFormat = "Unknown field %q parsing account limits"
+	unknownTLS               unknownKeyFormat = "error parsing tls config, unknown field %q"
+	unknownTrace             unknownKeyFormat = "Unknown field %q parsing account message trace map/struct \"msg_trace\""
+	unknownSubjectPermission unknownKeyFormat = "Unknown field name %q parsing subject permissions, only 'allow' or 'deny' are permitted"
 )
 
 // maxHints is the number of problems after which the decoder stops suggesting a spelling for unknown keys. Each
@@ -73,11 +73,11 @@ const maxHints = 100
 
 // decodeBlock decodes the fields of a map. Unknown fields are allowed if they are used
 // as variables.
-func decodeBlock[T any](d *decoder, b block[T], to *T, t *tree, unknown unknownFormat) {
+func decodeBlock[T any](d *decoder, b block[T], to *T, t *tree, unknown unknownKeyFormat) {
 	for _, f := range t.EffectiveFields() {
 		if decode := b[strings.ToLower(f.Key)]; decode != nil {
 			decode(d, to, f)
-		} else if !f.Used {
+		} else if !f.UsedAsVariable {
 			p := Problem{Pos: Pos(f.Pos), Text: fmt.Sprintf(string(unknown), f.Key)}
 			if len(d.problems) < maxHints {
 				p.Hint = nearestWord(f.Key, slices.Sorted(maps.Keys(b)))
@@ -291,7 +291,7 @@ func (d *decoder) mapList(f *field, field, entry string) []*node {
 
 // blockOption returns a decoder for a nested configuration block. The parameter b is a pointer because the table of
 // decoders may not have been initialized yet when this function is called.
-func blockOption[T, S any](b *block[S], target func(*T) *S, unknown unknownFormat) decodeField[T] {
+func blockOption[T, S any](b *block[S], target func(*T) *S, unknown unknownKeyFormat) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		t, ok := f.Node.Value.(*tree)
 		if !ok {

@@ -10,14 +10,14 @@ import (
 // unsupported.go explains which cases are errors and which are warnings. The checks run on the final options rather
 // than on the file, because flags and embedding programs can both cause and resolve such conflicts.
 type ineffectiveOptions struct {
-	positions         optionPositions
-	refused, warnings []Problem
+	positions      optionPositions
+	errs, warnings []Problem
 }
 
 // refuseIf records an error for the option at path if the given condition is true.
 func (f *ineffectiveOptions) refuseIf(cond bool, path, why string) {
 	if cond {
-		f.refused = append(f.refused, Problem{Pos: f.positions[path], Text: fmt.Sprintf("%q would be ignored: %s", path, why)})
+		f.errs = append(f.errs, Problem{Pos: f.positions[path], Text: fmt.Sprintf("%q would be ignored: %s", path, why)})
 	}
 }
 
@@ -34,7 +34,7 @@ func (o *Options) Unused() []Problem { return o.findIneffectiveOptions().warning
 // checkEffective returns an error if an option that protects the server, such as a password or certificate check,
 // would be ignored.
 func (o *Options) checkEffective() error {
-	if refused := o.findIneffectiveOptions().refused; len(refused) > 0 {
+	if refused := o.findIneffectiveOptions().errs; len(refused) > 0 {
 		return &Errors{refused}
 	}
 	return nil
@@ -79,7 +79,7 @@ func (f *ineffectiveOptions) checkClientAuth(o *Options) {
 		hasUser := slices.ContainsFunc(o.Users, func(u *User) bool { return sameAccount(u.Account, a) }) ||
 			slices.ContainsFunc(o.Nkeys, func(u *NkeyUser) bool { return sameAccount(u.Account, a) })
 		if !hasUser {
-			f.refused = append(f.refused, Problem{Pos: a.Pos, Text: fmt.Sprintf(`"default_permissions" of account %q would be ignored: `+
+			f.errs = append(f.errs, Problem{Pos: a.Pos, Text: fmt.Sprintf(`"default_permissions" of account %q would be ignored: `+
 				"the users of auth_callout have the permissions in their JWTs; let the service set them", a.Name)})
 		}
 	}

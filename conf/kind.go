@@ -12,7 +12,7 @@ import (
 const (
 	kindText   = "text"
 	kindNumber = "a number"
-	kindFlag   = "true or false"
+	kindBool   = "true or false"
 	kindMap    = "a map in { }"
 	kindList   = "a list in [ ]"
 	kindTime   = "a date"
@@ -24,7 +24,7 @@ func kindOf(v any) string {
 	case int64, float64:
 		return kindNumber
 	case bool:
-		return kindFlag
+		return kindBool
 	case time.Time:
 		return kindTime
 	case *tree:
@@ -42,7 +42,7 @@ func (d *decoder) failWrongType(at position, key string, n *node, want string) {
 	switch have := kindOf(n.Value); {
 	case isText && n.Quoted && kindWithoutQuotes(text) == want:
 		d.fail(at, "%s has to be %s, and quotes make it text: write %s: %s", key, want, key, text)
-	case want == kindText && (have == kindNumber || have == kindFlag || have == kindTime):
+	case want == kindText && (have == kindNumber || have == kindBool || have == kindTime):
 		d.fail(at, "%s has to be text, not %s: put it in quotes", key, have)
 	// The value is a floating-point number, but an integer is required.
 	case want == kindNumber && have == kindNumber:
@@ -59,7 +59,7 @@ func kindWithoutQuotes(text string) string {
 	}
 	switch strings.ToLower(text) {
 	case "true", "yes", "on", "false", "no", "off":
-		return kindFlag
+		return kindBool
 	}
 	return kindText
 }

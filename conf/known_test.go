@@ -43,7 +43,7 @@ func knownKeys() map[string]knownBlock {
 		sync enabled strict unique_tag limits key ek encryption_key prev_key cipher tpm extension_hint no_extend will_extend
 		max_outstanding_catchup max_buffered_size max_buffered_msgs request_queue_limit info_queue_limit meta_compact meta_compact_size
 		meta_compact_sync max_concurrent_io`},
-		"jetstream of an account": {keys(jsLimitFields), `max_mem memory max_file disk store max_streams streams max_consumers consumers
+		"jetstream of an account": {keys(accountJSLimitFields), `max_mem memory max_file disk store max_streams streams max_consumers consumers
 		max_bytes_required max_bytes memory_max_stream_bytes store_max_stream_bytes max_ack_pending cluster_traffic`},
 		"websocket": {keys(websocketBlock), `listen port host advertise no_tls tls same_origin allowed_origins allow_origin allow_origins allowed_origin
 		origin origins handshake_timeout compression compress authorization jwt_cookie user_cookie pass_cookie token_cookie no_auth_user
@@ -55,7 +55,7 @@ func knownKeys() map[string]knownBlock {
 		"user":        {keys(userFields), "user username password pass nkey permissions permission authorization allowed_connection_types connection_types clients proxy_required"},
 		"permissions": {keys(permissionFields), "publish pub import subscribe sub export allow_responses publish_allow_responses"},
 		"responses":   {keys(responseFields), "max max_msgs max_messages max_responses expires expiration ttl"},
-		"limits":      {keys(limitFields), "max_connections max_conn max_leafnodes max_leafs max_subscriptions max_subs max_payload max_pay"},
+		"limits":      {keys(accountLimitFields), "max_connections max_conn max_leafnodes max_leafs max_subscriptions max_subs max_payload max_pay"},
 		"export": {keys(exportFields), `stream service accounts response_type response response_threshold threshold response_max_time response_time latency
 		account_token_position allow_trace`},
 		"import":       {keys(importFields), "stream service prefix to share allow_trace"},

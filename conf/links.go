@@ -153,7 +153,7 @@ func (r *RemoteLeafOpts) Same(o *RemoteLeafOpts) bool {
 	}
 	a.TLSConfig, a.TLSTimeout, a.TLSBlock = nil, 0, nil
 	b.TLSConfig, b.TLSTimeout, b.TLSBlock = nil, 0, nil
-	return !differ(a, b)
+	return !optionsDiffer(a, b)
 }
 
 // WebsocketOpts holds the options of the websocket block.

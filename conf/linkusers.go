@@ -107,10 +107,10 @@ func (d *decoder) collectLinkUsers(a *authBlock, at position, blockName string) 
 	}
 }
 
-// bcryptHash matches the beginning of a password that is stored as a hash. [A-5]
-var bcryptHash = regexp.MustCompile(`^\$2[abxy]\$\d\d\$`)
+// bcryptHashPattern matches the beginning of a password that is stored as a hash. [A-5]
+var bcryptHashPattern = regexp.MustCompile(`^\$2[abxy]\$\d\d\$`)
 
-func (u LinkUser) hasHashedPassword() bool { return bcryptHash.MatchString(u.Password) }
+func (u LinkUser) hasHashedPassword() bool { return bcryptHashPattern.MatchString(u.Password) }
 
 func hasCredentials(urls []*url.URL) bool {
 	return slices.ContainsFunc(urls, func(u *url.URL) bool { return u != nil && u.User != nil })
@@ -122,7 +122,7 @@ func hasCredentials(urls []*url.URL) bool {
 func (f *ineffectiveOptions) checkLinkPasswords(o *Options) {
 	checkUsers := func(path string, users []LinkUser, inURLs, needed bool) {
 		if len(users) > 1 && slices.ContainsFunc(users, func(u LinkUser) bool { return u.Password == "" }) {
-			f.refused = append(f.refused, Problem{Pos: f.positions[path],
+			f.errs = append(f.errs, Problem{Pos: f.positions[path],
 				Text: fmt.Sprintf("%q has an empty password among others, which would admit a server without a password: remove it", path)})
 		}
 		if len(users) == 0 || !users[0].hasHashedPassword() {

@@ -42,7 +42,7 @@ func decodeOnTopOf(o *Options, t *tree, name string) (*Options, *Report, error) 
 	if len(t.Fields) == 0 {
 		d.report.Warnings = append(d.report.Warnings, Problem{Text: fmt.Sprintf("%s: config has no values or is empty", name)})
 	}
-	for _, at := range t.Surplus {
+	for _, at := range t.SurplusBraces {
 		d.report.Notes = append(d.report.Notes, Problem{Pos: Pos(at), Text: "'}' closes nothing, and is ignored"})
 	}
 	decodeBlock(d, topLevelFields, d.o, t, unknownField)

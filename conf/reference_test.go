@@ -260,5 +260,5 @@ func alike(a, b *Options) bool {
 			return false
 		}
 	}
-	return slices.EqualFunc(a.Accounts, b.Accounts, func(a, b *Account) bool { return !differ(*a, *b) })
+	return slices.EqualFunc(a.Accounts, b.Accounts, func(a, b *Account) bool { return !optionsDiffer(*a, *b) })
 }

@@ -74,7 +74,7 @@ func decodeFeatureFlags(d *decoder, o *Options, f *field) {
 	o.FeatureFlags = d.boolMap(f)
 	if t, ok := f.Node.Value.(*tree); ok {
 		for _, e := range t.EffectiveFields() {
-			if e.Key != "js_ack_fc_v2" && !e.Used {
+			if e.Key != "js_ack_fc_v2" && !e.UsedAsVariable {
 				d.noteNoEffect(e, whyNotApplicable)
 			}
 		}

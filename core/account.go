@@ -27,12 +27,12 @@ type Account struct {
 	// It makes the responses return to this server.
 	replyToken token.Token
 
-	system        atomic.Bool
+	isSystem      atomic.Bool
 	displayName   atomic.Pointer[string] // display name; nil if name is displayed
 	mappings      atomic.Pointer[subject.Mappings]
 	tracing       atomic.Pointer[Tracing]
 	traffic       inOutTraffic
-	linkTraffic   [linkGroups]inOutTraffic     // the part of traffic that went over links
+	linkTraffic   [linkGroupCount]inOutTraffic // the part of traffic that went over links
 	slowConsumers atomic.Int64                 // connections closed as slow consumers
 	drops         atomic.Pointer[drops.Ledger] // nil until the first message is dropped
 

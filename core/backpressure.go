@@ -19,7 +19,7 @@ const (
 // closed at once, but is given until its write deadline to catch up. Meanwhile clients that publish to it are
 // stalled, and the messages of other senders are queued.
 const (
-	stallLink         = time.Second // maximum stall per read batch while a link is at max_pending
+	maxLinkStall      = time.Second // maximum stall per read batch while a link is at max_pending
 	linkPendingFactor = 8           // a link is closed when its backlog exceeds this multiple of max_pending
 )
 
@@ -38,25 +38,25 @@ func (p *Publisher) stallLocked(c *Conn) string {
 		return trace.NotDeliveredFastProducer
 	}
 	budget, wait := stallBudget, stallShort
-	switch full := o.pending >= o.maxPending; {
+	switch full := o.pendingBytes >= o.maxPending; {
 	case full && c.Kind().IsLink():
-		budget, wait = stallLink, stallLink
+		budget, wait = maxLinkStall, maxLinkStall
 	case full:
 		wait = stallLong
 	}
-	left := budget - p.stalled
+	left := budget - p.stallTime
 	if left <= 0 || p.conn == c {
 		return ""
 	}
-	if o.relief == nil {
-		o.relief = make(chan struct{})
+	if o.stallEnded == nil {
+		o.stallEnded = make(chan struct{})
 	}
-	relief := o.relief
+	relief := o.stallEnded
 	o.stalls++
 	o.mu.Unlock()
 	// Flush first, so that the stall does not delay the receivers that are keeping up.
 	p.flush()
-	p.stalled += waitFor(relief, min(wait, left))
+	p.stallTime += waitFor(relief, min(wait, left))
 	p.broker.stalls.Add(1)
 	o.mu.Lock()
 	if o.flags&outClosed != 0 {
@@ -78,16 +78,16 @@ const (
 func (p *Publisher) pauseForBacklog(c *Conn) {
 	o := &c.outbound
 	o.mu.Lock()
-	if !p.kind.IsClient() || p.conn == c || o.pending <= maxBacklog || o.writtenMsgs == p.writtenAtLastPause || p.broker.noStall.Load() {
+	if !p.kind.IsClient() || p.conn == c || o.pendingBytes <= maxBacklog || o.writtenMsgs == p.writtenAtLastPause || p.broker.noStall.Load() {
 		o.mu.Unlock()
 		return
 	}
 	p.writtenAtLastPause = o.writtenMsgs
-	o.flags |= outPaced
-	if o.relief == nil {
-		o.relief = make(chan struct{})
+	o.flags |= outPublisherPaused
+	if o.stallEnded == nil {
+		o.stallEnded = make(chan struct{})
 	}
-	relief := o.relief
+	relief := o.stallEnded
 	o.mu.Unlock()
 	waitFor(relief, maxBacklogPause)
 }
@@ -114,8 +114,8 @@ func (c *Conn) checkPending() {
 	if c.Kind().IsLink() {
 		most *= linkPendingFactor
 	}
-	over := o.pending > most
-	if o.pending > o.stallThreshold {
+	over := o.pendingBytes > most
+	if o.pendingBytes > o.stallThreshold {
 		o.flags |= outSlow
 	}
 	o.mu.Unlock()

@@ -261,7 +261,7 @@ func TestSlowConsumerCountsOnce(t *testing.T) {
 	b := newBench(t)
 	consumer := b.join(KindClient, "")
 	var producers sync.WaitGroup
-	b.log.Also = func(line string) {
+	b.log.OnLine = func(line string) {
 		if strings.Contains(line, "Slow Consumer") && b.log.Has("Slow Consumer") {
 			t.Error("told twice")
 		}

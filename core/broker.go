@@ -23,12 +23,12 @@ type Broker struct {
 	limitsChanged         func(acc *Account)
 	measuredReplySuffix   []byte // appended to the reply subjects of measured requests; see SetLatencies
 
-	goroutines *group.Group
-	processors int
-	nextID     atomic.Uint64
-	conns      sync.Map      // uint64 -> *Conn
-	routes     sync.Map      // set of the *Conn that AwaitRoutes pings
-	closing    atomic.Uint32 // close reason + 1 after CloseAll; 0 before
+	goroutines     *group.Group
+	processorCount int
+	nextID         atomic.Uint64
+	conns          sync.Map      // uint64 -> *Conn
+	routes         sync.Map      // set of the *Conn that AwaitRoutes pings
+	closeAllReason atomic.Uint32 // close reason + 1 after CloseAll; 0 before
 
 	mu       sync.Mutex // serializes writes to accounts; reads need no lock
 	accounts sync.Map   // string -> *Account
@@ -55,7 +55,7 @@ type Broker struct {
 
 // New returns a broker that has only the global account. The broker starts its goroutines in g.
 func New(g *group.Group, log Logger) *Broker {
-	b := &Broker{goroutines: g, log: log, processors: runtime.GOMAXPROCS(0)}
+	b := &Broker{goroutines: g, log: log, processorCount: runtime.GOMAXPROCS(0)}
 	b.drops = drops.NewLedger("", &b.dropExamples)
 	b.SetSizeLimits(defaultMaxPayload, 0)
 	b.Account(GlobalAccount)
@@ -131,7 +131,7 @@ func (b *Broker) Conns(fn func(c *Conn) bool) {
 
 // CloseAll closes every connection. Connections that are created afterwards are closed immediately.
 func (b *Broker) CloseAll(reason protocol.CloseReason) {
-	b.closing.Store(uint32(reason) + 1)
+	b.closeAllReason.Store(uint32(reason) + 1)
 	b.Conns(func(c *Conn) bool {
 		c.Close(reason)
 		return true

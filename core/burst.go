@@ -17,13 +17,13 @@ import (
 //
 // The burst is delivered before the next operation is handled, so the order of messages is preserved.
 type burst struct {
-	prefix     []byte // control line prefix that all messages share, in the read buffer; nil if no burst is active
-	subject    []byte // points into the read buffer
-	origin     []byte // leafnode cluster that the messages come from
-	hasHeaders bool   // the messages have headers
-	skipQueues bool   // the sender excludes queue groups
-	account    *accountState
-	repeats    uint64 // number of messages after the first
+	prefix      []byte // control line prefix that all messages share, in the read buffer; nil if no burst is active
+	subject     []byte // points into the read buffer
+	origin      []byte // leafnode cluster that the messages come from
+	hasHeaders  bool   // the messages have headers
+	skipQueues  bool   // the sender excludes queue groups
+	account     *accountState
+	repeatCount uint64 // number of messages after the first
 
 	// The receivers are looked up when the second message arrives. result has the matching subscriptions, and
 	// clientCount is how many of them belong to local clients. The links that receive the burst are in
@@ -31,10 +31,10 @@ type burst struct {
 	result      *sublist.Result[*Subscription]
 	clientCount int
 
-	buffered *[maxBurst][]byte // the buffered messages, each without the shared prefix; nil if there are none
-	count    int               // number of buffered messages
-	bytes    int               // total length of the buffered messages
-	size     int               // total length of their header blocks and payloads
+	buffered      *[maxBurst][]byte // the buffered messages, each without the shared prefix; nil if there are none
+	count         int               // number of buffered messages
+	bufferedBytes int               // total length of the buffered messages
+	msgBytes      int               // total length of their header blocks and payloads
 }
 
 // maxBurst is the maximum number of messages that a burst buffers. It covers a full read unless the messages are very
@@ -76,7 +76,7 @@ func (p *Publisher) extendBurst(msg *protocol.Parser, buf []byte) (used int) {
 			return used
 		}
 		used += n
-		b.repeats++
+		b.repeatCount++
 		b.account.stats.in.add(msg.Size)
 		if b.clientCount+len(p.links) > 0 {
 			p.addToBurst(msg)
@@ -95,7 +95,7 @@ func (p *Publisher) needsInspection(header []byte) bool {
 // first.
 func (p *Publisher) addToBurst(msg *protocol.Parser) {
 	b := &p.burst
-	if b.count == maxBurst || b.bytes+len(msg.Rest)+(b.count+1)*(maxLinePrefix+len(b.subject)) > blockBytes {
+	if b.count == maxBurst || b.bufferedBytes+len(msg.Rest)+(b.count+1)*(maxLinePrefix+len(b.subject)) > blockBytes {
 		p.deliverBurst()
 	}
 	if b.buffered == nil {
@@ -103,8 +103,8 @@ func (p *Publisher) addToBurst(msg *protocol.Parser) {
 	}
 	b.buffered[b.count] = msg.Rest
 	b.count++
-	b.bytes += len(msg.Rest)
-	b.size += msg.Size
+	b.bufferedBytes += len(msg.Rest)
+	b.msgBytes += msg.Size
 }
 
 // endBurst delivers the buffered messages and ends the burst.
@@ -114,8 +114,8 @@ func (p *Publisher) endBurst() {
 	}
 	p.deliverBurst()
 	b := &p.burst
-	if b.repeats > 0 {
-		b.account.cache.CountRepeatedMatches(b.repeats)
+	if b.repeatCount > 0 {
+		b.account.cache.CountRepeatedMatches(b.repeatCount)
 		if b.clientCount+len(p.links) == 0 {
 			p.dropBurst()
 		}

@@ -27,18 +27,18 @@ func (p *Publisher) deliverBurst() {
 			p.deliverBurstOneByOne(t.conn, func(m *Msg) string { return p.sendToTarget(t, m) })
 		}
 	}
-	if len(p.exhausted) > 0 {
+	if len(p.exhaustedSubs) > 0 {
 		p.removeExhausted()
 	}
 	clear(b.buffered[:b.count])
 	burstBuffers.Put(b.buffered)
-	b.buffered, b.count, b.bytes, b.size = nil, 0, 0, 0
+	b.buffered, b.count, b.bufferedBytes, b.msgBytes = nil, 0, 0, 0
 }
 
 // deliverBurstToClient queues the buffered messages for a client's subscription. It returns false,
 // having done nothing, if they have to be delivered one by one.
 func (p *Publisher) deliverBurstToClient(sub *Subscription) bool {
-	if sub.filtered.Load() || sub.closed.Load() {
+	if sub.needsFilter.Load() || sub.closed.Load() {
 		return false
 	}
 	b := &p.burst
@@ -46,12 +46,12 @@ func (p *Publisher) deliverBurstToClient(sub *Subscription) bool {
 	if b.hasHeaders {
 		verb = "HMSG "
 	}
-	subject := p.localSubject(sub.imported, b.subject)
+	subject := p.localSubject(sub.viaImport, b.subject)
 	p.textScratch = append(append(append(append(append(p.textScratch[:0], verb...), subject...), ' '), sub.sid...), ' ')
 	if !p.queueBurst(sub.conn, p.textScratch, sub.countingSubscription()) {
 		return false
 	}
-	b.account.stats.client.addMany(b.count, b.size)
+	b.account.stats.client.addMany(b.count, b.msgBytes)
 	return true
 }
 
@@ -75,7 +75,7 @@ func (p *Publisher) sendBurstToLink(t *linkTarget) bool {
 	if !p.queueBurst(c, p.textScratch[:len(p.textScratch)-sizes], nil) {
 		return false
 	}
-	b.account.stats.links[c.Kind().linkGroup()].addMany(b.count, b.size)
+	b.account.stats.links[c.Kind().linkGroup()].addMany(b.count, b.msgBytes)
 	return true
 }
 
@@ -84,7 +84,7 @@ func (p *Publisher) sendBurstToLink(t *linkTarget) bool {
 // bytes of protocol around it. For a message just below the limit the result is therefore false, and the caller falls
 // back to individual deliveries, which check the exact size.
 func (b *burst) fitsPayloadLimit(c *Conn) bool {
-	if c.acceptsPayload(b.size) {
+	if c.acceptsPayload(b.msgBytes) {
 		return true
 	}
 	for _, rest := range b.buffered[:b.count] {
@@ -106,14 +106,14 @@ var placeholderSize = []byte("0")
 // link. queueBurst returns false, having done nothing, if the messages have to be delivered one by one.
 func (p *Publisher) queueBurst(c *Conn, line []byte, counted *Subscription) bool {
 	b, o := &p.burst, &c.outbound
-	total := b.bytes + b.count*len(line)
+	total := b.bufferedBytes + b.count*len(line)
 	needs := uint8(0)
 	if b.hasHeaders {
 		needs = outHeaders
 	}
 	o.mu.Lock()
 	if o.flags&(outSlow|outClosed|needs) != needs || o.flags&outNoEcho != 0 && c == p.conn ||
-		counted != nil && counted.max != 0 || o.pending+int64(total) > o.stallThreshold {
+		counted != nil && counted.max != 0 || o.pendingBytes+int64(total) > o.stallThreshold {
 		o.mu.Unlock()
 		return false
 	}
@@ -121,7 +121,7 @@ func (p *Publisher) queueBurst(c *Conn, line []byte, counted *Subscription) bool
 		counted.delivered += uint64(b.count)
 	}
 	before := o.sent.Msgs
-	o.pending += int64(total)
+	o.pendingBytes += int64(total)
 	to := o.reserveLocked(total)
 	for i, rest := range b.buffered[:b.count] {
 		if len(line)+len(rest) > cap(to)-len(to) {
@@ -133,15 +133,15 @@ func (p *Publisher) queueBurst(c *Conn, line []byte, counted *Subscription) bool
 		to = append(append(to, line...), rest...)
 	}
 	o.tail = to
-	o.sent = Traffic{before + int64(b.count), o.sent.Bytes + int64(b.size)}
-	much := o.pending >= earlyFlushBytes
+	o.sent = Traffic{before + int64(b.count), o.sent.Bytes + int64(b.msgBytes)}
+	much := o.pendingBytes >= earlyFlushBytes
 	listed := o.flags&outDirty != 0
 	if !much {
 		o.flags |= outDirty
 	}
 	o.mu.Unlock()
 
-	b.account.stats.out.addMany(b.count, b.size)
+	b.account.stats.out.addMany(b.count, b.msgBytes)
 	if much && b.clientCount+len(p.links) > 1 {
 		p.flushShared(c)
 	} else if much {

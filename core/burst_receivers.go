@@ -10,7 +10,7 @@ import (
 // can be delivered together.
 func (p *Publisher) findBurstReceivers() bool {
 	b := &p.burst
-	if p.broker.protocolLog.Load() != nil || p.conn.gatewayReplies.Any() || p.conn.tracksReplies.Load() || IsGatewayReply(b.subject) {
+	if p.broker.protocolLog.Load() != nil || p.conn.gatewayReplies.MayHaveEntries() || p.conn.tracksReplies.Load() || IsGatewayReply(b.subject) {
 		return false
 	}
 	if !b.account.acc.isUnrestricted(b.subject) {
@@ -42,23 +42,23 @@ const (
 // subscriptions must get each message for both before it gets the next message, so such a client rules out delivering
 // a burst together.
 func classifyReceivers(r *sublist.Result[*Subscription]) uint32 {
-	if note := r.Note.Load(); note != 0 {
+	if note := r.Memo.Load(); note != 0 {
 		return note
 	}
 	note := onlyClients
 	seen := make(map[*Conn]bool, len(r.Plain))
 	for _, sub := range r.Plain {
 		switch c := sub.conn; {
-		case c != nil && c.Kind().IsLink() && sub.imported == nil:
+		case c != nil && c.Kind().IsLink() && sub.viaImport == nil:
 			note = hasLinks
 		case c == nil || !c.Kind().IsClient() || c.customFormat || seen[c]:
-			r.Note.Store(needsSingleDelivery)
+			r.Memo.Store(needsSingleDelivery)
 			return needsSingleDelivery
 		default:
 			seen[c] = true
 		}
 	}
-	r.Note.Store(note)
+	r.Memo.Store(note)
 	return note
 }
 

@@ -18,7 +18,7 @@ type Conn struct {
 	id            uint64
 	peer          Peer // the protocol-specific half of the connection
 	broker        *Broker
-	start         time.Time
+	startTime     time.Time
 	style         LinkStyle // formats the control lines of a link; nil for clients
 	format        Format    // formats the messages for a client
 	customFormat  bool      // whether SetFormat has replaced the NATS format
@@ -37,26 +37,26 @@ type Conn struct {
 	closedInline bool // teardown has to close the socket
 
 	// Safe to read from any goroutine.
-	kind            atomic.Uint32 // a Kind; see BecomeSpoke
-	closeReason     atomic.Uint32 // close reason + 1; 0 while open
-	grant           atomic.Pointer[Grant]
-	writeDeadline   atomic.Int64                       // nanoseconds; 0 means none
-	retriesWrites   atomic.Bool                        // see SetRetryWrites
-	drainDeadline   atomic.Int64                       // deadline for the last writes, in Unix nanoseconds; 0 until closing
-	maxPayload      atomic.Int64                       // bytes; negative for unlimited
-	maxControlLine  atomic.Int64                       // bytes
-	lastRead        atomic.Int64                       // unix nanoseconds
-	lastActivity    atomic.Int64                       // last message or subscription (not ping), in Unix nanoseconds
-	rtt             atomic.Int64                       // nanoseconds; 0 while not measured
-	sendPermissions atomic.Pointer[access.Permissions] // subjects that may be sent over a link; nil allows all
-	tracksReplies   atomic.Bool                        // permissions have allow_responses
-	remoteTraces    atomic.Bool                        // whether the other server of a link supports tracing
-	remoteIntents   atomic.Bool                        // whether the other server of a link understands intent marks
-	relaysAPI       atomic.Bool                        // see SetRelaysAPI
-	receivedTraffic atomicTraffic
-	name            atomic.Pointer[string]
-	connect         atomic.Pointer[protocol.Connect] // nil before CONNECT
-	logPrefix       atomic.Pointer[string]           // prefix of log lines
+	kind                atomic.Uint32 // a Kind; see BecomeSpoke
+	closeReason         atomic.Uint32 // close reason + 1; 0 while open
+	grant               atomic.Pointer[Grant]
+	writeDeadline       atomic.Int64                       // nanoseconds; 0 means none
+	retriesWrites       atomic.Bool                        // see SetRetryWrites
+	drainDeadline       atomic.Int64                       // deadline for the last writes, in Unix nanoseconds; 0 until closing
+	maxPayload          atomic.Int64                       // bytes; negative for unlimited
+	maxControlLine      atomic.Int64                       // bytes
+	lastRead            atomic.Int64                       // unix nanoseconds
+	lastActivity        atomic.Int64                       // last message or subscription (not ping), in Unix nanoseconds
+	rtt                 atomic.Int64                       // nanoseconds; 0 while not measured
+	sendPermissions     atomic.Pointer[access.Permissions] // subjects that may be sent over a link; nil allows all
+	tracksReplies       atomic.Bool                        // permissions have allow_responses
+	peerSupportsTracing atomic.Bool                        // whether the other server of a link supports tracing
+	peerSupportsIntents atomic.Bool                        // whether the other server of a link understands intent marks
+	forwardsAPI         atomic.Bool                        // see SetForwardsAPI
+	receivedTraffic     atomicTraffic
+	name                atomic.Pointer[string]
+	connect             atomic.Pointer[protocol.Connect] // nil before CONNECT
+	logPrefix           atomic.Pointer[string]           // prefix of log lines
 
 	peerLimits       linkLimits
 	lastLimitWarning atomic.Int64 // time of the last warning by warnLinkLimit, in Unix nanoseconds
@@ -74,16 +74,16 @@ type Conn struct {
 	// exists.
 	replies access.Replies
 
-	mu      sync.Mutex // guards the fields below
-	subs    map[string]*Subscription
-	maxSubs int         // 0 means unlimited
-	expiry  *time.Timer // closes the connection when its grant expires; nil if it never does
+	mu          sync.Mutex // guards the fields below
+	subs        map[string]*Subscription
+	maxSubs     int         // 0 means unlimited
+	expiryTimer *time.Timer // closes the connection when its grant expires; nil if it never does
 }
 
 // NewConn returns a connection on nc whose protocol is implemented by peer. Nothing is read from nc until Serve is
 // called.
 func (b *Broker) NewConn(nc net.Conn, kind Kind, peer Peer) *Conn {
-	c := &Conn{id: b.NextID(), peer: peer, broker: b, start: time.Now()}
+	c := &Conn{id: b.NextID(), peer: peer, broker: b, startTime: time.Now()}
 	c.kind.Store(uint32(kind))
 	c.retriesWrites.Store(kind.IsLink())
 	c.startWriter = c.writeLoop
@@ -91,12 +91,12 @@ func (b *Broker) NewConn(nc net.Conn, kind Kind, peer Peer) *Conn {
 	c.publisher.init(b, c, kind)
 	c.outbound.setLimit(defaultMaxPending)
 	c.SetPeerLimits(0, 0)
-	c.lastRead.Store(c.start.UnixNano())
-	c.lastActivity.Store(c.start.UnixNano())
+	c.lastRead.Store(c.startTime.UnixNano())
+	c.lastActivity.Store(c.startTime.UnixNano())
 	c.setTransport(nc)
 	b.conns.Store(c.id, c)
 	b.openConns[kind].Add(1)
-	if r := b.closing.Load(); r != 0 {
+	if r := b.closeAllReason.Load(); r != 0 {
 		c.Close(protocol.CloseReason(r - 1))
 	}
 	return c
@@ -140,8 +140,8 @@ func (c *Conn) Broker() *Broker { return c.broker }
 // Publisher returns the publisher for the messages that the connection receives. Only the read loop may use it.
 func (c *Conn) Publisher() *Publisher { return &c.publisher }
 
-// Start returns when the connection was made.
-func (c *Conn) Start() time.Time { return c.start }
+// StartTime returns when the connection was made.
+func (c *Conn) StartTime() time.Time { return c.startTime }
 
 // String returns the prefix of the connection's log lines. [C-14]
 func (c *Conn) String() string { return *c.logPrefix.Load() }
@@ -164,8 +164,8 @@ func (c *Conn) SetLimits(maxPending int64, writeDeadline time.Duration, maxSubs 
 // closes only a peer that reads nothing. The default is true for links and false for clients. [client.md 8]
 func (c *Conn) SetRetryWrites(on bool) { c.retriesWrites.Store(on) }
 
-// SetDelivery sets whether the client gets headers, and whether it gets its own messages.
-func (c *Conn) SetDelivery(headers, echo bool) {
+// SetDeliveryOptions sets whether the client gets headers, and whether it gets its own messages.
+func (c *Conn) SetDeliveryOptions(headers, echo bool) {
 	o := &c.outbound
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -188,7 +188,7 @@ func (c *Conn) Reply(bytes []byte) {
 		return
 	}
 	o.appendLocked(bytes)
-	behind := o.pending > o.stallThreshold
+	behind := o.pendingBytes > o.stallThreshold
 	listed := o.flags&outDirty != 0
 	o.flags |= outDirty
 	o.mu.Unlock()
@@ -217,7 +217,7 @@ func (c *Conn) Send(bytes []byte) {
 		return
 	}
 	o.appendLocked(bytes)
-	behind := o.pending > o.stallThreshold
+	behind := o.pendingBytes > o.stallThreshold
 	o.mu.Unlock()
 	c.flush(true, time.Now().UnixNano())
 	if behind {
@@ -287,12 +287,12 @@ func (c *Conn) Stats() ConnStats {
 	f := ConnStats{In: c.receivedTraffic.load(), LastActivity: time.Unix(0, c.lastActivity.Load())}
 	c.outbound.mu.Lock()
 	defer c.outbound.mu.Unlock()
-	f.Out, f.Pending, f.Stalls = c.outbound.sent, c.outbound.pending, c.outbound.stalls
+	f.Out, f.Pending, f.Stalls = c.outbound.sent, c.outbound.pendingBytes, c.outbound.stalls
 	return f
 }
 
-// noteActivity records that the peer is active. It is called on the read loop.
-func (c *Conn) noteActivity() { c.lastActivity.Store(c.lastRead.Load()) }
+// recordActivity records that the peer is active. It is called on the read loop.
+func (c *Conn) recordActivity() { c.lastActivity.Store(c.lastRead.Load()) }
 
 // SetInputLimits sets the maximum sizes, in bytes, that the read loop accepts for a message (header block plus
 // payload; negative means unlimited) and for a control line. The limits apply from the next batch on.

@@ -22,9 +22,9 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 		// Report this server's own messages as delivered, because a consumer would otherwise retry forever.
 		return m.intent != intentPeer
 	}
-	dropped := p.dropped
+	dropped := p.dropCount
 	if done, delivered := p.forwardGatewayReply(m); done {
-		if !delivered && p.dropped == dropped {
+		if !delivered && p.dropCount == dropped {
 			// The response could not be forwarded to the cluster that the request came from.
 			p.Drop(m, drops.LinkDown, nil)
 		}
@@ -54,10 +54,10 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 		}
 	}
 	p.servedQueues = p.servedQueues[:served]
-	if len(p.exhausted) > 0 {
+	if len(p.exhaustedSubs) > 0 {
 		p.removeExhausted()
 	}
-	if !delivered && p.dropped == dropped {
+	if !delivered && p.dropCount == dropped {
 		p.dropNoInterest(m)
 	}
 	return delivered
@@ -70,7 +70,7 @@ func (p *Publisher) offerPlain(sub *Subscription, m *Msg, first int) bool {
 	if c == nil {
 		return sub.handler(p, sub, m)
 	}
-	if m.imported && sub.imported != nil {
+	if m.crossedAccount && sub.viaImport != nil {
 		return false
 	}
 	if c.Kind().IsLink() {
@@ -105,7 +105,7 @@ func (p *Publisher) offerClient(sub *Subscription, m *Msg) string {
 func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	c := sub.conn
 	subject := p.deliverySubject(sub, m)
-	if sub.filtered.Load() && !c.mayReceive(subject, sub.queue) {
+	if sub.needsFilter.Load() && !c.mayReceive(subject, sub.queue) {
 		if p.rejectsEcho(c, m) {
 			return trace.NotDeliveredNoEcho
 		}
@@ -119,7 +119,7 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 		reply = c.gatewayReplies.Remember(reply)
 	}
 	if isLatencyReply(reply) && m.From.IsLink() {
-		c.noteRequestTime(reply)
+		c.recordRequestTime(reply)
 	}
 	var permission *access.Responses
 	if len(reply) > 0 && c.tracksReplies.Load() {
@@ -149,14 +149,14 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	}
 	counted.delivered++
 	if counted.delivered == counted.max {
-		p.exhausted = append(p.exhausted, counted)
+		p.exhaustedSubs = append(p.exhaustedSubs, counted)
 	}
 	if permission != nil {
 		c.replies.Allow(reply, permission)
 	}
 	size := appendMsgLocked(c, subject, sub.sid, reply, m)
 	o.sent.add(size)
-	behind := o.pending > o.stallThreshold
+	behind := o.pendingBytes > o.stallThreshold
 	listed := o.flags&outDirty != 0
 	o.flags |= outDirty
 	o.mu.Unlock()
@@ -180,10 +180,10 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 // the subject under which it was stored. Otherwise it is m.Subject, as renamed by the subscription's stream import,
 // if any.
 func (p *Publisher) deliverySubject(sub *Subscription, m *Msg) []byte {
-	if len(m.Deliver) > 0 {
-		return m.Deliver
+	if len(m.DeliverSubject) > 0 {
+		return m.DeliverSubject
 	}
-	return p.localSubject(sub.imported, m.Subject)
+	return p.localSubject(sub.viaImport, m.Subject)
 }
 
 // localSubject returns the subject as renamed by an import, or unchanged if im is nil or does not
@@ -210,11 +210,11 @@ func appendMsgLocked(c *Conn, subject []byte, sid string, reply []byte, m *Msg) 
 
 // removeExhausted removes the subscriptions that have reached their auto-unsubscribe maximum.
 func (p *Publisher) removeExhausted() {
-	for i, sub := range p.exhausted {
-		p.exhausted[i] = nil
+	for i, sub := range p.exhaustedSubs {
+		p.exhaustedSubs[i] = nil
 		sub.conn.Unsubscribe(sub)
 	}
-	p.exhausted = p.exhausted[:0]
+	p.exhaustedSubs = p.exhaustedSubs[:0]
 }
 
 // appendInt appends n in decimal. n is not negative.

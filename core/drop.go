@@ -52,7 +52,7 @@ func (p *Publisher) Drop(m *Msg, r drops.Reason, to *Conn) {
 	if m.Trace != nil && m.Trace.Only() && r != drops.NoTraceSupport {
 		return
 	}
-	p.dropped++
+	p.dropCount++
 	l := p.broker.drops
 	if m.Account != nil {
 		l = m.Account.dropLedger()
@@ -108,7 +108,7 @@ func (p *Publisher) dropNoInterest(m *Msg) {
 	if !m.From.IsClient() && !m.From.IsLink() || p.dropLeaderless(m) || m.Trace != nil && m.Trace.Only() {
 		return
 	}
-	p.dropped++
+	p.dropCount++
 	st := &p.stateFor(m.Account).stats
 	if st.noInterest++; st.noInterest == 1 {
 		p.keepDropExample(m.Account.dropLedger(), m.Subject, drops.NoInterest, nil)

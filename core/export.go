@@ -25,28 +25,28 @@ func (t ResponseType) String() string {
 
 // Export is a stream or service that an account allows other accounts to import. It is immutable.
 type Export struct {
-	Subject  string
-	Service  bool     // true for a service export, false for a stream export
-	Approved []string // the only accounts that may import it; nil allows all
-	Response ResponseType
-	// Threshold is the time within which a response is expected; 0 means two minutes.
-	Threshold time.Duration
+	Subject          string
+	IsService        bool     // true for a service export, false for a stream export
+	ApprovedAccounts []string // the only accounts that may import it; nil allows all
+	Response         ResponseType
+	// ResponseThreshold is the time within which a response is expected; 0 means two minutes.
+	ResponseThreshold time.Duration
 	// AllowTrace lets a trace continue into this service. [T-44]
 	AllowTrace bool
 	// Latency configures latency tracking; nil disables it.
 	Latency *Latency
 }
 
-// defaultThreshold is how long the server waits for a service's response if the export sets no threshold.
-const defaultThreshold = 2 * time.Minute
+// defaultResponseThreshold is how long the server waits for a service's response if the export sets no threshold.
+const defaultResponseThreshold = 2 * time.Minute
 
-// threshold returns how long the server waits for the service's response before it forgets the request's reply
+// responseThreshold returns how long the server waits for the service's response before it forgets the request's reply
 // subject.
-func (e *Export) threshold() time.Duration {
-	if e.Threshold > 0 {
-		return e.Threshold
+func (e *Export) responseThreshold() time.Duration {
+	if e.ResponseThreshold > 0 {
+		return e.ResponseThreshold
 	}
-	return defaultThreshold
+	return defaultResponseThreshold
 }
 
 // SetExports replaces the account's exports.

@@ -37,7 +37,7 @@ func (p *Publisher) flush() {
 func (p *Publisher) flushShared(c *Conn) {
 	if p.parallelFlush == nil {
 		helper := func(fn func()) { p.broker.Go("writer", fn) }
-		p.parallelFlush = newSharedWork(p.broker.processors, helper, func(c *Conn) { c.flush(true, p.batchStart()) })
+		p.parallelFlush = newSharedWork(p.broker.processorCount, helper, func(c *Conn) { c.flush(true, p.batchStart()) })
 	}
 	p.parallelFlush.Do(c)
 }
@@ -64,8 +64,8 @@ func (c *Conn) flush(inline bool, now int64) (behind bool) {
 		o.msgsAtLastActivity = o.sent.Msgs
 		c.lastActivity.Store(now)
 	}
-	if o.flags&outFlushing != 0 || o.pending == 0 {
-		behind = o.pending > maxBacklog
+	if o.flags&outFlushing != 0 || o.pendingBytes == 0 {
+		behind = o.pendingBytes > maxBacklog
 		o.mu.Unlock()
 		return behind
 	}
@@ -84,9 +84,9 @@ func (c *Conn) flush(inline bool, now int64) (behind bool) {
 // for the flush to end.
 func (o *Outbound) endFlushLocked() {
 	o.flags &^= outFlushing
-	if o.drained != nil {
-		close(o.drained)
-		o.drained = nil
+	if o.flushEnded != nil {
+		close(o.flushEnded)
+		o.flushEnded = nil
 	}
 }
 
@@ -112,13 +112,13 @@ func (c *Conn) drain(nc net.Conn) {
 	o.flags |= outClosed
 	switch {
 	case o.flags&outFlushing != 0:
-		if o.drained == nil {
-			o.drained = make(chan struct{})
+		if o.flushEnded == nil {
+			o.flushEnded = make(chan struct{})
 		}
-		done := o.drained
+		done := o.flushEnded
 		o.mu.Unlock()
 		<-done
-	case o.pending > 0:
+	case o.pendingBytes > 0:
 		o.flags |= outFlushing
 		o.mu.Unlock()
 		c.writeLoop()
@@ -132,7 +132,7 @@ func (c *Conn) drain(nc net.Conn) {
 func (c *Conn) tryWriteLocked() bool {
 	o := &c.outbound
 	for {
-		b := o.takeLocked()
+		b := o.popBlockLocked()
 		if b == nil {
 			return true
 		}
@@ -172,7 +172,7 @@ func (c *Conn) writeLoop() {
 func (c *Conn) writeAllLocked() error {
 	o := &c.outbound
 	for {
-		b := o.takeLocked()
+		b := o.popBlockLocked()
 		if b == nil {
 			return nil
 		}
@@ -209,10 +209,10 @@ func (c *Conn) WrapTransport(last []byte, wrap func(net.Conn) net.Conn) {
 	}
 	o.appendLocked(last)
 	for o.flags&outFlushing != 0 {
-		if o.drained == nil {
-			o.drained = make(chan struct{})
+		if o.flushEnded == nil {
+			o.flushEnded = make(chan struct{})
 		}
-		done := o.drained
+		done := o.flushEnded
 		o.mu.Unlock()
 		<-done
 		o.mu.Lock()
@@ -226,7 +226,7 @@ func (c *Conn) WrapTransport(last []byte, wrap func(net.Conn) net.Conn) {
 	}
 	o.mu.Lock()
 	o.endFlushLocked()
-	again := o.pending > 0
+	again := o.pendingBytes > 0
 	o.mu.Unlock()
 	if err != nil {
 		c.closeAfterWriteError(err)

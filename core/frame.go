@@ -17,9 +17,9 @@ func (p *Publisher) Push() *Msg {
 	}
 	m := &p.frames[p.depth]
 	p.depth++
-	m.Reply, m.Deliver, m.HdrText, m.Queues, m.Origin = nil, nil, nil, nil, nil
+	m.Reply, m.DeliverSubject, m.HdrText, m.Queues, m.Origin = nil, nil, nil, nil, nil
 	m.HdrLen, m.QueuesOnly, m.From, m.ToGateways, m.Trace = 0, false, p.kind, false, nil
-	m.importedBy, m.firstImport, m.request, m.traceDest, m.imported = nil, nil, nil, "", false
+	m.importedBy, m.firstImport, m.request, m.traceDest, m.crossedAccount = nil, nil, nil, "", false
 	m.marks = marks{}
 	return m
 }

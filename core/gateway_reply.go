@@ -58,8 +58,8 @@ type gatewayReplyEntry struct {
 	expires time.Time
 }
 
-// Any reports whether the table may have an entry.
-func (a *gatewayReplies) Any() bool { return a.nonEmpty.Load() }
+// MayHaveEntries reports whether the table may have an entry.
+func (a *gatewayReplies) MayHaveEntries() bool { return a.nonEmpty.Load() }
 
 // Remember records a gateway reply subject and returns it without its prefix. If two reply subjects differ only in
 // their prefix, the later one replaces the earlier. [G-27]
@@ -118,7 +118,7 @@ func (p *Publisher) forwardGatewayReply(m *Msg) (done, delivered bool) {
 			return false, false
 		}
 		return true, p.forwardToRequesterCluster(m)
-	case c != nil && c.gatewayReplies.Any() && m.From == c.Kind():
+	case c != nil && c.gatewayReplies.MayHaveEntries() && m.From == c.Kind():
 		full := c.gatewayReplies.Find(m.Subject)
 		if full == "" {
 			return false, false

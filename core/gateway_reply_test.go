@@ -38,7 +38,7 @@ func TestMappedReplies(t *testing.T) {
 func TestRepliesAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r gatewayReplies
-		if r.Any() || r.Find([]byte("inbox")) != "" {
+		if r.MayHaveEntries() || r.Find([]byte("inbox")) != "" {
 			t.Error("there is a reply before any request")
 		}
 		for _, reply := range []string{"_GR_.clustr.first1.inbox", "_GR_.clustr.second.inbox"} {
@@ -49,11 +49,11 @@ func TestRepliesAreForgotten(t *testing.T) {
 				t.Errorf("the response goes to %q, want %q", got, reply)
 			}
 		}
-		if !r.Any() || r.Find([]byte("other")) != "" {
+		if !r.MayHaveEntries() || r.Find([]byte("other")) != "" {
 			t.Error("a response to another subject is taken for one")
 		}
 		<-time.After(GatewayReplyLifetime + time.Millisecond)
-		if got := r.Find([]byte("inbox")); got != "" || r.Any() {
+		if got := r.Find([]byte("inbox")); got != "" || r.MayHaveEntries() {
 			t.Errorf("the response still goes to %q", got)
 		}
 	})

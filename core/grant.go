@@ -19,10 +19,10 @@ type Grant struct {
 	UserName string
 	// Token is the user's JWT, nil for a user from the configuration.
 	Token *UserToken
-	// Source is private data of the authenticator, which uses it to check the connection again later.
-	Source any
-	// Configured is false if the connection was admitted without authentication, rather than as a known user.
-	Configured bool
+	// AuthData is private data of the authenticator, which uses it to check the connection again later.
+	AuthData any
+	// Authenticated is false if the connection was admitted without authentication, rather than as a known user.
+	Authenticated bool
 	// ProxyRequired is set if the user may connect through a trusted proxy only.
 	ProxyRequired bool
 }
@@ -61,7 +61,7 @@ func (c *Conn) Admit(g *Grant) error {
 		if old.Account != g.Account {
 			old.Account.removeConn(c)
 			if e := c.broker.events; e != nil {
-				e.Left(old.Account)
+				e.LeftAccount(old.Account)
 			}
 		}
 	}
@@ -90,15 +90,15 @@ func (c *Conn) setGrant(g *Grant) {
 	c.setLogPrefix()
 	c.stopExpiryLocked()
 	if !g.Expires.IsZero() && c.closeReason.Load() == 0 {
-		c.expiry = time.AfterFunc(time.Until(g.Expires), func() { c.Fail(protocol.ErrUserExpired) })
+		c.expiryTimer = time.AfterFunc(time.Until(g.Expires), func() { c.Fail(protocol.ErrUserExpired) })
 	}
 }
 
 // stopExpiryLocked stops the timer that closes the connection when its grant expires.
 func (c *Conn) stopExpiryLocked() {
-	if c.expiry != nil {
-		c.expiry.Stop()
-		c.expiry = nil
+	if c.expiryTimer != nil {
+		c.expiryTimer.Stop()
+		c.expiryTimer = nil
 	}
 }
 
@@ -108,7 +108,7 @@ func (c *Conn) Regrant(g *Grant) {
 	c.setGrant(g)
 	for _, s := range c.Subscriptions() {
 		if g.Permissions.CheckSubscription([]byte(s.subject), []byte(s.queue)) == nil {
-			c.updateFiltered(s, g.Permissions)
+			c.updateNeedsFilter(s, g.Permissions)
 			continue
 		}
 		c.Unsubscribe(s)
@@ -117,14 +117,14 @@ func (c *Conn) Regrant(g *Grant) {
 	}
 }
 
-// updateFiltered recomputes, for the permissions p, whether the messages for s need a permission check each. It also
+// updateNeedsFilter recomputes, for the permissions p, whether the messages for s need a permission check each. It also
 // updates the shadow subscriptions that stream imports have created for s.
-func (c *Conn) updateFiltered(s *Subscription, p *access.Permissions) {
+func (c *Conn) updateNeedsFilter(s *Subscription, p *access.Permissions) {
 	filtered := p.NeedsFilter(s.subject, s.queue)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s.filtered.Store(filtered)
+	s.needsFilter.Store(filtered)
 	for _, shadow := range s.shadows {
-		shadow.filtered.Store(filtered)
+		shadow.needsFilter.Store(filtered)
 	}
 }

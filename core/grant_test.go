@@ -16,8 +16,8 @@ type fakeEvents struct{ list []string }
 // Opened notes a connection.
 func (e *fakeEvents) Opened(c *Conn) { e.list = append(e.list, "+"+c.Account().Name()) }
 
-// Left notes the account.
-func (e *fakeEvents) Left(acc *Account) { e.list = append(e.list, "<"+acc.Name()) }
+// LeftAccount notes the account.
+func (e *fakeEvents) LeftAccount(acc *Account) { e.list = append(e.list, "<"+acc.Name()) }
 
 // Closed notes the end of one.
 func (e *fakeEvents) Closed(c *Conn, r protocol.CloseReason) {

@@ -19,8 +19,8 @@ var intentMarks = [IntentServer + 1]string{
 // subject. API responses are marked even on these subjects, because their mark also limits who receives them.
 var unmarkedPrefixes = [...]string{"_INBOX.", replyPrefix, "$JS.M.", "$JS.S."}
 
-// SetRemoteIntents sets whether the server at the other end of the link understands intent marks.
-func (c *Conn) SetRemoteIntents(reads bool) { c.remoteIntents.Store(reads) }
+// SetPeerSupportsIntents sets whether the server at the other end of the link understands intent marks.
+func (c *Conn) SetPeerSupportsIntents(reads bool) { c.peerSupportsIntents.Store(reads) }
 
 // markIntent adds the queue group name that represents m's intent to the target's queue groups, if m needs such a
 // mark.

@@ -29,7 +29,7 @@ func (a *Account) insertSubscription(s *Subscription) error {
 // request, the measurements of requests that have lost their requester are ended in the background.
 func (a *Account) removeSubscription(s *Subscription) {
 	a.removeFromIndex(s)
-	if a.measuredReplies.Any() && a.measuredReplies.Matches(s.subject) {
+	if a.measuredReplies.HasPending() && a.measuredReplies.Matches(s.subject) {
 		a.broker.Go("measured requests", a.endAbandonedMeasurements)
 	}
 }
@@ -149,9 +149,9 @@ func (c *Conn) Subscribe(subject, queue, sid []byte) error {
 	if _, used := c.subs[string(sid)]; used {
 		return nil
 	}
-	c.noteActivity()
+	c.recordActivity()
 	s := newSubscription(g.Account, c, subject, queue, sid, c.lastRead.Load())
-	s.filtered.Store(g.Permissions.NeedsFilter(s.subject, s.queue))
+	s.needsFilter.Store(g.Permissions.NeedsFilter(s.subject, s.queue))
 	if err := g.Account.insertSubscription(s); err != nil {
 		return protocol.ErrInvalidSubject
 	}
@@ -203,7 +203,7 @@ func (c *Conn) endSubscriptions() {
 func (c *Conn) UnsubscribeSID(sid []byte, max uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.noteActivity()
+	c.recordActivity()
 	if s := c.subs[string(sid)]; s != nil && (max == 0 || s.setMax(max)) {
 		c.unsubscribeLocked(s)
 	}

@@ -63,7 +63,7 @@ const (
 	routeLinks = iota
 	gatewayLinks
 	leafnodeLinks
-	linkGroups
+	linkGroupCount
 )
 
 // linkGroup returns the group that a kind of link belongs to.

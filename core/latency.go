@@ -40,8 +40,8 @@ type Measurement struct {
 	ServiceTime   time.Duration // from forwarding the request to receiving the response, including the responder's RTT
 	Total         time.Duration // since Start; 0 without a response
 
-	sentAt        time.Time // when the service was sent the request
-	replyInterest bool      // whether the reply subject had a subscriber when the request was sent
+	sentAt           time.Time // when the service was sent the request
+	hadReplyInterest bool      // whether the reply subject had a subscriber when the request was sent
 }
 
 // measure starts a latency measurement for the request m, whose copy in the exporting account is n. It returns nil if
@@ -63,7 +63,7 @@ func (im *ServiceImport) measure(p *Publisher, n, m *Msg) *Measurement {
 	now := time.Now()
 	ms := &Measurement{
 		Export: im.Export, Exporter: im.From, Requester: im.requesterInfo(p, n).text, Header: header, sentAt: now,
-		replyInterest: len(m.Reply) > 0 && im.importer.HasInterest(m.Reply),
+		hadReplyInterest: len(m.Reply) > 0 && im.importer.HasInterest(m.Reply),
 	}
 	if p.conn != nil {
 		ms.RequesterRTT = p.conn.RTT()
@@ -75,13 +75,13 @@ func (im *ServiceImport) measure(p *Publisher, n, m *Msg) *Measurement {
 // finish sets the measurement's status and passes the measurement to the broker's Latencies.
 func (ms *Measurement) finish(b *Broker, status LatencyStatus) {
 	ms.Status = status
-	b.latencies.Measured(ms)
+	b.latencies.RequestMeasured(ms)
 }
 
 // finishWithResponse completes the measurement when the response m has arrived. The parameter delivered is whether
 // the response reached the requester.
 func (ms *Measurement) finishWithResponse(p *Publisher, m *Msg, delivered bool) {
-	if ms.replyInterest && !delivered {
+	if ms.hadReplyInterest && !delivered {
 		ms.finish(p.broker, LatencyRequesterGone)
 		return
 	}
@@ -126,8 +126,8 @@ type latencyReplies struct {
 	replies  map[string]int
 }
 
-// Any reports whether any measured request is pending.
-func (a *latencyReplies) Any() bool { return a.nonEmpty.Load() }
+// HasPending reports whether any measured request is pending.
+func (a *latencyReplies) HasPending() bool { return a.nonEmpty.Load() }
 
 // Add records a pending request with the given reply subject.
 func (a *latencyReplies) Add(reply []byte) {

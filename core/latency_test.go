@@ -15,13 +15,13 @@ type fakeLatencies struct {
 	timed []*TimedResponse
 }
 
-func (f *fakeLatencies) Measured(m *Measurement) {
+func (f *fakeLatencies) RequestMeasured(m *Measurement) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.list = append(f.list, m)
 }
 
-func (f *fakeLatencies) Timed(a *TimedResponse) {
+func (f *fakeLatencies) ResponseTimed(a *TimedResponse) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.timed = append(f.timed, a)
@@ -99,7 +99,7 @@ func TestLatencyWithoutResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
 		measured := b.measures()
-		b.imports("svc", "", &Export{Threshold: time.Second, Latency: &Latency{Subject: "lat", Sampling: 100}})
+		b.imports("svc", "", &Export{ResponseThreshold: time.Second, Latency: &Latency{Subject: "lat", Sampling: 100}})
 		svc, asker := b.join(KindClient, "EXP"), b.join(KindClient, "IMP")
 		expect := func(what string, want ...LatencyStatus) {
 			t.Helper()
@@ -165,7 +165,7 @@ func TestLatencyForAnotherServer(t *testing.T) {
 		if len(f.timed) != 1 {
 			t.Fatalf("%d responses were timed", len(f.timed))
 		}
-		if a := f.timed[0]; a.Request != measured || a.Measurer != "SERVER12" || a.Responder != svc.Conn || a.Total != time.Second || a.Account != svc.Account() {
+		if a := f.timed[0]; a.Request != measured || a.MeasuringServer != "SERVER12" || a.Responder != svc.Conn || a.Total != time.Second || a.Account != svc.Account() {
 			t.Errorf("timed %+v", a)
 		}
 	})

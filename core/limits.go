@@ -81,10 +81,10 @@ func (c *Conn) checkLinkMsg(l *protocol.LinkMsg, size int) string {
 	return ""
 }
 
-// fitQueues removes queue groups from the control line l, longest name first, until l fits the link's limit or only
+// trimQueuesToFit removes queue groups from the control line l, longest name first, until l fits the link's limit or only
 // one group is left. It reports whether it removed any. The removed groups miss the message: sending them a second
 // copy would deliver it twice to plain subscriptions.
-func (c *Conn) fitQueues(l *protocol.LinkMsg) (cut bool) {
+func (c *Conn) trimQueuesToFit(l *protocol.LinkMsg) (cut bool) {
 	if len(l.Queues) < 2 {
 		return false
 	}

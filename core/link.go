@@ -14,8 +14,8 @@ import (
 // anything is subscribed.
 func (c *Conn) SetLink(style LinkStyle, headers, traces bool) {
 	c.style = style
-	c.remoteTraces.Store(traces)
-	c.SetDelivery(headers, true)
+	c.peerSupportsTracing.Store(traces)
+	c.SetDeliveryOptions(headers, true)
 	c.SetPeerLimits(0, 0)
 }
 

@@ -12,10 +12,10 @@ type Msg struct {
 	Account *Account
 	Subject []byte
 	Reply   []byte
-	// Deliver is the subject that clients see, if it differs from Subject; otherwise it is empty. A JetStream push
+	// DeliverSubject is the subject that clients see, if it differs from Subject; otherwise it is empty. A JetStream push
 	// delivery is matched and routed by the consumer's deliver subject, but clients see the subject under which the
 	// message was stored.
-	Deliver []byte
+	DeliverSubject []byte
 	// Wire is the header block, the payload and the trailing CRLF in one slice, ready to be queued.
 	Wire []byte
 	// HdrLen counts the bytes of the header block at the front of Wire; 0
@@ -47,7 +47,7 @@ type Msg struct {
 	importedBy, firstImport *ServiceImport
 	request                 *Msg
 	traceDest               string
-	imported                bool // the message has crossed an account boundary, so stream imports skip it
+	crossedAccount          bool // the message has crossed an account boundary, so stream imports skip it
 
 	frameMemory
 }

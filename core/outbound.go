@@ -16,13 +16,13 @@ const blockBytes = bufpool.Full
 
 // The flags of an Outbound.
 const (
-	outDirty    uint8 = 1 << iota // a publisher has queued data and will flush it
-	outFlushing                   // a goroutine is writing; no other may
-	outSlow                       // the backlog is above stallThreshold
-	outPaced                      // a publisher waits for the backlog to shrink
-	outClosed                     // no more data may be queued
-	outHeaders                    // the peer supports headers
-	outNoEcho                     // the client does not want its own messages
+	outDirty           uint8 = 1 << iota // a publisher has queued data and will flush it
+	outFlushing                          // a goroutine is writing; no other may
+	outSlow                              // the backlog is above stallThreshold
+	outPublisherPaused                   // a publisher waits for the backlog to shrink
+	outClosed                            // no more data may be queued
+	outHeaders                           // the peer supports headers
+	outNoEcho                            // the client does not want its own messages
 )
 
 // Outbound is a connection's queue of bytes that have yet to be written to the socket. Its mutex is a leaf lock: no
@@ -38,7 +38,7 @@ type Outbound struct {
 	// lastTailLen is the length of the last tail that was taken for writing.
 	lastTailLen int
 
-	pending        int64 // bytes queued but not yet written to the socket
+	pendingBytes   int64 // bytes queued but not yet written to the socket
 	maxPending     int64 // if the backlog exceeds this, the connection is a slow consumer
 	stallThreshold int64 // if the backlog exceeds this, publishers are stalled
 
@@ -48,8 +48,8 @@ type Outbound struct {
 	takenMsgs, writtenMsgs int64
 	msgsAtLastActivity     int64         // value of sent.Msgs when Conn.lastActivity was last updated by a flush
 	stalls                 int64         // how often a publisher was stalled
-	relief                 chan struct{} // closed when the backlog falls below stallThreshold; nil when nobody waits
-	drained                chan struct{} // closed when the current flush ends; nil when nobody waits
+	stallEnded             chan struct{} // closed when the backlog falls below stallThreshold; nil when nobody waits
+	flushEnded             chan struct{} // closed when the current flush ends; nil when nobody waits
 }
 
 // block is a full outbound buffer. Its field msgs is the total number of messages queued for the connection up to the
@@ -99,7 +99,7 @@ func (o *Outbound) growLocked(need int) []byte {
 // commitLocked makes b the tail and queues wire after it. b must be the buffer that reserveLocked returned, with a
 // control line appended. The parameter before is the length that b had without that control line.
 func (o *Outbound) commitLocked(b []byte, before int, wire []byte) {
-	o.pending += int64(len(b) - before + len(wire))
+	o.pendingBytes += int64(len(b) - before + len(wire))
 	// A message that is larger than a block is split across several blocks.
 	for len(b)+len(wire) > cap(b) {
 		n := cap(b) - len(b)
@@ -117,8 +117,8 @@ func (o *Outbound) appendLocked(bytes []byte) {
 	o.commitLocked(b, len(b), bytes)
 }
 
-// takeLocked removes the next block to write, nil when nothing is queued.
-func (o *Outbound) takeLocked() []byte {
+// popBlockLocked removes the next block to write, nil when nothing is queued.
+func (o *Outbound) popBlockLocked() []byte {
 	if b := o.blocks.Pop(); b.bytes != nil {
 		o.takenMsgs = b.msgs
 		return b.bytes
@@ -145,30 +145,30 @@ func (o *Outbound) releaseLocked(b []byte) {
 // recordWriteLocked subtracts n written bytes from the backlog, and wakes the waiting publishers if the connection has
 // caught up. If the queue was discarded during the write, pending is already 0 and stays 0.
 func (o *Outbound) recordWriteLocked(n int) {
-	o.pending = max(o.pending-int64(n), 0)
-	if o.flags&outSlow != 0 && o.pending <= o.stallThreshold {
+	o.pendingBytes = max(o.pendingBytes-int64(n), 0)
+	if o.flags&outSlow != 0 && o.pendingBytes <= o.stallThreshold {
 		o.flags &^= outSlow
 		o.wakePublishersLocked()
 	}
-	if o.flags&outPaced != 0 && o.pending <= maxBacklog/2 {
-		o.flags &^= outPaced
+	if o.flags&outPublisherPaused != 0 && o.pendingBytes <= maxBacklog/2 {
+		o.flags &^= outPublisherPaused
 		o.wakePublishersLocked()
 	}
 }
 
 // wakePublishersLocked wakes the publishers that are waiting for the backlog to shrink.
 func (o *Outbound) wakePublishersLocked() {
-	if o.relief != nil {
-		close(o.relief)
-		o.relief = nil
+	if o.stallEnded != nil {
+		close(o.stallEnded)
+		o.stallEnded = nil
 	}
 }
 
 // discardLocked discards all queued data.
 func (o *Outbound) discardLocked() {
-	// takeLocked changes takenMsgs, but a write in progress still needs the current value.
+	// popBlockLocked changes takenMsgs, but a write in progress still needs the current value.
 	taken := o.takenMsgs
-	for b := o.takeLocked(); b != nil; b = o.takeLocked() {
+	for b := o.popBlockLocked(); b != nil; b = o.popBlockLocked() {
 		bufpool.Put(b)
 	}
 	if o.tail != nil {
@@ -176,6 +176,6 @@ func (o *Outbound) discardLocked() {
 		o.tail = nil
 	}
 	o.takenMsgs = taken
-	o.pending = 0
+	o.pendingBytes = 0
 	o.wakePublishersLocked()
 }

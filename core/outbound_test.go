@@ -60,7 +60,7 @@ func TestOutboundModel(t *testing.T) {
 			o.commitLocked(append(b, line...), before, wire)
 			model = append(append(model, line...), wire...)
 		case op < 9: // the socket takes a block, or a part of it
-			b := o.takeLocked()
+			b := o.popBlockLocked()
 			if (b == nil) != (len(model) == 0) {
 				t.Fatalf("seed %d, step %d: block of %d bytes, %d are queued", seed, step, len(b), len(model))
 			}
@@ -86,8 +86,8 @@ func TestOutboundModel(t *testing.T) {
 			o.discardLocked()
 			model = nil
 		}
-		if o.pending != int64(len(model)) {
-			t.Fatalf("seed %d, step %d: %d bytes pending, %d are queued", seed, step, o.pending, len(model))
+		if o.pendingBytes != int64(len(model)) {
+			t.Fatalf("seed %d, step %d: %d bytes pending, %d are queued", seed, step, o.pendingBytes, len(model))
 		}
 	}
 }
@@ -105,17 +105,17 @@ func TestOutboundGrowth(t *testing.T) {
 			t.Errorf("%d more bytes: the tail has space for %d, want %d", s.queue, cap(o.tail), s.space)
 		}
 	}
-	for b := o.takeLocked(); b != nil; b = o.takeLocked() {
+	for b := o.popBlockLocked(); b != nil; b = o.popBlockLocked() {
 		o.recordWriteLocked(len(b))
 	}
-	if o.pending != 0 || o.tail != nil {
-		t.Fatalf("%d bytes pending after everything was written", o.pending)
+	if o.pendingBytes != 0 || o.tail != nil {
+		t.Fatalf("%d bytes pending after everything was written", o.pendingBytes)
 	}
 	o.appendLocked([]byte("x"))
 	if cap(o.tail) != blockBytes {
 		t.Errorf("after a large block the tail starts with %d bytes", cap(o.tail))
 	}
-	o.recordWriteLocked(len(o.takeLocked()))
+	o.recordWriteLocked(len(o.popBlockLocked()))
 	o.appendLocked([]byte("x"))
 	if cap(o.tail) != 512 {
 		t.Errorf("after a small block the tail starts with %d bytes", cap(o.tail))
@@ -132,12 +132,12 @@ func TestOutboundLongControlLine(t *testing.T) {
 	before := len(b)
 	o.commitLocked(append(b, line...), before, []byte("x\r\n"))
 	var got []byte
-	for b := o.takeLocked(); b != nil; b = o.takeLocked() {
+	for b := o.popBlockLocked(); b != nil; b = o.popBlockLocked() {
 		got = append(got, b...)
 		o.recordWriteLocked(len(b))
 	}
-	if want := "before" + string(line) + "x\r\n"; string(got) != want || o.pending != 0 {
-		t.Errorf("%d bytes came out of %d, %d still count as pending", len(got), len(want), o.pending)
+	if want := "before" + string(line) + "x\r\n"; string(got) != want || o.pendingBytes != 0 {
+		t.Errorf("%d bytes came out of %d, %d still count as pending", len(got), len(want), o.pendingBytes)
 	}
 }
 
@@ -148,7 +148,7 @@ func TestOutboundWriteAfterDiscard(t *testing.T) {
 	m := b.join(KindClient, "")
 	m.outbound.mu.Lock()
 	m.outbound.appendLocked(make([]byte, 1000))
-	block := m.outbound.takeLocked()
+	block := m.outbound.popBlockLocked()
 	m.outbound.discardLocked()
 	m.outbound.recordWriteLocked(len(block))
 	m.outbound.mu.Unlock()

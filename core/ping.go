@@ -19,15 +19,15 @@ const rttMaxAge = time.Hour
 
 // pinger pings a quiet peer and measures the round trip.
 type pinger struct {
-	mu            sync.Mutex
-	timer         *time.Timer // nil before the first ping is due and after stop
-	interval      time.Duration
-	maxUnanswered int // maximum number of outstanding PINGs before the connection is stale
-	unanswered    int // number of PINGs sent since the last PONG
-	sentAt        time.Time
-	measuredAt    time.Time // when the round-trip time was last measured
-	lastPeerPing  time.Time // when the peer last sent a PING
-	stopped       bool
+	mu             sync.Mutex
+	timer          *time.Timer // nil before the first ping is due and after stop
+	interval       time.Duration
+	maxOutstanding int // maximum number of outstanding PINGs before the connection is stale
+	outstanding    int // number of PINGs sent since the last PONG
+	sentAt         time.Time
+	measuredAt     time.Time // when the round-trip time was last measured
+	lastPeerPing   time.Time // when the peer last sent a PING
+	stopped        bool
 	// pongWaiters has one element for each PING whose PONG has not arrived, oldest first. The element is a channel that
 	// the PONG closes, or nil if nobody waits for that PONG.
 	pongWaiters []chan struct{}
@@ -41,7 +41,7 @@ func (c *Conn) StartPing(interval time.Duration, max int, early bool) {
 	p := &c.ping
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.interval, p.maxUnanswered = interval, max
+	p.interval, p.maxOutstanding = interval, max
 	if p.stopped {
 		return
 	}
@@ -103,10 +103,10 @@ func (c *Conn) onPingTimer() {
 	stale := false
 	send := quiet || outdated
 	if send {
-		if p.unanswered+1 > p.maxUnanswered {
+		if p.outstanding+1 > p.maxOutstanding {
 			stale = true
 		} else {
-			p.unanswered++
+			p.outstanding++
 			p.sentAt, p.pongWaiters = now, append(p.pongWaiters, nil)
 		}
 	}
@@ -135,9 +135,9 @@ func (c *Conn) LastRead() time.Time { return time.Unix(0, c.lastRead.Load()) }
 func (c *Conn) MeasureRTT() {
 	p := &c.ping
 	p.mu.Lock()
-	send := !p.stopped && p.unanswered == 0 && p.measuredAt.IsZero()
+	send := !p.stopped && p.outstanding == 0 && p.measuredAt.IsZero()
 	if send {
-		p.unanswered++
+		p.outstanding++
 		p.sentAt, p.pongWaiters = time.Now(), append(p.pongWaiters, nil)
 	}
 	p.mu.Unlock()
@@ -162,14 +162,14 @@ func (c *Conn) Probe() <-chan struct{} {
 // EstimateRTT sets the round-trip time to the age of the connection, as an estimate until a PING measures it. Call it
 // when the peer has responded to INFO.
 func (c *Conn) EstimateRTT() {
-	c.rtt.CompareAndSwap(0, max(int64(time.Since(c.start)), 1))
+	c.rtt.CompareAndSwap(0, max(int64(time.Since(c.startTime)), 1))
 }
 
-// NotePong records a PONG.
-func (c *Conn) NotePong() {
+// HandlePong records a PONG.
+func (c *Conn) HandlePong() {
 	p := &c.ping
 	p.mu.Lock()
-	p.unanswered = 0
+	p.outstanding = 0
 	// A PONG for a PING from Probe must not be timed, because p.sentAt belongs to a different PING.
 	probed := len(p.pongWaiters) > 0 && p.pongWaiters[0] != nil
 	if len(p.pongWaiters) > 0 {
@@ -184,8 +184,8 @@ func (c *Conn) NotePong() {
 	p.mu.Unlock()
 }
 
-// AnswerPing responds to a PING from the peer, which also shows that it is alive.
-func (c *Conn) AnswerPing() {
+// HandlePing responds to a PING from the peer, which also shows that it is alive.
+func (c *Conn) HandlePing() {
 	p := &c.ping
 	p.mu.Lock()
 	p.lastPeerPing = time.Now()

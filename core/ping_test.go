@@ -159,7 +159,7 @@ func TestMeasureRTT(t *testing.T) {
 	m.MeasureRTT()
 	m.MeasureRTT()
 	m.wants("PING")
-	m.NotePong()
+	m.HandlePong()
 	if m.RTT() <= 0 {
 		t.Errorf("round trip %v", m.RTT())
 	}
@@ -274,7 +274,7 @@ func TestAwaitRoutes(t *testing.T) {
 			}
 		}
 		l.conn.MeasureRTT()
-		expectWait(2*time.Second, l.conn.NotePong, l.conn.NotePong)
+		expectWait(2*time.Second, l.conn.HandlePong, l.conn.HandlePong)
 		expectWait(time.Minute)
 		expectWait(time.Second, func() { l.conn.Close(protocol.ServerShutdown) })
 		expectWait(0)

@@ -20,7 +20,7 @@ type Publisher struct {
 
 	*publishState        // nil until something is published
 	depth         int    // number of frames in use
-	dropped       uint64 // running count of drops; an increase shows that a delivery has counted one
+	dropCount     uint64 // running count of drops; an increase shows that a delivery has counted one
 
 	current  *accountState // state for the last message's account; nil when a batch begins
 	previous *accountState // state for the account that was used before current
@@ -30,7 +30,7 @@ type Publisher struct {
 	toFlush            []*Conn            // destinations that this publisher will flush
 	parallelFlush      *sharedWork[*Conn] // flushes several destinations in parallel; nil until first needed
 	traces             []*trace.Recorder  // completed traces, to be published at the end of the batch
-	stalled            time.Duration      // total time that the publisher was stalled in this batch
+	stallTime          time.Duration      // total time that the publisher was stalled in this batch
 	writtenAtLastPause int64              // the receiver's Outbound.writtenMsgs at the last pause in pauseForBacklog
 	permissionCache    access.Cache       // caches checks of the connection's publish permissions
 }
@@ -44,11 +44,11 @@ type publishState struct {
 	line           protocol.LinkMsg // the current control line
 	servedQueues   []string         // queue groups that have received the messages on the frame stack
 	refusal        refusal          // last refusal by a member of the queue group being served
-	exhausted      []*Subscription  // subscriptions that reached their auto-unsubscribe maximum
+	exhaustedSubs  []*Subscription  // subscriptions that reached their auto-unsubscribe maximum
 	burst          burst            // buffered messages to one subject
 	random         rand.PCG
 	batchTime      time.Time // cached result of Publisher.now; zero until its first call in a batch
-	info           requestInfoCache
+	requestInfo    requestInfoCache
 	subjectScratch []byte   // scratch for the subject of an imported message
 	traceScratch   []byte   // scratch for a trace message
 	destScratch    []byte   // scratch for the destination subject of a trace message
@@ -92,7 +92,7 @@ func (p *Publisher) Conn() *Conn { return p.conn }
 func (p *Publisher) EndBatch() {
 	p.endBurst()
 	p.flushBatch()
-	p.stalled = 0
+	p.stallTime = 0
 	if p.publishState != nil {
 		p.batchTime = time.Time{}
 		if len(p.deferredWork) > 0 {

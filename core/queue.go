@@ -25,9 +25,9 @@ func (p *Publisher) publishQueues(groups []sublist.Group[*Subscription], m *Msg,
 			here = p.offerGroup(g.Members, m)
 			served = here
 		}
-		if p.refusal.why != "" {
+		if p.refusal.reason != "" {
 			if !served {
-				p.dropRefused(m, p.refusal.why, p.refusal.by)
+				p.dropRefused(m, p.refusal.reason, p.refusal.conn)
 			}
 			p.refusal = refusal{}
 		}
@@ -42,8 +42,8 @@ func (p *Publisher) publishQueues(groups []sublist.Group[*Subscription], m *Msg,
 // refusal records why a queue group member did not accept a message. The message is counted as dropped only if no
 // other member accepts it.
 type refusal struct {
-	why string // a trace.NotDelivered reason
-	by  *Conn
+	reason string // a trace.NotDelivered reason
+	conn   *Conn
 }
 
 // offerGroup offers m to the members of a queue group, which must all be local, until one accepts it. It starts at a
@@ -76,7 +76,7 @@ func (p *Publisher) offerMember(sub *Subscription, m *Msg) bool {
 	if sub.conn == nil {
 		return sub.handler(p, sub, m)
 	}
-	if m.imported && sub.imported != nil {
+	if m.crossedAccount && sub.viaImport != nil {
 		return false
 	}
 	refused := p.offerClient(sub, m)
@@ -98,7 +98,7 @@ func (p *Publisher) offerWeighted(g *sublist.Group[*Subscription], m *Msg, first
 		}
 	}
 	if total > 0 {
-		if served, here = p.offerFrom(g, m, first, p.randomBelow(total), false); served {
+		if served, here = p.offerStartingAt(g, m, first, p.randomBelow(total), false); served {
 			return served, here
 		}
 	}
@@ -109,7 +109,7 @@ func (p *Publisher) offerWeighted(g *sublist.Group[*Subscription], m *Msg, first
 		}
 	}
 	if leafs > 0 {
-		return p.offerFrom(g, m, first, p.randomBelow(leafs), true)
+		return p.offerStartingAt(g, m, first, p.randomBelow(leafs), true)
 	}
 	return total == 0 && p.conn != nil && p.redirectQueueMessage(g, m, first), false
 }
@@ -150,10 +150,10 @@ func (p *Publisher) mayRedirectTo(sub *Subscription, m *Msg) bool {
 	return !slices.ContainsFunc(p.match(m.Account, m.Subject).Plain, func(o *Subscription) bool { return o.conn == c })
 }
 
-// offerFrom offers m to the eligible members of g in turn until one accepts it. It starts at the member selected by
+// offerStartingAt offers m to the eligible members of g in turn until one accepts it. It starts at the member selected by
 // draw, a random number below the members' total weight. If leafs is set, it considers only members behind leafnodes;
 // otherwise it considers only the other members. The results are as for offerWeighted.
-func (p *Publisher) offerFrom(g *sublist.Group[*Subscription], m *Msg, first, draw int, leafs bool) (served, here bool) {
+func (p *Publisher) offerStartingAt(g *sublist.Group[*Subscription], m *Msg, first, draw int, leafs bool) (served, here bool) {
 	start := 0
 	for i, sub := range g.Members {
 		if !p.isEligibleMember(sub, m) || sub.behindLeafnode() != leafs {
@@ -184,7 +184,7 @@ func (p *Publisher) offerFrom(g *sublist.Group[*Subscription], m *Msg, first, dr
 // that the group does not lose the message by choosing a member that cannot receive it.
 func (p *Publisher) isEligibleMember(sub *Subscription, m *Msg) bool {
 	if c := sub.conn; c != nil && c.Kind().IsLink() {
-		return !(m.imported && sub.imported != nil) && p.mayForward(sub, m) && c.sendDeniedReason(p.localSubject(sub.imported, m.Subject), sub.queue) == ""
+		return !(m.crossedAccount && sub.viaImport != nil) && p.mayForward(sub, m) && c.sendDeniedReason(p.localSubject(sub.viaImport, m.Subject), sub.queue) == ""
 	}
 	return sub.conn == nil || mayReach(m.From, sub.conn.Kind())
 }

@@ -80,7 +80,7 @@ func TestQueuePassesFailingMembersOver(t *testing.T) {
 	const total = 200
 	b := newBench(t)
 	pub := b.join(KindClient, "")
-	pub.SetDelivery(true, false)
+	pub.SetDeliveryOptions(true, false)
 	denied := b.join(KindClient, "", access.Rules{SubscribeDeny: []string{"a"}})
 	gone, good := b.join(KindClient, ""), b.join(KindClient, "")
 	for _, m := range []*member{pub, denied, gone, good} {

@@ -13,13 +13,13 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The read buffer starts at minRead, doubles while reads fill it, up to
-// maxRead, and shrinks again after shrinkAfter reads that would have fit into
-// half of it. It grows beyond maxRead only for a message that needs it.
+// The read buffer starts at minReadBuffer, doubles while reads fill it, up to
+// maxReadBuffer, and shrinks again after smallReadsBeforeShrink reads that would have fit into
+// half of it. It grows beyond maxReadBuffer only for a message that needs it.
 const (
-	minRead     = 512
-	maxRead     = 128 << 10
-	shrinkAfter = 8
+	minReadBuffer          = 512
+	maxReadBuffer          = 128 << 10
+	smallReadsBeforeShrink = 8
 )
 
 // Serve reads and processes the peer's input until the connection closes, and then cleans up. It runs on the caller's
@@ -30,7 +30,7 @@ func (c *Conn) Serve() {
 }
 
 func (c *Conn) readLoop() {
-	buf := bufpool.Get(minRead)
+	buf := bufpool.Get(minReadBuffer)
 	buf = buf[:cap(buf)]
 	defer func() { bufpool.Put(buf) }()
 	buffered, smallReads := 0, 0
@@ -77,22 +77,22 @@ func nextReadSize(size, buffered, n, need, smallReads int) int {
 	case buffered+need > size:
 		// Grow in limited steps, because the peer may never send the bytes that it has announced. But at least double
 		// the size, because the length of an incomplete control line is unknown.
-		return min(max(buffered+need, 2*size), 2*max(size, maxRead))
-	case size > maxRead && buffered == 0 && smallReads > 0:
-		return maxRead
-	case buffered+n >= size && size < maxRead:
+		return min(max(buffered+need, 2*size), 2*max(size, maxReadBuffer))
+	case size > maxReadBuffer && buffered == 0 && smallReads > 0:
+		return maxReadBuffer
+	case buffered+n >= size && size < maxReadBuffer:
 		return 2 * size
-	case smallReads > shrinkAfter && size > minRead && buffered+need <= size/2:
+	case smallReads > smallReadsBeforeShrink && size > minReadBuffer && buffered+need <= size/2:
 		return size / 2
 	}
 	return size
 }
 
 // resizeReadBuffer replaces buf with a pooled buffer of at least want bytes, and copies buf[:buffered] to it. The new buffer
-// uses any extra capacity of the pooled block, up to maxRead.
+// uses any extra capacity of the pooled block, up to maxReadBuffer.
 func resizeReadBuffer(buf []byte, buffered, want int) []byte {
 	next := bufpool.Get(want)
-	next = next[:max(want, min(cap(next), maxRead))]
+	next = next[:max(want, min(cap(next), maxReadBuffer))]
 	copy(next, buf[:buffered])
 	bufpool.Put(buf)
 	return next

@@ -107,7 +107,7 @@ func TestResponsesAreAllowedInTime(t *testing.T) {
 	asker := b.join(KindClient, "")
 	svc.sub("req 1")
 	asked := false
-	b.log.Also = func(line string) { // the message is queued
+	b.log.OnLine = func(line string) { // the message is queued
 		if strings.Contains(line, "MSG req 1 rep") {
 			asked = true
 			if svc.countResponses("rep") != 1 {
@@ -126,7 +126,7 @@ func TestResponsesAreAllowedInTime(t *testing.T) {
 func TestResponsesNeedADelivery(t *testing.T) {
 	b := newBench(t)
 	svc := b.join(KindClient, "", access.Rules{PublishAllow: []string{"req"}, Responses: &access.Responses{Max: 1}})
-	svc.SetDelivery(true, false)
+	svc.SetDeliveryOptions(true, false)
 	svc.sub("req 1")
 	request(svc, svc, "rep")
 	if svc.countResponses("rep") != 0 {

@@ -65,16 +65,16 @@ func (t *requestTimes) End(reply []byte) (began time.Time, found bool) {
 // TimedResponse is the time that a client of this server took to respond to a request that another server
 // measures.
 type TimedResponse struct {
-	Account   *Account
-	Request   string // the request's reply subject
-	Measurer  string // the name of the measuring server, a token of Request
-	Responder *Conn
-	Start     time.Time // when the responder was sent the request
-	Total     time.Duration
+	Account         *Account
+	Request         string // the request's reply subject
+	MeasuringServer string // the name of the measuring server, a token of Request
+	Responder       *Conn
+	Start           time.Time // when the responder was sent the request
+	Total           time.Duration
 }
 
-// noteRequestTime records the current time as the delivery time of a request whose latency another server measures.
-func (c *Conn) noteRequestTime(reply []byte) {
+// recordRequestTime records the current time as the delivery time of a request whose latency another server measures.
+func (c *Conn) recordRequestTime(reply []byte) {
 	t := c.requestTimes.Load()
 	if t == nil {
 		c.requestTimes.CompareAndSwap(nil, new(requestTimes))
@@ -94,8 +94,8 @@ func (c *Conn) reportResponseTime(t *requestTimes, m *Msg) {
 		return
 	}
 	tokens := bytes.Split(m.Subject, []byte("."))
-	c.broker.latencies.Timed(&TimedResponse{
-		Account: m.Account, Request: string(m.Subject), Measurer: string(tokens[len(tokens)-2]), Responder: c,
+	c.broker.latencies.ResponseTimed(&TimedResponse{
+		Account: m.Account, Request: string(m.Subject), MeasuringServer: string(tokens[len(tokens)-2]), Responder: c,
 		Start: began, Total: time.Since(began),
 	})
 }

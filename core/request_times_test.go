@@ -43,12 +43,12 @@ func TestWaiting(t *testing.T) {
 				t.Errorf("%s: somebody waits: %v, want %v", pattern, got, want)
 			}
 		}
-		if !w.Any() {
+		if !w.HasPending() {
 			t.Error("nobody waits")
 		}
 		w.Remove([]byte("inbox.1"))
 	}
-	if w.Any() || w.Matches("inbox.*") {
+	if w.HasPending() || w.Matches("inbox.*") {
 		t.Error("somebody waits after the last response")
 	}
 }

@@ -10,7 +10,7 @@ import (
 // share makes an account import the service "svc" from another.
 func (b *bench) share(importer, exporter string, share bool) {
 	b.t.Helper()
-	im, err := NewServiceImport(b.broker.Account(exporter), "svc", "", share, &Export{Subject: "svc", Service: true})
+	im, err := NewServiceImport(b.broker.Account(exporter), "svc", "", share, &Export{Subject: "svc", IsService: true})
 	if err != nil {
 		b.t.Fatal(err)
 	}

@@ -32,7 +32,7 @@ const (
 	IntentOutput
 	// IntentAPIResponse is like IntentOutput, for the JetStream API's responses to accounts other than the system
 	// account. These responses are published in the system account, and a leafnode receives them only if it forwards
-	// the API; see SetRelaysAPI.
+	// the API; see SetForwardsAPI.
 	IntentAPIResponse
 	// IntentFlowControl is for the response to a flow control request.
 	IntentFlowControl
@@ -76,10 +76,10 @@ const ReplicationPrefix = "$SYS._STREAMS."
 const apiPrefix = protocol.StreamPrefix + "API."
 
 // MarkSystem marks the account as the system account.
-func (a *Account) MarkSystem() { a.system.Store(true) }
+func (a *Account) MarkSystem() { a.isSystem.Store(true) }
 
 // IsSystem reports whether a is the system account.
-func (a *Account) IsSystem() bool { return a.system.Load() }
+func (a *Account) IsSystem() bool { return a.isSystem.Load() }
 
 // mayBeReserved is a quick check of whether s could be a reserved subject. It returns false for nearly all subjects,
 // including inboxes.
@@ -109,7 +109,7 @@ func (a *Account) classifySubject(s []byte) subjectClass {
 		return classReplication
 	case subject.HasPrefix(rest, "REQ."):
 		return classRequest
-	case !a.system.Load():
+	case !a.isSystem.Load():
 	case subject.HasPrefix(rest, "SERVER."), subject.HasPrefix(rest, "LATENCY.M2."):
 		return classServerEvent
 	case subject.HasPrefix(rest, "_INBOX.") && bytes.HasSuffix(rest, []byte(".CONNS")):
@@ -153,7 +153,7 @@ func cutAPI(s []byte) (request []byte, ok bool) {
 // IsSystemAPI reports whether a is the system account and s is a JetStream API subject of any domain. For such a
 // request, the request info header selects the account that the request acts on.
 func (a *Account) IsSystemAPI(s []byte) bool {
-	if !a.system.Load() {
+	if !a.isSystem.Load() {
 		return false
 	}
 	rest, ok := cutPrefix(FinalSubject(s), protocol.StreamPrefix)
@@ -167,7 +167,7 @@ func (a *Account) IsSystemAPI(s []byte) bool {
 // request in the system account. That must be prevented, because the publisher could forge the request info header.
 func (p *Publisher) importsSystemAPI(sub *Subscription, m *Msg) bool {
 	acc := sub.original.acc
-	return acc.system.Load() && acc.IsSystemAPI(p.localSubject(sub.imported, m.Subject))
+	return acc.isSystem.Load() && acc.IsSystemAPI(p.localSubject(sub.viaImport, m.Subject))
 }
 
 // sourcingRequests are the prefixes of the API requests in classSourcing.
@@ -219,7 +219,7 @@ func (a *Account) privatePrefix(s []byte) string {
 	switch {
 	case subject.HasPrefix(s, ReplicationPrefix):
 		return ReplicationPrefix
-	case !a.system.Load():
+	case !a.isSystem.Load():
 	case subject.HasPrefix(s, apiPrefix):
 		return apiPrefix
 	case subject.HasPrefix(s, replyPrefix):
@@ -234,9 +234,9 @@ func (a *Account) privatePrefix(s []byte) string {
 // It also skips another server's interest if its subject does not begin with prefix. Such interest comes from a
 // client's wildcard subscription, and the client's server may be an older version that would deliver the message.
 func (p *Publisher) publishPrivate(m *Msg, prefix string) (delivered bool) {
-	dropped, first := p.dropped, len(p.links)
+	dropped, first := p.dropCount, len(p.links)
 	for _, sub := range p.match(m.Account, m.Subject).Plain {
-		if sub.imported != nil || !strings.HasPrefix(sub.subject, prefix) {
+		if sub.viaImport != nil || !strings.HasPrefix(sub.subject, prefix) {
 			continue
 		}
 		if c := sub.conn; c != nil && (c.Kind().IsClient() || c.Kind().IsLeafnode() && !leafnodeMayReceivePrivate(sub.subject)) {
@@ -248,7 +248,7 @@ func (p *Publisher) publishPrivate(m *Msg, prefix string) (delivered bool) {
 	if len(p.links) > first && p.sendToLinks(first, m) {
 		delivered = true
 	}
-	if !delivered && p.dropped == dropped {
+	if !delivered && p.dropCount == dropped {
 		p.dropNoInterest(m)
 	}
 	return delivered
@@ -265,8 +265,8 @@ func leafnodeMayReceivePrivate(pattern string) bool {
 	return !strings.HasPrefix(pattern, ReplicationPrefix)
 }
 
-// SetRelaysAPI sets whether a leafnode link carries the JetStream API's responses to other accounts.
-func (c *Conn) SetRelaysAPI(on bool) { c.relaysAPI.Store(on) }
+// SetForwardsAPI sets whether a leafnode link carries the JetStream API's responses to other accounts.
+func (c *Conn) SetForwardsAPI(on bool) { c.forwardsAPI.Store(on) }
 
 // MarkRemoteEvent marks m, if it is a server event, as having arrived over a link that does not carry this server's
 // API requests. The mark is forwarded to other servers with the message.
@@ -283,7 +283,7 @@ func (m *Msg) IsRemoteEvent() bool { return m.intent == intentRemoteEvent }
 // API responses and leafnodes that do not forward the API. Interest alone proves nothing, because a server's reply
 // prefix is announced to every leafnode of the system account, and any of them could subscribe to it.
 func (c *Conn) mustWithhold(m *Msg) bool {
-	return m.intent == IntentAPIResponse && c.Kind().IsLeafnode() && !c.relaysAPI.Load()
+	return m.intent == IntentAPIResponse && c.Kind().IsLeafnode() && !c.forwardsAPI.Load()
 }
 
 // isUnrestricted reports whether s is neither reserved nor private, so that messages from clients and links on s need none

@@ -26,30 +26,30 @@ type responseTable struct {
 	lookupSubject []byte // the subject used for all responses in subscription lookups; see responseLookupSubject
 	created       time.Time
 
-	mu       sync.Mutex      // guards the fields below
-	slots    []responseEntry // the slots; their number is 0 or a power of two
-	nextSlot int             // index at which the search for a free slot starts
-	pending  int
-	timer    *time.Timer
-	timerDue time.Duration // when the timer fires, relative to the table's creation; 0 if it is not set
+	mu           sync.Mutex      // guards the fields below
+	slots        []responseEntry // the slots; their number is 0 or a power of two
+	nextSlot     int             // index at which the search for a free slot starts
+	pendingCount int
+	timer        *time.Timer
+	timerDue     time.Duration // when the timer fires, relative to the table's creation; 0 if it is not set
 }
 
 // responseEntry is an entry of a responseTable. It awaits either the responses to a request, or the trace messages of the
 // servers that a traced request reaches after the import. It occupies two cache lines.
 type responseEntry struct {
-	id      token.Token     // 0 if the slot is free
-	expires time.Duration   // relative to the table's creation
-	im      *ServiceImport  // the import through which the request arrived
-	extras  *responseExtras // nil for nearly all entries
-	length  uint8
-	reply   [95]byte // the requester's reply subject
+	id       token.Token     // 0 if the slot is free
+	expires  time.Duration   // relative to the table's creation
+	im       *ServiceImport  // the import through which the request arrived
+	extras   *responseExtras // nil for nearly all entries
+	replyLen uint8
+	reply    [95]byte // the requester's reply subject
 }
 
 // responseExtras has the fields that few entries of a responseTable need.
 type responseExtras struct {
-	reply       []byte         // the reply subject, if it is too long for responseEntry.reply
-	measurement *Measurement   // nil unless the request is measured
-	returns     *trace.Returns // counts the returning trace messages; nil if the entry awaits responses
+	reply        []byte         // the reply subject, if it is too long for responseEntry.reply
+	measurement  *Measurement   // nil unless the request is measured
+	traceReturns *trace.Returns // counts the returning trace messages; nil if the entry awaits responses
 }
 
 // subject returns the requester's reply subject.
@@ -57,7 +57,7 @@ func (r *responseEntry) subject() []byte {
 	if r.extras != nil && r.extras.reply != nil {
 		return r.extras.reply
 	}
-	return r.reply[:r.length]
+	return r.reply[:r.replyLen]
 }
 
 // minSlots is the minimum number of slots in a responseTable.
@@ -67,10 +67,10 @@ const minSlots = 16
 // token. The last argument may be nil.
 func (t *responseTable) addEntry(p *Publisher, im *ServiceImport, reply []byte, extras *responseExtras) token.Token {
 	now := p.now().Sub(t.created)
-	expires := now + im.Export.threshold()
+	expires := now + im.Export.responseThreshold()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if 2*t.pending >= len(t.slots) {
+	if 2*t.pendingCount >= len(t.slots) {
 		t.growLocked()
 	}
 	mask := len(t.slots) - 1
@@ -92,14 +92,14 @@ func (t *responseTable) addEntry(p *Publisher, im *ServiceImport, reply []byte, 
 	}
 	if extras != nil {
 		r.extras = extras
-		if ms := extras.measurement; ms != nil && ms.replyInterest {
+		if ms := extras.measurement; ms != nil && ms.hadReplyInterest {
 			im.importer.measuredReplies.Add(reply)
 		}
 	}
-	r.length = uint8(copy(r.reply[:], reply))
-	t.pending++
+	r.replyLen = uint8(copy(r.reply[:], reply))
+	t.pendingCount++
 	if t.timerDue == 0 || expires < t.timerDue {
-		t.armLocked(now, expires)
+		t.setTimerLocked(now, expires)
 	}
 	return r.id
 }
@@ -128,12 +128,12 @@ func (t *responseTable) findLocked(id token.Token) *responseEntry {
 func (t *responseTable) removeLocked(r *responseEntry) {
 	r.id = 0
 	if r.extras != nil {
-		if ms := r.extras.measurement; ms != nil && ms.replyInterest {
+		if ms := r.extras.measurement; ms != nil && ms.hadReplyInterest {
 			r.im.importer.measuredReplies.Remove(r.subject())
 		}
 		r.extras = nil
 	}
-	t.pending--
+	t.pendingCount--
 }
 
 // remove removes an entry if it is still there, and returns its measurement, if any.
@@ -159,7 +159,7 @@ func (t *responseTable) measuredRequestsOf(requester *Account) map[token.Token][
 	found := make(map[token.Token][]byte)
 	for i := range t.slots {
 		r := &t.slots[i]
-		if r.id != 0 && r.im.importer == requester && r.extras != nil && r.extras.measurement != nil && r.extras.measurement.replyInterest {
+		if r.id != 0 && r.im.importer == requester && r.extras != nil && r.extras.measurement != nil && r.extras.measurement.hadReplyInterest {
 			found[r.id] = bytes.Clone(r.subject())
 		}
 	}
@@ -180,21 +180,21 @@ func (t *responseTable) lookup(p *Publisher, id token.Token, m *Msg, dst []byte)
 	im, extras = r.im, r.extras
 	reply = append(dst, r.subject()...)
 	switch {
-	case extras != nil && extras.returns != nil:
+	case extras != nil && extras.traceReturns != nil:
 	case im.Export.Response == ResponseSingle || m.Size() == 0:
 		if m.Trace == nil || !m.Trace.Only() {
 			t.removeLocked(r)
 		}
 	default:
-		r.expires = p.now().Sub(t.created) + im.Export.threshold()
+		r.expires = p.now().Sub(t.created) + im.Export.responseThreshold()
 	}
 	return im, reply, extras
 }
 
-// armLocked sets the expiry timer to fire at the time expires. The timer is not reset when an entry is removed:
+// setTimerLocked sets the expiry timer to fire at the time expires. The timer is not reset when an entry is removed:
 // nearly every response arrives long before its expiry, and letting the timer fire in vain is cheaper than resetting
 // it for each response.
-func (t *responseTable) armLocked(now, expires time.Duration) {
+func (t *responseTable) setTimerLocked(now, expires time.Duration) {
 	if t.timer == nil {
 		t.timer = time.AfterFunc(expires-now, t.expire)
 	} else {
@@ -245,10 +245,10 @@ func (t *responseTable) removeExpired() (measured []*Measurement) {
 			next = r.expires
 		}
 	}
-	if t.pending == 0 {
+	if t.pendingCount == 0 {
 		t.slots = nil
 		return measured
 	}
-	t.armLocked(now, max(next, now+sweepPausePerSlot*time.Duration(len(t.slots))))
+	t.setTimerLocked(now, max(next, now+sweepPausePerSlot*time.Duration(len(t.slots))))
 	return measured
 }

@@ -116,7 +116,7 @@ func TestManyRequestsAreOpen(t *testing.T) {
 func TestResponsesAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
-		b.imports("svc", "", &Export{Threshold: time.Minute})
+		b.imports("svc", "", &Export{ResponseThreshold: time.Minute})
 		svc, asker := b.join(KindClient, "EXP"), b.join(KindClient, "IMP")
 		svc.sub("svc 1")
 		for range 100 {
@@ -131,8 +131,8 @@ func TestResponsesAreForgotten(t *testing.T) {
 		table := svc.Account().responseTable()
 		table.mu.Lock()
 		defer table.mu.Unlock()
-		if table.pending != 0 || table.slots != nil {
-			t.Errorf("%d are open in %d places", table.pending, len(table.slots))
+		if table.pendingCount != 0 || table.slots != nil {
+			t.Errorf("%d are open in %d places", table.pendingCount, len(table.slots))
 		}
 	})
 }

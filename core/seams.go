@@ -53,8 +53,8 @@ type Authenticator interface {
 type Events interface {
 	// Opened is called when a connection has its grant.
 	Opened(c *Conn)
-	// Left is called when a connection moves from acc to another account.
-	Left(acc *Account)
+	// LeftAccount is called when a connection moves from acc to another account.
+	LeftAccount(acc *Account)
 	// Closed is called once for each connection that NewConn made, at the end of its
 	// cleanup.
 	Closed(c *Conn, reason protocol.CloseReason)
@@ -64,10 +64,10 @@ type Events interface {
 // called either on a publisher's goroutine, or on a background goroutine with no lock held, and must not block.
 //
 type Latencies interface {
-	// Measured is called when a request that this server measures has ended.
-	Measured(m *Measurement)
-	// Timed is called when a client of this server has responded to a request that another server measures.
-	Timed(a *TimedResponse)
+	// RequestMeasured is called when a request that this server measures has ended.
+	RequestMeasured(m *Measurement)
+	// ResponseTimed is called when a client of this server has responded to a request that another server measures.
+	ResponseTimed(a *TimedResponse)
 }
 
 // MsgHandler receives the messages of an internal subscription. It is called synchronously on the publisher's

@@ -27,10 +27,10 @@ type ServiceImport struct {
 	Share   bool     // whether the service is sent full details of the requesting user
 	Export  *Export  // the export that is imported
 
-	importer *Account
-	toRemote *subject.Transform // nil when both subjects are the same
-	literal  []byte             // Subject as bytes; nil if Subject has wildcards
-	sub      *Subscription
+	importer       *Account
+	toRemote       *subject.Transform // nil when both subjects are the same
+	literalSubject []byte             // Subject as bytes; nil if Subject has wildcards
+	sub            *Subscription
 }
 
 // NewServiceImport returns an import of the service that the account from exports on subj. The service is available
@@ -38,7 +38,7 @@ type ServiceImport struct {
 func NewServiceImport(from *Account, subj, local string, share bool, export *Export) (*ServiceImport, error) {
 	im := &ServiceImport{From: from, Subject: subj, Local: subj, Share: share, Export: export}
 	if !subject.HasWildcard(subj) {
-		im.literal = []byte(subj)
+		im.literalSubject = []byte(subj)
 	}
 	if local == "" || local == subj {
 		return im, nil
@@ -127,7 +127,7 @@ func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (deliver
 		p.Drop(m, drops.ImportChain, nil)
 		return false
 	}
-	n.Account, n.From, n.intent, n.importedBy, n.imported = im.From, m.From, m.intent, im, true
+	n.Account, n.From, n.intent, n.importedBy, n.crossedAccount = im.From, m.From, m.intent, im, true
 	if n.firstImport, n.request = m.firstImport, m.request; n.firstImport == nil {
 		n.firstImport, n.request = im, m
 	}
@@ -194,7 +194,7 @@ func (im *ServiceImport) sendRequest(p *Publisher, n, m *Msg) (delivered bool) {
 // popImport pops the frame n that an import pushed. It clears n.Trace first, because the trace belongs to the frame
 // below.
 func (p *Publisher) popImport(n *Msg) {
-	n.Trace, n.importedBy, n.imported = nil, nil, false
+	n.Trace, n.importedBy, n.crossedAccount = nil, nil, false
 	p.Pop()
 }
 
@@ -213,8 +213,8 @@ func (p *Publisher) passedThrough(im *ServiceImport) bool {
 // to it. It returns false if a mapping discards the request.
 func (im *ServiceImport) setSubject(n, m *Msg) bool {
 	switch {
-	case im.literal != nil:
-		n.Subject = im.literal
+	case im.literalSubject != nil:
+		n.Subject = im.literalSubject
 	case im.toRemote != nil:
 		n.subject = im.toRemote.Append(n.subject[:0], m.Subject)
 		n.Subject = n.subject
@@ -273,7 +273,7 @@ func (im *ServiceImport) setHeader(p *Publisher, n, m *Msg) (id token.Token, ret
 		if dest != "" {
 			t := im.From.responseTable()
 			returns = trace.NewReturns()
-			id = t.addEntry(p, im, []byte(dest), &responseExtras{returns: returns})
+			id = t.addEntry(p, im, []byte(dest), &responseExtras{traceReturns: returns})
 			n.traceDest = string(id.Append(t.prefix[:len(t.prefix):len(t.prefix)]))
 			hdr = protocol.AppendWithHeader(nil, hdr, trace.DestHeader, n.traceDest)
 		}
@@ -292,7 +292,7 @@ func (im *ServiceImport) requesterInfo(p *Publisher, n *Msg) *requestInfoCache {
 	if p.conn != nil && n.request.From == p.kind {
 		k.conn, k.rtt = p.conn, p.conn.RTT()
 	}
-	c := &p.info
+	c := &p.requestInfo
 	if c.requestInfoKey != k {
 		c.requestInfoKey = k
 		c.text = k.encode(p.broker)

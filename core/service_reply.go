@@ -47,7 +47,7 @@ func (a *Account) PendingResponses() int {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.pending
+	return t.pendingCount
 }
 
 // AwaitsResponse reports whether reply is a reply subject that this server generated for a request to one of the
@@ -78,14 +78,14 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 	if im != nil {
 		// The response is published as the importing account's own message (KindAccount), so it may be sent to any
 		// kind of connection.
-		n.Account, n.From, n.imported = im.importer, KindAccount, true
+		n.Account, n.From, n.crossedAccount = im.importer, KindAccount, true
 		// The requester chose the reply subject, so restrict the subjects that the response may reach. Flow control
 		// subjects are allowed for a response to a consumer, but not for the server's own output.
 		if n.intent = IntentFlowControl; m.intent == IntentOutput || m.intent == IntentAPIResponse {
 			n.intent = IntentOutput
 		}
-		n.subject, n.Subject, n.Reply, n.Deliver = reply, reply, m.Reply, m.Deliver
-		forward := extras != nil && extras.returns != nil || n.applyMappings()
+		n.subject, n.Subject, n.Reply, n.DeliverSubject = reply, reply, m.Reply, m.DeliverSubject
+		forward := extras != nil && extras.traceReturns != nil || n.applyMappings()
 		if forward && p.broker.SubjectGrewTooLong(reply, n.Subject) {
 			forward = false
 			p.Drop(n, drops.SubjectTooLong, nil)
@@ -101,8 +101,8 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 	case im == nil || m.Trace != nil && m.Trace.Only():
 	case extras != nil && extras.measurement != nil:
 		extras.measurement.finishWithResponse(p, m, delivered)
-	case extras != nil && extras.returns != nil:
-		if extras.returns.Returned(m.Payload()) {
+	case extras != nil && extras.traceReturns != nil:
+		if extras.traceReturns.Returned(m.Payload()) {
 			// That was the last expected trace message. [T-46]
 			t.remove(id)
 		}

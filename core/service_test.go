@@ -16,7 +16,7 @@ func (b *bench) imports(subj, local string, e *Export) {
 
 func (b *bench) importInto(importer, exporter, subj, local string, e *Export) {
 	b.t.Helper()
-	e.Subject, e.Service = subj, true
+	e.Subject, e.IsService = subj, true
 	im, err := NewServiceImport(b.broker.Account(exporter), subj, local, false, e)
 	if err != nil {
 		b.t.Fatal(err)
@@ -91,7 +91,7 @@ func TestServiceWithoutResponder(t *testing.T) {
 func TestServiceStreamOfResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
-		b.imports("svc", "", &Export{Response: ResponseStream, Threshold: time.Second})
+		b.imports("svc", "", &Export{Response: ResponseStream, ResponseThreshold: time.Second})
 		svc, asker := b.join(KindClient, "EXP"), b.join(KindClient, "IMP")
 		svc.sub("svc 1")
 		asker.sub("inbox 2")
@@ -124,7 +124,7 @@ func TestServiceThreshold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
 		b.imports("slow", "", new(Export))
-		b.importInto("IMP2", "EXP", "fast", "", &Export{Threshold: time.Second})
+		b.importInto("IMP2", "EXP", "fast", "", &Export{ResponseThreshold: time.Second})
 		svc, asker, hasty := b.join(KindClient, "EXP"), b.join(KindClient, "IMP"), b.join(KindClient, "IMP2")
 		svc.sub("> 1")
 		slow, _ := asker.asks(svc, "slow", "inbox")
@@ -229,7 +229,7 @@ func TestServiceImportsChange(t *testing.T) {
 	b := newBench(t)
 	acc, exp := b.broker.Account("IMP"), b.broker.Account("EXP")
 	make1 := func(subj, local string) *ServiceImport {
-		im, err := NewServiceImport(exp, subj, local, false, &Export{Subject: subj, Service: true})
+		im, err := NewServiceImport(exp, subj, local, false, &Export{Subject: subj, IsService: true})
 		if err != nil {
 			t.Fatal(err)
 		}

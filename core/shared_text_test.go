@@ -24,7 +24,7 @@ func TestOwnMessageAfterOneWithoutHeaders(t *testing.T) {
 			var all []*member
 			for i, headers := range []bool{false, true, false, true} {
 				c := b.join(KindClient, "A")
-				c.SetDelivery(headers, true)
+				c.SetDeliveryOptions(headers, true)
 				c.sub("tr " + string(rune('1'+i)))
 				all = append(all, c)
 			}

@@ -22,23 +22,23 @@ const maxQueuedPerHelper = 4
 type sharedWork[T any] struct {
 	do         func(T)
 	start      func(fn func())
-	help       func() // runHelper as a bound method, so that starting a helper allocates no closure
+	helperFunc func() // runHelper as a bound method, so that starting a helper allocates no closure
 	processors int
 
 	limitRaisedAt time.Time // when the batch began or the helper limit was last raised; zero before the first item
 	maxHelpers    int       // current limit on the number of helpers
 
 	// Guarded by mu, a leaf lock.
-	mu      sync.Mutex
-	waiting []T
-	helpers int
+	mu          sync.Mutex
+	queued      []T
+	helperCount int
 }
 
 // newSharedWork returns a sharedWork that calls do for each item, and calls start to start a helper goroutine. It
 // uses at most processors-1 helpers.
 func newSharedWork[T any](processors int, start func(fn func()), do func(T)) *sharedWork[T] {
 	w := &sharedWork[T]{do: do, start: start, processors: processors}
-	w.help = w.runHelper
+	w.helperFunc = w.runHelper
 	return w
 }
 
@@ -59,25 +59,25 @@ func (w *sharedWork[T]) Do(item T) {
 // offer queues an item for the helpers, and reports whether their queue had space for it.
 func (w *sharedWork[T]) offer(item T) bool {
 	w.mu.Lock()
-	if len(w.waiting) >= w.maxHelpers*maxQueuedPerHelper {
+	if len(w.queued) >= w.maxHelpers*maxQueuedPerHelper {
 		w.mu.Unlock()
 		return false
 	}
-	w.waiting = append(w.waiting, item)
-	start := w.helpers < min(w.maxHelpers, len(w.waiting))
+	w.queued = append(w.queued, item)
+	start := w.helperCount < min(w.maxHelpers, len(w.queued))
 	if start {
-		w.helpers++
+		w.helperCount++
 	}
 	w.mu.Unlock()
 	if start {
-		w.start(w.help)
+		w.start(w.helperFunc)
 	}
 	return true
 }
 
 // runHelper processes queued items until there are none.
 func (w *sharedWork[T]) runHelper() {
-	for item, ok := w.take(1); ok; item, ok = w.take(1) {
+	for item, ok := w.popItem(1); ok; item, ok = w.popItem(1) {
 		w.do(item)
 	}
 }
@@ -85,24 +85,24 @@ func (w *sharedWork[T]) runHelper() {
 // Finish processes the items that no helper has taken. The next batch begins without helpers.
 func (w *sharedWork[T]) Finish() {
 	if w.maxHelpers > 0 {
-		for item, ok := w.take(0); ok; item, ok = w.take(0) {
+		for item, ok := w.popItem(0); ok; item, ok = w.popItem(0) {
 			w.do(item)
 		}
 	}
 	w.limitRaisedAt, w.maxHelpers = time.Time{}, 0
 }
 
-// take removes and returns a queued item. If there is none, it subtracts leaving from the number of running helpers:
+// popItem removes and returns a queued item. If there is none, it subtracts leaving from the number of running helpers:
 // a helper passes 1, because it then exits, and the owner passes 0.
-func (w *sharedWork[T]) take(leaving int) (item T, ok bool) {
+func (w *sharedWork[T]) popItem(leaving int) (item T, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	last := len(w.waiting) - 1
+	last := len(w.queued) - 1
 	if last < 0 {
-		w.helpers -= leaving
+		w.helperCount -= leaving
 		return item, false
 	}
-	item, w.waiting[last] = w.waiting[last], item
-	w.waiting = w.waiting[:last]
+	item, w.queued[last] = w.queued[last], item
+	w.queued = w.queued[:last]
 	return item, true
 }

@@ -13,9 +13,9 @@ import (
 type TraceRules struct {
 	// Account is the message's account as the sender named it, for the log.
 	Account string
-	// Sampled decides at random, with the given probability in percent, whether a message with an external
+	// ShouldSample decides at random, with the given probability in percent, whether a message with an external
 	// traceparent is traced. It is nil if the server that first received the message has already decided. [T-11]
-	Sampled func(percent int) bool
+	ShouldSample func(percent int) bool
 	// MayTrace reports whether the sender itself may publish to the trace destination. It is nil if the sender may
 	// publish to any subject. [T-14]
 	MayTrace func(dest string) bool
@@ -42,7 +42,7 @@ func (c *Conn) StartTrace(m *Msg, rules TraceRules) (process bool) {
 		if t == nil {
 			return true
 		}
-		if rules.Sampled != nil && !rules.Sampled(t.Sampling) {
+		if rules.ShouldSample != nil && !rules.ShouldSample(t.Sampling) {
 			m.disableTrace()
 			return true
 		}

@@ -36,10 +36,10 @@ type inOutTraffic struct{ in, out atomicTraffic }
 // batchStats accumulates one publisher's traffic in one account during a batch, so that the shared counters need a
 // few atomic operations per batch rather than per message.
 type batchStats struct {
-	in     Traffic             // received by this publisher
-	out    Traffic             // delivered to anybody
-	client Traffic             // the part of out that went to clients
-	links  [linkGroups]Traffic // the part of out that went to other servers
+	in     Traffic                 // received by this publisher
+	out    Traffic                 // delivered to anybody
+	client Traffic                 // the part of out that went to clients
+	links  [linkGroupCount]Traffic // the part of out that went to other servers
 
 	noInterest int64 // messages that nobody was interested in
 }
@@ -51,7 +51,7 @@ func (l *accountState) commitStats(p *Publisher) {
 		p.broker.traffic.in.add(st.in)
 		if p.conn != nil {
 			p.conn.receivedTraffic.add(st.in)
-			p.conn.noteActivity()
+			p.conn.recordActivity()
 			if p.conn.Kind().IsClient() {
 				p.broker.clientTraffic.in.add(st.in)
 			}

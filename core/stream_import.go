@@ -96,7 +96,7 @@ func (a *Account) addHandlerShadows(s *Subscription) {
 			continue
 		}
 		shadow := newSubscription(im.From, nil, []byte(remote), []byte(s.queue), nil, s.created)
-		shadow.original, shadow.imported = s, im
+		shadow.original, shadow.viaImport = s, im
 		shadow.handler = im.handle
 		if err := im.From.insertSubscription(shadow); err != nil {
 			a.broker.log.Errorf("Account %q: import of %q: %v", a.name, remote, err)
@@ -109,7 +109,7 @@ func (a *Account) addHandlerShadows(s *Subscription) {
 // handle is the MsgHandler of a shadow subscription. It passes the imported message, with its local subject, to the
 // handler of the original subscription. The message's trace continues only if the import allows tracing. [T-49]
 func (im *StreamImport) handle(p *Publisher, shadow *Subscription, m *Msg) (delivered bool) {
-	if m.imported {
+	if m.crossedAccount {
 		return false
 	}
 	n := p.PushCopy(m)
@@ -152,8 +152,8 @@ func (c *Conn) addShadowsLocked(s *Subscription) {
 			continue
 		}
 		shadow := newSubscription(im.From, c, []byte(remote), []byte(s.queue), []byte(s.sid), s.created)
-		shadow.original, shadow.imported = s, im
-		shadow.filtered.Store(c.grant.Load().Permissions.NeedsFilter(s.subject, s.queue))
+		shadow.original, shadow.viaImport = s, im
+		shadow.needsFilter.Store(c.grant.Load().Permissions.NeedsFilter(s.subject, s.queue))
 		if err := im.From.insertSubscription(shadow); err != nil {
 			c.broker.log.Errorf("%s - Import of %q: %v", c, remote, err)
 			continue

@@ -29,7 +29,7 @@ func (m *Msg) SetReply(reply []byte) {
 	if at < 0 || at == len(own)-1 {
 		return
 	}
-	m.Reply, m.Deliver = reply[:len(reply)-len(own)+at], own[at+1:]
+	m.Reply, m.DeliverSubject = reply[:len(reply)-len(own)+at], own[at+1:]
 }
 
 // indexDeliverSeparator returns the index of the "@" that separates the ack subject from the stored subject, or -1 if

@@ -26,8 +26,8 @@ func TestReplyOfStreamNamesTheSubject(t *testing.T) {
 		"$JS.ACK":                             {"$JS.ACK", ""}, "$": {"$", ""}, "_GR_.": {"_GR_.", ""},
 	} {
 		m := new(Msg)
-		if m.SetReply([]byte(reply)); string(m.Reply) != want[0] || string(m.Deliver) != want[1] {
-			t.Errorf("%q is the reply %q and shows %q, want %q", reply, m.Reply, m.Deliver, want)
+		if m.SetReply([]byte(reply)); string(m.Reply) != want[0] || string(m.DeliverSubject) != want[1] {
+			t.Errorf("%q is the reply %q and shows %q, want %q", reply, m.Reply, m.DeliverSubject, want)
 		}
 	}
 }
@@ -45,7 +45,7 @@ func TestStreamMessageOnLinks(t *testing.T) {
 	p := b.broker.NewPublisher(KindJetStream)
 	send := func() {
 		m := p.Push()
-		m.Account, m.Subject, m.Deliver = b.broker.Account(GlobalAccount), []byte("deliver"), []byte("stored")
+		m.Account, m.Subject, m.DeliverSubject = b.broker.Account(GlobalAccount), []byte("deliver"), []byte("stored")
 		m.Reply, m.Wire, m.SizeText = []byte("$JS.ACK.S.D.1.2.3.4.5"), []byte("x\r\n"), []byte("1")
 		if !p.Publish(m) {
 			t.Error("nobody took it")

@@ -14,9 +14,9 @@ import (
 type Streams interface {
 	// Find returns the name of the stream that captures subject, or "" if there is none.
 	Find(acc *Account, subject []byte) string
-	// Forwarded records that a message of size bytes on subject was forwarded to other servers. It returns a Throttle
+	// RecordForwarded records that a message of size bytes on subject was forwarded to other servers. It returns a Throttle
 	// that the publisher has to wait for, or nil if the publisher may continue.
-	Forwarded(acc *Account, subject []byte, size int) Throttle
+	RecordForwarded(acc *Account, subject []byte, size int) Throttle
 }
 
 // SetStreams sets the index of clustered streams; nil removes it.
@@ -64,7 +64,7 @@ func (p *Publisher) dropLeaderless(m *Msg) bool {
 			return true
 		}
 	}
-	p.dropped++
+	p.dropCount++
 	l := m.Account.dropLedger()
 	l.Add(drops.StreamNoLeader, 1)
 	if now := p.batchStart(); l.WantsExample(drops.StreamNoLeader, now) {
@@ -80,8 +80,8 @@ func (p *Publisher) dropLeaderless(m *Msg) bool {
 func (p *Publisher) dropBurst() {
 	b := &p.burst
 	if p.findLeaderlessStream(p.kind, b.account.acc, b.subject) != "" {
-		b.account.acc.dropLedger().Add(drops.StreamNoLeader, int64(b.repeats))
+		b.account.acc.dropLedger().Add(drops.StreamNoLeader, int64(b.repeatCount))
 		return
 	}
-	b.account.stats.noInterest += int64(b.repeats)
+	b.account.stats.noInterest += int64(b.repeatCount)
 }

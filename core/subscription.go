@@ -21,14 +21,14 @@ type Subscription struct {
 	origin  string // for a remote subscription, the leafnode cluster that it comes from
 	// These two fields are set only in a shadow, the copy of a subscription that a stream import adds to the
 	// exporting account. They point to the original subscription and to the import.
-	original *Subscription
-	imported *StreamImport
-	private  bool // announced only to leafnodes, as the subscription of a service import is
+	original  *Subscription
+	viaImport *StreamImport
+	private   bool // announced only to leafnodes, as the subscription of a service import is
 
-	// filtered is true if the subscriber's permissions deny some subject that this subscription matches, so that each
+	// needsFilter is true if the subscriber's permissions deny some subject that this subscription matches, so that each
 	// message has to be checked. [P-19]
-	filtered atomic.Bool
-	closed   atomic.Bool
+	needsFilter atomic.Bool
+	closed      atomic.Bool
 	// weight is how many members a remote server has in the queue group.
 	weight atomic.Int32
 

@@ -30,10 +30,10 @@ func (p *Publisher) isSender(c *Conn, m *Msg) bool { return c == p.conn && m.Fro
 // to its hub, except responses to the hub's service requests. [L-10] [L-11]
 func (p *Publisher) mayForward(sub *Subscription, m *Msg) bool {
 	c := sub.conn
-	if p.isSender(c, m) || len(m.Origin) > 0 && sub.imported == nil && sub.origin == string(m.Origin) {
+	if p.isSender(c, m) || len(m.Origin) > 0 && sub.viaImport == nil && sub.origin == string(m.Origin) {
 		return false
 	}
-	if sub.imported != nil && p.importsSystemAPI(sub, m) {
+	if sub.viaImport != nil && p.importsSystemAPI(sub, m) {
 		return false
 	}
 	if m.From.IsSpoke() && c.Kind().IsSpoke() && p.returnsToHub(sub, m) {
@@ -46,7 +46,7 @@ func (p *Publisher) mayForward(sub *Subscription, m *Msg) bool {
 // server. Such a message is not sent back, because the hub applies the imports between its own accounts itself. A hub
 // without a cluster name counts as the same as any hub. [leafnode.md 7.4]
 func (p *Publisher) returnsToHub(sub *Subscription, m *Msg) bool {
-	if sub.imported == nil && !m.imported {
+	if sub.viaImport == nil && !m.crossedAccount {
 		return false
 	}
 	from, to := string(p.frames[0].Origin), sub.countingSubscription().origin
@@ -56,7 +56,7 @@ func (p *Publisher) returnsToHub(sub *Subscription, m *Msg) bool {
 // addLinkTarget adds the link of sub to the message's targets, p.links[first:]. If queue is not empty, that queue
 // group is added to the target.
 func (p *Publisher) addLinkTarget(first int, m *Msg, sub *Subscription, queue string) {
-	im := sub.imported
+	im := sub.viaImport
 	untraced := im != nil && !im.AllowTrace
 	if im != nil && im.toLocal == nil {
 		im = nil
@@ -159,7 +159,7 @@ func (p *Publisher) sendToLinks(first int, m *Msg) (delivered bool) {
 		// A JetStream delivery that is too large for the link is reported as delivered, as if it had been lost in
 		// transit. The consumer then redelivers it up to max_deliver times, and it does not block the messages after
 		// it.
-		delivered = delivered || refused == "" || refused == trace.NotDeliveredTooLarge && len(m.Deliver) > 0
+		delivered = delivered || refused == "" || refused == trace.NotDeliveredTooLarge && len(m.DeliverSubject) > 0
 		if refused != "" {
 			p.dropRefused(m, refused, t.conn)
 		}
@@ -201,7 +201,7 @@ func (p *Publisher) sendToTarget(t *linkTarget, m *Msg) string {
 func (p *Publisher) pushEmptyCopy(m *Msg) *Msg {
 	n := p.Push()
 	if n != nil {
-		n.Account, n.Subject, n.Reply, n.Deliver, n.From, n.Origin = m.Account, m.Subject, m.Reply, m.Deliver, m.From, m.Origin
+		n.Account, n.Subject, n.Reply, n.DeliverSubject, n.From, n.Origin = m.Account, m.Subject, m.Reply, m.DeliverSubject, m.From, m.Origin
 		n.marks, n.position = m.marks, m.position
 	}
 	return n
@@ -252,10 +252,10 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 	if t.reply != nil {
 		reply = t.reply
 	}
-	if len(m.Deliver) > 0 {
-		reply = p.replyWithDeliver(reply, m.Deliver)
+	if len(m.DeliverSubject) > 0 {
+		reply = p.replyWithDeliver(reply, m.DeliverSubject)
 	}
-	if m.marks != (marks{}) && c.remoteIntents.Load() {
+	if m.marks != (marks{}) && c.peerSupportsIntents.Load() {
 		t.markIntent(m)
 		t.markPosition(m)
 	}
@@ -264,7 +264,7 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 		Origin: m.Origin, Account: m.Account.nameBytes, Subject: subject, Reply: reply, Queues: t.queues,
 		HdrText: m.HdrText, SizeText: m.SizeText,
 	}
-	cut := c.fitQueues(line)
+	cut := c.trimQueuesToFit(line)
 	if reason := c.checkLinkMsg(line, m.Size()); reason != "" {
 		return reason
 	}
@@ -311,7 +311,7 @@ func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string
 	o.commitLocked(b, before, wire)
 	size := len(wire) - len(crlf)
 	o.sent.add(size)
-	behind := o.pending > o.stallThreshold
+	behind := o.pendingBytes > o.stallThreshold
 	listed := o.flags&outDirty != 0
 	o.flags |= outDirty
 	o.mu.Unlock()
@@ -344,11 +344,11 @@ func (p *Publisher) sendTraced(t *linkTarget, m *Msg) string {
 		return e.Error
 	}
 	switch {
-	case !c.remoteTraces.Load() && r.Only():
+	case !c.peerSupportsTracing.Load() && r.Only():
 		e.Error = trace.NotDeliveredNoSupport
 		r.Egress(e)
 		return e.Error
-	case !c.remoteTraces.Load():
+	case !c.peerSupportsTracing.Load():
 		e.Error = trace.DeliveredNoSupport
 	}
 	n := p.pushHop(m, e.Hop)

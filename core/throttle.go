@@ -9,18 +9,18 @@ import (
 
 // Throttle slows down the connections that publish to a receiver that has fallen behind.
 type Throttle interface {
-	// Relief returns nil if publishers may continue. Otherwise it returns a channel that is closed when they should
+	// RetrySignal returns nil if publishers may continue. Otherwise it returns a channel that is closed when they should
 	// ask again.
-	Relief() <-chan struct{}
+	RetrySignal() <-chan struct{}
 }
 
 const (
 	// minThrottledBytes is the minimum size of a message that can get its publisher throttled. Clients limit the
 	// number of their unacknowledged messages but not their total size, so only large messages can fill a queue.
 	minThrottledBytes = 4 << 10
-	// maxThrottle is the maximum delay before a throttled connection's next read. It is well below any usual write
+	// maxThrottleDelay is the maximum delay before a throttled connection's next read. It is well below any usual write
 	// deadline, so the peer does not consider the connection dead.
-	maxThrottle = time.Second
+	maxThrottleDelay = time.Second
 )
 
 // MayThrottle reports whether the publisher may be throttled for m, which is the case for a large request from a
@@ -41,21 +41,21 @@ func (p *Publisher) Throttle(t Throttle) {
 // fallen behind.
 func (p *Publisher) throttleForwarded(m *Msg) {
 	if s := p.broker.streams.Load(); s != nil {
-		if t := (*s).Forwarded(m.Account, m.Subject, m.Size()); t != nil {
+		if t := (*s).RecordForwarded(m.Account, m.Subject, m.Size()); t != nil {
 			p.Throttle(t)
 		}
 	}
 }
 
-// awaitThrottles waits for the throttles that the last batch added, for at most maxThrottle in total. It is called
+// awaitThrottles waits for the throttles that the last batch added, for at most maxThrottleDelay in total. It is called
 // after the batch has been flushed, with no lock held.
 func (p *Publisher) awaitThrottles() {
 	if p.publishState == nil || len(p.throttles) == 0 {
 		return
 	}
-	left := maxThrottle
+	left := maxThrottleDelay
 	for _, t := range p.throttles {
-		for relief := t.Relief(); relief != nil && left > 0; relief = t.Relief() {
+		for relief := t.RetrySignal(); relief != nil && left > 0; relief = t.RetrySignal() {
 			left -= waitFor(relief, left)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 // only checks whether delivery would succeed. The result is as for deliver. [T-25] [T-32]
 func (p *Publisher) deliverTraced(sub *Subscription, m *Msg) string {
 	c, r := sub.conn, m.Trace
-	if im := sub.imported; im != nil {
+	if im := sub.viaImport; im != nil {
 		r.StreamExport(sub.original.acc.name, string(p.deliverySubject(sub, m)))
 		switch {
 		case im.AllowTrace:
@@ -45,7 +45,7 @@ func (p *Publisher) checkDelivery(sub *Subscription, m *Msg) string {
 	switch {
 	case p.rejectsEcho(c, m):
 		return trace.NotDeliveredNoEcho
-	case sub.filtered.Load() && !c.mayReceive(p.deliverySubject(sub, m), sub.queue):
+	case sub.needsFilter.Load() && !c.mayReceive(p.deliverySubject(sub, m), sub.queue):
 		return trace.NotDeliveredSubscriptionDenied
 	case sub.closed.Load():
 		return trace.NotDeliveredSubscriptionClosed
@@ -139,7 +139,7 @@ func (p *Publisher) publishInternal(from Kind, intent Intent, acc *Account, subj
 	if m == nil {
 		return false
 	}
-	m.From, m.Account, m.Subject, m.Reply, m.Deliver = from, acc, subject, reply, deliver
+	m.From, m.Account, m.Subject, m.Reply, m.DeliverSubject = from, acc, subject, reply, deliver
 	m.intent = intent
 	m.setWire(header, payload)
 	p.logInternal(m)

@@ -13,7 +13,7 @@ import (
 func TestNoEchoIsToldFirst(t *testing.T) {
 	b := newBench(t)
 	c, other := b.join(KindClient, "A", access.Rules{SubscribeDeny: []string{"a.secret"}}), b.join(KindClient, "A")
-	c.SetDelivery(true, false)
+	c.SetDeliveryOptions(true, false)
 	c.sub("a.* 1")
 	sub := c.Subscriptions()[0]
 	for from, want := range map[*member]string{c: trace.NotDeliveredNoEcho, other: trace.NotDeliveredSubscriptionDenied} {

@@ -63,7 +63,7 @@ func (b *bench) stranger(kind Kind) *member {
 	m := &member{bench: b, sock: newFakeSocket(), peer: new(fakePeer)}
 	m.Conn = b.broker.NewConn(m.sock, kind, m.peer)
 	m.peer.Operations = NewOperations(m.Conn, protocol.Client, m.peer)
-	m.SetDelivery(true, true)
+	m.SetDeliveryOptions(true, true)
 	m.SetInputLimits(1<<20, 4096)
 	return m
 }
@@ -181,9 +181,9 @@ type fakePeer struct {
 func (p *fakePeer) HandleOp(op protocol.Op, _ *protocol.Parser) error {
 	switch op {
 	case protocol.OpPing:
-		p.conn.AnswerPing()
+		p.conn.HandlePing()
 	case protocol.OpPong:
-		p.conn.NotePong()
+		p.conn.HandlePong()
 	case protocol.OpSub:
 		return protocol.ErrInvalidSubject
 	case protocol.OpUnsub:

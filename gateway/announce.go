@@ -43,7 +43,7 @@ func (m *Manager) EachSentInterest(acc *core.Account, fn func(i link.Interest)) 
 // sendChange sends one change of interest to the other server. If that server has not yet been sent the account's
 // interest, sendChange sends all of it instead. [G-15]
 func (c *Conn) sendChange(acc *core.Account, all link.Tally, i link.Interest, begins bool) {
-	already, absent := c.sent.add(acc.Name())
+	already, absent := c.sentAccounts.add(acc.Name())
 	if !already {
 		var lines []byte
 		if absent {
@@ -60,7 +60,7 @@ func (c *Conn) sendChange(acc *core.Account, all link.Tally, i link.Interest, be
 func (c *Conn) sendSnapshot() {
 	for acc := range c.manager.deps.Broker.Accounts() {
 		acc.WithInterestLock(func() {
-			if already, _ := c.sent.add(acc.Name()); !already {
+			if already, _ := c.sentAccounts.add(acc.Name()); !already {
 				c.conn.Send(c.appendAccountInterest(nil, acc, c.manager.tallies.Of(acc)))
 			}
 		})

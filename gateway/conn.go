@@ -31,8 +31,8 @@ type Conn struct {
 	login           link.Login                       // this server's credentials, on a dialed connection
 	authTimer       atomic.Pointer[time.Timer]
 
-	interest remoteInterest // the other cluster's interest, on a dialed connection
-	sent     sentAccounts   // accounts announced to the other server, on an accepted connection
+	interest     remoteInterest // the other cluster's interest, on a dialed connection
+	sentAccounts sentAccounts   // accounts announced to the other server, on an accepted connection
 }
 
 func (m *Manager) newConn(nc net.Conn, r *remote) *Conn {
@@ -52,8 +52,8 @@ func (c *Conn) Core() *core.Conn { return c.conn }
 // Info returns the other server's INFO, nil before it has arrived.
 func (c *Conn) Info() *protocol.Info { return c.info.Load() }
 
-// Outbound reports whether this server dialed the connection.
-func (c *Conn) Outbound() bool { return c.remote != nil }
+// IsOutbound reports whether this server dialed the connection.
+func (c *Conn) IsOutbound() bool { return c.remote != nil }
 
 // DialedCluster returns the name of the cluster that this server dialed, "" for an accepted connection.
 func (c *Conn) DialedCluster() string {
@@ -66,20 +66,20 @@ func (c *Conn) DialedCluster() string {
 // PeerCredentials returns the credentials in the other server's latest CONNECT, or nil if it has sent no CONNECT.
 func (c *Conn) PeerCredentials() *link.Credentials { return c.peerCredentials.Load() }
 
-// Configured reports whether the other cluster is in the configuration.
-func (c *Conn) Configured() bool {
+// IsConfigured reports whether the other cluster is in the configuration.
+func (c *Conn) IsConfigured() bool {
 	info := c.info.Load()
-	return info != nil && c.manager.configured(info.Gateway)
+	return info != nil && c.manager.isConfigured(info.Gateway)
 }
 
 // HandleOp processes one protocol operation received from the other server.
 func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	switch op {
 	case protocol.OpPing:
-		c.conn.AnswerPing()
+		c.conn.HandlePing()
 		return nil
 	case protocol.OpPong:
-		c.conn.NotePong()
+		c.conn.HandlePong()
 		c.manager.sortOutbound()
 		return nil
 	case protocol.OpConnect:
@@ -94,7 +94,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 		// The other server has not identified itself yet.
 		return link.CloseSilently(protocol.ProtocolViolation)
 	}
-	if c.Outbound() {
+	if c.IsOutbound() {
 		return c.handleInterest(op, p)
 	}
 	switch op {
@@ -120,8 +120,8 @@ func (c *Conn) awaitInfo() {
 	c.authTimer.Store(time.AfterFunc(infoTimeout, func() { c.conn.Close(protocol.StaleConnection) }))
 }
 
-// stopTimer stops the handshake timeout.
-func (c *Conn) stopTimer() {
+// stopAuthTimer stops the handshake timeout.
+func (c *Conn) stopAuthTimer() {
 	if t := c.authTimer.Swap(nil); t != nil {
 		t.Stop()
 	}
@@ -132,7 +132,7 @@ func (c *Conn) Regrant(*core.Grant) {}
 
 // Closed is called when the connection has closed. It removes the connection from the Manager.
 func (c *Conn) Closed(reason protocol.CloseReason) {
-	c.stopTimer()
+	c.stopAuthTimer()
 	c.manager.deps.Broker.Log().Noticef("%s - Gateway connection closed: %s", c.conn, reason)
 	c.manager.unregister(c)
 }
@@ -144,11 +144,11 @@ func (c *Conn) setInfo(info *protocol.Info) {
 	c.conn.SetName(info.ServerName)
 	style := core.LinkStyle(formatWithoutOrigin)
 	if info.GatewayOrigin { // [G-41]
-		style, c.Parser.GatewayOrigin = protocol.AppendRouteMsg, !c.Outbound()
+		style, c.Parser.GatewayOrigin = protocol.AppendRouteMsg, !c.IsOutbound()
 	}
 	c.conn.SetLink(style, info.Headers, info.Proto >= trace.Level) // [G-34] [G-40]
 	c.conn.SetPeerLimits(0, info.MaxControlLine)
-	c.conn.SetRemoteIntents(info.Intents)
+	c.conn.SetPeerSupportsIntents(info.Intents)
 }
 
 // formatWithoutOrigin appends the control line of a message without its origin cluster, for a server that does not
@@ -182,9 +182,9 @@ func (t *sentAccounts) add(name string) (already, wasAbsent bool) {
 // maxAbsentAccounts is the maximum number of nonexistent accounts that one connection remembers.
 const maxAbsentAccounts = 10000
 
-// noteAbsent records that an account does not exist on this server. It reports whether the other server should be
+// markAbsent records that an account does not exist on this server. It reports whether the other server should be
 // notified, which happens at most once for each account. [G-19]
-func (t *sentAccounts) noteAbsent(name string) bool {
+func (t *sentAccounts) markAbsent(name string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.absent[name] || t.accounts[name] || len(t.absent) >= maxAbsentAccounts {

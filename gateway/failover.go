@@ -12,8 +12,8 @@ import (
 func (c *Conn) startFailover(serverID string) {
 	m, r := c.manager, c.remote
 	failover := &link.Failover{
-		Conn: c.conn, ServerID: serverID, Addresses: r.listAddresses, Greet: r.probeServerID,
-		Prefer: func(address string) { r.preferred.Store(&address) },
+		Conn: c.conn, ServerID: serverID, Addresses: r.listAddresses, ProbeServerID: r.probeServerID,
+		Prefer: func(address string) { r.preferredAddress.Store(&address) },
 	}
 	m.deps.Broker.Go("gateway failover", func() { failover.Watch(c.ended) })
 }
@@ -25,7 +25,7 @@ func (r *remote) probeServerID(address string) (serverID string) {
 	if err != nil {
 		return ""
 	}
-	nc, err := new(netx.Dialer).Dial(r.manager.settings().Network, host, port, link.GreetTimeout)
+	nc, err := new(netx.Dialer).Dial(r.manager.settings().Network, host, port, link.ProbeStepTimeout)
 	if err != nil {
 		return ""
 	}
@@ -37,7 +37,7 @@ func (r *remote) probeServerID(address string) (serverID string) {
 		}
 		nc = tc
 	}
-	info, err := link.ReadInfo(nc, link.GreetTimeout)
+	info, err := link.ReadInfo(nc, link.ProbeStepTimeout)
 	if err != nil || info.Gateway != r.name {
 		return ""
 	}

@@ -50,7 +50,7 @@ func (m *Manager) mappedReply(p *core.Publisher, msg *core.Msg) []byte {
 	if len(msg.Reply) == 0 || core.IsGatewayReply(msg.Reply) || !p.HasRecentSubscription(msg.Account, msg.Reply, core.GatewayReplyLifetime) {
 		return nil
 	}
-	return append([]byte(m.prefix), msg.Reply...)
+	return append([]byte(m.replyPrefix), msg.Reply...)
 }
 
 // Hash returns the short hash that identifies a cluster or a server in mapped reply subjects. [G-25]

@@ -56,9 +56,9 @@ func TestThreeClustersFindEachOther(t *testing.T) {
 		return true
 	})
 	na, nb, nc := harness.ConnectTo(t, a.ClientURL()), harness.ConnectTo(t, b.ClientURL()), harness.ConnectTo(t, c.ClientURL())
-	harness.Reaches(t, na, nb, "probe.1")
-	harness.Reaches(t, nb, nc, "probe.2")
-	harness.Reaches(t, nc, na, "probe.3")
+	harness.AwaitDelivery(t, na, nb, "probe.1")
+	harness.AwaitDelivery(t, nb, nc, "probe.2")
+	harness.AwaitDelivery(t, nc, na, "probe.3")
 	if _, err := nc.Subscribe("ask", func(m *nats.Msg) {
 		if strings.HasPrefix(m.Reply, "_GR_.") {
 			t.Errorf("a client sees the reply %q", m.Reply)
@@ -67,7 +67,7 @@ func TestThreeClustersFindEachOther(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	harness.Reaches(t, nb, nc, "probe.4")
+	harness.AwaitDelivery(t, nb, nc, "probe.4")
 	fresh := harness.ConnectTo(t, b.ClientURL())
 	if m, err := fresh.Request("ask", []byte("x"), 10*time.Second); err != nil || string(m.Data) != "x" {
 		t.Errorf("response %v, %v", m, err)
@@ -97,7 +97,7 @@ func TestClustersOfTwo(t *testing.T) {
 	for i, from := range all {
 		for j, to := range all {
 			if i != j {
-				harness.Reaches(t, clients[from], clients[to], fmt.Sprintf("probe.%d.%d", i, j))
+				harness.AwaitDelivery(t, clients[from], clients[to], fmt.Sprintf("probe.%d.%d", i, j))
 			}
 		}
 	}
@@ -107,7 +107,7 @@ func TestClustersOfTwo(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, s := range []*server.Server{a1, a2} {
-			harness.Reaches(t, clients[s], clients[responder], "known."+s.Name()+responder.Name())
+			harness.AwaitDelivery(t, clients[s], clients[responder], "known."+s.Name()+responder.Name())
 			if m, err := harness.ConnectTo(t, s.ClientURL()).Request(subject, []byte("x"), 10*time.Second); err != nil || string(m.Data) != "x" {
 				t.Errorf("%s asks %s: %v, %v", s.Name(), responder.Name(), m, err)
 			}
@@ -131,7 +131,7 @@ func TestQueueGroupAtHomeFirst(t *testing.T) {
 	}
 	here := join(na, "A")
 	join(nb, "B")
-	harness.Reaches(t, na, nb, "probe.1")
+	harness.AwaitDelivery(t, na, nb, "probe.1")
 	for _, want := range []string{"A", "B"} {
 		for range 100 {
 			if err := na.Publish("work", nil); err != nil {
@@ -152,7 +152,7 @@ func TestQueueGroupAtHomeFirst(t *testing.T) {
 			if err := here.Unsubscribe(); err != nil {
 				t.Fatal(err)
 			}
-			harness.Reaches(t, na, nb, "probe.2")
+			harness.AwaitDelivery(t, na, nb, "probe.2")
 		}
 	}
 }
@@ -181,7 +181,7 @@ func TestQueueGroupGetsResponses(t *testing.T) {
 		harness.Next(t, responses)
 	}
 	there := listen(nb)
-	harness.Reaches(t, na, nb, "probe.1")
+	harness.AwaitDelivery(t, na, nb, "probe.1")
 	ask("response.1")
 	if m := harness.Next(t, there); m.Subject != "response.1" {
 		t.Errorf("the group got %q", m.Subject)
@@ -191,7 +191,7 @@ func TestQueueGroupGetsResponses(t *testing.T) {
 	if m := harness.Next(t, here); m.Subject != "response.2" {
 		t.Errorf("the group's member at home got %q", m.Subject)
 	}
-	harness.Nothing(t, nb, there)
+	harness.ExpectNothing(t, nb, there)
 }
 
 // A refused connection to the gateway port gets the reason. [G-2] [G-3] [G-5] [G-36]

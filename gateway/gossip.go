@@ -26,9 +26,9 @@ func gossipLine(id, name string, r *remote) []byte {
 	return i.Marshal()
 }
 
-// Joined is called when a server joins this cluster. It sends that server, over route, the addresses of the clusters
+// ServerJoined is called when a server joins this cluster. It sends that server, over route, the addresses of the clusters
 // that this server is connected to. [G-10]
-func (m *Manager) Joined(route *core.Conn) {
+func (m *Manager) ServerJoined(route *core.Conn) {
 	info := m.deps.Info()
 	m.mu.Lock()
 	var lines []byte
@@ -43,8 +43,8 @@ func (m *Manager) Joined(route *core.Conn) {
 	}
 }
 
-// Gossip handles an INFO that another server of this cluster sent about a gateway.
-func (m *Manager) Gossip(info *protocol.Info) {
+// HandleGossip handles an INFO that another server of this cluster sent about a gateway.
+func (m *Manager) HandleGossip(info *protocol.Info) {
 	if info.GatewayCmd == cmdGossip {
 		m.DiscoverCluster(info.Gateway, info.GatewayURLs)
 	}
@@ -63,7 +63,7 @@ func (m *Manager) DiscoverCluster(name string, urls []string) {
 		if m.settings().RejectUnknown {
 			return
 		}
-		r = &remote{manager: m, name: name, hash: Hash(name), learned: make(map[string]bool)}
+		r = &remote{manager: m, name: name, hash: Hash(name), learnedAddresses: make(map[string]bool)}
 		m.remotes[name] = r
 	}
 	r.learnLocked(urls)
@@ -76,7 +76,7 @@ func (m *Manager) learnURLs(r *remote, urls []string, all bool) {
 	info := m.deps.Info()
 	m.mu.Lock()
 	if all {
-		clear(r.learned)
+		clear(r.learnedAddresses)
 	}
 	r.learnLocked(urls)
 	line := gossipLine("GW"+info.ServerID, info.ServerName, r)
@@ -88,7 +88,7 @@ func (m *Manager) learnURLs(r *remote, urls []string, all bool) {
 func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 	m := c.manager
 	switch {
-	case !c.Outbound():
+	case !c.IsOutbound():
 		if info.GatewayCmd == 0 && info.Gateway != "" {
 			m.DiscoverCluster(info.Gateway, info.GatewayURLs)
 		}

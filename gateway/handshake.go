@@ -60,7 +60,7 @@ func (c *Conn) handshakeTLS(tc *tls.Conn, limit time.Duration) bool {
 // handleConnect validates the dialing server's CONNECT. A repeated CONNECT replaces the credentials of the previous
 // one. [G-3] [G-5] [G-6]
 func (c *Conn) handleConnect(arg []byte) error {
-	if c.Outbound() {
+	if c.IsOutbound() {
 		return link.CloseSilently(protocol.ProtocolViolation)
 	}
 	connect, err := protocol.ParseLinkConnect(arg)
@@ -75,7 +75,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 		return protocol.ErrAuthorization
 	case connect.Gateway == "":
 		return protocol.ErrWrongPortGateway
-	case m.settings().RejectUnknown && !m.configured(connect.Gateway):
+	case m.settings().RejectUnknown && !m.isConfigured(connect.Gateway):
 		return link.Refuse(protocol.WrongGateway, "Connection to gateway %q rejected", m.settings().Name)
 	}
 	c.Parser.ConnectFirst = false
@@ -98,14 +98,14 @@ func (c *Conn) handleInfo(arg []byte) error {
 		}
 	}
 	switch {
-	case c.Outbound():
+	case c.IsOutbound():
 		return c.handleFirstOutboundInfo(info)
 	case info.Gateway == "" || info.GatewayCmd != 0:
 		return link.CloseSilently(protocol.WrongGateway)
 	case c.manager.deps.InCluster(info.ServerName):
 		return link.CloseSilently(protocol.DuplicateServerName)
 	}
-	c.stopTimer()
+	c.stopAuthTimer()
 	c.setInfo(info)
 	c.registered.Store(true)
 	m := c.manager
@@ -115,7 +115,7 @@ func (c *Conn) handleInfo(arg []byte) error {
 	m.DiscoverCluster(info.Gateway, info.GatewayURLs)
 	m.deps.Broker.Log().Noticef("%s - Inbound gateway connection from %q (%s) registered", c.conn, info.Gateway, info.ServerID)
 	c.conn.EstimateRTT()
-	c.conn.StartPing(m.settings().pings().Interval, m.settings().PingMax, true)
+	c.conn.StartPing(m.settings().pingPolicy().Interval, m.settings().MaxPingsOut, true)
 	if !slices.Equal(c.urls, m.clusterURLs()) {
 		// This cluster's addresses have changed during the handshake, so send them again. [G-11]
 		c.conn.Send(m.info())
@@ -137,7 +137,7 @@ func (c *Conn) handleFirstOutboundInfo(info *protocol.Info) error {
 	case m.deps.InCluster(info.ServerName):
 		return link.CloseSilently(protocol.DuplicateServerName)
 	}
-	c.stopTimer()
+	c.stopAuthTimer()
 	c.setInfo(info)
 	if !c.login.SendConnect(c.conn, c.buildConnect, m.deps.Trust) {
 		return link.CloseSilently(protocol.TLSHandshakeFailure)
@@ -151,7 +151,7 @@ func (c *Conn) handleFirstOutboundInfo(info *protocol.Info) error {
 	c.login.SendConnect(c.conn, c.buildConnect, m.deps.Trust)
 	m.deps.Broker.Log().Noticef("%s - Outbound gateway connection to %q (%s) registered", c.conn, want, info.ServerID)
 	c.conn.EstimateRTT()
-	c.conn.StartPing(m.settings().pings().Interval, m.settings().PingMax, true)
+	c.conn.StartPing(m.settings().pingPolicy().Interval, m.settings().MaxPingsOut, true)
 	m.learnURLs(c.remote, info.GatewayURLs, true)
 	c.startFailover(info.ServerID)
 	return nil

@@ -51,7 +51,7 @@ type accountInterest struct {
 	noInterest atomic.Bool   // the cluster has declared no interest in the account
 	subs       *sublist.Sublist[*interestEntry]
 	entries    map[string]*interestEntry
-	queues     int
+	queueCount int
 }
 
 type interestEntry struct{ subject, queue string }
@@ -121,7 +121,7 @@ func (w *remoteInterest) add(account, key string, v *interestEntry) {
 	}
 	i.entries[key] = v
 	if v.queue != "" {
-		i.queues++
+		i.queueCount++
 	}
 	w.changed(account, link.Interest{Subject: v.subject, Queue: v.queue}, 1)
 }
@@ -137,7 +137,7 @@ func (w *remoteInterest) remove(account, key string) {
 	delete(i.entries, key)
 	i.subs.Remove(v.subject, v.queue, v)
 	if v.queue != "" {
-		i.queues--
+		i.queueCount--
 	}
 	w.changed(account, link.Interest{Subject: v.subject, Queue: v.queue}, -1)
 }
@@ -170,7 +170,7 @@ func (w *remoteInterest) setNoInterest(account string, none bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	i := w.accountLocked(account)
-	i.noInterest.Store(none && i.queues == 0)
+	i.noInterest.Store(none && i.queueCount == 0)
 }
 
 // handleInterest handles an operation with which the other server announces or withdraws interest in a subject or an
@@ -208,8 +208,8 @@ func (m *Manager) HasSubscription(acc *core.Account, subject []byte, queue strin
 	return slices.ContainsFunc(m.Outbound(), func(c *Conn) bool { return c.interest.has(acc.Name(), subject, queue) })
 }
 
-// Account summarizes a remote cluster's interest in one account, for monitoring.
-type Account struct {
+// AccountSummary summarizes a remote cluster's interest in one account, for monitoring.
+type AccountSummary struct {
 	Name   string
 	Mode   string // the interest mode, spelled as in nats-server
 	Plain  int
@@ -217,21 +217,21 @@ type Account struct {
 }
 
 // Accounts returns a summary of the remote cluster's interest in each account, in no particular order.
-func (c *Conn) Accounts() []Account {
+func (c *Conn) Accounts() []AccountSummary {
 	c.interest.mu.RLock()
 	defer c.interest.mu.RUnlock()
-	var list []Account
+	var list []AccountSummary
 	for name, i := range c.interest.accounts {
-		list = append(list, Account{name, interestMode(i.mode.Load()).String(), len(i.entries) - i.queues, i.queues})
+		list = append(list, AccountSummary{name, interestMode(i.mode.Load()).String(), len(i.entries) - i.queueCount, i.queueCount})
 	}
 	return list
 }
 
 // SentAccounts returns the accounts whose whole interest has been sent to the other cluster.
 func (c *Conn) SentAccounts() []string {
-	c.sent.mu.Lock()
-	defer c.sent.mu.Unlock()
-	return slices.Sorted(maps.Keys(c.sent.accounts))
+	c.sentAccounts.mu.Lock()
+	defer c.sentAccounts.mu.Unlock()
+	return slices.Sorted(maps.Keys(c.sentAccounts.accounts))
 }
 
 // EachInterest calls f for each subscription that the remote cluster has announced.

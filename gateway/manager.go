@@ -21,8 +21,8 @@ type Deps struct {
 	Broker *core.Broker
 	// Info returns the server's INFO, without the fields that are specific to gateways.
 	Info func() *protocol.Info
-	// System returns the system account, or nil if there is none.
-	System func() *core.Account
+	// SystemAccount returns the system account, or nil if there is none.
+	SystemAccount func() *core.Account
 	// Authorize checks the credentials of another server.
 	Authorize func(user, password string) bool
 	// Trust checks another server's certificate against the current options. It may be nil.
@@ -46,14 +46,14 @@ type Deps struct {
 
 // Manager manages all gateway connections of a server.
 type Manager struct {
-	current atomic.Pointer[Settings]
+	currentSettings atomic.Pointer[Settings]
 
 	// Immutable after construction.
 	*link.Acceptor
 	deps        Deps
 	clusterHash string
 	serverHash  string
-	prefix      string // prefix of mapped reply subjects
+	replyPrefix string // replyPrefix of mapped reply subjects
 
 	outbound atomic.Pointer[[]*Conn] // registered outbound connections, nearest first
 
@@ -72,25 +72,25 @@ func New(deps Deps, s *Settings) *Manager {
 		remotes: make(map[string]*remote), inbound: make(map[*Conn]struct{}),
 		clusterHash: Hash(s.Name), serverHash: Hash(deps.Info().ServerID),
 	}
-	m.prefix = protocol.GatewayReplyPrefix + m.clusterHash + "." + m.serverHash + "."
-	m.current.Store(s)
+	m.replyPrefix = protocol.GatewayReplyPrefix + m.clusterHash + "." + m.serverHash + "."
+	m.currentSettings.Store(s)
 	m.outbound.Store(new([]*Conn))
 	for i := range s.Remotes {
 		if r := &s.Remotes[i]; r.Name != s.Name {
-			m.remotes[r.Name] = &remote{manager: m, name: r.Name, hash: Hash(r.Name), config: r, learned: make(map[string]bool)}
+			m.remotes[r.Name] = &remote{manager: m, name: r.Name, hash: Hash(r.Name), config: r, learnedAddresses: make(map[string]bool)}
 		}
 	}
 	return m
 }
 
 // settings returns the current settings. A reload replaces them.
-func (m *Manager) settings() *Settings { return m.current.Load() }
+func (m *Manager) settings() *Settings { return m.currentSettings.Load() }
 
 // Apply installs new settings, which may differ from the current settings only in certificates and credentials. Each
 // outbound connection sends its changed credentials at once, or is closed if the other server is no longer trusted.
 // [C-18]
 func (m *Manager) Apply(next *Settings) {
-	m.current.Store(next)
+	m.currentSettings.Store(next)
 	for _, c := range m.Outbound() {
 		c.login.SendConnect(c.conn, c.buildConnect, m.deps.Trust)
 	}
@@ -133,8 +133,8 @@ func (m *Manager) Inbound() []*Conn {
 	return list
 }
 
-// configured reports whether a cluster is in the configuration.
-func (m *Manager) configured(name string) bool {
+// isConfigured reports whether a cluster is in the configuration.
+func (m *Manager) isConfigured(name string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := m.remotes[name]

@@ -22,12 +22,12 @@ type remote struct {
 	hash    string
 	config  *Remote // nil unless configured
 
-	preferred atomic.Pointer[string] // the address that the failover has chosen for the next attempt
+	preferredAddress atomic.Pointer[string] // the address that the failover has chosen for the next attempt
 
 	// Guarded by the manager's mu.
-	learned map[string]bool // addresses that other servers have announced for the cluster
-	dialing bool
-	conn    *Conn // the registered outbound connection, or nil
+	learnedAddresses map[string]bool // addresses that other servers have announced for the cluster
+	dialing          bool
+	conn             *Conn // the registered outbound connection, or nil
 }
 
 // maxLearnedAddresses is the maximum number of announced addresses that are remembered for one cluster.
@@ -35,15 +35,15 @@ const maxLearnedAddresses = 1000
 
 func (r *remote) learnLocked(urls []string) {
 	for _, u := range urls {
-		if len(r.learned) < maxLearnedAddresses {
-			r.learned[u] = true
+		if len(r.learnedAddresses) < maxLearnedAddresses {
+			r.learnedAddresses[u] = true
 		}
 	}
 }
 
 // addresses returns the cluster's configured and announced addresses. The caller must hold Manager.mu.
 func (r *remote) addresses() []string {
-	list := slices.Collect(maps.Keys(r.learned))
+	list := slices.Collect(maps.Keys(r.learnedAddresses))
 	if r.config != nil {
 		for _, u := range r.config.URLs {
 			list = append(list, u.Host)
@@ -111,7 +111,7 @@ func (m *Manager) solicitLocked(r *remote) {
 		return
 	}
 	r.dialing = true
-	m.deps.Broker.Go("dial gateway", func() { m.KeepConnected(r, func() link.FailureLogPolicy { return m.settings().Reports }) })
+	m.deps.Broker.Go("dial gateway", func() { m.KeepConnected(r, func() link.FailureLogPolicy { return m.settings().FailureLog }) })
 }
 
 // Connect tries each address once and serves the first connection until it ends.
@@ -140,7 +140,7 @@ func (r *remote) NextAttempt(failures int) (pause time.Duration, again bool) {
 		return 0, false
 	}
 	pause = rand.N(dialJitter)
-	if r.config != nil && r.preferred.Load() == nil || failures > 0 {
+	if r.config != nil && r.preferredAddress.Load() == nil || failures > 0 {
 		pause += r.manager.roundPause(failures)
 	}
 	return pause, true
@@ -159,7 +159,7 @@ func (m *Manager) roundPause(failures int) time.Duration {
 func (m *Manager) dialRound(r *remote) bool {
 	addresses := r.listAddresses()
 	rand.Shuffle(len(addresses), func(i, j int) { addresses[i], addresses[j] = addresses[j], addresses[i] })
-	if first := r.preferred.Swap(nil); first != nil {
+	if first := r.preferredAddress.Swap(nil); first != nil {
 		addresses = slices.Insert(addresses, 0, *first)
 	}
 	for _, addr := range addresses {

@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-var serviceReply = []byte(protocol.ServiceReplyPrefix)
+var serviceReplyPrefix = []byte(protocol.ServiceReplyPrefix)
 
 // ForwardReply forwards a response that is addressed to a mapped reply subject by one hop. From the responder's
 // cluster it goes over a gateway to the requester's cluster, and from there over a route to the requester's server.
@@ -49,7 +49,7 @@ func (m *Manager) deliverReply(p *core.Publisher, msg *core.Msg, plain []byte) b
 		return false
 	}
 	n.Subject, n.From, n.QueuesOnly = plain, core.KindGateway, false
-	n.ToGateways = !bytes.HasPrefix(plain, serviceReply)
+	n.ToGateways = !bytes.HasPrefix(plain, serviceReplyPrefix)
 	p.RecordWrittenPosition(n)
 	delivered := p.Publish(n)
 	p.Pop()

@@ -40,8 +40,8 @@ func TestGatewaysAreSecured(t *testing.T) {
 	ca := harness.NewAuthority(t)
 	a := start(t, "A", "GA", secured(t, ca, "gw"))
 	b := start(t, "B", "GB", secured(t, ca, "gw"), a)
-	harness.Reaches(t, harness.ConnectTo(t, a.ClientURL()), harness.ConnectTo(t, b.ClientURL()), "here")
-	harness.Reaches(t, harness.ConnectTo(t, b.ClientURL()), harness.ConnectTo(t, a.ClientURL()), "there")
+	harness.AwaitDelivery(t, harness.ConnectTo(t, a.ClientURL()), harness.ConnectTo(t, b.ClientURL()), "here")
+	harness.AwaitDelivery(t, harness.ConnectTo(t, b.ClientURL()), harness.ConnectTo(t, a.ClientURL()), "there")
 
 	stranger := start(t, "S", "GS", secured(t, harness.NewAuthority(t), "gw"), a)
 	nameless := start(t, "N", "GN", secured(t, ca, "somebody"), a)
@@ -55,7 +55,7 @@ func TestGatewaysAreSecured(t *testing.T) {
 			if err := nc.Publish(subject, nil); err != nil {
 				t.Fatal(err)
 			}
-			harness.Reaches(t, nc, harness.ConnectTo(t, b.ClientURL()), "probe")
+			harness.AwaitDelivery(t, nc, harness.ConnectTo(t, b.ClientURL()), "probe")
 		}
 		if n, _, err := sub.Pending(); n != 0 || err != nil {
 			t.Errorf("%s: %d messages, want none; %v", subject, n, err)
@@ -70,14 +70,14 @@ func TestGatewayzOptions(t *testing.T) {
 	a := start(t, "A", "GA", nil)
 	c := start(t, "C", "GC", nil)
 	b := start(t, "B", "GB", monitored, a, c)
-	harness.Reaches(t, harness.ConnectTo(t, b.ClientURL()), harness.ConnectTo(t, a.ClientURL()), "x")
-	harness.Reaches(t, harness.ConnectTo(t, b.ClientURL()), harness.ConnectTo(t, c.ClientURL()), "y")
+	harness.AwaitDelivery(t, harness.ConnectTo(t, b.ClientURL()), harness.ConnectTo(t, a.ClientURL()), "x")
+	harness.AwaitDelivery(t, harness.ConnectTo(t, b.ClientURL()), harness.ConnectTo(t, c.ClientURL()), "y")
 	sub, err := harness.ConnectTo(t, a.ClientURL()).SubscribeSync("kept")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = sub.Unsubscribe() }()
-	harness.Reaches(t, harness.ConnectTo(t, b.ClientURL()), harness.ConnectTo(t, a.ClientURL()), "z")
+	harness.AwaitDelivery(t, harness.ConnectTo(t, b.ClientURL()), harness.ConnectTo(t, a.ClientURL()), "z")
 	for query, want := range map[string]struct{ clusters, accounts int }{
 		"": {2, 0}, "?gw_name=GA": {1, 0}, "?gw_name=NONE": {0, 0}, "?gw_name=GA&accs=1": {1, 1}, "?gw_name=GA&acc_name=$G": {1, 1}, "?gw_name=GA&acc_name=NONE": {1, 0},
 	} {

@@ -21,14 +21,14 @@ type Settings struct {
 	AuthTimeout    time.Duration
 	TLS            *tls.Config
 	TLSTimeout     time.Duration
-	KnownOnly      bool // a dialing server's certificate must name a host in Remotes
+	KnownHostsOnly bool // a dialing server's certificate must name a host in Remotes
 	ConnectRetries int  // for clusters learned by gossip
 	ConnectBackoff bool
-	Reports        link.FailureLogPolicy // how often failed connection attempts are logged
+	FailureLog     link.FailureLogPolicy // how often failed connection attempts are logged
 	RejectUnknown  bool
 	Remotes        []Remote
 	PingInterval   time.Duration
-	PingMax        int
+	MaxPingsOut    int
 	MaxControlLine int
 	MaxPending     int64
 	WriteDeadline  time.Duration
@@ -45,7 +45,7 @@ type Remote struct {
 // knownURLs returns the URLs of which a dialing server's certificate must match one, or nil if there is no such
 // restriction.
 func (s *Settings) knownURLs() []*url.URL {
-	if !s.KnownOnly {
+	if !s.KnownHostsOnly {
 		return nil
 	}
 	list := []*url.URL{}
@@ -58,7 +58,7 @@ func (s *Settings) knownURLs() []*url.URL {
 // maxPingInterval is the longest interval of pings on gateways. [G-37]
 const maxPingInterval = 15 * time.Second
 
-// pings returns the ping settings for gateway connections.
-func (s *Settings) pings() link.PingPolicy {
-	return link.NewPingPolicy(s.PingInterval, s.PingMax, maxPingInterval)
+// pingPolicy returns the ping settings for gateway connections.
+func (s *Settings) pingPolicy() link.PingPolicy {
+	return link.NewPingPolicy(s.PingInterval, s.MaxPingsOut, maxPingInterval)
 }

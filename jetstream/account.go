@@ -31,16 +31,16 @@ type account struct {
 	dir      string    // parent of the stream directories; read it through the method directory
 	stopOnce sync.Once // runs stopStreams
 
-	used                rpc.UsageMeter
-	pendingReplicas     rpc.UsageMeter // bytes that running restores will need for their replicas on other servers
+	storedBytes         rpc.UsageMeter
+	pendingReplicaBytes rpc.UsageMeter // bytes that running restores will need for their replicas on other servers
 	apiTotal, apiErrors atomic.Uint64
 
 	// changeMu serializes the creation, update and deletion of streams. It is held during disk I/O, and is taken before
 	// mu.
 	changeMu        sync.Mutex
 	restoring       map[string]*stream.Stream // streams that are being restored, by name; guarded by changeMu
-	withheld        []*stream.Stream          // recovered streams that wait for the meta group; guarded by changeMu
-	restores        group.Group
+	withheldStreams []*stream.Stream          // recovered streams that wait for the meta group; guarded by changeMu
+	restoreWorkers  group.Group
 	runningRestores atomic.Int32 // number of running restores
 
 	mu          sync.RWMutex // guards the fields below
@@ -60,12 +60,12 @@ func newAccount(e *Engine, ca *core.Account) *account {
 	o := &e.opts
 	acc.streamEnv = &stream.Env{
 		Options: stream.Options{
-			FS: o.FS, Wall: o.Wall, SyncAlways: o.SyncAlways, Cipher: o.Cipher, Key: o.Key, PreviousKey: o.PreviousKey, Domain: o.Domain,
-			Clustered: e.isClusterConfigured(), FullAddresses: o.FullAddresses, Lifecycle: o.Lifecycle, MaxPayload: o.MaxPayload, MaxBufferedMsgs: o.MaxBufferedMsgs, MaxBufferedBytes: o.MaxBufferedBytes,
+			FS: o.FS, Wall: o.WallClock, SyncAlways: o.SyncAlways, Cipher: o.Cipher, Key: o.Key, PreviousKey: o.PreviousKey, Domain: o.Domain,
+			Clustered: e.isClusterConfigured(), FullAckSubjects: o.FullAddresses, TraceLifecycle: o.Lifecycle, MaxPayload: o.MaxPayload, MaxBufferedMsgs: o.MaxBufferedMsgs, MaxBufferedBytes: o.MaxBufferedBytes,
 			Limits: stream.BatchLimits{MaxBatchInflightPerStream: o.Limits.MaxBatchInflightPerStream, MaxBatchInflightTotal: o.Limits.MaxBatchInflightTotal, MaxBatchSize: o.Limits.MaxBatchSize, MaxBatchTimeout: o.Limits.MaxBatchTimeout},
 		},
-		Account: ca, Broker: e.broker, Log: e.log, Interest: &e.interest, Batches: &e.batches, Host: acc, Halted: acc.reopenHalted,
-		Readers: source.NewConsumerCleaner(ca, e.broker, layout.ReadersFile{FS: o.FS, Dir: path.Join(o.Dir, "readers"), AccountDir: acc.directory}),
+		Account: ca, Broker: e.broker, Log: e.log, Interest: &e.interest, Batches: &e.batches, Host: acc, OnHalt: acc.reopenHaltedStream,
+		ConsumerCleaner: source.NewConsumerCleaner(ca, e.broker, layout.ReadersFile{FS: o.FS, Dir: path.Join(o.Dir, "readers"), AccountDir: acc.directory}),
 	}
 	return acc
 }
@@ -113,17 +113,17 @@ func (acc *account) anyStream(f func(s *stream.Stream) bool) bool {
 
 // AddUsage implements stream.Host.
 func (acc *account) AddUsage(c *api.StreamConfig, by int64) {
-	acc.used.Add(c, by)
+	acc.storedBytes.Add(c, by)
 	if c.Storage == api.MemoryStorage {
-		acc.engine.memory.Add(by)
+		acc.engine.memoryBytes.Add(by)
 	} else {
-		acc.engine.disk.Add(by)
+		acc.engine.diskBytes.Add(by)
 	}
 }
 
-// Refuses implements stream.Host. With tiered limits, a message is counted once, however many replicas it has. [J-25]
+// CheckStorageLimits implements stream.Host. With tiered limits, a message is counted once, however many replicas it has. [J-25]
 // [JC-65]
-func (acc *account) Refuses(c *api.StreamConfig, size int64) *api.Error {
+func (acc *account) CheckStorageLimits(c *api.StreamConfig, size int64) *api.Error {
 	return acc.checkStorage(c, size, func(tier int) int64 { return acc.storedElsewhere(tier, c.Storage) })
 }
 
@@ -137,15 +137,15 @@ func (acc *account) checkStorage(c *api.StreamConfig, size int64, elsewhere func
 	if l.Bytes(c.Storage) < 0 {
 		return nil
 	}
-	stored := (acc.used.InTier(tier).Of(c.Storage) + elsewhere(tier)) / int64(max(tier, 1))
+	stored := (acc.storedBytes.InTier(tier).Of(c.Storage) + elsewhere(tier)) / int64(max(tier, 1))
 	if stored+size > l.Bytes(c.Storage) {
 		return api.ErrAccountResourcesExceeded
 	}
 	return nil
 }
 
-// reservedHere returns the bytes that the account's streams on this server have reserved.
-func (acc *account) reservedHere(s api.Storage) int64 {
+// localReservedBytes returns the bytes that the account's streams on this server have reserved.
+func (acc *account) localReservedBytes(s api.Storage) int64 {
 	n := int64(0)
 	for _, st := range acc.unsortedStreams() {
 		if c := st.Config(); c.Storage == s && c.MaxBytes > 0 {
@@ -161,7 +161,7 @@ func (acc *account) stop() { acc.stopOnce.Do(acc.stopStreams) }
 
 func (acc *account) stopStreams() {
 	close(acc.quit)
-	acc.restores.Wait()
+	acc.restoreWorkers.Wait()
 	acc.changeMu.Lock()
 	defer acc.changeMu.Unlock()
 	acc.mu.Lock()
@@ -187,7 +187,7 @@ func (acc *account) stopStreams() {
 
 // usageHere returns the account's usage on this server in a tier, or its total for tier 0.
 func (acc *account) usageHere(tier int) api.Usage {
-	stored, coming := acc.used.InTier(tier), acc.pendingReplicas.InTier(tier)
+	stored, coming := acc.storedBytes.InTier(tier), acc.pendingReplicaBytes.InTier(tier)
 	for i := range stored {
 		stored[i] += coming[i]
 	}
@@ -200,8 +200,8 @@ func (acc *account) usageHere(tier int) api.Usage {
 	return u
 }
 
-// NoteRefused implements stream.Host.
-func (acc *account) NoteRefused(why error) { acc.engine.reserve.noteRefused(why) }
+// RecordRefusal implements stream.Host.
+func (acc *account) RecordRefusal(why error) { acc.engine.reserve.recordRefusal(why) }
 
 // subscribeAPI subscribes to $JS.API.> in the account itself, so that unknown requests do not get "no responders"; see
 // ignoreRequest.

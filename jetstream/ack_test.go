@@ -15,7 +15,7 @@ func TestResetReleases(t *testing.T) {
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit"}))
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "D", "ack_policy": "explicit", "filter_subject": "a.2"}))
 	fill(t, b, "a.1", "a.2", "a.1", "a.1")
-	must(t, b.call("CONSUMER.RESET.S.C", map[string]any{"seq": 4}, nil))
+	must(t, b.requestAPI("CONSUMER.RESET.S.C", map[string]any{"seq": 4}, nil))
 	holds(t, b, "after a reset to the last one", 2, 2)
 }
 
@@ -27,7 +27,7 @@ func TestResetBeyondTheEnd(t *testing.T) {
 		b := startBench(t, disk, nil)
 		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "retention": retention}))
 		must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit"}))
-		must(t, b.call("CONSUMER.RESET.S.C", map[string]any{"seq": 3}, nil))
+		must(t, b.requestAPI("CONSUMER.RESET.S.C", map[string]any{"seq": 3}, nil))
 		b.stop()
 		b = startBench(t, disk, nil)
 		fill(t, b, "a", "a", "a")
@@ -48,8 +48,8 @@ func TestResetAfterPurge(t *testing.T) {
 	got, err := b.fetch("S", "C", 4)
 	must(t, err)
 	b.send(got[1].reply, "", "", []byte("+ACK"))
-	must(t, b.call("STREAM.PURGE.S", map[string]any{"filter": "b"}, nil))
-	must(t, b.call("CONSUMER.RESET.S.C", nil, nil))
+	must(t, b.requestAPI("STREAM.PURGE.S", map[string]any{"filter": "b"}, nil))
+	must(t, b.requestAPI("CONSUMER.RESET.S.C", nil, nil))
 	if got, err := b.fetch("S", "C", 4); err != nil || len(got) != 1 || got[0].seq() != 4 {
 		t.Errorf("%+v, %v; want the fourth message alone", got, err)
 	}
@@ -65,7 +65,7 @@ func TestJobsDoneAfterReset(t *testing.T) {
 		fill(t, b, "a", "a", "a")
 		got, err := b.fetch("S", "C", 2)
 		must(t, err)
-		must(t, b.call("CONSUMER.RESET.S.C", map[string]any{"seq": reset}, nil))
+		must(t, b.requestAPI("CONSUMER.RESET.S.C", map[string]any{"seq": reset}, nil))
 		b.send(got[0].reply, "", "", []byte("+ACK"))
 		holds(t, b, fmt.Sprintf("acknowledged after a reset to %d", reset), 2, 2)
 		b.send(got[1].reply, "", "", []byte("+TERM"))
@@ -82,7 +82,7 @@ func TestNakFromBeforeReset(t *testing.T) {
 	fill(t, b, "a", "a")
 	before, err := b.fetch("S", "C", 2)
 	must(t, err)
-	must(t, b.call("CONSUMER.RESET.S.C", map[string]any{"seq": 2}, nil))
+	must(t, b.requestAPI("CONSUMER.RESET.S.C", map[string]any{"seq": 2}, nil))
 	again, err := b.fetch("S", "C", 1)
 	must(t, err)
 	b.send(before[1].reply, "", "", []byte("-NAK"))
@@ -104,7 +104,7 @@ func TestAckResponsesAfterReset(t *testing.T) {
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit"}))
 	got, err := b.fetch("S", "C", 2)
 	must(t, err)
-	must(t, b.call("CONSUMER.RESET.S.C", map[string]any{"seq": 1}, nil))
+	must(t, b.requestAPI("CONSUMER.RESET.S.C", map[string]any{"seq": 1}, nil))
 	for _, payload := range []string{"+ACK", "", "+TERM", "-NAK", "+WPI"} {
 		in := b.request(got[1].reply, "", []byte(payload))
 		if info, err := b.consumerInfo("S", "C"); err != nil || info.NumPending != 2 { // by now the consumer has processed the acknowledgement

@@ -64,7 +64,7 @@ func deleteMsg(r *request, resp *api.SuccessResponse) *api.Error {
 	if err := s.Call(func() { refused = s.DeleteMsg(q.Seq, !q.NoErase) }); err != nil {
 		return api.ErrStreamMsgDeleteFailed.With(err)
 	}
-	r.noteWritten(s)
+	r.attachWritePosition(s)
 	resp.Success = refused == nil
 	return refused
 }

@@ -71,7 +71,7 @@ func restoreStream(r *request, resp *api.RestoreResponse) *api.Error {
 	r.engine.publishAdvisory(r.publisher, acc.core, events.AdvisoryPrefix+"STREAM.RESTORE_CREATE."+name, "advisory.v1.restore_create", func(ev events.Advisory) any {
 		return &events.SnapshotAdvisory{Advisory: ev, Stream: name, Client: r.clientInfo}
 	})
-	r.afterResponse = func() { acc.restores.Go("jetstream restore", rs.run) }
+	r.afterResponse = func() { acc.restoreWorkers.Go("jetstream restore", rs.run) }
 	return nil
 }
 
@@ -84,7 +84,7 @@ type restore struct {
 	receiver *backup.Receiver
 	client   []byte // the client's info, as JSON
 	start    time.Time
-	written  core.Position // the stream's position once it is served
+	position core.Position // the stream's position once it is served
 }
 
 // run reads the archive and responds to the last chunk with the result.
@@ -105,7 +105,7 @@ func (rs *restore) run() {
 	}
 	body, jsonErr := json.Marshal(resp)
 	if jsonErr == nil {
-		rs.receiver.Respond(rs.written, body)
+		rs.receiver.Respond(rs.position, body)
 	}
 	rs.engine.publishAdvisory(p, rs.account.core, events.AdvisoryPrefix+"STREAM.RESTORE_COMPLETE."+rs.config.Name, "advisory.v1.restore_complete", func(ev events.Advisory) any {
 		return &events.SnapshotAdvisory{Advisory: ev, Stream: rs.config.Name, Start: &rs.start, End: new(time.Now().UTC()), Bytes: rs.receiver.Bytes(), Client: rs.client}
@@ -185,7 +185,7 @@ func (rs *restore) commit(s *stream.Stream, info *api.StreamInfo) error {
 	if err := s.Describe(info, nil, nil); err != nil {
 		return err
 	}
-	rs.written = rs.engine.positionOf(s)
+	rs.position = rs.engine.positionOf(s)
 	return nil
 }
 

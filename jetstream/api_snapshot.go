@@ -32,7 +32,7 @@ func snapshotStream(r *request, resp *api.SnapshotResponse) *api.Error {
 	}
 	failed := s.Call(func() {
 		shown := s.APIState(nil, nil)
-		sn.contents = backup.Contents{Shown: &shown, State: s.Messages.State(), Messages: s.Messages}
+		sn.contents = backup.Contents{APIState: &shown, State: s.Messages.State(), Messages: s.Messages}
 		resp.Config, resp.State = s.Config().Shown(), &shown
 		if q.NoConsumers {
 			return
@@ -54,7 +54,7 @@ func snapshotStream(r *request, resp *api.SnapshotResponse) *api.Error {
 // archiveConsumer returns a snapshot of a consumer. Call it on the stream's goroutine.
 func archiveConsumer(c *consumer.Consumer) backup.Consumer {
 	m, st := c.Meta(), c.State().Clone()
-	return backup.Consumer{Name: m.Name, Created: m.Created, Start: m.Start, Resume: m.Resume, Config: m.Config, State: &st}
+	return backup.Consumer{Name: m.Name, Created: m.Created, StartSeq: m.Start, ResumeSeq: m.Resume, Config: m.Config, State: &st}
 }
 
 // snapshot is a stream's archive that is being sent to a client.

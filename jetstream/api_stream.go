@@ -46,7 +46,7 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	}
 	s, made, err := acc.findOrAddStream(&q, r.Servers, r.precondition())
 	if made && err != nil && errors.Is(err, api.ErrStreamNameExist) {
-		return r.followAssignment(&q.StreamConfig)
+		return r.forwardToAssignedStream(&q.StreamConfig)
 	}
 	if err != nil {
 		return err
@@ -63,7 +63,7 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 		}
 	}
 	resp.DidCreate = true
-	r.noteWritten(s)
+	r.attachWritePosition(s)
 	if r.engine.clustered() {
 		resp.Cluster = acc.clusterInfo(s)
 	}
@@ -113,24 +113,24 @@ func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, pre 
 // admitNewStream fills in the configuration defaults for a stream that is being created or restored. It returns an error if
 // the configuration is invalid, or if the stream would exceed a limit of the account or the server.
 func (acc *account) admitNewStream(c *api.StreamConfig, pedantic bool) *api.Error {
-	if err := cmp.Or(acc.admitToAccount(c), acc.admitToServer(c, &api.StreamConfig{})); err != nil {
+	if err := cmp.Or(acc.checkAccountLimits(c), acc.checkServerReservation(c, &api.StreamConfig{})); err != nil {
 		return err
 	}
 	return c.Prepare(acc.streamConfigEnv(c.Replicas), pedantic)
 }
 
-// admitOnMetaLeader repeats the check of admitToAccount on the meta leader, which assigns one stream at a time. The
+// admitOnMetaLeader repeats the check of checkAccountLimits on the meta leader, which assigns one stream at a time. The
 // repetition is needed because servers that create streams concurrently do not see each other's new streams.
 func (e *Engine) admitOnMetaLeader(account string, c *api.StreamConfig) *api.Error {
 	if acc := e.account(account); acc != nil {
-		return acc.admitToAccount(c)
+		return acc.checkAccountLimits(c)
 	}
 	return nil
 }
 
-// admitToAccount returns an error if another stream would exceed the account's limits. It skips the check if the
+// checkAccountLimits returns an error if another stream would exceed the account's limits. It skips the check if the
 // name is already assigned: that may be the result of an earlier attempt of the same request, and is counted already.
-func (acc *account) admitToAccount(c *api.StreamConfig) *api.Error {
+func (acc *account) checkAccountLimits(c *api.StreamConfig) *api.Error {
 	if acc.assignment(c.Name).IsLive() {
 		return nil
 	}
@@ -150,18 +150,18 @@ func (acc *account) admitToAccount(c *api.StreamConfig) *api.Error {
 		one.MaxBytes = 1
 		c = &one
 	}
-	return acc.admitReservation(c, &api.StreamConfig{})
+	return acc.checkAccountReservation(c, &api.StreamConfig{})
 }
 
-// admitBytes returns an error if changing a stream's configuration from old to c would reserve more bytes than the
+// checkReservation returns an error if changing a stream's configuration from old to c would reserve more bytes than the
 // account or the server allows.
-func (acc *account) admitBytes(c, old *api.StreamConfig) *api.Error {
-	return cmp.Or(acc.admitReservation(c, old), acc.admitToServer(c, old))
+func (acc *account) checkReservation(c, old *api.StreamConfig) *api.Error {
+	return cmp.Or(acc.checkAccountReservation(c, old), acc.checkServerReservation(c, old))
 }
 
-// admitReservation checks a change of a stream's reserved bytes against the account's limits; see admitBytes. Each
+// checkAccountReservation checks a change of a stream's reserved bytes against the account's limits; see checkReservation. Each
 // replica counts against the limits, unless they are tiered. [JC-60] [JC-65]
-func (acc *account) admitReservation(c, old *api.StreamConfig) *api.Error {
+func (acc *account) checkAccountReservation(c, old *api.StreamConfig) *api.Error {
 	here := max(c.MaxBytes, 0) - max(old.MaxBytes, 0)
 	by := acc.accounting()
 	more := by.Reserved(c) - by.Reserved(old)
@@ -191,8 +191,8 @@ func (acc *account) admitReservation(c, old *api.StreamConfig) *api.Error {
 	return nil
 }
 
-// admitToServer checks a change of a stream's reserved bytes against the server's limits; see admitBytes.
-func (acc *account) admitToServer(c, old *api.StreamConfig) *api.Error {
+// checkServerReservation checks a change of a stream's reserved bytes against the server's limits; see checkReservation.
+func (acc *account) checkServerReservation(c, old *api.StreamConfig) *api.Error {
 	here := max(c.MaxBytes, 0) - max(old.MaxBytes, 0)
 	kind, limit := api.FileStorage, acc.engine.Capacity().MaxStore
 	if c.Storage == api.MemoryStorage {
@@ -202,7 +202,7 @@ func (acc *account) admitToServer(c, old *api.StreamConfig) *api.Error {
 		return nil
 	}
 	for _, other := range acc.engine.accountList() {
-		here = saturatingAdd(here, other.reservedHere(kind))
+		here = saturatingAdd(here, other.localReservedBytes(kind))
 	}
 	if here > limit {
 		return errNoSpace(kind)
@@ -279,7 +279,7 @@ func (acc *account) assignNewStream(s *stream.Stream, c *api.StreamConfig, serve
 	}
 	err := acc.assignToServers(s, here, c, servers, from)
 	if pre.Recreates == "" { // an assigned memory stream that is not open is recreated again, not withdrawn
-		acc.noteAbandonedCreate(s, err)
+		acc.recordAbandonedCreate(s, err)
 	}
 	return err
 }
@@ -310,7 +310,7 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 		return err
 	}
 	// The update counts as a write, because lowering a limit removes messages.
-	r.noteWritten(s)
+	r.attachWritePosition(s)
 	err = s.Describe(&resp.StreamInfo, nil, nil)
 	r.publishStreamAdvisory(s.Name, "UPDATED", "modify")
 	s.DescribeSources(&resp.StreamInfo)
@@ -338,7 +338,7 @@ func (acc *account) changeStream(s *stream.Stream, next *api.StreamConfig) *api.
 	if acc.overlapsOtherStream(next) {
 		return api.ErrStreamSubjectOverlap
 	}
-	if err := acc.admitBytes(next, old); err != nil {
+	if err := acc.checkReservation(next, old); err != nil {
 		return err
 	}
 	if l, _ := acc.limitsOf(next.Replicas); l.MaxConsumers > 0 && next.MaxConsumers > l.MaxConsumers {
@@ -403,7 +403,7 @@ func deleteStream(r *request, resp *api.SuccessResponse) *api.Error {
 	if err := acc.removeStream(s); err != nil {
 		return api.ErrStreamDelete.With(err)
 	}
-	r.noteDeleted(s.Name, s.Created)
+	r.attachDeletionPosition(s.Name, s.Created)
 	r.publishStreamAdvisory(s.Name, "DELETED", "delete")
 	resp.Success = true
 	return nil
@@ -460,7 +460,7 @@ func purgeStream(r *request, resp *api.PurgeResponse) *api.Error {
 	if failed != nil {
 		return api.ErrStreamPurgeFailed.With(failed)
 	}
-	r.noteWritten(s)
+	r.attachWritePosition(s)
 	resp.Success, resp.Purged = true, purged
 	return nil
 }

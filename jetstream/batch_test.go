@@ -34,7 +34,7 @@ func TestOpenBatchesAreBounded(t *testing.T) {
 		if err := stage("seven", 1, 0); err == nil || err.Error() != tooMany {
 			t.Fatalf("round %d: six batches are open: %v", round, err)
 		}
-		must(t, b.call("STREAM.DELETE.S", nil, nil))
+		must(t, b.requestAPI("STREAM.DELETE.S", nil, nil))
 	}
 	if n := b.engine.batches.Atomic.Load(); n != 0 {
 		t.Errorf("%d batches of no stream are open", n)

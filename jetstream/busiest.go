@@ -14,9 +14,9 @@ const maxBusiestConsumers = 3
 
 // streamBacklog is the outstanding work of a stream's consumers.
 type streamBacklog struct {
-	account *account
-	stream  *stream.Stream
-	waiting uint64 // messages not yet delivered or not yet acknowledged
+	account         *account
+	stream          *stream.Stream
+	outstandingMsgs uint64 // messages not yet delivered or not yet acknowledged
 }
 
 // addBusiestStreams adds the streams with the largest backlogs to a /jsz page. The other streams are left out, because there
@@ -26,13 +26,13 @@ func addBusiestStreams(p *api.Jsz, accounts []*account, limit int) {
 	for _, acc := range accounts {
 		for _, s := range acc.sortedStreams() {
 			b := streamBacklog{account: acc, stream: s}
-			if s.Messages.State().Messages > 0 && s.Inspect(func() { b.waiting = s.Backlog() }) != nil {
+			if s.Messages.State().Messages > 0 && s.Inspect(func() { b.outstandingMsgs = s.Backlog() }) != nil {
 				continue // the stream was closed meanwhile
 			}
 			all = append(all, b)
 		}
 	}
-	slices.SortStableFunc(all, func(a, b streamBacklog) int { return cmp.Compare(b.waiting, a.waiting) })
+	slices.SortStableFunc(all, func(a, b streamBacklog) int { return cmp.Compare(b.outstandingMsgs, a.outstandingMsgs) })
 	details := make(map[*account]*api.AccountDetail)
 	for _, b := range all[:min(limit, len(all))] {
 		d := details[b.account]
@@ -60,6 +60,6 @@ func (b *streamBacklog) describe() *api.StreamDetail {
 	}) != nil {
 		return nil
 	}
-	d.Waiting = &b.waiting
+	d.Waiting = &b.outstandingMsgs
 	return d
 }

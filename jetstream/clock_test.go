@@ -37,7 +37,7 @@ func TestClockStepsBack(t *testing.T) {
 		var last time.Time
 		for seq := range 4 {
 			var m api.MsgGetResponse
-			must(t, b.call("STREAM.MSG.GET.S", map[string]any{"seq": seq + 1}, &m))
+			must(t, b.requestAPI("STREAM.MSG.GET.S", map[string]any{"seq": seq + 1}, &m))
 			if m.Message.Time.Before(last) {
 				t.Errorf("message %d is of %v, the one before of %v", seq+1, m.Message.Time, last)
 			}
@@ -59,7 +59,7 @@ func TestClockSetBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var behind atomic.Int64
 		b := startBench(t, vfs.NewMem(), func(o *Options) {
-			o.Wall = func(t time.Time) int64 { return t.UnixNano() - behind.Load() }
+			o.WallClock = func(t time.Time) int64 { return t.UnixNano() - behind.Load() }
 		})
 		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "max_age": 2 * time.Minute}))
 		must(t, b.createStream(streamConfig{"name": "T", "subjects": []string{"t.*"}, "allow_msg_schedules": true}))
@@ -83,7 +83,7 @@ func TestClockSetBack(t *testing.T) {
 			t.Errorf("an old message is kept: %+v, %v", info.State, err)
 		}
 		fired := func(name string) bool {
-			return b.call("STREAM.MSG.GET.T", map[string]any{"last_by_subj": "t.fired-" + name}, nil) == nil
+			return b.requestAPI("STREAM.MSG.GET.T", map[string]any{"last_by_subj": "t.fired-" + name}, nil) == nil
 		}
 		if !fired("every") || fired("at") {
 			t.Errorf("every minute: %v, at a time of day that is to come: %v", fired("every"), fired("at"))

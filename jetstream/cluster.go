@@ -40,8 +40,8 @@ type clusterEngine struct {
 	orphans     orphanCache
 	dedupe      rpc.Dedupe
 
-	interrupted interruptedCreates
-	returning   returningState
+	interruptedCreates interruptedCreates
+	returning          returningState
 
 	heldReads      heldReads
 	repeater       *rpc.Repeater
@@ -57,14 +57,14 @@ type clusterEngine struct {
 
 	obstacles atomic.Pointer[[]cluster.Obstacle] // why assigned replicas are missing here; sent with the next announcement
 
-	storedElsewhere   rpc.RemoteUsage
+	remoteUsage       rpc.RemoteUsage
 	recoveryPostponed atomic.Bool  // recovery of the streams on disk is postponed; see isRecoveryPostponed
 	recoveryPending   atomic.Bool  // the postponed recovery has not finished, so no new replicas are opened
 	caughtUp          atomic.Bool  // the meta group and all replicas have been current once since startup; see healthTimeout
 	allAssigned       atomic.Bool  // all local streams are assigned; reset when a stream or an assignment changes
 	draining          atomic.Bool  // in lame duck mode
-	heldRequests      atomic.Int64 // number of requests that are waiting for a leader
-	leaderSeen        atomic.Int64 // when the meta group last had a leader, in Unix nanoseconds
+	numHeldRequests   atomic.Int64 // number of requests that are waiting for a leader
+	metaLeaderSeenAt  atomic.Int64 // when the meta group last had a leader, in Unix nanoseconds
 }
 
 // The method names of RPC requests between servers.
@@ -96,15 +96,15 @@ func (e *Engine) startCluster() error {
 	ce.regrouper, ce.repeater = ce.newRegrouper(), &rpc.Repeater{Broker: e.broker, System: e.system, Stop: ce.stop}
 	var err error
 	ce.node, err = cluster.Open(cluster.Options{
-		Server: e.opts.ServerName, System: e.system.Name(), Size: e.opts.ClusterSize, Count: e.opts.CountServers, Log: e.log, Place: ce.describeForPlacement,
-		Store:     file.Options{FS: e.opts.FS, Dir: path.Join(e.opts.Dir, "cluster"), Cipher: e.opts.Cipher, Key: e.opts.Key, PreviousKey: e.opts.PreviousKey, DiskFull: e.reserve.isFull},
-		Unsynced:  !e.opts.SyncAlways,
-		Send:      ce.rpc.SendRaftMessage,
-		Broadcast: func(m []byte) { ce.rpc.Send(rpc.AnnounceSubject, m) },
-		Join:      ce.replicas.Join,
-		LeftMeta:  func() { ce.assignments.Clear(); ce.subjects.Clear(); ce.allAssigned.Store(false) }, SetBack: e.opts.Restart,
-		BecameLeader: func(st *cluster.State) { e.broker.Go("jetstream elected", func() { e.publishMetaElected(st) }) },
-		Committed: func(k meta.Key, rec *meta.Record) {
+		Server: e.opts.ServerName, System: e.system.Name(), ClusterSize: e.opts.ClusterSize, CountServers: e.opts.CountServers, Log: e.log, Place: ce.describeForPlacement,
+		Store:      file.Options{FS: e.opts.FS, Dir: path.Join(e.opts.Dir, "cluster"), Cipher: e.opts.Cipher, Key: e.opts.Key, PreviousKey: e.opts.PreviousKey, DiskFull: e.reserve.isFull},
+		Unsynced:   !e.opts.SyncAlways,
+		Send:       ce.rpc.SendRaftMessage,
+		Broadcast:  func(m []byte) { ce.rpc.Send(rpc.AnnounceSubject, m) },
+		Join:       ce.replicas.Join,
+		OnLeftMeta: func() { ce.assignments.Clear(); ce.subjects.Clear(); ce.allAssigned.Store(false) }, OnDiskReverted: e.opts.Restart,
+		OnBecameLeader: func(st *cluster.State) { e.broker.Go("jetstream elected", func() { e.publishMetaElected(st) }) },
+		OnCommitted: func(k meta.Key, rec *meta.Record) {
 			ce.assignments.Apply(k, rec)
 			ce.indexSubjects(k)
 			ce.allAssigned.Store(false)
@@ -117,19 +117,19 @@ func (e *Engine) startCluster() error {
 	if err != nil {
 		return err
 	}
-	ce.registrar = &cluster.Registrar{Server: e.opts.ServerName, Node: ce.node, Streams: &ce.assignments, RPC: ce.rpc, Placer: &ce.placer, Dedupe: &ce.dedupe, Log: e.log, Blocks: ce.regrouper.BlocksStream, Admit: e.admitOnMetaLeader}
+	ce.registrar = &cluster.Registrar{Server: e.opts.ServerName, Node: ce.node, Streams: &ce.assignments, RPC: ce.rpc, Placer: &ce.placer, Dedupe: &ce.dedupe, Log: e.log, BlockedByMigration: ce.regrouper.BlocksStream, CheckLimits: e.admitOnMetaLeader}
 	ce.placer.LoadPlaces(ce.node)
-	ce.lostMeta = !ce.node.StartedWithMeta() && e.standby.formerLeader() == ""
+	ce.lostMeta = !ce.node.StartedWithMeta() && e.standby.savedLeader() == ""
 	e.cluster.Store(ce)
-	ce.leaderSeen.Store(time.Now().UnixNano())
-	if leader := e.standby.formerLeader(); leader != "" || !ce.node.StartedWithMeta() && !ce.node.State().Usable {
+	ce.metaLeaderSeenAt.Store(time.Now().UnixNano())
+	if leader := e.standby.savedLeader(); leader != "" || !ce.node.StartedWithMeta() && !ce.node.State().Usable {
 		ce.recoveryPostponed.Store(true)
 		ce.recoveryPending.Store(true)
 		ce.workers.Go("jetstream held streams", func() { ce.recoverPostponedStreams(leader) })
 	} else if ce.node.StartedWithMeta() {
 		ce.returning.begin()
 	}
-	if err := ce.rpc.Open(ce.node.NotePeer, ce.storedElsewhere.NoteUsage, ce.node); err != nil {
+	if err := ce.rpc.Open(ce.node.HandleAnnouncement, ce.remoteUsage.HandleReport, ce.node); err != nil {
 		return errors.Join(err, ce.node.Close())
 	}
 	e.broker.SetStreams(&ce.subjects)
@@ -156,14 +156,14 @@ func (e *Engine) leaveCluster() {
 func (ce *clusterEngine) describeForPlacement() cluster.Place {
 	e := ce.engine
 	st, c := e.stats(), e.Capacity()
-	p := cluster.Place{Cluster: e.opts.ClusterName, Tags: c.Tags, UniqueTag: e.opts.UniqueTag, Draining: ce.draining.Load(), DiskFull: e.reserve.isFull()}
-	p.Memory = c.MaxMemory - int64(max(st.ReservedMemory, st.Memory))
-	p.File = c.MaxStore - int64(max(st.ReservedStorage, st.Storage))
+	p := cluster.Place{Cluster: e.opts.ClusterName, Tags: c.Tags, UniqueTagPrefix: e.opts.UniqueTag, Draining: ce.draining.Load(), DiskFull: e.reserve.isFull()}
+	p.FreeMemory = c.MaxMemory - int64(max(st.ReservedMemory, st.Memory))
+	p.FreeDisk = c.MaxStore - int64(max(st.ReservedStorage, st.Storage))
 	for _, acc := range e.accountList() {
 		p.Streams += len(acc.unsortedStreams())
 	}
-	p.Full = e.opts.Limits.MaxHAAssets > 0 && st.HAAssets > e.opts.Limits.MaxHAAssets
-	p.Led, p.Waiting = ce.replicas.CountLed(), ce.regrouper.CountWaiting()
+	p.TooManyGroups = e.opts.Limits.MaxHAAssets > 0 && st.HAAssets > e.opts.Limits.MaxHAAssets
+	p.StreamsLed, p.PendingMigrations = ce.replicas.CountLed(), ce.regrouper.CountWaiting()
 	if list := ce.obstacles.Load(); list != nil {
 		p.Obstacles = *list
 	}
@@ -261,14 +261,14 @@ func (e *Engine) startClusterWork() {
 		return
 	}
 	ce.reconciler.Start()
-	if ce.returning.active.Load() {
-		ce.workers.Go("jetstream return", ce.finishReturn)
+	if ce.returning.inProgress.Load() {
+		ce.workers.Go("jetstream return", ce.serveWithheldWhenCurrent)
 	}
 	ce.workers.Go("jetstream cluster maintenance", ce.maintain)
 	e.broker.Go("jetstream offers", func() { group.Every(maintenanceInterval, ce.stop, ce.offerStreams) })
 	ce.workers.Go("jetstream reassign", func() { group.Every(maintenanceInterval, ce.stop, ce.registrar.Maintain) })
 	e.broker.Go("jetstream orphans", func() { group.Every(maintenanceInterval, ce.stop, ce.recoverOrphans) })
-	ce.replicas.Urgent = func() bool { return ce.node.State().HasFullDisk() }
+	ce.replicas.MustCompactSoon = func() bool { return ce.node.State().HasFullDisk() }
 	e.broker.Go("jetstream replicas", func() { ce.replicas.SaveAll(ce.stop) })
 	e.broker.Go("jetstream regroup", func() { ce.regrouper.Run(ce.stop) })
 }
@@ -280,11 +280,11 @@ func (ce *clusterEngine) maintain() {
 	group.Every(maintenanceInterval, ce.stop, func() {
 		stored := make(map[string]rpc.StoredBytes)
 		for _, acc := range ce.engine.accountList() {
-			acc.used.Report(stored, acc.name, acc.accounting().Tiers)
+			acc.storedBytes.Report(stored, acc.name, acc.accounting().Tiers)
 		}
-		ce.storedElsewhere.Publish(ce.rpc, stored, ce.node.State().OtherServers(ce.engine.opts.ServerName))
+		ce.remoteUsage.Publish(ce.rpc, stored, ce.node.State().OtherServers(ce.engine.opts.ServerName))
 		ce.obstacles.Store(new(ce.listObstacles()))
-		// This call is made only for its side effect of updating leaderSeen.
+		// This call is made only for its side effect of updating metaLeaderSeenAt.
 		ce.engine.metaProblems()
 		for _, rep := range ce.replicas.All() {
 			ce.maintainReplica(rep)
@@ -295,10 +295,10 @@ func (ce *clusterEngine) maintain() {
 		}
 		current := ce.isMetaCurrent()
 		if current && !wasCurrent {
-			ce.retryPending()
+			ce.retryPendingStreams()
 		}
 		wasCurrent = current
-		if current && !ce.caughtUp.Load() && !ce.isStarting() && ce.reconciler.IsSettled() { // only here are all replicas known to be open
+		if current && !ce.caughtUp.Load() && !ce.isStarting() && ce.reconciler.IsCaughtUp() { // only here are all replicas known to be open
 			ce.caughtUp.Store(!slices.ContainsFunc(ce.replicas.All(), func(rep *replica.Replica) bool { return rep.IsBehind(0) }))
 		}
 		ce.placer.SavePlaces(ce.node)
@@ -441,7 +441,7 @@ func (ce *clusterEngine) recoverPostponedStreams(leader string) {
 	for k := range ce.assignments.All() {
 		ce.reconciler.Add(k)
 	}
-	ce.retryPending()
+	ce.retryPendingStreams()
 }
 
 // closeStream stops a stream and closes its store. Its files stay.

@@ -22,8 +22,8 @@ import (
 // account as a whole.
 func (r *request) streamName() string {
 	switch {
-	case r.About != "":
-		return r.About
+	case r.StreamName != "":
+		return r.StreamName
 	case r.isAccountStreamRequest():
 		return r.tokens[4]
 	case len(r.tokens) < 3 || r.endpoint.typ == "stream_create" || r.endpoint.typ == "stream_restore":
@@ -52,11 +52,11 @@ func (r *request) claimResponse() (bool, *api.Error) {
 	scope := r.streamName()
 	// The set of online servers is the scope of a create request. If the set has changed, the chosen server may have
 	// left, so a repeated request is not treated as a duplicate and the stream is placed again.
-	if scope == "" && r.endpoint.typ == "stream_create" && !r.Chosen {
+	if scope == "" && r.endpoint.typ == "stream_create" && !r.MustRespond {
 		scope = strings.Join(ce.node.State().OtherServers(r.engine.opts.ServerName), ".") + "."
 	}
 	ours, err := r.shouldRespond(ce)
-	return ours && ce.dedupe.Admit(r.reply, scope, r.Again), err
+	return ours && ce.dedupe.Admit(r.reply, scope, r.MayBeDuplicate), err
 }
 
 // maxHeldRequests is the maximum number of requests that may be waiting for a leader.
@@ -74,13 +74,13 @@ func electionWait(since time.Time) time.Duration {
 // holdRequest holds a request until find returns a server for it, or until wait has passed. It reports whether it
 // held the request: a request is held only once, and the number of held requests is bounded.
 func (ce *clusterEngine) holdRequest(r *request, wait time.Duration, find func() (server string, known bool)) bool {
-	if r.held || wait == 0 || ce.heldRequests.Load() >= maxHeldRequests {
+	if r.wasHeld || wait == 0 || ce.numHeldRequests.Load() >= maxHeldRequests {
 		return false
 	}
-	ce.heldRequests.Add(1)
-	r.held = true
+	ce.numHeldRequests.Add(1)
+	r.wasHeld = true
 	ce.engine.workers.Go("jetstream held request", func() {
-		defer ce.heldRequests.Add(-1)
+		defer ce.numHeldRequests.Add(-1)
 		deadline := time.Now().Add(wait)
 		leader, known := find()
 		for ; !known && time.Now().Before(deadline); leader, known = find() {
@@ -94,7 +94,7 @@ func (ce *clusterEngine) holdRequest(r *request, wait time.Duration, find func()
 		r.publisher = ce.engine.broker.NewPublisher(core.KindJetStream)
 		if !known || leader == ce.engine.opts.ServerName {
 			r.handle()
-		} else if err := r.forward(leader, forwardingInfo{About: r.About, Again: true, HeldFor: r.HeldFor}); err != nil {
+		} else if err := r.forward(leader, forwardingInfo{StreamName: r.StreamName, MayBeDuplicate: true, HeldForStreamID: r.HeldForStreamID}); err != nil {
 			ce.engine.log.Warnf("JetStream: %v", err)
 		}
 		r.publisher.EndBatch()
@@ -112,22 +112,22 @@ func (r *request) hasReceivedResponse() bool {
 // same name. A leader unknown to this server may have responded to the request long ago, and a delete or purge must
 // not be applied to the new stream.
 func (r *request) isOutdated(ce *clusterEngine) bool {
-	if r.HeldFor == "" || r.account == nil {
+	if r.HeldForStreamID == "" || r.account == nil {
 		return false
 	}
-	s, a := r.account.stream(r.About), ce.assignments.Live(r.account.name, r.About)
-	return s != nil && streamID(s) != r.HeldFor || a != nil && a.ID != r.HeldFor
+	s, a := r.account.stream(r.StreamName), ce.assignments.Live(r.account.name, r.StreamName)
+	return s != nil && streamID(s) != r.HeldForStreamID || a != nil && a.ID != r.HeldForStreamID
 }
 
 // placeStream chooses the server for a new stream and forwards the request to that server. It returns false if this
 // server should create the stream itself. [JC-30]
 func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 	ce := r.engine.cluster.Load()
-	if ce == nil || r.Chosen || r.About != "" || c.Replicas < 0 || c.Replicas > api.MaxReplicas {
-		return r.awaitVacancy(c.Name) // or the configuration is invalid, and is refused here
+	if ce == nil || r.MustRespond || r.StreamName != "" || c.Replicas < 0 || c.Replicas > api.MaxReplicas {
+		return r.awaitOldStreamRemoval(c.Name) // or the configuration is invalid, and is refused here
 	}
 	a, own := ce.assignments.Get(r.account.name, c.Name), r.engine.opts.ServerName
-	r.Placed = true
+	r.TombstoneKnown = true
 	if a.IsReplicated() {
 		return r.forwardToReplicas(a)
 	}
@@ -144,18 +144,18 @@ func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 		}
 	}
 	if a.IsDeleted() {
-		r.Replaces = a.ID
+		r.ReplacesStreamID = a.ID
 	}
 	if r.Servers[0] == own {
-		return r.awaitVacancy(c.Name)
+		return r.awaitOldStreamRemoval(c.Name)
 	}
-	return true, r.forward(r.Servers[0], forwardingInfo{Chosen: true, Servers: r.Servers, Replaces: r.Replaces, Placed: true})
+	return true, r.forward(r.Servers[0], forwardingInfo{MustRespond: true, Servers: r.Servers, ReplacesStreamID: r.ReplacesStreamID, TombstoneKnown: true})
 }
 
-// followAssignment handles a create request for a name that the meta leader has assigned to another stream. If
+// forwardToAssignedStream handles a create request for a name that the meta leader has assigned to another stream. If
 // that stream has the same configuration, it comes from an earlier attempt of the client that was placed elsewhere,
 // and the request is forwarded to its server.
-func (r *request) followAssignment(c *api.StreamConfig) *api.Error {
+func (r *request) forwardToAssignedStream(c *api.StreamConfig) *api.Error {
 	ce, k := r.engine.cluster.Load(), meta.Key{Account: r.account.name, Stream: c.Name}
 	if a := ce.assignments.Get(k.Account, k.Stream); !a.IsLive() {
 		ce.assignments.AwaitChanged(k, a)
@@ -175,10 +175,10 @@ func (r *request) followAssignment(c *api.StreamConfig) *api.Error {
 	return api.ErrClusterNotAvail // the reconciler is about to open it here
 }
 
-// awaitVacancy waits until this server has reconciled the deletion of the stream that the new stream replaces.
+// awaitOldStreamRemoval waits until this server has reconciled the deletion of the stream that the new stream replaces.
 // Otherwise the request would find the old stream. After a timeout it returns true and an error.
-func (r *request) awaitVacancy(name string) (bool, *api.Error) {
-	for deadline := time.Now().Add(rpc.Timeout); r.Replaces != "" && !r.account.isRemoved(name, r.Replaces); {
+func (r *request) awaitOldStreamRemoval(name string) (bool, *api.Error) {
+	for deadline := time.Now().Add(rpc.Timeout); r.ReplacesStreamID != "" && !r.account.isDeletionReconciled(name, r.ReplacesStreamID); {
 		if time.Now().After(deadline) || !r.account.sleep(time.Millisecond) {
 			return true, api.ErrClusterNotAvail
 		}
@@ -186,9 +186,9 @@ func (r *request) awaitVacancy(name string) (bool, *api.Error) {
 	return false, nil
 }
 
-// isRemoved reports whether this server knows that the stream with the given ID is deleted, and has it neither
+// isDeletionReconciled reports whether this server knows that the stream with the given ID is deleted, and has it neither
 // open nor offline.
-func (acc *account) isRemoved(name, id string) bool {
+func (acc *account) isDeletionReconciled(name, id string) bool {
 	if a := acc.assignment(name); a == nil || !a.RecordsDeletionOf(id) {
 		if ce := acc.engine.cluster.Load(); a != nil && a.ID == id || ce != nil && !ce.isMetaCurrent() {
 			return false
@@ -220,7 +220,7 @@ func (r *request) deleteUnreachableStream(name string) (bool, *api.Error) {
 	}
 	err := ce.registrar.Unassign(r.account.name, name, a.ID, r.reply)
 	if err == nil {
-		r.noteDeleted(name, a.Created)
+		r.attachDeletionPosition(name, a.Created)
 	}
 	return true, err
 }
@@ -323,7 +323,7 @@ func (acc *account) usageElsewhere() (sums rpc.UsageByTier) {
 // storedElsewhere returns the account's bytes in a tier as the other servers last reported them.
 func (acc *account) storedElsewhere(tier int, kind api.Storage) int64 {
 	if ce := acc.engine.cluster.Load(); ce != nil {
-		return ce.storedElsewhere.OfAccount(acc.name, tier).Of(kind)
+		return ce.remoteUsage.OfAccount(acc.name, tier).Of(kind)
 	}
 	return 0
 }

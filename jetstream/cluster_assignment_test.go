@@ -27,12 +27,12 @@ func TestScalingNeedsTheAssignment(t *testing.T) {
 			{"name": "S", "num_replicas": 3},
 			{"name": "S", "placement": map[string]any{"cluster": "other"}},
 		} {
-			if err := b.call("STREAM.UPDATE.S", update, nil); !errors.Is(err, api.ErrClusterNotAvail) {
+			if err := b.requestAPI("STREAM.UPDATE.S", update, nil); !errors.Is(err, api.ErrClusterNotAvail) {
 				t.Errorf("the update to %v gets %v", update, err)
 			}
 		}
 		peer := map[string]string{"peer": b.engine.opts.ServerName}
-		if err := b.call("STREAM.PEER.REMOVE.S", peer, nil); !errors.Is(err, api.ErrClusterNotAvail) {
+		if err := b.requestAPI("STREAM.PEER.REMOVE.S", peer, nil); !errors.Is(err, api.ErrClusterNotAvail) {
 			t.Errorf("the removal of its replica gets %v", err)
 		}
 	})
@@ -45,7 +45,7 @@ func TestEmptyDirectoryOfDeletedStream(t *testing.T) {
 		disk := vfs.NewMem()
 		b := startMetaLeader(t, disk)
 		must(t, b.createStream(streamConfig{"name": "S"}))
-		must(t, b.call("STREAM.DELETE.S", nil, nil))
+		must(t, b.requestAPI("STREAM.DELETE.S", nil, nil))
 		b.stop()
 		must(t, disk.MkdirAll(dir+"S"))
 		must(t, disk.MkdirAll(dir+"OTHER"))

@@ -113,7 +113,7 @@ func (acc *account) warnQuorumLost(rep *replica.Replica) {
 	}
 	missing := slices.DeleteFunc(slices.Clone(a.Members), st.IsPresent)
 	for _, c := range rep.Progress() {
-		if c.Gone || !st.IsPresent(c.Server) {
+		if c.Unreachable || !st.IsPresent(c.Server) {
 			missing = append(missing, c.Server)
 		}
 	}

@@ -22,38 +22,38 @@ type forwardedRequest struct {
 
 // forwardingInfo is the routing decision that accompanies a forwarded request.
 type forwardingInfo struct {
-	// Chosen is set if the receiving server must respond. Otherwise the receiver applies the usual rules to decide
+	// MustRespond is set if the receiving server must respond. Otherwise the receiver applies the usual rules to decide
 	// whether it responds.
-	Chosen bool `json:"chosen,omitempty"`
+	MustRespond bool `json:"chosen,omitempty"`
 	// Servers are the servers chosen for the new stream.
 	Servers []string `json:"servers,omitempty"`
-	// Replaces is the ID of a deleted stream of the same name, which the receiver may still have.
-	Replaces string `json:"replaces,omitempty"`
-	// Placed is set if the sender has filled in Replaces, which earlier versions do not. A tombstone with another
+	// ReplacesStreamID is the ID of a deleted stream of the same name, which the receiver may still have.
+	ReplacesStreamID string `json:"replaces,omitempty"`
+	// TombstoneKnown is set if the sender has filled in Replaces, which earlier versions do not. A tombstone with another
 	// ID then shows that the stream was deleted after it was placed.
-	Placed bool `json:"vacant,omitempty"`
-	// About is the name of the replicated stream whose leader must respond. It may be "" if the request's subject
+	TombstoneKnown bool `json:"vacant,omitempty"`
+	// StreamName is the name of the replicated stream whose leader must respond. It may be "" if the request's subject
 	// names the stream.
-	About string `json:"about,omitempty"`
-	// Again is set if the leader may have received the request already.
-	Again bool `json:"again,omitempty"`
-	// HeldFor is the ID of the stream whose election the request has waited for, or "" if the request was not held.
-	HeldFor string `json:"held_for,omitempty"`
+	StreamName string `json:"about,omitempty"`
+	// MayBeDuplicate is set if the leader may have received the request already.
+	MayBeDuplicate bool `json:"again,omitempty"`
+	// HeldForStreamID is the ID of the stream whose election the request has waited for, or "" if the request was not held.
+	HeldForStreamID string `json:"held_for,omitempty"`
 	// StandIn is set if the stream has no leader and the sender has only a placeholder, so the receiver must respond.
 	StandIn bool `json:"stand_in,omitempty"`
 }
 
 // precondition returns what the meta leader checks before it assigns the stream that a request creates.
 func (f *forwardingInfo) precondition() meta.Precondition {
-	if !f.Placed {
+	if !f.TombstoneKnown {
 		return meta.Precondition{}
 	}
-	return meta.Precondition{Follows: &f.Replaces}
+	return meta.Precondition{TombstoneID: &f.ReplacesStreamID}
 }
 
 // forward forwards the request to another server.
 func (r *request) forward(server string, h forwardingInfo) *api.Error {
-	f := &forwardedRequest{r.core.Name(), r.subject, r.reply, r.header, r.payload, r.clientInfo, h}
+	f := &forwardedRequest{r.clientAccount.Name(), r.subject, r.reply, r.header, r.payload, r.clientInfo, h}
 	if err := r.engine.cluster.Load().rpc.Notify(server, serveMethod, f); err != nil {
 		return api.ErrStreamCreate.With(err)
 	}

@@ -252,7 +252,7 @@ func admitServer(r *request, resp *api.SuccessResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	err = r.engine.cluster.Load().registrar.AdmitServer(cluster.MatchServer(q))
+	err = r.engine.cluster.Load().registrar.ReadmitServer(cluster.MatchServer(q))
 	resp.Success = err == nil
 	return err
 }
@@ -271,7 +271,7 @@ func evacuateServer(r *request, resp *api.SuccessResponse) *api.Error {
 	for k, a := range ce.assignments.All() {
 		if slices.ContainsFunc(a.Members, cluster.MatchServer(q)) {
 			subject := api.Prefix + "STREAM.PEER.EVACUATE." + k.Stream
-			ce.forwardToMembers(r.publisher, a, &forwardedRequest{Account: k.Account, Subject: subject, Payload: r.payload, forwardingInfo: forwardingInfo{Chosen: a.Group == ""}})
+			ce.forwardToMembers(r.publisher, a, &forwardedRequest{Account: k.Account, Subject: subject, Payload: r.payload, forwardingInfo: forwardingInfo{MustRespond: a.Group == ""}})
 		}
 	}
 	resp.Success = true

@@ -38,9 +38,9 @@ type orphanRequest struct {
 
 type orphanReport struct {
 	Orphans map[string]*orphan `json:"orphans,omitempty"` // by stream
-	// Others lists the requested streams for which the server has data that is not an orphan, and that may be more up
+	// NonOrphans lists the requested streams for which the server has data that is not an orphan, and that may be more up
 	// to date. The value is the stream's creation time if the stream is open, and zero otherwise.
-	Others map[string]time.Time `json:"others,omitempty"`
+	NonOrphans map[string]time.Time `json:"others,omitempty"`
 }
 
 // orphan describes an orphan and its progress.
@@ -64,15 +64,15 @@ func (o *orphan) isUnassigned(a *meta.Assignment) bool {
 
 // orphanCache caches the descriptions of orphans, so that their stores need not be opened for every request.
 type orphanCache struct {
-	mu    sync.Mutex // guards the field below
-	found map[meta.Key]*orphan
+	mu       sync.Mutex // guards the field below
+	byStream map[meta.Key]*orphan
 }
 
 // recoverOrphans assigns each stream for which this server has the most advanced orphan. It blocks on requests to
 // other servers.
 func (ce *clusterEngine) recoverOrphans() {
 	ce.orphans.mu.Lock()
-	maps.DeleteFunc(ce.orphans.found, func(k meta.Key, o *orphan) bool { return !o.isUnassigned(ce.assignments.Get(k.Account, k.Stream)) })
+	maps.DeleteFunc(ce.orphans.byStream, func(k meta.Key, o *orphan) bool { return !o.isUnassigned(ce.assignments.Get(k.Account, k.Stream)) })
 	ce.orphans.mu.Unlock()
 	st := ce.node.State()
 	if !ce.isMetaCurrent() || st.Removed || slices.ContainsFunc(st.Members, func(server string) bool { return !st.IsPresent(server) }) {
@@ -133,7 +133,7 @@ func chooseServersForOrphan(st *cluster.State, name string, reports []*orphanRep
 	}
 	var found []*orphan
 	for _, r := range reports {
-		if created, ok := r.Others[name]; ok && (created.IsZero() || !created.Before(own.Created)) {
+		if created, ok := r.NonOrphans[name]; ok && (created.IsZero() || !created.Before(own.Created)) {
 			return nil
 		}
 		if o := r.Orphans[name]; o != nil {
@@ -173,11 +173,11 @@ func (ce *clusterEngine) reportOrphans(q *orphanRequest) (*orphanReport, *api.Er
 	}
 	acc.changeMu.Lock()
 	defer acc.changeMu.Unlock()
-	r := &orphanReport{Orphans: make(map[string]*orphan), Others: make(map[string]time.Time)}
+	r := &orphanReport{Orphans: make(map[string]*orphan), NonOrphans: make(map[string]time.Time)}
 	for _, name := range q.Streams {
 		why := acc.offlineError(name)
 		if s := acc.stream(name); s != nil {
-			r.Others[name] = s.Created
+			r.NonOrphans[name] = s.Created
 			continue
 		} else if why == nil {
 			continue
@@ -191,7 +191,7 @@ func (ce *clusterEngine) reportOrphans(q *orphanRequest) (*orphanReport, *api.Er
 				continue
 			}
 		}
-		r.Others[name] = time.Time{}
+		r.NonOrphans[name] = time.Time{}
 	}
 	return r, nil
 }
@@ -201,7 +201,7 @@ func (acc *account) findOrphan(name string) (*orphan, error) {
 	cache, k := &acc.engine.cluster.Load().orphans, meta.Key{Account: acc.name, Stream: name}
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
-	if o := cache.found[k]; o != nil {
+	if o := cache.byStream[k]; o != nil {
 		return o, nil
 	}
 	dir := path.Join(acc.directory(), name)
@@ -222,13 +222,13 @@ func (acc *account) findOrphan(name string) (*orphan, error) {
 		Server: acc.engine.opts.ServerName, Created: m.Created, LastSeq: state.LastSeq, Applied: state.Applied,
 		config: m.Config, group: m.Group, identity: s.FileStore().Identity(),
 	}
-	if err := acc.closeUnstarted(s); err != nil {
+	if err := acc.closeUnstartedStream(s); err != nil {
 		return nil, err
 	}
-	if cache.found == nil {
-		cache.found = make(map[meta.Key]*orphan)
+	if cache.byStream == nil {
+		cache.byStream = make(map[meta.Key]*orphan)
 	}
-	cache.found[k] = o
+	cache.byStream[k] = o
 	return o, nil
 }
 

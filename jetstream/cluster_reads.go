@@ -72,9 +72,9 @@ func (h *heldReads) push(k readQueueKey, g *stream.DirectGet) (ok, first bool) {
 	return true, !running
 }
 
-// take removes and returns the gets of a queue. done is the number of gets that the caller has finished since
+// popAll removes and returns the gets of a queue. done is the number of gets that the caller has finished since
 // its last call. An empty queue is deleted.
-func (h *heldReads) take(k readQueueKey, done int) []*stream.DirectGet {
+func (h *heldReads) popAll(k readQueueKey, done int) []*stream.DirectGet {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.count -= done
@@ -89,17 +89,17 @@ func (h *heldReads) take(k readQueueKey, done int) []*stream.DirectGet {
 // held at most once.
 func (e *Engine) holdRead(g *stream.DirectGet) bool {
 	ce := e.cluster.Load()
-	if ce == nil || g.Held {
+	if ce == nil || g.HasWaited {
 		return false
 	}
-	g.Held = true
+	g.HasWaited = true
 	s := g.Stream
-	k := readQueueKey{meta.Key{Account: s.Env.Account.Name(), Stream: s.Name}, g.Needs.Created != s.Created.UnixNano()}
+	k := readQueueKey{meta.Key{Account: s.Env.Account.Name(), Stream: s.Name}, g.MinPosition.Created != s.Created.UnixNano()}
 	ok, first := ce.heldReads.push(k, g)
 	if first {
 		ce.engine.workers.Go("jetstream held reads", func() {
 			p := ce.engine.broker.NewPublisher(core.KindJetStream)
-			for gets := ce.heldReads.take(k, 0); len(gets) > 0; gets = ce.heldReads.take(k, len(gets)) {
+			for gets := ce.heldReads.popAll(k, 0); len(gets) > 0; gets = ce.heldReads.popAll(k, len(gets)) {
 				ce.releaseReads(p, k, gets)
 				p.EndBatch()
 			}
@@ -111,20 +111,20 @@ func (e *Engine) holdRead(g *stream.DirectGet) bool {
 // releaseReads passes each held get to a replica that has reached the get's position, or refuses the get if there is
 // no such replica.
 func (ce *clusterEngine) releaseReads(p *core.Publisher, k readQueueKey, gets []*stream.DirectGet) {
-	needs := gets[0].Needs
+	needs := gets[0].MinPosition
 	for _, g := range gets {
-		if needs.Before(g.Needs) {
-			needs = g.Needs
+		if needs.Before(g.MinPosition) {
+			needs = g.MinPosition
 		}
 	}
 	found := ce.findReplica(k, needs)
 	for _, g := range gets {
 		// In these cases the response came from a leader, whose position is the latest one, so the get needs no more
 		// than that.
-		if found != nil && (k.needsMeta || found.Position.Before(g.Needs)) {
-			g.Needs = found.Position
+		if found != nil && (k.needsMeta || found.Position.Before(g.MinPosition)) {
+			g.MinPosition = found.Position
 		}
-		if s := ce.replicaAt(k.Key, g.Needs); s != nil {
+		if s := ce.replicaAt(k.Key, g.MinPosition); s != nil {
 			if g.Stream = s; ce.engine.enqueueRead(g) {
 				continue
 			}
@@ -156,8 +156,8 @@ func (ce *clusterEngine) replicaAt(k meta.Key, at core.Position) *stream.Stream 
 // positionRequest asks a server whether its replica of a stream has reached a position, and so can serve the direct
 // gets that require that position.
 type positionRequest struct {
-	Key   meta.Key      `json:"key"`
-	Needs core.Position `json:"needs"`
+	Key         meta.Key      `json:"key"`
+	MinPosition core.Position `json:"needs"`
 }
 
 // reachedPosition is the response to a positionRequest from a server that has reached the position.
@@ -257,10 +257,10 @@ func (ce *clusterEngine) reportPosition(q *positionRequest) (*reachedPosition, *
 		return nil, api.ErrStreamNotFound
 	}
 	at := s.Position()
-	if at.Created != q.Needs.Created {
+	if at.Created != q.MinPosition.Created {
 		return nil, api.ErrStreamNotFound
 	}
-	if at.Before(q.Needs) {
+	if at.Before(q.MinPosition) {
 		if rep := ce.replicas.OfStream(s); rep != nil && !rep.Leadership().Leads || s.Read(func() {}) != nil {
 			return nil, api.ErrClusterNotAvail
 		}
@@ -330,7 +330,7 @@ func (ce *clusterEngine) serveForwardedRead(p *core.Publisher, f *forwardedRead)
 		// The replica has just been closed. The get is lost, like any message whose subscriber has just unsubscribed.
 		return
 	}
-	g := &stream.DirectGet{DirectRequest: f.DirectRequest, Stream: s, Caller: rpc.CallerOfReply(f.Reply), Held: true}
+	g := &stream.DirectGet{DirectRequest: f.DirectRequest, Stream: s, Caller: rpc.CallerOfReply(f.Reply), HasWaited: true}
 	serve := func(p *core.Publisher) {
 		if !ce.engine.enqueueRead(g) {
 			g.Refuse(p)

@@ -39,12 +39,12 @@ func TestHeldReadsAreBounded(t *testing.T) {
 		}
 	}
 	push(true, true)
-	h.take(k, 0)
+	h.popAll(k, 0)
 	for range maxHeldReads - 1 {
 		push(true, false)
 	}
 	push(false, false)
-	if rest := h.take(k, len(h.take(k, 1))); len(rest) != 0 || h.count != 0 || len(h.queues) != 0 {
+	if rest := h.popAll(k, len(h.popAll(k, 1))); len(rest) != 0 || h.count != 0 || len(h.queues) != 0 {
 		t.Fatalf("%d gets and %d queues are left", h.count, len(h.queues))
 	}
 	push(true, true)

@@ -28,10 +28,10 @@ type reconcilePass struct {
 	accountName string
 	account     *account // nil while the account has no JetStream on this server
 
-	triedLoad   bool                             // this pass has already tried to load the account
-	metaCurrent bool                             // result of isMetaCurrent at the start of the pass
-	stored      map[string][]layout.StoredStream // the stream directories on disk, by stream name; nil until needed
-	quarantined *[]layout.QuarantinedStream      // the quarantined directories on disk; nil until needed
+	triedLoad       bool                             // this pass has already tried to load the account
+	metaCurrent     bool                             // result of isMetaCurrent at the start of the pass
+	storedDirs      map[string][]layout.StoredStream // the stream directories on disk, by stream name; nil until needed
+	quarantinedDirs *[]layout.QuarantinedStream      // the quarantined directories on disk; nil until needed
 }
 
 // reconcileStreams implements reconcile.Loop's Reconcile. It may wait for the account's resolver and
@@ -73,7 +73,7 @@ func (p *reconcilePass) reconcileStream(name string) reconcile.Result {
 	var taken []reconcile.Action
 	for p.engine.isStarted() {
 		want := p.assignments.Get(p.accountName, name)
-		have := p.observe(k, want)
+		have := p.readLocalState(k, want)
 		step := reconcile.Next(want, have)
 		r := reconcile.Result{State: reconcile.Waiting, Why: step.Why, Missing: have.ID == "", NoAccount: step.Action == reconcile.LoadAccount}
 		switch {
@@ -104,21 +104,21 @@ func (ce *clusterEngine) isMetaCurrent() bool {
 	return st.Usable && st.Leader != "" && st.CaughtUp
 }
 
-// observe returns the local state of a stream, as input for reconcile.Next.
-func (p *reconcilePass) observe(k meta.Key, want *meta.Assignment) *reconcile.LocalState {
+// readLocalState returns the local state of a stream, as input for reconcile.Next.
+func (p *reconcilePass) readLocalState(k meta.Key, want *meta.Assignment) *reconcile.LocalState {
 	acc := p.account
-	have := &reconcile.LocalState{Server: p.engine.opts.ServerName, MetaCurrent: p.isMetaCurrent(), Account: acc != nil, Remains: p.hasRemains(k, want)}
+	have := &reconcile.LocalState{Server: p.engine.opts.ServerName, MetaCurrent: p.isMetaCurrent(), AccountLoaded: acc != nil, HasLeftoverFiles: p.hasRemains(k, want)}
 	if acc == nil {
 		if files := p.findDeletedStreamDir(k, want); files != nil {
 			have.ID = files.ID
 		}
 		return have
 	}
-	have.Unconfirmed, have.Withdrawn = acc.unconfirmedStream(k.Stream) != nil, p.isAbandonedCreate(k, want)
-	have.Migrated = p.regrouper.HasWaiting(k)
+	have.Unconfirmed, have.CreateAbandoned = acc.unconfirmedStream(k.Stream) != nil, p.isAbandonedCreate(k, want)
+	have.HasMigratedReplica = p.regrouper.HasWaiting(k)
 	why := acc.offlineError(k.Stream)
 	if why != nil {
-		have.Offline = why.Error()
+		have.OfflineReason = why.Error()
 	}
 	switch {
 	case errors.Is(why, errStreamConflict):
@@ -135,7 +135,7 @@ func (p *reconcilePass) observe(k meta.Key, want *meta.Assignment) *reconcile.Lo
 	have.ID = streamID(s)
 	rep := acc.replica(s)
 	if rep == nil {
-		have.Outlived = p.outlivesDeletion(s, want)
+		have.StoredAfterDeletion = p.outlivesDeletion(s, want)
 		return have
 	}
 	have.Replica = &reconcile.Replica{
@@ -147,7 +147,7 @@ func (p *reconcilePass) observe(k meta.Key, want *meta.Assignment) *reconcile.Lo
 	have.Replica.BootstrapLost = p.isBootstrapLost(rep, want)
 	if have.Replica.Leads && want.IsLive() {
 		others := rep.Progress()
-		have.Replica.Alone, have.Replica.Difference = rep.AloneFor(others), p.describeDifference(k, want, others)
+		have.Replica.AloneFor, have.Replica.Difference = rep.AloneFor(others), p.describeMembershipMismatch(k, want, others)
 	}
 	return have
 }
@@ -155,16 +155,16 @@ func (p *reconcilePass) observe(k meta.Key, want *meta.Assignment) *reconcile.Lo
 // findDeletedStreamDir returns the account's directory for a stream that has been deleted according to want, or nil if there
 // is no such directory.
 func (p *reconcilePass) findDeletedStreamDir(k meta.Key, want *meta.Assignment) *layout.StoredStream {
-	if want == nil || want.IsLive() && want.Replaces == "" && len(want.Deletions) == 0 {
+	if want == nil || want.IsLive() && want.ReplacedID == "" && len(want.DeletedIDs) == 0 {
 		return nil
 	}
-	if p.stored == nil {
-		p.stored = make(map[string][]layout.StoredStream)
+	if p.storedDirs == nil {
+		p.storedDirs = make(map[string][]layout.StoredStream)
 		for _, s := range layout.ListStored(p.engine.opts.FS, p.engine.dir(), p.accountName) {
-			p.stored[s.Name] = append(p.stored[s.Name], s)
+			p.storedDirs[s.Name] = append(p.storedDirs[s.Name], s)
 		}
 	}
-	for _, s := range p.stored[k.Stream] {
+	for _, s := range p.storedDirs[k.Stream] {
 		if want.RecordsDeletionOf(s.ID) {
 			return &s
 		}
@@ -176,7 +176,7 @@ func (p *reconcilePass) findDeletedStreamDir(k meta.Key, want *meta.Assignment) 
 func (p *reconcilePass) runAction(action reconcile.Action, k meta.Key, want *meta.Assignment) error {
 	switch action {
 	case reconcile.LoadAccount:
-		if use := p.engine.opts.Use; use != nil && !p.triedLoad {
+		if use := p.engine.opts.LoadAccount; use != nil && !p.triedLoad {
 			p.triedLoad = true
 			use(p.accountName)
 		}
@@ -184,13 +184,13 @@ func (p *reconcilePass) runAction(action reconcile.Action, k meta.Key, want *met
 	case reconcile.DeleteFiles:
 		files := p.findDeletedStreamDir(k, want)
 		_, err := p.engine.discardStoredStream(p.accountName, files)
-		p.stored[k.Stream] = slices.DeleteFunc(p.stored[k.Stream], func(s layout.StoredStream) bool { return s.Dir == files.Dir })
+		p.storedDirs[k.Stream] = slices.DeleteFunc(p.storedDirs[k.Stream], func(s layout.StoredStream) bool { return s.Dir == files.Dir })
 		return err
-	case reconcile.DeleteRemains:
+	case reconcile.DeleteLeftoverFiles:
 		return p.deleteRemains(k, want)
 	default:
 		// Invalidate the cached list, because the action may quarantine another directory.
-		p.quarantined = nil
+		p.quarantinedDirs = nil
 		return p.account.runReconcileAction(action, k, want)
 	}
 }
@@ -206,12 +206,12 @@ func (acc *account) runReconcileAction(action reconcile.Action, k meta.Key, want
 	case reconcile.Discard: // the journal keeps its record of a former member, which the group may still have
 		_ = acc.closeStream(s) // its files are removed anyway
 		return acc.discardStream(s)
-	case reconcile.SettleUnconfirmed:
-		return acc.settleUnconfirmedStream(k, want)
+	case reconcile.ResolveUnconfirmed:
+		return acc.resolveUnconfirmedStream(k, want)
 	case reconcile.Unassign:
 		return acc.engine.cluster.Load().withdrawAbandonedCreate(k, want)
 	case reconcile.Withdraw:
-		return acc.withdrawForming(k, want)
+		return acc.withdrawFormingStream(k, want)
 	case reconcile.ContinueAlone:
 		acc.engine.log.Noticef("JetStream stream '%s > %s': the server of its other replica was removed, and this one continues", acc.name, k.Stream)
 		return rep.ContinueAlone()
@@ -220,17 +220,17 @@ func (acc *account) runReconcileAction(action reconcile.Action, k meta.Key, want
 	case reconcile.Recreate:
 		return acc.recreateInMemory(want)
 	case reconcile.Recover:
-		acc.recoverOffline(k.Stream)
+		acc.recoverOfflineStream(k.Stream)
 	case reconcile.Reopen:
 		acc.reopenReplica(s)
 	case reconcile.Replace:
 		return acc.replaceReplica(s, rep, want)
 	case reconcile.Quarantine:
 		return acc.quarantineDir(k.Stream)
-	case reconcile.RetireSuperseded:
+	case reconcile.QuarantineSuperseded:
 		return acc.retireSupersededStream(k.Stream)
 	case reconcile.QuarantineDeleted:
-		return acc.quarantineDeleted(s)
+		return acc.quarantineDeletedStream(s)
 	case reconcile.QuarantineMigrated:
 		return acc.engine.cluster.Load().regrouper.Quarantine(k)
 	case reconcile.Bootstrap:
@@ -246,8 +246,8 @@ func (acc *account) runReconcileAction(action reconcile.Action, k meta.Key, want
 	return nil
 }
 
-// recoverOffline tries again to open a stream that is offline. The caller holds changeMu.
-func (acc *account) recoverOffline(name string) {
+// recoverOfflineStream tries again to open a stream that is offline. The caller holds changeMu.
+func (acc *account) recoverOfflineStream(name string) {
 	if err := acc.reopenStream(path.Join(acc.directory(), name)); err != nil {
 		acc.takeOffline(name, err)
 	} else {
@@ -305,9 +305,9 @@ func (acc *account) reconcileLater(name string) {
 	}
 }
 
-// retryPending queues all streams that do not match their assignments for immediate reconciliation, without waiting
+// retryPendingStreams queues all streams that do not match their assignments for immediate reconciliation, without waiting
 // for their backoff to expire.
-func (ce *clusterEngine) retryPending() {
+func (ce *clusterEngine) retryPendingStreams() {
 	for _, s := range ce.reconciler.Pending() {
 		ce.reconciler.Retry(s.Key)
 	}

@@ -58,9 +58,9 @@ func (ce *clusterEngine) listObstacles() (list []cluster.Obstacle) {
 	return list
 }
 
-// describeDifference describes how the membership of a stream's Raft group differs from its assignment, or returns ""
+// describeMembershipMismatch describes how the membership of a stream's Raft group differs from its assignment, or returns ""
 // if they match. The parameter others lists the members other than this server.
-func (ce *clusterEngine) describeDifference(k meta.Key, want *meta.Assignment, others []raft.Progress) string {
+func (ce *clusterEngine) describeMembershipMismatch(k meta.Key, want *meta.Assignment, others []raft.Progress) string {
 	members := []reconcile.Member{{Server: ce.engine.opts.ServerName}}
 	for i := range others {
 		members = append(members, reconcile.Member{Server: others[i].Server, Learner: others[i].IsLearner()})

@@ -20,7 +20,7 @@ func (ce *clusterEngine) newRegrouper() *migrate.Regrouper {
 		Server: e.opts.ServerName, FS: e.opts.FS, Dir: e.opts.Dir, Log: e.log, State: func() *cluster.State { return ce.node.State() }, Streams: &ce.assignments, RPC: ce.rpc,
 		Bootstrap: ce.startMigratedStream, Consumers: e.migration.Consumers, Ready: func() bool { return !ce.recoveryPostponed.Load() },
 		Reconcile: func(k meta.Key) { ce.reconcileStreams(k.Account, []string{k.Stream}) },
-		Has: func(k meta.Key, last uint64) bool {
+		HasReplicaUpTo: func(k meta.Key, last uint64) bool {
 			acc := e.account(k.Account)
 			return acc != nil && acc.replica(acc.stream(k.Stream)).IsCurrentThrough(last)
 		},

@@ -17,14 +17,14 @@ import (
 // findRemains returns the quarantined and offline directories whose streams have been deleted according to the
 // assignment want.
 func (p *reconcilePass) findRemains(k meta.Key, want *meta.Assignment) (list []layout.StoredStream) {
-	if want == nil || want.IsLive() && want.Replaces == "" && len(want.Deletions) == 0 {
+	if want == nil || want.IsLive() && want.ReplacedID == "" && len(want.DeletedIDs) == 0 {
 		return nil
 	}
 	fs := p.engine.opts.FS
-	if p.quarantined == nil {
-		p.quarantined = new(layout.ListQuarantined(fs, p.engine.dir(), p.accountName))
+	if p.quarantinedDirs == nil {
+		p.quarantinedDirs = new(layout.ListQuarantined(fs, p.engine.dir(), p.accountName))
 	}
-	for _, a := range *p.quarantined {
+	for _, a := range *p.quarantinedDirs {
 		if want.IsPurge() && a.Since.Before(want.Deleted) || a.ID != "" && want.RecordsDeletionOf(a.ID) {
 			list = append(list, a.StoredStream)
 		}
@@ -71,7 +71,7 @@ func (p *reconcilePass) deleteRemains(k meta.Key, want *meta.Assignment) (err er
 		}
 		err = errors.Join(err, e.discardRemains(p.account, s.Dir))
 	}
-	p.quarantined = nil
+	p.quarantinedDirs = nil
 	if p.hasStaleReaders(want) {
 		err = errors.Join(err, e.readersFile(p.accountName).Save(nil))
 	}

@@ -38,9 +38,9 @@ func (acc *account) addReplicas(s *stream.Stream, c *api.StreamConfig, servers [
 	}
 	entry := &meta.Record{ID: streamID(s), Members: servers, Created: s.Created, BootstrapServer: acc.engine.opts.ServerName, Group: "S-" + streamID(s), Identity: s.FileStore().Identity()}
 	entry.Precondition = pre
-	entry.Forming = ce.node.State().CanConfirm(servers)
+	entry.Forming = ce.node.State().SupportsForming(servers)
 	if err := ce.registrar.Assign(acc.name, entry, c, false); err != nil {
-		acc.noteAbandonedCreate(s, err)
+		acc.recordAbandonedCreate(s, err)
 		// Remove the files, or the stream would be served after a restart.
 		if lost := errors.Join(s.Messages.Close(), acc.discardStream(s)); lost != nil {
 			acc.engine.log.Warnf("JetStream stream '%s > %s': clean up after a failed create: %v", acc.name, s.Name, lost)
@@ -128,27 +128,27 @@ func (acc *account) newReplica(s *stream.Stream, entry *meta.Record) (*replica.R
 	k := meta.Key{Account: acc.name, Stream: s.Name}
 	var confirm func() bool
 	if entry.Forming {
-		confirm = func() bool { return ce.registrar.Confirm(k, entry.ID) == nil }
+		confirm = func() bool { return ce.registrar.ConfirmFormed(k, entry.ID) == nil }
 	}
 	var rep *replica.Replica
 	rep, err := replica.New(s, replica.Options{
-		Server: acc.engine.opts.ServerName, Group: entry.Group, Groups: ce.node, Confirm: confirm,
-		Ask:        replica.NewPeerRequester(ce.rpc, func(server string) bool { return ce.node.State().IsPresent(server) }),
-		CanCompare: func() bool { return ce.node.State().CanCompare() },
-		Led:        func() { acc.publishStreamElected(s, rep) },
-		Ended:      func() { ce.reconciler.Add(k) },
-		HasSpace:   acc.engine.reserve.claimSpace,
-		IsFull:     func(server string) bool { return ce.node.State().IsDiskFull(server) },
+		Server: acc.engine.opts.ServerName, Group: entry.Group, Groups: ce.node, ConfirmFormed: confirm,
+		SendRequest: replica.NewPeerRequester(ce.rpc, func(server string) bool { return ce.node.State().IsPresent(server) }),
+		CanCompare:  func() bool { return ce.node.State().CanCompare() },
+		OnLead:      func() { acc.publishStreamElected(s, rep) },
+		OnEnded:     func() { ce.reconciler.Add(k) },
+		HasSpace:    acc.engine.reserve.claimSpace,
+		IsFull:      func(server string) bool { return ce.node.State().IsDiskFull(server) },
 	})
 	if err != nil {
-		return nil, errors.Join(err, acc.closeUnstarted(s))
+		return nil, errors.Join(err, acc.closeUnstartedStream(s))
 	}
 	ce.replicas.Add(rep)
 	return rep, nil
 }
 
-// closeUnstarted closes a stream that is open and has no goroutine yet.
-func (acc *account) closeUnstarted(s *stream.Stream) error {
+// closeUnstartedStream closes a stream that is open and has no goroutine yet.
+func (acc *account) closeUnstartedStream(s *stream.Stream) error {
 	acc.leaveGroup(s, false)
 	s.ReturnQuota()
 	return s.Messages.Close()
@@ -221,7 +221,7 @@ func (acc *account) dissolveGroup(rep *replica.Replica, a *meta.Assignment) erro
 	}
 	entry, ce, s := *a.Record, acc.engine.cluster.Load(), rep.Stream
 	if rep.HasAllAcknowledged() && entry.Group != "" {
-		entry.NoteDissolved()
+		entry.MarkDissolved()
 	}
 	entry.Group, entry.Identity, entry.BootstrapServer = "", 0, ""
 	if err := ce.registrar.Assign(acc.name, &entry, a.StreamConfig, false); err != nil {
@@ -268,7 +268,7 @@ func (acc *account) createEmptyReplica(a *meta.Assignment, isMember bool) error 
 	}
 	// Remove the files on failure, or they would turn up as a second replica after a restart.
 	if err != nil {
-		return errors.Join(err, acc.closeUnstarted(s), acc.discardStream(s))
+		return errors.Join(err, acc.closeUnstartedStream(s), acc.discardStream(s))
 	}
 	s.Start()
 	acc.registerStream(s)

@@ -33,13 +33,13 @@ func (r *request) forwardToReplicas(a *meta.Assignment) (bool, *api.Error) {
 		if server == r.engine.opts.ServerName || !ce.node.State().IsPresent(server) {
 			continue
 		}
-		if err := r.forward(server, forwardingInfo{About: a.StreamConfig.Name}); err != nil {
+		if err := r.forward(server, forwardingInfo{StreamName: a.StreamConfig.Name}); err != nil {
 			return true, err
 		}
 		there = true
 	}
 	if slices.Contains(a.Members, r.engine.opts.ServerName) {
-		r.About, r.responded = a.StreamConfig.Name, true
+		r.StreamName, r.responded = a.StreamConfig.Name, true
 		again := *r
 		again.responded = false
 		ce.handleRequest(&again)
@@ -81,7 +81,7 @@ func (acc *account) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 	default:
 		c.Desired = ce.placer.Desired(ce.node.State(), a, "membership", "waiting for peer set to settle")
 	}
-	c.Desired.Status.Detail = ce.describeDifference(meta.Key{Account: acc.name, Stream: s.Name}, a, rep.Progress())
+	c.Desired.Status.Detail = ce.describeMembershipMismatch(meta.Key{Account: acc.name, Stream: s.Name}, a, rep.Progress())
 	return c
 }
 

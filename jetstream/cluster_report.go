@@ -31,7 +31,7 @@ func (e *Engine) metaGroup() *api.MetaGroup {
 	}
 	g := ce.node.State().MetaGroup(e.opts.ServerName, e.opts.ClusterName)
 	g.Pending = e.requests.Len()
-	g.Infos = min(int(e.infoRequests.Load()), g.Pending)
+	g.Infos = min(int(e.numInfoRequests.Load()), g.Pending)
 	g.Requests = g.Pending - g.Infos
 	return g
 }
@@ -53,12 +53,12 @@ func (e *Engine) metaProblems() []api.HealthProblem {
 	}
 	st := ce.node.State()
 	if st.Usable && st.Leader != "" {
-		ce.leaderSeen.Store(time.Now().UnixNano())
+		ce.metaLeaderSeenAt.Store(time.Now().UnixNano())
 		if st.Removed {
 			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream: " + cluster.RemovalAdvice(e.opts.ServerName)}}
 		}
-		if st.Misnamed != nil {
-			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream: " + st.Misnamed.Error()}}
+		if st.NameConflict != nil {
+			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream: " + st.NameConflict.Error()}}
 		}
 		isOpen := func(k meta.Key) bool {
 			if acc := e.account(k.Account); acc != nil {
@@ -72,7 +72,7 @@ func (e *Engine) metaProblems() []api.HealthProblem {
 		}
 		return nil
 	}
-	if time.Since(time.Unix(0, ce.leaderSeen.Load())) < ce.healthTimeout() {
+	if time.Since(time.Unix(0, ce.metaLeaderSeenAt.Load())) < ce.healthTimeout() {
 		return nil
 	}
 	return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream has not established contact with a meta leader"}}

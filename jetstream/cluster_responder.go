@@ -34,11 +34,11 @@ type requestView struct {
 
 	// The fields below are zero for a request that names no stream.
 	assignment *meta.Assignment
-	replica    *replica.Leadership // the leadership as the local replica sees it; nil if there is no local replica
+	leadership *replica.Leadership // the leadership as the local replica sees it; nil if there is no local replica
 
 	// These fields are set only for a replicated stream without a leader.
 	respondsForLeader bool // this server responds in place of the leader; see cluster.State.RespondsForLeaderless
-	placeholder       bool // see replica.Replica.IsPlaceholder; also set without a replica
+	isPlaceholder     bool // see replica.Replica.IsPlaceholder; also set without a replica
 	shrinksToSurvivor bool // see request.shrinksToSurvivor
 	metaLeaderLost    bool // see clusterEngine.lacksMetaLeader
 
@@ -46,7 +46,7 @@ type requestView struct {
 	ownerOnline         bool   // the server that the stream is assigned to is online
 	openID              string // the ID of the stream that is open on this server, or ""
 	starting            bool   // see clusterEngine.isStarting
-	pending             bool   // the stream may still be opened here, or this server's view of its assignment may be outdated
+	mayOpenLater        bool   // the stream may still be opened here, or this server's view of its assignment may be outdated
 	offline             bool   // the stream is on this server's disk but could not be opened
 	migrationWaitReason string // why the stream's migration from a nats-server cluster is waiting, or ""
 }
@@ -79,9 +79,9 @@ func chooseAction(v *requestView) (responderAction, *api.Error) {
 // chooseForReplicated is chooseAction for a stream with a Raft group.
 func chooseForReplicated(v *requestView) (responderAction, *api.Error) {
 	switch {
-	case v.replica != nil && v.replica.Leads:
+	case v.leadership != nil && v.leadership.Leads:
 		return actionRespond, nil
-	case v.replica != nil && v.replica.Leader != "", !v.respondsForLeader, !v.hasReply:
+	case v.leadership != nil && v.leadership.Leader != "", !v.respondsForLeader, !v.hasReply:
 		return actionIgnore, nil
 	case slices.Contains(v.assignment.Members, v.server):
 		return actionHoldForLeader, leaderlessError(v)
@@ -99,11 +99,11 @@ func leaderlessError(v *requestView) *api.Error {
 		return api.ErrClusterNotAvail // the client would time out while this server waits for a meta leader
 	case v.endpoint == "stream_delete":
 		return nil // deleting a stream needs only the meta group
-	case v.replica == nil:
+	case v.leadership == nil:
 		return api.ErrStreamOffline
 	case v.assignment.Forming:
 		return api.ErrClusterNotAvail // it may yet be withdrawn, so no client may see that it exists
-	case v.endpoint == "stream_info" && v.placeholder:
+	case v.endpoint == "stream_info" && v.isPlaceholder:
 		return api.ErrStreamOffline // the stream would look empty
 	case v.endpoint == "stream_info", v.shrinksToSurvivor:
 		return nil // the local replica can serve these requests
@@ -133,7 +133,7 @@ func chooseForLocal(v *requestView) (responderAction, *api.Error) {
 		return actionHoldForStart, api.ErrStreamOffline
 	case v.openID != "", v.offline, v.endpoint == "stream_delete": // deleting a lost stream frees its name
 		return actionRespond, nil
-	case v.pending, v.assignment.StreamConfig.Storage == api.MemoryStorage: // a memory stream is recreated
+	case v.mayOpenLater, v.assignment.StreamConfig.Storage == api.MemoryStorage: // a memory stream is recreated
 		return actionRespond, api.ErrStreamOffline
 	}
 	return actionRespond, errNotOnDisk
@@ -145,11 +145,11 @@ var errNotOnDisk = api.ErrStreamOfflineReason.With("it is not on the disk of the
 func chooseForUnassigned(v *requestView) (responderAction, *api.Error) {
 	a := v.assignment
 	// A follower can be open before its stream's assignment has reached this server.
-	follows := a == nil && v.replica != nil && !v.replica.Leads
+	follows := a == nil && v.leadership != nil && !v.leadership.Leads
 	// A deleted stream stays open until the reconciler removes it.
 	deleted := a.IsDeleted() && a.ID == v.openID
 	switch {
-	case follows && v.replica.Leader != "":
+	case follows && v.leadership.Leader != "":
 		return actionIgnore, nil
 	case v.openID != "" && !follows && !deleted, v.offline:
 		return actionRespond, nil
@@ -169,31 +169,31 @@ func chooseForUnassigned(v *requestView) (responderAction, *api.Error) {
 // check for duplicates. It holds the request if chooseAction says so. After a result of false the caller must not use
 // the request, which another goroutine may then own.
 func (r *request) shouldRespond(ce *clusterEngine) (bool, *api.Error) {
-	if r.Chosen {
+	if r.MustRespond {
 		return true, nil
 	}
-	v := r.observe(ce)
+	v := r.buildView(ce)
 	action, err := chooseAction(&v)
 	switch action {
 	case actionHoldForMeta:
-		return !ce.holdRequest(r, electionWait(time.Unix(0, ce.leaderSeen.Load())), ce.registrar.Leader), err
+		return !ce.holdRequest(r, electionWait(time.Unix(0, ce.metaLeaderSeenAt.Load())), ce.registrar.Leader), err
 	case actionHoldForLeader:
-		if r.holdForLeader(ce, v.assignment, v.replica) {
+		if r.holdForLeader(ce, v.assignment, v.leadership) {
 			return false, err
 		}
-		return err == nil || !v.placeholder || !r.forwardToStandIn(ce, v.assignment), err
+		return err == nil || !v.isPlaceholder || !r.forwardToStandIn(ce, v.assignment), err
 	case actionHoldForServer:
 		return !r.holdForServer(ce, v.assignment), err
 	case actionHoldForStart:
-		r.About, r.HeldFor = v.assignment.StreamConfig.Name, v.assignment.ID
+		r.StreamName, r.HeldForStreamID = v.assignment.StreamConfig.Name, v.assignment.ID
 		return !ce.holdRequest(r, cluster.ElectionTimeout, func() (string, bool) { return v.server, !ce.isStarting() }), err
 	default:
 		return action == actionRespond, err
 	}
 }
 
-// observe returns this server's view of a request.
-func (r *request) observe(ce *clusterEngine) requestView {
+// buildView returns this server's view of a request.
+func (r *request) buildView(ce *clusterEngine) requestView {
 	st, acc, name := ce.node.State(), r.account, r.streamName()
 	v := requestView{
 		server: r.engine.opts.ServerName, endpoint: r.endpoint.typ, fromLocalClient: r.fromLocalClient, hasReply: r.reply != "",
@@ -206,7 +206,7 @@ func (r *request) observe(ce *clusterEngine) requestView {
 	if s == nil && a.IsLive() && !a.IsReplicated() && a.Members[0] == v.server {
 		acc.changeMu.Lock() // it may be in the middle of a create, a delete or a change of replicas
 		a, s = ce.assignments.Get(acc.name, name), acc.stream(name)
-		v.pending = !st.CaughtUp || acc.unconfirmedStream(name) != nil || ce.regrouper.HasWaiting(meta.Key{Account: acc.name, Stream: name})
+		v.mayOpenLater = !st.CaughtUp || acc.unconfirmedStream(name) != nil || ce.regrouper.HasWaiting(meta.Key{Account: acc.name, Stream: name})
 		acc.changeMu.Unlock()
 	}
 	v.assignment = a
@@ -216,7 +216,7 @@ func (r *request) observe(ce *clusterEngine) requestView {
 	}
 	rep := ce.replicas.OfStream(s)
 	if rep != nil {
-		v.replica = rep.Leadership()
+		v.leadership = rep.Leadership()
 	}
 	switch {
 	case !a.IsReplicated():
@@ -227,9 +227,9 @@ func (r *request) observe(ce *clusterEngine) requestView {
 		if !a.IsLive() {
 			v.migrationWaitReason = ce.regrouper.WaitReason(meta.Key{Account: acc.name, Stream: name})
 		}
-	case rep == nil || !v.replica.Leads && v.replica.Leader == "":
+	case rep == nil || !v.leadership.Leads && v.leadership.Leader == "":
 		v.respondsForLeader, v.metaLeaderLost = r.StandIn || st.RespondsForLeaderless(v.server, a.Members), ce.lacksMetaLeader()
-		v.placeholder = v.respondsForLeader && (rep == nil || rep.IsPlaceholder())
+		v.isPlaceholder = v.respondsForLeader && (rep == nil || rep.IsPlaceholder())
 		v.shrinksToSurvivor = v.respondsForLeader && rep != nil && v.endpoint == "stream_update" && r.shrinksToSurvivor(rep, a)
 	}
 	return v
@@ -238,7 +238,7 @@ func (r *request) observe(ce *clusterEngine) requestView {
 // holdForLeader holds a request until its stream has a leader, and reports whether it held the request. leadership is
 // nil if this server has no replica yet.
 func (r *request) holdForLeader(ce *clusterEngine, a *meta.Assignment, leadership *replica.Leadership) bool {
-	r.About, r.HeldFor = a.StreamConfig.Name, a.ID
+	r.StreamName, r.HeldForStreamID = a.StreamConfig.Name, a.ID
 	since := time.Now()
 	if leadership != nil {
 		since = leadership.Since
@@ -261,12 +261,12 @@ func (r *request) holdForLeader(ce *clusterEngine, a *meta.Assignment, leadershi
 // have the data that this server lacks. It reports whether it forwarded the request.
 func (r *request) forwardToStandIn(ce *clusterEngine, a *meta.Assignment) bool {
 	next := ce.node.State().NextStandIn(r.engine.opts.ServerName, a.Members)
-	return next != "" && r.forward(next, forwardingInfo{About: r.About, Again: true, HeldFor: r.HeldFor, StandIn: true}) == nil
+	return next != "" && r.forward(next, forwardingInfo{StreamName: r.StreamName, MayBeDuplicate: true, HeldForStreamID: r.HeldForStreamID, StandIn: true}) == nil
 }
 
 // holdForServer holds a request until a server of its stream is online, and reports whether it held the request.
 func (r *request) holdForServer(ce *clusterEngine, a *meta.Assignment) bool {
-	r.About, r.HeldFor = a.StreamConfig.Name, a.ID
+	r.StreamName, r.HeldForStreamID = a.StreamConfig.Name, a.ID
 	return ce.holdRequest(r, standInDelay, func() (string, bool) {
 		if i := slices.IndexFunc(a.Members, ce.node.State().IsPresent); i >= 0 {
 			return a.Members[i], true
@@ -278,5 +278,5 @@ func (r *request) holdForServer(ce *clusterEngine, a *meta.Assignment) bool {
 // lacksMetaLeader reports whether the meta group has had no leader for longer than an election takes.
 func (ce *clusterEngine) lacksMetaLeader() bool {
 	_, known := ce.registrar.Leader()
-	return !known && time.Since(time.Unix(0, ce.leaderSeen.Load())) > cluster.ElectionTimeout
+	return !known && time.Since(time.Unix(0, ce.metaLeaderSeenAt.Load())) > cluster.ElectionTimeout
 }

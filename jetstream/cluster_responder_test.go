@@ -52,10 +52,10 @@ func TestChooseAction(t *testing.T) {
 
 		{"unassigned, open", view{openID: "1"}, actionRespond, nil},
 		{"unassigned, offline", view{offline: true}, actionRespond, nil},
-		{"unassigned, leader", view{openID: "1", replica: leader}, actionRespond, nil},
-		{"unassigned, follower", metaLeader(view{openID: "1", replica: follower}), actionIgnore, nil},
-		{"unassigned, leaderless", view{openID: "1", replica: leaderless}, actionIgnore, nil},
-		{"unassigned, leaderless, meta leader", metaLeader(view{openID: "1", replica: leaderless}), actionRespond, nil},
+		{"unassigned, leader", view{openID: "1", leadership: leader}, actionRespond, nil},
+		{"unassigned, follower", metaLeader(view{openID: "1", leadership: follower}), actionIgnore, nil},
+		{"unassigned, leaderless", view{openID: "1", leadership: leaderless}, actionIgnore, nil},
+		{"unassigned, leaderless, meta leader", metaLeader(view{openID: "1", leadership: leaderless}), actionRespond, nil},
 		{"migrating, meta leader", metaLeader(view{migrationWaitReason: "why"}), actionRespond, api.ErrStreamOfflineReason.With("why")},
 		{"migrating, no meta leader", view{migrationWaitReason: "why", fromLocalClient: true}, actionIgnore, nil},
 		{"deleted, still open", view{assignment: deleted, openID: "1"}, actionIgnore, nil},
@@ -66,7 +66,7 @@ func TestChooseAction(t *testing.T) {
 		{"local, offline", view{assignment: local, offline: true}, actionRespond, nil},
 		{"local, lost", view{assignment: local}, actionRespond, lost},
 		{"local, starting", view{assignment: local, openID: "1", starting: true}, actionHoldForStart, api.ErrStreamOffline},
-		{"local, not open yet", view{assignment: local, pending: true}, actionRespond, api.ErrStreamOffline},
+		{"local, not open yet", view{assignment: local, mayOpenLater: true}, actionRespond, api.ErrStreamOffline},
 		{"local, not recreated yet", view{assignment: inMemory}, actionRespond, api.ErrStreamOffline},
 		{"local, lost, delete", view{assignment: local, endpoint: "stream_delete"}, actionRespond, nil},
 
@@ -77,15 +77,15 @@ func TestChooseAction(t *testing.T) {
 		{"remote, offline, consumer", metaLeader(view{assignment: remote, endpoint: "consumer_info", hasReply: true}), actionHoldForServer, api.ErrConsumerOffline},
 		{"remote, offline, delete", metaLeader(view{assignment: remote, endpoint: "stream_delete"}), actionRespond, nil},
 
-		{"leader", view{assignment: member, replica: leader}, actionRespond, nil},
-		{"follower", standIn(view{assignment: member, replica: follower}), actionIgnore, nil},
-		{"leaderless, another stands in", view{assignment: member, replica: leaderless, hasReply: true}, actionIgnore, nil},
-		{"leaderless, no reply subject", view{assignment: member, replica: leaderless, respondsForLeader: true}, actionIgnore, nil},
-		{"leaderless", standIn(view{assignment: member, replica: leaderless}), actionHoldForLeader, unavailable},
-		{"leaderless, info", standIn(view{assignment: member, replica: leaderless, endpoint: "stream_info"}), actionHoldForLeader, nil},
-		{"placeholder, info", standIn(view{assignment: member, replica: leaderless, placeholder: true, endpoint: "stream_info"}), actionHoldForLeader, api.ErrStreamOffline},
-		{"forming, info", standIn(view{assignment: forming, replica: leaderless, endpoint: "stream_info"}), actionHoldForLeader, unavailable},
-		{"leaderless, scale down", standIn(view{assignment: member, replica: leaderless, shrinksToSurvivor: true}), actionHoldForLeader, nil},
+		{"leader", view{assignment: member, leadership: leader}, actionRespond, nil},
+		{"follower", standIn(view{assignment: member, leadership: follower}), actionIgnore, nil},
+		{"leaderless, another stands in", view{assignment: member, leadership: leaderless, hasReply: true}, actionIgnore, nil},
+		{"leaderless, no reply subject", view{assignment: member, leadership: leaderless, respondsForLeader: true}, actionIgnore, nil},
+		{"leaderless", standIn(view{assignment: member, leadership: leaderless}), actionHoldForLeader, unavailable},
+		{"leaderless, info", standIn(view{assignment: member, leadership: leaderless, endpoint: "stream_info"}), actionHoldForLeader, nil},
+		{"placeholder, info", standIn(view{assignment: member, leadership: leaderless, isPlaceholder: true, endpoint: "stream_info"}), actionHoldForLeader, api.ErrStreamOffline},
+		{"forming, info", standIn(view{assignment: forming, leadership: leaderless, endpoint: "stream_info"}), actionHoldForLeader, unavailable},
+		{"leaderless, scale down", standIn(view{assignment: member, leadership: leaderless, shrinksToSurvivor: true}), actionHoldForLeader, nil},
 		{"replica not open yet", standIn(view{assignment: member, endpoint: "stream_info"}), actionHoldForLeader, api.ErrStreamOffline},
 		{"all replicas offline", standIn(view{assignment: outsider}), actionHoldForServer, api.ErrStreamOffline},
 		{"all replicas offline, delete", standIn(view{assignment: outsider, endpoint: "stream_delete"}), actionRespond, nil},
@@ -107,7 +107,7 @@ func TestHeldRequestIsForOneStream(t *testing.T) {
 		ce.assignments.Apply(meta.Key{Account: "A", Stream: "S"}, &meta.Record{ID: id, Config: []byte(`{"name":"S"}`)})
 		r := &request{
 			engine: e, account: &account{name: "A"}, endpoint: &endpoint{typ: "stream_delete"},
-			forwardingInfo: forwardingInfo{Chosen: true, About: "S", HeldFor: "held"},
+			forwardingInfo: forwardingInfo{MustRespond: true, StreamName: "S", HeldForStreamID: "held"},
 		}
 		if ours, _ := r.claimResponse(); ours != want {
 			t.Errorf("stream %q has the name: the request is claimed: %t", id, ours)

@@ -24,25 +24,25 @@ const (
 
 // returningState is the progress of a server that has started with the assignments on its own disk.
 type returningState struct {
-	withholds atomic.Bool // streams that are recovered now must wait for the meta group
-	active    atomic.Bool // the withheld streams have not all been served yet
+	withholdsStreams atomic.Bool // streams that are recovered now must wait for the meta group
+	inProgress       atomic.Bool // the withheld streams have not all been served yet
 }
 
 func (r *returningState) begin() {
-	r.withholds.Store(true)
-	r.active.Store(true)
+	r.withholdsStreams.Store(true)
+	r.inProgress.Store(true)
 }
 
 // isStarting reports whether this server still holds streams back for the meta group.
 func (ce *clusterEngine) isStarting() bool {
-	return ce.recoveryPending.Load() || ce.returning.active.Load()
+	return ce.recoveryPending.Load() || ce.returning.inProgress.Load()
 }
 
-// serveRecovered subscribes an unreplicated stream from disk to its subjects, unless it is or may be deleted.
+// serveRecoveredStream subscribes an unreplicated stream from disk to its subjects, unless it is or may be deleted.
 // The caller holds changeMu.
-func (acc *account) serveRecovered(s *stream.Stream) error {
-	if ce := acc.engine.cluster.Load(); ce != nil && ce.returning.withholds.Load() {
-		acc.withheld = append(acc.withheld, s)
+func (acc *account) serveRecoveredStream(s *stream.Stream) error {
+	if ce := acc.engine.cluster.Load(); ce != nil && ce.returning.withholdsStreams.Load() {
+		acc.withheldStreams = append(acc.withheldStreams, s)
 		return nil
 	}
 	if a := acc.assignment(s.Name); a != nil && a.RecordsDeletionOf(streamID(s)) {
@@ -51,8 +51,8 @@ func (acc *account) serveRecovered(s *stream.Stream) error {
 	return s.Resubscribe()
 }
 
-// finishReturn serves the withheld streams when the meta group is current, or after returnTimeout.
-func (ce *clusterEngine) finishReturn() {
+// serveWithheldWhenCurrent serves the withheld streams when the meta group is current, or after returnTimeout.
+func (ce *clusterEngine) serveWithheldWhenCurrent() {
 	for deadline := time.Now().Add(returnTimeout); !ce.isMetaCurrent() && time.Now().Before(deadline); {
 		select {
 		case <-time.After(returnPollInterval):
@@ -60,27 +60,27 @@ func (ce *clusterEngine) finishReturn() {
 			return
 		}
 	}
-	ce.returning.withholds.Store(false)
+	ce.returning.withholdsStreams.Store(false)
 	for _, acc := range ce.engine.accountList() {
-		acc.serveWithheld()
+		acc.serveWithheldStreams()
 	}
-	ce.returning.active.Store(false)
-	ce.retryPending()
+	ce.returning.inProgress.Store(false)
+	ce.retryPendingStreams()
 }
 
-// serveWithheld serves the account's withheld streams that are still open.
-func (acc *account) serveWithheld() {
+// serveWithheldStreams serves the account's withheld streams that are still open.
+func (acc *account) serveWithheldStreams() {
 	acc.changeMu.Lock()
 	defer acc.changeMu.Unlock()
-	for _, s := range acc.withheld {
+	for _, s := range acc.withheldStreams {
 		if acc.stream(s.Name) != s || s.IsStopped() {
 			continue
 		}
-		if err := acc.serveRecovered(s); err != nil {
+		if err := acc.serveRecoveredStream(s); err != nil {
 			acc.takeOffline(s.Name, errors.Join(err, acc.closeStream(s)))
 		}
 	}
-	acc.withheld = nil
+	acc.withheldStreams = nil
 }
 
 // outlivesDeletion reports whether an unreplicated stream has messages on disk that it stored after its deletion.
@@ -92,12 +92,12 @@ func (p *reconcilePass) outlivesDeletion(s *stream.Stream, want *meta.Assignment
 		return false
 	}
 	st := s.Messages.State()
-	return st.Messages > 0 && st.LastTime.After(want.DeletedBy(id))
+	return st.Messages > 0 && st.LastTime.After(want.DeletionTime(id))
 }
 
-// quarantineDeleted quarantines a stream that has outlived its deletion. It gets a new identity first, or its
+// quarantineDeletedStream quarantines a stream that has outlived its deletion. It gets a new identity first, or its
 // directory would be removed as the remains of a deleted stream. The caller holds changeMu.
-func (acc *account) quarantineDeleted(s *stream.Stream) error {
+func (acc *account) quarantineDeletedStream(s *stream.Stream) error {
 	acc.engine.log.Warnf("JetStream stream '%s > %s' was deleted while this server was away, and has stored messages since: its files are kept", acc.name, s.Name)
 	if err := acc.closeStream(s); err != nil {
 		acc.engine.log.Warnf("JetStream close '%s > %s': %v", acc.name, s.Name, err)

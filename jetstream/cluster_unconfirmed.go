@@ -45,11 +45,11 @@ func (acc *account) holdUnconfirmedStream(s *stream.Stream, m *layout.StreamFile
 	}
 	used := look.Messages.State().LastSeq >= max(m.Config.FirstSeq, 1)
 	unreadable := layout.EachConsumer(acc.engine.opts.FS, s.Dir, func(layout.ConsumerRecord) { used = true })
-	if acc.closeUnstarted(look) != nil || unreadable != nil || used {
+	if acc.closeUnstartedStream(look) != nil || unreadable != nil || used {
 		return false
 	}
 	k := meta.Key{Account: acc.name, Stream: s.Name}
-	ce.interrupted.unconfirmed.Store(k, s)
+	ce.interruptedCreates.unconfirmed.Store(k, s)
 	ce.reconciler.Add(k)
 	return true
 }
@@ -57,17 +57,17 @@ func (acc *account) holdUnconfirmedStream(s *stream.Stream, m *layout.StreamFile
 // unconfirmedStream returns the unconfirmed stream with the given name, or nil if there is none.
 func (acc *account) unconfirmedStream(name string) *stream.Stream {
 	if ce := acc.engine.cluster.Load(); ce != nil {
-		if s, ok := ce.interrupted.unconfirmed.Load(meta.Key{Account: acc.name, Stream: name}); ok && s.(*stream.Stream).Env == acc.streamEnv {
+		if s, ok := ce.interruptedCreates.unconfirmed.Load(meta.Key{Account: acc.name, Stream: name}); ok && s.(*stream.Stream).Env == acc.streamEnv {
 			return s.(*stream.Stream)
 		}
 	}
 	return nil
 }
 
-// settleUnconfirmedStream either serves or discards an unconfirmed stream. If the stream conflicts with no other stream, it
+// resolveUnconfirmedStream either serves or discards an unconfirmed stream. If the stream conflicts with no other stream, it
 // is assigned and served, because it may simply be older than the meta group. This server must have caught up with
 // the meta group, and the caller holds changeMu.
-func (acc *account) settleUnconfirmedStream(k meta.Key, want *meta.Assignment) error {
+func (acc *account) resolveUnconfirmedStream(k meta.Key, want *meta.Assignment) error {
 	ce, s := acc.engine.cluster.Load(), acc.unconfirmedStream(k.Stream)
 	if want == nil || want.ID != streamID(s) {
 		refused := api.ErrStreamNameExist
@@ -81,33 +81,33 @@ func (acc *account) settleUnconfirmedStream(k meta.Key, want *meta.Assignment) e
 			acc.engine.log.Noticef("JetStream stream '%s > %s': removing the empty directory of a create that did not finish", acc.name, s.Name)
 			err := acc.discardStream(s)
 			if err == nil {
-				ce.interrupted.unconfirmed.Delete(k)
+				ce.interruptedCreates.unconfirmed.Delete(k)
 			}
 			return err
 		default:
 			return refused
 		}
 	}
-	ce.interrupted.unconfirmed.Delete(k)
+	ce.interruptedCreates.unconfirmed.Delete(k)
 	if err := acc.reopenStream(s.Dir); err != nil {
 		acc.takeOffline(s.Name, err)
 	}
 	return nil
 }
 
-// noteAbandonedCreate records that the creation of a stream was abandoned because the meta group was unavailable. The meta
+// recordAbandonedCreate records that the creation of a stream was abandoned because the meta group was unavailable. The meta
 // group may have committed the stream's assignment nevertheless.
-func (acc *account) noteAbandonedCreate(s *stream.Stream, why *api.Error) {
+func (acc *account) recordAbandonedCreate(s *stream.Stream, why *api.Error) {
 	if why != nil && errors.Is(why, api.ErrClusterNotAvail) {
 		ce, k := acc.engine.cluster.Load(), meta.Key{Account: acc.name, Stream: s.Name}
-		ce.interrupted.abandoned.Store(k, streamID(s))
+		ce.interruptedCreates.abandoned.Store(k, streamID(s))
 		ce.reconciler.Add(k)
 	}
 }
 
 // isAbandonedCreate reports whether want is the assignment of a stream whose creation this server has abandoned.
 func (ce *clusterEngine) isAbandonedCreate(k meta.Key, want *meta.Assignment) bool {
-	id, ok := ce.interrupted.abandoned.Load(k)
+	id, ok := ce.interruptedCreates.abandoned.Load(k)
 	return ok && want.IsLive() && want.ID == id
 }
 
@@ -116,7 +116,7 @@ func (ce *clusterEngine) withdrawAbandonedCreate(k meta.Key, want *meta.Assignme
 	if err := ce.registrar.Unassign(k.Account, k.Stream, want.ID, ""); err != nil {
 		return err
 	}
-	ce.interrupted.abandoned.CompareAndDelete(k, want.ID)
+	ce.interruptedCreates.abandoned.CompareAndDelete(k, want.ID)
 	return nil
 }
 
@@ -150,8 +150,8 @@ func (ce *clusterEngine) withdrawWithoutMajority(k meta.Key, rep *replica.Replic
 	}
 }
 
-// withdrawForming deletes a stream whose bootstrap server is lost, unless a leader has confirmed it meanwhile.
-func (acc *account) withdrawForming(k meta.Key, want *meta.Assignment) error {
+// withdrawFormingStream deletes a stream whose bootstrap server is lost, unless a leader has confirmed it meanwhile.
+func (acc *account) withdrawFormingStream(k meta.Key, want *meta.Assignment) error {
 	ce := acc.engine.cluster.Load()
 	if err := ce.registrar.Withdraw(k, want.ID); err != nil {
 		return err

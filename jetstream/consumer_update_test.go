@@ -17,7 +17,7 @@ func TestDurableConsumersStay(t *testing.T) {
 		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
 		update := func(name string, cfg map[string]any) {
 			cfg["ack_policy"] = "explicit"
-			must(t, b.call("CONSUMER.CREATE.S."+name, map[string]any{"stream_name": "S", "config": cfg}, nil))
+			must(t, b.requestAPI("CONSUMER.CREATE.S."+name, map[string]any{"stream_name": "S", "config": cfg}, nil))
 		}
 		update("promoted", map[string]any{"name": "promoted"})
 		update("promoted", map[string]any{"name": "promoted", "durable_name": "promoted"})
@@ -49,7 +49,7 @@ func TestPausePublishesAdvisory(t *testing.T) {
 		if step.until != "" {
 			body["pause_until"] = step.until
 		}
-		must(t, b.call("CONSUMER.PAUSE.S.C", body, nil))
+		must(t, b.requestAPI("CONSUMER.PAUSE.S.C", body, nil))
 		m, some := in.poll()
 		if some != (step.advisory != "") || !strings.Contains(m.payload, step.advisory) {
 			t.Errorf("until %q: advisory %q, want %s", step.until, m.payload, step.advisory)

@@ -56,7 +56,7 @@ func (r rig) crashesDuring(cuts int, work func()) (disks []*vfs.Mem) {
 // createNamed creates or updates consumer C of stream S.
 func (r rig) createNamed(threshold time.Duration) error {
 	config := map[string]any{"name": "C", "ack_policy": "explicit", "inactive_threshold": threshold}
-	return r.call("CONSUMER.CREATE.S.C", map[string]any{"stream_name": "S", "config": config}, nil)
+	return r.requestAPI("CONSUMER.CREATE.S.C", map[string]any{"stream_name": "S", "config": config}, nil)
 }
 
 // startWithUsedConsumer returns a rig with three messages that consumer C has delivered, all of it on disk.
@@ -90,7 +90,7 @@ func TestConsumerOfAReusedNameSkipsNothing(t *testing.T) {
 					}
 				}
 				r := startWithUsedConsumer(t, syncAlways, threshold)
-				disks := r.crashesDuring(1, func() { must(t, r.call("CONSUMER.DELETE.S.C", nil, nil)) })
+				disks := r.crashesDuring(1, func() { must(t, r.requestAPI("CONSUMER.DELETE.S.C", nil, nil)) })
 				createAgain(r, 16)
 				for _, disk := range disks {
 					after := startRig(t, disk, syncAlways)
@@ -116,7 +116,7 @@ func TestConsumerMovesOnceInACrash(t *testing.T) {
 			if n := info.State.Consumers; n > 1 || n == 0 && to == time.Hour {
 				t.Fatalf("from %v to %v: the stream has %d consumers", from, to, n)
 			} else if n == 1 {
-				must(t, after.call("CONSUMER.DELETE.S.C", nil, nil))
+				must(t, after.requestAPI("CONSUMER.DELETE.S.C", nil, nil))
 			}
 			after.stop()
 			after = startRig(t, disk, true)
@@ -164,7 +164,7 @@ func TestCrashBringsNoOldConfigurationBack(t *testing.T) {
 			latest += time.Hour
 			must(t, r.createNamed(latest))
 		}
-		for _, disk := range r.crashesDuring(4, func() { must(t, r.call("CONSUMER.DELETE.S.C", nil, nil)) }) {
+		for _, disk := range r.crashesDuring(4, func() { must(t, r.requestAPI("CONSUMER.DELETE.S.C", nil, nil)) }) {
 			after := startRig(t, disk, true)
 			if info, err := after.consumerInfo("S", "C"); err == nil && info.Config.InactiveThreshold != latest {
 				t.Errorf("its threshold is %v again, not %v", info.Config.InactiveThreshold, latest)

@@ -51,14 +51,14 @@ func asBefore(disk *vfs.Mem) error {
 	}
 	defer b.stop()
 	if len(b.engine.Health("", "", "")) > 0 {
-		if err := b.call("STREAM.DELETE.S", nil, nil); err == nil && b.engine.account("APP").offlineReason("S") != "" {
+		if err := b.requestAPI("STREAM.DELETE.S", nil, nil); err == nil && b.engine.account("APP").offlineReason("S") != "" {
 			return fmt.Errorf("a stream that is offline can be deleted")
 		}
 		return nil
 	}
 	for i := range 3 {
 		var m api.MsgGetResponse
-		if err := b.call("STREAM.MSG.GET.S", map[string]any{"seq": i + 1}, &m); err != nil || string(m.Message.Data) != fmt.Sprint(i) {
+		if err := b.requestAPI("STREAM.MSG.GET.S", map[string]any{"seq": i + 1}, &m); err != nil || string(m.Message.Data) != fmt.Sprint(i) {
 			return fmt.Errorf("message %d: %v", i+1, err)
 		}
 		if a, err := b.put("a", "again", "Nats-Msg-Id", fmt.Sprint("id", i)); err != nil || !a.Duplicate || a.Seq != uint64(i+1) {
@@ -105,7 +105,7 @@ func TestDamageAtStart(t *testing.T) {
 	}
 	for body, want := range map[string]string{`{"seq":1}`: "first", `{"seq":2}`: "", `{"seq":2,"next_by_subj":"a"}`: "third"} {
 		var m api.MsgGetResponse
-		err := b.call("STREAM.MSG.GET.S", json.RawMessage(body), &m)
+		err := b.requestAPI("STREAM.MSG.GET.S", json.RawMessage(body), &m)
 		if want == "" && code(err) != 10051 || want != "" && (err != nil || string(m.Message.Data) != want) {
 			t.Errorf("get %s: %v", body, err)
 		}
@@ -121,7 +121,7 @@ func TestDamageAtStart(t *testing.T) {
 	}{{"STREAM.MSG.DELETE.S", map[string]any{"seq": 2}}, {"STREAM.PURGE.S", map[string]any{"seq": 3}}} {
 		after := disk.Clone()
 		b := startBench(t, after, nil)
-		must(t, b.call(seen.subj, seen.body, nil))
+		must(t, b.requestAPI(seen.subj, seen.body, nil))
 		for _, when := range []string{"at once", "after a kill", "after a stop"} {
 			info, err := b.streamInfo("S")
 			must(t, err)
@@ -155,7 +155,7 @@ func TestDamagedValue(t *testing.T) {
 	}
 	get := func() (string, error) {
 		var m api.MsgGetResponse
-		if err := b.call("STREAM.MSG.GET.S", map[string]any{"last_by_subj": "k.a"}, &m); err != nil {
+		if err := b.requestAPI("STREAM.MSG.GET.S", map[string]any{"last_by_subj": "k.a"}, &m); err != nil {
 			return "", err
 		}
 		return string(m.Message.Data), nil

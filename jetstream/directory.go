@@ -33,14 +33,14 @@ func (acc *account) clearDir(dir string) error {
 // create, tolerateOtherFiles logs that and returns nil. Other errors are returned unchanged.
 func (acc *account) tolerateOtherFiles(dir string, err error) error {
 	if errors.Is(err, layout.ErrOtherFiles) {
-		acc.noteIgnoredDir(dir, layout.ErrOtherFiles.Error())
+		acc.recordIgnoredDir(dir, layout.ErrOtherFiles.Error())
 		return nil
 	}
 	return err
 }
 
-// noteIgnoredDir logs and records a directory that midge must not serve, change or remove.
-func (acc *account) noteIgnoredDir(dir, why string) {
+// recordIgnoredDir logs and records a directory that midge must not serve, change or remove.
+func (acc *account) recordIgnoredDir(dir, why string) {
 	acc.engine.log.Warnf("JetStream account %q: %s %s and is left alone", acc.name, dir, why)
 	acc.mu.Lock()
 	defer acc.mu.Unlock()

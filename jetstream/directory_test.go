@@ -64,10 +64,10 @@ func TestOthersFilesStay(t *testing.T) {
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit"}))
 	b.stop()
 	b = start()
-	must(t, b.call("CONSUMER.DELETE.S.C", nil, nil))
+	must(t, b.requestAPI("CONSUMER.DELETE.S.C", nil, nil))
 	for range 2 {
 		for _, name := range []string{"S", "T"} {
-			must(t, b.call("STREAM.DELETE."+name, nil, nil))
+			must(t, b.requestAPI("STREAM.DELETE."+name, nil, nil))
 			must(t, b.createStream(streamConfig{"name": name, "subjects": []string{name}}))
 			_, err := b.put(name, "again")
 			must(t, err)
@@ -77,7 +77,7 @@ func TestOthersFilesStay(t *testing.T) {
 		b = start()
 	}
 	var m api.MsgGetResponse
-	if err := b.call("STREAM.MSG.GET.S", map[string]any{"seq": 1}, &m); err != nil || string(m.Message.Data) != "again" {
+	if err := b.requestAPI("STREAM.MSG.GET.S", map[string]any{"seq": 1}, &m); err != nil || string(m.Message.Data) != "again" {
 		t.Errorf("the message: %+v, %v", m, err)
 	}
 	problems := b.engine.Health("", "", "")
@@ -111,13 +111,13 @@ func TestNamesThatFold(t *testing.T) {
 	if len(dirs) != 3 {
 		t.Errorf("three accounts are in %v", dirs)
 	}
-	must(t, b.call("STREAM.DELETE.orders", nil, nil))
-	must(t, b.call("CONSUMER.DELETE.ORDERS.orders", nil, nil))
+	must(t, b.requestAPI("STREAM.DELETE.orders", nil, nil))
+	must(t, b.requestAPI("CONSUMER.DELETE.ORDERS.orders", nil, nil))
 	b.stop()
 	b = startBench(t, disk, nil)
 	for _, name := range []string{"ORDERS", "Orders"} {
 		var m api.MsgGetResponse
-		if err := b.call("STREAM.MSG.GET."+name, map[string]any{"seq": 1}, &m); err != nil || string(m.Message.Data) != name {
+		if err := b.requestAPI("STREAM.MSG.GET."+name, map[string]any{"seq": 1}, &m); err != nil || string(m.Message.Data) != name {
 			t.Errorf("%s holds %q, %v", name, m.Message.Data, err)
 		}
 		if i, err := b.consumerInfo("ORDERS", name); err != nil || i.Config.Description != name {
@@ -142,7 +142,7 @@ func TestLongNames(t *testing.T) {
 			if err := b.createStream(streamConfig{"name": name, "subjects": []string{"s"}}); err != nil {
 				t.Fatalf("%d bytes: %v", n, err)
 			}
-			if err := b.call("STREAM.DELETE."+name, nil, nil); err != nil {
+			if err := b.requestAPI("STREAM.DELETE."+name, nil, nil); err != nil {
 				t.Fatalf("%d bytes: %v", n, err)
 			}
 		}
@@ -168,10 +168,10 @@ func TestCopiedDirectories(t *testing.T) {
 	if problems := b.engine.Health("", "", ""); len(problems) != 1 || !problems[0].Notice || !strings.Contains(problems[0].Text, `S.backup is a copy of stream "S"`) {
 		t.Errorf("with a copy health says %+v", problems)
 	}
-	must(t, b.call("STREAM.DELETE.S", nil, nil))
+	must(t, b.requestAPI("STREAM.DELETE.S", nil, nil))
 	b.stop()
 	b = startBench(t, disk, nil)
-	if why := fmt.Sprint(b.engine.account("APP").offline); !strings.Contains(why, `whose folder is called "S"`) {
+	if why := fmt.Sprint(b.engine.account("APP").offline); !strings.Contains(why, `whose directory is called "S"`) {
 		t.Errorf("the renamed stream: %s", why)
 	}
 }

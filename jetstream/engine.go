@@ -38,13 +38,13 @@ type Engine struct {
 	capacity atomic.Pointer[Capacity] // current limits and tags; overrides the same fields of opts
 
 	// The bytes that all accounts together have stored, by storage type.
-	memory, disk atomic.Int64
+	memoryBytes, diskBytes atomic.Int64
 	// restoreMemory accounts for the memory that all running restores together use to read their archives.
 	restoreMemory backup.Pool
 	// The number of API requests and of API errors, summed over all accounts.
 	apiTotal, apiErrors atomic.Uint64
 	batches             stream.OpenBatches
-	infoRequests        atomic.Int64 // read-only requests that are queued or running
+	numInfoRequests     atomic.Int64 // read-only requests that are queued or running
 
 	files     layout.SyncTrackingFS // the file system; opts.FS points to this field
 	reserve   *reserve
@@ -92,7 +92,7 @@ func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 		reads:    rpc.NewQueue[*stream.DirectGet](maxQueuedDirectGets),
 		accounts: make(map[string]*account), stop: make(chan struct{}),
 		migration: migrate.NewStartup(b, migrate.Options{
-			FS: opts.FS, Dir: opts.Dir, Originals: opts.Originals, Free: opts.Free, Cipher: opts.Cipher, Key: opts.Key, PreviousKey: opts.PreviousKey,
+			FS: opts.FS, Dir: opts.Dir, Originals: opts.MigrationSource, Free: opts.FreeBytes, Cipher: opts.Cipher, Key: opts.Key, PreviousKey: opts.PreviousKey,
 		}),
 	}
 	e.SetCapacity(Capacity{MaxMemory: opts.MaxMemory, MaxStore: opts.MaxStore, Tags: opts.Tags})
@@ -105,7 +105,7 @@ func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 // newStandby creates the Standby, which decides whether this server serves streams.
 func (e *Engine) newStandby() *Standby {
 	o := &e.opts
-	opt := standbyOptions{Server: o.ServerName, FS: o.FS, Dir: o.Dir, Log: e.log, Claimed: o.Claimed}
+	opt := standbyOptions{Server: o.ServerName, FS: o.FS, Dir: o.Dir, Log: e.log, OnClaimChange: o.OnClaimChange}
 	if e.isClusterConfigured() {
 		return newClusteredStandby(opt, cluster.HasMeta(o.FS, path.Join(o.Dir, "cluster")), e.isMetaUsable)
 	}
@@ -314,9 +314,9 @@ func (e *Engine) accountList() []*account {
 func (e *Engine) isFull(s api.Storage, size int64) bool {
 	c := e.capacity.Load()
 	if s == api.MemoryStorage {
-		return c.MaxMemory > 0 && e.memory.Load()+size > c.MaxMemory
+		return c.MaxMemory > 0 && e.memoryBytes.Load()+size > c.MaxMemory
 	}
-	return c.MaxStore > 0 && e.disk.Load()+size > c.MaxStore || e.reserve.isFull()
+	return c.MaxStore > 0 && e.diskBytes.Load()+size > c.MaxStore || e.reserve.isFull()
 }
 
 // dir returns the parent of the accounts' directories.
@@ -334,7 +334,7 @@ func (e *Engine) maintainStreams(tick int) {
 	budget := stream.ScrubBytes
 	e.eachStream(func(s *stream.Stream) { budget -= s.RunMaintenance(tick, budget) })
 	for _, acc := range e.accountList() {
-		acc.streamEnv.Readers.DeleteUnused()
+		acc.streamEnv.ConsumerCleaner.DeleteUnused()
 	}
 }
 
@@ -353,8 +353,8 @@ func (e *Engine) SubscriptionChanged(s *core.Subscription, _ int32) {
 	e.interest.SubscriptionChanged(s)
 }
 
-// FarInterestChanged is called when another cluster gains or loses interest in a subject of an
+// RemoteInterestChanged is called when another cluster gains or loses interest in a subject of an
 // account. An empty subj stands for any subject.
-func (e *Engine) FarInterestChanged(account, subj string) {
+func (e *Engine) RemoteInterestChanged(account, subj string) {
 	e.interest.RemoteInterestChanged(account, subj)
 }

@@ -14,21 +14,21 @@ import (
 
 // change is an API request, with a check of what a restarted server shows once it has succeeded.
 type change struct {
-	call  func(r rig) error
+	send  func(r rig) error
 	holds func(r rig) bool
 }
 
 // changes are requests for the rig of startWithUsedConsumer.
 var changes = map[string]change{
 	"delete the consumer": {
-		func(r rig) error { return r.call("CONSUMER.DELETE.S.C", nil, nil) },
+		func(r rig) error { return r.requestAPI("CONSUMER.DELETE.S.C", nil, nil) },
 		func(r rig) bool { _, err := r.consumerInfo("S", "C"); return code(err) == 10014 },
 	},
 	"update the consumer":    changeThreshold(3 * time.Hour),
 	"make the consumer pass": changeThreshold(time.Minute),
 	"pause the consumer": {
 		func(r rig) error {
-			return r.call("CONSUMER.PAUSE.S.C", map[string]any{"pause_until": "2200-01-01T00:00:00Z"}, nil)
+			return r.requestAPI("CONSUMER.PAUSE.S.C", map[string]any{"pause_until": "2200-01-01T00:00:00Z"}, nil)
 		},
 		func(r rig) bool { info, err := r.consumerInfo("S", "C"); return err == nil && info.Paused },
 	},
@@ -40,7 +40,7 @@ var changes = map[string]change{
 		},
 	},
 	"delete the stream": {
-		func(r rig) error { return r.call("STREAM.DELETE.S", nil, nil) },
+		func(r rig) error { return r.requestAPI("STREAM.DELETE.S", nil, nil) },
 		func(r rig) bool { _, err := r.streamInfo("S"); return code(err) == 10059 },
 	},
 }
@@ -56,7 +56,7 @@ func changeThreshold(to time.Duration) change {
 }
 
 func (r rig) describeStream(text string) error {
-	return r.call("STREAM.UPDATE.S", streamConfig{"name": "S", "subjects": []string{"a"}, "description": text}, nil)
+	return r.requestAPI("STREAM.UPDATE.S", streamConfig{"name": "S", "subjects": []string{"a"}, "description": text}, nil)
 }
 
 // A change that was reported as successful survives a restart, wherever a few disk operations fail, and also
@@ -79,10 +79,10 @@ func TestSuccessHoldsAfterAFault(t *testing.T) {
 					}
 					return nil
 				})
-				err := ch.call(r)
+				err := ch.send(r)
 				r.faults.SetHook(nil)
 				if reached = r.faults.Calls() >= from; err != nil {
-					err = ch.call(r)
+					err = ch.send(r)
 				}
 				after := startRig(t, r.disk.Kill(), true)
 				if err == nil && !ch.holds(after) {
@@ -204,7 +204,7 @@ func TestShortageAtStartLosesNoID(t *testing.T) {
 	first := startRig(t, vfs.NewMem(), true)
 	must(t, first.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
 	publish(first, "saved")
-	must(t, first.call("STREAM.PURGE.S", nil, nil))
+	must(t, first.requestAPI("STREAM.PURGE.S", nil, nil))
 	first.stop()
 	first = startRig(t, first.disk, true)
 	defer first.stop()

@@ -150,13 +150,13 @@ func TestFailingDisk(t *testing.T) {
 			t.Errorf("%s: health says %v", op, problems)
 		}
 		var m api.MsgGetResponse
-		if err := b.call("STREAM.MSG.GET.S", map[string]any{"seq": 1}, &m); err != nil || string(m.Message.Data) != "one" {
+		if err := b.requestAPI("STREAM.MSG.GET.S", map[string]any{"seq": 1}, &m); err != nil || string(m.Message.Data) != "one" {
 			t.Errorf("%s: read only means read: %v", op, err)
 		}
 		if info, err := b.streamInfo("S"); err != nil || info.State.Messages == 0 {
 			t.Errorf("%s: info: %v", op, err)
 		}
-		if err := b.call("STREAM.DELETE.S", nil, nil); err != nil {
+		if err := b.requestAPI("STREAM.DELETE.S", nil, nil); err != nil {
 			t.Errorf("%s: delete: %v", op, err)
 		}
 		b.stop()
@@ -296,7 +296,7 @@ func TestDamagedStreamMeta(t *testing.T) {
 	must(t, b.createStream(cfg))
 	must(t, b.createStream(streamConfig{"name": "OTHER", "subjects": []string{"c"}}))
 	cfg["description"] = "a second generation"
-	must(t, b.call("STREAM.UPDATE.S", cfg, nil))
+	must(t, b.requestAPI("STREAM.UPDATE.S", cfg, nil))
 	_, err := b.put("a", "one")
 	must(t, err)
 	b.stop()
@@ -320,7 +320,7 @@ func TestDamagedStreamMeta(t *testing.T) {
 		t.Errorf("another stream: %v", err)
 	}
 	for _, subj := range []string{"STREAM.INFO.S", "STREAM.DELETE.S", "STREAM.PURGE.S"} {
-		if err := b.call(subj, nil, nil); code(err) != 10194 {
+		if err := b.requestAPI(subj, nil, nil); code(err) != 10194 {
 			t.Errorf("%s: %v", subj, err)
 		}
 	}
@@ -390,7 +390,7 @@ func TestUpdateUnderLoad(t *testing.T) {
 	for i := range 100 {
 		cfg["description"] = fmt.Sprint(i)
 		cfg["subjects"] = [][]string{{"a"}, {"a", "b"}, {"b", "a", "c.>"}}[rng.IntN(3)]
-		must(t, b.call("STREAM.UPDATE.S", cfg, nil))
+		must(t, b.requestAPI("STREAM.UPDATE.S", cfg, nil))
 	}
 	<-done
 	if info, err := b.streamInfo("S"); err != nil || info.State.Messages != 5000 {

@@ -45,7 +45,7 @@ func FuzzPublishHeaders(f *testing.F) {
 		if ttl, ok := headers.ParseTTL(h.TTL); ok && ttl != 0 && ttl != store.TTLNever && ttl < time.Second {
 			t.Errorf("a life of %v from %q", ttl, h.TTL)
 		}
-		if out := headers.StripStatus(block); h.Status && !bytes.HasPrefix(out, []byte("NATS/1.0\r\n")) {
+		if out := headers.StripStatus(block); h.HasStatus && !bytes.HasPrefix(out, []byte("NATS/1.0\r\n")) {
 			t.Errorf("without status: %q", out)
 		}
 		if !bytes.Equal(block, before) {
@@ -118,7 +118,7 @@ func archive(magic string, entries ...archiveEntry) []byte {
 // restoreFrom restores a stream from an archive.
 func (b *bench) restoreFrom(name string, data []byte) error {
 	var resp api.RestoreResponse
-	err := b.call("STREAM.RESTORE."+name, map[string]any{"config": streamConfig{"name": name, "subjects": []string{"a.>"}}, "state": map[string]any{}}, &resp)
+	err := b.requestAPI("STREAM.RESTORE."+name, map[string]any{"config": streamConfig{"name": name, "subjects": []string{"a.>"}}, "state": map[string]any{}}, &resp)
 	if err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func TestHostileArchives(t *testing.T) {
 		}
 		if _, err := b.streamInfo("S"); code(err) != 10059 {
 			t.Errorf("%s: the stream is there: %v", what, err)
-			must(t, b.call("STREAM.DELETE.S", nil, nil))
+			must(t, b.requestAPI("STREAM.DELETE.S", nil, nil))
 		}
 		for _, file := range disk.Files() {
 			if strings.Contains(file, "evil") || strings.Contains(file, "/S/") {

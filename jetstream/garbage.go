@@ -9,23 +9,23 @@ import (
 // runtime collects only when the heap has doubled or after two minutes, and then releases pages slowly. Until
 // then an idle server would keep all the memory that, say, a mirror needed to catch up.
 type garbageCollector struct {
-	samples   [4]metrics.Sample
-	allocated uint64 // total bytes allocated by the process, as of the last sample
-	baseline  uint64 // smallest heap size since memory was last released, in bytes
-	peak      uint64 // most bytes allocated between two samples, since the last burst's memory was released
-	releases  int    // number of releases still due for the last burst
-	early     bool   // the last burst was released while the process still allocated
+	samples           [4]metrics.Sample
+	allocated         uint64 // total bytes allocated by the process, as of the last sample
+	baselineHeapBytes uint64 // smallest heap size since memory was last released, in bytes
+	peakAllocBytes    uint64 // most bytes allocated between two samples, since the last burst's memory was released
+	releasesLeft      int    // number of releases still due for the last burst
+	releasedEarly     bool   // the last burst was released while the process still allocated
 }
 
 const (
 	// minHeapGrowth is how much the heap must have grown, in bytes, before memory is released. A large heap must also
 	// have grown by a quarter, since collecting it takes longer.
 	minHeapGrowth = 32 << 20
-	// A burst is over when the bytes allocated between two samples drop to quietBytes, or to 1/quietShare of the
+	// A burst is over when the bytes allocated between two samples drop to quietBytes, or to 1/quietPeakDivisor of the
 	// burst's peak. The second condition allows for the other work of a server. Under a steady load, a burst never
 	// counts as over.
-	quietBytes = 2 << 20
-	quietShare = 4
+	quietBytes       = 2 << 20
+	quietPeakDivisor = 4
 	// releasesPerBurst is how many times memory is released after a burst. Once is not enough, because pools, caches
 	// and streams each drop their buffers only after they have been idle for a round.
 	releasesPerBurst = 4
@@ -35,7 +35,7 @@ const (
 func (g *garbageCollector) collect() {
 	if g.isDue(g.readHeap()) {
 		debug.FreeOSMemory()
-		_, g.baseline = g.readHeap()
+		_, g.baselineHeapBytes = g.readHeap()
 	}
 }
 
@@ -51,17 +51,17 @@ func (g *garbageCollector) readHeap() (allocated, held uint64) {
 // isDue records one sample of the heap, and reports whether to release memory now.
 func (g *garbageCollector) isDue(allocated, held uint64) bool {
 	fresh := allocated - g.allocated
-	g.peak = max(g.peak, fresh)
-	g.allocated, g.baseline = allocated, min(g.baseline, held)
+	g.peakAllocBytes = max(g.peakAllocBytes, fresh)
+	g.allocated, g.baselineHeapBytes = allocated, min(g.baselineHeapBytes, held)
 	// What passed for the end of a burst may have been its slower part, whose memory settled then includes.
-	if held > g.baseline+max(minHeapGrowth, g.baseline/4) || g.early && fresh <= quietBytes {
-		g.releases, g.early = releasesPerBurst, false
+	if held > g.baselineHeapBytes+max(minHeapGrowth, g.baselineHeapBytes/4) || g.releasedEarly && fresh <= quietBytes {
+		g.releasesLeft, g.releasedEarly = releasesPerBurst, false
 	}
-	if fresh > max(quietBytes, g.peak/quietShare) || g.releases == 0 {
+	if fresh > max(quietBytes, g.peakAllocBytes/quietPeakDivisor) || g.releasesLeft == 0 {
 		return false
 	}
-	if g.releases--; g.releases == 0 {
-		g.peak, g.early = 0, fresh > quietBytes
+	if g.releasesLeft--; g.releasesLeft == 0 {
+		g.peakAllocBytes, g.releasedEarly = 0, fresh > quietBytes
 	}
 	return true
 }

@@ -10,7 +10,7 @@ func TestReleasesOnlyAfterABurst(t *testing.T) {
 	releases := func(perLook, held, live uint64) (n int) {
 		for range 10 {
 			if allocated += perLook; g.isDue(allocated, held) {
-				n, held, g.baseline = n+1, live, live
+				n, held, g.baselineHeapBytes = n+1, live, live
 			}
 		}
 		return n

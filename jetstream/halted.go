@@ -11,9 +11,9 @@ import (
 // could recur immediately.
 const haltedReopenDelay = time.Second
 
-// reopenHalted reopens an unreplicated stream from disk after a panic has halted it, as a server restart would. A
+// reopenHaltedStream reopens an unreplicated stream from disk after a panic has halted it, as a server restart would. A
 // memory stream is lost, as it would be in a restart.
-func (acc *account) reopenHalted(s *stream.Stream) {
+func (acc *account) reopenHaltedStream(s *stream.Stream) {
 	time.AfterFunc(haltedReopenDelay, func() {
 		acc.changeMu.Lock()
 		defer acc.changeMu.Unlock()

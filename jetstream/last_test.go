@@ -41,13 +41,13 @@ func TestRemovedLastMessagesAreNotPending(t *testing.T) {
 		remove func(b *bench) error
 		want   []uint64
 	}{
-		{"purge all but two", func(b *bench) error { return b.call("STREAM.PURGE.S", map[string]any{"keep": 2}, nil) }, []uint64{3, 4}},
-		{"purge a subject", func(b *bench) error { return b.call("STREAM.PURGE.S", map[string]any{"filter": "k.3"}, nil) }, []uint64{2, 4}},
-		{"delete", func(b *bench) error { return b.call("STREAM.MSG.DELETE.S", map[string]any{"seq": 4}, nil) }, []uint64{2, 3}},
+		{"purge all but two", func(b *bench) error { return b.requestAPI("STREAM.PURGE.S", map[string]any{"keep": 2}, nil) }, []uint64{3, 4}},
+		{"purge a subject", func(b *bench) error { return b.requestAPI("STREAM.PURGE.S", map[string]any{"filter": "k.3"}, nil) }, []uint64{2, 4}},
+		{"delete", func(b *bench) error { return b.requestAPI("STREAM.MSG.DELETE.S", map[string]any{"seq": 4}, nil) }, []uint64{2, 3}},
 		{"replace", func(b *bench) error { _, err := b.put("k.3", "new"); return err }, []uint64{2, 4, 5}},
 		{"roll up", func(b *bench) error { _, err := b.put("k.2", "new", "Nats-Rollup", "sub"); return err }, []uint64{2, 3, 5}},
 		{"lower limit", func(b *bench) error {
-			return b.call("STREAM.UPDATE.S", streamConfig{"name": "S", "subjects": []string{"k.*"}, "max_msgs": 1}, nil)
+			return b.requestAPI("STREAM.UPDATE.S", streamConfig{"name": "S", "subjects": []string{"k.*"}, "max_msgs": 1}, nil)
 		}, []uint64{4}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -76,10 +76,10 @@ func TestResetToLastMessages(t *testing.T) {
 	must(t, err)
 	b.send(got[0].reply, "", "", nil) // 2; 3 is delivered and replaced
 	fill(t, b, "k.1")
-	must(t, b.call("CONSUMER.RESET.S.C", nil, nil))
+	must(t, b.requestAPI("CONSUMER.RESET.S.C", nil, nil))
 	fetchAll(t, b, "after a reset", 5, 6)
 
-	must(t, b.call("CONSUMER.RESET.S.C", nil, nil))
+	must(t, b.requestAPI("CONSUMER.RESET.S.C", nil, nil))
 	b.stop()
 	b = startBench(t, disk, nil)
 	fill(t, b, "k.3")

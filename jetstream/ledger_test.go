@@ -280,7 +280,7 @@ func (l *ledger) remove() {
 func (l *ledger) requestRemoval(subj string, body any, which func(uint64, fact) bool) {
 	l.removal = which
 	l.after(func() error {
-		if err := l.bench.call(subj, body, nil); err != nil {
+		if err := l.bench.requestAPI(subj, body, nil); err != nil {
 			return err
 		}
 		l.removed()
@@ -311,7 +311,7 @@ func (l *ledger) rollup() {
 func (l *ledger) replaceConsumer() error {
 	c := l.cursors["C2"]
 	c.unresolved = true
-	if err := l.bench.call("CONSUMER.DELETE.S.C2", nil, nil); err != nil {
+	if err := l.bench.requestAPI("CONSUMER.DELETE.S.C2", nil, nil); err != nil {
 		return err
 	}
 	*c = cursor{}

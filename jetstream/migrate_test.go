@@ -42,7 +42,7 @@ func TestMigrationKeepsNamesApart(t *testing.T) {
 			}
 		}
 	}
-	b := startBench(t, disk, func(o *Options) { o.Originals = root })
+	b := startBench(t, disk, func(o *Options) { o.MigrationSource = root })
 	must(t, b.engine.Enable(b.broker.Account("app"), api.Unlimited, nil))
 	for at, payload := range want {
 		account, name := path.Split(at)

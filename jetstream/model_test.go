@@ -197,13 +197,13 @@ func (r *modelRun) step() error {
 		seq := m.msgs[r.rng.IntN(len(m.msgs))].seq
 		m.remove(func(x modelMsg) bool { return x.seq == seq })
 		r.gone(func(at uint64) bool { return at == seq })
-		return b.call("STREAM.MSG.DELETE.S", map[string]any{"seq": seq}, nil)
+		return b.requestAPI("STREAM.MSG.DELETE.S", map[string]any{"seq": seq}, nil)
 	case k < 12:
 		return r.createConsumer()
 	case k < 13:
 		for name := range m.consumers {
 			delete(m.consumers, name)
-			return b.call("CONSUMER.DELETE.S."+name, nil, nil)
+			return b.requestAPI("CONSUMER.DELETE.S."+name, nil, nil)
 		}
 	default:
 		return r.consume()
@@ -225,7 +225,7 @@ func (r *modelRun) purge() error {
 		r.gone(func(at uint64) bool { return !m.has(at) })
 	}
 	var resp api.PurgeResponse
-	if err := r.bench.call("STREAM.PURGE.S", body, &resp); err != nil || resp.Purged != uint64(n) {
+	if err := r.bench.requestAPI("STREAM.PURGE.S", body, &resp); err != nil || resp.Purged != uint64(n) {
 		return fmt.Errorf("purge %v: %d, %v; the model has %d", body, resp.Purged, err, n)
 	}
 	return nil

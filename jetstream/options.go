@@ -15,16 +15,16 @@ import (
 type Options struct {
 	// FS is the file system on which streams are stored; nil means the real disk.
 	FS vfs.FS
-	// Wall reads the time of day, in Unix nanoseconds; nil means the system clock.
-	Wall func(time.Time) int64
+	// WallClock reads the time of day, in Unix nanoseconds; nil means the system clock.
+	WallClock func(time.Time) int64
 	// Dir is the store directory; it is created when needed.
 	Dir string
-	// Originals contains the account directories of a nats-server that are to be migrated. If it is nil, they are
+	// MigrationSource contains the account directories of a nats-server that are to be migrated. If it is nil, they are
 	// read from Dir on the real disk.
-	Originals fs.FS
-	// Free returns the number of free bytes on the disk that contains dir. It is nil if the free space cannot be
+	MigrationSource fs.FS
+	// FreeBytes returns the number of free bytes on the disk that contains dir. It is nil if the free space cannot be
 	// determined.
-	Free func(dir string) int64
+	FreeBytes func(dir string) int64
 	// MaxMemory and MaxStore bound what all accounts may reserve and use
 	// together, in bytes.
 	MaxMemory, MaxStore int64
@@ -66,14 +66,14 @@ type Options struct {
 	// MaxBufferedMsgs and MaxBufferedBytes bound the messages queued for one stream. Further messages are refused
 	// with status 429. Publishers of large messages are throttled before the limit is reached. [J-30]
 	MaxBufferedMsgs, MaxBufferedBytes int
-	// Use loads an account that this server has not used yet, such as one named in another server's request. It
+	// LoadAccount loads an account that this server has not used yet, such as one named in another server's request. It
 	// blocks until the account is loaded. It is nil if all accounts are loaded at startup.
-	Use func(account string)
+	LoadAccount func(account string)
 	// AwaitInterest waits until the other servers of the cluster have received this server's subscriptions in an
 	// account. It may be nil.
 	AwaitInterest func(*core.Account)
-	// Claimed is called when the result of Standby.Claim has changed. It must not block.
-	Claimed func()
+	// OnClaimChange is called when the result of Standby.Claim has changed. It must not block.
+	OnClaimChange func()
 	// Restart stops this engine and starts a new one. It returns without waiting for the restart.
 	Restart func()
 }
@@ -90,11 +90,11 @@ func (o *Options) setDefaults() {
 	if o.FS == nil {
 		o.FS = vfs.OS{}
 	}
-	if o.Wall == nil {
-		o.Wall = time.Time.UnixNano
+	if o.WallClock == nil {
+		o.WallClock = time.Time.UnixNano
 	}
-	if o.Claimed == nil {
-		o.Claimed = func() {}
+	if o.OnClaimChange == nil {
+		o.OnClaimChange = func() {}
 	}
 	if o.Restart == nil {
 		o.Restart = func() {}

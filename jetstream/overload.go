@@ -36,7 +36,7 @@ func (e *Engine) pushOrDropRequests(who rpc.Caller, r *request) (started bool, d
 		return false, 0
 	}
 	unwanted := func(*request) bool { return true }
-	if r.isReadOnly() && e.infoRequests.Add(1) > int64(e.opts.MaxInfoRequests) {
+	if r.isReadOnly() && e.numInfoRequests.Add(1) > int64(e.opts.MaxInfoRequests) {
 		unwanted = (*request).isReadOnly
 	} else if e.requests.Push(who, r) {
 		return true, 0
@@ -56,9 +56,9 @@ func (r *request) isReadOnly() bool {
 	return slices.Contains([]string{"INFO", "NAMES", "LIST"}, r.tokens[min(1, len(r.tokens)-1)])
 }
 
-// releaseReadOnlySlot removes a read-only request from Engine.infoRequests, where it was counted when it was queued.
+// releaseReadOnlySlot removes a read-only request from Engine.numInfoRequests, where it was counted when it was queued.
 func (r *request) releaseReadOnlySlot() {
 	if r.isReadOnly() {
-		r.engine.infoRequests.Add(-1)
+		r.engine.numInfoRequests.Add(-1)
 	}
 }

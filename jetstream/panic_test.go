@@ -106,7 +106,7 @@ func TestPanicInClientsTurnReopensStream(t *testing.T) {
 	var armed atomic.Bool
 	b := startBench(t, vfs.NewMem(), func(o *Options) {
 		o.SyncAlways = false
-		o.Wall = func(now time.Time) int64 {
+		o.WallClock = func(now time.Time) int64 {
 			if armed.Swap(false) {
 				panic("planted")
 			}

@@ -18,7 +18,7 @@ func TestPassingConsumers(t *testing.T) {
 	b := startBench(t, faults, nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
 	make1 := func(name string, threshold time.Duration) {
-		must(t, b.call("CONSUMER.CREATE.S."+name, map[string]any{"stream_name": "S", "config": map[string]any{
+		must(t, b.requestAPI("CONSUMER.CREATE.S."+name, map[string]any{"stream_name": "S", "config": map[string]any{
 			"name": name, "ack_policy": "explicit", "inactive_threshold": threshold,
 		}}, nil))
 	}

@@ -59,7 +59,7 @@ func TestNothingIsLeftAfterLateAcknowledgement(t *testing.T) {
 	fill(t, b, "a")
 	got, err := b.fetch("S", "C", 1)
 	must(t, err)
-	must(t, b.call("CONSUMER.PAUSE.S.C", map[string]any{"pause_until": "2099-01-01T00:00:00Z"}, nil))
+	must(t, b.requestAPI("CONSUMER.PAUSE.S.C", map[string]any{"pause_until": "2099-01-01T00:00:00Z"}, nil))
 	waits := b.request(api.Prefix+api.PullPrefix+"S.C", "", nil)
 	defer waits.close()
 	b.send(got[0].reply, "", "", []byte("-NAK"))

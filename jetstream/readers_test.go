@@ -14,7 +14,7 @@ import (
 func TestEndedSourceKeepsNothing(t *testing.T) {
 	from := map[string]any{"name": "FROM", "external": map[string]any{"api": "FAR.API"}}
 	file, memory := streamConfig{"name": "DEST", "sources": []any{from}}, streamConfig{"name": "DEST", "sources": []any{from}, "storage": "memory"}
-	remove := func(p *pair) error { return p.hub.call("STREAM.DELETE.DEST", nil, nil) }
+	remove := func(p *pair) error { return p.hub.requestAPI("STREAM.DELETE.DEST", nil, nil) }
 	for name, c := range map[string]struct {
 		hub          streamConfig
 		end          func(*pair) error
@@ -24,7 +24,7 @@ func TestEndedSourceKeepsNothing(t *testing.T) {
 		"deleted, killed":   {hub: file, end: remove, kill: true},
 		"in memory, killed": {hub: memory, end: func(*pair) error { return nil }, kill: true},
 		"source taken out, killed": {hub: file, end: func(p *pair) error {
-			return p.hub.call("STREAM.UPDATE.DEST", streamConfig{"name": "DEST", "subjects": []string{"b"}}, nil)
+			return p.hub.requestAPI("STREAM.UPDATE.DEST", streamConfig{"name": "DEST", "subjects": []string{"b"}}, nil)
 		}, kill: true},
 		"mirror deleted, killed":         {hub: streamConfig{"name": "DEST", "mirror": from}, end: remove, kill: true},
 		"deleted, made by hand since":    {hub: file, end: remove, remade: true},
@@ -48,7 +48,7 @@ func TestEndedSourceKeepsNothing(t *testing.T) {
 				<-time.After(5 * time.Second)
 				names := func() []string {
 					var a struct{ Consumers []string }
-					check(p.edge.call("CONSUMER.NAMES.FROM", nil, &a))
+					check(p.edge.requestAPI("CONSUMER.NAMES.FROM", nil, &a))
 					return a.Consumers
 				}
 				reader := names()
@@ -65,7 +65,7 @@ func TestEndedSourceKeepsNothing(t *testing.T) {
 				}
 				check(p.publish(5))
 				if c.remade && !c.kill {
-					check(p.edge.call("CONSUMER.DELETE.FROM."+reader[0], nil, nil))
+					check(p.edge.requestAPI("CONSUMER.DELETE.FROM."+reader[0], nil, nil))
 					check(p.edge.createConsumer("FROM", map[string]any{"durable_name": reader[0], "ack_policy": "explicit"}))
 				}
 				<-time.After(10 * time.Minute)

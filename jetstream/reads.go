@@ -34,7 +34,7 @@ func (acc *account) ServeDirect(s *stream.Stream, name string) (subs []*core.Sub
 					from = other
 				}
 			}
-			return acc.receiveDirect(from, p, m, len(base)+1)
+			return acc.receiveDirectGet(from, p, m, len(base)+1)
 		})
 		if err != nil {
 			return subs, err
@@ -44,16 +44,16 @@ func (acc *account) ServeDirect(s *stream.Stream, name string) (subs []*core.Sub
 	return subs, nil
 }
 
-// receiveDirect queues a direct get for the worker goroutines. If m.Subject ends with the subject whose last message
+// receiveDirectGet queues a direct get for the worker goroutines. If m.Subject ends with the subject whose last message
 // is requested, offset is the index at which that subject begins.
-func (acc *account) receiveDirect(s *stream.Stream, p *core.Publisher, m *core.Msg, offset int) bool {
+func (acc *account) receiveDirectGet(s *stream.Stream, p *core.Publisher, m *core.Msg, offset int) bool {
 	if len(m.Reply) == 0 {
 		return true
 	}
 	g := &stream.DirectGet{Stream: s, Caller: rpc.CallerOf(p, m)}
-	g.Reply, g.Header, g.Body, g.Needs = bytes.Clone(m.Reply), bytes.Clone(m.Header()), bytes.Clone(m.Payload()), m.NeededPosition()
+	g.Reply, g.Header, g.Body, g.MinPosition = bytes.Clone(m.Reply), bytes.Clone(m.Header()), bytes.Clone(m.Payload()), m.NeededPosition()
 	if len(m.Subject) > offset {
-		g.Last = bytes.Clone(m.Subject[offset:])
+		g.LastForSubject = bytes.Clone(m.Subject[offset:])
 	}
 	return acc.engine.enqueueRead(g)
 }
@@ -88,15 +88,15 @@ func (e *Engine) serveRead(p *core.Publisher, g *stream.DirectGet) {
 	}
 }
 
-// noteWritten attaches the current position of s to the response, because the request may have changed the stream.
+// attachWritePosition attaches the current position of s to the response, because the request may have changed the stream.
 // The client's later direct gets are then served only by replicas that have reached that position.
-func (r *request) noteWritten(s *stream.Stream) { r.written = r.engine.positionOf(s) }
+func (r *request) attachWritePosition(s *stream.Stream) { r.writePosition = r.engine.positionOf(s) }
 
-// noteDeleted attaches to the response a position that the deleted stream can never reach; only a newer stream of the
+// attachDeletionPosition attaches to the response a position that the deleted stream can never reach; only a newer stream of the
 // same name does. The client's later direct gets are thus not served from the deleted stream.
-func (r *request) noteDeleted(name string, created time.Time) {
+func (r *request) attachDeletionPosition(name string, created time.Time) {
 	if r.engine.clustered() {
-		r.written = core.Position{Stream: core.StreamKey(r.account.name, []byte(name)), Created: created.UnixNano() + 1}
+		r.writePosition = core.Position{Stream: core.StreamKey(r.account.name, []byte(name)), Created: created.UnixNano() + 1}
 	}
 }
 

@@ -28,7 +28,7 @@ func (acc *account) recoverStreams() {
 	e, dir := acc.engine, acc.directory()
 	names, err := e.opts.FS.List(dir)
 	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
-		acc.noteIgnoredDir(dir, fmt.Sprintf("cannot be listed (%v)", err))
+		acc.recordIgnoredDir(dir, fmt.Sprintf("cannot be listed (%v)", err))
 	}
 	var offline []unopenedStream
 	for _, name := range names {
@@ -44,11 +44,11 @@ func (acc *account) recoverStreams() {
 	for _, u := range offline {
 		var other *layout.DirMismatchError
 		if layout.IsQuarantined(u.name) {
-			acc.noteIgnoredDir(u.dir, "was set aside")
+			acc.recordIgnoredDir(u.dir, "was set aside")
 		} else if !errors.As(u.why, &other) {
 			acc.takeOffline(u.name, u.why)
 		} else if acc.stream(other.Stream) != nil {
-			acc.noteIgnoredDir(u.dir, fmt.Sprintf("is a copy of stream %q", other.Stream))
+			acc.recordIgnoredDir(u.dir, fmt.Sprintf("is a copy of stream %q", other.Stream))
 		} else {
 			acc.takeOffline(u.name, u.why)
 		}
@@ -65,7 +65,7 @@ func (acc *account) resumeSources() {
 			s.StartSources()
 		}
 	}
-	acc.streamEnv.Readers.EnableDeletion()
+	acc.streamEnv.ConsumerCleaner.EnableDeletion()
 }
 
 // recoverDir opens the stream in dir. If dir contains only the leftovers of a stream after a crash, recoverDir
@@ -74,13 +74,13 @@ func (acc *account) recoverDir(dir string) error {
 	what := layout.ClassifyDir(acc.engine.opts.FS, dir)
 	deleted := strings.HasPrefix(path.Base(dir), layout.DeletedPrefix)
 	switch {
-	case what == layout.HoldsNothing && !acc.hasLeft(path.Base(dir)):
+	case what == layout.HoldsNothing && !acc.isDeletedOrMoved(path.Base(dir)):
 		return nil
 	case what == layout.HoldsOthers && slices.Contains(layout.NATSServerDirs, path.Base(dir)):
-		acc.noteIgnoredDir(dir, "has the files of a nats-server")
+		acc.recordIgnoredDir(dir, "has the files of a nats-server")
 		return nil
 	case what == layout.HoldsOthers:
-		acc.noteIgnoredDir(dir, "is not a stream of midge's")
+		acc.recordIgnoredDir(dir, "is not a stream of midge's")
 		return nil
 	case what == layout.HoldsRemains || what == layout.HoldsNothing || deleted:
 		if err := acc.clearDir(dir); err != nil {
@@ -91,9 +91,9 @@ func (acc *account) recoverDir(dir string) error {
 	return acc.recoverStream(dir)
 }
 
-// hasLeft reports whether a stream is known to be deleted, or to be on other servers only. An empty directory with
+// isDeletedOrMoved reports whether a stream is known to be deleted, or to be on other servers only. An empty directory with
 // its name is then left over from a removal that a crash has interrupted.
-func (acc *account) hasLeft(name string) bool {
+func (acc *account) isDeletedOrMoved(name string) bool {
 	a := acc.assignment(name)
 	return a.IsDeleted() || a.IsLive() && !slices.Contains(a.Members, acc.engine.opts.ServerName)
 }
@@ -152,10 +152,10 @@ func (acc *account) recoverStream(dir string) error {
 		for _, c := range s.SortedConsumers() {
 			c.Close()
 		}
-		return errors.Join(err, acc.closeUnstarted(s))
+		return errors.Join(err, acc.closeUnstartedStream(s))
 	}
 	s.Start()
-	if err := acc.serveRecovered(s); err != nil {
+	if err := acc.serveRecoveredStream(s); err != nil {
 		return err
 	}
 	acc.registerStream(s)

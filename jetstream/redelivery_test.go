@@ -63,7 +63,7 @@ func TestGivenUpMessageStays(t *testing.T) {
 			if info, err := b.consumerInfo("S", "bill"); err != nil || info.NumRedelivered != deliveries-1 {
 				t.Errorf("%d messages were delivered again, %v; want %d", info.NumRedelivered, err, deliveries-1)
 			}
-			must(t, b.call("CONSUMER.DELETE.S.bill", nil, nil))
+			must(t, b.requestAPI("CONSUMER.DELETE.S.bill", nil, nil))
 			holds(t, b, "when the consumer is gone", 0, 3)
 		})
 	}

@@ -28,11 +28,11 @@ func TestGivenUpIsForgottenWithItsMessage(t *testing.T) {
 		}
 	}
 	remembers("giving up", 4)
-	must(t, b.call("STREAM.MSG.DELETE.S", map[string]any{"seq": 2}, nil))
+	must(t, b.requestAPI("STREAM.MSG.DELETE.S", map[string]any{"seq": 2}, nil))
 	remembers("a removal", 3)
 	fill(t, b, "a", "a")
 	remembers("the limit", 2)
-	must(t, b.call("STREAM.PURGE.S", nil, nil))
+	must(t, b.requestAPI("STREAM.PURGE.S", nil, nil))
 	remembers("a purge", 0)
 }
 
@@ -74,7 +74,7 @@ func TestPurgeOfRemovedMessages(t *testing.T) {
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "max_msgs": 1}))
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit"}))
 	fill(t, b, "a", "a", "a")
-	must(t, b.call("STREAM.PURGE.S", map[string]any{"seq": 2}, nil))
+	must(t, b.requestAPI("STREAM.PURGE.S", map[string]any{"seq": 2}, nil))
 	if info, err := b.consumerInfo("S", "C"); err != nil || info.AckFloor.Stream != 2 || info.NumPending != 1 {
 		t.Errorf("%+v, %v; want the floor at 2 and one message pending", info, err)
 	}
@@ -84,8 +84,8 @@ func TestPurgeOfRemovedMessages(t *testing.T) {
 // its place at once. [J-42]
 func TestRemovedMessagesAreNotAckPending(t *testing.T) {
 	for name, remove := range map[string]func(b *bench) error{
-		"deleted": func(b *bench) error { return b.call("STREAM.MSG.DELETE.S", map[string]any{"seq": 1}, nil) },
-		"purged":  func(b *bench) error { return b.call("STREAM.PURGE.S", map[string]any{"filter": "a"}, nil) },
+		"deleted": func(b *bench) error { return b.requestAPI("STREAM.MSG.DELETE.S", map[string]any{"seq": 1}, nil) },
+		"purged":  func(b *bench) error { return b.requestAPI("STREAM.PURGE.S", map[string]any{"filter": "a"}, nil) },
 		"limit":   func(b *bench) error { _, err := b.put("b", "text"); return err },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -12,14 +12,14 @@ import (
 // stats returns the server's totals.
 func (e *Engine) stats() api.ServerStats {
 	st := api.ServerStats{
-		Memory: uint64(max(e.memory.Load(), 0)), Storage: uint64(max(e.disk.Load(), 0)),
+		Memory: uint64(max(e.memoryBytes.Load(), 0)), Storage: uint64(max(e.diskBytes.Load(), 0)),
 		API: api.Stats{Level: api.Level, Total: e.apiTotal.Load(), Errors: e.apiErrors.Load()},
 	}
 	st.HAAssets = e.countGroups()
 	for _, acc := range e.accountList() {
 		st.Accounts++
-		st.ReservedMemory += uint64(acc.reservedHere(api.MemoryStorage))
-		st.ReservedStorage += uint64(acc.reservedHere(api.FileStorage))
+		st.ReservedMemory += uint64(acc.localReservedBytes(api.MemoryStorage))
+		st.ReservedStorage += uint64(acc.localReservedBytes(api.FileStorage))
 	}
 	return st
 }

@@ -16,7 +16,7 @@ import (
 // request is an API request, from its arrival to its response.
 type request struct {
 	engine          *Engine
-	core            *core.Account // the client's account; nil until resolveAccounts has looked it up
+	clientAccount   *core.Account // the client's account; nil until resolveAccounts has looked it up
 	accountName     string        // name of the client's account, if the request arrived over a link
 	account         *account      // nil if the account has no JetStream
 	subject         string
@@ -32,11 +32,11 @@ type request struct {
 	responded       bool            // the response was sent, or is left to another server
 	fromLocalClient bool            // the client is connected to this server
 	needsRepeater   bool            // the request was imported on this server, and has not been passed to the repeater yet
-	held            bool            // the request has already been held once to wait for a leader
+	wasHeld         bool            // the request has already been held once to wait for a leader
 	forwardingInfo                  // set if another server forwarded the request
 
 	responseHeader []byte         // header of a successful response; may be nil
-	written        core.Position  // position of the stream that the request has changed, or zero
+	writePosition  core.Position  // position of the stream that the request has changed, or zero
 	target         *stream.Stream // the stream that the handler has looked up, or nil
 }
 
@@ -45,11 +45,11 @@ type response interface{ Head() *api.Response }
 
 // endpoint is one subject of the API and its handler.
 type endpoint struct {
-	pattern string // the subject pattern after $JS.API.
-	system  bool   // available only to the system account
-	typ     string // middle part of the response's type
-	make    func() response
-	run     func(r *request, resp response) *api.Error
+	pattern     string // the subject pattern after $JS.API.
+	systemOnly  bool   // available only to the system account
+	typ         string // middle part of the response's type
+	newResponse func() response
+	run         func(r *request, resp response) *api.Error
 }
 
 // newEndpoint builds an endpoint from a handler with its own response type.
@@ -105,7 +105,7 @@ var endpoints = []endpoint{
 
 // newSystemEndpoint restricts an endpoint to the system account; other accounts get no response. [JC-62]
 func newSystemEndpoint(c endpoint) endpoint {
-	c.system = true
+	c.systemOnly = true
 	return c
 }
 
@@ -143,14 +143,14 @@ func (e *Engine) receiveRequest(p *core.Publisher, _ *core.Subscription, m *core
 		header: bytes.Clone(m.Header()), payload: bytes.Clone(m.Payload()),
 	}
 	from, imported := p.Requester(m)
-	r.core, r.fromLocalClient, r.needsRepeater = from, !m.From.IsLink(), imported && m.Trace == nil
+	r.clientAccount, r.fromLocalClient, r.needsRepeater = from, !m.From.IsLink(), imported && m.Trace == nil
 	if info := protocol.HeaderValue(m.Header(), api.RequestInfoHeader); info != nil && (imported || !m.From.IsClient()) {
 		r.clientInfo = bytes.Clone(info)
 		if !imported {
-			r.core, r.accountName = nil, api.ReadCaller(r.clientInfo).Account
+			r.clientAccount, r.accountName = nil, api.ReadCaller(r.clientInfo).Account
 		}
 	}
-	if r.core == nil && r.accountName == "" {
+	if r.clientAccount == nil && r.accountName == "" {
 		return true
 	}
 	return e.enqueueRequest(p, rpc.CallerOf(p, m), r)
@@ -160,13 +160,13 @@ func (e *Engine) receiveRequest(p *core.Publisher, _ *core.Subscription, m *core
 // client's account exists.
 func (r *request) resolveAccounts() bool {
 	e := r.engine
-	if r.core == nil {
-		if r.core = e.findAccount(r.accountName); r.core == nil {
+	if r.clientAccount == nil {
+		if r.clientAccount = e.findAccount(r.accountName); r.clientAccount == nil {
 			return false
 		}
 	}
-	if r.core != e.system {
-		r.account = e.account(r.core.Name())
+	if r.clientAccount != e.system {
+		r.account = e.account(r.clientAccount.Name())
 	} else if r.isAccountStreamRequest() && e.findAccount(r.tokens[3]) != nil {
 		r.account = e.account(r.tokens[3])
 	}
@@ -182,8 +182,8 @@ func (r *request) isAccountStreamRequest() bool {
 // findAccount returns the named account, or nil if it does not exist. It loads the account if this server has not
 // used it before.
 func (e *Engine) findAccount(name string) *core.Account {
-	if e.opts.Use != nil && e.account(name) == nil {
-		e.opts.Use(name)
+	if e.opts.LoadAccount != nil && e.account(name) == nil {
+		e.opts.LoadAccount(name)
 	}
 	return e.broker.LookupAccount(name)
 }
@@ -216,10 +216,10 @@ func (r *request) serve() {
 		return
 	}
 	r.endpoint = c
-	if c.system && (r.core != r.engine.system || !r.engine.clustered() && c.typ != "account_purge") {
+	if c.systemOnly && (r.clientAccount != r.engine.system || !r.engine.clustered() && c.typ != "account_purge") {
 		return
 	}
-	resp := c.make()
+	resp := c.newResponse()
 	ours, err := r.claimResponse()
 	if !ours {
 		return
@@ -252,12 +252,12 @@ func (r *request) respond(resp response, err *api.Error) {
 	typ, header := api.TypeOf(r.endpoint.typ), r.responseHeader
 	if err != nil {
 		header = nil
-		resp = r.endpoint.make()
+		resp = r.endpoint.newResponse()
 		resp.Head().Error = err
 		if l, ok := resp.(interface{ NoItems() }); ok {
 			l.NoItems()
 		}
-		if r.core == r.engine.system && r.endpoint.typ != "account_info" && !r.endpoint.system {
+		if r.clientAccount == r.engine.system && r.endpoint.typ != "account_info" && !r.endpoint.systemOnly {
 			resp, typ = &api.SuccessResponse{Response: api.Response{Error: err}}, api.TypeOf("system")
 		}
 	}
@@ -270,10 +270,10 @@ func (r *request) respond(resp response, err *api.Error) {
 	}
 	if r.reply != "" {
 		intent := core.IntentAPIResponse
-		if r.core == r.engine.system {
+		if r.clientAccount == r.engine.system {
 			intent = core.IntentOutput
 		}
-		r.publisher.PublishAck(intent, r.written, r.engine.system, []byte(r.reply), header, body)
+		r.publisher.PublishAck(intent, r.writePosition, r.engine.system, []byte(r.reply), header, body)
 	}
 	if err != nil || !r.skipAudit {
 		r.audit(body)
@@ -304,7 +304,7 @@ func (r *request) checkEndpoint(c *endpoint) *api.Error {
 	}
 	switch {
 	case r.account != nil:
-	case !c.system:
+	case !c.systemOnly:
 		return api.ErrNotEnabledForAccount
 	case r.isAccountStreamRequest() && r.engine.findAccount(r.tokens[3]) == nil:
 		return api.ErrNoAccount

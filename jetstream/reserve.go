@@ -38,46 +38,46 @@ type reserveOptions struct {
 	Size int64
 	// These return the free bytes on the disk, and the bytes that streams occupy. Both are nil on a server
 	// without a journal, which is allowed to fill its disk completely.
-	Free, Used func() int64
-	// Changed is called when the result of isFull has changed. It must not block, and may be nil.
-	Changed func()
+	FreeBytes, UsedBytes func() int64
+	// OnFullChange is called when the result of isFull has changed. It must not block, and may be nil.
+	OnFullChange func()
 }
 
 // reserve is the space that is reserved on a disk. It is safe for concurrent use.
 type reserve struct {
 	// Immutable after construction.
-	opt  reserveOptions
-	name string
+	opt      reserveOptions
+	filePath string
 
-	depleted  atomic.Bool           // a write ran out of space, and the file has not been restored yet
-	fileBytes atomic.Int64          // current size of the file, in bytes; written only while mu is held
-	written   atomic.Int64          // bytes written through the file system that wrapFS returns
-	refused   atomic.Pointer[error] // why the latest message was refused; nil if none was refused since the last update
-	space     diskSpace
+	depleted     atomic.Bool           // a write ran out of space, and the file has not been restored yet
+	fileBytes    atomic.Int64          // current size of the file, in bytes; written only while mu is held
+	writtenBytes atomic.Int64          // bytes written through the file system that wrapFS returns
+	lastRefusal  atomic.Pointer[error] // why the latest message was refused; nil if none was refused since the last update
+	space        diskSpace
 
-	mu        sync.Mutex // held while the file is changed; guards the fields below
-	size      int64      // reserveOptions.Size, or 0 if midge did not create the file
-	extra     int64      // bytes reserved in addition to size, for the writes in flight on a busy server
-	isOwnFile bool       // the file has been verified to be midge's reserve file
+	mu         sync.Mutex // held while the file is changed; guards the fields below
+	size       int64      // reserveOptions.ClusterSize, or 0 if midge did not create the file
+	extraBytes int64      // bytes reserved in addition to size, for the writes in flight on a busy server
+	isOwnFile  bool       // the file has been verified to be midge's reserve file
 
 	// Owned by the caller of update.
-	logged      bool  // the log says that messages are refused, and not yet that they are stored again
-	lastWritten int64 // total bytes written, as of the last update
+	refusalLogged bool  // the log says that messages are refused, and not yet that they are stored again
+	lastWritten   int64 // total bytes written, as of the last update
 }
 
 // newReserve returns the reserve for a directory. The reserve's file is not created until fill is called.
 func newReserve(opt reserveOptions) *reserve {
-	return &reserve{opt: opt, name: path.Join(opt.Dir, reserveFileName), size: opt.Size}
+	return &reserve{opt: opt, filePath: path.Join(opt.Dir, reserveFileName), size: opt.Size}
 }
 
-// noteRefused records why a message was not stored.
-func (r *reserve) noteRefused(err error) { r.refused.Store(&err) }
+// recordRefusal records why a message was not stored.
+func (r *reserve) recordRefusal(err error) { r.lastRefusal.Store(&err) }
 
 // update is called every second. It logs when the server starts and stops refusing messages, and it refills the
 // reserve as far as the free space allows.
 func (r *reserve) update() {
 	r.logRefusals()
-	written := r.written.Load()
+	written := r.writtenBytes.Load()
 	if r.raiseTargetSize(written-r.lastWritten) || r.depleted.Load() {
 		r.fill()
 	}
@@ -86,10 +86,10 @@ func (r *reserve) update() {
 }
 
 func (r *reserve) logRefusals() {
-	cause := r.refused.Swap(nil)
+	cause := r.lastRefusal.Swap(nil)
 	full := r.isFull() || cause != nil && vfs.IsNoSpace(*cause)
 	switch refuses := full || cause != nil; {
-	case refuses == r.logged:
+	case refuses == r.refusalLogged:
 		return
 	case full:
 		r.opt.Log.Warnf("JetStream: the disk is full, messages are refused: %s", DiskFullRemedy)
@@ -98,26 +98,26 @@ func (r *reserve) logRefusals() {
 	default:
 		r.opt.Log.Noticef("JetStream: messages are stored again")
 	}
-	r.logged = !r.logged
+	r.refusalLogged = !r.refusalLogged
 }
 
 // raiseTargetSize raises the target size of the reserve according to the bytes written in the last second, and reports
 // whether the file must grow. If another program fills the disk, a clustered server cannot abort its writes in
 // flight, so the reserve must cover them. They amount to less than the server writes in one second.
 func (r *reserve) raiseTargetSize(written int64) bool {
-	if r.opt.Free == nil || written < r.fileBytes.Load()/2 || r.isFull() {
+	if r.opt.FreeBytes == nil || written < r.fileBytes.Load()/2 || r.isFull() {
 		return false
 	}
-	extra := min(written, r.opt.Free()/maxReserveGrowth)
+	extra := min(written, r.opt.FreeBytes()/maxReserveGrowth)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.extra = min(max(r.extra, extra), (maxReserveGrowth-1)*r.size)
-	return r.size+r.extra > r.fileBytes.Load()
+	r.extraBytes = min(max(r.extraBytes, extra), (maxReserveGrowth-1)*r.size)
+	return r.size+r.extraBytes > r.fileBytes.Load()
 }
 
 // isMissing reports whether the reserve's file does not exist yet.
 func (r *reserve) isMissing() bool {
-	f, err := r.opt.FS.Open(r.name)
+	f, err := r.opt.FS.Open(r.filePath)
 	if err == nil {
 		err = f.Close()
 	}
@@ -140,9 +140,9 @@ func (r *reserve) fill() {
 }
 
 func (r *reserve) fillLocked() (err error) {
-	f, err := r.opt.FS.Open(r.name)
+	f, err := r.opt.FS.Open(r.filePath)
 	if errors.Is(err, vfs.ErrNotExist) {
-		f, err = r.opt.FS.Create(r.name)
+		f, err = r.opt.FS.Create(r.filePath)
 	}
 	if err != nil {
 		return err
@@ -153,12 +153,12 @@ func (r *reserve) fillLocked() (err error) {
 		return err
 	}
 	if r.isOwnFile = r.isOwnFile || size <= 2*maxReserveGrowth*r.size && isAllZeros(f, size); !r.isOwnFile {
-		r.opt.Log.Warnf("JetStream: %s is not midge's and is left alone, so no space is reserved for a full disk", r.name)
+		r.opt.Log.Warnf("JetStream: %s is not midge's and is left alone, so no space is reserved for a full disk", r.filePath)
 		r.size = 0
 		return nil
 	}
 	zeros := make([]byte, reserveChunkBytes)
-	for want := r.size + r.extra; size < want && err == nil; {
+	for want := r.size + r.extraBytes; size < want && err == nil; {
 		var n int
 		// Write actual zeros: merely extending the file would make it sparse, and reserve no space.
 		n, err = f.WriteAt(zeros[:min(want-size, reserveChunkBytes)], size)
@@ -199,19 +199,19 @@ func (r *reserve) release(need int) bool {
 		return false
 	}
 	r.depleted.Store(true)
-	r.extra = 0
+	r.extraBytes = 0
 	left := r.fileBytes.Load()
 	rest := max(left-int64(need)-slackBytes, 0)
 	if left == 0 || need > maxSmallWriteBytes && rest < r.size/4 {
 		return false
 	}
-	f, err := r.opt.FS.Open(r.name)
+	f, err := r.opt.FS.Open(r.filePath)
 	if err == nil {
 		err = errors.Join(f.Truncate(rest), f.Close())
 	}
 	// Some file systems need free space to truncate a file. If truncating fails, remove the whole file.
 	if err != nil {
-		if rest = 0; r.opt.FS.Remove(r.name) != nil {
+		if rest = 0; r.opt.FS.Remove(r.filePath) != nil {
 			return false
 		}
 	}

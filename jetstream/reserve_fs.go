@@ -62,7 +62,7 @@ func (f *reserveFile) WriteAt(p []byte, off int64) (int, error) {
 		more, err = f.File.WriteAt(p[n:], off+int64(n))
 		n += more
 	}
-	f.reserve.written.Add(int64(n))
+	f.reserve.writtenBytes.Add(int64(n))
 	return n, err
 }
 

@@ -52,7 +52,7 @@ func TestHeadroom(t *testing.T) {
 	free, changes := int64(20<<20), 0
 	r := newReserve(reserveOptions{
 		FS: mem, Dir: "data", Size: 4 << 20, Log: new(testutil.Log),
-		Free: func() int64 { return free }, Used: func() int64 { return 80<<20 - free }, Changed: func() { changes++ },
+		FreeBytes: func() int64 { return free }, UsedBytes: func() int64 { return 80<<20 - free }, OnFullChange: func() { changes++ },
 	})
 	if r.fill(); !r.hasSpaceFor(1 << 20) {
 		t.Error("a message is refused with a quarter of the disk free")

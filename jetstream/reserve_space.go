@@ -12,10 +12,10 @@ import (
 const (
 	// checkIntervalBytes is how much may be written or claimed between two checks of the free space.
 	checkIntervalBytes = 512 << 10
-	// The disk counts as full when the free space falls below a headroom. The headroom is 1/headroomShare of the
+	// The disk counts as full when the free space falls below a headroom. The headroom is 1/headroomDivisor of the
 	// space available to streams (free plus used), but at least checkIntervalBytes and at most maxHeadroom.
-	headroomShare = 8
-	maxHeadroom   = 256 << 20
+	headroomDivisor = 8
+	maxHeadroom     = 256 << 20
 	// failedClaimUpdates is how long the disk counts as full after claimSpace has failed, in calls of update (one per
 	// second). It is longer than the time that a leader takes to resend refused entries.
 	failedClaimUpdates = 4
@@ -23,14 +23,14 @@ const (
 
 // diskSpace is the result of the last check of the free space.
 type diskSpace struct {
-	full      atomic.Bool
-	spare     atomic.Int64 // bytes available for messages: the free space, plus the reserve beyond half its configured size
-	nextCheck atomic.Int64 // total bytes written at which the next check is due
+	full       atomic.Bool
+	spareBytes atomic.Int64 // bytes available for messages: the free space, plus the reserve beyond half its configured size
+	nextCheck  atomic.Int64 // total bytes written at which the next check is due
 
-	mu              sync.Mutex // held during a check; guards the fields below
-	claimed         int64      // bytes claimed by claimSpace and not written yet
-	written         int64      // total bytes written when the claimed bytes were last reduced
-	fullUpdatesLeft int        // remaining calls of update during which the disk counts as full; see markFullFor
+	mu                     sync.Mutex // held during a check; guards the fields below
+	claimedBytes           int64      // bytes claimed by claimSpace and not written yet
+	writtenAtLastReduction int64      // total bytes written when the claimed bytes were last reduced
+	fullUpdatesLeft        int        // remaining calls of update during which the disk counts as full; see markFullFor
 }
 
 // isFull reports whether the server has to refuse new messages.
@@ -39,11 +39,11 @@ func (r *reserve) isFull() bool { return r.space.full.Load() }
 // hasSpaceFor reports whether a stream's leader may accept messages that total size bytes and have not been written yet.
 func (r *reserve) hasSpaceFor(size int64) bool {
 	s := &r.space
-	if r.opt.Free == nil || s.full.Load() {
+	if r.opt.FreeBytes == nil || s.full.Load() {
 		return !s.full.Load()
 	}
 	r.checkSpaceIfDue(size)
-	if 2*size > s.spare.Load() {
+	if 2*size > s.spareBytes.Load() {
 		r.markFullFor(1)
 	}
 	return !s.full.Load()
@@ -55,18 +55,18 @@ func (r *reserve) hasSpaceFor(size int64) bool {
 func (r *reserve) claimSpace(size int) bool {
 	s, need := &r.space, 2*int64(size)
 	s.mu.Lock()
-	written := r.written.Load()
-	s.claimed, s.written = max(s.claimed-(written-s.written), 0), written
-	promised := s.claimed + need
+	written := r.writtenBytes.Load()
+	s.claimedBytes, s.writtenAtLastReduction = max(s.claimedBytes-(written-s.writtenAtLastReduction), 0), written
+	promised := s.claimedBytes + need
 	s.mu.Unlock()
 	r.checkSpaceIfDue(promised)
-	if promised > s.spare.Load() {
+	if promised > s.spareBytes.Load() {
 		r.markFullFor(failedClaimUpdates)
 		return false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.claimed += need
+	s.claimedBytes += need
 	return true
 }
 
@@ -82,7 +82,7 @@ func (r *reserve) markFullFor(updates int) {
 // are never used, for example those for entries that the Raft log rejects.
 func (r *reserve) expireClaims() {
 	r.space.mu.Lock()
-	r.space.claimed /= 2
+	r.space.claimedBytes /= 2
 	r.space.fullUpdatesLeft = max(r.space.fullUpdatesLeft-1, 0)
 	r.space.mu.Unlock()
 	r.checkSpace()
@@ -90,7 +90,7 @@ func (r *reserve) expireClaims() {
 
 // checkSpaceIfDue calls checkSpace once per checkIntervalBytes. promised is the number of bytes about to be written.
 func (r *reserve) checkSpaceIfDue(promised int64) {
-	if at := r.written.Load() + promised; at >= r.space.nextCheck.Load() {
+	if at := r.writtenBytes.Load() + promised; at >= r.space.nextCheck.Load() {
 		r.checkSpace()
 		r.space.nextCheck.Store(at + checkIntervalBytes)
 	}
@@ -104,15 +104,15 @@ func (r *reserve) checkSpace() {
 	// A write that ran out of space overrides Free, which does not take disk quotas into account.
 	if r.depleted.Load() {
 		free, full = 0, true
-	} else if r.opt.Free != nil {
-		free = r.opt.Free()
-		full = full || free < min(max((free+r.opt.Used())/headroomShare, checkIntervalBytes), maxHeadroom)
+	} else if r.opt.FreeBytes != nil {
+		free = r.opt.FreeBytes()
+		full = full || free < min(max((free+r.opt.UsedBytes())/headroomDivisor, checkIntervalBytes), maxHeadroom)
 	}
-	s.spare.Store(free + max(r.fileBytes.Load()-r.opt.Size/2, 0))
-	s.nextCheck.Store(r.written.Load() + checkIntervalBytes)
+	s.spareBytes.Store(free + max(r.fileBytes.Load()-r.opt.Size/2, 0))
+	s.nextCheck.Store(r.writtenBytes.Load() + checkIntervalBytes)
 	changed := s.full.Swap(full) != full
 	s.mu.Unlock()
-	if changed && r.opt.Changed != nil {
-		r.opt.Changed()
+	if changed && r.opt.OnFullChange != nil {
+		r.opt.OnFullChange()
 	}
 }

@@ -51,12 +51,12 @@ func TestFullDiskCanBeCleared(t *testing.T) {
 		if m, err := b.request(got[0].reply, "", nil).next(); err != nil || m.payload != "" {
 			t.Errorf("an acknowledgement gets the response %q, %v", m.payload, err)
 		}
-		must(t, b.call("STREAM.MSG.DELETE.S", map[string]any{"seq": 5}, nil))
+		must(t, b.requestAPI("STREAM.MSG.DELETE.S", map[string]any{"seq": 5}, nil))
 		if _, err := b.put("a", "what was kept back is not for messages"); code(err) != 10023 && !always {
 			t.Errorf("a message when the disk is full: %v", err)
 		}
 		var purged api.PurgeResponse
-		if err := b.call("STREAM.PURGE.S", nil, &purged); err != nil || int(purged.Purged) < stored-1 {
+		if err := b.requestAPI("STREAM.PURGE.S", nil, &purged); err != nil || int(purged.Purged) < stored-1 {
 			t.Fatalf("purge: %+v, %v", purged, err)
 		}
 		for late := time.Now().Add(waitTimeout); ; runtime.Gosched() {
@@ -119,7 +119,7 @@ func TestLogNamesWhatRanOut(t *testing.T) {
 		log := new(testutil.Log)
 		r := newReserve(reserveOptions{FS: vfs.NewMem(), Dir: "/data", Log: log})
 		for range 2 {
-			r.noteRefused(fmt.Errorf("%w: %w", store.ErrFull, cause))
+			r.recordRefusal(fmt.Errorf("%w: %w", store.ErrFull, cause))
 			r.update()
 		}
 		r.update()

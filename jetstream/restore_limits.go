@@ -23,18 +23,18 @@ type restoreLimits struct {
 	account *account
 	stream  *stream.Stream
 
-	// pendingReplicaBytes is this restore's share of account.pendingReplicas, in bytes.
+	// pendingReplicaBytes is this restore's share of account.pendingReplicaBytes, in bytes.
 	pendingReplicaBytes int64
-	// elsewhere is the account's usage on other servers, or nil if it has not been requested yet. Their periodic
+	// remoteUsage is the account's usage on other servers, or nil if it has not been requested yet. Their periodic
 	// reports are not used, because those are up to a second old and a restore can store any amount in that time.
-	elsewhere *rpc.UsageByTier
+	remoteUsage *rpc.UsageByTier
 }
 
 // AdmitBytes implements migrate.Limits.
 func (l *restoreLimits) AdmitBytes(size int64) error {
 	acc, c := l.account, l.stream.Config()
 	others := int64(l.stream.Messages.State().Bytes) * int64(c.Replicas-1)
-	acc.pendingReplicas.Add(c, others-l.pendingReplicaBytes)
+	acc.pendingReplicaBytes.Add(c, others-l.pendingReplicaBytes)
 	l.pendingReplicaBytes = others
 
 	err := acc.checkStorage(c, size, l.bytesElsewhere)
@@ -45,7 +45,7 @@ func (l *restoreLimits) AdmitBytes(size int64) error {
 		return err
 	}
 	for deadline := time.Now().Add(spaceTimeout + rand.N(2*spaceTimeout)); time.Now().Before(deadline) && acc.sleep(restorePollInterval); {
-		l.elsewhere = nil
+		l.remoteUsage = nil
 		if err = acc.checkStorage(c, size, l.bytesElsewhere); err == nil {
 			return nil
 		}
@@ -56,14 +56,14 @@ func (l *restoreLimits) AdmitBytes(size int64) error {
 // bytesElsewhere returns the bytes that the account has stored in a tier on other servers, plus the bytes that running
 // restores will replicate to them.
 func (l *restoreLimits) bytesElsewhere(tier int) int64 {
-	if l.elsewhere == nil {
-		l.elsewhere = new(l.account.usageElsewhere())
+	if l.remoteUsage == nil {
+		l.remoteUsage = new(l.account.usageElsewhere())
 	}
-	kind, stored := l.stream.Config().Storage, l.elsewhere[tier].Storage
+	kind, stored := l.stream.Config().Storage, l.remoteUsage[tier].Storage
 	if kind == api.MemoryStorage {
-		stored = l.elsewhere[tier].Memory
+		stored = l.remoteUsage[tier].Memory
 	}
-	return int64(stored) + l.account.pendingReplicas.InTier(tier).Of(kind)
+	return int64(stored) + l.account.pendingReplicaBytes.InTier(tier).Of(kind)
 }
 
 // admitTotal returns an error if the fully restored stream exceeds a limit. It requests the current usage from the
@@ -72,13 +72,13 @@ func (l *restoreLimits) admitTotal() error {
 	if l.stream.Messages.State().Bytes == 0 {
 		return nil
 	}
-	l.elsewhere = nil
+	l.remoteUsage = nil
 	return l.AdmitBytes(0)
 }
 
 // release stops counting the bytes that the stream's other replicas were expected to take.
 func (l *restoreLimits) release() {
-	l.account.pendingReplicas.Add(l.stream.Config(), -l.pendingReplicaBytes)
+	l.account.pendingReplicaBytes.Add(l.stream.Config(), -l.pendingReplicaBytes)
 }
 
 // PrepareConsumer implements migrate.Limits.

@@ -90,7 +90,7 @@ func tarOf(t *testing.T, files ...tarFile) []byte {
 // beginRestore returns the subject for the chunks.
 func (b *bench) beginRestore(cfg streamConfig) (string, error) {
 	var resp api.RestoreResponse
-	err := b.call(fmt.Sprint("STREAM.RESTORE.", cfg["name"]), map[string]any{"config": cfg, "state": map[string]any{}}, &resp)
+	err := b.requestAPI(fmt.Sprint("STREAM.RESTORE.", cfg["name"]), map[string]any{"config": cfg, "state": map[string]any{}}, &resp)
 	return resp.DeliverSubject, err
 }
 
@@ -124,7 +124,7 @@ func expectNothingOfS(t *testing.T, b *bench, disk *vfs.Mem) {
 			t.Errorf("%s is left", file)
 		}
 	}
-	if u := b.engine.account("APP").usageHere(0); u.Storage+u.Memory != 0 || u.Consumers != 0 || b.engine.disk.Load()+b.engine.memory.Load() != 0 {
+	if u := b.engine.account("APP").usageHere(0); u.Storage+u.Memory != 0 || u.Consumers != 0 || b.engine.diskBytes.Load()+b.engine.memoryBytes.Load() != 0 {
 		t.Errorf("the account still uses %+v", u)
 	}
 }
@@ -206,7 +206,7 @@ func TestRestoreIsCheckedLikeCreatesAndPublishes(t *testing.T) {
 					}
 					expectNothingOfS(t, b, disk)
 
-					must(t, b.call("STREAM.DELETE.other", nil, nil))
+					must(t, b.requestAPI("STREAM.DELETE.other", nil, nil))
 					good := backupContents{messages: 100, size: 9000, subject: "a.1", consumers: []map[string]any{consumerOf("A")}}
 					must(t, b.restore(streamConfig{"name": "S", "subjects": []string{"a.*"}, "storage": storage, "max_bytes": 1_000_000}, good.tar(t)))
 					if s, err := b.streamInfo("S"); err != nil || s.State.Messages != 100 || s.State.Consumers != 1 || s.Config.Subjects[0] != "a.*" {
@@ -359,7 +359,7 @@ func TestRestoreOfHugeGaps(t *testing.T) {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		must(t, b.restore(streamConfig{"name": "S", "storage": storage}, archive(archiveMagic, append(entries, archiveEntry{})...)))
-		must(t, b.call("STREAM.MSG.DELETE.S", map[string]any{"seq": 1 << 29, "no_erase": true}, nil))
+		must(t, b.requestAPI("STREAM.MSG.DELETE.S", map[string]any{"seq": 1 << 29, "no_erase": true}, nil))
 		for more := true; more; {
 			var err error
 			more, err = b.engine.account("APP").stream("S").Messages.Maintain(0)

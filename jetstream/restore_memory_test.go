@@ -106,7 +106,7 @@ func TestRestoreOfManyPendingMessages(t *testing.T) {
 		b := startBench(t, vfs.NewMem(), nil)
 		must(t, b.restore(streamConfig{"name": "S", "storage": "memory"}, data))
 		var info api.ConsumerInfo
-		if err := b.call("CONSUMER.INFO.S.C39", nil, &info); err != nil || info.NumAckPending != messages {
+		if err := b.requestAPI("CONSUMER.INFO.S.C39", nil, &info); err != nil || info.NumAckPending != messages {
 			t.Errorf("%d are pending: %v", info.NumAckPending, err)
 		}
 	}
@@ -152,7 +152,7 @@ func TestRestoredConsumerFollowsTheStreamsReplicas(t *testing.T) {
 	contents := backupContents{consumers: []map[string]any{consumerOf("A", "num_replicas", 3)}}
 	must(t, b.restore(streamConfig{"name": "S", "num_replicas": 1}, contents.entries(t)))
 	var info api.ConsumerInfo
-	if err := b.call("CONSUMER.INFO.S.A", nil, &info); err != nil || info.Config.Replicas != 0 {
+	if err := b.requestAPI("CONSUMER.INFO.S.A", nil, &info); err != nil || info.Config.Replicas != 0 {
 		t.Errorf("restored: %+v, %v", info.Config, err)
 	}
 }

@@ -27,7 +27,7 @@ func TestScheduleOverRestarts(t *testing.T) {
 		made := func(when string, want int) {
 			t.Helper()
 			var purged struct{ Purged int }
-			must(t, b.call("STREAM.PURGE.S", map[string]any{"filter": "s.made"}, &purged))
+			must(t, b.requestAPI("STREAM.PURGE.S", map[string]any{"filter": "s.made"}, &purged))
 			if purged.Purged != want {
 				t.Errorf("%s it has made %d messages, want %d", when, purged.Purged, want)
 			}
@@ -40,7 +40,7 @@ func TestScheduleOverRestarts(t *testing.T) {
 		made("after another restart", 0)
 		restart(5 * time.Hour)
 		made("after five hours without a server", 1)
-		must(t, b.call("STREAM.PURGE.S", nil, nil))
+		must(t, b.requestAPI("STREAM.PURGE.S", nil, nil))
 		restart(2 * time.Hour)
 		made("when the schedule is gone", 0)
 		if list := b.engine.account("APP").stream("S").Messages.Consumers(); len(list) != 0 {

@@ -47,7 +47,7 @@ func TestPurgedWhileSourceWasDisconnected(t *testing.T) {
 					return err
 				}
 			}
-			return p.edge.call("STREAM.PURGE.FROM", nil, nil)
+			return p.edge.requestAPI("STREAM.PURGE.FROM", nil, nil)
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -205,7 +205,7 @@ func (p *pair) fillDisk() error {
 // resetConsumer resets the sourcing consumer to a random sequence.
 func (p *pair) resetConsumer() error {
 	var names struct{ Consumers []string }
-	if err := p.edge.call("CONSUMER.NAMES.FROM", nil, &names); err != nil {
+	if err := p.edge.requestAPI("CONSUMER.NAMES.FROM", nil, &names); err != nil {
 		return err
 	}
 	for _, name := range names.Consumers {
@@ -213,7 +213,7 @@ func (p *pair) resetConsumer() error {
 		if p.rng.IntN(2) == 0 {
 			body = map[string]any{"seq": 1 + p.rng.IntN(len(p.sent)+1)}
 		}
-		if err := p.edge.call("CONSUMER.RESET.FROM."+name, body, nil); err != nil {
+		if err := p.edge.requestAPI("CONSUMER.RESET.FROM."+name, body, nil); err != nil {
 			return err
 		}
 	}
@@ -227,7 +227,7 @@ func (p *pair) take() error {
 		return nil
 	}
 	p.taken, p.read = append(p.taken, got...), last
-	return p.hub.call("STREAM.PURGE.DEST", map[string]any{"seq": last + 1}, nil)
+	return p.hub.requestAPI("STREAM.PURGE.DEST", map[string]any{"seq": last + 1}, nil)
 }
 
 // contents returns the messages of a stream after a sequence, and the last sequence.
@@ -306,7 +306,7 @@ func TestWorkQueueOfEndedSource(t *testing.T) {
 		sourced = info.State.Messages == 2 && consumers.State.Consumers == 2
 	}
 	holds(t, b, "while one source is away", 3, 1)
-	must(t, b.call("CONSUMER.DELETE.S.AWAY", nil, nil))
+	must(t, b.requestAPI("CONSUMER.DELETE.S.AWAY", nil, nil))
 	for left := uint64(3); left != 1; {
 		info, err := b.streamInfo("S")
 		must(t, err)

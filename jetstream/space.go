@@ -19,9 +19,9 @@ var errDiskFull = errors.New("the disk is full: " + DiskFullRemedy)
 // newReserve returns the disk space reserve for the store directory.
 func (e *Engine) newReserve() *reserve {
 	o := &e.opts
-	opt := reserveOptions{FS: o.FS, Dir: o.Dir, Log: e.log, Size: o.ReserveBytes, Changed: e.announce}
-	if e.isClusterConfigured() && o.Free != nil {
-		opt.Free, opt.Used = func() int64 { return o.Free(o.Dir) }, e.disk.Load
+	opt := reserveOptions{FS: o.FS, Dir: o.Dir, Log: e.log, Size: o.ReserveBytes, OnFullChange: e.announce}
+	if e.isClusterConfigured() && o.FreeBytes != nil {
+		opt.FreeBytes, opt.UsedBytes = func() int64 { return o.FreeBytes(o.Dir) }, e.diskBytes.Load
 	}
 	return newReserve(opt)
 }

@@ -38,8 +38,8 @@ type standbyOptions struct {
 	FS     vfs.FS
 	Dir    string // the store directory
 	Log    core.Logger
-	// Claimed is called when the result of Standby.Claim has changed. It must not block.
-	Claimed func()
+	// OnClaimChange is called when the result of Standby.Claim has changed. It must not block.
+	OnClaimChange func()
 }
 
 // standbyState is the state that both policies work on.
@@ -48,11 +48,11 @@ type standbyState struct {
 	opt      standbyOptions
 	replaced chan struct{} // closed when this server begins to stand by for another server
 
-	mu     sync.Mutex // guards the fields below; held while the record is written
-	record standbyRecord
-	leader string            // the server that this server stands by for, or "" if this server serves
-	claim  api.Claim         // the leader's claim
-	rivals map[string]*rival // other servers that also serve streams although they should stand by, by name
+	mu          sync.Mutex // guards the fields below; held while the record is written
+	record      standbyRecord
+	leader      string            // the server that this server stands by for, or "" if this server serves
+	leaderClaim api.Claim         // the leader's claim
+	rivals      map[string]*rival // other servers that also serve streams although they should stand by, by name
 }
 
 // standbyFileName is the file in the store directory that holds the standbyRecord.
@@ -120,9 +120,9 @@ func (s *Standby) ClearRecord() {
 	s.saveLocked()
 }
 
-// formerLeader returns the server that this server stood by for according to the saved standbyRecord, or "" if there
+// savedLeader returns the server that this server stood by for according to the saved standbyRecord, or "" if there
 // is none.
-func (s *Standby) formerLeader() string {
+func (s *Standby) savedLeader() string {
 	var r standbyRecord
 	m, err := metafile.Read(s.opt.FS, s.opt.Dir, standbyFileName)
 	if err != nil || json.Unmarshal(m.Data, &r) != nil {
@@ -163,7 +163,7 @@ func (s *standbyState) standsBy() bool {
 
 // setLeaderLocked records server as the leader. If the leader has streams, it also saves the leader to disk.
 func (s *standbyState) setLeaderLocked(server string, c api.Claim) {
-	s.leader, s.claim = server, c
+	s.leader, s.leaderClaim = server, c
 	if r := &s.record; c.Streams && (r.Leader != server || !r.Claim.Since.Equal(c.Since)) {
 		r.Leader, r.Claim = server, c
 		s.saveLocked()

@@ -41,7 +41,7 @@ func (s *singleLeaderPolicy) initialRole(alone bool) Role {
 		s.record.Leader, s.record.Claim = "", api.Claim{}
 		s.saveLocked()
 	}
-	if s.leader, s.claim = s.record.Leader, s.record.Claim; s.leader != "" {
+	if s.leader, s.leaderClaim = s.record.Leader, s.record.Claim; s.leader != "" {
 		close(s.replaced)
 		s.opt.Log.Errorf("%s", s.explain(s.record.Leader))
 		return RoleStandby
@@ -70,7 +70,7 @@ func (s *singleLeaderPolicy) claimLocked() *api.Claim {
 }
 
 func (s *singleLeaderPolicy) noteClaimLocked(server string, c *api.Claim) (standBy bool) {
-	if c != nil && !s.serving && (server == s.leader || c.Before(server, &s.claim, s.leader)) {
+	if c != nil && !s.serving && (server == s.leader || c.Before(server, &s.leaderClaim, s.leader)) {
 		s.setLeaderLocked(server, *c)
 	}
 	if c == nil || !s.serving {
@@ -97,7 +97,7 @@ func (s *singleLeaderPolicy) noteStreamOpened() {
 	if s.record.Since.IsZero() {
 		s.record.Since = time.Now().UTC()
 		s.saveLocked()
-		s.opt.Claimed()
+		s.opt.OnClaimChange()
 	}
 }
 

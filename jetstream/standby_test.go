@@ -18,7 +18,7 @@ func (s *Standby) leaderIs() string {
 }
 
 func newServer(disk vfs.FS) *Standby {
-	return newSingleLeaderStandby(standbyOptions{Server: "me", FS: disk, Dir: "streams", Log: new(testutil.Log), Claimed: func() {}})
+	return newSingleLeaderStandby(standbyOptions{Server: "me", FS: disk, Dir: "streams", Log: new(testutil.Log), OnClaimChange: func() {}})
 }
 
 // A server stands by for the one that has had streams longest, in whatever order it learns of the others, and

@@ -74,7 +74,7 @@ func TestUnreadableMessageIsNotAbsent(t *testing.T) {
 			t.Errorf("%s gets the response %q, %v", request, m.header, err)
 		}
 	}
-	if err := b.call("STREAM.MSG.GET.S", map[string]any{"seq": 1}, nil); code(err) != 10051 {
+	if err := b.requestAPI("STREAM.MSG.GET.S", map[string]any{"seq": 1}, nil); code(err) != 10051 {
 		t.Errorf("the API's get: %v", err)
 	}
 	if _, err := b.put("s.b", "", "Nats-Expected-Last-Subject-Sequence", "0", "Nats-Expected-Last-Subject-Sequence-Subject", "s.*"); code(err) != 10071 {
@@ -114,7 +114,7 @@ func TestUnreadableScheduleFiresLater(t *testing.T) {
 		must(t, err)
 		b.stop()
 		hasFired := func(b *bench) bool {
-			return b.call("STREAM.MSG.GET.S", map[string]any{"last_by_subj": "s.made"}, nil) == nil
+			return b.requestAPI("STREAM.MSG.GET.S", map[string]any{"last_by_subj": "s.made"}, nil) == nil
 		}
 
 		faults := &vfs.Faults{FS: disk.Clone()}

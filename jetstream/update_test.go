@@ -35,7 +35,7 @@ func TestLowerLimitsKeepMessages(t *testing.T) {
 	must(t, b.createStream(config))
 	fill(t, b, "a.1", "a.2", "a.3")
 	config["max_msgs"] = 1
-	must(t, b.call("STREAM.UPDATE.S", config, nil))
+	must(t, b.requestAPI("STREAM.UPDATE.S", config, nil))
 	holds(t, b, "with a lower limit", 3, 1)
 	b.stop()
 	b = startBench(t, disk, nil)
@@ -44,7 +44,7 @@ func TestLowerLimitsKeepMessages(t *testing.T) {
 	if _, err := b.put("a.4", "text"); err == nil || err.Error() != full {
 		t.Errorf("one more: %v, want %s", err, full)
 	}
-	must(t, b.call("STREAM.PURGE.S", nil, nil))
+	must(t, b.requestAPI("STREAM.PURGE.S", nil, nil))
 	fill(t, b, "a.4")
 }
 
@@ -62,11 +62,11 @@ func TestLimitsBecomeInterest(t *testing.T) {
 		b.send(got[i].reply, "", "", nil)
 	}
 	config["retention"] = "interest"
-	must(t, b.call("STREAM.UPDATE.S", config, nil))
+	must(t, b.requestAPI("STREAM.UPDATE.S", config, nil))
 	holds(t, b, "as a stream of interest", 2, 2)
 	b.send(got[1].reply, "", "", nil)
 	holds(t, b, "when all is acknowledged", 1, 3)
-	must(t, b.call("CONSUMER.DELETE.S.C", nil, nil))
+	must(t, b.requestAPI("CONSUMER.DELETE.S.C", nil, nil))
 	holds(t, b, "without the consumer", 1, 3)
 }
 
@@ -78,7 +78,7 @@ func TestUnwantedRollup(t *testing.T) {
 	must(t, b.createStream(config))
 	fill(t, b, "a.1", "a.2", "a.3")
 	config["retention"] = "interest"
-	must(t, b.call("STREAM.UPDATE.S", config, nil))
+	must(t, b.requestAPI("STREAM.UPDATE.S", config, nil))
 	for _, step := range []struct {
 		rollup          string
 		messages, first uint64
@@ -98,13 +98,13 @@ func TestConsumerLimitsOfStreams(t *testing.T) {
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit", "max_ack_pending": -1}))
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "D", "ack_policy": "explicit", "max_ack_pending": 5}))
 	config["consumer_limits"] = map[string]any{"max_ack_pending": 5}
-	must(t, b.call("STREAM.UPDATE.S", config, nil))
+	must(t, b.requestAPI("STREAM.UPDATE.S", config, nil))
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "E", "ack_policy": "explicit", "max_ack_pending": -1}))
 	config["description"] = "changed"
-	must(t, b.call("STREAM.UPDATE.S", config, nil))
+	must(t, b.requestAPI("STREAM.UPDATE.S", config, nil))
 	config["consumer_limits"] = map[string]any{"max_ack_pending": 4}
 	const violated = "change to limits violates consumers: D (10069)"
-	if err := b.call("STREAM.UPDATE.S", config, nil); err == nil || err.Error() != violated {
+	if err := b.requestAPI("STREAM.UPDATE.S", config, nil); err == nil || err.Error() != violated {
 		t.Errorf("a tighter limit: %v, want %s", err, violated)
 	}
 }
@@ -116,12 +116,12 @@ func TestPromotedMirrorIsUpdated(t *testing.T) {
 	b := startBench(t, disk, nil)
 	must(t, b.createStream(streamConfig{"name": "A", "subjects": []string{"a"}, "allow_direct": true}))
 	must(t, b.createStream(streamConfig{"name": "M", "mirror": map[string]any{"name": "A"}, "allow_direct": true, "mirror_direct": true}))
-	must(t, b.call("STREAM.UPDATE.M", streamConfig{"name": "M", "subjects": []string{"m"}, "allow_direct": true, "mirror_direct": true}, nil))
+	must(t, b.requestAPI("STREAM.UPDATE.M", streamConfig{"name": "M", "subjects": []string{"m"}, "allow_direct": true, "mirror_direct": true}, nil))
 	for range 2 {
 		info, err := b.streamInfo("M")
 		must(t, err)
 		info.Config.MaxMsgs = 10
-		must(t, b.call("STREAM.UPDATE.M", info.Config, nil))
+		must(t, b.requestAPI("STREAM.UPDATE.M", info.Config, nil))
 		fill(t, b, "m")
 		b.stop()
 		b = startBench(t, disk, nil)
@@ -137,7 +137,7 @@ func TestFirstSequenceChangedLater(t *testing.T) {
 	must(t, b.createStream(config))
 	fill(t, b, "a", "a")
 	config["first_seq"] = 50
-	must(t, b.call("STREAM.UPDATE.S", config, nil))
+	must(t, b.requestAPI("STREAM.UPDATE.S", config, nil))
 	for _, name := range []string{"before", "after"} {
 		must(t, b.createConsumer("S", map[string]any{"durable_name": name, "ack_policy": "explicit"}))
 		if got, err := b.fetch("S", name, 5); err != nil || len(got) < 2 || got[0].seq() != 1 {
@@ -193,7 +193,7 @@ func TestFarAwayTimes(t *testing.T) {
 		t.Errorf("a pull without an end gets %+v, %v", m, err)
 	}
 	var late struct{ Paused bool }
-	must(t, b.call("CONSUMER.PAUSE.S.C", map[string]any{"pause_until": "9999-01-01T00:00:00Z"}, &late))
+	must(t, b.requestAPI("CONSUMER.PAUSE.S.C", map[string]any{"pause_until": "9999-01-01T00:00:00Z"}, &late))
 	if !late.Paused {
 		t.Error("a consumer is not paused until the year 9999")
 	}

@@ -175,7 +175,7 @@ func (l *lane) end() {
 
 // carry publishes a message on the other side.
 func (l *lane) carry(to *bench, m *core.Msg, subj string) {
-	reply, deliver, header, payload := string(m.Reply), string(m.Deliver), string(m.Header()), string(m.Payload())
+	reply, deliver, header, payload := string(m.Reply), string(m.DeliverSubject), string(m.Header()), string(m.Payload())
 	l.add(func(p *core.Publisher) {
 		if deliver == "" { // it may be a request, which a link carries too
 			p.PublishWithIntent(core.IntentServer, to.account, []byte(subj), []byte(reply), []byte(header), []byte(payload))

@@ -85,7 +85,7 @@ func newBench(fs vfs.FS, change func(*Options), watch ...core.SubscriptionObserv
 	}
 	nobody, _ := net.Pipe() // no response goes through the connection
 	b.publish = b.broker.NewConn(nobody, core.KindClient, nil).Publisher()
-	export := &core.Export{Subject: "$JS.API.>", Service: true}
+	export := &core.Export{Subject: "$JS.API.>", IsService: true}
 	var list []*core.ServiceImport
 	for _, subj := range api.Imported {
 		im, err := core.NewServiceImport(system, subj, subj, true, export)
@@ -133,8 +133,8 @@ func (b *bench) receive(_ *core.Publisher, s *core.Subscription, m *core.Msg) bo
 
 func (in *inbox) add(m *core.Msg) bool {
 	subj := m.Subject
-	if len(m.Deliver) > 0 {
-		subj = m.Deliver
+	if len(m.DeliverSubject) > 0 {
+		subj = m.DeliverSubject
 	}
 	in.mu.Lock()
 	in.list = append(in.list, message{string(subj), string(m.Reply), string(m.Header()), string(m.Payload())})
@@ -288,8 +288,8 @@ func (b *bench) put(subj, payload string, header ...string) (pubAck, error) {
 	return b.request(subj, headerBlock(header...), []byte(payload)).ack()
 }
 
-// call sends an API request and decodes the response.
-func (b *bench) call(subj string, body, into any) error {
+// requestAPI sends an API request and decodes the response.
+func (b *bench) requestAPI(subj string, body, into any) error {
 	var text []byte
 	if body != nil {
 		var err error
@@ -325,23 +325,23 @@ func (b *bench) call(subj string, body, into any) error {
 type streamConfig map[string]any
 
 func (b *bench) createStream(cfg streamConfig) error {
-	return b.call("STREAM.CREATE."+cfg["name"].(string), cfg, nil)
+	return b.requestAPI("STREAM.CREATE."+cfg["name"].(string), cfg, nil)
 }
 
 func (b *bench) createConsumer(stream string, cfg map[string]any) error {
 	name := cfg["durable_name"].(string)
-	return b.call("CONSUMER.CREATE."+stream+"."+name, map[string]any{"stream_name": stream, "config": cfg}, nil)
+	return b.requestAPI("CONSUMER.CREATE."+stream+"."+name, map[string]any{"stream_name": stream, "config": cfg}, nil)
 }
 
 func (b *bench) consumerInfo(stream, name string) (*api.ConsumerInfo, error) {
 	var resp api.ConsumerResponse
-	err := b.call("CONSUMER.INFO."+stream+"."+name, nil, &resp)
+	err := b.requestAPI("CONSUMER.INFO."+stream+"."+name, nil, &resp)
 	return resp.ConsumerInfo, err
 }
 
 func (b *bench) streamInfo(name string) (*api.StreamInfo, error) {
 	var resp api.StreamInfoResponse
-	err := b.call("STREAM.INFO."+name, nil, &resp)
+	err := b.requestAPI("STREAM.INFO."+name, nil, &resp)
 	return &resp.StreamInfo, err
 }
 
@@ -373,7 +373,7 @@ func (b *bench) fetch(stream, consumer string, n int) ([]message, error) {
 // seq returns the stream sequence of a delivered message.
 func (m *message) seq() uint64 {
 	t, _ := consumer.ParseAck([]byte(m.reply))
-	return t.Stream
+	return t.StreamSeq
 }
 
 // The bench itself: what is published comes out again, and after a restart too.

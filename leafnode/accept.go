@@ -37,7 +37,7 @@ func (m *Manager) Accept(nc net.Conn) {
 		return
 	}
 	c.Parser.ConnectFirst = true
-	c.timer.Store(time.AfterFunc(or(m.settings().AuthTimeout, defaultAuthTimeout), func() { c.conn.Fail(protocol.ErrAuthTimeout) }))
+	c.timer.Store(time.AfterFunc(orDefault(m.settings().AuthTimeout, defaultAuthTimeout), func() { c.conn.Fail(protocol.ErrAuthTimeout) }))
 	c.conn.Serve()
 }
 
@@ -63,7 +63,7 @@ func (c *Conn) sendInfoAndStartTLS(nc net.Conn) error {
 		}
 	}
 	if !first {
-		if err := writeAll(nc, line, or(s.WriteDeadline, defaultAuthTimeout)); err != nil {
+		if err := writeAll(nc, line, orDefault(s.WriteDeadline, defaultAuthTimeout)); err != nil {
 			return err
 		}
 	}
@@ -71,12 +71,12 @@ func (c *Conn) sendInfoAndStartTLS(nc net.Conn) error {
 		return nil
 	}
 	tc := tls.Server(nc, secure)
-	if err := netx.Handshake(tc, or(s.TLSTimeout, defaultTLSTimeout)); err != nil {
+	if err := netx.Handshake(tc, orDefault(s.TLSTimeout, defaultTLSTimeout)); err != nil {
 		return err
 	}
 	c.conn.SetTransport(tc)
 	if first {
-		return writeAll(tc, line, or(s.WriteDeadline, defaultAuthTimeout))
+		return writeAll(tc, line, orDefault(s.WriteDeadline, defaultAuthTimeout))
 	}
 	return nil
 }
@@ -101,10 +101,10 @@ func (c *Conn) firstInfo(compression string) []byte {
 // negotiateCompression handles the INFO with which a spoke requests compression, and starts compression if both sides agree. Any
 // other INFO from a spoke is ignored. [L-17] [L-18]
 func (c *Conn) negotiateCompression(arg []byte) error {
-	if c.negotiated || c.peerConnect != nil || netx.IsWebSocket(c.conn.Transport()) {
+	if c.compressionNegotiated || c.peerConnect != nil || netx.IsWebSocket(c.conn.Transport()) {
 		return nil
 	}
-	c.negotiated = true
+	c.compressionNegotiated = true
 	info, err := protocol.ParseInfo(arg)
 	if err != nil {
 		return err
@@ -149,7 +149,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 		c.conn.BecomeSpoke()
 	}
 	if c.compressionMode == "" {
-		c.compressionMode = or(connect.Compression, link.NotSupported)
+		c.compressionMode = orDefault(connect.Compression, link.NotSupported)
 	}
 	c.stopTimer()
 	c.peerConnect = connect
@@ -187,7 +187,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 	}
 	payload := cmp.Or(connect.MaxPayload, c.conn.PeerMaxPayload())
 	c.conn.SetLink(protocol.AppendLeafMsg, connect.Headers, connect.Protocol >= trace.Level)
-	c.conn.SetRemoteIntents(connect.Intents)
+	c.conn.SetPeerSupportsIntents(connect.Intents)
 	c.setPeerLimits(connect.Version, payload, connect.MaxControlLine)
 	info := c.connectInfo(grant)
 	c.conn.Send(info.Marshal())
@@ -202,7 +202,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 func (c *Conn) connectInfo(g *core.Grant) *protocol.Info {
 	info := c.manager.info()
 	info.ClientID, info.ConnectInfo, info.RemoteAccount = c.conn.ID(), true, g.Account.Name()
-	info.IsSystem = c.manager.deps.System() == g.Account
+	info.IsSystem = c.manager.deps.SystemAccount() == g.Account
 	if p := g.Permissions; p != nil {
 		r := p.Rules()
 		allow, none := subscribeRules(r)
@@ -242,7 +242,7 @@ func subscribeRules(r access.Rules) (allow, deny []string) {
 // subjects that the spoke denies in its CONNECT, and the subjects that are denied because of the JetStream domains of
 // the two servers. [L-14] [L-16]
 func (c *Conn) setSpokePermissions(p *access.Permissions, connect *protocol.LinkConnect) error {
-	both, outgoing := c.domainDenials(c.account, connect.Domain, false)
+	both, outgoing := c.subjectsDeniedByDomain(c.account, connect.Domain, false)
 	var rules access.Rules
 	if p != nil {
 		rules = p.Rules()
@@ -252,7 +252,7 @@ func (c *Conn) setSpokePermissions(p *access.Permissions, connect *protocol.Link
 	denied := rules.PublishDeny
 	rules.PublishDeny = slices.Concat(denied, both)
 	rules.SubscribeDeny = slices.Concat(rules.SubscribeDeny, both, connect.DenyPub)
-	if c.Spoke() {
+	if c.IsSpoke() {
 		rules = reverseRules(rules)
 	}
 	to, err := access.NewPermissions(sending)
@@ -270,7 +270,7 @@ func (c *Conn) setSpokePermissions(p *access.Permissions, connect *protocol.Link
 // the spoke, the hub may send it any subject that this server may subscribe to. [L-14] [L-15]
 func (c *Conn) setPermissions(r access.Rules) error {
 	sends := r
-	if c.Spoke() {
+	if c.IsSpoke() {
 		allow, none := subscribeRules(r)
 		sends = access.Rules{PublishAllow: allow, PublishDeny: append(plainSubjects(r.SubscribeDeny), none...), Responses: r.Responses}
 	}
@@ -282,7 +282,7 @@ func (c *Conn) setPermissions(r access.Rules) error {
 	// does not restrict c.permissions by the publish rules.
 	if r.Responses != nil {
 		r.Responses = nil
-		if !c.Spoke() {
+		if !c.IsSpoke() {
 			r.PublishAllow, r.PublishDeny = nil, nil
 		}
 	}

@@ -25,7 +25,7 @@ type Conn struct {
 	manager         *Manager
 	remote          *Remote    // the remote that was dialed; nil for an accepted connection
 	compressionMode string     // compression mode, as negotiated
-	compressed      *link.Conn // nil without compression
+	compressedConn  *link.Conn // nil without compression
 	dialer          *dialer    // the dialer of remote; its goroutine runs the read loop
 
 	// Set on registration and immutable from then on.
@@ -40,11 +40,11 @@ type Conn struct {
 
 	// Owned by the read loop.
 	core.Operations
-	registered  bool
-	negotiated  bool // compression has been negotiated
-	peerConnect *protocol.LinkConnect
-	retryAfter  time.Duration // pause before the hub is dialed again; 0 for the default
-	requestInfo requestInfoCorrector
+	registered            bool
+	compressionNegotiated bool // compression has been negotiated
+	peerConnect           *protocol.LinkConnect
+	retryAfter            time.Duration // pause before the hub is dialed again; 0 for the default
+	requestInfo           requestInfoCorrector
 	// mappedPermissions holds the subjects that the configuration denies the other server, not including those that
 	// are denied because of JetStream domains. JetStream API requests in the system account are checked against it
 	// after subject mappings have been applied.
@@ -57,14 +57,14 @@ type Conn struct {
 
 	timer atomic.Pointer[time.Timer]
 
-	// sent counts the interest that was sent to the other server. Guarded by the
+	// sentInterest counts the interest that was sent to the other server. Guarded by the
 	// account's interest lock.
-	sent link.Tally
+	sentInterest link.Tally
 }
 
 func (m *Manager) newConn(nc net.Conn, r *Remote) *Conn {
 	s, kind := m.settings(), core.KindLeafHub
-	if r != nil && !r.Hub {
+	if r != nil && !r.IsHub {
 		kind = core.KindLeafSpoke
 	}
 	c := &Conn{manager: m, remote: r}
@@ -81,20 +81,20 @@ func (c *Conn) Core() *core.Conn { return c.conn }
 
 // Compression returns the compression mode for sending.
 func (c *Conn) Compression() string {
-	if c.compressed != nil {
-		return c.compressed.Level()
+	if c.compressedConn != nil {
+		return c.compressedConn.Level()
 	}
 	return c.compressionMode
 }
 
 // compress wraps a connection in the negotiated compression.
 func (c *Conn) compress(nc net.Conn, s link.Compression) net.Conn {
-	c.compressed = link.NewConn(nc, c.compressionMode, s)
-	return c.compressed
+	c.compressedConn = link.NewConn(nc, c.compressionMode, s)
+	return c.compressedConn
 }
 
-// Spoke reports whether this server is the spoke.
-func (c *Conn) Spoke() bool { return c.conn.Kind().IsSpoke() }
+// IsSpoke reports whether this server is the spoke.
+func (c *Conn) IsSpoke() bool { return c.conn.Kind().IsSpoke() }
 
 // Account returns the account that the connection is bound to.
 func (c *Conn) Account() *core.Account { return c.account }
@@ -112,11 +112,11 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	case protocol.OpUnsubscribe:
 		c.conn.RemoveInterest(p.Key)
 	case protocol.OpPing:
-		c.conn.AnswerPing()
+		c.conn.HandlePing()
 	case protocol.OpPong:
-		c.conn.NotePong()
-		if c.compressed != nil {
-			c.compressed.RecordRTT(c.conn.RTT())
+		c.conn.HandlePong()
+		if c.compressedConn != nil {
+			c.compressedConn.RecordRTT(c.conn.RTT())
 		}
 	case protocol.OpConnect:
 		return c.handleConnect(p.Arg)
@@ -155,7 +155,7 @@ func (c *Conn) handleErr(text string) {
 	c.log().Errorf("%s - Leafnode Error '%s'", c.conn, text)
 	switch {
 	case strings.Contains(text, "Loop detected"), strings.Contains(text, errSameCluster.Text):
-		c.retryAfter = longPause
+		c.retryAfter = misconfigurationPause
 	case strings.Contains(text, "minimum version required"):
 		c.retryAfter = versionPause
 	}

@@ -7,12 +7,12 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The subjects that must not cross a leafnode connection between JetStream domains. streamSubjects stay within their
-// domain because both sides may have streams with the same name. groupSubjects are used between the servers of a Raft
+// The subjects that must not cross a leafnode connection between JetStream domains. jetStreamSubjects stay within their
+// domain because both sides may have streams with the same name. raftSubjects are used between the servers of a Raft
 // group. [leafnode.md 10]
 var (
-	streamSubjects = []string{"$JS.API.>", "$KV.>", "$OBJ.>"}
-	groupSubjects  = []string{"$JSC.>", "$NRG.>"}
+	jetStreamSubjects = []string{"$JS.API.>", "$KV.>", "$OBJ.>"}
+	raftSubjects      = []string{"$JSC.>", "$NRG.>"}
 )
 
 // hubHasSeparateMetaGroup reports whether this server and its hub each belong to a midge JetStream cluster. Two such
@@ -23,12 +23,12 @@ func (c *Conn) hubHasSeparateMetaGroup(hub *protocol.Info) bool {
 	return hub.Intents && hub.JetStream && hub.Cluster != "" && has != nil && has()
 }
 
-// domainDenials returns the subjects that the connection must not carry because of the JetStream domains of the two
+// subjectsDeniedByDomain returns the subjects that the connection must not carry because of the JetStream domains of the two
 // servers, where domain is that of the other server. The subjects in both are denied in both directions, and those in
 // sending are not sent to the other server. If separate is true, a connection of the system account is treated as if
 // the domains differed. [L-23]
-func (c *Conn) domainDenials(acc *core.Account, domain string, separate bool) (both, sending []string) {
-	own, system := c.manager.deps.Info(), c.manager.deps.System()
+func (c *Conn) subjectsDeniedByDomain(acc *core.Account, domain string, separate bool) (both, sending []string) {
+	own, system := c.manager.deps.Info(), c.manager.deps.SystemAccount()
 	differ := own.Domain != domain || !own.JetStream && own.Domain == "" || system == nil
 	c.extendsDomain = acc == system && !differ && !separate
 	if to, ok := c.manager.settings().DefaultDomains[acc.Name()]; ok && to == "" {
@@ -37,10 +37,10 @@ func (c *Conn) domainDenials(acc *core.Account, domain string, separate bool) (b
 	switch {
 	case acc == system && differ:
 		c.log().Noticef("%s - JetStream not extended, domains differ", c.conn)
-		return slices.Concat(groupSubjects, streamSubjects), nil
+		return slices.Concat(raftSubjects, jetStreamSubjects), nil
 	case acc == system && separate:
 		c.log().Warnf("%s - JetStream not extended: a cluster of leafnodes never joins the meta group of its hub, and each has its own streams: give this cluster its own domain to reach the other's", c.conn)
-		return slices.Concat(groupSubjects, streamSubjects), nil
+		return slices.Concat(raftSubjects, jetStreamSubjects), nil
 	case acc == system:
 		c.log().Noticef("%s - Extending JetStream domain %q as System Account connected from server %s", c.conn, domain, c.conn.Name())
 		return nil, nil
@@ -50,5 +50,5 @@ func (c *Conn) domainDenials(acc *core.Account, domain string, separate bool) (b
 			sending = []string{"$JS." + own.Domain + ".API.>"}
 		}
 	}
-	return streamSubjects, sending
+	return jetStreamSubjects, sending
 }

@@ -22,7 +22,7 @@ func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 	m, r := c.manager, c.remote
 	own := m.deps.Info()
 	connect := protocol.LinkConnect{
-		ServerID: own.ServerID, Cluster: m.deps.Cluster(), IsHub: r.Hub, DenyPub: r.DenyImports,
+		ServerID: own.ServerID, Cluster: m.deps.Cluster(), IsHub: r.IsHub, DenyPub: r.DenyImports,
 		Domain: own.Domain, JetStream: own.JetStream, Isolate: r.RequestIsolation, Compression: c.compressionMode, RemoteAccount: r.Account,
 		Intents: true,
 	}
@@ -37,7 +37,7 @@ func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 	c.cluster, c.isolated = info.Cluster, r.Isolate
 	c.conn.SetName(info.ServerName)
 	c.conn.SetLink(protocol.AppendLeafMsg, info.Headers, info.Proto >= trace.Level)
-	c.conn.SetRemoteIntents(info.Intents)
+	c.conn.SetPeerSupportsIntents(info.Intents)
 	c.setPeerLimits(info.Version, info.MaxPayload, info.MaxControlLine)
 	c.conn.Send(connect.Marshal())
 	if !info.InfoOnConnect {
@@ -122,7 +122,7 @@ func (c *Conn) applyHubPermissions(info *protocol.Info) error {
 	if info.Export != nil {
 		r.PublishAllow, r.PublishDeny = info.Export.Allow, info.Export.Deny
 	}
-	both, outgoing := c.domainDenials(c.account, info.Domain, c.hubHasSeparateMetaGroup(info))
+	both, outgoing := c.subjectsDeniedByDomain(c.account, info.Domain, c.hubHasSeparateMetaGroup(info))
 	denied := slices.Concat(r.SubscribeDeny, c.remote.DenyImports)
 	r.SubscribeDeny = slices.Concat(denied, both)
 	r.PublishDeny = slices.Concat(r.PublishDeny, c.remote.DenyExports, both, outgoing)
@@ -131,7 +131,7 @@ func (c *Conn) applyHubPermissions(info *protocol.Info) error {
 		c.log().Errorf("%s - Permissions of the hub: %v", c.conn, err)
 		return protocol.ErrBadArguments
 	}
-	if !c.Spoke() {
+	if !c.IsSpoke() {
 		r = reverseRules(r)
 	}
 	if err := c.setPermissions(r); err != nil {

@@ -40,7 +40,7 @@ func (m *Manager) GatewayInterestChanged(account string, i link.Interest, by int
 	acc.WithInterestLock(func() {
 		m.countGatewayInterest(account, i, by)
 		for _, c := range m.connsOf(acc) {
-			if !c.Spoke() {
+			if !c.IsSpoke() {
 				c.countInterest(i, by)
 			}
 		}
@@ -85,7 +85,7 @@ func (c *Conn) shouldAnnounce(s *core.Subscription) bool {
 // countInterest adjusts the count of an announced interest, and sends LS+ or LS- if the change matters to the other
 // server.
 func (c *Conn) countInterest(i link.Interest, by int32) {
-	before, now := c.sent.Add(i, by)
+	before, now := c.sentInterest.Add(i, by)
 	if !i.NeedsUpdate(before, now) {
 		return
 	}
@@ -98,7 +98,7 @@ func (c *Conn) countInterest(i link.Interest, by int32) {
 // members.
 func (c *Conn) EachSentInterest(f func(i link.Interest, n int32)) {
 	c.account.WithInterestLock(func() {
-		for i, n := range c.sent {
+		for i, n := range c.sentInterest {
 			if !c.withholdsInterest(i) && !c.isIgnoredBySpoke(i) {
 				f(i, n)
 			}
@@ -113,21 +113,21 @@ func (c *Conn) withholdsInterest(i link.Interest) bool {
 	if strings.HasPrefix(i.Subject, core.ReplicationPrefix) {
 		return true
 	}
-	return c.Spoke() && !isServerSubject(i.Subject) && !maySubscribe(c.permissions.Load(), i.Subject, i.Queue)
+	return c.IsSpoke() && !isServerSubject(i.Subject) && !maySubscribe(c.permissions.Load(), i.Subject, i.Queue)
 }
 
 // isIgnoredBySpoke reports whether the other server is a spoke that ignores an interest, because it is not allowed to
 // publish to the subject.
 func (c *Conn) isIgnoredBySpoke(i link.Interest) bool {
 	p := c.permissions.Load()
-	return !c.Spoke() && p != nil && !isServerSubject(i.Subject) && !subject.HasWildcard(i.Subject) && !p.MayPublish([]byte(i.Subject))
+	return !c.IsSpoke() && p != nil && !isServerSubject(i.Subject) && !subject.HasWildcard(i.Subject) && !p.MayPublish([]byte(i.Subject))
 }
 
-// Accounts describes the accounts at both ends of the connection, the hub's account first. If both have the same
+// DescribeAccounts describes the accounts at both ends of the connection, the hub's account first. If both have the same
 // name, it returns just that name.
-func (c *Conn) Accounts() string {
+func (c *Conn) DescribeAccounts() string {
 	hub, spoke := c.account.Name(), c.remoteAccount
-	if c.Spoke() {
+	if c.IsSpoke() {
 		hub, spoke = spoke, hub
 	}
 	if hub == "" || spoke == "" || hub == spoke {
@@ -193,14 +193,14 @@ func ruleFor(rule, queue string) (subj string, ok bool) {
 func (c *Conn) checkInterest(subj, queue string) (ignored bool, err error) {
 	may := c.permissions.Load()
 	switch {
-	case c.Spoke() || isServerSubject(subj) || maySubscribe(may, subj, queue):
+	case c.IsSpoke() || isServerSubject(subj) || maySubscribe(may, subj, queue):
 		return false, nil
 	case subject.HasWildcard(subj) || queue != "" && maySubscribe(may, subj, ""):
 		c.log().Debugf("%s - Interest in %q, queue %q, is not permitted", c.conn, subj, queue)
 		return true, nil
 	}
 	c.log().Errorf("%s - Subscription Violation on %q - Check other side configuration", c.conn, subj)
-	c.retryAfter = longPause
+	c.retryAfter = misconfigurationPause
 	return true, link.Refuse(protocol.ProtocolViolation, "Permissions Violation for Subscription to %q", subj)
 }
 
@@ -216,11 +216,11 @@ func (c *Conn) addInterest(p *protocol.Parser) error {
 	if ignored, err := c.checkInterest(subj, string(p.Queue)); ignored {
 		return err
 	}
-	if c.Spoke() && !isServerSubject(subj) && !subject.HasWildcard(subj) && !c.permissions.Load().MayPublish(p.Subject) {
+	if c.IsSpoke() && !isServerSubject(subj) && !subject.HasWildcard(subj) && !c.permissions.Load().MayPublish(p.Subject) {
 		// This server may not publish the subject to the hub, so the interest is of no use.
 		return nil
 	}
-	c.noteAPIInterest(p.Subject)
+	c.recordAPIInterest(p.Subject)
 	if l := c.account.Limits().Subscriptions; l >= 0 && c.conn.SubscriptionCount() >= l {
 		c.conn.ReplyErr(protocol.ErrMaxSubscriptions)
 		return nil
@@ -234,8 +234,8 @@ func (c *Conn) addInterest(p *protocol.Parser) error {
 // closeForLoop logs a leafnode loop and returns the error that closes the connection. A loop is detected when this
 // server's own loop detection subscription arrives back on a connection. [L-8]
 func (c *Conn) closeForLoop() error {
-	c.retryAfter = longPause
-	text := fmt.Sprintf("Loop detected for leafnode account=%q. Delaying attempt to reconnect for %v", c.account.Name(), longPause)
+	c.retryAfter = misconfigurationPause
+	text := fmt.Sprintf("Loop detected for leafnode account=%q. Delaying attempt to reconnect for %v", c.account.Name(), misconfigurationPause)
 	c.log().Errorf("%s - %s", c.conn, text)
 	return link.Refuse(protocol.ProtocolViolation, "%s", text)
 }

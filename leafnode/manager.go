@@ -27,35 +27,35 @@ type Deps struct {
 	Trust link.TrustCheck
 	// Account returns the local account that a remote is bound to. It may block while the account's JWT is fetched.
 	Account func(name string) (*core.Account, error)
-	// WebURLs returns the WebSocket addresses at which spokes can reach this cluster. It may be nil.
-	WebURLs func() []string
-	// OtherURLs returns the leafnode addresses of the other servers in this cluster. It may be nil.
-	OtherURLs func() []string
+	// WebSocketURLs returns the WebSocket addresses at which spokes can reach this cluster. It may be nil.
+	WebSocketURLs func() []string
+	// PeerURLs returns the leafnode addresses of the other servers in this cluster. It may be nil.
+	PeerURLs func() []string
 	// Cluster returns the name of this server's cluster. A server that has no cluster name but dials hubs uses its
 	// server name instead. [L-4]
 	Cluster func() string
-	// System returns the system account, or nil if there is none.
-	System func() *core.Account
+	// SystemAccount returns the system account, or nil if there is none.
+	SystemAccount func() *core.Account
 	// HasMetaGroup reports whether this server runs clustered JetStream. It may be nil.
 	HasMetaGroup func() bool
-	// Gateways is set if this server has gateways. Its leafnodes must then send it the responses that are addressed
+	// HasGateways is set if this server has gateways. Its leafnodes must then send it the responses that are addressed
 	// to other clusters.
-	Gateways bool
+	HasGateways bool
 }
 
 // Manager manages all leafnode connections of a server, both to hubs and from spokes.
 type Manager struct {
 	*link.Acceptor
-	deps       Deps
-	current    atomic.Pointer[Settings]
-	everLinked atomic.Bool // set once any leafnode has registered
+	deps            Deps
+	currentSettings atomic.Pointer[Settings]
+	everLinked      atomic.Bool // set once any leafnode has registered
 
 	mu sync.Mutex // guards the fields below
-	// advertised is the list of addresses that was most recently sent to the spokes.
-	advertised []string
-	peers      map[*core.Account][]*Conn // registered connections; the slices are copied on write
-	loops      map[*core.Account]string  // each account's loop detection subject [L-8]
-	dialers    []*dialer
+	// advertisedURLs is the list of addresses that was most recently sent to the spokes.
+	advertisedURLs []string
+	peers          map[*core.Account][]*Conn // registered connections; the slices are copied on write
+	loopSubjects   map[*core.Account]string  // each account's loop detection subject [L-8]
+	dialers        []*dialer
 
 	// gatewayInterest holds the interest of remote clusters, by account name. It is guarded by gatewayMu, and an
 	// account's entry is changed only with that account's interest lock held too. The interest lock is taken first,
@@ -68,14 +68,14 @@ type Manager struct {
 func New(deps Deps, s *Settings) *Manager {
 	m := &Manager{
 		Acceptor: link.NewAcceptor(deps.Broker, s.Network, s.Host, s.Port), deps: deps,
-		peers: make(map[*core.Account][]*Conn), loops: make(map[*core.Account]string), gatewayInterest: make(map[string]link.Tally),
+		peers: make(map[*core.Account][]*Conn), loopSubjects: make(map[*core.Account]string), gatewayInterest: make(map[string]link.Tally),
 	}
-	m.current.Store(s)
+	m.currentSettings.Store(s)
 	return m
 }
 
 // settings returns the current settings. A reload replaces them.
-func (m *Manager) settings() *Settings { return m.current.Load() }
+func (m *Manager) settings() *Settings { return m.currentSettings.Load() }
 
 // Listen opens the leafnode port, if one is configured.
 func (m *Manager) Listen() error {
@@ -134,10 +134,10 @@ const loopTokenBytes = 22
 // the account's first leafnode registers. [L-8]
 func (m *Manager) loopSubject(acc *core.Account) (string, error) {
 	m.mu.Lock()
-	s, there := m.loops[acc]
+	s, there := m.loopSubjects[acc]
 	if !there {
 		s = loopPrefix + rand.Text()[:loopTokenBytes]
-		m.loops[acc] = s
+		m.loopSubjects[acc] = s
 	}
 	m.mu.Unlock()
 	if there {
@@ -150,7 +150,7 @@ func (m *Manager) loopSubject(acc *core.Account) (string, error) {
 func (m *Manager) isOwnLoopSubject(acc *core.Account, subject []byte) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.loops[acc] == string(subject)
+	return m.loopSubjects[acc] == string(subject)
 }
 
 // URLs returns the addresses at which spokes can reach this server.
@@ -161,8 +161,8 @@ func (m *Manager) ClusterChanged() {
 	info := m.info()
 	where := append(slices.Clone(info.LeafURLs), info.WSConnectURLs...)
 	m.mu.Lock()
-	same := slices.Equal(m.advertised, where)
-	m.advertised = where
+	same := slices.Equal(m.advertisedURLs, where)
+	m.advertisedURLs = where
 	m.mu.Unlock()
 	if same {
 		return
@@ -175,9 +175,9 @@ func (m *Manager) ClusterChanged() {
 	}
 }
 
-// Renamed is called when this server's cluster name has changed. It closes the connections that this server has
+// ClusterRenamed is called when this server's cluster name has changed. It closes the connections that this server has
 // dialed, because the hubs still identify the server by the old name.
-func (m *Manager) Renamed() {
+func (m *Manager) ClusterRenamed() {
 	for _, c := range m.Peers() {
 		if c.remote != nil {
 			c.conn.Close(protocol.ClusterNameConflict)
@@ -196,8 +196,8 @@ func (m *Manager) info() *protocol.Info {
 	i.TLSVerify = i.TLSRequired && m.settings().TLS.ClientCAs != nil
 	i.IP = netx.JoinHostPort(i.Host, i.Port)
 	i.LeafURLs = []string{i.IP}
-	if m.deps.OtherURLs != nil {
-		for _, u := range m.deps.OtherURLs() {
+	if m.deps.PeerURLs != nil {
+		for _, u := range m.deps.PeerURLs() {
 			if !slices.Contains(i.LeafURLs, u) {
 				i.LeafURLs = append(i.LeafURLs, u)
 			}
@@ -205,8 +205,8 @@ func (m *Manager) info() *protocol.Info {
 	}
 	i.Cluster, i.Dynamic = m.deps.Cluster(), false
 	i.ConnectURLs, i.WSConnectURLs, i.XKey = nil, nil, ""
-	if m.deps.WebURLs != nil && !m.settings().NoAdvertise {
-		i.WSConnectURLs = m.deps.WebURLs()
+	if m.deps.WebSocketURLs != nil && !m.settings().NoAdvertise {
+		i.WSConnectURLs = m.deps.WebSocketURLs()
 	}
 	return i
 }

@@ -36,8 +36,8 @@ func (c *Conn) StartTrace(m *core.Msg, _ *protocol.Parser) (process bool) {
 // connection is closed.
 func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) {
 	m.Origin = c.origin
-	system := c.account == c.manager.deps.System()
-	if !system && (len(m.Reply) > 0 || !c.Spoke()) {
+	system := c.account == c.manager.deps.SystemAccount()
+	if !system && (len(m.Reply) > 0 || !c.IsSpoke()) {
 		// Correct the account in the request info header, with two exceptions. Connections of the system account are
 		// trusted. So is a hub for messages without a reply subject, which keep their original sender, as in
 		// nats-server. [L-30]
@@ -57,12 +57,12 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 		return !lost, nil
 	}
 	c.conn.Publisher().Drop(m, drops.PublishDenied, nil)
-	if c.Spoke() || c.conn.Grant().Permissions.MayRespond() {
+	if c.IsSpoke() || c.conn.Grant().Permissions.MayRespond() {
 		// Keep the connection open, because the other server could not have known that the subject is denied.
 		return false, nil
 	}
 	c.log().Errorf("%s - Publish Violation on %q", c.conn, m.Subject)
-	c.retryAfter = longPause
+	c.retryAfter = misconfigurationPause
 	return false, link.Refuse(protocol.ProtocolViolation, "Permissions Violation for Publish to %q", m.Subject) // [T-51]
 }
 
@@ -98,7 +98,7 @@ func (c *Conn) applyMappings(m *core.Msg) (why drops.Reason, lost bool) {
 // mayTrace reports whether the other server may use dest as a trace destination, which requires that it may publish
 // to dest. If not, mayTrace sends that server a permissions error. [T-14]
 func (c *Conn) mayTrace(dest string) bool {
-	if link.IsForbiddenTraceDest(dest, c.account, c.manager.deps.System()) || !c.mayReceive([]byte(dest)) {
+	if link.IsForbiddenTraceDest(dest, c.account, c.manager.deps.SystemAccount()) || !c.mayReceive([]byte(dest)) {
 		c.conn.ReplyErr(protocol.PublishViolation(dest))
 		return false
 	}

@@ -27,7 +27,7 @@ const maxProxyResponse = 32 << 10
 
 // dial opens a connection to the hub at u, through the remote's proxy if it has one.
 func (d *dialer) dial(u *url.URL) (net.Conn, error) {
-	network, limit, p := d.manager.settings().Network, or(d.remote.DialTimeout, defaultDialTimeout), d.remote.Proxy
+	network, limit, p := d.manager.settings().Network, orDefault(d.remote.DialTimeout, defaultDialTimeout), d.remote.Proxy
 	to := address(u)
 	if p != nil {
 		to = p.Address
@@ -36,7 +36,7 @@ func (d *dialer) dial(u *url.URL) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	nc, err := d.names.Dial(network, host, port, limit)
+	nc, err := d.netDialer.Dial(network, host, port, limit)
 	if p == nil {
 		return nc, err
 	}
@@ -51,7 +51,7 @@ func (d *dialer) dial(u *url.URL) (net.Conn, error) {
 
 // connect asks the proxy for a tunnel to a hub. [RFC 9110 9.3.6]
 func (p *Proxy) connect(nc net.Conn, hub string) error {
-	if err := nc.SetDeadline(time.Now().Add(or(p.Timeout, defaultProxyTimeout))); err != nil {
+	if err := nc.SetDeadline(time.Now().Add(orDefault(p.Timeout, defaultProxyTimeout))); err != nil {
 		return err
 	}
 	req := &http.Request{Method: http.MethodConnect, URL: &url.URL{Opaque: hub}, Host: hub, Header: make(http.Header)}

@@ -17,26 +17,26 @@ func (m *Manager) register(c *Conn) error {
 		return err
 	}
 	c.registered, c.origin = true, []byte(c.cluster)
-	c.sent = make(link.Tally)
-	if m.deps.Gateways {
-		c.sent[gatewayReplies] = 1
+	c.sentInterest = make(link.Tally)
+	if m.deps.HasGateways {
+		c.sentInterest[gatewayReplies] = 1
 	}
 	var replaced []*Conn
 	c.account.WithSubscriptions(func(all iter.Seq[*core.Subscription]) {
 		for s := range all {
 			if c.shouldAnnounce(s) {
-				c.sent[link.InterestOf(s)] += s.Weight()
+				c.sentInterest[link.InterestOf(s)] += s.Weight()
 			}
 		}
-		if !c.Spoke() {
+		if !c.IsSpoke() {
 			m.gatewayMu.Lock()
 			for i, n := range m.gatewayInterest[c.account.Name()] {
-				c.sent[i] += n
+				c.sentInterest[i] += n
 			}
 			m.gatewayMu.Unlock()
 		}
 		var lines []byte
-		for i, n := range c.sent {
+		for i, n := range c.sentInterest {
 			lines = c.appendInterest(lines, i, n)
 		}
 		c.conn.Send(lines)
@@ -56,7 +56,7 @@ func (m *Manager) register(c *Conn) error {
 	}
 	c.log().Noticef("%s - Leafnode connection created for account: %s ", c.conn, c.account.Name())
 	c.conn.EstimateRTT()
-	c.conn.StartPing(m.settings().PingInterval, m.settings().PingMax, true)
+	c.conn.StartPing(m.settings().PingInterval, m.settings().MaxPingsOut, true)
 	c.conn.NotifyOpened()
 	return nil
 }

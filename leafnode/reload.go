@@ -12,16 +12,16 @@ import (
 func (m *Manager) Apply(next *Settings) {
 	m.mu.Lock()
 	old := m.settings()
-	m.current.Store(next)
+	m.currentSettings.Store(next)
 	before := m.dialers
 	m.dialers = nil
 	for _, r := range next.Remotes {
-		i := slices.IndexFunc(before, func(d *dialer) bool { return d.latest.Load().Same(r) })
+		i := slices.IndexFunc(before, func(d *dialer) bool { return d.nextRemote.Load().IsSameConnection(r) })
 		if i < 0 {
 			m.dialLocked(r)
 			continue
 		}
-		before[i].latest.Store(r)
+		before[i].nextRemote.Store(r)
 		m.dialers = append(m.dialers, before[i])
 		before = slices.Delete(before, i, i+1)
 	}
@@ -56,7 +56,7 @@ func (m *Manager) dialLocked(r *Remote) {
 
 // stop closes the connection to the hub and stops the dialer from reconnecting.
 func (d *dialer) stop() {
-	d.latest.Store(nil)
+	d.nextRemote.Store(nil)
 	if c := d.conn.Load(); c != nil {
 		c.conn.Close(protocol.ClientClosed)
 	}
@@ -78,7 +78,7 @@ func (c *Conn) RemoteConfig() (config any, dialed bool) {
 	if c.remote == nil {
 		return nil, false
 	}
-	if r := c.dialer.latest.Load(); r != nil {
+	if r := c.dialer.nextRemote.Load(); r != nil {
 		return r.Config, true
 	}
 	return nil, true

@@ -11,29 +11,29 @@ import (
 
 // Settings holds the leafnode configuration. It is immutable.
 type Settings struct {
-	Network        netx.Network
-	Listen         bool
-	Host           string
-	Port           int // 0 selects a free port
-	Advertise      string
-	NoAdvertise    bool
-	AuthTimeout    time.Duration
-	TLS            *tls.Config
-	TLSTimeout     time.Duration
-	HandshakeFirst bool          // TLS begins before INFO
-	TLSFallback    time.Duration // wait for a TLS handshake before sending INFO in clear text; 0 disables this fallback
-	MinVersion     string
-	Compression    link.Compression
-	Isolate        bool // do not send spokes the interest of other leafnodes
-	Reconnect      time.Duration
-	Reports        link.FailureLogPolicy // how often failed connection attempts are logged
-	PingInterval   time.Duration
-	PingMax        int
-	MaxControlLine int
-	MaxPayload     int64
-	MaxPending     int64
-	WriteDeadline  time.Duration
-	Remotes        []*Remote
+	Network           netx.Network
+	Listen            bool
+	Host              string
+	Port              int // 0 selects a free port
+	Advertise         string
+	NoAdvertise       bool
+	AuthTimeout       time.Duration
+	TLS               *tls.Config
+	TLSTimeout        time.Duration
+	HandshakeFirst    bool          // TLS begins before INFO
+	TLSFallback       time.Duration // wait for a TLS handshake before sending INFO in clear text; 0 disables this fallback
+	MinVersion        string
+	Compression       link.Compression
+	Isolate           bool // do not send spokes the interest of other leafnodes
+	ReconnectInterval time.Duration
+	FailureLog        link.FailureLogPolicy // how often failed connection attempts are logged
+	PingInterval      time.Duration
+	MaxPingsOut       int
+	MaxControlLine    int
+	MaxPayload        int64
+	MaxPending        int64
+	WriteDeadline     time.Duration
+	Remotes           []*Remote
 	// DefaultDomains maps an account name to the JetStream domain that the account uses by default. If the domain is
 	// empty, the account's JetStream API messages cross leafnode connections unchanged.
 	DefaultDomains map[string]string
@@ -41,9 +41,9 @@ type Settings struct {
 
 // Remote is the configuration of one leafnode connection that this server dials. It is immutable.
 type Remote struct {
-	// Same reports whether next configures the same connection as this Remote. If it does, a reload keeps the
+	// IsSameConnection reports whether next configures the same connection as this Remote. If it does, a reload keeps the
 	// connection open.
-	Same             func(next *Remote) bool
+	IsSameConnection func(next *Remote) bool
 	Config           any // the options this Remote was built from; opaque to this package
 	Account          string
 	URLs             []*url.URL
@@ -52,7 +52,7 @@ type Remote struct {
 	TLSTimeout       time.Duration
 	HandshakeFirst   bool
 	Compression      link.Compression
-	Hub              bool // this server is the hub of the connection
+	IsHub            bool // this server is the hub of the connection
 	DenyImports      []string
 	DenyExports      []string
 	NoRandomize      bool
@@ -77,7 +77,7 @@ const (
 	connectInfoTimeout      = 2 * time.Second
 )
 
-func or[T comparable](v, otherwise T) T {
+func orDefault[T comparable](v, otherwise T) T {
 	var zero T
 	if v == zero {
 		return otherwise

@@ -20,34 +20,34 @@ import (
 // The pauses before reconnecting after an error that an administrator has to fix [L-22], and the default leafnode
 // port.
 const (
-	longPause    = 30 * time.Second
-	versionPause = 5 * time.Second
-	defaultPort  = 7422
+	misconfigurationPause = 30 * time.Second
+	versionPause          = 5 * time.Second
+	defaultPort           = 7422
 )
 
 // dialer maintains the connection to one hub, and reconnects when it is lost.
 type dialer struct {
-	manager *Manager
-	latest  atomic.Pointer[Remote] // settings for the next attempt; nil once a reload removes the remote
-	conn    atomic.Pointer[Conn]   // the most recent connection
+	manager    *Manager
+	nextRemote atomic.Pointer[Remote] // settings for the next attempt; nil once a reload removes the remote
+	conn       atomic.Pointer[Conn]   // the most recent connection
 
-	knownURLs atomic.Pointer[[]*url.URL] // a copy of urls, for the failover
-	preferred atomic.Pointer[string]     // the address that the failover has chosen for the next attempt
+	knownURLs        atomic.Pointer[[]*url.URL] // a copy of urls, for the failover
+	preferredAddress atomic.Pointer[string]     // the address that the failover has chosen for the next attempt
 
 	// Owned by run.
-	remote  *Remote
-	urls    []*url.URL // the addresses to try, in order
-	current *url.URL
-	names   netx.Dialer
-	tlsName string // the first configured host that is not an IP address
-	pause   time.Duration
+	remote     *Remote
+	urls       []*url.URL // the addresses to try, in order
+	currentURL *url.URL
+	netDialer  netx.Dialer
+	tlsName    string // the first configured host that is not an IP address
+	pause      time.Duration
 	// retryAfter is the pause before the next attempt if the last connection ended with an error that calls for a
 	// longer pause. It is 0 otherwise.
 	retryAfter time.Duration
 }
 
 func (m *Manager) newDialer(r *Remote) *dialer {
-	d := &dialer{manager: m, remote: r, urls: slices.Clone(r.URLs), pause: or(m.settings().Reconnect, defaultReconnect)}
+	d := &dialer{manager: m, remote: r, urls: slices.Clone(r.URLs), pause: orDefault(m.settings().ReconnectInterval, defaultReconnect)}
 	for _, u := range r.URLs {
 		if d.tlsName == "" && net.ParseIP(u.Hostname()) == nil {
 			d.tlsName = u.Hostname()
@@ -56,19 +56,19 @@ func (m *Manager) newDialer(r *Remote) *dialer {
 	if !r.NoRandomize {
 		rand.Shuffle(len(d.urls), func(i, j int) { d.urls[i], d.urls[j] = d.urls[j], d.urls[i] })
 	}
-	d.latest.Store(r)
+	d.nextRemote.Store(r)
 	d.knownURLs.Store(&r.URLs)
 	return d
 }
 
 // run dials until the manager stops or the remote is removed.
 func (d *dialer) run() {
-	d.manager.KeepConnected(d, func() link.FailureLogPolicy { return d.manager.settings().Reports })
+	d.manager.KeepConnected(d, func() link.FailureLogPolicy { return d.manager.settings().FailureLog })
 }
 
 // Connect makes one connection and serves it until it ends.
 func (d *dialer) Connect() error {
-	if d.latest.Load() == nil {
+	if d.nextRemote.Load() == nil {
 		return link.ErrUnwanted
 	}
 	d.retryAfter = 0
@@ -85,7 +85,7 @@ func (d *dialer) Connect() error {
 
 // ReportFailure logs that a hub could not be reached.
 func (d *dialer) ReportFailure(failures int, err error) {
-	d.manager.deps.Broker.Log().Errorf("Error trying to connect as leafnode to remote server %q (attempt %d): %v", d.current.Host, failures, err)
+	d.manager.deps.Broker.Log().Errorf("Error trying to connect as leafnode to remote server %q (attempt %d): %v", d.currentURL.Host, failures, err)
 }
 
 // NextAttempt returns the pause before the next attempt to dial the hub.
@@ -93,7 +93,7 @@ func (d *dialer) NextAttempt(failures int) (pause time.Duration, again bool) {
 	switch {
 	case d.retryAfter > 0:
 		return d.retryAfter, true
-	case d.preferred.Load() != nil:
+	case d.preferredAddress.Load() != nil:
 		return 0, true
 	case failures > 0:
 		return d.pause + rand.N(d.pause), true
@@ -103,15 +103,15 @@ func (d *dialer) NextAttempt(failures int) (pause time.Duration, again bool) {
 
 // nextURL returns the address to dial in the next attempt. [L-21]
 func (d *dialer) nextURL() *url.URL {
-	if d.current != nil && len(d.urls) > 1 && d.current == d.urls[0] {
-		d.urls = append(d.urls[1:], d.current)
+	if d.currentURL != nil && len(d.urls) > 1 && d.currentURL == d.urls[0] {
+		d.urls = append(d.urls[1:], d.currentURL)
 	}
-	if a := d.preferred.Swap(nil); a != nil {
+	if a := d.preferredAddress.Swap(nil); a != nil {
 		i := max(indexOfAddress(d.urls, *a), 0)
 		d.urls = slices.Concat(d.urls[i:], d.urls[:i])
 	}
-	d.current = d.urls[0]
-	return d.current
+	d.currentURL = d.urls[0]
+	return d.currentURL
 }
 
 // addDiscovered adds the addresses in a hub's INFO to the list of addresses to try, ahead of the configured
@@ -156,7 +156,7 @@ func address(u *url.URL) string {
 // connect makes one connection and serves it until it ends. It returns an error if no connection could be
 // established.
 func (d *dialer) connect() (*Conn, error) {
-	if d.remote = d.latest.Load(); d.remote == nil {
+	if d.remote = d.nextRemote.Load(); d.remote == nil {
 		return nil, link.ErrUnwanted
 	}
 	u := d.nextURL()
@@ -170,7 +170,7 @@ func (d *dialer) connect() (*Conn, error) {
 	}
 	c := d.manager.newConn(nc, d.remote)
 	c.dialer, c.account = d, acc
-	if d.conn.Store(c); d.latest.Load() == nil {
+	if d.conn.Store(c); d.nextRemote.Load() == nil {
 		c.conn.Close(protocol.ClientClosed)
 	}
 	info, tc, err := d.awaitInfo(nc, u)
@@ -220,11 +220,11 @@ func (c *Conn) negotiateWithHub(info *protocol.Info, nc net.Conn) (*protocol.Inf
 	}
 	own := c.manager.info()
 	own.ClientID, own.Compression = c.conn.ID(), c.compressionMode
-	if err := writeAll(nc, own.Marshal(), or(c.manager.settings().WriteDeadline, defaultAuthTimeout)); err != nil {
+	if err := writeAll(nc, own.Marshal(), orDefault(c.manager.settings().WriteDeadline, defaultAuthTimeout)); err != nil {
 		return nil, nil, err
 	}
 	nc = c.compress(nc, s)
-	info, err = link.ReadInfo(nc, or(r.FirstInfoTimeout, defaultFirstInfoTimeout))
+	info, err = link.ReadInfo(nc, orDefault(r.FirstInfoTimeout, defaultFirstInfoTimeout))
 	return info, nc, err
 }
 
@@ -250,7 +250,7 @@ func (d *dialer) awaitInfo(nc net.Conn, u *url.URL) (*protocol.Info, net.Conn, e
 			return nil, nil, fmt.Errorf("websocket: %w", err)
 		}
 	}
-	info, err := link.ReadInfo(nc, or(r.FirstInfoTimeout, defaultFirstInfoTimeout))
+	info, err := link.ReadInfo(nc, orDefault(r.FirstInfoTimeout, defaultFirstInfoTimeout))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -278,7 +278,7 @@ func (d *dialer) handshakeTLS(nc net.Conn, u *url.URL) (net.Conn, error) {
 		}
 	}
 	tc := tls.Client(nc, cfg)
-	if err := netx.Handshake(tc, or(d.remote.TLSTimeout, defaultTLSTimeout)); err != nil {
+	if err := netx.Handshake(tc, orDefault(d.remote.TLSTimeout, defaultTLSTimeout)); err != nil {
 		return nil, fmt.Errorf("%w: %w", errHandshake, err)
 	}
 	return tc, nil
@@ -291,6 +291,6 @@ func isWebSocketURL(u *url.URL) bool { return u.Scheme == "ws" || u.Scheme == "w
 func (d *dialer) upgrade(nc net.Conn, u *url.URL) (net.Conn, error) {
 	return websocket.Dial(nc, u, websocket.DialOptions{
 		Compression: d.remote.WSCompression, NoMasking: d.remote.WSNoMasking,
-		Timeout: or(d.remote.FirstInfoTimeout, defaultFirstInfoTimeout), MaxMessage: d.manager.settings().MaxPending,
+		Timeout: orDefault(d.remote.FirstInfoTimeout, defaultFirstInfoTimeout), MaxMessage: d.manager.settings().MaxPending,
 	})
 }

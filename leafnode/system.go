@@ -29,7 +29,7 @@ func (c *Conn) setAPIRules(denied []string, peerExtends bool) error {
 	// A hub can change the permissions of an open connection. Stop forwarding API responses if API requests are no
 	// longer allowed.
 	if !c.mayReceive(sampleAPISubject) {
-		c.conn.SetRelaysAPI(false)
+		c.conn.SetForwardsAPI(false)
 	}
 	return nil
 }
@@ -52,16 +52,16 @@ func (c *Conn) admitSystemMessage(m *core.Msg, sent []byte) bool {
 	case !c.mappedPermissions.MayPublish(core.FinalSubject(m.Subject)):
 		return false
 	case c.extendsDomain && bytes.HasPrefix(sent, apiPrefix) && c.mayReceive(sent):
-		c.conn.SetRelaysAPI(true)
+		c.conn.SetForwardsAPI(true)
 	default:
 		c.requestInfo.correctAccount(m)
 	}
 	return true
 }
 
-// noteAPIInterest sets peerUsesJetStream if subject, which the other server has subscribed to, belongs to the JetStream
+// recordAPIInterest sets peerUsesJetStream if subject, which the other server has subscribed to, belongs to the JetStream
 // API. This is needed because the CONNECT of a nats-server does not say whether it has JetStream.
-func (c *Conn) noteAPIInterest(subject []byte) {
+func (c *Conn) recordAPIInterest(subject []byte) {
 	c.peerUsesJetStream = c.peerUsesJetStream || bytes.HasPrefix(subject, apiPrefix)
 }
 

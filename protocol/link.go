@@ -44,7 +44,7 @@ func (p *Parser) parseScope(origin bool, arg []byte) (rest []byte, ok bool) {
 //
 // The number of arguments determines the form, so in "s | 2" the "|" is a reply subject, not an indicator. [RT-5]
 func (p *Parser) parseMessageArgs(v *verb, arg []byte) error {
-	arg, ok := p.parseScope(v.leaf, arg)
+	arg, ok := p.parseScope(v.fromLeaf, arg)
 	if !ok {
 		return ErrBadArguments
 	}
@@ -53,7 +53,7 @@ func (p *Parser) parseMessageArgs(v *verb, arg []byte) error {
 	}
 	total, arg := lastToken(arg)
 	var hdr []byte
-	if v.sizes == 2 {
+	if v.sizeArgCount == 2 {
 		if hdr, arg = lastToken(arg); hdr == nil {
 			return ErrBadArguments
 		}
@@ -150,7 +150,7 @@ func (p *Parser) parseLinkUnsubArgs(v *verb, arg []byte) error {
 // taken. The key includes the origin only if LS- carries the origin too, so that a subscription and its removal have
 // the same key.
 func (p *Parser) parseKeyAndScope(v *verb, origin bool, arg []byte) (key, rest []byte, ok bool) {
-	rest, ok = p.parseScope(v.leaf && origin, arg)
+	rest, ok = p.parseScope(v.fromLeaf && origin, arg)
 	key = arg
 	if p.Origin != nil && !p.UnsubOrigin {
 		_, key = nextToken(arg)

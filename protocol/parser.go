@@ -212,7 +212,7 @@ func (p *Parser) scanControlLine(v *verb, buf []byte) (arg []byte, n int, err er
 // dispatch parses the arguments of verb v and, for a message, its body. The parameter n is the length of the control
 // line.
 func (p *Parser) dispatch(v *verb, arg, buf []byte, n int) (Op, int, error) {
-	p.FromLeaf, p.controlLine = v.leaf, buf[:n]
+	p.FromLeaf, p.controlLine = v.fromLeaf, buf[:n]
 	var err error
 	switch v.op {
 	case OpPub, OpHPub:

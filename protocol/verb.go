@@ -6,11 +6,11 @@ import "slices"
 
 // verb describes a keyword that can begin a control line, such as PUB.
 type verb struct {
-	word       string // upper case
-	op         Op
-	needsBlank bool // a space or tab must follow the word
-	leaf       bool // the operation originates from a leafnode: LS+, LS-, LMSG
-	sizes      int  // number of size arguments that end a message's control line
+	word         string // upper case
+	op           Op
+	needsBlank   bool // a space or tab must follow the word
+	fromLeaf     bool // the operation originates from a leafnode: LS+, LS-, LMSG
+	sizeArgCount int  // number of size arguments that end a message's control line
 }
 
 // verbs lists the verbs of each dialect, with the most frequent first. Within a dialect, no verb is a prefix of
@@ -31,13 +31,13 @@ var verbs = [...][]verb{
 		{word: "-ERR", op: OpErr, needsBlank: true},
 	},
 	Route: {
-		{word: "RMSG", op: OpMsg, needsBlank: true, sizes: 1},
-		{word: "HMSG", op: OpHMsg, needsBlank: true, sizes: 2},
-		{word: "LMSG", op: OpHMsg, needsBlank: true, sizes: 2, leaf: true},
+		{word: "RMSG", op: OpMsg, needsBlank: true, sizeArgCount: 1},
+		{word: "HMSG", op: OpHMsg, needsBlank: true, sizeArgCount: 2},
+		{word: "LMSG", op: OpHMsg, needsBlank: true, sizeArgCount: 2, fromLeaf: true},
 		{word: "RS+", op: OpSubscribe, needsBlank: true},
 		{word: "RS-", op: OpUnsubscribe, needsBlank: true},
-		{word: "LS+", op: OpSubscribe, needsBlank: true, leaf: true},
-		{word: "LS-", op: OpUnsubscribe, needsBlank: true, leaf: true},
+		{word: "LS+", op: OpSubscribe, needsBlank: true, fromLeaf: true},
+		{word: "LS-", op: OpUnsubscribe, needsBlank: true, fromLeaf: true},
 		{word: "PING", op: OpPing},
 		{word: "PONG", op: OpPong},
 		{word: "CONNECT", op: OpConnect},
@@ -53,8 +53,8 @@ var verbs = [...][]verb{
 		{word: "UNSUB", op: OpUnsub, needsBlank: true},
 	},
 	Gateway: {
-		{word: "RMSG", op: OpMsg, needsBlank: true, sizes: 1},
-		{word: "HMSG", op: OpHMsg, needsBlank: true, sizes: 2},
+		{word: "RMSG", op: OpMsg, needsBlank: true, sizeArgCount: 1},
+		{word: "HMSG", op: OpHMsg, needsBlank: true, sizeArgCount: 2},
 		{word: "RS+", op: OpSubscribe, needsBlank: true},
 		{word: "RS-", op: OpUnsubscribe, needsBlank: true},
 		{word: "PING", op: OpPing},
@@ -69,29 +69,29 @@ var verbs = [...][]verb{
 	// On leafnode links, SUB and RS+ are synonyms of LS+, and MSG and RMSG are synonyms of LMSG. PUB is parsed but
 	// has no effect. [leafnode.md 1]
 	Leaf: {
-		{word: "LMSG", op: OpMsg, needsBlank: true, sizes: 1, leaf: true},
-		{word: "HMSG", op: OpHMsg, needsBlank: true, sizes: 2, leaf: true},
-		{word: "LS+", op: OpSubscribe, needsBlank: true, leaf: true},
-		{word: "LS-", op: OpUnsubscribe, needsBlank: true, leaf: true},
+		{word: "LMSG", op: OpMsg, needsBlank: true, sizeArgCount: 1, fromLeaf: true},
+		{word: "HMSG", op: OpHMsg, needsBlank: true, sizeArgCount: 2, fromLeaf: true},
+		{word: "LS+", op: OpSubscribe, needsBlank: true, fromLeaf: true},
+		{word: "LS-", op: OpUnsubscribe, needsBlank: true, fromLeaf: true},
 		{word: "PING", op: OpPing},
 		{word: "PONG", op: OpPong},
 		{word: "CONNECT", op: OpConnect},
 		{word: "INFO", op: OpInfo},
 		{word: "+OK", op: OpOK},
 		{word: "-ERR", op: OpErr, needsBlank: true},
-		{word: "MSG", op: OpMsg, needsBlank: true, sizes: 1, leaf: true},
-		{word: "RMSG", op: OpMsg, needsBlank: true, sizes: 1, leaf: true},
-		{word: "SUB", op: OpSubscribe, needsBlank: true, leaf: true},
-		{word: "UNSUB", op: OpUnsubscribe, needsBlank: true, leaf: true},
-		{word: "RS+", op: OpSubscribe, needsBlank: true, leaf: true},
-		{word: "RS-", op: OpUnsubscribe, needsBlank: true, leaf: true},
+		{word: "MSG", op: OpMsg, needsBlank: true, sizeArgCount: 1, fromLeaf: true},
+		{word: "RMSG", op: OpMsg, needsBlank: true, sizeArgCount: 1, fromLeaf: true},
+		{word: "SUB", op: OpSubscribe, needsBlank: true, fromLeaf: true},
+		{word: "UNSUB", op: OpUnsubscribe, needsBlank: true, fromLeaf: true},
+		{word: "RS+", op: OpSubscribe, needsBlank: true, fromLeaf: true},
+		{word: "RS-", op: OpUnsubscribe, needsBlank: true, fromLeaf: true},
 		{word: "PUB", op: OpPub, needsBlank: true},
 		{word: "HPUB", op: OpHPub, needsBlank: true},
 	},
 }
 
 // gatewayOriginVerbs lists the verbs of a gateway link on which Parser.GatewayOrigin is set.
-var gatewayOriginVerbs = append(slices.Clone(verbs[Gateway]), verb{word: "LMSG", op: OpHMsg, needsBlank: true, sizes: 2, leaf: true})
+var gatewayOriginVerbs = append(slices.Clone(verbs[Gateway]), verb{word: "LMSG", op: OpHMsg, needsBlank: true, sizeArgCount: 2, fromLeaf: true})
 
 // verbs returns the verbs that the peer may send.
 func (p *Parser) verbs() []verb {
@@ -110,12 +110,12 @@ func findVerb(list []verb, buf []byte) (*verb, error) {
 	err := ErrUnknownOp
 	for i := range list {
 		v := &list[i]
-		if upper(buf[0]) != v.word[0] {
+		if toUpper(buf[0]) != v.word[0] {
 			continue
 		}
 		n := min(len(buf), len(v.word))
 		same := 1
-		for same < n && upper(buf[same]) == v.word[same] {
+		for same < n && toUpper(buf[same]) == v.word[same] {
 			same++
 		}
 		if same == len(v.word) {
@@ -132,7 +132,7 @@ func findVerb(list []verb, buf []byte) (*verb, error) {
 	return nil, err
 }
 
-func upper(c byte) byte {
+func toUpper(c byte) byte {
 	if 'a' <= c && c <= 'z' {
 		return c - 'a' + 'A'
 	}

@@ -11,16 +11,16 @@ import (
 // starts with the address that worked before. That address may by now lead to a different server, even to this one,
 // so further calls return the server's other possible addresses in turn.
 func (m *Manager) peerAddress(t *dialTarget) string {
-	connected := func() []string { return append([]string{t.address}, m.connectedAddresses(t.server)...) }
+	connected := func() []string { return append([]string{t.address}, m.connectedAddresses(t.serverID)...) }
 	for _, addresses := range []func() []string{connected, m.configuredAddresses} {
 		for _, a := range addresses() {
-			if !slices.Contains(t.tried, a) {
-				t.tried = append(t.tried, a)
+			if !slices.Contains(t.triedAddresses, a) {
+				t.triedAddresses = append(t.triedAddresses, a)
 				return a
 			}
 		}
 	}
-	t.tried = []string{t.address}
+	t.triedAddresses = []string{t.address}
 	return t.address
 }
 
@@ -59,8 +59,8 @@ func (m *Manager) configuredAddresses() (list []string) {
 	return list
 }
 
-// noteRouteToSelf records that dialing the route u has connected this server to itself.
-func (m *Manager) noteRouteToSelf(u *url.URL) {
+// recordRouteToSelf records that dialing the route u has connected this server to itself.
+func (m *Manager) recordRouteToSelf(u *url.URL) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if u != nil && !slices.Contains(m.selfHosts, u.Host) {

@@ -65,7 +65,7 @@ func TestCompressedRoutes(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			harness.Reaches(t, na, nb, "probe")
+			harness.AwaitDelivery(t, na, nb, "probe")
 			for size := 1; size <= 1_000_000; size *= 10 {
 				payload := bytes.Repeat([]byte{byte('a' + len(fmt.Sprint(size)))}, size)
 				if err := na.Publish("large", payload); err != nil {

@@ -19,39 +19,39 @@ const protocolLevel = trace.Level
 // Conn is a connection to another server of the cluster. It implements the route protocol on top of a core.Conn.
 type Conn struct {
 	// Immutable after construction.
-	conn         *core.Conn
-	manager      *Manager
-	settings     *Settings // the settings at the time the connection was created
-	url          *url.URL  // the URL that was dialed; nil for an accepted connection
-	address      string    // the address that url resolved to
-	explicit     bool      // url is a configured route
-	configuredAs string    // see dialTarget.configuredAs
-	gossip       int       // the gossip mode, if the server was discovered by gossip
-	server       string    // id of the server for an additional connection; "" for a first connection
+	conn           *core.Conn
+	manager        *Manager
+	settings       *Settings // the settings at the time the connection was created
+	url            *url.URL  // the URL that was dialed; nil for an accepted connection
+	address        string    // the address that url resolved to
+	explicit       bool      // url is a configured route
+	configuredHost string    // see dialTarget.configuredHost
+	gossipMode     int       // the gossip mode, if the server was discovered by gossip
+	serverID       string    // id of the server for an additional connection; "" for a first connection
 
 	// Owned by the read loop.
 	core.Operations
-	negotiated   bool // compression has been negotiated
-	connected    bool // the dialer's CONNECT was accepted
-	registered   bool
-	authServerID string // the other server's id, if its first INFO says that it requires credentials
-	unauthorized bool   // the other server has refused the credentials
-	dialedNext   bool   // the next connection of the pool is being dialed
-	accounts     link.AccountCache
+	compressionNegotiated bool // compression has been negotiated
+	connectAccepted       bool // the dialer's CONNECT was accepted
+	registered            bool
+	authServerID          string // the other server's id, if its first INFO says that it requires credentials
+	unauthorized          bool   // the other server has refused the credentials
+	dialedNext            bool   // the next connection of the pool is being dialed
+	accounts              link.AccountCache
 
 	// Set on registration and immutable from then on.
-	slot      int    // index in the connection pool
-	dedicated string // the account that the connection is dedicated to; "" for a pool connection
+	slot             int    // index in the connection pool
+	dedicatedAccount string // the account that the connection is dedicated to; "" for a pool connection
 	// dedicatedName is the dedicated account's name as a byte slice, or nil for a pool connection.
 	dedicatedName []byte
 
 	compressionMode string     // compression mode, as negotiated
-	compressed      *link.Conn // nil without compression
+	compressedConn  *link.Conn // nil without compression
 
 	open    atomic.Bool // the handshake is complete, so the connection may be used
 	refused atomic.Bool // the other server refused this dedicated connection
 
-	lateProbe atomic.Pointer[<-chan struct{}] // the last probe on which AwaitInterest timed out
+	timedOutProbe atomic.Pointer[<-chan struct{}] // the last probe on which AwaitInterest timed out
 
 	info      atomic.Pointer[protocol.Info] // the other server's INFO
 	authTimer atomic.Pointer[time.Timer]
@@ -59,21 +59,21 @@ type Conn struct {
 	peerCredentials atomic.Pointer[link.Credentials] // the other server's credentials, on an accepted connection
 	login           link.Login                       // this server's credentials, on a dialed connection
 
-	// sent is the set of accounts whose complete interest was sent to the other server. An account's entry changes
+	// sentAccounts is the set of accounts whose complete interest was sent to the other server. An account's entry changes
 	// under that account's interest lock; the set's mutex guards against concurrent changes for different accounts.
-	sent sentAccounts
+	sentAccounts sentAccounts
 }
 
 func (m *Manager) newConn(nc net.Conn, t *dialTarget) *Conn {
 	s := m.settings()
 	c := &Conn{manager: m, settings: s}
 	if t != nil {
-		c.url, c.explicit, c.gossip, c.server, c.dedicated = t.url, t.explicit, t.gossip, t.server, t.account
-		c.address, c.configuredAs = nc.RemoteAddr().String(), t.configuredAs
+		c.url, c.explicit, c.gossipMode, c.serverID, c.dedicatedAccount = t.url, t.explicit, t.gossipMode, t.serverID, t.account
+		c.address, c.configuredHost = nc.RemoteAddr().String(), t.configuredHost
 	}
 	c.conn = m.deps.Broker.NewConn(nc, core.KindRoute, c)
 	c.Operations = core.NewOperations(c.conn, protocol.Route, c)
-	c.Parser.Dedicated = c.dedicated != ""
+	c.Parser.Dedicated = c.dedicatedAccount != ""
 	c.conn.SetLimits(s.MaxPending, s.WriteDeadline, 0)
 	c.conn.SetInputLimits(-1, s.MaxControlLine)
 	// Check each outgoing message, because a wildcard subscription can match subjects that must not be exported.
@@ -111,11 +111,11 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	case protocol.OpUnsubscribe:
 		c.conn.RemoveInterest(p.Key)
 	case protocol.OpPing:
-		c.conn.AnswerPing()
+		c.conn.HandlePing()
 	case protocol.OpPong:
-		c.conn.NotePong()
-		if c.compressed != nil {
-			c.compressed.RecordRTT(c.conn.RTT())
+		c.conn.HandlePong()
+		if c.compressedConn != nil {
+			c.compressedConn.RecordRTT(c.conn.RTT())
 		}
 		c.manager.dialNextOfPool(c)
 	case protocol.OpConnect:
@@ -125,7 +125,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	case protocol.OpErr:
 		c.manager.deps.Broker.Log().Errorf("%s - Route Error '%s'", c.conn, p.Arg)
 		c.unauthorized = bytes.Contains(p.Arg, []byte(protocol.ErrAuthorization.Text))
-		c.refused.Store(c.dedicated != "" && !c.unauthorized)
+		c.refused.Store(c.dedicatedAccount != "" && !c.unauthorized)
 		return protocol.ErrClientError
 	}
 	return nil // A+, A- and +OK are ignored on routes
@@ -136,13 +136,13 @@ func (c *Conn) Refused(err error, p *protocol.Parser) {
 	link.LogParseError(c.manager.deps.Broker.Log(), c.conn, err, p)
 }
 
-// Dedicated returns the account that the connection is dedicated to, or "" for a pool connection.
-func (c *Conn) Dedicated() string { return c.dedicated }
+// DedicatedAccount returns the account that the connection is dedicated to, or "" for a pool connection.
+func (c *Conn) DedicatedAccount() string { return c.dedicatedAccount }
 
 // Compression returns the compression mode for sending.
 func (c *Conn) Compression() string {
-	if c.compressed != nil {
-		return c.compressed.Level()
+	if c.compressedConn != nil {
+		return c.compressedConn.Level()
 	}
 	return c.compressionMode
 }
@@ -152,7 +152,7 @@ func (c *Conn) Regrant(*core.Grant) {}
 
 // Closed is called when the connection has closed. It removes the connection from the Manager.
 func (c *Conn) Closed(reason protocol.CloseReason) {
-	c.stopTimer()
+	c.stopAuthTimer()
 	c.manager.deps.Broker.Log().Noticef("%s - Router connection closed: %s", c.conn, reason)
 	c.manager.unregister(c)
 }

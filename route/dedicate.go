@@ -2,18 +2,18 @@ package route
 
 import "slices"
 
-// dedicateAccount moves an account from the pool to a dedicated connection with the server id, which requests this after a
+// moveToDedicatedRoute moves an account from the pool to a dedicated connection with the server id, which requests this after a
 // configuration reload. Both sides send their interest in the account again on the new connection. Until then, no
 // messages of the account pass between the two servers. [route.md 7.5]
-func (c *Conn) dedicateAccount(id, account string) {
+func (c *Conn) moveToDedicatedRoute(id, account string) {
 	m := c.manager
-	if !m.deps.Known(account) {
+	if !m.deps.AccountExists(account) {
 		return
 	}
 	m.mu.Lock()
-	if p := m.peers[id]; p != nil && p.pooled && !p.settings.dedicated(account) {
+	if p := m.peers[id]; p != nil && p.pooled && !p.settings.isDedicated(account) {
 		s := *p.settings
-		s.Accounts = append(slices.Clip(s.Accounts), account)
+		s.DedicatedAccounts = append(slices.Clip(s.DedicatedAccounts), account)
 		next := *p
 		next.settings = &s
 		m.peers[id] = &next
@@ -27,13 +27,13 @@ func (c *Conn) dedicateAccount(id, account string) {
 	}
 }
 
-// dedicated reports whether an account has a dedicated connection to the server id, either by this server's
+// isDedicated reports whether an account has a dedicated connection to the server id, either by this server's
 // configuration or because that server has requested one.
-func (m *Manager) dedicated(id, account string) bool {
+func (m *Manager) isDedicated(id, account string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if p := m.peers[id]; p != nil {
-		return p.settings.dedicated(account)
+		return p.settings.isDedicated(account)
 	}
-	return m.settings().dedicated(account)
+	return m.settings().isDedicated(account)
 }

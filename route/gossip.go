@@ -22,7 +22,7 @@ const (
 // [R-43] [route.md 10]
 func (m *Manager) gossip(c *Conn, info *protocol.Info, first bool) {
 	heard := c.url != nil && !c.explicit
-	if !first && c.dedicated == "" || heard && c.gossip != gossipOverride || info.GossipMode == gossipDisabled {
+	if !first && c.dedicatedAccount == "" || heard && c.gossipMode != gossipOverride || info.GossipMode == gossipDisabled {
 		return
 	}
 	news := *info
@@ -33,8 +33,8 @@ func (m *Manager) gossip(c *Conn, info *protocol.Info, first bool) {
 	}
 	for _, p := range *m.peerSnapshot.Load() {
 		other := p.firstConn()
-		if c.dedicated != "" {
-			other = p.dedicated[c.dedicated]
+		if c.dedicatedAccount != "" {
+			other = p.dedicated[c.dedicatedAccount]
 		}
 		if other != nil && p.id != info.ServerID {
 			news.GossipMode = c.gossipModeFor(other)
@@ -70,5 +70,5 @@ func (m *Manager) dialGossiped(info *protocol.Info) {
 			return // a configured route, which is already being dialed
 		}
 	}
-	m.solicit(&dialTarget{manager: m, url: u, retries: m.settings().ConnectRetries, gossip: info.GossipMode})
+	m.solicit(&dialTarget{manager: m, url: u, maxRetries: m.settings().ConnectRetries, gossipMode: info.GossipMode})
 }

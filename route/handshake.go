@@ -57,7 +57,7 @@ func (m *Manager) serveDialed(nc net.Conn, t *dialTarget) *Conn {
 		}
 		c.conn.SetTransport(tc)
 	}
-	c.connected = true
+	c.connectAccepted = true
 	if !c.login.SendConnect(c.conn, c.buildConnect, m.deps.Trust) {
 		c.conn.Discard(protocol.TLSHandshakeFailure)
 		return c
@@ -70,7 +70,7 @@ func (m *Manager) serveDialed(nc net.Conn, t *dialTarget) *Conn {
 // buildConnect returns the CONNECT to send on a dialed connection, with the current credentials.
 func (c *Conn) buildConnect() *protocol.LinkConnect {
 	s := c.manager.settings()
-	hello := &protocol.LinkConnect{Cluster: s.Name, Dynamic: s.Dynamic, LeafOrigin: true, LeafNoOrigin: true}
+	hello := &protocol.LinkConnect{Cluster: s.Name, Dynamic: s.DynamicName, LeafOrigin: true, LeafNoOrigin: true}
 	hello.Echo, hello.Headers, hello.Name, hello.TLSRequired = true, true, c.manager.deps.Info().ServerID, s.TLS != nil
 	login := c.credentials(s)
 	hello.User, hello.Pass = login.User, login.Password
@@ -81,15 +81,15 @@ func (c *Conn) buildConnect() *protocol.LinkConnect {
 // route, they come from that route's URL. For a server learned by gossip, they are the cluster's own user name and
 // password.
 func (c *Conn) credentials(s *Settings) link.Credentials {
-	if c.configuredAs == "" {
+	if c.configuredHost == "" {
 		return link.Credentials{User: s.Username, Password: s.Password}
 	}
-	return link.CredentialsOf(cmp.Or(s.route(&url.URL{Host: c.configuredAs}), c.url))
+	return link.CredentialsOf(cmp.Or(s.findRoute(&url.URL{Host: c.configuredHost}), c.url))
 }
 
 // awaitInfo closes the connection if the other server sends no INFO in time.
 func (c *Conn) awaitInfo() {
-	c.authTimer.Store(c.manager.settings().pings().StartHandshakeTimer(c.conn))
+	c.authTimer.Store(c.manager.settings().pingPolicy().StartHandshakeTimer(c.conn))
 }
 
 // handleConnect validates the dialing server's CONNECT. A repeated CONNECT replaces the credentials of the previous
@@ -117,10 +117,10 @@ func (c *Conn) handleConnect(arg []byte) error {
 	case connect.Cluster != s.Name && !m.adoptClusterName(connect.Cluster, connect.Dynamic):
 		return link.Refuse(protocol.ClusterNameConflict, "Rejecting connection, cluster name %q does not match %q", connect.Cluster, s.Name)
 	}
-	c.connected = true
+	c.connectAccepted = true
 	c.Parser.ConnectFirst = false
 	if !c.registered {
-		c.stopTimer()
+		c.stopAuthTimer()
 		c.awaitInfo()
 	}
 	return nil
@@ -139,10 +139,10 @@ func (c *Conn) handleInfo(arg []byte) error {
 	own := c.manager.deps.Info()
 	switch {
 	case info.ServerID == own.ServerID:
-		c.manager.noteRouteToSelf(c.url)
+		c.manager.recordRouteToSelf(c.url)
 		// This server has connected to itself.
 		return link.CloseSilently(protocol.DuplicateRoute)
-	case c.server != "" && info.ServerID != c.server:
+	case c.serverID != "" && info.ServerID != c.serverID:
 		// The address now leads to a different server than the one this connection was dialed for.
 		return link.CloseSilently(protocol.DuplicateRoute)
 	case c.manager.hasOtherClusterName(info):
@@ -151,7 +151,7 @@ func (c *Conn) handleInfo(arg []byte) error {
 		c.manager.deps.Broker.Log().Errorf("%s - Remote server has a duplicate name: %q", c.conn, info.ServerName)
 		return link.CloseSilently(protocol.DuplicateServerName)
 	}
-	if !c.negotiated {
+	if !c.compressionNegotiated {
 		if check := c.manager.deps.CheckStaple; check != nil {
 			if err := check(c.conn, info); err != nil {
 				return err
@@ -173,7 +173,7 @@ func (c *Conn) handleInfo(arg []byte) error {
 // negotiateCompression negotiates compression with the other server, and starts it if both sides agree. In that case the result
 // again is true, because the other server sends its INFO a second time, compressed.
 func (c *Conn) negotiateCompression(info *protocol.Info) (again bool, err error) {
-	c.negotiated = true
+	c.compressionNegotiated = true
 	s := c.manager.settings().Compression
 	if c.compressionMode, err = s.Negotiate(info.Compression); err != nil || !link.Compresses(c.compressionMode) {
 		return false, err
@@ -182,8 +182,8 @@ func (c *Conn) negotiateCompression(info *protocol.Info) (again bool, err error)
 	own.Compression = c.compressionMode
 	line := own.Marshal()
 	wrap := func(nc net.Conn) net.Conn {
-		c.compressed = link.NewConn(nc, c.compressionMode, s)
-		return c.compressed
+		c.compressedConn = link.NewConn(nc, c.compressionMode, s)
+		return c.compressedConn
 	}
 	if c.url != nil {
 		c.conn.WrapTransport(line, wrap)
@@ -198,11 +198,11 @@ func (c *Conn) negotiateCompression(info *protocol.Info) (again bool, err error)
 // for an accepted connection checkSlot takes them from the other server's INFO and records them in c.
 func (c *Conn) checkSlot(info *protocol.Info) error {
 	s := c.manager.settings()
-	pooled, size := s.pooled(info.RoutePoolSize)
+	pooled, size := s.negotiatePool(info.RoutePoolSize)
 	if c.url != nil {
-		if c.dedicated != "" && !pooled {
+		if c.dedicatedAccount != "" && !pooled {
 			c.refused.Store(true)
-			return dedicatedRouteError(c.dedicated)
+			return dedicatedRouteError(c.dedicatedAccount)
 		}
 		return nil
 	}
@@ -210,14 +210,14 @@ func (c *Conn) checkSlot(info *protocol.Info) error {
 	switch {
 	case account != "" && !pooled:
 		return dedicatedRouteError(account)
-	case account != "" && !c.manager.dedicated(info.ServerID, account):
+	case account != "" && !c.manager.isDedicated(info.ServerID, account):
 		return link.Refuse(protocol.MissingAccount, "No route for account %q", account)
-	case account != "" && !c.manager.deps.Known(account):
+	case account != "" && !c.manager.deps.AccountExists(account):
 		return link.Refuse(protocol.MissingAccount, "Unable to lookup account %q: account missing", account)
 	case info.RoutePoolIdx < 0 || info.RoutePoolIdx >= size:
 		return link.Refuse(protocol.ProtocolViolation, "Invalid route pool index: %d - pool size is %d", info.RoutePoolIdx, size)
 	}
-	c.dedicated, c.slot = account, info.RoutePoolIdx
+	c.dedicatedAccount, c.slot = account, info.RoutePoolIdx
 	return nil
 }
 
@@ -225,7 +225,7 @@ func dedicatedRouteError(account string) error {
 	return link.Refuse(protocol.ProtocolViolation, "Not possible to have a dedicated route for account %q between those servers", account)
 }
 
-func (c *Conn) stopTimer() {
+func (c *Conn) stopAuthTimer() {
 	if t := c.authTimer.Swap(nil); t != nil {
 		t.Stop()
 	}

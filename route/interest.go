@@ -56,7 +56,7 @@ func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
 		if c == nil || !c.open.Load() {
 			continue
 		}
-		if c.sent.add(acc) {
+		if c.sentAccounts.add(acc) {
 			c.sendInterest(acc, i, now)
 			continue
 		}
@@ -73,7 +73,7 @@ const interestTimeout = time.Second / 2
 func (m *Manager) AwaitInterest(acc *core.Account) {
 	probes := make(map[*Conn]<-chan struct{})
 	for _, p := range *m.peerSnapshot.Load() {
-		if c := p.connFor(acc.Name()); c != nil && c.open.Load() && !c.isLate() {
+		if c := p.connFor(acc.Name()); c != nil && c.open.Load() && !c.hasOverdueProbe() {
 			probes[c] = c.conn.Probe()
 		}
 	}
@@ -83,14 +83,14 @@ func (m *Manager) AwaitInterest(acc *core.Account) {
 		select {
 		case <-done:
 		case <-ctx.Done():
-			c.lateProbe.Store(&done)
+			c.timedOutProbe.Store(&done)
 		}
 	}
 }
 
-// isLate reports whether the other server has not yet responded to a probe that timed out.
-func (c *Conn) isLate() bool {
-	done := c.lateProbe.Load()
+// hasOverdueProbe reports whether the other server has not yet responded to a probe that timed out.
+func (c *Conn) hasOverdueProbe() bool {
+	done := c.timedOutProbe.Load()
 	if done == nil {
 		return false
 	}
@@ -123,7 +123,7 @@ func (c *Conn) sendSnapshot() {
 			continue
 		}
 		acc.WithInterestLock(func() {
-			if !c.sent.add(acc) {
+			if !c.sentAccounts.add(acc) {
 				c.sendAllInterest(acc, c.manager.tallies.Of(acc))
 			}
 		})
@@ -164,7 +164,7 @@ func (c *Conn) appendInterest(dst []byte, acc *core.Account, i link.Interest, n 
 		return dst
 	}
 	in := &protocol.Interest{Origin: c.origin(i.Origin), Subject: i.Subject, Queue: i.Queue, Weight: int(n)}
-	if c.dedicated == "" {
+	if c.dedicatedAccount == "" {
 		in.Account = acc.Name()
 	}
 	if !c.conn.MayAnnounce(acc, in) {

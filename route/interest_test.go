@@ -20,13 +20,13 @@ func newRoutedManager(t *testing.T, respond <-chan struct{}) *Manager {
 	t.Helper()
 	goroutines := new(group.Group)
 	m := New(Deps{
-		Broker:     core.New(goroutines, new(testutil.Log)),
-		Info:       func() *protocol.Info { return &protocol.Info{ServerID: "A", ServerName: "A"} },
-		System:     func() *core.Account { return nil },
-		Authorize:  func(_, _ string) bool { return true },
-		ClientURLs: func() []string { return nil }, WebURLs: func() []string { return nil }, LeafURLs: func() []string { return nil },
-		Joined: func(*core.Conn) {}, Left: func(string) {}, Changed: func() {},
-	}, &Settings{Name: "C", PingInterval: time.Minute, PingMax: 2, MaxControlLine: 4096, MaxPending: 1 << 20, WriteDeadline: time.Minute})
+		Broker:        core.New(goroutines, new(testutil.Log)),
+		Info:          func() *protocol.Info { return &protocol.Info{ServerID: "A", ServerName: "A"} },
+		SystemAccount: func() *core.Account { return nil },
+		Authorize:     func(_, _ string) bool { return true },
+		ClientURLs:    func() []string { return nil }, WebSocketURLs: func() []string { return nil }, LeafURLs: func() []string { return nil },
+		ServerJoined: func(*core.Conn) {}, ServerLeft: func(string) {}, URLsChanged: func() {},
+	}, &Settings{Name: "C", PingInterval: time.Minute, MaxPingsOut: 2, MaxControlLine: 4096, MaxPending: 1 << 20, WriteDeadline: time.Minute})
 	near, far := netx.Pipe()
 	t.Cleanup(goroutines.Wait)
 	t.Cleanup(func() { _ = far.Close() })

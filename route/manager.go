@@ -19,8 +19,8 @@ type Deps struct {
 	Broker *core.Broker
 	// Info returns the server's INFO, without the fields that are specific to routes.
 	Info func() *protocol.Info
-	// System returns the system account, or nil if there is none.
-	System func() *core.Account
+	// SystemAccount returns the system account, or nil if there is none.
+	SystemAccount func() *core.Account
 	// Authorize checks the credentials of another server.
 	Authorize func(user, password string) bool
 	// Trust checks another server's certificate against the current options. It may be nil.
@@ -28,38 +28,38 @@ type Deps struct {
 	// CheckStaple returns an error if another server sent no OCSP staple although it should have, judging by its
 	// first INFO. It may be nil.
 	CheckStaple func(*core.Conn, *protocol.Info) error
-	// Known reports whether an account exists, even if it has not been used here yet.
-	Known func(account string) bool
+	// AccountExists reports whether an account exists, even if it has not been used here yet.
+	AccountExists func(account string) bool
 	// ClientURLs returns the addresses at which clients can reach this server.
 	ClientURLs func() []string
-	// WebURLs returns the addresses at which WebSocket clients can reach this server.
-	WebURLs func() []string
+	// WebSocketURLs returns the addresses at which WebSocket clients can reach this server.
+	WebSocketURLs func() []string
 	// LeafURLs returns the addresses at which leafnodes can reach this server.
 	LeafURLs func() []string
-	// Joined is called with the first connection to a server that has joined the cluster. [G-10]
-	Joined func(c *core.Conn)
-	// Left is called with the name of a server when the last connection to it is closed.
-	Left func(server string)
-	// Gossip is called with each INFO about gateways that another server sends. [G-10]
-	Gossip func(info *protocol.Info)
-	// Changed is called, with no lock held, when the cluster's client URLs have changed.
-	Changed func()
-	// Renamed is called when the cluster's name has changed.
-	Renamed func()
+	// ServerJoined is called with the first connection to a server that has joined the cluster. [G-10]
+	ServerJoined func(c *core.Conn)
+	// ServerLeft is called with the name of a server when the last connection to it is closed.
+	ServerLeft func(server string)
+	// GatewayGossip is called with each INFO about gateways that another server sends. [G-10]
+	GatewayGossip func(info *protocol.Info)
+	// URLsChanged is called, with no lock held, when the cluster's client URLs have changed.
+	URLsChanged func()
+	// ClusterRenamed is called when the cluster's name has changed.
+	ClusterRenamed func()
 }
 
 // Manager manages all route connections of a server.
 type Manager struct {
 	*link.Acceptor
-	deps    Deps
-	current atomic.Pointer[Settings]
-	tallies link.Tallies // the interest announced to the cluster
+	deps            Deps
+	currentSettings atomic.Pointer[Settings]
+	tallies         link.Tallies // the interest announced to the cluster
 
-	mu        sync.Mutex             // guards the fields below
-	peers     map[string]*peer       // by server id
-	dialing   map[string]*dialTarget // by address
-	everUp    bool                   // at least one route has been established since startup
-	selfHosts []string               // hosts of configured routes that have led to this server itself
+	mu            sync.Mutex             // guards the fields below
+	peers         map[string]*peer       // by server id
+	dialing       map[string]*dialTarget // by address
+	everConnected bool                   // at least one route has been established since startup
+	selfHosts     []string               // hosts of configured routes that have led to this server itself
 
 	peerSnapshot atomic.Pointer[[]*peer] // a snapshot of peers that can be read without mu
 }
@@ -70,13 +70,13 @@ func New(deps Deps, s *Settings) *Manager {
 		Acceptor: link.NewAcceptor(deps.Broker, s.Network, s.Host, s.Port), deps: deps,
 		peers: make(map[string]*peer), dialing: make(map[string]*dialTarget),
 	}
-	m.current.Store(s)
+	m.currentSettings.Store(s)
 	m.peerSnapshot.Store(new([]*peer))
 	return m
 }
 
 // settings returns the current settings. A reload or a new cluster name replaces them.
-func (m *Manager) settings() *Settings { return m.current.Load() }
+func (m *Manager) settings() *Settings { return m.currentSettings.Load() }
 
 // Listen opens the cluster port.
 func (m *Manager) Listen() error {
@@ -90,13 +90,13 @@ func (m *Manager) Listen() error {
 func (m *Manager) Start() {
 	log := m.deps.Broker.Log()
 	log.Noticef("Cluster name is %s", m.settings().Name)
-	if m.settings().Dynamic {
+	if m.settings().DynamicName {
 		log.Warnf("Cluster name was dynamically generated, consider setting one")
 	}
 	log.Noticef("Listening for route connections on %s", netx.JoinHostPort(m.settings().Host, m.Port()))
 	m.Serve("route", m.serveAccepted)
 	for _, u := range m.settings().Routes {
-		m.solicit(&dialTarget{manager: m, url: u, configuredAs: u.Host, explicit: true})
+		m.solicit(&dialTarget{manager: m, url: u, configuredHost: u.Host, explicit: true})
 	}
 }
 
@@ -134,9 +134,9 @@ func (m *Manager) ClientURLs(own bool) []string {
 	return m.urls(own, m.deps.ClientURLs, func(i *protocol.Info) []string { return i.ConnectURLs })
 }
 
-// WebURLs is like ClientURLs, but returns the URLs for WebSocket clients.
-func (m *Manager) WebURLs(own bool) []string {
-	return m.urls(own, m.deps.WebURLs, func(i *protocol.Info) []string { return i.WSConnectURLs })
+// WebSocketURLs is like ClientURLs, but returns the URLs for WebSocket clients.
+func (m *Manager) WebSocketURLs(own bool) []string {
+	return m.urls(own, m.deps.WebSocketURLs, func(i *protocol.Info) []string { return i.WSConnectURLs })
 }
 
 func (m *Manager) urls(own bool, here func() []string, there func(*protocol.Info) []string) []string {
@@ -144,7 +144,7 @@ func (m *Manager) urls(own bool, here func() []string, there func(*protocol.Info
 		return nil
 	}
 	m.mu.Lock()
-	up := m.everUp
+	up := m.everConnected
 	m.mu.Unlock()
 	if !up {
 		return nil
@@ -176,8 +176,8 @@ func (m *Manager) peerURLs(urls []string, there func(*protocol.Info) []string) [
 	return urls
 }
 
-// LameDuck notifies the other servers that this server has entered lame duck mode.
-func (m *Manager) LameDuck() {
+// AnnounceLameDuck notifies the other servers that this server has entered lame duck mode.
+func (m *Manager) AnnounceLameDuck() {
 	for _, c := range m.Peers() {
 		info := m.info()
 		info.LameDuck = true
@@ -200,14 +200,14 @@ func (m *Manager) info() *protocol.Info {
 	i.AuthRequired = m.settings().Username != ""
 	i.TLSRequired, i.TLSVerify = m.settings().TLS != nil, m.settings().TLS != nil
 	i.CanStaple, i.Intents = i.TLSRequired, true
-	i.Cluster, i.Dynamic = m.settings().Name, m.settings().Dynamic
+	i.Cluster, i.Dynamic = m.settings().Name, m.settings().DynamicName
 	i.Import, i.Export = m.Permissions()
 	i.LeafOrigin, i.LeafOriginUnsub, i.LeafNoOrigin = true, true, true
 	i.ClientID, i.ClientIP, i.Nonce, i.XKey, i.APILevel, i.JetStream = 0, "", "", "", 0, false
 	i.RoutePoolSize, i.Compression = m.settings().PoolSize, m.settings().Compression.Mode
 	i.ConnectURLs, i.LeafURLs = nil, m.deps.LeafURLs()
 	if !m.settings().NoAdvertise {
-		i.ConnectURLs, i.WSConnectURLs = m.deps.ClientURLs(), m.deps.WebURLs()
+		i.ConnectURLs, i.WSConnectURLs = m.deps.ClientURLs(), m.deps.WebSocketURLs()
 	}
 	return i
 }

@@ -25,8 +25,8 @@ func (c *Conn) accountOf(name []byte) *core.Account {
 // StartTrace decides whether this server traces a message received from the route, and reports whether to go on
 // processing the message. The route's import permissions must allow the trace destination. [T-14]
 func (c *Conn) StartTrace(m *core.Msg, p *protocol.Parser) (process bool) {
-	return c.conn.StartTrace(m, core.TraceRules{Account: string(p.Account) + c.dedicated, MayTrace: func(dest string) bool {
-		return !link.IsForbiddenTraceDest(dest, m.Account, c.manager.deps.System()) && c.manager.settings().Import.MayPublish([]byte(dest))
+	return c.conn.StartTrace(m, core.TraceRules{Account: string(p.Account) + c.dedicatedAccount, MayTrace: func(dest string) bool {
+		return !link.IsForbiddenTraceDest(dest, m.Account, c.manager.deps.SystemAccount()) && c.manager.settings().Import.MayPublish([]byte(dest))
 	}})
 }
 

@@ -21,18 +21,18 @@ func (m *Manager) adoptClusterName(name string, dynamic bool) bool {
 	case name == old.Name:
 		m.mu.Unlock()
 		return true
-	case !old.Dynamic, dynamic && name < old.Name:
+	case !old.DynamicName, dynamic && name < old.Name:
 		m.mu.Unlock()
 		return false
 	}
 	next := *old
 	next.Name = name
-	m.current.Store(&next)
+	m.currentSettings.Store(&next)
 	parted := m.detachAllLocked()
 	m.mu.Unlock()
 	m.deps.Broker.Log().Noticef("Cluster name updated to %s", name)
 	m.closeDetached(parted, protocol.ClusterNameConflict)
-	m.deps.Renamed()
+	m.deps.ClusterRenamed()
 	return true
 }
 
@@ -63,6 +63,6 @@ func (m *Manager) closeDetached(list []*Conn, reason protocol.CloseReason) {
 		c.conn.Close(reason)
 	}
 	if len(list) > 0 {
-		m.deps.Changed()
+		m.deps.URLsChanged()
 	}
 }

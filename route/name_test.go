@@ -47,7 +47,7 @@ func TestClusterNamesAgree(t *testing.T) {
 			if a.ClusterName() != want || b.ClusterName() != want {
 				t.Errorf("names %q and %q, want %q", a.ClusterName(), b.ClusterName(), want)
 			}
-			harness.Reaches(t, harness.ConnectTo(t, a.ClientURL()), harness.ConnectTo(t, b.ClientURL()), "probe")
+			harness.AwaitDelivery(t, harness.ConnectTo(t, a.ClientURL()), harness.ConnectTo(t, b.ClientURL()), "probe")
 		})
 	}
 }

@@ -62,7 +62,7 @@ func (p *peer) connFor(account string) *Conn {
 	switch {
 	case !p.pooled:
 		return p.slots[0]
-	case p.settings.dedicated(account):
+	case p.settings.isDedicated(account):
 		return p.dedicated[account]
 	}
 	return p.slots[Slot(account, p.settings.PoolSize)]
@@ -76,12 +76,12 @@ func (p *peer) replace(c, at *Conn) *peer {
 		n.dedicated[acc] = d
 	}
 	switch {
-	case c.dedicated == "":
+	case c.dedicatedAccount == "":
 		n.slots[c.slot] = at
 	case at == nil:
-		delete(n.dedicated, c.dedicated)
+		delete(n.dedicated, c.dedicatedAccount)
 	default:
-		n.dedicated[c.dedicated] = at
+		n.dedicated[c.dedicatedAccount] = at
 	}
 	return n
 }
@@ -89,15 +89,15 @@ func (p *peer) replace(c, at *Conn) *peer {
 // connInSlotOf returns the connection that currently occupies the pool slot or dedicated account of c, or nil if
 // there is none.
 func (p *peer) connInSlotOf(c *Conn) *Conn {
-	if c.dedicated != "" {
-		return p.dedicated[c.dedicated]
+	if c.dedicatedAccount != "" {
+		return p.dedicated[c.dedicatedAccount]
 	}
 	return p.slots[c.slot]
 }
 
-// pooled reports whether pooling is used with a server whose pool size is theirs. It also returns the number of pool
+// negotiatePool reports whether pooling is used with a server whose pool size is theirs. It also returns the number of pool
 // connections, which is the greater of the two servers' pool sizes.
-func (s *Settings) pooled(theirs int) (yes bool, size int) {
+func (s *Settings) negotiatePool(theirs int) (yes bool, size int) {
 	if s.PoolSize <= 0 || theirs <= 0 {
 		return false, 1
 	}
@@ -136,10 +136,10 @@ func (m *Manager) claimSlot(c *Conn, id string, theirs int) (displaced *Conn, fi
 	}
 	p := m.peers[id]
 	if p == nil {
-		yes, size := s.pooled(theirs)
+		yes, size := s.negotiatePool(theirs)
 		p = &peer{id: id, settings: s, pooled: yes, slots: make([]*Conn, size)}
 	}
-	if c.url != nil && c.dedicated == "" && p.pooled {
+	if c.url != nil && c.dedicatedAccount == "" && p.pooled {
 		if c.slot = p.freeSlot(); c.slot < 0 {
 			c.slot = 0
 			return nil, false, false
@@ -152,9 +152,9 @@ func (m *Manager) claimSlot(c *Conn, id string, theirs int) (displaced *Conn, fi
 	if old != nil && !replaces(c, old, greater) {
 		return nil, false, false
 	}
-	first = c.dedicated == "" && p.empty()
+	first = c.dedicatedAccount == "" && p.empty()
 	m.peers[id] = p.replace(c, c)
-	m.everUp = m.everUp || first
+	m.everConnected = m.everConnected || first
 	m.publishPeersLocked()
 	return old, first, true
 }
@@ -174,7 +174,7 @@ func (m *Manager) releaseSlot(c *Conn, id string) (lastOfPool, last bool) {
 		delete(m.peers, id)
 	}
 	m.publishPeersLocked()
-	return c.dedicated == "" && p.empty(), last
+	return c.dedicatedAccount == "" && p.empty(), last
 }
 
 // publishPeersLocked updates the lock-free snapshot of the peers.

@@ -90,8 +90,8 @@ func everywhere(t *testing.T, a, b *server.Server) {
 	t.Helper()
 	for _, acc := range []string{"APP", "BPP", "ACC1", "PIN"} {
 		na, nb := as(t, a, acc), as(t, b, acc)
-		harness.Reaches(t, na, nb, "to.b")
-		harness.Reaches(t, nb, na, "to.a")
+		harness.AwaitDelivery(t, na, nb, "to.b")
+		harness.AwaitDelivery(t, nb, na, "to.a")
 	}
 }
 

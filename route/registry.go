@@ -22,10 +22,10 @@ func (m *Manager) register(c *Conn, info *protocol.Info) error {
 	if displaced != nil {
 		displaced.conn.Close(protocol.DuplicateRoute)
 	}
-	c.stopTimer()
+	c.stopAuthTimer()
 	if c.url != nil {
 		own := m.info()
-		own.Compression, own.RoutePoolIdx, own.RouteAccount, own.GossipMode = c.compressionMode, c.slot, c.dedicated, c.gossip
+		own.Compression, own.RoutePoolIdx, own.RouteAccount, own.GossipMode = c.compressionMode, c.slot, c.dedicatedAccount, c.gossipMode
 		c.conn.Send(own.Marshal())
 	}
 	c.registered = true
@@ -34,17 +34,17 @@ func (m *Manager) register(c *Conn, info *protocol.Info) error {
 	c.renewLogin()
 	m.deps.Broker.Log().Noticef("%s - Route connection created", c.conn)
 	c.conn.EstimateRTT()
-	c.conn.StartPing(m.settings().pings().Interval, m.settings().PingMax, true)
+	c.conn.StartPing(m.settings().pingPolicy().Interval, m.settings().MaxPingsOut, true)
 	c.sendSnapshot()
 	m.dialPool(c, info)
 	// Announcements that were sent on a displaced pool connection may have been lost, so repeat them.
-	again := displaced != nil && c.dedicated == ""
+	again := displaced != nil && c.dedicatedAccount == ""
 	m.gossip(c, info, first || again)
 	if first || again {
-		m.deps.Joined(c.conn)
+		m.deps.ServerJoined(c.conn)
 	}
 	if first {
-		m.deps.Changed()
+		m.deps.URLsChanged()
 	}
 	return nil
 }
@@ -53,15 +53,15 @@ func (m *Manager) register(c *Conn, info *protocol.Info) error {
 func (c *Conn) setFormat(info *protocol.Info) {
 	style := core.LinkStyle(protocol.AppendRouteMsg)
 	switch {
-	case c.dedicated != "":
-		style, c.dedicatedName = formatWithoutAccount, []byte(c.dedicated)
+	case c.dedicatedAccount != "":
+		style, c.dedicatedName = formatWithoutAccount, []byte(c.dedicatedAccount)
 		c.Parser.Dedicated = true
 	case !info.LeafOrigin:
 		style = formatWithoutOrigin
 	}
 	c.conn.SetLink(style, info.Headers, info.Proto >= trace.Level)
 	c.conn.SetPeerLimits(0, info.MaxControlLine)
-	c.conn.SetRemoteIntents(info.Intents)
+	c.conn.SetPeerSupportsIntents(info.Intents)
 	c.Parser.UnsubOrigin = info.LeafOriginUnsub || info.LeafNoOrigin
 }
 
@@ -79,12 +79,12 @@ func (m *Manager) unregister(c *Conn) {
 	}
 	lastOfPool, last := m.releaseSlot(c, info.ServerID)
 	if lastOfPool {
-		m.deps.Changed()
+		m.deps.URLsChanged()
 	}
 	// Report the server as gone only after its last connection has closed. Otherwise a message from it could still be
 	// read afterwards and be mistaken for a sign that it is alive.
 	if last {
-		m.deps.Left(info.ServerName)
+		m.deps.ServerLeft(info.ServerName)
 	}
 }
 
@@ -104,18 +104,18 @@ func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 	case c.manager.hasOtherClusterName(info):
 		return link.CloseSilently(protocol.ClusterNameConflict)
 	case info.RouteAccReqID != "":
-		c.dedicateAccount(known.ServerID, info.RouteAccount)
+		c.moveToDedicatedRoute(known.ServerID, info.RouteAccount)
 		info.RouteAccount = ""
 		c.conn.Reply(info.Marshal()) // [route.md 7.5]
 		return nil
 	case info.Gateway != "" || info.GatewayCmd != 0:
-		c.manager.deps.Gossip(info)
+		c.manager.deps.GatewayGossip(info)
 		return nil
 	case info.ServerID != known.ServerID:
 		c.manager.dialGossiped(info)
 	default:
 		c.info.Store(info)
-		c.manager.deps.Changed()
+		c.manager.deps.URLsChanged()
 	}
 	return nil
 }

@@ -13,10 +13,10 @@ import (
 func (m *Manager) Apply(next *Settings) {
 	m.mu.Lock()
 	old := m.settings()
-	if next.Dynamic {
+	if next.DynamicName {
 		next.Name = old.Name
 	}
-	m.current.Store(next)
+	m.currentSettings.Store(next)
 	var gone []*Conn
 	if old.sameHandshake(next) {
 		for _, p := range m.peers {
@@ -30,14 +30,14 @@ func (m *Manager) Apply(next *Settings) {
 	m.mu.Unlock()
 	m.closeDetached(gone, protocol.RouteRemoved)
 	for _, u := range next.Routes {
-		if old.route(u) == nil {
-			m.solicit(&dialTarget{manager: m, url: u, configuredAs: u.Host, explicit: true})
+		if old.findRoute(u) == nil {
+			m.solicit(&dialTarget{manager: m, url: u, configuredHost: u.Host, explicit: true})
 		}
 	}
 	for _, c := range m.Conns() {
 		c.renewLogin()
 	}
-	m.deps.Changed()
+	m.deps.URLsChanged()
 }
 
 // renewLogin sends a new CONNECT on a dialed connection if the credentials have changed, so that the connection stays
@@ -52,13 +52,13 @@ func (c *Conn) renewLogin() {
 // fitsSettings reports whether a connection is still valid under the settings s, which may differ from those it was
 // created with if a reload has happened since.
 func (c *Conn) fitsSettings(s *Settings) bool {
-	return c.settings.sameHandshake(s) && (!c.explicit || s.route(c.url) != nil)
+	return c.settings.sameHandshake(s) && (!c.explicit || s.findRoute(c.url) != nil)
 }
 
 // sameHandshake reports whether s and o agree in everything that is negotiated in the handshake: pool size, dedicated
 // accounts, compression and permissions.
 func (s *Settings) sameHandshake(o *Settings) bool {
-	return s.PoolSize == o.PoolSize && slices.Equal(s.Accounts, o.Accounts) && s.Compression.Equal(o.Compression) &&
+	return s.PoolSize == o.PoolSize && slices.Equal(s.DedicatedAccounts, o.DedicatedAccounts) && s.Compression.Equal(o.Compression) &&
 		samePermissions(s.Import, o.Import) && samePermissions(s.Export, o.Export)
 }
 
@@ -70,9 +70,9 @@ func samePermissions(a, b *access.Permissions) bool {
 	return slices.Equal(x.SubscribeAllow, y.SubscribeAllow) && slices.Equal(x.SubscribeDeny, y.SubscribeDeny)
 }
 
-// route returns the configured route that has the same host and port as u, or nil if there is none. The route's
+// findRoute returns the configured route that has the same host and port as u, or nil if there is none. The route's
 // credentials may differ from those in u.
-func (s *Settings) route(u *url.URL) *url.URL {
+func (s *Settings) findRoute(u *url.URL) *url.URL {
 	for _, r := range s.Routes {
 		if r.Host == u.Host {
 			return r

@@ -35,8 +35,8 @@ func TestThreeServersFindEachOther(t *testing.T) {
 		return a.NumRoutes() == 2 && b.NumRoutes() == 2 && c.NumRoutes() == 2
 	})
 	na, nb, nc := harness.ConnectTo(t, a.ClientURL()), harness.ConnectTo(t, b.ClientURL()), harness.ConnectTo(t, c.ClientURL())
-	harness.Reaches(t, nb, nc, "probe.1")
-	harness.Reaches(t, nc, na, "probe.2")
+	harness.AwaitDelivery(t, nb, nc, "probe.1")
+	harness.AwaitDelivery(t, nc, na, "probe.2")
 	sub, err := nc.SubscribeSync("news.*")
 	if err != nil {
 		t.Fatal(err)
@@ -44,7 +44,7 @@ func TestThreeServersFindEachOther(t *testing.T) {
 	if _, err := nc.SubscribeSync("news.a"); err != nil {
 		t.Fatal(err)
 	}
-	harness.Reaches(t, nb, nc, "probe.3") // what was subscribed before it is known there too
+	harness.AwaitDelivery(t, nb, nc, "probe.3") // what was subscribed before it is known there too
 	for i := range 50 {
 		if err := nb.Publish("news.a", fmt.Append(nil, i)); err != nil {
 			t.Fatal(err)
@@ -62,7 +62,7 @@ func TestThreeServersFindEachOther(t *testing.T) {
 	if _, err := na.Subscribe("ask", func(m *nats.Msg) { m.Respond(m.Data) }); err != nil {
 		t.Fatal(err)
 	}
-	harness.Reaches(t, nb, na, "probe.4")
+	harness.AwaitDelivery(t, nb, na, "probe.4")
 	if m, err := nb.Request("ask", []byte("x"), 10*time.Second); err != nil || string(m.Data) != "x" {
 		t.Errorf("response %v, %v", m, err)
 	}
@@ -74,7 +74,7 @@ func TestQueueGroupOverServers(t *testing.T) {
 	a := member(t, "A")
 	b := member(t, "B", a)
 	na, nb := harness.ConnectTo(t, a.ClientURL()), harness.ConnectTo(t, b.ClientURL())
-	harness.Reaches(t, na, nb, "probe.1")
+	harness.AwaitDelivery(t, na, nb, "probe.1")
 	got := make(chan string, 4000)
 	join := func(nc *nats.Conn, where string) {
 		if _, err := nc.QueueSubscribe("work", "q", func(*nats.Msg) { got <- where }); err != nil {
@@ -85,7 +85,7 @@ func TestQueueGroupOverServers(t *testing.T) {
 	for range 3 {
 		join(nb, "B")
 	}
-	harness.Reaches(t, na, nb, "probe.2")
+	harness.AwaitDelivery(t, na, nb, "probe.2")
 	const n = 2000
 	for range n {
 		if err := na.Publish("work", nil); err != nil {
@@ -116,11 +116,11 @@ func TestRouteComesBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	nb := harness.ConnectTo(t, b.ClientURL())
-	harness.Reaches(t, nb, na, "probe.1")
+	harness.AwaitDelivery(t, nb, na, "probe.1")
 	b.Shutdown()
 	harness.Until(t, "the route is gone", func() bool { return a.NumRoutes() == 0 })
 	again := member(t, "B", a)
-	harness.Reaches(t, harness.ConnectTo(t, again.ClientURL()), na, "probe.2")
+	harness.AwaitDelivery(t, harness.ConnectTo(t, again.ClientURL()), na, "probe.2")
 	if err := harness.ConnectTo(t, again.ClientURL()).Publish("still", nil); err != nil {
 		t.Fatal(err)
 	}
@@ -148,5 +148,5 @@ func TestStrangersAtTheClusterPort(t *testing.T) {
 		}
 	}
 	b := member(t, "B", a)
-	harness.Reaches(t, harness.ConnectTo(t, a.ClientURL()), harness.ConnectTo(t, b.ClientURL()), "probe")
+	harness.AwaitDelivery(t, harness.ConnectTo(t, a.ClientURL()), harness.ConnectTo(t, b.ClientURL()), "probe")
 }

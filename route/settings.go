@@ -13,33 +13,33 @@ import (
 
 // Settings holds the cluster configuration. It is immutable.
 type Settings struct {
-	Network     netx.Network
-	Name        string // of the cluster
-	Dynamic     bool   // the name was generated
-	Host        string
-	Port        int // 0 selects a free port
-	Advertise   string
-	NoAdvertise bool
-	Username    string // required of servers that dial in; empty for no authentication
-	Password    string
-	AuthTimeout time.Duration
-	TLS         *tls.Config
-	TLSTimeout  time.Duration
-	KnownOnly   bool // a dialing server's certificate must name a host in Routes
-	Routes      []*url.URL
+	Network        netx.Network
+	Name           string // of the cluster
+	DynamicName    bool   // the name was generated
+	Host           string
+	Port           int // 0 selects a free port
+	Advertise      string
+	NoAdvertise    bool
+	Username       string // required of servers that dial in; empty for no authentication
+	Password       string
+	AuthTimeout    time.Duration
+	TLS            *tls.Config
+	TLSTimeout     time.Duration
+	KnownHostsOnly bool // a dialing server's certificate must name a host in Routes
+	Routes         []*url.URL
 	// PoolSize is the number of pool connections to each other server, or 0 if pooling is turned off.
 	PoolSize int
-	// Accounts lists the accounts that have dedicated connections.
-	Accounts       []string
-	Compression    link.Compression
-	ConnectBackoff bool
-	Reports        link.FailureLogPolicy // how often failed connection attempts are logged
-	ConnectRetries int                   // for routes learned by gossip
+	// DedicatedAccounts lists the accounts that have dedicated connections.
+	DedicatedAccounts []string
+	Compression       link.Compression
+	ConnectBackoff    bool
+	FailureLog        link.FailureLogPolicy // how often failed connection attempts are logged
+	ConnectRetries    int                   // for routes learned by gossip
 	// Import restricts the subjects that other servers may send to this server, and Export those that this server
 	// sends to them. A nil value allows every subject.
 	Import, Export *access.Permissions
 	PingInterval   time.Duration
-	PingMax        int
+	MaxPingsOut    int
 	MaxControlLine int
 	MaxPending     int64
 	WriteDeadline  time.Duration
@@ -48,15 +48,15 @@ type Settings struct {
 // maxPingInterval is the longest interval of pings on routes. [route.md 17]
 const maxPingInterval = 30 * time.Second
 
-// pings returns the ping settings for route connections.
-func (s *Settings) pings() link.PingPolicy {
-	return link.NewPingPolicy(s.PingInterval, s.PingMax, maxPingInterval)
+// pingPolicy returns the ping settings for route connections.
+func (s *Settings) pingPolicy() link.PingPolicy {
+	return link.NewPingPolicy(s.PingInterval, s.MaxPingsOut, maxPingInterval)
 }
 
 // knownURLs returns the URLs of which a dialing server's certificate must match one, or nil if there is no such
 // restriction.
 func (s *Settings) knownURLs() []*url.URL {
-	if !s.KnownOnly {
+	if !s.KnownHostsOnly {
 		return nil
 	}
 	return append([]*url.URL{}, s.Routes...)
@@ -74,7 +74,7 @@ func (s *Settings) tlsName(t *dialTarget) string {
 	return netx.TLSServerName(t.url.Hostname(), hosts)
 }
 
-// dedicated reports whether an account is configured to have dedicated route connections.
-func (s *Settings) dedicated(account string) bool {
-	return s.PoolSize > 0 && slices.Contains(s.Accounts, account)
+// isDedicated reports whether an account is configured to have dedicated route connections.
+func (s *Settings) isDedicated(account string) bool {
+	return s.PoolSize > 0 && slices.Contains(s.DedicatedAccounts, account)
 }

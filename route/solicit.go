@@ -27,24 +27,24 @@ const (
 // dialTarget describes a connection to dial: either the first connection to a server, or an additional pool or dedicated
 // connection to a server that is already connected.
 type dialTarget struct {
-	url          *url.URL
-	explicit     bool
-	configuredAs string // host of the configured route that supplies the credentials; "" if learned by gossip
-	retries      int    // maximum number of retries, unless the route is configured
-	gossip       int    // the gossip mode, if the server was learned by gossip
-	server       string // id of the server for an additional connection; "" for a first connection
+	url            *url.URL
+	explicit       bool
+	configuredHost string // host of the configured route that supplies the credentials; "" if learned by gossip
+	maxRetries     int    // maximum number of retries, unless the route is configured
+	gossipMode     int    // the gossip mode, if the server was learned by gossip
+	serverID       string // id of the server for an additional connection; "" for a first connection
 	// address is the resolved address at which that server was reached. The URL's host name may also resolve to other
 	// servers.
 	address string
 	account string // the account that the connection is dedicated to; "" for the pool
 
 	// Owned by the goroutine that dials the target.
-	manager       *Manager
-	dialer        netx.Dialer
-	dialed        bool     // Connect has been called at least once
-	last          *Conn    // the connection of the latest attempt; nil if dialing failed
-	tried         []string // addresses tried since the last success
-	nameConflicts int      // number of attempts that ended in a cluster name conflict
+	manager        *Manager
+	dialer         netx.Dialer
+	dialed         bool     // Connect has been called at least once
+	lastConn       *Conn    // the connection of the latest attempt; nil if dialing failed
+	triedAddresses []string // addresses tried since the last success
+	nameConflicts  int      // number of attempts that ended in a cluster name conflict
 }
 
 // solicit starts a goroutine that dials a target until a route is established, and dials again whenever the route is
@@ -75,17 +75,17 @@ func (m *Manager) forgetTargetLocked(t *dialTarget) {
 // dedicated accounts at once. The pool connections are dialed one at a time: dialPool sends a PING on c, and the PONG
 // triggers dialNextOfPool. [route.md 7.2]
 func (m *Manager) dialPool(c *Conn, info *protocol.Info) {
-	pooled, _ := m.settings().pooled(info.RoutePoolSize)
-	if c.url == nil || !pooled || c.dedicated != "" {
+	pooled, _ := m.settings().negotiatePool(info.RoutePoolSize)
+	if c.url == nil || !pooled || c.dedicatedAccount != "" {
 		return
 	}
 	c.conn.MeasureRTT()
-	if c.server != "" {
+	if c.serverID != "" {
 		return
 	}
-	for _, acc := range m.settings().Accounts {
+	for _, acc := range m.settings().DedicatedAccounts {
 		if _, lacks := m.missingConn(info.ServerID, acc); lacks {
-			t := &dialTarget{manager: m, url: c.url, configuredAs: c.configuredAs, explicit: c.explicit, gossip: c.gossip, server: info.ServerID, address: c.address, account: acc}
+			t := &dialTarget{manager: m, url: c.url, configuredHost: c.configuredHost, explicit: c.explicit, gossipMode: c.gossipMode, serverID: info.ServerID, address: c.address, account: acc}
 			m.deps.Broker.Go("dial route", func() { m.keepConnected(t) })
 		}
 	}
@@ -94,13 +94,13 @@ func (m *Manager) dialPool(c *Conn, info *protocol.Info) {
 // dialNextOfPool dials the next missing connection of the pool that c belongs to. It does so at most once for each
 // established connection c.
 func (m *Manager) dialNextOfPool(c *Conn) {
-	if c.url == nil || c.dedicated != "" || c.dialedNext || !c.registered {
+	if c.url == nil || c.dedicatedAccount != "" || c.dialedNext || !c.registered {
 		return
 	}
 	c.dialedNext = true
 	id := c.info.Load().ServerID
 	if _, lacks := m.missingConn(id, ""); lacks {
-		t := &dialTarget{manager: m, url: c.url, configuredAs: c.configuredAs, explicit: c.explicit, gossip: c.gossip, server: id, address: c.address}
+		t := &dialTarget{manager: m, url: c.url, configuredHost: c.configuredHost, explicit: c.explicit, gossipMode: c.gossipMode, serverID: id, address: c.address}
 		m.deps.Broker.Go("dial route", func() { m.keepConnected(t) })
 	}
 }
@@ -108,13 +108,13 @@ func (m *Manager) dialNextOfPool(c *Conn) {
 // keepConnected dials a target, and dials it again after each failure or disconnect for as long as the connection is
 // needed.
 func (m *Manager) keepConnected(t *dialTarget) {
-	m.KeepConnected(t, func() link.FailureLogPolicy { return m.settings().Reports })
+	m.KeepConnected(t, func() link.FailureLogPolicy { return m.settings().FailureLog })
 }
 
 // Connect makes one connection and serves it until it ends.
 func (t *dialTarget) Connect() error {
 	m, dialedBefore := t.manager, t.dialed
-	t.dialed, t.last = true, nil
+	t.dialed, t.lastConn = true, nil
 	if dialedBefore && !m.isWanted(t) {
 		return link.ErrUnwanted
 	}
@@ -128,9 +128,9 @@ func (t *dialTarget) Connect() error {
 		return err
 	}
 	m.dialOtherAddresses(t)
-	t.last = m.serveDialed(nc, t)
-	if t.server != "" && t.last.registered {
-		t.address, t.tried = t.last.address, nil
+	t.lastConn = m.serveDialed(nc, t)
+	if t.serverID != "" && t.lastConn.registered {
+		t.address, t.triedAddresses = t.lastConn.address, nil
 	}
 	return nil
 }
@@ -142,39 +142,39 @@ func (t *dialTarget) ReportFailure(failures int, err error) {
 
 // NextAttempt returns the pause before the next attempt to dial the target, and whether to make another attempt.
 func (t *dialTarget) NextAttempt(failures int) (pause time.Duration, again bool) {
-	if t.last == nil {
-		if t.server == "" && !t.explicit && failures > t.retries {
+	if t.lastConn == nil {
+		if t.serverID == "" && !t.explicit && failures > t.maxRetries {
 			return 0, false
 		}
-		return t.manager.settings().delay(t.explicit, failures), true
+		return t.manager.settings().retryDelay(t.explicit, failures), true
 	}
-	if !t.manager.shouldRedial(t.last, t) {
+	if !t.manager.shouldRedial(t.lastConn, t) {
 		return 0, false
 	}
-	reason, _ := t.last.conn.Closed()
+	reason, _ := t.lastConn.conn.Closed()
 	// Skip the longer pause of configured routes if the connection was closed only so that it reconnects after a
 	// reload, or if it led to this server itself and another address is to be tried.
-	atOnce := reason == protocol.RouteRemoved || t.last.isThisServer()
-	return t.manager.settings().delay(t.explicit && !atOnce || t.last.unauthorized, failures), true
+	atOnce := reason == protocol.RouteRemoved || t.lastConn.isThisServer()
+	return t.manager.settings().retryDelay(t.explicit && !atOnce || t.lastConn.unauthorized, failures), true
 }
 
 // isWanted reports whether a target should still be dialed. A configured route is wanted as long as it stays in the
 // configuration. An additional connection is wanted if its slot is empty and the server is still connected, so when
 // all connections to a server are lost, only the first one is dialed again.
 func (m *Manager) isWanted(t *dialTarget) bool {
-	if t.server == "" {
-		return !t.explicit || m.configured(t)
+	if t.serverID == "" {
+		return !t.explicit || m.refreshConfiguredTarget(t)
 	}
-	linked, lacks := m.missingConn(t.server, t.account)
+	linked, lacks := m.missingConn(t.serverID, t.account)
 	return linked && lacks
 }
 
-// configured reports whether the target's route is still in the configuration, which a reload may have changed. If
+// refreshConfiguredTarget reports whether the target's route is still in the configuration, which a reload may have changed. If
 // so, it updates the target's URL. If not, it removes the target from m.dialing.
-func (m *Manager) configured(t *dialTarget) bool {
+func (m *Manager) refreshConfiguredTarget(t *dialTarget) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	u := m.settings().route(t.url)
+	u := m.settings().findRoute(t.url)
 	if u == nil {
 		m.forgetTargetLocked(t)
 		return false
@@ -183,8 +183,8 @@ func (m *Manager) configured(t *dialTarget) bool {
 	return true
 }
 
-// delay returns the pause before the next attempt, given the number of consecutive failures.
-func (s *Settings) delay(explicit bool, failures int) time.Duration {
+// retryDelay returns the pause before the next attempt, given the number of consecutive failures.
+func (s *Settings) retryDelay(explicit bool, failures int) time.Duration {
 	d := rand.N(dialJitter)
 	switch {
 	case s.ConnectBackoff && failures > 0:
@@ -203,7 +203,7 @@ func (m *Manager) shouldRedial(c *Conn, t *dialTarget) bool {
 	switch {
 	case c.refused.Load():
 		return false
-	case t.server != "":
+	case t.serverID != "":
 		return c.registered || m.Pause(dialPause)
 	case c.isThisServer():
 		return t.dialer.MarkSelf(t.url.Hostname())
@@ -239,7 +239,7 @@ func (c *Conn) isThisServer() bool {
 }
 
 func (m *Manager) dial(t *dialTarget) (net.Conn, error) {
-	if t.server != "" {
+	if t.serverID != "" {
 		return m.settings().Network.Dial(m.peerAddress(t), dialTimeout)
 	}
 	host, port, err := netx.SplitHostPort(t.url.Host, defaultPort)
@@ -254,7 +254,7 @@ func (m *Manager) dial(t *dialTarget) (net.Conn, error) {
 // split into groups that never connect to each other.
 func (m *Manager) dialOtherAddresses(t *dialTarget) {
 	others := t.dialer.OtherAddresses()
-	if !t.explicit || t.server != "" || len(others) == 0 {
+	if !t.explicit || t.serverID != "" || len(others) == 0 {
 		return
 	}
 	// Copy the URL, because a reload may replace t.url while the goroutine runs.
@@ -272,7 +272,7 @@ func (m *Manager) dialOtherAddresses(t *dialTarget) {
 			if host, _, err := net.SplitHostPort(addr); err == nil && !linked[host] {
 				u := configured
 				u.Host = addr
-				m.solicit(&dialTarget{manager: m, url: &u, configuredAs: configured.Host})
+				m.solicit(&dialTarget{manager: m, url: &u, configuredHost: configured.Host})
 			}
 		}
 	})

@@ -25,7 +25,7 @@ func (s *Server) LookupAccount(name string) (*Account, error) {
 	found := &Account{Name: name}
 	switch {
 	case hasOperators(opts):
-		if !s.operators.manager.IsOpen() || s.operators.manager.UseAccount(name) != nil {
+		if !s.operators.manager.IsOpen() || s.operators.manager.LoadAccount(name) != nil {
 			return nil, errNoAccount
 		}
 	case name == core.GlobalAccount || !opts.NoSystemAccount && name == opts.SystemAccount:
@@ -78,7 +78,7 @@ func (a runningAccount) EnableJetStream(limits *JetStreamAccountLimits) error {
 	if limits != nil {
 		l = *limitsOf(limits)
 	}
-	s.enabledLimits.Store(a.name, &l)
+	s.runtimeLimits.Store(a.name, &l)
 	if err := e.Enable(acc, l, nil); err != nil || hasOperators(opts) {
 		return err
 	}

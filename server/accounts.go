@@ -21,13 +21,13 @@ type compiledAccounts struct {
 
 // compiledAccount is the compiled configuration of one account.
 type compiledAccount struct {
-	account  *core.Account
-	mappings *subject.Mappings
-	tracing  *core.Tracing
-	limits   core.AccountLimits
-	exports  []*core.Export
-	streams  []*core.StreamImport
-	services []*core.ServiceImport
+	account        *core.Account
+	mappings       *subject.Mappings
+	tracing        *core.Tracing
+	limits         core.AccountLimits
+	exports        []*core.Export
+	streamImports  []*core.StreamImport
+	serviceImports []*core.ServiceImport
 }
 
 // compileAccounts compiles the options for accounts and users. It creates accounts that do not exist yet, but does
@@ -38,10 +38,10 @@ func (s *Server) compileAccounts(opts *Options) (*compiledAccounts, error) {
 	}
 	st := &compiledAccounts{rules: &auth.Rules{
 		Users: make(map[string]*auth.User), NKeys: make(map[string]*auth.User),
-		Token: opts.Authorization, TokenProxyRequired: opts.ProxyRequired, Global: s.broker.Account(core.GlobalAccount),
+		Token: opts.Authorization, TokenProxyRequired: opts.ProxyRequired, GlobalAccount: s.broker.Account(core.GlobalAccount),
 		MapTLS: opts.TLSMap,
 	}}
-	global := compiledAccount{account: st.rules.Global, limits: core.Unlimited}
+	global := compiledAccount{account: st.rules.GlobalAccount, limits: core.Unlimited}
 	// The cluster name is needed because a mapping's destination may be restricted to one cluster.
 	cluster := cmp.Or(opts.Cluster.Name, opts.Gateway.Name)
 	if s.routes != nil {
@@ -123,12 +123,12 @@ func (s *Server) buildUsers(r *auth.Rules, opts *Options) error {
 		}
 	}
 	if opts.Username != "" {
-		r.Single = &auth.User{Name: opts.Username, Password: opts.Password, Account: r.Global, ProxyRequired: opts.ProxyRequired}
+		r.SingleUser = &auth.User{Name: opts.Username, Password: opts.Password, Account: r.GlobalAccount, ProxyRequired: opts.ProxyRequired}
 	}
-	r.Open = !opts.AuthorizationBlock && onlySystemUsers(r, opts)
+	r.AllowAnonymous = !opts.AuthorizationBlock && onlySystemUsers(r, opts)
 	if opts.NoAuthUser != "" {
-		if r.Default = r.Users[opts.NoAuthUser]; r.Default == nil {
-			r.Default = r.NKeys[opts.NoAuthUser]
+		if r.DefaultUser = r.Users[opts.NoAuthUser]; r.DefaultUser == nil {
+			r.DefaultUser = r.NKeys[opts.NoAuthUser]
 		}
 	}
 	return nil
@@ -146,7 +146,7 @@ func defaultPermissions(opts *Options, a *conf.Account) *conf.Permissions {
 // onlySystemUsers reports whether all configured users belong to the system account. In that case, other clients can
 // still connect without credentials.
 func onlySystemUsers(r *auth.Rules, opts *Options) bool {
-	if opts.NoSystemAccount || opts.AuthCallout != nil || r.Token != "" || r.Single != nil {
+	if opts.NoSystemAccount || opts.AuthCallout != nil || r.Token != "" || r.SingleUser != nil {
 		return false
 	}
 	for _, users := range []map[string]*auth.User{r.Users, r.NKeys} {
@@ -191,8 +191,8 @@ func (s *Server) applyAccounts(st *compiledAccounts) error {
 		a.account.SetTracing(a.tracing)
 		a.account.SetLimits(a.limits)
 		a.account.SetExports(a.exports)
-		a.account.SetStreamImports(a.streams)
-		services, err := s.withSystemServices(a.account, a.services)
+		a.account.SetStreamImports(a.streamImports)
+		services, err := s.withSystemServices(a.account, a.serviceImports)
 		if err != nil {
 			return err
 		}
@@ -210,7 +210,7 @@ func (s *Server) withSystemServices(acc *core.Account, services []*core.ServiceI
 	if s.system == nil {
 		return services, nil
 	}
-	own, err := s.system.Imports(acc)
+	own, err := s.system.ServiceImports(acc)
 	if err != nil {
 		return nil, err
 	}

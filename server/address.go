@@ -37,17 +37,17 @@ func (s *Server) ClientURL() string {
 // WebsocketURL returns the URL for a WebSocket client on this machine, "" when there is no
 // WebSocket listener.
 func (s *Server) WebsocketURL() string {
-	if s.web == nil {
+	if s.webSocket == nil {
 		return ""
 	}
 	opts := s.getOpts()
 	s.mu.Lock()
-	port, ok := addrPort(s.web.listener)
+	port, ok := addrPort(s.webSocket.listener)
 	s.mu.Unlock()
 	if !ok {
 		return ""
 	}
-	return (&url.URL{Scheme: webScheme(opts), Host: net.JoinHostPort(localHost(opts.Websocket.Host), fmt.Sprint(port))}).String()
+	return (&url.URL{Scheme: webSocketScheme(opts), Host: net.JoinHostPort(localHost(opts.Websocket.Host), fmt.Sprint(port))}).String()
 }
 
 // localHost returns the host to dial from this machine in order to reach a listener that is bound to host.
@@ -120,8 +120,8 @@ func (s *Server) chosenPorts() []chosenPort {
 	if s.gateways != nil {
 		ports = append(ports, chosenPort{s.gateways.Listener(), func(o *Options) *int { return &o.Gateway.Port }})
 	}
-	if s.web != nil {
-		ports = append(ports, chosenPort{s.web.listener, func(o *Options) *int { return &o.Websocket.Port }})
+	if s.webSocket != nil {
+		ports = append(ports, chosenPort{s.webSocket.listener, func(o *Options) *int { return &o.Websocket.Port }})
 	}
 	return ports
 }
@@ -146,7 +146,7 @@ func (s *Server) restoreRandomPorts(old, next *Options) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if old.StoreDir == "" && next.StoreDir == s.storeDir {
+	if old.StoreDir == "" && next.StoreDir == s.tempStoreDir {
 		next.StoreDir = ""
 	}
 }

@@ -14,25 +14,25 @@ import (
 // verifies JWTs in operator mode, or calls an auth callout service.
 func (s *Server) newAuthenticator(opts *Options, trust *operator.Trust) (core.Authenticator, error) {
 	asker, err := callout.NewRequester(callout.Config{
-		Broker: s.broker, Keys: s.id.signer, Curve: s.id.curve, Server: s.calloutServer,
+		Broker: s.broker, SigningKey: s.id.signer, CurveKey: s.id.curveKey, Server: s.calloutServer,
 		Timeout: func() time.Duration { return seconds(s.getOpts().AuthTimeout) },
-		Refused: func(acc *core.Account, c *core.Conn) {
+		OnRefused: func(acc *core.Account, c *core.Conn) {
 			if s.system != nil {
-				s.system.Refused(acc, c)
+				s.system.PublishCalloutRefusal(acc, c)
 			}
 		},
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.asker = asker
+	s.calloutRequester = asker
 	if trust == nil {
 		s.callout = callout.NewStatic(s.auth, asker, s.calloutRules(opts))
 		return s.callout, nil
 	}
 	s.wireOperators(opts, trust)
 	s.operators.manager.SetDelegate(func(c *core.Conn, req *protocol.Connect, d operator.Delegation) (*jwt.UserClaims, error) {
-		return asker.RequestUser(c, req, callout.Target{Account: d.Account, Issuer: d.ID, XKey: d.XKey, Token: d.Token, Signed: d.Signed})
+		return asker.RequestUser(c, req, callout.Target{Account: d.Account, Issuer: d.ID, XKey: d.XKey, UserClaims: d.UserClaims, MaySign: d.MaySign})
 	})
 	return s.operators.manager, nil
 }
@@ -44,7 +44,7 @@ func (s *Server) calloutRules(opts *Options) *callout.Rules {
 		return nil
 	}
 	return &callout.Rules{
-		Issuer: b.Issuer, Account: s.broker.Account(b.Account), Users: b.AuthUsers, XKey: b.XKey, Allowed: b.AllowedAccounts,
+		Issuer: b.Issuer, Account: s.broker.Account(b.Account), ExemptUsers: b.AuthUsers, XKey: b.XKey, AllowedAccounts: b.AllowedAccounts,
 	}
 }
 

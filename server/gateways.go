@@ -18,7 +18,7 @@ func (s *Server) newGateways(opts *Options) *gateway.Manager {
 		return nil
 	}
 	return gateway.New(gateway.Deps{
-		Broker: s.broker, Info: newInfo(s.baseInfo), System: s.systemAccount, ClusterURLs: s.peerGatewayURLs, InCluster: s.inCluster,
+		Broker: s.broker, Info: newInfoFunc(s.fillBaseInfo), SystemAccount: s.systemAccount, ClusterURLs: s.peerGatewayURLs, InCluster: s.inCluster,
 		RouteTo: s.routeTo, SendToRoutes: s.sendToRoutes, InterestChanged: s.gatewayInterestChanged, AccountChanged: s.gatewayAccountChanged,
 		CheckStaple: s.stapleCheck(revocation.Gateway), Trust: s.keepIfTrusted,
 		Authorize: func(user, password string) bool {
@@ -37,9 +37,9 @@ func gatewaySettings(opts *Options) *gateway.Settings {
 		Network: network(opts),
 		Name:    g.Name, Host: g.Host, Port: g.Port, Advertise: g.Advertise,
 		AuthTimeout: seconds(g.AuthTimeout),
-		TLS:         g.TLSConfig, TLSTimeout: revocation.DialTimeout(g.TLSBlock, seconds(g.TLSTimeout)), KnownOnly: g.TLSBlock != nil && g.TLSBlock.KnownURLs,
-		ConnectRetries: g.ConnectRetries, ConnectBackoff: g.ConnectBackoff, Reports: failureLogPolicy(opts),
-		RejectUnknown: g.RejectUnknown, PingInterval: opts.PingInterval, PingMax: opts.MaxPingsOut,
+		TLS:         g.TLSConfig, TLSTimeout: revocation.DialTimeout(g.TLSBlock, seconds(g.TLSTimeout)), KnownHostsOnly: g.TLSBlock != nil && g.TLSBlock.KnownURLs,
+		ConnectRetries: g.ConnectRetries, ConnectBackoff: g.ConnectBackoff, FailureLog: failureLogPolicy(opts),
+		RejectUnknown: g.RejectUnknown, PingInterval: opts.PingInterval, MaxPingsOut: opts.MaxPingsOut,
 		MaxControlLine: int(opts.MaxControlLine), MaxPending: opts.MaxPending, WriteDeadline: opts.WriteDeadline,
 	}
 	set.Username, set.Password = defaultLinkCredentials(g.Users())
@@ -53,25 +53,25 @@ func gatewaySettings(opts *Options) *gateway.Settings {
 	return set
 }
 
-// routeInfo fills in the INFO that this server sends on routes: baseInfo plus the server's gateway address.
-func (s *Server) routeInfo(info *protocol.Info) {
-	s.baseInfo(info)
+// fillRouteInfo fills in the INFO that this server sends on routes: fillBaseInfo plus the server's gateway address.
+func (s *Server) fillRouteInfo(info *protocol.Info) {
+	s.fillBaseInfo(info)
 	if s.gateways != nil {
 		info.GatewayURL = s.gateways.URL()
 	}
 }
 
-// routeJoined sends this server's information about other clusters' gateways over a newly connected route.
-func (s *Server) routeJoined(c *core.Conn) {
+// onRouteConnected sends this server's information about other clusters' gateways over a newly connected route.
+func (s *Server) onRouteConnected(c *core.Conn) {
 	if s.gateways != nil {
-		s.gateways.Joined(c)
+		s.gateways.ServerJoined(c)
 	}
 }
 
-// routeGossip handles an INFO about gateways that was received over a route.
-func (s *Server) routeGossip(info *protocol.Info) {
+// handleGatewayGossip handles an INFO about gateways that was received over a route.
+func (s *Server) handleGatewayGossip(info *protocol.Info) {
 	if s.gateways != nil {
-		s.gateways.Gossip(info)
+		s.gateways.HandleGossip(info)
 	}
 }
 
@@ -129,7 +129,7 @@ func (s *Server) sendToRoutes(line []byte) {
 func (s *Server) gatewayInterestChanged(account string, i link.Interest, by int32) {
 	s.leafnodes.GatewayInterestChanged(account, i, by)
 	if e := s.jetstream.Load(); e != nil {
-		e.FarInterestChanged(account, i.Subject)
+		e.RemoteInterestChanged(account, i.Subject)
 	}
 }
 
@@ -137,7 +137,7 @@ func (s *Server) gatewayInterestChanged(account string, i link.Interest, by int3
 // than for one subject. For the system account, it also publishes this server's statistics.
 func (s *Server) gatewayAccountChanged(account string) {
 	if e := s.jetstream.Load(); e != nil {
-		e.FarInterestChanged(account, "")
+		e.RemoteInterestChanged(account, "")
 	}
 	if s.system != nil && account == s.system.Account().Name() {
 		s.system.PublishStatsz()
@@ -206,5 +206,5 @@ func (s *Server) gatewayState() *monitor.GatewayState {
 }
 
 func gatewayLink(c *gateway.Conn) monitor.GatewayLink {
-	return monitor.GatewayLink{Name: c.Info().Gateway, ServerID: c.Info().ServerID, Conn: c.Core(), Configured: c.Configured()}
+	return monitor.GatewayLink{Name: c.Info().Gateway, ServerID: c.Info().ServerID, Conn: c.Core(), Configured: c.IsConfigured()}
 }

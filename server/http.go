@@ -31,10 +31,10 @@ type httpServer struct {
 
 // The limits of the monitoring endpoint.
 const (
-	httpHeaderTimeout = 5 * time.Second
-	httpWriteTimeout  = 30 * time.Second
-	httpStopTimeout   = 2 * time.Second
-	httpHeaderBytes   = 16 << 10
+	httpHeaderTimeout  = 5 * time.Second
+	httpWriteTimeout   = 30 * time.Second
+	httpStopTimeout    = 2 * time.Second
+	maxHTTPHeaderBytes = 16 << 10
 )
 
 // HandleHTTP adds a page to the monitoring endpoint. It must be called before Start.
@@ -68,7 +68,7 @@ func (s *Server) startMonitoring(opts *Options) error {
 	srv := &http.Server{
 		Handler:           s.monitor.Handler(opts.HTTPBasePath),
 		BaseContext:       func(net.Listener) context.Context { return serving },
-		ReadHeaderTimeout: httpHeaderTimeout, WriteTimeout: httpWriteTimeout, MaxHeaderBytes: httpHeaderBytes,
+		ReadHeaderTimeout: httpHeaderTimeout, WriteTimeout: httpWriteTimeout, MaxHeaderBytes: maxHTTPHeaderBytes,
 		ErrorLog: log.New(debugWriter{s}, "", 0),
 	}
 	// Cancel the requests' contexts on shutdown, so that handlers that stream events return.

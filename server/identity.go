@@ -21,11 +21,11 @@ const apiLevel = 5
 // configured one, or else equals the id.
 type identity struct {
 	// signer returns the key that signs authorization requests.
-	signer func() (nkeys.KeyPair, error)
-	curve  nkeys.KeyPair // encrypts authorization requests
-	public string        // server id, in the form of a public nkey ("N...")
-	xkey   string        // public key of curve ("X...")
-	name   string
+	signer    func() (nkeys.KeyPair, error)
+	curveKey  nkeys.KeyPair // encrypts authorization requests
+	publicKey string        // server id, in the form of a public nkey ("N...")
+	xkey      string        // public key of curve ("X...")
+	name      string
 }
 
 func newIdentity(opts *Options) (*identity, error) {
@@ -33,15 +33,15 @@ func newIdentity(opts *Options) (*identity, error) {
 	if err != nil {
 		return nil, fmt.Errorf("server curve key: %w", err)
 	}
-	id := &identity{signer: sync.OnceValues(nkeys.CreateServer), curve: curve, name: opts.ServerName}
-	if id.public, err = id.newID(opts); err != nil {
+	id := &identity{signer: sync.OnceValues(nkeys.CreateServer), curveKey: curve, name: opts.ServerName}
+	if id.publicKey, err = id.newID(opts); err != nil {
 		return nil, fmt.Errorf("server id: %w", err)
 	}
 	if id.xkey, err = curve.PublicKey(); err != nil {
 		return nil, fmt.Errorf("server curve key: %w", err)
 	}
 	if id.name == "" {
-		id.name = id.public
+		id.name = id.publicKey
 	}
 	return id, nil
 }
@@ -82,7 +82,7 @@ func random32() []byte {
 // fillInfo fills in the part of INFO that identifies the server.
 func (id *identity) fillInfo(info *protocol.Info, opts *Options) {
 	*info = protocol.Info{
-		ServerID: id.public, ServerName: id.name, Version: Version, Proto: 1, Go: runtime.Version(),
+		ServerID: id.publicKey, ServerName: id.name, Version: Version, Proto: 1, Go: runtime.Version(),
 		Host: opts.Host, Port: opts.Port, APILevel: apiLevel, XKey: id.xkey,
 		MaxPayload: int64(opts.MaxPayload),
 	}

@@ -19,7 +19,7 @@ func TestIdentity(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !nkeys.IsValidPublicServerKey(id.public) || !nkeys.IsValidPublicCurveKey(id.xkey) || id.name != id.public {
+		if !nkeys.IsValidPublicServerKey(id.publicKey) || !nkeys.IsValidPublicCurveKey(id.xkey) || id.name != id.publicKey {
 			t.Errorf("%s: %+v", name, id)
 		}
 		keys, err := id.signer()
@@ -34,19 +34,19 @@ func TestIdentity(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if (public == id.public) != (name != "neither") {
-			t.Errorf("%s: it signs as %s and is known as %s", name, public, id.public)
+		if (public == id.publicKey) != (name != "neither") {
+			t.Errorf("%s: it signs as %s and is known as %s", name, public, id.publicKey)
 		}
 		other, err := newIdentity(opts)
-		if err != nil || other.public == id.public || other.xkey == id.xkey {
+		if err != nil || other.publicKey == id.publicKey || other.xkey == id.xkey {
 			t.Errorf("%s: two servers are one, %v", name, err)
 		}
 		// Its curve key opens what was sealed for it.
-		sealed, err := other.curve.Seal([]byte("x"), id.xkey)
+		sealed, err := other.curveKey.Seal([]byte("x"), id.xkey)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if open, err := id.curve.Open(sealed, other.xkey); err != nil || string(open) != "x" {
+		if open, err := id.curveKey.Open(sealed, other.xkey); err != nil || string(open) != "x" {
 			t.Errorf("%s: opened %q, %v", name, open, err)
 		}
 	}

@@ -37,9 +37,9 @@ func (s *Server) buildImports(st *compiledAccounts, accounts []*conf.Account) er
 }
 
 func newExport(e *conf.Export) *core.Export {
-	x := &core.Export{Subject: e.Stream, Approved: e.Accounts, Threshold: e.ResponseThreshold, AllowTrace: e.AllowTrace}
+	x := &core.Export{Subject: e.Stream, ApprovedAccounts: e.Accounts, ResponseThreshold: e.ResponseThreshold, AllowTrace: e.AllowTrace}
 	if e.Service != "" {
-		x.Subject, x.Service = e.Service, true
+		x.Subject, x.IsService = e.Service, true
 	}
 	if l := e.Latency; l != nil {
 		x.Latency = &core.Latency{Subject: l.Subject, Sampling: l.Sampling}
@@ -68,10 +68,10 @@ func (s *Server) addImport(as *compiledAccount, name string, im *conf.Import, fr
 			to = im.Prefix + "." + im.Stream
 		}
 		stream, err := core.NewStreamImport(account, im.Stream, to, im.AllowTrace)
-		as.streams = append(as.streams, stream)
+		as.streamImports = append(as.streamImports, stream)
 		return err
 	}
 	service, err := core.NewServiceImport(account, im.Service, im.To, im.Share, exports[export])
-	as.services = append(as.services, service)
+	as.serviceImports = append(as.serviceImports, service)
 	return err
 }

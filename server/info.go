@@ -7,9 +7,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// baseInfo fills in the server's current INFO, without the fields that differ between
+// fillBaseInfo fills in the server's current INFO, without the fields that differ between
 // clients. [P-4]
-func (s *Server) baseInfo(info *protocol.Info) {
+func (s *Server) fillBaseInfo(info *protocol.Info) {
 	opts := s.getOpts()
 	s.id.fillInfo(info, opts)
 	s.mu.Lock()
@@ -27,23 +27,23 @@ func (s *Server) baseInfo(info *protocol.Info) {
 	}
 }
 
-// fullInfo is baseInfo plus the JetStream fields. It is only for clients and leafnodes: a route or gateway peer that
+// fillFullInfo is fillBaseInfo plus the JetStream fields. It is only for clients and leafnodes: a route or gateway peer that
 // saw these fields would treat this server as a member of its meta group. [route.md 3.1]
-func (s *Server) fullInfo(info *protocol.Info) {
-	s.baseInfo(info)
+func (s *Server) fillFullInfo(info *protocol.Info) {
+	s.fillBaseInfo(info)
 	info.JetStream = s.jetstream.Load() != nil
 	info.Domain = s.getOpts().JetStreamDomain
 }
 
-// monitoredInfo fills in the client INFO in the form that the monitoring pages show.
-func (s *Server) monitoredInfo(info *protocol.Info) {
-	s.baseInfo(info)
+// fillMonitoredInfo fills in the client INFO in the form that the monitoring pages show.
+func (s *Server) fillMonitoredInfo(info *protocol.Info) {
+	s.fillBaseInfo(info)
 	info.AuthRequired = s.clients.Settings().AuthRequired
-	info.WSConnectURLs = s.clusterWebAddrs()
+	info.WSConnectURLs = s.clusterWebSocketAddrs()
 }
 
-// newInfo returns a function that allocates an INFO and fills it in.
-func newInfo(fill func(*protocol.Info)) func() *protocol.Info {
+// newInfoFunc returns a function that allocates an INFO and fills it in.
+func newInfoFunc(fill func(*protocol.Info)) func() *protocol.Info {
 	return func() *protocol.Info {
 		info := new(protocol.Info)
 		fill(info)

@@ -68,7 +68,7 @@ func (s *Server) gatewayInterest() (list []monitor.LinkInterest) {
 func (s *Server) leafInterest() (list []monitor.LinkInterest) {
 	for _, c := range s.leafnodes.Peers() {
 		l := monitor.LinkInterest{Type: "leafnode", Peer: c.Core().Name(), Told: make(monitor.InterestSet), Held: make(monitor.InterestSet)}
-		name := c.Accounts()
+		name := c.DescribeAccounts()
 		c.EachSentInterest(func(i link.Interest, n int32) { l.Told.Add(name, i.Subject, i.Queue, n) })
 		for _, sub := range c.Core().Subscriptions() {
 			l.Held.Add(name, sub.Subject(), sub.Queue(), sub.Weight())

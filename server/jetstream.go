@@ -36,12 +36,12 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 		Dir: s.streamsDir(opts), MaxMemory: opts.JetStreamMaxMemory, MaxStore: opts.JetStreamMaxStore, Domain: opts.JetStreamDomain,
 		SyncInterval: opts.SyncInterval, SyncAlways: syncsAlways(opts), Strict: opts.JetStreamStrict || opts.ConfigFile == "",
 		Limits: api.AssetLimits(opts.JetStreamLimits), ServerName: s.Name(), Lifecycle: opts.JetStreamLifecycle, MaxPayload: int64(opts.MaxPayload),
-		ReserveBytes: reserveBytes, Claimed: s.system.PublishStatsz, FullAddresses: opts.FeatureFlags[ackV2Flag],
+		ReserveBytes: reserveBytes, OnClaimChange: s.system.PublishStatsz, FullAddresses: opts.FeatureFlags[ackV2Flag],
 		MaxRequests: int(opts.JetStreamRequestQueueLimit), MaxInfoRequests: int(opts.JetStreamInfoQueueLimit),
 		MaxBufferedMsgs: opts.StreamMaxBufferedMsgs, MaxBufferedBytes: int(opts.StreamMaxBufferedSize),
 		Restart: func() { s.broker.Go("restart JetStream", s.restartJetStream) },
 	}
-	o.FS, o.Free = findDisk(o.Dir)
+	o.FS, o.FreeBytes = findDisk(o.Dir)
 	if hasLinks(opts) && isJetStreamClustered(opts) {
 		o.ClusterSize, o.ClusterName, o.Tags, o.UniqueTag = opts.JetStreamClusterSize, s.leafCluster(opts), opts.Tags, opts.JetStreamUniqueTag
 		o.CountServers = func() int { return s.countJetStreamServers(s.getOpts()) }
@@ -50,7 +50,7 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 		}
 	}
 	if hasOperators(opts) {
-		o.Use = s.loadStoredAccount
+		o.LoadAccount = s.loadStoredAccount
 	}
 	if o.MaxMemory <= 0 {
 		o.MaxMemory = defaultMemoryStore()
@@ -95,7 +95,7 @@ func nearestExistingDir(dir string) string {
 // Limits set at run time by Account.EnableJetStream take precedence over the options. If the options do not enable
 // JetStream for any account, the global account has JetStream without limits.
 func (s *Server) jetStreamLimits(opts *Options, name string) *api.AccountLimits {
-	if l, ok := s.enabledLimits.Load(name); ok {
+	if l, ok := s.runtimeLimits.Load(name); ok {
 		return l.(*api.AccountLimits)
 	}
 	anyEnabled := false
@@ -196,7 +196,7 @@ func limitsFromClaims(l *jwt.JetStreamLimits) api.AccountLimits {
 }
 
 // jetStreamExport is the system account's service export of the JetStream API.
-var jetStreamExport = &core.Export{Subject: "$JS.API.>", Service: true}
+var jetStreamExport = &core.Export{Subject: "$JS.API.>", IsService: true}
 
 // accountHasJetStream reports whether JetStream is enabled for an account, whether this server or another one runs it.
 func (s *Server) accountHasJetStream(acc *core.Account) bool {
@@ -275,11 +275,11 @@ func (s *Server) toggleJetStream(old, next *Options) error {
 		return nil
 	}
 	s.jetstream.Store(s.newJetStream(next))
-	return s.resumeStreams(next)
+	return s.startJetStreamAtRuntime(next)
 }
 
-// resumeStreams starts a new engine on a running server. After an error JetStream is off.
-func (s *Server) resumeStreams(opts *Options) error {
+// startJetStreamAtRuntime starts a new engine on a running server. After an error JetStream is off.
+func (s *Server) startJetStreamAtRuntime(opts *Options) error {
 	wait, err := s.resumeJetStreamRole(opts)
 	if err == nil && wait {
 		err = s.startJetStreamUnlessReplaced(opts)
@@ -308,7 +308,7 @@ func (s *Server) restartJetStream() {
 	s.jetstream.Store(s.newJetStream(opts))
 	err := s.enableJetStream(opts) // first, or requests would be told that their accounts have no JetStream
 	if err == nil {
-		err = s.resumeStreams(opts)
+		err = s.startJetStreamAtRuntime(opts)
 	}
 	if err != nil {
 		s.log.Errorf("Restart JetStream: %v", err)

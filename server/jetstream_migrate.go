@@ -63,10 +63,10 @@ func (s *Server) monitoredStreams() monitor.Streams {
 // migration as a problem.
 type migratingEngine struct {
 	*jetstream.Engine
-	text string
+	progress string
 }
 
 // Health implements monitor.Streams.
 func (t migratingEngine) Health(string, string, string) []api.HealthProblem {
-	return []api.HealthProblem{{Type: "JETSTREAM", Text: t.text}}
+	return []api.HealthProblem{{Type: "JETSTREAM", Text: t.progress}}
 }

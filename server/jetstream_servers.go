@@ -74,7 +74,7 @@ func (s *Server) countRoutesToOthers(routes []*url.URL) (n int) {
 }
 
 // raftGroups returns this server's Raft groups for monitoring, or nil if JetStream is not clustered.
-func (s *Server) raftGroups() monitor.Groups {
+func (s *Server) raftGroups() monitor.RaftGroups {
 	if e := s.jetstream.Load(); e != nil && e.Node() != nil {
 		return e.Node()
 	}

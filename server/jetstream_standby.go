@@ -133,7 +133,7 @@ func (m systemAdapter) Claim() *api.Claim {
 
 // SendLameDuck implements system.Server.
 func (m systemAdapter) SendLameDuck(id uint64) bool {
-	return m.clients.SendLameDuck(id) || m.web != nil && m.web.clients.SendLameDuck(id)
+	return m.clients.SendLameDuck(id) || m.webSocket != nil && m.webSocket.clients.SendLameDuck(id)
 }
 
 // ServerSeen implements system.Server. If the other server's claim shows that it leads in the same JetStream domain,

@@ -61,8 +61,8 @@ func (s *Server) streamsDir(opts *Options) string {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.storeDir != "" {
-		return s.storeDir
+	if s.tempStoreDir != "" {
+		return s.tempStoreDir
 	}
 	return conf.DefaultStoreDir()
 }
@@ -81,7 +81,7 @@ func (s *Server) findStoreDir(opts *Options) error {
 	}
 	s.log.Warnf("JetStream: %s is in use, streams are kept in %s: set store_dir", s.streamsDir(opts), dir)
 	s.mu.Lock()
-	s.storeDir = dir
+	s.tempStoreDir = dir
 	s.callerOptions.StoreDir = dir
 	s.mu.Unlock()
 	s.jetstream.Store(s.newJetStream(opts))
@@ -114,7 +114,7 @@ const (
 // removeEmptyStoreDir removes the temporary directory that findStoreDir created, if it contains no streams.
 func (s *Server) removeEmptyStoreDir() {
 	s.mu.Lock()
-	dir := s.storeDir
+	dir := s.tempStoreDir
 	s.mu.Unlock()
 	if dir == "" {
 		return

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// lameDuckPause is the longest pause between closing one client and the next in lame duck mode.
-const lameDuckPause = time.Second
+// maxLameDuckPause is the longest pause between closing one client and the next in lame duck mode.
+const maxLameDuckPause = time.Second
 
 // LameDuckShutdown stops the server gracefully. The server stops accepting clients, and tells the connected clients
 // to reconnect elsewhere. After the grace period it closes them one by one in random order, so that they do not all
@@ -26,20 +26,20 @@ func (s *Server) LameDuckShutdown() {
 	opts := s.getOpts()
 	s.log.Noticef("Entering lame duck mode, stop accepting new clients")
 	if s.system != nil {
-		s.system.LameDuck()
+		s.system.PublishLameDuck()
 	}
 	s.closeListeners(listeners)
 	if len(s.lameDuckConns()) > 0 {
 		if e := s.jetstream.Load(); e != nil {
 			e.EnterLameDuck()
 		}
-		s.sendInfo()
+		s.sendInfoToClients()
 		if s.routes != nil {
-			s.routes.LameDuck()
+			s.routes.AnnounceLameDuck()
 		}
 		if s.pause(opts.LameDuckGracePeriod) {
 			s.log.Noticef("Closing existing clients")
-			s.closeSlowly(s.lameDuckConns(), opts.LameDuckDuration-opts.LameDuckGracePeriod)
+			s.closeGradually(s.lameDuckConns(), opts.LameDuckDuration-opts.LameDuckGracePeriod)
 		}
 	}
 	s.Shutdown()
@@ -65,10 +65,10 @@ func (s *Server) lameDuckConns() []*core.Conn {
 	return list
 }
 
-// closeSlowly closes the connections in random order, spread out over at most the duration d.
-func (s *Server) closeSlowly(conns []*core.Conn, d time.Duration) {
+// closeGradually closes the connections in random order, spread out over at most the duration d.
+func (s *Server) closeGradually(conns []*core.Conn, d time.Duration) {
 	rand.Shuffle(len(conns), func(i, j int) { conns[i], conns[j] = conns[j], conns[i] })
-	gap := min(d/time.Duration(max(len(conns), 1)), lameDuckPause)
+	gap := min(d/time.Duration(max(len(conns), 1)), maxLameDuckPause)
 	// With thousands of clients the pauses would be too short for a timer: then
 	// several are closed at a time.
 	each := 1

@@ -32,8 +32,8 @@ func (s *Server) newLeafnodes(opts *Options, authenticator *auth.ProxyAuthentica
 	}
 	own := &leafAuth{server: s, next: authenticator}
 	return leafnode.New(leafnode.Deps{
-		Broker: s.broker, Info: newInfo(s.fullInfo), WebURLs: s.clusterWebAddrs, OtherURLs: s.otherLeafAddrs, Authenticate: own.authenticate, System: s.systemAccount,
-		Trust: s.keepIfTrusted, Account: s.loadAccount, Cluster: func() string { return s.leafCluster(s.getOpts()) }, Gateways: opts.Gateway.Name != "",
+		Broker: s.broker, Info: newInfoFunc(s.fillFullInfo), WebSocketURLs: s.clusterWebSocketAddrs, PeerURLs: s.otherLeafAddrs, Authenticate: own.authenticate, SystemAccount: s.systemAccount,
+		Trust: s.keepIfTrusted, Account: s.loadAccount, Cluster: func() string { return s.leafCluster(s.getOpts()) }, HasGateways: opts.Gateway.Name != "",
 		HasMetaGroup: func() bool { o := s.getOpts(); return o.JetStream && isJetStreamClustered(o) },
 	}, set), nil
 }
@@ -42,7 +42,7 @@ func (s *Server) newLeafnodes(opts *Options, authenticator *auth.ProxyAuthentica
 // happened yet if none of the account's users has connected.
 func (s *Server) loadAccount(name string) (*core.Account, error) {
 	if s.operators != nil && name != core.GlobalAccount {
-		if err := s.operators.manager.UseAccount(name); err != nil {
+		if err := s.operators.manager.LoadAccount(name); err != nil {
 			return nil, err
 		}
 	}
@@ -60,7 +60,7 @@ func leafSettings(opts *Options) (*leafnode.Settings, error) {
 		Listen:  l.Port != 0, Host: l.Host, Port: l.Port, Advertise: l.Advertise, NoAdvertise: l.NoAdvertise,
 		AuthTimeout: seconds(l.AuthTimeout), TLS: l.TLSConfig, TLSTimeout: seconds(l.TLSTimeout),
 		MinVersion: l.MinVersion, Isolate: l.Isolate,
-		Reconnect: l.ReconnectInterval, Reports: failureLogPolicy(opts), PingInterval: opts.PingInterval, PingMax: opts.MaxPingsOut,
+		ReconnectInterval: l.ReconnectInterval, FailureLog: failureLogPolicy(opts), PingInterval: opts.PingInterval, MaxPingsOut: opts.MaxPingsOut,
 		MaxControlLine: int(opts.MaxControlLine), MaxPayload: int64(opts.MaxPayload), MaxPending: opts.MaxPending,
 		WriteDeadline: opts.WriteDeadline, DefaultDomains: opts.JsAccDefaultDomain,
 	}
@@ -102,19 +102,19 @@ func leafCompression(mode string, rtt []time.Duration) link.Compression {
 	if mode == "" {
 		mode = link.Auto
 	}
-	return link.Compression{Mode: mode, RTT: rtt}
+	return link.Compression{Mode: mode, RTTThresholds: rtt}
 }
 
 func leafRemote(r *conf.RemoteLeafOpts, l *conf.LeafNodeOpts) (*leafnode.Remote, error) {
 	remote := &leafnode.Remote{
 		Config: r, Account: r.LocalAccount, URLs: r.URLs, TLS: r.TLSConfig, TLSTimeout: revocation.DialTimeout(r.TLSBlock, seconds(r.TLSTimeout)),
-		HandshakeFirst: r.TLSBlock != nil && r.TLSBlock.HandshakeFirst, Hub: r.Hub,
+		HandshakeFirst: r.TLSBlock != nil && r.TLSBlock.HandshakeFirst, IsHub: r.Hub,
 		Compression: leafCompression(r.Compression, r.CompressionRTT), DenyImports: r.DenyImports, DenyExports: r.DenyExports, NoRandomize: r.NoRandomize,
 		IgnoreDiscovered: r.IgnoreDiscovered, Isolate: r.Isolate, RequestIsolation: r.RequestIsolation,
 		DialTimeout: r.DialTimeout, FirstInfoTimeout: r.FirstInfoTimeout,
 		WSCompression: r.WSCompression, WSNoMasking: r.WSNoMasking,
 	}
-	remote.Same = func(next *leafnode.Remote) bool {
+	remote.IsSameConnection = func(next *leafnode.Remote) bool {
 		o, ok := next.Config.(*conf.RemoteLeafOpts)
 		return ok && r.Same(o)
 	}
@@ -139,13 +139,13 @@ func leafRemote(r *conf.RemoteLeafOpts, l *conf.LeafNodeOpts) (*leafnode.Remote,
 	return remote, nil
 }
 
-// proxyPort is the default port for a proxy URL that does not specify one. [RFC 9110 4.2.1]
-const proxyPort = 80
+// defaultProxyPort is the default port for a proxy URL that does not specify one. [RFC 9110 4.2.1]
+const defaultProxyPort = 80
 
 // leafProxy converts the HTTP proxy options of a leafnode remote. If the options have no user name, the credentials
 // are taken from the proxy's URL.
 func leafProxy(o *conf.ProxyOpts) (*leafnode.Proxy, error) {
-	host, port, err := netx.SplitHostPort(o.URL.Host, proxyPort)
+	host, port, err := netx.SplitHostPort(o.URL.Host, defaultProxyPort)
 	if err != nil {
 		return nil, fmt.Errorf("leafnode proxy: %w", err)
 	}
@@ -202,8 +202,8 @@ func (s *Server) leafnodeList() []*monitor.LeafInfo {
 	return list
 }
 
-// leafInfo describes the leafnode listener and the configured remotes for monitoring.
-func (s *Server) leafInfo() monitor.LeafNodeOptsVarz {
+// leafnodeVarz describes the leafnode listener and the configured remotes for monitoring.
+func (s *Server) leafnodeVarz() monitor.LeafNodeOptsVarz {
 	l := &s.getOpts().LeafNode
 	if l.Port == 0 && len(l.Remotes) == 0 {
 		return monitor.LeafNodeOptsVarz{}

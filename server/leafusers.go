@@ -17,16 +17,16 @@ type leafAuth struct {
 }
 
 func (a *leafAuth) authenticate(c *core.Conn, said *protocol.LinkConnect) (*core.Grant, error) {
-	return a.next.Check(c, &said.Connect, func() (*core.Grant, error) { return a.admit(c, said) })
+	return a.next.AuthenticateWith(c, &said.Connect, func() (*core.Grant, error) { return a.admit(c, said) })
 }
 
 func (a *leafAuth) admit(c *core.Conn, said *protocol.LinkConnect) (*core.Grant, error) {
 	if own := a.server.leafRules(a.server.getOpts(), a.server.auth.Rules()); own != nil {
 		return auth.New(own).Authenticate(c, &said.Connect)
 	}
-	if a.server.web != nil && netx.IsWebSocket(c.Transport()) {
+	if a.server.webSocket != nil && netx.IsWebSocket(c.Transport()) {
 		// Use the WebSocket authenticator, because the websocket block may have its own no_auth_user.
-		return a.server.web.auth.Authenticate(c, &said.Connect)
+		return a.server.webSocket.auth.Authenticate(c, &said.Connect)
 	}
 	return a.next.Next.Authenticate(c, &said.Connect)
 }
@@ -36,10 +36,10 @@ func (s *Server) leafRules(opts *Options, clients *auth.Rules) *auth.Rules {
 	l := &opts.LeafNode
 	account := func(name string) *core.Account { return s.broker.Account(cmp.Or(name, core.GlobalAccount)) }
 	single := &auth.User{Name: cmp.Or(l.Username, l.Nkey), Password: l.Password, Account: account(l.Account), ProxyRequired: l.ProxyRequired}
-	own := &auth.Rules{Global: single.Account, MapTLS: l.TLSBlock != nil && l.TLSBlock.Map}
+	own := &auth.Rules{GlobalAccount: single.Account, MapTLS: l.TLSBlock != nil && l.TLSBlock.Map}
 	switch {
 	case l.Username != "":
-		own.Single = single
+		own.SingleUser = single
 	case l.Nkey != "":
 		own.NKeys = map[string]*auth.User{l.Nkey: single}
 	case len(l.Users) > 0:
@@ -55,7 +55,7 @@ func (s *Server) leafRules(opts *Options, clients *auth.Rules) *auth.Rules {
 				ConnectionTypes: u.AllowedConnectionTypes, ProxyRequired: u.ProxyRequired,
 			}
 		}
-	case clients.Required() || hasOperators(opts):
+	case clients.RequiresAuth() || hasOperators(opts):
 		return nil
 	}
 	return own

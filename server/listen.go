@@ -88,7 +88,7 @@ func (s *Server) serveClient(nc net.Conn, clients *client.Server) {
 		s.closeSocket(nc)
 		return
 	}
-	s.monitor.Accepted()
+	s.monitor.CountClient()
 	if most := s.getOpts().MaxConn; most > 0 && s.NumClients() >= most {
 		s.log.Errorf("maximum connections exceeded")
 		clients.Refuse(nc, protocol.ErrMaxConnections)

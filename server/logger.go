@@ -22,7 +22,7 @@ func (s *Server) ConfigureLogger() {
 		return
 	}
 	s.mu.Lock()
-	s.ownsLogger, s.levels = true, nil
+	s.ownsLogger, s.logLevels = true, nil
 	s.mu.Unlock()
 	s.log.SetLevels(opts.Debug, opts.Trace)
 	format := logging.Format{PID: os.Getpid(), NoTime: !opts.Logtime, UTC: opts.LogtimeUTC, JSON: opts.LogJSON}
@@ -75,7 +75,7 @@ func (s *Server) fallBackToStderr(format logging.Format, err error) {
 }
 
 // logLevels are the optional log levels that a program has enabled with SetLogger or SetLoggerV2.
-type logLevels struct{ debug, trace, system bool }
+type logLevels struct{ debug, trace, systemTrace bool }
 
 // SetLogger makes the server log to l; a nil l disables logging. debug and trace override the log levels in the
 // options.
@@ -84,7 +84,7 @@ func (s *Server) SetLogger(l Logger, debug, trace bool) { s.SetLoggerV2(l, debug
 // SetLoggerV2 is like SetLogger. If systemTrace is set, the operations of the system account are traced too.
 func (s *Server) SetLoggerV2(l Logger, debug, trace, systemTrace bool) {
 	s.mu.Lock()
-	s.ownsLogger, s.levels = false, &logLevels{debug, trace, systemTrace}
+	s.ownsLogger, s.logLevels = false, &logLevels{debug, trace, systemTrace}
 	s.mu.Unlock()
 	s.applyLogLevels()
 	s.log.SetLogger(l)
@@ -94,8 +94,8 @@ func (s *Server) SetLoggerV2(l Logger, debug, trace, systemTrace bool) {
 func (s *Server) applyLogLevels() {
 	opts := *s.getOpts()
 	s.mu.Lock()
-	if l := s.levels; l != nil {
-		opts.Debug, opts.Trace, opts.TraceVerbose = l.debug, l.trace, l.system
+	if l := s.logLevels; l != nil {
+		opts.Debug, opts.Trace, opts.TraceVerbose = l.debug, l.trace, l.systemTrace
 	}
 	s.mu.Unlock()
 	s.log.SetLevels(opts.Debug, opts.Trace)
@@ -131,8 +131,8 @@ func (s *Server) closeLog() {
 	}
 }
 
-// discouragedPayload is the max_payload, in bytes, above which the server logs a warning at startup. [client.md]
-const discouragedPayload = 8 << 20
+// maxPayloadWarnBytes is the max_payload, in bytes, above which the server logs a warning at startup. [client.md]
+const maxPayloadWarnBytes = 8 << 20
 
 // logStart logs the version and the main settings. [C-14]
 func (s *Server) logStart(opts *Options) {
@@ -146,7 +146,7 @@ func (s *Server) logStart(opts *Options) {
 	}
 	s.log.Noticef("  Name:     %s", s.Name())
 	s.log.Noticef("  ID:       %s", s.ID())
-	if opts.MaxPayload > discouragedPayload {
+	if opts.MaxPayload > maxPayloadWarnBytes {
 		s.log.Warnf("Maximum payloads over 8.00 MB are generally discouraged and could lead to poor performance")
 	}
 	if hasPlainPassword(opts) {

@@ -42,15 +42,15 @@ var ErrCertificateRevoked = revocation.ErrRevoked
 // dialer can bypass OCSP.
 func (s *Server) newRevocation(opts *Options) (*revocation.Manager, error) {
 	return revocation.New(revocation.Deps{
-		Log: s.log, Goroutines: s.goroutines, Revoked: s.shutDownWithError,
-		Invalid: func(peer, cert *x509.Certificate, reason string) {
+		Log: s.log, Goroutines: s.goroutines, OnOwnCertRevoked: s.shutDownWithError,
+		OnInvalidCert: func(peer, cert *x509.Certificate, reason string) {
 			if s.system != nil {
-				s.system.PeerLinkInvalid(peer, cert, reason)
+				s.system.PublishPeerLinkInvalid(peer, cert, reason)
 			}
 		},
-		Rejected: func(kind string, peer *x509.Certificate, reason string) {
+		OnPeerRejected: func(kind string, peer *x509.Certificate, reason string) {
 			if s.system != nil {
-				s.system.PeerRejected(kind, peer, reason)
+				s.system.PublishPeerRejected(kind, peer, reason)
 			}
 		},
 	}, opts)
@@ -70,7 +70,7 @@ func (s *Server) prepareRevocation(next *Options) (*revocation.Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	return plan, s.revocation.Fetch(plan)
+	return plan, s.revocation.FetchNewStaples(plan)
 }
 
 // shutDownWithError stops the server because of an error, and leaves the process running. It
@@ -99,7 +99,7 @@ func (s *Server) stapleCheck(kind string) func(*core.Conn, *protocol.Info) error
 		if !ok {
 			return nil
 		}
-		if err := s.revocation.CheckStapled(kind, c, tc.ConnectionState(), info); err != nil {
+		if err := s.revocation.CheckStaplePresent(kind, c, tc.ConnectionState(), info); err != nil {
 			s.log.Errorf("%s - TLS handshake error: %v", c, err)
 			return link.CloseSilently(protocol.TLSHandshakeFailure)
 		}

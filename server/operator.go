@@ -23,18 +23,18 @@ import (
 // operatorMode holds the state of a server in operator mode, in which accounts are defined by JWTs that trusted
 // operators have signed.
 type operatorMode struct {
-	trust     *operator.Trust
-	manager   *operator.Manager
-	service   *operator.Service // nil without a system account
-	url       *resolver.URL     // nil unless the resolver type is "url"
-	memory    resolverStore     // store of the memory resolver, or the embedding program's resolver
-	preloaded []string          // ids of the accounts that were loaded from resolver_preload
+	trust             *operator.Trust
+	manager           *operator.Manager
+	service           *operator.Service // nil without a system account
+	url               *resolver.URL     // nil unless the resolver type is "url"
+	memory            resolverStore     // store of the memory resolver, or the embedding program's resolver
+	preloadedAccounts []string          // ids of the accounts that were loaded from resolver_preload
 }
 
 // The default size limit and TTL of the "cache" resolver. [accounts.md 10]
 const (
-	cacheLimit = 1000
-	cacheTTL   = time.Hour
+	defaultResolverCacheLimit = 1000
+	defaultResolverCacheTTL   = time.Hour
 )
 
 // trustOperators parses the operators in the options, and sets the options that follow from their claims, such as the
@@ -132,8 +132,8 @@ func (s *Server) wireOperators(opts *Options, trust *operator.Trust) {
 		system = ""
 	}
 	s.operators = &operatorMode{trust: trust, manager: operator.New(operator.Config{
-		Broker: s.broker, Trust: trust, Timeout: opts.Resolver.Timeout, Services: s.withSystemServices, Cluster: s.ClusterName, Streams: s.applyJetStreamClaims,
-		System: system, Pinned: opts.PinnedAccounts, Sentinel: opts.DefaultSentinel,
+		Broker: s.broker, Trust: trust, FetchTimeout: opts.Resolver.Timeout, ServiceImports: s.withSystemServices, Cluster: s.ClusterName, ApplyJetStreamLimits: s.applyJetStreamClaims,
+		SystemAccount: system, PinnedAccounts: opts.PinnedAccounts, Sentinel: opts.DefaultSentinel,
 		Mappings: func(id string, hasJetStream bool) []subject.Mapping {
 			return apiMappings(s.getOpts(), id, hasJetStream)
 		},
@@ -168,11 +168,11 @@ func (s *Server) startOperators() error {
 	source := operator.Source{Store: store}
 	if s.system != nil {
 		o.service = operator.NewService(operator.ServiceConfig{
-			Broker: s.broker, Account: s.system.Account(), Manager: o.manager, Dir: dir, Every: opts.Resolver.Interval,
-			Forgets: opts.Resolver.Type == "memory", Gateway: opts.Gateway.Name,
+			Broker: s.broker, Account: s.system.Account(), Manager: o.manager, Dir: dir, SyncInterval: opts.Resolver.Interval,
+			RefusePushes: opts.Resolver.Type == "memory", GatewayName: opts.Gateway.Name,
 		})
 		if dir != nil {
-			source.Remote = o.service.RequestToken
+			source.FetchRemote = o.service.RequestToken
 		}
 	}
 	o.manager.Open(source)
@@ -182,7 +182,7 @@ func (s *Server) startOperators() error {
 	if o.service == nil {
 		return nil
 	}
-	if err := o.manager.UseAccount(opts.SystemAccount); err != nil {
+	if err := o.manager.LoadAccount(opts.SystemAccount); err != nil {
 		if dir == nil {
 			return fmt.Errorf("error resolving system account: %w", err)
 		}
@@ -203,7 +203,7 @@ func (s *Server) loadStoredAccounts() {
 		names <- name
 	}
 	close(names)
-	for range min(len(stored), accountLoaders) {
+	for range min(len(stored), maxConcurrentAccountLoads) {
 		s.broker.Go("accounts with streams", func() {
 			for name := range names {
 				s.loadStoredAccount(name)
@@ -212,14 +212,14 @@ func (s *Server) loadStoredAccounts() {
 	}
 }
 
-// accountLoaders is the number of accounts that loadStoredAccounts loads concurrently. Loading a deleted account
+// maxConcurrentAccountLoads is the number of accounts that loadStoredAccounts loads concurrently. Loading a deleted account
 // blocks for the resolver's entire timeout.
-const accountLoaders = 16
+const maxConcurrentAccountLoads = 16
 
 // loadStoredAccount loads an account that has streams on this server. Such an account must be loaded even without local
 // clients, because its clients may be connected to other servers.
 func (s *Server) loadStoredAccount(id string) {
-	err := s.operators.manager.UseAccountQuietly(id)
+	err := s.operators.manager.LoadAccountQuietly(id)
 	if err == nil {
 		s.failedAccounts.Delete(id)
 	} else if _, told := s.failedAccounts.LoadOrStore(id, true); !told { // warn only once, since the reconciler retries
@@ -234,7 +234,7 @@ func (s *Server) openResolver(r *conf.Resolver, secure *tls.Config) (store opera
 	case "url":
 		timeout := r.Timeout
 		if timeout <= 0 {
-			timeout = operator.DefaultTimeout
+			timeout = operator.DefaultFetchTimeout
 		}
 		u := resolver.NewURL(r.URL, timeout, secure)
 		s.operators.url = u
@@ -244,7 +244,7 @@ func (s *Server) openResolver(r *conf.Resolver, secure *tls.Config) (store opera
 			Dir: r.Dir, Cache: r.Type == "cache", Limit: r.Limit, TTL: r.TTL, AllowDelete: r.AllowDelete, HardDelete: r.HardDelete,
 		}
 		if set.Cache {
-			set.Limit, set.TTL = cmp.Or(r.Limit, cacheLimit), cmp.Or(r.TTL, cacheTTL)
+			set.Limit, set.TTL = cmp.Or(r.Limit, defaultResolverCacheLimit), cmp.Or(r.TTL, defaultResolverCacheTTL)
 		}
 		if own, ok := s.getOpts().AccountResolver.(*DirAccResolver); ok && own.dir.Path() == r.Dir {
 			return own.dir, own.dir, nil
@@ -275,7 +275,7 @@ type preloader interface {
 // preload stores the JWTs of resolver_preload in the resolver, unless the resolver has newer ones. An invalid JWT,
 // such as one signed by a previous operator, affects only its own account, whose users then cannot connect.
 func (s *Server) preload(r *conf.Resolver, store operator.Store) error {
-	s.operators.preloaded = slices.Collect(maps.Keys(r.Preload))
+	s.operators.preloadedAccounts = slices.Collect(maps.Keys(r.Preload))
 	for id, token := range r.Preload {
 		err := s.operators.manager.CheckToken(id, token)
 		if err != nil {
@@ -315,7 +315,7 @@ func (s *Server) reloadOperators(next *Options) {
 			s.log.Errorf("Reload of account [%s]: %v", id, err)
 		}
 	}
-	o.preloaded = slices.Collect(maps.Keys(next.Resolver.Preload))
+	o.preloadedAccounts = slices.Collect(maps.Keys(next.Resolver.Preload))
 }
 
 // dropAccounts removes from the memory resolver the accounts that are no longer in resolver_preload, and closes their
@@ -328,7 +328,7 @@ func (s *Server) dropAccounts(next *Options) {
 		return
 	}
 	var gone []string
-	for _, id := range o.preloaded {
+	for _, id := range o.preloadedAccounts {
 		if _, there := next.Resolver.Preload[id]; !there && id != next.SystemAccount {
 			tokens.Remove(id)
 			gone = append(gone, id)
@@ -355,7 +355,7 @@ func (s *Server) stopOperators() {
 // isOperatorGrant reports whether a grant was derived from a user JWT in operator mode. Reloading the configured
 // users does not affect such a grant.
 func (s *Server) isOperatorGrant(g *core.Grant) bool {
-	_, ok := g.Source.(*operator.User)
+	_, ok := g.AuthData.(*operator.User)
 	return ok
 }
 

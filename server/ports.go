@@ -48,8 +48,8 @@ func (s *Server) openPorts() Ports {
 	p.Nats = listenURLs(scheme, opts.Host, s.clientListener)
 	p.Cluster = listenURLs("nats", opts.Cluster.Host, s.clusterListener())
 	p.LeafNodes = listenURLs("nats", opts.LeafNode.Host, s.leafListener())
-	if s.web != nil {
-		p.WebSocket = listenURLs(webScheme(opts), opts.Websocket.Host, s.web.listener)
+	if s.webSocket != nil {
+		p.WebSocket = listenURLs(webSocketScheme(opts), opts.Websocket.Host, s.webSocket.listener)
 	}
 	if s.http != nil {
 		p.Monitoring = listenURLs(s.http.scheme, s.http.host, s.http.listener)
@@ -107,7 +107,7 @@ func (s *Server) writePortsFile(opts *Options) error {
 	if err != nil {
 		return fmt.Errorf("ports file: %w", errors.Join(err, os.Remove(f.Name())))
 	}
-	s.portsText.Store(&text)
+	s.portsFileContent.Store(&text)
 	return nil
 }
 
@@ -121,7 +121,7 @@ func isPortsFile(text []byte) bool {
 // removePortsFile removes the ports file, unless another process has overwritten it. That can happen because the file
 // is named after the process id, and processes in different containers often have the same id.
 func (s *Server) removePortsFile(dir string) {
-	written := s.portsText.Load()
+	written := s.portsFileContent.Load()
 	if dir == "" || written == nil {
 		return
 	}

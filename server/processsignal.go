@@ -32,8 +32,8 @@ func ProcessSignal(command Command, processes string) error {
 		value += "=" + processes
 	}
 	return process.Sender{
-		Program: name,
-		Running: func() ([]int, error) { return process.Servers("/proc", name, os.Getpid(), nil) },
-		Kill:    process.Kill,
+		Program:     name,
+		ListServers: func() ([]int, error) { return process.FindServers("/proc", name, os.Getpid(), nil) },
+		Kill:        process.Kill,
 	}.Send(value)
 }

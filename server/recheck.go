@@ -55,10 +55,10 @@ func (s *Server) closeStaleConnections(old, next *Options) {
 		}
 		switch {
 		case presented != nil && !accepts(*presented):
-			s.closeStale(c, errStalePassword)
+			s.closeStaleConn(c, errStalePassword)
 		case presented != nil || tlsState(c).HandshakeComplete:
 			if err := s.checkCertificate(c, old, next); err != nil {
-				s.closeStale(c, err)
+				s.closeStaleConn(c, err)
 			}
 		}
 		return true
@@ -70,12 +70,12 @@ func (s *Server) closeStaleConnections(old, next *Options) {
 func (s *Server) keepIfTrusted(c *core.Conn) bool {
 	err := s.checkCertificate(c, nil, s.getOpts())
 	if err != nil {
-		s.closeStale(c, err)
+		s.closeStaleConn(c, err)
 	}
 	return err == nil
 }
 
-func (s *Server) closeStale(c *core.Conn, why error) {
+func (s *Server) closeStaleConn(c *core.Conn, why error) {
 	if _, closed := c.Closed(); !closed {
 		s.log.Warnf("%s - Closing the connection after the reload: %v", c, why)
 		c.Fail(protocol.ErrAuthorization)
@@ -116,7 +116,7 @@ func (s *Server) checkCertificate(c *core.Conn, old, next *Options) error {
 		}
 	}
 	if p.dialed {
-		return link.VerifyServerCert(state, p.config, c.Start(), c.Transport().RemoteAddr())
+		return link.VerifyServerCert(state, p.config, c.StartTime(), c.Transport().RemoteAddr())
 	}
 	if p.mutual && p.block != nil && p.block.KnownURLs {
 		if err := link.CheckKnownHost(state, append([]*url.URL{}, p.urls...)); err != nil {
@@ -135,7 +135,7 @@ func (s *Server) checkCertificate(c *core.Conn, old, next *Options) error {
 	if p.mutual {
 		cfg = link.ServerTLS(cfg, nil)
 	}
-	return link.VerifyClientCert(state, cfg, c.Start())
+	return link.VerifyClientCert(state, cfg, c.StartTime())
 }
 
 // tlsState returns a connection's TLS state, or the zero value if the connection does not use TLS.
@@ -161,7 +161,7 @@ func tlsPolicyOf(c *core.Conn, opts *Options) tlsPolicy {
 		dialed, _ := peer.Solicited()
 		return tlsPolicy{config: opts.Cluster.TLSConfig, block: opts.Cluster.TLSBlock, dialed: dialed, mutual: true, urls: opts.Routes}
 	case *gateway.Conn:
-		p := tlsPolicy{config: opts.Gateway.TLSConfig, block: opts.Gateway.TLSBlock, dialed: peer.Outbound(), mutual: true}
+		p := tlsPolicy{config: opts.Gateway.TLSConfig, block: opts.Gateway.TLSBlock, dialed: peer.IsOutbound(), mutual: true}
 		for _, r := range opts.Gateway.Gateways {
 			p.urls = append(p.urls, r.URLs...)
 			if r.Name == peer.DialedCluster() && r.TLSConfig != nil {

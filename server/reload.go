@@ -135,14 +135,14 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 	s.reloadSentinelAndResolverTLS(next)
 	s.reloadCallout(next)
 	s.clients.Apply(clientSettings(next, st.rules))
-	s.reloadWeb(next, st.rules)
+	s.reloadWebSocket(next, st.rules)
 	recheck := func(c *core.Conn, was, rules *auth.Rules) {
 		if s.isOperatorGrant(c.Grant()) {
 			return
 		}
 		if e := rules.Recheck(was, c, c.Connect()); e != nil {
 			c.Fail(e)
-		} else if g := rules.Regrant(c.Grant()); g != nil {
+		} else if g := rules.UpdatedGrant(c.Grant()); g != nil {
 			c.Peer().Regrant(s.restrictCalloutGrant(g))
 		}
 	}
@@ -165,7 +165,7 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 	s.reconfigureLog(old, next)
 	s.updateProcessFiles(old, next)
 	if old.ClientAdvertise != next.ClientAdvertise {
-		s.sendInfo()
+		s.sendInfoToClients()
 	}
 }
 
@@ -216,9 +216,9 @@ func (s *Server) closeExcessClients(most int) {
 // SetLogger is kept. Its levels are kept too, unless the reload changes the configured levels.
 func (s *Server) reconfigureLog(old, next *Options) {
 	s.mu.Lock()
-	given := s.levels != nil
+	given := s.logLevels != nil
 	if old.Debug != next.Debug || old.Trace != next.Trace || old.TraceVerbose != next.TraceVerbose {
-		s.levels = nil
+		s.logLevels = nil
 	}
 	s.mu.Unlock()
 	moved := old.LogFile != next.LogFile || old.Logtime != next.Logtime || old.LogtimeUTC != next.LogtimeUTC ||

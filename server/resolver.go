@@ -44,8 +44,8 @@ func (a *resolverStore) get() AccountResolver {
 func (a *resolverStore) Load(id string) (string, error) {
 	token, err := a.get().Load(id)
 	// Report any other error from an embedding program's resolver as an unknown account.
-	if err != nil && !errors.Is(err, resolver.ErrUnknown) {
-		err = fmt.Errorf("%w: %w", resolver.ErrUnknown, err)
+	if err != nil && !errors.Is(err, resolver.ErrUnknownAccount) {
+		err = fmt.Errorf("%w: %w", resolver.ErrUnknownAccount, err)
 	}
 	return token, err
 }

@@ -10,8 +10,8 @@ import (
 
 // The free disk space and the memory size, in bytes, that are assumed if the operating system does not report them.
 const (
-	fallbackDisk   = 1 << 40
-	fallbackMemory = 256 << 20
+	fallbackDiskBytes   = 1 << 40
+	fallbackMemoryBytes = 256 << 20
 )
 
 // freeDiskBytes returns the free bytes on a directory's disk.
@@ -19,14 +19,14 @@ func freeDiskBytes(dir string) int64 {
 	if n, ok := vfs.Free(dir); ok {
 		return n
 	}
-	return fallbackDisk
+	return fallbackDiskBytes
 }
 
 // totalMemoryBytes returns the total size of the machine's memory in bytes.
 func totalMemoryBytes() int64 {
 	text, err := os.ReadFile("/proc/meminfo")
 	if err != nil {
-		return fallbackMemory
+		return fallbackMemoryBytes
 	}
 	for line := range strings.Lines(string(text)) {
 		f := strings.Fields(line)
@@ -36,5 +36,5 @@ func totalMemoryBytes() int64 {
 			}
 		}
 	}
-	return fallbackMemory
+	return fallbackMemoryBytes
 }

@@ -23,9 +23,9 @@ func (s *Server) newRoutes(opts *Options) (*route.Manager, error) {
 		return nil, err
 	}
 	return route.New(route.Deps{
-		Broker: s.broker, Info: newInfo(s.routeInfo), System: s.systemAccount, ClientURLs: s.clientAddrs, WebURLs: s.webAddrs, LeafURLs: s.leafAddrs,
-		Changed: s.clusterChanged, Renamed: s.clusterRenamed, Joined: s.routeJoined, Left: s.routeLeft, Gossip: s.routeGossip,
-		Known: func(account string) bool {
+		Broker: s.broker, Info: newInfoFunc(s.fillRouteInfo), SystemAccount: s.systemAccount, ClientURLs: s.clientAddrs, WebSocketURLs: s.webSocketAddrs, LeafURLs: s.leafAddrs,
+		URLsChanged: s.clusterChanged, ClusterRenamed: s.clusterRenamed, ServerJoined: s.onRouteConnected, ServerLeft: s.onRouteDisconnected, GatewayGossip: s.handleGatewayGossip,
+		AccountExists: func(account string) bool {
 			return s.operators != nil && nkeys.IsValidPublicAccountKey(account) || s.broker.LookupAccount(account) != nil
 		},
 		CheckStaple: s.stapleCheck(revocation.Router), Trust: s.keepIfTrusted,
@@ -35,11 +35,11 @@ func (s *Server) newRoutes(opts *Options) (*route.Manager, error) {
 	}, set), nil
 }
 
-// routeLeft notifies the Raft groups that the named server has disconnected, so that the groups it led elect new
+// onRouteDisconnected notifies the Raft groups that the named server has disconnected, so that the groups it led elect new
 // leaders immediately.
-func (s *Server) routeLeft(server string) {
+func (s *Server) onRouteDisconnected(server string) {
 	if e := s.jetstream.Load(); e != nil && e.Node() != nil {
-		e.Node().NoteUnreachable(server)
+		e.Node().MarkUnreachable(server)
 	}
 }
 
@@ -58,10 +58,10 @@ func routeSettings(opts *Options) (*route.Settings, error) {
 		Network: network(opts),
 		Name:    c.Name, Host: c.Host, Port: c.Port, Advertise: c.Advertise, NoAdvertise: c.NoAdvertise,
 		AuthTimeout: seconds(c.AuthTimeout),
-		TLS:         c.TLSConfig, TLSTimeout: revocation.DialTimeout(c.TLSBlock, seconds(c.TLSTimeout)), KnownOnly: c.TLSBlock != nil && c.TLSBlock.KnownURLs,
-		Routes: opts.Routes, ConnectRetries: c.ConnectRetries, ConnectBackoff: c.ConnectBackoff, Reports: failureLogPolicy(opts),
-		Compression:  link.Compression{Mode: c.Compression, RTT: c.CompressionRTT},
-		PingInterval: cmp.Or(c.PingInterval, opts.PingInterval), PingMax: cmp.Or(c.MaxPingsOut, opts.MaxPingsOut), MaxControlLine: int(opts.MaxControlLine),
+		TLS:         c.TLSConfig, TLSTimeout: revocation.DialTimeout(c.TLSBlock, seconds(c.TLSTimeout)), KnownHostsOnly: c.TLSBlock != nil && c.TLSBlock.KnownURLs,
+		Routes: opts.Routes, ConnectRetries: c.ConnectRetries, ConnectBackoff: c.ConnectBackoff, FailureLog: failureLogPolicy(opts),
+		Compression:  link.Compression{Mode: c.Compression, RTTThresholds: c.CompressionRTT},
+		PingInterval: cmp.Or(c.PingInterval, opts.PingInterval), MaxPingsOut: cmp.Or(c.MaxPingsOut, opts.MaxPingsOut), MaxControlLine: int(opts.MaxControlLine),
 		MaxPending: opts.MaxPending, WriteDeadline: cmp.Or(c.WriteDeadline, opts.WriteDeadline),
 	}
 	set.Username, set.Password = defaultLinkCredentials(c.Users())
@@ -70,16 +70,16 @@ func routeSettings(opts *Options) (*route.Settings, error) {
 	}
 	if c.PoolSize > 0 {
 		set.PoolSize = c.PoolSize
-		set.Accounts = slices.Clone(c.PinnedAccounts)
-		if !opts.NoSystemAccount && !slices.Contains(set.Accounts, opts.SystemAccount) {
-			set.Accounts = append(set.Accounts, opts.SystemAccount)
+		set.DedicatedAccounts = slices.Clone(c.PinnedAccounts)
+		if !opts.NoSystemAccount && !slices.Contains(set.DedicatedAccounts, opts.SystemAccount) {
+			set.DedicatedAccounts = append(set.DedicatedAccounts, opts.SystemAccount)
 		}
 	}
 	if set.Name == "" {
 		set.Name = opts.Gateway.Name
 	}
 	if set.Name == "" {
-		set.Name, set.Dynamic = rand.Text()[:clusterNameBytes], true
+		set.Name, set.DynamicName = rand.Text()[:clusterNameBytes], true
 	}
 	if c.Permissions != nil {
 		var err error
@@ -116,7 +116,7 @@ func (s *Server) clusterChanged() {
 		s.leafnodes.ClusterChanged()
 	}
 	if s.Running() && !s.getOpts().Cluster.NoAdvertise {
-		s.sendInfo()
+		s.sendInfoToClients()
 	}
 }
 
@@ -137,7 +137,7 @@ func (s *Server) clusterRenamed() {
 	if s.system != nil {
 		s.broker.SetServer(s.describeServer(opts))
 	}
-	s.leafnodes.Renamed()
+	s.leafnodes.ClusterRenamed()
 }
 
 // clientAddrs returns the addresses at which clients can reach this server: the advertised address if there is one,
@@ -179,15 +179,15 @@ func (s *Server) routeList() []*monitor.RouteInfo {
 		r := s.monitor.DescribeRoute(c.Core())
 		r.RemoteID, r.RemoteName = info.ServerID, info.ServerName
 		r.DidSolicit, r.IsConfigured = c.Solicited()
-		r.Account, r.Compression = c.Dedicated(), c.Compression()
+		r.Account, r.Compression = c.DedicatedAccount(), c.Compression()
 		r.Import, r.Export = info.Import, info.Export
 		list = append(list, r)
 	}
 	return list
 }
 
-// clusterInfo describes the cluster for monitoring. Without routes, the result contains only the gateway name.
-func (s *Server) clusterInfo() *monitor.ClusterState {
+// clusterState describes the cluster for monitoring. Without routes, the result contains only the gateway name.
+func (s *Server) clusterState() *monitor.ClusterState {
 	opts := s.getOpts()
 	if s.routes == nil {
 		return &monitor.ClusterState{Info: monitor.ClusterOptsVarz{Name: opts.Gateway.Name}}

@@ -39,32 +39,32 @@ var errStartedBefore = errors.New("server was started before")
 // Server is one NATS server.
 type Server struct {
 	// Immutable after construction.
-	id             *identity
-	log            *logging.Log
-	goroutines     *group.Group
-	broker         *core.Broker
-	auth           *auth.Authenticator
-	operators      *operatorMode   // nil unless in operator mode
-	callout        *callout.Static // nil in operator mode
-	asker          *callout.Requester
-	clients        *client.Server
-	web            *webSocketServer // nil without a WebSocket listener
-	monitor        *monitor.Monitor
-	system         *system.System   // nil without a system account
-	jwtLimits      sync.Map         // *jwt.OperatorLimits by *core.Account, if its JWT enables JetStream
-	failedAccounts sync.Map         // ids of accounts that failed to load, so that each is logged only once
-	enabledLimits  sync.Map         // *api.AccountLimits by the account's name, set by EnableJetStream
-	routes         *route.Manager   // nil without a cluster
-	gateways       *gateway.Manager // nil without gateways
-	leafnodes      *leafnode.Manager
-	revocation     *revocation.Manager
-	started        time.Time
-	exporter       SpanExporter // nil unless ExportSpans was called
+	id               *identity
+	log              *logging.Log
+	goroutines       *group.Group
+	broker           *core.Broker
+	auth             *auth.Authenticator
+	operators        *operatorMode   // nil unless in operator mode
+	callout          *callout.Static // nil in operator mode
+	calloutRequester *callout.Requester
+	clients          *client.Server
+	webSocket        *webSocketServer // nil without a WebSocket listener
+	monitor          *monitor.Monitor
+	system           *system.System   // nil without a system account
+	jwtLimits        sync.Map         // *jwt.OperatorLimits by *core.Account, if its JWT enables JetStream
+	failedAccounts   sync.Map         // ids of accounts that failed to load, so that each is logged only once
+	runtimeLimits    sync.Map         // *api.AccountLimits by the account's name, set by EnableJetStream
+	routes           *route.Manager   // nil without a cluster
+	gateways         *gateway.Manager // nil without gateways
+	leafnodes        *leafnode.Manager
+	revocation       *revocation.Manager
+	startTime        time.Time
+	exporter         SpanExporter // nil unless ExportSpans was called
 
-	callerOptions *Options                         // the caller's options; the chosen ports are written back to them
-	options       atomic.Pointer[Options]          // immutable once stored; a reload swaps it
-	jetstream     atomic.Pointer[jetstream.Engine] // nil while JetStream is disabled; a reload may swap it
-	portsText     atomic.Pointer[[]byte]           // content of the ports file; nil if none was written
+	callerOptions    *Options                         // the caller's options; the chosen ports are written back to them
+	options          atomic.Pointer[Options]          // immutable once stored; a reload swaps it
+	jetstream        atomic.Pointer[jetstream.Engine] // nil while JetStream is disabled; a reload may swap it
+	portsFileContent atomic.Pointer[[]byte]           // content of the ports file; nil if none was written
 
 	shutdownErr atomic.Pointer[error] // error that made the server shut itself down, or nil
 
@@ -81,8 +81,8 @@ type Server struct {
 	signals         chan os.Signal // nil unless the server handles signals
 	logOutput       logOutput      // opened by ConfigureLogger, or nil
 	ownsLogger      bool           // the logger was set up by ConfigureLogger
-	levels          *logLevels     // set by SetLogger; nil if the levels in the options apply
-	storeDir        string         // temporary store directory that findStoreDir created, if any
+	logLevels       *logLevels     // set by SetLogger; nil if the levels in the options apply
+	tempStoreDir    string         // temporary store directory that findStoreDir created, if any
 	startErr        error
 	reloadMu        sync.Mutex   // serializes reloads
 	optionsLoadedAt atomic.Int64 // when the current options were loaded, in Unix nanoseconds
@@ -124,11 +124,11 @@ func NewServer(opts *Options) (*Server, error) {
 	s := &Server{
 		callerOptions: opts, id: id, log: logging.New(nil), goroutines: new(group.Group),
 		ready: make(chan struct{}), startDone: make(chan struct{}), stopping: make(chan struct{}), stopped: make(chan struct{}),
-		started: time.Now(),
+		startTime: time.Now(),
 	}
 	own := *opts
 	s.options.Store(&own)
-	s.optionsLoadedAt.Store(s.started.UnixNano())
+	s.optionsLoadedAt.Store(s.startTime.UnixNano())
 	if err := s.wire(&own, trust); err != nil {
 		return nil, err
 	}
@@ -220,7 +220,7 @@ func (s *Server) start() error {
 		return err
 	}
 	s.loadStoredAccounts()
-	if err := s.startWeb(opts); err != nil {
+	if err := s.startWebSocket(opts); err != nil {
 		return err
 	}
 	if !opts.DontListen {
@@ -311,7 +311,7 @@ func (s *Server) isStopping() bool {
 func (s *Server) getOpts() *Options { return s.options.Load() }
 
 // ID returns the server's id, which has the form of a public nkey: "N" followed by 55 characters.
-func (s *Server) ID() string { return s.id.public }
+func (s *Server) ID() string { return s.id.publicKey }
 
 // Name returns the server's configured name, or its id.
 func (s *Server) Name() string { return s.id.name }

@@ -42,7 +42,7 @@ func (s *Server) Shutdown() {
 		s.system.Stop()
 	}
 	s.stopOperators()
-	s.asker.Stop()
+	s.calloutRequester.Stop()
 	if s.routes != nil {
 		s.routes.Stop()
 	}
@@ -78,8 +78,8 @@ func (s *Server) listenersLocked() (list []net.Listener) {
 	if s.clientListener != nil {
 		list = append(list, s.clientListener)
 	}
-	if s.web != nil && s.web.listener != nil {
-		list = append(list, s.web.listener)
+	if s.webSocket != nil && s.webSocket.listener != nil {
+		list = append(list, s.webSocket.listener)
 	}
 	return list
 }

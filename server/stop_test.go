@@ -55,7 +55,7 @@ func TestShutdownWhileStarting(t *testing.T) {
 		}
 		stopped := make(chan struct{})
 		var logged atomic.Int64
-		s.SetLogger(&testutil.Log{Also: func(string) {
+		s.SetLogger(&testutil.Log{OnLine: func(string) {
 			if logged.Add(1) == line {
 				go func() {
 					s.Shutdown()

@@ -21,8 +21,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// webHandshakeTimeout is the default timeout of the TLS handshake and of the WebSocket handshake.
-const webHandshakeTimeout = 2 * time.Second
+// webSocketHandshakeTimeout is the default timeout of the TLS handshake and of the WebSocket handshake.
+const webSocketHandshakeTimeout = 2 * time.Second
 
 // mqttPath is the prefix of the URL paths that MQTT clients request. Such clients are rejected, because they would
 // not understand the NATS INFO.
@@ -33,21 +33,21 @@ const mqttPath = "/mqtt"
 type webSocketServer struct {
 	// Immutable after construction.
 	clients *client.Server
-	auth    *webAuth
+	auth    *webSocketAuth
 
 	rules atomic.Pointer[websocket.AcceptOptions] // replaced on reload
 
 	listener net.Listener // guarded by the server's mutex
 }
 
-// newWeb creates the WebSocket part of the server. It returns nil if no WebSocket port is configured.
-func (s *Server) newWeb(opts *Options, rules *auth.Rules, next core.Authenticator) (*webSocketServer, error) {
+// newWebSocketServer creates the WebSocket part of the server. It returns nil if no WebSocket port is configured.
+func (s *Server) newWebSocketServer(opts *Options, rules *auth.Rules, next core.Authenticator) (*webSocketServer, error) {
 	if opts.Websocket.Port == 0 {
 		return nil, nil
 	}
-	w := &webSocketServer{auth: &webAuth{next: next}}
+	w := &webSocketServer{auth: &webSocketAuth{next: next}}
 	w.auth.apply(opts, rules)
-	w.clients = client.NewServer(s.broker, &auth.ProxyAuthenticator{Next: w.auth, Keys: func() []string { return s.getOpts().TrustedProxies }}, s.webInfo, s.systemAccount, webSettings(opts, rules))
+	w.clients = client.NewServer(s.broker, &auth.ProxyAuthenticator{Next: w.auth, TrustedKeys: func() []string { return s.getOpts().TrustedProxies }}, s.fillWebSocketInfo, s.systemAccount, webSocketSettings(opts, rules))
 	return w, w.apply(opts)
 }
 
@@ -59,8 +59,8 @@ func (w *webSocketServer) apply(opts *Options) error {
 		return err
 	}
 	r := &websocket.AcceptOptions{
-		TLS: o.TLSConfig, TLSTimeout: cmp.Or(seconds(o.TLSTimeout), webHandshakeTimeout),
-		Timeout: cmp.Or(o.HandshakeTimeout, webHandshakeTimeout), SameOrigin: o.SameOrigin, Origins: origins,
+		TLS: o.TLSConfig, TLSTimeout: cmp.Or(seconds(o.TLSTimeout), webSocketHandshakeTimeout),
+		Timeout: cmp.Or(o.HandshakeTimeout, webSocketHandshakeTimeout), SameOrigin: o.SameOrigin, Origins: origins,
 		Compression: o.Compression, Headers: make(http.Header),
 		// A WebSocket message may be as large as max_pending, the most data that can be queued for one connection.
 		MaxMessage: opts.MaxPending,
@@ -77,9 +77,9 @@ func (w *webSocketServer) apply(opts *Options) error {
 	return nil
 }
 
-// webSettings converts the options to the settings for WebSocket clients.
-func webSettings(opts *Options, rules *auth.Rules) *client.Settings {
-	o, own := &opts.Websocket, webRules(opts, rules)
+// webSocketSettings converts the options to the settings for WebSocket clients.
+func webSocketSettings(opts *Options, rules *auth.Rules) *client.Settings {
+	o, own := &opts.Websocket, webSocketRules(opts, rules)
 	set := clientSettings(opts, own)
 	// TLS is handled before the WebSocket handshake, not by the client protocol.
 	set.TLS, set.HandshakeFirst, set.AllowNonTLS = nil, false, false
@@ -88,49 +88,49 @@ func webSettings(opts *Options, rules *auth.Rules) *client.Settings {
 	return set
 }
 
-// webRules returns the authentication rules for WebSocket clients. They are the rules for other clients, except that
+// webSocketRules returns the authentication rules for WebSocket clients. They are the rules for other clients, except that
 // the websocket block may define its own user or token, and its own no_auth_user.
-func webRules(opts *Options, rules *auth.Rules) *auth.Rules {
+func webSocketRules(opts *Options, rules *auth.Rules) *auth.Rules {
 	o, own := &opts.Websocket, *rules
 	own.MapTLS = o.TLSBlock != nil && o.TLSBlock.Map
 	switch {
 	case o.Username != "":
-		own.Token, own.Single = "", &auth.User{Name: o.Username, Password: o.Password, Account: rules.Global}
+		own.Token, own.SingleUser = "", &auth.User{Name: o.Username, Password: o.Password, Account: rules.GlobalAccount}
 	case o.Token != "":
-		own.Token, own.Single = o.Token, nil
+		own.Token, own.SingleUser = o.Token, nil
 	}
 	if o.Username != "" || o.Token != "" {
-		own.Open = false
+		own.AllowAnonymous = false
 	}
 	if o.NoAuthUser != "" {
-		if own.Default = own.Users[o.NoAuthUser]; own.Default == nil {
-			own.Default = own.NKeys[o.NoAuthUser]
+		if own.DefaultUser = own.Users[o.NoAuthUser]; own.DefaultUser == nil {
+			own.DefaultUser = own.NKeys[o.NoAuthUser]
 		}
 	}
 	return &own
 }
 
-// webAuth authenticates WebSocket clients. Credentials that are missing from CONNECT may be taken from cookies.
-type webAuth struct {
+// webSocketAuth authenticates WebSocket clients. Credentials that are missing from CONNECT may be taken from cookies.
+type webSocketAuth struct {
 	next   core.Authenticator // used in operator mode or with an auth callout
-	config atomic.Pointer[webAuthConfig]
+	config atomic.Pointer[webSocketAuthConfig]
 }
 
-type webAuthConfig struct {
-	opts *conf.WebsocketOpts
-	own  *auth.Authenticator
-	// delegated is true if credentials are checked by webAuth.next: in operator mode, or with an auth callout.
+type webSocketAuthConfig struct {
+	opts          *conf.WebsocketOpts
+	authenticator *auth.Authenticator
+	// delegated is true if credentials are checked by webSocketAuth.next: in operator mode, or with an auth callout.
 	delegated bool
 }
 
-func (a *webAuth) apply(opts *Options, rules *auth.Rules) {
-	a.config.Store(&webAuthConfig{
-		opts: &opts.Websocket, own: auth.New(webRules(opts, rules)), delegated: hasOperators(opts) || opts.AuthCallout != nil,
+func (a *webSocketAuth) apply(opts *Options, rules *auth.Rules) {
+	a.config.Store(&webSocketAuthConfig{
+		opts: &opts.Websocket, authenticator: auth.New(webSocketRules(opts, rules)), delegated: hasOperators(opts) || opts.AuthCallout != nil,
 	})
 }
 
 // Authenticate implements core.Authenticator.
-func (a *webAuth) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
+func (a *webSocketAuth) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
 	in := a.config.Load()
 	said := *req
 	if wc, ok := c.Transport().(*websocket.Conn); ok {
@@ -148,12 +148,12 @@ func (a *webAuth) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant
 	if in.delegated && !ours {
 		return a.next.Authenticate(c, &said)
 	}
-	return in.own.Authenticate(c, &said)
+	return in.authenticator.Authenticate(c, &said)
 }
 
-// startWeb opens the WebSocket listener.
-func (s *Server) startWeb(opts *Options) error {
-	if s.web == nil {
+// startWebSocket opens the WebSocket listener.
+func (s *Server) startWebSocket(opts *Options) error {
+	if s.webSocket == nil {
 		return nil
 	}
 	o := &opts.Websocket
@@ -163,26 +163,26 @@ func (s *Server) startWeb(opts *Options) error {
 		return fmt.Errorf("unable to listen for websocket connections: %w", err)
 	}
 	s.mu.Lock()
-	s.web.listener = l
+	s.webSocket.listener = l
 	s.mu.Unlock()
 	port, _ := addrPort(l)
-	s.log.Noticef("Listening for websocket clients on %s://%s", webScheme(opts), netx.JoinHostPort(o.Host, port))
+	s.log.Noticef("Listening for websocket clients on %s://%s", webSocketScheme(opts), netx.JoinHostPort(o.Host, port))
 	if o.TLSConfig == nil {
 		s.log.Warnf("Websocket not configured with TLS. DO NOT USE IN PRODUCTION!")
 	}
-	s.goroutines.Go("accept websocket", func() { s.acceptLoop(l, s.serveWeb) })
+	s.goroutines.Go("accept websocket", func() { s.acceptLoop(l, s.serveWebSocket) })
 	return nil
 }
 
-func webScheme(opts *Options) string {
+func webSocketScheme(opts *Options) string {
 	if opts.Websocket.TLSConfig == nil {
 		return "ws"
 	}
 	return "wss"
 }
 
-// serveWeb does the handshake on a socket, and then serves the client or leafnode.
-func (s *Server) serveWeb(nc net.Conn) {
+// serveWebSocket does the handshake on a socket, and then serves the client or leafnode.
+func (s *Server) serveWebSocket(nc net.Conn) {
 	shaken := make(chan struct{})
 	s.goroutines.Go("websocket handshake", func() {
 		select {
@@ -192,7 +192,7 @@ func (s *Server) serveWeb(nc net.Conn) {
 			s.closeSocket(nc)
 		}
 	})
-	wc, err := s.web.rules.Load().Accept(nc)
+	wc, err := s.webSocket.rules.Load().Accept(nc)
 	close(shaken)
 	if err != nil {
 		s.log.Errorf("%s - websocket handshake error: %v", nc.RemoteAddr(), err)
@@ -204,7 +204,7 @@ func (s *Server) serveWeb(nc net.Conn) {
 		s.log.Errorf("%s - MQTT is not supported", nc.RemoteAddr())
 		s.closeSocket(nc)
 	case !strings.HasSuffix(wc.Path, websocket.LeafPath):
-		s.serveClient(wc, s.web.clients)
+		s.serveClient(wc, s.webSocket.clients)
 	case s.leafListener() != nil && s.Running():
 		s.leafnodes.Accept(wc)
 	default:
@@ -220,22 +220,22 @@ func (s *Server) closeSocket(nc net.Conn) {
 	}
 }
 
-// webInfo is fullInfo for WebSocket clients: the connect URLs are those of the cluster's WebSocket listeners.
-func (s *Server) webInfo(info *protocol.Info) {
-	s.fullInfo(info)
+// fillWebSocketInfo is fillFullInfo for WebSocket clients: the connect URLs are those of the cluster's WebSocket listeners.
+func (s *Server) fillWebSocketInfo(info *protocol.Info) {
+	s.fillFullInfo(info)
 	if s.routes != nil {
-		info.ConnectURLs = s.routes.WebURLs(!info.LameDuck)
+		info.ConnectURLs = s.routes.WebSocketURLs(!info.LameDuck)
 	}
 }
 
-// webAddrs returns the addresses of this server for WebSocket clients.
-func (s *Server) webAddrs() []string {
-	if s.web == nil {
+// webSocketAddrs returns the addresses of this server for WebSocket clients.
+func (s *Server) webSocketAddrs() []string {
+	if s.webSocket == nil {
 		return nil
 	}
 	o := &s.getOpts().Websocket
 	s.mu.Lock()
-	port, ok := addrPort(s.web.listener)
+	port, ok := addrPort(s.webSocket.listener)
 	s.mu.Unlock()
 	if !ok {
 		return nil
@@ -243,9 +243,9 @@ func (s *Server) webAddrs() []string {
 	return reachableAddrs(o.Host, o.Advertise, port)
 }
 
-// webSocketInfo describes the WebSocket listener for monitoring.
-func (s *Server) webSocketInfo() monitor.WebsocketOptsVarz {
-	if s.web == nil {
+// webSocketVarz describes the WebSocket listener for monitoring.
+func (s *Server) webSocketVarz() monitor.WebsocketOptsVarz {
+	if s.webSocket == nil {
 		return monitor.WebsocketOptsVarz{}
 	}
 	o := &s.getOpts().Websocket
@@ -257,17 +257,17 @@ func (s *Server) webSocketInfo() monitor.WebsocketOptsVarz {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if port, ok := addrPort(s.web.listener); ok {
+	if port, ok := addrPort(s.webSocket.listener); ok {
 		i.Port = port
 	}
 	return i
 }
 
-// clusterWebAddrs returns the WebSocket addresses of all servers of the cluster, including this server.
-func (s *Server) clusterWebAddrs() []string {
-	list := s.webAddrs()
+// clusterWebSocketAddrs returns the WebSocket addresses of all servers of the cluster, including this server.
+func (s *Server) clusterWebSocketAddrs() []string {
+	list := s.webSocketAddrs()
 	if s.routes != nil {
-		for _, a := range s.routes.WebURLs(false) {
+		for _, a := range s.routes.WebSocketURLs(false) {
 			if !slices.Contains(list, a) {
 				list = append(list, a)
 			}
@@ -276,22 +276,22 @@ func (s *Server) clusterWebAddrs() []string {
 	return list
 }
 
-// sendInfo sends the new INFO to all clients.
-func (s *Server) sendInfo() {
+// sendInfoToClients sends the new INFO to all clients.
+func (s *Server) sendInfoToClients() {
 	s.clients.SendInfo()
-	if s.web != nil {
-		s.web.clients.SendInfo()
+	if s.webSocket != nil {
+		s.webSocket.clients.SendInfo()
 	}
 }
 
-// reloadWeb applies changed options for WebSocket clients.
-func (s *Server) reloadWeb(next *Options, rules *auth.Rules) {
-	if s.web == nil {
+// reloadWebSocket applies changed options for WebSocket clients.
+func (s *Server) reloadWebSocket(next *Options, rules *auth.Rules) {
+	if s.webSocket == nil {
 		return
 	}
-	s.web.auth.apply(next, rules)
-	s.web.clients.Apply(webSettings(next, rules))
-	if err := s.web.apply(next); err != nil {
+	s.webSocket.auth.apply(next, rules)
+	s.webSocket.clients.Apply(webSocketSettings(next, rules))
+	if err := s.webSocket.apply(next); err != nil {
 		s.log.Errorf("Reload: %v", err)
 	}
 }
@@ -300,7 +300,7 @@ func (s *Server) reloadWeb(next *Options, rules *auth.Rules) {
 // and otherwise the given rules.
 func rulesFor(c *core.Conn, opts *Options, rules *auth.Rules) *auth.Rules {
 	if netx.IsWebSocket(c.Transport()) {
-		return webRules(opts, rules)
+		return webSocketRules(opts, rules)
 	}
 	return rules
 }

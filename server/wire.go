@@ -31,16 +31,16 @@ func (s *Server) wire(opts *Options, trust *operator.Trust) error {
 	if err != nil {
 		return err
 	}
-	authenticator := &auth.ProxyAuthenticator{Next: admits, Keys: func() []string { return s.getOpts().TrustedProxies }}
-	s.clients = client.NewServer(s.broker, authenticator, s.fullInfo, s.systemAccount, clientSettings(opts, setup.rules))
-	if s.web, err = s.newWeb(opts, setup.rules, authenticator); err != nil {
+	authenticator := &auth.ProxyAuthenticator{Next: admits, TrustedKeys: func() []string { return s.getOpts().TrustedProxies }}
+	s.clients = client.NewServer(s.broker, authenticator, s.fillFullInfo, s.systemAccount, clientSettings(opts, setup.rules))
+	if s.webSocket, err = s.newWebSocketServer(opts, setup.rules, authenticator); err != nil {
 		return err
 	}
 	s.monitor = monitor.New(monitor.Source{
-		Broker: s.broker, Started: s.started, Build: Build(), Options: s.getOpts, Loaded: s.loadedAt, Digest: s.configDigest,
-		Info: newInfo(s.monitoredInfo), System: s.systemAccount, Token: s.accountToken, HTTPPort: s.httpPort, Ready: s.isReady,
-		Routes: s.routeList, Cluster: s.clusterInfo, Gateways: s.gatewayState, Leafnodes: s.leafnodeList, Leaf: s.leafInfo, Interest: s.linkInterest, Streams: s.monitoredStreams,
-		Groups: s.raftGroups, WebSocket: s.webSocketInfo, LameDuck: s.isLameDuck, OCSPCache: s.ocspCacheInfo,
+		Broker: s.broker, Started: s.startTime, Build: Build(), Options: s.getOpts, ConfigLoadTime: s.loadedAt, ConfigDigest: s.configDigest,
+		Info: newInfoFunc(s.fillMonitoredInfo), SystemAccount: s.systemAccount, AccountJWT: s.accountToken, HTTPPort: s.httpPort, IsReady: s.isReady,
+		Routes: s.routeList, Cluster: s.clusterState, Gateways: s.gatewayState, Leafnodes: s.leafnodeList, LeafOptions: s.leafnodeVarz, Interest: s.linkInterest, Streams: s.monitoredStreams,
+		RaftGroups: s.raftGroups, WebSocket: s.webSocketVarz, IsLameDuck: s.isLameDuck, OCSPCache: s.ocspCacheInfo,
 	})
 	if s.routes, err = s.newRoutes(opts); err != nil {
 		return err
@@ -88,10 +88,10 @@ func (l observers) Opened(c *core.Conn) {
 	}
 }
 
-// Left notifies all observers.
-func (l observers) Left(acc *core.Account) {
+// LeftAccount notifies all observers.
+func (l observers) LeftAccount(acc *core.Account) {
 	for _, o := range l {
-		o.Left(acc)
+		o.LeftAccount(acc)
 	}
 }
 
@@ -129,12 +129,12 @@ func clientSettings(opts *Options, rules *auth.Rules) *client.Settings {
 	return &client.Settings{
 		MaxPayload: int64(opts.MaxPayload), MaxControlLine: int(opts.MaxControlLine), MaxPending: opts.MaxPending,
 		MaxSubs: opts.MaxSubs, MaxSubTokens: int(opts.MaxSubTokens), WriteDeadline: opts.WriteDeadline, RetryWrites: opts.WriteTimeout == conf.WriteRetry,
-		PingInterval: opts.PingInterval, PingMax: opts.MaxPingsOut, NoEarlyPing: opts.DisableShortFirstPing,
-		NoHeaders: opts.NoHeaderSupport, AuthRequired: rules.Required() || hasOperators(opts), DefaultUser: rules.Default != nil || opts.DefaultSentinel != "", Open: rules.Open,
-		AuthTimeout: seconds(opts.AuthTimeout), Nonce: len(rules.NKeys) > 0 || hasOperators(opts) || opts.AuthCallout != nil || nkeyDefault || opts.AlwaysEnableNonce || len(opts.TrustedProxies) > 0,
+		PingInterval: opts.PingInterval, MaxPingsOut: opts.MaxPingsOut, NoEarlyPing: opts.DisableShortFirstPing,
+		NoHeaders: opts.NoHeaderSupport, AuthRequired: rules.RequiresAuth() || hasOperators(opts), HasNoAuthUser: rules.DefaultUser != nil || opts.DefaultSentinel != "", AllowAnonymous: rules.AllowAnonymous,
+		AuthTimeout: seconds(opts.AuthTimeout), SendNonce: len(rules.NKeys) > 0 || hasOperators(opts) || opts.AuthCallout != nil || nkeyDefault || opts.AlwaysEnableNonce || len(opts.TrustedProxies) > 0,
 		TLS: opts.TLSConfig, TLSTimeout: seconds(opts.TLSTimeout), AllowNonTLS: opts.AllowNonTLS,
 		HandshakeFirst: opts.TLSHandshakeFirst, TLSFallback: opts.TLSHandshakeFirstFallback,
-		ProtocolLog: protocolLog(opts), TLSRate: opts.TLSRateLimit,
+		ProtocolLog: protocolLog(opts), MaxTLSHandshakeRate: opts.TLSRateLimit,
 	}
 }
 

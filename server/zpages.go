@@ -17,9 +17,9 @@ import (
 //   - The JetStream types have different field names from those in jetstream/api, and both APIs are stable.
 //   - ConnzOptions has typed constants. RoutezOptions and LeafzOptions share one internal type.
 
-// convert makes a deep copy of a value by encoding it as JSON and decoding it as a To. Every page must be copied
+// convertViaJSON makes a deep copy of a value by encoding it as JSON and decoding it as a To. Every page must be copied
 // before it is returned to the caller, because pages point into the options and state of the running server.
-func convert[To any](from any) (*To, error) {
+func convertViaJSON[To any](from any) (*To, error) {
 	text, err := json.Marshal(from)
 	if err != nil {
 		return nil, fmt.Errorf("monitoring: %w", err)
@@ -37,7 +37,7 @@ func queryPage[Result, Options, Internal, Page any](o *Options, page func(Intern
 	internal := new(Internal)
 	if o != nil {
 		var err error
-		if internal, err = convert[Internal](o); err != nil {
+		if internal, err = convertViaJSON[Internal](o); err != nil {
 			return nil, err
 		}
 	}
@@ -45,14 +45,14 @@ func queryPage[Result, Options, Internal, Page any](o *Options, page func(Intern
 	if err != nil {
 		return nil, err
 	}
-	return convert[Result](p)
+	return convertViaJSON[Result](p)
 }
 
 // VarzOptions are the options of Varz. There are none.
 type VarzOptions struct{}
 
 // Varz returns the general statistics of the server.
-func (s *Server) Varz(*VarzOptions) (*Varz, error) { return convert[Varz](s.monitor.Varz()) }
+func (s *Server) Varz(*VarzOptions) (*Varz, error) { return convertViaJSON[Varz](s.monitor.Varz()) }
 
 // Connz lists client connections.
 func (s *Server) Connz(o *ConnzOptions) (*Connz, error) { return queryPage[Connz](o, s.monitor.Connz) }
@@ -96,7 +96,7 @@ func (s *Server) Accountz(o *AccountzOptions) (*Accountz, error) {
 	if err != nil {
 		return nil, err
 	}
-	return convert[Accountz](z)
+	return convertViaJSON[Accountz](z)
 }
 
 // Healthz returns the health of the server, or of the account, stream or consumer that the options name. If Status is

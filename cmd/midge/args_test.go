@@ -111,9 +111,9 @@ func TestEnvironment(t *testing.T) {
 			}
 			values := flagValues{}
 			if err := values.addEnvironment(func(k string) string {
-				return map[string]string{f.env(): "tcp://10.0.0.1:8222"}[k]
+				return map[string]string{f.envName(): "tcp://10.0.0.1:8222"}[k]
 			}); err != nil || len(values) != 0 {
-				t.Errorf("%s of a service: %v, %v", f.env(), values, err)
+				t.Errorf("%s of a service: %v, %v", f.envName(), values, err)
 			}
 		}
 	}

@@ -15,11 +15,11 @@ import (
 
 // auditFlags are the flags of midge interest-audit.
 type auditFlags struct {
-	connect connectFlags
-	json    bool
-	timeout time.Duration
-	wait    time.Duration
-	rounds  int
+	connect        connectFlags
+	json           bool
+	timeout        time.Duration
+	maxResponseGap time.Duration
+	rounds         int
 }
 
 // auditResult is the output of midge interest-audit.
@@ -51,7 +51,7 @@ cannot be compared, and are listed.`,
 	f.connect.register(c.Flags(), p.getenv)
 	c.Flags().BoolVar(&f.json, "json", false, "print the result as JSON")
 	c.Flags().DurationVar(&f.timeout, "timeout", 5*time.Second, "for connecting, and for the first response")
-	c.Flags().DurationVar(&f.wait, "wait", 500*time.Millisecond, "stop waiting after this `time` without another response")
+	c.Flags().DurationVar(&f.maxResponseGap, "wait", 500*time.Millisecond, "stop waiting after this `time` without another response")
 	c.Flags().IntVar(&f.rounds, "again", 3, "report what differs this `many` times in a row")
 	return c
 }
@@ -92,7 +92,7 @@ func (p *program) audit(f *auditFlags) error {
 func (f *auditFlags) queryInterest(nc *nats.Conn) (*auditResult, error) {
 	var all []*monitor.Interestz
 	r := &auditResult{Servers: []string{}, Unsupported: []string{}, Differences: []monitor.InterestDifference{}}
-	err := gatherResponses(nc, "$SYS.REQ.SERVER.PING.INTERESTZ", nil, f.timeout, f.wait, func(data []byte) error {
+	err := gatherResponses(nc, "$SYS.REQ.SERVER.PING.INTERESTZ", nil, f.timeout, f.maxResponseGap, func(data []byte) error {
 		var response struct {
 			Data *monitor.Interestz `json:"data"`
 		}
@@ -110,7 +110,7 @@ func (f *auditFlags) queryInterest(nc *nats.Conn) (*auditResult, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = gatherResponses(nc, "$SYS.REQ.SERVER.PING", nil, f.timeout, f.wait, func(data []byte) error {
+	err = gatherResponses(nc, "$SYS.REQ.SERVER.PING", nil, f.timeout, f.maxResponseGap, func(data []byte) error {
 		var response struct {
 			Server struct {
 				Name string `json:"name"`

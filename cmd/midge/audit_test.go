@@ -19,7 +19,7 @@ func TestAuditOfTheDemo(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := newTestProgram(nil)
-	args := []string{"interest-audit", "--server", s.order[0].ClientURL(), "--user", "admin", "--password", "demo", "--again", "20"}
+	args := []string{"interest-audit", "--server", s.startOrder[0].ClientURL(), "--user", "admin", "--password", "demo", "--again", "20"}
 	if status := p.run(args); status != 0 || !strings.Contains(p.out.String(), "6 servers") || !strings.HasSuffix(p.out.String(), ": 0 differences\n") {
 		t.Errorf("status %d\n%s%s", status, p.out.String(), p.errs.String())
 	}
@@ -49,7 +49,7 @@ func TestAuditFindsWhatIsNotKnown(t *testing.T) {
 		{"TWO", config(`, permissions { export { deny: "orders" } }`)},
 	}, nil, "")
 	defer s.stop()
-	if s == nil || len(s.order) != 2 {
+	if s == nil || len(s.startOrder) != 2 {
 		t.Fatal(err)
 	}
 	if err := s.connect(demoClient{server: "ONE", user: "shop", subject: "orders", queue: "q"}); err != nil {

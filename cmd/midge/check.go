@@ -88,8 +88,8 @@ func (p *program) check(file string) error {
 		}
 	}
 	fmt.Fprint(p.stderr, e.text.String())
-	if e.findings > 0 {
-		fmt.Fprintf(p.stderr, "%s: %s\n", file, formatCount(e.findings, "problem"))
+	if e.numFindings > 0 {
+		fmt.Fprintf(p.stderr, "%s: %s\n", file, formatCount(e.numFindings, "problem"))
 		return exitError(1)
 	}
 	fmt.Fprintf(p.stdout, "%s: valid (%s)\n", file, report.Digest)
@@ -98,16 +98,16 @@ func (p *program) check(file string) error {
 
 // problemFormatter formats the problems of a configuration file, each with the source line that caused it.
 type problemFormatter struct {
-	file     string // file name to show for problems that have no position
-	text     strings.Builder
-	findings int                 // number of errors and warnings
-	lines    map[string][]string // cached lines of configuration files, by file name
+	file        string // file name to show for problems that have no position
+	text        strings.Builder
+	numFindings int                 // number of errors and warnings
+	lines       map[string][]string // cached lines of configuration files, by file name
 }
 
 // addProblem formats one problem: its message, the source line with the position underlined, and a hint.
 func (e *problemFormatter) addProblem(severity string, problem conf.Problem) {
 	if severity != "note" {
-		e.findings++
+		e.numFindings++
 	}
 	at := e.file + ": "
 	switch {
@@ -197,11 +197,11 @@ func wordAt(line string, at conf.Pos) string {
 	return word
 }
 
-// These patterns are matched against the text of a parse error. parseErrorLine extracts the line number, and
-// includedFile matches if the error is in an included file.
+// These patterns are matched against the text of a parse error. parseErrorLinePattern extracts the line number, and
+// includedFilePattern matches if the error is in an included file.
 var (
-	parseErrorLine = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`on line (\d+)`) })
-	includedFile   = sync.OnceValue(func() *regexp.Regexp {
+	parseErrorLinePattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`on line (\d+)`) })
+	includedFilePattern   = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`error parsing include file '([^']*)', (?:Parse|variable)`)
 	})
 )
@@ -214,7 +214,7 @@ const noColumn = -1
 func problemFromParseError(file string, err error) conf.Problem {
 	text := err.Error()
 	problem := conf.Problem{Text: text}
-	if m := parseErrorLine().FindStringSubmatch(text); m != nil && !includedFile().MatchString(text) {
+	if m := parseErrorLinePattern().FindStringSubmatch(text); m != nil && !includedFilePattern().MatchString(text) {
 		if n, err := strconv.Atoi(m[1]); err == nil {
 			problem.Pos = conf.Pos{File: file, Line: n, Col: noColumn}
 		}

@@ -110,28 +110,28 @@ var (
 	demoStream = jetstream.StreamConfig{Name: "INVOICES", Subjects: []string{"bill.*"}, NoAck: true}
 )
 
-// demoDir is the placeholder for the store directory in a demo configuration. demoConfig is the file name by which
+// demoDirPlaceholder is the placeholder for the store directory in a demo configuration. demoConfigName is the file name by which
 // the output refers to these configurations.
 const (
-	demoDir    = "DEMO_DIR"
-	demoConfig = "demo.conf"
+	demoDirPlaceholder = "DEMO_DIR"
+	demoConfigName     = "demo.conf"
 )
 
 // demoSystem has the servers and clients of the demo.
 type demoSystem struct {
-	dir     string // JetStream store directory
-	otlp    string // URL of an OpenTelemetry collector; may be empty
-	servers map[string]*server.Server
-	order   []*server.Server // the servers in the order they were started
-	clients []*nats.Conn
+	dir        string // JetStream store directory
+	otlp       string // URL of an OpenTelemetry collector; may be empty
+	servers    map[string]*server.Server
+	startOrder []*server.Server // the servers in the order they were started
+	clients    []*nats.Conn
 }
 
 // demoFlags are the flags of midge demo.
 type demoFlags struct {
-	pages pageFlags
-	fault string
-	keep  bool
-	otlp  string // URL of an OpenTelemetry collector
+	pages       pageFlags
+	fault       string
+	keepRunning bool
+	otlp        string // URL of an OpenTelemetry collector
 }
 
 func (p *program) demoCommand() *cobra.Command {
@@ -153,7 +153,7 @@ subscribers and one member of a queue group.`,
 	}
 	f.pages.register(c.Flags())
 	c.Flags().StringVar(&f.fault, "fault", "", "show a message that does not arrive, and why; `name` is one of "+strings.Join(faultNames(), ", "))
-	c.Flags().BoolVar(&f.keep, "keep", false, "leave the system running until Ctrl-C")
+	c.Flags().BoolVar(&f.keepRunning, "keep", false, "leave the system running until Ctrl-C")
 	c.Flags().StringVar(&f.otlp, "otlp", "", "send the trace to the OpenTelemetry collector at this `url` too")
 	c.MarkFlagsMutuallyExclusive("fault", "otlp")
 	if err := c.RegisterFlagCompletionFunc("fault", cobra.FixedCompletions(faultNames(), cobra.ShellCompDirectiveNoFileComp)); err != nil {
@@ -199,9 +199,9 @@ func (p *program) demo(d *demoFlags) error {
 		}
 	}
 	fmt.Fprintf(p.stdout, "\nThe same with your own system:  midge trace SUBJECT --server nats://HOST:4222\n")
-	if d.keep {
+	if d.keepRunning {
 		fmt.Fprintf(p.stdout, "\nRunning until Ctrl-C. Look at it:\n  http://%v/ui/\nTry:\n  midge trace orders.new --server %s --user shop --password demo\n",
-			s.order[0].MonitorAddr(), s.order[0].ClientURL())
+			s.startOrder[0].MonitorAddr(), s.startOrder[0].ClientURL())
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
 		<-ctx.Done()
@@ -212,7 +212,7 @@ func (p *program) demo(d *demoFlags) error {
 // traceDemo describes the demo system and traces the demo message. If fault is not nil, it describes the fault
 // instead, traces the fault's message, and explains why that message is not delivered.
 func (p *program) traceDemo(f *traceFlags, s *demoSystem, fault *demoFault) (published time.Time, err error) {
-	first := s.order[0].ClientURL()
+	first := s.startOrder[0].ClientURL()
 	f.connect = connectFlags{server: first, user: "shop", password: "demo"}
 	if fault != nil {
 		fault.printStory(p.stdout)
@@ -223,7 +223,7 @@ func (p *program) traceDemo(f *traceFlags, s *demoSystem, fault *demoFault) (pub
 		}
 		return p.trace(f, []string{fault.subject})
 	}
-	fmt.Fprintf(p.stdout, "A system of %s and %s:\n", formatCount(len(s.order), "server"), formatCount(len(s.clients), "receiver"))
+	fmt.Fprintf(p.stdout, "A system of %s and %s:\n", formatCount(len(s.startOrder), "server"), formatCount(len(s.clients), "receiver"))
 	for _, c := range demoClients {
 		fmt.Fprintf(p.stdout, "    %v\n", c)
 	}
@@ -286,7 +286,7 @@ func (s *demoSystem) waitForLinks() error {
 const demoPollInterval = 5 * time.Millisecond
 
 func (s *demoSystem) allLinksUp() bool {
-	for _, srv := range s.order {
+	for _, srv := range s.startOrder {
 		routes, gateways, leafs := 2, 1, 0
 		switch srv.Name() {
 		case "EAST-2":
@@ -303,7 +303,7 @@ func (s *demoSystem) allLinksUp() bool {
 
 // addStream creates a stream in the BILLING account, and publishes one empty message to each of the given subjects.
 func (s *demoSystem) addStream(config jetstream.StreamConfig, subjects ...string) error {
-	nc, err := nats.Connect(s.order[0].ClientURL(), nats.UserInfo("billing", "demo"), nats.Timeout(demoTimeout), nats.NoReconnect())
+	nc, err := nats.Connect(s.startOrder[0].ClientURL(), nats.UserInfo("billing", "demo"), nats.Timeout(demoTimeout), nats.NoReconnect())
 	if err != nil {
 		return fmt.Errorf("stream %q: %w", config.Name, err)
 	}
@@ -326,7 +326,7 @@ func (s *demoSystem) addStream(config jetstream.StreamConfig, subjects ...string
 }
 
 func (s *demoSystem) start(d demoServer) error {
-	opts, _, err := conf.Parse(strings.ReplaceAll(d.config(s.servers), demoDir, s.dir), demoConfig)
+	opts, _, err := conf.Parse(strings.ReplaceAll(d.config(s.servers), demoDirPlaceholder, s.dir), demoConfigName)
 	if err != nil {
 		return fmt.Errorf("configuration: %w", err)
 	}
@@ -342,7 +342,7 @@ func (s *demoSystem) start(d demoServer) error {
 		addLivePage(srv, opts)
 	}
 	s.servers[d.name] = srv
-	s.order = append(s.order, srv)
+	s.startOrder = append(s.startOrder, srv)
 	srv.Start()
 	if err := srv.StartError(); err != nil {
 		return err
@@ -379,8 +379,8 @@ func (s *demoSystem) stop() {
 	for _, nc := range s.clients {
 		nc.Close()
 	}
-	for i := len(s.order) - 1; i >= 0; i-- {
-		s.order[i].Shutdown()
+	for i := len(s.startOrder) - 1; i >= 0; i-- {
+		s.startOrder[i].Shutdown()
 	}
 	if err := os.RemoveAll(s.dir); err != nil {
 		fmt.Fprintln(os.Stderr, "midge demo:", err)

@@ -81,7 +81,7 @@ func (f *demoFault) printStory(w io.Writer) {
 	} else {
 		fmt.Fprintf(w, "%v.\n", f.client)
 	}
-	fmt.Fprintf(w, "\nAll servers have these lines in %s:\n\n", demoConfig)
+	fmt.Fprintf(w, "\nAll servers have these lines in %s:\n\n", demoConfigName)
 	for i, line := range strings.Split(strings.TrimSpace(demoAccounts), "\n") {
 		fmt.Fprintf(w, "%4d  %s\n", i+1, line)
 	}

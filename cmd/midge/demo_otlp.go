@@ -35,7 +35,7 @@ func (p *program) newDemoSpan(url string) (*demoSpan, error) {
 	}
 	trouble := new(firstWarning)
 	return &demoSpan{
-		sender:  otlp.NewSender(settings, otlp.Options{Agent: server.Build(), Log: trouble}),
+		sender:  otlp.NewSender(settings, otlp.Options{Version: server.Build(), Log: trouble}),
 		warning: trouble, trace: trace.NewTraceID(), id: trace.NewSpanID(),
 	}, nil
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/midge-nats/midge/internal/base/redact"
 )
 
-// oneArgument checks that a command has a single argument. Its error shows the command's first
+// requireOneArgument checks that a command has a single argument. Its error shows the command's first
 // example.
-func oneArgument(c *cobra.Command, args []string) error {
+func requireOneArgument(c *cobra.Command, args []string) error {
 	if len(args) == 1 {
 		return nil
 	}

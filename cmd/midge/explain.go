@@ -39,7 +39,7 @@ Nothing is published. Exit status 1 if the message would not be delivered.`,
 		Example: `  midge explain orders.new --as alice -c midge.conf
   midge explain orders.new --as alice --server nats://10.0.0.5:4222 --user sys --password secret
   midge explain orders.new --account SHOP -c midge.conf --json | jq .because`,
-		Args: oneArgument,
+		Args: requireOneArgument,
 		RunE: func(c *cobra.Command, args []string) error {
 			f.question.Subject = args[0]
 			if f.question.User != "" && f.question.Account != "" {

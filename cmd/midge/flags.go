@@ -24,9 +24,9 @@ type serverFlag struct {
 	arg          string // placeholder for the value in the help text
 	help         string
 	defaultValue string // default value, for the help only
-	// action marks a flag that does something other than run a server, such as --version. Such a flag has no
+	// isAction marks a flag that does something other than run a server, such as --version. Such a flag has no
 	// environment variable.
-	action bool
+	isAction bool
 }
 
 // flagGroup is one section of the help.
@@ -44,10 +44,10 @@ var serverFlags = []flagGroup{
 		{names: []string{"http_port", "m"}, kind: intFlag, arg: "port", help: "Use port for http monitoring and /metrics"},
 		{names: []string{"https_port", "ms"}, kind: intFlag, arg: "port", help: "Use port for https monitoring"},
 		{names: []string{"config", "c"}, kind: textFlag, arg: "file", help: "Configuration file"},
-		{names: []string{"t"}, kind: boolFlag, help: "Test whether a server would start with the configuration, and exit (see also: check)", action: true},
-		{names: []string{"test_reload"}, kind: textFlag, arg: "file", action: true,
+		{names: []string{"t"}, kind: boolFlag, help: "Test whether a server would start with the configuration, and exit (see also: check)", isAction: true},
+		{names: []string{"test_reload"}, kind: textFlag, arg: "file", isAction: true,
 			help: "With -t, test whether a server that runs with the file of -c could reload this one instead; exit status 3 if it needs a restart"},
-		{names: []string{"signal", "sl"}, kind: textFlag, arg: "signal[=pid]", action: true,
+		{names: []string{"signal", "sl"}, kind: textFlag, arg: "signal[=pid]", isAction: true,
 			help: "Send ldm, stop, quit, term, reopen or reload to a running server; pid is a process id, a pid file, or either with a * at its end"},
 		{names: []string{"client_advertise"}, kind: textFlag, arg: "address", help: "Client address to advertise to other servers"},
 		{names: []string{"ports_file_dir"}, kind: textFlag, arg: "dir", help: "Write <executable>_<pid>.ports with the ports in use to this directory"},
@@ -98,9 +98,9 @@ var serverFlags = []flagGroup{
 		{names: []string{"profile"}, kind: intFlag, arg: "port", help: "Profiling HTTP port"},
 	}},
 	{"Common Options", []serverFlag{
-		{names: []string{"help", "h"}, kind: boolFlag, help: "Show this message", action: true},
-		{names: []string{"version", "v"}, kind: boolFlag, help: "Show version", action: true},
-		{names: []string{"help_tls"}, kind: boolFlag, help: "Show how to configure TLS", action: true},
+		{names: []string{"help", "h"}, kind: boolFlag, help: "Show this message", isAction: true},
+		{names: []string{"version", "v"}, kind: boolFlag, help: "Show version", isAction: true},
+		{names: []string{"help_tls"}, kind: boolFlag, help: "Show how to configure TLS", isAction: true},
 	}},
 }
 
@@ -118,8 +118,8 @@ func flagNamed(name string) (serverFlag, bool) {
 	return serverFlag{}, false
 }
 
-// env returns the name of the environment variable that can be set instead of the flag.
-func (f serverFlag) env() string {
+// envName returns the name of the environment variable that can be set instead of the flag.
+func (f serverFlag) envName() string {
 	return "MIDGE_" + strings.ToUpper(strings.ReplaceAll(f.names[0], "-", "_"))
 }
 
@@ -171,8 +171,8 @@ func (v flagValues) boolean(name string) (value, given bool) {
 	return b, ok && err == nil
 }
 
-// isSet reports whether a boolFlag was given as true.
-func (v flagValues) isSet(name string) bool {
+// isTrue reports whether a boolFlag was given as true.
+func (v flagValues) isTrue(name string) bool {
 	b, ok := v.boolean(name)
 	return ok && b
 }
@@ -185,10 +185,10 @@ func (v flagValues) isSet(name string) bool {
 func (v flagValues) addEnvironment(getenv func(string) string) error {
 	for _, g := range serverFlags {
 		for _, f := range g.flags {
-			if _, given := v[f.names[0]]; given || f.action {
+			if _, given := v[f.names[0]]; given || f.isAction {
 				continue
 			}
-			s := getenv(f.env())
+			s := getenv(f.envName())
 			if s == "" {
 				continue
 			}
@@ -196,7 +196,7 @@ func (v flagValues) addEnvironment(getenv func(string) string) error {
 				continue // a service address injected by Kubernetes
 			}
 			if err := f.check(s); err != nil {
-				return fmt.Errorf("environment variable %s: invalid value %q: %w", f.env(), s, err)
+				return fmt.Errorf("environment variable %s: invalid value %q: %w", f.envName(), s, err)
 			}
 			v[f.names[0]] = s
 		}

@@ -25,12 +25,12 @@ type healthcheck struct {
 	port    int
 	timeout time.Duration
 
-	proc        string // path of /proc, used to find the server's process
+	procDir     string // path of /proc, used to find the server's process
 	localServer bool   // the server is on this host, so its TLS certificate is not verified
 }
 
 func (p *program) healthcheckCommand() *cobra.Command {
-	h := &healthcheck{proc: "/proc"}
+	h := &healthcheck{procDir: "/proc"}
 	c := &cobra.Command{
 		Use:   "healthcheck",
 		Short: "Check the health of a server, for containers",
@@ -75,7 +75,7 @@ clients. With --server it connects as a client and sends a PING.`,
 // If nothing listens on the monitoring port, it checks instead that the client port sends INFO. The monitoring port
 // may have been added to the configuration file after the server started.
 func (h *healthcheck) checkLocalServer(ctx context.Context, p *program) error {
-	o, err := p.runningOptions(h.proc)
+	o, err := p.runningOptions(h.procDir)
 	if err != nil {
 		o = &conf.Options{HTTPPort: h.port}
 		o.SetDefaults()

@@ -27,7 +27,7 @@ func (p *program) runningOptions(proc string) (*conf.Options, error) {
 	if err != nil {
 		return nil, fmt.Errorf("own executable: %w", err)
 	}
-	pids, err := process.Servers(proc, filepath.Base(exe), os.Getpid(), isCommand)
+	pids, err := process.FindServers(proc, filepath.Base(exe), os.Getpid(), isCommand)
 	if err != nil {
 		return nil, fmt.Errorf("list processes: %w", err)
 	}

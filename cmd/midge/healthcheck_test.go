@@ -54,7 +54,7 @@ func TestHealthcheckFinds(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 				defer cancel()
 				c := newTestProgram(nil)
-				h := &healthcheck{proc: fakeProc(t, "midge", "-c", file), port: 1}
+				h := &healthcheck{procDir: fakeProc(t, "midge", "-c", file), port: 1}
 				err := h.checkLocalServer(ctx, &c.program)
 				return c.out.String(), err
 			}

@@ -47,7 +47,7 @@ func (p *program) completeFlags(values flagValues) error {
 	// Use a mounted configuration file unless --config names a different one, even if other flags are given.
 	// Otherwise adding a flag such as -js would start the server without the passwords in the mounted file.
 	if named, _ := values.text("config"); named == "" || hasContent(named, []byte(imageDefaults)) {
-		file, err := mountedFile(files)
+		file, err := mountedConfigFile(files)
 		if err != nil {
 			return err
 		}
@@ -62,9 +62,9 @@ func (p *program) completeFlags(values flagValues) error {
 	return nil
 }
 
-// mountedFile returns the configuration file of the image that the user has replaced with a mount, or "" if there is
+// mountedConfigFile returns the configuration file of the image that the user has replaced with a mount, or "" if there is
 // none. An unreadable file counts as mounted, so that the server reports the error and does not start.
-func mountedFile(files []string) (string, error) {
+func mountedConfigFile(files []string) (string, error) {
 	mounted := slices.DeleteFunc(slices.Clone(files), func(file string) bool {
 		_, err := os.Lstat(file)
 		return errors.Is(err, fs.ErrNotExist) || hasContent(file, []byte(imageDefaults))

@@ -51,8 +51,8 @@ func TestPageTracesAsUser(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if report.Why.Verdict != c.verdict || report.Why.Rule != c.rule {
-				t.Errorf("the message is %s (%s), want %s (%s)", report.Why.Verdict, report.Why.Rule, c.verdict, c.rule)
+			if report.Explanation.Verdict != c.verdict || report.Explanation.Rule != c.rule {
+				t.Errorf("the message is %s (%s), want %s (%s)", report.Explanation.Verdict, report.Explanation.Rule, c.verdict, c.rule)
 			}
 			if err := tracepage.HTML(new(strings.Builder), report); err != nil || report.Delivered {
 				t.Errorf("no page of a message that is only traced: %v", err)

@@ -67,8 +67,8 @@ func (t pageTracer) trace(ctx context.Context, q livepage.TraceRequest) (*tracep
 		return nil, err
 	}
 	return &tracepage.Report{
-		Root: s.Collector.Root(), Subject: q.Subject, Published: s.Published, Returned: s.Returned,
-		Unlinked: len(s.Collector.Unlinked()), Why: why, Framed: true,
+		Root: s.Collector.Root(), Subject: q.Subject, Published: s.Published, ReturnTimes: s.RoundTrips,
+		NumUnlinked: len(s.Collector.Unlinked()), Explanation: why, InIframe: true,
 	}, nil
 }
 

@@ -17,7 +17,7 @@ func (p *program) manCommand() *cobra.Command {
 		Use:     "man DIR",
 		Short:   "Write man pages to a directory",
 		Example: "  midge man ./share/man/man1",
-		Args:    oneArgument,
+		Args:    requireOneArgument,
 		Hidden:  true,
 		RunE: func(c *cobra.Command, args []string) error {
 			root := c.Root()
@@ -61,10 +61,10 @@ func (p *program) manServerPage(root *cobra.Command) string {
 			if f.defaultValue != "" {
 				text += " (default: " + f.defaultValue + ")"
 			}
-			if !f.action {
-				text += ". Variable: " + f.env()
+			if !f.isAction {
+				text += ". Variable: " + f.envName()
 			}
-			fmt.Fprintf(&b, ".TP\n.B %s\n%s\n", escapeRoff(strings.TrimSpace(f.spelling())), escapeRoff(text))
+			fmt.Fprintf(&b, ".TP\n.B %s\n%s\n", escapeRoff(strings.TrimSpace(f.dashedNames())), escapeRoff(text))
 		}
 	}
 	fmt.Fprintf(&b, ".SH COMMANDS\n")

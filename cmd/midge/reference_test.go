@@ -50,11 +50,11 @@ func commandReference(root *cobra.Command) string {
 	for _, g := range serverFlags {
 		fmt.Fprintf(&b, "\n### %s\n\n%s", strings.TrimSuffix(g.title, " Options"), flagTableHead)
 		for _, f := range g.flags {
-			variable := f.env()
-			if f.action {
+			variable := f.envName()
+			if f.isAction {
 				variable = ""
 			}
-			b.WriteString(flagRow(strings.TrimSpace(f.spelling()), variable, f.defaultValue, f.help))
+			b.WriteString(flagRow(strings.TrimSpace(f.dashedNames()), variable, f.defaultValue, f.help))
 		}
 	}
 	shared := pflag.NewFlagSet("", pflag.ContinueOnError)

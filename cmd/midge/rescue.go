@@ -21,11 +21,11 @@ import (
 
 // rescueFlags are the flags of midge js rescue.
 type rescueFlags struct {
-	connect  connectFlags
-	account  string
-	dry, yes bool
-	timeout  time.Duration
-	wait     time.Duration
+	connect        connectFlags
+	account        string
+	dryRun, yes    bool
+	timeout        time.Duration
+	maxResponseGap time.Duration
 }
 
 func (p *program) jsCommand() *cobra.Command {
@@ -63,10 +63,10 @@ This needs a user of the system account.`,
 	}
 	f.connect.register(c.Flags(), p.getenv)
 	c.Flags().StringVar(&f.account, "account", "", "`name` or public key of the streams' account (default all accounts)")
-	c.Flags().BoolVar(&f.dry, "dry-run", false, "only show what would be done")
+	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "only show what would be done")
 	c.Flags().BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
 	c.Flags().DurationVar(&f.timeout, "timeout", 5*time.Second, "for connecting, and for each response")
-	c.Flags().DurationVar(&f.wait, "wait", time.Second, "stop waiting after this `time` without another response")
+	c.Flags().DurationVar(&f.maxResponseGap, "wait", time.Second, "stop waiting after this `time` without another response")
 	return c
 }
 
@@ -79,10 +79,10 @@ type survivor struct {
 // stuckGroup describes a Raft group that may need a rescue: its surviving replicas, and the servers that did not
 // respond.
 type stuckGroup struct {
-	account, name string
-	survivors     []survivor // replicas that responded, most up-to-date first
-	missing       []string
-	sinceLastSeen time.Duration // time since any missing server was last heard from
+	account, name  string
+	survivors      []survivor // replicas that responded, most up-to-date first
+	missingServers []string
+	sinceLastSeen  time.Duration // time since any missing server was last heard from
 }
 
 func (g *stuckGroup) String() string {
@@ -121,7 +121,7 @@ func (p *program) rescue(f *rescueFlags, streams []string) error {
 		return nil
 	}
 	p.printRescuePlan(stuck)
-	if f.dry {
+	if f.dryRun {
 		return nil
 	}
 	if err := p.confirm(f.yes); err != nil {
@@ -147,7 +147,7 @@ func (p *program) rescue(f *rescueFlags, streams []string) error {
 func (f *rescueFlags) queryReplicas(nc *nats.Conn) ([]*stuckGroup, error) {
 	type key struct{ account, name string }
 	groups := make(map[key]*stuckGroup)
-	err := gatherResponses(nc, "$SYS.REQ.SERVER.PING.RAFTZ", []byte(`{"all":true}`), f.timeout, f.wait, func(data []byte) error {
+	err := gatherResponses(nc, "$SYS.REQ.SERVER.PING.RAFTZ", []byte(`{"all":true}`), f.timeout, f.maxResponseGap, func(data []byte) error {
 		var a struct {
 			Server struct{ Name, ID string } `json:"server"`
 			Data   api.Raftz                 `json:"data"`
@@ -174,7 +174,7 @@ func (f *rescueFlags) queryReplicas(nc *nats.Conn) ([]*stuckGroup, error) {
 func (f *rescueFlags) resolveAccount(nc *nats.Conn) (string, error) {
 	var accounts []*api.AccountDetail
 	q := fmt.Appendf(nil, `{"accounts":true,"limit":%d}`, math.MaxInt32)
-	err := gatherResponses(nc, "$SYS.REQ.SERVER.PING.JSZ", q, f.timeout, f.wait, func(data []byte) error {
+	err := gatherResponses(nc, "$SYS.REQ.SERVER.PING.JSZ", q, f.timeout, f.maxResponseGap, func(data []byte) error {
 		var a struct {
 			Data api.Jsz `json:"data"`
 		}
@@ -272,12 +272,12 @@ func (g *stuckGroup) assessRescue() (why string) {
 		if slices.ContainsFunc(g.survivors, func(c survivor) bool { return c.ID == id }) {
 			continue
 		}
-		g.missing = append(g.missing, peer.Name)
+		g.missingServers = append(g.missingServers, peer.Name)
 		if seen, err := time.ParseDuration(peer.LastSeen); err == nil && (g.sinceLastSeen == 0 || seen < g.sinceLastSeen) {
 			g.sinceLastSeen = seen
 		}
 	}
-	slices.Sort(g.missing)
+	slices.Sort(g.missingServers)
 	return ""
 }
 
@@ -285,7 +285,7 @@ func (g *stuckGroup) assessRescue() (why string) {
 func (p *program) printRescuePlan(stuck []*stuckGroup) {
 	var missing []string
 	for _, g := range stuck {
-		missing = append(missing, g.missing...)
+		missing = append(missing, g.missingServers...)
 		best := g.survivors[0]
 		fmt.Fprintf(p.stdout, "%s: %s continues from entry %d", g, best.server, best.LastIndex)
 		if best.LastIndex > best.Committed {
@@ -294,7 +294,7 @@ func (p *program) printRescuePlan(stuck []*stuckGroup) {
 		for _, c := range g.survivors[1:] {
 			fmt.Fprintf(p.stdout, "; %s has %d", c.server, c.LastIndex)
 		}
-		fmt.Fprintf(p.stdout, "; %s missing, last heard %s ago\n", joinWithVerb(g.missing), g.sinceLastSeen.Round(time.Second))
+		fmt.Fprintf(p.stdout, "; %s missing, last heard %s ago\n", joinWithVerb(g.missingServers), g.sinceLastSeen.Round(time.Second))
 	}
 	slices.Sort(missing)
 	missing = slices.Compact(missing)

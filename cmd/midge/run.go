@@ -21,13 +21,13 @@ func (p *program) runServer(args []string) int {
 		return p.badUsage(args, err)
 	}
 	switch {
-	case values.isSet("version"):
+	case values.isTrue("version"):
 		p.printVersion()
 		return 0
-	case values.isSet("help"):
+	case values.isTrue("help"):
 		p.printUsage()
 		return 0
-	case values.isSet("help_tls"):
+	case values.isTrue("help_tls"):
 		fmt.Fprintf(p.stdout, helpTLS, p.name)
 		return 0
 	case len(words) > 0:
@@ -42,7 +42,7 @@ func (p *program) runServer(args []string) int {
 	if err := p.completeFlags(values); err != nil {
 		return p.fail(err)
 	}
-	if values.isSet("t") {
+	if values.isTrue("t") {
 		return p.testConfig(values)
 	}
 	if _, ok := values.text("test_reload"); ok {
@@ -106,9 +106,9 @@ func (p *program) sendSignal(value string) error {
 		return errors.New("own executable unknown: give a process id, as in --signal reload=1234")
 	}
 	s := process.Sender{
-		Program: p.name,
-		Running: func() ([]int, error) { return process.Servers("/proc", filepath.Base(exe), os.Getpid(), isCommand) },
-		Kill:    process.Kill,
+		Program:     p.name,
+		ListServers: func() ([]int, error) { return process.FindServers("/proc", filepath.Base(exe), os.Getpid(), isCommand) },
+		Kill:        process.Kill,
 	}
 	return s.Send(value)
 }

@@ -166,7 +166,7 @@ func (p *program) serve(values flagValues) int {
 		return 1
 	}
 	h.notify(notifyReady)
-	if values.isSet("ready-json") {
+	if values.isTrue("ready-json") {
 		if err := writeReady(p.stdout, srv); err != nil {
 			srv.Errorf("%v", err)
 		}

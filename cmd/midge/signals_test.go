@@ -26,7 +26,7 @@ type fakeServer struct {
 
 func newFakeServer(reloadErr error) *fakeServer {
 	f := &fakeServer{calls: make(chan string, 16), reloadErr: reloadErr}
-	f.Also = func(line string) { f.calls <- line }
+	f.OnLine = func(line string) { f.calls <- line }
 	return f
 }
 

@@ -21,8 +21,8 @@ import (
 
 // storeFlags are the flags of midge store that specify how streams are encrypted on disk.
 type storeFlags struct {
-	key, previous, cipher string
-	config                string // server configuration file to read the keys and cipher from
+	key, previousKey, cipher string
+	config                   string // server configuration file to read the keys and cipher from
 }
 
 func (p *program) storeCommand() *cobra.Command {
@@ -38,7 +38,7 @@ DIR is the server's store_dir, or any directory in it: an account's or a stream'
 	}
 	var f storeFlags
 	c.PersistentFlags().StringVar(&f.key, "key", "", "the key that streams are encrypted with ($MIDGE_STORE_KEY)")
-	c.PersistentFlags().StringVar(&f.previous, "prev-key", "", "the previous key, if it was changed")
+	c.PersistentFlags().StringVar(&f.previousKey, "prev-key", "", "the previous key, if it was changed")
 	c.PersistentFlags().StringVar(&f.cipher, "cipher", "chacha", "chacha or aes")
 	check := &cobra.Command{
 		Use:   "check DIR",
@@ -46,7 +46,7 @@ DIR is the server's store_dir, or any directory in it: an account's or a stream'
 		Long: `Read every byte of the streams in a directory and report damage. Nothing is changed.
 Exit status 1 if messages are damaged or lost.`,
 		Example: `  midge store check /var/lib/midge --config /etc/midge/midge.conf`,
-		Args:    oneArgument,
+		Args:    requireOneArgument,
 		RunE:    func(_ *cobra.Command, args []string) error { return p.eachStream(args[0], &f, p.checkStore) },
 	}
 	repair := &cobra.Command{
@@ -55,7 +55,7 @@ Exit status 1 if messages are damaged or lost.`,
 		Long: `Repair the streams in a directory. Readable messages stay, the sequence numbers of lost ones
 are recorded, and each damaged file is kept beside the stream as lost-*.`,
 		Example: `  midge store repair /var/lib/midge`,
-		Args:    oneArgument,
+		Args:    requireOneArgument,
 		RunE:    func(_ *cobra.Command, args []string) error { return p.eachStream(args[0], &f, p.repairStore) },
 	}
 	for _, each := range []*cobra.Command{check, repair} {
@@ -75,7 +75,7 @@ func (p *program) storeOptions(dir string, f *storeFlags) (file.Options, error) 
 	if key == "" {
 		return o, nil
 	}
-	o.Key, o.PreviousKey = []byte(key), []byte(f.previous)
+	o.Key, o.PreviousKey = []byte(key), []byte(f.previousKey)
 	switch f.cipher {
 	case "chacha":
 		o.Cipher = file.ChaCha

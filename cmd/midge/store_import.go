@@ -46,7 +46,7 @@ can also name the configuration of a stream as JSON, if the stored one is damage
 of "nats stream info --json", or the backup.json of a backup. It may be repeated.`,
 		Example: `  midge store import /var/lib/nats --dry-run
   midge store import /var/lib/nats --config nats-server.conf --config ORDERS.json`,
-		Args: oneArgument,
+		Args: requireOneArgument,
 		RunE: func(_ *cobra.Command, args []string) error { return p.importStore(args[0], f, configs, importOpts) },
 	}
 	c.Flags().StringSliceVar(&importOpts.Again, "again", nil, "import this stream again, after it was deleted from midge")
@@ -93,8 +93,8 @@ func (p *program) importStore(dir string, f *storeFlags, configs []string, impor
 	return err
 }
 
-// addressInUse is WSAEADDRINUSE, the Windows equivalent of EADDRINUSE.
-const addressInUse syscall.Errno = 10048
+// wsaAddrInUse is WSAEADDRINUSE, the Windows equivalent of EADDRINUSE.
+const wsaAddrInUse syscall.Errno = 10048
 
 // checkPortFree returns an error if the client port configured in o is in use. The process that uses it is most likely
 // the nats-server whose streams are being imported.
@@ -104,7 +104,7 @@ func checkPortFree(config string, o *conf.Options) error {
 		return nil
 	}
 	l, err := net.Listen("tcp", net.JoinHostPort(o.Host, strconv.Itoa(o.Port)))
-	if errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, addressInUse) {
+	if errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, wsaAddrInUse) {
 		return remedy.With(fmt.Errorf("a server has port %d, the one for clients in %s", o.Port, config),
 			"stop the nats-server first; if it is another server, use --key instead of --config")
 	}
@@ -203,7 +203,7 @@ func readConfig(name string, f *storeFlags, streams map[string][]byte) (*conf.Op
 		return nil, remedy.With(err, "it is neither a server's configuration nor a stream's as JSON")
 	}
 	if o.JetStreamKey != "" {
-		f.key, f.previous, f.cipher = o.JetStreamKey, o.JetStreamOldKey, "chacha"
+		f.key, f.previousKey, f.cipher = o.JetStreamKey, o.JetStreamOldKey, "chacha"
 		if o.JetStreamCipher == "aes" {
 			f.cipher = "aes"
 		}

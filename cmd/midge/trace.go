@@ -100,7 +100,7 @@ func (f *traceFlags) request(args []string) (tracer.Request, error) {
 		return r, errors.New("the subject is empty")
 	}
 	if f.follow > 0 && !f.deliver {
-		return r, errFollow
+		return r, errFollowNeedsDeliver
 	}
 	for _, h := range f.header {
 		key, value, ok := strings.Cut(h, ":")
@@ -178,7 +178,7 @@ func (p *program) trace(f *traceFlags, args []string) (published time.Time, err 
 	if err != nil || f.follow <= 0 {
 		return result.Published, err
 	}
-	return result.Published, p.follow(t, result, f, func() error { return f.pages.write(request, result, why) })
+	return result.Published, p.followStreamEvents(t, result, f, func() error { return f.pages.write(request, result, why) })
 }
 
 // finishTrace prints the explanation requested with --explain, and writes the files requested with --html and --svg.

@@ -16,8 +16,8 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// maxRecording is the maximum size of a recorded trace file, in bytes.
-const maxRecording = 64 << 20
+// maxRecordingBytes is the maximum size of a recorded trace file, in bytes.
+const maxRecordingBytes = 64 << 20
 
 func (p *program) traceExpectCommand() *cobra.Command {
 	f, servers := &traceFlags{}, false
@@ -34,7 +34,7 @@ traced, so nobody receives it.`,
 		Example: `  midge trace orders.new --json >orders.json      # record
   midge trace expect orders.json --server nats://10.0.0.5:4222
   midge trace -- expect                           # traces a message to the subject "expect"`,
-		Args: oneArgument,
+		Args: requireOneArgument,
 		RunE: func(_ *cobra.Command, args []string) error { return p.expectTrace(f, args[0], servers) },
 	}
 	f.register(c.Flags(), p.getenv)
@@ -87,12 +87,12 @@ func readRecording(file string) (string, *link.Node, error) {
 		return "", nil, err
 	}
 	defer func() { _ = in.Close() }() // the file is only read, so the error does not matter
-	data, err := io.ReadAll(io.LimitReader(in, maxRecording+1))
+	data, err := io.ReadAll(io.LimitReader(in, maxRecordingBytes+1))
 	if err != nil {
 		return "", nil, err
 	}
-	if len(data) > maxRecording {
-		return "", nil, fmt.Errorf("larger than %d MB", maxRecording>>20)
+	if len(data) > maxRecordingBytes {
+		return "", nil, fmt.Errorf("larger than %d MB", maxRecordingBytes>>20)
 	}
 	var recording struct {
 		Subject  string

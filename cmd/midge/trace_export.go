@@ -187,7 +187,7 @@ func (p *program) exportTraces(f *exportFlags, subjects []string) error {
 	}()
 	o := exporter.Options{Version: server.Build(), Log: log, Shared: f.queue != "" || f.stream != "", RetryForever: f.stream != ""}
 	if f.verbose {
-		o.Verbose = log.showMessage
+		o.OnMessage = log.showMessage
 	}
 	x := exporter.New(settings, o)
 	defer x.Close(exportCloseTimeout)

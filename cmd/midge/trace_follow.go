@@ -16,9 +16,9 @@ func pageEvent(s *tracer.StreamEvent) tracepage.StreamEvent {
 	}
 }
 
-// follow prints the stream events of a delivered message as they arrive. It also calls write for new events to update
+// followStreamEvents prints the stream events of a delivered message as they arrive. It also calls write for new events to update
 // the HTML and SVG files, so that the files are complete if the command is interrupted.
-func (p *program) follow(t *tracer.Tracer, of *tracer.Message, f *traceFlags, write func() error) error {
+func (p *program) followStreamEvents(t *tracer.Tracer, of *tracer.Message, f *traceFlags, write func() error) error {
 	if !f.json {
 		fmt.Fprintf(p.stdout, "\nEvents in streams during the next %v:\n", f.follow)
 	}
@@ -49,6 +49,6 @@ func (p *program) follow(t *tracer.Tracer, of *tracer.Message, f *traceFlags, wr
 	return nil
 }
 
-// errFollow is the error for --follow without --deliver. A trace-only message is never stored, so it has no stream
+// errFollowNeedsDeliver is the error for --follow without --deliver. A trace-only message is never stored, so it has no stream
 // events to follow.
-var errFollow = remedy.With(errors.New("--follow is for a message that is delivered"), "add --deliver")
+var errFollowNeedsDeliver = remedy.With(errors.New("--follow is for a message that is delivered"), "add --deliver")

@@ -74,10 +74,10 @@ func checkOverwritable(name string) error {
 func (f *pageFlags) write(r tracer.Request, s *tracer.Message, why *explain.Answer) error {
 	report := &tracepage.Report{
 		Root: s.Collector.Root(), Subject: r.Subject, Size: len(r.Payload), Delivered: r.Deliver, Published: s.Published,
-		Returned: s.Returned, Unlinked: len(s.Collector.Unlinked()), Why: why, Build: server.Build(),
+		ReturnTimes: s.RoundTrips, NumUnlinked: len(s.Collector.Unlinked()), Explanation: why, Build: server.Build(),
 	}
 	for i := range s.Events {
-		report.Later = append(report.Later, pageEvent(&s.Events[i]))
+		report.StreamEvents = append(report.StreamEvents, pageEvent(&s.Events[i]))
 	}
 	for _, out := range []struct {
 		name  string

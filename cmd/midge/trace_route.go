@@ -43,7 +43,7 @@ of each member.
 The messages are only traced: nobody receives them.`,
 		Example: `  midge trace route orders.new --count 50
   midge trace -- route       # traces a message to the subject "route"`,
-		Args: oneArgument,
+		Args: requireOneArgument,
 		RunE: func(_ *cobra.Command, args []string) error { return p.traceRoute(f, args[0]) },
 	}
 	f.register(c.Flags(), p.getenv)
@@ -82,9 +82,9 @@ func (p *program) traceRoute(f *routeFlags, topic string) error {
 // routeServer holds the statistics for one server at one position in the tree of message paths.
 type routeServer struct {
 	name, ingressKind string
-	sent              int
+	numSent           int
 	roundTrips        []time.Duration // round-trip times of the traces that arrived
-	next              []*routeServer
+	children          []*routeServer
 }
 
 // memberCounts counts the messages received by each member of a queue group.
@@ -92,16 +92,16 @@ type memberCounts map[string]int
 
 // routeReport aggregates the paths of many messages.
 type routeReport struct {
-	messages int
-	root     routeServer // dummy root; its children are the servers where messages entered
-	groups   map[string]memberCounts
+	numMessages int
+	root        routeServer // dummy root; its children are the servers where messages entered
+	groups      map[string]memberCounts
 }
 
 func newRouteReport() *routeReport { return &routeReport{groups: make(map[string]memberCounts)} }
 
 // add adds the path of one traced message to the report.
 func (r *routeReport) add(s *tracer.Message) {
-	r.messages++
+	r.numMessages++
 	if root := s.Collector.Root(); root != nil {
 		r.visit(&r.root, root, s)
 	}
@@ -109,14 +109,14 @@ func (r *routeReport) add(s *tracer.Message) {
 
 func (r *routeReport) visit(from *routeServer, n *link.Node, s *tracer.Message) {
 	name, by := n.Message.Server.Name, n.Message.Ingress().Kind.String()
-	i := slices.IndexFunc(from.next, func(other *routeServer) bool { return other.name == name && other.ingressKind == by })
+	i := slices.IndexFunc(from.children, func(other *routeServer) bool { return other.name == name && other.ingressKind == by })
 	if i < 0 {
-		i = len(from.next)
-		from.next = append(from.next, &routeServer{name: name, ingressKind: by})
+		i = len(from.children)
+		from.children = append(from.children, &routeServer{name: name, ingressKind: by})
 	}
-	here := from.next[i]
-	here.sent++
-	if back, ok := s.Returned[n.Hop]; ok && !n.Missing {
+	here := from.children[i]
+	here.numSent++
+	if back, ok := s.RoundTrips[n.Hop]; ok && !n.Missing {
 		here.roundTrips = append(here.roundTrips, back)
 	}
 	for i := range n.Message.Events {
@@ -145,13 +145,13 @@ func (r *routeReport) countQueueDelivery(n *link.Node, e *trace.Event) {
 
 // print writes the report to w. It returns an error if the report has no traces or if writing fails.
 func (r *routeReport) print(w io.Writer, topic string) error {
-	if len(r.root.next) == 0 {
+	if len(r.root.children) == 0 {
 		return errors.New("no trace came back")
 	}
 	out := tabwriter.NewWriter(w, 0, 8, 3, ' ', 0)
-	fmt.Fprintf(out, "%s on %q, only traced\n\n", formatCount(r.messages, "message"), topic)
+	fmt.Fprintf(out, "%s on %q, only traced\n\n", formatCount(r.numMessages, "message"), topic)
 	fmt.Fprintf(out, "server\tby\tmessages\tlost\tmedian\tworst\n")
-	for _, s := range r.root.next {
+	for _, s := range r.root.children {
 		s.print(out, 0)
 	}
 	for _, group := range slices.Sorted(maps.Keys(r.groups)) {
@@ -178,8 +178,8 @@ func (s *routeServer) print(w io.Writer, depth int) {
 		slices.Sort(s.roundTrips)
 		median, worst = s.roundTrips[len(s.roundTrips)/2].Round(time.Microsecond).String(), s.roundTrips[len(s.roundTrips)-1].Round(time.Microsecond).String()
 	}
-	fmt.Fprintf(w, "%s%q\t%s\t%d\t%d %%\t%s\t%s\n", strings.Repeat("  ", depth), s.name, s.ingressKind, s.sent, percent(s.sent-len(s.roundTrips), s.sent), median, worst)
-	for _, next := range s.next {
+	fmt.Fprintf(w, "%s%q\t%s\t%d\t%d %%\t%s\t%s\n", strings.Repeat("  ", depth), s.name, s.ingressKind, s.numSent, percent(s.numSent-len(s.roundTrips), s.numSent), median, worst)
+	for _, next := range s.children {
 		next.print(w, depth+1)
 	}
 }

@@ -87,7 +87,7 @@ func (f serverFlag) usageLine() string {
 	if f.defaultValue != "" {
 		text += " (default: " + f.defaultValue + ")"
 	}
-	left := "    " + f.spelling()
+	left := "    " + f.dashedNames()
 	if len(left) >= column {
 		left += "\n" + strings.Repeat(" ", column)
 	} else {
@@ -110,8 +110,8 @@ func (f serverFlag) usageLine() string {
 	return b.String() + "\n"
 }
 
-// spelling returns the flag's names with their dashes, short names first, for the help text.
-func (f serverFlag) spelling() string {
+// dashedNames returns the flag's names with their dashes, short names first, for the help text.
+func (f serverFlag) dashedNames() string {
 	var short, long []string
 	for _, n := range f.names {
 		if len(n) <= 2 || n == "DVV" {

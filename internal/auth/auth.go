@@ -32,23 +32,23 @@ type Rules struct {
 	NKeys map[string]*User // by public key
 	// Token is the authentication token and SingleUser is the sole user of a configuration without a list of users. Both
 	// admit clients to the global account.
-	Token  string
-	Single *User
+	Token      string
+	SingleUser *User
 	// TokenProxyRequired is set if the token is valid only through a trusted proxy.
 	TokenProxyRequired bool
-	// Default is the user that clients without credentials are admitted as, or nil if there is none.
-	Default *User
-	// Open admits clients without credentials to the global account even though users are configured. It can be set
+	// DefaultUser is the user that clients without credentials are admitted as, or nil if there is none.
+	DefaultUser *User
+	// AllowAnonymous admits clients without credentials to the global account even though users are configured. It can be set
 	// only if all configured users belong to the system account.
-	Open bool
+	AllowAnonymous bool
 	// MapTLS is set if the client's TLS certificate determines the user.
-	MapTLS bool
-	Global *core.Account
+	MapTLS        bool
+	GlobalAccount *core.Account
 }
 
-// Required reports whether any users are configured.
-func (r *Rules) Required() bool {
-	return len(r.Users) > 0 || len(r.NKeys) > 0 || r.Token != "" || r.Single != nil
+// RequiresAuth reports whether any users are configured.
+func (r *Rules) RequiresAuth() bool {
+	return len(r.Users) > 0 || len(r.NKeys) > 0 || r.Token != "" || r.SingleUser != nil
 }
 
 // Authenticator checks connections against the current rules.
@@ -77,8 +77,8 @@ var (
 // Authenticate returns the grant for the credentials in a CONNECT.
 func (a *Authenticator) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
 	r := a.rules.Load()
-	if !r.Required() || r.Default == nil && r.Open && r.isAnonymous(req) {
-		return &core.Grant{Account: r.Global}, nil
+	if !r.RequiresAuth() || r.DefaultUser == nil && r.AllowAnonymous && r.isAnonymous(req) {
+		return &core.Grant{Account: r.GlobalAccount}, nil
 	}
 	u, err := r.identifyUser(c, req)
 	if err != nil {
@@ -92,20 +92,20 @@ func (a *Authenticator) Authenticate(c *core.Conn, req *protocol.Connect) (*core
 
 // Grant returns the user's grant.
 func (u *User) Grant() *core.Grant {
-	return &core.Grant{Account: u.Account, User: u.Name, Permissions: u.Permissions, Configured: true, ProxyRequired: u.ProxyRequired}
+	return &core.Grant{Account: u.Account, User: u.Name, Permissions: u.Permissions, Authenticated: true, ProxyRequired: u.ProxyRequired}
 }
 
 // identifyUser returns the user that the credentials in req identify. It tries the authentication methods in the order given
 // in client.md 10.
 func (r *Rules) identifyUser(c *core.Conn, req *protocol.Connect) (*User, error) {
-	if r.Default != nil && (r.isAnonymous(req) || req.NKey != "" && req.NKey == r.Default.Name) {
-		return r.Default, nil
+	if r.DefaultUser != nil && (r.isAnonymous(req) || req.NKey != "" && req.NKey == r.DefaultUser.Name) {
+		return r.DefaultUser, nil
 	}
 	switch {
 	case req.NKey != "" && len(r.NKeys) > 0:
-		return r.byNKey(c, req)
+		return r.userByNKey(c, req)
 	case len(r.Users) > 0 && r.MapTLS:
-		return r.ByCertificate(c)
+		return r.UserByCertificate(c)
 	case len(r.Users) > 0:
 		u := r.Users[req.User]
 		if u == nil || !secretMatches(u.Password, req.Pass) {
@@ -116,14 +116,14 @@ func (r *Rules) identifyUser(c *core.Conn, req *protocol.Connect) (*User, error)
 		if !secretMatches(r.Token, req.Token) {
 			return nil, errCredentials
 		}
-		return &User{Account: r.Global, ProxyRequired: r.TokenProxyRequired}, nil
-	case r.Single != nil && r.MapTLS:
-		return r.ByCertificate(c)
-	case r.Single != nil:
-		if !constantTimeEqual(r.Single.Name, req.User) || !secretMatches(r.Single.Password, req.Pass) {
+		return &User{Account: r.GlobalAccount, ProxyRequired: r.TokenProxyRequired}, nil
+	case r.SingleUser != nil && r.MapTLS:
+		return r.UserByCertificate(c)
+	case r.SingleUser != nil:
+		if !constantTimeEqual(r.SingleUser.Name, req.User) || !secretMatches(r.SingleUser.Password, req.Pass) {
 			return nil, errCredentials
 		}
-		return r.Single, nil
+		return r.SingleUser, nil
 	}
 	return nil, errCredentials
 }
@@ -142,9 +142,9 @@ func (r *Rules) isAnonymous(req *protocol.Connect) bool {
 	return req.User == "" && req.Pass == "" && req.Token == ""
 }
 
-// byNKey returns the user with the nkey in req, and verifies that the client has signed the connection's nonce with
+// userByNKey returns the user with the nkey in req, and verifies that the client has signed the connection's nonce with
 // that key. [P-22]
-func (r *Rules) byNKey(c *core.Conn, req *protocol.Connect) (*User, error) {
+func (r *Rules) userByNKey(c *core.Conn, req *protocol.Connect) (*User, error) {
 	u := r.NKeys[req.NKey]
 	if u == nil {
 		return nil, errCredentials
@@ -152,9 +152,9 @@ func (r *Rules) byNKey(c *core.Conn, req *protocol.Connect) (*User, error) {
 	return u, VerifyNonce(c, req.NKey, req.Sig)
 }
 
-// ByCertificate returns the user that the client's TLS certificate identifies. It tries the names in the certificate
+// UserByCertificate returns the user that the client's TLS certificate identifies. It tries the names in the certificate
 // in order, and returns the first configured user that matches.
-func (r *Rules) ByCertificate(c *core.Conn) (*User, error) {
+func (r *Rules) UserByCertificate(c *core.Conn) (*User, error) {
 	tc, ok := netx.FindTLSConn(c.Transport())
 	if !ok {
 		return nil, errors.New("no certificate: the connection is not TLS")
@@ -168,7 +168,7 @@ func (r *Rules) ByCertificate(c *core.Conn) (*User, error) {
 			return u, nil
 		}
 	}
-	if u := r.byDN(certs[0]); u != nil {
+	if u := r.userByDN(certs[0]); u != nil {
 		return u, nil
 	}
 	return nil, fmt.Errorf("no user matches the certificate of %q", certs[0].Subject)
@@ -178,8 +178,8 @@ func (r *Rules) userNamed(name string) *User {
 	if u := r.Users[name]; u != nil {
 		return u
 	}
-	if r.Single != nil && r.Single.Name == name {
-		return r.Single
+	if r.SingleUser != nil && r.SingleUser.Name == name {
+		return r.SingleUser
 	}
 	return nil
 }

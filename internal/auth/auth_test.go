@@ -58,21 +58,21 @@ func TestAuthenticate(t *testing.T) {
 		"token, wrong":             {auth.Rules{Token: "tok"}, &protocol.Connect{Token: "to"}, "-", ""},
 		"token as password":        {auth.Rules{Token: "tok"}, say("tok", "tok"), "-", ""},
 		"token, hash":              {auth.Rules{Token: hashed(t, "tok")}, &protocol.Connect{Token: "tok"}, "", "$G"},
-		"single":                   {auth.Rules{Single: plain}, say("plain", "pw"), "plain", "A"},
-		"single, wrong name":       {auth.Rules{Single: plain}, say("plaim", "pw"), "-", ""},
-		"single, wrong":            {auth.Rules{Single: plain}, say("plain", ""), "-", ""},
-		"default":                  {auth.Rules{Users: users(plain, crypt), Default: crypt}, say("", ""), "crypt", "A"},
-		"default is not for users": {auth.Rules{Users: users(plain), Default: plain}, say("x", ""), "-", ""},
-		"default, password only":   {auth.Rules{Users: users(plain), Default: plain}, say("", "x"), "-", ""},
-		"default, nkeys unknown":   {auth.Rules{Users: users(plain), Default: plain}, &protocol.Connect{NKey: "UX"}, "plain", "A"},
-		"default, token":           {auth.Rules{Users: users(plain), Default: plain}, &protocol.Connect{Token: "x"}, "-", ""},
+		"single":                   {auth.Rules{SingleUser: plain}, say("plain", "pw"), "plain", "A"},
+		"single, wrong name":       {auth.Rules{SingleUser: plain}, say("plaim", "pw"), "-", ""},
+		"single, wrong":            {auth.Rules{SingleUser: plain}, say("plain", ""), "-", ""},
+		"default":                  {auth.Rules{Users: users(plain, crypt), DefaultUser: crypt}, say("", ""), "crypt", "A"},
+		"default is not for users": {auth.Rules{Users: users(plain), DefaultUser: plain}, say("x", ""), "-", ""},
+		"default, password only":   {auth.Rules{Users: users(plain), DefaultUser: plain}, say("", "x"), "-", ""},
+		"default, nkeys unknown":   {auth.Rules{Users: users(plain), DefaultUser: plain}, &protocol.Connect{NKey: "UX"}, "plain", "A"},
+		"default, token":           {auth.Rules{Users: users(plain), DefaultUser: plain}, &protocol.Connect{Token: "x"}, "-", ""},
 		"default, a JWT that no operator issued": {
-			auth.Rules{Users: users(plain), Default: plain}, &protocol.Connect{JWT: "x", Sig: "y"}, "plain", "A"},
+			auth.Rules{Users: users(plain), DefaultUser: plain}, &protocol.Connect{JWT: "x", Sig: "y"}, "plain", "A"},
 		"only nkeys":           {auth.Rules{NKeys: users(plain)}, say("plain", "pw"), "-", ""},
 		"nkey without a nonce": {auth.Rules{NKeys: users(plain)}, &protocol.Connect{NKey: "plain"}, "-", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			row.rules.Global = global
+			row.rules.GlobalAccount = global
 			g, err := auth.New(&row.rules).Authenticate(b.conn(nil, ""), row.said)
 			if row.user == "-" {
 				if err == nil {
@@ -83,7 +83,7 @@ func TestAuthenticate(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if g.User != row.user || g.Account.Name() != row.where || g.Configured != row.rules.Required() {
+			if g.User != row.user || g.Account.Name() != row.where || g.Authenticated != row.rules.RequiresAuth() {
 				t.Errorf("let in as %+v", g)
 			}
 		})
@@ -161,7 +161,7 @@ func TestNKeyThatIsNone(t *testing.T) {
 func TestDefaultNKey(t *testing.T) {
 	b := newBench(t)
 	u := &auth.User{Name: publicOf(t, newKey(t)), Account: b.account("A")}
-	a := auth.New(&auth.Rules{NKeys: users(u), Default: u})
+	a := auth.New(&auth.Rules{NKeys: users(u), DefaultUser: u})
 	for _, said := range []*protocol.Connect{{}, {NKey: u.Name}, {NKey: u.Name, Sig: "wrong"}} {
 		if g, err := a.Authenticate(b.conn(nil, "nonce"), said); err != nil || g.User != u.Name {
 			t.Errorf("%+v: %v", said, err)
@@ -205,8 +205,8 @@ func TestConnectionTypes(t *testing.T) {
 // Other rules count from the moment they are applied.
 func TestApply(t *testing.T) {
 	b := newBench(t)
-	a := auth.New(&auth.Rules{Token: "old", Global: b.account(core.GlobalAccount)})
-	next := &auth.Rules{Token: "new", Global: b.account(core.GlobalAccount)}
+	a := auth.New(&auth.Rules{Token: "old", GlobalAccount: b.account(core.GlobalAccount)})
+	next := &auth.Rules{Token: "new", GlobalAccount: b.account(core.GlobalAccount)}
 	a.Apply(next)
 	if a.Rules() != next {
 		t.Error("other rules")

@@ -15,16 +15,16 @@ func certificateNames(cert *x509.Certificate) []string {
 	return append(names, cert.Subject.String())
 }
 
-// byDN returns the user whose name is the same distinguished name as the certificate's subject, or nil if there is
+// userByDN returns the user whose name is the same distinguished name as the certificate's subject, or nil if there is
 // none. User names are often copied from the output of other programs, so the attributes may be in a different order
 // or have different names.
-func (r *Rules) byDN(cert *x509.Certificate) *User {
+func (r *Rules) userByDN(cert *x509.Certificate) *User {
 	subject := subjectParts(cert)
 	if len(subject) == 0 {
 		return nil
 	}
 	for name, u := range r.Users {
-		if slices.Equal(subject, nameParts(name)) {
+		if slices.Equal(subject, parseDN(name)) {
 			return u
 		}
 	}

@@ -140,7 +140,7 @@ func TestCertificateIdentities(t *testing.T) {
 // nobody is.
 func TestCertificateOfSingleUser(t *testing.T) {
 	b := newBench(t)
-	a := auth.New(&auth.Rules{MapTLS: true, Single: &auth.User{Name: "host.x", Account: b.account(core.GlobalAccount)}})
+	a := auth.New(&auth.Rules{MapTLS: true, SingleUser: &auth.User{Name: "host.x", Account: b.account(core.GlobalAccount)}})
 	cert := makeCert(t, &x509.Certificate{DNSNames: []string{"host.x"}})
 	if g, err := a.Authenticate(b.conn(shake(t, cert), ""), say("", "")); err != nil || g.User != "host.x" {
 		t.Errorf("with the certificate: %v", err)

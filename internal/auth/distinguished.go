@@ -74,16 +74,16 @@ func attributeText(encoded []byte) string {
 	return "#" + hex.EncodeToString(encoded)
 }
 
-// nameParts parses a configured distinguished name and returns its attributes in the same form as [subjectParts], or
+// parseDN parses a configured distinguished name and returns its attributes in the same form as [subjectParts], or
 // nil if name is not a distinguished name. Attributes are separated by commas, semicolons or plus signs.
 // Alternatively each attribute begins with a slash, as in older versions of OpenSSL.
-func nameParts(name string) []string {
+func parseDN(name string) []string {
 	separators := ",;+"
 	if strings.HasPrefix(name, "/") {
 		name, separators = name[1:], "/"
 	}
 	var parts []string
-	for _, part := range splitName(name, separators) {
+	for _, part := range splitDN(name, separators) {
 		attribute, value, ok := strings.Cut(part, "=")
 		if !ok {
 			return nil
@@ -98,9 +98,9 @@ func nameParts(name string) []string {
 	return parts
 }
 
-// splitName splits a distinguished name at separators that are neither escaped nor
+// splitDN splits a distinguished name at separators that are neither escaped nor
 // quoted.
-func splitName(name, separators string) []string {
+func splitDN(name, separators string) []string {
 	var parts []string
 	start, quoted := 0, false
 	for i := 0; i < len(name); i++ {

@@ -15,12 +15,12 @@ func TestRecheckWithoutCredentials(t *testing.T) {
 	b := newBench(t)
 	admin := &auth.User{Name: "admin", Account: b.account("SYS")}
 	users := map[string]*auth.User{"admin": admin}
-	open := &auth.Rules{Users: users, Global: b.account("$G"), Open: true}
-	named := &auth.Rules{Users: users, Global: b.account("$G"), Open: true, Default: admin}
+	open := &auth.Rules{Users: users, GlobalAccount: b.account("$G"), AllowAnonymous: true}
+	named := &auth.Rules{Users: users, GlobalAccount: b.account("$G"), AllowAnonymous: true, DefaultUser: admin}
 	server, client := net.Pipe()
 	t.Cleanup(func() { client.Close() })
 	c := b.conn(server, "")
-	if err := c.Admit(&core.Grant{Account: open.Global}); err != nil {
+	if err := c.Admit(&core.Grant{Account: open.GlobalAccount}); err != nil {
 		t.Fatal(err)
 	}
 	said := protocol.DefaultConnect()

@@ -14,19 +14,19 @@ var (
 // ProxyAuthenticator is an authenticator that adds two checks to Next: a proxy signature in a CONNECT must be from a trusted
 // proxy, and a user with ProxyRequired must connect through a trusted proxy. [accounts.md 3]
 type ProxyAuthenticator struct {
-	Next core.Authenticator
-	Keys func() []string // public keys of the trusted proxies
+	Next        core.Authenticator
+	TrustedKeys func() []string // public keys of the trusted proxies
 }
 
 // Authenticate implements core.Authenticator.
 func (p *ProxyAuthenticator) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
-	return p.Check(c, req, func() (*core.Grant, error) { return p.Next.Authenticate(c, req) })
+	return p.AuthenticateWith(c, req, func() (*core.Grant, error) { return p.Next.Authenticate(c, req) })
 }
 
-// Check is like Authenticate, but calls admit instead of Next. It ignores proxy signatures if no trusted proxies are
+// AuthenticateWith is like Authenticate, but calls admit instead of Next. It ignores proxy signatures if no trusted proxies are
 // configured.
-func (p *ProxyAuthenticator) Check(c *core.Conn, req *protocol.Connect, admit func() (*core.Grant, error)) (*core.Grant, error) {
-	keys, trusted := p.Keys(), false
+func (p *ProxyAuthenticator) AuthenticateWith(c *core.Conn, req *protocol.Connect, admit func() (*core.Grant, error)) (*core.Grant, error) {
+	keys, trusted := p.TrustedKeys(), false
 	if req.ProxySig != "" && len(keys) > 0 {
 		for _, key := range keys {
 			trusted = trusted || VerifyNonce(c, key, req.ProxySig) == nil

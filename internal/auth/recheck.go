@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// CloseSilently closes a connection without an error message.
-var CloseSilently = &protocol.Error{Close: true, Reason: protocol.AuthenticationFailure}
+// ErrCloseSilently closes a connection without an error message.
+var ErrCloseSilently = &protocol.Error{Close: true, Reason: protocol.AuthenticationFailure}
 
 // Recheck checks an open connection when a reload replaces the rules before with r. It returns the error to close the
 // connection with, or nil if the connection may stay open.
@@ -21,14 +21,14 @@ var CloseSilently = &protocol.Error{Close: true, Reason: protocol.Authentication
 func (r *Rules) Recheck(before *Rules, c *core.Conn, connect *protocol.Connect) *protocol.Error {
 	g := c.Grant()
 	switch {
-	case !r.Required():
-		if g.Account != r.Global || g.User != "" {
-			return CloseSilently
+	case !r.RequiresAuth():
+		if g.Account != r.GlobalAccount || g.User != "" {
+			return ErrCloseSilently
 		}
 		return nil
-	case !g.Configured && r.Open && r.Default == nil:
+	case !g.Authenticated && r.AllowAnonymous && r.DefaultUser == nil:
 		return nil
-	case !g.Configured:
+	case !g.Authenticated:
 		return protocol.ErrAuthorization
 	case g.User == "":
 		if r.Token != before.Token || r.TokenProxyRequired && !g.ProxyRequired {
@@ -39,7 +39,7 @@ func (r *Rules) Recheck(before *Rules, c *core.Conn, connect *protocol.Connect) 
 	was, is := before.findUser(g.User), r.findUser(g.User)
 	switch {
 	case is == nil || is.Account != g.Account:
-		return CloseSilently
+		return ErrCloseSilently
 	case was == nil || was.Password != is.Password || !is.allowsType(ConnectionType(c)), is.ProxyRequired && !g.ProxyRequired:
 		return protocol.ErrAuthorization
 	case connect != nil && r.isAnonymous(connect) && is != r.findDefaultUser(c):
@@ -51,19 +51,19 @@ func (r *Rules) Recheck(before *Rules, c *core.Conn, connect *protocol.Connect) 
 // findDefaultUser returns the user that a connection without credentials is admitted as: the default user, or else
 // the user that the connection's certificate identifies. It returns nil if there is no such user.
 func (r *Rules) findDefaultUser(c *core.Conn) *User {
-	if r.Default != nil || !r.MapTLS {
-		return r.Default
+	if r.DefaultUser != nil || !r.MapTLS {
+		return r.DefaultUser
 	}
-	u, err := r.ByCertificate(c)
+	u, err := r.UserByCertificate(c)
 	if err != nil {
 		return nil
 	}
 	return u
 }
 
-// Regrant returns the grant that replaces g, the grant of an open connection, under the rules r. It returns nil if
+// UpdatedGrant returns the grant that replaces g, the grant of an open connection, under the rules r. It returns nil if
 // the user's permissions have not changed.
-func (r *Rules) Regrant(g *core.Grant) *core.Grant {
+func (r *Rules) UpdatedGrant(g *core.Grant) *core.Grant {
 	u := r.findUser(g.User)
 	if u == nil || reflect.DeepEqual(rulesOf(u.Permissions), rulesOf(g.Permissions)) {
 		return nil

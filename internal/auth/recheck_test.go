@@ -20,7 +20,7 @@ func TestRecheck(t *testing.T) {
 	open := &auth.Rules{}
 	withU := &auth.Rules{Users: users(u("u", "p", a))}
 	withDefault := &auth.Rules{Users: users(u("u", "p", a))}
-	withDefault.Default = withDefault.Users["u"]
+	withDefault.DefaultUser = withDefault.Users["u"]
 	web := u("u", "p", a)
 	web.ConnectionTypes = []string{"WEBSOCKET"}
 	const stays, told, silent = "stays", "Authorization Violation", ""
@@ -45,12 +45,12 @@ func TestRecheck(t *testing.T) {
 		"token to users":          {&auth.Rules{Token: "t"}, withU, &protocol.Connect{Token: "t"}, told},
 		"default same":            {withDefault, withDefault, say("", ""), stays},
 		"default gone":            {withDefault, withU, say("", ""), told},
-		"single password changed": {&auth.Rules{Single: u("u", "p", global)}, &auth.Rules{Single: u("u", "p2", global)}, say("u", "p"), told},
-		"single became a user":    {&auth.Rules{Single: u("u", "p", a)}, withU, say("u", "p"), stays},
+		"single password changed": {&auth.Rules{SingleUser: u("u", "p", global)}, &auth.Rules{SingleUser: u("u", "p2", global)}, say("u", "p"), told},
+		"single became a user":    {&auth.Rules{SingleUser: u("u", "p", a)}, withU, say("u", "p"), stays},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, r := range []*auth.Rules{row.before, row.after} {
-				r.Global = global
+				r.GlobalAccount = global
 			}
 			c := b.conn(nil, "")
 			g, err := auth.New(row.before).Authenticate(c, row.said)
@@ -98,15 +98,15 @@ func TestRegrant(t *testing.T) {
 		"responses": {perms(), perms("z"), true},
 	} {
 		g := rules(row.before).Users["u"].Grant()
-		next := rules(row.after).Regrant(g)
+		next := rules(row.after).UpdatedGrant(g)
 		if (next != nil) != row.changed {
 			t.Errorf("%s: new grant %+v", name, next)
 		}
-		if next != nil && (next.Permissions != row.after || next.Account != a || next.User != "u" || !next.Configured) {
+		if next != nil && (next.Permissions != row.after || next.Account != a || next.User != "u" || !next.Authenticated) {
 			t.Errorf("%s: new grant %+v", name, next)
 		}
 	}
-	if g := rules(nil).Regrant(&core.Grant{Account: a, User: "v"}); g != nil {
+	if g := rules(nil).UpdatedGrant(&core.Grant{Account: a, User: "v"}); g != nil {
 		t.Errorf("a user that is gone gets %+v", g)
 	}
 	if c := b.admitted(&core.Grant{Account: a}); c.Account() != a {

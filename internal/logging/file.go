@@ -30,26 +30,26 @@ type FileOptions struct {
 // File is a Logger that appends to a file.
 type File struct {
 	Writer
-	stream rotatingFile
+	output rotatingFile
 }
 
 // rotatingFile is the io.Writer that a File writes to. It owns the open file and rotates it. It is guarded by the mu of
 // the File's Writer.
 type rotatingFile struct {
-	name     string
-	opts     FileOptions
-	file     *os.File
-	size     int64
-	rotateAt int64 // size that triggers the next rotation; raised after a failed rotation
+	name         string
+	opts         FileOptions
+	file         *os.File
+	size         int64
+	rotateAtSize int64 // size that triggers the next rotation; raised after a failed rotation
 }
 
 // OpenFile opens the named log file for appending, creating it if necessary.
 func OpenFile(name string, opts FileOptions) (*File, error) {
 	opts.Colour = false
-	f := &File{stream: rotatingFile{name: name, opts: opts}}
+	f := &File{output: rotatingFile{name: name, opts: opts}}
 	f.format = opts.Format
-	f.to = &f.stream
-	if err := f.stream.open(); err != nil {
+	f.out = &f.output
+	if err := f.output.open(); err != nil {
 		return nil, err
 	}
 	return f, nil
@@ -59,8 +59,8 @@ func OpenFile(name string, opts FileOptions) (*File, error) {
 // the previously opened file stays in use. [C-15]
 func (f *File) Reopen() error {
 	f.mu.Lock()
-	old := f.stream.file
-	err := f.stream.open()
+	old := f.output.file
+	err := f.output.open()
 	f.mu.Unlock()
 	if err != nil {
 		return err
@@ -73,8 +73,8 @@ func (f *File) Reopen() error {
 func (f *File) Close() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	old := f.stream.file
-	f.stream.file = nil
+	old := f.output.file
+	f.output.file = nil
 	return closeFile(old)
 }
 
@@ -99,7 +99,7 @@ func (s *rotatingFile) open() error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("open log file: %w", err), closeFile(file))
 	}
-	s.file, s.size, s.rotateAt = file, info.Size(), s.opts.SizeLimit
+	s.file, s.size, s.rotateAtSize = file, info.Size(), s.opts.SizeLimit
 	return nil
 }
 
@@ -110,7 +110,7 @@ func (s *rotatingFile) Write(line []byte) (int, error) {
 	}
 	n, err := s.file.Write(line)
 	s.size += int64(n)
-	if s.rotateAt > 0 && s.size > s.rotateAt {
+	if s.rotateAtSize > 0 && s.size > s.rotateAtSize {
 		s.rotate()
 	}
 	if err != nil {
@@ -139,7 +139,7 @@ func (s *rotatingFile) rotate() {
 		// nobody would look for the log under the backup name.
 		err = errors.Join(err, os.Rename(backup, s.name))
 	}
-	s.rotateAt = s.size + s.opts.SizeLimit
+	s.rotateAtSize = s.size + s.opts.SizeLimit
 	s.writeOwnLine(levelError, "Unable to rotate log file: %v\r", err)
 }
 

@@ -5,9 +5,9 @@ import "sync/atomic"
 // Log is a Logger that forwards lines to another, replaceable Logger. It also controls whether debug and trace lines
 // are enabled. The zero value drops all lines.
 type Log struct {
-	to    atomic.Pointer[Logger]
-	debug atomic.Bool
-	trace atomic.Bool
+	logger atomic.Pointer[Logger]
+	debug  atomic.Bool
+	trace  atomic.Bool
 }
 
 // New returns a Log that forwards lines to l, or drops them if l is nil. Debug and trace lines are initially
@@ -22,15 +22,15 @@ func New(l Logger) *Log {
 // because another goroutine may still be writing a line to it.
 func (l *Log) SetLogger(to Logger) {
 	if to == nil {
-		l.to.Store(nil)
+		l.logger.Store(nil)
 		return
 	}
-	l.to.Store(&to)
+	l.logger.Store(&to)
 }
 
 // Logger returns the Logger that lines are forwarded to, or nil if they are dropped.
 func (l *Log) Logger() Logger {
-	if to := l.to.Load(); to != nil {
+	if to := l.logger.Load(); to != nil {
 		return *to
 	}
 	return nil
@@ -42,36 +42,36 @@ func (l *Log) SetLevels(debug, trace bool) {
 	l.trace.Store(trace)
 }
 
-// Debug reports whether debug lines are written. Check it before computing expensive arguments.
-func (l *Log) Debug() bool { return l.debug.Load() }
+// DebugEnabled reports whether debug lines are written. Check it before computing expensive arguments.
+func (l *Log) DebugEnabled() bool { return l.debug.Load() }
 
-// Trace reports whether trace lines are written.
-func (l *Log) Trace() bool { return l.trace.Load() }
+// TraceEnabled reports whether trace lines are written.
+func (l *Log) TraceEnabled() bool { return l.trace.Load() }
 
 // Noticef implements Logger.
 func (l *Log) Noticef(format string, v ...any) {
-	if to := l.to.Load(); to != nil {
+	if to := l.logger.Load(); to != nil {
 		(*to).Noticef(format, v...)
 	}
 }
 
 // Warnf implements Logger.
 func (l *Log) Warnf(format string, v ...any) {
-	if to := l.to.Load(); to != nil {
+	if to := l.logger.Load(); to != nil {
 		(*to).Warnf(format, v...)
 	}
 }
 
 // Fatalf implements Logger. It does not exit the process.
 func (l *Log) Fatalf(format string, v ...any) {
-	if to := l.to.Load(); to != nil {
+	if to := l.logger.Load(); to != nil {
 		(*to).Fatalf(format, v...)
 	}
 }
 
 // Errorf implements Logger.
 func (l *Log) Errorf(format string, v ...any) {
-	if to := l.to.Load(); to != nil {
+	if to := l.logger.Load(); to != nil {
 		(*to).Errorf(format, v...)
 	}
 }
@@ -81,7 +81,7 @@ func (l *Log) Debugf(format string, v ...any) {
 	if !l.debug.Load() {
 		return
 	}
-	if to := l.to.Load(); to != nil {
+	if to := l.logger.Load(); to != nil {
 		(*to).Debugf(format, v...)
 	}
 }
@@ -91,7 +91,7 @@ func (l *Log) Tracef(format string, v ...any) {
 	if !l.trace.Load() {
 		return
 	}
-	if to := l.to.Load(); to != nil {
+	if to := l.logger.Load(); to != nil {
 		(*to).Tracef(format, v...)
 	}
 }

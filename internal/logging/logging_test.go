@@ -75,7 +75,7 @@ func TestLevelsSwitch(t *testing.T) { // [C-18]
 	if out.String() != want {
 		t.Errorf("got %q, want %q", out.String(), want)
 	}
-	if !log.Debug() || !log.Trace() {
+	if !log.DebugEnabled() || !log.TraceEnabled() {
 		t.Error("the switches are off")
 	}
 	log.SetLogger(nil)
@@ -171,7 +171,7 @@ func TestFileRotates(t *testing.T) { // [C-14]
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-	backups := f.stream.backups()
+	backups := f.output.backups()
 	if len(backups) != 2 {
 		t.Errorf("kept %q, want 2 beside the current one", backups)
 	}

@@ -11,7 +11,7 @@ import (
 // Syslog is a Logger that writes to the system log. Syslog records the time, the process id and the level itself, so
 // only the message text is sent.
 type Syslog struct {
-	to *syslog.Writer
+	writer *syslog.Writer
 }
 
 // OpenSyslog connects to the local syslog daemon, or to a remote one when addr
@@ -28,35 +28,35 @@ func OpenSyslog(addr, tag string) (*Syslog, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect to syslog: %w", err)
 	}
-	return &Syslog{to: w}, nil
+	return &Syslog{writer: w}, nil
 }
 
 // Close ends the connection to the daemon.
 func (s *Syslog) Close() error {
-	return s.to.Close()
+	return s.writer.Close()
 }
 
-// text formats a message for syslog.
-func text(format string, v []any) string {
+// formatMessage formats a message for syslog.
+func formatMessage(format string, v []any) string {
 	return string(appendText(nil, format, v))
 }
 
 // The methods below ignore write errors: lines are lost while the daemon is unreachable, as is usual with syslog.
 
 // Noticef implements Logger.
-func (s *Syslog) Noticef(format string, v ...any) { _ = s.to.Notice(text(format, v)) }
+func (s *Syslog) Noticef(format string, v ...any) { _ = s.writer.Notice(formatMessage(format, v)) }
 
 // Warnf implements Logger.
-func (s *Syslog) Warnf(format string, v ...any) { _ = s.to.Warning(text(format, v)) }
+func (s *Syslog) Warnf(format string, v ...any) { _ = s.writer.Warning(formatMessage(format, v)) }
 
 // Fatalf implements Logger. It does not exit the process.
-func (s *Syslog) Fatalf(format string, v ...any) { _ = s.to.Crit(text(format, v)) }
+func (s *Syslog) Fatalf(format string, v ...any) { _ = s.writer.Crit(formatMessage(format, v)) }
 
 // Errorf implements Logger.
-func (s *Syslog) Errorf(format string, v ...any) { _ = s.to.Err(text(format, v)) }
+func (s *Syslog) Errorf(format string, v ...any) { _ = s.writer.Err(formatMessage(format, v)) }
 
 // Debugf implements Logger.
-func (s *Syslog) Debugf(format string, v ...any) { _ = s.to.Debug(text(format, v)) }
+func (s *Syslog) Debugf(format string, v ...any) { _ = s.writer.Debug(formatMessage(format, v)) }
 
 // Tracef implements Logger.
-func (s *Syslog) Tracef(format string, v ...any) { _ = s.to.Debug(text(format, v)) }
+func (s *Syslog) Tracef(format string, v ...any) { _ = s.writer.Debug(formatMessage(format, v)) }

@@ -15,16 +15,16 @@ type Writer struct {
 
 	// Guarded by mu.
 	mu   sync.Mutex
-	to   io.Writer
+	out  io.Writer
 	line []byte // reusable buffer for formatting a line
 }
 
-// maxScratch is the capacity in bytes above which the line buffer is released instead of reused.
-const maxScratch = 16 << 10
+// maxLineBufferBytes is the capacity in bytes above which the line buffer is released instead of reused.
+const maxLineBufferBytes = 16 << 10
 
 // NewWriter returns a Writer to w in the given format. Writes are serialised.
 func NewWriter(w io.Writer, format Format) *Writer {
-	return &Writer{to: w, format: format}
+	return &Writer{out: w, format: format}
 }
 
 // NewStderr returns a Writer to standard error. It uses colours only if standard error is a terminal. [C-14]
@@ -46,8 +46,8 @@ func (w *Writer) write(lv level, format string, v []any) {
 	defer w.mu.Unlock()
 	w.line = w.format.appendLine(w.line[:0], time.Now(), lv, format, v)
 	// The error is ignored, because there is nowhere to report a failure of the log itself.
-	_, _ = w.to.Write(w.line)
-	if cap(w.line) > maxScratch {
+	_, _ = w.out.Write(w.line)
+	if cap(w.line) > maxLineBufferBytes {
 		w.line = nil
 	}
 }

@@ -40,7 +40,7 @@ type AccountDetail struct {
 // Accountz returns the details of the named account, or the names of all accounts if account is empty.
 func (m *Monitor) Accountz(account string) (*Accountz, error) {
 	z := &Accountz{ID: m.Info().ServerID, Now: time.Now().UTC()}
-	if sys := m.System(); sys != nil {
+	if sys := m.SystemAccount(); sys != nil {
 		z.System = sys.Name()
 	}
 	if account != "" {
@@ -62,9 +62,9 @@ func (m *Monitor) AccountDetail(account string) (*AccountDetail, error) {
 		return nil, fmt.Errorf("Account %s does not exist", account)
 	}
 	clients, leafs := acc.ConnCount()
-	st, token := acc.Index().Stats(), describeToken(m.Token(acc.Name()))
+	st, token := acc.Index().Stats(), describeToken(m.AccountJWT(acc.Name()))
 	return &AccountDetail{
-		Name: acc.Name(), Updated: m.Loaded().UTC(), IsSystem: acc == m.System(), Complete: true, JetStream: m.hasJetStream(acc.Name()),
+		Name: acc.Name(), Updated: m.ConfigLoadTime().UTC(), IsSystem: acc == m.SystemAccount(), Complete: true, JetStream: m.hasJetStream(acc.Name()),
 		Clients: clients, Leafs: leafs, Subs: uint32(acc.SubscriptionCount()), NameTag: acc.DisplayName(),
 		Mappings: mappingsInfo(acc), Exports: exportsInfo(acc), Imports: importsInfo(acc),
 		AccountToken: token, Expired: token.expired(),

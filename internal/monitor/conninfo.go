@@ -83,7 +83,7 @@ type SubDetail struct {
 func newConnEntry(c *core.Conn) connEntry {
 	f := c.Stats()
 	ci := connEntry{rtt: c.RTT(), conn: c, ConnInfo: ConnInfo{
-		Cid: c.ID(), Start: c.Start(), LastActivity: f.LastActivity,
+		Cid: c.ID(), Start: c.StartTime(), LastActivity: f.LastActivity,
 		Pending: int(f.Pending), InMsgs: f.In.Msgs, InBytes: f.In.Bytes, OutMsgs: f.Out.Msgs, OutBytes: f.Out.Bytes,
 		Stalls: f.Stalls, NumSubs: uint32(c.SubscriptionCount()),
 	}}

@@ -80,7 +80,7 @@ func (m *Monitor) Connz(o ConnzOptions) (*Connz, error) {
 		})
 	}
 	if o.State != StateOpen {
-		for _, ci := range m.closed.all() {
+		for _, ci := range m.closedConns.all() {
 			if o.matches(ci) {
 				list.add(ci)
 			}

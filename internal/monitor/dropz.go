@@ -41,8 +41,8 @@ func (m *Monitor) Dropz(o DropzOptions) *Dropz {
 			continue
 		}
 		a := AccountDrops{Account: acc.Name(), Name: acc.DisplayName(), Dropped: dropped, Last: last[acc.Name()]}
-		if acc == m.System() {
-			a.Last = joinExamples(a.Last, last[""])
+		if acc == m.SystemAccount() {
+			a.Last = mergeExamples(a.Last, last[""])
 		}
 		z.Accounts = append(z.Accounts, a)
 	}
@@ -54,7 +54,7 @@ func (m *Monitor) Dropz(o DropzOptions) *Dropz {
 // none. Messages that were lost together with a server link have no known account, so they are counted under the
 // system account.
 func (m *Monitor) countDropped(acc *core.Account) map[string]int64 {
-	l, system := acc.Drops(), acc == m.System()
+	l, system := acc.Drops(), acc == m.SystemAccount()
 	if l == nil && !system {
 		return nil
 	}
@@ -68,8 +68,8 @@ func (m *Monitor) countDropped(acc *core.Account) map[string]int64 {
 	return counts
 }
 
-// joinExamples merges the example messages of b into a, sorted by time within each reason, and returns the result.
-func joinExamples(a, b map[string][]drops.Example) map[string][]drops.Example {
+// mergeExamples merges the example messages of b into a, sorted by time within each reason, and returns the result.
+func mergeExamples(a, b map[string][]drops.Example) map[string][]drops.Example {
 	if a == nil {
 		return b
 	}

@@ -73,8 +73,8 @@ func mappingsInfo(acc *core.Account) MappingsInfo {
 func exportsInfo(acc *core.Account) []ExportInfo {
 	var list []ExportInfo
 	for _, e := range acc.Exports() {
-		x := ExportInfo{Subject: e.Subject, Type: streamType, Approved: e.Approved, AllowTrace: e.AllowTrace}
-		if e.Service {
+		x := ExportInfo{Subject: e.Subject, Type: streamType, Approved: e.ApprovedAccounts, AllowTrace: e.AllowTrace}
+		if e.IsService {
 			x.Type, x.ResponseType, x.Latency = serviceType, e.Response.String(), latencyInfo(e.Latency)
 		}
 		list = append(list, x)

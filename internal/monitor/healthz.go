@@ -51,9 +51,9 @@ func (m *Monitor) Healthz(o HealthzOptions) (*HealthStatus, int) {
 	case o.Stream == "" && o.Consumer != "":
 		return unhealthyResponse(o, http.StatusBadRequest, "error", HealthzError{Type: "BAD_REQUEST", Error: `"stream" must not be empty when checking consumer health`})
 	// Report lame duck mode as unhealthy, so that load balancers stop sending clients here. [C-16]
-	case m.LameDuck != nil && m.LameDuck():
+	case m.IsLameDuck != nil && m.IsLameDuck():
 		return unhealthyResponse(o, http.StatusInternalServerError, "error", notAcceptingProblem)
-	case !m.Ready():
+	case !m.IsReady():
 		// The server may be unready because of a JetStream problem. That is no reason to restart the process, so a
 		// js-enabled-only probe still succeeds.
 		if h, code := m.jetStreamHealth(HealthzOptions{Details: o.Details}); code != http.StatusOK {

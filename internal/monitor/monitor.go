@@ -19,15 +19,15 @@ type Source struct {
 	Build   string // midge's own version, a tag or a commit
 	// Options returns the current options. ConfigLoadTime returns when they were loaded. ConfigDigest returns the
 	// digest of the configuration file, or "" if there is no file.
-	Options func() *conf.Options
-	Loaded  func() time.Time
-	Digest  func() string
+	Options        func() *conf.Options
+	ConfigLoadTime func() time.Time
+	ConfigDigest   func() string
 	// Info is the server's current INFO.
 	Info func() *protocol.Info
-	// System returns the system account, or nil if there is none.
-	System func() *core.Account
-	// Token returns the JWT that defines an account, or "" if the server is not in operator mode.
-	Token func(account string) string
+	// SystemAccount returns the system account, or nil if there is none.
+	SystemAccount func() *core.Account
+	// AccountJWT returns the JWT that defines an account, or "" if the server is not in operator mode.
+	AccountJWT func(account string) string
 	// HTTPPort returns the port of the monitoring endpoint, or 0 if it is not listening.
 	HTTPPort func() int
 	// Routes returns this server's routes, and Cluster describes its cluster. Both return nil if the server is not
@@ -39,29 +39,29 @@ type Source struct {
 	// Gateways describes the gateways. It returns nil if none are configured.
 	Gateways func() *GatewayState
 	// Leafnodes lists the leafnode connections, and LeafOptions describes their configuration. Both may be nil.
-	Leafnodes func() []*LeafInfo
-	Leaf      func() LeafNodeOptsVarz
+	Leafnodes   func() []*LeafInfo
+	LeafOptions func() LeafNodeOptsVarz
 	// Interest returns the interest exchanged over each link to another server. It may be nil if the server has no
 	// links.
 	Interest func() []LinkInterest
 	// Streams returns the source of JetStream's monitoring data, or nil if JetStream is disabled.
 	Streams func() Streams
-	// Groups returns this server's Raft groups (the meta group and the groups of replicated streams), or nil if it
+	// RaftGroups returns this server's Raft groups (the meta group and the groups of replicated streams), or nil if it
 	// has none.
-	Groups func() Groups
+	RaftGroups func() RaftGroups
 	// WebSocket describes the listener for WebSocket clients. It may be nil if there is no such listener.
 	WebSocket func() WebsocketOptsVarz
-	// Ready reports whether clients can connect.
-	Ready func() bool
-	// LameDuck reports whether the server is in lame duck mode. It may be nil if the server never enters that mode.
-	LameDuck func() bool
+	// IsReady reports whether clients can connect.
+	IsReady func() bool
+	// IsLameDuck reports whether the server is in lame duck mode. It may be nil if the server never enters that mode.
+	IsLameDuck func() bool
 }
 
 // Monitor builds the monitoring pages of a server. It observes connection events, so that it can also list closed
 // connections.
 type Monitor struct {
 	Source
-	closed         *closedList
+	closedConns    *closedList
 	totalClients   atomic.Uint64 // client connections accepted since startup
 	cpu            cpuMeter
 	mu             sync.Mutex // guards the fields below
@@ -72,8 +72,8 @@ type Monitor struct {
 // New returns a Monitor that reads its data from src. If the server has no routes, gateways or leafnodes, the
 // corresponding functions in src may be nil.
 func New(src Source) *Monitor {
-	if src.Token == nil {
-		src.Token = func(string) string { return "" }
+	if src.AccountJWT == nil {
+		src.AccountJWT = func(string) string { return "" }
 	}
 	if src.Routes == nil {
 		src.Routes = func() []*RouteInfo { return nil }
@@ -84,20 +84,20 @@ func New(src Source) *Monitor {
 	if src.Streams == nil {
 		src.Streams = func() Streams { return nil }
 	}
-	if src.Groups == nil {
-		src.Groups = func() Groups { return nil }
+	if src.RaftGroups == nil {
+		src.RaftGroups = func() RaftGroups { return nil }
 	}
 	if src.Cluster == nil {
 		src.Cluster = func() *ClusterState { return nil }
 	}
-	return &Monitor{Source: src, closed: newClosedList(), requestsByPath: make(map[string]uint64), extraPages: make(map[string]http.Handler)}
+	return &Monitor{Source: src, closedConns: newClosedList(), requestsByPath: make(map[string]uint64), extraPages: make(map[string]http.Handler)}
 }
 
 // Opened implements core.Events. It does nothing, because connections are counted when they are accepted.
 func (m *Monitor) Opened(*core.Conn) {}
 
-// Left implements core.Events.
-func (m *Monitor) Left(*core.Account) {}
+// LeftAccount implements core.Events.
+func (m *Monitor) LeftAccount(*core.Account) {}
 
 // Closed adds a connection to the list of closed ones. [M-4]
 func (m *Monitor) Closed(c *core.Conn, reason protocol.CloseReason) {
@@ -109,11 +109,11 @@ func (m *Monitor) Closed(c *core.Conn, reason protocol.CloseReason) {
 	if len(was.SubsDetail) > maxClosedConnSubs {
 		was.SubsDetail = slices.Clone(was.SubsDetail[:maxClosedConnSubs])
 	}
-	m.closed.add(&was, reason, m.Options().MaxClosedClients)
+	m.closedConns.add(&was, reason, m.Options().MaxClosedClients)
 }
 
-// Accepted adds one to the total number of client connections since startup.
-func (m *Monitor) Accepted() { m.totalClients.Add(1) }
+// CountClient adds one to the total number of client connections since startup.
+func (m *Monitor) CountClient() { m.totalClients.Add(1) }
 
 // Handle registers h to serve an additional page at path.
 func (m *Monitor) Handle(path string, h http.Handler) {

@@ -227,8 +227,8 @@ func TestAccounts(t *testing.T) {
 func TestAccountExchange(t *testing.T) {
 	b := newBench(t)
 	exporter, importer := b.broker.Account("EXP"), b.broker.Account("IMP")
-	service := &core.Export{Subject: "s.*", Service: true, Response: core.ResponseStream, Latency: &core.Latency{Subject: "lat", Sampling: 50}}
-	exporter.SetExports([]*core.Export{service, {Subject: "e.*", Approved: []string{"IMP"}}})
+	service := &core.Export{Subject: "s.*", IsService: true, Response: core.ResponseStream, Latency: &core.Latency{Subject: "lat", Sampling: 50}}
+	exporter.SetExports([]*core.Export{service, {Subject: "e.*", ApprovedAccounts: []string{"IMP"}}})
 	im, err := core.NewServiceImport(exporter, "s.*", "my.*", true, service)
 	if err != nil {
 		t.Fatal(err)

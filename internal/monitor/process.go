@@ -26,10 +26,10 @@ func residentBytes() int64 {
 
 // cpuMeter measures the CPU usage of the process between two readings, in percent of one CPU.
 type cpuMeter struct {
-	mu   sync.Mutex
-	last time.Time
-	used time.Duration
-	rate float64
+	mu          sync.Mutex
+	lastReading time.Time
+	lastCPUTime time.Duration
+	lastPercent float64
 }
 
 // minCPUInterval is the shortest interval over which CPU usage is measured. An earlier reading repeats the previous value.
@@ -39,11 +39,11 @@ func (c *cpuMeter) percent(now time.Time) float64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	used := processorTime()
-	if passed := now.Sub(c.last); passed >= minCPUInterval {
-		if !c.last.IsZero() {
-			c.rate = float64((used-c.used)*1000/passed) / 10
+	if passed := now.Sub(c.lastReading); passed >= minCPUInterval {
+		if !c.lastReading.IsZero() {
+			c.lastPercent = float64((used-c.lastCPUTime)*1000/passed) / 10
 		}
-		c.last, c.used = now, used
+		c.lastReading, c.lastCPUTime = now, used
 	}
-	return c.rate
+	return c.lastPercent
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Groups gives access to the Raft groups of replicated streams.
-type Groups interface {
+// RaftGroups gives access to the Raft groups of replicated streams.
+type RaftGroups interface {
 	// Raftz describes this server's groups.
 	Raftz(o api.RaftzOptions) api.Raftz
 	// Rescue makes this server continue as the only member of a Raft group that has permanently lost its quorum.
@@ -20,14 +20,14 @@ var errNoRaft = errors.New("No Raft nodes registered")
 
 // Raftz describes the server's Raft groups. The result is empty if there are none. [JC-103]
 func (m *Monitor) Raftz(o api.RaftzOptions) api.Raftz {
-	if g := m.Groups(); g != nil {
+	if g := m.RaftGroups(); g != nil {
 		return g.Raftz(o)
 	}
 	return api.Raftz{}
 }
 
 func (m *Monitor) raftzPage(q *queryParser) (any, int, error) {
-	if m.Groups() == nil {
+	if m.RaftGroups() == nil {
 		return nil, http.StatusNotFound, errNoRaft
 	}
 	o := api.RaftzOptions{All: q.bool("all"), Account: q.text("acc"), Group: q.text("group")}

@@ -118,7 +118,7 @@ func (m *Monitor) Routez(o LinkOptions) *Routez {
 func (m *Monitor) DescribeRoute(c *core.Conn) *RouteInfo {
 	f, now := c.Stats(), time.Now()
 	r := &RouteInfo{
-		RID: c.ID(), Start: c.Start(), LastActivity: f.LastActivity, Uptime: formatUptime(now.Sub(c.Start())),
+		RID: c.ID(), Start: c.StartTime(), LastActivity: f.LastActivity, Uptime: formatUptime(now.Sub(c.StartTime())),
 		Idle: formatUptime(now.Sub(f.LastActivity)), Pending: f.Pending, InMsgs: f.In.Msgs, InBytes: f.In.Bytes,
 		OutMsgs: f.Out.Msgs, OutBytes: f.Out.Bytes, NumSubs: c.SubscriptionCount(),
 	}

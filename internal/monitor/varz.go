@@ -181,7 +181,7 @@ func (m *Monitor) Varz() *Varz {
 	v.HTTPHost, v.HTTPPort, v.HTTPBasePath, v.HTTPSPort = o.HTTPHost, m.HTTPPort(), o.HTTPBasePath, o.HTTPSPort
 	v.MaxControlLine, v.MaxPayload, v.MaxPending = o.MaxControlLine, int(o.MaxPayload), o.MaxPending
 	v.AuthTimeout, v.TLSTimeout, v.WriteDeadline = o.AuthTimeout, o.TLSTimeout, o.WriteDeadline
-	v.HTTPReqStats, v.ConfigLoadTime, v.ConfigDigest = m.requestCounts(), m.Loaded().UTC(), m.Digest()
+	v.HTTPReqStats, v.ConfigLoadTime, v.ConfigDigest = m.requestCounts(), m.ConfigLoadTime().UTC(), m.ConfigDigest()
 	v.Tags, v.Metadata, v.FeatureFlags, v.Proxies = o.Tags, o.Metadata, o.FeatureFlags, trustedProxies(o.TrustedProxies)
 	if b := m.Broker.Server(); b != nil {
 		// Unlike the options, the server block also includes the default feature flags.
@@ -208,8 +208,8 @@ func (m *Monitor) Varz() *Varz {
 	if m.OCSPCache != nil {
 		v.OCSPCache = m.OCSPCache()
 	}
-	if m.Leaf != nil {
-		v.Leaf = m.Leaf()
+	if m.LeafOptions != nil {
+		v.Leaf = m.LeafOptions()
 	}
 	if m.WebSocket != nil {
 		v.WebSocket = m.WebSocket()
@@ -217,7 +217,7 @@ func (m *Monitor) Varz() *Varz {
 	if c := v.JetStream.Config; c != nil {
 		m.setSyncAlways(c)
 	}
-	if sys := m.System(); sys != nil {
+	if sys := m.SystemAccount(); sys != nil {
 		v.SystemAccount = sys.Name()
 	}
 	return v

@@ -45,13 +45,13 @@ func newBench(t *testing.T) *bench {
 	started := time.Now()
 	b.monitor = monitor.New(monitor.Source{
 		Broker: b.broker, Started: started,
-		Options:  func() *conf.Options { return b.options },
-		Loaded:   func() time.Time { return started },
-		Digest:   func() string { return "sha256:0" },
-		Info:     func() *protocol.Info { return &protocol.Info{ServerID: "NID", ServerName: "S1", Version: "2.15.2"} },
-		System:   func() *core.Account { return b.broker.LookupAccount("$SYS") },
-		HTTPPort: func() int { return 8222 },
-		Ready:    b.ready.Load,
+		Options:        func() *conf.Options { return b.options },
+		ConfigLoadTime: func() time.Time { return started },
+		ConfigDigest:   func() string { return "sha256:0" },
+		Info:           func() *protocol.Info { return &protocol.Info{ServerID: "NID", ServerName: "S1", Version: "2.15.2"} },
+		SystemAccount:  func() *core.Account { return b.broker.LookupAccount("$SYS") },
+		HTTPPort:       func() int { return 8222 },
+		IsReady:        b.ready.Load,
 	})
 	b.broker.SetEvents(b.monitor)
 	t.Cleanup(func() {
@@ -69,8 +69,8 @@ func (b *bench) join(account, user string, subs ...string) *core.Conn {
 	c := b.broker.NewConn(server, core.KindClient, new(fakePeer))
 	c.SetConnect(&protocol.Connect{Lang: "", Version: "1.2"})
 	c.SetName("name of " + user)
-	b.monitor.Accepted()
-	if err := c.Admit(&core.Grant{Account: b.broker.Account(account), User: user, Configured: true}); err != nil {
+	b.monitor.CountClient()
+	if err := c.Admit(&core.Grant{Account: b.broker.Account(account), User: user, Authenticated: true}); err != nil {
 		b.t.Fatal(err)
 	}
 	for i, s := range subs {

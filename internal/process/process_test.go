@@ -20,8 +20,8 @@ type fakeProcesses struct {
 
 func (f *fakeProcesses) sender() Sender {
 	return Sender{
-		Program: "midge",
-		Running: func() ([]int, error) { return slices.Clone(f.pids), nil },
+		Program:     "midge",
+		ListServers: func() ([]int, error) { return slices.Clone(f.pids), nil },
 		Kill: func(pid int, sig syscall.Signal) error {
 			if !slices.Contains(f.pids, pid) {
 				return syscall.ESRCH
@@ -112,11 +112,11 @@ func TestServerProcesses(t *testing.T) {
 		t.Fatal(err)
 	}
 	isTool := func(word string) bool { return word == "trace" }
-	got, err := Servers(proc, "midge", 8, isTool)
+	got, err := FindServers(proc, "midge", 8, isTool)
 	if want := []int{4, 7, 30}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
-	if _, err := Servers(filepath.Join(proc, "none"), "midge", 8, nil); !errors.Is(err, os.ErrNotExist) {
+	if _, err := FindServers(filepath.Join(proc, "none"), "midge", 8, nil); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("without /proc: %v", err)
 	}
 }

@@ -23,9 +23,9 @@ var signalsByCommand = map[string]syscall.Signal{
 // Sender sends a signal command to running servers. It accesses the operating system through its function fields, so
 // that tests can replace them.
 type Sender struct {
-	Program string                                  // program name, used in error messages
-	Running func() ([]int, error)                   // lists the process ids of this program's running servers
-	Kill    func(pid int, sig syscall.Signal) error // sends a signal to a process; normally this package's Kill
+	Program     string                                  // program name, used in error messages
+	ListServers func() ([]int, error)                   // lists the process ids of this program's running servers
+	Kill        func(pid int, sig syscall.Signal) error // sends a signal to a process; normally this package's Kill
 }
 
 // Send executes the value of the --signal flag, which has the form command[=target]. The target is a process id, a
@@ -73,7 +73,7 @@ func (s Sender) resolveTarget(target string) ([]int, error) {
 
 // runningWithPrefix returns the running servers whose process id starts with prefix.
 func (s Sender) runningWithPrefix(prefix string) ([]int, error) {
-	pids, err := s.Running()
+	pids, err := s.ListServers()
 	if err != nil {
 		return nil, fmt.Errorf("list %s processes (give a process id instead, as in --signal reload=1234): %w", s.Program, err)
 	}

@@ -10,13 +10,13 @@ import (
 	"strings"
 )
 
-// Servers returns, in ascending order, the ids of the processes that run the program name as a server, except for the
+// FindServers returns, in ascending order, the ids of the processes that run the program name as a server, except for the
 // process id self. It reads the directory proc (normally /proc), which also works in containers that have no pgrep.
 // [C-12]
 //
 // If isTool is not nil, it is called with the first argument of each process, and reports whether that argument is a
 // subcommand that does not start a server.
-func Servers(proc, name string, self int, isTool func(word string) bool) ([]int, error) {
+func FindServers(proc, name string, self int, isTool func(word string) bool) ([]int, error) {
 	entries, err := os.ReadDir(proc)
 	if err != nil {
 		return nil, err

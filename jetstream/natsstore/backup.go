@@ -105,15 +105,15 @@ type tarReader struct {
 	stream     Stream // has no directory; only used to parse blocks and collect notes
 	blockIndex *index // nats-server 2.9 block index for the next block, or nil
 
-	last       uint64
+	lastSeq    uint64
 	lastTime   int64
-	blocks     int
+	numBlocks  int
 	reserveErr error // the reservation error that ended the parsing of an index
 
-	// pending is the consumer whose files are being read. state is the content of its state file, once that has been
+	// currentConsumer is the consumer whose files are being read. state is the content of its state file, once that has been
 	// read.
-	pending *Consumer
-	state   []byte
+	currentConsumer *Consumer
+	state           []byte
 }
 
 // readContent returns the content of the current file. It returns an error unless the file begins with the byte given as
@@ -158,7 +158,7 @@ func (b *tarReader) handleFile(name string) error {
 	dir, base := path.Split(name)
 	ofConsumer := strings.HasPrefix(dir, consumersDir+"/")
 	// A consumer's files are adjacent in the archive, so any other file completes the pending consumer.
-	if b.pending != nil && (!ofConsumer || path.Base(dir) != b.pending.Name) {
+	if b.currentConsumer != nil && (!ofConsumer || path.Base(dir) != b.currentConsumer.Name) {
 		if err := b.endConsumer(); err != nil {
 			return err
 		}
@@ -218,20 +218,20 @@ func (b *tarReader) readBlockFile(file string) error {
 			}
 		}
 		return b.stream.visitRecords(number, piece, b.blockIndex, &b.v.Visitor, func(seq uint64, at int64) {
-			if seq > b.last {
-				b.last, b.lastTime = seq, max(b.lastTime, at)
+			if seq > b.lastSeq {
+				b.lastSeq, b.lastTime = seq, max(b.lastTime, at)
 			}
 		})
 	})
 	b.blockIndex = nil
-	b.blocks++
+	b.numBlocks++
 	if err != nil {
 		return err
 	}
 	if err := b.release(); err != nil {
 		return err
 	}
-	return b.v.Block(b.blocks, b.last, b.lastTime)
+	return b.v.Block(b.numBlocks, b.lastSeq, b.lastTime)
 }
 
 // pieceBytes is the number of bytes of a block that are kept in memory at a time, unless a single record is larger.
@@ -272,9 +272,9 @@ func isCompressed(block []byte) bool {
 // truncated record that follows, or 0 if that is unknown. After a damaged length field no record boundary can be
 // found, so end is len(b).
 func findCompleteRecordsEnd(b []byte) (end, next int) {
-	for len(b)-end >= minRecord {
+	for len(b)-end >= minRecordBytes {
 		n := int(binary.LittleEndian.Uint32(b[end:]) &^ headerBit)
-		if n < minRecord || n > maxRecord {
+		if n < minRecordBytes || n > maxRecordBytes {
 			return len(b), 0
 		}
 		if n > len(b)-end {
@@ -300,17 +300,17 @@ func (b *tarReader) readIndex() error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrBackup, err)
 	}
-	if !sum.verifies() {
+	if !sum.isValid() {
 		return fmt.Errorf("%w: its index does not verify", ErrBackup)
 	}
-	if x.last > b.last {
-		b.last, b.lastTime = x.last, x.lastTime
+	if x.last > b.lastSeq {
+		b.lastSeq, b.lastTime = x.last, x.lastTime
 	}
-	if err := b.v.Block(b.blocks, b.last, b.lastTime); err != nil {
+	if err := b.v.Block(b.numBlocks, b.lastSeq, b.lastTime); err != nil {
 		return err
 	}
 	err = b.v.Index(func(seq uint64, at int64) bool {
-		return !x.covers(&store.Record{Seq: seq, Time: at}) || x.live(seq)
+		return !x.covers(&store.Record{Seq: seq, Time: at}) || x.isLive(seq)
 	})
 	if err != nil {
 		return err
@@ -320,14 +320,14 @@ func (b *tarReader) readIndex() error {
 
 // readConsumerFile reads a consumer's configuration or state file, and keeps the content until endConsumer is called.
 func (b *tarReader) readConsumerFile(name string) (err error) {
-	if b.pending == nil {
+	if b.currentConsumer == nil {
 		// Free the block buffer: all blocks precede the consumers in the archive.
 		b.piece = nil
 		// Clone the name, so that it does not keep the whole path in memory.
-		b.pending = &Consumer{Name: strings.Clone(path.Base(path.Dir(name)))}
+		b.currentConsumer = &Consumer{Name: strings.Clone(path.Base(path.Dir(name)))}
 	}
 	if path.Base(name) == metaFile {
-		b.pending.Config, err = b.readContent(name, '{', MaxConsumerConfigBytes, b.v.Memory.ReserveBuffer)
+		b.currentConsumer.Config, err = b.readContent(name, '{', MaxConsumerConfigBytes, b.v.Memory.ReserveBuffer)
 	} else {
 		b.state, err = b.readContent(name, setMagic, maxIndexOrStateBytes, b.v.Memory.Reserve)
 	}
@@ -336,11 +336,11 @@ func (b *tarReader) readConsumerFile(name string) (err error) {
 
 // endConsumer decodes the consumer whose files were read last, if there is one, and passes it to the visitor.
 func (b *tarReader) endConsumer() error {
-	c, state := b.pending, b.state
+	c, state := b.currentConsumer, b.state
 	if c == nil {
 		return nil
 	}
-	b.pending, b.state = nil, nil
+	b.currentConsumer, b.state = nil, nil
 	var of struct{ Created time.Time }
 	err := json.Unmarshal(c.Config, &of)
 	if c.Created = of.Created; err == nil && state != nil {

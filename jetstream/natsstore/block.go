@@ -66,11 +66,11 @@ func decompressBlock(b []byte) (plain []byte, damaged bool) {
 // The layout of a chunk in an S2 stream: one byte for the type and three for the length. In a data chunk, a checksum
 // of four bytes precedes the data.
 const (
-	chunkHead       = 4
-	chunkSum        = 4
-	chunkCompressed = 0
-	chunkPlain      = 1
-	maxChunk        = 4 << 20
+	chunkHeaderBytes   = 4
+	chunkChecksumBytes = 4
+	chunkCompressed    = 0
+	chunkPlain         = 1
+	maxChunkBytes      = 4 << 20
 )
 
 // decompressChunks decompresses an S2 stream chunk by chunk, so that a damaged chunk loses only its own data. Such damage
@@ -78,9 +78,9 @@ const (
 // detected later by the checksums of the records.
 func decompressChunks(b []byte) (plain []byte, damaged bool) {
 	var chunk []byte
-	for len(b) >= chunkHead {
+	for len(b) >= chunkHeaderBytes {
 		kind, n := b[0], int(b[1])|int(b[2])<<8|int(b[3])<<16
-		b = b[chunkHead:]
+		b = b[chunkHeaderBytes:]
 		if n > len(b) {
 			return plain, true
 		}
@@ -90,13 +90,13 @@ func decompressChunks(b []byte) (plain []byte, damaged bool) {
 			damaged = damaged || kind < 0x80
 			continue
 		}
-		if n < chunkSum {
+		if n < chunkChecksumBytes {
 			return plain, true
 		}
-		data = data[chunkSum:]
+		data = data[chunkChecksumBytes:]
 		if kind == chunkCompressed {
 			size, err := s2.DecodedLen(data)
-			if err != nil || size > maxChunk {
+			if err != nil || size > maxChunkBytes {
 				damaged = true
 				continue
 			}
@@ -143,7 +143,7 @@ func (v *recordVisitor) visit(stream string, number uint64, plain []byte) error 
 			if bad < 0 {
 				bad = off
 			}
-			if budget -= hashed; budget < 0 || len(plain)-off < minRecord {
+			if budget -= hashed; budget < 0 || len(plain)-off < minRecordBytes {
 				break
 			}
 			off++

@@ -125,7 +125,7 @@ func (c *Cluster) readAssignments() error {
 			return err
 		}
 		for i := range list {
-			c.noteStream(&list[i])
+			c.recordStream(&list[i])
 		}
 	}
 	if err := g.eachEntry(c.applyEntry); err != nil {
@@ -148,7 +148,7 @@ func (c *Cluster) applyEntry(entry []byte) error {
 			delete(c.Streams, a.streamRef(a.Stream.Name))
 			return nil
 		}
-		c.noteStream(&a)
+		c.recordStream(&a)
 	case consumerAssigned, consumerRemoved:
 		var a consumerAssignment
 		if err := text.Decode(&a); err != nil {
@@ -157,27 +157,27 @@ func (c *Cluster) applyEntry(entry []byte) error {
 		if s := c.Streams[a.streamRef(a.Stream)]; s != nil && entry[0] == consumerRemoved {
 			delete(s.Consumers, a.Name)
 		} else if s != nil {
-			s.Consumers[a.Name] = a.listed()
+			s.Consumers[a.Name] = a.commonFields()
 		}
 	}
 	return nil
 }
 
-// noteStream records a stream that was created or updated.
-func (c *Cluster) noteStream(a *streamAssignment) {
+// recordStream records a stream that was created or updated.
+func (c *Cluster) recordStream(a *streamAssignment) {
 	ref := a.streamRef(a.Stream.Name)
 	s := c.Streams[ref]
 	if s == nil || !s.Created.Equal(a.Created) {
 		s = &Assignment{Consumers: make(map[string]Listed)}
 		c.Streams[ref] = s
 	}
-	s.Listed = a.listed()
+	s.Listed = a.commonFields()
 	for i := range a.Consumers {
-		s.Consumers[a.Consumers[i].Name] = a.Consumers[i].listed()
+		s.Consumers[a.Consumers[i].Name] = a.Consumers[i].commonFields()
 	}
 }
 
-func (a *metaEntry) listed() Listed { return Listed{a.Created, a.Group.Name} }
+func (a *metaEntry) commonFields() Listed { return Listed{a.Created, a.Group.Name} }
 
 // streamRef returns the Ref of a stream in the entry's account.
 func (a *metaEntry) streamRef(stream string) Ref {

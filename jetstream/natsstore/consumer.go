@@ -14,8 +14,8 @@ import (
 )
 
 var (
-	errState    = errors.New("consumer state is malformed")
-	errCutShort = errors.New("consumer state is empty: the server ended while it wrote it")
+	errState      = errors.New("consumer state is malformed")
+	errEmptyState = errors.New("consumer state is empty: the server ended while it wrote it")
 )
 
 // PendingBytes is the approximate memory that a consumer's state needs for one pending or redelivered message.
@@ -146,7 +146,7 @@ func (s *Stream) readConsumer(name string) Consumer {
 		return c
 	}
 	if err == nil && len(b) == 0 {
-		err = errCutShort
+		err = errEmptyState
 	}
 	if err == nil {
 		b, err = k.decryptFile(b)

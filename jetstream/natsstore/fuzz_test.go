@@ -90,10 +90,10 @@ func FuzzIndexes(f *testing.F) {
 	f.Add([]byte("\x01\x01\x00\x00\x00\x00\x00\x00\x00\x08\x00\x00\x00\x00\x00\x00\x00\x03S > >\x03\x00"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if x, err := parseIndex(bufio.NewReader(bytes.NewReader(b)), limitedReserver(maxIndexOrStateBytes)); err == nil {
-			x.live(x.last)
+			x.isLive(x.last)
 		}
 		if x, err := parseBlockIndex(bytes.NewReader(b), limitedReserver(maxIndexOrStateBytes)); err == nil {
-			x.live(x.last)
+			x.isLive(x.last)
 		}
 		if s, err := parseState(b, limitedReserver(maxIndexOrStateBytes)); err == nil {
 			s.Clone()

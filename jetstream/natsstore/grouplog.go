@@ -21,7 +21,7 @@ import (
 const (
 	groupsDir         = "_js_"
 	metaGroup         = "_meta_"
-	logHead           = 5*8 + 2
+	logHeaderBytes    = 5*8 + 2
 	stateMachineEntry = 0 // entry kind for state machine commands; the other kinds concern membership
 	snapsDir          = "snapshots"
 	snapPrefix        = "snap."
@@ -93,15 +93,15 @@ func (g *groupLog) eachEntry(f func(entry []byte) error) error {
 	return g.Visit(0, &Visitor{
 		Message: func(m *store.Record) error {
 			b := m.Payload
-			if len(b) < logHead {
+			if len(b) < logHeaderBytes {
 				return nil
 			}
 			g.advanceTo(binary.LittleEndian.Uint64(b[8:]), m.Seq)
 			if m.Seq <= g.snapIndex {
 				return nil
 			}
-			n := binary.LittleEndian.Uint16(b[logHead-2:])
-			for b = b[logHead:]; n > 0 && len(b) >= 5; n-- {
+			n := binary.LittleEndian.Uint16(b[logHeaderBytes-2:])
+			for b = b[logHeaderBytes:]; n > 0 && len(b) >= 5; n-- {
 				size := uint64(binary.LittleEndian.Uint32(b))
 				if size < 1 || size > uint64(len(b)-4) {
 					break

@@ -51,8 +51,8 @@ func (x *index) covers(m *store.Record) bool {
 	return x != nil && m.Seq <= x.last && m.Time <= x.lastTime
 }
 
-// live reports whether the index lists the message with sequence seq as not deleted.
-func (x *index) live(seq uint64) bool {
+// isLive reports whether the index lists the message with sequence seq as not deleted.
+func (x *index) isLive(seq uint64) bool {
 	i := sort.Search(len(x.blocks), func(i int) bool { return x.blocks[i].last >= seq })
 	return i < len(x.blocks) && seq >= x.blocks[i].first && !x.deleted.has(seq)
 }
@@ -63,7 +63,7 @@ func readIndex(dir fs.FS, file, stream string, s *decrypter) *index {
 	// An encrypted index cannot be streamed: it can only be decrypted as a whole.
 	if s != nil {
 		b, err := readFile(dir, file, maxIndexOrStateBytes)
-		if err != nil || len(b) < sumBytes || !encryptedIndexVerifies(b, stream) {
+		if err != nil || len(b) < sumBytes || !encryptedIndexHasValidChecksum(b, stream) {
 			return nil
 		}
 		if b, err = s.decryptFile(b[:len(b)-sumBytes]); err != nil {
@@ -76,7 +76,7 @@ func readIndex(dir fs.FS, file, stream string, s *decrypter) *index {
 			return nil
 		}
 		defer func() { _ = f.Close() }() // a close error does not matter after reading
-		if !indexVerifies(f, stream) {
+		if !hasValidChecksum(f, stream) {
 			return nil
 		}
 		again, err := dir.Open(file)
@@ -93,15 +93,15 @@ func readIndex(dir fs.FS, file, stream string, s *decrypter) *index {
 	return x
 }
 
-func encryptedIndexVerifies(b []byte, stream string) bool {
-	return indexVerifies(bytes.NewReader(b), stream)
+func encryptedIndexHasValidChecksum(b []byte, stream string) bool {
+	return hasValidChecksum(bytes.NewReader(b), stream)
 }
 
-// indexVerifies reports whether the last 8 bytes of r are the checksum of all preceding bytes.
-func indexVerifies(r io.Reader, stream string) bool {
+// hasValidChecksum reports whether the last 8 bytes of r are the checksum of all preceding bytes.
+func hasValidChecksum(r io.Reader, stream string) bool {
 	sum := trailingSum{hash: newChecksum(stream)}
 	_, err := io.Copy(&sum, r)
-	return err == nil && sum.verifies()
+	return err == nil && sum.isValid()
 }
 
 // trailingSum is an io.Writer that verifies data which ends in its own checksum. It hashes all bytes except the last
@@ -120,7 +120,7 @@ func (t *trailingSum) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func (t *trailingSum) verifies() bool {
+func (t *trailingSum) isValid() bool {
 	return len(t.tail) == sumBytes && t.hash.Sum64() == binary.LittleEndian.Uint64(t.tail)
 }
 

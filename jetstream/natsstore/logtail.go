@@ -102,11 +102,11 @@ type logReader struct {
 	size int   // size of log.Behind in bytes
 	err  error // the error that stopped the collection of log.Behind
 
-	last       uint64           // last sequence after applying log.Behind, if no message is rejected
-	refused    uint64           // rejected messages so far: loggedMessage.number minus the sequence
-	ids        map[string]int64 // time of each message ID that the leader did not check, by ID
-	batch      []loggedMessage  // messages of an atomic batch whose commit has not been read yet
-	batchBytes int              // size of batch in bytes
+	last        uint64           // last sequence after applying log.Behind, if no message is rejected
+	numRejected uint64           // rejected messages so far: loggedMessage.number minus the sequence
+	ids         map[string]int64 // time of each message ID that the leader did not check, by ID
+	batch       []loggedMessage  // messages of an atomic batch whose commit has not been read yet
+	batchBytes  int              // size of batch in bytes
 }
 
 // initFromSnapshot initializes the counters from the log's snapshot.
@@ -117,7 +117,7 @@ func (r *logReader) initFromSnapshot(snapshot []byte) {
 		// Continue without the snapshot. matchLastRecord then derives the number of rejected messages from the log.
 		s = streamSnapshot{}
 	}
-	r.refused = s.Refused
+	r.numRejected = s.Refused
 	r.lastRecords = slices.DeleteFunc(r.lastRecords, func(end store.Record) bool { return end.Seq <= s.Last || end.Seq > r.Last })
 	switch {
 	case s.Last <= r.last:
@@ -206,7 +206,7 @@ func (r *logReader) readBatchMessage(entry []byte) error {
 // are added to r.refused.
 func (r *logReader) dropBatch(next *loggedMessage) {
 	if n := len(r.batch); n > 0 && next.number == r.batch[n-1].number+1 {
-		r.refused += uint64(n)
+		r.numRejected += uint64(n)
 	}
 	r.batch, r.batchBytes = nil, 0
 }
@@ -217,21 +217,21 @@ func (r *logReader) matchLastRecord(m *loggedMessage) bool {
 	i := slices.IndexFunc(r.lastRecords, func(end store.Record) bool {
 		same := end.Subject == nil || bytes.Equal(end.Subject, m.Subject) && bytes.Equal(end.Payload, m.Payload)
 		// All messages of an atomic batch have the same time, so compare the sequence too.
-		return same && end.Time == m.Time && m.number-r.refused >= end.Seq
+		return same && end.Time == m.Time && m.number-r.numRejected >= end.Seq
 	})
 	if i < 0 {
 		return false
 	}
-	r.refused, r.lastRecords = m.number-r.lastRecords[i].Seq, r.lastRecords[i+1:]
+	r.numRejected, r.lastRecords = m.number-r.lastRecords[i].Seq, r.lastRecords[i+1:]
 	return true
 }
 
 // readMessage adds a logged message to the changes, unless the stream's blocks already contain it.
 func (r *logReader) readMessage(m *loggedMessage) error {
-	if m.number <= r.refused {
+	if m.number <= r.numRejected {
 		return errOrder
 	}
-	seq, repeated := m.number-r.refused, r.isDuplicate(m)
+	seq, repeated := m.number-r.numRejected, r.isDuplicate(m)
 	switch {
 	case r.matchLastRecord(m), seq <= r.Last && r.last == r.Last:
 		r.reset()

@@ -21,10 +21,10 @@ import (
 // hlen and header are present only if bit 31 of length is set. The checksum covers sequence, time, subject, header
 // and payload.
 const (
-	recordHead = 22
-	sumBytes   = 8
-	minRecord  = recordHead + sumBytes
-	maxRecord  = 32 << 20
+	recordHeaderBytes = 22
+	sumBytes          = 8
+	minRecordBytes    = recordHeaderBytes + sumBytes
+	maxRecordBytes    = 32 << 20
 
 	headerBit    = 1 << 31
 	erasedBit    = 1 << 63
@@ -46,14 +46,14 @@ func newChecksum(name string) hash.Hash64 {
 // with a valid record. The result hashed is the number of bytes hashed to verify the checksum. The slices in m point
 // into b.
 func parseRecord(b []byte, sum hash.Hash64) (m store.Record, size, hashed int) {
-	if len(b) < minRecord {
+	if len(b) < minRecordBytes {
 		return m, 0, 0
 	}
 	length := binary.LittleEndian.Uint32(b)
 	n := int(length &^ headerBit)
 	subject := int(binary.LittleEndian.Uint16(b[20:]))
-	body := recordHead + subject
-	if n < minRecord || n > maxRecord || n > len(b) || body+sumBytes > n {
+	body := recordHeaderBytes + subject
+	if n < minRecordBytes || n > maxRecordBytes || n > len(b) || body+sumBytes > n {
 		return m, 0, 0
 	}
 	rest := b[body : n-sumBytes]
@@ -64,7 +64,7 @@ func parseRecord(b []byte, sum hash.Hash64) (m store.Record, size, hashed int) {
 		h := 4 + int(binary.LittleEndian.Uint32(rest))
 		m.Header, rest = rest[4:h:h], rest[h:]
 	}
-	m.Subject, m.Payload = b[recordHead:body:body], rest
+	m.Subject, m.Payload = b[recordHeaderBytes:body:body], rest
 	sum.Reset()
 	for _, part := range [][]byte{b[4:20], m.Subject, m.Header, m.Payload} {
 		_, _ = sum.Write(part) // a hash never fails

@@ -28,9 +28,9 @@ type Visitor struct {
 	Block func(done int, last uint64, lastTime int64) error
 }
 
-// noteLost reports that messages up to the sequence last are lost. Without a Damaged callback it passes the sequence
+// reportLost reports that messages up to the sequence last are lost. Without a Damaged callback it passes the sequence
 // to seen, which marks it as used, because it may have been acknowledged to a publisher.
-func (v *Visitor) noteLost(last uint64, seen func(uint64, int64)) {
+func (v *Visitor) reportLost(last uint64, seen func(uint64, int64)) {
 	if v.Damaged != nil {
 		v.Damaged(last)
 	} else {
@@ -38,13 +38,13 @@ func (v *Visitor) noteLost(last uint64, seen func(uint64, int64)) {
 	}
 }
 
-// noteIndexEnd reports the last sequence of the index x, which may be nil, after the blocks of that index have been
+// reportIndexEnd reports the last sequence of the index x, which may be nil, after the blocks of that index have been
 // read up to the sequence last. After a power loss the blocks can lack messages that the index lists as live, and
 // these are reported as lost.
-func (v *Visitor) noteIndexEnd(x *index, last uint64, seen func(uint64, int64)) {
+func (v *Visitor) reportIndexEnd(x *index, last uint64, seen func(uint64, int64)) {
 	switch {
 	case x == nil:
-	case x.last > last && x.live(x.last) && v.Damaged != nil:
+	case x.last > last && x.isLive(x.last) && v.Damaged != nil:
 		v.Damaged(x.last)
 	default:
 		seen(x.last, x.lastTime)
@@ -83,7 +83,7 @@ func (s *Stream) Visit(skip int, v *Visitor) error {
 			return fmt.Errorf("%s: %w", s.blockFilePath(number, ".blk"), err)
 		}
 		if i == len(s.blocks)-1 {
-			v.noteIndexEnd(s.index, last, seen)
+			v.reportIndexEnd(s.index, last, seen)
 		}
 		if err := v.Block(i+1, last, lastTime); err != nil {
 			return err
@@ -95,7 +95,7 @@ func (s *Stream) Visit(skip int, v *Visitor) error {
 		})
 	}
 	if len(s.blocks) == 0 {
-		v.noteIndexEnd(s.index, 0, seen)
+		v.reportIndexEnd(s.index, 0, seen)
 		return v.Block(0, last, lastTime)
 	}
 	return nil
@@ -140,16 +140,16 @@ func (s *Stream) visitRecords(number uint64, raw []byte, old *index, v *Visitor,
 		damage: func(offset, bytes int) {
 			s.addNote("%s: %d bytes at %d are damaged or were never finished", s.blockFilePath(number, ".blk"), bytes, offset)
 			begun := uint64(0)
-			if rest := plain[offset:]; len(rest) >= recordHead && binary.LittleEndian.Uint64(rest[4:]) == last+1 {
+			if rest := plain[offset:]; len(rest) >= recordHeaderBytes && binary.LittleEndian.Uint64(rest[4:]) == last+1 {
 				begun = last + 1
 			}
-			v.noteLost(begun, seen)
+			v.reportLost(begun, seen)
 		},
 	}
 	if err := b.visit(s.Name, number, plain); err != nil {
 		return err
 	}
-	v.noteIndexEnd(old, last, seen)
+	v.reportIndexEnd(old, last, seen)
 	for _, seq := range deleted {
 		if err := v.Deleted(seq); err != nil {
 			return err
@@ -162,9 +162,9 @@ func (s *Stream) visitRecords(number uint64, raw []byte, old *index, v *Visitor,
 // index old.
 func (s *Stream) isDeleted(m *store.Record, old *index) bool {
 	if s.indexUpToDate || s.index.covers(m) {
-		return !s.index.live(m.Seq)
+		return !s.index.isLive(m.Seq)
 	}
-	return old.covers(m) && !old.live(m.Seq)
+	return old.covers(m) && !old.isLive(m.Seq)
 }
 
 // blockIndex reads the index that nats-server 2.9 keeps for a block. It returns nil if the index is missing or

@@ -49,8 +49,8 @@ type Faults struct {
 	Hook func(n int, op Op, name string) error
 
 	// Guarded by mu.
-	mu    sync.Mutex
-	calls int
+	mu       sync.Mutex
+	numCalls int
 }
 
 // FailNth returns a hook that fails the nth call of op, counted from 1, on files whose base name ends in suffix. If
@@ -86,13 +86,13 @@ func FailCall(nth int, err error) func(int, Op, string) error {
 func (f *Faults) Calls() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.calls
+	return f.numCalls
 }
 
 func (f *Faults) callHook(op Op, name string) error {
 	f.mu.Lock()
-	f.calls++
-	n := f.calls
+	f.numCalls++
+	n := f.numCalls
 	hook := f.Hook
 	f.mu.Unlock()
 	if hook == nil {

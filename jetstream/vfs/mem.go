@@ -20,10 +20,10 @@ const sectorBytes = 512
 // All methods are safe for concurrent use.
 type Mem struct {
 	// Guarded by mu.
-	mu    sync.Mutex
-	dirs  map[string]*memDir
-	locks map[string]bool
-	boot  uint64
+	mu     sync.Mutex
+	dirs   map[string]*memDir
+	locks  map[string]bool
+	bootID uint64
 }
 
 // memDir is one directory. It holds the current entries, the entries as of the last SyncDir, and every state in
@@ -49,7 +49,7 @@ type memWrite struct {
 
 // NewMem returns an empty disk.
 func NewMem() *Mem {
-	m := &Mem{dirs: map[string]*memDir{}, locks: map[string]bool{}, boot: 1}
+	m := &Mem{dirs: map[string]*memDir{}, locks: map[string]bool{}, bootID: 1}
 	m.dirs["."] = newMemDir()
 	m.dirs["/"] = newMemDir()
 	return m
@@ -67,7 +67,7 @@ func (m *Mem) Crash(rng *rand.Rand) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	next := NewMem()
-	next.boot = m.boot + 1
+	next.bootID = m.bootID + 1
 	seen := map[*memNode]*memNode{}
 	for _, name := range slices.Sorted(maps.Keys(m.dirs)) {
 		d := m.dirs[name]
@@ -96,7 +96,7 @@ func (m *Mem) Kill() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	next := NewMem()
-	next.boot = m.boot
+	next.bootID = m.bootID
 	seen := map[*memNode]*memNode{}
 	copyNames := func(names map[string]*memNode) map[string]*memNode {
 		copied := make(map[string]*memNode, len(names))
@@ -123,7 +123,7 @@ func (m *Mem) Clone() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	next := NewMem()
-	next.boot = m.boot
+	next.bootID = m.bootID
 	for name, d := range m.dirs {
 		nd := newMemDir()
 		for file, node := range d.names {
@@ -341,7 +341,7 @@ func (m *Mem) Lock(name string) (func() error, error) {
 }
 
 // Boot implements FS. The value changes with each Crash.
-func (m *Mem) Boot() uint64 { return m.boot }
+func (m *Mem) Boot() uint64 { return m.bootID }
 
 // Files returns the sorted paths of all files, so that a test can damage them one by one.
 func (m *Mem) Files() []string {

@@ -31,9 +31,9 @@ type Exporter struct {
 	dropSignal chan struct{} // signals that a message was dropped from the export
 	stopping   chan struct{}
 
-	state    atomic.Pointer[state] // nil while exporting is disabled
-	rates    sync.Map              // *rates by account name
-	messages [numResults]atomic.Int64
+	state         atomic.Pointer[state] // nil while exporting is disabled
+	limiters      sync.Map              // *rates by account name
+	messageCounts [numResults]atomic.Int64
 
 	unacked unackedDeliveries // unacknowledged deliveries; owned by the run goroutine
 
@@ -45,10 +45,10 @@ type Exporter struct {
 
 // state is the exporter's current configuration.
 type state struct {
-	settings *otlp.Settings
-	system   string // name of the system account
-	sender   *otlp.Sender
-	maker    *spans.Maker // owned by the run goroutine
+	settings      *otlp.Settings
+	systemAccount string // name of the system account
+	sender        *otlp.Sender
+	maker         *spans.Maker // owned by the run goroutine
 }
 
 // result classifies a message that is eligible for export: it was exported, or dropped for one of two reasons. [O-34]
@@ -95,7 +95,7 @@ func (x *Exporter) apply(settings *otlp.Settings, system string) bool {
 	// The sender gets half of the interval, because gather spends the other half batching messages.
 	sending.Interval /= 2
 	if x.sender == nil {
-		x.sender = otlp.NewSender(&sending, otlp.Options{Agent: server.Build(), Log: x.log})
+		x.sender = otlp.NewSender(&sending, otlp.Options{Version: server.Build(), Log: x.log})
 		x.group.Go("make spans", x.run)
 	} else {
 		x.sender.Configure(&sending)
@@ -105,7 +105,7 @@ func (x *Exporter) apply(settings *otlp.Settings, system string) bool {
 	if err != nil {
 		host = "" // omits the host attribute
 	}
-	x.state.Store(&state{settings: settings, system: system, sender: x.sender, maker: &spans.Maker{
+	x.state.Store(&state{settings: settings, systemAccount: system, sender: x.sender, maker: &spans.Maker{
 		Version: server.Build(), Service: settings.Service, Attributes: settings.Attributes, Host: host,
 		RedactSubjects: settings.RedactSubjects, RedactNames: settings.RedactNames,
 	}})
@@ -124,7 +124,7 @@ func (x *Exporter) Adhoc() bool {
 // Admit implements [server.SpanExporter]. [O-6]
 func (x *Exporter) Admit(account string, announced bool) bool {
 	s := x.state.Load()
-	if s == nil || !s.includes(account) {
+	if s == nil || !s.exportsAccount(account) {
 		return false
 	}
 	if own, all, hasRoom := x.inbox.usage(account); !hasRoom || !s.sender.HasSpace(account, own, all) {
@@ -138,17 +138,17 @@ func (x *Exporter) Admit(account string, announced bool) bool {
 	return true
 }
 
-// includes reports whether messages of an account are exported at all.
-func (s *state) includes(account string) bool {
+// exportsAccount reports whether messages of an account are exported at all.
+func (s *state) exportsAccount(account string) bool {
 	if len(s.settings.Accounts) == 0 {
-		return account != s.system
+		return account != s.systemAccount
 	}
 	return slices.Contains(s.settings.Accounts, account)
 }
 
 // countDrop counts a message that is dropped from the export, and wakes the run goroutine to log a warning.
 func (x *Exporter) countDrop(why result) {
-	x.messages[why].Add(1)
+	x.messageCounts[why].Add(1)
 	select {
 	case x.dropSignal <- struct{}{}:
 	default:
@@ -189,7 +189,7 @@ func (x *Exporter) run() {
 			list = x.drainInbox(list)
 		case <-x.dropSignal:
 			t.begin(x)
-		case <-t.check:
+		case <-t.nextCheck:
 			t.endIfQuiet(x)
 		case <-x.stopping:
 			x.drainInbox(list)
@@ -224,8 +224,8 @@ func (x *Exporter) drainInbox(list []inboxItem) []inboxItem {
 		return list // exporting was disabled after the items were queued
 	}
 	for i := range list {
-		if w := &list[i]; w.life != nil {
-			x.exportLifecycleEvent(s, w.server, w.life)
+		if w := &list[i]; w.lifecycleEvent != nil {
+			x.exportLifecycleEvent(s, w.server, w.lifecycleEvent)
 		} else {
 			x.exportMessage(s, w)
 		}
@@ -241,11 +241,11 @@ func (x *Exporter) exportMessage(s *state, w *inboxItem) {
 		x.log.Errorf("Spans: %v", err)
 		return
 	}
-	if !s.sender.AddFor(w.account(), made, nil) {
+	if !s.sender.AddForAccount(w.account(), made, nil) {
 		x.countDrop(queueFull)
 		return
 	}
-	x.messages[exported].Add(1)
+	x.messageCounts[exported].Add(1)
 }
 
 // spanIDs returns the span ids for a message: the ids that this server assigned while handling it and announced to the

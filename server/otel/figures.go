@@ -24,9 +24,9 @@ func (x *Exporter) Figures() []Figure {
 		{spans, "rejected", s.Count(otlp.Rejected)},
 		{spans, "refused", s.Count(otlp.Refused)},
 		{spans, "expired", s.Count(otlp.Expired)},
-		{messages, "exported", x.messages[exported].Load()},
-		{messages, "over_limit", x.messages[overLimit].Load()},
-		{messages, "queue_full", x.messages[queueFull].Load()},
+		{messages, "exported", x.messageCounts[exported].Load()},
+		{messages, "over_limit", x.messageCounts[overLimit].Load()},
+		{messages, "queue_full", x.messageCounts[queueFull].Load()},
 		{"midge_otlp_queue_spans", "", int64(s.QueueLen())},
 	}
 }

@@ -9,8 +9,8 @@ import (
 
 // The capacity of the inbox, in items and in bytes.
 const (
-	maxWaiting      = 4096
-	maxWaitingBytes = 8 << 20
+	maxInboxItems = 4096
+	maxInboxBytes = 8 << 20
 )
 
 // The number of items, and of bytes, at which a batch is full and the run goroutine is woken early. Below these
@@ -23,21 +23,21 @@ const (
 
 // inboxItem is one item in the inbox: either the trace of an admitted message, or a lifecycle event of a stored message.
 type inboxItem struct {
-	server   *trace.Server
-	recorder *trace.Recorder // set for a message trace
-	life     *trace.Life     // set for a lifecycle event
+	server         *trace.Server
+	recorder       *trace.Recorder // set for a message trace
+	lifecycleEvent *trace.Life     // set for a lifecycle event
 }
 
 // account returns the account that the work belongs to.
 func (w *inboxItem) account() string {
 	if w.recorder == nil {
-		return w.life.Account
+		return w.lifecycleEvent.Account
 	}
 	return w.recorder.Account()
 }
 
-// memory returns the approximate number of bytes that the item keeps alive.
-func (w *inboxItem) memory() int {
+// memoryBytes returns the approximate number of bytes that the item keeps alive.
+func (w *inboxItem) memoryBytes() int {
 	if w.recorder == nil {
 		// Lifecycle events are small, so the limit on the number of items is sufficient for them.
 		return 0
@@ -57,16 +57,16 @@ type inbox struct {
 	used map[string]otlp.Load // capacity in use, by account name
 }
 
-// capacity is the size of the inbox.
-var capacity = otlp.Load{Count: maxWaiting, Bytes: maxWaitingBytes}
+// inboxCapacity is the size of the inbox.
+var inboxCapacity = otlp.Load{Count: maxInboxItems, Bytes: maxInboxBytes}
 
 func newInbox() *inbox {
-	return &inbox{signal: make(chan struct{}, 1), free: capacity, used: make(map[string]otlp.Load)}
+	return &inbox{signal: make(chan struct{}, 1), free: inboxCapacity, used: make(map[string]otlp.Load)}
 }
 
 // add queues work, and reports whether there was space for it.
 func (b *inbox) add(w inboxItem) bool {
-	account, more := w.account(), otlp.Load{Count: 1, Bytes: w.memory()}
+	account, more := w.account(), otlp.Load{Count: 1, Bytes: w.memoryBytes()}
 	b.mu.Lock()
 	own := b.used[account]
 	if !otlp.MayQueue(own, more, b.free) {
@@ -74,7 +74,7 @@ func (b *inbox) add(w inboxItem) bool {
 		return false
 	}
 	b.list, b.used[account], b.free = append(b.list, w), own.Plus(more), b.free.Minus(more)
-	all := capacity.Minus(b.free)
+	all := inboxCapacity.Minus(b.free)
 	b.mu.Unlock()
 	if all.Count == 1 || all.Count == batchSize || all.Bytes >= batchBytes {
 		select {
@@ -90,7 +90,7 @@ func (b *inbox) takeAll(before []inboxItem) []inboxItem {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	list := b.list
-	b.list, b.free = before[:0], capacity
+	b.list, b.free = before[:0], inboxCapacity
 	clear(b.used)
 	return list
 }

@@ -81,7 +81,7 @@ func (x *Exporter) exportLifecycleEvent(s *state, server *trace.Server, l *trace
 
 func (x *Exporter) addSpan(s *state, server *trace.Server, l *trace.Life, began time.Time, settled spans.Settlement) {
 	info := server.Info()
-	if !s.sender.AddFor(l.Account, s.maker.LifeSpan(&info, l, began, settled), nil) {
+	if !s.sender.AddForAccount(l.Account, s.maker.LifecycleSpan(&info, l, began, settled), nil) {
 		x.countDrop(queueFull)
 	}
 }
@@ -89,10 +89,10 @@ func (x *Exporter) addSpan(s *state, server *trace.Server, l *trace.Life, began 
 // ExportLife implements [server.SpanExporter]. It retains l after it returns.
 func (x *Exporter) ExportLife(server *trace.Server, l *trace.Life) {
 	s := x.state.Load()
-	if s == nil || !s.includes(l.Account) {
+	if s == nil || !s.exportsAccount(l.Account) {
 		return
 	}
-	if !x.inbox.add(inboxItem{server: server, life: l}) {
+	if !x.inbox.add(inboxItem{server: server, lifecycleEvent: l}) {
 		x.countDrop(queueFull)
 	}
 }

@@ -7,11 +7,11 @@ import (
 	"github.com/midge-nats/midge/internal/otel/otlp"
 )
 
-// announcedFactor multiplies an account's rate limit for messages that another server has announced as admitted for
+// announcedLimitFactor multiplies an account's rate limit for messages that another server has announced as admitted for
 // export. The limit must be higher for these, because each of the other servers may admit messages up to the normal
 // limit. It is only a safeguard against forged announcements, which a client can inject through a server that does
 // not export.
-const announcedFactor = 100
+const announcedLimitFactor = 100
 
 // accountLimiters are the rate limiters of one account.
 type accountLimiters struct{ local, announced otlp.RateLimiter }
@@ -19,13 +19,13 @@ type accountLimiters struct{ local, announced otlp.RateLimiter }
 // withinLimit reports whether the account's rate limit allows one more message to be exported, and counts the message
 // if so. Each account has its own limiters, so it cannot exhaust the limit of another account. [O-36]
 func (x *Exporter) withinLimit(s *state, account string, announced bool) bool {
-	found, ok := x.rates.Load(account)
+	found, ok := x.limiters.Load(account)
 	if !ok {
-		found, _ = x.rates.LoadOrStore(account, new(accountLimiters))
+		found, _ = x.limiters.LoadOrStore(account, new(accountLimiters))
 	}
 	r, limit := found.(*accountLimiters), s.settings.Limit
 	if announced {
-		return r.announced.Take(min(limit, math.MaxInt/announcedFactor)*announcedFactor, time.Now())
+		return r.announced.Allow(min(limit, math.MaxInt/announcedLimitFactor)*announcedLimitFactor, time.Now())
 	}
-	return r.local.Take(limit, time.Now())
+	return r.local.Allow(limit, time.Now())
 }

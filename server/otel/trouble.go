@@ -8,43 +8,43 @@ const quietPeriod = 10 * time.Second
 // dropPeriod tracks a period in which messages are dropped from the export, because they exceed the rate limit or the
 // queue is full. The period is logged once when it starts and once when it ends. [O-34]
 type dropPeriod struct {
-	check  <-chan time.Time  // fires at the next check; nil outside a period of drops
-	before [numResults]int64 // message counts at the start of the period
-	last   [numResults]int64 // counts at the last check
+	nextCheck   <-chan time.Time  // fires at the next check; nil outside a period of drops
+	startCounts [numResults]int64 // message counts at the start of the period
+	lastCounts  [numResults]int64 // counts at the last check
 }
 
 func (x *Exporter) counts() (list [numResults]int64) {
 	for i := range list {
-		list[i] = x.messages[i].Load()
+		list[i] = x.messageCounts[i].Load()
 	}
 	return list
 }
 
 func (t *dropPeriod) begin(x *Exporter) {
-	if t.check != nil {
+	if t.nextCheck != nil {
 		return
 	}
 	now := x.counts()
-	if now[overLimit] > t.last[overLimit] {
+	if now[overLimit] > t.lastCounts[overLimit] {
 		x.log.Warnf(`Some traced messages are not exported: an account has more of them in a second than "limit" in "otlp" allows`)
 	} else {
 		x.log.Warnf("Some traced messages are not exported: too many spans wait for the collector")
 	}
-	t.before, t.last = t.last, now
-	t.check = time.After(quietPeriod)
+	t.startCounts, t.lastCounts = t.lastCounts, now
+	t.nextCheck = time.After(quietPeriod)
 }
 
 // endIfQuiet ends the period of drops if no message was dropped since the last check. Otherwise it schedules another
 // check.
 func (t *dropPeriod) endIfQuiet(x *Exporter) {
 	now := x.counts()
-	quiet := now[overLimit] == t.last[overLimit] && now[queueFull] == t.last[queueFull]
-	t.last = now
+	quiet := now[overLimit] == t.lastCounts[overLimit] && now[queueFull] == t.lastCounts[queueFull]
+	t.lastCounts = now
 	if !quiet {
-		t.check = time.After(quietPeriod)
+		t.nextCheck = time.After(quietPeriod)
 		return
 	}
-	t.check = nil
+	t.nextCheck = nil
 	x.log.Noticef("All traced messages are exported again; left out: %d over the limit, %d because the queue was full",
-		now[overLimit]-t.before[overLimit], now[queueFull]-t.before[queueFull])
+		now[overLimit]-t.startCounts[overLimit], now[queueFull]-t.startCounts[queueFull])
 }

@@ -160,7 +160,7 @@ func BenchmarkTraced(b *testing.B) {
 	for _, only := range []string{"false", "true"} {
 		b.Run("only="+only, func(b *testing.B) {
 			srv := harness.StartAny(b, "")
-			harness.Needs(b, srv, "2.11", "message tracing")
+			harness.NeedVersion(b, srv, "2.11", "message tracing")
 			count(b, harness.Connect(b, srv), "bench.subject", "")
 			traces := count(b, harness.Connect(b, srv), "trace", "")
 			m := message(128)

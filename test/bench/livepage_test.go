@@ -22,7 +22,7 @@ func BenchmarkLivePage(b *testing.B) {
 		streams, consumers int
 	}{
 		"clients=10000":                {crowd: harness.Crowd{Clients: 10_000}},
-		"clients=10000,messages=20000": {crowd: harness.Crowd{Clients: 10_000, Messages: 20_000}},
+		"clients=10000,messages=20000": {crowd: harness.Crowd{Clients: 10_000, MessagesPerSecond: 20_000}},
 		"streams=1000":                 {crowd: harness.Crowd{Clients: 1}, streams: 1000, consumers: 10},
 	} {
 		b.Run(name, func(b *testing.B) {

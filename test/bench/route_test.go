@@ -77,12 +77,12 @@ func BenchmarkCompressedRoute(b *testing.B) {
 				return "server_name: " + name + harness.Cluster{Routes: routes, Options: "pool_size: 1, no_advertise: true, compression: " + mode}.String()
 			}
 			near := harness.StartBinary(b, config("NEAR"))
-			harness.Needs(b, near, "2.10", "compression of routes")
+			harness.NeedVersion(b, near, "2.10", "compression of routes")
 			w := newWire(b, near.ClusterAddr())
 			far := harness.StartBinary(b, config("FAR", w.Addr().String()))
 			pub, sub := harness.Connect(b, near), harness.Connect(b, far)
 			c := count(b, sub, "orders", "")
-			harness.Reaches(b, pub, sub, "probe")
+			harness.AwaitDelivery(b, pub, sub, "probe")
 			messages := make([]*nats.Msg, 1000)
 			size := 0
 			for i := range messages {

@@ -23,7 +23,7 @@ type browser struct {
 	to      *os.File
 	from    *bufio.Reader
 	session string
-	calls   int
+	lastID  int
 	loaded  bool
 
 	own      string   // the server that pages may ask for more, "" for none
@@ -58,21 +58,21 @@ func startBrowser(t *testing.T) *browser {
 	replies.Close()
 	b := &browser{t: t, to: ours, from: bufio.NewReader(responses)}
 	t.Cleanup(func() {
-		b.call("Browser.close", nil, nil)
+		b.request("Browser.close", nil, nil)
 		cmd.Wait() // its profile is removed after that
 		cancel()
 		ours.Close()
 		responses.Close()
 	})
 	var target struct{ TargetID string }
-	b.call("Target.createTarget", map[string]any{"url": "about:blank"}, &target)
+	b.request("Target.createTarget", map[string]any{"url": "about:blank"}, &target)
 	var attached struct{ SessionID string }
-	b.call("Target.attachToTarget", map[string]any{"targetId": target.TargetID, "flatten": true}, &attached)
+	b.request("Target.attachToTarget", map[string]any{"targetId": target.TargetID, "flatten": true}, &attached)
 	b.session = attached.SessionID
 	for _, domain := range []string{"Page", "Runtime", "Log", "Network"} {
-		b.call(domain+".enable", nil, nil)
+		b.request(domain+".enable", nil, nil)
 	}
-	b.call("Emulation.setFocusEmulationEnabled", map[string]any{"enabled": true}, nil)
+	b.request("Emulation.setFocusEmulationEnabled", map[string]any{"enabled": true}, nil)
 	return b
 }
 
@@ -85,13 +85,13 @@ type message struct {
 	Error  *struct{ Message string }
 }
 
-// call sends a DevTools command and reads its response, and the events before that.
-func (b *browser) call(method string, params, result any) {
+// request sends a DevTools command and reads its response, and the events before that.
+func (b *browser) request(method string, params, result any) {
 	b.t.Helper()
-	b.calls++
-	ask, err := json.Marshal(map[string]any{"id": b.calls, "method": method, "params": params, "sessionId": b.session})
+	b.lastID++
+	ask, err := json.Marshal(map[string]any{"id": b.lastID, "method": method, "params": params, "sessionId": b.session})
 	if b.session == "" || method == "Browser.close" {
-		ask, err = json.Marshal(map[string]any{"id": b.calls, "method": method, "params": params})
+		ask, err = json.Marshal(map[string]any{"id": b.lastID, "method": method, "params": params})
 	}
 	if err != nil {
 		b.t.Fatal(err)
@@ -101,7 +101,7 @@ func (b *browser) call(method string, params, result any) {
 	}
 	for {
 		m := b.read()
-		if m.ID != b.calls {
+		if m.ID != b.lastID {
 			continue
 		}
 		if m.Error != nil {
@@ -164,10 +164,10 @@ func (b *browser) visit(url string, s screen) {
 	if s.dark {
 		scheme = "dark"
 	}
-	b.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": s.width, "height": s.height, "deviceScaleFactor": 1, "mobile": s.width < 600}, nil)
-	b.call("Emulation.setEmulatedMedia", map[string]any{"features": []any{map[string]any{"name": "prefers-color-scheme", "value": scheme}}}, nil)
+	b.request("Emulation.setDeviceMetricsOverride", map[string]any{"width": s.width, "height": s.height, "deviceScaleFactor": 1, "mobile": s.width < 600}, nil)
+	b.request("Emulation.setEmulatedMedia", map[string]any{"features": []any{map[string]any{"name": "prefers-color-scheme", "value": scheme}}}, nil)
 	b.loaded = false
-	b.call("Page.navigate", map[string]any{"url": url}, nil)
+	b.request("Page.navigate", map[string]any{"url": url}, nil)
 	for !b.loaded {
 		b.read()
 	}
@@ -182,7 +182,7 @@ func eval[T any](b *browser, expression string) T {
 			Exception struct{ Description string }
 		}
 	}
-	b.call("Runtime.evaluate", map[string]any{"expression": expression, "returnByValue": true, "awaitPromise": true}, &response)
+	b.request("Runtime.evaluate", map[string]any{"expression": expression, "returnByValue": true, "awaitPromise": true}, &response)
 	if response.ExceptionDetails != nil {
 		b.t.Fatalf("%s: %s", expression, response.ExceptionDetails.Exception.Description)
 	}
@@ -199,7 +199,7 @@ func (b *browser) screenshot(name string) {
 	var picture struct{ Data string }
 	size := eval[[]int](b, "[document.documentElement.clientWidth, document.documentElement.scrollHeight]")
 	clip := map[string]int{"x": 0, "y": 0, "width": size[0], "height": min(size[1], 3000), "scale": 1}
-	b.call("Page.captureScreenshot", map[string]any{"captureBeyondViewport": true, "clip": clip}, &picture)
+	b.request("Page.captureScreenshot", map[string]any{"captureBeyondViewport": true, "clip": clip}, &picture)
 	data, err := base64.StdEncoding.DecodeString(picture.Data)
 	if err == nil {
 		err = os.WriteFile(filepath.Join(dir, name+".png"), data, 0o644)

@@ -93,7 +93,7 @@ func lookAtManyClients(t *testing.T, b *browser) {
 	const clients = 10_000
 	harness.NeedFiles(t, clients+100)
 	srv := harness.StartBinary(t, "ui: true")
-	harness.Crowd{Clients: clients, Messages: 1000}.Start(t, srv)
+	harness.Crowd{Clients: clients, MessagesPerSecond: 1000}.Start(t, srv)
 	b.own = srv.MonitorURL() + "/ui/"
 	b.visit(b.own, screens[0])
 	rates := eval[string](b, `(async () => {

@@ -30,7 +30,7 @@ func TestReadmePictures(t *testing.T) {
 		t.Skip("make pictures takes them")
 	}
 	b := startBrowser(t)
-	b.call("Emulation.setScrollbarsHidden", map[string]any{"hidden": true}, nil)
+	b.request("Emulation.setScrollbarsHidden", map[string]any{"hidden": true}, nil)
 	file := filepath.Join(t.TempDir(), "trace.html")
 	if out, err := exec.Command(harness.Binary(t), "demo", "--html", file).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -65,7 +65,7 @@ func TestReadmePictures(t *testing.T) {
 func (b *browser) picture(file string) {
 	b.t.Helper()
 	var picture struct{ Data string }
-	b.call("Page.captureScreenshot", nil, &picture)
+	b.request("Page.captureScreenshot", nil, &picture)
 	data, err := base64.StdEncoding.DecodeString(picture.Data)
 	if err != nil {
 		b.t.Fatal(err)

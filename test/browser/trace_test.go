@@ -116,11 +116,11 @@ func TestTracePage(t *testing.T) {
 	})
 	t.Run("names of strangers", func(t *testing.T) {
 		const script = `<script>document.title="taken"</script>`
-		first := answer("الخادم الرئيسي", "القاهرة", "", came(0, trace.Client, script),
+		first := traceMessage("الخادم الرئيسي", "القاهرة", "", came(0, trace.Client, script),
 			sent(10*time.Microsecond, trace.Client, script, ""), sent(11*time.Microsecond, trace.Client, "مشترك الطلبات الجديدة", ""),
 			sent(12*time.Microsecond, trace.Route, "\"><img src=x onerror=alert(1)>", "1"))
 		first.Request.Header["اسم"] = []string{script}
-		second := answer("\"><img src=x onerror=alert(1)>", "القاهرة", "1", came(time.Millisecond, trace.Route, "الخادم الرئيسي"))
+		second := traceMessage("\"><img src=x onerror=alert(1)>", "القاهرة", "1", came(time.Millisecond, trace.Route, "الخادم الرئيسي"))
 		lookAt(t, b, "strangers", write(t, "طلبات.جديد."+script, first, second), 2, 2)
 		if title := eval[string](b, "document.title"); !strings.HasPrefix(title, "طلبات.جديد.<script>") {
 			t.Errorf("the title is %q", title)

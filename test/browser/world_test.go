@@ -18,8 +18,8 @@ var began = time.Date(2026, 12, 20, 9, 30, 0, 0, time.UTC)
 // after returns a time of the traces.
 func after(d time.Duration) time.Time { return began.Add(d) }
 
-// answer returns the trace message of one server. Its hop is "" for the first one.
-func answer(server, cluster, hop string, events ...trace.Event) *trace.Message {
+// traceMessage returns the trace message of one server. Its hop is "" for the first one.
+func traceMessage(server, cluster, hop string, events ...trace.Event) *trace.Message {
 	m := &trace.Message{
 		Server:  trace.ServerInfo{Name: server, Cluster: cluster, ID: "ID-" + server + cluster},
 		Request: trace.Request{Header: map[string][]string{}},
@@ -71,7 +71,7 @@ func write(t *testing.T, subject string, messages ...*trace.Message) string {
 // Each server has a client.
 func superCluster(clusters, servers int) (list []*trace.Message) {
 	const micro = time.Microsecond
-	first := answer("A-1", "A", "", came(0, trace.Client, "shop"))
+	first := traceMessage("A-1", "A", "", came(0, trace.Client, "shop"))
 	list, hop := append(list, first), 0
 	next := func(m *trace.Message) string {
 		hop++
@@ -87,14 +87,14 @@ func superCluster(clusters, servers int) (list []*trace.Message) {
 			name := cluster + "-1"
 			id, there := next(first), time.Duration(i)*9*time.Millisecond
 			first.Events = append(first.Events, sent(at, trace.Gateway, name, id))
-			entry, at = answer(name, cluster, id, came(there, trace.Gateway, "A-1")), there
+			entry, at = traceMessage(name, cluster, id, came(there, trace.Gateway, "A-1")), there
 			list = append(list, entry)
 		}
 		for j := 2; j <= servers; j++ {
 			name := fmt.Sprintf("%s-%d", cluster, j)
 			id := next(entry)
 			entry.Events = append(entry.Events, sent(at+10*micro, trace.Route, name, id))
-			list = append(list, answer(name, cluster, id, came(at+time.Duration(300+j)*micro, trace.Route, entry.Server.Name),
+			list = append(list, traceMessage(name, cluster, id, came(at+time.Duration(300+j)*micro, trace.Route, entry.Server.Name),
 				sent(at+time.Duration(310+j)*micro, trace.Client, "client of "+name, "")))
 		}
 	}
@@ -111,13 +111,13 @@ func troubles() []*trace.Message {
 	}
 	stream := trace.Event{Type: trace.JetStreamType, Time: after(2 * time.Millisecond), Stream: "ORDERS", Error: "maximum messages exceeded"}
 	return []*trace.Message{
-		answer("A-1", "A", "", came(0, trace.Client, "shop"),
+		traceMessage("A-1", "A", "", came(0, trace.Client, "shop"),
 			trace.Event{Type: trace.ServiceImportType, Time: after(5 * micro), Account: "BILLING", To: "bill.new"}, stream,
 			refused(sent(10*micro, trace.Client, "shop", ""), trace.NotDeliveredNoEcho),
 			sent(11*micro, trace.Route, "A-2", "1"), sent(12*micro, trace.Route, "A-2", "2"), sent(13*micro, trace.Gateway, "B-1", "3"),
 			sent(14*micro, trace.Leaf, "EDGE", "4"), refused(sent(15*micro, trace.Leaf, "OLD", "5"), trace.NotDeliveredNoSupport)),
-		answer("A-2", "A", "1", came(400*micro, trace.Route, "A-1"), sent(410*micro, trace.Client, "warehouse", "")),
-		answer("A-2", "A", "2", came(430*micro, trace.Route, "A-1"), refused(sent(440*micro, trace.Client, "accountant", ""), trace.NotDeliveredSubscriptionDenied)),
-		answer("B-1", "B", "3", came(-time.Minute, trace.Gateway, "A-1"), sent(20*micro-time.Minute, trace.Route, "B-2", "3.1")),
+		traceMessage("A-2", "A", "1", came(400*micro, trace.Route, "A-1"), sent(410*micro, trace.Client, "warehouse", "")),
+		traceMessage("A-2", "A", "2", came(430*micro, trace.Route, "A-1"), refused(sent(440*micro, trace.Client, "accountant", ""), trace.NotDeliveredSubscriptionDenied)),
+		traceMessage("B-1", "B", "3", came(-time.Minute, trace.Gateway, "A-1"), sent(20*micro-time.Minute, trace.Route, "B-2", "3.1")),
 	}
 }

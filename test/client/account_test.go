@@ -27,7 +27,7 @@ func TestAccountIsolation(t *testing.T) {
 			harness.Expect(t, mine, "news", "x")
 		}
 		for _, sub := range []*nats.Subscription{all, same, queue} {
-			harness.Nothing(t, b, sub)
+			harness.ExpectNothing(t, b, sub)
 		}
 		harness.Respond(t, b, "svc", func(*nats.Msg) []byte { return nil })
 		if _, err := a.Request("svc", nil, longest); !errors.Is(err, nats.ErrNoResponders) {
@@ -58,7 +58,7 @@ func TestImportsAndExports(t *testing.T) {
 		harness.Publish(t, shop, "price.tea", "3.50")
 		harness.Publish(t, shop, "cost.tea", "0.10")
 		harness.Expect(t, prices, "shop.price.tea", "3.50")
-		harness.Nothing(t, b, prices)
+		harness.ExpectNothing(t, b, prices)
 
 		harness.Respond(t, shop, "order.*", func(m *nats.Msg) []byte { return []byte(m.Subject + " " + string(m.Data)) })
 		for i := range 20 {
@@ -137,12 +137,12 @@ func TestGlobalMappings(t *testing.T) {
 func TestAccountConnectionLimit(t *testing.T) {
 	const config = `accounts { A { users: [{user: a, password: pw}], limits: {max_connections: 1} } }`
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
-		harness.Needs(t, srv, "2.10", "account limits in the configuration")
+		harness.NeedVersion(t, srv, "2.10", "account limits in the configuration")
 		one := harness.Connect(t, srv, nats.UserInfo("a", "pw"))
 		w := harness.OpenWire(t, srv)
 		w.Send(t, `CONNECT {"verbose":false,"user":"a","pass":"pw","name":"second"}|`)
 		w.Want(t, "-ERR 'maximum account active connections exceeded'")
-		if reason := harness.ClosedFor(t, srv, "second", 0); reason != "Maximum Account Connections Exceeded" {
+		if reason := harness.AwaitCloseReason(t, srv, "second", 0); reason != "Maximum Account Connections Exceeded" {
 			t.Errorf("reason %q", reason)
 		}
 		harness.Flush(t, one)

@@ -26,7 +26,7 @@ func refused(t *testing.T, srv harness.Server, what string, options ...nats.Opti
 	if !errors.Is(err, nats.ErrAuthorization) {
 		t.Errorf("%s: %v, want %v", what, err, nats.ErrAuthorization)
 	}
-	if reason := harness.ClosedFor(t, srv, "refused "+what, 0); reason != "Authentication Failure" {
+	if reason := harness.AwaitCloseReason(t, srv, "refused "+what, 0); reason != "Authentication Failure" {
 		t.Errorf("%s: closed because of %q", what, reason)
 	}
 }
@@ -160,7 +160,7 @@ func TestNoAuthUser(t *testing.T) {
 		boss := admitted(t, srv, nats.UserInfo("boss", "pw"))
 		sub := harness.Subscribe(t, boss, "secret")
 		harness.Publish(t, guest, "secret", "x")
-		harness.Nothing(t, boss, sub)
+		harness.ExpectNothing(t, boss, sub)
 		refused(t, srv, "unknown user", nats.UserInfo("nobody", "pw"))
 		refused(t, srv, "wrong password", nats.UserInfo("boss", "no"))
 	})
@@ -171,10 +171,10 @@ func TestAuthTimeout(t *testing.T) {
 	harness.Everywhere(t, `authorization { user: ann, password: pw, timeout: 0.2 }`, func(t *testing.T, srv harness.Server) {
 		w := harness.OpenWire(t, srv)
 		w.Want(t, "-ERR 'Authentication Timeout'")
-		if rest := w.Rest(t); len(rest) != 0 {
+		if rest := w.ReadUntilClosed(t); len(rest) != 0 {
 			t.Errorf("then %q", rest)
 		}
-		if reason := harness.ClosedFor(t, srv, "", w.Info.ClientID); reason != "Authentication Timeout" {
+		if reason := harness.AwaitCloseReason(t, srv, "", w.Info.ClientID); reason != "Authentication Timeout" {
 			t.Errorf("reason %q", reason)
 		}
 	})

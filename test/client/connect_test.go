@@ -50,7 +50,7 @@ func TestClientKnowsItsAccount(t *testing.T) {
 		accounts { SYS { users: [{user: admin, password: pw}] }, APP { users: [{user: app, password: pw}] } }
 		system_account: SYS`
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
-		harness.Needs(t, srv, "2.12", "the INFO with connect_info")
+		harness.NeedVersion(t, srv, "2.12", "the INFO with connect_info")
 		admin := harness.Connect(t, srv, nats.UserInfo("admin", "pw"))
 		app := harness.Connect(t, srv, nats.UserInfo("app", "pw"))
 		harness.Until(t, "both know their accounts", func() bool {
@@ -126,7 +126,7 @@ func TestNoEcho(t *testing.T) {
 		theirs := harness.Subscribe(t, other, "news")
 		harness.Publish(t, quiet, "news", "mine")
 		harness.Expect(t, theirs, "news", "mine")
-		harness.Nothing(t, quiet, mine)
+		harness.ExpectNothing(t, quiet, mine)
 		harness.Publish(t, other, "news", "theirs")
 		harness.Expect(t, mine, "news", "theirs")
 	})
@@ -143,7 +143,7 @@ func TestNoEchoTriesOtherMembers(t *testing.T) {
 			harness.Publish(t, quiet, "work", "x")
 			harness.Expect(t, theirs, "work", "x")
 		}
-		harness.Nothing(t, quiet, mine)
+		harness.ExpectNothing(t, quiet, mine)
 	})
 }
 
@@ -205,7 +205,7 @@ func TestMaxConnections(t *testing.T) {
 		}
 		full := harness.OpenWire(t, srv)
 		full.Want(t, "-ERR 'maximum connections exceeded'")
-		if reason := harness.ClosedFor(t, srv, "", full.Info.ClientID); reason != "Maximum Connections Exceeded" {
+		if reason := harness.AwaitCloseReason(t, srv, "", full.Info.ClientID); reason != "Maximum Connections Exceeded" {
 			t.Errorf("reason %q", reason)
 		}
 		one.Close()
@@ -249,7 +249,7 @@ func TestServesBesideUnusedBlock(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, fmt.Sprintf("jetstream { store_dir: %q }\nmqtt { listen: \"127.0.0.1:-1\" }", t.TempDir()))
 		nc := harness.Connect(t, srv)
-		harness.Reaches(t, nc, nc, "a")
+		harness.AwaitDelivery(t, nc, nc, "a")
 		harness.Request(t, nc, "$JS.API.INFO", "")
 		if !strings.Contains(srv.Log(), `"mqtt" is not used`) {
 			t.Errorf("the log does not say it:\n%s", srv.Log())

@@ -127,7 +127,7 @@ func TestDrainConnection(t *testing.T) {
 			harness.Expect(t, responses, "responses", fmt.Sprint(i))
 		}
 		harness.Receive(t, "the connection is closed", closed)
-		if reason := harness.ClosedFor(t, srv, "drained", 0); reason != "Client Closed" {
+		if reason := harness.AwaitCloseReason(t, srv, "drained", 0); reason != "Client Closed" {
 			t.Errorf("reason %q", reason)
 		}
 	})

@@ -67,13 +67,13 @@ func TestMaxPayload(t *testing.T) {
 		w := harness.OpenWire(t, srv)
 		w.Send(t, `CONNECT {"verbose":false,"name":"greedy"}|PUB p 101|`)
 		w.Want(t, "-ERR 'Maximum Payload Violation'")
-		if rest := w.Rest(t); len(rest) != 0 {
+		if rest := w.ReadUntilClosed(t); len(rest) != 0 {
 			t.Errorf("then %q", rest)
 		}
-		if reason := harness.ClosedFor(t, srv, "greedy", 0); reason != "Maximum Message Payload Exceeded" {
+		if reason := harness.AwaitCloseReason(t, srv, "greedy", 0); reason != "Maximum Message Payload Exceeded" {
 			t.Errorf("reason %q", reason)
 		}
-		harness.Nothing(t, nc, sub)
+		harness.ExpectNothing(t, nc, sub)
 	})
 }
 
@@ -98,8 +98,8 @@ func TestStaleConnection(t *testing.T) {
 		w := harness.OpenWire(t, srv)
 		w.Send(t, `CONNECT {"verbose":false,"name":"sleeper"}|`)
 		w.Want(t, "PING", "PING", "-ERR 'Stale Connection'")
-		w.Drained(t)
-		if reason := harness.ClosedFor(t, srv, "sleeper", 0); reason != "Stale Connection" {
+		w.Drain(t)
+		if reason := harness.AwaitCloseReason(t, srv, "sleeper", 0); reason != "Stale Connection" {
 			t.Errorf("reason %q", reason)
 		}
 	})
@@ -143,7 +143,7 @@ func TestSlowConsumer(t *testing.T) {
 			harness.Flush(t, sender)
 			return len(harness.Connz(t, srv, "state=open")) == 2
 		})
-		if reason := harness.ClosedFor(t, srv, "slow", 0); reason != "Slow Consumer (Pending Bytes)" {
+		if reason := harness.AwaitCloseReason(t, srv, "slow", 0); reason != "Slow Consumer (Pending Bytes)" {
 			t.Errorf("reason %q", reason)
 		}
 		for i := range sent {

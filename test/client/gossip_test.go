@@ -60,7 +60,7 @@ func TestDiscoveredServers(t *testing.T) {
 		one := start(t, fmt.Sprintf(config, "one")+harness.Cluster{}.String())
 		needsCluster(t, one)
 		discovered, back := make(chan struct{}, 10), make(chan struct{}, 1)
-		nc := harness.Connect(t, one, patient(
+		nc := harness.Connect(t, one, reconnectForever(
 			nats.DiscoveredServersHandler(func(*nats.Conn) { discovered <- struct{}{} }),
 			nats.ReconnectHandler(func(*nats.Conn) { back <- struct{}{} }))...)
 		sub := harness.Subscribe(t, nc, "a")

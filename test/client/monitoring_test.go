@@ -29,7 +29,7 @@ func TestMonitoringPages(t *testing.T) {
 		"/ipqueuesz": {},
 	}
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
-		harness.Needs(t, srv, "2.11", "the header for other origins, and some keys of pages")
+		harness.NeedVersion(t, srv, "2.11", "the header for other origins, and some keys of pages")
 		harness.Connect(t, srv)
 		for path, keys := range pages {
 			resp, err := http.Get(srv.MonitorURL() + path)
@@ -167,7 +167,7 @@ func TestClosedConnections(t *testing.T) {
 		nc := harness.Connect(t, srv, nats.Name("gone"))
 		harness.Publish(t, nc, "x", "abc")
 		nc.Close()
-		if reason := harness.ClosedFor(t, srv, "gone", 0); reason != "Client Closed" {
+		if reason := harness.AwaitCloseReason(t, srv, "gone", 0); reason != "Client Closed" {
 			t.Errorf("reason %q", reason)
 		}
 		for _, c := range harness.Connz(t, srv, "state=closed&sort=stop") {

@@ -51,7 +51,7 @@ func TestPublishPermissions(t *testing.T) {
 			harness.Publish(t, u, subject, "no")
 			expectComplaint(t, errs, fmt.Sprintf(`permissions violation for publish to "%s"`, subject))
 		}
-		harness.Nothing(t, all, sub)
+		harness.ExpectNothing(t, all, sub)
 	})
 }
 
@@ -74,7 +74,7 @@ func TestSubscribePermissions(t *testing.T) {
 		harness.Publish(t, all, "s.secret.plan.b", "3")
 		harness.Expect(t, sub, "s.open", "1")
 		harness.Expect(t, sub, "s.secret.plan.b", "3")
-		harness.Nothing(t, u, sub)
+		harness.ExpectNothing(t, u, sub)
 	})
 }
 
@@ -147,7 +147,7 @@ func TestAllowResponses(t *testing.T) {
 			for i := range max {
 				harness.Expect(t, responses, reply, fmt.Sprint(i))
 			}
-			harness.Nothing(t, all, responses)
+			harness.ExpectNothing(t, all, responses)
 			expectComplaint(t, errs, fmt.Sprintf(`permissions violation for publish to "%s"`, reply))
 			// Without an allow list everything else is forbidden.
 			harness.Publish(t, svc, "elsewhere", "x")

@@ -76,7 +76,7 @@ func TestProxyProtocol(t *testing.T) {
 				"PROXY UNKNOWN\r\n": "127.0.0.1:", "\r\n\r\n\x00\r\nQUIT\n\x20\x00\x00\x00": "127.0.0.1:",
 			} {
 				nc := harness.Connect(t, srv, append(mode.options, harness.ProxyHeader(header))...)
-				harness.Reaches(t, nc, nc, "a")
+				harness.AwaitDelivery(t, nc, nc, "a")
 				if got := addressOf(t, srv, nc); !strings.HasPrefix(got, want) {
 					t.Errorf("after %q the address is %s, want %s", header, got, want)
 				}
@@ -145,7 +145,7 @@ func TestProxyProtocolLimits(t *testing.T) {
 	for _, header := range []string{"PROXY TCP4 x|", "PROXY " + strings.Repeat("1", 200), "\r\n\r\n\x00\r\nQUIT\n\x21\x11\xff\xff", "PROXY TC"} {
 		w := harness.OpenWire(t, srv)
 		w.Send(t, header)
-		if got := w.Rest(t); len(got) > 0 {
+		if got := w.ReadUntilClosed(t); len(got) > 0 {
 			t.Errorf("the response to %q is %q", header, got)
 		}
 	}
@@ -159,7 +159,7 @@ func TestProxyProtocolLeavesOtherClients(t *testing.T) {
 	t.Parallel()
 	srv := harness.StartEmbedded(t, `proxy_protocol: true, websocket { listen: "127.0.0.1:-1", no_tls: true }`)
 	inProcess, _ := harness.InProcess(srv)
-	harness.Reaches(t, harness.ConnectTo(t, srv.WebURL()), harness.Connect(t, srv, inProcess), "a")
+	harness.AwaitDelivery(t, harness.ConnectTo(t, srv.WebURL()), harness.Connect(t, srv, inProcess), "a")
 }
 
 // Clients are served behind a real load balancer, which sends both versions, extensions and
@@ -172,7 +172,7 @@ func TestBehindHAProxy(t *testing.T) {
 			for _, send := range []string{"send-proxy", "send-proxy-v2 proxy-v2-options crc32c,unique-id"} {
 				dialer := new(recordingDialer)
 				nc := harness.ConnectTo(t, "nats://"+startHAProxy(t, srv.Addr(), send), append(mode.options, nats.SetCustomDialer(dialer), nats.NoReconnect())...)
-				harness.Reaches(t, nc, nc, "a")
+				harness.AwaitDelivery(t, nc, nc, "a")
 				if got := addressOf(t, srv, nc); got != dialer.local {
 					t.Errorf("with %s the address is %s, want %s", send, got, dialer.local)
 				}

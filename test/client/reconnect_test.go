@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// patient makes a client reconnect indefinitely, with short pauses.
-func patient(options ...nats.Option) []nats.Option {
+// reconnectForever makes a client reconnect indefinitely, with short pauses.
+func reconnectForever(options ...nats.Option) []nats.Option {
 	return append([]nats.Option{
 		nats.MaxReconnects(-1), nats.ReconnectWait(10 * time.Millisecond), nats.ReconnectJitter(0, 0),
 	}, options...)
@@ -22,7 +22,7 @@ func TestReconnectKeepsSubscriptions(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, "")
 		lost, back := make(chan struct{}, 1), make(chan struct{}, 1)
-		nc := harness.Connect(t, srv, patient(
+		nc := harness.Connect(t, srv, reconnectForever(
 			nats.DisconnectErrHandler(func(*nats.Conn, error) { lost <- struct{}{} }),
 			nats.ReconnectHandler(func(*nats.Conn) { back <- struct{}{} }))...)
 		plain := harness.Subscribe(t, nc, "plain.*")
@@ -64,7 +64,7 @@ func TestReconnectKeepsSubscriptions(t *testing.T) {
 func TestForceReconnect(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		back := make(chan struct{}, 1)
-		nc := harness.Connect(t, srv, patient(nats.Name("mover"), nats.ReconnectHandler(func(*nats.Conn) { back <- struct{}{} }))...)
+		nc := harness.Connect(t, srv, reconnectForever(nats.Name("mover"), nats.ReconnectHandler(func(*nats.Conn) { back <- struct{}{} }))...)
 		sub := harness.Subscribe(t, nc, "a")
 		before, err := nc.GetClientID()
 		if err != nil {
@@ -80,7 +80,7 @@ func TestForceReconnect(t *testing.T) {
 			t.Errorf("client id %d as before (%v)", after, err)
 		}
 		// If the client had not read everything, its connection ends with a reset.
-		if reason := harness.ClosedFor(t, srv, "mover", 0); reason != "Client Closed" && reason != "Read Error" {
+		if reason := harness.AwaitCloseReason(t, srv, "mover", 0); reason != "Client Closed" && reason != "Read Error" {
 			t.Errorf("the first connection was closed because of %q", reason)
 		}
 	})
@@ -91,7 +91,7 @@ func TestReconnectToAnotherServer(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		one, two := start(t, "server_name: one"), start(t, "server_name: two")
 		back := make(chan struct{}, 1)
-		nc, err := nats.Connect(one.URL()+","+two.URL(), patient(nats.DontRandomize(),
+		nc, err := nats.Connect(one.URL()+","+two.URL(), reconnectForever(nats.DontRandomize(),
 			nats.ReconnectHandler(func(*nats.Conn) { back <- struct{}{} }))...)
 		if err != nil {
 			t.Fatal(err)

@@ -71,7 +71,7 @@ func TestReloadPermissions(t *testing.T) {
 		harness.Publish(t, all, "s.one", "1")
 		harness.Publish(t, all, "s.two", "2")
 		harness.Expect(t, one, "s.one", "1")
-		harness.Nothing(t, u, two)
+		harness.ExpectNothing(t, u, two)
 	})
 }
 

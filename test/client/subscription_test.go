@@ -181,7 +181,7 @@ func TestWildcards(t *testing.T) {
 			for _, subject := range want[pattern] {
 				harness.Expect(t, sub, subject, "x")
 			}
-			harness.Nothing(t, nc, sub)
+			harness.ExpectNothing(t, nc, sub)
 		}
 	})
 }
@@ -199,7 +199,7 @@ func TestOverlappingSubscriptions(t *testing.T) {
 		harness.Publish(t, nc, "a.b", "x")
 		for _, sub := range subs {
 			harness.Expect(t, sub, "a.b", "x")
-			harness.Nothing(t, nc, sub)
+			harness.ExpectNothing(t, nc, sub)
 		}
 	})
 }

@@ -50,7 +50,7 @@ func TestSystemPing(t *testing.T) {
 		if _, err := app.Request("$SYS.REQ.SERVER.PING", nil, longest); !errors.Is(err, nats.ErrNoResponders) {
 			t.Errorf("request of a user: %v", err)
 		}
-		harness.Needs(t, srv, "2.10", "$SYS.REQ.SERVER.PING.IDZ")
+		harness.NeedVersion(t, srv, "2.10", "$SYS.REQ.SERVER.PING.IDZ")
 		var id struct{ Name, Host, ID string }
 		harness.RequestJSON(t, admin, "$SYS.REQ.SERVER.PING.IDZ", "", &id)
 		if id.Name != "S" || id.ID != admin.ConnectedServerId() {
@@ -120,7 +120,7 @@ func TestSystemRequestOptions(t *testing.T) {
 			}
 		}
 		harness.Next(t, responses)
-		harness.Nothing(t, admin, responses)
+		harness.ExpectNothing(t, admin, responses)
 	})
 }
 
@@ -166,7 +166,7 @@ func TestUserMayAskAboutItsAccount(t *testing.T) {
 // The request of "nats account info": the user and its permissions. [M-13]
 func TestUserInfo(t *testing.T) {
 	withAdmin(t, func(t *testing.T, srv harness.Server, admin, app *nats.Conn) {
-		harness.Needs(t, srv, "2.10", "$SYS.REQ.USER.INFO")
+		harness.NeedVersion(t, srv, "2.10", "$SYS.REQ.USER.INFO")
 		type response struct {
 			Data struct {
 				User        string `json:"user"`
@@ -240,7 +240,7 @@ func TestConnectionEvents(t *testing.T) {
 		if e := read(errorsOf); e.Reason != "Authentication Failure" || e.Client.User != "app" {
 			t.Errorf("authentication event %+v", e)
 		}
-		harness.Nothing(t, app, users)
+		harness.ExpectNothing(t, app, users)
 	})
 }
 
@@ -277,7 +277,7 @@ func TestServerEvents(t *testing.T) {
 // An operator can kick a client, or ask it to reconnect elsewhere. [M-14]
 func TestKickAndMove(t *testing.T) {
 	harness.Everywhere(t, system, func(t *testing.T, srv harness.Server) {
-		harness.Needs(t, srv, "2.10", "$SYS.REQ.SERVER.ID.KICK and LDM")
+		harness.NeedVersion(t, srv, "2.10", "$SYS.REQ.SERVER.ID.KICK and LDM")
 		admin := harness.Connect(t, srv, nats.UserInfo("admin", "pw"))
 		told, closed := make(chan struct{}, 1), make(chan struct{}, 1)
 		app := harness.Connect(t, srv, nats.UserInfo("app", "pw"), nats.Name("kicked"), nats.NoReconnect(),
@@ -296,7 +296,7 @@ func TestKickAndMove(t *testing.T) {
 		harness.Receive(t, "the client is told to move", told)
 		harness.Request(t, admin, prefix+".KICK", string(data))
 		harness.Receive(t, "the client is gone", closed)
-		if reason := harness.ClosedFor(t, srv, "kicked", 0); reason != "Kicked" {
+		if reason := harness.AwaitCloseReason(t, srv, "kicked", 0); reason != "Kicked" {
 			t.Errorf("reason %q", reason)
 		}
 		var got map[string]any

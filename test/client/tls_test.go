@@ -61,8 +61,8 @@ func TestTLSRefusesPlainText(t *testing.T) {
 			t.Error("INFO does not say tls_required")
 		}
 		w.Send(t, `CONNECT {"verbose":false}|PING|`)
-		w.Drained(t)
-		if reason := harness.ClosedFor(t, srv, "", w.Info.ClientID); reason != "TLS Handshake Failure" {
+		w.Drain(t)
+		if reason := harness.AwaitCloseReason(t, srv, "", w.Info.ClientID); reason != "TLS Handshake Failure" {
 			t.Errorf("reason %q", reason)
 		}
 	})
@@ -123,7 +123,7 @@ func TestTLSHandshakeFirst(t *testing.T) {
 	a := harness.NewAuthority(t)
 	plain := tlsBlock(t, a, "")
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
-		harness.Needs(t, start(t, ""), "2.10", "tls handshake_first")
+		harness.NeedVersion(t, start(t, ""), "2.10", "tls handshake_first")
 		srv := start(t, tlsBlock(t, a, "handshake_first: true"))
 		nc := admitted(t, srv, nats.RootCAs(a.File), nats.TLSHandshakeFirst())
 		if _, err := nc.TLSConnectionState(); err != nil {
@@ -138,7 +138,7 @@ func TestTLSHandshakeFirst(t *testing.T) {
 func TestTLSHandshakeFirstAuto(t *testing.T) {
 	a := harness.NewAuthority(t)
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
-		harness.Needs(t, start(t, ""), "2.10", "tls handshake_first")
+		harness.NeedVersion(t, start(t, ""), "2.10", "tls handshake_first")
 		srv := start(t, tlsBlock(t, a, "handshake_first: auto"))
 		admitted(t, srv, nats.RootCAs(a.File), nats.TLSHandshakeFirst())
 		admitted(t, srv, nats.RootCAs(a.File))

@@ -66,7 +66,7 @@ func note(s string) string {
 func tracing(t *testing.T, config string, scenario func(t *testing.T, srv harness.Server)) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		// Asked first: an older server does not even read the configuration.
-		harness.Needs(t, start(t, ""), "2.11", "message tracing")
+		harness.NeedVersion(t, start(t, ""), "2.11", "message tracing")
 		scenario(t, start(t, "server_name: T\n"+config))
 	})
 }
@@ -124,7 +124,7 @@ func TestTraceShowsWhereAMessageWent(t *testing.T) {
 				t.Errorf("%q got header %q", sub.Subject, got.Header)
 			}
 		}
-		harness.Nothing(t, sender, traces)
+		harness.ExpectNothing(t, sender, traces)
 	})
 }
 
@@ -144,7 +144,7 @@ func TestTraceOnly(t *testing.T) {
 			harness.PublishMsg(t, sender, m)
 			nextTrace(t, traces, "in news", "eg receiver news")
 		}
-		harness.Nothing(t, receiver, sub)
+		harness.ExpectNothing(t, receiver, sub)
 		harness.Publish(t, sender, "news", "now")
 		harness.Expect(t, sub, "news", "now")
 	})
@@ -194,7 +194,7 @@ func TestTraceDestinationNeedsPermission(t *testing.T) {
 		u, errs := complaints(t, srv, "u")
 		harness.PublishMsg(t, u, traced("news", "x"))
 		expectComplaint(t, errs, `permissions violation for publish to "trace"`)
-		harness.Nothing(t, all, everything) // the message is dropped as well
+		harness.ExpectNothing(t, all, everything) // the message is dropped as well
 	})
 }
 
@@ -296,7 +296,7 @@ func TestTraceparent(t *testing.T) {
 			harness.PublishMsg(t, nc, m)
 			harness.Next(t, sub)
 		}
-		harness.Nothing(t, nc, traces)
+		harness.ExpectNothing(t, nc, traces)
 	})
 }
 

@@ -53,7 +53,7 @@ func checkWorkload(t *testing.T, w workload, b binary) {
 		t.Error("no figures")
 	}
 	for name, v := range f {
-		mayBeZero := name == memory || name == memoryEach || name == kernelShare || name == idleCoreShare
+		mayBeZero := name == memory || name == memoryPerItem || name == kernelShare || name == idleCoreShare
 		if math.IsNaN(v) || math.IsInf(v, 0) || v <= 0 && !mayBeZero {
 			t.Errorf("%s is %v", name, v)
 		}

@@ -70,8 +70,8 @@ func (e *env) awaitInterest(from, to *server) error {
 	if from == to {
 		return nil
 	}
-	e.probes++
-	subject := fmt.Sprint("probe.", e.probes)
+	e.probeCount++
+	subject := fmt.Sprint("probe.", e.probeCount)
 	sub, err := e.dial(to, subject)
 	if err != nil {
 		return err
@@ -115,8 +115,8 @@ func (c *conn) send(operations string) error {
 	return c.await("PONG")
 }
 
-// blast writes an operation n times.
-func (c *conn) blast(operation string, n int) error {
+// writeRepeated writes an operation n times.
+func (c *conn) writeRepeated(operation string, n int) error {
 	perWrite := 1 + writeBytes/len(operation)
 	chunk := []byte(strings.Repeat(operation, perWrite))
 	for ; n > 0; n -= perWrite {

@@ -19,11 +19,11 @@ type env struct {
 	binary binary
 	dir    string // for configurations, logs and stores
 
-	servers       []*server
-	in, out       *server // where the load enters and leaves
-	webSocketAddr string
-	closers       []func()
-	probes        int // sent by awaitInterest
+	servers                 []*server
+	entryServer, exitServer *server // where the load enters and leaves
+	webSocketAddr           string
+	closers                 []func()
+	probeCount              int // sent by awaitInterest
 }
 
 // runWorkload starts a workload's servers, runs it with n messages, and removes everything again.
@@ -56,17 +56,17 @@ func runWorkload(ctx context.Context, w workload, n int, b binary) (f figures, e
 func (e *env) usage() (sum resources) {
 	for _, s := range e.servers {
 		r := readUsage(s.process.Pid)
-		sum = resources{sum.cpu + r.cpu, sum.kernel + r.kernel, sum.memoryBytes + r.memoryBytes}
+		sum = resources{sum.cpu + r.cpu, sum.kernelCPU + r.kernelCPU, sum.memoryBytes + r.memoryBytes}
 	}
 	return sum
 }
 
-// timed measures tasks that together move n messages.
-func (e *env) timed(n int, tasks ...func() error) (figures, error) {
+// measureTasks measures tasks that together move n messages.
+func (e *env) measureTasks(n int, tasks ...func() error) (figures, error) {
 	// With less processor time than this the kernel's share is off by more than a tenth.
 	const minForKernelShare = 100 * time.Millisecond
 	before, began := e.usage(), time.Now()
-	if err := together(tasks...); err != nil {
+	if err := runConcurrently(tasks...); err != nil {
 		return nil, err
 	}
 	f := figures{rate: float64(n) / time.Since(began).Seconds()}
@@ -74,7 +74,7 @@ func (e *env) timed(n int, tasks ...func() error) (figures, error) {
 	if used := after.cpu - before.cpu; used > 0 {
 		f[cpu] = microseconds(used) / float64(n)
 		if used >= minForKernelShare {
-			f[kernelShare] = 100 * float64(after.kernel-before.kernel) / float64(used)
+			f[kernelShare] = 100 * float64(after.kernelCPU-before.kernelCPU) / float64(used)
 		}
 	}
 	e.addMemory(f, memory, resources{}, 1<<20)
@@ -88,8 +88,8 @@ func (e *env) addMemory(f figures, name figure, before resources, unitBytes floa
 	}
 }
 
-// rest leaves the servers idle for a while.
-func (e *env) rest(d time.Duration) error {
+// idle leaves the servers idle for a while.
+func (e *env) idle(d time.Duration) error {
 	select {
 	case <-time.After(d):
 		return nil
@@ -125,9 +125,9 @@ func retry(ctx context.Context, interval time.Duration, try func() error) error 
 	}
 }
 
-// together runs tasks concurrently until all have ended or one fails. The others then end when
+// runConcurrently runs tasks concurrently until all have ended or one fails. The others then end when
 // their connections are closed.
-func together(tasks ...func() error) error {
+func runConcurrently(tasks ...func() error) error {
 	errs := make(chan error, len(tasks))
 	for _, task := range tasks {
 		go func() { errs <- task() }()

@@ -14,19 +14,19 @@ type figure string
 
 // Figures of processor time and memory are sums over all servers of a topology.
 const (
-	rate          figure = "rate"         // messages per second; deliveries, where there are subscribers
-	cpu           figure = "cpu-µs"       // processor time per message
-	kernelShare   figure = "kernel-%"     // the kernel's share of that time
-	memory        figure = "memory-MB"    // resident
-	memoryEach    figure = "each-KB"      // resident, per connection or subscription
-	latency50     figure = "p50-µs"       // median
-	latency99     figure = "p99-µs"       // 99th percentile
-	latency999    figure = "p999-µs"      // 99.9th percentile
-	usualLatency  figure = "usual-p99-µs" // 99th percentile before a disturbance
-	startTime     figure = "start-ms"     // until the server serves
-	failoverTime  figure = "failover-ms"  // from the leader's death to the next acknowledgement
-	catchUpTime   figure = "catch-up-ms"  // until a replica that returns is current
-	idleCoreShare figure = "core-%"       // processor time while idle
+	rate            figure = "rate"         // messages per second; deliveries, where there are subscribers
+	cpu             figure = "cpu-µs"       // processor time per message
+	kernelShare     figure = "kernel-%"     // the kernel's share of that time
+	memory          figure = "memory-MB"    // resident
+	memoryPerItem   figure = "each-KB"      // resident, per connection or subscription
+	latency50       figure = "p50-µs"       // median
+	latency99       figure = "p99-µs"       // 99th percentile
+	latency999      figure = "p999-µs"      // 99.9th percentile
+	baselineLatency figure = "usual-p99-µs" // 99th percentile before a disturbance
+	startTime       figure = "start-ms"     // until the server serves
+	failoverTime    figure = "failover-ms"  // from the leader's death to the next acknowledgement
+	catchUpTime     figure = "catch-up-ms"  // until a replica that returns is current
+	idleCoreShare   figure = "core-%"       // processor time while idle
 )
 
 // figures are the outcome of one round on one binary.

@@ -29,7 +29,7 @@ func (e *env) connect(url string, options ...nats.Option) (*nats.Conn, error) {
 
 // jetStream connects to the server where the load enters.
 func (e *env) jetStream() (jetstream.JetStream, error) {
-	nc, err := e.connect("nats://" + e.in.addr)
+	nc, err := e.connect("nats://" + e.entryServer.addr)
 	if err != nil {
 		return nil, err
 	}
@@ -86,8 +86,8 @@ func (e *env) checkReplicas(s jetstream.Stream) error {
 	return nil
 }
 
-// filledStream creates the stream of most workloads, with n small messages.
-func (e *env) filledStream(storage jetstream.StorageType, n int) (jetstream.Stream, error) {
+// createFilledStream creates the stream of most workloads, with n small messages.
+func (e *env) createFilledStream(storage jetstream.StorageType, n int) (jetstream.Stream, error) {
 	js, err := e.jetStream()
 	if err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func (e *env) filledStream(storage jetstream.StorageType, n int) (jetstream.Stre
 const ackInbox = "_INBOX.js"
 
 // dialPublisher returns a connection for publishAll.
-func (e *env) dialPublisher() (*conn, error) { return e.dial(e.in, ackInbox) }
+func (e *env) dialPublisher() (*conn, error) { return e.dial(e.entryServer, ackInbox) }
 
 // publishAll publishes n messages to the stream, of which some may be unacknowledged at a time.
 func (c *conn) publishAll(n, outstanding, size int) error {

@@ -15,11 +15,11 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// clients is how many goroutines share the work where several do.
-const clients = 8
+// clientCount is how many goroutines share the work where several do.
+const clientCount = 8
 
 func overTLS(e *env) (*nats.Conn, error) {
-	return e.connect("tls://"+e.in.addr, nats.RootCAs(e.certificateFile()))
+	return e.connect("tls://"+e.entryServer.addr, nats.RootCAs(e.certificateFile()))
 }
 
 func overWebSocket(e *env) (*nats.Conn, error) { return e.connect("ws://" + e.webSocketAddr) }
@@ -44,7 +44,7 @@ func libraryPubSub(connect func(*env) (*nats.Conn, error), subscribers int) load
 			return nil, err
 		}
 		each := max(1, n/subscribers)
-		return e.timed(each*subscribers, func() error {
+		return e.measureTasks(each*subscribers, func() error {
 			for i := range each {
 				err := nc.Publish("perf", payload)
 				if err == nil && i%(maxAhead/10) == 0 {
@@ -81,7 +81,7 @@ func manyStreams(most int) load {
 			}
 		}
 		each := n / len(names)
-		return e.timed(each*len(names), workers(len(names), each, func(stream, _ int) error {
+		return e.measureTasks(each*len(names), workers(len(names), each, func(stream, _ int) error {
 			_, err := js.Publish(e.ctx, names[stream], payload)
 			return err
 		})...)
@@ -113,17 +113,17 @@ func workQueue(e *env, js jetstream.JetStream, n int) (figures, error) {
 			done.Add(1)
 		}
 	}
-	for range clients {
+	for range clientCount {
 		if err := e.consume(s, jetstream.ConsumerConfig{Durable: "W"}, work, jetstream.PullMaxMessages(50)); err != nil {
 			return nil, err
 		}
 	}
-	return e.timedDelivery(js, n, func(int) string { return "JOBS" }, &done)
+	return e.measureDelivery(js, n, func(int) string { return "JOBS" }, &done)
 }
 
-// timedDelivery publishes n messages and waits until consumers have counted them.
-func (e *env) timedDelivery(js jetstream.JetStream, n int, subject func(i int) string, count *atomic.Int64) (figures, error) {
-	return e.timed(n, func() error {
+// measureDelivery publishes n messages and waits until consumers have counted them.
+func (e *env) measureDelivery(js jetstream.JetStream, n int, subject func(i int) string, count *atomic.Int64) (figures, error) {
+	return e.measureTasks(n, func() error {
 		if err := e.publishAsync(js, n, subject); err != nil {
 			return err
 		}
@@ -151,7 +151,7 @@ func manyConsumers(most int) load {
 				return nil, err
 			}
 		}
-		return e.timedDelivery(js, n, subject, &got)
+		return e.measureDelivery(js, n, subject, &got)
 	})
 }
 
@@ -164,8 +164,8 @@ func consumerChurn(e *env, js jetstream.JetStream, n int) (figures, error) {
 	if err := e.publishAsync(js, min(n, 1000), func(int) string { return "LOG" }); err != nil {
 		return nil, err
 	}
-	each := max(1, n/clients)
-	return e.timed(each*clients, workers(clients, each, func(_, _ int) error {
+	each := max(1, n/clientCount)
+	return e.measureTasks(each*clientCount, workers(clientCount, each, func(_, _ int) error {
 		c, err := s.CreateConsumer(e.ctx, jetstream.ConsumerConfig{AckPolicy: jetstream.AckNonePolicy, InactiveThreshold: stallTimeout})
 		if err != nil {
 			return err
@@ -185,7 +185,7 @@ func keyValuePut(e *env, js jetstream.JetStream, n int) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	return e.timed(n, workers(1, n, func(_, i int) error {
+	return e.measureTasks(n, workers(1, n, func(_, i int) error {
 		_, err := kv.Put(e.ctx, fmt.Sprint("key.", i%keys), payload)
 		return err
 	})...)
@@ -194,7 +194,7 @@ func keyValuePut(e *env, js jetstream.JetStream, n int) (figures, error) {
 // keyValueGet reads the keys of a bucket out of order.
 func keyValueGet(e *env, js jetstream.JetStream, n int) (figures, error) {
 	const stride = 7919 // a prime
-	keys, each := min(20_000, n), max(1, n/clients)
+	keys, each := min(20_000, n), max(1, n/clientCount)
 	kv, err := js.CreateKeyValue(e.ctx, jetstream.KeyValueConfig{Bucket: "B"})
 	if err != nil {
 		return nil, err
@@ -202,14 +202,14 @@ func keyValueGet(e *env, js jetstream.JetStream, n int) (figures, error) {
 	if err := e.publishAsync(js, keys, func(i int) string { return fmt.Sprint("$KV.B.k", i) }); err != nil {
 		return nil, err
 	}
-	return e.timed(each*clients, workers(clients, each, func(reader, i int) error {
-		_, err := kv.Get(e.ctx, fmt.Sprint("k", (i%keys*stride+reader*keys/clients)%keys))
+	return e.measureTasks(each*clientCount, workers(clientCount, each, func(reader, i int) error {
+		_, err := kv.Get(e.ctx, fmt.Sprint("k", (i%keys*stride+reader*keys/clientCount)%keys))
 		return err
 	})...)
 }
 
-// objects puts objects and gets them back. It counts megabytes.
-func objects(e *env, js jetstream.JetStream, n int) (figures, error) {
+// objectPutGet puts objects and gets them back. It counts megabytes.
+func objectPutGet(e *env, js jetstream.JetStream, n int) (figures, error) {
 	store, err := js.CreateObjectStore(e.ctx, jetstream.ObjectStoreConfig{Bucket: "O", Replicas: len(e.servers)})
 	if err != nil {
 		return nil, err
@@ -217,7 +217,7 @@ func objects(e *env, js jetstream.JetStream, n int) (figures, error) {
 	megabytes := min(8, n)
 	data := make([]byte, megabytes<<20)
 	rand.Read(data)
-	return e.timed(n/megabytes*megabytes, workers(1, n/megabytes, func(_, i int) error {
+	return e.measureTasks(n/megabytes*megabytes, workers(1, n/megabytes, func(_, i int) error {
 		name := fmt.Sprint("o", i)
 		if _, err := store.PutBytes(e.ctx, name, data); err != nil {
 			return err

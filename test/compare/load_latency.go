@@ -14,20 +14,20 @@ import (
 func requests(outstanding int) load {
 	const inbox = "_INBOX.perf."
 	return func(e *env, n int) (figures, error) {
-		responder, err := e.dial(e.out, "perf.svc")
+		responder, err := e.dial(e.exitServer, "perf.svc")
 		if err != nil {
 			return nil, err
 		}
-		requester, err := e.dial(e.in, inbox+"*")
+		requester, err := e.dial(e.entryServer, inbox+"*")
 		if err != nil {
 			return nil, err
 		}
-		if err := errors.Join(e.awaitInterest(e.in, e.out), e.awaitInterest(e.out, e.in)); err != nil {
+		if err := errors.Join(e.awaitInterest(e.entryServer, e.exitServer), e.awaitInterest(e.exitServer, e.entryServer)); err != nil {
 			return nil, err
 		}
 		go respond(responder)
 		sent, latencies := make([]time.Time, 0, n), make([]time.Duration, 0, n)
-		f, err := e.timed(n, func() error {
+		f, err := e.measureTasks(n, func() error {
 			for len(latencies) < n {
 				for len(sent) < min(n, len(latencies)+outstanding) {
 					fmt.Fprintf(&requester.queued, "PUB perf.svc %s%d %d\r\n%s\r\n", inbox, len(sent), len(payload), payload)
@@ -62,8 +62,8 @@ func respond(c *conn) {
 // schedule says when each message of a steady load is due. It does not wait for the server, and
 // latencies count from the due time: otherwise a stall would delay the very messages that show it.
 type schedule struct {
-	first time.Time
-	gap   time.Duration
+	first    time.Time
+	interval time.Duration
 }
 
 func newSchedule(perSecond int) schedule {
@@ -71,7 +71,7 @@ func newSchedule(perSecond int) schedule {
 	return schedule{time.Now().Add(headStart), time.Second / time.Duration(perSecond)}
 }
 
-func (s schedule) due(i int) time.Time { return s.first.Add(time.Duration(i) * s.gap) }
+func (s schedule) due(i int) time.Time { return s.first.Add(time.Duration(i) * s.interval) }
 
 // await returns when message i is due.
 func (s schedule) await(i int) {
@@ -83,11 +83,11 @@ func (s schedule) await(i int) {
 // fixedRate publishes to one subscriber on a schedule.
 func fixedRate(perSecond int) load {
 	return func(e *env, n int) (figures, error) {
-		sub, err := e.dial(e.out, "perf.rate")
+		sub, err := e.dial(e.exitServer, "perf.rate")
 		if err != nil {
 			return nil, err
 		}
-		pub, err := e.dial(e.in)
+		pub, err := e.dial(e.entryServer)
 		if err != nil {
 			return nil, err
 		}
@@ -102,7 +102,7 @@ func fixedRate(perSecond int) load {
 			latencies[i] = time.Since(plan.due(i))
 			return err
 		}
-		f, err := e.timed(n, func() error { return repeat(n, send) }, func() error { return repeat(n, receive) })
+		f, err := e.measureTasks(n, func() error { return repeat(n, send) }, func() error { return repeat(n, receive) })
 		if err == nil {
 			f.addLatencies(latencies)
 			delete(f, rate)

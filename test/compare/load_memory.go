@@ -10,7 +10,7 @@ import (
 
 // startup measures a server that has only just started.
 func startup(e *env, _ int) (figures, error) {
-	f := figures{startTime: milliseconds(e.in.startTime)}
+	f := figures{startTime: milliseconds(e.entryServer.startupDuration)}
 	e.addMemory(f, memory, resources{}, 1<<20)
 	return f, nil
 }
@@ -19,23 +19,23 @@ func startup(e *env, _ int) (figures, error) {
 func idleConnections(e *env, n int) (figures, error) {
 	const restEach = 500 * time.Microsecond // for the server to release the buffers of the handshakes
 	before := e.usage()
-	f, err := e.timed(n, func() error {
+	f, err := e.measureTasks(n, func() error {
 		return repeat(n, func(i int) error {
-			_, err := e.dial(e.in, fmt.Sprint("perf.idle.", i))
+			_, err := e.dial(e.entryServer, fmt.Sprint("perf.idle.", i))
 			return err
 		})
 	})
 	if err != nil {
 		return nil, err
 	}
-	err = e.rest(time.Duration(n) * restEach)
-	e.addMemory(f, memoryEach, before, float64(n)*1024)
+	err = e.idle(time.Duration(n) * restEach)
+	e.addMemory(f, memoryPerItem, before, float64(n)*1024)
 	return f, err
 }
 
 // subscriptions subscribes one connection to n subjects.
 func subscriptions(e *env, n int) (figures, error) {
-	c, err := e.dial(e.in)
+	c, err := e.dial(e.entryServer)
 	if err != nil {
 		return nil, err
 	}
@@ -44,9 +44,9 @@ func subscriptions(e *env, n int) (figures, error) {
 		fmt.Fprintf(&lines, "SUB perf.subs.%d.%d %d\r\n", i%1000, i, i)
 	}
 	before := e.usage()
-	f, err := e.timed(n, func() error { return c.send(lines.String()) })
+	f, err := e.measureTasks(n, func() error { return c.send(lines.String()) })
 	if err == nil {
-		e.addMemory(f, memoryEach, before, float64(n)*1024)
+		e.addMemory(f, memoryPerItem, before, float64(n)*1024)
 	}
 	return f, err
 }

@@ -19,12 +19,12 @@ const (
 // publishOnly publishes messages that nobody subscribes to.
 func publishOnly(size int) load {
 	return func(e *env, n int) (figures, error) {
-		pub, err := e.dial(e.in)
+		pub, err := e.dial(e.entryServer)
 		if err != nil {
 			return nil, err
 		}
-		return e.timed(n, func() error {
-			if err := pub.blast(pubLine("perf.a", size), n); err != nil {
+		return e.measureTasks(n, func() error {
+			if err := pub.writeRepeated(pubLine("perf.a", size), n); err != nil {
 				return err
 			}
 			return pub.send("")
@@ -54,46 +54,46 @@ func deliver(publishers, subscribers int, operation func(subject string) string)
 			subject := fmt.Sprint("perf.s", i)
 			line := operation(subject)
 			for range subscribers {
-				sub, err := e.dial(e.out, subject)
+				sub, err := e.dial(e.exitServer, subject)
 				if err != nil {
 					return nil, err
 				}
 				tasks = append(tasks, func() error { return sub.drain(deliveredBytes(line, each)) })
 			}
-			pub, err := e.dial(e.in)
+			pub, err := e.dial(e.entryServer)
 			if err != nil {
 				return nil, err
 			}
-			tasks = append(tasks, func() error { return pub.blast(line, each) })
+			tasks = append(tasks, func() error { return pub.writeRepeated(line, each) })
 		}
-		if err := e.awaitInterest(e.in, e.out); err != nil {
+		if err := e.awaitInterest(e.entryServer, e.exitServer); err != nil {
 			return nil, err
 		}
-		return e.timed(each*publishers*subscribers, tasks...)
+		return e.measureTasks(each*publishers*subscribers, tasks...)
 	}
 }
 
-// traced publishes traced messages to one subscriber, and also waits for each server's trace of each.
-func traced(e *env, n int) (figures, error) {
-	sub, err := e.dial(e.out, "perf.h")
+// tracedPubSub publishes traced messages to one subscriber, and also waits for each server's trace of each.
+func tracedPubSub(e *env, n int) (figures, error) {
+	sub, err := e.dial(e.exitServer, "perf.h")
 	if err != nil {
 		return nil, err
 	}
-	traces, err := e.dial(e.out, "perf.trace")
+	traces, err := e.dial(e.exitServer, "perf.trace")
 	if err != nil {
 		return nil, err
 	}
-	pub, err := e.dial(e.in)
+	pub, err := e.dial(e.entryServer)
 	if err != nil {
 		return nil, err
 	}
-	if err := e.awaitInterest(e.in, e.out); err != nil {
+	if err := e.awaitInterest(e.entryServer, e.exitServer); err != nil {
 		return nil, err
 	}
-	return e.timed(n,
+	return e.measureTasks(n,
 		func() error { return sub.skip(n) },
 		func() error { return traces.skip(n * len(e.servers)) },
-		func() error { return pub.blast(hpubLine("perf.h", traceHeader), n) })
+		func() error { return pub.writeRepeated(hpubLine("perf.h", traceHeader), n) })
 }
 
 // queueGroup publishes to a queue group.
@@ -101,12 +101,12 @@ func queueGroup(size int) load {
 	return func(e *env, n int) (figures, error) {
 		members := make([]*conn, size)
 		if err := repeat(size, func(i int) (err error) {
-			members[i], err = e.dial(e.out, "perf.q", "workers")
+			members[i], err = e.dial(e.exitServer, "perf.q", "workers")
 			return err
 		}); err != nil {
 			return nil, err
 		}
-		pub, err := e.dial(e.in)
+		pub, err := e.dial(e.entryServer)
 		if err != nil {
 			return nil, err
 		}
@@ -116,7 +116,7 @@ func queueGroup(size int) load {
 			go func() { ended <- member.drain(left) }()
 		}
 		// The member that reads the last byte ends first. The others end with their connections.
-		return e.timed(n, func() error { return <-ended }, func() error { return pub.blast(line, n) })
+		return e.measureTasks(n, func() error { return <-ended }, func() error { return pub.writeRepeated(line, n) })
 	}
 }
 
@@ -131,7 +131,7 @@ func manySubjects(most int) load {
 	return func(e *env, n int) (figures, error) {
 		subjects := min(most, n)
 		prefix := func(i int) string { return fmt.Sprintf("perf.%d.%06d", i%64, i) }
-		sub, err := e.dial(e.out)
+		sub, err := e.dial(e.exitServer)
 		if err != nil {
 			return nil, err
 		}
@@ -142,7 +142,7 @@ func manySubjects(most int) load {
 		if err := sub.send(lines.String()); err != nil {
 			return nil, err
 		}
-		pub, err := e.dial(e.in)
+		pub, err := e.dial(e.entryServer)
 		if err != nil {
 			return nil, err
 		}
@@ -155,7 +155,7 @@ func manySubjects(most int) load {
 			}
 			left.Add(int64(len(*chunk) + perChunk*len(" 100000")))
 		}
-		return e.timed(writes*perChunk,
+		return e.measureTasks(writes*perChunk,
 			func() error { return sub.drain(left) },
 			func() error { return repeat(writes, func(i int) error { return pub.write(prepared[i%chunks]) }) })
 	}

@@ -27,11 +27,11 @@ func idleStreams(e *env, n int) (figures, error) {
 			return nil, err
 		}
 	}
-	if err := e.rest(window / 2); err != nil {
+	if err := e.idle(window / 2); err != nil {
 		return nil, err
 	}
 	before, began := e.usage(), time.Now()
-	err = e.rest(window)
+	err = e.idle(window)
 	f := figures{}
 	if before.cpu > 0 {
 		f[idleCoreShare] = 100 * float64(e.usage().cpu-before.cpu) / float64(time.Since(began))
@@ -56,7 +56,7 @@ func (e *env) roles(s jetstream.Stream) (leader *server, followers []*server, er
 // failover kills the leader of a stream with n messages, and measures until a publish on another
 // server is acknowledged.
 func failover(e *env, n int) (figures, error) {
-	s, err := e.filledStream(jetstream.FileStorage, n)
+	s, err := e.createFilledStream(jetstream.FileStorage, n)
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func failover(e *env, n int) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	e.in = followers[0]
+	e.entryServer = followers[0]
 	js, err := e.jetStream()
 	if err != nil {
 		return nil, err
@@ -96,7 +96,7 @@ const (
 // catchUp lets a follower miss n messages, and measures the latency of a steady publisher before the
 // follower returns and while it catches up.
 func catchUp(e *env, n int) (figures, error) {
-	s, err := e.filledStream(jetstream.FileStorage, 0)
+	s, err := e.createFilledStream(jetstream.FileStorage, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +104,7 @@ func catchUp(e *env, n int) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	e.in = leader
+	e.entryServer = leader
 	c, err := e.dialPublisher()
 	if err != nil {
 		return nil, err
@@ -124,7 +124,7 @@ func catchUp(e *env, n int) (figures, error) {
 	var current atomic.Bool
 	var during []time.Duration
 	began := time.Now()
-	if err := together(func() (err error) {
+	if err := runConcurrently(func() (err error) {
 		during, err = e.publishSteadily(js, func(int) bool { return !current.Load() })
 		return err
 	}, func() error {
@@ -133,7 +133,7 @@ func catchUp(e *env, n int) (figures, error) {
 	}); err != nil {
 		return nil, err
 	}
-	f := figures{catchUpTime: milliseconds(time.Since(began)), usualLatency: percentile(usual, 99)}
+	f := figures{catchUpTime: milliseconds(time.Since(began)), baselineLatency: percentile(usual, 99)}
 	f.addLatencies(during)
 	return f, nil
 }

@@ -14,21 +14,21 @@ import (
 // streamPublish publishes to a stream over a raw connection.
 func streamPublish(storage jetstream.StorageType, outstanding, size int) load {
 	return func(e *env, n int) (figures, error) {
-		if _, err := e.filledStream(storage, 0); err != nil {
+		if _, err := e.createFilledStream(storage, 0); err != nil {
 			return nil, err
 		}
 		c, err := e.dialPublisher()
 		if err != nil {
 			return nil, err
 		}
-		return e.timed(n, func() error { return c.publishAll(n, outstanding, size) })
+		return e.measureTasks(n, func() error { return c.publishAll(n, outstanding, size) })
 	}
 }
 
 // streamFetch reads a stream in batches, and acknowledges each message.
 func streamFetch(e *env, n int) (figures, error) {
 	const batch = 500
-	s, err := e.filledStream(jetstream.FileStorage, n)
+	s, err := e.createFilledStream(jetstream.FileStorage, n)
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func streamFetch(e *env, n int) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	return e.timed(n, func() error {
+	return e.measureTasks(n, func() error {
 		for left := n; left > 0; left -= batch {
 			if err := fetch(c, min(batch, left), jetstream.Msg.Ack); err != nil {
 				return err
@@ -67,7 +67,7 @@ func fetch(c jetstream.Consumer, n int, handle func(jetstream.Msg) error) error 
 
 // streamReplay reads a whole stream with an ordered consumer.
 func streamReplay(e *env, n int) (figures, error) {
-	s, err := e.filledStream(jetstream.FileStorage, n)
+	s, err := e.createFilledStream(jetstream.FileStorage, n)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +75,7 @@ func streamReplay(e *env, n int) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	return e.timed(n, func() error {
+	return e.measureTasks(n, func() error {
 		var got atomic.Int64
 		reader, err := c.Consume(func(jetstream.Msg) { got.Add(1) }, jetstream.PullMaxMessages(5000))
 		if err != nil {
@@ -91,11 +91,11 @@ func streamReplay(e *env, n int) (figures, error) {
 func streamFiltered(e *env, n int) (figures, error) {
 	const consumers = 20
 	each := max(1, n/streamSubjects)
-	s, err := e.filledStream(jetstream.FileStorage, each*streamSubjects)
+	s, err := e.createFilledStream(jetstream.FileStorage, each*streamSubjects)
 	if err != nil {
 		return nil, err
 	}
-	return e.timed(consumers*each, workers(1, consumers, func(_, i int) error {
+	return e.measureTasks(consumers*each, workers(1, consumers, func(_, i int) error {
 		filter := fmt.Sprint(streamPrefix, i*streamSubjects/consumers)
 		c, err := s.OrderedConsumer(e.ctx, jetstream.OrderedConsumerConfig{FilterSubjects: []string{filter}})
 		if err != nil {
@@ -107,12 +107,12 @@ func streamFiltered(e *env, n int) (figures, error) {
 
 // streamRestart measures from stopping a server until it serves its stream's last message again.
 func streamRestart(e *env, n int) (figures, error) {
-	if _, err := e.filledStream(jetstream.FileStorage, n); err != nil {
+	if _, err := e.createFilledStream(jetstream.FileStorage, n); err != nil {
 		return nil, err
 	}
 	began := time.Now()
-	e.in.stop()
-	if err := e.in.start(e.ctx); err != nil {
+	e.entryServer.stop()
+	if err := e.entryServer.start(e.ctx); err != nil {
 		return nil, err
 	}
 	js, err := e.jetStream()

@@ -22,19 +22,19 @@ type server struct {
 	addr        string // for clients
 	monitorAddr string // for HTTP; only in a cluster with JetStream
 	binary      string
-	file        string // the path of its configuration and its log, without the extension
+	basePath    string // the path of its configuration and its log, without the extension
 
 	// Set by start.
-	process   *os.Process
-	interrupt context.CancelFunc
-	exited    chan struct{}
-	startTime time.Duration // from exec to the first PONG
+	process         *os.Process
+	interrupt       context.CancelFunc
+	exited          chan struct{}
+	startupDuration time.Duration // from exec to the first PONG
 }
 
 // resources are what processes have used. They are zero where the system does not tell.
 type resources struct {
 	cpu         time.Duration // user and system time
-	kernel      time.Duration // system time, in steps of 10 ms
+	kernelCPU   time.Duration // system time, in steps of 10 ms
 	memoryBytes int64         // resident
 }
 
@@ -44,9 +44,9 @@ func (e *env) addServer(name, config string) (*server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &server{name: name, addr: addr[0], binary: e.binary.path, file: filepath.Join(e.dir, name)}
+	s := &server{name: name, addr: addr[0], binary: e.binary.path, basePath: filepath.Join(e.dir, name)}
 	config = fmt.Sprintf("listen: %s\nserver_name: %s\n%s\n", s.addr, name, config)
-	if err := os.WriteFile(s.file+".conf", []byte(config), 0o600); err != nil {
+	if err := os.WriteFile(s.basePath+".conf", []byte(config), 0o600); err != nil {
 		return nil, err
 	}
 	e.servers = append(e.servers, s)
@@ -55,13 +55,13 @@ func (e *env) addServer(name, config string) (*server, error) {
 
 // start runs the server until stop is called or ctx ends, and waits until it responds.
 func (s *server) start(ctx context.Context) (err error) {
-	log, err := os.Create(s.file + ".log")
+	log, err := os.Create(s.basePath + ".log")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, log.Close()) }()
 	running, interrupt := context.WithCancel(ctx)
-	cmd := exec.CommandContext(running, s.binary, "-c", s.file+".conf")
+	cmd := exec.CommandContext(running, s.binary, "-c", s.basePath+".conf")
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, processAttributes()
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, stopTimeout
 	began := time.Now()
@@ -87,7 +87,7 @@ func (s *server) start(ctx context.Context) (err error) {
 	}); err != nil || s.hasExited() {
 		return errors.Join(fmt.Errorf("server %s did not start", s.name), err)
 	}
-	s.startTime = time.Since(began)
+	s.startupDuration = time.Since(began)
 	return nil
 }
 
@@ -111,7 +111,7 @@ func (s *server) hasExited() bool {
 // logTail returns the last lines of the server's log.
 func (s *server) logTail() string {
 	const most = 10
-	log, err := os.ReadFile(s.file + ".log")
+	log, err := os.ReadFile(s.basePath + ".log")
 	if err != nil {
 		return err.Error()
 	}

@@ -40,7 +40,7 @@ func readUsage(pid int) resources {
 	}
 	return resources{
 		cpu:         time.Duration(clock.Nano()),
-		kernel:      time.Duration(field(15)) * tick,
+		kernelCPU:   time.Duration(field(15)) * tick,
 		memoryBytes: field(24) * int64(os.Getpagesize()),
 	}
 }

@@ -27,16 +27,16 @@ const (
 	syncDefault syncInterval = ""
 )
 
-func oneServer(e *env) error { return e.addOnly("") }
+func oneServer(e *env) error { return e.addSingleServer("") }
 
-func (e *env) addOnly(config string) (err error) {
-	e.in, err = e.addServer("A", config)
-	e.out = e.in
+func (e *env) addSingleServer(config string) (err error) {
+	e.entryServer, err = e.addServer("A", config)
+	e.exitServer = e.entryServer
 	return err
 }
 
-func oneStore(sync syncInterval) topology {
-	return func(e *env) error { return e.addOnly(e.jetStreamConfig("A", sync)) }
+func oneJetStreamServer(sync syncInterval) topology {
+	return func(e *env) error { return e.addSingleServer(e.jetStreamConfig("A", sync)) }
 }
 
 func (e *env) jetStreamConfig(server string, sync syncInterval) string {
@@ -46,8 +46,8 @@ func (e *env) jetStreamConfig(server string, sync syncInterval) string {
 	return fmt.Sprintf("jetstream {\nstore_dir: %q\n%s\n}", filepath.Join(e.dir, server), sync)
 }
 
-// threeStores is a cluster of three servers with JetStream.
-func threeStores(sync syncInterval) topology {
+// jetStreamCluster is a cluster of three servers with JetStream.
+func jetStreamCluster(sync syncInterval) topology {
 	return func(e *env) error {
 		addrs, err := freeAddrs(6)
 		if err != nil {
@@ -57,29 +57,29 @@ func threeStores(sync syncInterval) topology {
 		for i, name := range []string{"A", "B", "C"} {
 			config := fmt.Sprintf("http: %s\ncluster { name: C, listen: %s, routes: [nats://%s] }\n%s",
 				monitors[i], routes[i], strings.Join(routes, ", nats://"), e.jetStreamConfig(name, sync))
-			if e.out, err = e.addServer(name, config); err != nil {
+			if e.exitServer, err = e.addServer(name, config); err != nil {
 				return err
 			}
-			e.out.monitorAddr = monitors[i]
+			e.exitServer.monitorAddr = monitors[i]
 		}
-		e.in = e.servers[0]
+		e.entryServer = e.servers[0]
 		return e.awaitMetaLeader()
 	}
 }
 
-// linked is two servers. In their configurations $IN and $OUT stand for the addresses of the link.
+// linkedPair is two servers. In their configurations $IN and $OUT stand for the addresses of the link.
 // The second one starts first.
-func linked(in, out string) topology {
+func linkedPair(in, out string) topology {
 	return func(e *env) error {
 		addrs, err := freeAddrs(2)
 		if err != nil {
 			return err
 		}
 		fill := strings.NewReplacer("$IN", addrs[0], "$OUT", addrs[1]).Replace
-		if e.out, err = e.addServer("B", fill(out)); err != nil {
+		if e.exitServer, err = e.addServer("B", fill(out)); err != nil {
 			return err
 		}
-		e.in, err = e.addServer("A", fill(in))
+		e.entryServer, err = e.addServer("A", fill(in))
 		return err
 	}
 }
@@ -87,13 +87,13 @@ func linked(in, out string) topology {
 const bothGateways = "gateways: [{name: GA, url: nats://$IN}, {name: GB, url: nats://$OUT}]"
 
 var (
-	route    = linked("cluster { name: C, listen: $IN, routes: [nats://$OUT] }", "cluster { name: C, listen: $OUT }")
-	gateway  = linked("gateway { name: GA, listen: $IN, "+bothGateways+" }", "gateway { name: GB, listen: $OUT, "+bothGateways+" }")
-	leafnode = linked("leafnodes { remotes: [{url: nats://$OUT}] }", "leafnodes { listen: $OUT }")
+	route    = linkedPair("cluster { name: C, listen: $IN, routes: [nats://$OUT] }", "cluster { name: C, listen: $OUT }")
+	gateway  = linkedPair("gateway { name: GA, listen: $IN, "+bothGateways+" }", "gateway { name: GB, listen: $OUT, "+bothGateways+" }")
+	leafnode = linkedPair("leafnodes { remotes: [{url: nats://$OUT}] }", "leafnodes { listen: $OUT }")
 )
 
-// transports is one server that offers TLS beside plain connections, and WebSocket.
-func transports(e *env) error {
+// tlsAndWebSocketServer is one server that offers TLS beside plain connections, and WebSocket.
+func tlsAndWebSocketServer(e *env) error {
 	addrs, err := freeAddrs(1)
 	if err != nil {
 		return err
@@ -102,7 +102,7 @@ func transports(e *env) error {
 		return err
 	}
 	e.webSocketAddr = addrs[0]
-	return e.addOnly(fmt.Sprintf("tls { cert_file: %[1]q, key_file: %[1]q }\nallow_non_tls: true\nwebsocket { listen: %s, no_tls: true }",
+	return e.addSingleServer(fmt.Sprintf("tls { cert_file: %[1]q, key_file: %[1]q }\nallow_non_tls: true\nwebsocket { listen: %s, no_tls: true }",
 		e.certificateFile(), e.webSocketAddr))
 }
 

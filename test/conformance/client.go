@@ -159,7 +159,7 @@ func (c *client) logIn() error {
 	if err != nil {
 		return err
 	}
-	c.send("CONNECT " + canonical(options) + "\r\nPING\r\n")
+	c.send("CONNECT " + canonicalJSON(options) + "\r\nPING\r\n")
 	for {
 		switch op, args, err := c.readLine(); {
 		case err != nil:
@@ -289,12 +289,12 @@ func (c *client) readLoop() {
 	}
 	c.conn.Close()
 	if !isClosed(c.closing) {
-		c.note(kindClosed, "")
+		c.reportEvent(kindClosed, "")
 	}
 }
 
-// note reports something that happened to the connection.
-func (c *client) note(kind, text string) {
+// reportEvent reports something that happened to the connection.
+func (c *client) reportEvent(kind, text string) {
 	c.report(event{kind: kind, source: c.spec.ID, text: text})
 }
 
@@ -317,21 +317,21 @@ func (c *client) readOp() error {
 	case "PONG":
 		c.pong()
 	case "-ERR":
-		c.note(kindError, hideInboxes(errorText(args)))
+		c.reportEvent(kindError, hideInboxes(errorText(args)))
 	case "INFO":
 		var info serverInfo
 		if json.Unmarshal([]byte(args), &info) == nil && info.LameDuck {
-			c.note(kindInfo, "ldm")
+			c.reportEvent(kindInfo, "ldm")
 		}
 	case "MSG", "HMSG":
 		m, err := readMessage(c.reader, op == "HMSG", strings.Fields(args))
 		if err != nil {
-			c.note(kindError, "malformed delivery: "+err.Error())
+			c.reportEvent(kindError, "malformed delivery: "+err.Error())
 			return err
 		}
 		c.deliver(m)
 	default:
-		c.note(kindError, "unknown operation: "+op+" "+args)
+		c.reportEvent(kindError, "unknown operation: "+op+" "+args)
 	}
 	return nil
 }

@@ -93,7 +93,7 @@ func (r *run) showFiles(shown map[string]any, key string, patterns []string, pid
 }
 
 func (r *run) outputLines(spec cliSpec, output string, pid int) []string {
-	lines := r.lines(output, spec.Match, pid)
+	lines := r.matchingLines(output, spec.Match, pid)
 	for i, line := range lines {
 		if !ipv4Address.MatchString(line) { // which looks like a version
 			lines[i] = versionNumber.ReplaceAllString(line, "<version>")
@@ -126,14 +126,14 @@ func (r *run) files(spec fileSpec, pid int) any {
 		if err != nil {
 			return "unreadable"
 		}
-		file := map[string]any{"name": r.neutral(filepath.Base(name))}
-		if v, err := decode([]byte(r.neutral(string(text)))); err == nil && isStructured(text) {
+		file := map[string]any{"name": r.normalizeText(filepath.Base(name))}
+		if v, err := decode([]byte(r.normalizeText(string(text)))); err == nil && isStructured(text) {
 			if len(spec.Pick) > 0 {
 				v = pick(v, spec.Pick)
 			}
 			file["json"] = v
 		} else {
-			file["lines"] = r.lines(string(text), spec.Match, pid)
+			file["lines"] = r.matchingLines(string(text), spec.Match, pid)
 			if spec.Match == nil && len(text) > 0 && text[len(text)-1] != '\n' {
 				file["no_newline"] = true
 			}
@@ -153,8 +153,8 @@ func (r *run) log(spec logSpec) any {
 	}
 	s := r.server(spec.Server)
 	text := s.log()
-	s.logRead = strings.LastIndexByte(text, '\n') + 1
-	lines := r.lines(text[s.logSeen:s.logRead], spec.Match, 0)
+	s.logReadBytes = strings.LastIndexByte(text, '\n') + 1
+	lines := r.matchingLines(text[s.logShownBytes:s.logReadBytes], spec.Match, 0)
 	if spec.Sort {
 		slices.Sort(lines)
 	}
@@ -162,7 +162,7 @@ func (r *run) log(spec logSpec) any {
 }
 
 // markLog makes the next log step start where this one has ended.
-func (s *server) markLog() { s.logSeen = s.logRead }
+func (s *server) markLog() { s.logShownBytes = s.logReadBytes }
 
 // What differs from run to run in printed text.
 var (
@@ -175,26 +175,26 @@ var (
 	ipv4Address   = regexp.MustCompile(`\b\d+\.\d+\.\d+\.\d+\b`)
 )
 
-// lines returns the lines of a text that are not empty and match one of the
+// matchingLines returns the lines of a text that are not empty and match one of the
 // expressions, if there are any, without what differs from run to run.
-func (r *run) lines(text string, match []string, pid int) (lines []string) {
+func (r *run) matchingLines(text string, match []string, pid int) (matchingLines []string) {
 	wanted := regexp.MustCompile(strings.Join(match, "|"))
 	pids := map[string]string{strconv.Itoa(pid): "<pid>"}
 	for name, s := range r.servers {
 		pids[s.variables["pid"]] = "<" + name + ".pid>"
 	}
-	for line := range strings.Lines(r.neutral(text)) {
+	for line := range strings.Lines(r.normalizeText(text)) {
 		line = logPrefix.ReplaceAllString(strings.TrimRight(line, "\r\n"), "")
 		if strings.TrimSpace(line) != "" && wanted.MatchString(line) {
-			lines = append(lines, cmp.Or(pids[line], line))
+			matchingLines = append(matchingLines, cmp.Or(pids[line], line))
 		}
 	}
-	return lines
+	return matchingLines
 }
 
-// neutral replaces the run's directory, ports, digests, server ids and the name of
+// normalizeText replaces the run's directory, ports, digests, server ids and the name of
 // the program.
-func (r *run) neutral(text string) string {
+func (r *run) normalizeText(text string) string {
 	text = strings.NewReplacer(r.dir+"/", "", r.dir, ".", r.programs.main, "<bin>").Replace(text)
 	text = connLabel.ReplaceAllString(text, "<conn>")
 	text = portsFileName.ReplaceAllString(text, "<bin>_<pid>.ports")
@@ -211,7 +211,7 @@ func (r *run) addressName(address string) string {
 	for _, variables := range r.variables {
 		for _, listener := range listeners {
 			if name := variables["name"]; strings.HasSuffix(variables[listener], ":"+port) {
-				return fmt.Sprintf("%s:<%s.%s>", host, cmp.Or(r.names.roles[name], name), listener)
+				return fmt.Sprintf("%s:<%s.%s>", host, cmp.Or(r.normalizer.roles[name], name), listener)
 			}
 		}
 	}

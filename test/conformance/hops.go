@@ -35,9 +35,9 @@ func renumberHops(traces []*trace) map[string]string {
 	}
 	tree.renumber(origin, 0)
 	for _, t := range traces {
-		if t.renumbered != "" {
-			asObject(t.request()["header"])[hopHeader] = []any{t.renumbered}
-			t.resize(len(t.renumbered) - len(t.hop))
+		if t.renumberedHop != "" {
+			asObject(t.request()["header"])[hopHeader] = []any{t.renumberedHop}
+			t.resize(len(t.renumberedHop) - len(t.hop))
 		}
 		// A new number can change the sorted place of an event.
 		sortRuns(t.events(), func(event any) string {
@@ -63,16 +63,16 @@ func (tree hopTree) renumber(t *trace, depth int) {
 	slices.Sort(received)
 	slices.Sort(proper)
 	if !slices.Equal(received, proper) {
-		t.shown["hop_error"] = received
+		t.normalized["hop_error"] = received
 	}
 	slices.SortStableFunc(events, func(a, b map[string]any) int {
 		return cmp.Compare(signatures[asString(a["hop"])], signatures[asString(b["hop"])])
 	})
 	for i, event := range events {
-		hop, renumbered := asString(event["hop"]), childHop(t.renumbered, i)
+		hop, renumbered := asString(event["hop"]), childHop(t.renumberedHop, i)
 		tree.renumbered[hop], event["hop"] = renumbered, renumbered
 		if child := tree.byHop[hop]; child != nil && child != t && depth < maxHopDepth {
-			child.renumbered = renumbered
+			child.renumberedHop = renumbered
 			tree.renumber(child, depth+1)
 		}
 	}
@@ -80,18 +80,18 @@ func (tree hopTree) renumber(t *trace, depth int) {
 
 // eventSignature describes an event and all that followed from it, without numbers.
 func (tree hopTree) eventSignature(event map[string]any, depth int) string {
-	return canonical(without(event, "hop")) + tree.traceSignature(tree.byHop[asString(event["hop"])], depth+1)
+	return canonicalJSON(withoutMember(event, "hop")) + tree.traceSignature(tree.byHop[asString(event["hop"])], depth+1)
 }
 
 func (tree hopTree) traceSignature(t *trace, depth int) string {
 	if t == nil || depth > maxHopDepth {
 		return "-"
 	}
-	shown, request := maps.Clone(t.shown), maps.Clone(t.request())
-	request["header"] = without(asObject(request["header"]), hopHeader)
+	shown, request := maps.Clone(t.normalized), maps.Clone(t.request())
+	request["header"] = withoutMember(asObject(request["header"]), hopHeader)
 	var events []any
 	for _, event := range t.events() {
-		events = append(events, without(asObject(event), "hop"))
+		events = append(events, withoutMember(asObject(event), "hop"))
 	}
 	shown["request"], shown["events"] = request, events
 	var children []string
@@ -99,7 +99,7 @@ func (tree hopTree) traceSignature(t *trace, depth int) string {
 		children = append(children, tree.eventSignature(event, depth))
 	}
 	slices.Sort(children)
-	return canonical(shown) + strings.Join(children, "|")
+	return canonicalJSON(shown) + strings.Join(children, "|")
 }
 
 // hopEvents returns the events in which the message left for another server.

@@ -16,9 +16,9 @@ const (
 	// errCodeUnavailable is "JetStream system temporarily unavailable".
 	errCodeUnavailable = 10008
 
-	// askAgainAfter is how long a request that may be repeated waits for its
+	// retryInterval is how long a request that may be repeated waits for its
 	// response. A group without a leader does not respond.
-	askAgainAfter = time.Second
+	retryInterval = time.Second
 )
 
 // jsSpec is a request to the JetStream API.
@@ -40,22 +40,22 @@ func (r *run) jetStream(spec jsSpec, until condition, onlyReads bool) any {
 	subject, body := r.expand(cmp.Or(spec.Prefix, apiPrefix)+"."+spec.API), r.expand(string(spec.Body))
 	limit := waitTimeout
 	if onlyReads {
-		limit = askAgainAfter
+		limit = retryInterval
 	} else if len(until) > 0 {
-		limit = 5 * askAgainAfter
+		limit = 5 * retryInterval
 	}
 	return pick(r.awaitCondition(until, func() (any, error) {
-		data, err := r.ask(c, subject, body, limit)
+		data, err := r.requestPayload(c, subject, body, limit)
 		if err != nil {
 			return nil, err
 		}
 		response, err := decode(data)
-		return r.names.withRoles(response), err
+		return r.normalizer.withRoles(response), err
 	}), slices.Concat(errorPaths, spec.Pick))
 }
 
-// ask returns the payload of the first response to a request. No outcome shows it.
-func (r *run) ask(c *client, subject, body string, limit time.Duration) ([]byte, error) {
+// requestPayload returns the payload of the first response to a request. No outcome shows it.
+func (r *run) requestPayload(c *client, subject, body string, limit time.Duration) ([]byte, error) {
 	responses := make(chan *message, 1)
 	reply := r.newReplySubject()
 	sid := c.subscribe(reply, "", 0, func(m *message) {
@@ -116,7 +116,7 @@ func (r *run) awaitLeader(spec leaderSpec) {
 		if group, err = r.group(spec); err != nil {
 			return err
 		}
-		return group.unsettled(spec.Replicas, not)
+		return group.checkReady(spec.Replicas, not)
 	})
 	r.assignRoles(spec, group)
 }
@@ -130,7 +130,7 @@ func (r *run) group(spec leaderSpec) (groupInfo, error) {
 		api = ".CONSUMER.INFO." + stream + "." + consumer
 	}
 	var response struct{ Cluster groupInfo }
-	data, err := r.ask(r.conn(spec.Conn), apiPrefix+api, "", askAgainAfter)
+	data, err := r.requestPayload(r.conn(spec.Conn), apiPrefix+api, "", retryInterval)
 	if err == nil {
 		err = json.Unmarshal(data, &response)
 	}
@@ -150,9 +150,9 @@ func (r *run) metaGroup() groupInfo {
 	return groupInfo{}
 }
 
-// unsettled says why the group is not yet led by another server than not, with so
+// checkReady says why the group is not yet led by another server than not, with so
 // many followers that are up to date.
-func (g groupInfo) unsettled(followers int, not string) error {
+func (g groupInfo) checkReady(followers int, not string) error {
 	current := 0
 	for _, replica := range g.Replicas {
 		if replica.Current && !replica.Offline && replica.Lag == 0 {
@@ -195,6 +195,6 @@ func (r *run) assignRoles(spec leaderSpec, group groupInfo) {
 }
 
 func (r *run) assignRole(role, server string) {
-	r.names.assignRole(role, server)
+	r.normalizer.assignRole(role, server)
 	r.variables[role] = r.variables[server]
 }

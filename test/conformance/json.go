@@ -17,8 +17,8 @@ func decode(text []byte) (v any, err error) {
 	return v, err
 }
 
-// canonical returns v as JSON on one line, with sorted keys.
-func canonical(v any) string {
+// canonicalJSON returns v as JSON on one line, with sorted keys.
+func canonicalJSON(v any) string {
 	var text strings.Builder
 	encoder := json.NewEncoder(&text)
 	encoder.SetEscapeHTML(false)
@@ -28,9 +28,9 @@ func canonical(v any) string {
 	return strings.TrimSpace(text.String())
 }
 
-// plain returns v as it would be read from a file.
-func plain(v any) any {
-	decoded, err := decode([]byte(canonical(v)))
+// roundTripJSON returns v as it would be read from a file.
+func roundTripJSON(v any) any {
+	decoded, err := decode([]byte(canonicalJSON(v)))
 	if err != nil {
 		return v
 	}
@@ -38,7 +38,7 @@ func plain(v any) any {
 }
 
 // equal reports whether two values are the same in JSON.
-func equal(a, b any) bool { return canonical(plain(a)) == canonical(plain(b)) }
+func equal(a, b any) bool { return canonicalJSON(roundTripJSON(a)) == canonicalJSON(roundTripJSON(b)) }
 
 // isStructured reports whether a text starts as an object or an array does.
 func isStructured(text []byte) bool { return len(text) > 0 && (text[0] == '{' || text[0] == '[') }
@@ -48,8 +48,8 @@ func asObject(v any) map[string]any { object, _ := v.(map[string]any); return ob
 func asList(v any) []any            { list, _ := v.([]any); return list }
 func asString(v any) string         { text, _ := v.(string); return text }
 
-// without returns a copy of an object with one member removed.
-func without(object map[string]any, key string) map[string]any {
+// withoutMember returns a copy of an object with one member removed.
+func withoutMember(object map[string]any, key string) map[string]any {
 	object = maps.Clone(object)
 	delete(object, key)
 	return object
@@ -78,7 +78,7 @@ func sortedKeys[V any](m map[string]V) []string {
 
 // sortValues sorts by canonical JSON.
 func sortValues(list []any) {
-	slices.SortStableFunc(list, func(a, b any) int { return cmp.Compare(canonical(a), canonical(b)) })
+	slices.SortStableFunc(list, func(a, b any) int { return cmp.Compare(canonicalJSON(a), canonicalJSON(b)) })
 }
 
 // sortRuns sorts each run of neighbors that have the same key, unless that is "".
@@ -100,7 +100,7 @@ const lineWidth = 150
 var leadingKeys = []string{"recorded", "reach", "step", "type", "subj", "server", "request", "hops", "events", "got", "traces", "errs"}
 
 // pretty returns v as want.json has it.
-func pretty(v any) string { return indented(plain(v), "", 0) }
+func pretty(v any) string { return indented(roundTripJSON(v), "", 0) }
 
 // indented breaks v into lines unless it fits behind a prefix of so many bytes.
 func indented(v any, indent string, prefix int) string {
@@ -119,7 +119,7 @@ func indented(v any, indent string, prefix int) string {
 func oneLine(v any) string {
 	open, labels, values, end := members(v)
 	if open == "" {
-		return canonical(v)
+		return canonicalJSON(v)
 	}
 	for i, value := range values {
 		labels[i] += oneLine(value)
@@ -138,7 +138,7 @@ func members(v any) (open string, labels []string, values []any, end string) {
 		keys := sortedKeys(v)
 		slices.SortStableFunc(keys, func(a, b string) int { return cmp.Compare(rank(a), rank(b)) })
 		for _, key := range keys {
-			labels, values = append(labels, canonical(key)+": "), append(values, v[key])
+			labels, values = append(labels, canonicalJSON(key)+": "), append(values, v[key])
 		}
 		return "{", labels, values, "}"
 	}

@@ -77,7 +77,7 @@ func (r *run) token(name string) string {
 		}
 	}
 	encode := base64.RawURLEncoding.EncodeToString
-	signed := encode([]byte(`{"typ":"JWT","alg":"ed25519-nkey"}`)) + "." + encode([]byte(canonical(claims)))
+	signed := encode([]byte(`{"typ":"JWT","alg":"ed25519-nkey"}`)) + "." + encode([]byte(canonicalJSON(claims)))
 	signature, err := sign(issuer.seed, signed)
 	r.check(err)
 	if spec.BadSignature {
@@ -103,5 +103,5 @@ func (r *run) natsClaims(spec jwtSpec) map[string]any {
 		maps.Copy(limits, claims)
 		return limits
 	}
-	return without(claims, "scoped")
+	return withoutMember(claims, "scoped")
 }

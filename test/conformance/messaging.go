@@ -72,7 +72,7 @@ func (r *run) connect(spec connSpec) error {
 	}
 	r.conns[spec.ID] = c
 	info := c.serverInfo()
-	r.names.clients[clientKey{info.ServerName, info.ClientID}] = spec.ID
+	r.normalizer.clients[clientKey{info.ServerName, info.ClientID}] = spec.ID
 	if spec.Raw {
 		c.send(r.expandFor(spec.Send, c))
 	} else {
@@ -90,8 +90,8 @@ func (r *run) dial(spec connSpec, report func(event)) (*client, error) {
 	return c, c.dial(r.server(spec.Server).variables["client"])
 }
 
-// refusal returns why a connection failed, without addresses.
-func (r *run) refusal(err error) string {
+// refusalReason returns why a connection failed, without addresses.
+func (r *run) refusalReason(err error) string {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		r.check(err)
 	}

@@ -72,7 +72,7 @@ func (r *run) monitor(spec monitorSpec, until condition) any {
 	return pick(r.awaitCondition(until, func() (any, error) {
 		var page any
 		err := s.page(spec.Path, &page)
-		return r.names.withRoles(page), err
+		return r.normalizer.withRoles(page), err
 	}), spec.Pick)
 }
 
@@ -91,11 +91,11 @@ func (r *run) http(spec httpSpec) any {
 	case err != nil || !isStructured(body):
 		shown["text"] = payloadShape(bytes.TrimSpace(body))
 	case spec.Pick != nil:
-		shown["body"] = pick(r.names.withRoles(v), spec.Pick)
+		shown["body"] = pick(r.normalizer.withRoles(v), spec.Pick)
 	default:
-		shown["body"] = r.names.withRoles(v)
+		shown["body"] = r.normalizer.withRoles(v)
 	}
-	return r.names.withAliases(shown)
+	return r.normalizer.withAliases(shown)
 }
 
 // awaitLinks waits until servers, by name or role, have their links.

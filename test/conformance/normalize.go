@@ -17,9 +17,9 @@ const (
 	// by its checksum.
 	longValueBytes = 160
 
-	// keyBytes is the size from which an alias is taken for a public key, and is
+	// minKeyBytes is the size from which an alias is taken for a public key, and is
 	// also replaced inside of texts.
-	keyBytes = 40
+	minKeyBytes = 40
 
 	hopHeader = "Nats-Trace-Hop"
 )
@@ -75,7 +75,7 @@ func (n *normalizer) withAliases(v any) any {
 // withoutKeys replaces public keys inside a text.
 func (n *normalizer) withoutKeys(text string) string {
 	for key, alias := range n.aliases {
-		if len(key) >= keyBytes {
+		if len(key) >= minKeyBytes {
 			text = strings.ReplaceAll(text, key, alias)
 		}
 	}

@@ -108,16 +108,16 @@ func (r *run) outcome(direct outcome, events []event) outcome {
 	hops := make(map[string]string)
 	traced := r.tracesBySource(events)
 	for _, source := range sortedKeys(traced) {
-		traces, renumbered := r.names.traces(traced[source])
+		traces, renumbered := r.normalizer.traces(traced[source])
 		add(kindTrace, source, traces...)
 		maps.Copy(hops, renumbered)
 	}
 	var closed []any
 	for _, e := range events {
-		switch source := r.names.name(e.source); {
+		switch source := r.normalizer.name(e.source); {
 		case e.trace:
 		case e.kind == kindMessage:
-			add(e.kind, source, r.names.message(e.message, e.pick, hops))
+			add(e.kind, source, r.normalizer.message(e.message, e.pick, hops))
 		case e.kind == kindClosed:
 			closed = append(closed, source)
 		default:
@@ -144,15 +144,15 @@ func (r *run) outcome(direct outcome, events []event) outcome {
 func (r *run) tracesBySource(events []event) map[string][]*message {
 	traces := make(map[string][]*message)
 	for _, e := range events {
-		if source := r.names.name(e.source); e.trace {
+		if source := r.normalizer.name(e.source); e.trace {
 			traces[source] = append(traces[source], e.message)
 		}
 	}
 	return traces
 }
 
-// events counts the events that are listed in an outcome read from JSON.
-func (o outcome) events() int {
+// eventCount counts the events that are listed in an outcome read from JSON.
+func (o outcome) eventCount() int {
 	n := len(asList(o[kindClosed]))
 	for _, kind := range []string{kindMessage, kindTrace, kindError, kindInfo, kindWire} {
 		for _, list := range asObject(o[kind]) {
@@ -186,11 +186,11 @@ func (e expectation) MarshalJSON() ([]byte, error) {
 	return json.Marshal(map[string][]outcome{"any": e})
 }
 
-// events returns how many events have to arrive at least.
-func (e expectation) events() int {
-	fewest := e[0].events()
+// minEventCount returns how many events have to arrive at least.
+func (e expectation) minEventCount() int {
+	fewest := e[0].eventCount()
 	for _, o := range e[1:] {
-		fewest = min(fewest, o.events())
+		fewest = min(fewest, o.eventCount())
 	}
 	return fewest
 }

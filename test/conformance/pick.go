@@ -20,7 +20,7 @@ func pick(v any, paths []string) map[string]any {
 			continue
 		}
 		if hasForm {
-			value = inForm(value, form, strings.ContainsAny(path, "*["))
+			value = applyForm(value, form, strings.ContainsAny(path, "*["))
 		}
 		picked[full] = value
 	}
@@ -83,9 +83,9 @@ func filter(list []any, rule string) []any {
 	})
 }
 
-// inForm returns a form of v; of each of its elements if v lists several matches,
+// applyForm returns a form of v; of each of its elements if v lists several matches,
 // except for the forms that are about lists.
-func inForm(v any, form string, several bool) any {
+func applyForm(v any, form string, several bool) any {
 	list, isList := v.([]any)
 	switch {
 	case form == "len":
@@ -98,7 +98,7 @@ func inForm(v any, form string, several bool) any {
 	case several && isList:
 		forms := make([]any, len(list))
 		for i, element := range list {
-			forms[i] = inForm(element, form, false)
+			forms[i] = applyForm(element, form, false)
 		}
 		return forms
 	case form == "keys" && asObject(v) != nil:
@@ -175,11 +175,11 @@ func typeName(v any) string {
 // condition maps paths to the values that they must have; null is for none.
 type condition map[string]json.RawMessage
 
-// unmet says what of the condition does not hold for v.
-func (c condition) unmet(v any) error {
+// evaluate says what of the condition does not hold for v.
+func (c condition) evaluate(v any) error {
 	for _, path := range sortedKeys(c) {
 		if have := pick(v, []string{path})[path]; !equal(have, c[path]) {
-			return fmt.Errorf("%s is %s, not %s", path, canonical(have), c[path])
+			return fmt.Errorf("%s is %s, not %s", path, canonicalJSON(have), c[path])
 		}
 	}
 	return nil
@@ -191,7 +191,7 @@ func (r *run) awaitCondition(c condition, look func() (any, error)) (v any) {
 		if v, err = look(); err != nil {
 			return err
 		}
-		return c.unmet(v)
+		return c.evaluate(v)
 	})
 	return v
 }

@@ -20,8 +20,8 @@ const (
 	// probeToken marks the subjects of probes, wherever a wildcard or an import takes them.
 	probeToken = "_probe_"
 
-	// learnTime is how long a recording waits for a probe between a pair of servers.
-	learnTime = 2500 * time.Millisecond
+	// learnReachTimeout is how long a recording waits for a probe between a pair of servers.
+	learnReachTimeout = 2500 * time.Millisecond
 )
 
 // loginName names the credentials of a connection.
@@ -37,8 +37,8 @@ func (spec connSpec) loginName() string {
 	return "-"
 }
 
-// path is a pair of servers on which a probe is in flight.
-type path struct {
+// probePath is a pair of servers on which a probe is in flight.
+type probePath struct {
 	pair, subject string
 	from, to      *client
 	arrived       atomic.Bool
@@ -46,7 +46,7 @@ type path struct {
 
 // probe waits until a message has passed between all pairs that the recording lists.
 func (r *run) probe() {
-	if _, stuck := r.probePairs(r.reach, waitTimeout); len(stuck) > 0 {
+	if _, stuck := r.probePairs(r.reachablePairs, waitTimeout); len(stuck) > 0 {
 		r.fatalf("no message passes for %q", stuck)
 	}
 }
@@ -63,18 +63,18 @@ func (r *run) learnReach() {
 			}
 		}
 	}
-	r.reach, _ = r.probePairs(pairs, learnTime)
+	r.reachablePairs, _ = r.probePairs(pairs, learnReachTimeout)
 }
 
 // probePairs returns the pairs on which a message has passed, and those on which none
 // has in time. A pair is in neither if one of its servers takes no such client now.
 func (r *run) probePairs(pairs []string, limit time.Duration) (passed, stuck []string) {
 	clients := make(map[string]*client) // by login and server; nil if refused
-	var paths []*path
+	var paths []*probePath
 	for _, pair := range pairs {
 		login, servers, _ := strings.Cut(pair, " ")
 		from, to, _ := strings.Cut(servers, ">")
-		p := &path{pair: pair, from: r.probeClient(clients, login, from), to: r.probeClient(clients, login, to)}
+		p := &probePath{pair: pair, from: r.probeClient(clients, login, from), to: r.probeClient(clients, login, to)}
 		if p.from != nil && p.to != nil {
 			r.serial++
 			p.subject = fmt.Sprintf("%s.%d.%s", probeToken, r.serial, to)

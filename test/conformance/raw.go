@@ -57,7 +57,7 @@ func (c *client) readRaw() error {
 		shown = line + " (cut off)"
 	}
 	if shown != "" {
-		c.note(kindWire, shortenLine(shown))
+		c.reportEvent(kindWire, shortenLine(shown))
 	}
 	return err
 }
@@ -98,7 +98,7 @@ func (c *client) describeInfo(text []byte) string {
 	c.mu.Unlock()
 	shown := "INFO"
 	if len(c.spec.Info) > 0 {
-		return shown + " " + canonical(pick(members, c.spec.Info))
+		return shown + " " + canonicalJSON(pick(members, c.spec.Info))
 	}
 	for _, flag := range []string{"connect_info", "ldm"} {
 		if members[flag] == true {

@@ -50,12 +50,12 @@ func record(t *testing.T, sc *scenario, p programs) {
 			r := newRun(t, sc, p)
 			for i, got := range r.observe() {
 				if i == len(rec.Steps) {
-					rec.Steps = append(rec.Steps, before.carryOver(i, got))
+					rec.Steps = append(rec.Steps, before.mergeExpectation(i, got))
 				} else if diff := rec.Steps[i].diff(got); diff != "" {
 					t.Errorf("step %d (%s) differs from the first run:\n%s", i+1, sc.Steps[i].title(), diff)
 				}
 			}
-			rec.Reach = r.reach
+			rec.Reach = r.reachablePairs
 		})
 		if !passed {
 			return
@@ -64,8 +64,8 @@ func record(t *testing.T, sc *scenario, p programs) {
 	check(t, os.WriteFile(filepath.Join(sc.dir, recordingFile), []byte(pretty(rec)+"\n"), 0o644))
 }
 
-// carryOver returns what step i accepted so far if that includes got, else only got.
-func (rec *recording) carryOver(i int, got outcome) expectation {
+// mergeExpectation returns what step i accepted so far if that includes got, else only got.
+func (rec *recording) mergeExpectation(i int, got outcome) expectation {
 	if i < len(rec.Steps) && rec.Steps[i].diff(got) == "" {
 		return rec.Steps[i]
 	}
@@ -76,14 +76,14 @@ func (rec *recording) carryOver(i int, got outcome) expectation {
 func (r *run) observe() (outcomes []outcome) {
 	r.setUp()
 	r.learnReach()
-	elapse(silenceMillis)
+	sleepMillis(silenceMillis)
 	for i := range r.scenario.Steps {
-		st := r.begin(i)
+		st := r.beginStep(i)
 		direct := r.act(st)
 		r.synchronize(st)
-		elapse(st.RecordMillis)
+		sleepMillis(st.RecordMillis)
 		poll(waitTimeout, func() bool { return !r.inbox.await(len(r.inbox.peek())+1, duration(silenceMillis)) })
-		outcomes = append(outcomes, r.conclude(st, direct, 0))
+		outcomes = append(outcomes, r.collectOutcome(st, direct, 0))
 	}
 	return outcomes
 }

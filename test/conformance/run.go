@@ -14,18 +14,18 @@ import (
 
 // programs are the binaries that play the servers of a scenario.
 type programs struct {
-	main     string   // the one under test, or the one to record from
-	old      string   // for the servers that a scenario lists as "old"
-	peer     string   // for the servers named below
-	assigned []string // names of servers
+	main        string   // the one under test, or the one to record from
+	old         string   // for the servers that a scenario lists as "old"
+	peer        string   // for the servers named below
+	peerServers []string // names of servers
 }
 
-// of returns the binary for a server.
-func (p programs) of(sc *scenario, server string) string {
+// binaryFor returns the binary for a server.
+func (p programs) binaryFor(sc *scenario, server string) string {
 	switch {
 	case slices.Contains(sc.Old, server):
 		return p.old
-	case slices.Contains(p.assigned, server):
+	case slices.Contains(p.peerServers, server):
 		return p.peer
 	}
 	return p.main
@@ -33,38 +33,38 @@ func (p programs) of(sc *scenario, server string) string {
 
 // run is one execution of a scenario. An error that keeps it from continuing ends the test.
 type run struct {
-	t        testing.TB
-	scenario *scenario
-	programs programs
-	dir      string // working directory of all its processes
-	inbox    *inbox
-	names    *normalizer
+	t          testing.TB
+	scenario   *scenario
+	programs   programs
+	dir        string // working directory of all its processes
+	inbox      *inbox
+	normalizer *normalizer
 
-	servers      map[string]*server
-	processes    []*process                   // all that were started
-	variables    map[string]map[string]string // of templates: by server or role, and "tls"
-	certificates *certificates
-	tokens       map[string]string // JWTs that are signed already
-	conns        map[string]*client
-	subs         map[string]subscription
-	logins       map[string]connSpec // for probes, by loginName
-	reach        []string            // the pairs that probes connect
-	serial       int                 // makes subjects unique
-	nextFrom     time.Time           // later events belong to the next step, if that has after_ms
-	doing        string              // what the run is doing, for failure messages
+	servers        map[string]*server
+	processes      []*process                   // all that were started
+	variables      map[string]map[string]string // of templates: by server or role, and "tls"
+	certificates   *certificates
+	tokens         map[string]string // JWTs that are signed already
+	conns          map[string]*client
+	subs           map[string]subscription
+	logins         map[string]connSpec // for probes, by loginName
+	reachablePairs []string            // the pairs that probes connect
+	serial         int                 // makes subjects unique
+	nextStepStart  time.Time           // later events belong to the next step, if that has after_ms
+	activity       string              // what the run is doing, for failure messages
 }
 
 // newRun writes the files of a scenario and starts nothing yet.
 func newRun(t testing.TB, sc *scenario, p programs) *run {
 	r := &run{
-		t: t, scenario: sc, programs: p, dir: t.TempDir(), inbox: newInbox(), names: newNormalizer(sc.Alias),
+		t: t, scenario: sc, programs: p, dir: t.TempDir(), inbox: newInbox(), normalizer: newNormalizer(sc.Alias),
 		servers:   make(map[string]*server),
 		variables: make(map[string]map[string]string),
 		tokens:    make(map[string]string),
 		conns:     make(map[string]*client),
 		subs:      make(map[string]subscription),
 		logins:    make(map[string]connSpec),
-		doing:     "setup",
+		activity:  "setup",
 	}
 	for _, name := range slices.Concat(sc.Ports, sc.serverNames()) {
 		r.variables[name] = r.serverVariables(name)
@@ -122,19 +122,19 @@ func (r *run) verify(want *recording) {
 	if len(want.Steps) != len(r.scenario.Steps) {
 		r.fatalf("%s has %d steps, the scenario %d", recordingFile, len(want.Steps), len(r.scenario.Steps))
 	}
-	r.reach = want.Reach
+	r.reachablePairs = want.Reach
 	r.setUp()
 	r.probe()
 	for i, expected := range want.Steps {
-		if diff := expected.diff(r.play(r.begin(i), expected)); diff != "" {
+		if diff := expected.diff(r.play(r.beginStep(i), expected)); diff != "" {
 			r.fatalf("- recorded, + now\n%s", diff)
 		}
 	}
-	r.doing = "after the last step"
+	r.activity = "after the last step"
 	if len(want.Steps[len(want.Steps)-1]) > 1 {
 		return // the events of another right outcome may still come
 	}
-	if late := r.stragglers(); len(late) > 0 {
+	if late := r.lateEvents(); len(late) > 0 {
 		r.fatalf("more has arrived:\n%s", pretty(late))
 	}
 }
@@ -148,7 +148,7 @@ func (r *run) end() {
 		s.signal(syscall.SIGINT) // TERM would be ignored in lame duck mode
 	}
 	for _, name := range sortedKeys(r.servers) {
-		r.servers[name].finish(r.t)
+		r.servers[name].awaitExit(r.t)
 	}
 	for _, p := range r.processes {
 		p.signal(syscall.SIGKILL)
@@ -177,7 +177,7 @@ func (r *run) conn(id string) *client {
 
 func (r *run) fatalf(format string, args ...any) {
 	r.t.Helper()
-	r.t.Fatalf("%s: %s", r.doing, fmt.Sprintf(format, args...))
+	r.t.Fatalf("%s: %s", r.activity, fmt.Sprintf(format, args...))
 }
 
 func (r *run) check(err error) {

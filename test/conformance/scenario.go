@@ -124,8 +124,8 @@ func (sc *scenario) mentions(text string) bool {
 	return false
 }
 
-// readingSubject matches the subjects of requests that change nothing.
-var readingSubject = regexp.MustCompile(`^\$JS\.API\.(INFO$|DIRECT\.GET\.|STREAM\.MSG\.GET\.|(STREAM|CONSUMER)\.(INFO|NAMES|LIST)\b)` +
+// readOnlySubject matches the subjects of requests that change nothing.
+var readOnlySubject = regexp.MustCompile(`^\$JS\.API\.(INFO$|DIRECT\.GET\.|STREAM\.MSG\.GET\.|(STREAM|CONSUMER)\.(INFO|NAMES|LIST)\b)` +
 	`|^\$SYS\.REQ\.(SERVER|ACCOUNT)\..*\.([A-Z]+Z|INFO|CONNS)$|^\$SYS\.REQ\.SERVER\.PING$|^\$SYS\.DEBUG\.SUBSCRIBERS$`)
 
 // onlyReads reports whether the step leaves the servers as they are, so that it
@@ -133,9 +133,9 @@ var readingSubject = regexp.MustCompile(`^\$JS\.API\.(INFO$|DIRECT\.GET\.|STREAM
 func (st step) onlyReads() bool {
 	switch {
 	case st.JS != nil:
-		return readingSubject.MatchString(apiPrefix + "." + st.JS.API)
+		return readOnlySubject.MatchString(apiPrefix + "." + st.JS.API)
 	case st.Request != nil:
-		return readingSubject.MatchString(st.Request.Subject)
+		return readOnlySubject.MatchString(st.Request.Subject)
 	}
 	return st.Monitor != nil || st.HTTP != nil || st.Log != nil || st.File != nil
 }

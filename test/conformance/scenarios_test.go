@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 	harness.Main(m)
 }
 
-// Clients see of midge what they saw of nats-server.
+// Clients see binaryFor midge what they saw of nats-server.
 func TestScenarios(t *testing.T) {
 	eachScenario(t, "")
 }
@@ -69,7 +69,7 @@ func eachScenario(t *testing.T, oldServer string) {
 func choosePrograms(t *testing.T, oldServer string) programs {
 	p := programs{old: oldServer}
 	if *assign != "" {
-		p.peer, p.assigned = absolute(t, *peer), strings.Split(*assign, ",")
+		p.peer, p.peerServers = absolute(t, *peer), strings.Split(*assign, ",")
 	}
 	if *recordFrom != "" {
 		p.main = absolute(t, *recordFrom)

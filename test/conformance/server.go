@@ -79,8 +79,8 @@ type server struct {
 	name            string
 	variables       map[string]string
 	config, logFile string
-	logSeen         int // bytes of the log that earlier log steps have shown
-	logRead         int // bytes that the current one has read
+	logShownBytes   int // bytes of the log that earlier log steps have shown
+	logReadBytes    int // bytes that the current one has read
 }
 
 // start starts servers side by side and waits until each takes clients.
@@ -88,7 +88,7 @@ func (r *run) start(names []string) {
 	for _, name := range names {
 		s := r.server(name)
 		args := append([]string{"-c", s.config}, r.scenario.Args[s.name]...)
-		s.process = r.launch(r.programs.of(r.scenario, s.name), args, r.scenario.Env[s.name], s.logFile, s.logFile)
+		s.process = r.launch(r.programs.binaryFor(r.scenario, s.name), args, r.scenario.Env[s.name], s.logFile, s.logFile)
 		s.variables["pid"] = strconv.Itoa(s.cmd.Process.Pid)
 	}
 	for _, name := range names {
@@ -97,14 +97,14 @@ func (r *run) start(names []string) {
 			if !s.running() {
 				r.fatalf("server %s ended during its start", s.name)
 			}
-			return s.greet(slices.Contains(r.scenario.TLSFirst, s.name))
+			return s.readServerID(slices.Contains(r.scenario.TLSFirst, s.name))
 		})
 	}
 }
 
-// greet connects once and notes the server's id. Recorded counts of connections
+// readServerID connects once and notes the server's id. Recorded counts of connections
 // include this one.
-func (s *server) greet(tlsFirst bool) error {
+func (s *server) readServerID(tlsFirst bool) error {
 	conn, err := net.DialTimeout("tcp", s.variables["client"], waitTimeout)
 	if err != nil {
 		return err
@@ -134,9 +134,9 @@ func readText(name string) string {
 	return string(text)
 }
 
-// finish waits for the end of a server that was told to stop, and shows its log if
+// awaitExit waits for the end of a server that was told to stop, and shows its log if
 // the test has failed.
-func (s *server) finish(t testing.TB) {
+func (s *server) awaitExit(t testing.TB) {
 	if s.running() && !closedInTime(s.ended) {
 		t.Errorf("server %s did not stop within %v", s.name, waitTimeout)
 		s.signal(syscall.SIGQUIT) // makes it log the stacks of all goroutines

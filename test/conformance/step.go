@@ -11,13 +11,13 @@ import (
 // barrier for them; on a busy host this can miss a line too many, but never fails a scenario that is right.
 const rawGraceMillis = 50
 
-// begin notes that step i starts now, and returns it.
-func (r *run) begin(i int) step {
+// beginStep notes that step i starts now, and returns it.
+func (r *run) beginStep(i int) step {
 	steps := r.scenario.Steps
-	r.doing = fmt.Sprintf("step %d (%s)", i+1, steps[i].title())
-	r.nextFrom = time.Time{}
+	r.activity = fmt.Sprintf("step %d (%s)", i+1, steps[i].title())
+	r.nextStepStart = time.Time{}
 	if i+1 < len(steps) && steps[i+1].AfterMillis > 0 {
-		r.nextFrom = time.Now().Add(duration(steps[i+1].AfterMillis))
+		r.nextStepStart = time.Now().Add(duration(steps[i+1].AfterMillis))
 	}
 	return steps[i]
 }
@@ -34,8 +34,8 @@ func (r *run) play(st step, want expectation) outcome {
 		direct = r.actWhenAvailable(st, want)
 	}
 	r.synchronize(st)
-	r.inbox.await(want.events(), waitTimeout+duration(st.RecordMillis))
-	return r.conclude(st, direct, want.events())
+	r.inbox.await(want.minEventCount(), waitTimeout+duration(st.RecordMillis))
+	return r.collectOutcome(st, direct, want.minEventCount())
 }
 
 // actWhenAvailable does a step once. That means waiting while the JetStream API refuses requests because it has no
@@ -60,7 +60,7 @@ func (r *run) readUntil(st step, want expectation) (direct outcome) {
 		if st.Request == nil {
 			return want.allowsResult(direct["result"])
 		}
-		return !r.inbox.await(want.events(), waitTimeout) || want.diff(r.outcome(direct, r.inbox.peek())) == ""
+		return !r.inbox.await(want.minEventCount(), waitTimeout) || want.diff(r.outcome(direct, r.inbox.peek())) == ""
 	})
 	return direct
 }
@@ -74,27 +74,27 @@ func (r *run) synchronize(st step) {
 	if !st.onlyReads() {
 		r.probe()
 	}
-	elapse(st.WaitMillis)
+	sleepMillis(st.WaitMillis)
 }
 
-// conclude takes what has arrived since the step before, expected events at least.
-func (r *run) conclude(st step, direct outcome, expected int) outcome {
-	elapse(st.QuietMillis)
+// collectOutcome takes what has arrived since the step before, expected events at least.
+func (r *run) collectOutcome(st step, direct outcome, expected int) outcome {
+	sleepMillis(st.QuietMillis)
 	r.flushAll()
 	if st.Log != nil {
 		r.server(st.Log.Server).markLog()
 	}
-	events := r.inbox.take(expected, r.nextFrom)
+	events := r.inbox.take(expected, r.nextStepStart)
 	if st.Ignore {
 		return outcome{"step": st.title(), "ignored": true}
 	}
 	return r.outcome(direct, events)
 }
 
-// stragglers returns what arrives after the last step.
-func (r *run) stragglers() outcome {
+// lateEvents returns what arrives after the last step.
+func (r *run) lateEvents() outcome {
 	if slices.ContainsFunc(slices.Collect(maps.Values(r.conns)), func(c *client) bool { return c.spec.Raw && !isClosed(c.ended) }) {
-		elapse(rawGraceMillis)
+		sleepMillis(rawGraceMillis)
 	}
 	r.probe()
 	r.flushAll()
@@ -108,7 +108,7 @@ func (r *run) act(st step) outcome {
 	switch {
 	case st.Connect != nil:
 		if err := r.connect(*st.Connect); err != nil {
-			direct["refused"] = r.refusal(err)
+			direct["refused"] = r.refusalReason(err)
 		}
 	case st.Close != "":
 		r.check(r.conn(st.Close).close())

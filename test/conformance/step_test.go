@@ -9,7 +9,7 @@ func TestPick(t *testing.T) {
 		"m:keys": `["k"]`, ":keys": `["l","m","n"]`, "n:pos": `true`, "m.k:~^v$": `true`, "l:len": `2`,
 		"l.*:shape": `[{"name":"string","x":["number"]},{"name":"string"}]`,
 	} {
-		if got := canonical(pick(v, []string{path})[path]); got != want {
+		if got := canonicalJSON(pick(v, []string{path})[path]); got != want {
 			t.Errorf("%s is %s, want %s", path, got, want)
 		}
 	}
@@ -24,7 +24,7 @@ func TestConditions(t *testing.T) {
 		`{"cluster.leader":"L"}`:     false,
 		`{"success":null}`:           false,
 	} {
-		if err := parse[condition](t, text).unmet(v); (err == nil) != holds {
+		if err := parse[condition](t, text).evaluate(v); (err == nil) != holds {
 			t.Errorf("%s: %v", text, err)
 		}
 	}
@@ -49,7 +49,7 @@ func TestStepsThatOnlyRead(t *testing.T) {
 
 func TestRolesFollowTheLeader(t *testing.T) {
 	r := newRun(t, &scenario{files: map[string]string{"N1.conf": "", "N2.conf": "", "N3.conf": ""}}, programs{})
-	roles := func() string { return canonical(r.names.withRoles([]any{"N1", "N2", "N3", "N4"})) }
+	roles := func() string { return canonicalJSON(r.normalizer.withRoles([]any{"N1", "N2", "N3", "N4"})) }
 	r.assignRoles(leaderSpec{As: "L", Others: []string{"F1", "F2"}}, groupInfo{Leader: "N2"})
 	if got := roles(); got != `["F1","L","F2","N4"]` {
 		t.Errorf("roles are %s", got)
@@ -72,7 +72,7 @@ func TestGroupIsSettled(t *testing.T) {
 		`{` + two + `}`:                           false,
 		`{"leader":"A","replicas":[{"current":true},{"current":true,"lag":1}]}`: false,
 	} {
-		if err := parse[groupInfo](t, text).unsettled(2, "Z"); (err == nil) != settled {
+		if err := parse[groupInfo](t, text).checkReady(2, "Z"); (err == nil) != settled {
 			t.Errorf("%s: %v", text, err)
 		}
 	}

@@ -16,12 +16,12 @@ const clientKind = json.Number("0")
 // trace is a trace message on its way into an outcome. Ids and times are dropped
 // after a check; what fails one is listed in the outcome.
 type trace struct {
-	shown      map[string]any
-	server     string   // its real name
-	hop        string   // as received; "" at the origin
-	renumbered string   // the hop as the outcome shows it
-	missing    []string // members that are absent or invalid
-	misplaced  []string // events that are out of order
+	normalized      map[string]any
+	server          string   // its real name
+	hop             string   // as received; "" at the origin
+	renumberedHop   string   // the hop as the outcome shows it
+	missingMembers  []string // members that are absent or invalid
+	misplacedEvents []string // events that are out of order
 }
 
 // traces shows the trace messages that one subscription got in a step, and returns
@@ -33,10 +33,10 @@ func (n *normalizer) traces(messages []*message) (shown []any, hops map[string]s
 	}
 	hops = renumberHops(traces)
 	slices.SortStableFunc(traces, func(a, b *trace) int {
-		return cmp.Or(compareHops(a.renumbered, b.renumbered), cmp.Compare(canonical(a.shown), canonical(b.shown)))
+		return cmp.Or(compareHops(a.renumberedHop, b.renumberedHop), cmp.Compare(canonicalJSON(a.normalized), canonicalJSON(b.normalized)))
 	})
 	for _, t := range traces {
-		shown = append(shown, t.shown)
+		shown = append(shown, t.normalized)
 	}
 	return shown, hops
 }
@@ -48,16 +48,16 @@ func (n *normalizer) trace(m *message) *trace {
 		body, err = decode(data)
 	}
 	if err != nil {
-		return &trace{shown: map[string]any{"unreadable": "not JSON: " + err.Error()}}
+		return &trace{normalized: map[string]any{"unreadable": "not JSON: " + err.Error()}}
 	}
-	t := &trace{shown: envelope(m)}
+	t := &trace{normalized: envelope(m)}
 	if encoding := m.encoding(); encoding != "" {
-		t.shown["encoding"] = encoding
+		t.normalized["encoding"] = encoding
 	}
-	maps.Copy(t.shown, asObject(body))
+	maps.Copy(t.normalized, asObject(body))
 	for _, key := range []string{"server", "request", "events"} {
-		if t.shown[key] == nil {
-			t.missing = append(t.missing, key)
+		if t.normalized[key] == nil {
+			t.missingMembers = append(t.missingMembers, key)
 		}
 	}
 	n.traceServer(t)
@@ -71,22 +71,22 @@ func (n *normalizer) trace(m *message) *trace {
 	if len(events) > 0 {
 		sortValues(events[1:])
 	}
-	if t.missing != nil {
-		slices.Sort(t.missing)
-		t.shown["missing"] = slices.Compact(t.missing)
+	if t.missingMembers != nil {
+		slices.Sort(t.missingMembers)
+		t.normalized["missing"] = slices.Compact(t.missingMembers)
 	}
-	if t.misplaced != nil {
-		t.shown["order"] = t.misplaced
+	if t.misplacedEvents != nil {
+		t.normalized["order"] = t.misplacedEvents
 	}
 	return t
 }
 
-func (t *trace) events() []any           { return asList(t.shown["events"]) }
-func (t *trace) request() map[string]any { return asObject(t.shown["request"]) }
+func (t *trace) events() []any           { return asList(t.normalized["events"]) }
+func (t *trace) request() map[string]any { return asObject(t.normalized["request"]) }
 
 // traceServer keeps the name, cluster and domain.
 func (n *normalizer) traceServer(t *trace) {
-	server := asObject(t.shown["server"])
+	server := asObject(t.normalized["server"])
 	t.server = asString(server["name"])
 	shown := map[string]any{"name": n.name(t.server)}
 	for _, key := range []string{"cluster", "domain"} {
@@ -96,10 +96,10 @@ func (n *normalizer) traceServer(t *trace) {
 	}
 	for _, key := range []string{"id", "host", "ver", "seq", "time"} {
 		if server[key] == nil || server[key] == "" {
-			t.missing = append(t.missing, "server."+key)
+			t.missingMembers = append(t.missingMembers, "server."+key)
 		}
 	}
-	t.shown["server"] = shown
+	t.normalized["server"] = shown
 }
 
 // traceRequest shortens header values, and the size as if they had been sent so.
@@ -130,14 +130,14 @@ func (t *trace) resize(bytes int) {
 func (n *normalizer) traceEvent(t *trace, i int, event map[string]any) {
 	kind := asString(event["type"])
 	if at, err := time.Parse(time.RFC3339Nano, asString(event["ts"])); err != nil || at.Year() < 2020 {
-		t.missing = append(t.missing, kind+".ts")
+		t.missingMembers = append(t.missingMembers, kind+".ts")
 	}
 	delete(event, "ts")
 	if kind == "in" || kind == "eg" {
 		number, _ := event["cid"].(json.Number)
 		delete(event, "cid")
 		if cid, err := strconv.ParseUint(number.String(), 10, 64); err != nil || cid == 0 {
-			t.missing = append(t.missing, kind+".cid")
+			t.missingMembers = append(t.missingMembers, kind+".cid")
 		} else if event["kind"] == clientKind { // it must be the one that INFO announced
 			event["cid"] = n.name(cmp.Or(n.clients[clientKey{t.server, cid}], "?"))
 		}
@@ -155,6 +155,6 @@ func (n *normalizer) traceEvent(t *trace, i int, event map[string]any) {
 		}
 	}
 	if (kind == "in") != (i == 0) || kind == "sm" && i != 1 {
-		t.misplaced = append(t.misplaced, fmt.Sprintf("event %d is %q", i, kind))
+		t.misplacedEvents = append(t.misplacedEvents, fmt.Sprintf("event %d is %q", i, kind))
 	}
 }

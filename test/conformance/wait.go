@@ -8,14 +8,14 @@ const (
 	waitTimeout = 30 * time.Second
 
 	// Polling starts with a short interval and backs off.
-	firstPoll   = 2 * time.Millisecond
-	longestPoll = 100 * time.Millisecond
+	minPollInterval = 2 * time.Millisecond
+	maxPollInterval = 100 * time.Millisecond
 )
 
 // poll calls done until it reports true, and reports whether it did in time.
 func poll(limit time.Duration, done func() bool) bool {
 	deadline := time.Now().Add(limit)
-	for interval := firstPoll; !done(); interval = min(interval*3/2, longestPoll) {
+	for interval := minPollInterval; !done(); interval = min(interval*3/2, maxPollInterval) {
 		if time.Now().After(deadline) {
 			return false
 		}
@@ -33,8 +33,8 @@ func (r *run) await(missing func() error) {
 	}
 }
 
-// elapse lets the time pass that a scenario states, for a timer of the server.
-func elapse(millis int) { <-time.After(duration(millis)) }
+// sleepMillis lets the time pass that a scenario states, for a timer of the server.
+func sleepMillis(millis int) { <-time.After(duration(millis)) }
 
 func duration(millis int) time.Duration { return time.Duration(millis) * time.Millisecond }
 

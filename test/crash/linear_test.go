@@ -24,8 +24,8 @@ type entry struct {
 	revision uint64
 }
 
-// call is a client's operation on a key.
-type call struct {
+// operation is a client's operation on a key.
+type operation struct {
 	key   string
 	write bool   // else a read
 	value string // written, "" to delete
@@ -44,7 +44,7 @@ var bucket = porcupine.NondeterministicModel{
 	Partition: func(history []porcupine.Operation) (keys [][]porcupine.Operation) {
 		at := make(map[string]int)
 		for _, o := range history {
-			k := o.Input.(call).key
+			k := o.Input.(operation).key
 			if _, ok := at[k]; !ok {
 				at[k], keys = len(keys), append(keys, nil)
 			}
@@ -53,12 +53,12 @@ var bucket = porcupine.NondeterministicModel{
 		return keys
 	},
 	Init:              func() []any { return []any{entry{}} },
-	Step:              func(state, input, output any) []any { return next(state.(entry), input.(call), output.(outcome)) },
+	Step:              func(state, input, output any) []any { return next(state.(entry), input.(operation), output.(outcome)) },
 	DescribeOperation: func(input, output any) string { return fmt.Sprintf("%+v -> %+v", input, output) },
 }
 
 // next returns the possible states of a key after an operation with an outcome, or none if that outcome is impossible.
-func next(e entry, c call, a outcome) []any {
+func next(e entry, c operation, a outcome) []any {
 	fits := c.last == 0 || e.revision == 0 && e.value != "" || e.revision == c.last
 	switch {
 	case !c.write:
@@ -172,18 +172,18 @@ func (h *history) judge(t *testing.T) {
 const (
 	// keyAge is how long the same three keys are used. The search slows down with the length of a key's history.
 	keyAge = time.Second
-	// callPace is how long a client waits between two operations.
-	callPace = time.Millisecond
+	// operationInterval is how long a client waits between two operations.
+	operationInterval = time.Millisecond
 )
 
 // work uses the bucket until ctx is over or the connection is closed for good.
 func (h *history) work(ctx context.Context, js jetstream.JetStream, kv jetstream.KeyValue, client int, rng *rand.Rand) {
 	seen := make(map[string]uint64)
-	pace := time.NewTicker(callPace)
+	pace := time.NewTicker(operationInterval)
 	defer pace.Stop()
 	for i := 0; ctx.Err() == nil && !js.Conn().IsClosed(); i++ {
 		<-pace.C
-		c := call{key: fmt.Sprintf("%c%d", 'a'+rng.IntN(3), time.Since(h.began)/keyAge)}
+		c := operation{key: fmt.Sprintf("%c%d", 'a'+rng.IntN(3), time.Since(h.began)/keyAge)}
 		switch rng.IntN(6) {
 		case 0, 1:
 			c.write, c.value = true, fmt.Sprintf("%d.%d.%d", client, i, rng.Uint32())
@@ -212,7 +212,7 @@ func (h *history) work(ctx context.Context, js jetstream.JetStream, kv jetstream
 }
 
 // do performs the operation.
-func (c call) do(ctx context.Context, js jetstream.JetStream, kv jetstream.KeyValue) (a outcome) {
+func (c operation) do(ctx context.Context, js jetstream.JetStream, kv jetstream.KeyValue) (a outcome) {
 	var err error
 	switch {
 	case !c.write:

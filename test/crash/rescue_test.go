@@ -37,9 +37,9 @@ func (x *trio) expect(success bool, input string, args, words []string) {
 	}
 }
 
-// expectOnlyLeaderAnswers requests the info of stream S on each server. While it has a leader no follower may respond,
+// expectOnlyLeaderResponds requests the info of stream S on each server. While it has a leader no follower may respond,
 // not even one whose server is about to rejoin the meta group: it may lack messages. [JC-21]
-func (x *trio) expectOnlyLeaderAnswers() {
+func (x *trio) expectOnlyLeaderResponds() {
 	x.t.Helper()
 	for i, js := range x.near {
 		ctx, cancel := context.WithTimeout(x.t.Context(), 100*time.Millisecond)
@@ -145,7 +145,7 @@ func TestTwoOfThreeAreGoneForGood(t *testing.T) {
 		x.servers[i] = harness.StartBinary(t, x.configs[i])
 	}
 	harness.Until(t, "three servers have everything again", func() bool {
-		x.expectOnlyLeaderAnswers()
+		x.expectOnlyLeaderResponds()
 		return x.complete(3)
 	})
 	publish(25)

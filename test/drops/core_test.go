@@ -53,21 +53,21 @@ var stories = map[string]struct {
 	"auto_unsubscribe": {subject: "some", from: "x", to: "x", n: 2, tell: func(t *testing.T, srv harness.Server) {
 		reader, writer := open(t, srv), open(t, srv)
 		reader.Send(t, "SUB some 1|UNSUB 1 2|")
-		reader.Alive(t)
+		reader.ExpectAlive(t)
 		writer.Send(t, strings.Repeat("PUB some 1|x|", 4))
-		writer.Alive(t)
+		writer.ExpectAlive(t)
 	}},
 	"client_closed": {to: "x", tell: func(t *testing.T, srv harness.Server) {
 		reader := open(t, srv)
 		reader.Send(t, "SUB much 1|")
-		reader.Alive(t)
+		reader.ExpectAlive(t)
 		flood(t, as(t, srv, "a"))
 		reader.Close()
 	}},
 	"slow_consumer": {to: "x", config: "max_pending: 1MB", tell: func(t *testing.T, srv harness.Server) {
 		reader := open(t, srv)
 		reader.Send(t, "SUB much 1|")
-		reader.Alive(t)
+		reader.ExpectAlive(t)
 		a := as(t, srv, "a")
 		harness.Until(t, "the reader is closed", func() bool {
 			harness.Publish(t, a, "much", strings.Repeat("x", 60_000))
@@ -77,14 +77,14 @@ var stories = map[string]struct {
 	"link_down": {to: "x", tell: func(t *testing.T, srv harness.Server) {
 		leaf := harness.OpenLeaf(t, srv)
 		leaf.Send(t, `CONNECT {"user":"a","pass":"a","name":"x"}|LS+ much|`)
-		leaf.Alive(t)
+		leaf.ExpectAlive(t)
 		flood(t, as(t, srv, "a"))
 		leaf.Close()
 	}},
 	"max_payload": {subject: "large", from: "x", n: 1, tell: func(t *testing.T, srv harness.Server) {
 		w := open(t, srv)
 		w.Send(t, "PUB large 99999999|")
-		w.Rest(t)
+		w.ReadUntilClosed(t)
 	}},
 	"trace_denied": {subject: "fine", from: "few", n: 1, tell: func(t *testing.T, srv harness.Server) {
 		few := as(t, srv, "few")
@@ -94,7 +94,7 @@ var stories = map[string]struct {
 	"no_trace_support": {subject: "far", from: "a", to: "x", n: 1, tell: func(t *testing.T, srv harness.Server) {
 		leaf := harness.OpenLeaf(t, srv)
 		leaf.Send(t, `CONNECT {"user":"a","pass":"a","name":"x","headers":true}|LS+ far|`)
-		leaf.Alive(t)
+		leaf.ExpectAlive(t)
 		header := nats.Header{"Nats-Trace-Dest": {"traces"}, "Nats-Trace-Only": {"true"}}
 		harness.PublishMsg(t, as(t, srv, "a"), &nats.Msg{Subject: "far", Header: header})
 	}},
@@ -120,7 +120,7 @@ func open(t *testing.T, srv harness.Server) *harness.Wire {
 	t.Helper()
 	w := harness.OpenWire(t, srv)
 	w.Send(t, `CONNECT {"user":"a","pass":"a","name":"x","verbose":false,"pedantic":false}|`)
-	w.Alive(t)
+	w.ExpectAlive(t)
 	return w
 }
 
@@ -141,9 +141,9 @@ func TestTooLargeFromLeafnode(t *testing.T) {
 	srv := harness.StartEmbedded(t, shop)
 	leaf := harness.OpenLeaf(t, srv)
 	leaf.Send(t, `CONNECT {"user":"a","pass":"a","name":"x"}|`)
-	leaf.Alive(t)
+	leaf.ExpectAlive(t)
 	leaf.Send(t, "LMSG large 99999999|")
-	leaf.Rest(t)
+	leaf.ReadUntilClosed(t)
 	if x := wants(t, srv, "A", "max_payload", 1); x.Subject != "large" || x.From.Kind != "Leafnode" || x.From.Name != "x" {
 		t.Errorf("the example is %+v", x)
 	}
@@ -167,7 +167,7 @@ func TestUnknownAccount(t *testing.T) {
 	w.Send(t, `CONNECT {"server_id":"N","name":"N","cluster":"C","headers":true,"lnoc":true}|`+
 		`INFO {"server_id":"N","server_name":"N","proto":3,"host":"127.0.0.1","port":1,"headers":true,"cluster":"C","lnoc":true}|`+
 		"RMSG NOBODY orders 1|x|")
-	w.Alive(t)
+	w.ExpectAlive(t)
 	if x := wants(t, srv, "SYS", "unknown_account", 1); x.Subject != "orders" || x.From.Kind != "Router" {
 		t.Errorf("the example is %+v", x)
 	}

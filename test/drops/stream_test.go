@@ -131,7 +131,7 @@ func TestTooManyRequests(t *testing.T) {
 	harness.Request(t, nc, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["job"]}`)
 	w := harness.OpenWire(t, srv)
 	w.Send(t, `CONNECT {"verbose":false,"name":"x"}|`)
-	w.Alive(t)
+	w.ExpectAlive(t)
 	w.Send(t, strings.Repeat("PUB job 0||", 20))
 	if x := wants(t, srv, "$G", "too_many_requests", 0); x.Subject != "job" || x.From.Name != "x" {
 		t.Errorf("the example is %+v", x)

@@ -19,15 +19,15 @@ import (
 // servers. If the process was started for a [Crowd], Main runs that instead.
 func Main(m *testing.M) {
 	if task := os.Getenv(crowdVariable); task != "" {
-		if err := beCrowd(task); err != nil {
+		if err := runCrowd(task); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
 		return
 	}
 	code := m.Run()
-	if built.dir != "" {
-		if err := os.RemoveAll(built.dir); err != nil {
+	if builtBinary.dir != "" {
+		if err := os.RemoveAll(builtBinary.dir); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			code = 1
 		}
@@ -35,8 +35,8 @@ func Main(m *testing.M) {
 	os.Exit(code)
 }
 
-// built is the binary under test, made once per test process.
-var built struct {
+// builtBinary is the binary under test, made once per test process.
+var builtBinary struct {
 	once sync.Once
 	dir  string // to remove; empty if it was not built here
 	path string
@@ -47,23 +47,23 @@ var built struct {
 // yet.
 func Binary(t testing.TB) string {
 	t.Helper()
-	built.once.Do(func() {
-		if built.path = os.Getenv("MIDGE_TEST_BIN"); built.path != "" {
+	builtBinary.once.Do(func() {
+		if builtBinary.path = os.Getenv("MIDGE_TEST_BIN"); builtBinary.path != "" {
 			return
 		}
-		if built.dir, built.err = os.MkdirTemp("", "midge-test"); built.err != nil {
+		if builtBinary.dir, builtBinary.err = os.MkdirTemp("", "midge-test"); builtBinary.err != nil {
 			return
 		}
-		built.path = filepath.Join(built.dir, "midge")
-		out, err := exec.Command("go", "build", "-o", built.path, "github.com/midge-nats/midge/cmd/midge").CombinedOutput()
+		builtBinary.path = filepath.Join(builtBinary.dir, "midge")
+		out, err := exec.Command("go", "build", "-o", builtBinary.path, "github.com/midge-nats/midge/cmd/midge").CombinedOutput()
 		if err != nil {
-			built.err = fmt.Errorf("build midge: %w\n%s", err, out)
+			builtBinary.err = fmt.Errorf("build midge: %w\n%s", err, out)
 		}
 	})
-	if built.err != nil {
-		t.Fatal(built.err)
+	if builtBinary.err != nil {
+		t.Fatal(builtBinary.err)
 	}
-	return built.path
+	return builtBinary.path
 }
 
 // process is a server that runs as a program.
@@ -95,7 +95,7 @@ func startProgram(t testing.TB, path, config string) Server {
 	t.Helper()
 	dir := t.TempDir()
 	p := &process{config: filepath.Join(dir, "server.conf"), log: &logBuffer{}, done: make(chan struct{})}
-	write(t, p.config, complete(config))
+	write(t, p.config, addDefaultListeners(config))
 	p.cmd = exec.Command(path, "-c", p.config, "--ports_file_dir", dir)
 	p.cmd.Stdout, p.cmd.Stderr = p.log, p.log
 	if err := p.cmd.Start(); err != nil {
@@ -121,7 +121,7 @@ func startProgram(t testing.TB, path, config string) Server {
 		data, err := os.ReadFile(file)
 		return err == nil && json.Unmarshal(data, &p.ports) == nil && len(p.ports.NATS) > 0
 	})
-	ready(t, p)
+	awaitReady(t, p)
 	return p
 }
 
@@ -138,7 +138,7 @@ func (p *process) Log() string           { return p.log.String() }
 // Reload rewrites the configuration file and sends SIGHUP. [C-15]
 func (p *process) Reload(t testing.TB, config string) {
 	t.Helper()
-	write(t, p.config, complete(config))
+	write(t, p.config, addDefaultListeners(config))
 	p.signal(t, syscall.SIGHUP)
 }
 

@@ -11,11 +11,11 @@ import (
 
 // Cable is a TCP proxy in front of a server. It can cut, stall, slow down or silently drop the traffic.
 type Cable struct {
-	listener net.Listener
-	to       string // the address of the server
+	listener   net.Listener
+	targetAddr string // the address of the server
 
 	mu    sync.Mutex // guards the fields below
-	ends  []net.Conn
+	conns []net.Conn
 	muted bool          // data is dropped while the connections stay open
 	delay time.Duration // of each write
 
@@ -30,7 +30,7 @@ func NewCable(t testing.TB, to string) *Cable {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &Cable{listener: l, to: to}
+	c := &Cable{listener: l, targetAddr: to}
 	t.Cleanup(func() {
 		_ = l.Close()
 		c.Release()
@@ -49,33 +49,33 @@ func (c *Cable) accept() {
 		if err != nil {
 			return
 		}
-		far, err := net.Dial("tcp", c.to)
+		far, err := net.Dial("tcp", c.targetAddr)
 		if err != nil {
 			_ = near.Close()
 			continue
 		}
 		c.mu.Lock()
-		c.ends = append(c.ends, near, far)
+		c.conns = append(c.conns, near, far)
 		c.mu.Unlock()
-		go c.carry(near, far)
-		go c.carry(far, near)
+		go c.forward(near, far)
+		go c.forward(far, near)
 	}
 }
 
-// carry copies data in one direction.
-func (c *Cable) carry(from, to net.Conn) {
-	_, _ = io.Copy(lossy{to, c}, from) // ends with either connection
+// forward copies data in one direction.
+func (c *Cable) forward(from, to net.Conn) {
+	_, _ = io.Copy(faultWriter{to, c}, from) // ends with either connection
 	_ = from.Close()
 	_ = to.Close()
 }
 
-// lossy is a writer that applies the cable's faults.
-type lossy struct {
+// faultWriter is a writer that applies the cable's faults.
+type faultWriter struct {
 	to    net.Conn
 	cable *Cable
 }
 
-func (l lossy) Write(b []byte) (int, error) {
+func (l faultWriter) Write(b []byte) (int, error) {
 	l.cable.mu.Lock()
 	muted, delay := l.cable.muted, l.cable.delay
 	holdAt, released := l.cable.holdAt, l.cable.released
@@ -123,15 +123,15 @@ func (c *Cable) Release() {
 func (c *Cable) Mute() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.muted = len(c.ends) > 0
+	c.muted = len(c.conns) > 0
 }
 
 // Cut closes the connections. The cable still accepts new ones.
 func (c *Cable) Cut() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, end := range c.ends {
+	for _, end := range c.conns {
 		_ = end.Close()
 	}
-	c.ends, c.muted = nil, false
+	c.conns, c.muted = nil, false
 }

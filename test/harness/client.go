@@ -121,9 +121,9 @@ func Expect(t testing.TB, sub *nats.Subscription, subject, data string) *nats.Ms
 	return m
 }
 
-// Reaches waits until what one client publishes another one gets: interest is
+// AwaitDelivery waits until what one client publishes another one gets: interest is
 // there, on every server between them.
-func Reaches(t testing.TB, from, to *nats.Conn, subject string) {
+func AwaitDelivery(t testing.TB, from, to *nats.Conn, subject string) {
 	t.Helper()
 	sub := Subscribe(t, to, subject)
 	defer func() {
@@ -133,17 +133,17 @@ func Reaches(t testing.TB, from, to *nats.Conn, subject string) {
 	}()
 	Until(t, "a message on "+subject+" arrives", func() bool {
 		Publish(t, from, subject, "x")
-		_, err := sub.NextMsg(again)
+		_, err := sub.NextMsg(resendInterval)
 		return err == nil
 	})
 }
 
-// again is how long to wait for a message before sending it once more.
-const again = 50 * time.Millisecond
+// resendInterval is how long to wait for a message before sending it once more.
+const resendInterval = 50 * time.Millisecond
 
-// Nothing checks that no message is pending or in flight. Publishers must have been flushed, so that their messages
+// ExpectNothing checks that no message is pending or in flight. Publishers must have been flushed, so that their messages
 // are queued for nc ahead of the PONG that this function waits for.
-func Nothing(t testing.TB, nc *nats.Conn, sub *nats.Subscription) {
+func ExpectNothing(t testing.TB, nc *nats.Conn, sub *nats.Subscription) {
 	t.Helper()
 	Flush(t, nc)
 	if n, _, err := sub.Pending(); err != nil || n != 0 {
@@ -247,9 +247,9 @@ func Connz(t testing.TB, srv Server, query string) []ConnInfo {
 	return page.Connections
 }
 
-// ClosedFor waits until the connection of that name, or of that cid when name
+// AwaitCloseReason waits until the connection of that name, or of that cid when name
 // is empty, is in the list of closed ones, and returns the reason. [P-29]
-func ClosedFor(t testing.TB, srv Server, name string, cid uint64) string {
+func AwaitCloseReason(t testing.TB, srv Server, name string, cid uint64) string {
 	t.Helper()
 	var reason string
 	Until(t, "the connection is listed as closed", func() bool {

@@ -19,8 +19,8 @@ const crowdVariable = "MIDGE_TEST_CROWD"
 // Crowd is many clients that connect to a server from a separate process, so that their CPU time and file descriptors
 // are not the test's.
 type Crowd struct {
-	Clients  int
-	Messages int // per second from all clients together, each to another client
+	Clients           int
+	MessagesPerSecond int // per second from all clients together, each to another client
 }
 
 // Start connects all clients, each with a subscription, and returns when the server knows them.
@@ -32,7 +32,7 @@ func (c Crowd) Start(t testing.TB, srv Server) {
 		t.Fatal(err)
 	}
 	cmd := exec.Command(program)
-	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%s %d %d", crowdVariable, srv.Addr(), c.Clients, c.Messages))
+	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%s %d %d", crowdVariable, srv.Addr(), c.Clients, c.MessagesPerSecond))
 	cmd.Stderr = os.Stderr
 	stay, err := cmd.StdinPipe()
 	if err != nil {
@@ -56,11 +56,11 @@ func (c Crowd) Start(t testing.TB, srv Server) {
 	}
 }
 
-// beCrowd is the main function of the crowd's process. It returns when the test closes its input.
-func beCrowd(task string) error {
+// runCrowd is the main function of the crowd's process. It returns when the test closes its input.
+func runCrowd(task string) error {
 	var addr string
 	var c Crowd
-	if _, err := fmt.Sscan(task, &addr, &c.Clients, &c.Messages); err != nil {
+	if _, err := fmt.Sscan(task, &addr, &c.Clients, &c.MessagesPerSecond); err != nil {
 		return err
 	}
 	conns := make([]net.Conn, c.Clients)
@@ -76,7 +76,7 @@ func beCrowd(task string) error {
 		io.Copy(io.Discard, os.Stdin) // EOF or an error: both end the crowd
 		close(gone)
 	}()
-	return c.talk(conns, gone)
+	return c.publishLoop(conns, gone)
 }
 
 // joinCrowd connects a client, and responds to the server's pings as long as it is there.
@@ -110,8 +110,8 @@ func joinCrowd(addr string, i int) (net.Conn, error) {
 	return nc, nil
 }
 
-// talk sends messages from one client to the next until the test is over.
-func (c Crowd) talk(conns []net.Conn, gone <-chan struct{}) error {
+// publishLoop sends messages from one client to the next until the test is over.
+func (c Crowd) publishLoop(conns []net.Conn, gone <-chan struct{}) error {
 	const ticks = 100 // per second
 	tick := time.NewTicker(time.Second / ticks)
 	defer tick.Stop()
@@ -121,7 +121,7 @@ func (c Crowd) talk(conns []net.Conn, gone <-chan struct{}) error {
 			return nil
 		case <-tick.C:
 		}
-		for range c.Messages / ticks {
+		for range c.MessagesPerSecond / ticks {
 			n++
 			if _, err := fmt.Fprintf(conns[n%len(conns)], "PUB crowd.%d 16\r\n0123456789abcdef\r\n", (n+1)%len(conns)); err != nil {
 				return err

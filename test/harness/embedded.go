@@ -17,12 +17,12 @@ import (
 
 // embedded is a server inside the test process.
 type embedded struct {
-	srv    *server.Server
-	config string // its configuration file
-	log    *logBuffer
-	ports  server.Ports
-	ending sync.Once
-	done   chan struct{} // closed when nothing of it runs any more
+	srv      *server.Server
+	config   string // its configuration file
+	log      *logBuffer
+	ports    server.Ports
+	stopOnce sync.Once
+	done     chan struct{} // closed when nothing of it runs any more
 }
 
 // StartEmbedded starts a server inside the test. It reads its configuration as
@@ -30,7 +30,7 @@ type embedded struct {
 func StartEmbedded(t testing.TB, config string) Server {
 	t.Helper()
 	e := &embedded{config: filepath.Join(t.TempDir(), "server.conf"), log: &logBuffer{}, done: make(chan struct{})}
-	write(t, e.config, complete(config))
+	write(t, e.config, addDefaultListeners(config))
 	opts, _, err := conf.Load(e.config)
 	if err != nil {
 		t.Fatalf("configuration: %v", err)
@@ -83,7 +83,7 @@ func (e *embedded) Log() string           { return e.log.String() }
 // Reload rewrites the configuration file and has the server read it.
 func (e *embedded) Reload(t testing.TB, config string) {
 	t.Helper()
-	write(t, e.config, complete(config))
+	write(t, e.config, addDefaultListeners(config))
 	if err := e.srv.Reload(); err != nil {
 		t.Fatalf("reload: %v", err)
 	}
@@ -95,7 +95,7 @@ func (e *embedded) LameDuck(testing.TB) { go e.srv.LameDuckShutdown() }
 // Stop shuts down and waits until nothing of the server runs any more.
 func (e *embedded) Stop(t testing.TB) {
 	t.Helper()
-	e.ending.Do(func() { go e.srv.Shutdown() })
+	e.stopOnce.Do(func() { go e.srv.Shutdown() })
 	select {
 	case <-e.done:
 	case <-time.After(timeout):
@@ -116,7 +116,7 @@ func InProcess(srv Server) (nats.Option, bool) {
 // newLogger returns a logger that writes each line to buf with its level in brackets, as the binary does. Tests read
 // buf, which unlike a testutil.Log never drops lines.
 func newLogger(buf *logBuffer) *testutil.Log {
-	return &testutil.Log{Also: func(line string) {
+	return &testutil.Log{OnLine: func(line string) {
 		level, text, _ := strings.Cut(line, " ")
 		_, _ = fmt.Fprintf(buf, "[%s] %s\n", level, strings.TrimRight(text, "\n")) // writing to a buffer cannot fail
 	}}

@@ -2,9 +2,9 @@ package harness
 
 import "testing"
 
-// Knows reports whether a server has an interest in exactly this subject, in any
+// HasInterest reports whether a server has an interest in exactly this subject, in any
 // account: its own or another server's.
-func Knows(t testing.TB, srv Server, subject string) bool {
+func HasInterest(t testing.TB, srv Server, subject string) bool {
 	t.Helper()
 	var page struct {
 		List []struct {

@@ -31,12 +31,12 @@ func StartReleased(t testing.TB, commit, config string) Server {
 	return startProgram(t, path, config)
 }
 
-// buildingReleased keeps the tests of one process from building the same binary.
-var buildingReleased sync.Mutex
+// releasedBuildMu keeps the tests of one process from building the same binary.
+var releasedBuildMu sync.Mutex
 
 func buildReleased(root, commit string) (path string, err error) {
-	buildingReleased.Lock()
-	defer buildingReleased.Unlock()
+	releasedBuildMu.Lock()
+	defer releasedBuildMu.Unlock()
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", err

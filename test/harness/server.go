@@ -55,7 +55,7 @@ type Starter func(t testing.TB, config string) Server
 func EverywhereStarted(t *testing.T, scenario func(t *testing.T, start Starter)) {
 	t.Helper()
 	t.Parallel()
-	for _, way := range ways {
+	for _, way := range runModes {
 		if only := os.Getenv("MIDGE_TEST_ONLY"); only != "" && only != way.name {
 			continue
 		}
@@ -66,8 +66,8 @@ func EverywhereStarted(t *testing.T, scenario func(t *testing.T, start Starter))
 	}
 }
 
-// ways are the ways in which a server can run.
-var ways = []struct {
+// runModes are the ways in which a server can run.
+var runModes = []struct {
 	name  string
 	start Starter
 }{
@@ -90,8 +90,8 @@ var (
 	hasHTTP   = regexp.MustCompile(`(?m)^http:`)
 )
 
-// complete adds the listeners that a configuration leaves out.
-func complete(config string) string {
+// addDefaultListeners adds the listeners that a configuration leaves out.
+func addDefaultListeners(config string) string {
 	var b strings.Builder
 	if !hasListen.MatchString(config) {
 		b.WriteString("listen: \"127.0.0.1:-1\"\n")
@@ -104,9 +104,9 @@ func complete(config string) string {
 	return b.String()
 }
 
-// Needs skips a test, with a visible message, on a server older than the feature: scenarios are also run against other
+// NeedVersion skips a test, with a visible message, on a server older than the feature: scenarios are also run against other
 // servers than midge.
-func Needs(t testing.TB, srv Server, version, feature string) {
+func NeedVersion(t testing.TB, srv Server, version, feature string) {
 	t.Helper()
 	have := ReadInfo(t, srv).Version
 	if olderThan(have, version) {
@@ -116,11 +116,11 @@ func Needs(t testing.TB, srv Server, version, feature string) {
 
 // olderThan compares versions by their first two numbers.
 func olderThan(have, want string) bool {
-	h, w := numbers(have), numbers(want)
+	h, w := majorMinor(have), majorMinor(want)
 	return h[0] < w[0] || h[0] == w[0] && h[1] < w[1]
 }
 
-func numbers(version string) (n [2]int) {
+func majorMinor(version string) (n [2]int) {
 	for i, part := range strings.SplitN(strings.TrimPrefix(version, "v"), ".", 3) {
 		if i < len(n) {
 			n[i], _ = strconv.Atoi(part) // 0 for what is no number

@@ -19,10 +19,10 @@ import (
 
 // Authority is a certificate authority for one test.
 type Authority struct {
-	dir  string
-	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
-	next atomic.Int64 // serial number
+	dir    string
+	cert   *x509.Certificate
+	key    *ecdsa.PrivateKey
+	serial atomic.Int64 // serial number
 
 	// File is the authority's certificate.
 	File string
@@ -55,7 +55,7 @@ func NewAuthority(t testing.TB) *Authority {
 // may call it at once.
 func (a *Authority) Issue(t testing.TB, name, email string) (certFile, keyFile string) {
 	t.Helper()
-	serial := a.next.Add(1) + 1 // 1 is the authority's own
+	serial := a.serial.Add(1) + 1 // 1 is the authority's own
 	key := newKey(t)
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: name},

@@ -12,8 +12,8 @@ import (
 // for happens much sooner.
 const timeout = 20 * time.Second
 
-// pace is the polling interval of Until and Within.
-const pace = 2 * time.Millisecond
+// pollInterval is the polling interval of Until and Within.
+const pollInterval = 2 * time.Millisecond
 
 // Until polls until a condition holds. what describes the condition in the failure message.
 func Until(t testing.TB, what string, condition func() bool) {
@@ -25,7 +25,7 @@ func Until(t testing.TB, what string, condition func() bool) {
 func Within(t testing.TB, timeout time.Duration, what string, condition func() bool) {
 	t.Helper()
 	deadline := time.After(timeout)
-	tick := time.NewTicker(pace)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for !condition() {
 		select {

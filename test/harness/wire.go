@@ -100,7 +100,7 @@ func ReadInfo(t testing.TB, srv Server) Info {
 	t.Helper()
 	w := OpenWire(t, srv)
 	w.Close()
-	ClosedFor(t, srv, "", w.Info.ClientID)
+	AwaitCloseReason(t, srv, "", w.Info.ClientID)
 	return w.Info
 }
 
@@ -168,8 +168,8 @@ func (w *Wire) ReadInfo(t testing.TB) Info {
 	return info
 }
 
-// Rest reads lines until the server closes; PING and INFO are left out.
-func (w *Wire) Rest(t testing.TB) []string {
+// ReadUntilClosed reads lines until the server closes; PING and INFO are left out.
+func (w *Wire) ReadUntilClosed(t testing.TB) []string {
 	t.Helper()
 	var lines []string
 	for {
@@ -183,8 +183,8 @@ func (w *Wire) Rest(t testing.TB) []string {
 	}
 }
 
-// Alive checks that the connection still responds to a PING, and returns the lines that precede the PONG.
-func (w *Wire) Alive(t testing.TB) []string {
+// ExpectAlive checks that the connection still responds to a PING, and returns the lines that precede the PONG.
+func (w *Wire) ExpectAlive(t testing.TB) []string {
 	t.Helper()
 	w.Send(t, "PING|")
 	var lines []string
@@ -201,9 +201,9 @@ func (w *Wire) Alive(t testing.TB) []string {
 	}
 }
 
-// ready waits until a server accepts connections and has closed the probing one. The ports file is written before the
+// awaitReady waits until a server accepts connections and has closed the probing one. The ports file is written before the
 // ports are served.
-func ready(t testing.TB, srv Server) {
+func awaitReady(t testing.TB, srv Server) {
 	t.Helper()
 	var port int
 	Until(t, "the server accepts connections", func() bool {
@@ -220,8 +220,8 @@ func ready(t testing.TB, srv Server) {
 	})
 }
 
-// Drained discards input until the connection ends and returns the number of bytes.
-func (w *Wire) Drained(t testing.TB) int64 {
+// Drain discards input until the connection ends and returns the number of bytes.
+func (w *Wire) Drain(t testing.TB) int64 {
 	t.Helper()
 	if err := w.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		return 0

@@ -23,9 +23,9 @@ func TestLeafnodeMayAddHeadersToAFullMessage(t *testing.T) {
 	}
 	send(2000)
 	harness.Expect(t, sub, "full", strings.Repeat("x", 2000))
-	w.Alive(t)
+	w.ExpectAlive(t)
 	send(2001)
-	if rest := w.Rest(t); !slices.Contains(rest, "-ERR 'Maximum Payload Violation'") {
+	if rest := w.ReadUntilClosed(t); !slices.Contains(rest, "-ERR 'Maximum Payload Violation'") {
 		t.Errorf("a payload above the limit gets the response %q", rest)
 	}
 }

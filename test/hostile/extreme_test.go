@@ -44,7 +44,7 @@ func TestExtremeRequests(t *testing.T) {
 				harness.Connect(t, x.servers[0], nats.UserInfo("a", "a")) // whom KICK finds under id 1
 				x.app, x.sys = newAsker(t, x.servers[0], "a"), newAsker(t, x.servers[0], "sys")
 				routes := linkIDs(t, x.servers[0])
-				for _, part := range []func(){x.streamConfigs, x.consumerConfigs, x.pullsAndAcks, x.publishHeaders, x.apiCalls, x.systemRequests, x.pages} {
+				for _, part := range []func(){x.streamConfigs, x.consumerConfigs, x.pullsAndAcks, x.publishHeaders, x.apiRequests, x.systemRequests, x.pages} {
 					x.resetStream()
 					part()
 				}
@@ -207,18 +207,18 @@ func (x *extremes) publishHeaders() {
 	}
 }
 
-// apiCall describes how an API request is tried. Without fields it is sent with bodies that fit no request.
-type apiCall struct {
+// apiRequest describes how an API request is tried. Without fields it is sent with bodies that fit no request.
+type apiRequest struct {
 	subject string
 	valid   object
 	fields  []field
 }
 
-// apiCalls sends the requests that create nothing. It fails for a request that it does not know.
-func (x *extremes) apiCalls() {
+// apiRequests sends the requests that create nothing. It fails for a request that it does not know.
+func (x *extremes) apiRequests() {
 	list, step, peer := fieldsOf[api.ListRequest](), fieldsOf[api.StepDownRequest](), fieldsOf[api.PeerRequest]()
 	nowhere := object{"placement": object{"preferred": "nobody"}}
-	requests := []apiCall{
+	requests := []apiRequest{
 		{"INFO", nil, nil}, {"STREAM.CREATE.N", nil, nil}, {"STREAM.UPDATE.N", nil, nil}, {"STREAM.DELETE.N", nil, nil},
 		{"CONSUMER.CREATE.S", nil, nil}, {"CONSUMER.CREATE.S.N", nil, nil}, {"CONSUMER.CREATE.S.N.f", nil, nil}, {"CONSUMER.DURABLE.CREATE.S.N", nil, nil},
 		{"CONSUMER.INFO.S.C", nil, nil}, {"CONSUMER.DELETE.S.N", nil, nil}, {"STREAM.CANCEL_MOVE.S", nil, nil},
@@ -239,7 +239,7 @@ func (x *extremes) apiCalls() {
 	}
 	for _, m := range inSource(x.t, `(newSystemEndpoint\()?newEndpoint\("([^"]+)"`, "jetstream/*.go") {
 		pattern := strings.Split(m[2], ".")
-		i := slices.IndexFunc(requests, func(c apiCall) bool {
+		i := slices.IndexFunc(requests, func(c apiRequest) bool {
 			return slices.EqualFunc(pattern, strings.Split(c.subject, "."), func(p, s string) bool { return p == s || p == "*" || p == ">" })
 		})
 		if i < 0 {

@@ -26,7 +26,7 @@ func ends(t *testing.T, srv harness.Server, w *harness.Wire, errText, reason str
 	if errText != mute {
 		want = "-ERR '" + errText + "'"
 	}
-	if got := strings.Join(w.Rest(t), "|"); got != want {
+	if got := strings.Join(w.ReadUntilClosed(t), "|"); got != want {
 		t.Errorf("response %q, want %q", got, want)
 	}
 	closedFor(t, srv, w, reason)
@@ -37,7 +37,7 @@ func ends(t *testing.T, srv harness.Server, w *harness.Wire, errText, reason str
 func endsUnread(t *testing.T, srv harness.Server, w *harness.Wire, errText, reason string) {
 	t.Helper()
 	want := "-ERR '" + errText + "'"
-	if got := strings.Join(w.Rest(t), "|"); got != want && got != "" {
+	if got := strings.Join(w.ReadUntilClosed(t), "|"); got != want && got != "" {
 		t.Errorf("response %q, want %q or a reset", got, want)
 	}
 	closedFor(t, srv, w, reason)
@@ -45,7 +45,7 @@ func endsUnread(t *testing.T, srv harness.Server, w *harness.Wire, errText, reas
 
 func closedFor(t *testing.T, srv harness.Server, w *harness.Wire, reason string) {
 	t.Helper()
-	if got := harness.ClosedFor(t, srv, "", w.Info.ClientID); got != reason {
+	if got := harness.AwaitCloseReason(t, srv, "", w.Info.ClientID); got != reason {
 		t.Errorf("closed because of %q, want %q", got, reason)
 	}
 }

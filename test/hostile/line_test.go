@@ -34,7 +34,7 @@ func TestLineJustTooLong(t *testing.T) {
 		}
 		w := harness.OpenWire(t, srv)
 		w.Send(t, hello("exact")+"SUB "+strings.Repeat("a", 4094)+" 1|")
-		if got := w.Alive(t); len(got) != 0 {
+		if got := w.ExpectAlive(t); len(got) != 0 {
 			t.Errorf("4096 bytes: %q", got)
 		}
 	})

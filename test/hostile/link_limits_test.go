@@ -55,8 +55,8 @@ func startLinked(t *testing.T, kind string, startFar harness.Starter, nearConf, 
 // holds checks that messages pass both ways, behind all that was sent before, over the first link.
 func (l *linked) holds(t *testing.T) {
 	t.Helper()
-	harness.Reaches(t, l.here, l.there, nats.NewInbox())
-	harness.Reaches(t, l.there, l.here, nats.NewInbox())
+	harness.AwaitDelivery(t, l.here, l.there, nats.NewInbox())
+	harness.AwaitDelivery(t, l.there, l.here, nats.NewInbox())
 	if now := linkIDs(t, l.near); !slices.Equal(now, l.links) {
 		t.Fatalf("the links were %v, and are %v", l.links, now)
 	}
@@ -92,7 +92,7 @@ func TestLongLinesAreLeftOut(t *testing.T) {
 		w := harness.OpenWire(t, l.near)
 		w.Send(t, hello("long")+"SUB "+long+" 1|SUB a "+long+" 2|UNSUB 1|")
 		w.Send(t, strings.Repeat("PUB s."+long+" 1|x|", 3)+"PUB s.a "+long+" 1|x|PUB s.fits."+long[:60_000]+" 1|y|")
-		w.Alive(t)
+		w.ExpectAlive(t)
 		harness.Expect(t, all, "s.fits."+long[:60_000], "y")
 		l.holds(t)
 		dropped(t, l.near, "link_limit")
@@ -124,7 +124,7 @@ func TestManyQueueGroups(t *testing.T) {
 		harness.Expect(t, plain, "work", "job")
 		harness.Expect(t, short, "work", "job")
 		l.holds(t)
-		harness.Nothing(t, l.there, plain)
+		harness.ExpectNothing(t, l.there, plain)
 		dropped(t, l.near, "link_limit")
 	})
 }
@@ -187,7 +187,7 @@ func TestTraceOfManySubscribersIsCut(t *testing.T) {
 		}
 		w := harness.OpenWire(t, l.near)
 		w.Send(t, hello("many")+subs.String())
-		w.Alive(t)
+		w.ExpectAlive(t)
 		traces := harness.Subscribe(t, l.there, "t")
 		harness.Subscribe(t, l.there, "wide")
 		l.holds(t)
@@ -211,13 +211,13 @@ func TestSubjectsThatGrow(t *testing.T) {
 	t.Parallel()
 	l := startLinked(t, "route", harness.StartEmbedded, `mappings { "m.*": "`+strings.Repeat("$1.", 30)+`end" }`, "")
 	all := harness.Subscribe(t, l.there, ">")
-	harness.Until(t, "the interest", func() bool { return harness.Knows(t, l.near, ">") })
+	harness.Until(t, "the interest", func() bool { return harness.HasInterest(t, l.near, ">") })
 	harness.Publish(t, l.here, "m."+strings.Repeat("x", 3000), "too long")
 	harness.PublishMsg(t, l.here, &nats.Msg{Subject: "s", Data: []byte("untraced"), Header: nats.Header{trace.DestHeader: {strings.Repeat("x", 70_000)}}})
 	harness.Publish(t, l.here, "m.x", "fits")
 	harness.Expect(t, all, "s", "untraced")
 	harness.Expect(t, all, strings.Repeat("x.", 30)+"end", "fits")
-	harness.Nothing(t, l.there, all)
+	harness.ExpectNothing(t, l.there, all)
 	dropped(t, l.near, "subject_too_long")
 	l.holds(t)
 }
@@ -248,7 +248,7 @@ func TestLeafnodeClusterNameWithLineEnd(t *testing.T) {
 	for _, name := range []string{`a\tb`, `a\r\nb`} {
 		w := harness.OpenLeaf(t, srv)
 		w.Send(t, `CONNECT {"name":"L","cluster":"`+name+`"}|`)
-		if got := strings.Join(w.Rest(t), "|"); !strings.Contains(got, "cluster name cannot contain spaces") {
+		if got := strings.Join(w.ReadUntilClosed(t), "|"); !strings.Contains(got, "cluster name cannot contain spaces") {
 			t.Errorf("%s gets the response %q", name, got)
 		}
 	}

@@ -63,7 +63,7 @@ func TestAbsurdUnsubscribe(t *testing.T) {
 		for _, max := range []string{"-1", "99999999999999999999", "abc", "9223372036854775808", "0"} {
 			w := harness.OpenWire(t, srv)
 			w.Send(t, hello(max)+fmt.Sprintf("SUB a 1|UNSUB 1 %s|PUB a 1|x|", max))
-			if got := w.Alive(t); len(got) != 0 {
+			if got := w.ExpectAlive(t); len(got) != 0 {
 				t.Errorf("UNSUB 1 %s: then %q", max, got)
 			}
 		}
@@ -83,7 +83,7 @@ func TestPayloadOfAnotherSize(t *testing.T) {
 			w.Send(t, hello("size")+text)
 			ends(t, srv, w, "Unknown Protocol Operation", "Protocol Violation")
 		}
-		harness.Nothing(t, others.to, others.sub)
+		harness.ExpectNothing(t, others.to, others.sub)
 		others.testify(t)
 	})
 }

@@ -25,7 +25,7 @@ func TestSilence(t *testing.T) {
 		for _, s := range silent {
 			ends(t, srv, s, "Authentication Timeout", "Authentication Timeout")
 		}
-		w.Alive(t)
+		w.ExpectAlive(t)
 	})
 }
 
@@ -136,7 +136,7 @@ func TestReadersThatStop(t *testing.T) {
 				return len(harness.Connz(t, srv, "")) == 2
 			})
 			for i, w := range readers {
-				if reason := harness.ClosedFor(t, srv, fmt.Sprint("stopped ", i), 0); !strings.HasPrefix(reason, "Slow Consumer (") {
+				if reason := harness.AwaitCloseReason(t, srv, fmt.Sprint("stopped ", i), 0); !strings.HasPrefix(reason, "Slow Consumer (") {
 					t.Errorf("reader %d was closed because of %q", i, reason)
 				}
 				w.Close()
@@ -160,7 +160,7 @@ func TestWriterThatNeverReads(t *testing.T) {
 			}
 			return len(harness.Connz(t, srv, "")) == 2
 		})
-		if reason := harness.ClosedFor(t, srv, "deaf", 0); !strings.HasPrefix(reason, "Slow Consumer (") {
+		if reason := harness.AwaitCloseReason(t, srv, "deaf", 0); !strings.HasPrefix(reason, "Slow Consumer (") {
 			t.Errorf("reason %q", reason)
 		}
 		others.testify(t)
@@ -179,7 +179,7 @@ func TestSubscriptionFlood(t *testing.T) {
 			fmt.Fprintf(&b, "SUB a.%d.%d.*.> %d\r\n", i%7, i, i)
 		}
 		w.SendBytes(t, []byte(b.String()))
-		if got := w.Alive(t); len(got) != 5 || got[0] != "-ERR 'maximum subscriptions exceeded'" {
+		if got := w.ExpectAlive(t); len(got) != 5 || got[0] != "-ERR 'maximum subscriptions exceeded'" {
 			t.Errorf("responses %q", got)
 		}
 		w.Close()

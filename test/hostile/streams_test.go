@@ -76,12 +76,12 @@ func linkIDs(t *testing.T, srv harness.Server) (ids []int) {
 // asker sends requests with replies in one inbox, so that the API serves them in order. It discards
 // all that nobody waits for.
 type asker struct {
-	t       *testing.T
-	nc      *nats.Conn
-	inbox   string
-	answers chan *nats.Msg
-	last    int
-	about   string // what is being tried, for failures
+	t         *testing.T
+	nc        *nats.Conn
+	inbox     string
+	responses chan *nats.Msg
+	last      int
+	about     string // what is being tried, for failures
 }
 
 func newAsker(t *testing.T, srv harness.Server, user string) *asker {
@@ -91,11 +91,11 @@ func newAsker(t *testing.T, srv harness.Server, user string) *asker {
 
 func askerOf(t *testing.T, nc *nats.Conn) *asker {
 	t.Helper()
-	a := &asker{t: t, nc: nc, inbox: nats.NewInbox() + ".", answers: make(chan *nats.Msg, 1024)}
+	a := &asker{t: t, nc: nc, inbox: nats.NewInbox() + ".", responses: make(chan *nats.Msg, 1024)}
 	_, err := a.nc.Subscribe(a.inbox+"*", func(m *nats.Msg) {
 		if strings.HasPrefix(m.Subject, a.inbox+"ask") {
 			select {
-			case a.answers <- m:
+			case a.responses <- m:
 			default:
 			}
 		}
@@ -128,7 +128,7 @@ func (a *asker) try(subject string, body any, timeout time.Duration) (failure st
 		select {
 		case <-timer.C:
 			return "", false
-		case m := <-a.answers:
+		case m := <-a.responses:
 			if m.Subject != reply {
 				continue
 			}

@@ -31,7 +31,7 @@ func TestNastySubjects(t *testing.T) {
 				"SUB %s %[1]s 1|": `-ERR 'Permissions Violation for Subscription to "%s" using queue "%[1]s"'`,
 			} {
 				w.Send(t, fmt.Sprintf(sent, s))
-				got := w.Alive(t)
+				got := w.ExpectAlive(t)
 				if len(got) != 1 || !sameText(got[0], fmt.Sprintf(want, s)) {
 					t.Errorf("%q: response %q, want one line %q", s, got, fmt.Sprintf(want, s))
 				}
@@ -66,7 +66,7 @@ func TestLineEndsInSubjects(t *testing.T) {
 		for _, name := range []string{`a\r\n-ERR 'x'\r\n`, `a\nb`, `a\u0000b`, `\u001b[2J`, `\ud800`, `\"`, `\\`} {
 			w := harness.OpenWire(t, srv)
 			w.Send(t, `CONNECT {"verbose":false,"name":"`+name+`"}`+"|")
-			if got := w.Alive(t); len(got) != 0 {
+			if got := w.ExpectAlive(t); len(got) != 0 {
 				t.Errorf("name %q: then %q", name, got)
 			}
 		}
@@ -88,7 +88,7 @@ func TestNastyTextInMonitoring(t *testing.T) {
 			}
 			w := harness.OpenWire(t, srv)
 			w.Send(t, fmt.Sprintf(`CONNECT {"verbose":false,"name":%s,"lang":%[1]s,"version":%[1]s}`+"|SUB %s %[2]s %[2]s|", name, s))
-			w.Alive(t)
+			w.ExpectAlive(t)
 		}
 		pages := []string{"/connz?subs=detail&auth=1", "/subsz?subs=1", "/varz", "/connz?state=any", "/accountz?acc=$G"}
 		for _, page := range pages {
@@ -127,7 +127,7 @@ func TestFailedHandshakesInLog(t *testing.T) {
 			w := harness.OpenWire(t, srv)
 			w.Send(t, text)
 			w.Close()
-			if reason := harness.ClosedFor(t, srv, "", w.Info.ClientID); reason != "TLS Handshake Failure" {
+			if reason := harness.AwaitCloseReason(t, srv, "", w.Info.ClientID); reason != "TLS Handshake Failure" {
 				t.Errorf("%q: closed because of %q", text, reason)
 			}
 		}

@@ -174,8 +174,8 @@ func messages(t *testing.T, from, to *nats.Conn) {
 		}
 	}
 	arrived(t, from, to)
-	harness.Nothing(t, to, wild)
-	harness.Nothing(t, to, plain)
+	harness.ExpectNothing(t, to, wild)
+	harness.ExpectNothing(t, to, plain)
 	unsubscribe(t, wild, plain)
 }
 

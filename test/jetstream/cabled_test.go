@@ -126,7 +126,7 @@ func (c *cabled) createBucket(name string) jetstream.KeyValue {
 		}
 		return err
 	})
-	c.awaitAnswering("KV_" + name)
+	c.awaitServingGets("KV_" + name)
 	return kv
 }
 
@@ -156,28 +156,28 @@ func (c *cabled) roles(stream string) (leader, follower, other int) {
 	return servers[0], servers[1], servers[2]
 }
 
-// awaitAnswering waits until the three replicas of a stream have all that its leader has, and each
+// awaitServingGets waits until the three replicas of a stream have all that its leader has, and each
 // server can send direct gets to them.
-func (c *cabled) awaitAnswering(stream string) {
+func (c *cabled) awaitServingGets(stream string) {
 	c.t.Helper()
 	c.roles(stream)
 	last := must[jetstream.Stream](c.t)(c.admin.Stream(c.t.Context(), stream)).CachedInfo().State.LastSeq
 	for i := range outsider {
 		harness.Within(c.t, timeout, "the replica serves direct gets", func() bool {
-			return c.countAnswering(i, stream) > 0 && c.lastSeqOn(i, stream) >= last
+			return c.countServingGets(i, stream) > 0 && c.lastSeqOn(i, stream) >= last
 		})
 		nc := c.connect(i).Conn()
 		for j := range c.servers { // interest travels in order
 			to := c.connect(j).Conn()
-			harness.Reaches(c.t, to, nc, nats.NewInbox())
+			harness.AwaitDelivery(c.t, to, nc, nats.NewInbox())
 			to.Close()
 		}
 		nc.Close()
 	}
 }
 
-// countAnswering returns how many streams on a server take the direct gets of a name.
-func (c *cabled) countAnswering(server int, stream string) (n int) {
+// countServingGets returns how many streams on a server take the direct gets of a name.
+func (c *cabled) countServingGets(server int, stream string) (n int) {
 	var subsz struct {
 		List []struct {
 			Subject string

@@ -554,7 +554,7 @@ func TestDeleteGetsOneResponse(t *testing.T) {
 	}
 	audits := harness.Subscribe(t, nc, "$JS.EVENT.ADVISORY.API")
 	for _, other := range s.conns {
-		harness.Reaches(t, other, nc, "ready") // and so knows of the subscription before
+		harness.AwaitDelivery(t, other, nc, "ready") // and so knows of the subscription before
 	}
 	for i := range 3 {
 		for range 200 { // which only the leader has to work on

@@ -273,7 +273,7 @@ func TestCreateFollowsADeletionOnARenamedServer(t *testing.T) {
 	s.awaitLog(0, "files of a deleted stream are still here")
 	var a *apiResponse
 	harness.Within(t, 2*timeout, "the stream is placed", func() bool {
-		a = s.call(s.conns[1], "STREAM.CREATE.S", string(must[[]byte](t)(json.Marshal(config))))
+		a = s.request(s.conns[1], "STREAM.CREATE.S", string(must[[]byte](t)(json.Marshal(config))))
 		return a.code() != 10005
 	})
 	if a.code() != 10008 {

@@ -27,7 +27,7 @@ func TestImportedAckCrossesAGateway(t *testing.T) {
 	js := must[nats.JetStreamContext](t)(owner.JetStream())
 	eventually(t, "a stream", func() (*nats.StreamInfo, error) { return js.AddStream(&nats.StreamConfig{Name: "S"}) })
 	must[*nats.PubAck](t)(js.Publish("S", nil))
-	harness.Reaches(t, owner, harness.Connect(t, far, nats.UserInfo("a", "p")), "linked")
+	harness.AwaitDelivery(t, owner, harness.Connect(t, far, nats.UserInfo("a", "p")), "linked")
 
 	must[*nats.ConsumerInfo](t)(js.AddConsumer("S", &nats.ConsumerConfig{Durable: "C", AckPolicy: nats.AckExplicitPolicy}))
 	m := eventually(t, "a delivery", func() (*nats.Msg, error) { return reader.Request("A.API.CONSUMER.MSG.NEXT.S.C", nil, timeout/10) })

@@ -60,7 +60,7 @@ func TestServerWithAnEmptyDiskIsHealthyOnceItHasItsReplica(t *testing.T) {
 	}
 	s.awaitPeers("S", 3)
 	ids := map[string]string{"N1": "xZ93l5JM", "N2": "gX64jrmD", "N3": "jaYVmptb"}
-	for _, r := range s.call(s.conns[leader], "STREAM.INFO.S", "").Cluster.Replicas {
+	for _, r := range s.request(s.conns[leader], "STREAM.INFO.S", "").Cluster.Replicas {
 		if r.Peer != ids[r.Name] {
 			t.Errorf("%s is the peer %s", r.Name, r.Peer)
 		}

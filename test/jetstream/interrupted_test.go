@@ -17,7 +17,7 @@ func TestConsumerRequestLosesItsLeader(t *testing.T) {
 	must[jetstream.Consumer](t)(st.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "C"}))
 	pair := s.awaitPeers("S", 2)
 	s.stop(indexOf(pair[1]))
-	if a := s.call(s.conns[indexOf(pair[0])], "CONSUMER.DELETE.S.C", ""); a.code() != 10008 {
+	if a := s.request(s.conns[indexOf(pair[0])], "CONSUMER.DELETE.S.C", ""); a.code() != 10008 {
 		t.Errorf("the response is %+v, want error 10008", a.Error)
 	}
 }

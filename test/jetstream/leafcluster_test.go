@@ -50,7 +50,7 @@ func checkLeafCluster(t *testing.T, edgeDomain string) {
 		s.create(jetstream.StreamConfig{Name: "S", Replicas: len(servers)}, 1)
 		s.awaitMetaSize(len(servers))
 		for range 20 { // the other cluster never responds
-			if n := len(s.call(s.conns[0], "STREAM.INFO.S", "").Cluster.Replicas); n != len(servers)-1 {
+			if n := len(s.request(s.conns[0], "STREAM.INFO.S", "").Cluster.Replicas); n != len(servers)-1 {
 				t.Fatalf("the stream has %d other replicas on %d servers", n, len(servers))
 			}
 		}

@@ -33,7 +33,7 @@ func TestLifecycleTrace(t *testing.T) {
 		if first := harness.Next(t, traces); !strings.Contains(string(first.Data), `"type":"js"`) {
 			t.Fatalf("the message's own trace: %s", first.Data)
 		}
-		harness.Nothing(t, nc, traces)
+		harness.ExpectNothing(t, nc, traces)
 		got := fetch(t, c, 1)[0]
 		if h := got.Headers(); h.Get("Midge-Trace-Dest") != "" || !slices.Equal(h["Nats-Trace-Dest"], []string{"trace disabled", "just data"}) {
 			t.Errorf("delivered headers %v", h)

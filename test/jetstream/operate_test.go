@@ -41,7 +41,7 @@ func (s *jsCluster) add() {
 func (s *jsCluster) expectCode(nc *nats.Conn, subject, body string, want int) (a *apiResponse) {
 	s.t.Helper()
 	s.await("a leader for "+subject, func() error {
-		if a = s.call(nc, subject, body); a.code() == 10008 {
+		if a = s.request(nc, subject, body); a.code() == 10008 {
 			return a.Error
 		}
 		return nil
@@ -135,7 +135,7 @@ func TestReplaceServersAfterARescue(t *testing.T) {
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, out)
 		}
-		if c := s.call(s.conns[0], "STREAM.INFO.S", "").Cluster; c == nil || c.Leader != "N1" || s.describeMeta(0).Leader != "N1" || s.describeMeta(0).Size > 1 {
+		if c := s.request(s.conns[0], "STREAM.INFO.S", "").Cluster; c == nil || c.Leader != "N1" || s.describeMeta(0).Leader != "N1" || s.describeMeta(0).Size > 1 {
 			return errors.New(string(out))
 		}
 		return nil
@@ -314,8 +314,8 @@ func TestLameDuckTransfersLeadership(t *testing.T) {
 	other := (indexOf(duck) + 1) % 3
 	sys := s.system(other)
 	elections := harness.Subscribe(t, sys, "$JS.EVENT.ADVISORY.DOMAIN.LEADER_ELECTED")
-	harness.Reaches(t, s.system((other+1)%3), sys, "probe")
-	s.call(s.conns[other], "STREAM.LEADER.STEPDOWN.S", fmt.Sprintf(`{"placement":{"preferred":%q}}`, duck)) // unless it leads
+	harness.AwaitDelivery(t, s.system((other+1)%3), sys, "probe")
+	s.request(s.conns[other], "STREAM.LEADER.STEPDOWN.S", fmt.Sprintf(`{"placement":{"preferred":%q}}`, duck)) // unless it leads
 	s.await(duck+" leads", func() error {
 		if on := s.awaitPeers("S", 3); on[0] != duck {
 			return errors.New(on[0] + " does")
@@ -329,7 +329,7 @@ func TestLameDuckTransfersLeadership(t *testing.T) {
 		t.Errorf("after %s the meta group is led by %+v: %v", page.Meta.Peer, elected, err)
 	}
 	harness.Until(t, duck+" is an offline follower", func() bool {
-		c := s.call(s.conns[other], "STREAM.INFO.S", "").Cluster
+		c := s.request(s.conns[other], "STREAM.INFO.S", "").Cluster
 		return c != nil && c.Leader != "" && slices.ContainsFunc(c.Replicas, func(r *api.Replica) bool { return r.Name == duck && r.Offline })
 	})
 	if !s.conns[indexOf(duck)].IsConnected() {

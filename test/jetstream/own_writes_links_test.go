@@ -45,7 +45,7 @@ func TestOwnWritesFromAfar(t *testing.T) {
 	for _, x := range clients {
 		for i := range outsider {
 			if x.name == "gateway" { // each replica's server has a way back
-				harness.Reaches(t, c.connect(i).Conn(), x.nc, nats.NewInbox())
+				harness.AwaitDelivery(t, c.connect(i).Conn(), x.nc, nats.NewInbox())
 			}
 		}
 		retry(t, x.name+" reaches the bucket", func(ctx context.Context) error { return errOf(x.nc.RequestWithContext(ctx, subjectOf(x.prefix), nil)) })
@@ -79,8 +79,8 @@ func TestOwnWritesAndMirrors(t *testing.T) {
 		}
 		return mirror != leader
 	})
-	c.awaitAnswering("M")
-	harness.Within(t, timeout, "the mirror serves direct gets for its origin", func() bool { return c.countAnswering(mirror, "KV_B") == 2 })
+	c.awaitServingGets("M")
+	harness.Within(t, timeout, "the mirror serves direct gets for its origin", func() bool { return c.countServingGets(mirror, "KV_B") == 2 })
 	// Neither stream gets the write on the mirror's leader, so the two are equal there.
 	c.hold(mirror, leader)
 	c.cables[[2]int{max(mirror, leader), min(mirror, leader)}].Hold("$")
@@ -122,7 +122,7 @@ func TestPositionsAreHidden(t *testing.T) {
 	nc, spy := c.connect(outsider).Conn(), c.connect(coreOnly).Conn()
 	all := harness.Subscribe(t, spy, ">")
 	for i := range coreOnly {
-		harness.Reaches(t, c.connect(i).Conn(), spy, "probe")
+		harness.AwaitDelivery(t, c.connect(i).Conn(), spy, "probe")
 	}
 	put(t, nc, "$KV.B.k", "new")
 	harness.Request(t, nc, lastOf("B", "k"), "")

@@ -101,7 +101,7 @@ func TestOwnWritesOfEveryKind(t *testing.T) {
 		{"S", "S.fast", "begun", func(js jetstream.JetStream) error { // the acknowledgement of a part of the batch
 			inbox := nats.NewInbox()
 			acks := harness.Subscribe(t, js.Conn(), inbox+".>")
-			harness.Reaches(t, c.connect(leader).Conn(), js.Conn(), nats.NewInbox())
+			harness.AwaitDelivery(t, c.connect(leader).Conn(), js.Conn(), nats.NewInbox())
 			for seq, op := range []int{0, 1} {
 				check(t, js.Conn().PublishRequest("S.fast", fmt.Sprintf("%s.id.1.ok.%d.%d.$FI", inbox, seq+1, op), []byte("begun")))
 			}
@@ -121,7 +121,7 @@ func TestOwnWritesOfEveryKind(t *testing.T) {
 	for _, k := range kinds {
 		if k.stream != held {
 			c.release()
-			c.awaitAnswering(k.stream)
+			c.awaitServingGets(k.stream)
 			leader, follower, _ = c.roles(k.stream)
 			c.lag(follower, leader)
 			held = k.stream
@@ -142,7 +142,7 @@ func TestOwnObjectsAndKeys(t *testing.T) {
 	c, ctx := startCabled(t, nil), t.Context()
 	c.createBucket("B")
 	must[jetstream.ObjectStore](t)(c.admin.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "O", Replicas: 3, Placement: onReplicas}))
-	c.awaitAnswering("OBJ_O")
+	c.awaitServingGets("OBJ_O")
 	js := c.connect(outsider)
 	objects, kv := must[jetstream.ObjectStore](t)(js.ObjectStore(ctx, "O")), must[jetstream.KeyValue](t)(js.KeyValue(ctx, "B"))
 	leader, follower, _ := c.roles("OBJ_O")
@@ -197,7 +197,7 @@ func TestOwnWritesThroughAChangeOfLeader(t *testing.T) {
 	sendGets(t, nc, lastOf("B", "k"), "").expect("first")
 
 	c.release()
-	c.awaitAnswering("KV_B")
+	c.awaitServingGets("KV_B")
 	leader, _, _ = c.roles("KV_B")
 	c.hold(leader)
 	retry(t, "the next leader takes a write", func(ctx context.Context) error {
@@ -222,13 +222,13 @@ func TestOwnWritesToAStreamCreatedAgain(t *testing.T) {
 	for range 5 { // so the old stream has the higher index
 		put(t, earlier.Conn(), "$KV.B.k", "old")
 	}
-	c.awaitAnswering("KV_B")
+	c.awaitServingGets("KV_B")
 	restorer := c.connect(outsider).Conn()
 	c.createBucket("R")
 	about, chunks := backup(t, c.admin.Conn(), "KV_R")
 	about.Config = bytes.Replace(about.Config, []byte(`"num_replicas":3`), []byte(`"num_replicas":1`), 1)
 	put(t, c.admin.Conn(), "$KV.R.k", "after the backup")
-	c.awaitAnswering("KV_R")
+	c.awaitServingGets("KV_R")
 	_, follower, _ := c.roles("KV_B")
 	c.hold(follower)
 	check(t, deleter.DeleteKeyValue(ctx, "B"))
@@ -260,7 +260,7 @@ func TestReadsStayWithTheirReplica(t *testing.T) {
 	reader, writer, elsewhere := c.connect(outsider).Conn(), c.connect(outsider).Conn(), c.connect(outsider).Conn()
 	put(t, writer, "$KV.B.k", "new")
 	put(t, elsewhere, "$KV.OTHER.k", "new")
-	c.awaitAnswering("KV_B")
+	c.awaitServingGets("KV_B")
 	for i := range c.servers {
 		c.hold(i)
 	}

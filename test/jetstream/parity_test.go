@@ -140,7 +140,7 @@ func TestLateAckOfAMessageThatIsGone(t *testing.T) {
 	for _, ack := range []string{"+ACK", "+TERM"} {
 		harness.Request(t, nc, list[1].Reply(), ack)
 	}
-	harness.Nothing(t, nc, unconfirmed)
+	harness.ExpectNothing(t, nc, unconfirmed)
 	if i := must[*jetstream.ConsumerInfo](t)(c.Info(ctx)); i.NumPending != 2 || i.AckFloor.Stream != 0 {
 		t.Errorf("the consumer is at %+v", i)
 	}

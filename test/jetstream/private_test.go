@@ -14,7 +14,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-const tenantSecret = "card 4111"
+const accountSecret = "card 4111"
 
 // startWithSystemLeafnodes starts four servers, one of them behind a gateway, whose system account
 // takes leafnodes and exports everything to the account WATCH.
@@ -34,7 +34,7 @@ func startWithSystemLeafnodes(t *testing.T) *jsCluster {
 func systemLeafnode(t *testing.T, srv harness.Server, name string) *harness.Wire {
 	w := harness.OpenLeaf(t, srv)
 	w.Send(t, fmt.Sprintf(`CONNECT {"user":"sys","pass":"sys","headers":true,"name":%q,"cluster":%[1]q,"domain":"edge"}|`, name))
-	w.Alive(t)
+	w.ExpectAlive(t)
 	return w
 }
 
@@ -43,7 +43,7 @@ func readSecret(t *testing.T, nc *nats.Conn) {
 	t.Helper()
 	var got struct{ Message struct{ Data []byte } }
 	harness.RequestJSON(t, nc, "$JS.API.STREAM.MSG.GET.PAY", `{"seq":1}`, &got)
-	if string(got.Message.Data) != tenantSecret {
+	if string(got.Message.Data) != accountSecret {
 		t.Fatalf("the account reads %q", got.Message.Data)
 	}
 }
@@ -67,35 +67,35 @@ func TestSystemUsersHearNoServerTraffic(t *testing.T) {
 				leaf.Send(t, fmt.Sprintf("LS+ %s|LS+ %[1]s q 1|", pattern))
 			}
 		}
-		leaf.Alive(t)
+		leaf.ExpectAlive(t)
 		harness.Flush(t, watch)
 		clients, leafnodes = append(clients, sys, watch), append(leafnodes, leaf)
 	}
 	for i := 0; i < len(clients); i += 2 {
 		for j := 0; j < len(clients); j += 2 {
-			harness.Reaches(t, clients[i], clients[j], fmt.Sprint("sync.", i, ".", j))
+			harness.AwaitDelivery(t, clients[i], clients[j], fmt.Sprint("sync.", i, ".", j))
 		}
 	}
 
 	for _, nc := range s.conns {
-		harness.Request(t, nc, "PAY", tenantSecret)
+		harness.Request(t, nc, "PAY", accountSecret)
 		readSecret(t, nc)
 	}
 	s.leaderOf("PAY", 3)
 
 	private := func(text string) bool {
-		return strings.Contains(text, core.ReplicationPrefix) || strings.Contains(text, "$JS.API.") || strings.Contains(text, "_R_.") || strings.Contains(text, tenantSecret)
+		return strings.Contains(text, core.ReplicationPrefix) || strings.Contains(text, "$JS.API.") || strings.Contains(text, "_R_.") || strings.Contains(text, accountSecret)
 	}
 	for _, nc := range clients {
 		harness.Flush(t, nc)
 	}
 	for len(heard) > 0 {
-		if m := <-heard; private(m.Subject) || strings.Contains(string(m.Data), tenantSecret) {
+		if m := <-heard; private(m.Subject) || strings.Contains(string(m.Data), accountSecret) {
 			t.Fatalf("a client got a message on %s", m.Subject)
 		}
 	}
 	for _, leaf := range leafnodes {
-		for _, line := range leaf.Alive(t) {
+		for _, line := range leaf.ExpectAlive(t) {
 			if !strings.HasPrefix(line, "LS") && private(line) {
 				t.Fatalf("a leafnode got %s", harness.Printable([]byte(line)))
 			}
@@ -115,7 +115,7 @@ func TestSystemLeafnodeHearsNoResponseByReplyPrefix(t *testing.T) {
 	must[jetstream.Stream](t)(s.clients[0].CreateStream(t.Context(), jetstream.StreamConfig{Name: "PAY", Replicas: 3}))
 	s.leaderOf("PAY", 3)
 	for _, nc := range s.conns { // a server subscribes to its prefix at its first request
-		harness.Request(t, nc, "PAY", tenantSecret)
+		harness.Request(t, nc, "PAY", accountSecret)
 		readSecret(t, nc)
 	}
 	var leafnodes []*harness.Wire
@@ -129,7 +129,7 @@ func TestSystemLeafnodeHearsNoResponseByReplyPrefix(t *testing.T) {
 	prefixes := make(map[string]bool)
 	s.await("all reply prefixes", func() error {
 		for _, leaf := range leafnodes {
-			for _, line := range leaf.Alive(t) {
+			for _, line := range leaf.ExpectAlive(t) {
 				if strings.HasPrefix(line, "LS+ _R_.") {
 					prefixes[line] = true
 				}
@@ -144,7 +144,7 @@ func TestSystemLeafnodeHearsNoResponseByReplyPrefix(t *testing.T) {
 		for line := range prefixes {
 			leaf.Send(t, line+"|")
 		}
-		leaf.Alive(t)
+		leaf.ExpectAlive(t)
 	}
 	var clients []*nats.Conn
 	for _, srv := range s.servers {
@@ -153,7 +153,7 @@ func TestSystemLeafnodeHearsNoResponseByReplyPrefix(t *testing.T) {
 	reachAll := func(subject string) { // routes and gateways keep the order of interest and messages
 		for i, from := range clients {
 			for j, to := range clients {
-				harness.Reaches(t, from, to, fmt.Sprint(subject, i, ".", j))
+				harness.AwaitDelivery(t, from, to, fmt.Sprint(subject, i, ".", j))
 			}
 		}
 	}
@@ -163,7 +163,7 @@ func TestSystemLeafnodeHearsNoResponseByReplyPrefix(t *testing.T) {
 	}
 	reachAll("after.")
 	for i, leaf := range leafnodes {
-		for _, line := range leaf.Alive(t) {
+		for _, line := range leaf.ExpectAlive(t) {
 			if strings.Contains(line, "stream_msg_get_response") {
 				t.Errorf("leafnode %d of N%d got %s", i%3, i/3+1, line)
 			}
@@ -176,7 +176,7 @@ func TestSystemLeafnodeHearsNoResponseByReplyPrefix(t *testing.T) {
 func TestSystemUsersForgeNoServerTraffic(t *testing.T) {
 	t.Parallel()
 	s := startWithSystemLeafnodes(t)
-	harness.Request(t, s.conns[0], "PAY", tenantSecret)
+	harness.Request(t, s.conns[0], "PAY", accountSecret)
 	const purge = `{"from":"x","what":"serve","body":{"account":"A","subject":"$JS.API.STREAM.PURGE.PAY"}}`
 	for i, srv := range s.servers {
 		leaf, client := systemLeafnode(t, srv, fmt.Sprint("leaf", i)), harness.OpenWire(t, srv)
@@ -185,7 +185,7 @@ func TestSystemUsersForgeNoServerTraffic(t *testing.T) {
 		for j := range s.servers {
 			to := core.ReplicationPrefix + token.ShortName(fmt.Sprint("N", j+1), 16) + ".CALL"
 			client.Send(t, fmt.Sprintf("PUB %s %d|%s|", to, len(purge), purge))
-			if got := client.Alive(t); len(got) != 1 || !strings.Contains(got[0], "Permissions Violation for Publish") {
+			if got := client.ExpectAlive(t); len(got) != 1 || !strings.Contains(got[0], "Permissions Violation for Publish") {
 				t.Errorf("the client is told %q", got)
 			}
 			for _, prefix := range []string{"", "_GR_.cccccc.ssssss."} { // several at once would make a burst
@@ -193,7 +193,7 @@ func TestSystemUsersForgeNoServerTraffic(t *testing.T) {
 			}
 			sent += 1 + 2*3
 		}
-		leaf.Alive(t)
+		leaf.ExpectAlive(t)
 		if n := deniedPublishes(t, srv) - before; n != sent {
 			t.Errorf("N%d has dropped %d of %d requests", i+1, n, sent)
 		}
@@ -219,7 +219,7 @@ func TestSystemLeafnodeOfAnotherDomain(t *testing.T) {
 	t.Parallel()
 	srv := harness.StartEmbedded(t, fmt.Sprintf(`jetstream { store_dir: %q, domain: hub }, leafnodes { listen: "127.0.0.1:-1" }, system_account: SYS
 		accounts { A { jetstream: enabled, users: [{user: a, password: a}] }, SYS { users: [{user: sys, password: sys}] } }`, t.TempDir()))
-	callAPI(t, harness.Connect(t, srv, nats.UserInfo("a", "a")), "STREAM.CREATE.PAY", `{"name":"PAY"}`)
+	requestAPI(t, harness.Connect(t, srv, nats.UserInfo("a", "a")), "STREAM.CREATE.PAY", `{"name":"PAY"}`)
 	for domain, want := range map[string]string{"edge": `"err_code":10039`, "hub": `"name":"PAY"`} {
 		const header = "NATS/1.0\r\nNats-Request-Info: {\"acc\":\"A\"}\r\n\r\n"
 		w := harness.OpenLeaf(t, srv)

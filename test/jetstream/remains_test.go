@@ -24,7 +24,7 @@ import (
 func (s *jsCluster) awaitReplicas(nc *nats.Conn, name string, replicas int) (servers []int) {
 	s.t.Helper()
 	s.await("the replicas of "+name, func() error {
-		c := s.call(nc, "STREAM.INFO."+name, "").Cluster
+		c := s.request(nc, "STREAM.INFO."+name, "").Cluster
 		if c == nil || c.Leader == "" || c.Desired != nil || len(c.Replicas) != replicas-1 {
 			return fmt.Errorf("%+v", c)
 		}
@@ -58,7 +58,7 @@ func TestDroppedReplicaLeavesNoFiles(t *testing.T) {
 		}},
 		"survivor of two": {0, 2, func(s *jsCluster, nc *nats.Conn) {
 			s.await("no leader", func() error {
-				if c := s.call(nc, "STREAM.INFO.S", "").Cluster; c == nil || c.Leader != "" {
+				if c := s.request(nc, "STREAM.INFO.S", "").Cluster; c == nil || c.Leader != "" {
 					return fmt.Errorf("%+v", c)
 				}
 				return nil

@@ -25,8 +25,8 @@ func deniedPublishes(t *testing.T, srv harness.Server) (n int) {
 	return n
 }
 
-// callAPI sends a request that must succeed.
-func callAPI(t *testing.T, nc *nats.Conn, request, body string) {
+// requestAPI sends a request that must succeed.
+func requestAPI(t *testing.T, nc *nats.Conn, request, body string) {
 	t.Helper()
 	if data := harness.Request(t, nc, "$JS.API."+request, body).Data; strings.Contains(string(data), `"error"`) {
 		t.Fatalf("%s: %s", request, data)
@@ -40,28 +40,28 @@ var outputs = map[string]struct {
 	send  func(t *testing.T, srv harness.Server, nc *nats.Conn, to string)
 }{
 	"republish": {false, func(t *testing.T, _ harness.Server, nc *nats.Conn, to string) {
-		callAPI(t, nc, "STREAM.CREATE.R", fmt.Sprintf(`{"name":"R","subjects":["r"],"republish":{"src":"r","dest":%q}}`, to))
+		requestAPI(t, nc, "STREAM.CREATE.R", fmt.Sprintf(`{"name":"R","subjects":["r"],"republish":{"src":"r","dest":%q}}`, to))
 		harness.Request(t, nc, "r", "")
 	}},
 	"schedule": {false, func(t *testing.T, _ harness.Server, nc *nats.Conn, to string) {
-		callAPI(t, nc, "STREAM.CREATE.R", fmt.Sprintf(`{"name":"R","subjects":["r","s"],"allow_msg_schedules":true,"republish":{"src":"r","dest":%q}}`, to))
+		requestAPI(t, nc, "STREAM.CREATE.R", fmt.Sprintf(`{"name":"R","subjects":["r","s"],"allow_msg_schedules":true,"republish":{"src":"r","dest":%q}}`, to))
 		must[*nats.Msg](t)(nc.RequestMsg(&nats.Msg{Subject: "s", Header: nats.Header{
 			"Nats-Schedule": {"@at " + time.Now().UTC().Format(time.RFC3339)}, "Nats-Schedule-Target": {"r"},
 		}}, timeout))
 	}},
 	"delivery": {false, func(t *testing.T, _ harness.Server, nc *nats.Conn, to string) {
-		callAPI(t, nc, "CONSUMER.CREATE.OWN.c", fmt.Sprintf(`{"stream_name":"OWN","config":{"name":"c","deliver_subject":%q}}`, to))
+		requestAPI(t, nc, "CONSUMER.CREATE.OWN.c", fmt.Sprintf(`{"stream_name":"OWN","config":{"name":"c","deliver_subject":%q}}`, to))
 	}},
 	"heartbeat": {false, func(t *testing.T, _ harness.Server, nc *nats.Conn, to string) {
-		callAPI(t, nc, "CONSUMER.CREATE.OWN.c",
+		requestAPI(t, nc, "CONSUMER.CREATE.OWN.c",
 			fmt.Sprintf(`{"stream_name":"OWN","config":{"name":"c","deliver_subject":%q,"deliver_policy":"new","idle_heartbeat":100000000}}`, to))
 	}},
 	"snapshot": {false, func(t *testing.T, _ harness.Server, nc *nats.Conn, to string) {
-		callAPI(t, nc, "STREAM.SNAPSHOT.OWN", fmt.Sprintf(`{"deliver_subject":%q}`, to))
+		requestAPI(t, nc, "STREAM.SNAPSHOT.OWN", fmt.Sprintf(`{"deliver_subject":%q}`, to))
 	}},
 	"flow control of a mirror": {false, func(t *testing.T, srv harness.Server, nc *nats.Conn, to string) {
 		deliveries := harness.Subscribe(t, nc, "$JS.M.*")
-		callAPI(t, nc, "STREAM.CREATE.M", `{"name":"M","mirror":{"name":"OWN"}}`)
+		requestAPI(t, nc, "STREAM.CREATE.M", `{"name":"M","mirror":{"name":"OWN"}}`)
 		m := harness.Next(t, deliveries)
 		for m.Header.Get("Status") != "100" { // a heartbeat shows the deliver subject
 			m = harness.Next(t, deliveries)
@@ -71,10 +71,10 @@ var outputs = map[string]struct {
 		w := harness.OpenWire(t, srv) // the client library writes no status
 		w.Send(t, `CONNECT {"user":"app","pass":"p","headers":true,"verbose":false}|`)
 		w.Send(t, fmt.Sprintf("HPUB %s %d %d|%s|", m.Subject, size, size, header))
-		w.Alive(t)
+		w.ExpectAlive(t)
 	}},
 	"pull": {true, func(t *testing.T, _ harness.Server, nc *nats.Conn, to string) {
-		callAPI(t, nc, "CONSUMER.CREATE.OWN.c", `{"stream_name":"OWN","config":{"name":"c","ack_policy":"explicit"}}`)
+		requestAPI(t, nc, "CONSUMER.CREATE.OWN.c", `{"stream_name":"OWN","config":{"name":"c","ack_policy":"explicit"}}`)
 		check(t, nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.OWN.c", to, nil))
 	}},
 	"direct get": {true, func(t *testing.T, _ harness.Server, nc *nats.Conn, to string) {
@@ -117,19 +117,19 @@ func TestServerOutputIsNoRequest(t *testing.T) {
 						leafnodes { remotes: [{url: "nats://admin:p@%s", account: A}] }`, t.TempDir(), strings.Replace(twoAccounts, apiImport, "", 1), victims.LeafAddr()))
 				}
 				admin, app := harness.Connect(t, victims, nats.UserInfo(owner, "p")), harness.Connect(t, srv, nats.UserInfo("app", "p"))
-				harness.Reaches(t, app, harness.Connect(t, victims, nats.UserInfo("admin", "p")), "linked")
+				harness.AwaitDelivery(t, app, harness.Connect(t, victims, nats.UserInfo("admin", "p")), "linked")
 				harness.Respond(t, harness.Connect(t, srv, nats.UserInfo("other", "p")), "echo", func(*nats.Msg) []byte { return nil })
-				callAPI(t, admin, "STREAM.CREATE.VICTIM", `{"name":"VICTIM"}`)
-				callAPI(t, app, "STREAM.CREATE.OWN", `{"name":"OWN","subjects":["own"],"allow_direct":true}`)
+				requestAPI(t, admin, "STREAM.CREATE.VICTIM", `{"name":"VICTIM"}`)
+				requestAPI(t, app, "STREAM.CREATE.OWN", `{"name":"OWN","subjects":["own"],"allow_direct":true}`)
 				harness.Request(t, app, "own", "")
 				harness.Subscribe(t, app, to)
 
 				way.send(t, srv, app, to)
 				harness.Until(t, "the server drops its message", func() bool {
-					callAPI(t, admin, "STREAM.INFO.VICTIM", "")
+					requestAPI(t, admin, "STREAM.INFO.VICTIM", "")
 					return deniedPublishes(t, srv)+deniedPublishes(t, victims) > 0
 				})
-				callAPI(t, admin, "STREAM.INFO.VICTIM", "")
+				requestAPI(t, admin, "STREAM.INFO.VICTIM", "")
 			})
 		}
 	}

@@ -30,8 +30,8 @@ func (a *apiResponse) code() int {
 	return int(a.Error.ErrCode)
 }
 
-// call sends an API request. It retries while there is no response, as between two leaders.
-func (s *jsCluster) call(nc *nats.Conn, subject, body string) *apiResponse {
+// request sends an API request. It retries while there is no response, as between two leaders.
+func (s *jsCluster) request(nc *nats.Conn, subject, body string) *apiResponse {
 	s.t.Helper()
 	a := new(apiResponse)
 	s.await("a response to "+subject, func() error {
@@ -152,7 +152,7 @@ func TestConsumersFollowTheirStream(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	s.call(s.conns[0], "STREAM.LEADER.STEPDOWN.S", "")
+	s.request(s.conns[0], "STREAM.LEADER.STEPDOWN.S", "")
 	s.await("another leader", func() error {
 		if s.awaitPeers("S", 3)[0] == leader {
 			return errors.New(leader + " leads")

@@ -285,7 +285,7 @@ func TestPushWaitsForItsReceiver(t *testing.T) {
 	for _, place := range []*server.Server{w.streams, w.far, w.spoke, w.member} {
 		watcher := harness.ConnectTo(t, place.ClientURL())
 		harness.Subscribe(t, watcher, ">")
-		harness.Reaches(t, js.Conn(), watcher, "watched")
+		harness.AwaitDelivery(t, js.Conn(), watcher, "watched")
 	}
 	for _, group := range []string{"", "workers"} {
 		subject := "receiver" + group

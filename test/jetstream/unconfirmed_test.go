@@ -24,7 +24,7 @@ func TestCreateIsInterruptedByAKill(t *testing.T) {
 	left := t.TempDir()
 	alone := harness.StartEmbedded(t, fmt.Sprintf(`jetstream { store_dir: %q }, accounts { A { jetstream: enabled, users: [{user: a, password: a}] } }`, left))
 	for name, subject := range map[string]string{"NAME": "NAME", "SUBJECT": "OTHER", "FREE": "FREE"} {
-		callAPI(t, harness.Connect(t, alone, nats.UserInfo("a", "a")), "STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":[%q]}`, name, subject))
+		requestAPI(t, harness.Connect(t, alone, nats.UserInfo("a", "a")), "STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":[%q]}`, name, subject))
 	}
 	alone.Stop(t)
 
@@ -73,7 +73,7 @@ func TestServerOfOneOfTwoReplicasIsRemoved(t *testing.T) {
 			}
 			s.stop(gone)
 			s.await("the removal", func() error {
-				if a := s.call(s.system((gone+1)%3), "SERVER.REMOVE", peerRequest(gone)); a.Error != nil {
+				if a := s.request(s.system((gone+1)%3), "SERVER.REMOVE", peerRequest(gone)); a.Error != nil {
 					return fmt.Errorf("%+v", a.Error)
 				}
 				return nil

@@ -28,16 +28,16 @@ func TestImportsAtBothEnds(t *testing.T) {
 		below := harness.Connect(t, spoke, asApp)
 		events, sold := harness.Subscribe(t, app, "ev.x"), harness.Subscribe(t, shop, "buy")
 		wanted := harness.Subscribe(t, below, "ev.x") // the leafnode is sent the events too
-		harness.Until(t, "both sides know what the other wants", func() bool { return harness.Knows(t, hub, "ev.x") && harness.Knows(t, spoke, "ev.x") })
-		harness.Reaches(t, shop, harness.Connect(t, spoke, asShop), "first")
+		harness.Until(t, "both sides know what the other wants", func() bool { return harness.HasInterest(t, hub, "ev.x") && harness.HasInterest(t, spoke, "ev.x") })
+		harness.AwaitDelivery(t, shop, harness.Connect(t, spoke, asShop), "first")
 
 		harness.Publish(t, shop, "ev.x", "1")
 		harness.Expect(t, wanted, "ev.x", "1")
 		harness.Publish(t, app, "buy", "1")
 		harness.Expect(t, sold, "buy", "1")
 		// A message that the leafnode sent back would arrive before this one.
-		harness.Reaches(t, below, app, "last")
-		harness.Reaches(t, harness.Connect(t, spoke, asShop), shop, "last")
+		harness.AwaitDelivery(t, below, app, "last")
+		harness.AwaitDelivery(t, harness.Connect(t, spoke, asShop), shop, "last")
 		for name, sub := range map[string]*nats.Subscription{"event": events, "request": sold} {
 			if n, _, err := sub.Pending(); err != nil || name == "event" && n != 1 || name == "request" && n != 0 {
 				t.Errorf("%s: %d messages; %v", name, n, err)
@@ -76,13 +76,13 @@ func TestReloadOfLeafnodeUsers(t *testing.T) {
 			connect := func(user string) *harness.Wire {
 				w := harness.OpenLeaf(t, hub)
 				w.Send(t, fmt.Sprintf(`CONNECT {"user":%q,"pass":"pw","name":%q}|`, user, user))
-				w.Alive(t)
+				w.ExpectAlive(t)
 				return w
 			}
 			leaf, other := connect("leaf"), connect("other")
 			hub.Reload(t, c.block(c.after))
 			said := ""
-			for _, l := range leaf.Rest(t) {
+			for _, l := range leaf.ReadUntilClosed(t) {
 				if l[0] == '-' {
 					said = l
 				}
@@ -90,7 +90,7 @@ func TestReloadOfLeafnodeUsers(t *testing.T) {
 			if said != c.want {
 				t.Errorf("the leafnode heard %q, want %q", said, c.want)
 			}
-			other.Alive(t)
+			other.ExpectAlive(t)
 		})
 	}
 }
@@ -123,7 +123,7 @@ func TestClusterBelowCluster(t *testing.T) {
 		for i, from := range list {
 			for j, to := range list {
 				if i != j {
-					harness.Reaches(t, from, to, fmt.Sprint("meet.", i, ".", j))
+					harness.AwaitDelivery(t, from, to, fmt.Sprint("meet.", i, ".", j))
 				}
 			}
 		}

@@ -18,7 +18,7 @@ func TestStreamsStayInTheirDomain(t *testing.T) {
 		LeafNode: conf.LeafNodeOpts{Remotes: []*conf.RemoteLeafOpts{{URLs: []*url.URL{{Scheme: "nats", Host: addr}}}}},
 	})
 	ch, cs := client(t, h.ClientURL()), client(t, s.ClientURL())
-	answers(t, ch, "ready", "", "yes")
+	respondWith(t, ch, "ready", "", "yes")
 	asks(t, cs, "ready", "yes")
 	for nc, subject := range map[*nats.Conn]string{ch: "at.hub", cs: "at.spoke"} {
 		js, err := nc.JetStream()

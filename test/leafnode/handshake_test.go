@@ -21,10 +21,10 @@ func TestDialingHub(t *testing.T) {
 		middle := start(t, fmt.Sprintf(`server_name: MIDDLE
 			leafnodes { reconnect: 1, remotes: [ { url: %q }, { url: %q, hub: true } ] }`, at(top, ""), at(below, "")))
 		ct, cm, cb := harness.Connect(t, top), harness.Connect(t, middle), harness.Connect(t, below)
-		harness.Reaches(t, cb, cm, "up.one")
-		harness.Reaches(t, cb, ct, "up.two")
-		harness.Reaches(t, ct, cb, "down.two")
-		harness.Reaches(t, cm, cb, "down.one")
+		harness.AwaitDelivery(t, cb, cm, "up.one")
+		harness.AwaitDelivery(t, cb, ct, "up.two")
+		harness.AwaitDelivery(t, ct, cb, "down.two")
+		harness.AwaitDelivery(t, cm, cb, "down.one")
 		var z struct {
 			Leafs []struct {
 				Name    string
@@ -46,8 +46,8 @@ func TestDialingHubIsHeldToItsUser(t *testing.T) {
 		above := start(t, spokeConfig("ABOVE", at(below, "hub:pw"), "hub: true", ""))
 		cb := harness.ConnectTo(t, "nats://c:pw@"+below.Addr())
 		ca := harness.Connect(t, above)
-		harness.Reaches(t, ca, cb, "to.below")
-		harness.Reaches(t, cb, ca, "from.below")
+		harness.AwaitDelivery(t, ca, cb, "to.below")
+		harness.AwaitDelivery(t, cb, ca, "from.below")
 		silent(t, ca, cb, "from.below", "ok.a")
 		silent(t, cb, ca, "to.below", "ok.a")
 	})
@@ -67,7 +67,7 @@ func TestHandshakeFirst(t *testing.T) {
 				hub := start(t, hubConfig("HUB", fmt.Sprintf("tls { cert_file: %q, key_file: %q, handshake_first: %s }", cert, key, tc.hub), ""))
 				spoke := start(t, spokeConfig("SPOKE", at(hub, ""), fmt.Sprintf("tls { ca_file: %q, handshake_first: %s }", ca.File, tc.spoke), ""))
 				if tc.works {
-					harness.Reaches(t, harness.Connect(t, hub), harness.Connect(t, spoke), "a")
+					harness.AwaitDelivery(t, harness.Connect(t, hub), harness.Connect(t, spoke), "a")
 					return
 				}
 				logs(t, spoke, "Error trying to connect as leafnode to remote server")
@@ -92,7 +92,7 @@ func TestVerifyAndMap(t *testing.T) {
 			return start(t, spokeConfig(name, at(hub, ""), fmt.Sprintf("tls { cert_file: %q, key_file: %q, ca_file: %q }", cert, key, ca.File), ""))
 		}
 		two, other := dial("TWO", "two@example.com"), dial("OTHER", "other@example.com")
-		harness.Reaches(t, harness.ConnectTo(t, "nats://two:pw@"+hub.Addr()), harness.Connect(t, two), "a")
+		harness.AwaitDelivery(t, harness.ConnectTo(t, "nats://two:pw@"+hub.Addr()), harness.Connect(t, two), "a")
 		logs(t, other, "Authorization Violation")
 	})
 }
@@ -121,7 +121,7 @@ func TestCredentials(t *testing.T) {
 			harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 				hub := start(t, hubConfig("HUB", tc.listener, tc.more))
 				spoke := start(t, spokeConfig("SPOKE", at(hub, tc.user), tc.remote, ""))
-				harness.Reaches(t, harness.ConnectTo(t, "nats://"+tc.client+"@"+hub.Addr()), harness.Connect(t, spoke), "a")
+				harness.AwaitDelivery(t, harness.ConnectTo(t, "nats://"+tc.client+"@"+hub.Addr()), harness.Connect(t, spoke), "a")
 				stranger := start(t, spokeConfig("STRANGER", at(hub, "who:what"), "", ""))
 				logs(t, stranger, "Authorization Violation")
 				nameless := start(t, spokeConfig("NAMELESS", at(hub, ""), "", ""))
@@ -177,7 +177,7 @@ func TestCredentialsFile(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", "", config))
 		spoke := start(t, spokeConfig("SPOKE", at(hub, ""), fmt.Sprintf("credentials: %q", file), ""))
-		harness.Reaches(t, harness.ConnectTo(t, hub.URL(), credentials(file)), harness.Connect(t, spoke), "a")
+		harness.AwaitDelivery(t, harness.ConnectTo(t, hub.URL(), credentials(file)), harness.Connect(t, spoke), "a")
 		nameless := start(t, spokeConfig("NAMELESS", at(hub, ""), "", ""))
 		logs(t, nameless, "Authorization Violation")
 	})
@@ -198,7 +198,7 @@ func TestMinimumVersion(t *testing.T) {
 		low := start(t, hubConfig("LOW", "min_version: \"2.9.0\"", ""))
 		high := start(t, hubConfig("HIGH", "min_version: \"99.0.0\"", ""))
 		good := start(t, spokeConfig("GOOD", at(low, ""), "", ""))
-		harness.Reaches(t, harness.Connect(t, low), harness.Connect(t, good), "a")
+		harness.AwaitDelivery(t, harness.Connect(t, low), harness.Connect(t, good), "a")
 		bad := start(t, spokeConfig("BAD", at(high, ""), "", ""))
 		logs(t, bad, `connection rejected since minimum version required is "99.0.0"`)
 		harness.Until(t, "the hub forgets it", func() bool { return leafs(t, high) == 0 })

@@ -23,10 +23,10 @@ func TestImportOverLeafnode(t *testing.T) {
 		leafnodes { listen: "127.0.0.1:-1" }`, allowed))
 		w := harness.OpenLeaf(t, srv)
 		w.Send(t, `CONNECT {"user":"dst","pass":"pw","headers":true,"protocol":3,"name":"x"}|LS+ in.>|LS+ in.1|LS+ in.* q 1|`)
-		w.Alive(t)
+		w.ExpectAlive(t)
 		src := harness.Connect(t, srv, nats.UserInfo("src", "pw"))
 		heard := func() string {
-			return strings.Join(slices.DeleteFunc(w.Alive(t), func(l string) bool { return l == "" || strings.HasPrefix(l, "LS") }), "|")
+			return strings.Join(slices.DeleteFunc(w.ExpectAlive(t), func(l string) bool { return l == "" || strings.HasPrefix(l, "LS") }), "|")
 		}
 		harness.Publish(t, src, "ev.1", "plain")
 		if got := heard(); got != "LMSG in.1 + q 5|plain" && got != "LMSG in.1 | q 5|plain" {
@@ -68,10 +68,10 @@ func TestOverlappingImportsOverLeafnode(t *testing.T) {
 		leafnodes { listen: "127.0.0.1:-1" }`, second))
 		w := harness.OpenLeaf(t, srv)
 		w.Send(t, `CONNECT {"user":"dst","pass":"pw","headers":true,"protocol":3,"name":"x"}|LS+ in.*.*|LS+ other.*.*|`)
-		w.Alive(t)
+		w.ExpectAlive(t)
 		harness.Publish(t, harness.Connect(t, srv, nats.UserInfo("src", "pw")), "ev.1", "x")
 		copies := 0
-		for _, l := range w.Alive(t) {
+		for _, l := range w.ExpectAlive(t) {
 			if strings.HasPrefix(l, "LMSG ") {
 				copies++
 			}
@@ -101,7 +101,7 @@ func TestImportBesideLinkedAccounts(t *testing.T) {
 		served, events := harness.Subscribe(t, shop, "buy"), harness.Subscribe(t, app, "ev.x")
 		harness.Subscribe(t, below, "ev.x")
 		for _, pair := range [][2]*nats.Conn{{app, below}, {below, app}, {shop, belowShop}, {belowShop, shop}} {
-			harness.Reaches(t, pair[0], pair[1], "reached")
+			harness.AwaitDelivery(t, pair[0], pair[1], "reached")
 		}
 		for i := range 10 {
 			harness.Publish(t, shop, "ev.x", fmt.Sprint(i))
@@ -114,9 +114,9 @@ func TestImportBesideLinkedAccounts(t *testing.T) {
 		}
 		harness.Expect(t, served, "buy", "one")
 		for _, pair := range [][2]*nats.Conn{{app, below}, {below, app}, {shop, belowShop}, {belowShop, shop}} {
-			harness.Reaches(t, pair[0], pair[1], "again")
+			harness.AwaitDelivery(t, pair[0], pair[1], "again")
 		}
-		harness.Nothing(t, app, events)
-		harness.Nothing(t, shop, served)
+		harness.ExpectNothing(t, app, events)
+		harness.ExpectNothing(t, shop, served)
 	})
 }

@@ -65,8 +65,8 @@ func client(t *testing.T, addr string) *nats.Conn {
 	return nc
 }
 
-// answers has a client respond to requests for a subject with a text.
-func answers(t *testing.T, nc *nats.Conn, subj, queue, text string) {
+// respondWith has a client respond to requests for a subject with a text.
+func respondWith(t *testing.T, nc *nats.Conn, subj, queue, text string) {
 	t.Helper()
 	if _, err := nc.QueueSubscribe(subj, queue, func(m *nats.Msg) {
 		if err := m.Respond([]byte(text)); err != nil {
@@ -97,8 +97,8 @@ func TestRequestsCross(t *testing.T) {
 	h, addr := hub(t)
 	one, two := spokeOf(t, "ONE", addr), spokeOf(t, "TWO", addr)
 	ch, c1, c2 := client(t, h.ClientURL()), client(t, one.ClientURL()), client(t, two.ClientURL())
-	answers(t, ch, "at.hub", "q", "hub")
-	answers(t, c1, "at.one", "", "one")
+	respondWith(t, ch, "at.hub", "q", "hub")
+	respondWith(t, c1, "at.one", "", "one")
 	asks(t, c1, "at.hub", "hub")
 	asks(t, ch, "at.one", "one")
 	asks(t, c2, "at.one", "one")
@@ -109,7 +109,7 @@ func TestNothingComesBack(t *testing.T) {
 	h, addr := hub(t)
 	one := spokeOf(t, "ONE", addr)
 	ch, c1 := client(t, h.ClientURL()), client(t, one.ClientURL())
-	answers(t, ch, "ready", "", "yes")
+	respondWith(t, ch, "ready", "", "yes")
 	asks(t, c1, "ready", "yes")
 	sub, err := c1.SubscribeSync("a")
 	if err != nil {

@@ -47,9 +47,9 @@ func silent(t *testing.T, from, to *nats.Conn, subject, other string) {
 	t.Helper()
 	sub := harness.Subscribe(t, to, subject)
 	defer unsubscribe(t, sub)
-	harness.Reaches(t, from, to, other) // the interest has come, if it comes at all
+	harness.AwaitDelivery(t, from, to, other) // the interest has come, if it comes at all
 	harness.Publish(t, from, subject, "x")
-	harness.Reaches(t, from, to, other)
+	harness.AwaitDelivery(t, from, to, other)
 	if n, _, err := sub.Pending(); n != 0 || err != nil {
 		t.Errorf("%d messages on %s, want none; %v", n, subject, err)
 	}

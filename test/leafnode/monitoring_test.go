@@ -19,7 +19,7 @@ func TestMonitoringPagesHaveLeafnodes(t *testing.T) {
 	user := nats.UserInfo("a", "a")
 	above, below := harness.Connect(t, hub, user), harness.Connect(t, spoke, user)
 	sub := harness.Subscribe(t, below, "orders")
-	harness.Reaches(t, above, below, "probe")
+	harness.AwaitDelivery(t, above, below, "probe")
 	harness.Publish(t, above, "orders", "12345")
 	harness.Expect(t, sub, "orders", "12345")
 

@@ -22,14 +22,14 @@ func TestOnlySystemUsers(t *testing.T) {
 		here := harness.Connect(t, hub)
 		for name, url := range map[string]string{"TCP": at(hub, ""), "WebSocket": hub.WebURL()} {
 			spoke := start(t, spokeConfig(name, url, "", ""))
-			harness.Reaches(t, harness.Connect(t, spoke), here, "up."+name)
+			harness.AwaitDelivery(t, harness.Connect(t, spoke), here, "up."+name)
 		}
 		web, err := nats.Connect(hub.WebURL())
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer web.Close()
-		harness.Reaches(t, web, here, "web")
+		harness.AwaitDelivery(t, web, here, "web")
 		hub.Reload(t, fmt.Sprintf(config, "users: [{user: app, password: pw}]"))
 		harness.Until(t, "the leafnodes have left", func() bool { return leafs(t, hub) == 0 })
 	})

@@ -62,8 +62,8 @@ func TestProxy(t *testing.T) {
 			p := newProxy(t)
 			remote := fmt.Sprintf("proxy: {url: %q, username: u, password: pw}", p.URL)
 			cs := harness.Connect(t, start(t, spokeConfig("SPOKE", url, remote, "")))
-			harness.Reaches(t, ch, cs, "down")
-			harness.Reaches(t, cs, ch, "up")
+			harness.AwaitDelivery(t, ch, cs, "down")
+			harness.AwaitDelivery(t, cs, ch, "up")
 			if n := p.passed.Load(); n != 1 {
 				t.Errorf("%d connections to %s went by the proxy, want 1", n, url)
 			}

@@ -34,7 +34,7 @@ func TestRequesterOverLeafnode(t *testing.T) {
 	} {
 		service := harness.Connect(t, c.to, asService)
 		jobs := harness.Subscribe(t, service, "job")
-		harness.Reaches(t, harness.Connect(t, c.from, asService), service, "there")
+		harness.AwaitDelivery(t, harness.Connect(t, c.from, asService), service, "there")
 		harness.PublishMsg(t, harness.Connect(t, c.from, asApp), &nats.Msg{Subject: "job", Reply: c.reply})
 		var who struct {
 			Account string `json:"acc"`

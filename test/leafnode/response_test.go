@@ -21,10 +21,10 @@ func TestRepliesOfRestrictedLeafnodes(t *testing.T) {
 		hub := start(t, hubConfig("HUB", "", fmt.Sprintf(restricted, `publish: "up.>", subscribe: "svc.>", allow_responses: {max: 2}`)))
 		spoke := start(t, spokeConfig("SPOKE", at(hub, "leaf:pw"), "", ""))
 		asker, service := harness.Connect(t, hub, nats.UserInfo("c", "pw")), harness.Connect(t, spoke)
-		harness.Reaches(t, asker, service, "svc.first")
+		harness.AwaitDelivery(t, asker, service, "svc.first")
 		requests := harness.Subscribe(t, service, "svc.a")
 		responses := harness.Subscribe(t, asker, "responses")
-		harness.Until(t, "the interest has come", func() bool { return harness.Knows(t, hub, "svc.a") && harness.Knows(t, spoke, "responses") })
+		harness.Until(t, "the interest has come", func() bool { return harness.HasInterest(t, hub, "svc.a") && harness.HasInterest(t, spoke, "responses") })
 		if err := asker.PublishRequest("svc.a", "responses", nil); err != nil {
 			t.Fatal(err)
 		}
@@ -34,8 +34,8 @@ func TestRepliesOfRestrictedLeafnodes(t *testing.T) {
 		}
 		harness.Expect(t, responses, "responses", "0")
 		harness.Expect(t, responses, "responses", "1")
-		harness.Reaches(t, service, asker, "up.last")
-		harness.Nothing(t, asker, responses)
+		harness.AwaitDelivery(t, service, asker, "up.last")
+		harness.ExpectNothing(t, asker, responses)
 		if strings.Contains(hub.Log(), "Leafnode connection closed") {
 			t.Error("the leafnode's connection was closed")
 		}
@@ -48,9 +48,9 @@ func TestRestrictedHubBelow(t *testing.T) {
 	heard := harness.Subscribe(t, harness.Connect(t, srv, nats.UserInfo("c", "pw")), ">")
 	w := harness.OpenLeaf(t, srv)
 	w.Send(t, `CONNECT {"user":"leaf","pass":"pw","name":"x","is_hub":true}|`)
-	w.Alive(t)
+	w.ExpectAlive(t)
 	w.Send(t, "LMSG secret 1|x|")
-	w.Alive(t)
+	w.ExpectAlive(t)
 	if n, _, err := heard.Pending(); n != 0 || err != nil {
 		t.Errorf("%d messages came; %v", n, err)
 	}

@@ -22,17 +22,17 @@ func TestLoop(t *testing.T) {
 		one := start(t, hubConfig("ONE", "", ""))
 		two := start(t, fmt.Sprintf("server_name: TWO\nleafnodes { listen: \"127.0.0.1:-1\", reconnect: 1, remotes: [ { url: %q } ] }", at(one, "")))
 		c1, c2 := harness.Connect(t, one), harness.Connect(t, two)
-		harness.Reaches(t, c1, c2, "a")
+		harness.AwaitDelivery(t, c1, c2, "a")
 		three := start(t, fmt.Sprintf("server_name: THREE\nleafnodes { reconnect: 1, remotes: [ { url: %q }, { url: %q } ] }", at(one, ""), at(two, "")))
 		harness.Until(t, "the loop is found", func() bool {
 			all := one.Log() + two.Log() + three.Log()
 			return strings.Contains(all, `Loop detected for leafnode account="$G". Delaying attempt to reconnect for 30s`)
 		})
-		harness.Reaches(t, c1, c2, "b")
+		harness.AwaitDelivery(t, c1, c2, "b")
 		sub := harness.Subscribe(t, c2, "c")
-		harness.Reaches(t, c1, c2, "d") // wanted now only, and so after c
+		harness.AwaitDelivery(t, c1, c2, "d") // wanted now only, and so after c
 		harness.Publish(t, c1, "c", "x")
-		harness.Reaches(t, c1, c2, "b")
+		harness.AwaitDelivery(t, c1, c2, "b")
 		if n, _, err := sub.Pending(); n != 1 || err != nil {
 			t.Errorf("%d copies, want 1; %v", n, err)
 		}
@@ -51,15 +51,15 @@ func TestIsolation(t *testing.T) {
 				one := start(t, spokeConfig("ONE", at(hub, ""), setup.spoke, ""))
 				two := start(t, spokeConfig("TWO", at(hub, ""), "", ""))
 				ch, c1, c2 := harness.Connect(t, hub), harness.Connect(t, one), harness.Connect(t, two)
-				harness.Reaches(t, ch, c1, "a")
-				harness.Reaches(t, c1, ch, "b")
-				harness.Reaches(t, ch, c2, "c")
+				harness.AwaitDelivery(t, ch, c1, "a")
+				harness.AwaitDelivery(t, c1, ch, "b")
+				harness.AwaitDelivery(t, ch, c2, "c")
 				sub := harness.Subscribe(t, c2, "secret")
-				harness.Reaches(t, ch, c2, "secret") // the hub knows of it
-				harness.Reaches(t, c1, ch, "d")      // and ONE of all that it is told
+				harness.AwaitDelivery(t, ch, c2, "secret") // the hub knows of it
+				harness.AwaitDelivery(t, c1, ch, "d")      // and ONE of all that it is told
 				harness.Publish(t, c1, "secret", "of ONE")
-				harness.Reaches(t, c1, ch, "b")
-				harness.Reaches(t, ch, c2, "c")
+				harness.AwaitDelivery(t, c1, ch, "b")
+				harness.AwaitDelivery(t, ch, c2, "c")
 				for {
 					m, err := sub.NextMsg(50 * time.Millisecond)
 					if err != nil {
@@ -95,7 +95,7 @@ func TestDuplicate(t *testing.T) {
 		logs(t, hub, "Replacing connection from same server")
 		logs(t, hub, "Duplicate Remote LeafNode Connection") // the spoke may find its write refused before it reads why
 		harness.Until(t, "one is left", func() bool { return leafs(t, hub) == 1 })
-		harness.Reaches(t, harness.Connect(t, hub), harness.Connect(t, spoke), "a")
+		harness.AwaitDelivery(t, harness.Connect(t, hub), harness.Connect(t, spoke), "a")
 	})
 }
 
@@ -118,16 +118,16 @@ func TestPermissions(t *testing.T) {
 			{user: leaf, password: pw, permissions: {publish: ["up.>", "ok.>"], subscribe: ["down.>", "ok.>"]}}, {user: c, password: pw} ] }`))
 		spoke := start(t, spokeConfig("SPOKE", at(hub, "leaf:pw"), "", ""))
 		ch, cs := harness.ConnectTo(t, "nats://c:pw@"+hub.Addr()), harness.Connect(t, spoke)
-		harness.Reaches(t, cs, ch, "up.a")
-		harness.Reaches(t, ch, cs, "down.a")
+		harness.AwaitDelivery(t, cs, ch, "up.a")
+		harness.AwaitDelivery(t, ch, cs, "down.a")
 		silent(t, cs, ch, "down.a", "ok.a")
 		silent(t, ch, cs, "up.a", "ok.a")
 		// A wildcard brings what is allowed of it.
 		all := harness.Subscribe(t, cs, ">")
-		harness.Reaches(t, ch, cs, "ok.new") // a subject used before may still be wanted from then
+		harness.AwaitDelivery(t, ch, cs, "ok.new") // a subject used before may still be wanted from then
 		harness.Publish(t, ch, "up.a", "no")
 		harness.Publish(t, ch, "down.z", "yes")
-		harness.Reaches(t, ch, cs, "ok.a")
+		harness.AwaitDelivery(t, ch, cs, "ok.a")
 		var seen []string
 		for {
 			m, err := all.NextMsg(50 * time.Millisecond)
@@ -197,13 +197,13 @@ func TestSpokesFollowTheCluster(t *testing.T) {
 		one := member("ONE")
 		spoke := start(t, spokeConfig("SPOKE", at(one, ""), "", ""))
 		cs := harness.Connect(t, spoke)
-		harness.Reaches(t, harness.Connect(t, one), cs, "a")
+		harness.AwaitDelivery(t, harness.Connect(t, one), cs, "a")
 		two := member("TWO", one)
 		harness.Until(t, "the spoke is told of the other server", func() bool { return strings.Contains(spokeURLs(t, one), two.LeafAddr()) })
-		harness.Reaches(t, harness.Connect(t, two), cs, "b")
+		harness.AwaitDelivery(t, harness.Connect(t, two), cs, "b")
 		one.Stop(t)
 		harness.Until(t, "the spoke comes to the other server", func() bool { return leafs(t, two) == 1 })
-		harness.Reaches(t, harness.Connect(t, two), cs, "c")
+		harness.AwaitDelivery(t, harness.Connect(t, two), cs, "c")
 	})
 }
 

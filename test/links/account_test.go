@@ -57,7 +57,7 @@ func TestAccountLimitIsForAllServers(t *testing.T) {
 			t.Fatal(err)
 		}
 		harness.Expect(t, responses, "responses", "2")
-		harness.Nothing(t, nc, responses)
+		harness.ExpectNothing(t, nc, responses)
 	}
 
 	one.Stop(t)
@@ -74,7 +74,7 @@ func TestAccountIsAddedServerByServer(t *testing.T) {
 	one := harness.StartEmbedded(t, config("one", before))
 	two := harness.StartEmbedded(t, config("two", before, one))
 	asA, asNew := nats.UserInfo("a", "a"), nats.UserInfo("n", "n")
-	harness.Reaches(t, harness.Connect(t, two, asA), harness.Connect(t, one, asA), "old")
+	harness.AwaitDelivery(t, harness.Connect(t, two, asA), harness.Connect(t, one, asA), "old")
 
 	connect := func(srv harness.Server) (nc *nats.Conn) {
 		harness.Until(t, "the new user is known", func() (ok bool) {
@@ -87,7 +87,7 @@ func TestAccountIsAddedServerByServer(t *testing.T) {
 	}
 	one.Reload(t, config("one", after))
 	news := harness.Subscribe(t, connect(one), "news")
-	harness.Until(t, "the other server hears of it", func() bool { return harness.Knows(t, two, "news") })
+	harness.Until(t, "the other server hears of it", func() bool { return harness.HasInterest(t, two, "news") })
 	two.Reload(t, config("two", after, one))
 	harness.Publish(t, connect(two), "news", "first")
 	harness.Expect(t, news, "news", "first")
@@ -107,7 +107,7 @@ func TestLoweredLimitIsForAllServers(t *testing.T) {
 			all = append(all, harness.Connect(t, srv, asA, nats.NoReconnect()))
 		}
 	}
-	harness.Reaches(t, all[0], all[1], "there")
+	harness.AwaitDelivery(t, all[0], all[1], "there")
 	left := func() (n int) {
 		for _, nc := range all {
 			if nc.IsConnected() {

@@ -38,8 +38,8 @@ func startFar(t *testing.T, config string) (servers [2]harness.Server, addresses
 			t.Fatal(err)
 		}
 	}
-	harness.Reaches(t, clients[0], clients[1], "there")
-	harness.Reaches(t, clients[1], clients[0], "back")
+	harness.AwaitDelivery(t, clients[0], clients[1], "there")
+	harness.AwaitDelivery(t, clients[1], clients[0], "back")
 	return servers, addresses
 }
 
@@ -80,8 +80,8 @@ func TestSlowLinkStays(t *testing.T) {
 			nobody, attempts := countConnections(t)
 			near := harness.StartEmbedded(t, "server_name: N\n"+fmt.Sprintf(config.near, fmt.Sprintf(`"nats://%s", "nats://%s"`, cable.Addr(), nobody)))
 			nc, sub := harness.Connect(t, near), harness.Subscribe(t, harness.Connect(t, far[1]), "queued")
-			harness.Until(t, "interest", func() bool { return echoes(nc, 0) && harness.Knows(t, far[0], "queued") })
-			harness.Reaches(t, nc, harness.Connect(t, far[0]), "sync")
+			harness.Until(t, "interest", func() bool { return echoes(nc, 0) && harness.HasInterest(t, far[0], "queued") })
+			harness.AwaitDelivery(t, nc, harness.Connect(t, far[0]), "sync")
 			before := attempts.Load()
 			cable.Hold("queued")
 			harness.Publish(t, nc, "queued", "all the while")

@@ -64,7 +64,7 @@ func TestLivePageShowsTraces(t *testing.T) {
 	shop := harness.Connect(t, here, nats.UserInfo("app", "a"))
 	packer := harness.Connect(t, there, nats.UserInfo("app", "a"), nats.Name("packer"))
 	harness.Subscribe(t, packer, "orders.new")
-	harness.Reaches(t, shop, packer, "ready")
+	harness.AwaitDelivery(t, shop, packer, "ready")
 	response, err := http.Get(there.MonitorURL() + "/ui/events")
 	if err != nil {
 		t.Fatal(err)

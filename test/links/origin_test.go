@@ -27,9 +27,9 @@ func TestLeafnodeClusterAtTwoHubs(t *testing.T) {
 	var subs []*nats.Subscription
 	for i, nc := range []*nats.Conn{atTwo, atWest, harness.Connect(t, other)} {
 		subs = append(subs, harness.Subscribe(t, nc, "news"))
-		harness.Reaches(t, sender, nc, fmt.Sprint("ready.", i))
+		harness.AwaitDelivery(t, sender, nc, fmt.Sprint("ready.", i))
 	}
-	harness.Reaches(t, atWest, atTwo, "ready.hub")
+	harness.AwaitDelivery(t, atWest, atTwo, "ready.hub")
 	const messages = 10
 	for i := range messages { // in one write, as a burst
 		if err := sender.Publish("news", fmt.Append(nil, i)); err != nil {

@@ -14,7 +14,7 @@ func TestDeniedSubjectOfWildcard(t *testing.T) {
 	two := harness.StartEmbedded(t, fmt.Sprintf(member, "TWO", "permissions: {export: {deny: [a.secret]}}, routes: [\"nats://"+one.ClusterAddr()+"\"]"))
 	far, near := harness.Connect(t, one), harness.Connect(t, two)
 	all, group, own := harness.Subscribe(t, far, "a.>"), harness.QueueSubscribe(t, far, "a.*", "workers"), harness.Subscribe(t, near, "a.*")
-	harness.Reaches(t, near, far, "there")
+	harness.AwaitDelivery(t, near, far, "there")
 	harness.Publish(t, near, "a.secret", "1")
 	harness.Publish(t, near, "a.open", "2")
 	harness.Expect(t, own, "a.secret", "1")

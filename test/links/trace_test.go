@@ -18,9 +18,9 @@ func TestRoutePermissionsHoldForTraces(t *testing.T) {
 	one := harness.StartEmbedded(t, fmt.Sprintf(member, "ONE", ""))
 	two := harness.StartEmbedded(t, fmt.Sprintf(member, "TWO", fmt.Sprintf("permissions: {import: {deny: \"no.>\"}}, routes: [\"nats://%s\"]", one.ClusterAddr())))
 	here, there := harness.Connect(t, one), harness.Connect(t, two)
-	harness.Reaches(t, here, there, "a")
+	harness.AwaitDelivery(t, here, there, "a")
 	got := harness.Subscribe(t, there, "a")
-	harness.Reaches(t, here, there, "b") // and so is the interest above
+	harness.AwaitDelivery(t, here, there, "b") // and so is the interest above
 	for _, dest := range []string{"no.traces", "traces"} {
 		m := nats.NewMsg("a")
 		m.Header.Set("Nats-Trace-Dest", dest)
@@ -40,8 +40,8 @@ func TestTracesOfSampledMessagesAreWhole(t *testing.T) {
 	user := nats.UserInfo("a", "pw")
 	here, there := harness.Connect(t, one, user), harness.Connect(t, two, user)
 	traces, got := harness.Subscribe(t, here, "traces"), harness.Subscribe(t, there, "news")
-	harness.Reaches(t, here, there, "reached")
-	harness.Reaches(t, there, here, "reached")
+	harness.AwaitDelivery(t, here, there, "reached")
+	harness.AwaitDelivery(t, there, here, "reached")
 	const sent = 200
 	traced := 0
 	for i := range sent {
@@ -67,7 +67,7 @@ func TestTracesOfSampledMessagesAreWhole(t *testing.T) {
 		id := strings.Join(event.Request.Header["traceparent"], " ")
 		servers[id] = append(servers[id], event.Server.Name)
 	}
-	harness.Nothing(t, here, traces)
+	harness.ExpectNothing(t, here, traces)
 	for id, list := range servers {
 		if slices.Sort(list); !slices.Equal(list, []string{"ONE", "TWO"}) {
 			t.Errorf("message %s is traced by %v", id, list)

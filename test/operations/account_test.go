@@ -110,7 +110,7 @@ func (w *world) pushAccount(acc *account) {
 		})
 		return
 	}
-	w.call(w.hub.system, nil, "push "+acc.name, func(a attempt) error { return w.pushTo(a.server, acc) })
+	w.retryRequest(w.hub.system, nil, "push "+acc.name, func(a attempt) error { return w.pushTo(a.server, acc) })
 }
 
 func (w *world) pushTo(srv *server, acc *account) error {
@@ -222,13 +222,13 @@ func (w *world) drawProbeLimit() step {
 	return step{fmt.Sprint("probe the limit of storage with ", s), func() {
 		w.settle()
 		var usage map[int]jetstream.Tier
-		w.call(acc, nil, "account info", func(a attempt) (err error) { usage, err = w.readAccount(a.server, acc); return err })
+		w.retryRequest(acc, nil, "account info", func(a attempt) (err error) { usage, err = w.readAccount(a.server, acc); return err })
 		if acc.maxBytes = int64(usage[0].Store) + spareBytes; s.memory {
 			acc.maxBytes = int64(usage[0].Memory) + spareBytes
 		}
 		w.changeAccount(acc)
 		publish := func(size int) (err error) {
-			w.call(acc, s, "publish to "+s.name, func(a attempt) error {
+			w.retryRequest(acc, s, "publish to "+s.name, func(a attempt) error {
 				if err = w.publish(a.ctx, a.client, s.name, s.ledger, newPayload(size)); code(err) == 10002 {
 					return nil
 				}
@@ -260,7 +260,7 @@ func (w *world) drawExceedLimit() step {
 		for _, o := range filter(w.streams, func(o *stream) bool { return o.account == acc && o.wiped }) {
 			w.prepare(o) // an interest stream ends with its memory, which frees its place
 		}
-		w.call(acc, s, "create "+s.name, func(a attempt) error {
+		w.retryRequest(acc, s, "create "+s.name, func(a attempt) error {
 			err := w.requestStream(a.ctx, a.client, s)
 			if err == nil {
 				w.fail("%s has more streams than its limit", acc.name)
@@ -292,7 +292,7 @@ func (w *world) drawDeleteAccount() step {
 		for _, s := range streams {
 			w.setLoad(s, false)
 		}
-		first, second := func() { w.deleteAccount(acc) }, func() { w.callSystem(w.hub, "ACCOUNT.PURGE."+acc.id, nil) }
+		first, second := func() { w.deleteAccount(acc) }, func() { w.requestSystem(w.hub, "ACCOUNT.PURGE."+acc.id, nil) }
 		if purgeFirst {
 			first, second = second, first
 		}
@@ -313,7 +313,7 @@ func (w *world) deleteAccount(acc *account) {
 		order := jwt.NewGenericClaims(w.operator.id)
 		order.Data["accounts"] = []string{acc.id}
 		token := must[string](w.t)(order.Encode(w.operator.key))
-		w.call(w.hub.system, nil, "delete "+acc.name, func(a attempt) error {
+		w.retryRequest(w.hub.system, nil, "delete "+acc.name, func(a attempt) error {
 			_, err := a.Conn().RequestWithContext(a.ctx, "$SYS.REQ.CLAIMS.DELETE", []byte(token))
 			return err
 		})

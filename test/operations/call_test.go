@@ -18,7 +18,7 @@ import (
 
 const (
 	requestTimeout = 4 * time.Second  // of one attempt; a server holds a request for two seconds while there is no leader
-	callTime       = 20 * time.Second // for which a request may be refused while it has a majority
+	retryTimeout   = 20 * time.Second // for which a request may be refused while it has a majority
 )
 
 // client is a connection to one server.
@@ -131,14 +131,14 @@ func (a attempt) unlessDone(err error, codes ...int) error {
 	return err
 }
 
-// call repeats a request until it succeeds, and judges each refusal. s is the stream that it needs, or nil.
+// retryRequest repeats a request until it succeeds, and judges each refusal. s is the stream that it needs, or nil.
 // If the trouble is a valid reason for the refusal, it ends the trouble: every step takes effect in the end,
 // so that the model does not depend on timing.
-func (w *world) call(acc *account, s *stream, what string, try func(attempt) error) {
+func (w *world) retryRequest(acc *account, s *stream, what string, try func(attempt) error) {
 	w.t.Helper()
 	begin, last := time.Now(), ""
 	for n, pace := 0, time.Tick(100*time.Millisecond); ; n, _ = n+1, <-pace {
-		late := time.Since(begin) > callTime
+		late := time.Since(begin) > retryTimeout
 		c, err := w.connect(acc)
 		if err == nil {
 			ctx, cancel := context.WithTimeout(w.t.Context(), requestTimeout)
@@ -161,22 +161,22 @@ func (w *world) call(acc *account, s *stream, what string, try func(attempt) err
 		case w.trouble != nil && w.trouble.excuses(r, s):
 			w.endTrouble()
 			begin = time.Now()
-		case r.needsCause && time.Since(w.disturbed) > callTime && (s == nil || s.peers != nil):
+		case r.needsCause && time.Since(w.disturbed) > retryTimeout && (s == nil || s.peers != nil):
 			w.fail("%s is refused although nothing has happened: %v", what, err)
 		case late:
-			w.fail("%s fails for %v while a majority is up: %v", what, callTime, err)
+			w.fail("%s fails for %v while a majority is up: %v", what, retryTimeout, err)
 		}
 	}
 }
 
-// callAPI repeats, until it succeeds, a single request about a stream. done are the codes for attempt.unlessDone.
-func (w *world) callAPI(s *stream, subject string, body, response any, done ...int) {
+// requestAPI repeats, until it succeeds, a single request about a stream. done are the codes for attempt.unlessDone.
+func (w *world) requestAPI(s *stream, subject string, body, response any, done ...int) {
 	w.t.Helper()
-	w.call(s.account, s, subject, func(a attempt) error { return a.unlessDone(a.request(a.ctx, subject, body, response), done...) })
+	w.retryRequest(s.account, s, subject, func(a attempt) error { return a.unlessDone(a.request(a.ctx, subject, body, response), done...) })
 }
 
-// callSystem repeats, until it succeeds, a single request of the system account.
-func (w *world) callSystem(d *domain, subject string, body any, done ...int) {
+// requestSystem repeats, until it succeeds, a single request of the system account.
+func (w *world) requestSystem(d *domain, subject string, body any, done ...int) {
 	w.t.Helper()
-	w.call(d.system, nil, subject, func(a attempt) error { return a.unlessDone(a.request(a.ctx, subject, body, nil), done...) })
+	w.retryRequest(d.system, nil, subject, func(a attempt) error { return a.unlessDone(a.request(a.ctx, subject, body, nil), done...) })
 }

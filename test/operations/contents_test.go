@@ -50,11 +50,11 @@ func (a attempt) getMessage(stream string, request fields) (seq uint64, data str
 func (w *world) readMessages(s *stream) map[uint64]string {
 	const width = 64
 	var info streamInfo
-	w.callAPI(s, "STREAM.INFO."+s.name, nil, &info)
+	w.requestAPI(s, "STREAM.INFO."+s.name, nil, &info)
 	has := map[uint64]string{}
 	for from := max(info.State.FirstSeq, 1); from <= info.State.LastSeq; from += width {
 		payloads := make([]string, min(width, info.State.LastSeq-from+1))
-		w.call(s.account, s, "read "+s.name, func(a attempt) error {
+		w.retryRequest(s.account, s, "read "+s.name, func(a attempt) error {
 			var readers errgroup.Group
 			for i := range payloads {
 				readers.Go(func() (err error) {
@@ -95,7 +95,7 @@ func (w *world) judgeMessages(s *stream, l *ledger, has map[uint64]string) {
 // judgeConsumers expects that each consumer has exactly its unacknowledged messages left to deliver.
 func (w *world) judgeConsumers(s *stream, has map[uint64]string) {
 	var list struct{ Consumers []jetstream.ConsumerInfo }
-	w.callAPI(s, "CONSUMER.LIST."+s.name, nil, &list)
+	w.requestAPI(s, "CONSUMER.LIST."+s.name, nil, &list)
 	var names []string
 	for _, c := range list.Consumers {
 		names = append(names, c.Name)
@@ -118,7 +118,7 @@ func (w *world) judgeValues(s *stream) {
 	for key, want := range s.ledger.values {
 		var seq uint64
 		var data string
-		w.call(s.account, s, "read "+s.name, func(a attempt) (err error) {
+		w.retryRequest(s.account, s, "read "+s.name, func(a attempt) (err error) {
 			seq, data, err = a.getMessage(s.name, fields{"last_by_subj": "$KV." + s.bucketName() + "." + key})
 			return err
 		})
@@ -130,7 +130,7 @@ func (w *world) judgeValues(s *stream) {
 
 func (w *world) judgeObjects(s *stream) {
 	for name, want := range s.ledger.values {
-		w.call(s.account, s, "get from "+s.name, func(a attempt) error {
+		w.retryRequest(s.account, s, "get from "+s.name, func(a attempt) error {
 			store, err := a.ObjectStore(a.ctx, s.bucketName())
 			if err != nil {
 				return err

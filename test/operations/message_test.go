@@ -46,7 +46,7 @@ func (w *world) write(s *stream, n, size int) {
 		data := newPayload(size)
 		switch {
 		case s.kind == plain:
-			w.call(s.account, s, "publish to "+s.name, func(a attempt) error { return w.publish(a.ctx, a.client, s.name, s.ledger, data) })
+			w.retryRequest(s.account, s, "publish to "+s.name, func(a attempt) error { return w.publish(a.ctx, a.client, s.name, s.ledger, data) })
 		case s.kind == bucket && i%5 == 4:
 			w.putValue(s, fmt.Sprint("key", n%4), "")
 		case s.kind == bucket:
@@ -59,7 +59,7 @@ func (w *world) write(s *stream, n, size int) {
 
 func (w *world) putValue(s *stream, key, data string) {
 	v := s.ledger.values[key]
-	w.call(s.account, s, "put into "+s.name, func(a attempt) error {
+	w.retryRequest(s.account, s, "put into "+s.name, func(a attempt) error {
 		v.repeated = v.repeated || a.repeated
 		kv, err := a.KeyValue(a.ctx, s.bucketName())
 		if err == nil && data == "" {
@@ -75,7 +75,7 @@ func (w *world) putValue(s *stream, key, data string) {
 
 // putObject uses a new name for each attempt: the client removes the chunks of an object whose put has failed.
 func (w *world) putObject(s *stream, name, data string) {
-	w.call(s.account, s, "put into "+s.name, func(a attempt) error {
+	w.retryRequest(s.account, s, "put into "+s.name, func(a attempt) error {
 		name += "+"
 		store, err := a.ObjectStore(a.ctx, s.bucketName())
 		if err == nil {
@@ -102,7 +102,7 @@ func (w *world) drawPurge() step {
 	return w.stepOn(s, fmt.Sprintf("purge %d%% of", percent), func() {
 		if seqs := w.present(s); len(seqs) > 0 {
 			floor := seqs[(len(seqs)-1)*percent/100] + 1
-			w.callAPI(s, "STREAM.PURGE."+s.name, fields{"seq": floor}, nil)
+			w.requestAPI(s, "STREAM.PURGE."+s.name, fields{"seq": floor}, nil)
 			s.ledger.floor = floor
 		}
 	})
@@ -116,7 +116,7 @@ func (w *world) drawErase() step {
 	return w.stepOn(s, "erase a message of", func() {
 		if seqs := w.present(s); len(seqs) > 0 {
 			seq := seqs[len(seqs)/2]
-			w.callAPI(s, "STREAM.MSG.DELETE."+s.name, fields{"seq": seq}, nil, 10043, 10057)
+			w.requestAPI(s, "STREAM.MSG.DELETE."+s.name, fields{"seq": seq}, nil, 10043, 10057)
 			s.ledger.removed[seq] = true
 		}
 	})
@@ -138,14 +138,14 @@ func (w *world) drawConsumer() step {
 	return step{fmt.Sprint("delete consumer ", name, " of ", s), func() {
 		wiped := s.wiped
 		if w.prepare(s); !wiped {
-			w.callAPI(s, "CONSUMER.DELETE."+s.name+"."+name, nil, nil, 10014)
+			w.requestAPI(s, "CONSUMER.DELETE."+s.name+"."+name, nil, nil, 10014)
 		}
 	}}
 }
 
 func (w *world) createConsumer(s *stream, name string) {
 	config := jetstream.ConsumerConfig{Durable: name, AckPolicy: jetstream.AckExplicitPolicy, AckWait: 2 * time.Second}
-	w.callAPI(s, "CONSUMER.CREATE."+s.name+"."+name, fields{"stream_name": s.name, "config": config}, nil)
+	w.requestAPI(s, "CONSUMER.CREATE."+s.name+"."+name, fields{"stream_name": s.name, "config": config}, nil)
 	s.ledger.consumed[name] = map[uint64]bool{}
 }
 
@@ -165,7 +165,7 @@ func (w *world) drawConsume() step {
 // consume takes the next message, if there is one, and has its acknowledgement confirmed.
 func (w *world) consume(s *stream, consumer string) {
 	var m *nats.Msg
-	w.call(s.account, s, "pull from "+s.name, func(a attempt) (err error) {
+	w.retryRequest(s.account, s, "pull from "+s.name, func(a attempt) (err error) {
 		m, err = a.pull(s.name, consumer)
 		if err == nil && m.Reply == "" && m.Header.Get("Status") != "404" {
 			return errors.Join(statusErrors[m.Header.Get("Description")], fmt.Errorf("status %v", m.Header))
@@ -179,7 +179,7 @@ func (w *world) consume(s *stream, consumer string) {
 	if s.ledger.consumed[consumer][seq] || s.ledger.isGone(seq) {
 		w.fail("%s delivers message %d of %s, whose acknowledgement or removal was confirmed", consumer, seq, s.name)
 	}
-	w.call(s.account, s, fmt.Sprintf("acknowledge %d of %s", seq, s.name), func(a attempt) error { return a.exchange(a.ctx, m.Reply, []byte("+ACK"), nil) })
+	w.retryRequest(s.account, s, fmt.Sprintf("acknowledge %d of %s", seq, s.name), func(a attempt) error { return a.exchange(a.ctx, m.Reply, []byte("+ACK"), nil) })
 	s.ledger.consumed[consumer][seq] = true
 	if s.retention != jetstream.LimitsPolicy {
 		s.ledger.removed[seq] = true

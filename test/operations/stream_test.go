@@ -104,7 +104,7 @@ func (w *world) create(s *stream) {
 	w.mu.Lock()
 	s.ledger = newLedger()
 	w.mu.Unlock()
-	w.call(s.account, s, "create "+s.name, func(a attempt) error {
+	w.retryRequest(s.account, s, "create "+s.name, func(a attempt) error {
 		err := w.requestStream(a.ctx, a.client, s)
 		if code(err) == 10039 && !s.account.used {
 			return errors.Join(errNewAccount, err)
@@ -113,7 +113,7 @@ func (w *world) create(s *stream) {
 	})
 	s.account.used = true
 	var info streamInfo
-	w.callAPI(s, "STREAM.INFO."+s.name, nil, &info)
+	w.requestAPI(s, "STREAM.INFO."+s.name, nil, &info)
 	s.config = info.Config
 	for _, name := range s.consumers {
 		w.createConsumer(s, name)
@@ -144,7 +144,7 @@ func (w *world) stepOn(s *stream, verb string, run func()) step {
 func (w *world) update(s *stream) {
 	config := s.config
 	s.configure(&config)
-	w.callAPI(s, "STREAM.UPDATE."+s.name, config, nil)
+	w.requestAPI(s, "STREAM.UPDATE."+s.name, config, nil)
 	s.config = config
 }
 
@@ -191,7 +191,7 @@ func (w *world) drawEvacuate() step {
 	}
 	return w.stepOn(s, "evacuate the leader of", func() {
 		var info streamInfo
-		w.call(s.account, s, "find the leader of "+s.name, func(a attempt) error {
+		w.retryRequest(s.account, s, "find the leader of "+s.name, func(a attempt) error {
 			info = streamInfo{}
 			err := a.request(a.ctx, "STREAM.INFO."+s.name, nil, &info)
 			switch {
@@ -209,15 +209,15 @@ func (w *world) drawEvacuate() step {
 func (w *world) evacuate(s *stream, server string) {
 	w.note("  %s leaves %s", s.name, server)
 	w.notePlacement(s)
-	w.callAPI(s, "STREAM.PEER.REMOVE."+s.name, fields{"peer": server}, nil, 10040)
+	w.requestAPI(s, "STREAM.PEER.REMOVE."+s.name, fields{"peer": server}, nil, 10040)
 }
 
 func (w *world) drawStepDown() step {
 	s := w.pickStream(func(s *stream) bool { return s.replicas >= 3 })
 	if s == nil || w.rng.IntN(3) == 0 {
-		return step{"step down the meta leader", func() { w.callSystem(w.hub, "META.LEADER.STEPDOWN", nil) }}
+		return step{"step down the meta leader", func() { w.requestSystem(w.hub, "META.LEADER.STEPDOWN", nil) }}
 	}
-	return w.stepOn(s, "step down the leader of", func() { w.callAPI(s, "STREAM.LEADER.STEPDOWN."+s.name, nil, nil) })
+	return w.stepOn(s, "step down the leader of", func() { w.requestAPI(s, "STREAM.LEADER.STEPDOWN."+s.name, nil, nil) })
 }
 
 func (w *world) drawDelete() step {
@@ -231,7 +231,7 @@ func (w *world) drawDelete() step {
 
 func (w *world) delete(s *stream) {
 	w.setLoad(s, false)
-	w.call(s.account, s, "delete "+s.name, func(a attempt) error {
+	w.retryRequest(s.account, s, "delete "+s.name, func(a attempt) error {
 		a.repeated = a.repeated || s.wiped // an interest stream ends with its memory
 		return a.unlessDone(a.request(a.ctx, "STREAM.DELETE."+s.name, nil, nil), 10059)
 	})
@@ -253,11 +253,11 @@ func (w *world) drawRestore() step {
 	return w.stepOn(s, "back up, delete and restore", func() {
 		w.setLoad(s, false)
 		var b backup
-		w.call(s.account, s, "back up "+s.name, func(a attempt) error { return b.take(a, s.name) })
+		w.retryRequest(s.account, s, "back up "+s.name, func(a attempt) error { return b.take(a, s.name) })
 		w.delete(s)
 		s.exposed, s.fewest = false, 1 // it begins with one replica
 		w.notePlacement(s)
-		w.call(s.account, s, "restore "+s.name, func(a attempt) error {
+		w.retryRequest(s.account, s, "restore "+s.name, func(a attempt) error {
 			err := b.restore(a, s.name)
 			if a.repeated && err != nil && strings.Contains(err.Error(), "10130") { // its own code, or within 10062
 				return errors.Join(errRestoring, err)

@@ -115,7 +115,7 @@ func (w *world) awaitOffline(gone *server) {
 func (w *world) removeRunning(srv *server, restart bool) {
 	w.judge()
 	w.disconnect(srv)
-	w.callSystem(srv.domain, "SERVER.REMOVE", fields{"peer": srv.name}, 10044)
+	w.requestSystem(srv.domain, "SERVER.REMOVE", fields{"peer": srv.name}, 10044)
 	if restart {
 		w.stopServer(srv, false)
 		w.startServer(srv)
@@ -128,7 +128,7 @@ func (w *world) removeRunning(srv *server, restart bool) {
 			}
 			return checkMetaGroup(filter(srv.domain.servers, func(o *server) bool { return o != srv }))
 		})
-		w.callSystem(srv.domain, "SERVER.ADMIT", fields{"peer": srv.name}, 10044)
+		w.requestSystem(srv.domain, "SERVER.ADMIT", fields{"peer": srv.name}, 10044)
 		w.admitClients(srv)
 	}})
 	w.forgetPeers(srv)
@@ -160,7 +160,7 @@ func (w *world) lose(srv *server, remove bool, name string) {
 	}
 	w.awaitOffline(srv)
 	if remove {
-		w.callSystem(srv.domain, "SERVER.REMOVE", fields{"peer": srv.name}, 10044)
+		w.requestSystem(srv.domain, "SERVER.REMOVE", fields{"peer": srv.name}, 10044)
 	}
 	w.beginTrouble(&trouble{server: srv, removed: remove, lost: true, end: func() {
 		halved = filter(halved, func(s *stream) bool { return slices.Contains(w.streams, s) })
@@ -179,7 +179,7 @@ func (w *world) lose(srv *server, remove bool, name string) {
 func (w *world) setReplicas(s *stream, n int) {
 	w.note("  %s gets %d replicas", s.name, n)
 	s.config.Replicas, s.fewest = n, 1
-	w.callAPI(s, "STREAM.UPDATE."+s.name, s.config, nil)
+	w.requestAPI(s, "STREAM.UPDATE."+s.name, s.config, nil)
 }
 
 // restart stops and starts a server, also while another one is away.

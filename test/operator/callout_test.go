@@ -28,7 +28,7 @@ func (s *service) run(t testing.TB, nc *nats.Conn) {
 	t.Helper()
 	s.asked = make(chan *jwt.AuthorizationRequestClaims, 64)
 	_, err := nc.Subscribe("$SYS.REQ.USER.AUTH", func(m *nats.Msg) {
-		response, err := s.answer(m)
+		response, err := s.buildResponse(m)
 		if err != nil {
 			t.Errorf("authorization request: %v", err)
 			return
@@ -43,7 +43,7 @@ func (s *service) run(t testing.TB, nc *nats.Conn) {
 	harness.Flush(t, nc)
 }
 
-func (s *service) answer(m *nats.Msg) ([]byte, error) {
+func (s *service) buildResponse(m *nats.Msg) ([]byte, error) {
 	data, from := m.Data, m.Header.Get("Nats-Server-Xkey")
 	if s.curve != nil {
 		var err error
@@ -203,7 +203,7 @@ func TestCalloutAuthorizesLeafnodes(t *testing.T) {
 	bad.Send(t, `CONNECT {"user":"u","pass":"bad","name":"x"}|`)
 	ends(t, bad, "Authorization Violation")
 	good.Send(t, `CONNECT {"user":"u","pass":"APP","name":"x"}|`)
-	good.Alive(t)
+	good.ExpectAlive(t)
 	for len(s.asked) > 1 {
 		<-s.asked
 	}

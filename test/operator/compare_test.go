@@ -22,7 +22,7 @@ func TestTokensCrossGateways(t *testing.T) {
 	first := west(dir)
 	second := west(t.TempDir(), first)
 	asSystem, _ := user(t, r.system, nil)
-	harness.Reaches(t, harness.Connect(t, first, asSystem), harness.Connect(t, second, asSystem), "route")
+	harness.AwaitDelivery(t, harness.Connect(t, first, asSystem), harness.Connect(t, second, asSystem), "route")
 
 	harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil))+
 		fmt.Sprintf(`gateway { name: EAST, listen: "127.0.0.1:%d" }`, port))

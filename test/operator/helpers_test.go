@@ -120,8 +120,8 @@ func refused(t testing.TB, srv harness.Server, options ...nats.Option) error {
 	return err
 }
 
-// answer is the response to a request about claims.
-type answer struct {
+// claimsResponse is the response to a request about claims.
+type claimsResponse struct {
 	Data struct {
 		Account, Message string
 		Code             int
@@ -140,7 +140,7 @@ func push(t testing.TB, sys *nats.Conn, token string) {
 	}
 }
 
-func request(t testing.TB, nc *nats.Conn, subject, payload string) (a answer) {
+func request(t testing.TB, nc *nats.Conn, subject, payload string) (a claimsResponse) {
 	t.Helper()
 	m, err := nc.Request(subject, []byte(payload), 10*time.Second)
 	if err != nil {

@@ -28,14 +28,14 @@ func leafnode(t *testing.T, srv harness.Server, by key, with func(c *jwt.UserCla
 	}
 	w.Send(t, fmt.Sprintf(`CONNECT {"jwt":%q,"sig":%q,"headers":true,"name":%q,"server_id":%q,"cluster":%q}|`,
 		encode(t, c, by), base64.RawURLEncoding.EncodeToString(sig), u.public, u.public, u.public))
-	w.Alive(t)
+	w.ExpectAlive(t)
 	return w, u
 }
 
 // ends expects that a leafnode's connection ends with these words, or with none.
 func ends(t *testing.T, w *harness.Wire, why string) {
 	t.Helper()
-	lines := slices.DeleteFunc(w.Rest(t), func(l string) bool { return l[0] == 'L' }) // interest
+	lines := slices.DeleteFunc(w.ReadUntilClosed(t), func(l string) bool { return l[0] == 'L' }) // interest
 	if why == "" && len(lines) > 0 || why != "" && !slices.Equal(lines, []string{"-ERR '" + why + "'"}) {
 		t.Errorf("the leafnode heard %q, want %q", lines, why)
 	}
@@ -61,7 +61,7 @@ func TestClaimsReachLeafnodes(t *testing.T) {
 	push(t, sys, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.Revoke(who.public) }))
 	ends(t, revoked, "User Authentication Revoked")
 	ends(t, signed, "")
-	stays.Alive(t)
+	stays.ExpectAlive(t)
 
 	// Its permissions are negotiated when it connects, so it has to connect again.
 	push(t, sys, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.DefaultPermissions.Pub.Deny.Add("no") }))

@@ -24,7 +24,7 @@ func TestUserExpires(t *testing.T) {
 	options, gone := ended()
 	harness.Connect(t, srv, append(options, as, nats.Name("short"))...)
 	hears(t, gone, "authentication expired")
-	if reason := harness.ClosedFor(t, srv, "short", 0); reason != "Authentication Expired" {
+	if reason := harness.AwaitCloseReason(t, srv, "short", 0); reason != "Authentication Expired" {
 		t.Errorf("reason %q", reason)
 	}
 	refused(t, srv, as)
@@ -201,7 +201,7 @@ func TestTraceOfClaims(t *testing.T) {
 		if dest != "" {
 			harness.Next(t, elsewhere)
 		}
-		harness.Nothing(t, nc, elsewhere)
-		harness.Nothing(t, nc, traces)
+		harness.ExpectNothing(t, nc, elsewhere)
+		harness.ExpectNothing(t, nc, traces)
 	}
 }

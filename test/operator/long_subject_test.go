@@ -29,7 +29,7 @@ func TestLongSubjectsInClaims(t *testing.T) {
 	harness.Publish(t, nc, "b", "2")
 	harness.Expect(t, sub, "to", "1")
 	harness.Expect(t, sub, "b", "2")
-	if n := strings.Count(srv.Log(), "a subject of 70000 bytes is too long"); n < 5 || harness.Knows(t, srv, string(long)) {
+	if n := strings.Count(srv.Log(), "a subject of 70000 bytes is too long"); n < 5 || harness.HasInterest(t, srv, string(long)) {
 		t.Errorf("%d of 5 subjects are refused", n)
 	}
 }

@@ -41,7 +41,7 @@ type collector struct {
 	t testing.TB
 
 	mu      sync.Mutex
-	answer  func(w http.ResponseWriter) // instead of taking them, nil to take
+	respond func(w http.ResponseWriter) // instead of taking them, nil to take
 	byTrace map[string][]span
 	refused int
 }
@@ -57,13 +57,13 @@ func newCollector(t testing.TB) *collector {
 func (c *collector) misbehave(respond func(w http.ResponseWriter)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.answer = respond
+	c.respond = respond
 }
 
 // ServeHTTP takes spans.
 func (c *collector) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c.mu.Lock()
-	respond := c.answer
+	respond := c.respond
 	if respond != nil {
 		c.refused++
 	}

@@ -71,8 +71,8 @@ func TestNATSServerAmongThem(t *testing.T) {
 	atPeer, atMidge := harness.Connect(t, peer, user), harness.Connect(t, midge, user)
 	harness.Subscribe(t, atPeer, "orders.*")
 	harness.Subscribe(t, atMidge, "orders.*")
-	harness.Reaches(t, atPeer, atMidge, "ready.1")
-	harness.Reaches(t, atMidge, atPeer, "ready.2")
+	harness.AwaitDelivery(t, atPeer, atMidge, "ready.1")
+	harness.AwaitDelivery(t, atMidge, atPeer, "ready.2")
 
 	for name, nc := range map[string]*nats.Conn{"REAL": atPeer, "MIDGE": atMidge} {
 		trace, publisher, header := newContext()

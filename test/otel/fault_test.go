@@ -202,14 +202,14 @@ func TestCommandInAContainer(t *testing.T) {
 	})
 	c.misbehave(faults["responds 500"])
 	harness.PublishMsg(t, nc, sampled("orders.new", header))
-	harness.Until(t, "the log tells of the trouble", func() bool { return strings.Contains(srv.Log(), "it answers 500") })
+	harness.Until(t, "the log tells of the trouble", func() bool { return strings.Contains(srv.Log(), "it responds with 500") })
 	c.misbehave(nil)
 	harness.PublishMsg(t, nc, sampled("orders.new", header))
 	srv.Stop(t)
 	if list := c.trace(trace); len(list) != 2 || checkTree(list, publisher) != "" {
 		t.Errorf("%d spans, want 2; %s", len(list), checkTree(list, publisher))
 	}
-	if log := srv.Log(); strings.Contains(log, "hidden") || strings.Count(log, "it answers 500") != 1 || !strings.Contains(log, "Spans reach the collector again; lost: 1") {
+	if log := srv.Log(); strings.Contains(log, "hidden") || strings.Count(log, "it responds with 500") != 1 || !strings.Contains(log, "Spans reach the collector again; lost: 1") {
 		t.Errorf("the log shows a secret, or not one line for the trouble and one for its end")
 	}
 }

@@ -31,7 +31,7 @@ var defects = []defect{
 	{
 		invariant: 3, what: "a leader serves reads without a read index",
 		file: "jetstream/internal/stream/effect.go", old: "s.readIndex = s.log.ReadIndex()", new: "",
-		pkg: "jetstream/internal/replica", test: "TestFormerLeaderAnswersNothing", says: `the former leader (reads|answers)`,
+		pkg: "jetstream/internal/replica", test: "TestDeposedLeaderDoesNotRespond", says: `the former leader (reads|answers)`,
 	},
 	{
 		invariant: 3, what: "a snapshot contains an uncommitted removal",

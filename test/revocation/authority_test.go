@@ -47,11 +47,11 @@ type certificate struct {
 	certFile, keyFile string
 
 	requests atomic.Int64
-	answer   atomic.Pointer[answer]
+	respond  atomic.Pointer[responseFunc]
 }
 
-// answer handles a request about a certificate.
-type answer func(c *certificate, w http.ResponseWriter, r *http.Request)
+// responseFunc handles a request about a certificate.
+type responseFunc func(c *certificate, w http.ResponseWriter, r *http.Request)
 
 func newAuthority(t *testing.T) *authority {
 	a := &authority{dir: t.TempDir()}
@@ -79,7 +79,7 @@ func (a *authority) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	found, _ := a.issued.Load(request.SerialNumber.Int64())
 	c := found.(*certificate)
-	respond := *c.answer.Load()
+	respond := *c.respond.Load()
 	c.requests.Add(1)
 	respond(c, w, r)
 }
@@ -135,8 +135,8 @@ func writePEM(file, kind string, blocks ...[]byte) string {
 }
 
 // set changes what the responder sends for the certificate.
-func (c *certificate) set(a answer) *certificate {
-	c.answer.Store(&a)
+func (c *certificate) set(a responseFunc) *certificate {
+	c.respond.Store(&a)
 	return c
 }
 
@@ -170,7 +170,7 @@ func (c *certificate) response(changes ...func(*draft)) []byte {
 }
 
 // says returns the response with such a response.
-func says(changes ...func(*draft)) answer {
+func says(changes ...func(*draft)) responseFunc {
 	return func(c *certificate, w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(c.response(changes...)) }
 }
 
@@ -197,6 +197,6 @@ func down(_ *certificate, w http.ResponseWriter, _ *http.Request) {
 	w.WriteHeader(http.StatusServiceUnavailable)
 }
 func hangs(_ *certificate, _ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
-func sends(body []byte) answer {
+func sends(body []byte) responseFunc {
 	return func(_ *certificate, w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(body) }
 }

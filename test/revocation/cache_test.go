@@ -43,7 +43,7 @@ func TestExpiredResponseIsNotReused(t *testing.T) {
 	t.Parallel()
 	a := newAuthority(t)
 	srv := harness.StartEmbedded(t, cacheIn(t.TempDir())+a.issue("server").block(peersWith(`cache_ttl_when_next_update_unset: "50s"`)))
-	for _, first := range []answer{
+	for _, first := range []responseFunc{
 		says(justExpired),
 		says(func(d *draft) { d.ThisUpdate, d.NextUpdate = time.Now().Add(-51*time.Second), time.Time{} }),
 	} {

@@ -92,8 +92,8 @@ func eachLinkKind(t *testing.T, scenario func(*testing.T, linkKind, *authority))
 func expectLinked(t *testing.T, one, two harness.Server) {
 	t.Helper()
 	x, y := harness.Connect(t, one), harness.Connect(t, two)
-	harness.Reaches(t, x, y, "there")
-	harness.Reaches(t, y, x, "back")
+	harness.AwaitDelivery(t, x, y, "there")
+	harness.AwaitDelivery(t, y, x, "back")
 }
 
 // ocsp_peer holds for routes and gateways in both directions; nats-server ignores it there.

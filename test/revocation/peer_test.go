@@ -55,14 +55,14 @@ func TestResponses(t *testing.T) {
 	defer secure.Close()
 	expired := func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) }
 	early := func(c *x509.Certificate) { c.NotBefore = time.Now().Add(10 * time.Minute) }
-	padded := func(n int) answer {
+	padded := func(n int) responseFunc {
 		return says(func(d *draft) {
 			d.ExtraExtensions = []pkix.Extension{{Id: asn1.ObjectIdentifier{1, 2, 3}, Value: make([]byte, n)}}
 		})
 	}
 	const valid, invalid, unreachable = "++++", "---+", "--++" // admitted, by option
 	for name, c := range map[string]struct {
-		respond answer
+		respond responseFunc
 		want    string
 	}{
 		"good":                    {good, valid},
@@ -110,7 +110,7 @@ func postOnly(c *certificate, w http.ResponseWriter, r *http.Request) {
 }
 
 // redirectTo redirects a certificate's first requests.
-func redirectTo(url string, times int64) answer {
+func redirectTo(url string, times int64) responseFunc {
 	return func(c *certificate, w http.ResponseWriter, r *http.Request) {
 		if c.requests.Load() > times {
 			good(c, w, r)

@@ -57,7 +57,7 @@ func TestEveryListenerStaples(t *testing.T) {
 	expect(first, true)
 	must(0, p.reload(t, always+config(second)))
 	expect(second, true)
-	for _, bad := range []answer{revoked, unknown, down} {
+	for _, bad := range []responseFunc{revoked, unknown, down} {
 		if p.reload(t, always+config(a.issue("bad").set(bad))) == nil {
 			t.Error("a certificate without a good status was reloaded")
 		}

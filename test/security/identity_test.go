@@ -88,13 +88,13 @@ func TestReservedReplies(t *testing.T) {
 	served := harness.Subscribe(t, shop, "plain")
 	w := harness.OpenWire(t, srv)
 	w.Send(t, `CONNECT {"user":"b","pass":"pw","verbose":false}|`)
-	w.Alive(t)
+	w.ExpectAlive(t)
 	for _, reply := range []string{"_R_.abcdef.ghijkl", "$JS.ACK.S.C.1.1.1.1.0", "_GR_.abcdef.x"} {
 		w.Send(t, "PUB plain "+reply+" 0||")
 		want := fmt.Sprintf("-ERR 'Permissions Violation for Publish with Reply of %q'", reply)
-		if got := w.Alive(t); len(got) != 1 || got[0] != want {
+		if got := w.ExpectAlive(t); len(got) != 1 || got[0] != want {
 			t.Errorf("reply %q: %q, want %q", reply, got, want)
 		}
 	}
-	harness.Nothing(t, shop, served)
+	harness.ExpectNothing(t, shop, served)
 }

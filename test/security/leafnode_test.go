@@ -19,7 +19,7 @@ func leaf(t *testing.T, permissions string) (*nats.Conn, *harness.Wire) {
 		leafnodes { listen: "127.0.0.1:-1" }`, permissions))
 	w := harness.OpenLeaf(t, srv)
 	w.Send(t, `CONNECT {"user":"u","pass":"pw","headers":true,"name":"x"}|`)
-	w.Alive(t)
+	w.ExpectAlive(t)
 	return harness.Connect(t, srv, nats.UserInfo("all", "pw")), w
 }
 
@@ -50,11 +50,11 @@ func TestLeafnodesHearWhatTheyMay(t *testing.T) {
 	} {
 		all, w := leaf(t, c.permissions)
 		w.Send(t, c.interest)
-		w.Alive(t)
+		w.ExpectAlive(t)
 		for _, s := range []string{"no", "a.no", "a.yes", "jobs", "other"} {
 			harness.Publish(t, all, s, "")
 		}
-		got := subjects(w.Alive(t))
+		got := subjects(w.ExpectAlive(t))
 		slices.Sort(got)
 		slices.Sort(c.want)
 		if !slices.Equal(got, c.want) {
@@ -75,10 +75,10 @@ func TestLeafnodesAreRefused(t *testing.T) {
 		all, w := leaf(t, c.permissions)
 		heard := harness.Subscribe(t, all, ">")
 		w.Send(t, c.send)
-		if got := w.Rest(t); !slices.Contains(got, "-ERR '"+c.want+"'") {
+		if got := w.ReadUntilClosed(t); !slices.Contains(got, "-ERR '"+c.want+"'") {
 			t.Errorf("%s, %q: %q, want %q", c.permissions, c.send, got, c.want)
 		}
-		harness.Nothing(t, all, heard)
+		harness.ExpectNothing(t, all, heard)
 	}
 }
 
@@ -87,9 +87,9 @@ func TestLeafnodesAreRefused(t *testing.T) {
 func TestLeafnodesKeepTheirWord(t *testing.T) {
 	w := harness.OpenLeaf(t, harness.StartEmbedded(t, `leafnodes { listen: "127.0.0.1:-1" }`))
 	w.Send(t, `CONNECT {"name":"x","deny_pub":["no.>"]}|LS+ yes|LS+ no.*|`)
-	w.Alive(t)
+	w.ExpectAlive(t)
 	w.Send(t, "LS+ no.1|")
-	if got := w.Rest(t); len(got) != 1 || got[0] != `-ERR 'Permissions Violation for Subscription to "no.1"'` {
+	if got := w.ReadUntilClosed(t); len(got) != 1 || got[0] != `-ERR 'Permissions Violation for Subscription to "no.1"'` {
 		t.Errorf("%q", got)
 	}
 }
@@ -102,7 +102,7 @@ func TestCredentialsComeFirst(t *testing.T) {
 	for _, more := range []string{`"lang":"go"`, `"gateway":"G"`, `"cluster":"a b"`} {
 		for port, w := range map[string]*harness.Wire{"leafnode": harness.OpenLeaf(t, srv), "cluster": harness.OpenRoute(t, srv)} {
 			w.Send(t, `CONNECT {"user":"u","pass":"guess",`+more+`}|`)
-			if got := w.Rest(t); len(got) != 1 || got[0] != "-ERR 'Authorization Violation'" {
+			if got := w.ReadUntilClosed(t); len(got) != 1 || got[0] != "-ERR 'Authorization Violation'" {
 				t.Errorf("%s port, %s: %q", port, more, got)
 			}
 		}
@@ -114,7 +114,7 @@ func TestCredentialsComeFirst(t *testing.T) {
 func TestDeniedLeafnodesTakeNothing(t *testing.T) {
 	all, w := leaf(t, `subscribe: {deny: ["no", "jobs bad"]}`)
 	w.Send(t, "LS+ > bad 9|")
-	w.Alive(t)
+	w.ExpectAlive(t)
 	member := harness.QueueSubscribe(t, all, ">", "bad")
 	for range 50 {
 		for _, s := range []string{"no", "jobs"} {

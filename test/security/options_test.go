@@ -85,7 +85,7 @@ func TestWebSocketAuthorizationAlone(t *testing.T) {
 		srv := harness.StartEmbedded(t, config)
 		web := harness.ConnectTo(t, srv.WebURL(), credentials, nats.NoReconnect())
 		srv.Reload(t, config)
-		harness.Reaches(t, web, harness.Connect(t, srv), "a")
+		harness.AwaitDelivery(t, web, harness.Connect(t, srv), "a")
 		if nc, err := harness.DialTo(srv.WebURL()); err == nil {
 			nc.Close()
 			t.Errorf("with %s a client without credentials is let in", block)
@@ -114,12 +114,12 @@ func TestProxyRequiredForToken(t *testing.T) {
 	srv := harness.StartEmbedded(t, "authorization { token: t }")
 	before := harness.OpenWire(t, srv)
 	before.Send(t, connect)
-	before.Alive(t)
+	before.ExpectAlive(t)
 	srv.Reload(t, "authorization { token: t, proxy_required: true }")
 	after := harness.OpenWire(t, srv)
 	after.Send(t, connect)
 	for _, w := range []*harness.Wire{before, after} {
-		if got := w.Rest(t); !slices.Contains(got, "-ERR 'Authorization Violation'") {
+		if got := w.ReadUntilClosed(t); !slices.Contains(got, "-ERR 'Authorization Violation'") {
 			t.Errorf("a client without a proxy gets %q", got)
 		}
 	}
@@ -144,5 +144,5 @@ func TestFieldsOfPrograms(t *testing.T) {
 		harness.Expect(t, sub, "ok", "")
 	}
 	spoke := harness.StartEmbedded(t, fmt.Sprintf(`leafnodes { remotes: [{ url: "nats://leaf:p@127.0.0.1:%d" }] }`, opts.LeafNode.Port))
-	harness.Reaches(t, harness.Connect(t, spoke), harness.ConnectTo(t, hub.ClientURL(), nats.UserInfo("app", "")), "a")
+	harness.AwaitDelivery(t, harness.Connect(t, spoke), harness.ConnectTo(t, hub.ClientURL(), nats.UserInfo("app", "")), "a")
 }

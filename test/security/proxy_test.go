@@ -66,8 +66,8 @@ func TestProxyRequired(t *testing.T) {
 			}
 			w.Send(t, fmt.Sprintf(`CONNECT {"user":%q,"pass":"pw","name":"x","verbose":false,"proxy_sig":%q}|`, c.user, signed))
 			if c.in {
-				w.Alive(t)
-			} else if got := w.Rest(t); !slices.Contains(got, "-ERR 'Authorization Violation'") {
+				w.ExpectAlive(t)
+			} else if got := w.ReadUntilClosed(t); !slices.Contains(got, "-ERR 'Authorization Violation'") {
 				t.Errorf("%s port, user %s: %q", port, c.user, got)
 			}
 		}

@@ -42,7 +42,7 @@ func TestDeniedSubjectsDoNotComeByWildcards(t *testing.T) {
 					harness.Expect(t, sub, m.Subject, "")
 				}
 			}
-			harness.Nothing(t, u, sub)
+			harness.ExpectNothing(t, u, sub)
 			for _, s := range []*nats.Subscription{sub, plain} {
 				if err := s.Unsubscribe(); err != nil {
 					t.Fatal(err)
@@ -65,7 +65,7 @@ func TestDeniedQueueGroups(t *testing.T) {
 			harness.Publish(t, all, c.subject, "")
 			harness.Expect(t, other, c.subject, "")
 		}
-		harness.Nothing(t, u, denied)
+		harness.ExpectNothing(t, u, denied)
 		for _, s := range []*nats.Subscription{denied, other} {
 			if err := s.Unsubscribe(); err != nil {
 				t.Fatal(err)
@@ -84,7 +84,7 @@ func TestPublishToPatterns(t *testing.T) {
 	for _, s := range []string{"a.no", "a.*", "a.>", "*.no", ">"} {
 		harness.Publish(t, u, s, "")
 	}
-	harness.Nothing(t, all, got)
+	harness.ExpectNothing(t, all, got)
 }
 
 // A mapping is no way around permissions, neither to publish nor to hear: they
@@ -93,7 +93,7 @@ func TestMappedSubjectsAreChecked(t *testing.T) {
 	all, u, _ := two(t, `publish: {deny: "to.no"}, subscribe: {deny: ["to.no", "to.q g"]}`, `mappings { "from.*": "to.$1" }`)
 	got := harness.Subscribe(t, all, "to.>")
 	harness.Publish(t, u, "from.no", "")
-	harness.Nothing(t, all, got)
+	harness.ExpectNothing(t, all, got)
 	harness.Publish(t, u, "from.yes", "")
 	harness.Expect(t, got, "to.yes", "")
 
@@ -102,8 +102,8 @@ func TestMappedSubjectsAreChecked(t *testing.T) {
 		harness.Publish(t, all, s, "")
 	}
 	harness.Expect(t, plain, "to.q", "")
-	harness.Nothing(t, u, plain)
-	harness.Nothing(t, u, group)
+	harness.ExpectNothing(t, u, plain)
+	harness.ExpectNothing(t, u, group)
 }
 
 // Imports are no way around permissions either: those of the importer count for
@@ -124,8 +124,8 @@ func TestImportedSubjectsAreChecked(t *testing.T) {
 	harness.Expect(t, in, "in.q", "")
 	harness.Expect(t, in, "in.yes", "")
 	harness.Expect(t, group, "in.yes", "")
-	harness.Nothing(t, b, in)
-	harness.Nothing(t, b, group)
+	harness.ExpectNothing(t, b, in)
+	harness.ExpectNothing(t, b, group)
 
 	served := harness.Subscribe(t, x, "svc.*")
 	harness.Publish(t, b, "call.no", "")
@@ -133,7 +133,7 @@ func TestImportedSubjectsAreChecked(t *testing.T) {
 	harness.Publish(t, b, "svc.yes", "")
 	harness.Publish(t, b, "in.yes", "back") // a stream goes one way
 	harness.Expect(t, served, "svc.yes", "")
-	harness.Nothing(t, x, served)
+	harness.ExpectNothing(t, x, served)
 }
 
 // Nobody imports what is not exported to them: not of the system account, not
@@ -178,12 +178,12 @@ func TestAccountIsNotTheClientsChoice(t *testing.T) {
 	for _, more := range []string{`"account":"SHOP"`, `"account":"NEW","new_account":true`} {
 		w := harness.OpenWire(t, srv)
 		w.Send(t, `CONNECT {"user":"b","pass":"pw","verbose":false,`+more+`}|PUB mine 0||`)
-		if got := w.Rest(t); len(got) != 1 || got[0] != "-ERR 'Authorization Violation'" {
+		if got := w.ReadUntilClosed(t); len(got) != 1 || got[0] != "-ERR 'Authorization Violation'" {
 			t.Errorf("%s: %q", more, got)
 		}
 	}
 	w := harness.OpenWire(t, srv)
 	w.Send(t, `CONNECT {"user":"b","pass":"pw","verbose":false,"remote_account":"SHOP"}|PUB mine 0||`)
-	w.Alive(t)
-	harness.Nothing(t, shop, heard)
+	w.ExpectAlive(t)
+	harness.ExpectNothing(t, shop, heard)
 }

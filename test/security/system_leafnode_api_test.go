@@ -17,7 +17,7 @@ const (
 	denyRemote  = `deny_imports: ["$JS.API.>"], deny_exports: ["$JS.API.>"]`
 	streamFound = `"name":"S"`
 	notEnabled  = `"err_code":10039` // the system account has no JetStream
-	asTenant    = `Nats-Request-Info: {"acc":"B"}`
+	asAccountB  = `Nats-Request-Info: {"acc":"B"}`
 )
 
 // systemConfig returns a configuration with the account B and the system users sys and mon, of which
@@ -64,7 +64,7 @@ func createStream(t *testing.T, srv harness.Server) *nats.Conn {
 func openSystemLeafnode(t *testing.T, srv harness.Server, connect string) *harness.Wire {
 	w := harness.OpenLeaf(t, srv)
 	w.Send(t, `CONNECT {"pass":"pw","headers":true,"name":"leaf",`+connect+`}|LS+ reply.*|`)
-	w.Alive(t)
+	w.ExpectAlive(t)
 	return w
 }
 
@@ -91,12 +91,12 @@ func readUntil(t *testing.T, w *harness.Wire, text string) string {
 
 // forgeries are header lines that name the account B.
 var forgeries = []string{
-	asTenant, `Nats-Request-Info: {"svc":"B"}`, `Nats-Request-Info: {"acc":"SYS","SVC":"B"}`,
-	`nats-request-info: {"acc":"B"}`, `Nats-Request-Info: {"acc":"SYS"}|` + asTenant,
+	asAccountB, `Nats-Request-Info: {"svc":"B"}`, `Nats-Request-Info: {"acc":"SYS","SVC":"B"}`,
+	`nats-request-info: {"acc":"B"}`, `Nats-Request-Info: {"acc":"SYS"}|` + asAccountB,
 }
 
 // A leafnode speaks for other accounts only within its domain, and only under $JS.API. [P-32]
-func TestOnlyRelayedRequestsNameAnAccount(t *testing.T) {
+func TestOnlyForwardedRequestsNameAnAccount(t *testing.T) {
 	hub := harness.StartEmbedded(t, systemConfig(withJetStream(t, "hub"), `mappings: {"api.>": "$JS.API.>"}`))
 	createStream(t, hub)
 	for _, domain := range []string{"edge", "hub"} {
@@ -110,7 +110,7 @@ func TestOnlyRelayedRequestsNameAnAccount(t *testing.T) {
 			}
 		}
 		if domain == "hub" {
-			sendWithHeader(t, w, "HMSG", "$JS.API.STREAM.INFO.S", "reply.1", asTenant)
+			sendWithHeader(t, w, "HMSG", "$JS.API.STREAM.INFO.S", "reply.1", asAccountB)
 			readUntil(t, w, streamFound)
 		}
 	}
@@ -144,7 +144,7 @@ func TestDeniedAPIHasNoOtherName(t *testing.T) {
 		t.Run(connect, func(t *testing.T) {
 			srv := harness.StartEmbedded(t, systemConfig(withJetStream(t, "hub"), mappings))
 			w := openSystemLeafnode(t, srv, `"user":"mon",`+connect)
-			check(t, srv, func(subject string) { w.Send(t, "LMSG "+subject+" reply.1 0||") }, func() { w.Alive(t) })
+			check(t, srv, func(subject string) { w.Send(t, "LMSG "+subject+" reply.1 0||") }, func() { w.ExpectAlive(t) })
 		})
 	}
 	for _, options := range []string{denyRemote, denyRemote + ", hub: true"} {
@@ -152,8 +152,8 @@ func TestDeniedAPIHasNoOtherName(t *testing.T) {
 			edge := harness.StartEmbedded(t, systemConfig(withoutJetStream, ""))
 			srv := harness.StartEmbedded(t, systemConfig(withJetStream(t, "hub"), mappings, systemRemote(edge, "sys", options)))
 			from, to := login(t, edge, "sys"), login(t, srv, "sys")
-			harness.Reaches(t, from, to, "before")
-			check(t, srv, func(subject string) { harness.Publish(t, from, subject, "") }, func() { harness.Reaches(t, from, to, "after") })
+			harness.AwaitDelivery(t, from, to, "before")
+			check(t, srv, func(subject string) { harness.Publish(t, from, subject, "") }, func() { harness.AwaitDelivery(t, from, to, "after") })
 		})
 	}
 }
@@ -164,7 +164,7 @@ func TestEdgeForwardsNoForgedRequest(t *testing.T) {
 	edge := harness.StartEmbedded(t, systemConfig(withoutJetStream, `imports: [{stream: {account: B, subject: ">"}}]`))
 	hub := openSystemLeafnode(t, edge, `"user":"sys","domain":"hub","cluster":"hub"`)
 	hub.Send(t, "LS+ $JS.>|LS+ _GR_.>|LS+ end|")
-	hub.Alive(t)
+	hub.ExpectAlive(t)
 	openClient := func(user string) *harness.Wire {
 		w := harness.OpenWire(t, edge)
 		w.Send(t, `CONNECT {"user":"`+user+`","pass":"pw","headers":true,"verbose":false}|`)
@@ -220,7 +220,7 @@ func TestDialedHubHearsNoResponse(t *testing.T) {
 			hub := harness.StartEmbedded(t, systemConfig(config, ""))
 			edge := harness.StartEmbedded(t, systemConfig(withJetStream(t, c.domain), "", systemRemote(hub, c.user, c.options)))
 			userB, atEdge, atHub := createStream(t, edge), login(t, edge, "sys"), login(t, hub, "sys")
-			harness.Reaches(t, atHub, atEdge, "linked")
+			harness.AwaitDelivery(t, atHub, atEdge, "linked")
 
 			// The hub forwards the interest of a leafnode of its own.
 			var subsz struct {
@@ -234,10 +234,10 @@ func TestDialedHubHearsNoResponse(t *testing.T) {
 					prefixes++
 				}
 			}
-			if w.Alive(t); prefixes == 0 {
+			if w.ExpectAlive(t); prefixes == 0 {
 				t.Fatal("the edge has no reply prefix")
 			}
-			harness.Reaches(t, atEdge, atHub, "subscribed")
+			harness.AwaitDelivery(t, atEdge, atHub, "subscribed")
 
 			// A midge hub keeps a response from its own users, so its statistics have to show it.
 			received := func() (bytes int64) {
@@ -255,7 +255,7 @@ func TestDialedHubHearsNoResponse(t *testing.T) {
 			if m := harness.Request(t, userB, "$JS.API.STREAM.MSG.GET.S", `{"seq":1}`); len(m.Data) < size {
 				t.Fatalf("B reads %s", m.Data)
 			}
-			harness.Reaches(t, atEdge, atHub, "read")
+			harness.AwaitDelivery(t, atEdge, atHub, "read")
 			if n := received() - before; n >= size {
 				t.Errorf("the hub got %d bytes", n)
 			}
@@ -272,7 +272,7 @@ func TestExtendedDomainGetsResponses(t *testing.T) {
 		last := harness.StartEmbedded(t, systemConfig(withoutJetStream, "", systemRemote(serving, "sys", options)))
 		createStream(t, serving)
 		for _, srv := range []harness.Server{first, last} {
-			harness.Reaches(t, login(t, srv, "sys"), login(t, serving, "sys"), "linked")
+			harness.AwaitDelivery(t, login(t, srv, "sys"), login(t, serving, "sys"), "linked")
 			if m := harness.Request(t, login(t, srv, "b"), "$JS.API.STREAM.INFO.S", ""); !strings.Contains(string(m.Data), streamFound) {
 				t.Errorf("%q: %s", options, m.Data)
 			}

@@ -32,7 +32,7 @@ func TestTraceDestinationIsChecked(t *testing.T) {
 	external := "traceparent: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01\r\n"
 	for verb, w := range map[string]*harness.Wire{"HPUB": harness.OpenWire(t, srv), "HMSG": harness.OpenLeaf(t, srv)} {
 		w.Send(t, `CONNECT {"user":"u","pass":"pw","verbose":false,"headers":true,"protocol":1,"name":"x"}|`)
-		w.Alive(t)
+		w.ExpectAlive(t)
 		for dest, lines := range map[string]string{
 			"no.trace": "", "acct.trace": external, "_GR_.abcdef.x": "", "$GR.x": "", "$NRG.x": "",
 		} {
@@ -43,10 +43,10 @@ func TestTraceDestinationIsChecked(t *testing.T) {
 				header := "NATS/1.0\r\n" + lines + only + "\r\n"
 				w.SendBytes(t, fmt.Appendf(nil, "%s ok %d %d\r\n%s\r\n", verb, len(header), len(header), header))
 				want := fmt.Sprintf("-ERR 'Permissions Violation for Publish to %q'", dest)
-				if lines := w.Alive(t); !slices.Contains(lines, want) {
+				if lines := w.ExpectAlive(t); !slices.Contains(lines, want) {
 					t.Errorf("%s, trace to %q %q: %q, want %q", verb, dest, only, lines, want)
 				}
-				harness.Nothing(t, all, got)
+				harness.ExpectNothing(t, all, got)
 			}
 		}
 	}
@@ -67,7 +67,7 @@ func TestRepliesAreNoTraceDestinations(t *testing.T) {
 	m := nats.NewMsg(harness.Next(t, asked).Reply)
 	m.Header.Set("Nats-Trace-Dest", "reply")
 	harness.PublishMsg(t, u, m)
-	harness.Nothing(t, all, responses)
+	harness.ExpectNothing(t, all, responses)
 	m.Header = nil
 	harness.PublishMsg(t, u, m)
 	harness.Expect(t, responses, "reply", "")

@@ -27,15 +27,15 @@ func asks(t *testing.T, nc *nats.Conn, subject, want string) {
 	})
 }
 
-func answer(text string) func(*nats.Msg) []byte {
+func respondWith(text string) func(*nats.Msg) []byte {
 	return func(*nats.Msg) []byte { return []byte(text) }
 }
 
 // crosses has requests cross between two servers in both directions.
 func crosses(t *testing.T, one, two *nats.Conn) {
 	t.Helper()
-	harness.Respond(t, one, "at.one", answer("one"))
-	harness.Respond(t, two, "at.two", answer("two"))
+	harness.Respond(t, one, "at.one", respondWith("one"))
+	harness.Respond(t, two, "at.two", respondWith("two"))
 	asks(t, two, "at.one", "one")
 	asks(t, one, "at.two", "two")
 	large := strings.Repeat("large ", 100_000)
@@ -108,8 +108,8 @@ func TestLeafnodeWithoutCredentials(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, config+leafs+strings.Replace(plain, "{", "{ no_auth_user: out, ", 1))
 		web, other := start(t, remote(hub.WebURL(), "")), start(t, remote("nats://"+hub.LeafAddr(), ""))
-		harness.Reaches(t, harness.Connect(t, web), harness.Connect(t, hub, nats.UserInfo("out", "pw")), "to.outer")
-		harness.Reaches(t, harness.Connect(t, other), harness.Connect(t, hub, nats.UserInfo("in", "pw")), "to.inner")
+		harness.AwaitDelivery(t, harness.Connect(t, web), harness.Connect(t, hub, nats.UserInfo("out", "pw")), "to.outer")
+		harness.AwaitDelivery(t, harness.Connect(t, other), harness.Connect(t, hub, nats.UserInfo("in", "pw")), "to.inner")
 	})
 }
 

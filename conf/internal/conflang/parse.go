@@ -12,32 +12,32 @@ import (
 // Limits on the size of a configuration, far above what real files need. They apply to a file together with its
 // includes, so that neither recursive includes nor nested variable references can exhaust memory.
 const (
-	maxDepth    = 200       // nesting of maps and arrays
-	maxIncludes = 20        // nesting of includes
-	maxFiles    = 10_000    // total number of included files
-	maxFileSize = 256 << 20 // bytes per file
-	maxExpanded = 1 << 20   // total number of values produced by expanding variables
+	maxDepth          = 200       // nesting of maps and arrays
+	maxIncludeDepth   = 20        // nesting of includes
+	maxIncludedFiles  = 10_000    // total number of included files
+	maxFileSize       = 256 << 20 // bytes per file
+	maxExpandedValues = 1 << 20   // total number of values produced by expanding variables
 )
 
-// limitUsage counts the included files and expanded values of one configuration, to enforce maxFiles and maxExpanded.
-type limitUsage struct{ files, expanded int }
+// limitUsage counts the included files and expanded values of one configuration, to enforce maxIncludedFiles and maxExpandedValues.
+type limitUsage struct{ numFiles, numExpandedValues int }
 
 // parser is a recursive descent parser for one file. At the first error its methods panic with a parseError, which
 // parse recovers and returns as an error. That avoids an error check after every step.
 type parser struct {
-	file          string // file name to report in positions
-	dir           string // directory against which relative include paths are resolved
-	text          string
-	offset        int // offset of the next byte in text
-	line          int // current line number, starting at 1
-	lineStart     int // offset at which the current line begins
-	depth         int
-	includeDepth  int
-	scopes        []*Tree         // the maps that enclose the current position, outermost first
-	env           map[string]bool // environment variables whose values are being parsed
-	usage         *limitUsage
-	secret        bool  // the value being read may be a password
-	surplusBraces []Pos // positions of unmatched closing braces at the end of the file
+	file             string // file name to report in positions
+	dir              string // directory against which relative include paths are resolved
+	text             string
+	offset           int // offset of the next byte in text
+	line             int // current line number, starting at 1
+	lineStart        int // offset at which the current line begins
+	depth            int
+	includeDepth     int
+	scopes           []*Tree         // the maps that enclose the current position, outermost first
+	expandingEnvVars map[string]bool // environment variables whose values are being parsed
+	usage            *limitUsage
+	inSecret         bool  // the value being read may be a password
+	surplusBraces    []Pos // positions of unmatched closing braces at the end of the file
 }
 
 // parseError is the panic value with which the parser aborts at an error.
@@ -59,8 +59,8 @@ func ParseText(text, name string) (*Tree, error) {
 
 func (p *parser) parse() (t *Tree, err error) {
 	p.line = 1
-	if p.env == nil {
-		p.env = make(map[string]bool)
+	if p.expandingEnvVars == nil {
+		p.expandingEnvVars = make(map[string]bool)
 	}
 	if p.usage == nil {
 		p.usage = new(limitUsage)
@@ -85,11 +85,11 @@ func (p *parser) parse() (t *Tree, err error) {
 		if p.offset < len(p.text) && !p.skipSurplusBrackets() {
 			p.fail("Expected the end of the file behind the outermost map, but got '%c' instead.", p.peekRune())
 		}
-		t.Surplus = p.surplusBraces
+		t.SurplusBraces = p.surplusBraces
 		return t, nil
 	}
 	p.parseEntries(t, 0)
-	t.Surplus = p.surplusBraces
+	t.SurplusBraces = p.surplusBraces
 	return t, nil
 }
 
@@ -228,16 +228,16 @@ func (p *parser) parseEntry(t *Tree) {
 		return
 	}
 	p.skipSeparator()
-	outer := p.secret
-	p.secret = outer || redact.IsSecretName(key)
+	outer := p.inSecret
+	p.inSecret = outer || redact.IsSecretName(key)
 	t.add(&Field{Key: key, Pos: pos, Node: p.parseValue()})
-	p.secret = outer
+	p.inSecret = outer
 }
 
 // redactWord returns word with any secrets redacted, so that an error message can quote it. [C-23]
 func (p *parser) redactWord(word string) string {
-	if p.secret {
-		return redact.Mark
+	if p.inSecret {
+		return redact.Placeholder
 	}
 	return redact.Keys(redact.URL(word))
 }
@@ -290,12 +290,12 @@ func (p *parser) parseInclude(t *Tree) {
 	if name == "" {
 		p.fail("Expected the name of a file to include")
 	}
-	p.usage.files++
+	p.usage.numFiles++
 	switch {
-	case p.includeDepth == maxIncludes:
-		p.failWithoutPrefix("error parsing include file '%s', files include each other more than %d deep", name, maxIncludes)
-	case p.usage.files > maxFiles:
-		p.failWithoutPrefix("error parsing include file '%s', more than %d files in all", name, maxFiles)
+	case p.includeDepth == maxIncludeDepth:
+		p.failWithoutPrefix("error parsing include file '%s', files include each other more than %d deep", name, maxIncludeDepth)
+	case p.usage.numFiles > maxIncludedFiles:
+		p.failWithoutPrefix("error parsing include file '%s', more than %d files in all", name, maxIncludedFiles)
 	}
 	path := name
 	if !filepath.IsAbs(path) {

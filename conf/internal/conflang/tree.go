@@ -12,18 +12,18 @@ import (
 // Tree is a map in the configuration language. Its fields are in file order. If a key occurs several times, the last
 // occurrence wins.
 type Tree struct {
-	Fields  []*Field
-	Surplus []Pos // positions of unmatched closing braces at the end of the file; root only
+	Fields        []*Field
+	SurplusBraces []Pos // positions of unmatched closing braces at the end of the file; root only
 
 	byName map[string]*Field // the last field with each key
 }
 
 // Field is one entry of a map.
 type Field struct {
-	Key  string
-	Pos  Pos // position of the key
-	Node *Node
-	Used bool // the field is referenced as a variable, so its key need not be a known option
+	Key            string
+	Pos            Pos // position of the key
+	Node           *Node
+	UsedAsVariable bool // the field is referenced as a variable, so its key need not be a known option
 }
 
 // Node is one value: string, int64, float64, bool, time.Time, *Tree or []*Node.
@@ -33,8 +33,8 @@ type Node struct {
 	Pos    Pos
 	End    Pos // position just after the value
 
-	size  int // number of values in this subtree, including the node itself
-	depth int // nesting of maps and arrays; 0 for a plain value
+	numValues int // number of values in this subtree, including the node itself
+	depth     int // nesting of maps and arrays; 0 for a plain value
 }
 
 // add appends fields to t and indexes them by key.
@@ -68,9 +68,9 @@ func (n *Node) ErrorPos() Pos {
 
 // computeSizeAndDepth computes a value's size and depth from those of its direct children.
 func (n *Node) computeSizeAndDepth() {
-	n.size, n.depth = 1, 0
+	n.numValues, n.depth = 1, 0
 	inside := func(e *Node) {
-		n.size += e.size
+		n.numValues += e.numValues
 		n.depth = max(n.depth, e.depth+1)
 	}
 	switch v := n.Value.(type) {

@@ -175,15 +175,15 @@ const wordTerminators = " \t\r\n,;]}"
 func (p *parser) readWord() string {
 	begin := p.offset
 	for p.offset < len(p.text) && strings.IndexByte(wordTerminators, p.peek()) < 0 {
-		p.offset += max(1, functionLength(p.text[p.offset:]))
+		p.offset += max(1, mappingFunctionLength(p.text[p.offset:]))
 	}
 	p.checkLookalikes(p.text[begin:p.offset])
 	return p.text[begin:p.offset]
 }
 
-// functionLength returns the length of the {{...}} mapping function at the beginning of s. It returns 0 if s does not
+// mappingFunctionLength returns the length of the {{...}} mapping function at the beginning of s. It returns 0 if s does not
 // begin with "{{", or if the braces are not closed on the same line.
-func functionLength(s string) int {
+func mappingFunctionLength(s string) int {
 	if !strings.HasPrefix(s, "{{") {
 		return 0
 	}
@@ -284,7 +284,7 @@ func (p *parser) parseVariable() any {
 	name := w[1:]
 	for i := len(p.scopes) - 1; i >= 0; i-- {
 		if f := p.scopes[i].Get(name); f != nil {
-			f.Used = true
+			f.UsedAsVariable = true
 			return p.expandVariable(name, f.Node)
 		}
 	}
@@ -307,14 +307,14 @@ func isBcryptStub(word string) bool {
 }
 
 // expandVariable returns the value n of the named variable. It fails the parse if substituting the value would exceed
-// maxDepth or maxExpanded.
+// maxDepth or maxExpandedValues.
 func (p *parser) expandVariable(name string, n *Node) any {
-	p.usage.expanded += n.size
+	p.usage.numExpandedValues += n.numValues
 	switch {
 	case p.depth+n.depth > maxDepth:
 		p.fail("Maps and arrays are nested more than %d deep by variable '%s'", maxDepth, name)
-	case p.usage.expanded > maxExpanded:
-		p.fail("Variables stand for more than %d values, the last of them '%s'", maxExpanded, name)
+	case p.usage.numExpandedValues > maxExpandedValues:
+		p.fail("Variables stand for more than %d values, the last of them '%s'", maxExpandedValues, name)
 	}
 	return n.Value
 }
@@ -322,13 +322,13 @@ func (p *parser) expandVariable(name string, n *Node) any {
 // parseEnvValue parses text, the value of the named environment variable, as if it were a value in a configuration
 // file.
 func (p *parser) parseEnvValue(name, text string) any {
-	if p.env[name] {
+	if p.expandingEnvVars[name] {
 		p.failWithoutPrefix("variable reference cycle for '%s'", name)
 	}
-	p.env[name] = true
-	defer delete(p.env, name)
+	p.expandingEnvVars[name] = true
+	defer delete(p.expandingEnvVars, name)
 	const key = "value"
-	inner := &parser{file: "$" + name, dir: p.dir, text: key + "=" + text, depth: p.depth, env: p.env, includeDepth: p.includeDepth, usage: p.usage, secret: p.secret}
+	inner := &parser{file: "$" + name, dir: p.dir, text: key + "=" + text, depth: p.depth, expandingEnvVars: p.expandingEnvVars, includeDepth: p.includeDepth, usage: p.usage, inSecret: p.inSecret}
 	t, err := inner.parse()
 	if err != nil {
 		p.failWithoutPrefix("environment variable '%s': %w", name, err)

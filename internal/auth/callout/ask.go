@@ -19,15 +19,15 @@ import (
 
 // Config holds the dependencies that the server provides to a Requester.
 type Config struct {
-	Broker *core.Broker
-	Keys   func() (nkeys.KeyPair, error) // returns the signing key; called at the first request
-	Curve  nkeys.KeyPair                 // the key that encrypts requests
-	Server func() jwt.ServerID           // describes the server
+	Broker     *core.Broker
+	SigningKey func() (nkeys.KeyPair, error) // returns the signing key; called at the first request
+	CurveKey   nkeys.KeyPair                 // the key that encrypts requests
+	Server     func() jwt.ServerID           // describes the server
 	// Timeout returns how long to wait for a response.
 	Timeout func() time.Duration
-	// Refused is called when a client is rejected because the request to the authorization service of acc failed or
+	// OnRefused is called when a client is rejected because the request to the authorization service of acc failed or
 	// was denied.
-	Refused func(acc *core.Account, c *core.Conn)
+	OnRefused func(acc *core.Account, c *core.Conn)
 }
 
 // Requester sends requests to authorization services. It is safe for concurrent use.
@@ -39,9 +39,9 @@ type Requester struct {
 	context    context.Context
 	cancel     context.CancelFunc
 
-	mu      sync.Mutex // guards the fields below
-	inboxes map[*core.Account]*core.Subscription
-	waiting map[string]chan []byte // channels of pending requests, by reply subject
+	mu              sync.Mutex // guards the fields below
+	inboxes         map[*core.Account]*core.Subscription
+	pendingRequests map[string]chan []byte // channels of pending requests, by reply subject
 }
 
 // signer holds the key pair that signs requests. Its public key identifies this server to authorization services.
@@ -54,14 +54,14 @@ type signer struct {
 func NewRequester(c Config) (*Requester, error) {
 	k := &Requester{
 		Config: c, inbox: "$SYS._INBOX." + rand.Text()[:8] + ".",
-		inboxes: make(map[*core.Account]*core.Subscription), waiting: make(map[string]chan []byte),
+		inboxes: make(map[*core.Account]*core.Subscription), pendingRequests: make(map[string]chan []byte),
 	}
 	var err error
-	if k.xkey, err = c.Curve.PublicKey(); err != nil {
+	if k.xkey, err = c.CurveKey.PublicKey(); err != nil {
 		return nil, fmt.Errorf("server curve key: %w", err)
 	}
 	k.loadSigner = sync.OnceValues(func() (*signer, error) {
-		keys, err := c.Keys()
+		keys, err := c.SigningKey()
 		if err != nil {
 			return nil, fmt.Errorf("server key: %w", err)
 		}
@@ -91,14 +91,14 @@ type Target struct {
 	Account *core.Account // the account in which the service subscribes
 	Issuer  string        // the account's public key; the subject of the request JWT
 	XKey    string        // the public key to encrypt requests for; "" for no encryption
-	// Token is the user JWT of a client in operator mode, nil otherwise.
-	Token *jwt.UserClaims
-	// Signed reports whether a key may sign the response.
-	Signed func(issuer, issuerAccount string) bool
+	// UserClaims is the user JWT of a client in operator mode, nil otherwise.
+	UserClaims *jwt.UserClaims
+	// MaySign reports whether a key may sign the response.
+	MaySign func(issuer, issuerAccount string) bool
 }
 
-// audience is the audience of the requests' JWTs.
-const audience = "nats-authorization-request"
+// requestAudience is the audience of the requests' JWTs.
+const requestAudience = "nats-authorization-request"
 
 // xkeyHeader is the header with the public key of the server that encrypted the request.
 const xkeyHeader = "Nats-Server-Xkey"
@@ -114,7 +114,7 @@ var errNoService = errors.New("no authorization service listens")
 func (k *Requester) RequestUser(c *core.Conn, req *protocol.Connect, t Target) (*jwt.UserClaims, error) {
 	claims, err := k.requestUser(c, req, t)
 	if err != nil {
-		k.Refused(t.Account, c)
+		k.OnRefused(t.Account, c)
 	}
 	return claims, err
 }
@@ -151,14 +151,14 @@ func (k *Requester) requestUser(c *core.Conn, req *protocol.Connect, t Target) (
 // and payload.
 func (k *Requester) buildRequest(server *signer, c *core.Conn, req *protocol.Connect, t Target, userKey string) (header, payload []byte, err error) {
 	claims := jwt.NewAuthorizationRequestClaims(t.Issuer)
-	claims.Audience = audience
+	claims.Audience = requestAudience
 	claims.Expires = time.Now().Add(k.Timeout()).Unix()
 	claims.UserNkey = userKey
 	claims.Server = k.Server()
 	claims.Server.ID, claims.Server.XKey = server.id, k.xkey
 	describeClient(&claims.AuthorizationRequest, c, req)
-	if t.Token != nil {
-		claims.ClientInformation.NameTag, claims.ClientInformation.Tags = t.Token.Name, t.Token.Tags
+	if t.UserClaims != nil {
+		claims.ClientInformation.NameTag, claims.ClientInformation.Tags = t.UserClaims.Name, t.UserClaims.Tags
 	}
 	token, err := claims.Encode(server.keys)
 	if err != nil {
@@ -167,7 +167,7 @@ func (k *Requester) buildRequest(server *signer, c *core.Conn, req *protocol.Con
 	if t.XKey == "" {
 		return nil, []byte(token), nil
 	}
-	sealed, err := k.Curve.Seal([]byte(token), t.XKey)
+	sealed, err := k.CurveKey.Seal([]byte(token), t.XKey)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -182,12 +182,12 @@ func (k *Requester) exchange(acc *core.Account, header, payload []byte) ([]byte,
 	reply := k.inbox + rand.Text()[:8]
 	ch := make(chan []byte, 1)
 	k.mu.Lock()
-	k.waiting[reply] = ch
+	k.pendingRequests[reply] = ch
 	k.mu.Unlock()
 	defer func() {
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		delete(k.waiting, reply)
+		delete(k.pendingRequests, reply)
 	}()
 	p := k.Broker.NewPublisher(core.KindSystem)
 	sent := p.PublishInternalWithIntent(core.IntentServer, acc, []byte(auth.CalloutSubject), []byte(reply), header, payload)
@@ -228,7 +228,7 @@ func (k *Requester) subscribeToReplies(acc *core.Account) error {
 func (k *Requester) handleReply(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	ch := k.waiting[string(m.Subject)]
+	ch := k.pendingRequests[string(m.Subject)]
 	if ch == nil {
 		return true // the request is no longer waiting
 	}
@@ -253,7 +253,7 @@ func (k *Requester) decodeResponse(response []byte, server *signer, t Target, us
 		if t.XKey == "" {
 			return nil, errors.New("sealed, but no xkey is configured")
 		}
-		if response, err = k.Curve.Open(response, t.XKey); err != nil {
+		if response, err = k.CurveKey.Open(response, t.XKey); err != nil {
 			return nil, fmt.Errorf("open: %w", err)
 		}
 	}
@@ -268,7 +268,7 @@ func (k *Requester) decodeResponse(response []byte, server *signer, t Target, us
 		return nil, errors.New("subject does not match the request")
 	case r.Audience != server.id:
 		return nil, errors.New("audience is another server")
-	case !t.Signed(r.Issuer, r.IssuerAccount):
+	case !t.MaySign(r.Issuer, r.IssuerAccount):
 		return nil, errors.New("issuer is not the service's account")
 	case r.Error != "":
 		return nil, fmt.Errorf("refused: %q", r.Error)

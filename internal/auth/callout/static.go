@@ -16,11 +16,11 @@ import (
 
 // Rules are the compiled form of the auth_callout block of a configuration. They are immutable.
 type Rules struct {
-	Issuer  string        // public key that must have signed responses and user JWTs
-	Account *core.Account // the account in which the service subscribes
-	Users   []string      // names or keys of users that the service does not check
-	XKey    string        // public key to encrypt requests for; "" for no encryption
-	Allowed []string      // accounts that users may be placed in; empty allows all
+	Issuer          string        // public key that must have signed responses and user JWTs
+	Account         *core.Account // the account in which the service subscribes
+	ExemptUsers     []string      // names or keys of users that the service does not check
+	XKey            string        // public key to encrypt requests for; "" for no encryption
+	AllowedAccounts []string      // accounts that users may be placed in; empty allows all
 }
 
 // Static is the authenticator for a configuration file with an auth_callout block. It delegates all clients to an
@@ -52,12 +52,12 @@ func (s *Static) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant,
 	switch {
 	case r == nil:
 		return g, err
-	case slices.Contains(r.Users, req.User), slices.Contains(r.Users, req.NKey):
+	case slices.Contains(r.ExemptUsers, req.User), slices.Contains(r.ExemptUsers, req.NKey):
 		return s.DenyAuthRequests(g, err)
-	case err == nil && (slices.Contains(r.Users, g.User) || g.Account.Name() != core.GlobalAccount && !r.allows(g.Account.Name())):
+	case err == nil && (slices.Contains(r.ExemptUsers, g.User) || g.Account.Name() != core.GlobalAccount && !r.allowsAccount(g.Account.Name())):
 		return s.DenyAuthRequests(g, err)
 	}
-	claims, err := s.requester.RequestUser(c, req, Target{Account: r.Account, Issuer: r.Issuer, XKey: r.XKey, Signed: r.isIssuer})
+	claims, err := s.requester.RequestUser(c, req, Target{Account: r.Account, Issuer: r.Issuer, XKey: r.XKey, MaySign: r.isIssuer})
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (s *Static) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant,
 		return nil, errors.New("user JWT issuer is not known")
 	}
 	to := s.broker.LookupAccount(claims.Audience)
-	if to == nil || !r.allows(to.Name()) {
+	if to == nil || !r.allowsAccount(to.Name()) {
 		return nil, fmt.Errorf("user JWT is for account %q, which is not there or not allowed", claims.Audience)
 	}
 	g, err = operator.GrantFor(c, &operator.User{Claims: claims}, to, time.Now())
@@ -78,9 +78,9 @@ func (s *Static) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant,
 
 func (r *Rules) isIssuer(issuer, _ string) bool { return issuer == r.Issuer }
 
-// allows reports whether the service may assign users to an account.
-func (r *Rules) allows(account string) bool {
-	return len(r.Allowed) == 0 || slices.Contains(r.Allowed, account) || account == r.Account.Name()
+// allowsAccount reports whether the service may assign users to an account.
+func (r *Rules) allowsAccount(account string) bool {
+	return len(r.AllowedAccounts) == 0 || slices.Contains(r.AllowedAccounts, account) || account == r.Account.Name()
 }
 
 // DenyAuthRequests adds a rule to the grant g that denies publishing authorization requests, if g is for the account of the

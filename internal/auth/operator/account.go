@@ -30,9 +30,9 @@ type account struct {
 	tracing  *core.Tracing
 
 	// Guarded by Manager.mu.
-	expiryTimer *time.Timer // closes connections when the claims expire; nil if they never do
-	importTimer *time.Timer // recompiles imports when an activation token expires, or nil
-	services    []*core.ServiceImport
+	expiryTimer    *time.Timer // closes connections when the claims expire; nil if they never do
+	importTimer    *time.Timer // recompiles imports when an activation token expires, or nil
+	serviceImports []*core.ServiceImport
 }
 
 // export pairs a compiled export with its claim, which says who may import it.
@@ -93,9 +93,9 @@ func (m *Manager) compileAccount(id, token string, c *jwt.AccountClaims) (a *acc
 			problems = append(problems, fmt.Errorf("export of %q: invalid subject", e.Subject))
 			continue
 		}
-		err := m.checkLength(string(e.Subject))
+		err := m.checkSubjectLength(string(e.Subject))
 		if err == nil && e.Latency != nil {
-			err = m.checkLength(string(e.Latency.Results))
+			err = m.checkSubjectLength(string(e.Latency.Results))
 		}
 		if err != nil {
 			problems = append(problems, fmt.Errorf("export of %.128q: %w", e.Subject, err))
@@ -104,9 +104,9 @@ func (m *Manager) compileAccount(id, token string, c *jwt.AccountClaims) (a *acc
 		a.exports = append(a.exports, export{e, newExport(e)})
 	}
 	list := slices.DeleteFunc(convertMappings(c.Mappings), func(r subject.Mapping) bool {
-		err := m.checkLength(r.Source)
+		err := m.checkSubjectLength(r.Source)
 		for _, d := range r.Dests {
-			err = cmp.Or(err, m.checkLength(d.Subject))
+			err = cmp.Or(err, m.checkSubjectLength(d.Subject))
 		}
 		if err != nil {
 			problems = append(problems, fmt.Errorf("mapping of %.128q: %w", r.Source, err))
@@ -124,7 +124,7 @@ func (m *Manager) compileAccount(id, token string, c *jwt.AccountClaims) (a *acc
 		problems = append(problems, err)
 	}
 	if t := c.Trace; t != nil && subject.ValidLiteral(string(t.Destination)) {
-		if err := m.checkLength(string(t.Destination)); err != nil {
+		if err := m.checkSubjectLength(string(t.Destination)); err != nil {
 			return a, append(problems, fmt.Errorf("trace destination: %w", err))
 		}
 		a.tracing = &core.Tracing{Dest: string(t.Destination), Sampling: t.Sampling}
@@ -135,9 +135,9 @@ func (m *Manager) compileAccount(id, token string, c *jwt.AccountClaims) (a *acc
 	return a, problems
 }
 
-// checkLength returns an error if a subject in an account's claims is longer than the longest subject that a client
+// checkSubjectLength returns an error if a subject in an account's claims is longer than the longest subject that a client
 // can send.
-func (m *Manager) checkLength(subj string) error {
+func (m *Manager) checkSubjectLength(subj string) error {
 	if most := m.Broker.MaxSubjectLen(); len(subj) > most {
 		return fmt.Errorf("a subject of %d bytes is too long: max_control_line allows %d", len(subj), most)
 	}
@@ -146,7 +146,7 @@ func (m *Manager) checkLength(subj string) error {
 
 func newExport(e *jwt.Export) *core.Export {
 	x := &core.Export{
-		Subject: string(e.Subject), Service: e.IsService(), Threshold: e.ResponseThreshold, AllowTrace: e.AllowTrace,
+		Subject: string(e.Subject), IsService: e.IsService(), ResponseThreshold: e.ResponseThreshold, AllowTrace: e.AllowTrace,
 	}
 	if l := e.Latency; l != nil && e.IsService() && subject.ValidLiteral(string(l.Results)) {
 		// Both types use a Sampling of 0 to mean that request headers decide which requests are sampled.
@@ -160,7 +160,7 @@ func newExport(e *jwt.Export) *core.Export {
 	}
 	if e.TokenReq {
 		// With an empty list, no account may import without an activation token.
-		x.Approved = []string{}
+		x.ApprovedAccounts = []string{}
 	}
 	return x
 }
@@ -197,20 +197,20 @@ func (a *account) limits() core.AccountLimits {
 	}
 }
 
-// streamLimits returns the account's JetStream limits, or nil if JetStream is not enabled for the account. [J-123]
-func (a *account) streamLimits() *jwt.OperatorLimits {
+// jetStreamLimits returns the account's JetStream limits, or nil if JetStream is not enabled for the account. [J-123]
+func (a *account) jetStreamLimits() *jwt.OperatorLimits {
 	if !a.claims.Limits.IsJSEnabled() {
 		return nil
 	}
 	return &a.claims.Limits
 }
 
-// expires returns the time at which the claims expire, or the zero time if they never do.
-func (a *account) expires() time.Time { return claimTime(a.claims.Expires) }
+// expiresAt returns the time at which the claims expire, or the zero time if they never do.
+func (a *account) expiresAt() time.Time { return claimTime(a.claims.Expires) }
 
 // expired reports whether the claims have expired, or are not valid yet.
 func (a *account) expired(now time.Time) bool {
-	e := a.expires()
+	e := a.expiresAt()
 	return !e.IsZero() && !now.Before(e) || now.Before(claimTime(a.claims.NotBefore))
 }
 

@@ -17,10 +17,10 @@ type Delegation struct {
 	Account *core.Account
 	ID      string // the account's public key
 	XKey    string // public key to encrypt requests for; "" for no encryption
-	// Token is the user JWT that the client presented.
-	Token *jwt.UserClaims
-	// Signed reports whether a key may sign on behalf of the account.
-	Signed func(issuer, issuerAccount string) bool
+	// UserClaims is the user JWT that the client presented.
+	UserClaims *jwt.UserClaims
+	// MaySign reports whether a key may sign on behalf of the account.
+	MaySign func(issuer, issuerAccount string) bool
 }
 
 // Delegate requests the user claims for a client from an authorization service. It verifies the signature of the
@@ -75,7 +75,7 @@ func (m *Manager) admitUser(c *core.Conn, u *User) (*account, *core.Grant, error
 	if err != nil {
 		return nil, nil, fmt.Errorf("account JWT lookup error: %w", err)
 	}
-	if u.Claims.Issuer == a.id && m.Trust.strict[a.claims.Issuer] {
+	if u.Claims.Issuer == a.id && m.Trust.strictKeys[a.claims.Issuer] {
 		return nil, nil, errSigningKeyRequired
 	}
 	u.admittedBy = a
@@ -91,7 +91,7 @@ func (m *Manager) delegateToService(c *core.Conn, req *protocol.Connect, a *acco
 		return nil, errors.New("no authorization service can be asked")
 	}
 	ext := &a.claims.Authorization
-	claims, err := m.delegate(c, req, Delegation{Account: a.core, ID: a.id, XKey: ext.XKey, Token: token, Signed: a.hasSigningKey})
+	claims, err := m.delegate(c, req, Delegation{Account: a.core, ID: a.id, XKey: ext.XKey, UserClaims: token, MaySign: a.hasSigningKey})
 	if err != nil {
 		return nil, err
 	}

@@ -107,7 +107,7 @@ func (s *Service) parseDeleteRequest(token string) (requester string, ids []stri
 		return requester, nil, err
 	}
 	requester = c.Subject
-	if err := s.dir.MayDelete(); err != nil {
+	if err := s.dir.CheckDeleteAllowed(); err != nil {
 		return requester, nil, err
 	}
 	if !c.IsSelfSigned() {

@@ -8,7 +8,7 @@ import (
 
 // TrustClaims is like NewTrust, but takes operator claims that the caller has already decoded.
 func TrustClaims(operators []*jwt.OperatorClaims, version string) (*Trust, error) {
-	t := &Trust{keys: make(map[string]bool), strict: make(map[string]bool)}
+	t := &Trust{keys: make(map[string]bool), strictKeys: make(map[string]bool)}
 	for _, c := range operators {
 		vr := jwt.CreateValidationResults()
 		c.Validate(vr)

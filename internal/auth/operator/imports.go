@@ -24,7 +24,7 @@ func (m *Manager) compileImports(a *account, now time.Time) (streams []*core.Str
 			continue
 		}
 		remote, local := importSubjects(im)
-		if err := cmp.Or(m.checkLength(remote), m.checkLength(local)); err != nil {
+		if err := cmp.Or(m.checkSubjectLength(remote), m.checkSubjectLength(local)); err != nil {
 			problems = append(problems, fmt.Errorf("import of %.128q from %s: %w", remote, im.Account, err))
 			continue
 		}
@@ -84,7 +84,7 @@ func (a *account) authorizeImport(importer string, im *jwt.Import, remote string
 		if x.claim.Type != im.Type || !subject.IsSubset(remote, x.core.Subject) {
 			continue
 		}
-		if e == nil || subject.Narrower(x.core.Subject, e.core.Subject) || x.core.Subject == e.core.Subject && x.claim.TokenReq {
+		if e == nil || subject.IsMoreSpecific(x.core.Subject, e.core.Subject) || x.core.Subject == e.core.Subject && x.claim.TokenReq {
 			e = x
 		}
 	}
@@ -155,7 +155,7 @@ func (m *Manager) formsCycle(importer *core.Account, im *core.ServiceImport) boo
 		if at == nil {
 			return false
 		}
-		for _, next := range at.services {
+		for _, next := range at.serviceImports {
 			if !seen[next] && subject.Overlaps(subj, next.Local) {
 				seen[next] = true
 				if reaches(next.From, next.Subject) {

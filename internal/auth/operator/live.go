@@ -24,10 +24,10 @@ func (m *Manager) applyClaims(a *account) {
 		exports = append(exports, e.core)
 	}
 	a.core.SetExports(exports)
-	if m.Streams != nil && a.id != m.System {
-		m.Streams(a.core, a.streamLimits())
+	if m.ApplyJetStreamLimits != nil && a.id != m.SystemAccount {
+		m.ApplyJetStreamLimits(a.core, a.jetStreamLimits())
 	}
-	if e := a.expires(); !e.IsZero() && !m.stopped {
+	if e := a.expiresAt(); !e.IsZero() && !m.stopped {
 		a.expiryTimer = time.AfterFunc(time.Until(e), func() { m.expireAccount(a) })
 	}
 }
@@ -54,7 +54,7 @@ func jwtConns(acc *core.Account) []*core.Conn {
 		if g == nil {
 			return true
 		}
-		_, ok := g.Source.(*User)
+		_, ok := g.AuthData.(*User)
 		return !ok
 	})
 }
@@ -86,7 +86,7 @@ func (a *account) recheckGrant(c *core.Conn, now time.Time) (*core.Grant, *proto
 	if g == nil {
 		return nil, nil
 	}
-	before, ok := g.Source.(*User)
+	before, ok := g.AuthData.(*User)
 	if !ok {
 		return nil, nil
 	}
@@ -102,7 +102,7 @@ func (a *account) recheckGrant(c *core.Conn, now time.Time) (*core.Grant, *proto
 	case errors.Is(err, errRevoked):
 		return nil, protocol.ErrRevoked
 	case errors.Is(err, errUnknownIssuer):
-		return nil, auth.CloseSilently
+		return nil, auth.ErrCloseSilently
 	case err != nil:
 		return nil, protocol.ErrAuthorization
 	}
@@ -136,8 +136,8 @@ func (m *Manager) DropAccounts(ids []string, why *protocol.Error) {
 		delete(m.accounts, id)
 		changed[id] = true
 		a.core.SetExports(nil)
-		if m.Streams != nil {
-			m.Streams(a.core, nil)
+		if m.ApplyJetStreamLimits != nil {
+			m.ApplyJetStreamLimits(a.core, nil)
 		}
 		a.core.SetStreamImports(nil)
 		if err := a.core.SetServiceImports(nil); err != nil {
@@ -155,7 +155,7 @@ func (m *Manager) DropAccounts(ids []string, why *protocol.Error) {
 func (m *Manager) SetPinned(ids []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.pinned.Store(&ids)
+	m.pinnedAccounts.Store(&ids)
 	for id, a := range m.accounts {
 		if m.mayConnect(id) {
 			continue
@@ -169,8 +169,8 @@ func (m *Manager) SetPinned(ids []string) {
 // mayConnect reports whether the list of pinned accounts allows the users of an account to connect. Users of the
 // system account may always connect.
 func (m *Manager) mayConnect(id string) bool {
-	pinned := *m.pinned.Load()
-	return len(pinned) == 0 || id == m.System || slices.Contains(pinned, id)
+	pinned := *m.pinnedAccounts.Load()
+	return len(pinned) == 0 || id == m.SystemAccount || slices.Contains(pinned, id)
 }
 
 // Opened checks a newly opened connection again if its account's claims or the pinned accounts have changed since it
@@ -181,7 +181,7 @@ func (m *Manager) Opened(c *core.Conn) {
 	if g == nil {
 		return
 	}
-	u, ok := g.Source.(*User)
+	u, ok := g.AuthData.(*User)
 	if !ok {
 		return
 	}
@@ -204,8 +204,8 @@ func (m *Manager) Opened(c *core.Conn) {
 	}
 }
 
-// Left implements core.Events.
-func (m *Manager) Left(*core.Account) {}
+// LeftAccount implements core.Events.
+func (m *Manager) LeftAccount(*core.Account) {}
 
 // Closed implements core.Events.
 func (m *Manager) Closed(*core.Conn, protocol.CloseReason) {}
@@ -242,7 +242,7 @@ func (m *Manager) applyToken(id string, p parsedJWT) {
 		return
 	}
 	m.Broker.Go("account imports", func() {
-		ctx, cancel := context.WithTimeout(m.context, m.Timeout)
+		ctx, cancel := context.WithTimeout(m.context, m.FetchTimeout)
 		defer cancel()
 		found := m.fetchExporters(ctx, map[string]parsedJWT{id: p})
 		delete(found, id)
@@ -281,7 +281,7 @@ func (m *Manager) SetSentinel(token string) {
 	for _, a := range m.accounts {
 		for _, c := range jwtConns(a.core) {
 			said := c.Connect()
-			if u, ok := c.Grant().Source.(*User); ok && u.Token == old && (said == nil || said.JWT == "") {
+			if u, ok := c.Grant().AuthData.(*User); ok && u.Token == old && (said == nil || said.JWT == "") {
 				c.Fail(protocol.ErrAuthorization)
 			}
 		}

@@ -21,24 +21,24 @@ import (
 type Config struct {
 	Broker *core.Broker
 	Trust  *Trust
-	// Timeout bounds fetching an account and all accounts that it imports from.
-	Timeout time.Duration
-	// Services returns the complete list of an account's service imports: first the imports that every account has,
+	// FetchTimeout bounds fetching an account and all accounts that it imports from.
+	FetchTimeout time.Duration
+	// ServiceImports returns the complete list of an account's service imports: first the imports that every account has,
 	// then those in own.
-	Services func(acc *core.Account, own []*core.ServiceImport) ([]*core.ServiceImport, error)
-	// Streams, if not nil, is called with an account's JetStream limits whenever the account's claims are applied.
+	ServiceImports func(acc *core.Account, own []*core.ServiceImport) ([]*core.ServiceImport, error)
+	// ApplyJetStreamLimits, if not nil, is called with an account's JetStream limits whenever the account's claims are applied.
 	// The limits are nil if JetStream is not enabled for the account.
-	Streams func(acc *core.Account, limits *jwt.OperatorLimits)
+	ApplyJetStreamLimits func(acc *core.Account, limits *jwt.OperatorLimits)
 	// Mappings, if not nil, returns subject mappings that are placed before those in the account's claims.
 	Mappings func(id string, hasJetStream bool) []subject.Mapping
 	// Cluster returns the name of this server's cluster, which selects the cluster-specific destinations of subject
 	// mappings.
 	Cluster func() string
-	// System is the public key of the system account, or "" if there is none.
-	System string
-	// Pinned lists the only accounts, besides the system account, whose users may connect. An empty list allows every
+	// SystemAccount is the public key of the system account, or "" if there is none.
+	SystemAccount string
+	// PinnedAccounts lists the only accounts, besides the system account, whose users may connect. An empty list allows every
 	// account.
-	Pinned []string
+	PinnedAccounts []string
 	// Sentinel is the user JWT that is used for clients that present no JWT.
 	Sentinel string
 }
@@ -47,29 +47,29 @@ type Config struct {
 type Manager struct {
 	Config
 
-	source   atomic.Pointer[Source] // nil until Open
-	fetches  singleflight.Group
-	context  context.Context // canceled by Stop
-	cancel   context.CancelFunc
-	delegate Delegate // nil unless SetDelegate was called
-	pinned   atomic.Pointer[[]string]
-	sentinel atomic.Pointer[string]
+	source         atomic.Pointer[Source] // nil until Open
+	fetches        singleflight.Group
+	context        context.Context // canceled by Stop
+	cancel         context.CancelFunc
+	delegate       Delegate // nil unless SetDelegate was called
+	pinnedAccounts atomic.Pointer[[]string]
+	sentinel       atomic.Pointer[string]
 
 	mu       sync.Mutex // guards the fields below, and the state of the accounts in core
 	accounts map[string]*account
 	stopped  bool
 }
 
-// DefaultTimeout bounds fetching an account. [accounts.md 10]
-const DefaultTimeout = 1900 * time.Millisecond
+// DefaultFetchTimeout bounds fetching an account. [accounts.md 10]
+const DefaultFetchTimeout = 1900 * time.Millisecond
 
 // New returns a Manager without accounts. The Manager cannot load any account until Open is called.
 func New(c Config) *Manager {
-	if c.Timeout <= 0 {
-		c.Timeout = DefaultTimeout
+	if c.FetchTimeout <= 0 {
+		c.FetchTimeout = DefaultFetchTimeout
 	}
 	m := &Manager{Config: c, accounts: make(map[string]*account)}
-	m.pinned.Store(&c.Pinned)
+	m.pinnedAccounts.Store(&c.PinnedAccounts)
 	m.sentinel.Store(&c.Sentinel)
 	m.context, m.cancel = context.WithCancel(context.Background())
 	return m
@@ -94,15 +94,15 @@ func (m *Manager) Stop() {
 	}
 }
 
-// UseAccount loads an account and the accounts that it imports from. It blocks while their JWTs are fetched.
-func (m *Manager) UseAccount(id string) error {
+// LoadAccount loads an account and the accounts that it imports from. It blocks while their JWTs are fetched.
+func (m *Manager) LoadAccount(id string) error {
 	_, err := m.loadAccount(id)
 	return err
 }
 
-// UseAccountQuietly is like UseAccount, but does not log a failed or slow fetch of the account. It is for callers
+// LoadAccountQuietly is like LoadAccount, but does not log a failed or slow fetch of the account. It is for callers
 // that retry and log the error themselves.
-func (m *Manager) UseAccountQuietly(id string) error {
+func (m *Manager) LoadAccountQuietly(id string) error {
 	_, err := m.loadAccountWith(id, func(string, ...any) {})
 	return err
 }
@@ -124,7 +124,7 @@ func (m *Manager) loadAccountWith(id string, warnf func(format string, v ...any)
 	if !nkeys.IsValidPublicAccountKey(id) {
 		return nil, fmt.Errorf("%q is not an account public key", id)
 	}
-	ctx, cancel := context.WithTimeout(m.context, m.Timeout)
+	ctx, cancel := context.WithTimeout(m.context, m.FetchTimeout)
 	defer cancel()
 	token, claims, err := m.fetchToken(ctx, id, warnf)
 	switch {
@@ -193,7 +193,7 @@ func (m *Manager) fetchToken(ctx context.Context, id string, warnf func(format s
 	v, err, _ := m.fetches.Do(id, func() (any, error) {
 		start := time.Now()
 		token, err := m.findToken(ctx, id)
-		if took := time.Since(start); took > slowFetch {
+		if took := time.Since(start); took > slowFetchThreshold {
 			warnf("Account [%s] fetch took %v", id, took)
 		}
 		if err != nil {
@@ -214,11 +214,11 @@ func (m *Manager) fetchToken(ctx context.Context, id string, warnf func(format s
 	return p.token, p.claims, nil
 }
 
-// slowFetch is the duration above which a fetch is logged as slow.
-const slowFetch = time.Second
+// slowFetchThreshold is the duration above which a fetch is logged as slow.
+const slowFetchThreshold = time.Second
 
-// errTimeout is returned when no other server sends the account's JWT in time.
-var errTimeout = errors.New("fetching jwt timed out")
+// errFetchTimeout is returned when no other server sends the account's JWT in time.
+var errFetchTimeout = errors.New("fetching jwt timed out")
 
 // findToken returns a token from the store, or else from other servers.
 func (m *Manager) findToken(ctx context.Context, id string) (string, error) {
@@ -227,11 +227,11 @@ func (m *Manager) findToken(ctx context.Context, id string) (string, error) {
 		return "", ErrNotOpen
 	}
 	token, err := s.Store.Load(id)
-	if err == nil || !errors.Is(err, resolver.ErrUnknown) || s.Remote == nil {
+	if err == nil || !errors.Is(err, resolver.ErrUnknownAccount) || s.FetchRemote == nil {
 		return token, err
 	}
-	if token, err = s.Remote(ctx, id); err != nil {
-		return "", errTimeout
+	if token, err = s.FetchRemote(ctx, id); err != nil {
+		return "", errFetchTimeout
 	}
 	// Validate the JWT before saving it, because the server reads the saved JWTs at its next startup.
 	if _, err := m.Trust.parseAccount(id, token); err != nil {
@@ -259,7 +259,7 @@ func (m *Manager) installAccounts(found map[string]parsedJWT, id string) *accoun
 		a.core = m.Broker.Account(id)
 		if old != nil {
 			old.stopTimers()
-			a.services = old.services
+			a.serviceImports = old.serviceImports
 		}
 		m.accounts[id] = a
 		changed[id] = true
@@ -287,15 +287,15 @@ func (m *Manager) recompileAffectedImports(changed map[string]bool) {
 // recompileImports compiles an account's imports and applies them. The caller must hold m.mu.
 func (m *Manager) recompileImports(a *account) {
 	// Clear the old imports first, so that the cycle check does not combine them with the new ones.
-	a.services = nil
+	a.serviceImports = nil
 	streams, services, until, problems := m.compileImports(a, time.Now())
 	m.logProblems(a, problems)
-	a.services = services
+	a.serviceImports = services
 	a.core.SetStreamImports(streams)
 	all := services
-	if m.Services != nil {
+	if m.ServiceImports != nil {
 		var err error
-		if all, err = m.Services(a.core, services); err != nil {
+		if all, err = m.ServiceImports(a.core, services); err != nil {
 			m.logProblems(a, []error{err})
 		}
 	}

@@ -27,7 +27,7 @@ type Service struct {
 	dir           *resolver.Dir // nil unless the resolver keeps JWTs in files
 	syncInterval  time.Duration // how often JWTs are compared with other servers; 0 for never
 	refusesPushes bool          // the resolver would lose a pushed JWT at the next restart
-	gateway       string
+	gatewayName   string
 
 	inbox   string // prefix of reply subjects of this server's own requests
 	jobs    *queue.Queue[func(p *core.Publisher)]
@@ -36,23 +36,23 @@ type Service struct {
 	started atomic.Bool
 	nextID  atomic.Uint64
 
-	mu      sync.Mutex // guards the fields below
-	subs    []*core.Subscription
-	waiting map[string]chan string // channels of pending JWT lookups, by reply subject
+	mu             sync.Mutex // guards the fields below
+	subs           []*core.Subscription
+	pendingLookups map[string]chan string // channels of pending JWT lookups, by reply subject
 }
 
 // ServiceConfig configures a Service.
 type ServiceConfig struct {
-	Broker  *core.Broker
-	Account *core.Account // the system account
-	Manager *Manager      // receives the JWTs that are pushed
-	Dir     *resolver.Dir // nil unless the resolver keeps JWTs in files
-	Every   time.Duration // how often JWTs are compared with other servers; 0 for never
-	// Forgets is set if the resolver would lose a pushed JWT at the next restart, which would admit revoked users
+	Broker       *core.Broker
+	Account      *core.Account // the system account
+	Manager      *Manager      // receives the JWTs that are pushed
+	Dir          *resolver.Dir // nil unless the resolver keeps JWTs in files
+	SyncInterval time.Duration // how often JWTs are compared with other servers; 0 for never
+	// RefusePushes is set if the resolver would lose a pushed JWT at the next restart, which would admit revoked users
 	// again. The Service then refuses all pushes.
-	Forgets bool
-	// Gateway is the name of this server's cluster if it has gateways, else empty.
-	Gateway string
+	RefusePushes bool
+	// GatewayName is the name of this server's cluster if it has gateways, else empty.
+	GatewayName string
 }
 
 // maxJobs is the maximum number of queued requests. Requests that arrive while the queue is full get no response.
@@ -61,10 +61,10 @@ const maxJobs = 4096
 // NewService returns a Service with the given configuration.
 func NewService(c ServiceConfig) *Service {
 	return &Service{
-		broker: c.Broker, account: c.Account, manager: c.Manager, dir: c.Dir, syncInterval: c.Every, refusesPushes: c.Forgets, gateway: c.Gateway,
+		broker: c.Broker, account: c.Account, manager: c.Manager, dir: c.Dir, syncInterval: c.SyncInterval, refusesPushes: c.RefusePushes, gatewayName: c.GatewayName,
 		inbox: "$SYS._INBOX." + rand.Text()[:8] + ".",
 		jobs:  queue.New[func(p *core.Publisher)](maxJobs), stop: make(chan struct{}), done: make(chan struct{}),
-		waiting: make(map[string]chan string),
+		pendingLookups: make(map[string]chan string),
 	}
 }
 
@@ -99,7 +99,7 @@ func (s *Service) Start() error {
 	if err != nil {
 		return fmt.Errorf("replies of claims: %w", err)
 	}
-	s.addHandler(sub)
+	s.keepSubscription(sub)
 	s.started.Store(true)
 	s.broker.Go("claims", s.loop)
 	return nil
@@ -113,11 +113,11 @@ func (s *Service) subscribeDirSubjects() error {
 	if err := s.subscribe("$SYS.REQ.CLAIMS.DELETE", "", s.handleDelete); err != nil {
 		return err
 	}
-	if !s.dir.Full() {
+	if !s.dir.IsFullResolver() {
 		return nil
 	}
-	if s.gateway != "" {
-		if err := s.subscribe(packClustersSubject, "responder-"+s.gateway, s.sendAllTokens); err != nil {
+	if s.gatewayName != "" {
+		if err := s.subscribe(packClustersSubject, "responder-"+s.gatewayName, s.sendAllTokens); err != nil {
 			return err
 		}
 	}
@@ -135,7 +135,7 @@ func (s *Service) subscribe(subject, group string, handle func(p *core.Publisher
 			// This server sent the request, so leave it to another member of the queue group.
 			return false
 		}
-		r := &claimsRequest{account: accountToken(string(m.Subject)), reply: string(m.Reply), payload: bytes.Clone(m.Payload())}
+		r := &claimsRequest{account: accountFromSubject(string(m.Subject)), reply: string(m.Reply), payload: bytes.Clone(m.Payload())}
 		return s.jobs.Push(func(p *core.Publisher) {
 			if err := p.Guard("claims request", subject, func() { handle(p, r) }); err != nil {
 				s.replyError(p, r, r.account, "request failed", err)
@@ -145,13 +145,13 @@ func (s *Service) subscribe(subject, group string, handle func(p *core.Publisher
 	if err != nil {
 		return fmt.Errorf("claims service %q: %w", subject, err)
 	}
-	s.addHandler(sub)
+	s.keepSubscription(sub)
 	return nil
 }
 
-// accountToken returns the token of a request subject that identifies an account, or "" if the subject has no such
+// accountFromSubject returns the token of a request subject that identifies an account, or "" if the subject has no such
 // token.
-func accountToken(subject string) string {
+func accountFromSubject(subject string) string {
 	for _, prefix := range []string{accountPrefix, oldAccountPrefix} {
 		if rest, ok := strings.CutPrefix(subject, prefix); ok {
 			id, _, _ := strings.Cut(rest, ".")
@@ -161,7 +161,7 @@ func accountToken(subject string) string {
 	return ""
 }
 
-func (s *Service) addHandler(sub *core.Subscription) {
+func (s *Service) keepSubscription(sub *core.Subscription) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.subs = append(s.subs, sub)
@@ -187,7 +187,7 @@ func (s *Service) loop() {
 	defer close(s.done)
 	p := s.broker.NewPublisher(core.KindSystem)
 	var due <-chan time.Time
-	if s.dir != nil && s.dir.Full() && s.syncInterval > 0 {
+	if s.dir != nil && s.dir.IsFullResolver() && s.syncInterval > 0 {
 		t := time.NewTicker(s.syncInterval)
 		defer t.Stop()
 		due = t.C
@@ -216,7 +216,7 @@ func (s *Service) loop() {
 func (s *Service) compareTokens(p *core.Publisher) {
 	hash := s.dir.Hash()
 	p.PublishInternalWithIntent(core.IntentServer, s.account, []byte("$SYS.REQ.CLAIMS.PACK"), []byte(s.inbox+"pack"), nil, hash[:])
-	if s.gateway != "" {
+	if s.gatewayName != "" {
 		p.PublishInternalWithIntent(core.IntentServer, s.account, []byte(packClustersSubject), []byte(s.inbox+"pack"), nil, hash[:])
 	}
 }
@@ -233,7 +233,7 @@ func (s *Service) handleReply(_ *core.Publisher, _ *core.Subscription, m *core.M
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if ch := s.waiting[subject]; ch != nil {
+	if ch := s.pendingLookups[subject]; ch != nil {
 		select {
 		case ch <- text:
 		default: // the first response is enough
@@ -246,17 +246,17 @@ func (s *Service) handleReply(_ *core.Publisher, _ *core.Subscription, m *core.M
 // from any goroutine.
 func (s *Service) RequestToken(ctx context.Context, id string) (string, error) {
 	if !s.started.Load() {
-		return "", resolver.ErrUnknown
+		return "", resolver.ErrUnknownAccount
 	}
 	reply := s.inbox + fmt.Sprint(s.nextID.Add(1))
 	ch := make(chan string, 1)
 	s.mu.Lock()
-	s.waiting[reply] = ch
+	s.pendingLookups[reply] = ch
 	s.mu.Unlock()
 	defer func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		delete(s.waiting, reply)
+		delete(s.pendingLookups, reply)
 	}()
 	p := s.broker.NewPublisher(core.KindSystem)
 	p.PublishInternalWithIntent(core.IntentServer, s.account, []byte(accountPrefix+id+".CLAIMS.LOOKUP"), []byte(reply), nil, nil)
@@ -265,9 +265,9 @@ func (s *Service) RequestToken(ctx context.Context, id string) (string, error) {
 	case token := <-ch:
 		return token, nil
 	case <-ctx.Done():
-		return "", errors.Join(resolver.ErrUnknown, ctx.Err())
+		return "", errors.Join(resolver.ErrUnknownAccount, ctx.Err())
 	case <-s.stop:
-		return "", resolver.ErrUnknown
+		return "", resolver.ErrUnknownAccount
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 )
 
-// Store stores account JWTs. Load returns resolver.ErrUnknown if there is no JWT for the account.
+// Store stores account JWTs. Load returns resolver.ErrUnknownAccount if there is no JWT for the account.
 type Store interface {
 	Load(id string) (token string, err error)
 	Save(id, token string) error
@@ -14,9 +14,9 @@ type Store interface {
 // Source is where a Manager gets account JWTs from.
 type Source struct {
 	Store Store
-	// Remote requests an account's JWT from other servers. It returns ErrUnknown if no server responds before the
+	// FetchRemote requests an account's JWT from other servers. It returns ErrUnknownAccount if no server responds before the
 	// context is done. It is nil if there are no other servers.
-	Remote func(ctx context.Context, id string) (string, error)
+	FetchRemote func(ctx context.Context, id string) (string, error)
 }
 
 // ErrNotOpen is returned for any account until Open is called.

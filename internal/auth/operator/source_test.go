@@ -19,12 +19,12 @@ func TestManagerBeforeOpen(t *testing.T) {
 		}
 	}
 	m.Open(Source{Store: emptyStore{}})
-	if _, err := m.findToken(t.Context(), "A"); !errors.Is(err, resolver.ErrUnknown) {
+	if _, err := m.findToken(t.Context(), "A"); !errors.Is(err, resolver.ErrUnknownAccount) {
 		t.Errorf("after Open: %v", err)
 	}
 }
 
 type emptyStore struct{}
 
-func (emptyStore) Load(string) (string, error) { return "", resolver.ErrUnknown }
+func (emptyStore) Load(string) (string, error) { return "", resolver.ErrUnknownAccount }
 func (emptyStore) Save(string, string) error   { return nil }

@@ -17,9 +17,9 @@ type template struct {
 	account *jwt.AccountClaims
 }
 
-// maxExpanded is the maximum number of subjects that one template may expand to. The number can grow quickly, because
+// maxExpandedSubjects is the maximum number of subjects that one template may expand to. The number can grow quickly, because
 // there is a subject for each combination of the values of the tags in the template.
-const maxExpanded = 4096
+const maxExpandedSubjects = 4096
 
 var (
 	placeholderPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\{\{([^{}]*)\}\}`) })
@@ -72,8 +72,8 @@ func (t *template) expand(entry string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(values)*len(rest) > maxExpanded {
-		return nil, fmt.Errorf("template %q has more than %d values", entry, maxExpanded)
+	if len(values)*len(rest) > maxExpandedSubjects {
+		return nil, fmt.Errorf("template %q has more than %d values", entry, maxExpandedSubjects)
 	}
 	var list []string
 	for _, v := range values {

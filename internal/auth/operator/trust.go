@@ -23,8 +23,8 @@ type Trust struct {
 	// ServerURL is the URL from which an operator's accounts can be fetched, or "" if no operator specifies a URL.
 	ServerURL string
 
-	keys   map[string]bool // public keys that may sign accounts
-	strict map[string]bool // all keys of the operators that require the use of signing keys
+	keys       map[string]bool // public keys that may sign accounts
+	strictKeys map[string]bool // all keys of the operators that require the use of signing keys
 }
 
 // The errors for a JWT whose issuer is not accepted. [accounts.md 10]
@@ -37,7 +37,7 @@ var (
 // given as a JWT or as the name of a file that contains a JWT. The parameter version is this server's version, which
 // is checked against the minimum version that an operator requires.
 func NewTrust(operators, keys []string, version string) (*Trust, error) {
-	t := &Trust{keys: make(map[string]bool), strict: make(map[string]bool)}
+	t := &Trust{keys: make(map[string]bool), strictKeys: make(map[string]bool)}
 	if len(operators) > 0 && len(keys) > 0 {
 		return nil, errors.New("conflicting options for 'TrustedKeys' and 'TrustedOperators'")
 	}
@@ -99,13 +99,13 @@ func (t *Trust) addOperator(c *jwt.OperatorClaims, version string) error {
 	}
 	t.Operators = append(t.Operators, c)
 	if c.StrictSigningKeyUsage {
-		t.strict[c.Subject] = true
+		t.strictKeys[c.Subject] = true
 	} else {
 		t.keys[c.Subject] = true
 	}
 	for _, k := range c.SigningKeys {
 		t.keys[k] = true
-		t.strict[k] = t.strict[k] || c.StrictSigningKeyUsage
+		t.strictKeys[k] = t.strictKeys[k] || c.StrictSigningKeyUsage
 	}
 	return nil
 }
@@ -141,7 +141,7 @@ func (t *Trust) checkIssuer(issuer string) error {
 	switch {
 	case t.keys[issuer]:
 		return nil
-	case t.strict[issuer]:
+	case t.strictKeys[issuer]:
 		return errSigningKeyRequired
 	}
 	return errUntrusted

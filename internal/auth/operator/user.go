@@ -91,7 +91,7 @@ func (a *account) admit(c *core.Conn, u *User, now time.Time) (*core.Grant, erro
 		shown.JWT = u.Token
 	}
 	return &core.Grant{
-		Account: a.core, User: u.Claims.Subject, UserName: u.Claims.Name, Permissions: p, Configured: true, Source: u, ProxyRequired: limits.ProxyRequired,
+		Account: a.core, User: u.Claims.Subject, UserName: u.Claims.Name, Permissions: p, Authenticated: true, AuthData: u, ProxyRequired: limits.ProxyRequired,
 		Token:   shown,
 		Limits:  core.UserLimits{Subscriptions: int(limits.Subs), PayloadBytes: limits.Payload},
 		Expires: expires,

@@ -21,7 +21,7 @@ import (
 // The suffixes of the files that hold tokens and deleted tokens, and the prefix of files that are still being
 // written.
 const (
-	suffix        = ".jwt"
+	jwtSuffix     = ".jwt"
 	deletedSuffix = ".jwt.deleted"
 	tempPrefix    = ".writing-"
 )
@@ -45,18 +45,18 @@ type Dir struct {
 	settings Settings
 	stepHook func(name string) error // called between the steps of a write, so that tests can simulate a crash
 
-	mu      sync.Mutex // guards the fields below and the directory
-	entries map[string]*entry
-	hash    [sha256.Size]byte // XOR of the hashes of all tokens
-	uses    uint64
+	mu         sync.Mutex // guards the fields below and the directory
+	entries    map[string]*entry
+	hash       [sha256.Size]byte // XOR of the hashes of all tokens
+	useCounter uint64
 }
 
 // entry is the in-memory index entry for one token file.
 type entry struct {
-	hash  [sha256.Size]byte
-	iat   int64 // when the token was issued, in Unix seconds
-	saved time.Time
-	used  uint64 // the value of Dir.uses when the token was last used
+	hash     [sha256.Size]byte
+	issuedAt int64 // when the token was issued, in Unix seconds
+	savedAt  time.Time
+	lastUse  uint64 // the value of Dir.useCounter when the token was last used
 }
 
 // ErrNoDelete is the error when the configuration does not allow deletion.
@@ -81,7 +81,7 @@ func Open(set Settings) (d *Dir, ignored []error, err error) {
 			}
 			continue
 		}
-		id, ok := strings.CutSuffix(name, suffix)
+		id, ok := strings.CutSuffix(name, jwtSuffix)
 		if !ok || !nkeys.IsValidPublicAccountKey(id) {
 			continue
 		}
@@ -142,26 +142,26 @@ func (d *Dir) indexFile(id string, f os.DirEntry) error {
 // indexToken adds a token to the index, replacing any earlier entry for the account.
 func (d *Dir) indexToken(id, token string, iat int64, saved time.Time) {
 	d.removeFromIndex(id)
-	d.uses++
-	e := &entry{hash: sha256.Sum256([]byte(token)), iat: iat, saved: saved, used: d.uses}
+	d.useCounter++
+	e := &entry{hash: sha256.Sum256([]byte(token)), issuedAt: iat, savedAt: saved, lastUse: d.useCounter}
 	d.entries[id] = e
-	d.updateDigest(e)
+	d.toggleHash(e)
 }
 
 func (d *Dir) removeFromIndex(id string) {
 	if e := d.entries[id]; e != nil {
-		d.updateDigest(e)
+		d.toggleHash(e)
 		delete(d.entries, id)
 	}
 }
 
-func (d *Dir) updateDigest(e *entry) {
+func (d *Dir) toggleHash(e *entry) {
 	for i := range d.hash {
 		d.hash[i] ^= e.hash[i]
 	}
 }
 
-func (d *Dir) path(id string) string { return filepath.Join(d.settings.Dir, id+suffix) }
+func (d *Dir) path(id string) string { return filepath.Join(d.settings.Dir, id+jwtSuffix) }
 
 // read returns the token in an account's file. It also accepts the decorated form in which tools save a token,
 // because the file may have been put there by hand.
@@ -174,28 +174,28 @@ func (d *Dir) read(id string) (string, error) {
 	return strings.TrimSpace(token), err
 }
 
-// Load returns an account's token, or ErrUnknown.
+// Load returns an account's token, or ErrUnknownAccount.
 func (d *Dir) Load(id string) (string, error) {
 	// Validate id, because it is used as a file name.
 	if !nkeys.IsValidPublicAccountKey(id) {
-		return "", ErrUnknown
+		return "", ErrUnknownAccount
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	e := d.entries[id]
 	if e == nil {
-		return "", ErrUnknown
+		return "", ErrUnknownAccount
 	}
 	if d.isExpired(e) {
-		return "", errors.Join(ErrUnknown, d.remove(id, true))
+		return "", errors.Join(ErrUnknownAccount, d.remove(id, true))
 	}
-	d.uses++
-	e.used = d.uses
+	d.useCounter++
+	e.lastUse = d.useCounter
 	return d.read(id)
 }
 
 func (d *Dir) isExpired(e *entry) bool {
-	return d.settings.TTL > 0 && time.Since(e.saved) > d.settings.TTL
+	return d.settings.TTL > 0 && time.Since(e.savedAt) > d.settings.TTL
 }
 
 // Save writes an account's token, replacing the previous one.
@@ -208,8 +208,8 @@ func (d *Dir) Save(id, token string) error {
 // both were signed in the same second, their hashes break the tie, so that all servers choose the same token.
 func (d *Dir) SaveIfNewer(id, token string) (bool, error) {
 	return d.save(id, token, func(iat int64, e *entry) bool {
-		if iat != e.iat {
-			return iat > e.iat
+		if iat != e.issuedAt {
+			return iat > e.issuedAt
 		}
 		hash := sha256.Sum256([]byte(token))
 		return bytes.Compare(hash[:], e.hash[:]) > 0
@@ -220,7 +220,7 @@ func (d *Dir) SaveIfNewer(id, token string) (bool, error) {
 // same second, the stored token is kept, because it was pushed after the server had started with the configured
 // token.
 func (d *Dir) Preload(id, token string) error {
-	_, err := d.save(id, token, func(iat int64, e *entry) bool { return iat > e.iat })
+	_, err := d.save(id, token, func(iat int64, e *entry) bool { return iat > e.issuedAt })
 	return err
 }
 
@@ -239,7 +239,7 @@ func (d *Dir) save(id, token string, replaces func(iat int64, e *entry) bool) (b
 	e := d.entries[id]
 	switch {
 	case e != nil && e.hash == sha256.Sum256([]byte(token)):
-		e.saved = time.Now()
+		e.savedAt = time.Now()
 		return false, nil
 	case e != nil && !replaces(iat, e):
 		return false, nil
@@ -270,7 +270,7 @@ func (d *Dir) makeSpace() error {
 	}
 	oldest := ""
 	for id, e := range d.entries {
-		if oldest == "" || e.used < d.entries[oldest].used {
+		if oldest == "" || e.lastUse < d.entries[oldest].lastUse {
 			oldest = id
 		}
 	}
@@ -298,8 +298,8 @@ func (d *Dir) remove(id string, hard bool) error {
 	return d.syncDir()
 }
 
-// MayDelete returns ErrNoDelete unless tokens may be deleted.
-func (d *Dir) MayDelete() error {
+// CheckDeleteAllowed returns ErrNoDelete unless tokens may be deleted.
+func (d *Dir) CheckDeleteAllowed() error {
 	if !d.settings.AllowDelete {
 		return ErrNoDelete
 	}
@@ -308,7 +308,7 @@ func (d *Dir) MayDelete() error {
 
 // Delete removes tokens, if that is allowed. It ignores unknown accounts.
 func (d *Dir) Delete(ids []string) error {
-	if err := d.MayDelete(); err != nil {
+	if err := d.CheckDeleteAllowed(); err != nil {
 		return err
 	}
 	d.mu.Lock()
@@ -344,8 +344,8 @@ func (d *Dir) Hash() [sha256.Size]byte {
 	return d.hash
 }
 
-// Full reports whether the directory is meant to hold the token of every account, as opposed to being a cache.
-func (d *Dir) Full() bool { return !d.settings.Cache }
+// IsFullResolver reports whether the directory is meant to hold the token of every account, as opposed to being a cache.
+func (d *Dir) IsFullResolver() bool { return !d.settings.Cache }
 
 // Path returns the path of the directory.
 func (d *Dir) Path() string { return d.settings.Dir }

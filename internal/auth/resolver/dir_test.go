@@ -130,7 +130,7 @@ func TestFull(t *testing.T) {
 		if err := d.Delete([]string{one, two}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := d.Load(one); !errors.Is(err, ErrUnknown) {
+		if _, err := d.Load(one); !errors.Is(err, ErrUnknownAccount) {
 			t.Errorf("still there: %v", err)
 		}
 		if _, err := os.Stat(filepath.Join(dir, one+deletedSuffix)); (err == nil) == hard {
@@ -153,7 +153,7 @@ func TestTokensSavedByPeople(t *testing.T) {
 	} {
 		id, token := account(t)
 		want[id] = token("")
-		if err := os.WriteFile(filepath.Join(dir, id+suffix), []byte(save(want[id])), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, id+jwtSuffix), []byte(save(want[id])), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -170,7 +170,7 @@ func TestTokensSavedByPeople(t *testing.T) {
 func TestOthersFilesStay(t *testing.T) {
 	dir := t.TempDir()
 	id, token := account(t)
-	files := map[string]string{".writing-notes": "mine", ".writing-12": "mine too", id + suffix: "no token"}
+	files := map[string]string{".writing-notes": "mine", ".writing-12": "mine too", id + jwtSuffix: "no token"}
 	for name, text := range files {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -189,8 +189,8 @@ func TestOthersFilesStay(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	files[id+suffix+".1"], files[id+deletedSuffix+".1"] = files[id+suffix], first
-	delete(files, id+suffix)
+	files[id+jwtSuffix+".1"], files[id+deletedSuffix+".1"] = files[id+jwtSuffix], first
+	delete(files, id+jwtSuffix)
 	for name, want := range files {
 		if got, err := os.ReadFile(filepath.Join(dir, name)); err != nil || string(got) != want {
 			t.Errorf("%s holds %q, %v", name, got, err)

@@ -13,8 +13,8 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// ErrUnknown means that the resolver has no token for the account.
-var ErrUnknown = errors.New("account unknown")
+// ErrUnknownAccount means that the resolver has no token for the account.
+var ErrUnknownAccount = errors.New("account unknown")
 
 // decodeSubjectAndTime decodes a token and returns its subject, which is the account's public key, and the time at which it was
 // signed, in Unix seconds. Errors come from the JWT library.

@@ -8,14 +8,14 @@ type Memory struct {
 	tokens map[string]string
 }
 
-// Load returns an account's token, or ErrUnknown.
+// Load returns an account's token, or ErrUnknownAccount.
 func (m *Memory) Load(id string) (string, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if t, ok := m.tokens[id]; ok {
 		return t, nil
 	}
-	return "", ErrUnknown
+	return "", ErrUnknownAccount
 }
 
 // Save replaces an account's token.

@@ -30,16 +30,16 @@ func fingerprintOf(cert *x509.Certificate) fingerprint { return sha256.Sum256(ce
 // entry is a cached response. Only raw is trusted, and only after it is verified again;
 // the other fields are for statistics and eviction.
 type entry struct {
-	raw     []byte
-	status  int
-	updated time.Time // the response's thisUpdate
+	raw        []byte
+	status     int
+	thisUpdate time.Time // the response's thisUpdate
 }
 
 func (e entry) size() int { return len(e.raw) + entryOverheadBytes }
 
 // cacheSettings configure a cache. The zero value describes a cache that is kept only in memory.
 type cacheSettings struct {
-	off             bool
+	disabled        bool
 	dir             string // directory of the cache file; empty if there is no file
 	preserveRevoked bool
 }
@@ -52,8 +52,8 @@ type cache struct {
 	maxBytes int
 
 	// Guarded by fileMu, which is held while the file is read or written.
-	fileMu  sync.Mutex
-	failing bool // the last save failed, and that was logged
+	fileMu      sync.Mutex
+	saveFailing bool // the last save failed, and that was logged
 
 	// Guarded by mu.
 	mu       sync.Mutex
@@ -93,7 +93,7 @@ func (c *cache) put(cert *x509.Certificate, r *response) {
 }
 
 func (c *cache) putLocked(key fingerprint, e entry) {
-	if c.settings.off {
+	if c.settings.disabled {
 		return
 	}
 	c.removeLocked(key)
@@ -128,7 +128,7 @@ func (c *cache) evictLocked() {
 	})
 	slices.SortFunc(candidates, func(a, b fingerprint) int {
 		x, y := c.entries[a], c.entries[b]
-		return cmp.Or(revoked(x)-revoked(y), x.updated.Compare(y.updated))
+		return cmp.Or(revoked(x)-revoked(y), x.thisUpdate.Compare(y.thisUpdate))
 	})
 	for _, key := range candidates {
 		if c.bytes <= c.maxBytes-c.maxBytes/10 {
@@ -138,8 +138,8 @@ func (c *cache) evictLocked() {
 	}
 }
 
-// count returns the number of responses by status.
-func (c *cache) count() map[int]int64 {
+// countByStatus returns the number of responses by status.
+func (c *cache) countByStatus() map[int]int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	counts := make(map[int]int64)

@@ -43,11 +43,11 @@ func TestCacheIsBounded(t *testing.T) {
 }
 
 func TestDamagedLinesAreSkipped(t *testing.T) {
-	line := string(appendEntry(nil, fingerprint{1}, entry{raw: []byte("der"), status: ocsp.Revoked, updated: time.Unix(5, 0)}))
+	line := string(appendEntry(nil, fingerprint{1}, entry{raw: []byte("der"), status: ocsp.Revoked, thisUpdate: time.Unix(5, 0)}))
 	file := cacheHeader + "junk\n" + line + strings.Repeat("x", 3*maxLineBytes) + "\n" + line + line[:70]
 	n := 0
 	err := readEntries(strings.NewReader(file), func(key fingerprint, e entry) {
-		if n++; key != (fingerprint{1}) || string(e.raw) != "der" || e.status != ocsp.Revoked || e.updated.Unix() != 5 {
+		if n++; key != (fingerprint{1}) || string(e.raw) != "der" || e.status != ocsp.Revoked || e.thisUpdate.Unix() != 5 {
 			t.Errorf("read %x: %+v", key, e)
 		}
 	})
@@ -59,7 +59,7 @@ func TestDamagedLinesAreSkipped(t *testing.T) {
 // A file is midge's only if it has the header, and what is read from it can be written again.
 func FuzzReadEntries(f *testing.F) {
 	f.Add([]byte("{}"))
-	f.Add(appendEntry([]byte(cacheHeader), fingerprint{1}, entry{raw: []byte("der"), updated: time.Unix(5, 0)}))
+	f.Add(appendEntry([]byte(cacheHeader), fingerprint{1}, entry{raw: []byte("der"), thisUpdate: time.Unix(5, 0)}))
 	f.Fuzz(func(t *testing.T, file []byte) {
 		err := readEntries(bytes.NewReader(file), func(key fingerprint, e entry) {
 			if k, again, ok := parseEntry(appendEntry(nil, key, e)); !ok || k != key || !bytes.Equal(again.raw, e.raw) {

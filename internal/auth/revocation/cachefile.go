@@ -46,15 +46,15 @@ func (c *cache) configure(next cacheSettings) {
 	defer c.fileMu.Unlock()
 	c.mu.Lock()
 	c.settings = next
-	if next.off {
+	if next.disabled {
 		clear(c.entries)
 		c.bytes = 0
 	}
 	c.dirty = len(c.entries) > 0
 	c.mu.Unlock()
 	if next.dir != "" && next.dir != old.dir {
-		c.failing = false
-		c.reportLocked(next.dir, c.load(next.dir))
+		c.saveFailing = false
+		c.logFileErrorLocked(next.dir, c.load(next.dir))
 	}
 }
 
@@ -82,16 +82,16 @@ func (c *cache) save() {
 		c.dirty = true
 		c.mu.Unlock()
 	}
-	c.reportLocked(dir, err)
+	c.logFileErrorLocked(dir, err)
 }
 
-// reportLocked logs an error in reading or writing the cache file, unless the previous attempt failed too. The caller
+// logFileErrorLocked logs an error in reading or writing the cache file, unless the previous attempt failed too. The caller
 // must hold fileMu.
-func (c *cache) reportLocked(dir string, err error) {
-	if err != nil && !c.failing {
+func (c *cache) logFileErrorLocked(dir string, err error) {
+	if err != nil && !c.saveFailing {
 		c.log.Warnf("OCSP responses are cached in memory only: %s: %v", filepath.Join(dir, cacheFile), err)
 	}
-	c.failing = err != nil
+	c.saveFailing = err != nil
 }
 
 // load reads the cache file in dir and adds its entries for the certificates that are not yet in the cache.
@@ -159,7 +159,7 @@ func parseEntry(line []byte) (key fingerprint, e entry, ok bool) {
 }
 
 func appendEntry(line []byte, key fingerprint, e entry) []byte {
-	line = fmt.Appendf(line, "%x %d %d ", key[:], e.status, e.updated.Unix())
+	line = fmt.Appendf(line, "%x %d %d ", key[:], e.status, e.thisUpdate.Unix())
 	return append(base64.StdEncoding.AppendEncode(line, e.raw), '\n')
 }
 

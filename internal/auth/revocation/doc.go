@@ -3,7 +3,7 @@
 // never closes an established connection.
 //
 // Everything happens in callbacks of crypto/tls, so the protocol packages do not depend on this package. The
-// exception is [Manager.CheckStapled], which needs the other server's INFO.
+// exception is [Manager.CheckStaplePresent], which needs the other server's INFO.
 //
 // A [Manager] owns the caches, one goroutine that renews staples and saves the caches, and one goroutine for each
 // request in flight. A [Plan] holds the OCSP settings derived from one set of server options. No two locks are held

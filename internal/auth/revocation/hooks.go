@@ -10,15 +10,15 @@ import (
 
 // hooks implements the OCSP callbacks that are installed in one TLS configuration.
 type hooks struct {
-	manager  *Manager
-	plan     *Plan
-	original *tls.Config
-	kind     string
-	peers    *peerPolicy // nil without ocsp_peer
-	// link is set for routes and gateways that use stapling: the peer's staple is checked, and this server also
+	manager    *Manager
+	plan       *Plan
+	original   *tls.Config
+	kind       string
+	peerPolicy *peerPolicy // nil without ocsp_peer
+	// isStapledLink is set for routes and gateways that use stapling: the peer's staple is checked, and this server also
 	// staples when it dials.
-	link    bool
-	timeout time.Duration // TLS handshake timeout
+	isStapledLink    bool
+	handshakeTimeout time.Duration // TLS handshake timeout
 }
 
 // config returns the TLS configuration with the OCSP callbacks, for both dialed and accepted connections. A dialed
@@ -27,7 +27,7 @@ type hooks struct {
 func (h *hooks) config() *tls.Config {
 	cfg := h.withVerification(h.original, errServerNotValid)
 	cfg.GetConfigForClient = h.configForClient
-	if h.link && cfg.GetClientCertificate == nil {
+	if h.isStapledLink && cfg.GetClientCertificate == nil {
 		cfg.GetClientCertificate = h.clientCertificate
 	}
 	return cfg
@@ -48,19 +48,19 @@ func (h *hooks) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error)
 	}
 	cfg := h.withVerification(base, errClientNotValid)
 	cfg.Certificates = h.withStaples(cfg.Certificates)
-	if h.peers == nil {
+	if h.peerPolicy == nil {
 		return cfg, nil
 	}
 	// Extend the handshake deadline by the time allowed for OCSP responders, because the peer does not cause that
 	// delay. A peer that sends nothing never reaches this callback, so it gets only the TLS timeout.
-	return cfg, hello.Conn.SetDeadline(time.Now().Add(h.timeout + h.peers.timeout))
+	return cfg, hello.Conn.SetDeadline(time.Now().Add(h.handshakeTimeout + h.peerPolicy.timeout))
 }
 
 // withVerification returns a copy of base that applies the OCSP checks to the peer, after the VerifyConnection callback of
 // base has passed.
 func (h *hooks) withVerification(base *tls.Config, refusal error) *tls.Config {
 	cfg := base.Clone()
-	if h.link {
+	if h.isStapledLink {
 		// Disable session resumption, because a resumed session carries no new staple.
 		cfg.SessionTicketsDisabled = true
 	}
@@ -70,15 +70,15 @@ func (h *hooks) withVerification(base *tls.Config, refusal error) *tls.Config {
 				return err
 			}
 		}
-		if h.link {
+		if h.isStapledLink {
 			if err := h.manager.verifyStaple(h.kind, s); err != nil {
 				return err
 			}
 		}
-		if h.peers == nil {
+		if h.peerPolicy == nil {
 			return nil
 		}
-		return h.manager.verifyPeer(h.peers, h.kind, s, refusal)
+		return h.manager.verifyPeer(h.peerPolicy, h.kind, s, refusal)
 	}
 	return cfg
 }

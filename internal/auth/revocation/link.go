@@ -21,7 +21,7 @@ func (m *Manager) verifyStaple(kind string, s tls.ConnectionState) error {
 	}
 	if len(s.OCSPResponse) == 0 {
 		if m.isRevoked(c) {
-			return fmt.Errorf("%s peer missing OCSP Staple, and its certificate [%s] is revoked", kind, subject(c.cert))
+			return fmt.Errorf("%s peer missing OCSP Staple, and its certificate [%s] is revoked", kind, printableSubject(c.cert))
 		}
 		return nil
 	}
@@ -31,7 +31,7 @@ func (m *Manager) verifyStaple(kind string, s tls.ConnectionState) error {
 		return fmt.Errorf("bad OCSP Staple from %s peer: %w", kind, err)
 	case r.status != ocsp.Good:
 		return fmt.Errorf("bad status for OCSP Staple from %s peer: %s", kind, statusName(r.status))
-	case !r.current(stapleWindow):
+	case !r.isCurrent(stapleWindow):
 		return fmt.Errorf("OCSP Staple from %s peer is not current", kind)
 	}
 	return nil
@@ -55,25 +55,25 @@ func (m *Manager) isRevoked(c certWithIssuer) bool {
 	if len(urls) == 0 {
 		return false
 	}
-	l := m.lookUp(query{c, urls, 2 * shortWait}, validityWindow{skew: stapleWindow.skew, ttl: maxRenewal})
-	if r, err := l.wait(true); err == nil && r.current(stapleWindow) {
+	l := m.lookUp(query{c, urls, 2 * optionalResponseTimeout}, validityWindow{skew: stapleWindow.skew, ttl: maxRenewalDelay})
+	if r, err := l.wait(true); err == nil && r.isCurrent(stapleWindow) {
 		return r.revoked()
 	}
 	return m.peerCache.get(c).revoked()
 }
 
-// CheckStapled returns an error if the peer of a route or gateway should have sent an OCSP staple and did not. The
+// CheckStaplePresent returns an error if the peer of a route or gateway should have sent an OCSP staple and did not. The
 // parameter info is the peer's first INFO, and conn identifies the connection in the log. [V-11]
-func (m *Manager) CheckStapled(kind string, conn fmt.Stringer, s tls.ConnectionState, info *protocol.Info) error {
+func (m *Manager) CheckStaplePresent(kind string, conn fmt.Stringer, s tls.ConnectionState, info *protocol.Info) error {
 	p := m.plan.Load()
 	c, ok := peerCertificate(s)
-	if !ok || !p.stapling[kind] || len(s.OCSPResponse) > 0 {
+	if !ok || !p.staplingKinds[kind] || len(s.OCSPResponse) > 0 {
 		return nil
 	}
 	switch {
 	case predatesStapling(info):
 		m.deps.Log.Warnf("%s - %s peer missing OCSP Staple: accepted, since it is a midge too old to staple; upgrade it", conn, kind)
-	case !p.required && !mustStaple(c.cert):
+	case !p.stapleRequired && !mustStaple(c.cert):
 		// The configuration does not ask for this check, and with default settings a peer does not staple a
 		// certificate that is not Must-Staple.
 		m.deps.Log.Warnf("%s - %s peer missing OCSP Staple: accepted, since its certificate is not Must-Staple and ocsp is not set", conn, kind)

@@ -8,12 +8,12 @@ import (
 )
 
 const (
-	// shortWait limits how long a handshake waits for an OCSP response if the handshake is allowed to succeed without
+	// optionalResponseTimeout limits how long a handshake waits for an OCSP response if the handshake is allowed to succeed without
 	// a response and the previous request for the same certificate timed out. A peer's own handshake timeout is often
 	// no longer than ca_timeout, so with the full wait the peer could never connect while a responder hangs.
-	shortWait = 500 * time.Millisecond
-	// maxTimedOut is the maximum number of certificates that are remembered as having had a request time out.
-	maxTimedOut = 100_000
+	optionalResponseTimeout = 500 * time.Millisecond
+	// maxTimedOutCerts is the maximum number of certificates that are remembered as having had a request time out.
+	maxTimedOutCerts = 100_000
 )
 
 // flightKey identifies an OCSP request in flight. Handshakes with the same key share one request. [V-6]
@@ -26,7 +26,7 @@ type flightKey struct {
 type flight struct {
 	done    chan struct{} // closed when outcome is set
 	outcome outcome
-	retry   bool // the previous request timed out
+	isRetry bool // the previous request timed out
 }
 
 // lookup is the search for one certificate's status. The result comes from the cache or from a request in flight.
@@ -41,7 +41,7 @@ type lookup struct {
 // certificates in a chain can be requested concurrently.
 func (m *Manager) lookUp(q query, w validityWindow) *lookup {
 	l := &lookup{certWithIssuer: q.certWithIssuer, cached: m.peerCache.get(q.certWithIssuer), started: time.Now()}
-	if l.cached.fresh(w) {
+	if l.cached.isFresh(w) {
 		m.hits.Add(1)
 		return l
 	}
@@ -50,7 +50,7 @@ func (m *Manager) lookUp(q query, w validityWindow) *lookup {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if l.flight = m.flights[key]; l.flight == nil {
-		f := &flight{done: make(chan struct{}), retry: m.timedOut[key.cert]}
+		f := &flight{done: make(chan struct{}), isRetry: m.timedOutCerts[key.cert]}
 		l.flight, m.flights[key] = f, f
 		m.deps.Goroutines.Go("ocsp request", func() {
 			f.outcome = m.refresh(q, w)
@@ -64,14 +64,14 @@ func (m *Manager) lookUp(q query, w validityWindow) *lookup {
 func (m *Manager) refresh(q query, w validityWindow) outcome {
 	known := m.peerCache.get(q.certWithIssuer)
 	// Another request may have completed since the caller checked the cache.
-	if known.fresh(w) {
+	if known.isFresh(w) {
 		return outcome{response: known}
 	}
 	r, err := m.fetch(q)
 	if err != nil {
 		return outcome{err: err}
 	}
-	if r = newest(known, r); r.current(w) || r.revoked() {
+	if r = chooseResponse(known, r); r.isCurrent(w) || r.revoked() {
 		m.peerCache.put(q.cert, r)
 	}
 	return outcome{response: r}
@@ -81,27 +81,27 @@ func (m *Manager) refresh(q query, w validityWindow) outcome {
 func (m *Manager) finishFlight(key flightKey, f *flight) {
 	m.mu.Lock()
 	delete(m.flights, key)
-	delete(m.timedOut, key.cert)
+	delete(m.timedOutCerts, key.cert)
 	if errors.Is(f.outcome.err, context.DeadlineExceeded) {
-		if len(m.timedOut) >= maxTimedOut {
-			clear(m.timedOut)
+		if len(m.timedOutCerts) >= maxTimedOutCerts {
+			clear(m.timedOutCerts)
 		}
-		m.timedOut[key.cert] = true
+		m.timedOutCerts[key.cert] = true
 	}
 	m.mu.Unlock()
 	close(f.done)
 }
 
 // wait blocks until the lookup has a result, and returns it. The parameter optional means that the caller can proceed
-// without a response. In that case, if the previous request timed out, wait gives up after shortWait.
+// without a response. In that case, if the previous request timed out, wait gives up after optionalResponseTimeout.
 func (l *lookup) wait(optional bool) (*response, error) {
 	if l.flight == nil {
 		return l.cached, nil
 	}
-	if optional && l.flight.retry {
+	if optional && l.flight.isRetry {
 		select {
 		case <-l.flight.done:
-		case <-time.After(time.Until(l.started.Add(shortWait))):
+		case <-time.After(time.Until(l.started.Add(optionalResponseTimeout))):
 		}
 		select {
 		case <-l.flight.done:

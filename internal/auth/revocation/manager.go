@@ -20,12 +20,12 @@ import (
 type Deps struct {
 	Log        logging.Logger
 	Goroutines *group.Group
-	// Invalid is called for each certificate in a peer's chains that fails the OCSP check. OnPeerRejected is called for
+	// OnInvalidCert is called for each certificate in a peer's chains that fails the OCSP check. OnPeerRejected is called for
 	// each connection that is refused as a result. [V-4]
-	Invalid  func(peer, link *x509.Certificate, reason string)
-	Rejected func(kind string, peer *x509.Certificate, reason string)
-	// Revoked is called when the server has to stop because its certificate is revoked.
-	Revoked func(error)
+	OnInvalidCert  func(peer, link *x509.Certificate, reason string)
+	OnPeerRejected func(kind string, peer *x509.Certificate, reason string)
+	// OnOwnCertRevoked is called when the server has to stop because its certificate is revoked.
+	OnOwnCertRevoked func(error)
 }
 
 // Manager performs OCSP checks and stapling for a server. Prepare, FetchNewStaples, Apply and Start must not be called
@@ -41,13 +41,13 @@ type Manager struct {
 	wake        chan struct{} // notifies run of a new plan
 
 	plan         atomic.Pointer[Plan]
-	running      sync.Once
+	startOnce    sync.Once
 	hits, misses atomic.Int64 // statistics of the peers cache
 
 	// Guarded by mu.
-	mu       sync.Mutex
-	flights  map[flightKey]*flight
-	timedOut map[fingerprint]bool // certificates whose last request timed out
+	mu            sync.Mutex
+	flights       map[flightKey]*flight
+	timedOutCerts map[fingerprint]bool // certificates whose last request timed out
 }
 
 // New returns a Manager for the options o, which must be valid. Like Prepare, it replaces the TLS configurations in
@@ -55,7 +55,7 @@ type Manager struct {
 func New(deps Deps, o *conf.Options) (*Manager, error) {
 	m := &Manager{
 		deps: deps, client: newClient(), peerCache: newCache(deps.Log), stapleCache: newCache(deps.Log), wake: make(chan struct{}, 1),
-		flights: make(map[flightKey]*flight), timedOut: make(map[fingerprint]bool),
+		flights: make(map[flightKey]*flight), timedOutCerts: make(map[fingerprint]bool),
 	}
 	m.plan.Store(new(Plan))
 	p, err := m.Prepare(o)
@@ -70,7 +70,7 @@ func New(deps Deps, o *conf.Options) (*Manager, error) {
 // Start loads the caches and fetches the initial staples. It must have returned before the server opens a listener.
 func (m *Manager) Start() error {
 	p := m.plan.Load()
-	m.stapleCache.configure(p.ownCache)
+	m.stapleCache.configure(p.stapleCache)
 	if err := m.fetchStaples(p, new(Plan)); err != nil {
 		return err
 	}
@@ -78,16 +78,16 @@ func (m *Manager) Start() error {
 	return nil
 }
 
-// Fetch fetches the staples that the plan p of a configuration reload adds. If it returns an error, p must not be
+// FetchNewStaples fetches the staples that the plan p of a configuration reload adds. If it returns an error, p must not be
 // applied.
-func (m *Manager) Fetch(p *Plan) error { return m.fetchStaples(p, m.plan.Load()) }
+func (m *Manager) FetchNewStaples(p *Plan) error { return m.fetchStaples(p, m.plan.Load()) }
 
 // fetchStaples fetches the staples of the plan p. It skips those that the plan old already has with the same
 // settings, so that an outage of the responder does not block unrelated reloads.
 func (m *Manager) fetchStaples(p, old *Plan) error {
 	for key, s := range p.staples {
-		unchanged := old.staples[key] == s && old.mode == p.mode && old.required == p.required
-		if r := s.latest(); unchanged || r.fresh(stapleWindow) && !r.revoked() {
+		unchanged := old.staples[key] == s && old.mode == p.mode && old.stapleRequired == p.stapleRequired
+		if r := s.latest(); unchanged || r.isFresh(stapleWindow) && !r.revoked() {
 			continue
 		}
 		err := m.renew(s)
@@ -96,7 +96,7 @@ func (m *Manager) fetchStaples(p, old *Plan) error {
 		}
 		switch {
 		case err == nil:
-		case p.stopsOnRevocation(), p.required && !errors.Is(err, ErrRevoked):
+		case p.stopsOnRevocation(), p.stapleRequired && !errors.Is(err, ErrRevoked):
 			return err
 		default:
 			m.deps.Log.Errorf("%v", err)
@@ -109,24 +109,24 @@ func (m *Manager) fetchStaples(p, old *Plan) error {
 func (m *Manager) Apply(p *Plan) {
 	m.plan.Store(p)
 	m.peerCache.configure(p.peerCache)
-	m.stapleCache.configure(p.ownCache)
+	m.stapleCache.configure(p.stapleCache)
 	for _, w := range p.warnings {
 		m.deps.Log.Warnf("%v", w)
 	}
 	for _, kind := range []string{Client, Router, Gateway, Leafnode} {
-		if p.stapling[kind] {
+		if p.staplingKinds[kind] {
 			m.deps.Log.Noticef("OCSP Stapling enabled for %s connections", kind)
 		}
 	}
 	if p.checksPeers {
 		cacheType := conf.OCSPCacheLocal
-		if p.peerCache.off {
+		if p.peerCache.disabled {
 			cacheType = conf.OCSPCacheNone
 		}
 		m.deps.Log.Noticef("OCSP peer cache online, type [%s]", cacheType)
 	}
 	if p.checksPeers || len(p.staples) > 0 {
-		m.running.Do(func() { m.deps.Goroutines.Go("ocsp", m.run) })
+		m.startOnce.Do(func() { m.deps.Goroutines.Go("ocsp", m.run) })
 	}
 	select {
 	case m.wake <- struct{}{}:
@@ -139,7 +139,7 @@ func (m *Manager) run() {
 	saved := time.Now()
 	for {
 		p := m.plan.Load()
-		m.renewDue(p)
+		m.renewDueStaples(p)
 		m.stapleCache.save()
 		if time.Since(saved) >= p.saveInterval {
 			m.peerCache.save()
@@ -147,7 +147,7 @@ func (m *Manager) run() {
 		}
 		wait := p.saveInterval - time.Since(saved)
 		for _, s := range p.staples {
-			wait = min(wait, s.untilDue())
+			wait = min(wait, s.untilRenewal())
 		}
 		select {
 		case <-time.After(wait):
@@ -159,10 +159,10 @@ func (m *Manager) run() {
 	}
 }
 
-// renewDue renews the staples that are due for renewal.
-func (m *Manager) renewDue(p *Plan) {
+// renewDueStaples renews the staples that are due for renewal.
+func (m *Manager) renewDueStaples(p *Plan) {
 	for key, s := range p.staples {
-		if s.untilDue() > 0 {
+		if s.untilRenewal() > 0 {
 			continue
 		}
 		err := m.renew(s)
@@ -171,7 +171,7 @@ func (m *Manager) renewDue(p *Plan) {
 		// staple.
 		case err == nil, m.ctx.Err() != nil, now.staples[key] != s:
 		case errors.Is(err, ErrRevoked) && now.stopsOnRevocation():
-			m.deps.Revoked(err)
+			m.deps.OnOwnCertRevoked(err)
 		default:
 			m.deps.Log.Errorf("%v", err)
 		}
@@ -189,9 +189,9 @@ type CacheStats struct {
 
 // CacheStats returns the counters of the peer cache, and reports whether that cache is in use.
 func (m *Manager) CacheStats() (CacheStats, bool) {
-	if p := m.plan.Load(); !p.checksPeers || p.peerCache.off {
+	if p := m.plan.Load(); !p.checksPeers || p.peerCache.disabled {
 		return CacheStats{}, false
 	}
-	n := m.peerCache.count()
+	n := m.peerCache.countByStatus()
 	return CacheStats{m.hits.Load(), m.misses.Load(), n[ocsp.Good], n[ocsp.Revoked], n[ocsp.Unknown]}, true
 }

@@ -73,7 +73,7 @@ func (m *Manager) verifyPeer(p *peerPolicy, kind string, s tls.ConnectionState, 
 				reason := m.checkStatus(p, l)
 				bad[key] = reason != ""
 				if bad[key] && !p.WarnOnly {
-					m.deps.Invalid(peer, cert, reason)
+					m.deps.OnInvalidCert(peer, cert, reason)
 				}
 			}
 			good = good && !bad[key]
@@ -83,10 +83,10 @@ func (m *Manager) verifyPeer(p *peerPolicy, kind string, s tls.ConnectionState, 
 		}
 	}
 	if p.WarnOnly {
-		m.deps.Log.Warnf("OCSP verify fail for [%s] but WarnOnly is true so allowing", subject(peer))
+		m.deps.Log.Warnf("OCSP verify fail for [%s] but WarnOnly is true so allowing", printableSubject(peer))
 		return nil
 	}
-	m.deps.Rejected(kind, peer, refusal.Error())
+	m.deps.OnPeerRejected(kind, peer, refusal.Error())
 	return refusal
 }
 
@@ -107,7 +107,7 @@ func (m *Manager) lookUpChains(p *peerPolicy, chains [][]*x509.Certificate) map[
 // checkStatus waits for a certificate's status and applies the policy p. If the certificate is not acceptable, it logs
 // and returns the reason. Otherwise it returns "". [V-3]
 func (m *Manager) checkStatus(p *peerPolicy, l *lookup) (reason string) {
-	log, name := m.deps.Log, subject(l.cert)
+	log, name := m.deps.Log, printableSubject(l.cert)
 	r, err := l.wait(p.AllowWhenCAUnreachable || p.WarnOnly)
 	switch {
 	case errors.Is(err, errUnreachable):
@@ -124,7 +124,7 @@ func (m *Manager) checkStatus(p *peerPolicy, l *lookup) (reason string) {
 	case err != nil:
 		log.Errorf("Could not parse OCSP CA response for [%s]: %v", name, err)
 		return reasonParse
-	case !r.current(p.window):
+	case !r.isCurrent(p.window):
 		log.Warnf("New OCSP CA response obtained for [%s] but not current", name)
 		return reasonWindow
 	case r.status == ocsp.Good, r.status == ocsp.Unknown && p.UnknownIsGood:

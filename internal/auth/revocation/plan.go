@@ -24,29 +24,29 @@ const (
 // Plan holds the OCSP settings and staples derived from one set of server options. It is immutable once Prepare has
 // returned it.
 type Plan struct {
-	mode     conf.OCSPMode
-	required bool     // the ocsp option is set, so an unavailable staple is an error, not a warning
-	urls     []string // responder URLs that override those in the certificates
-	staples  map[string]*staple
-	stapling map[string]bool // the kinds of connection that use stapling
-	warnings []error
+	mode           conf.OCSPMode
+	stapleRequired bool     // the ocsp option is set, so an unavailable staple is an error, not a warning
+	urls           []string // responder URLs that override those in the certificates
+	staples        map[string]*staple
+	staplingKinds  map[string]bool // the kinds of connection that use stapling
+	warnings       []error
 
 	checksPeers  bool // at least one tls block has ocsp_peer
 	peerCache    cacheSettings
-	ownCache     cacheSettings
+	stapleCache  cacheSettings
 	saveInterval time.Duration
 
-	originals map[*tls.Config]*tls.Config // the original of each configuration that was replaced
+	originalConfigs map[*tls.Config]*tls.Config // the original of each configuration that was replaced
 }
 
 // endpoint is one tls block of the options.
 type endpoint struct {
-	name    string // names the block in error messages
-	kind    string
-	config  **tls.Config
-	block   *conf.TLS
-	timeout float64 // TLS handshake timeout, in seconds
-	staples bool
+	name         string // names the block in error messages
+	kind         string
+	config       **tls.Config
+	block        *conf.TLS
+	timeout      float64 // TLS handshake timeout, in seconds
+	usesStapling bool
 }
 
 // isLink reports whether the endpoint is for routes or gateways, where both sides of a connection staple.
@@ -89,15 +89,15 @@ func cloneAll[T any](list []*T) []*T {
 // that a reload can still be refused afterwards.
 func (m *Manager) Prepare(o *conf.Options) (*Plan, error) {
 	old := m.plan.Load()
-	p := &Plan{staples: make(map[string]*staple), stapling: make(map[string]bool), originals: make(map[*tls.Config]*tls.Config)}
+	p := &Plan{staples: make(map[string]*staple), staplingKinds: make(map[string]bool), originalConfigs: make(map[*tls.Config]*tls.Config)}
 	if c := o.OCSPConfig; c != nil {
-		p.mode, p.required, p.urls = c.Mode, true, responders(c.OverrideURLs)
+		p.mode, p.stapleRequired, p.urls = c.Mode, true, responders(c.OverrideURLs)
 	}
 	list := endpoints(o)
 	for _, e := range list {
 		// If o is a copy of the running options, its configuration already has OCSP callbacks. Start from the
 		// original.
-		if plain := old.originals[*e.config]; plain != nil {
+		if plain := old.originalConfigs[*e.config]; plain != nil {
 			*e.config = plain
 		}
 		if err := p.addStaples(e, old); err != nil {
@@ -106,13 +106,13 @@ func (m *Manager) Prepare(o *conf.Options) (*Plan, error) {
 	}
 	for _, e := range list {
 		h := &hooks{
-			manager: m, plan: p, original: *e.config, kind: e.kind, peers: newPeerPolicy(e.block),
-			timeout: seconds(cmp.Or(e.timeout, conf.DefaultTLSTimeout)), link: e.isLink() && p.stapling[e.kind],
+			manager: m, plan: p, original: *e.config, kind: e.kind, peerPolicy: newPeerPolicy(e.block),
+			handshakeTimeout: seconds(cmp.Or(e.timeout, conf.DefaultTLSTimeout)), isStapledLink: e.isLink() && p.staplingKinds[e.kind],
 		}
-		p.checksPeers = p.checksPeers || h.peers != nil
-		if h.peers != nil || e.staples && p.stapling[e.kind] {
+		p.checksPeers = p.checksPeers || h.peerPolicy != nil
+		if h.peerPolicy != nil || e.usesStapling && p.staplingKinds[e.kind] {
 			*e.config = h.config()
-			p.originals[*e.config] = h.original
+			p.originalConfigs[*e.config] = h.original
 		}
 	}
 	p.planCaches(o)
@@ -122,13 +122,13 @@ func (m *Manager) Prepare(o *conf.Options) (*Plan, error) {
 // OriginalConfig returns the original TLS configuration, without OCSP callbacks, that the current plan replaced with cfg. If
 // cfg is not such a replacement, it returns cfg.
 func (m *Manager) OriginalConfig(cfg *tls.Config) *tls.Config {
-	return cmp.Or(m.plan.Load().originals[cfg], cfg)
+	return cmp.Or(m.plan.Load().originalConfigs[cfg], cfg)
 }
 
 // addStaples adds a staple to the plan for each certificate of a tls block that needs one. [V-10]
 func (p *Plan) addStaples(e endpoint, old *Plan) error {
 	cfg := *e.config
-	if !e.staples || p.mode == conf.OCSPModeNever {
+	if !e.usesStapling || p.mode == conf.OCSPModeNever {
 		return nil
 	}
 	if p.mode == conf.OCSPModeAlways && (cfg.GetCertificate != nil || cfg.GetConfigForClient != nil && len(cfg.Certificates) == 0) {
@@ -146,11 +146,11 @@ func (p *Plan) addStaples(e endpoint, old *Plan) error {
 		s, err := p.newStaple(leaf, c.Certificate[1:], cfg, old)
 		switch {
 		case err == nil:
-			p.staples[string(leaf.Raw)], p.stapling[e.kind] = s, true
-		case p.required:
-			return fmt.Errorf("certificate [%s]: %w", subject(leaf), err)
+			p.staples[string(leaf.Raw)], p.staplingKinds[e.kind] = s, true
+		case p.stapleRequired:
+			return fmt.Errorf("certificate [%s]: %w", printableSubject(leaf), err)
 		default:
-			p.warnings = append(p.warnings, fmt.Errorf("%s: Must-Staple certificate [%s] gets no OCSP staple: %w", e.name, subject(leaf), err))
+			p.warnings = append(p.warnings, fmt.Errorf("%s: Must-Staple certificate [%s] gets no OCSP staple: %w", e.name, printableSubject(leaf), err))
 		}
 	}
 	return nil
@@ -191,8 +191,8 @@ func (p *Plan) stopsOnRevocation() bool {
 // checks or stapling, is in use. [V-5]
 func (p *Plan) planCaches(o *conf.Options) {
 	c := cmp.Or(o.OCSPCacheConfig, new(conf.OCSPResponseCacheConfig))
-	p.peerCache = cacheSettings{off: c.Type == conf.OCSPCacheNone, preserveRevoked: c.PreserveRevoked}
-	if p.checksPeers && !p.peerCache.off {
+	p.peerCache = cacheSettings{disabled: c.Type == conf.OCSPCacheNone, preserveRevoked: c.PreserveRevoked}
+	if p.checksPeers && !p.peerCache.disabled {
 		p.peerCache.dir = cmp.Or(c.LocalStore, conf.DefaultOCSPCacheDir)
 	}
 	p.saveInterval = max(cmp.Or(seconds(c.SaveInterval), seconds(conf.DefaultOCSPSaveInterval)), time.Second)
@@ -201,6 +201,6 @@ func (p *Plan) planCaches(o *conf.Options) {
 		if filepath.Base(dir) == "jetstream" {
 			dir = filepath.Dir(dir)
 		}
-		p.ownCache.dir = filepath.Join(dir, "ocsp")
+		p.stapleCache.dir = filepath.Join(dir, "ocsp")
 	}
 }

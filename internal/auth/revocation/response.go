@@ -24,7 +24,7 @@ type response struct {
 	raw                    []byte
 	status                 int               // ocsp.Good, ocsp.Revoked or ocsp.Unknown
 	thisUpdate, nextUpdate time.Time         // nextUpdate may be zero
-	delegate               *x509.Certificate // the signer; nil if that is the issuer
+	delegatedSigner        *x509.Certificate // the signer; nil if that is the issuer
 }
 
 // validityWindow holds the parameters that determine the period in which a response is valid.
@@ -45,13 +45,13 @@ func (c certWithIssuer) verify(raw []byte) (*response, error) {
 	r := &response{raw: raw, status: parsed.Status, thisUpdate: parsed.ThisUpdate, nextUpdate: parsed.NextUpdate}
 	if err := parsed.CheckSignatureFrom(c.issuer); err != nil {
 		// x/crypto/ocsp has already checked that this certificate signed the response.
-		r.delegate = parsed.Certificate
+		r.delegatedSigner = parsed.Certificate
 		switch {
-		case r.delegate == nil:
+		case r.delegatedSigner == nil:
 			return nil, fmt.Errorf("bad OCSP signature: %w", err)
-		case r.delegate.CheckSignatureFrom(c.issuer) != nil:
+		case r.delegatedSigner.CheckSignatureFrom(c.issuer) != nil:
 			return nil, errors.New("bad OCSP signature: the signer is not from the certificate's issuer")
-		case !slices.Contains(r.delegate.ExtKeyUsage, x509.ExtKeyUsageOCSPSigning):
+		case !slices.Contains(r.delegatedSigner.ExtKeyUsage, x509.ExtKeyUsageOCSPSigning):
 			return nil, errors.New("bad OCSP signature: the signer lacks the OCSPSigning usage")
 		}
 	}
@@ -104,41 +104,41 @@ func (c certWithIssuer) checkIssuerHashes(parsed *ocsp.Response) error {
 	return errors.New("the OCSP response is about a certificate of another issuer")
 }
 
-// expires returns the time at which the response or its signer's certificate expires, whichever is earlier. It makes
+// expiresAt returns the time at which the response or its signer's certificate expires, whichever is earlier. It makes
 // no allowance for clock skew.
-func (r *response) expires(w validityWindow) time.Time {
+func (r *response) expiresAt(w validityWindow) time.Time {
 	end := r.nextUpdate
 	if end.IsZero() {
 		end = r.thisUpdate.Add(w.ttl)
 	}
-	if r.delegate != nil && r.delegate.NotAfter.Before(end) {
-		return r.delegate.NotAfter
+	if r.delegatedSigner != nil && r.delegatedSigner.NotAfter.Before(end) {
+		return r.delegatedSigner.NotAfter
 	}
 	return end
 }
 
-// current reports whether the response and its signer are valid now. [V-3]
-func (r *response) current(w validityWindow) bool {
+// isCurrent reports whether the response and its signer are valid now. [V-3]
+func (r *response) isCurrent(w validityWindow) bool {
 	now := time.Now()
 	latest := now.Add(w.skew)
-	if latest.Before(r.thisUpdate) || r.delegate != nil && latest.Before(r.delegate.NotBefore) {
+	if latest.Before(r.thisUpdate) || r.delegatedSigner != nil && latest.Before(r.delegatedSigner.NotBefore) {
 		return false
 	}
-	return !now.Add(-w.skew).After(r.expires(w))
+	return !now.Add(-w.skew).After(r.expiresAt(w))
 }
 
-// fresh reports whether a stored response can be used without a new request. Unlike current, it does not extend the
+// isFresh reports whether a stored response can be used without a new request. Unlike current, it does not extend the
 // expiry time by the tolerated clock skew, because that would delay learning of a revocation.
-func (r *response) fresh(w validityWindow) bool {
-	return r != nil && r.current(w) && time.Now().Before(r.expires(w))
+func (r *response) isFresh(w validityWindow) bool {
+	return r != nil && r.isCurrent(w) && time.Now().Before(r.expiresAt(w))
 }
 
 // revoked reports whether r is not nil and says that the certificate is revoked.
 func (r *response) revoked() bool { return r != nil && r.status == ocsp.Revoked }
 
-// newest chooses between a known response, which may be nil, and the response next that has just arrived. It returns
+// chooseResponse chooses between a known response, which may be nil, and the response next that has just arrived. It returns
 // next, unless known is a revocation that is more recent: a replayed old response must not undo a revocation.
-func newest(known, next *response) *response {
+func chooseResponse(known, next *response) *response {
 	if known.revoked() && !next.revoked() && next.thisUpdate.Before(known.thisUpdate) {
 		return known
 	}
@@ -155,8 +155,8 @@ func statusName(status int) string {
 	return "unknown"
 }
 
-// subject returns a certificate's subject for use in the log, with unprintable characters replaced.
-func subject(cert *x509.Certificate) string {
+// printableSubject returns a certificate's subject for use in the log, with unprintable characters replaced.
+func printableSubject(cert *x509.Certificate) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsGraphic(r) {
 			return r

@@ -51,7 +51,7 @@ func TestRenewalSchedule(t *testing.T) {
 		valid := func(d time.Duration) *response {
 			return &response{raw: []byte("der"), thisUpdate: time.Now(), nextUpdate: time.Now().Add(d)}
 		}
-		if wait := s.update(valid(7 * 24 * time.Hour)); wait != maxRenewal {
+		if wait := s.update(valid(7 * 24 * time.Hour)); wait != maxRenewalDelay {
 			t.Errorf("a week's staple is renewed after %v", wait)
 		}
 		wait := s.update(valid(10 * time.Minute))
@@ -69,7 +69,7 @@ func TestRenewalSchedule(t *testing.T) {
 		for range 10 {
 			wait = s.update(nil)
 		}
-		if wait != maxRetry {
+		if wait != maxRetryDelay {
 			t.Errorf("a long outage has an attempt each %v", wait)
 		}
 	})

@@ -16,12 +16,12 @@ import (
 const (
 	// stapleTimeout is the time limit for requesting the status of one of the server's own certificates.
 	stapleTimeout = 5 * time.Second
-	// A staple is renewed when half of its remaining lifetime has passed, but no sooner than minRenewal and no later
-	// than maxRenewal.
-	minRenewal = 250 * time.Millisecond
-	maxRenewal = time.Hour
-	// The delay after a failed renewal doubles from minRenewal up to maxRetry.
-	maxRetry = 30 * time.Second
+	// A staple is renewed when half of its remaining lifetime has passed, but no sooner than minRenewalDelay and no later
+	// than maxRenewalDelay.
+	minRenewalDelay = 250 * time.Millisecond
+	maxRenewalDelay = time.Hour
+	// The delay after a failed renewal doubles from minRenewalDelay up to maxRetryDelay.
+	maxRetryDelay = 30 * time.Second
 )
 
 // stapleWindow determines the validity period of staples, both this server's and those of its peers.
@@ -37,10 +37,10 @@ type staple struct {
 	query query
 
 	// Guarded by mu.
-	mu       sync.Mutex
-	response *response     // good or revoked; nil until the first response arrives
-	due      time.Time     // time of the next renewal
-	retry    time.Duration // the current retry delay; 0 if the last renewal succeeded
+	mu         sync.Mutex
+	response   *response     // good or revoked; nil until the first response arrives
+	renewAt    time.Time     // time of the next renewal
+	retryDelay time.Duration // the current retry delay; 0 if the last renewal succeeded
 }
 
 // latest returns the last response, nil if there was none.
@@ -53,17 +53,17 @@ func (s *staple) latest() *response {
 // der returns the encoded response to present in a handshake. It returns nil once a good response has expired,
 // because peers refuse an expired staple even if they do not require stapling.
 func (s *staple) der() []byte {
-	if r := s.latest(); r.fresh(stapleWindow) || r.revoked() {
+	if r := s.latest(); r.isFresh(stapleWindow) || r.revoked() {
 		return r.raw
 	}
 	return nil
 }
 
-// untilDue returns the time to the next renewal.
-func (s *staple) untilDue() time.Duration {
+// untilRenewal returns the time to the next renewal.
+func (s *staple) untilRenewal() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return time.Until(s.due)
+	return time.Until(s.renewAt)
 }
 
 // update records a new response, or a failure if r is nil, and schedules the next renewal.
@@ -71,40 +71,40 @@ func (s *staple) untilDue() time.Duration {
 func (s *staple) update(r *response) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	wait := maxRenewal
+	wait := maxRenewalDelay
 	if r != nil {
 		s.response = r
 	}
-	failed := !r.fresh(stapleWindow)
+	failed := !r.isFresh(stapleWindow)
 	if failed {
-		wait = min(2*s.retry, maxRetry)
+		wait = min(2*s.retryDelay, maxRetryDelay)
 	}
-	if s.response.fresh(stapleWindow) {
-		wait = min(wait, time.Until(s.response.expires(stapleWindow))/2)
+	if s.response.isFresh(stapleWindow) {
+		wait = min(wait, time.Until(s.response.expiresAt(stapleWindow))/2)
 	}
-	wait = max(wait, minRenewal)
-	s.due, s.retry = time.Now().Add(wait), 0
+	wait = max(wait, minRenewalDelay)
+	s.renewAt, s.retryDelay = time.Now().Add(wait), 0
 	if failed {
-		s.retry = wait
+		s.retryDelay = wait
 	}
 	return wait
 }
 
 // renew requests a new response for a staple. It returns an error unless the certificate's status is good.
 func (m *Manager) renew(s *staple) error {
-	q, name := s.query, subject(s.query.cert)
+	q, name := s.query, printableSubject(s.query.cert)
 	r, err := m.fetch(q)
 	if errors.Is(err, errUnreachable) && s.latest() == nil {
-		if saved := m.stapleCache.get(q.certWithIssuer); saved.fresh(stapleWindow) {
+		if saved := m.stapleCache.get(q.certWithIssuer); saved.isFresh(stapleWindow) {
 			m.deps.Log.Warnf("Using the saved OCSP status for certificate [%s]: %v", name, err)
 			r, err = saved, nil
 		}
 	}
 	if err == nil {
-		switch r = newest(s.latest(), r); {
+		switch r = chooseResponse(s.latest(), r); {
 		case r.status == ocsp.Unknown:
 			err = errors.New("the status is unknown")
-		case !r.revoked() && !r.current(stapleWindow):
+		case !r.revoked() && !r.isCurrent(stapleWindow):
 			err = errors.New("the response is not current")
 		}
 	}
@@ -118,12 +118,12 @@ func (m *Manager) renew(s *staple) error {
 		return s.revokedError()
 	}
 	m.deps.Log.Noticef("Found OCSP status for certificate [%s]: good, next update %s, checking again in %v",
-		name, r.expires(stapleWindow).UTC().Format(time.RFC3339), wait.Round(time.Millisecond))
+		name, r.expiresAt(stapleWindow).UTC().Format(time.RFC3339), wait.Round(time.Millisecond))
 	return nil
 }
 
 func (s *staple) revokedError() error {
-	return fmt.Errorf("OCSP status for certificate [%s]: %w; replace the certificate", subject(s.query.cert), ErrRevoked)
+	return fmt.Errorf("OCSP status for certificate [%s]: %w; replace the certificate", printableSubject(s.query.cert), ErrRevoked)
 }
 
 // oidTLSFeature identifies the TLS feature extension. A certificate is Must-Staple if that extension lists

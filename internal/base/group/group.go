@@ -19,10 +19,10 @@ import (
 // A Group does not stop its goroutines: the caller of Go must arrange for fn to return.
 type Group struct {
 	// Guarded by mu.
-	mu      sync.Mutex
-	members *errgroup.Group // the running goroutines; replaced when all have ended
-	running int
-	names   map[string]*int // number of running goroutines, by name
+	mu          sync.Mutex
+	members     *errgroup.Group // the running goroutines; replaced when all have ended
+	numRunning  int
+	countByName map[string]*int // number of running goroutines, by name
 }
 
 // Go runs fn in a new goroutine. The name should identify the kind of goroutine ("accept client", "stream") rather
@@ -33,19 +33,19 @@ type Group struct {
 func (g *Group) Go(name string, fn func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.names == nil {
-		g.names = make(map[string]*int)
+	if g.countByName == nil {
+		g.countByName = make(map[string]*int)
 	}
-	if g.running == 0 {
+	if g.numRunning == 0 {
 		g.members = new(errgroup.Group)
 	}
-	count := g.names[name]
+	count := g.countByName[name]
 	if count == nil {
 		count = new(int)
-		g.names[name] = count
+		g.countByName[name] = count
 	}
 	*count++
-	g.running++
+	g.numRunning++
 	g.members.Go(func() error {
 		defer g.done(count)
 		fn()
@@ -57,7 +57,7 @@ func (g *Group) Go(name string, fn func()) {
 func (g *Group) done(count *int) {
 	g.mu.Lock()
 	*count--
-	g.running--
+	g.numRunning--
 	g.mu.Unlock()
 }
 
@@ -73,19 +73,19 @@ func (g *Group) Wait() {
 func (g *Group) currentGroup() *errgroup.Group {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.running == 0 {
+	if g.numRunning == 0 {
 		return nil
 	}
 	return g.members
 }
 
-// Running returns the sorted names of the running goroutines, for reporting a leak. A name that several goroutines
+// RunningNames returns the sorted names of the running goroutines, for reporting a leak. A name that several goroutines
 // share is followed by their number, as in "read x 3".
-func (g *Group) Running() []string {
+func (g *Group) RunningNames() []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	var list []string
-	for name, count := range g.names {
+	for name, count := range g.countByName {
 		switch {
 		case *count == 1:
 			list = append(list, name)
@@ -99,7 +99,7 @@ func (g *Group) Running() []string {
 
 // String describes the group for a log line.
 func (g *Group) String() string {
-	if list := g.Running(); len(list) > 0 {
+	if list := g.RunningNames(); len(list) > 0 {
 		return strings.Join(list, ", ")
 	}
 	return "nothing running"

@@ -22,7 +22,7 @@ func TestGroupWaitsForAll(t *testing.T) {
 			g.Go("late", func() { <-time.After(time.Hour) }) // fake time
 		})
 		synctest.Wait()
-		if got, want := g.Running(), []string{"accept", "read x 3"}; !slices.Equal(got, want) {
+		if got, want := g.RunningNames(), []string{"accept", "read x 3"}; !slices.Equal(got, want) {
 			t.Errorf("Running() = %q, want %q", got, want)
 		}
 		begin := time.Now()
@@ -41,7 +41,7 @@ func TestGroupCountsAbortedGoroutines(t *testing.T) {
 	var g Group
 	g.Go("aborted", func() { runtime.Goexit() })
 	g.Wait()
-	if got := g.Running(); len(got) != 0 {
+	if got := g.RunningNames(); len(got) != 0 {
 		t.Errorf("Running() = %q, want none", got)
 	}
 }

@@ -26,9 +26,9 @@ func (Sockets) Lookup(host string, timeout time.Duration) (ips []string, err err
 // many servers, including this server. Each address is dialed separately with the full timeout, so that an
 // unresponsive address does not keep the others from being tried.
 type Dialer struct {
-	resolved  []string // addresses returned by the last lookup
-	last      string   // address that was dialed last
-	selfAddrs []string // addresses that have led to this server itself
+	resolvedAddrs []string // addresses returned by the last lookup
+	lastAddr      string   // address that was dialed last
+	selfAddrs     []string // addresses that have led to this server itself
 
 	// Addresses that led to this server are retried after a delay, because they may belong to a load balancer that
 	// picks another server the next time.
@@ -49,19 +49,19 @@ var ErrOnlySelf = errors.New("all addresses are this server's own")
 // random order, except that the most recently dialed address is tried last. If all attempts fail, Dial returns the
 // error of the last attempt.
 func (d *Dialer) Dial(n Network, host string, port int, timeout time.Duration) (nc net.Conn, err error) {
-	if d.resolved, err = ResolveAddresses(n, host, port, timeout); err != nil {
+	if d.resolvedAddrs, err = ResolveAddresses(n, host, port, timeout); err != nil {
 		return nil, err
 	}
-	if !d.selfRetryAt.IsZero() && !time.Now().Before(d.selfRetryAt) && !slices.ContainsFunc(d.resolved, func(a string) bool { return !slices.Contains(d.selfAddrs, a) }) {
+	if !d.selfRetryAt.IsZero() && !time.Now().Before(d.selfRetryAt) && !slices.ContainsFunc(d.resolvedAddrs, func(a string) bool { return !slices.Contains(d.selfAddrs, a) }) {
 		d.selfAddrs = nil
 	}
 	err = ErrOnlySelf
-	last := d.last
-	for _, addr := range append(slices.DeleteFunc(slices.Clone(d.resolved), func(a string) bool { return a == last }), last) {
-		if !slices.Contains(d.resolved, addr) || slices.Contains(d.selfAddrs, addr) {
+	last := d.lastAddr
+	for _, addr := range append(slices.DeleteFunc(slices.Clone(d.resolvedAddrs), func(a string) bool { return a == last }), last) {
+		if !slices.Contains(d.resolvedAddrs, addr) || slices.Contains(d.selfAddrs, addr) {
 			continue
 		}
-		d.last = addr
+		d.lastAddr = addr
 		if nc, err = n.Dial(addr, timeout); err == nil {
 			return nc, nil
 		}
@@ -72,7 +72,7 @@ func (d *Dialer) Dial(n Network, host string, port int, timeout time.Duration) (
 // MarkSelf records that the address dialed last leads to this server itself. It reports whether host is a DNS name,
 // and so may have other addresses.
 func (d *Dialer) MarkSelf(host string) bool {
-	d.selfAddrs = append(d.selfAddrs, d.last)
+	d.selfAddrs = append(d.selfAddrs, d.lastAddr)
 	d.selfRetryDelay = min(max(2*d.selfRetryDelay, minSelfRetryDelay), maxSelfRetryDelay)
 	d.selfRetryAt = time.Now().Add(d.selfRetryDelay)
 	return net.ParseIP(host) == nil
@@ -81,7 +81,7 @@ func (d *Dialer) MarkSelf(host string) bool {
 // OtherAddresses returns the addresses from the last lookup, except the address dialed last and the addresses that lead to
 // this server.
 func (d *Dialer) OtherAddresses() []string {
-	return slices.DeleteFunc(slices.Clone(d.resolved), func(a string) bool { return a == d.last || slices.Contains(d.selfAddrs, a) })
+	return slices.DeleteFunc(slices.Clone(d.resolvedAddrs), func(a string) bool { return a == d.lastAddr || slices.Contains(d.selfAddrs, a) })
 }
 
 // ResolveAddresses returns the addresses of a host, in random order.

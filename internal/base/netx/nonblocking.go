@@ -56,8 +56,8 @@ func NewTryWriter(nc net.Conn) TryWriter {
 // NonBlockingWriter writes to a socket without blocking. The connection's owner must ensure that only one goroutine uses it
 // at a time, and that nothing else writes to the connection meanwhile.
 type NonBlockingWriter struct {
-	rc  syscall.RawConn
-	try func(fd uintptr) // made once, so that a write allocates nothing
+	rc        syscall.RawConn
+	writeFunc func(fd uintptr) // made once, so that a write allocates nothing
 
 	// The write in progress.
 	buf []byte
@@ -68,7 +68,7 @@ type NonBlockingWriter struct {
 // NewNonBlockingWriter returns a writer for a descriptor that RawConn has returned.
 func NewNonBlockingWriter(rc syscall.RawConn) *NonBlockingWriter {
 	w := &NonBlockingWriter{rc: rc}
-	w.try = func(fd uintptr) { w.n, w.err = write(fd, w.buf) }
+	w.writeFunc = func(fd uintptr) { w.n, w.err = write(fd, w.buf) }
 	return w
 }
 
@@ -82,7 +82,7 @@ func (w *NonBlockingWriter) TryWrite(buf []byte) (n int, err error) {
 		return 0, nil
 	}
 	w.buf, w.n, w.err = buf, 0, nil
-	err = w.rc.Control(w.try)
+	err = w.rc.Control(w.writeFunc)
 	w.buf = nil
 	if err != nil {
 		return 0, err

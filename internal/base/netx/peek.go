@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// tlsRecord is the first byte of a TLS handshake.
-const tlsRecord = 0x16
+// tlsHandshakeByte is the first byte of a TLS handshake.
+const tlsHandshakeByte = 0x16
 
 // PeekTLS waits up to limit for the first byte from nc, and reports whether that byte begins a TLS handshake. The
 // byte can still be read from the returned connection.
@@ -22,13 +22,13 @@ func PeekTLS(nc net.Conn, limit time.Duration) (peeked net.Conn, isTLS bool, err
 		}
 		return nil, false, err
 	}
-	return &peekedConn{nc, first}, first[0] == tlsRecord, nc.SetReadDeadline(time.Time{})
+	return &peekedConn{nc, first}, first[0] == tlsHandshakeByte, nc.SetReadDeadline(time.Time{})
 }
 
 // peekedConn is a connection whose Read first returns bytes that were already read from the socket.
 type peekedConn struct {
 	net.Conn
-	rest []byte
+	peeked []byte
 }
 
 // WritesTo returns the socket itself, so that publishers can write to it without blocking.
@@ -36,9 +36,9 @@ func (p *peekedConn) WritesTo() net.Conn { return p.Conn }
 
 // Read returns the peeked bytes first, and then reads from the socket.
 func (p *peekedConn) Read(b []byte) (int, error) {
-	if len(p.rest) > 0 {
-		n := copy(b, p.rest)
-		p.rest = p.rest[n:]
+	if len(p.peeked) > 0 {
+		n := copy(b, p.peeked)
+		p.peeked = p.peeked[n:]
 		return n, nil
 	}
 	return p.Conn.Read(b)

@@ -13,35 +13,35 @@ import (
 
 const (
 	v2Addresses = "\xc0\x00\x02\x01\x7f\x00\x00\x01\x13\x88\x10\x7e" // 192.0.2.1:5000 to 127.0.0.1:4222
-	v2Header    = proxyV2 + "\x21\x11\x00\x0c" + v2Addresses
+	v2Header    = proxyV2Prefix + "\x21\x11\x00\x0c" + v2Addresses
 )
 
 // proxyHeaders have the source address that they give: "" for none, "error" if they are refused.
 var proxyHeaders = map[string]string{
-	"PROXY TCP4 192.0.2.1 127.0.0.1 5000 4222\r\n":     "192.0.2.1:5000",
-	"PROXY TCP6 2001:db8::1 ::1 65535 4222\r\n":        "[2001:db8::1]:65535",
-	"PROXY TCP6 ::ffff:192.0.2.1 ::1 5000 4222\r\n":    "192.0.2.1:5000",
-	"PROXY UNKNOWN\r\n":                                "",
-	"PROXY UNKNOWN ::1 ::1 1 2\r\n":                    "",
-	"PROXY UNKNOWN\n":                                  "error",
-	"PROXY \r\n":                                       "error",
-	"PROXY TCP4 ::1 ::1 5000 4222\r\n":                 "error",
-	"PROXY TCP6 fe80::1%eth0 ::1 5000 4222\r\n":        "error",
-	"PROXY TCP4 192.0.2.1 127.0.0.1 65536 4222\r\n":    "error",
-	"PROXY TCP4 192.0.2.1 example.com 5000 4222\r\n":   "error",
-	"PROXY TCP4 192.0.2.1 127.0.0.1 5000\r\n":          "error",
-	"PROXY UNKNOWN " + strings.Repeat("x", maxProxyV1): "error",
+	"PROXY TCP4 192.0.2.1 127.0.0.1 5000 4222\r\n":          "192.0.2.1:5000",
+	"PROXY TCP6 2001:db8::1 ::1 65535 4222\r\n":             "[2001:db8::1]:65535",
+	"PROXY TCP6 ::ffff:192.0.2.1 ::1 5000 4222\r\n":         "192.0.2.1:5000",
+	"PROXY UNKNOWN\r\n":                                     "",
+	"PROXY UNKNOWN ::1 ::1 1 2\r\n":                         "",
+	"PROXY UNKNOWN\n":                                       "error",
+	"PROXY \r\n":                                            "error",
+	"PROXY TCP4 ::1 ::1 5000 4222\r\n":                      "error",
+	"PROXY TCP6 fe80::1%eth0 ::1 5000 4222\r\n":             "error",
+	"PROXY TCP4 192.0.2.1 127.0.0.1 65536 4222\r\n":         "error",
+	"PROXY TCP4 192.0.2.1 example.com 5000 4222\r\n":        "error",
+	"PROXY TCP4 192.0.2.1 127.0.0.1 5000\r\n":               "error",
+	"PROXY UNKNOWN " + strings.Repeat("x", maxProxyV1Bytes): "error",
 
 	v2Header: "192.0.2.1:5000",
-	proxyV2 + "\x21\x11\x01\x0f" + v2Addresses + "\x04\x01\x00" + strings.Repeat("\x00", 256): "192.0.2.1:5000",
-	proxyV2 + "\x21\x21\x00\x24" + strings.Repeat("\x20\x01", 16) + "\x13\x88\x10\x7e":        "[2001:2001:2001:2001:2001:2001:2001:2001]:5000",
-	proxyV2 + "\x20\x00\x00\x00":               "",
-	proxyV2 + "\x20\x11\x00\x0c" + v2Addresses: "",
-	proxyV2 + "\x21\x00\x00\x00":               "",
-	proxyV2 + "\x21\x12\x00\x0c" + v2Addresses: "error",
-	proxyV2 + "\x21\x21\x00\x0c" + v2Addresses: "error",
-	proxyV2 + "\x11\x11\x00\x0c" + v2Addresses: "error",
-	proxyV2 + "\x21\x11\xff\xff":               "error",
+	proxyV2Prefix + "\x21\x11\x01\x0f" + v2Addresses + "\x04\x01\x00" + strings.Repeat("\x00", 256): "192.0.2.1:5000",
+	proxyV2Prefix + "\x21\x21\x00\x24" + strings.Repeat("\x20\x01", 16) + "\x13\x88\x10\x7e":        "[2001:2001:2001:2001:2001:2001:2001:2001]:5000",
+	proxyV2Prefix + "\x20\x00\x00\x00":               "",
+	proxyV2Prefix + "\x20\x11\x00\x0c" + v2Addresses: "",
+	proxyV2Prefix + "\x21\x00\x00\x00":               "",
+	proxyV2Prefix + "\x21\x12\x00\x0c" + v2Addresses: "error",
+	proxyV2Prefix + "\x21\x21\x00\x0c" + v2Addresses: "error",
+	proxyV2Prefix + "\x11\x11\x00\x0c" + v2Addresses: "error",
+	proxyV2Prefix + "\x21\x11\xff\xff":               "error",
 }
 
 // Headers are parsed however they are split, and end where they should. [V-20] [V-21]
@@ -76,7 +76,7 @@ func FuzzProxyHeader(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		source, n, err := parseProxyHeader(b)
-		if errors.Is(err, errShortHeader) && len(b) >= maxProxyV2 {
+		if errors.Is(err, errShortHeader) && len(b) >= maxProxyV2Bytes {
 			t.Fatalf("it waits for more than %d bytes", len(b))
 		}
 		if err != nil || n == 0 {

@@ -12,20 +12,20 @@ import (
 
 // The signatures of the two versions of a PROXY protocol header. [V-20]
 const (
-	proxyV1 = "PROXY "
-	proxyV2 = "\r\n\r\n\x00\r\nQUIT\n"
+	proxyV1Prefix = "PROXY "
+	proxyV2Prefix = "\r\n\r\n\x00\r\nQUIT\n"
 )
 
 // The maximum lengths of a PROXY protocol header, in bytes. [V-21]
 const (
-	maxProxyV1 = 107  // defined by the PROXY protocol
-	maxProxyV2 = 4096 // load balancers send a few hundred bytes, including all their extensions
+	maxProxyV1Bytes = 107  // defined by the PROXY protocol
+	maxProxyV2Bytes = 4096 // load balancers send a few hundred bytes, including all their extensions
 )
 
 // The values of the two bytes that follow the signature in a version 2 header.
 const (
 	proxyLocal   = 0x20 // version and command
-	proxyRelayed = 0x21
+	proxyProxied = 0x21
 
 	proxyUnspecified = 0x00 // address family and transport
 	proxyTCP4        = 0x11
@@ -44,9 +44,9 @@ func parseProxyHeader(b []byte) (source netip.AddrPort, n int, err error) {
 		return strings.HasPrefix(signature, string(b[:min(len(b), len(signature))]))
 	}
 	switch {
-	case begins(proxyV1):
+	case begins(proxyV1Prefix):
 		return parseProxyV1(b)
-	case begins(proxyV2):
+	case begins(proxyV2Prefix):
 		return parseProxyV2(b)
 	}
 	return source, 0, nil
@@ -54,14 +54,14 @@ func parseProxyHeader(b []byte) (source netip.AddrPort, n int, err error) {
 
 // parseProxyV1 parses a line such as "PROXY TCP4 192.0.2.1 192.0.2.2 50000 4222\r\n".
 func parseProxyV1(b []byte) (source netip.AddrPort, n int, err error) {
-	n = bytes.IndexByte(b[:min(len(b), maxProxyV1)], '\n') + 1
+	n = bytes.IndexByte(b[:min(len(b), maxProxyV1Bytes)], '\n') + 1
 	switch {
-	case n == 0 && len(b) >= maxProxyV1:
-		return source, 0, fmt.Errorf("version 1 header is longer than %d bytes", maxProxyV1)
+	case n == 0 && len(b) >= maxProxyV1Bytes:
+		return source, 0, fmt.Errorf("version 1 header is longer than %d bytes", maxProxyV1Bytes)
 	case n == 0:
 		return source, 0, errShortHeader
 	}
-	line, ok := strings.CutSuffix(string(b[len(proxyV1):n]), "\r\n")
+	line, ok := strings.CutSuffix(string(b[len(proxyV1Prefix):n]), "\r\n")
 	words := strings.Split(line, " ")
 	if ok && words[0] == "UNKNOWN" {
 		return source, n, nil
@@ -86,17 +86,17 @@ func parseProxyAddress(family, host, port string) (netip.AddrPort, bool) {
 
 // parseProxyV2 parses a version 2 header, which is binary. It skips the extensions after the addresses.
 func parseProxyV2(b []byte) (source netip.AddrPort, n int, err error) {
-	const fixed = len(proxyV2) + 4 // the signature plus the command, family and length fields
+	const fixed = len(proxyV2Prefix) + 4 // the signature plus the command, family and length fields
 	if len(b) < fixed {
 		return source, 0, errShortHeader
 	}
 	command, family := b[fixed-4], b[fixed-3]
 	n = fixed + int(binary.BigEndian.Uint16(b[fixed-2:]))
 	switch {
-	case command != proxyLocal && command != proxyRelayed:
+	case command != proxyLocal && command != proxyProxied:
 		return source, 0, fmt.Errorf("unknown version or command %#02x", command)
-	case n > maxProxyV2:
-		return source, 0, fmt.Errorf("version 2 header of %d bytes is longer than %d", n, maxProxyV2)
+	case n > maxProxyV2Bytes:
+		return source, 0, fmt.Errorf("version 2 header of %d bytes is longer than %d", n, maxProxyV2Bytes)
 	case len(b) < n:
 		return source, 0, errShortHeader
 	case command == proxyLocal, family == proxyUnspecified, family == proxyUnix:

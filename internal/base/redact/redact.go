@@ -9,10 +9,10 @@ import (
 	"sync"
 )
 
-// Mark is the replacement text for a secret. In URLs, urlMark is used instead, as in net/url.
+// Mark is the replacement text for a secret. In URLs, urlPlaceholder is used instead, as in net/url.
 const (
-	Mark    = "[REDACTED]"
-	urlMark = "xxxxx"
+	Placeholder    = "[REDACTED]"
+	urlPlaceholder = "xxxxx"
 )
 
 // The patterns are compiled on first use, so that they do not slow down the server's startup. In each pattern, the
@@ -36,7 +36,7 @@ var (
 // Keys hides JWTs, nkey seeds and private keys in PEM.
 func Keys(text string) string {
 	for _, p := range keyPatterns() {
-		text = p.ReplaceAllString(text, "${1}"+Mark)
+		text = p.ReplaceAllString(text, "${1}"+Placeholder)
 	}
 	return text
 }
@@ -44,7 +44,7 @@ func Keys(text string) string {
 // Text hides the same secrets as Keys, and also the passwords and tokens in URLs.
 func Text(text string) string {
 	text = Keys(text)
-	return replaceSecret(userinfoPattern(), text, func(string) string { return urlMark + "@" })
+	return replaceSecret(userinfoPattern(), text, func(string) string { return urlPlaceholder + "@" })
 }
 
 // replaceSecret replaces the secret in each match of p by the result of the given function. The secret is the part of
@@ -70,7 +70,7 @@ func replaceSecret(p *regexp.Regexp, text string, with func(secret string) strin
 
 // Headers returns a header block with the values of HTTP credential headers, such as Authorization and Cookie,
 // hidden.
-func Headers(block string) string { return headerPattern().ReplaceAllString(block, "${1}"+Mark) }
+func Headers(block string) string { return headerPattern().ReplaceAllString(block, "${1}"+Placeholder) }
 
 // URL hides the password and the query of a URL, even of one that cannot be parsed. A user without
 // a password is a token, and is hidden too.
@@ -81,10 +81,10 @@ func URL(url string) string {
 	}
 	if end := strings.LastIndexByte(url, '@'); end >= start {
 		start += strings.IndexByte(url[start:end], ':') + 1
-		url = url[:start] + urlMark + url[end:]
+		url = url[:start] + urlPlaceholder + url[end:]
 	}
 	if address, _, ok := strings.Cut(url, "?"); ok {
-		return address + "?" + urlMark
+		return address + "?" + urlPlaceholder
 	}
 	return url
 }

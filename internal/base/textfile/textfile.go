@@ -36,11 +36,11 @@ var (
 
 // Byte-order marks.
 var (
-	markUTF8    = []byte{0xEF, 0xBB, 0xBF}
-	markUTF16LE = []byte{0xFF, 0xFE}
-	markUTF16BE = []byte{0xFE, 0xFF}
-	markUTF32LE = []byte{0xFF, 0xFE, 0, 0}
-	markUTF32BE = []byte{0, 0, 0xFE, 0xFF}
+	bomUTF8    = []byte{0xEF, 0xBB, 0xBF}
+	bomUTF16LE = []byte{0xFF, 0xFE}
+	bomUTF16BE = []byte{0xFE, 0xFF}
+	bomUTF32LE = []byte{0xFF, 0xFE, 0, 0}
+	bomUTF32BE = []byte{0, 0, 0xFE, 0xFF}
 )
 
 // maxArmoredBytes is the maximum size, in bytes, of a file of certificates, keys or tokens. For comparison, a bundle of
@@ -114,11 +114,11 @@ func Read(name string, limit int64) (string, error) {
 // Decode converts raw from UTF-8 or UTF-16 to a UTF-8 string without a byte-order mark.
 func Decode(raw []byte) (string, error) {
 	switch {
-	case bytes.HasPrefix(raw, markUTF32LE), bytes.HasPrefix(raw, markUTF32BE):
+	case bytes.HasPrefix(raw, bomUTF32LE), bytes.HasPrefix(raw, bomUTF32BE):
 		return "", errUTF32
-	case bytes.HasPrefix(raw, markUTF16LE):
+	case bytes.HasPrefix(raw, bomUTF16LE):
 		return decodeUTF16(raw[2:], binary.LittleEndian)
-	case bytes.HasPrefix(raw, markUTF16BE):
+	case bytes.HasPrefix(raw, bomUTF16BE):
 		return decodeUTF16(raw[2:], binary.BigEndian)
 	// Recognize UTF-16 without a byte-order mark by its alternating zero bytes, which UTF-8 text does not have.
 	case len(raw) > 3 && raw[0] != 0 && raw[1] == 0 && raw[3] == 0:
@@ -126,7 +126,7 @@ func Decode(raw []byte) (string, error) {
 	case len(raw) > 3 && raw[0] == 0 && raw[1] != 0 && raw[2] == 0:
 		return decodeUTF16(raw, binary.BigEndian)
 	}
-	raw = bytes.TrimPrefix(raw, markUTF8)
+	raw = bytes.TrimPrefix(raw, bomUTF8)
 	if !utf8.Valid(raw) {
 		return "", findEncodingError(raw)
 	}

@@ -12,17 +12,17 @@ import (
 // A generator builds the Go file that uses the API. It emits line directives, so that a compile error is reported
 // under the API name concerned instead of a line of the generated file.
 type generator struct {
-	body    strings.Builder
-	helpers strings.Builder
-	imports map[string]string        // import names, by package path
-	public  map[types.Type]string    // qualified name of the exported alias for each aliased type
-	visited map[*types.TypeName]bool // internal types whose members have been emitted
-	n       int                      // number of identifiers generated so far
+	body        strings.Builder
+	helpers     strings.Builder
+	imports     map[string]string        // import names, by package path
+	publicNames map[types.Type]string    // qualified name of the exported alias for each aliased type
+	visited     map[*types.TypeName]bool // internal types whose members have been emitted
+	numNames    int                      // number of identifiers generated so far
 }
 
 // generate returns the source of a Go file that uses every exported, non-generic name of the packages.
 func generate(packages []*types.Package) string {
-	g := &generator{imports: map[string]string{}, public: map[types.Type]string{}, visited: map[*types.TypeName]bool{}}
+	g := &generator{imports: map[string]string{}, publicNames: map[types.Type]string{}, visited: map[*types.TypeName]bool{}}
 	var objects []types.Object
 	for _, p := range packages {
 		for _, name := range p.Scope().Names() {
@@ -32,7 +32,7 @@ func generate(packages []*types.Package) string {
 			}
 			objects = append(objects, o)
 			if alias, ok := o.(*types.TypeName); ok && alias.IsAlias() {
-				g.public[types.Unalias(o.Type())] = g.qualify(p) + "." + name
+				g.publicNames[types.Unalias(o.Type())] = g.qualify(p) + "." + name
 			}
 		}
 	}
@@ -53,17 +53,17 @@ func isGeneric(t types.Type) bool {
 	return ok && g.TypeParams().Len() > 0
 }
 
-var notLetters = regexp.MustCompile(`\W`)
+var nonWordPattern = regexp.MustCompile(`\W`)
 
 // qualify returns the name under which the generated file imports p.
 func (g *generator) qualify(p *types.Package) string {
-	g.imports[p.Path()] = "_" + notLetters.ReplaceAllString(p.Path(), "_") + "_pkg"
+	g.imports[p.Path()] = "_" + nonWordPattern.ReplaceAllString(p.Path(), "_") + "_pkg"
 	return g.imports[p.Path()]
 }
 
 func (g *generator) newName() string {
-	g.n++
-	return fmt.Sprint("v", g.n)
+	g.numNames++
+	return fmt.Sprint("v", g.numNames)
 }
 
 // emit writes one statement, preceded by a line directive. The parameter what is the API name under which compile
@@ -186,7 +186,7 @@ func (g *generator) formatType(t types.Type) (name string, ok bool) {
 	spell = func(t types.Type) string {
 		switch t := types.Unalias(t).(type) {
 		case *types.Named:
-			if alias, found := g.public[t]; found {
+			if alias, found := g.publicNames[t]; found {
 				return alias
 			}
 			if o := t.Obj(); o.Pkg() != nil && (!o.Exported() || strings.Contains(o.Pkg().Path(), "/internal/")) {

@@ -48,29 +48,29 @@ func check(dir, arch string, args ...string) error {
 	if err != nil {
 		return fmt.Errorf("go list: %w", err)
 	}
-	c := &checker{files: token.NewFileSet(), sizes: types.SizesFor("gc", arch), done: map[string]*types.Package{"unsafe": types.Unsafe}}
+	c := &checker{files: token.NewFileSet(), sizes: types.SizesFor("gc", arch), checkedPackages: map[string]*types.Package{"unsafe": types.Unsafe}}
 	for packages := json.NewDecoder(bytes.NewReader(out)); packages.More(); { // go list prints dependencies first
 		var p listedPackage
 		if err := packages.Decode(&p); err != nil {
 			return fmt.Errorf("go list: %w", err)
 		}
 		// Skip packages that are already checked, and the generated main package of each test.
-		if c.done[p.ImportPath] == nil && !strings.HasSuffix(p.ImportPath, ".test") {
-			c.add(p)
+		if c.checkedPackages[p.ImportPath] == nil && !strings.HasSuffix(p.ImportPath, ".test") {
+			c.checkPackage(p)
 		}
 	}
 	return errors.Join(c.errs...)
 }
 
 type checker struct {
-	files *token.FileSet
-	sizes types.Sizes
-	done  map[string]*types.Package // by ImportPath
-	errs  []error
+	files           *token.FileSet
+	sizes           types.Sizes
+	checkedPackages map[string]*types.Package // by ImportPath
+	errs            []error
 }
 
-// add type-checks p. All packages that p imports must have been checked already.
-func (c *checker) add(p listedPackage) {
+// checkPackage type-checks p. All packages that p imports must have been checked already.
+func (c *checker) checkPackage(p listedPackage) {
 	var files []*ast.File
 	for _, name := range p.GoFiles {
 		file, err := parser.ParseFile(c.files, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
@@ -83,11 +83,11 @@ func (c *checker) add(p listedPackage) {
 	config := types.Config{
 		Sizes:            c.sizes,
 		IgnoreFuncBodies: p.Standard, // the standard library is known to build on every platform
-		Importer:         importer(func(path string) *types.Package { return c.done[cmp.Or(p.ImportMap[path], path)] }),
+		Importer:         importer(func(path string) *types.Package { return c.checkedPackages[cmp.Or(p.ImportMap[path], path)] }),
 		Error:            func(err error) { c.errs = append(c.errs, err) },
 	}
 	path, _, _ := strings.Cut(p.ImportPath, " ")
-	c.done[p.ImportPath], _ = config.Check(path, c.files, files, nil) // errors are collected by config.Error
+	c.checkedPackages[p.ImportPath], _ = config.Check(path, c.files, files, nil) // errors are collected by config.Error
 }
 
 type importer func(path string) *types.Package

@@ -13,8 +13,8 @@ import (
 
 // needRealTime are the functions that may sleep outside a bubble, as "directory name".
 var needRealTime = map[string]bool{
-	"test/conformance elapse":    true, // scenarios let a timeout pass in a server that is another process
-	"test/operations world.sign": true, // JWTs are ordered by their time of issue, in whole seconds
+	"test/conformance sleepMillis": true, // scenarios let a timeout pass in a server that is another process
+	"test/operations world.sign":   true, // JWTs are ordered by their time of issue, in whole seconds
 }
 
 // A test waits for a condition. It may wait for a fixed time only on the fake clock of a synctest

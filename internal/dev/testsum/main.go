@@ -46,18 +46,18 @@ const (
 
 // summary collects the results of the tests.
 type summary struct {
-	out      io.Writer
-	outcomes map[string]outcome  // by package and test
-	output   map[string][]string // by package and test
-	ran      map[string]int      // number of tests that ran, by package
-	broken   map[string]bool     // packages that failed
-	brief    bool
+	out            io.Writer
+	outcomes       map[string]outcome  // by package and test
+	output         map[string][]string // by package and test
+	numTestsRun    map[string]int      // number of tests that ran, by package
+	failedPackages map[string]bool     // packages that failed
+	brief          bool
 }
 
 func newSummary(out io.Writer, brief bool) *summary {
 	return &summary{
 		out: out, brief: brief,
-		outcomes: make(map[string]outcome), output: make(map[string][]string), ran: make(map[string]int), broken: make(map[string]bool),
+		outcomes: make(map[string]outcome), output: make(map[string][]string), numTestsRun: make(map[string]int), failedPackages: make(map[string]bool),
 	}
 }
 
@@ -169,7 +169,7 @@ func (s *summary) endTest(e event, key string) {
 	switch {
 	case e.Action == "fail":
 		o = failed
-		s.broken[e.Package] = true
+		s.failedPackages[e.Package] = true
 		s.showFailure(key)
 	case e.Action == "skip" && strings.Contains(strings.Join(s.output[key], ""), deferredText):
 		o = deferred
@@ -178,7 +178,7 @@ func (s *summary) endTest(e event, key string) {
 		s.printf("skip %s\n%s", key, strings.Join(ownLines(s.output[key]), ""))
 	}
 	if o >= passed {
-		s.ran[e.Package]++
+		s.numTestsRun[e.Package]++
 	}
 	s.outcomes[key] = max(s.outcomes[key], o)
 }
@@ -196,12 +196,12 @@ func (s *summary) endPackage(e event, key string) {
 				s.printf("unfinished %s\n%s", unfinished, strings.Join(s.output[unfinished], ""))
 			}
 		}
-		if !s.broken[e.Package] {
+		if !s.failedPackages[e.Package] {
 			s.outcomes[key] = failed
 			s.showFailure(key)
 		}
 	}
-	s.printf("%-4s %-32s %5d tests %6.1f s\n", word, e.Package, s.ran[e.Package], e.Elapsed)
+	s.printf("%-4s %-32s %5d tests %6.1f s\n", word, e.Package, s.numTestsRun[e.Package], e.Elapsed)
 }
 
 // printf prints progress output. It does nothing unless -brief is set.
@@ -211,23 +211,23 @@ func (s *summary) printf(format string, args ...any) {
 	}
 }
 
-// If the output of a failed test has more than longOutput lines, the last maxRepeated lines that the test itself
+// If the output of a failed test has more than longOutputLines lines, the last maxRepeatedLines lines that the test itself
 // logged are repeated after it.
-const longOutput, maxRepeated = 20, 8
+const longOutputLines, maxRepeatedLines = 20, 8
 
 // showFailure prints the output of a failed test. If the output is long, it repeats the test's own messages at the
 // end, since they may be buried in server logs.
 func (s *summary) showFailure(key string) {
 	output := s.output[key]
 	s.printf("FAILED %s\n%s", key, strings.Join(output, ""))
-	if own := ownLines(output); len(output) > longOutput && len(own) > 0 {
-		s.printf("the test said:\n%s", strings.Join(own[max(len(own)-maxRepeated, 0):], ""))
+	if own := ownLines(output); len(output) > longOutputLines && len(own) > 0 {
+		s.printf("the test said:\n%s", strings.Join(own[max(len(own)-maxRepeatedLines, 0):], ""))
 	}
 }
 
-var testLine = regexp.MustCompile(`^\s+\w+_test\.go:\d+: `)
+var testLinePattern = regexp.MustCompile(`^\s+\w+_test\.go:\d+: `)
 
 // ownLines returns the lines that a test logged itself.
 func ownLines(output []string) []string {
-	return slices.DeleteFunc(slices.Clone(output), func(line string) bool { return !testLine.MatchString(line) })
+	return slices.DeleteFunc(slices.Clone(output), func(line string) bool { return !testLinePattern.MatchString(line) })
 }

@@ -15,7 +15,7 @@ const maxLines = 10_000
 
 // Log records lines, each prefixed with its three-letter level. The zero Log is ready to use.
 type Log struct {
-	Also func(line string) // optional callback for each line; set it before logging anything
+	OnLine func(line string) // optional callback for each line; set it before logging anything
 
 	mu    sync.Mutex
 	lines []string
@@ -23,8 +23,8 @@ type Log struct {
 
 func (l *Log) add(level, format string, v ...any) {
 	line := level + " " + fmt.Sprintf(format, v...)
-	if l.Also != nil {
-		l.Also(line)
+	if l.OnLine != nil {
+		l.OnLine(line)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -104,7 +104,7 @@ type Model struct {
 type user struct {
 	name, account string
 	permissions   *conf.Permissions
-	at            conf.Pos
+	pos           conf.Pos
 }
 
 // New returns a Model for the configuration o. The parameter more lists additional accounts that are not in the
@@ -145,18 +145,18 @@ func (w *Model) Ask(q Question) (*Answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	k := &deliveryWalk{model: w, user: u, answer: &Answer{Question: q, Steps: []Step{}, Receivers: []Receiver{}}}
+	k := &deliveryWalk{model: w, user: u, result: &Answer{Question: q, Steps: []Step{}, Receivers: []Receiver{}}}
 	acc := w.accounts[q.Account]
 	if k.withinLimits(acc) {
 		k.enterAccount(acc, q.Subject, nil)
 		k.setVerdict(acc)
 	}
-	switch k.answer.Rule {
+	switch k.result.Rule {
 	// The subject may be a typo, so suggest similar subjects.
 	case ByPermission, ByImport, ByInterest:
-		k.answer.Nearest = w.similarSubjects(acc, u, q.Subject)
+		k.result.Nearest = w.similarSubjects(acc, u, q.Subject)
 	}
-	return k.answer, nil
+	return k.result, nil
 }
 
 // findPublisher returns the user that q names and sets q.Account to that user's account. It returns a nil user if q

@@ -12,12 +12,12 @@ import (
 
 // deliveryWalk holds the state of following one message through mappings, permissions and imports.
 type deliveryWalk struct {
-	model         *Model
-	user          *user // the publisher; nil if only an account was named
-	answer        *Answer
-	lostByMapping *Step // set if a mapping discards 100% of the messages
-	denied        *Step // set if the user may not publish to the mapped subject
-	published     bool  // publishing was permitted for at least one subject
+	model            *Model
+	user             *user // the publisher; nil if only an account was named
+	result           *Answer
+	lostByMapping    *Step // set if a mapping discards 100% of the messages
+	publishDenial    *Step // set if the user may not publish to the mapped subject
+	publishPermitted bool  // publishing was permitted for at least one subject
 
 	stream string // name of the stream that listens on the subject, if any
 }
@@ -26,18 +26,18 @@ type deliveryWalk struct {
 const maxImportChain = 8
 
 func (k *deliveryWalk) addStep(at conf.Pos, format string, v ...any) {
-	k.answer.Steps = append(k.answer.Steps, Step{fmt.Sprintf(format, v...), at.String()})
+	k.result.Steps = append(k.result.Steps, Step{fmt.Sprintf(format, v...), at.String()})
 }
 
 // refuse sets the verdict to NotDelivered and records the rule and the reason.
 func (k *deliveryWalk) refuse(rule Rule, at conf.Pos, format string, v ...any) {
-	k.answer.Verdict, k.answer.Rule = NotDelivered, rule
-	k.answer.Because = &Step{fmt.Sprintf(format, v...), at.String()}
+	k.result.Verdict, k.result.Rule = NotDelivered, rule
+	k.result.Because = &Step{fmt.Sprintf(format, v...), at.String()}
 }
 
 // withinLimits reports whether the message fits within the max_payload of both the account and the server.
 func (k *deliveryWalk) withinLimits(acc *conf.Account) bool {
-	size := k.answer.Size
+	size := k.result.Size
 	if l := acc.Limits; l != nil && l.MaxPayload >= 0 && size > l.MaxPayload {
 		k.refuse(ByLimit, acc.Pos, "%d bytes are more than account %s may send: max_payload is %d", size, acc.Name, l.MaxPayload)
 		return false
@@ -54,7 +54,7 @@ func (k *deliveryWalk) withinLimits(acc *conf.Account) bool {
 //
 func (k *deliveryWalk) publish(acc *conf.Account, subj string, importChain []*conf.Import) {
 	if len(importChain) > 0 || k.checkPublishPermission(subj) {
-		k.published = true
+		k.publishPermitted = true
 		k.deliverIn(acc, subj, importChain)
 	}
 }
@@ -71,21 +71,21 @@ func (k *deliveryWalk) checkPublishPermission(subj string) bool {
 	}
 	deny := func(at conf.Pos, format string, v ...any) bool {
 		text := fmt.Sprintf("user %s may not publish to %q: ", u.name, subj) + fmt.Sprintf(format, v...)
-		k.denied = &Step{text, at.String()}
+		k.publishDenial = &Step{text, at.String()}
 		return false
 	}
 	covers := func(pattern string) bool { return subject.Matches(subj, pattern) }
 	if i := slices.IndexFunc(p.Deny, covers); i >= 0 {
-		return deny(firstValidPos(p.DenyPos, u.at), "denied by %q", p.Deny[i])
+		return deny(firstValidPos(p.DenyPos, u.pos), "denied by %q", p.Deny[i])
 	}
 	i := slices.IndexFunc(p.Allow, covers)
 	switch {
 	case i >= 0:
-		k.addStep(firstValidPos(p.AllowPos, u.at), "user %s may publish to %q: allowed by %q", u.name, subj, p.Allow[i])
+		k.addStep(firstValidPos(p.AllowPos, u.pos), "user %s may publish to %q: allowed by %q", u.name, subj, p.Allow[i])
 	case len(p.Allow) > 0:
-		return deny(firstValidPos(p.AllowPos, u.at), "only to %s", quoteSubjects(p.Allow))
+		return deny(firstValidPos(p.AllowPos, u.pos), "only to %s", quoteSubjects(p.Allow))
 	case u.permissions.Response != nil:
-		return deny(u.at, "only answer requests (allow_responses)")
+		return deny(u.pos, "only respond to requests (allow_responses)")
 	}
 	return true
 }
@@ -109,13 +109,13 @@ func firstValidPos(a, b conf.Pos) conf.Pos {
 	return b
 }
 
-// maxQuoted bounds how many subjects of a list are shown.
-const maxQuoted = 5
+// maxQuotedSubjects bounds how many subjects of a list are shown.
+const maxQuotedSubjects = 5
 
 func quoteSubjects(list []string) string {
 	var words []string
 	for i, s := range list {
-		if i == maxQuoted {
+		if i == maxQuotedSubjects {
 			words = append(words, fmt.Sprintf("%d more", len(list)-i))
 			break
 		}
@@ -156,7 +156,7 @@ func (k *deliveryWalk) enterAccount(acc *conf.Account, subj string, importChain 
 	case rest <= 0:
 	case loses:
 		s := Step{fmt.Sprintf("account %s loses %d %% of the messages to %q: the weights of its mapping do not add up to 100", acc.Name, rest, subj), m.Pos.String()}
-		k.answer.Notes = append(k.answer.Notes, s)
+		k.result.Notes = append(k.result.Notes, s)
 		if rest == 100 {
 			k.lostByMapping = &s
 		}
@@ -184,7 +184,7 @@ func (k *deliveryWalk) localDestinations(dests []conf.MapDest) (list []conf.MapD
 // deliverIn finds the receivers of the message in one account, and follows its service
 // imports.
 func (k *deliveryWalk) deliverIn(acc *conf.Account, subj string, importChain []*conf.Import) {
-	k.answer.Subjects = append(k.answer.Subjects, subj)
+	k.result.Subjects = append(k.result.Subjects, subj)
 	for _, im := range acc.Imports {
 		if im.Service != "" && subject.Matches(subj, im.LocalSubject()) {
 			k.crossImport(acc, im, subj, importChain)
@@ -195,7 +195,7 @@ func (k *deliveryWalk) deliverIn(acc *conf.Account, subj string, importChain []*
 		for _, r := range w.interest.Receivers(acc.Name, subj) {
 			if len(importChain) == 0 || r.Account == acc.Name { // stream imports do not forward requests
 				w.addRefusalRule(&r, subj)
-				k.answer.Receivers = append(k.answer.Receivers, r)
+				k.result.Receivers = append(k.result.Receivers, r)
 			}
 		}
 		if name := w.interest.Stream(acc.Name, subj); name != "" {
@@ -260,7 +260,7 @@ func (k *deliveryWalk) crossImport(acc *conf.Account, im *conf.Import, subj stri
 func (k *deliveryWalk) addPotentialReceivers(account, subj string) {
 	for _, u := range k.model.accountUsers(account) {
 		if u.maySubscribe(subj) {
-			k.answer.Receivers = append(k.answer.Receivers, Receiver{Account: account, Subject: subj, Who: "user " + u.name})
+			k.result.Receivers = append(k.result.Receivers, Receiver{Account: account, Subject: subj, Who: "user " + u.name})
 		}
 	}
 }
@@ -280,10 +280,10 @@ func (w *Model) addRefusalRule(r *Receiver, subj string) {
 	switch {
 	case i >= 0:
 		r.Refused += fmt.Sprintf(": denied by %q", p.Deny[i])
-		r.At = firstValidPos(p.DenyPos, u.at).String()
+		r.At = firstValidPos(p.DenyPos, u.pos).String()
 	case len(p.Allow) > 0:
 		r.Refused += ": only " + quoteSubjects(p.Allow)
-		r.At = firstValidPos(p.AllowPos, u.at).String()
+		r.At = firstValidPos(p.AllowPos, u.pos).String()
 	}
 }
 
@@ -314,13 +314,13 @@ func (u *user) maySubscribe(subj string) bool {
 
 // setVerdict derives the final verdict from the receivers and obstacles that the walk has found.
 func (k *deliveryWalk) setVerdict(acc *conf.Account) {
-	a := k.answer
+	a := k.result
 	switch {
-	case k.denied == nil:
-	case k.published:
-		a.Notes = append(a.Notes, *k.denied)
+	case k.publishDenial == nil:
+	case k.publishPermitted:
+		a.Notes = append(a.Notes, *k.publishDenial)
 	default:
-		a.Verdict, a.Rule, a.Because = NotDelivered, ByPermission, k.denied
+		a.Verdict, a.Rule, a.Because = NotDelivered, ByPermission, k.publishDenial
 		return
 	}
 	missing := k.missingImports(acc)
@@ -352,7 +352,7 @@ func (k *deliveryWalk) setVerdict(acc *conf.Account) {
 // missingImports returns a note for each service that another account exports on the message's subject and that acc
 // does not import.
 func (k *deliveryWalk) missingImports(acc *conf.Account) (list []Step) {
-	subj := k.answer.Subject
+	subj := k.result.Subject
 	for _, name := range slices.Sorted(maps.Keys(k.model.accounts)) {
 		other := k.model.accounts[name]
 		if other == acc || strings.HasPrefix(subj, "$") {

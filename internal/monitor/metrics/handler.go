@@ -24,7 +24,7 @@ func Handler(source Source, figures ...func() []ExtraMetric) http.Handler {
 	first := sync.OnceValue(func() http.Handler {
 		registry := prometheus.NewRegistry()
 		registry.MustRegister(
-			&collector{source: source, figures: figures},
+			&collector{source: source, extraMetrics: figures},
 			collectors.NewGoCollector(),
 			collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		)
@@ -35,8 +35,8 @@ func Handler(source Source, figures ...func() []ExtraMetric) http.Handler {
 
 // collector is a Prometheus collector that reads a new snapshot on every scrape and keeps no state between scrapes.
 type collector struct {
-	source  Source
-	figures []func() []ExtraMetric
+	source       Source
+	extraMetrics []func() []ExtraMetric
 }
 
 // ExtraMetric is a metric that does not come from a monitoring page. It is a counter if its name ends in _total, and a
@@ -73,7 +73,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 		}
 		s.gauge("midge_scrape_failed", boolToFloat(failed), label{"path", path})
 	}
-	for _, list := range c.figures {
+	for _, list := range c.extraMetrics {
 		for _, f := range list() {
 			s.emitExtra(f)
 		}

@@ -15,10 +15,10 @@ import (
 // label "value".
 var varzLabels = []string{"server_id", "server_name", "version", "midge_version", "domain"}
 
-// varzSkipped lists the keys of /varz that are not exported because they are not measurements: free-form text from
+// varzSkippedKeys lists the keys of /varz that are not exported because they are not measurements: free-form text from
 // the configuration, and the ports and timeouts of links. http_req_stats is skipped here because it is exported
 // separately.
-var varzSkipped = []string{"tags", "metadata", "feature_flags", "trusted_operators_jwt", "trusted_operators_claim", "leaf", "proxies", "http_req_stats"}
+var varzSkippedKeys = []string{"tags", "metadata", "feature_flags", "trusted_operators_jwt", "trusted_operators_claim", "leaf", "proxies", "http_req_stats"}
 
 // emitVarz emits every number in /varz as a gauge. Fields of nested objects are prefixed with the object's key, as in
 // gnatsd_varz_jetstream_stats_storage. A field that is added to the page becomes a metric automatically.
@@ -34,7 +34,7 @@ func (s *sink) emitVarz(z *monitor.Varz) {
 func (s *sink) emitStruct(prefix string, o reflect.Value) {
 	for f, v := range o.Fields() {
 		key, options, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if !f.IsExported() || key == "-" || slices.Contains(varzSkipped, key) || strings.HasPrefix(options, "omit") && v.IsZero() {
+		if !f.IsExported() || key == "-" || slices.Contains(varzSkippedKeys, key) || strings.HasPrefix(options, "omit") && v.IsZero() {
 			continue
 		}
 		if v.Kind() == reflect.Pointer {

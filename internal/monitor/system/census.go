@@ -48,15 +48,15 @@ func (s *System) LimitsChanged(acc *core.Account) {
 // watchAccount starts tracking the account's connections on other servers. If the account is already tracked, it
 // enforces the limit with the known counts.
 func (s *System) watchAccount(acc *core.Account) {
-	s.census.mu.Lock()
-	defer s.census.mu.Unlock()
-	if s.census.accounts == nil {
-		s.census.accounts = make(map[*core.Account]*remoteConns)
+	s.remoteConns.mu.Lock()
+	defer s.remoteConns.mu.Unlock()
+	if s.remoteConns.accounts == nil {
+		s.remoteConns.accounts = make(map[*core.Account]*remoteConns)
 	}
-	if e := s.census.accounts[acc]; e != nil {
+	if e := s.remoteConns.accounts[acc]; e != nil {
 		s.applyRemoteConns(acc, e)
 	} else {
-		s.census.accounts[acc] = &remoteConns{conns: make(map[string]connCounts)}
+		s.remoteConns.accounts[acc] = &remoteConns{conns: make(map[string]connCounts)}
 	}
 }
 
@@ -66,9 +66,9 @@ func (s *System) subscribeRemoteConns() {
 	if !s.watchingServers.Load() {
 		return
 	}
-	s.census.mu.Lock()
-	defer s.census.mu.Unlock()
-	for acc, e := range s.census.accounts {
+	s.remoteConns.mu.Lock()
+	defer s.remoteConns.mu.Unlock()
+	for acc, e := range s.remoteConns.accounts {
 		if e.sub != nil {
 			continue
 		}
@@ -86,9 +86,9 @@ func (s *System) subscribeRemoteConns() {
 // requestAllConnCounts requests the connection counts of all tracked accounts from the other servers. It is called when a new
 // server is discovered.
 func (s *System) requestAllConnCounts(p *core.Publisher) {
-	s.census.mu.Lock()
-	defer s.census.mu.Unlock()
-	for acc := range s.census.accounts {
+	s.remoteConns.mu.Lock()
+	defer s.remoteConns.mu.Unlock()
+	for acc := range s.remoteConns.accounts {
 		s.requestConnCounts(p, acc)
 	}
 }
@@ -116,9 +116,9 @@ func (s *System) handleConnCounts(_ *core.Publisher, _ *core.Subscription, m *co
 	}
 	return s.jobs.Push(func(*core.Publisher) {
 		acc := s.broker.LookupAccount(said.Account)
-		s.census.mu.Lock()
-		defer s.census.mu.Unlock()
-		if e := s.census.accounts[acc]; e != nil {
+		s.remoteConns.mu.Lock()
+		defer s.remoteConns.mu.Unlock()
+		if e := s.remoteConns.accounts[acc]; e != nil {
 			e.conns[said.Server.ID] = connCounts{max(0, said.Conns), max(0, said.Leafnodes)}
 			s.applyRemoteConns(acc, e)
 		}
@@ -131,9 +131,9 @@ func (s *System) forgetConnCounts(gone []string) {
 	if len(gone) == 0 {
 		return
 	}
-	s.census.mu.Lock()
-	defer s.census.mu.Unlock()
-	for acc, e := range s.census.accounts {
+	s.remoteConns.mu.Lock()
+	defer s.remoteConns.mu.Unlock()
+	for acc, e := range s.remoteConns.accounts {
 		for _, id := range gone {
 			delete(e.conns, id)
 		}
@@ -166,8 +166,8 @@ func (s *System) applyRemoteConns(acc *core.Account, e *remoteConns) {
 	}
 	e.awaitingPeers = true
 	time.AfterFunc(excessConnsTimeout, func() {
-		s.census.mu.Lock()
-		defer s.census.mu.Unlock()
+		s.remoteConns.mu.Lock()
+		defer s.remoteConns.mu.Unlock()
 		e.awaitingPeers = false
 		sum := 0
 		for _, n := range e.conns {

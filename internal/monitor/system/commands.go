@@ -38,7 +38,7 @@ func (s *System) commandHandlers() map[string]handler {
 			if err != nil {
 				return nil, err
 			}
-			g := s.monitor.Groups()
+			g := s.monitor.RaftGroups()
 			if g == nil {
 				return nil, errors.New("this server has no replicated streams")
 			}

@@ -37,7 +37,7 @@ type ClientInfo struct {
 }
 
 func clientInfo(c *core.Conn) *ClientInfo {
-	start := c.Start().UTC()
+	start := c.StartTime().UTC()
 	ci := &ClientInfo{Start: &start, ID: c.ID(), Name: c.Name(), Kind: c.Kind().String()}
 	if c.Kind().IsClient() {
 		ci.ClientType = c.ClientType()
@@ -77,8 +77,8 @@ func (s *System) Opened(c *core.Conn) {
 	})
 }
 
-// Left publishes the connection count of acc after a connection has moved from acc to another account. [M-8]
-func (s *System) Left(acc *core.Account) { s.publishConnCounts(acc) }
+// LeftAccount publishes the connection count of acc after a connection has moved from acc to another account. [M-8]
+func (s *System) LeftAccount(acc *core.Account) { s.publishConnCounts(acc) }
 
 // Closed publishes that a client or leafnode has disconnected, or failed to
 // authenticate. [M-8]
@@ -101,9 +101,9 @@ func (s *System) Closed(c *core.Conn, reason protocol.CloseReason) {
 	}
 }
 
-// Refused publishes an event saying that the auth callout service rejected a client. The event is published in acc,
+// PublishCalloutRefusal publishes an event saying that the auth callout service rejected a client. The event is published in acc,
 // the service's account; all other events go to the system account. [M-8] [M-20]
-func (s *System) Refused(acc *core.Account, c *core.Conn) {
+func (s *System) PublishCalloutRefusal(acc *core.Account, c *core.Conn) {
 	const subject = "$SYS.ACCOUNT.CLIENT.AUTH.ERR"
 	if acc.HasInterest([]byte(subject)) {
 		s.jobs.Push(func(p *core.Publisher) {

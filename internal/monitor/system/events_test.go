@@ -136,7 +136,7 @@ func TestStatisticsBackOff(t *testing.T) {
 				t.Errorf("statsz lacks %v", l)
 			}
 		}
-		b.system.LameDuck()
+		b.system.PublishLameDuck()
 		b.system.Stop()
 		b.system.Stop() // once is enough
 		for _, want := range []string{"$SYS.SERVER.NID.LAMEDUCK", "$SYS.SERVER.NID.SHUTDOWN"} {

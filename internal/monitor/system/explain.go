@@ -36,8 +36,8 @@ func toConfAccount(acc *core.Account) *conf.Account {
 		a.Mappings = append(a.Mappings, c)
 	}
 	for _, e := range acc.Exports() {
-		if e.Service {
-			a.Exports = append(a.Exports, &conf.Export{Service: e.Subject, Accounts: e.Approved})
+		if e.IsService {
+			a.Exports = append(a.Exports, &conf.Export{Service: e.Subject, Accounts: e.ApprovedAccounts})
 		}
 	}
 	for _, im := range acc.ServiceImports() {

@@ -58,10 +58,10 @@ type remoteLatency struct {
 	Latency ServiceLatency `json:"m2"`
 }
 
-// Measured publishes a latency measurement in the account that exports the service. If the responder is connected to
+// RequestMeasured publishes a latency measurement in the account that exports the service. If the responder is connected to
 // another server, publishing is delayed until that server's half of the measurement arrives or a short timeout
 // expires.
-func (s *System) Measured(m *core.Measurement) {
+func (s *System) RequestMeasured(m *core.Measurement) {
 	if m.RemoteRequest == "" {
 		s.publishLatency(m, nil)
 		return
@@ -71,15 +71,15 @@ func (s *System) Measured(m *core.Measurement) {
 		return
 	}
 	time.AfterFunc(latencyHalfTimeout, func() {
-		if s.latencyHalves.forget(m.RemoteRequest) {
+		if s.latencyHalves.remove(m.RemoteRequest) {
 			s.publishLatency(m, nil)
 		}
 	})
 }
 
-// Timed sends the response time of a local responder to the server that measures the latency of the request.
-func (s *System) Timed(a *core.TimedResponse) {
-	subject := remoteLatencyPrefix + a.Measurer
+// ResponseTimed sends the response time of a local responder to the server that measures the latency of the request.
+func (s *System) ResponseTimed(a *core.TimedResponse) {
+	subject := remoteLatencyPrefix + a.MeasuringServer
 	s.publish(subject, func() any {
 		return &remoteLatency{a.Account.Name(), a.Request, ServiceLatency{
 			Status: int(core.LatencyOK), Responder: s.RequestInfo(a.Responder, ""), Start: a.Start.UTC(),
@@ -100,7 +100,7 @@ func (s *System) subscribeRemoteLatency() error {
 			s.publishLatency(near, &a.Latency)
 			return true
 		}
-		time.AfterFunc(latencyHalfTimeout, func() { s.latencyHalves.forget(a.Request) })
+		time.AfterFunc(latencyHalfTimeout, func() { s.latencyHalves.remove(a.Request) })
 		return true
 	})
 	if err != nil {
@@ -114,7 +114,7 @@ func (s *System) subscribeRemoteLatency() error {
 // subject.
 type latencyHalves struct {
 	mu      sync.Mutex
-	waiting map[string]latencyHalf
+	byReply map[string]latencyHalf
 }
 
 // latencyHalf is one half of a latency measurement. Exactly one field is set, depending on whether the half comes from this
@@ -141,24 +141,24 @@ func (h *latencyHalves) addRemote(a *remoteLatency) *core.Measurement {
 func (h *latencyHalves) matchHalf(request string, one latencyHalf) (other latencyHalf) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	other, there := h.waiting[request]
+	other, there := h.byReply[request]
 	if there {
-		delete(h.waiting, request)
+		delete(h.byReply, request)
 		return other
 	}
-	if h.waiting == nil {
-		h.waiting = make(map[string]latencyHalf)
+	if h.byReply == nil {
+		h.byReply = make(map[string]latencyHalf)
 	}
-	h.waiting[request] = one
+	h.byReply[request] = one
 	return latencyHalf{}
 }
 
-// forget removes half a measurement and reports whether it was still there.
-func (h *latencyHalves) forget(request string) bool {
+// remove removes half a measurement and reports whether it was still there.
+func (h *latencyHalves) remove(request string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	_, there := h.waiting[request]
-	delete(h.waiting, request)
+	_, there := h.byReply[request]
+	delete(h.byReply, request)
 	return there
 }
 

@@ -18,7 +18,7 @@ func TestServiceLatency(t *testing.T) {
 	c := b.join("EXP", "worker")
 	measured := func(status core.LatencyStatus, responder *core.Conn, total, service time.Duration) map[string]any {
 		t.Helper()
-		b.system.Measured(&core.Measurement{
+		b.system.RequestMeasured(&core.Measurement{
 			Export: &core.Export{Latency: &core.Latency{Subject: "lat"}}, Exporter: exp, Requester: `{"acc":"APP","rtt":3000}`, RequesterRTT: 3000,
 			Header: []core.SampledHeader{{Name: "x-b3-traceid", Value: "t"}}, Start: time.Now(), Status: status, Responder: responder,
 			Total: total, ServiceTime: service,
@@ -63,7 +63,7 @@ func TestLatencyOfAnotherServersClient(t *testing.T) {
 		b.listen(exp, "lat")
 		halves := []func(){
 			func() {
-				b.system.Measured(&core.Measurement{
+				b.system.RequestMeasured(&core.Measurement{
 					Export: &core.Export{Latency: &core.Latency{Subject: "lat"}}, Exporter: exp, Requester: `{"acc":"APP"}`, RequesterRTT: 300,
 					Start: time.Now(), Status: core.LatencyOK, RemoteRequest: "_R_.a.b.c.T", ServiceTime: 6000, Total: 10_000,
 				})
@@ -93,7 +93,7 @@ func TestLatencyOfSilentServer(t *testing.T) {
 		b := newBench(t, true)
 		exp := b.broker.Account("EXP")
 		b.listen(exp, "lat")
-		b.system.Measured(&core.Measurement{
+		b.system.RequestMeasured(&core.Measurement{
 			Export: &core.Export{Latency: &core.Latency{Subject: "lat"}}, Exporter: exp, Requester: `{"acc":"APP"}`,
 			Start: time.Now(), Status: core.LatencyOK, RemoteRequest: "_R_.a.b.c.T", ServiceTime: 6000, Total: 10_000,
 		})

@@ -24,8 +24,8 @@ func describeCert(c *x509.Certificate) certInfo {
 	return certInfo{Subject: c.Subject.String(), Issuer: c.Issuer.String(), Fingerprint: sum[:], Raw: c.Raw}
 }
 
-// PeerRejected publishes an event saying that the ocsp_peer check rejected a connection of the given kind. [V-4]
-func (s *System) PeerRejected(kind string, peer *x509.Certificate, reason string) {
+// PublishPeerRejected publishes an event saying that the ocsp_peer check rejected a connection of the given kind. [V-4]
+func (s *System) PublishPeerRejected(kind string, peer *x509.Certificate, reason string) {
 	s.publish("$SYS.SERVER."+s.id+".OCSP.PEER.CONN.REJECT", func() any {
 		e := s.newEvent(typePeerReject)
 		e["kind"], e["peer"], e["reason"] = kind, describeCert(peer), reason
@@ -33,9 +33,9 @@ func (s *System) PeerRejected(kind string, peer *x509.Certificate, reason string
 	})
 }
 
-// PeerLinkInvalid publishes an event saying that link, a certificate in the peer's chain, failed the OCSP check.
+// PublishPeerLinkInvalid publishes an event saying that link, a certificate in the peer's chain, failed the OCSP check.
 // [V-4]
-func (s *System) PeerLinkInvalid(peer, link *x509.Certificate, reason string) {
+func (s *System) PublishPeerLinkInvalid(peer, link *x509.Certificate, reason string) {
 	s.publish("$SYS.SERVER."+s.id+".OCSP.PEER.LINK.INVALID", func() any {
 		e := s.newEvent(typeLinkInvalid)
 		e["link"], e["peer"], e["reason"] = describeCert(link), describeCert(peer), reason

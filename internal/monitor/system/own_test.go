@@ -31,9 +31,9 @@ func TestOwnServices(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := b.join("A", "u")
-	c.Regrant(&core.Grant{Account: c.Account(), User: "u", Permissions: perms, Configured: true})
+	c.Regrant(&core.Grant{Account: c.Account(), User: "u", Permissions: perms, Authenticated: true})
 	b.join("B", "v")
-	list, err := b.system.Imports(c.Account())
+	list, err := b.system.ServiceImports(c.Account())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +62,7 @@ func TestOwnServices(t *testing.T) {
 	if !ok || len(stats) != 1 || stats[0].(map[string]any)["acc"] != "A" {
 		t.Errorf("STATZ: %v", stats)
 	}
-	if own, err := b.system.Imports(b.system.Account()); own != nil || err != nil {
+	if own, err := b.system.ServiceImports(b.system.Account()); own != nil || err != nil {
 		t.Errorf("the system account imports %v from itself", own)
 	}
 }

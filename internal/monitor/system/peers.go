@@ -77,8 +77,8 @@ func (p *peerSet) remove(id string) (x Peer, last bool) {
 	return x, last
 }
 
-// timedOut returns the IDs of the servers that have sent no statistics for longer than peerTimeout.
-func (p *peerSet) timedOut() (ids []string) {
+// timedOutIDs returns the IDs of the servers that have sent no statistics for longer than peerTimeout.
+func (p *peerSet) timedOutIDs() (ids []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for id, x := range p.byID {

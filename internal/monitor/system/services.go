@@ -20,12 +20,12 @@ import (
 
 // request is a system request, copied out of its message because the publisher keeps ownership of the message.
 type request struct {
-	subject string
-	reply   string
-	accept  string
-	payload []byte
-	account *core.Account // the requester's account
-	conn    *core.Conn    // the requester's connection; nil if it is on another server
+	subject        string
+	reply          string
+	acceptEncoding string
+	payload        []byte
+	account        *core.Account // the requester's account
+	conn           *core.Conn    // the requester's connection; nil if it is on another server
 }
 
 // handler serves a system request and returns the data for the response, or nil if the response has no data.
@@ -44,7 +44,7 @@ func (s *System) serveRequests(acc *core.Account, subject string, bare bool, a h
 		}
 		r := &request{
 			subject: string(m.Subject), reply: string(m.Reply), payload: bytes.Clone(m.Payload()),
-			accept: string(protocol.HeaderValue(m.Header(), trace.AcceptEncodingHeader)), account: acc, conn: p.Conn(),
+			acceptEncoding: string(protocol.HeaderValue(m.Header(), trace.AcceptEncodingHeader)), account: acc, conn: p.Conn(),
 		}
 		s.jobs.Push(func(p *core.Publisher) { s.sendResponse(p, r, bare, a) })
 		return true
@@ -82,7 +82,7 @@ func (s *System) sendResponse(p *core.Publisher, r *request, bare bool, a handle
 	case !bare:
 		data = envelope{"server": s.serverBlock(), "data": data}
 	}
-	s.send(p, r.account, r.reply, r.accept, nil, data)
+	s.send(p, r.account, r.reply, r.acceptEncoding, nil, data)
 }
 
 // serverFilter selects the servers that are to respond. [M-7]
@@ -302,9 +302,9 @@ func (s *System) accountServices() map[string]handler {
 	}
 }
 
-// Imports returns the service imports from the system account that every other account gets implicitly. They let
+// ServiceImports returns the service imports from the system account that every other account gets implicitly. They let
 // users query their own account and user. [A-20] [M-12] [M-13]
-func (s *System) Imports(acc *core.Account) ([]*core.ServiceImport, error) {
+func (s *System) ServiceImports(acc *core.Account) ([]*core.ServiceImport, error) {
 	if acc == s.account {
 		return nil, nil
 	}
@@ -330,7 +330,7 @@ func (s *System) Imports(acc *core.Account) ([]*core.ServiceImport, error) {
 
 // systemExport is the export of the system account's services. It allows multiple responses to one request, because
 // every server may respond.
-var systemExport = &core.Export{Subject: "$SYS.REQ.>", Service: true, Response: core.ResponseStream}
+var systemExport = &core.Export{Subject: "$SYS.REQ.>", IsService: true, Response: core.ResponseStream}
 
 // userInfoSubject is the subject on which a client requests information about its own user.
 const userInfoSubject = "$SYS.REQ.USER.INFO"

@@ -265,7 +265,7 @@ func TestNoReplySubjectNoResponse(t *testing.T) {
 func TestExplain(t *testing.T) {
 	b := newBench(t, true)
 	asker, exporter := b.broker.Account("A"), b.broker.Account("EXP")
-	im, err := core.NewServiceImport(exporter, "svc.*", "my.*", false, &core.Export{Subject: "svc.*", Service: true})
+	im, err := core.NewServiceImport(exporter, "svc.*", "my.*", false, &core.Export{Subject: "svc.*", IsService: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,11 +8,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// The first STATSZ message is published statszFirst after startup. The interval then doubles until it reaches
+// The first STATSZ message is published firstStatszDelay after startup. The interval then doubles until it reaches
 // statszInterval. [M-9]
 const (
-	statszFirst    = 250 * time.Millisecond
-	statszInterval = 10 * time.Second
+	firstStatszDelay = 250 * time.Millisecond
+	statszInterval   = 10 * time.Second
 )
 
 // Statsz are the statistics that a server publishes regularly.

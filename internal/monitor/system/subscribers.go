@@ -39,8 +39,8 @@ type pendingCounts struct {
 
 // pendingCount is a subscriber count request that is waiting for responses from other servers.
 type pendingCount struct {
-	reply            string // reply subject of the request
-	sum, outstanding int    // subscribers so far, servers that have not responded
+	reply                       string // reply subject of the request
+	subscribers, pendingServers int    // subscribers so far, servers that have not responded
 }
 
 // serveSubscriberCounts starts the service that counts the subscribers of a subject across this server and all other
@@ -77,8 +77,8 @@ func (s *System) serveSubscriberCounts() error {
 		which := string(m.Subject)
 		n, err := strconv.Atoi(string(m.Payload()))
 		return err != nil || s.jobs.Push(func(p *core.Publisher) {
-			if c := s.subscriberCounts.add(which, n); c != nil {
-				s.sendCount(p, c.reply, c.sum)
+			if c := s.subscriberCounts.addResponse(which, n); c != nil {
+				s.sendCount(p, c.reply, c.subscribers)
 			}
 		})
 	}
@@ -95,25 +95,25 @@ func (s *System) serveSubscriberCounts() error {
 // countAllSubscribers counts the local subscribers, requests the counts of the other servers if there are any, and sends the sum
 // to reply.
 func (s *System) countAllSubscribers(p *core.Publisher, i *subscriberQuery, inbox, reply string) {
-	c := &pendingCount{reply: reply, sum: s.countLocalSubscribers(i), outstanding: s.peers.count()}
+	c := &pendingCount{reply: reply, subscribers: s.countLocalSubscribers(i), pendingServers: s.peers.count()}
 	payload, err := json.Marshal(i)
-	if c.outstanding == 0 || err != nil {
-		s.sendCount(p, reply, c.sum)
+	if c.pendingServers == 0 || err != nil {
+		s.sendCount(p, reply, c.subscribers)
 		return
 	}
-	which := s.subscriberCounts.begin(inbox, c)
+	which := s.subscriberCounts.register(inbox, c)
 	p.PublishInternalWithIntent(core.IntentServer, s.account, []byte(serverSubscribersSubject), []byte(which), nil, payload)
 	time.AfterFunc(countTimeout, func() {
 		s.jobs.Push(func(p *core.Publisher) {
-			if c := s.subscriberCounts.end(which); c != nil {
-				s.sendCount(p, c.reply, c.sum)
+			if c := s.subscriberCounts.remove(which); c != nil {
+				s.sendCount(p, c.reply, c.subscribers)
 			}
 		})
 	})
 }
 
-// begin registers the pending count c and returns a unique reply subject for the other servers' responses.
-func (l *pendingCounts) begin(inbox string, c *pendingCount) string {
+// register registers the pending count c and returns a unique reply subject for the other servers' responses.
+func (l *pendingCounts) register(inbox string, c *pendingCount) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.byReply == nil {
@@ -125,25 +125,25 @@ func (l *pendingCounts) begin(inbox string, c *pendingCount) string {
 	return which
 }
 
-// add adds one server's response to a pending count. If no more responses are outstanding, it removes the count and
+// addResponse adds one server's response to a pending count. If no more responses are outstanding, it removes the count and
 // returns it; otherwise it returns nil.
-func (l *pendingCounts) add(which string, n int) *pendingCount {
+func (l *pendingCounts) addResponse(which string, n int) *pendingCount {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.byReply[which]
 	if c == nil {
 		return nil
 	}
-	c.sum += max(0, n)
-	if c.outstanding--; c.outstanding > 0 {
+	c.subscribers += max(0, n)
+	if c.pendingServers--; c.pendingServers > 0 {
 		return nil
 	}
 	delete(l.byReply, which)
 	return c
 }
 
-// end removes a pending count and returns it. It returns nil if the count has already completed.
-func (l *pendingCounts) end(which string) *pendingCount {
+// remove removes a pending count and returns it. It returns nil if the count has already completed.
+func (l *pendingCounts) remove(which string) *pendingCount {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.byReply[which]

@@ -45,9 +45,9 @@ type System struct {
 	watchingServers, statszQueued atomic.Bool
 	peers                         peerSet
 	latencyHalves                 latencyHalves
-	census                        remoteConnTracker
+	remoteConns                   remoteConnTracker
 	subscriberCounts              pendingCounts
-	surveys                       atomic.Uint64 // the number of surveys so far
+	numSurveys                    atomic.Uint64 // the number of surveys so far
 
 	mu   sync.Mutex // guards the field below
 	subs []accountSubscription
@@ -104,14 +104,14 @@ func (s *System) Stop() {
 	s.subs = nil
 }
 
-// LameDuck publishes that the server enters lame duck mode.
-func (s *System) LameDuck() { s.publish("$SYS.SERVER."+s.id+".LAMEDUCK", s.serverBlockEvent) }
+// PublishLameDuck publishes that the server enters lame duck mode.
+func (s *System) PublishLameDuck() { s.publish("$SYS.SERVER."+s.id+".LAMEDUCK", s.serverBlockEvent) }
 
 // loop does the queued work, and publishes statistics regularly. [M-9]
 func (s *System) loop() {
 	defer close(s.done)
 	p := s.broker.NewPublisher(core.KindSystem)
-	wait := statszFirst
+	wait := firstStatszDelay
 	statsz := time.NewTimer(wait)
 	defer statsz.Stop()
 	conns := time.NewTicker(connsInterval)
@@ -123,7 +123,7 @@ func (s *System) loop() {
 		case <-conns.C:
 			s.publishAllConnCounts()
 		case <-statsz.C:
-			s.forgetServers(s.peers.timedOut())
+			s.forgetServers(s.peers.timedOutIDs())
 			s.sendStatsz(p)
 			wait = min(2*wait, statszInterval)
 			statsz.Reset(wait)

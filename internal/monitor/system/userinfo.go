@@ -53,7 +53,7 @@ func (s *System) userInfo(r *request) (any, error) {
 	}
 	if p := u.Permissions; p != nil && g.Permissions.Rules().Responses != nil {
 		r := g.Permissions.Rules().Responses
-		p.Responses = &Responses{Max: cmp.Or(r.Max, access.DefaultResponses), TTL: cmp.Or(r.Expires, access.DefaultResponseExpires)}
+		p.Responses = &Responses{Max: cmp.Or(r.Max, access.DefaultMaxResponses), TTL: cmp.Or(r.Expires, access.DefaultResponseExpires)}
 	}
 	if !g.Expires.IsZero() {
 		u.Expires = time.Until(g.Expires)

@@ -96,10 +96,10 @@ func newBench(t *testing.T, start bool) *bench {
 	now := time.Now()
 	m := monitor.New(monitor.Source{
 		Broker: b.broker, Started: now, Options: func() *conf.Options { return new(conf.Options) },
-		Loaded: func() time.Time { return now }, Digest: func() string { return "" },
-		Info:     func() *protocol.Info { return &protocol.Info{ServerID: "NID", ServerName: "server-one"} },
-		System:   func() *core.Account { return b.account },
-		HTTPPort: func() int { return 0 }, Ready: func() bool { return true },
+		ConfigLoadTime: func() time.Time { return now }, ConfigDigest: func() string { return "" },
+		Info:          func() *protocol.Info { return &protocol.Info{ServerID: "NID", ServerName: "server-one"} },
+		SystemAccount: func() *core.Account { return b.account },
+		HTTPPort:      func() int { return 0 }, IsReady: func() bool { return true },
 	})
 	b.system = system.New(b.broker, b.account, m, b, "NID")
 	b.broker.SetEvents(b.system)
@@ -191,7 +191,7 @@ func (b *bench) join(account, user string) *core.Conn {
 	c := b.broker.NewConn(server, core.KindClient, new(fakePeer))
 	c.SetConnect(&protocol.Connect{Lang: "go", Version: "1.2", User: "said"})
 	c.SetName("client name")
-	if err := c.Admit(&core.Grant{Account: b.broker.Account(account), User: user, Configured: true}); err != nil {
+	if err := c.Admit(&core.Grant{Account: b.broker.Account(account), User: user, Authenticated: true}); err != nil {
 		b.t.Fatal(err)
 	}
 	return c

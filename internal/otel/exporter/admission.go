@@ -33,10 +33,10 @@ type admission struct {
 	log   otlp.Log
 
 	originRate, downstreamRate otlp.RateLimiter
-	current, older             map[messageID]bool
-	since                      time.Time // start of the current generation
+	decisions, olderDecisions  map[messageID]bool
+	generationStart            time.Time // start of the current generation
 
-	refused     int       // messages refused since the overload began
+	numRefused  int       // messages refused since the overload began
 	lastRefused time.Time // zero if there is no overload
 }
 
@@ -50,41 +50,41 @@ type messageID struct {
 // admit reports whether the trace message at p should be converted to spans. hasSpace says whether the send queue can
 // accept another published message.
 func (a *admission) admit(p *spans.Place, hasSpace bool, now time.Time) bool {
-	a.rotate(now)
-	id := messageID{p.Trace, p.Anchor, p.Key}
-	admitted, known := a.current[id]
+	a.rotateGenerations(now)
+	id := messageID{p.Trace, p.Anchor, p.MessageKey}
+	admitted, known := a.decisions[id]
 	if !known {
-		admitted, known = a.older[id]
+		admitted, known = a.olderDecisions[id]
 	}
 	if !known || p.Position == trace.Origin {
-		admitted = hasSpace && a.originRate.Take(a.limit, now)
-		a.current[id] = admitted
+		admitted = hasSpace && a.originRate.Allow(a.limit, now)
+		a.decisions[id] = admitted
 	} else if admitted {
-		admitted = a.downstreamRate.Take(a.limit*serversPerMessage, now)
+		admitted = a.downstreamRate.Allow(a.limit*serversPerMessage, now)
 	}
 	if !admitted {
-		a.refuse(now)
+		a.countRefusal(now)
 	}
 	return admitted
 }
 
-// refuse counts a message that is not exported. It logs a warning for the first such message of an overload. [O-34]
-func (a *admission) refuse(now time.Time) {
+// countRefusal counts a message that is not exported. It logs a warning for the first such message of an overload. [O-34]
+func (a *admission) countRefusal(now time.Time) {
 	if a.lastRefused.IsZero() {
 		a.log.Warnf("Some traced messages are not exported: more of them come than --limit allows, or than the collector takes")
 	}
-	a.refused++
+	a.numRefused++
 	a.lastRefused = now
 }
 
-// rotate begins a new generation of decisions when the current one is old or full, and
+// rotateGenerations begins a new generation of decisions when the current one is old or full, and
 // logs the end of an overload.
-func (a *admission) rotate(now time.Time) {
+func (a *admission) rotateGenerations(now time.Time) {
 	if !a.lastRefused.IsZero() && now.Sub(a.lastRefused) > overloadQuietPeriod {
-		a.log.Noticef("All traced messages are exported again; left out: %d", a.refused)
-		a.refused, a.lastRefused = 0, time.Time{}
+		a.log.Noticef("All traced messages are exported again; left out: %d", a.numRefused)
+		a.numRefused, a.lastRefused = 0, time.Time{}
 	}
-	if a.current == nil || len(a.current) >= maxDecisions || now.Sub(a.since) >= decisionRetention {
-		a.older, a.current, a.since = a.current, make(map[messageID]bool), now
+	if a.decisions == nil || len(a.decisions) >= maxDecisions || now.Sub(a.generationStart) >= decisionRetention {
+		a.olderDecisions, a.decisions, a.generationStart = a.decisions, make(map[messageID]bool), now
 	}
 }

@@ -36,8 +36,8 @@ type Options struct {
 	Version string // midge's version
 	Log     otlp.Log
 
-	// Verbose, if not nil, is called for each trace message with a text that says whether the message was exported.
-	Verbose func(m *trace.Message, what string)
+	// OnMessage, if not nil, is called for each trace message with a text that says whether the message was exported.
+	OnMessage func(m *trace.Message, what string)
 
 	// Shared must be set if several exporters divide the trace messages among themselves.
 	Shared bool
@@ -69,18 +69,18 @@ type Exporter struct {
 	bufferedBytes int
 	unsent        []unsentSpans // spans that did not fit into the sender's queue
 	unsentBytes   int
-	register      spans.Register
+	register      spans.Registry
 	maker         spans.Maker
 	admission     admission
 }
 
 // bufferedMessage is a trace message that is buffered so that the trace messages of upstream servers have time to arrive.
 type bufferedMessage struct {
-	message *trace.Message
-	place   spans.Place
-	bytes   int
-	arrived time.Time
-	done    func()
+	message   *trace.Message
+	place     spans.Place
+	bytes     int
+	arrivedAt time.Time
+	done      func()
 }
 
 // unsentSpans holds the spans of a trace message that did not fit into the sender's queue and will be offered to it again.
@@ -96,8 +96,8 @@ func New(s *otlp.Settings, o Options) *Exporter {
 	own.Interval = s.Interval / 10
 	x := &Exporter{
 		settings: s, opts: o, closing: make(chan struct{}),
-		sender:    otlp.NewSender(&own, otlp.Options{Agent: o.Version, Log: o.Log, RetryForever: o.RetryForever, Transport: o.Transport}),
-		register:  spans.Register{Shared: o.Shared},
+		sender:    otlp.NewSender(&own, otlp.Options{Version: o.Version, Log: o.Log, RetryForever: o.RetryForever, Transport: o.Transport}),
+		register:  spans.Registry{Shared: o.Shared},
 		admission: admission{limit: s.Limit, log: o.Log},
 		maker: spans.Maker{
 			Version: o.Version, Service: s.Service, Attributes: s.Attributes,
@@ -131,7 +131,7 @@ func (x *Exporter) Add(in Message) {
 		x.skipMessage(m, in.Done, "its account is not exported")
 		return
 	}
-	h := bufferedMessage{message: m, place: place, bytes: m.Memory(), arrived: time.Now(), done: in.Done}
+	h := bufferedMessage{message: m, place: place, bytes: m.Memory(), arrivedAt: time.Now(), done: in.Done}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.unsentBytes > maxBufferedBytes {
@@ -173,7 +173,7 @@ func (x *Exporter) run() {
 func (x *Exporter) flush(before time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.admission.rotate(time.Now())
+	x.admission.rotateGenerations(time.Now())
 	waiting := x.unsent
 	x.unsent, x.unsentBytes = nil, 0
 	for _, u := range waiting {
@@ -189,7 +189,7 @@ func (x *Exporter) flush(before time.Time) {
 func (x *Exporter) takeBuffered(before time.Time) []bufferedMessage {
 	due := make(map[trace.TraceID]bool)
 	for i := range x.buffered {
-		if h := &x.buffered[i]; before.IsZero() || h.arrived.Before(before) {
+		if h := &x.buffered[i]; before.IsZero() || h.arrivedAt.Before(before) {
 			due[h.place.Trace] = true
 		}
 	}
@@ -215,11 +215,11 @@ func (x *Exporter) export(list []bufferedMessage) {
 	slices.SortStableFunc(list, func(a, b bufferedMessage) int { return spans.ByPosition(a.message, b.message) })
 	for i := range list {
 		h := &list[i]
-		if !x.admission.admit(&h.place, h.done != nil || x.sender.HasSpace("", 0, 0), h.arrived) {
+		if !x.admission.admit(&h.place, h.done != nil || x.sender.HasSpace("", 0, 0), h.arrivedAt) {
 			x.skipMessage(h.message, h.done, "too many messages a second, or too many spans that wait")
 			continue
 		}
-		ids, ok := x.register.EnterAt(h.message, &h.place, h.arrived)
+		ids, ok := x.register.AssignIDsAt(h.message, &h.place, h.arrivedAt)
 		if !ok {
 			x.skipMessage(h.message, h.done, "it came twice")
 			continue
@@ -250,7 +250,7 @@ func (x *Exporter) sendSpans(made *tracepb.ResourceSpans, done func()) {
 		x.unsentBytes += otlp.Size(made)
 		return
 	}
-	x.admission.refuse(time.Now())
+	x.admission.countRefusal(time.Now())
 }
 
 // skipMessage drops a message that is not exported.
@@ -262,7 +262,7 @@ func (x *Exporter) skipMessage(m *trace.Message, done func(), why string) {
 }
 
 func (x *Exporter) reportMessage(m *trace.Message, what string) {
-	if x.opts.Verbose != nil {
-		x.opts.Verbose(m, what)
+	if x.opts.OnMessage != nil {
+		x.opts.OnMessage(m, what)
 	}
 }

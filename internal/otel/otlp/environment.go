@@ -168,14 +168,14 @@ func parseMillis(s string) (time.Duration, error) {
 	return time.Duration(n) * time.Millisecond, nil
 }
 
-// maxCount is the largest queue or batch size, in spans, that an environment variable may set. Queues and batches are
+// maxEnvCount is the largest queue or batch size, in spans, that an environment variable may set. Queues and batches are
 // also limited in bytes.
-const maxCount = 1 << 20
+const maxEnvCount = 1 << 20
 
 func parseCount(s string) (int, error) {
 	n, err := strconv.Atoi(s)
-	if err != nil || n <= 0 || n > maxCount {
-		return 0, fmt.Errorf("it has to be a number from 1 to %d", maxCount)
+	if err != nil || n <= 0 || n > maxEnvCount {
+		return 0, fmt.Errorf("it has to be a number from 1 to %d", maxEnvCount)
 	}
 	return n, nil
 }

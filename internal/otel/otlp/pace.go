@@ -23,12 +23,12 @@ func (a *response) isConfigError() bool {
 	case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound:
 		return true
 	}
-	return a.status/100 == 3 || a.html
+	return a.status/100 == 3 || a.isHTML
 }
 
 // isAccepted reports whether the collector accepted the request. An HTML response does not count, because it means
 // that the address belongs to some other web server.
-func (a *response) isAccepted() bool { return a.status/100 == 2 && !a.html }
+func (a *response) isAccepted() bool { return a.status/100 == 2 && !a.isHTML }
 
 // Delays before a failed batch is retried: the first and the longest backoff, and the longest Retry-After that is
 // honored. [O-31]
@@ -76,15 +76,15 @@ const batchGrowInterval = 10 * time.Minute
 type batchSize struct {
 	configured int
 	reduced    int // reduced size; 0 if the configured size applies
-	changed    time.Time
+	changedAt  time.Time
 }
 
 func (b *batchSize) current(now time.Time) int {
 	if b.reduced == 0 {
 		return b.configured
 	}
-	if now.Sub(b.changed) >= batchGrowInterval {
-		b.reduced, b.changed = 2*b.reduced, now
+	if now.Sub(b.changedAt) >= batchGrowInterval {
+		b.reduced, b.changedAt = 2*b.reduced, now
 	}
 	if b.reduced >= b.configured {
 		b.reduced = 0
@@ -95,5 +95,5 @@ func (b *batchSize) current(now time.Time) int {
 
 // shrink halves the batch size after the collector rejected a request with the given number of spans as too large.
 func (b *batchSize) shrink(spans int, now time.Time) {
-	b.reduced, b.changed = max(1, min(b.current(now), spans)/2), now
+	b.reduced, b.changedAt = max(1, min(b.current(now), spans)/2), now
 }

@@ -14,10 +14,10 @@ const (
 	maxQueueBytes = 16 << 20
 	maxBatchBytes = 1 << 20
 
-	// maxSharedBytes is the largest backlog that an account may have and still share a request with other accounts. A
+	// maxSharedBatchBytes is the largest backlog that an account may have and still share a request with other accounts. A
 	// larger backlog is sent in a request of its own, because a collector that refuses an oversized request drops all
 	// spans in it. [O-36]
-	maxSharedBytes = 64 << 10
+	maxSharedBatchBytes = 64 << 10
 )
 
 // Outcome is the final result of sending spans to the collector.
@@ -34,9 +34,9 @@ const (
 
 // submission tracks the spans of one call to Add until each of them has an outcome.
 type submission struct {
-	unsettled int
-	worst     Outcome
-	done      func(Outcome)
+	pendingSpans int
+	worstOutcome Outcome
+	done         func(Outcome)
 }
 
 // queuedSpan is a queued span, together with its resource and scope.
@@ -45,7 +45,7 @@ type queuedSpan struct {
 	resourceSpans *tracepb.ResourceSpans
 	scope         *tracepb.ScopeSpans
 	bytes         int
-	added         time.Time
+	addedAt       time.Time
 	submission    *submission
 }
 
@@ -87,17 +87,17 @@ func (q *queue) add(account string, rs *tracepb.ResourceSpans, now time.Time, ba
 	var more Load
 	for _, scope := range rs.ScopeSpans {
 		for _, s := range scope.Spans {
-			e := queuedSpan{span: s, resourceSpans: rs, scope: scope, bytes: proto.Size(s), added: now, submission: m}
+			e := queuedSpan{span: s, resourceSpans: rs, scope: scope, bytes: proto.Size(s), addedAt: now, submission: m}
 			list, more = append(list, e), more.Plus(Load{1, e.bytes})
 		}
 	}
-	if m.unsettled = len(list); len(list) == 0 {
+	if m.pendingSpans = len(list); len(list) == 0 {
 		return true, false
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	l := q.byAccount[account]
-	if !MayQueue(l.load(), more, q.freeLocked()) {
+	if !MayQueue(l.load(), more, q.freeSpaceLocked()) {
 		return false, false
 	}
 	if l == nil {
@@ -112,7 +112,7 @@ func (q *queue) add(account string, rs *tracepb.ResourceSpans, now time.Time, ba
 	return true, before.Count == 0 || before.Count/batch != q.total.Count/batch || before.Bytes/maxBatchBytes != q.total.Bytes/maxBatchBytes
 }
 
-func (q *queue) freeLocked() Load { return Load{q.maxSpans, maxQueueBytes}.Minus(q.total) }
+func (q *queue) freeSpaceLocked() Load { return Load{q.maxSpans, maxQueueBytes}.Minus(q.total) }
 
 // takeBatch removes and returns the next batch, with at most maxSpans spans. If no batch is due yet, it returns nil
 // and the time until the oldest span is due. That time is negative if the queue is empty.
@@ -123,15 +123,15 @@ func (q *queue) takeBatch(maxSpans int, interval time.Duration, now time.Time) (
 		return nil, -1
 	}
 	if q.total.Count < maxSpans && q.total.Bytes <= maxBatchBytes {
-		oldest := slices.MinFunc(q.accounts, func(a, b *accountQueue) int { return a.entries[0].added.Compare(b.entries[0].added) })
-		if wait := oldest.entries[0].added.Add(interval).Sub(now); wait > 0 {
+		oldest := slices.MinFunc(q.accounts, func(a, b *accountQueue) int { return a.entries[0].addedAt.Compare(b.entries[0].addedAt) })
+		if wait := oldest.entries[0].addedAt.Add(interval).Sub(now); wait > 0 {
 			return nil, wait
 		}
 	}
 	var batch []queuedSpan
 	for bytes := 0; len(q.accounts) > 0 && len(batch) < maxSpans; {
 		l := q.accounts[0]
-		alone := l.bytes > maxSharedBytes
+		alone := l.bytes > maxSharedBatchBytes
 		if len(batch) > 0 && (alone || bytes+l.bytes > maxBatchBytes) {
 			break
 		}
@@ -166,7 +166,7 @@ func (q *queue) rotateLocked(taken Load) {
 func (q *queue) hasSpace(account string, own, all int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return MayAdmit(q.byAccount[account].load().Plus(Load{Count: own}), q.freeLocked().Minus(Load{Count: all}))
+	return MayAdmit(q.byAccount[account].load().Plus(Load{Count: own}), q.freeSpaceLocked().Minus(Load{Count: all}))
 }
 
 func (q *queue) len() int {
@@ -188,11 +188,11 @@ func reportOutcome(batch []queuedSpan, o Outcome, rejected int) {
 	for i := range batch {
 		m := batch[i].submission
 		if o == Sent && i >= len(batch)-rejected {
-			m.worst = max(m.worst, Rejected)
+			m.worstOutcome = max(m.worstOutcome, Rejected)
 		}
-		m.worst = max(m.worst, o)
-		if m.unsettled--; m.unsettled == 0 && m.done != nil {
-			m.done(m.worst)
+		m.worstOutcome = max(m.worstOutcome, o)
+		if m.pendingSpans--; m.pendingSpans == 0 && m.done != nil {
+			m.done(m.worstOutcome)
 		}
 	}
 }

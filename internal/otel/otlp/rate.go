@@ -8,23 +8,23 @@ import (
 // RateLimiter is a token bucket that limits how many messages are exported per second. It saves up at most one second's
 // worth of tokens. The zero value is ready to use, and it is safe for concurrent use. [O-36]
 type RateLimiter struct {
-	mu     sync.Mutex
-	tokens float64
-	last   time.Time
+	mu         sync.Mutex
+	tokens     float64
+	lastRefill time.Time
 }
 
-// Take reports whether one more message is within the limit, and if so counts it. A negative limit means unlimited.
-func (r *RateLimiter) Take(limit int, now time.Time) bool {
+// Allow reports whether one more message is within the limit, and if so counts it. A negative limit means unlimited.
+func (r *RateLimiter) Allow(limit int, now time.Time) bool {
 	if limit < 0 {
 		return true
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	full := float64(limit)
-	if r.tokens += now.Sub(r.last).Seconds() * full; r.tokens > full || r.last.IsZero() {
+	if r.tokens += now.Sub(r.lastRefill).Seconds() * full; r.tokens > full || r.lastRefill.IsZero() {
 		r.tokens = full
 	}
-	r.last = now
+	r.lastRefill = now
 	if r.tokens < 1 {
 		return false
 	}

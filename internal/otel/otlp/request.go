@@ -20,18 +20,18 @@ import (
 
 // Limits on the size of a response's body and headers, in bytes. [O-31]
 const (
-	maxResponse        = 4 << 20
-	maxResponseHeaders = 64 << 10
+	maxResponseBytes       = 4 << 20
+	maxResponseHeaderBytes = 64 << 10
 )
 
 // target holds the collector's address and everything else needed to post spans to it. Each new configuration creates
 // a new target. Only the sender's goroutine uses it.
 type target struct {
-	settings  *Settings
-	agent     string
-	transport http.RoundTripper
-	secrets   secrets
-	zip       *gzip.Writer // reused, because a gzip.Writer is far larger than a request
+	settings   *Settings
+	userAgent  string
+	transport  http.RoundTripper
+	secrets    secrets
+	gzipWriter *gzip.Writer // reused, because a gzip.Writer is far larger than a request
 }
 
 // newTransport makes a transport with a single connection. [O-30] [O-31]
@@ -42,19 +42,19 @@ func newTransport(c *tls.Config) *http.Transport {
 		TLSHandshakeTimeout:    10 * time.Second,
 		MaxConnsPerHost:        1,
 		IdleConnTimeout:        30 * time.Second, // shorter than the idle timeout of collectors
-		MaxResponseHeaderBytes: maxResponseHeaders,
+		MaxResponseHeaderBytes: maxResponseHeaderBytes,
 		DisableCompression:     true,
 	}
 }
 
 // response is a collector's response to a batch.
 type response struct {
-	status     int // HTTP status; 0 if no response arrived
-	err        error
-	retryAfter string
-	rejected   int    // number of spans rejected in a partial success
-	errorText  string // human-readable error text, usually from the collector
-	html       bool   // the body is HTML, so the server is not a collector
+	status        int // HTTP status; 0 if no response arrived
+	err           error
+	retryAfter    string
+	rejectedSpans int    // number of spans rejected in a partial success
+	errorText     string // human-readable error text, usually from the collector
+	isHTML        bool   // the body is HTML, so the server is not a collector
 }
 
 // post sends a batch once and waits for the response.
@@ -92,7 +92,7 @@ func (t *target) setHeaders(req *http.Request) {
 		req.Header.Set(name, value)
 	}
 	req.Header.Set("Content-Type", "application/x-protobuf")
-	req.Header.Set("User-Agent", "midge-otlp-go/"+t.agent)
+	req.Header.Set("User-Agent", "midge-otlp-go/"+t.userAgent)
 	if t.settings.Compression == conf.OTLPGzip {
 		req.Header.Set("Content-Encoding", "gzip")
 	}
@@ -101,15 +101,15 @@ func (t *target) setHeaders(req *http.Request) {
 // compress returns body compressed with gzip. The errors cannot occur, because the output is a bytes.Buffer.
 func (t *target) compress(body []byte) []byte {
 	out := bytes.NewBuffer(make([]byte, 0, len(body)/4+64))
-	if t.zip == nil {
-		t.zip = gzip.NewWriter(out)
+	if t.gzipWriter == nil {
+		t.gzipWriter = gzip.NewWriter(out)
 	} else {
-		t.zip.Reset(out)
+		t.gzipWriter.Reset(out)
 	}
-	if _, err := t.zip.Write(body); err != nil {
+	if _, err := t.gzipWriter.Write(body); err != nil {
 		return nil
 	}
-	if err := t.zip.Close(); err != nil {
+	if err := t.gzipWriter.Close(); err != nil {
 		return nil
 	}
 	return out.Bytes()
@@ -137,24 +137,24 @@ func newRequest(batch []queuedSpan) *collectorpb.ExportTraceServiceRequest {
 // readResponse reads a response, which is not trusted.
 func readResponse(res *http.Response) response {
 	a := response{status: res.StatusCode, retryAfter: res.Header.Get("Retry-After")}
-	body, err := io.ReadAll(io.LimitReader(res.Body, maxResponse+1))
+	body, err := io.ReadAll(io.LimitReader(res.Body, maxResponseBytes+1))
 	switch {
-	case len(body) > maxResponse:
+	case len(body) > maxResponseBytes:
 		// Treat an oversized response as a refusal, regardless of its status.
 		a.status = http.StatusBadRequest
-		a.errorText = fmt.Sprintf("a response of more than %d MiB", maxResponse>>20)
+		a.errorText = fmt.Sprintf("a response of more than %d MiB", maxResponseBytes>>20)
 		return a
 	case err != nil:
 		return response{err: err}
 	}
-	a.html = bytes.HasPrefix([]byte(res.Header.Get("Content-Type")), []byte("text/html"))
+	a.isHTML = bytes.HasPrefix([]byte(res.Header.Get("Content-Type")), []byte("text/html"))
 	if a.status/100 != 2 {
 		a.errorText = statusText(body)
 		return a
 	}
 	var done collectorpb.ExportTraceServiceResponse
 	if proto.Unmarshal(body, &done) == nil {
-		a.rejected = int(max(0, done.GetPartialSuccess().GetRejectedSpans()))
+		a.rejectedSpans = int(max(0, done.GetPartialSuccess().GetRejectedSpans()))
 		a.errorText = done.GetPartialSuccess().GetErrorMessage()
 	}
 	return a

@@ -19,8 +19,8 @@ type Log interface {
 
 // Options configure the parts of a Sender that Settings does not cover.
 type Options struct {
-	// Agent is the version of midge, for the User-Agent.
-	Agent string
+	// Version is the version of midge, for the User-Agent.
+	Version string
 
 	Log Log
 
@@ -42,16 +42,16 @@ type Sender struct {
 	ctx   context.Context // canceled when the timeout of Close expires
 	stop  context.CancelFunc
 
-	queue   queue
-	target  atomic.Pointer[target]
-	closing atomic.Pointer[time.Time] // deadline set by Close; nil until Close is called
-	counts  [numOutcomes]atomic.Int64
+	queue         queue
+	target        atomic.Pointer[target]
+	closeDeadline atomic.Pointer[time.Time] // deadline set by Close; nil until Close is called
+	counts        [numOutcomes]atomic.Int64
 
 	// Owned by run.
-	current *target // target of the latest request
-	retry   retryState
-	size    batchSize
-	outage  outage
+	currentTarget *target // target of the latest request
+	retry         retryState
+	batchSize     batchSize
+	outage        outage
 }
 
 // NewSender starts a sender. The caller has to close it.
@@ -65,7 +65,7 @@ func NewSender(s *Settings, o Options) *Sender {
 
 // Configure replaces the settings. Spans that are already queued are sent to the new address. [O-13]
 func (s *Sender) Configure(next *Settings) {
-	t := &target{settings: next, agent: s.opts.Agent, transport: s.opts.Transport, secrets: newSecrets(next)}
+	t := &target{settings: next, userAgent: s.opts.Version, transport: s.opts.Transport, secrets: newSecrets(next)}
 	if t.transport == nil {
 		t.transport = newTransport(next.TLS)
 	}
@@ -77,12 +77,12 @@ func (s *Sender) Configure(next *Settings) {
 // Add queues spans and reports whether they all fit; if they do not, none are queued. The caller must not modify the
 // spans afterwards. If done is not nil, the sender's goroutine calls it once with the outcome of the spans.
 func (s *Sender) Add(spans *tracepb.ResourceSpans, done func(Outcome)) bool {
-	return s.AddFor("", spans, done)
+	return s.AddForAccount("", spans, done)
 }
 
-// AddFor is like Add, but charges the spans to an account. Each account may use only a share of the queue.
-func (s *Sender) AddFor(account string, spans *tracepb.ResourceSpans, done func(Outcome)) bool {
-	if s.closing.Load() != nil {
+// AddForAccount is like Add, but charges the spans to an account. Each account may use only a share of the queue.
+func (s *Sender) AddForAccount(account string, spans *tracepb.ResourceSpans, done func(Outcome)) bool {
+	if s.closeDeadline.Load() != nil {
 		return false
 	}
 	taken, look := s.queue.add(account, spans, time.Now(), s.target.Load().settings.Batch, done)
@@ -108,7 +108,7 @@ func (s *Sender) Count(o Outcome) int64 { return s.counts[o].Load() }
 // expired. [O-33]
 func (s *Sender) Close(timeout time.Duration) {
 	end := time.Now().Add(timeout)
-	s.closing.Store(&end)
+	s.closeDeadline.Store(&end)
 	s.wakeUp()
 	timer := time.AfterFunc(timeout, s.stop)
 	defer timer.Stop()
@@ -125,17 +125,17 @@ func (s *Sender) wakeUp() {
 
 // run sends batches until the sender is closed and the queue empty.
 func (s *Sender) run() {
-	defer s.closeIdle()
+	defer s.closeIdleConns()
 	for {
-		// Read closing before taking a batch. AddFor checks closing before it queues spans, so spans added before
+		// Read closing before taking a batch. AddForAccount checks closing before it queues spans, so spans added before
 		// Close are not missed.
-		closing := s.closing.Load() != nil
+		closing := s.closeDeadline.Load() != nil
 		s.applyTarget()
-		interval := s.current.settings.Interval
+		interval := s.currentTarget.settings.Interval
 		if closing {
 			interval = 0
 		}
-		batch, wait := s.queue.takeBatch(s.size.current(time.Now()), interval, time.Now())
+		batch, wait := s.queue.takeBatch(s.batchSize.current(time.Now()), interval, time.Now())
 		switch {
 		case batch != nil:
 			s.sendBatch(batch)
@@ -151,18 +151,18 @@ func (s *Sender) run() {
 // applyTarget switches to a new configuration, if there is one, and resets the backoff and the batch size.
 func (s *Sender) applyTarget() {
 	t := s.target.Load()
-	if t == s.current {
+	if t == s.currentTarget {
 		return
 	}
-	s.closeIdle()
-	s.current, s.retry, s.size = t, retryState{}, batchSize{configured: t.settings.Batch}
+	s.closeIdleConns()
+	s.currentTarget, s.retry, s.batchSize = t, retryState{}, batchSize{configured: t.settings.Batch}
 }
 
-func (s *Sender) closeIdle() {
-	if s.current == nil || s.opts.Transport != nil {
+func (s *Sender) closeIdleConns() {
+	if s.currentTarget == nil || s.opts.Transport != nil {
 		return
 	}
-	if t, ok := s.current.transport.(*http.Transport); ok {
+	if t, ok := s.currentTarget.transport.(*http.Transport); ok {
 		t.CloseIdleConnections()
 	}
 }
@@ -181,29 +181,29 @@ func (s *Sender) sleep(wait time.Duration) {
 	}
 }
 
-// giveUpAfter is how long a batch is retried before it is dropped. [O-31]
-const giveUpAfter = time.Minute
+// retryTimeout is how long a batch is retried before it is dropped. [O-31]
+const retryTimeout = time.Minute
 
 // sendBatch sends a batch, and retries it after temporary failures.
 func (s *Sender) sendBatch(batch []queuedSpan) {
 	var first time.Time
 	for {
 		if !s.waitForBackoff() {
-			s.settle(batch, Expired, 0)
+			s.recordOutcome(batch, Expired, 0)
 			return
 		}
 		if first.IsZero() {
 			first = time.Now()
 		}
-		a := s.current.post(s.ctx, batch)
+		a := s.currentTarget.post(s.ctx, batch)
 		if !a.isRetryable() && !(s.opts.RetryForever && a.isConfigError()) {
 			s.finishBatch(batch, a)
 			return
 		}
 		s.retry.postpone(a, time.Now())
-		s.outage.begin(s.opts.Log, s.current, a)
-		if s.closing.Load() != nil || !s.opts.RetryForever && s.retry.notBefore.Sub(first) > giveUpAfter {
-			s.settle(batch, Expired, 0)
+		s.outage.begin(s.opts.Log, s.currentTarget, a)
+		if s.closeDeadline.Load() != nil || !s.opts.RetryForever && s.retry.notBefore.Sub(first) > retryTimeout {
+			s.recordOutcome(batch, Expired, 0)
 			return
 		}
 	}
@@ -221,7 +221,7 @@ func (s *Sender) waitForBackoff() bool {
 		case wait <= 0:
 			return true
 		}
-		if end := s.closing.Load(); end != nil {
+		if end := s.closeDeadline.Load(); end != nil {
 			if !s.retry.fromRetryAfter {
 				// While closing, skip the sender's own backoff. Only a Retry-After from the collector is honored.
 				return true
@@ -238,30 +238,30 @@ func (s *Sender) waitForBackoff() bool {
 func (s *Sender) finishBatch(batch []queuedSpan, a response) {
 	if !a.isAccepted() {
 		if a.status == http.StatusRequestEntityTooLarge {
-			s.size.shrink(len(batch), time.Now())
+			s.batchSize.shrink(len(batch), time.Now())
 		}
-		s.outage.begin(s.opts.Log, s.current, a)
-		s.settle(batch, Refused, 0)
+		s.outage.begin(s.opts.Log, s.currentTarget, a)
+		s.recordOutcome(batch, Refused, 0)
 		return
 	}
 	s.retry = retryState{}
-	rejected := min(a.rejected, len(batch))
+	rejected := min(a.rejectedSpans, len(batch))
 	if rejected > 0 {
-		s.outage.begin(s.opts.Log, s.current, a)
+		s.outage.begin(s.opts.Log, s.currentTarget, a)
 	}
-	s.settle(batch, Sent, rejected)
+	s.recordOutcome(batch, Sent, rejected)
 	if rejected == 0 {
 		s.outage.end(s.opts.Log, "Spans reach the collector again")
 	}
 }
 
-// settle adds the outcome of a batch to the counters, and reports it to the done callbacks that were passed to Add.
-func (s *Sender) settle(batch []queuedSpan, o Outcome, rejected int) {
+// recordOutcome adds the outcome of a batch to the counters, and reports it to the done callbacks that were passed to Add.
+func (s *Sender) recordOutcome(batch []queuedSpan, o Outcome, rejected int) {
 	s.counts[o].Add(int64(len(batch) - rejected))
 	s.counts[Rejected].Add(int64(rejected))
 	if o != Sent {
-		s.outage.lost += len(batch)
+		s.outage.lostSpans += len(batch)
 	}
-	s.outage.lost += rejected
+	s.outage.lostSpans += rejected
 	reportOutcome(batch, o, rejected)
 }

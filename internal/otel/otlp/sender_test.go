@@ -128,7 +128,7 @@ type bench struct {
 
 func start(t *testing.T, given conf.OTLP, replies ...reply) *bench {
 	b := &bench{collector: &collector{t: t, start: time.Now(), replies: replies}, log: new(testutil.Log)}
-	b.Sender = NewSender(settings(t, given), Options{Agent: "1.2", Log: b.log, Transport: b.collector})
+	b.Sender = NewSender(settings(t, given), Options{Version: "1.2", Log: b.log, Transport: b.collector})
 	return b
 }
 
@@ -185,19 +185,19 @@ func TestResponses(t *testing.T) {
 	}{
 		"taken":                 {[]reply{{status: 200}}, "sent 2 rejected 0 refused 0 expired 0", 2, ""},
 		"accepted":              {[]reply{{status: 202}}, "sent 2 rejected 0 refused 0 expired 0", 2, ""},
-		"a partial success":     {[]reply{{status: 200, body: partial(1, "too old")}, {status: 200}}, "sent 1 rejected 1 refused 0 expired 0", 2, `it answers 200 "too old"`},
+		"a partial success":     {[]reply{{status: 200, body: partial(1, "too old")}, {status: 200}}, "sent 1 rejected 1 refused 0 expired 0", 2, `it responds with 200 "too old"`},
 		"more rejected than is": {[]reply{{status: 200, body: partial(1<<40, "")}, {status: 200}}, "sent 1 rejected 1 refused 0 expired 0", 2, "it rejected some"},
 		"a web page":            {[]reply{{status: 200, kind: "text/html; charset=utf-8"}}, "sent 0 rejected 0 refused 2 expired 0", 2, `is "url" in "otlp" the address of a collector?`},
-		"busy for a while":      {[]reply{{status: 503}, {status: 429}, {status: 502}, {status: 504}, {status: 200}}, "sent 2 rejected 0 refused 0 expired 0", 6, "it answers 503"},
+		"busy for a while":      {[]reply{{status: 503}, {status: 429}, {status: 502}, {status: 504}, {status: 200}}, "sent 2 rejected 0 refused 0 expired 0", 6, "it responds with 503"},
 		"cut":                   {[]reply{{}, {status: 200}}, "sent 2 rejected 0 refused 0 expired 0", 3, `"unexpected EOF"`},
 		"silent for a while":    {[]reply{{delay: time.Hour}, {status: 200}}, "sent 2 rejected 0 refused 0 expired 0", 3, "no response within 10s"},
-		"bad data":              {[]reply{{status: 400, body: []byte("what?\n")}}, "sent 0 rejected 0 refused 2 expired 0", 2, `it answers 400 "what?"`},
-		"an error of its own":   {[]reply{{status: 500}}, "sent 0 rejected 0 refused 2 expired 0", 2, "it answers 500"},
+		"bad data":              {[]reply{{status: 400, body: []byte("what?\n")}}, "sent 0 rejected 0 refused 2 expired 0", 2, `it responds with 400 "what?"`},
+		"an error of its own":   {[]reply{{status: 500}}, "sent 0 rejected 0 refused 2 expired 0", 2, "it responds with 500"},
 		"another server":        {[]reply{{status: 404}}, "sent 0 rejected 0 refused 2 expired 0", 2, `is "url" in "otlp" the address of a collector?`},
 		"a stranger":            {[]reply{{status: 401}}, "sent 0 rejected 0 refused 2 expired 0", 2, `look at "headers"`},
 		"moved":                 {[]reply{{status: 307}}, "sent 0 rejected 0 refused 2 expired 0", 2, "redirects are not followed"},
 		"too much to say":       {[]reply{{status: 200, body: make([]byte, 10<<20)}}, "sent 0 rejected 0 refused 2 expired 0", 2, "a response of more than 4 MiB"},
-		"nonsense":              {[]reply{{status: 400, body: []byte("\x12\xff\xff\xff\xff\x7f")}}, "sent 0 rejected 0 refused 2 expired 0", 2, "it answers 400"},
+		"nonsense":              {[]reply{{status: 400, body: []byte("\x12\xff\xff\xff\xff\x7f")}}, "sent 0 rejected 0 refused 2 expired 0", 2, "it responds with 400"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

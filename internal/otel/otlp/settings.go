@@ -24,12 +24,12 @@ type Settings struct {
 
 // Defaults for settings that neither the configuration nor the environment provides. [otel.md 3]
 const (
-	defaultURL      = "http://localhost:4318"
-	defaultTimeout  = 10 * time.Second
-	defaultLimit    = 100
-	defaultInterval = time.Second
-	defaultQueue    = 4096
-	defaultBatch    = 512
+	defaultURL       = "http://localhost:4318"
+	defaultTimeout   = 10 * time.Second
+	defaultRateLimit = 100
+	defaultInterval  = time.Second
+	defaultQueueSize = 4096
+	defaultBatchSize = 512
 )
 
 // Resolve fills each unset key of the configuration from the environment, or else from the defaults. The
@@ -72,10 +72,10 @@ func (s *Settings) fillDefaults() {
 	}
 	setIfZero(&s.Compression, conf.OTLPGzip)
 	setIfZero(&s.Timeout, defaultTimeout)
-	setIfZero(&s.Limit, defaultLimit)
+	setIfZero(&s.Limit, defaultRateLimit)
 	setIfZero(&s.Interval, defaultInterval)
-	setIfZero(&s.Queue, defaultQueue)
-	setIfZero(&s.Batch, defaultBatch)
+	setIfZero(&s.Queue, defaultQueueSize)
+	setIfZero(&s.Batch, defaultBatchSize)
 	s.Batch = min(s.Batch, s.Queue)
 }
 

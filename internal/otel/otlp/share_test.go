@@ -35,13 +35,13 @@ func TestQueueKeepsSpaceForEachAccount(t *testing.T) {
 func TestAccountsTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := start(t, conf.OTLP{}, reply{status: 503}, reply{status: 200}, reply{status: 413}, reply{status: 200})
-		b.AddFor("A", spans("first"), nil)
+		b.AddForAccount("A", spans("first"), nil)
 		<-time.After(time.Second + time.Millisecond) // it waits for another try
 		large := strings.Repeat("a", 600_000)
 		for range 3 {
-			b.AddFor("A", spans(large), nil)
+			b.AddForAccount("A", spans(large), nil)
 		}
-		b.AddFor("B", spans("b"), nil)
+		b.AddForAccount("B", spans("b"), nil)
 		<-time.After(time.Minute)
 		b.Close(time.Second)
 		var got []string

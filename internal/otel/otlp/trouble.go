@@ -11,13 +11,13 @@ import (
 // outage tracks an ongoing failure to deliver spans to the collector, so that the failure is logged only when it
 // starts and when it ends. [O-34]
 type outage struct {
-	kind string // kind of the latest failure; empty if there is none
-	lost int    // number of spans lost during the failure
+	kind      string // kind of the latest failure; empty if there is none
+	lostSpans int    // number of spans lost during the failure
 }
 
 // begin logs a failure, unless the last one was of the same kind and at the same address.
 func (t *outage) begin(log Log, to *target, a response) {
-	kind := fmt.Sprint(a.status, a.html, to.settings.Address())
+	kind := fmt.Sprint(a.status, a.isHTML, to.settings.Address())
 	if t.kind == kind {
 		return
 	}
@@ -30,8 +30,8 @@ func (t *outage) begin(log Log, to *target, a response) {
 // end logs that the failure is over and how many spans were lost, and resets t. It logs nothing if there was no
 // failure.
 func (t *outage) end(log Log, what string) {
-	if log != nil && (t.kind != "" || t.lost > 0) {
-		log.Noticef("%s; lost: %d", what, t.lost)
+	if log != nil && (t.kind != "" || t.lostSpans > 0) {
+		log.Noticef("%s; lost: %d", what, t.lostSpans)
 	}
 	*t = outage{}
 }
@@ -47,7 +47,7 @@ func (t *target) describeFailure(a response) string {
 		}
 		return t.secrets.quote(a.err.Error())
 	}
-	said := fmt.Sprintf("it answers %d", a.status)
+	said := fmt.Sprintf("it responds with %d", a.status)
 	if a.errorText != "" {
 		said += " " + t.secrets.quote(a.errorText)
 	}
@@ -60,7 +60,7 @@ func (t *target) describeFailure(a response) string {
 // remedy returns advice for the operator, empty if there is nothing to do but wait.
 func (a *response) remedy() string {
 	switch {
-	case a.status == http.StatusNotFound, a.html && a.status/100 == 2:
+	case a.status == http.StatusNotFound, a.isHTML && a.status/100 == 2:
 		return `is "url" in "otlp" the address of a collector?`
 	case a.status/100 == 3:
 		return `redirects are not followed, "url" in "otlp" has to be the collector's own address`
@@ -68,7 +68,7 @@ func (a *response) remedy() string {
 		return `look at "headers" in "otlp"`
 	case a.status == http.StatusRequestEntityTooLarge:
 		return "requests get smaller"
-	case a.rejected > 0:
+	case a.rejectedSpans > 0:
 		return "it rejected some of the spans"
 	}
 	return ""

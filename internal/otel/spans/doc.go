@@ -6,7 +6,7 @@
 // uses a [Registry], which derives the ids from the parts of a message that are the same on all servers:
 //
 //	maker := &spans.Maker{Version: version}
-//	var register spans.Register
+//	var register spans.Registry
 //	m, err := trace.Parse(body, contentEncoding)
 //	if err != nil || m.Span != "" { // the server exports its own spans
 //		return

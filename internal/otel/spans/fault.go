@@ -8,10 +8,10 @@ import (
 
 // fault is the classification of a trace event's error text.
 type fault struct {
-	kind      string // value of the error.type attribute; empty if the message was not stopped
-	text      string // the original error text
-	failure   bool   // not an intended effect of the configuration, so the span gets status ERROR
-	duplicate bool   // the stream had the message already
+	kind        string // value of the error.type attribute; empty if the message was not stopped
+	text        string // the original error text
+	isFailure   bool   // not an intended effect of the configuration, so the span gets status ERROR
+	isDuplicate bool   // the stream had the message already
 }
 
 // faultRule classifies the error texts of one event type. A rule matches if the error text contains any of its substrings,
@@ -23,8 +23,8 @@ type faultRule struct {
 }
 
 var faultRules = []faultRule{
-	{trace.InType, []string{"Permissions Violation for Publish"}, fault{kind: "publish_denied", failure: true}},
-	{trace.InType, []string{trace.MaxPayload}, fault{kind: "max_payload", failure: true}},
+	{trace.InType, []string{"Permissions Violation for Publish"}, fault{kind: "publish_denied", isFailure: true}},
+	{trace.InType, []string{trace.MaxPayload}, fault{kind: "max_payload", isFailure: true}},
 	{trace.EgressType, []string{"fast producer not stalled"}, fault{kind: slowConsumer}},
 	{trace.EgressType, []string{"no echo"}, fault{kind: "no_echo"}},
 	{trace.EgressType, []string{"publish denied"}, fault{kind: "publish_denied"}},
@@ -35,10 +35,10 @@ var faultRules = []faultRule{
 	{trace.EgressType, []string{trace.NotDeliveredNoSupport}, fault{kind: "no_trace_support"}},
 	{trace.EgressType, []string{"Message delivered but remote does not", trace.DeliveredUntraced}, fault{}},
 	{trace.EgressType, []string{trace.NotDeliveredTooLarge, trace.NotDeliveredControlLine}, fault{kind: "limit_exceeded"}},
-	{trace.JetStreamType, []string{"duplicate"}, fault{duplicate: true}},
-	{trace.JetStreamType, []string{"mismatch", "expected"}, fault{kind: "expectation_failed", failure: true}},
-	{trace.JetStreamType, []string{"exceed", "maximum", "insufficient"}, fault{kind: "limit_exceeded", failure: true}},
-	{trace.JetStreamType, []string{""}, fault{kind: "_OTHER", failure: true}},
+	{trace.JetStreamType, []string{"duplicate"}, fault{isDuplicate: true}},
+	{trace.JetStreamType, []string{"mismatch", "expected"}, fault{kind: "expectation_failed", isFailure: true}},
+	{trace.JetStreamType, []string{"exceed", "maximum", "insufficient"}, fault{kind: "limit_exceeded", isFailure: true}},
+	{trace.JetStreamType, []string{""}, fault{kind: "_OTHER", isFailure: true}},
 }
 
 // slowConsumer is the fault kind of a message dropped for a slow consumer. It is the only egress fault that also
@@ -73,7 +73,7 @@ func serverFault(m *trace.Message) fault {
 	}
 	for i := range m.Events {
 		if f := findFault(&m.Events[i]); f.kind == slowConsumer {
-			f.failure = true
+			f.isFailure = true
 			return f
 		}
 	}

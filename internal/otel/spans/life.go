@@ -27,9 +27,9 @@ const (
 	TimedOut  Settlement = "timeout"
 )
 
-// LifeSpan builds the span for an event in the life of a stored message. The span of a delivery lasts from when the
+// LifecycleSpan builds the span for an event in the life of a stored message. The span of a delivery lasts from when the
 // message was sent until the delivery was settled. The spans of other events have no duration. [otel.md 10]
-func (k *Maker) LifeSpan(server *trace.ServerInfo, l *trace.Life, began time.Time, settled Settlement) *tracepb.ResourceSpans {
+func (k *Maker) LifecycleSpan(server *trace.ServerInfo, l *trace.Life, began time.Time, settled Settlement) *tracepb.ResourceSpans {
 	id := trace.NewSpanID()
 	s := &tracepb.Span{
 		SpanId:            id[:],
@@ -48,7 +48,7 @@ func (k *Maker) LifeSpan(server *trace.ServerInfo, l *trace.Life, began time.Tim
 			TraceId: l.Store.TraceID[:], SpanId: l.Store.SpanID[:], Flags: uint32(l.Store.Flags) | parentIsRemote,
 		}}
 	}
-	operation, of := lifeOperation(l)
+	operation, of := lifecycleOperation(l)
 	s.Name = strings.TrimSpace(operation + " " + sanitizeText(of))
 
 	a := attributes{}
@@ -71,9 +71,9 @@ func (k *Maker) LifeSpan(server *trace.ServerInfo, l *trace.Life, began time.Tim
 	return k.resourceOf(server).wrapSpans([]*tracepb.Span{s})
 }
 
-// lifeOperation returns the operation name for the span of l, and the name of the stream or consumer that performed
+// lifecycleOperation returns the operation name for the span of l, and the name of the stream or consumer that performed
 // the operation.
-func lifeOperation(l *trace.Life) (operation, of string) {
+func lifecycleOperation(l *trace.Life) (operation, of string) {
 	switch l.Type {
 	case trace.LifeMirror, trace.LifeSource:
 		return "copy", l.Stream

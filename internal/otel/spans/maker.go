@@ -186,7 +186,7 @@ func (k *Maker) streamSpan(m *trace.Message, event int, ids *IDs) *tracepb.Span 
 	a.addString(accountKey, m.Ingress().Account)
 	a.addString(streamKey, e.Stream)
 	a.addFlag(noInterestKey, e.NoInterest)
-	a.addFlag(duplicateKey, fault.duplicate)
+	a.addFlag(duplicateKey, fault.isDuplicate)
 	k.addFault(s, &a, fault)
 	s.Attributes = a.list
 	return s
@@ -211,7 +211,7 @@ func (k *Maker) newSpan(m *trace.Message, c trace.SpanContext, parent trace.Span
 // addFault adds the error.type attribute for f, and sets the span's status to ERROR if f is a failure. [O-27]
 func (k *Maker) addFault(s *tracepb.Span, a *attributes, f fault) {
 	a.addString(errorKey, f.kind)
-	if !f.failure {
+	if !f.isFailure {
 		return
 	}
 	s.Status = &tracepb.Status{Code: tracepb.Status_STATUS_CODE_ERROR}

@@ -43,9 +43,9 @@ func describe(list []*commonpb.KeyValue) string {
 	return strings.Join(words, " ")
 }
 
-func mustMake(t testing.TB, k *Maker, r *Register, m *trace.Message) []*tracepb.Span {
+func mustMake(t testing.TB, k *Maker, r *Registry, m *trace.Message) []*tracepb.Span {
 	t.Helper()
-	ids, ok := r.Enter(m, time.Now())
+	ids, ok := r.AssignIDs(m, time.Now())
 	if !ok {
 		t.Fatalf("%s: no ids", m.Server.Name)
 	}
@@ -72,7 +72,7 @@ func TestRecordedTraces(t *testing.T) {
 	for id, list := range load(t, "captured.jsonl", 7) {
 		var names []string
 		var k Maker
-		var r Register
+		var r Registry
 		for _, m := range list {
 			for _, s := range mustMake(t, &k, &r, m) {
 				names = append(names, s.Name)
@@ -109,7 +109,7 @@ func TestRecordedFaults(t *testing.T) {
 			"probe FEW account=APP destination.name=few.4 operation.name=probe stream=FEW system=nats"},
 	}
 	var k Maker
-	var r Register
+	var r Registry
 	for _, list := range load(t, "errors.jsonl", 8) {
 		c, _ := list[0].Request.Context()
 		which := c.SpanID.String()[14:]
@@ -163,7 +163,7 @@ func TestEventsOfAServer(t *testing.T) {
 	)
 	tell := func(k *Maker) string {
 		var b strings.Builder
-		for _, s := range mustMake(t, k, new(Register), m) {
+		for _, s := range mustMake(t, k, new(Registry), m) {
 			fmt.Fprintf(&b, "%s +%v %v %x %s\n", s.Name, time.Duration(s.EndTimeUnixNano-s.StartTimeUnixNano), s.Status.GetMessage(), s.Flags, describe(s.Attributes))
 			for _, e := range s.Events {
 				fmt.Fprintf(&b, "  %s +%v %s\n", e.Name, time.Duration(e.TimeUnixNano-s.StartTimeUnixNano), describe(e.Attributes))
@@ -209,7 +209,7 @@ func TestDeliveriesGoFirstWhenEventsAreMany(t *testing.T) {
 		}
 		m.Events = append(m.Events, e)
 	}
-	s := mustMake(t, new(Maker), new(Register), m)[0]
+	s := mustMake(t, new(Maker), new(Registry), m)[0]
 	failed := 0
 	for _, e := range s.Events {
 		if texts(e.Attributes)["error.type"] == "client_closed" {
@@ -228,14 +228,14 @@ func TestDeliveriesGoFirstWhenEventsAreMany(t *testing.T) {
 func TestEventBeforeItsIngress(t *testing.T) {
 	m := message(trace.Event{Type: trace.JetStreamType, Stream: "ORDERS"})
 	m.Events[1].Time = began.Add(-time.Hour)
-	for _, s := range mustMake(t, new(Maker), new(Register), m) {
+	for _, s := range mustMake(t, new(Maker), new(Registry), m) {
 		if s.StartTimeUnixNano != uint64(began.UnixNano()) || s.EndTimeUnixNano != s.StartTimeUnixNano {
 			t.Errorf("%s lasts from %d to %d, want %d for both", s.Name, s.StartTimeUnixNano, s.EndTimeUnixNano, began.UnixNano())
 		}
 	}
 	for _, impossible := range []time.Time{{}, time.Unix(1<<40, 0), time.Unix(-5, 0)} {
 		m.Events[1].Time = impossible
-		ids, _ := new(Register).Enter(m, began)
+		ids, _ := new(Registry).AssignIDs(m, began)
 		if _, err := new(Maker).Spans(m, ids); err == nil {
 			t.Errorf("a span is made with the time %v", impossible)
 		}
@@ -282,10 +282,10 @@ func TestTextIsCutBetweenCharacters(t *testing.T) {
 		}
 		s := b.String()
 		got := sanitizeText(s)
-		if len(got) > maxText || !utf8.ValidString(got) {
+		if len(got) > maxTextBytes || !utf8.ValidString(got) {
 			t.Fatalf("seed %d: %q becomes %q", seed, s, got)
 		}
-		if utf8.ValidString(s) && (!strings.HasPrefix(s, got) || len(got) < min(len(s), maxText-3)) {
+		if utf8.ValidString(s) && (!strings.HasPrefix(s, got) || len(got) < min(len(s), maxTextBytes-3)) {
 			t.Fatalf("seed %d: %q is cut to %d bytes", seed, s, len(got))
 		}
 	}
@@ -304,13 +304,13 @@ func FuzzSpans(f *testing.F) {
 		}
 	}
 	var k Maker
-	var r Register
+	var r Registry
 	f.Fuzz(func(t *testing.T, body []byte) {
 		m, err := trace.Parse(body, "")
 		if err != nil {
 			return
 		}
-		ids, ok := r.Enter(m, time.Now())
+		ids, ok := r.AssignIDs(m, time.Now())
 		if !ok {
 			return
 		}

@@ -61,7 +61,7 @@ const (
 // drawTrace draws the spans of one message as a waterfall, in light and dark.
 func drawTrace(t *testing.T, list []*trace.Message) string {
 	var all []row
-	maker, register := new(Maker), new(Register)
+	maker, register := new(Maker), new(Registry)
 	for _, m := range list {
 		for _, s := range mustMake(t, maker, register, m) {
 			all = append(all, row{span: s, service: m.Server.Cluster})

@@ -19,12 +19,12 @@ type Place struct {
 	// Anchor is the nearest ancestor span whose id the message carries in a header. That is the span of the last
 	// upstream server that exports its own spans, or else the publisher's span. AnchorAt is the position of that
 	// server, or "" for the publisher.
-	Anchor   trace.SpanID
-	AnchorAt string
+	Anchor         trace.SpanID
+	AnchorPosition string
 
-	// Key distinguishes the messages that were published under the same publisher span. It is "-" if Anchor is a
+	// MessageKey distinguishes the messages that were published under the same publisher span. It is "-" if Anchor is a
 	// server's span, because such a span belongs to only one message.
-	Key string
+	MessageKey string
 
 	// Position is the hop id under which the server received the message, or [trace.Origin] for the first server.
 	Position string
@@ -35,13 +35,13 @@ type Place struct {
 func FindPlace(m *trace.Message) (Place, bool) {
 	position := m.Position()
 	if a, ok := m.Announced(); ok {
-		return Place{Trace: a.TraceID, Flags: a.Flags, Anchor: a.SpanID, AnchorAt: a.Position, Key: "-", Position: position}, true
+		return Place{Trace: a.TraceID, Flags: a.Flags, Anchor: a.SpanID, AnchorPosition: a.Position, MessageKey: "-", Position: position}, true
 	}
 	c, ok := m.Request.Context()
 	if !ok {
 		return Place{}, false
 	}
-	return Place{Trace: c.TraceID, Flags: c.Flags, Anchor: c.SpanID, Key: messageKey(&m.Request), Position: position}, true
+	return Place{Trace: c.TraceID, Flags: c.Flags, Anchor: c.SpanID, MessageKey: messageKey(&m.Request), Position: position}, true
 }
 
 // ServerSpanID returns the derived id of the server's own span. [O-19]
@@ -50,7 +50,7 @@ func (p *Place) ServerSpanID() trace.SpanID { return p.spanIDAt(p.Position) }
 // ParentSpanID returns the id of the parent of the server's span. It assumes that every server between the anchor and this
 // server has a span with a derived id. [O-19]
 func (p *Place) ParentSpanID() trace.SpanID {
-	if p.Position == trace.Origin || parentPosition(p.Position) == p.AnchorAt {
+	if p.Position == trace.Origin || parentPosition(p.Position) == p.AnchorPosition {
 		return p.Anchor
 	}
 	return p.spanIDAt(parentPosition(p.Position))
@@ -58,12 +58,12 @@ func (p *Place) ParentSpanID() trace.SpanID {
 
 // spanIDAt returns the derived span id of the server at the given position.
 func (p *Place) spanIDAt(position string) trace.SpanID {
-	return deriveID("server", p.Trace.String(), p.Anchor.String(), p.Key, position)
+	return deriveID("server", p.Trace.String(), p.Anchor.String(), p.MessageKey, position)
 }
 
-// StreamID derives the id of a stream's span from the id of the server's span and the index of the stream's event in
+// StreamSpanID derives the id of a stream's span from the id of the server's span and the index of the stream's event in
 // the trace message. [O-19]
-func StreamID(id trace.TraceID, server trace.SpanID, event int) trace.SpanID {
+func StreamSpanID(id trace.TraceID, server trace.SpanID, event int) trace.SpanID {
 	return deriveID("stream", id.String(), server.String(), strconv.Itoa(event))
 }
 

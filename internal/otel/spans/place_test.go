@@ -52,8 +52,8 @@ func TestIDsFollowTheVectors(t *testing.T) {
 			continue
 		}
 		got := want{
-			Trace: p.Trace.String(), Anchor: p.Anchor.String(), AnchorAt: p.AnchorAt, Key: p.Key, Position: p.Position, Flags: p.Flags,
-			Server: p.ServerSpanID().String(), Parent: p.ParentSpanID().String(), Stream2: StreamID(p.Trace, p.ServerSpanID(), 2).String(),
+			Trace: p.Trace.String(), Anchor: p.Anchor.String(), AnchorAt: p.AnchorPosition, Key: p.MessageKey, Position: p.Position, Flags: p.Flags,
+			Server: p.ServerSpanID().String(), Parent: p.ParentSpanID().String(), Stream2: StreamSpanID(p.Trace, p.ServerSpanID(), 2).String(),
 		}
 		if got != *v.Want {
 			t.Errorf("%s:\n got %+v\nwant %+v", v.Name, got, *v.Want)

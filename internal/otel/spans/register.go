@@ -29,7 +29,7 @@ const generationLifetime = time.Minute
 // messages may get each other's parents.
 const maxGenerationSize = 1 << 17
 
-// Register chooses the ids and parents of servers' spans. It remembers earlier trace messages for two reasons. [O-20]
+// Registry chooses the ids and parents of servers' spans. It remembers earlier trace messages for two reasons. [O-20]
 // [O-21]
 //
 // First, ids derived from the message alone can collide. This happens for identical messages published under the same
@@ -37,18 +37,18 @@ const maxGenerationSize = 1 << 17
 // is missing, the span of the next server needs a different parent.
 //
 // The zero value is ready for use. It is not safe for concurrent use.
-type Register struct {
+type Registry struct {
 	// Shared must be set if several exporters share the work. A trace message that this registry has not seen is then
 	// assumed to have been exported by another exporter.
 	Shared bool
 
 	// The assigned ids are kept in two generations, so that the older generation can be dropped as a whole.
-	current, older generation
-	since          time.Time // start of the current generation
+	current, older  generation
+	generationStart time.Time // start of the current generation
 }
 
 type generation struct {
-	assigned map[spanKey]bool
+	assignedIDs map[spanKey]bool
 
 	// forwards records which spans forwarded a message to a server, oldest first. The key is the derived span id and the
 	// name of the receiving server.
@@ -71,22 +71,22 @@ type forwardKey struct {
 func hashServerName(name string) trace.SpanID { return hashToSpanID([]string{name}) }
 
 func newGeneration() generation {
-	return generation{assigned: make(map[spanKey]bool), forwards: make(map[forwardKey][]trace.SpanID)}
+	return generation{assignedIDs: make(map[spanKey]bool), forwards: make(map[forwardKey][]trace.SpanID)}
 }
 
-// Enter returns the ids for the spans of a trace message. It returns false for a message
+// AssignIDs returns the ids for the spans of a trace message. It returns false for a message
 // without trace context, and for one that was entered before. Messages should be entered in
 // the order of [ByPosition].
-func (r *Register) Enter(m *trace.Message, now time.Time) (IDs, bool) {
+func (r *Registry) AssignIDs(m *trace.Message, now time.Time) (IDs, bool) {
 	p, ok := FindPlace(m)
 	if !ok {
 		return IDs{}, false
 	}
-	return r.EnterAt(m, &p, now)
+	return r.AssignIDsAt(m, &p, now)
 }
 
-// EnterAt assigns the ids for a message whose place is already known.
-func (r *Register) EnterAt(m *trace.Message, p *Place, now time.Time) (IDs, bool) {
+// AssignIDsAt assigns the ids for a message whose place is already known.
+func (r *Registry) AssignIDsAt(m *trace.Message, p *Place, now time.Time) (IDs, bool) {
 	r.rotateGenerations(now)
 	derived := p.ServerSpanID()
 	parent, noted := r.takeForwarder(forwardKey{spanKey{p.Trace, derived}, hashServerName(m.Server.Name)})
@@ -100,17 +100,17 @@ func (r *Register) EnterAt(m *trace.Message, p *Place, now time.Time) (IDs, bool
 			return IDs{}, false
 		}
 	}
-	r.current.assigned[spanKey{p.Trace, id}] = true
+	r.current.assignedIDs[spanKey{p.Trace, id}] = true
 	r.recordForwards(m, p, id)
 	return IDs{
 		Span:   trace.SpanContext{TraceID: p.Trace, SpanID: id, Flags: p.Flags},
 		Parent: parent,
-		Stream: func(event int) trace.SpanID { return StreamID(p.Trace, id, event) },
+		Stream: func(event int) trace.SpanID { return StreamSpanID(p.Trace, id, event) },
 	}, true
 }
 
 // recordForwards records the span id as the parent for each server that m's server forwarded the message to.
-func (r *Register) recordForwards(m *trace.Message, p *Place, id trace.SpanID) {
+func (r *Registry) recordForwards(m *trace.Message, p *Place, id trace.SpanID) {
 	for i := range m.Events {
 		e := &m.Events[i]
 		if e.Type != trace.EgressType || !trace.IsPosition(e.Hop) || r.current.numForwards >= maxGenerationSize {
@@ -124,7 +124,7 @@ func (r *Register) recordForwards(m *trace.Message, p *Place, id trace.SpanID) {
 
 // takeForwarder removes and returns the oldest span that is recorded as having forwarded a message to the server that key
 // identifies.
-func (r *Register) takeForwarder(key forwardKey) (trace.SpanID, bool) {
+func (r *Registry) takeForwarder(key forwardKey) (trace.SpanID, bool) {
 	for _, g := range []*generation{&r.older, &r.current} {
 		list := g.forwards[key]
 		switch len(list) {
@@ -143,12 +143,12 @@ func (r *Register) takeForwarder(key forwardKey) (trace.SpanID, bool) {
 
 // nearestAncestor returns the span id of the nearest upstream server whose trace message has been entered, or the anchor if
 // there is none. If r is shared, the direct parent is assumed to exist.
-func (r *Register) nearestAncestor(p *Place) trace.SpanID {
+func (r *Registry) nearestAncestor(p *Place) trace.SpanID {
 	if r.Shared {
 		return p.ParentSpanID()
 	}
 	for at := p.Position; at != trace.Origin; {
-		if at = parentPosition(at); at == p.AnchorAt {
+		if at = parentPosition(at); at == p.AnchorPosition {
 			break
 		}
 		if id := p.spanIDAt(at); r.isAssigned(spanKey{p.Trace, id}) {
@@ -158,15 +158,15 @@ func (r *Register) nearestAncestor(p *Place) trace.SpanID {
 	return p.Anchor
 }
 
-func (r *Register) isAssigned(key spanKey) bool {
-	return r.current.assigned[key] || r.older.assigned[key]
+func (r *Registry) isAssigned(key spanKey) bool {
+	return r.current.assignedIDs[key] || r.older.assignedIDs[key]
 }
 
 // rotateGenerations begins a new generation when the current one is old or full.
-func (r *Register) rotateGenerations(now time.Time) {
-	full := len(r.current.assigned) >= maxGenerationSize || r.current.numForwards >= maxGenerationSize
-	if r.current.assigned != nil && !full && now.Sub(r.since) < generationLifetime {
+func (r *Registry) rotateGenerations(now time.Time) {
+	full := len(r.current.assignedIDs) >= maxGenerationSize || r.current.numForwards >= maxGenerationSize
+	if r.current.assignedIDs != nil && !full && now.Sub(r.generationStart) < generationLifetime {
 		return
 	}
-	r.older, r.current, r.since = r.current, newGeneration(), now
+	r.older, r.current, r.generationStart = r.current, newGeneration(), now
 }

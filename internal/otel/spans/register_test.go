@@ -42,9 +42,9 @@ func load(t testing.TB, file string, want int) map[trace.TraceID][]*trace.Messag
 	return traces
 }
 
-func mustEnter(t *testing.T, r *Register, m *trace.Message) IDs {
+func mustEnter(t *testing.T, r *Registry, m *trace.Message) IDs {
 	t.Helper()
-	ids, ok := r.Enter(m, time.Now())
+	ids, ok := r.AssignIDs(m, time.Now())
 	if !ok {
 		t.Fatalf("the trace message %d of %s gets no ids", m.Server.Seq, m.Server.Name)
 	}
@@ -62,7 +62,7 @@ func forwarded(from *trace.Message, hop, to string) bool {
 // message took. [O-20]
 func TestEachMessageTakesItsOwnWay(t *testing.T) {
 	for id, list := range load(t, "captured.jsonl", 7) {
-		var r Register
+		var r Registry
 		at := make(map[trace.SpanID]*trace.Message)
 		below := make(map[string]bool)
 		for _, m := range list {
@@ -95,7 +95,7 @@ func TestEachMessageTakesItsOwnWay(t *testing.T) {
 // here: they hang below the server that gave it, each with an id of its own.
 func TestServersBehindAnOldOne(t *testing.T) {
 	for _, list := range load(t, "old-between.jsonl", 1) {
-		var r Register
+		var r Registry
 		made := make(map[string]trace.SpanID)
 		for _, m := range list {
 			ids := mustEnter(t, &r, m)
@@ -122,8 +122,8 @@ func TestServersBehindAnOldOne(t *testing.T) {
 // server before, unless another exporter may have seen it. [O-21]
 func TestLostTraceMessage(t *testing.T) {
 	for _, list := range load(t, "lost.jsonl", 1) {
-		var alone Register
-		shared := Register{Shared: true}
+		var alone Registry
+		shared := Registry{Shared: true}
 		var origin trace.SpanID
 		seen := false
 		for _, m := range list {
@@ -152,10 +152,10 @@ func TestLostTraceMessage(t *testing.T) {
 // more at most, and ids are never given twice.
 func TestRepeatedTraceMessage(t *testing.T) {
 	for _, list := range load(t, "lost.jsonl", 1) {
-		var r Register
+		var r Registry
 		given := make(map[trace.SpanID]bool)
 		for range 3 {
-			ids, ok := r.Enter(list[0], time.Now())
+			ids, ok := r.AssignIDs(list[0], time.Now())
 			if ok && given[ids.Span.SpanID] {
 				t.Fatalf("the id %v is given twice", ids.Span.SpanID)
 			}
@@ -165,18 +165,18 @@ func TestRepeatedTraceMessage(t *testing.T) {
 }
 
 func TestRegisterForgets(t *testing.T) {
-	var r Register
+	var r Registry
 	now := time.Now()
 	for id := range 5 {
 		for _, list := range load(t, "captured.jsonl", 7) {
 			for _, m := range list {
 				m.Server.Seq += uint64(id) * 1000
-				r.Enter(m, now)
+				r.AssignIDs(m, now)
 			}
 		}
 		now = now.Add(generationLifetime)
 	}
-	if n := len(r.current.assigned) + len(r.older.assigned); n == 0 || n > 2*58 {
+	if n := len(r.current.assignedIDs) + len(r.older.assignedIDs); n == 0 || n > 2*58 {
 		t.Errorf("remembers %d ids of 5 minutes, want those of the last two at most", n)
 	}
 }
@@ -249,7 +249,7 @@ type node struct{ id, parent trace.SpanID }
 // server above that made one, as servers pass it on. The second result is the way
 // that the message really took, in the same ids.
 func play(t *testing.T, list []*trace.Message, given map[string]role, collector bool) (tree, way []node) {
-	var truth, r Register
+	var truth, r Registry
 	carried := make(map[trace.SpanID]string)      // the announcement in a server's copies
 	called := make(map[trace.SpanID]trace.SpanID) // the id of a server's span; both by its true id
 	for _, m := range list {

@@ -9,16 +9,16 @@ import (
 
 // Length limits for the strings in a span, in bytes. [O-28]
 const (
-	maxText       = 1024
-	maxTraceState = 512
+	maxTextBytes       = 1024
+	maxTraceStateBytes = 512
 )
 
 // sanitizeText returns a string as valid UTF-8, which protobuf requires, and shortened to the limit
 // without cutting a character. [O-28]
 func sanitizeText(s string) string {
-	if len(s) > maxText {
+	if len(s) > maxTextBytes {
 		// Clone, so that the span does not keep the whole original string in memory.
-		s = strings.Clone(s[:maxText])
+		s = strings.Clone(s[:maxTextBytes])
 		for i := 1; i < utf8.UTFMax; i++ { // the last character may be incomplete
 			if tail := s[len(s)-i:]; utf8.RuneStart(tail[0]) {
 				if !utf8.FullRuneInString(tail) {
@@ -30,7 +30,7 @@ func sanitizeText(s string) string {
 	}
 	s = strings.ToValidUTF8(s, "\uFFFD")
 	// U+FFFD can be longer than the invalid bytes it replaces, so shorten again.
-	for len(s) > maxText {
+	for len(s) > maxTextBytes {
 		_, size := utf8.DecodeLastRuneInString(s)
 		s = s[:len(s)-size]
 	}
@@ -58,7 +58,7 @@ func traceState(r *trace.Request) string {
 		}
 	}
 	state := strings.Join(list, ",")
-	if len(state) > maxTraceState || !utf8.ValidString(state) {
+	if len(state) > maxTraceStateBytes || !utf8.ValidString(state) {
 		return ""
 	}
 	// Clone, because state may point into a large header block.

@@ -22,9 +22,9 @@ type Permissions struct {
 	deliverDeny  *patternSet   // the rules in subDeny that name no queue group
 	queueDeny    []subjectRule // the rules in subDeny that name a queue group
 	responses    *Responses
-	// denyAll is set if responses are allowed but there is no publish allow list. The user may then publish only
+	// responsesOnly is set if responses are allowed but there is no publish allow list. The user may then publish only
 	// responses.
-	denyAll bool
+	responsesOnly bool
 }
 
 // Rules holds permissions as they are configured. Each entry is a subject. In the subscribe lists, an entry may also
@@ -43,7 +43,7 @@ type Responses struct {
 
 // The defaults of allow_responses.
 const (
-	DefaultResponses       = 1
+	DefaultMaxResponses    = 1
 	DefaultResponseExpires = 2 * time.Minute
 )
 
@@ -80,12 +80,12 @@ func NewPermissions(r Rules) (*Permissions, error) {
 	if r.Responses != nil {
 		p.responses = &Responses{Max: r.Responses.Max, Expires: r.Responses.Expires}
 		if p.responses.Max == 0 {
-			p.responses.Max = DefaultResponses
+			p.responses.Max = DefaultMaxResponses
 		}
 		if p.responses.Expires == 0 {
 			p.responses.Expires = DefaultResponseExpires
 		}
-		p.denyAll = p.publishAllow == nil
+		p.responsesOnly = p.publishAllow == nil
 	}
 	return p, nil
 }
@@ -118,7 +118,7 @@ func (p *Permissions) MayPublish(subj []byte) bool {
 	if p == nil {
 		return true
 	}
-	if p.denyAll || p.publishAllow != nil && !p.publishAllow.match(subj) {
+	if p.responsesOnly || p.publishAllow != nil && !p.publishAllow.match(subj) {
 		return false
 	}
 	return !p.publishDeny.match(subj)

@@ -99,7 +99,7 @@ func TestExamplesAreBounded(t *testing.T) {
 	for i := range 1000 {
 		lose(NewLedger(fmt.Sprint(i), &e), Duplicate, now, 1)
 	}
-	if n := len(e.list[Duplicate]); n != maxExamplesPerReason {
+	if n := len(e.byReason[Duplicate]); n != maxExamplesPerReason {
 		t.Errorf("%d examples, want %d", n, maxExamplesPerReason)
 	}
 	if subjects(&e, "999", Duplicate) != "0" || subjects(&e, "QUIET", Duplicate) != "" {

@@ -60,19 +60,19 @@ func truncate(text string, maxBytes int) string {
 
 // Examples stores the most recent examples of dropped messages for each reason. All accounts share one Examples.
 type Examples struct {
-	mu   sync.Mutex
-	list [reasonCount][]Example // the oldest first; guarded by mu
+	mu       sync.Mutex
+	byReason [reasonCount][]Example // the oldest first; guarded by mu
 }
 
-// keep adds x to the examples for reason r. If x's account already has maxExamplesPerAccount examples, x replaces that account's
+// add adds x to the examples for reason r. If x's account already has maxExamplesPerAccount examples, x replaces that account's
 // oldest example. Otherwise, if the list is full, x replaces the oldest example of any account.
 //
 // keep returns the time of the account's oldest example in Unix nanoseconds, or 0 if the account still has fewer than
 // maxExamplesPerAccount examples.
-func (e *Examples) keep(r Reason, x *Example) (since int64) {
+func (e *Examples) add(r Reason, x *Example) (since int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	list, own := e.list[r], 0
+	list, own := e.byReason[r], 0
 	sameAccount := func(o Example) bool { return o.account == x.account }
 	for i := range list {
 		if sameAccount(list[i]) {
@@ -86,11 +86,11 @@ func (e *Examples) keep(r Reason, x *Example) (since int64) {
 	case len(list) == maxExamplesPerReason:
 		list = slices.Delete(list, 0, 1)
 	}
-	e.list[r] = append(list, *x)
+	e.byReason[r] = append(list, *x)
 	if own+1 < maxExamplesPerAccount {
 		return 0
 	}
-	return e.list[r][slices.IndexFunc(e.list[r], sameAccount)].Time.UnixNano()
+	return e.byReason[r][slices.IndexFunc(e.byReason[r], sameAccount)].Time.UnixNano()
 }
 
 // ByAccount returns the examples by account name and then by reason name. Each list is ordered from oldest to newest.
@@ -99,7 +99,7 @@ func (e *Examples) ByAccount() map[string]map[string][]Example {
 	defer e.mu.Unlock()
 	all := make(map[string]map[string][]Example)
 	for r := range reasonCount {
-		for _, x := range e.list[r] {
+		for _, x := range e.byReason[r] {
 			if all[x.account] == nil {
 				all[x.account] = make(map[string][]Example)
 			}

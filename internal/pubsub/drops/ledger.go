@@ -41,7 +41,7 @@ const exampleInterval = int64(time.Second)
 func (l *Ledger) KeepExample(r Reason, x *Example) {
 	x.account = l.account
 	x.truncate()
-	since := l.examples.keep(r, x)
+	since := l.examples.add(r, x)
 	// Every published message may lack subscribers, so NoInterest is limited further, to one example per interval.
 	if r == NoInterest {
 		since = x.Time.UnixNano()

@@ -139,11 +139,11 @@ func (t *Transform) parseCall(token, name, list string, forImport bool) (step, e
 	called := &signatures[i]
 	switch {
 	case forImport && called.function != wildcard:
-		return fail(ProblemNotImport)
+		return fail(ProblemImportFunction)
 	case len(args) < called.min:
-		return fail(ProblemTooFew)
+		return fail(ProblemTooFewArgs)
 	case called.max >= 0 && len(args) > called.max:
-		return fail(ProblemTooMany)
+		return fail(ProblemTooManyArgs)
 	}
 	return t.parseArguments(token, called.function, args)
 }

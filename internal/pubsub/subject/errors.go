@@ -26,13 +26,13 @@ type DestinationError struct {
 
 // The values of DestinationError.Problem.
 const (
-	ProblemIndex     = "wildcard index out of range"
-	ProblemFunction  = "unknown function"
-	ProblemTooFew    = "not enough arguments passed to the function"
-	ProblemTooMany   = "too many arguments passed to the function"
-	ProblemArgument  = "function argument is invalid or in the wrong format"
-	ProblemNotAll    = "not using all of the token wildcard(s)"
-	ProblemNotImport = "the only mapping function allowed for import transforms is {{Wildcard()}}"
+	ProblemIndex          = "wildcard index out of range"
+	ProblemFunction       = "unknown function"
+	ProblemTooFewArgs     = "not enough arguments passed to the function"
+	ProblemTooManyArgs    = "too many arguments passed to the function"
+	ProblemArgument       = "function argument is invalid or in the wrong format"
+	ProblemUnusedWildcard = "not using all of the token wildcard(s)"
+	ProblemImportFunction = "the only mapping function allowed for import transforms is {{Wildcard()}}"
 )
 
 // Error returns the same text as nats-server does for this problem.

@@ -36,11 +36,11 @@ type mappingRule struct {
 	dropsRemainder bool
 }
 
-// weightedDest is a compiled destination. upTo is its cumulative weight in percent, which includes the weights of all
+// weightedDest is a compiled destination. cumulativePercent is its cumulative weight in percent, which includes the weights of all
 // earlier destinations.
 type weightedDest struct {
-	upTo      int
-	transform *Transform
+	cumulativePercent int
+	transform         *Transform
 }
 
 // NewMappings compiles list for a server in the named cluster; cluster is "" if the server is not in one. A message
@@ -85,7 +85,7 @@ func newMappingRule(entry Mapping, cluster string) (mappingRule, error) {
 		if total > 100 {
 			return r, fmt.Errorf("mapping %q: total weight needs to be <= 100", entry.Source)
 		}
-		r.dests = append(r.dests, weightedDest{upTo: total, transform: t})
+		r.dests = append(r.dests, weightedDest{cumulativePercent: total, transform: t})
 	}
 	return r, nil
 }
@@ -118,11 +118,11 @@ func (m *Mappings) Map(dst, subj []byte) (to []byte, matched, lost bool) {
 		return subj, false, false
 	}
 	draw := 0
-	if len(r.dests) != 1 || r.dests[0].upTo < 100 {
+	if len(r.dests) != 1 || r.dests[0].cumulativePercent < 100 {
 		draw = rand.IntN(100)
 	}
 	for _, d := range r.dests {
-		if draw < d.upTo {
+		if draw < d.cumulativePercent {
 			return d.transform.Append(dst, subj), true, false
 		}
 	}

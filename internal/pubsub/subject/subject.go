@@ -187,10 +187,10 @@ func TokenCount[S Bytes](s S) int {
 	return n
 }
 
-// Narrower reports whether the pattern a is more specific than the pattern b. The first position at which their
+// IsMoreSpecific reports whether the pattern a is more specific than the pattern b. The first position at which their
 // tokens are of different kinds decides: a literal is more specific than "*", and "*" is more specific than ">". This
 // orders the patterns that match a given subject so that a subset comes before its superset.
-func Narrower(a, b string) bool {
+func IsMoreSpecific(a, b string) bool {
 	for a != "" && b != "" {
 		x, restA, _ := strings.Cut(a, ".")
 		y, restB, _ := strings.Cut(b, ".")

@@ -56,7 +56,7 @@ func NewImportTransform(src, dest string) (*Transform, error) {
 		}
 	}
 	if len(used) < len(t.wildcards) {
-		return nil, &DestinationError{Problem: ProblemNotAll, Token: t.destination}
+		return nil, &DestinationError{Problem: ProblemUnusedWildcard, Token: t.destination}
 	}
 	return t, nil
 }

@@ -23,8 +23,8 @@ const (
 	maxCachedSubjectBytes = 256
 	// sparseAdmissionRate controls admission while most lookups miss: the Cache then admits only one in this many new subjects.
 	sparseAdmissionRate = 32
-	// reportEvery is the number of matches after which a Cache adds its statistics to the Sublist's counters.
-	reportEvery = 64
+	// matchesPerStatsFlush is the number of matches after which a Cache adds its statistics to the Sublist's counters.
+	matchesPerStatsFlush = 64
 )
 
 // Cache caches the match results of one publisher for one account's Sublist. It takes no lock and must be used by one
@@ -47,12 +47,12 @@ type Cache[T comparable] struct {
 	// Statistics since the last call to resize, which uses them to decide whether to grow the table.
 	// A late hit is one in the older half of its set, which a table of half the size would have missed.
 	lookups, hits, lateHits, evictions int
-	sparse                             bool
+	sparseAdmission                    bool
 
 	// Match statistics that have not yet been added to the Sublist's counters, and the number of matches at which
 	// they will be.
-	unreported matchCounts
-	reportAt   uint64
+	pendingStats matchCounts
+	flushStatsAt uint64
 }
 
 // slot holds one cached result. The slot is free if result is nil.
@@ -85,7 +85,7 @@ func (c *Cache[T]) Match(s *Sublist[T], subj []byte) *Result[T] {
 func (c *Cache[T]) lookup(s *Sublist[T], subj []byte) *Result[T] {
 	if c.list != s {
 		c.Reset()
-		c.list, c.slots, c.reportAt = s, make([]slot[T], ways), 1
+		c.list, c.slots, c.flushStatsAt = s, make([]slot[T], ways), 1
 	}
 	if len(subj) > maxCachedSubjectBytes {
 		return c.match(subj)
@@ -126,7 +126,7 @@ func (c *Cache[T]) handleHit(m *slot[T], i int, version uint64) *Result[T] {
 func (c *Cache[T]) handleMiss(set []slot[T], hash, version uint64, subj []byte) *Result[T] {
 	r := c.match(subj)
 	if last := &set[ways-1]; last.result != nil && last.version == c.list.version(last.hash) {
-		if c.sparse && rand.Uint32()%sparseAdmissionRate != 0 {
+		if c.sparseAdmission && rand.Uint32()%sparseAdmissionRate != 0 {
 			return r
 		}
 		if c.evictions++; c.evictions >= len(c.slots) {
@@ -150,9 +150,9 @@ func (c *Cache[T]) resize(r *Result[T]) {
 	pays := !few && (len(c.slots) < cacheFreeGrowthSlots || c.lateHits*64 >= c.lookups)
 	if pays && len(c.slots) < maxCacheSlots && len(c.slots)*r.subscriptionCount() <= maxCachedSubscriptions {
 		c.grow()
-		c.sparse = false
+		c.sparseAdmission = false
 	} else {
-		c.sparse = c.hits*2 < c.lookups
+		c.sparseAdmission = c.hits*2 < c.lookups
 	}
 	c.lookups, c.hits, c.lateHits, c.evictions = 0, 0, 0, 0
 }
@@ -186,8 +186,8 @@ func (c *Cache[T]) slotsFor(hash uint64) []slot[T] {
 func (c *Cache[T]) match(subj []byte) *Result[T] {
 	r := c.list.match(subj)
 	fanout := r.fanout()
-	c.unreported.fanout += fanout
-	c.unreported.maxFanout = max(c.unreported.maxFanout, fanout)
+	c.pendingStats.fanout += fanout
+	c.pendingStats.maxFanout = max(c.pendingStats.maxFanout, fanout)
 	c.countMatch(0)
 	return r
 }
@@ -195,33 +195,33 @@ func (c *Cache[T]) match(subj []byte) *Result[T] {
 // countMatch counts one match; hit is 1 for a cache hit and 0 for a miss. The counts are added to the Sublist's counters
 // in batches. The first batches are small, so that the statistics of a server with little traffic are exact.
 func (c *Cache[T]) countMatch(hit uint64) {
-	c.unreported.hits += hit
-	if c.unreported.matches++; c.unreported.matches >= c.reportAt {
-		c.report()
+	c.pendingStats.hits += hit
+	if c.pendingStats.matches++; c.pendingStats.matches >= c.flushStatsAt {
+		c.flushStats()
 	}
 }
 
 // CountRepeatedMatches counts n more matches of the last subject, for a publisher that reuses the result without calling
 // Match.
 func (c *Cache[T]) CountRepeatedMatches(n uint64) {
-	c.unreported.hits += n
-	if c.unreported.matches += n; c.unreported.matches >= c.reportAt {
-		c.report()
+	c.pendingStats.hits += n
+	if c.pendingStats.matches += n; c.pendingStats.matches >= c.flushStatsAt {
+		c.flushStats()
 	}
 }
 
-func (c *Cache[T]) report() {
-	u := &c.unreported
+func (c *Cache[T]) flushStats() {
+	u := &c.pendingStats
 	c.list.counters.addMatches(u.matches, u.hits, u.fanout, u.maxFanout)
 	*u = matchCounts{}
-	c.reportAt = min(2*c.reportAt, reportEvery)
+	c.flushStatsAt = min(2*c.flushStatsAt, matchesPerStatsFlush)
 }
 
 // Reset clears the cache and adds any unreported statistics to the Sublist's counters. Reset a Cache that becomes
 // idle, so that it does not keep removed subscriptions in memory.
 func (c *Cache[T]) Reset() {
-	if c.list != nil && c.unreported.matches > 0 {
-		c.report()
+	if c.list != nil && c.pendingStats.matches > 0 {
+		c.flushStats()
 	}
 	*c = Cache[T]{}
 }

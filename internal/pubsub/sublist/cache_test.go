@@ -19,12 +19,12 @@ func numbered(n int) [][]byte {
 // hits publishes once to each subject, in the order of next, and returns how
 // many of the results the Cache had.
 func hits(c *Cache[*int], s *Sublist[*int], subjects [][]byte, next func(i int) int) uint64 {
-	c.report()
+	c.flushStats()
 	before := s.Stats().CacheHits
 	for i := range subjects {
 		c.Match(s, subjects[next(i)])
 	}
-	c.report()
+	c.flushStats()
 	return s.Stats().CacheHits - before
 }
 

@@ -51,7 +51,7 @@ func (s *Sublist[T]) HasSubscription(subj []byte, queue string) bool {
 
 // collectLocked appends the leaves that match subj to out. The leaf for the literal subject, if any, comes first.
 func (s *Sublist[T]) collectLocked(subj []byte, out []*leaf[T]) []*leaf[T] {
-	var ends [maxPrefix]int
+	var ends [maxPrefixTokens]int
 	tokens := scanTokens(subj, &ends)
 	if tokens == 0 {
 		return out
@@ -63,7 +63,7 @@ func (s *Sublist[T]) collectLocked(subj []byte, out []*leaf[T]) []*leaf[T] {
 	if p.prefixCounts[0] > 0 {
 		out = p.root.walk(subj, 0, out)
 	}
-	for n := 1; n < tokens && n <= maxPrefix; n++ {
+	for n := 1; n < tokens && n <= maxPrefixTokens; n++ {
 		if p.prefixCounts[n] == 0 {
 			continue
 		}
@@ -75,9 +75,9 @@ func (s *Sublist[T]) collectLocked(subj []byte, out []*leaf[T]) []*leaf[T] {
 	return out
 }
 
-// scanTokens returns the number of tokens in subj, or 0 if any token is empty. It stores the offsets of the first maxPrefix
+// scanTokens returns the number of tokens in subj, or 0 if any token is empty. It stores the offsets of the first maxPrefixTokens
 // separators in ends.
-func scanTokens(subj []byte, ends *[maxPrefix]int) (tokens int) {
+func scanTokens(subj []byte, ends *[maxPrefixTokens]int) (tokens int) {
 	start := 0
 	for i, b := range subj {
 		if b != '.' {
@@ -86,7 +86,7 @@ func scanTokens(subj []byte, ends *[maxPrefix]int) (tokens int) {
 		if i == start {
 			return 0
 		}
-		if tokens < maxPrefix {
+		if tokens < maxPrefixTokens {
 			ends[tokens] = i
 		}
 		tokens++
@@ -105,7 +105,7 @@ func (n *node[T]) walk(subj []byte, start int, out []*leaf[T]) []*leaf[T] {
 		if n.fullWildcard != nil {
 			out = append(out, n.fullWildcard)
 		}
-		if n.star == nil && n.more == nil {
+		if n.star == nil && n.children == nil {
 			return out
 		}
 		end := start
@@ -116,10 +116,10 @@ func (n *node[T]) walk(subj []byte, start int, out []*leaf[T]) []*leaf[T] {
 		if last && n.star != nil {
 			out = append(out, n.star)
 		}
-		if n.more == nil {
+		if n.children == nil {
 			return out
 		}
-		c, star := n.more.findBytes(subj[start:end]), n.more.star
+		c, star := n.children.findBytes(subj[start:end]), n.children.star
 		if last {
 			if c != nil && c.leaf != nil {
 				out = append(out, c.leaf)

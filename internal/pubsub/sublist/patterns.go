@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// maxPrefix is the maximum number of tokens in the literal prefix of a pattern, which also bounds the number of map
+// maxPrefixTokens is the maximum number of tokens in the literal prefix of a pattern, which also bounds the number of map
 // lookups per match. Any further literal tokens are stored in the token tree.
-const maxPrefix = 8
+const maxPrefixTokens = 8
 
 // patternIndex indexes the subscriptions whose subjects contain wildcards. It maps each literal prefix to a token tree of
 // the remaining tokens. For example, `a.b.*.c` is stored as `*.c` in the tree for the prefix `a.b`.
@@ -19,13 +19,13 @@ type patternIndex[T comparable] struct {
 	byPrefix map[string]node[T]
 	// prefixCounts counts the prefixes by their number of tokens, so that a match looks
 	// only for lengths that are in use.
-	prefixCounts [maxPrefix + 1]int
+	prefixCounts [maxPrefixTokens + 1]int
 }
 
 // splitPrefix splits a pattern after its literal prefix. It returns the length of the prefix in bytes and in tokens,
 // and the rest of the pattern without the leading separator.
 func splitPrefix(pattern string) (size, tokens int, rest string) {
-	for start := 0; tokens < maxPrefix; tokens++ {
+	for start := 0; tokens < maxPrefixTokens; tokens++ {
 		token, _, more := strings.Cut(pattern[start:], ".")
 		if token == "*" || token == ">" || !more {
 			break
@@ -93,7 +93,7 @@ const maxListChildren = 8
 type node[T comparable] struct {
 	fullWildcard *leaf[T] // subscriptions whose pattern ends with `>` at this node
 	star         *leaf[T] // subscriptions whose pattern ends with `*` at this node
-	more         *branches[T]
+	children     *branches[T]
 }
 
 // branches holds the children of a node: the patterns that continue with a literal token, or with a `*` that is not
@@ -132,19 +132,19 @@ func (n *node[T]) leafSlot(rest string) **leaf[T] {
 		case token == "*" && !more:
 			return &n.star
 		}
-		if n.more == nil {
-			n.more = &branches[T]{}
+		if n.children == nil {
+			n.children = &branches[T]{}
 		}
 		if token == "*" {
-			if n.more.star == nil {
-				n.more.star = &node[T]{}
+			if n.children.star == nil {
+				n.children.star = &node[T]{}
 			}
-			n, rest = n.more.star, next
+			n, rest = n.children.star, next
 			continue
 		}
-		c := n.more.find(token)
+		c := n.children.find(token)
 		if c == nil {
-			c = n.more.addChild(token)
+			c = n.children.addChild(token)
 		}
 		if !more {
 			return &c.leaf
@@ -162,17 +162,17 @@ func (n *node[T]) remove(rest, queue string, v T) (removed bool) {
 		return removeAt(&n.fullWildcard, queue, v)
 	case token == "*" && !more:
 		return removeAt(&n.star, queue, v)
-	case n.more == nil:
+	case n.children == nil:
 		return false
 	case token == "*":
-		if n.more.star == nil || !n.more.star.remove(rest, queue, v) {
+		if n.children.star == nil || !n.children.star.remove(rest, queue, v) {
 			return false
 		}
-		if n.more.star.isEmpty() {
-			n.more.star = nil
+		if n.children.star.isEmpty() {
+			n.children.star = nil
 		}
 	default:
-		c := n.more.find(token)
+		c := n.children.find(token)
 		if c == nil {
 			return false
 		}
@@ -185,11 +185,11 @@ func (n *node[T]) remove(rest, queue string, v T) (removed bool) {
 			return false
 		}
 		if c.leaf == nil && c.node.isEmpty() {
-			n.more.removeChild(token)
+			n.children.removeChild(token)
 		}
 	}
-	if n.more.isEmpty() {
-		n.more = nil
+	if n.children.isEmpty() {
+		n.children = nil
 	}
 	return true
 }
@@ -206,7 +206,7 @@ func removeAt[T comparable](at **leaf[T], queue string, v T) bool {
 	return removed
 }
 
-func (n *node[T]) isEmpty() bool { return n.fullWildcard == nil && n.star == nil && n.more == nil }
+func (n *node[T]) isEmpty() bool { return n.fullWildcard == nil && n.star == nil && n.children == nil }
 
 func (b *branches[T]) isEmpty() bool {
 	return b.star == nil && len(b.list) == 0 && len(b.byName) == 0

@@ -17,9 +17,9 @@ type Result[T any] struct {
 	// Queues lists the queue groups; one member of each group receives the message. Each queue name occurs once, with
 	// the members from all matching subjects and patterns. [client protocol: queue groups]
 	Queues []Group[T]
-	// Note is for the caller, who can use it to cache a value derived from the subscriptions for the lifetime of the
+	// Memo is for the caller, who can use it to cache a value derived from the subscriptions for the lifetime of the
 	// Result. It is initially 0. Several goroutines may store the same value concurrently.
-	Note atomic.Uint32
+	Memo atomic.Uint32
 }
 
 // Group is one queue group. It has at least one member.

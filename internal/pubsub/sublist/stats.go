@@ -106,16 +106,16 @@ func (n *node[T]) snapshot(path string, all []entry[T]) []entry[T] {
 	if n.star != nil {
 		all = n.star.snapshot(path+"*", all)
 	}
-	if n.more == nil {
+	if n.children == nil {
 		return all
 	}
-	if n.more.star != nil {
-		all = n.more.star.snapshot(path+"*.", all)
+	if n.children.star != nil {
+		all = n.children.star.snapshot(path+"*.", all)
 	}
-	for i := range n.more.list {
-		all = n.more.list[i].snapshot(path, all)
+	for i := range n.children.list {
+		all = n.children.list[i].snapshot(path, all)
 	}
-	for _, c := range n.more.byName {
+	for _, c := range n.children.byName {
 		all = c.snapshot(path, all)
 	}
 	return all

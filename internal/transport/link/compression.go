@@ -24,15 +24,17 @@ const (
 // Compression is the compression configured for one kind of link.
 type Compression struct {
 	Mode string
-	// RTT holds the thresholds of mode Auto: the highest round-trip times at which it uses the levels Uncompressed,
-	// Fast and Better, in that order. A zero entry skips its level. If there are none, defaultRTT applies.
-	RTT []time.Duration
+	// RTTThresholds holds the thresholds of mode Auto: the highest round-trip times at which it uses the levels Uncompressed,
+	// Fast and Better, in that order. A zero entry skips its level. If there are none, defaultRTTThresholds applies.
+	RTTThresholds []time.Duration
 }
 
 // Equal reports whether two configurations are equal.
-func (c Compression) Equal(o Compression) bool { return c.Mode == o.Mode && slices.Equal(c.RTT, o.RTT) }
+func (c Compression) Equal(o Compression) bool {
+	return c.Mode == o.Mode && slices.Equal(c.RTTThresholds, o.RTTThresholds)
+}
 
-var defaultRTT = []time.Duration{10 * time.Millisecond, 50 * time.Millisecond, 100 * time.Millisecond}
+var defaultRTTThresholds = []time.Duration{10 * time.Millisecond, 50 * time.Millisecond, 100 * time.Millisecond}
 
 // Negotiate returns the compression mode to use for sending to a server that has announced the mode theirs. Both servers
 // reach the same decision on whether to compress at all.
@@ -63,9 +65,9 @@ func Compresses(mode string) bool { return strings.HasPrefix(mode, "s2_") }
 
 // levelForRTT returns the compression level that mode Auto uses for the given round-trip time.
 func (c Compression) levelForRTT(rtt time.Duration) string {
-	limits := c.RTT
+	limits := c.RTTThresholds
 	if len(limits) == 0 {
-		limits = defaultRTT
+		limits = defaultRTTThresholds
 	}
 	levels := [...]string{Uncompressed, Fast, Better, Best}
 	for i, most := range limits {

@@ -38,19 +38,19 @@ type Conn struct {
 }
 
 const (
-	// maxBlock is the size of the largest block that is decompressed. It is the limit of the S2 format. [S2: 4 MiB]
-	maxBlock = 4 << 20
+	// maxBlockBytes is the size of the largest block that is decompressed. It is the limit of the S2 format. [S2: 4 MiB]
+	maxBlockBytes = 4 << 20
 	// initialBlockSize is the initial size of the reader's block buffer, and the block size of the writer.
 	initialBlockSize = 64 << 10
-	// readAhead is the size of the read buffer, which lets one read from the socket fetch the headers and bodies of
+	// readBufferBytes is the size of the read buffer, which lets one read from the socket fetch the headers and bodies of
 	// several small blocks.
-	readAhead = 16 << 10
+	readBufferBytes = 16 << 10
 )
 
 // NewConn wraps nc in compression. mode is the mode that Compression.Negotiate returned.
 func NewConn(nc net.Conn, mode string, c Compression) *Conn {
 	l := &Conn{Conn: nc, compression: c, auto: mode == Auto, start: time.Now(), tryWriter: netx.NewTryWriter(nc)}
-	l.in = s2.NewReader(bufio.NewReaderSize(nc, readAhead), s2.ReaderMaxBlockSize(maxBlock), s2.ReaderAllocBlock(initialBlockSize))
+	l.in = s2.NewReader(bufio.NewReaderSize(nc, readBufferBytes), s2.ReaderMaxBlockSize(maxBlockBytes), s2.ReaderAllocBlock(initialBlockSize))
 	if l.auto {
 		mode = c.levelForRTT(0)
 	}

@@ -15,8 +15,8 @@ const (
 	// time that no replacement server is found.
 	minSilence = 2 * time.Second
 	maxSilence = 30 * time.Second
-	// GreetTimeout is the timeout of each step of probing a server's ID, such as dialing or reading the INFO.
-	GreetTimeout = time.Second
+	// ProbeStepTimeout is the timeout of each step of probing a server's ID, such as dialing or reading the INFO.
+	ProbeStepTimeout = time.Second
 	// maxCandidates is the maximum number of addresses that are tried in one search for a replacement server.
 	maxCandidates = 16
 )
@@ -33,9 +33,9 @@ type Failover struct {
 	ServerID string // id of the server at the other end of Conn
 	// Addresses returns the addresses of the remote cluster's servers, in a newly allocated slice.
 	Addresses func() []string
-	// Greet connects to an address and returns the server ID from the INFO that it receives, or "" if it receives no
+	// ProbeServerID connects to an address and returns the server ID from the INFO that it receives, or "" if it receives no
 	// INFO.
-	Greet func(address string) string
+	ProbeServerID func(address string) string
 	// Prefer is called with the address to connect to next, just before Conn is closed.
 	Prefer func(address string)
 }
@@ -86,7 +86,7 @@ func (f *Failover) findReplacement() (address string) {
 	ids := make([]string, len(addresses))
 	var greetings group.Group
 	for i, a := range addresses {
-		greetings.Go("greet", func() { ids[i] = f.Greet(a) })
+		greetings.Go("greet", func() { ids[i] = f.ProbeServerID(a) })
 	}
 	greetings.Wait()
 	for i, id := range ids {

@@ -21,21 +21,21 @@ type frameBuilder struct {
 
 const (
 	streamIdentifier = "\xff\x06\x00\x00S2sTwO"
-	// frameHeader is how many bytes precede a body: the identifier, the type of
+	// frameHeaderBytes is how many bytes precede a body: the identifier, the type of
 	// the chunk, three bytes of length, four of checksum.
-	frameHeader = len(streamIdentifier) + 8
-	// maxBody is the maximum size of a chunk's body in bytes. It equals the most that the server writes to a
-	// connection at once. S2 allows up to [maxBlock], unlike Snappy, whose limit is 64 KiB.
-	maxBody = bufpool.Full
+	frameHeaderBytes = len(streamIdentifier) + 8
+	// maxBodyBytes is the maximum size of a chunk's body in bytes. It equals the most that the server writes to a
+	// connection at once. S2 allows up to [maxBlockBytes], unlike Snappy, whose limit is 64 KiB.
+	maxBodyBytes = bufpool.Full
 	// chunkUncompressed is the S2 chunk type for uncompressed data.
 	chunkUncompressed = 0x01
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// begin builds a new frame from the first maxBody bytes of p, or all of p if it is shorter.
+// begin builds a new frame from the first maxBodyBytes bytes of p, or all of p if it is shorter.
 func (f *frameBuilder) begin(p []byte) {
-	p = p[:min(len(p), maxBody)]
+	p = p[:min(len(p), maxBodyBytes)]
 	sum := crc32.Checksum(p, castagnoli)
 	b := append(f.frame[:0], streamIdentifier...)
 	b = binary.LittleEndian.AppendUint32(b, uint32(len(p)+4)<<8|chunkUncompressed)
@@ -47,7 +47,7 @@ func (f *frameBuilder) begin(p []byte) {
 // countWritten records that n more bytes of the frame were written to the socket, and returns how many of them belong
 // to the body rather than the header.
 func (f *frameBuilder) countWritten(n int) int {
-	body := len(f.frame) - frameHeader
+	body := len(f.frame) - frameHeaderBytes
 	before := min(len(f.unwritten), body)
 	f.unwritten = f.unwritten[n:]
 	return before - min(len(f.unwritten), body)

@@ -12,8 +12,8 @@ import (
 // ErrWrongPort means that the dialed port does not serve the expected kind of link.
 var ErrWrongPort = errors.New("attempted to connect to wrong port")
 
-// maxInfo is the maximum length in bytes of the first line (the INFO) that a dialed server sends.
-const maxInfo = 64 << 10
+// maxInfoBytes is the maximum length in bytes of the first line (the INFO) that a dialed server sends.
+const maxInfoBytes = 64 << 10
 
 // ReadInfo reads and parses one line, which must be an INFO, within the time limit. It reads byte by byte, so that it
 // consumes nothing after the end of the line.
@@ -23,7 +23,7 @@ func ReadInfo(nc net.Conn, limit time.Duration) (*protocol.Info, error) {
 	}
 	var line []byte
 	b := make([]byte, 1)
-	for len(line) < maxInfo {
+	for len(line) < maxInfoBytes {
 		if _, err := nc.Read(b); err != nil {
 			return nil, fmt.Errorf("first INFO: %w", err)
 		}

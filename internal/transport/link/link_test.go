@@ -37,7 +37,7 @@ func TestLevelsOfAuto(t *testing.T) {
 		{nil, 0, Uncompressed}, {nil, 10 * ms, Uncompressed}, {nil, 11 * ms, Fast}, {nil, 100 * ms, Better}, {nil, time.Second, Best},
 		{[]time.Duration{0, 5 * ms}, ms, Fast}, {[]time.Duration{0, 5 * ms}, 6 * ms, Better}, {[]time.Duration{ms}, 2 * ms, Fast},
 	} {
-		if got := (Compression{Mode: Auto, RTT: c.limits}).levelForRTT(c.rtt); got != c.want {
+		if got := (Compression{Mode: Auto, RTTThresholds: c.limits}).levelForRTT(c.rtt); got != c.want {
 			t.Errorf("%v at %v gives %q, want %q", c.limits, c.rtt, got, c.want)
 		}
 	}
@@ -103,11 +103,11 @@ func (n *narrow) TryWrite(p []byte) (int, error) {
 // one stream.
 func TestPartsOfFrames(t *testing.T) {
 	block := bytes.Repeat([]byte("0123456789"), 20)
-	for space := range len(block) + 2*frameHeader {
+	for space := range len(block) + 2*frameHeaderBytes {
 		w := &narrow{space: space}
 		out := NewConn(w, Auto, Compression{Mode: Auto})
 		n, err := out.TryWrite(block)
-		if err != nil || n != min(max(space-frameHeader, 0), len(block)) {
+		if err != nil || n != min(max(space-frameHeaderBytes, 0), len(block)) {
 			t.Fatalf("with space for %d: %d, %v", space, n, err)
 		}
 		if space%2 == 0 {
@@ -134,7 +134,7 @@ func TestPartsOfFrames(t *testing.T) {
 // A peer that sends a bomb has it decompressed block by block.
 func TestBombIsReadInBlocks(t *testing.T) {
 	w := new(wire)
-	bomb := s2.NewWriter(&w.Buffer, s2.WriterBlockSize(maxBlock))
+	bomb := s2.NewWriter(&w.Buffer, s2.WriterBlockSize(maxBlockBytes))
 	zeros := make([]byte, 1<<20)
 	for range 64 {
 		if _, err := bomb.Write(zeros); err != nil {
@@ -166,7 +166,7 @@ func FuzzReader(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		w := new(wire)
 		w.Write(data)
-		if n, err := io.Copy(io.Discard, NewConn(w, Fast, Compression{})); err == nil && n > int64(len(data))*maxBlock {
+		if n, err := io.Copy(io.Discard, NewConn(w, Fast, Compression{})); err == nil && n > int64(len(data))*maxBlockBytes {
 			t.Error("more was read than can be", n)
 		}
 	})

@@ -21,9 +21,9 @@ func CredentialsOf(u *url.URL) Credentials {
 // longer accepts those credentials, so when a reload changes them, the link sends the new credentials in another
 // CONNECT.
 type Login struct {
-	mu        sync.Mutex
-	sent      bool
-	presented Credentials
+	mu              sync.Mutex
+	sent            bool
+	sentCredentials Credentials
 }
 
 // SendConnect sends the CONNECT that hello returns, unless its credentials equal the ones that were sent last. hello is
@@ -37,8 +37,8 @@ func (l *Login) SendConnect(c *core.Conn, hello func() *protocol.LinkConnect, tr
 	if !trust.KeepIfTrusted(c) {
 		return false
 	}
-	if next := (Credentials{h.User, h.Pass}); !l.sent || l.presented != next {
-		l.sent, l.presented = true, next
+	if next := (Credentials{h.User, h.Pass}); !l.sent || l.sentCredentials != next {
+		l.sent, l.sentCredentials = true, next
 		c.Send(h.Marshal())
 	}
 	return true

@@ -9,8 +9,8 @@ import (
 
 // PingPolicy configures how often another server is pinged, and how many PINGs may be outstanding.
 type PingPolicy struct {
-	Interval time.Duration
-	Max      int
+	Interval       time.Duration
+	MaxOutstanding int
 }
 
 // NewPingPolicy returns the ping settings for a link. The interval is capped at longest, and defaults to longest if it is
@@ -26,7 +26,7 @@ func NewPingPolicy(interval time.Duration, maxOutstanding int, longest time.Dura
 // caller stops the timer when the other server has completed the handshake. The timer is needed because no PINGs are
 // sent before then.
 func (p PingPolicy) StartHandshakeTimer(c *core.Conn) *time.Timer {
-	return time.AfterFunc(p.Interval*time.Duration(p.Max+1), func() { c.Close(protocol.StaleConnection) })
+	return time.AfterFunc(p.Interval*time.Duration(p.MaxOutstanding+1), func() { c.Close(protocol.StaleConnection) })
 }
 
 // FailureLogPolicy selects which consecutive connect failures are logged: the first, and then every nth.

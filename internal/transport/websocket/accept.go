@@ -67,7 +67,7 @@ func (r *AcceptOptions) Accept(nc net.Conn) (*Conn, error) {
 	if err := nc.SetDeadline(time.Now().Add(r.Timeout)); err != nil {
 		return nil, err
 	}
-	src := bufio.NewReaderSize(io.LimitReader(nc, maxHeaderBytes), readBuffer)
+	src := bufio.NewReaderSize(io.LimitReader(nc, maxHeaderBytes), readBufferBytes)
 	req, err := http.ReadRequest(src)
 	if err != nil {
 		return nil, fmt.Errorf("read request: %w", redactParseError(err))

@@ -14,9 +14,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// readBuffer is the size of the buffer for frame headers and small frames, in bytes.
+// readBufferBytes is the size of the buffer for frame headers and small frames, in bytes.
 // Larger reads bypass it.
-const readBuffer = 4 << 10
+const readBufferBytes = 4 << 10
 
 // controlWriteTimeout is the write timeout for control frames: the close frame, and the PONG that responds to a PING frame.
 const controlWriteTimeout = time.Second
@@ -55,7 +55,7 @@ func newConn(nc net.Conn, a connParams) *Conn {
 	if len(a.readAhead) > 0 {
 		src = io.MultiReader(bytes.NewReader(bytes.Clone(a.readAhead)), nc)
 	}
-	c.in = receiver{src: bufio.NewReaderSize(src, readBuffer), control: c.handleControl, deflate: a.deflate, maxMessage: a.maxMessage}
+	c.in = receiver{src: bufio.NewReaderSize(src, readBufferBytes), handleControl: c.handleControl, deflate: a.deflate, maxMessage: a.maxMessage}
 	if a.masked {
 		c.in.side = a.side
 	}
@@ -94,7 +94,7 @@ func (c *Conn) Write(p []byte) (n int, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for len(p) > 0 && err == nil {
-		part := p[:min(len(p), maxFrame)]
+		part := p[:min(len(p), maxFramePayload)]
 		if err = c.writeLocked(ws.OpBinary, part); err == nil {
 			n += len(part)
 			p = p[len(part):]

@@ -57,18 +57,18 @@ func Dial(nc net.Conn, to *url.URL, w DialOptions) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if a.deflate, err = deflateAgreed(hs.Extensions); err != nil {
+	if a.deflate, err = deflateAccepted(hs.Extensions); err != nil {
 		return nil, err
 	}
-	if a.readAhead, err = buffered(early); err != nil {
+	if a.readAhead, err = bufferedBytes(early); err != nil {
 		return nil, err
 	}
 	return newConn(nc, a), nc.SetDeadline(time.Time{})
 }
 
-// deflateAgreed reports whether the server has accepted compression. It returns an error if the server wants to keep
+// deflateAccepted reports whether the server has accepted compression. It returns an error if the server wants to keep
 // its compression window between messages.
-func deflateAgreed(chosen []httphead.Option) (bool, error) {
+func deflateAccepted(chosen []httphead.Option) (bool, error) {
 	for _, o := range chosen {
 		var p wsflate.Parameters
 		if err := p.Parse(o); err != nil {
@@ -81,8 +81,8 @@ func deflateAgreed(chosen []httphead.Option) (bool, error) {
 	return len(chosen) > 0, nil
 }
 
-// buffered returns the bytes in r's buffer, which were read beyond the end of the handshake. r may be nil.
-func buffered(r *bufio.Reader) ([]byte, error) {
+// bufferedBytes returns the bytes in r's buffer, which were read beyond the end of the handshake. r may be nil.
+func bufferedBytes(r *bufio.Reader) ([]byte, error) {
 	if r == nil {
 		return nil, nil
 	}

@@ -26,25 +26,25 @@ var errTooBig = newViolation(ws.StatusMessageTooBig, "message too big")
 // no extra memory.
 type receiver struct {
 	// Immutable after construction.
-	src        *bufio.Reader
-	side       ws.State // 0 if masking was turned off in the handshake
-	deflate    bool
-	maxMessage int64
-	control    func(op ws.OpCode, payload []byte) error
+	src           *bufio.Reader
+	side          ws.State // 0 if masking was turned off in the handshake
+	deflate       bool
+	maxMessage    int64
+	handleControl func(op ws.OpCode, payload []byte) error
 
 	// The current frame.
-	header [ws.MaxHeaderSize]byte
-	left   int64 // payload bytes not yet read
-	mask   [4]byte
-	masked bool
-	pos    int // payload bytes already read; the offset for unmasking
-	last   bool
+	header       [ws.MaxHeaderSize]byte
+	unreadBytes  int64 // payload bytes not yet read
+	mask         [4]byte
+	masked       bool
+	pos          int // payload bytes already read; the offset for unmasking
+	isFinalFrame bool
 
 	// The current message.
 	inMessage   bool
 	compression wsflate.MessageState
 	inflater    *inflater // nil unless the message is compressed
-	skip        bool      // the compressed data has ended; the remaining payload is discarded
+	skipPayload bool      // the compressed data has ended; the remaining payload is discarded
 	size        int64     // bytes read so far, after decompression
 }
 
@@ -60,7 +60,7 @@ func (r *receiver) read(p []byte) (int, error) {
 		if r.size += int64(n); r.size > r.maxMessage {
 			return 0, errTooBig
 		}
-		if r.skip {
+		if r.skipPayload {
 			n = 0
 		}
 		if errors.Is(err, io.EOF) {
@@ -78,7 +78,7 @@ func (r *receiver) nextMessage() error {
 	if err := r.nextFrame(); err != nil {
 		return err
 	}
-	r.inMessage, r.skip, r.size = true, false, 0
+	r.inMessage, r.skipPayload, r.size = true, false, 0
 	if r.compression.IsCompressed() {
 		r.inflater = getInflater((*payloadReader)(r))
 	}
@@ -93,7 +93,7 @@ func (r *receiver) endMessage() {
 		return
 	}
 	r.dropInflater()
-	r.skip = true
+	r.skipPayload = true
 }
 
 // dropInflater returns the inflater to the pool.
@@ -127,7 +127,7 @@ func (r *receiver) nextFrame() error {
 			return err
 		}
 		if !h.OpCode.IsControl() {
-			r.left, r.mask, r.masked, r.pos, r.last = h.Length, h.Mask, h.Masked, 0, h.Fin
+			r.unreadBytes, r.mask, r.masked, r.pos, r.isFinalFrame = h.Length, h.Mask, h.Masked, 0, h.Fin
 			return nil
 		}
 		body := r.header[:0]
@@ -140,7 +140,7 @@ func (r *receiver) nextFrame() error {
 		if h.Masked {
 			ws.Cipher(body, h.Mask, 0)
 		}
-		if err := r.control(h.OpCode, body); err != nil {
+		if err := r.handleControl(h.OpCode, body); err != nil {
 			return err
 		}
 	}
@@ -188,7 +188,7 @@ func (m *payloadReader) Read(p []byte) (int, error) {
 	if err := r.advanceToPayload(); err != nil {
 		return 0, err
 	}
-	n, err := r.src.Read(p[:min(int64(len(p)), r.left)])
+	n, err := r.src.Read(p[:min(int64(len(p)), r.unreadBytes)])
 	r.unmask(p[:n])
 	if err != nil {
 		err = r.readError(err)
@@ -214,8 +214,8 @@ func (m *payloadReader) ReadByte() (byte, error) {
 // advanceToPayload advances to the next frame of the message that has unread payload. It returns io.EOF at the end of the
 // message.
 func (r *receiver) advanceToPayload() error {
-	for r.left == 0 {
-		if r.last {
+	for r.unreadBytes == 0 {
+		if r.isFinalFrame {
 			return io.EOF
 		}
 		if err := r.nextFrame(); err != nil {
@@ -234,5 +234,5 @@ func (r *receiver) unmask(b []byte) {
 		ws.Cipher(b, r.mask, r.pos)
 	}
 	r.pos += len(b)
-	r.left -= int64(len(b))
+	r.unreadBytes -= int64(len(b))
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/midge-nats/midge/internal/base/bufpool"
 )
 
-// maxFrame is the maximum payload size of an outgoing frame. It is chosen so that the payload and the header fit into
+// maxFramePayload is the maximum payload size of an outgoing frame. It is chosen so that the payload and the header fit into
 // one pooled buffer.
-const maxFrame = bufpool.Large - ws.MaxHeaderSize
+const maxFramePayload = bufpool.Large - ws.MaxHeaderSize
 
 // minDeflateSize is the minimum size in bytes of a message that gets compressed.
 const minDeflateSize = 64

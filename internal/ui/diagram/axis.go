@@ -2,9 +2,9 @@ package diagram
 
 // Layout dimensions, in pixels.
 const (
-	margin      = 10 // around the drawing
-	pad         = 10 // between a frame and its boxes
-	titleHeight = 20 // height of the title at the top of a frame
+	margin       = 10 // around the drawing
+	framePadding = 10 // between a frame and its boxes
+	titleHeight  = 20 // height of the title at the top of a frame
 
 	// The gaps between columns and between rows, through which links run. The right* values apply to left-to-right
 	// drawings, and the down* values to top-to-bottom drawings.
@@ -54,7 +54,7 @@ func (g *grid) measure(boxes []Box, boxWidth int, down bool) (columns, rows axis
 	if down {
 		columnGap, rowGap = downColumnGap, downRowGap
 	}
-	return newAxis(width, x, columnGap, pad), newAxis(height, y, rowGap, pad+titleHeight)
+	return newAxis(width, x, columnGap, framePadding), newAxis(height, y, rowGap, framePadding+titleHeight)
 }
 
 // padToLength returns list, padded with zeros to a length of at least n.
@@ -73,7 +73,7 @@ func newAxis(size []int, e frameEdges, gap, head int) axis {
 			free = margin
 		}
 		if e.ends[i-1] {
-			at += pad
+			at += framePadding
 		}
 		a.lane, a.laneSpace = append(a.lane, at+free/2), append(a.laneSpace, free/2-2)
 		at += free

@@ -29,16 +29,16 @@ func (g *group) lastCell() cell {
 
 // grid assigns a cell to each box.
 type grid struct {
-	limit  int    // maximum number of cells in the across direction
-	cells  []cell // cell of each box, by box index
-	groups []*group
-	taken  map[cell]bool
+	maxAcross int    // maximum number of cells in the across direction
+	cells     []cell // cell of each box, by box index
+	groups    []*group
+	occupied  map[cell]bool
 }
 
 // arrange assigns a grid cell to each box. The parameter across limits the number of cells perpendicular to the
 // direction of the links.
 func arrange(boxes []Box, links []Link, across int) *grid {
-	g := &grid{limit: across, cells: make([]cell, len(boxes)), taken: make(map[cell]bool)}
+	g := &grid{maxAcross: across, cells: make([]cell, len(boxes)), occupied: make(map[cell]bool)}
 	senders := firstPredecessors(len(boxes), links)
 	byName, levels := make(map[string]*group), make([]int, len(boxes))
 	for i, b := range boxes {
@@ -83,7 +83,7 @@ func (g *grid) arrangeMembers(gr *group, levels []int) {
 	slices.SortStableFunc(byLevel, func(a, b int) int { return levels[a] - levels[b] })
 	next := cell{}
 	for i, box := range byLevel {
-		if i > 0 && (levels[box] != levels[byLevel[i-1]] || next.across == g.limit) {
+		if i > 0 && (levels[box] != levels[byLevel[i-1]] || next.across == g.maxAcross) {
 			next = cell{along: next.along + 1}
 		}
 		g.cells[box] = next
@@ -94,7 +94,7 @@ func (g *grid) arrangeMembers(gr *group, levels []int) {
 
 // placeGroup places a group at the first free position that it finds, searching forward from the cell start.
 func (g *grid) placeGroup(gr *group, start cell) {
-	highest := g.limit - gr.size.across
+	highest := g.maxAcross - gr.size.across
 	for at := start; ; at.along++ {
 		for n := range highest + 1 {
 			at.across = (min(start.across, highest) + n) % (highest + 1)
@@ -110,14 +110,14 @@ func (g *grid) placeGroup(gr *group, start cell) {
 func (g *grid) tryPlaceGroup(gr *group, at cell) bool {
 	for i := range gr.size.along {
 		for j := range gr.size.across {
-			if g.taken[cell{at.along + i, at.across + j}] {
+			if g.occupied[cell{at.along + i, at.across + j}] {
 				return false
 			}
 		}
 	}
 	for i := range gr.size.along {
 		for j := range gr.size.across {
-			g.taken[cell{at.along + i, at.across + j}] = true
+			g.occupied[cell{at.along + i, at.across + j}] = true
 		}
 	}
 	gr.at = at

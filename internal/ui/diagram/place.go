@@ -18,8 +18,8 @@ type Space struct {
 	BoxWidth      int
 	Width, Height int
 
-	// BothWays means that links are undirected, so they need not all enter boxes from the same side.
-	BothWays bool
+	// Undirected means that links are undirected, so they need not all enter boxes from the same side.
+	Undirected bool
 }
 
 // Point is a position in a drawing, in pixels from the top left corner.
@@ -37,7 +37,7 @@ type Frame struct {
 // Drawing is the computed layout: the positions of all boxes, frames and links.
 type Drawing struct {
 	Width, Height int
-	Down          bool // the drawing runs from top to bottom, not from left to right
+	TopToBottom   bool // the drawing runs from top to bottom, not from left to right
 	Boxes         []Rect
 	Frames        []Frame
 	Links         [][]Point // for each link, a polyline from the edge of one box to the other
@@ -64,7 +64,7 @@ func Place(boxes []Box, links []Link, s Space) *Drawing {
 func layOut(boxes []Box, links []Link, s Space, down bool, across int) *Drawing {
 	g := arrange(boxes, links, across)
 	columns, rows := g.measure(boxes, s.BoxWidth, down)
-	d := &Drawing{Width: columns.length, Height: rows.length, Down: down}
+	d := &Drawing{Width: columns.length, Height: rows.length, TopToBottom: down}
 	for i, b := range boxes {
 		c := g.cells[i].oriented(down)
 		d.Boxes = append(d.Boxes, Rect{columns.start[c.along], rows.start[c.across], s.BoxWidth, b.Height})
@@ -74,10 +74,10 @@ func layOut(boxes []Box, links []Link, s Space, down bool, across int) *Drawing 
 			continue
 		}
 		from, to := gr.at.oriented(down), gr.lastCell().oriented(down)
-		x, y := columns.start[from.along]-pad, rows.start[from.across]-pad-titleHeight
-		d.Frames = append(d.Frames, Frame{Rect{x, y, columns.end(to.along) + pad - x, rows.end(to.across) + pad - y}, gr.name})
+		x, y := columns.start[from.along]-framePadding, rows.start[from.across]-framePadding-titleHeight
+		d.Frames = append(d.Frames, Frame{Rect{x, y, columns.end(to.along) + framePadding - x, rows.end(to.across) + framePadding - y}, gr.name})
 	}
-	r := router{drawing: d, cells: g.cells, along: columns, across: rows, bothWays: s.BothWays}
+	r := router{drawing: d, cells: g.cells, along: columns, across: rows, undirected: s.Undirected}
 	if down {
 		r.along, r.across = rows, columns
 	}

@@ -65,7 +65,7 @@ func checkLink(l Link, way []Point, d *Drawing, bothWays bool) string {
 	touches := func(p Point, box int) bool {
 		b := d.Boxes[box]
 		above, beside := p.X > b.X && p.X < b.X+b.Width && (p.Y == b.Y || p.Y == b.Y+b.Height), p.Y > b.Y && p.Y < b.Y+b.Height && (p.X == b.X || p.X == b.X+b.Width)
-		return bothWays && (above || beside) || d.Down && above || !d.Down && beside
+		return bothWays && (above || beside) || d.TopToBottom && above || !d.TopToBottom && beside
 	}
 	begin, end := way[0], way[len(way)-1]
 	if (!touches(begin, l.From) || !touches(end, l.To)) && !(bothWays && touches(begin, l.To) && touches(end, l.From)) {
@@ -95,8 +95,8 @@ func TestPlaceSmallSystem(t *testing.T) {
 	boxes := []Box{{"", 30}, {"EAST", 140}, {"EAST", 60}, {"EAST", 60}, {"", 60}, {"WEST", 60}, {"WEST", 60}, {"WEST", 60}}
 	links := []Link{{0, 1, 0}, {1, 2, 1}, {1, 3, 1}, {3, 4, 3}, {1, 5, 2}, {5, 6, 1}, {5, 7, 1}}
 	wide := Place(boxes, links, space)
-	if fault := check(boxes, links, wide, false); fault != "" || wide.Down {
-		t.Errorf("wide: down is %v, %s", wide.Down, fault)
+	if fault := check(boxes, links, wide, false); fault != "" || wide.TopToBottom {
+		t.Errorf("wide: down is %v, %s", wide.TopToBottom, fault)
 	}
 	for i, l := range links {
 		if wide.Boxes[l.From].X >= wide.Boxes[l.To].X {
@@ -107,8 +107,8 @@ func TestPlaceSmallSystem(t *testing.T) {
 		t.Errorf("%d frames, want one for each cluster", len(wide.Frames))
 	}
 	narrow := Place(boxes, links, Space{BoxWidth: 150, Width: 370, Height: 1000})
-	if fault := check(boxes, links, narrow, false); fault != "" || !narrow.Down || narrow.Width > 370 {
-		t.Errorf("narrow: down is %v, %d wide, %s", narrow.Down, narrow.Width, fault)
+	if fault := check(boxes, links, narrow, false); fault != "" || !narrow.TopToBottom || narrow.Width > 370 {
+		t.Errorf("narrow: down is %v, %d wide, %s", narrow.TopToBottom, narrow.Width, fault)
 	}
 	if empty := Place(nil, nil, space); empty.Width <= 0 || len(empty.Boxes) != 0 {
 		t.Errorf("nothing makes %+v", empty)
@@ -151,8 +151,8 @@ func TestPlaceAnySystem(t *testing.T) {
 			links = append(links, Link{rnd.IntN(len(boxes)), rnd.IntN(len(boxes)), 0})
 		}
 		s := Space{BoxWidth: 150, Width: 200 + rnd.IntN(1500), Height: rnd.IntN(2000)}
-		for _, s.BothWays = range []bool{false, true} {
-			if fault := check(boxes, links, Place(boxes, links, s), s.BothWays); fault != "" {
+		for _, s.Undirected = range []bool{false, true} {
+			if fault := check(boxes, links, Place(boxes, links, s), s.Undirected); fault != "" {
 				t.Fatalf("seed %d: %v %v in %+v: %s", seed, boxes, links, s, fault)
 			}
 		}

@@ -2,16 +2,16 @@ package diagram
 
 import "slices"
 
-// firstPort is the distance from the top of a box, in pixels, at which horizontal links attach to it. This is the
+// firstPortOffset is the distance from the top of a box, in pixels, at which horizontal links attach to it. This is the
 // middle of the text line that shows the box's name.
-const firstPort = 15
+const firstPortOffset = 15
 
 // router finds the paths of links.
 type router struct {
 	drawing       *Drawing
 	cells         []cell
 	along, across axis
-	bothWays      bool
+	undirected    bool
 }
 
 // trunk is the segment that a box's outgoing links of one kind share.
@@ -19,11 +19,11 @@ type trunk struct{ box, kind int }
 
 // trunkOffsets are the pixel shifts that keep a trunk apart from other trunks: leave shifts the point where it leaves its
 // box, and lane shifts its position within the lane.
-type trunkOffsets struct{ leave, lane int }
+type trunkOffsets struct{ exit, lane int }
 
 // routes returns the path of each link, in the same order as links.
 func (r *router) routes(links []Link) [][]Point {
-	if r.bothWays {
+	if r.undirected {
 		links = r.orientForward(links)
 	}
 	arriving, arrived := make([]int, len(r.cells)), make([]int, len(r.cells))
@@ -33,7 +33,7 @@ func (r *router) routes(links []Link) [][]Point {
 	trunks := r.spreadTrunks(links)
 	var all [][]Point
 	for _, l := range links {
-		if r.bothWays && r.cells[l.From].along == r.cells[l.To].along {
+		if r.undirected && r.cells[l.From].along == r.cells[l.To].along {
 			all = append(all, r.routeWithinLevel(l, trunks[trunk{l.From, l.Kind}]))
 			continue
 		}
@@ -64,19 +64,19 @@ func (r *router) areNeighbours(l Link) bool {
 // through the next lane.
 func (r *router) routeWithinLevel(l Link, o trunkOffsets) []Point {
 	a, b := r.drawing.Boxes[l.From], r.drawing.Boxes[l.To]
-	down := r.drawing.Down
+	down := r.drawing.TopToBottom
 	if r.areNeighbours(l) {
 		if down {
-			return []Point{{a.X + a.Width, a.Y + firstPort}, {b.X, b.Y + firstPort}}
+			return []Point{{a.X + a.Width, a.Y + firstPortOffset}, {b.X, b.Y + firstPortOffset}}
 		}
 		return []Point{{a.X + a.Width/2, a.Y + a.Height}, {b.X + b.Width/2, b.Y}}
 	}
 	lane := r.along.lanePosition(r.cells[l.From].along+1, o.lane)
 	if down {
-		from, to := a.X+a.Width/2+o.leave, b.X+b.Width/2
+		from, to := a.X+a.Width/2+o.exit, b.X+b.Width/2
 		return []Point{{from, a.Y + a.Height}, {from, lane}, {to, lane}, {to, b.Y + b.Height}}
 	}
-	from, to := a.Y+firstPort+o.leave, b.Y+firstPort
+	from, to := a.Y+firstPortOffset+o.exit, b.Y+firstPortOffset
 	return []Point{{a.X + a.Width, from}, {lane, from}, {lane, to}, {b.X + b.Width, to}}
 }
 
@@ -87,12 +87,12 @@ func (r *router) spreadTrunks(links []Link) map[trunk]trunkOffsets {
 	all, lanes := make(map[trunk]trunkOffsets), make(map[int][]trunk)
 	ofBox := make(map[int]int)
 	for _, l := range links {
-		if r.bothWays && r.areNeighbours(l) { // links between adjacent boxes do not use a lane
+		if r.undirected && r.areNeighbours(l) { // links between adjacent boxes do not use a lane
 			continue
 		}
 		t, lane := trunk{l.From, l.Kind}, r.cells[l.From].along
 		if _, ok := all[t]; !ok {
-			all[t] = trunkOffsets{leave: min(ofBox[l.From], 2) * apart}
+			all[t] = trunkOffsets{exit: min(ofBox[l.From], 2) * apart}
 			ofBox[l.From]++
 			lanes[lane] = append(lanes[lane], t)
 		}
@@ -100,7 +100,7 @@ func (r *router) spreadTrunks(links []Link) map[trunk]trunkOffsets {
 	for _, list := range lanes {
 		middle := (min(len(list), most) - 1) * apart / 2
 		for n, t := range list {
-			all[t] = trunkOffsets{all[t].leave, middle - n%most*apart}
+			all[t] = trunkOffsets{all[t].exit, middle - n%most*apart}
 		}
 	}
 	return all
@@ -110,10 +110,10 @@ func (r *router) spreadTrunks(links []Link) map[trunk]trunkOffsets {
 // parameter is the box's total number of incoming links.
 func (r *router) port(box, nth, total int) int {
 	b := r.drawing.Boxes[box]
-	if r.drawing.Down {
+	if r.drawing.TopToBottom {
 		return b.X + (nth+1)*b.Width/(total+1)
 	}
-	return b.Y + firstPort + nth*min(firstPort, max(0, b.Height-2*firstPort)/max(1, total-1))
+	return b.Y + firstPortOffset + nth*min(firstPortOffset, max(0, b.Height-2*firstPortOffset)/max(1, total-1))
 }
 
 // route returns the path of a link. The path leaves the source box into the next lane, crosses to the lane in front
@@ -121,9 +121,9 @@ func (r *router) port(box, nth, total int) int {
 func (r *router) route(l Link, port int, o trunkOffsets) []Point {
 	from, to := r.cells[l.From], r.cells[l.To]
 	out, in := r.drawing.Boxes[l.From], r.drawing.Boxes[l.To]
-	begin, leave, end := out.X+out.Width, out.Y+firstPort+o.leave, in.X
-	if r.drawing.Down {
-		begin, leave, end = out.Y+out.Height, out.X+out.Width/2+o.leave, in.Y
+	begin, leave, end := out.X+out.Width, out.Y+firstPortOffset+o.exit, in.X
+	if r.drawing.TopToBottom {
+		begin, leave, end = out.Y+out.Height, out.X+out.Width/2+o.exit, in.Y
 	}
 	lane := r.along.lanePosition(from.along+1, o.lane)
 	way := []Point{{begin, leave}, {lane, leave}}
@@ -134,7 +134,7 @@ func (r *router) route(l Link, port int, o trunkOffsets) []Point {
 		way = append(way, Point{lane, over})
 	}
 	way = append(way, Point{lane, port}, Point{end, port})
-	if r.drawing.Down {
+	if r.drawing.TopToBottom {
 		for i, p := range way {
 			way[i] = Point{p.Y, p.X}
 		}

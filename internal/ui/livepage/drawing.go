@@ -11,9 +11,9 @@ import (
 // maxDrawnServers is the maximum number of servers in a drawing. Larger systems are not drawn.
 const maxDrawnServers = 40
 
-// maxMesh is the largest cluster size for which all routes are drawn. In larger clusters only routes with pending
+// maxFullMeshServers is the largest cluster size for which all routes are drawn. In larger clusters only routes with pending
 // bytes are drawn; the frame around the servers implies the full mesh.
-const maxMesh = 4
+const maxFullMeshServers = 4
 
 // cardHeight is the height of a server's box in the drawing, in pixels. It fits the server name and two lines of
 // text.
@@ -21,8 +21,8 @@ const cardHeight = 64
 
 // drawingSpaces are the display sizes for which drawings are made: a desktop screen and a phone.
 var drawingSpaces = []diagram.Space{
-	{BoxWidth: 168, Width: 1060, Height: 900, BothWays: true},
-	{BoxWidth: 150, Width: 370, BothWays: true},
+	{BoxWidth: 168, Width: 1060, Height: 900, Undirected: true},
+	{BoxWidth: 150, Width: 370, Undirected: true},
 }
 
 // Drawing holds the positions of the servers and links of a view.
@@ -81,18 +81,18 @@ func (v *View) drawnLinks() (links []diagram.Link, drawn []int) {
 		l := v.Links[i]
 		clusters := v.clustersOf(l)
 		switch l.Kind {
-		case byRoute:
-			if l.Pending == 0 && members[clusters[0]] > maxMesh {
+		case kindRoute:
+			if l.Pending == 0 && members[clusters[0]] > maxFullMeshServers {
 				continue
 			}
 		// Draw one gateway link per pair of clusters. It shows the pair's first entry in v.Links, which has the most
 		// pending bytes.
-		case byGateway:
+		case kindGateway:
 			if joined[clusters] {
 				continue
 			}
 			joined[clusters] = true
-			i = slices.IndexFunc(v.Links, func(o LinkView) bool { return o.Kind == byGateway && v.clustersOf(o) == clusters })
+			i = slices.IndexFunc(v.Links, func(o LinkView) bool { return o.Kind == kindGateway && v.clustersOf(o) == clusters })
 		}
 		links, drawn = append(links, diagram.Link{From: l.From, To: l.To, Kind: len(l.Kind)}), append(drawn, i)
 	}

@@ -12,15 +12,15 @@ import (
 
 // DropView is the number of messages of one account that were dropped for one reason, summed over all servers.
 type DropView struct {
-	Account  string        `json:"account"`
-	Reason   string        `json:"reason"` // the reason's name, as in /metrics
-	Text     string        `json:"text"`   // explanation; "" for a reason unknown to this version
-	Messages int64         `json:"messages"`
-	Last     []ExampleView `json:"last"` // recent examples, newest first
+	Account  string            `json:"account"`
+	Reason   string            `json:"reason"` // the reason's name, as in /metrics
+	Text     string            `json:"text"`   // explanation; "" for a reason unknown to this version
+	Messages int64             `json:"messages"`
+	Last     []DropExampleView `json:"last"` // recent examples, newest first
 }
 
-// ExampleView is one discarded message, or several that were lost at once.
-type ExampleView struct {
+// DropExampleView is one discarded message, or several that were lost at once.
+type DropExampleView struct {
 	Time     time.Time `json:"time"`     // by the server's clock
 	Subject  string    `json:"subject"`  // "" if it is not known
 	Messages int64     `json:"messages"` // number of messages dropped at once; 0 means one
@@ -36,11 +36,11 @@ func dropsOf(all []*server) []DropView {
 	type key struct{ account, reason string }
 	sums := make(map[key]*DropView)
 	for _, s := range all {
-		for _, l := range s.dropz.Ledgers {
+		for _, l := range s.dropz.Accounts {
 			for reason, n := range l.Dropped {
 				v := sums[key{l.Account, reason}]
 				if v == nil {
-					v = &DropView{Account: tracepage.Clean(l.Account), Reason: tracepage.Clean(reason), Text: drops.Explain(reason), Last: []ExampleView{}}
+					v = &DropView{Account: tracepage.Clean(l.Account), Reason: tracepage.Clean(reason), Text: drops.Explain(reason), Last: []DropExampleView{}}
 					sums[key{l.Account, reason}] = v
 				}
 				v.Messages += n
@@ -52,7 +52,7 @@ func dropsOf(all []*server) []DropView {
 	}
 	list := make([]DropView, 0, len(sums))
 	for _, v := range sums {
-		slices.SortStableFunc(v.Last, func(a, b ExampleView) int { return b.Time.Compare(a.Time) })
+		slices.SortStableFunc(v.Last, func(a, b DropExampleView) int { return b.Time.Compare(a.Time) })
 		v.Last = v.Last[:min(len(v.Last), maxShownExamples)]
 		list = append(list, *v)
 	}
@@ -70,8 +70,8 @@ func (v *DropView) latest() time.Time {
 	return v.Last[0].Time
 }
 
-func exampleView(x *drops.Example, server string) ExampleView {
-	v := ExampleView{Time: x.Time, Subject: tracepage.Clean(x.Subject), Messages: x.Messages, From: partyName(x.From), To: partyName(x.To), Server: tracepage.Clean(server)}
+func exampleView(x *drops.Example, server string) DropExampleView {
+	v := DropExampleView{Time: x.Time, Subject: tracepage.Clean(x.Subject), Messages: x.Messages, From: partyName(x.From), To: partyName(x.To), Server: tracepage.Clean(server)}
 	if x.From != nil {
 		v.User = tracepage.Clean(x.From.User)
 	}

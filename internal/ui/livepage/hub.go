@@ -15,10 +15,10 @@ const maxListeners = 32
 // Intervals for polling the servers. Polling starts fast, so that the first view appears quickly and the second one,
 // which adds message rates, soon after. Large systems are polled less often.
 const (
-	firstInterval  = 200 * time.Millisecond
-	usualInterval  = 2 * time.Second
-	longInterval   = 10 * time.Second
-	serversPerStep = 50 // the interval grows by usualInterval per this many servers
+	firstInterval   = 200 * time.Millisecond
+	defaultInterval = 2 * time.Second
+	maxInterval     = 10 * time.Second
+	serversPerStep  = 50 // the interval grows by defaultInterval per this many servers
 )
 
 var errTooManyListeners = fmt.Errorf("too many pages are open, the limit is %d: close one", maxListeners)
@@ -41,10 +41,10 @@ type pollLoop struct {
 	stop       chan struct{}
 	goroutines group.Group
 
-	mu   sync.Mutex // guards the fields below
-	view []byte     // the latest View, encoded as JSON
-	next chan struct{}
-	in   inbox
+	mu          sync.Mutex // guards the fields below
+	view        []byte     // the latest View, encoded as JSON
+	viewChanged chan struct{}
+	inbox       inbox
 
 	traces traceStore
 }
@@ -57,7 +57,7 @@ func (h *hub) addListener() (*pollLoop, error) {
 		return nil, errTooManyListeners
 	}
 	if h.loop == nil {
-		l := &pollLoop{stop: make(chan struct{}), next: make(chan struct{})}
+		l := &pollLoop{stop: make(chan struct{}), viewChanged: make(chan struct{})}
 		var err error
 		if l.survey, err = h.source(l.receive); err != nil {
 			return nil, err
@@ -94,14 +94,14 @@ func (h *hub) removeListener(l *pollLoop) {
 func (l *pollLoop) latest() ([]byte, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.view, l.next
+	return l.view, l.viewChanged
 }
 
 // receive queues a server's response for the next view.
 func (l *pollLoop) receive(page string, body []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.in.add(page, body)
+	l.inbox.add(page, body)
 }
 
 // run polls the servers until the loop is stopped. Just before each new poll, it builds and publishes a view from the
@@ -114,15 +114,15 @@ func (l *pollLoop) run() {
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	for {
-		err := l.survey.Ask(pace.due(time.Now()))
+		err := l.survey.Ask(pace.takeDueRequests(time.Now()))
 		select {
 		case <-l.stop:
 			return
 		case <-timer.C:
 		}
 		l.mu.Lock()
-		in := l.in
-		l.in = inbox{}
+		in := l.inbox
+		l.inbox = inbox{}
 		l.mu.Unlock()
 		pace.addSizes(&in)
 		v := known.update(&in, time.Now())
@@ -131,9 +131,9 @@ func (l *pollLoop) run() {
 			v.Notes = append(v.Notes, err.Error())
 		}
 		l.publish(v)
-		wait = min(2*wait, usualInterval)
-		if wait == usualInterval {
-			wait = min(longInterval, usualInterval*time.Duration(1+len(known.servers)/serversPerStep))
+		wait = min(2*wait, defaultInterval)
+		if wait == defaultInterval {
+			wait = min(maxInterval, defaultInterval*time.Duration(1+len(known.servers)/serversPerStep))
 		}
 		timer.Reset(wait)
 	}
@@ -148,6 +148,6 @@ func (l *pollLoop) publish(v *View) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.view = text
-	close(l.next)
-	l.next = make(chan struct{})
+	close(l.viewChanged)
+	l.viewChanged = make(chan struct{})
 }

@@ -18,8 +18,8 @@ type server struct {
 	lastHeard time.Time // when its last STATSZ response arrived
 
 	serverStats
-	hasStats bool    // statistics have arrived at least once
-	in, out  float64 // messages per second, or -1 if not known yet
+	hasStats        bool    // statistics have arrived at least once
+	inRate, outRate float64 // messages per second, or -1 if not known yet
 
 	routez   routez
 	gatewayz gatewayz
@@ -45,8 +45,8 @@ func (k *systemState) update(in *inbox, now time.Time) *View {
 		}
 	}
 	v := k.view(now)
-	if in.dropped > 0 {
-		v.Notes = append(v.Notes, "Some servers sent more than the page can process: "+plural(in.dropped, "response is", "responses are")+" left out.")
+	if in.numDropped > 0 {
+		v.Notes = append(v.Notes, "Some servers sent more than the page can process: "+plural(in.numDropped, "response is", "responses are")+" left out.")
 	}
 	return v
 }
@@ -54,7 +54,7 @@ func (k *systemState) update(in *inbox, now time.Time) *View {
 // addResponse updates a server's state from one of its responses. Invalid responses are ignored.
 func (k *systemState) addResponse(a response) {
 	var e envelope
-	if json.Unmarshal(a.text, &e) != nil || e.Server.ID == "" {
+	if json.Unmarshal(a.body, &e) != nil || e.Server.ID == "" {
 		return
 	}
 	s := k.servers[e.Server.ID]
@@ -62,14 +62,14 @@ func (k *systemState) addResponse(a response) {
 		if len(k.servers) == maxServers {
 			return
 		}
-		s = &server{in: -1, out: -1, lastHeard: a.at}
+		s = &server{inRate: -1, outRate: -1, lastHeard: a.receivedAt}
 		k.servers[e.Server.ID] = s
 	}
 	s.serverIdentity = e.Server
 	switch a.page {
 	case "STATSZ":
 		if e.Statsz != nil {
-			s.updateRates(e.Statsz, a.at)
+			s.updateRates(e.Statsz, a.receivedAt)
 		}
 	case "ROUTEZ":
 		decodePage(e.Data, &s.routez)
@@ -92,7 +92,7 @@ func (s *server) updateRates(f *serverStats, at time.Time) {
 	in, out := f.messages()
 	wasIn, wasOut := s.messages()
 	if seconds := at.Sub(s.lastHeard).Seconds(); s.hasStats && seconds > 0 && in >= wasIn && out >= wasOut {
-		s.in, s.out = float64(in-wasIn)/seconds, float64(out-wasOut)/seconds
+		s.inRate, s.outRate = float64(in-wasIn)/seconds, float64(out-wasOut)/seconds
 	}
 	s.serverStats, s.lastHeard, s.hasStats = *f, at, true
 }

@@ -10,9 +10,9 @@ import (
 
 // The kinds of links, with the names that traces use.
 const (
-	byRoute    = "route"
-	byGateway  = "gateway"
-	byLeafnode = "leafnode"
+	kindRoute    = "route"
+	kindGateway  = "gateway"
+	kindLeafnode = "leafnode"
 )
 
 // toleratedPendingBytes is the number of pending bytes that a connection may have without being shown as slow. It is less than a
@@ -38,17 +38,17 @@ func (v *View) linksOf(shown []*server) []LinkView {
 	for i, s := range shown {
 		for _, r := range s.routez.Routes {
 			if to, ok := l.byID[r.ID]; ok {
-				l.addLink(i, to, byRoute, r.RTT, r.Pending)
+				l.addLink(i, to, kindRoute, r.RTT, r.Pending)
 			}
 		}
 		for _, g := range s.gatewayz.Gateways {
 			if to, ok := l.byID[g.Connection.ID]; ok {
-				l.addLink(i, to, byGateway, g.Connection.RTT, g.Connection.Pending)
+				l.addLink(i, to, kindGateway, g.Connection.RTT, g.Connection.Pending)
 			}
 		}
 		for _, f := range s.leafz.Leafs {
 			if to, ok := l.leafnode(f.Name); ok {
-				l.addLink(i, to, byLeafnode, f.RTT, 0)
+				l.addLink(i, to, kindLeafnode, f.RTT, 0)
 			}
 		}
 	}

@@ -7,7 +7,7 @@ import "time"
 const maxResponseRate = 128 << 10
 
 // expensiveInterval is the polling interval for the endpoints that are expensive for the servers to compute.
-const expensiveInterval = 3 * usualInterval
+const expensiveInterval = 3 * defaultInterval
 
 // pageRequest holds the request options and the polling state for one monitoring endpoint.
 type pageRequest struct {
@@ -25,14 +25,14 @@ func newPollSchedule() pollSchedule {
 	type options = map[string]any
 	return pollSchedule{
 		"STATSZ": {options: options{}}, "ROUTEZ": {options: options{}}, "GATEWAYZ": {options: options{}}, "LEAFZ": {options: options{}}, "DROPZ": {options: options{}},
-		"CONNZ": {options: options{"sort": "pending", "limit": slowPerServer}, minInterval: expensiveInterval},
+		"CONNZ": {options: options{"sort": "pending", "limit": slowClientsPerServer}, minInterval: expensiveInterval},
 		// With the "busiest" option, midge reports only the busiest streams. Other NATS servers report all streams.
 		"JSZ": {options: options{"accounts": true, "streams": true, "consumer": true, "busiest": maxShownStreams}, minInterval: expensiveInterval},
 	}
 }
 
-// due returns the endpoints to poll now, with their request options, and records that they were requested.
-func (p pollSchedule) due(now time.Time) map[string]any {
+// takeDueRequests returns the endpoints to poll now, with their request options, and records that they were requested.
+func (p pollSchedule) takeDueRequests(now time.Time) map[string]any {
 	pages := make(map[string]any)
 	for page, q := range p {
 		rest := max(q.minInterval, time.Duration(q.responseBytes)*time.Second/maxResponseRate)

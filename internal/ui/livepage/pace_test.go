@@ -8,17 +8,17 @@ import (
 // A minute with a page that is open: small responses are requested in every round, and
 // what fills megabytes so seldom that it stays within its rate.
 func TestLargePagesAreRequestedLessOften(t *testing.T) {
-	const rounds = int(time.Minute / usualInterval)
+	const rounds = int(time.Minute / defaultInterval)
 	sizes := map[string]int{"STATSZ": 1 << 20, "ROUTEZ": 1 << 20, "JSZ": 4 << 20, "CONNZ": 1 << 10, "LEAFZ": 1 << 10}
 	p, now, asked := newPollSchedule(), time.Now(), make(map[string]int)
 	for range rounds {
 		var in inbox
-		for page := range p.due(now) {
+		for page := range p.takeDueRequests(now) {
 			asked[page]++
 			in.add(page, make([]byte, sizes[page]))
 		}
 		p.addSizes(&in)
-		now = now.Add(usualInterval)
+		now = now.Add(defaultInterval)
 	}
 	for page, want := range map[string]int{
 		"STATSZ": rounds, // or a server would seem to be gone

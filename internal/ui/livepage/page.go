@@ -56,7 +56,7 @@ func Handlers(host string, s System) map[string]http.Handler {
 		})}
 	}
 	return map[string]http.Handler{
-		"/ui":          &guard{host: host, next: http.HandlerFunc(addSlash)},
+		"/ui":          &guard{host: host, next: http.HandlerFunc(redirectWithSlash)},
 		"/ui/":         file("text/html", pageHTML),
 		"/ui/page.css": file("text/css", tracepage.Style()+pageCSS),
 		"/ui/page.js":  file("text/javascript", pageJS),
@@ -66,8 +66,8 @@ func Handlers(host string, s System) map[string]http.Handler {
 	}
 }
 
-// addSlash redirects to the page's address with a slash at the end, below any base path.
-func addSlash(w http.ResponseWriter, _ *http.Request) {
+// redirectWithSlash redirects to the page's address with a slash at the end, below any base path.
+func redirectWithSlash(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Location", "ui/")
 	w.WriteHeader(http.StatusFound)
 }

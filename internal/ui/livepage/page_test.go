@@ -200,10 +200,10 @@ func TestEverybodySeesTheSystem(t *testing.T) {
 	if len(v.Servers) != 2 || v.Servers[0].Clients != 3 || v.Servers[0].Slow != 1 || v.Servers[1].Name != "east-2\ufffd" {
 		t.Errorf("servers %+v", v.Servers)
 	}
-	if len(v.Links) != 1 || v.Links[0] != (LinkView{0, 1, byRoute, 2, 80000}) {
+	if len(v.Links) != 1 || v.Links[0] != (LinkView{0, 1, kindRoute, 2, 80000}) {
 		t.Errorf("links %+v", v.Links)
 	}
-	if len(v.Slow) != 1 || v.Slow[0] != (SlowView{"east-1", "<b>report</b>", 900}) {
+	if len(v.Slow) != 1 || v.Slow[0] != (SlowClientView{"east-1", "<b>report</b>", 900}) {
 		t.Errorf("slow clients %+v", v.Slow)
 	}
 	if len(v.Streams) != 1 || v.Streams[0].Waiting != 7 || v.Streams[0].Consumers[0] != (ConsumerView{"packer", 5, 2}) {
@@ -283,7 +283,7 @@ func TestLargeSystem(t *testing.T) {
 		in.add("STATSZ", fmt.Appendf(nil, `{"server": {"id": "%d", "name": "n%03d"}, "statsz": {}}`, i, i))
 	}
 	in.add("JSZ", make([]byte, maxResponseBytes+1))
-	v := newSystemState().update(&in, in.responses[0].at)
+	v := newSystemState().update(&in, in.responses[0].receivedAt)
 	if len(v.Servers) != maxShownServers || len(v.Drawings) != 0 {
 		t.Errorf("%d servers and %d drawings are shown", len(v.Servers), len(v.Drawings))
 	}
@@ -350,9 +350,9 @@ func TestServersStayOnTheDrawing(t *testing.T) {
 	views := make([]*View, 2)
 	for i := range views {
 		v := &View{Servers: []ServerView{{Name: "a-1", Cluster: "A"}, {Name: "a-2", Cluster: "A"}, {Name: "a-3", Cluster: "A"}, {Name: "b-1", Cluster: "B"}, {Name: "b-2", Cluster: "B"}}}
-		v.Links = []LinkView{{0, 1, byRoute, 1, 0}, {0, 2, byRoute, 1, 0}, {0, 3, byGateway, 1, 0}, {1, 2, byRoute, 1, 0}, {1, 4, byGateway, 1, 0}, {3, 4, byRoute, 1, 0}}
+		v.Links = []LinkView{{0, 1, kindRoute, 1, 0}, {0, 2, kindRoute, 1, 0}, {0, 3, kindGateway, 1, 0}, {1, 2, kindRoute, 1, 0}, {1, 4, kindGateway, 1, 0}, {3, 4, kindRoute, 1, 0}}
 		if i == 1 { // the last two links are behind, and come first
-			v.Links = append([]LinkView{{1, 4, byGateway, 1, 1 << 20}, {1, 2, byRoute, 1, 1 << 19}}, v.Links[0], v.Links[1], v.Links[2], v.Links[5])
+			v.Links = append([]LinkView{{1, 4, kindGateway, 1, 1 << 20}, {1, 2, kindRoute, 1, 1 << 19}}, v.Links[0], v.Links[1], v.Links[2], v.Links[5])
 		}
 		v.draw()
 		views[i] = v

@@ -16,17 +16,17 @@ const (
 
 // inbox collects the responses from which the next view is built.
 type inbox struct {
-	responses []response
-	bytes     int
-	sizes     map[string]int // bytes by page, dropped responses included
-	dropped   int            // number of dropped responses
+	responses  []response
+	bytes      int
+	sizes      map[string]int // bytes by page, dropped responses included
+	numDropped int            // number of dropped responses
 }
 
 // response is one server's response to the request for a monitoring page.
 type response struct {
-	page string
-	text []byte
-	at   time.Time
+	page       string
+	body       []byte
+	receivedAt time.Time
 }
 
 func (b *inbox) add(page string, text []byte) {
@@ -35,7 +35,7 @@ func (b *inbox) add(page string, text []byte) {
 	}
 	b.sizes[page] += len(text)
 	if len(text) > maxResponseBytes || b.bytes+len(text) > maxWaitingBytes {
-		b.dropped++
+		b.numDropped++
 		return
 	}
 	b.bytes += len(text)
@@ -153,7 +153,7 @@ type (
 		Streams  int       `json:"streams"` // total over all accounts, including streams omitted from Accounts
 	}
 	dropz struct {
-		Ledgers []accountDrops `json:"accounts"`
+		Accounts []accountDrops `json:"accounts"`
 	}
 )
 

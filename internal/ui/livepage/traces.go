@@ -43,12 +43,12 @@ type TraceView struct {
 // traceStore assembles the traces sent by individual servers into traced messages, and keeps the most recent of these
 // messages.
 type traceStore struct {
-	mu      sync.Mutex // guards the fields below
-	waiting []rawTrace
-	bytes   int         // total size of the traces in waiting
-	early   []tracePart // parts that arrived before the part of the preceding hop
-	lastID  int         // ID of the newest traced message
-	list    []*tracedMessage
+	mu             sync.Mutex // guards the fields below
+	undecoded      []rawTrace
+	undecodedBytes int         // total size of the traces in waiting
+	unmatchedParts []tracePart // parts that arrived before the part of the preceding hop
+	lastID         int         // ID of the newest traced message
+	messages       []*tracedMessage
 }
 
 // rawTrace is one server's trace of a message, not yet decoded.
@@ -59,21 +59,21 @@ type rawTrace struct {
 
 // tracePart is one server's trace of a message, decoded.
 type tracePart struct {
-	account string
-	context string // the traceparent header, which groups the parts of one message
-	message *trace.Message
-	bytes   int // memory used
-	views   int // number of views built while the part was unmatched
+	account        string
+	traceparent    string // the traceparent header, which groups the parts of one message
+	message        *trace.Message
+	bytes          int // memory used
+	unmatchedViews int // number of views built while the part was unmatched
 }
 
 // tracedMessage is one traced message, with the traces that the servers have sent for it.
 type tracedMessage struct {
-	id               int
-	account, context string
-	parts            map[string]*trace.Message // by hop, "" for the first server
-	collector        link.Collector
-	bytes            int        // memory used
-	view             *TraceView // nil until the traces of all servers have arrived
+	id                   int
+	account, traceparent string
+	parts                map[string]*trace.Message // by hop, "" for the first server
+	collector            link.Collector
+	bytes                int        // memory used
+	view                 *TraceView // nil until the traces of all servers have arrived
 }
 
 // awaits reports whether p is a trace of this message that has not been received yet. The traceparent alone does not
@@ -81,7 +81,7 @@ type tracedMessage struct {
 // appear in the trace of the preceding server.
 func (m *tracedMessage) awaits(p *tracePart) bool {
 	hop := p.message.Hop()
-	if m.context != p.context || m.account != p.account || m.parts[hop] != nil {
+	if m.traceparent != p.traceparent || m.account != p.account || m.parts[hop] != nil {
 		return false
 	}
 	before := ""
@@ -114,9 +114,9 @@ func traceparentOf(m *trace.Message) string {
 func (t *traceStore) receive(account string, body []byte, encoding string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if size := len(body) + len(encoding); size <= maxTraceBytes && len(t.waiting) < maxWaitingTraces && t.bytes+size <= maxTraceMemory {
-		t.waiting = append(t.waiting, rawTrace{account, encoding, body})
-		t.bytes += size
+	if size := len(body) + len(encoding); size <= maxTraceBytes && len(t.undecoded) < maxWaitingTraces && t.undecodedBytes+size <= maxTraceMemory {
+		t.undecoded = append(t.undecoded, rawTrace{account, encoding, body})
+		t.undecodedBytes += size
 	}
 }
 
@@ -128,13 +128,13 @@ func (r *rawTrace) decode() (tracePart, bool) {
 	if err != nil {
 		return tracePart{}, false
 	}
-	p, hop := tracePart{account: r.account, context: traceparentOf(m), message: m}, m.Hop()
+	p, hop := tracePart{account: r.account, traceparent: traceparentOf(m), message: m}, m.Hop()
 	m.Request.Header = map[string][]string{}
 	if hop != "" {
 		m.Request.Header[trace.HopHeader] = []string{hop}
 	}
-	p.bytes = m.Memory() + len(p.context)
-	return p, p.context != ""
+	p.bytes = m.Memory() + len(p.traceparent)
+	return p, p.traceparent != ""
 }
 
 // addPart adds p to the oldest traced message that is waiting for it, and reports whether p was added. A part from
@@ -142,17 +142,17 @@ func (r *rawTrace) decode() (tracePart, bool) {
 func (t *traceStore) addPart(p *tracePart) bool {
 	if p.message.Hop() == "" {
 		t.lastID++
-		m := &tracedMessage{id: t.lastID, account: p.account, context: p.context, parts: make(map[string]*trace.Message)}
+		m := &tracedMessage{id: t.lastID, account: p.account, traceparent: p.traceparent, parts: make(map[string]*trace.Message)}
 		m.addTrace(p)
-		t.list = append(t.list, m)
-		if len(t.list) > maxTracedMessages {
-			t.list = slices.Delete(t.list, 0, 1)
+		t.messages = append(t.messages, m)
+		if len(t.messages) > maxTracedMessages {
+			t.messages = slices.Delete(t.messages, 0, 1)
 		}
 		return true
 	}
-	i := slices.IndexFunc(t.list, func(m *tracedMessage) bool { return m.awaits(p) })
+	i := slices.IndexFunc(t.messages, func(m *tracedMessage) bool { return m.awaits(p) })
 	if i >= 0 {
-		t.list[i].addTrace(p)
+		t.messages[i].addTrace(p)
 	}
 	return i >= 0
 }
@@ -161,33 +161,33 @@ func (t *traceStore) addPart(p *tracePart) bool {
 // preceding server cannot be matched yet, and is retried during the next few views.
 func (t *traceStore) assignParts() {
 	const maxViews = 3
-	parts, space := t.early, maxTraceMemory
+	parts, space := t.unmatchedParts, maxTraceMemory
 	for i := range parts {
 		space -= parts[i].bytes
 	}
-	for _, r := range t.waiting {
+	for _, r := range t.undecoded {
 		if p, ok := r.decode(); ok && p.bytes <= space {
 			parts, space = append(parts, p), space-p.bytes
 		}
 	}
-	t.waiting, t.bytes = nil, 0
+	t.undecoded, t.undecodedBytes = nil, 0
 	for before := -1; before != len(parts); {
 		before = len(parts)
 		parts = slices.DeleteFunc(parts, func(p tracePart) bool { return t.addPart(&p) })
 	}
 	for i := range parts {
-		parts[i].views++
+		parts[i].unmatchedViews++
 	}
-	t.early = slices.DeleteFunc(parts, func(p tracePart) bool { return p.views > maxViews })
+	t.unmatchedParts = slices.DeleteFunc(parts, func(p tracePart) bool { return p.unmatchedViews > maxViews })
 	t.evictOldest()
 }
 
 // evictOldest removes the oldest messages until the others fit into maxTraceMemory.
 func (t *traceStore) evictOldest() {
 	space := maxTraceMemory
-	for i, m := range slices.Backward(t.list) {
+	for i, m := range slices.Backward(t.messages) {
 		if space -= m.bytes; space < 0 {
-			t.list = slices.Delete(t.list, 0, i+1)
+			t.messages = slices.Delete(t.messages, 0, i+1)
 			return
 		}
 	}
@@ -199,7 +199,7 @@ func (t *traceStore) view() []TraceView {
 	defer t.mu.Unlock()
 	t.assignParts()
 	views := []TraceView{}
-	for _, of := range slices.Backward(t.list) {
+	for _, of := range slices.Backward(t.messages) {
 		if of.view == nil && of.collector.Complete() {
 			of.view = of.summarize()
 		}
@@ -225,7 +225,7 @@ func (m *tracedMessage) report() *tracepage.Report {
 	root := m.collector.Root()
 	in := root.Message.Ingress()
 	return &tracepage.Report{
-		Root: root, Subject: in.Subject, Size: root.Message.Request.Size, Delivered: true, Published: in.Time, Framed: true,
+		Root: root, Subject: in.Subject, Size: root.Message.Request.Size, Delivered: true, Published: in.Time, InIframe: true,
 	}
 }
 
@@ -235,11 +235,11 @@ var errTraceEvicted = errors.New("this trace is no longer available: newer ones 
 func (t *traceStore) writePage(page *bytes.Buffer, id string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	i := slices.IndexFunc(t.list, func(m *tracedMessage) bool { return strconv.Itoa(m.id) == id })
-	if i < 0 || !t.list[i].collector.Complete() {
+	i := slices.IndexFunc(t.messages, func(m *tracedMessage) bool { return strconv.Itoa(m.id) == id })
+	if i < 0 || !t.messages[i].collector.Complete() {
 		return errTraceEvicted
 	}
-	return tracepage.HTML(page, t.list[i].report())
+	return tracepage.HTML(page, t.messages[i].report())
 }
 
 // serveTrace serves the trace page of one traced message, which the live page shows in an iframe.

@@ -34,10 +34,10 @@ func TestTracesTakeBoundedMemory(t *testing.T) {
 			}
 			all.view()
 			kept, early := 0, 0
-			for _, m := range all.list {
+			for _, m := range all.messages {
 				kept += m.parts[""].Memory()
 			}
-			for _, p := range all.early {
+			for _, p := range all.unmatchedParts {
 				early += p.message.Memory()
 			}
 			if kept == 0 || kept > maxTraceMemory || early > maxTraceMemory {

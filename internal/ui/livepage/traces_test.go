@@ -33,14 +33,14 @@ func TestTracesOfOneSpan(t *testing.T) {
 		t.Fatalf("the page shows %+v", views)
 	}
 	for i, server := range []string{"east", "west"} {
-		if part := all.list[1-i].parts["1"]; part.Server.Name != server || len(part.Request.Header) != 1 {
+		if part := all.messages[1-i].parts["1"]; part.Server.Name != server || len(part.Request.Header) != 1 {
 			t.Errorf("%s went to %s with headers %v, want %s", views[i].Subject, part.Server.Name, part.Request.Header, server)
 		}
 	}
 	for range 2 * maxTracedMessages {
 		all.receive("A", first("orders.new", "west"), "")
 	}
-	if all.view(); len(all.list) != maxTracedMessages {
-		t.Errorf("%d messages are remembered", len(all.list))
+	if all.view(); len(all.messages) != maxTracedMessages {
+		t.Errorf("%d messages are remembered", len(all.messages))
 	}
 }

@@ -11,27 +11,27 @@ import (
 
 // Maximum lengths of the lists on the page. The page shows a note if a list is truncated.
 const (
-	maxShownServers   = 200
-	maxShownLinks     = 400
-	maxShownStreams   = 100
-	maxShownSlow      = 20
-	maxShownDrops     = 100
-	slowPerServer     = 5
-	maxShownConsumers = 3 // per stream; those furthest behind are shown
-	maxShownExamples  = 3 // dropped messages per account and reason; the newest are shown
+	maxShownServers      = 200
+	maxShownLinks        = 400
+	maxShownStreams      = 100
+	maxShownSlowClients  = 20
+	maxShownDrops        = 100
+	slowClientsPerServer = 5
+	maxShownConsumers    = 3 // per stream; those furthest behind are shown
+	maxShownExamples     = 3 // dropped messages per account and reason; the newest are shown
 )
 
 // View is the content of the page at one moment. All untrusted strings in it have been sanitized with
 // tracepage.Clean.
 type View struct {
-	Servers  []ServerView `json:"servers"`
-	Links    []LinkView   `json:"links"`
-	Streams  []StreamView `json:"streams"`
-	Slow     []SlowView   `json:"slow"`
-	Drops    []DropView   `json:"drops"`
-	Traces   []TraceView  `json:"traces"`
-	Notes    []string     `json:"notes"` // remarks, such as that a list is not complete
-	Drawings []*Drawing   `json:"drawings"`
+	Servers  []ServerView     `json:"servers"`
+	Links    []LinkView       `json:"links"`
+	Streams  []StreamView     `json:"streams"`
+	Slow     []SlowClientView `json:"slow"`
+	Drops    []DropView       `json:"drops"`
+	Traces   []TraceView      `json:"traces"`
+	Notes    []string         `json:"notes"` // remarks, such as that a list is not complete
+	Drawings []*Drawing       `json:"drawings"`
 }
 
 // ServerView is one server.
@@ -78,8 +78,8 @@ type ConsumerView struct {
 	Unacked int    `json:"unacked"`
 }
 
-// SlowView is a client for which the server has pending outbound data.
-type SlowView struct {
+// SlowClientView is a client for which the server has pending outbound data.
+type SlowClientView struct {
 	Server  string `json:"server"`
 	Client  string `json:"client"`
 	Pending int64  `json:"pending"` // bytes
@@ -106,7 +106,7 @@ func (k *systemState) view(now time.Time) *View {
 		v.Notes = append(v.Notes, fmt.Sprintf("Of the streams those %d are shown whose consumers have most to do.", len(v.Streams)))
 	}
 	v.Notes = truncateList(v.Notes, &v.Drops, maxShownDrops, "accounts and reasons with lost messages")
-	v.Notes = truncateList(v.Notes, &v.Slow, maxShownSlow, "clients that messages wait for")
+	v.Notes = truncateList(v.Notes, &v.Slow, maxShownSlowClients, "clients that messages wait for")
 	if len(all) > len(shown) {
 		v.Notes = append(v.Notes, fmt.Sprintf("%d of %d servers are shown.", len(shown), len(all)))
 	}
@@ -135,26 +135,26 @@ func (s *server) cluster() string {
 
 func (s *server) view(now time.Time) ServerView {
 	v := ServerView{
-		Name: tracepage.Clean(s.Name), Cluster: tracepage.Clean(s.cluster()), Version: tracepage.Clean(s.Version), In: s.in, Out: s.out,
+		Name: tracepage.Clean(s.Name), Cluster: tracepage.Clean(s.cluster()), Version: tracepage.Clean(s.Version), In: s.inRate, Out: s.outRate,
 		Clients: s.Connections, Slow: s.Slow, CPU: s.CPU, Memory: s.Memory,
 	}
-	if quiet := now.Sub(s.lastHeard); quiet > longInterval+usualInterval {
+	if quiet := now.Sub(s.lastHeard); quiet > maxInterval+defaultInterval {
 		v.Silent = int(quiet.Seconds())
 	}
 	return v
 }
 
 // slowClientsOf returns the clients that have pending outbound data, those with the most bytes first.
-func slowClientsOf(all []*server) []SlowView {
-	list := []SlowView{}
+func slowClientsOf(all []*server) []SlowClientView {
+	list := []SlowClientView{}
 	for _, s := range all {
 		for _, c := range s.connz.Conns {
 			if c.Pending > 0 {
-				list = append(list, SlowView{tracepage.Clean(s.Name), tracepage.Clean(cmp.Or(c.Name, fmt.Sprintf("client %d from %s", c.ID, c.IP))), c.Pending})
+				list = append(list, SlowClientView{tracepage.Clean(s.Name), tracepage.Clean(cmp.Or(c.Name, fmt.Sprintf("client %d from %s", c.ID, c.IP))), c.Pending})
 			}
 		}
 	}
-	slices.SortStableFunc(list, func(a, b SlowView) int { return cmp.Compare(b.Pending, a.Pending) })
+	slices.SortStableFunc(list, func(a, b SlowClientView) int { return cmp.Compare(b.Pending, a.Pending) })
 	return list
 }
 

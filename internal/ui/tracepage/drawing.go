@@ -10,12 +10,12 @@ import (
 
 // Dimensions of a card (the box that represents a server), in pixels.
 const (
-	fontSize     = 12
-	lineHeight   = 18
-	headHeight   = 30
-	cardPadding  = 10 // padding to the left and right of the text
-	iconWidth    = 18
-	maxCardLines = 8 // lines per card; further steps appear only in the timeline table
+	fontSize         = 12
+	lineHeight       = 18
+	cardHeaderHeight = 30
+	cardPadding      = 10 // padding to the left and right of the text
+	iconWidth        = 18
+	maxCardLines     = 8 // lines per card; further steps appear only in the timeline table
 )
 
 // The sizes of drawings: for a screen or a sheet of paper, and for a phone.
@@ -123,13 +123,13 @@ func (a *drawingBuilder) drawVisit(i int) {
 	box, ok := a.findCard(id, name)
 	if !ok {
 		box = a.addCard(card{Class: "silent", Name: name, Target: fmt.Sprintf("s%d", i), id: id}, v.cluster)
-		if v.known {
+		if v.isKnown {
 			a.cards[box].Time = a.timeText(v, v.at)
 		}
 		a.byID[id], a.byName[name] = box, box
 	}
 	c := &a.cards[box]
-	if v.fault == nil && !v.silent() {
+	if v.fault == nil && !v.sentNoTrace() {
 		c.Class = "server"
 	}
 	c.Visits = strings.TrimSpace(fmt.Sprintf("%s %d", c.Visits, i))
@@ -174,7 +174,7 @@ func (a *drawingBuilder) addStep(s step) {
 func (a *drawingBuilder) layOut(c *card) int {
 	width := float64(a.space.BoxWidth - 2*cardPadding)
 	if c.Time != "" {
-		width -= float64(len([]rune(c.Time)))*fontSize*usualLetter + cardPadding
+		width -= float64(len([]rune(c.Time)))*fontSize*normalLetterWidth + cardPadding
 	}
 	c.Full = Clean(c.Name)
 	c.Name = truncateToWidth(c.Full, width/boldFactor)
@@ -190,12 +190,12 @@ func (a *drawingBuilder) layOut(c *card) int {
 		}
 		l.Text = truncateToWidth(l.Text, float64(a.space.BoxWidth-cardPadding-l.X))
 		l.Path = icons[l.Icon]
-		l.Y = headHeight + i*lineHeight + lineHeight/2
+		l.Y = cardHeaderHeight + i*lineHeight + lineHeight/2
 	}
 	if len(c.Lines) == 0 {
-		return headHeight
+		return cardHeaderHeight
 	}
-	return headHeight + len(c.Lines)*lineHeight + 6
+	return cardHeaderHeight + len(c.Lines)*lineHeight + 6
 }
 
 // placeAll builds the final drawing, using the positions in the layout d for the cards, frames and hops.
@@ -209,7 +209,7 @@ func (a *drawingBuilder) placeAll(d *diagram.Drawing) *drawing {
 	}
 	for i, way := range d.Links {
 		v := &a.visits[i]
-		h := hop{Visit: i, From: v.from, Class: "client", Path: roundedPath(way, d.Down), Arrow: arrowheadPath(way[len(way)-1], d.Down)}
+		h := hop{Visit: i, From: v.from, Class: "client", Path: roundedPath(way, d.TopToBottom), Arrow: arrowheadPath(way[len(way)-1], d.TopToBottom)}
 		h.Full = "to " + Clean(v.server())
 		if v.via != nil {
 			h.Class = v.via.Kind.String()
@@ -226,8 +226,8 @@ func (a *drawingBuilder) placeAll(d *diagram.Drawing) *drawing {
 	return out
 }
 
-// tipLength is the length of the arrowhead at the end of a hop.
-const tipLength = 7
+// arrowheadLength is the length of the arrowhead at the end of a hop.
+const arrowheadLength = 7
 
 // roundedPath returns the SVG path of a hop up to its arrowhead, with round corners.
 func roundedPath(way []diagram.Point, down bool) string {
@@ -241,9 +241,9 @@ func roundedPath(way []diagram.Point, down bool) string {
 	}
 	end := way[len(way)-1]
 	if down {
-		end.Y -= tipLength
+		end.Y -= arrowheadLength
 	} else {
-		end.X -= tipLength
+		end.X -= arrowheadLength
 	}
 	fmt.Fprintf(&b, "L%d %d", end.X, end.Y)
 	return b.String()
@@ -262,9 +262,9 @@ func moveToward(corner, other diagram.Point, far int) diagram.Point {
 // arrowheadPath returns the SVG path of the arrowhead.
 func arrowheadPath(end diagram.Point, down bool) string {
 	if down {
-		return fmt.Sprintf("M%d %dl-4.5-%dh9z", end.X, end.Y, tipLength)
+		return fmt.Sprintf("M%d %dl-4.5-%dh9z", end.X, end.Y, arrowheadLength)
 	}
-	return fmt.Sprintf("M%d %dl-%d-4.5v9z", end.X, end.Y, tipLength)
+	return fmt.Sprintf("M%d %dl-%d-4.5v9z", end.X, end.Y, arrowheadLength)
 }
 
 // plainText returns a phrase as plain text, with its words joined by spaces.

@@ -37,7 +37,7 @@ func Style() string { return drawingCSS + pageCSS }
 // Policy returns the content security policy of the page: its own style and script, and nothing
 // else.
 func Policy() string {
-	return fmt.Sprintf("default-src 'none'; style-src '%s'; script-src '%s'", hash(Style()), hash(pageJS))
+	return fmt.Sprintf("default-src 'none'; style-src '%s'; script-src '%s'", cspHash(Style()), cspHash(pageJS))
 }
 
 // Mark is a string that appears near the beginning of every generated page and SVG image. midge uses it to recognize
@@ -73,7 +73,7 @@ type legendEntry struct{ Class, Way, Path, Text string }
 
 // HTML writes the report to w as a self-contained HTML page.
 func HTML(w io.Writer, r *Report) error {
-	if err := r.check(); err != nil {
+	if err := r.checkSize(); err != nil {
 		return err
 	}
 	f := newWaterfall(r)
@@ -83,16 +83,16 @@ func HTML(w io.Writer, r *Report) error {
 		Title:  Clean(r.Subject), About: describeMessage(r), Verdict: f.conclude(r), Notes: f.notes(r),
 		Legend: f.legend(), Steps: f.steps, Headers: headers(r),
 	}
-	if !r.Framed {
+	if !r.InIframe {
 		p.Made = "Made by " + r.madeBy() + ". This file is complete: it loads nothing."
 	}
 	if f.end > 0 {
 		p.End = formatDuration(f.end)
 	}
-	p.Later, p.MoreLater = streamEventRows(r.Later)
-	if r.Why != nil {
-		p.Rules = appliedRules(r.Why)
-		for _, subject := range r.Why.Nearest {
+	p.Later, p.MoreLater = streamEventRows(r.StreamEvents)
+	if r.Explanation != nil {
+		p.Rules = appliedRules(r.Explanation)
+		for _, subject := range r.Explanation.Nearest {
 			p.Nearest = append(p.Nearest, Clean(subject))
 		}
 	}
@@ -170,7 +170,7 @@ func (w *waterfall) legend() (list []legendEntry) {
 
 // SVG writes only the drawing, for use in documents.
 func SVG(w io.Writer, r *Report) error {
-	if err := r.check(); err != nil {
+	if err := r.checkSize(); err != nil {
 		return err
 	}
 	f := newWaterfall(r)
@@ -193,8 +193,8 @@ func execute(w io.Writer, name string, data any) error {
 	return err
 }
 
-// hash returns the hash by which a content security policy allows a script or style.
-func hash(text string) string {
+// cspHash returns the hash by which a content security policy allows a script or style.
+func cspHash(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return "sha256-" + base64.StdEncoding.EncodeToString(sum[:])
 }

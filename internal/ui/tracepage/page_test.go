@@ -109,7 +109,7 @@ func TestClocksThatDiffer(t *testing.T) {
 		message("behind", "1", -time.Hour, came(trace.Route), client("billing", "")),
 		message("ahead", "2", time.Hour, came(trace.Route), client("audit", "")),
 		message("right", "3", 5*time.Millisecond, came(trace.Route)))
-	r.Returned = map[string]time.Duration{"1": 8 * time.Millisecond, "2": 9 * time.Millisecond, "3": 9 * time.Millisecond}
+	r.ReturnTimes = map[string]time.Duration{"1": 8 * time.Millisecond, "2": 9 * time.Millisecond, "3": 9 * time.Millisecond}
 	_, text := pageOf(t, r)
 	for _, want := range []string{
 		"behind in cluster C by route within 8 ms delivered to billing by subscription orders.> + 1 ms",
@@ -164,7 +164,7 @@ func TestFaultsAreExplained(t *testing.T) {
 func TestPageHasTheExplanation(t *testing.T) {
 	r := report(t, message("S1", "", 0, came(trace.Client)))
 	because := explain.Step{Text: "nobody subscribes to <it>", At: "shop.conf:7:8"}
-	r.Why = &explain.Answer{Verdict: explain.NotDelivered, Rule: explain.ByInterest, Because: &because, Notes: []explain.Step{because},
+	r.Explanation = &explain.Answer{Verdict: explain.NotDelivered, Rule: explain.ByInterest, Because: &because, Notes: []explain.Step{because},
 		Steps: []explain.Step{{Text: "account SHOP maps it"}}, Nearest: []string{"order.*"}}
 	_, text := pageOf(t, r)
 	for _, want := range []string{"Not delivered (no interest): nobody subscribes to <it>.", "see shop.conf:7:8", "account SHOP maps it", "Similar subjects that somebody subscribes to: order.*"} {
@@ -219,7 +219,7 @@ func FuzzPage(f *testing.F) {
 		first.Events[2].Time = time.Unix(0, late)
 		r := report(t, first, message(b, "1", time.Duration(late), came(trace.Route), client(b, a)))
 		r.Subject = a
-		r.Returned = map[string]time.Duration{"1": time.Duration(early)}
+		r.ReturnTimes = map[string]time.Duration{"1": time.Duration(early)}
 		page, _ := pageOf(t, r)
 		if strings.Count(page, "<script") != 1 || strings.Contains(page, "hunter2") || strings.ContainsAny(page, "\x00\x1b\u202e") {
 			t.Fatalf("the page has what it should not:\n%s", page)
@@ -305,7 +305,7 @@ func TestPageShowsWhatCameLater(t *testing.T) {
 	at := time.Date(2026, 12, 20, 9, 30, 0, 0, time.UTC)
 	r := &Report{Subject: "orders.new", Root: &link.Node{Message: &trace.Message{Events: []trace.Event{{Type: trace.InType, Kind: trace.Client}}}}}
 	for n, kind := range []string{"deliver", "redeliver", "max_deliveries", "<new>"} {
-		r.Later = append(r.Later, StreamEvent{Time: at.Add(time.Duration(n) * time.Minute), Type: kind, Server: "A", Stream: "ORDERS", Seq: 7, Consumer: "<b>", Deliveries: uint64(n + 1)})
+		r.StreamEvents = append(r.StreamEvents, StreamEvent{Time: at.Add(time.Duration(n) * time.Minute), Type: kind, Server: "A", Stream: "ORDERS", Seq: 7, Consumer: "<b>", Deliveries: uint64(n + 1)})
 	}
 	var page strings.Builder
 	if err := HTML(&page, r); err != nil {

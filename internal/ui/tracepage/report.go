@@ -23,14 +23,14 @@ type Report struct {
 	Delivered bool   // false if it was only traced
 	Published time.Time
 
-	// Returned is the time from the publish until each server's trace was received, by hop ID.
-	Returned map[string]time.Duration
+	// ReturnTimes is the time from the publish until each server's trace was received, by hop ID.
+	ReturnTimes map[string]time.Duration
 
-	Later    []StreamEvent   // events that occurred after a stream stored the message
-	Unlinked int             // number of traces that are not in the tree
-	Why      *explain.Answer // result of midge explain, or nil if it was not requested
-	Build    string          // midge's build version
-	Framed   bool            // the page is shown in an iframe, not saved as a file
+	StreamEvents []StreamEvent   // events that occurred after a stream stored the message
+	NumUnlinked  int             // number of traces that are not in the tree
+	Explanation  *explain.Answer // result of midge explain, or nil if it was not requested
+	Build        string          // midge's build version
+	InIframe     bool            // the page is shown in an iframe, not saved as a file
 }
 
 // errTooLarge returns the error for a message with too many servers or events to be shown.
@@ -41,8 +41,8 @@ func errTooLarge(servers, steps int) error {
 	return fmt.Errorf("the trace has %d events, and a page shows %d at most", steps, MaxSteps)
 }
 
-// check returns an error if the trace has too many servers or events to be shown.
-func (r *Report) check() error {
+// checkSize returns an error if the trace has too many servers or events to be shown.
+func (r *Report) checkSize() error {
 	servers, steps := 0, 0
 	r.Root.Walk(func(n *link.Node) {
 		servers++

@@ -68,21 +68,21 @@ func (s *step) iconClass() string {
 // server.
 type waterfall struct {
 	*clocks
-	visits    []visit
-	end       time.Duration // time of the last event
-	traceOnly bool
-	why       *explain.Answer
-	steps     []step
+	visits      []visit
+	end         time.Duration // time of the last event
+	traceOnly   bool
+	explanation *explain.Answer
+	steps       []step
 }
 
 func newWaterfall(r *Report) *waterfall {
-	w := &waterfall{clocks: readClocks(r.Root, r.Returned), traceOnly: !r.Delivered, why: r.Why}
+	w := &waterfall{clocks: readClocks(r.Root, r.ReturnTimes), traceOnly: !r.Delivered, explanation: r.Explanation}
 	w.visits = collectVisits(r.Root, w.clocks)
 	for _, v := range w.visits {
 		w.end = max(w.end, v.at)
 		if v.node != nil {
 			for i := range v.node.Message.Events {
-				w.end = max(w.end, w.at(v.node, &v.node.Message.Events[i]))
+				w.end = max(w.end, w.eventTime(v.node, &v.node.Message.Events[i]))
 			}
 		}
 	}
@@ -110,7 +110,7 @@ func (w *waterfall) addEvents(i int) {
 	for _, e := range own {
 		s := w.eventStep(e)
 		s.Visit, s.Depth = i, v.depth+1
-		at, from := w.at(v.node, e), w.at(v.node, e)
+		at, from := w.eventTime(v.node, e), w.eventTime(v.node, e)
 		if e.Type == trace.JetStreamType {
 			from = v.at // the bar for storing spans from the arrival to the event
 		}
@@ -123,8 +123,8 @@ func (w *waterfall) addEvents(i int) {
 	}
 	if f := deadEndFault(v.node); f != nil {
 		// Prefer the reason given by midge explain, which has more information than the trace.
-		if w.why != nil && w.why.Because != nil {
-			f = &fault{w.why.Rule, string(w.why.Rule), Clean(w.why.Because.Text)}
+		if w.explanation != nil && w.explanation.Because != nil {
+			f = &fault{w.explanation.Rule, string(w.explanation.Rule), Clean(w.explanation.Because.Text)}
 		}
 		w.steps = append(w.steps, step{Visit: i, Icon: "fault", Label: "goes nowhere", Phrase: makePhrase("went no further"), Fault: f, Depth: 1})
 	}
@@ -154,13 +154,13 @@ func (w *waterfall) addArrival(i int) {
 	}
 	if d, ok := v.transitTime(); ok {
 		s.Hop = formatDuration(d)
-		s.Bars = append(s.Bars, w.bar("travel", v.sent, v.at))
+		s.Bars = append(s.Bars, w.bar("travel", v.sentAt, v.at))
 	}
 	s.At = w.timeText(v, v.at)
 	if v.node != nil && !v.node.Missing {
 		last := v.at
 		for j := range v.node.Message.Events {
-			last = max(last, w.at(v.node, &v.node.Message.Events[j]))
+			last = max(last, w.eventTime(v.node, &v.node.Message.Events[j]))
 		}
 		s.Bars = append(s.Bars, w.bar("server", v.at, last))
 	}
@@ -170,7 +170,7 @@ func (w *waterfall) addArrival(i int) {
 // timeText formats the time of an event during visit v. If the server's clock is wrong, it shows an event's time
 // relative to the arrival at that server, and an upper bound for the time of the arrival itself.
 func (w *waterfall) timeText(v *visit, at time.Duration) string {
-	if v.known {
+	if v.isKnown {
 		return formatDuration(at)
 	}
 	if v.node == nil || v.node.Missing || v.node.Message.Ingress().Time.IsZero() {
@@ -179,7 +179,7 @@ func (w *waterfall) timeText(v *visit, at time.Duration) string {
 	if at > v.at {
 		return "+ " + formatDuration(at-v.at)
 	}
-	if back, ok := w.returned[v.node.Hop]; ok {
+	if back, ok := w.returnTimes[v.node.Hop]; ok {
 		return "within " + formatDuration(back)
 	}
 	return "?"

@@ -33,7 +33,7 @@ func Clean(s string) string {
 // Estimated widths of letters, relative to the font size. The estimates are generous, because the actual font depends
 // on the browser.
 const (
-	narrowLetter, usualLetter, broadLetter, wideLetter = 0.4, 0.64, 0.86, 1.1
+	narrowLetterWidth, normalLetterWidth, broadLetterWidth, wideLetterWidth = 0.4, 0.64, 0.86, 1.1
 
 	boldFactor = 1.12 // width factor for bold text
 )
@@ -44,13 +44,13 @@ func truncateToWidth(s string, width float64) string {
 	for i, r := range s {
 		switch {
 		case r >= 0x1100 && !unicode.In(r, unicode.Arabic):
-			at += wideLetter
+			at += wideLetterWidth
 		case unicode.IsUpper(r), strings.ContainsRune("mw<>=+~%@&#…", r):
-			at += broadLetter
+			at += broadLetterWidth
 		case strings.ContainsRune("ijlt.,:;|'! ()[]", r):
-			at += narrowLetter
+			at += narrowLetterWidth
 		default:
-			at += usualLetter
+			at += normalLetterWidth
 		}
 		if at > space {
 			return strings.TrimRight(s[:i], " .") + "…"

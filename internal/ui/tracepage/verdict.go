@@ -60,7 +60,7 @@ func (w *waterfall) conclude(r *Report) verdict {
 
 // undeliveredVerdict returns the verdict for a message that nobody received, with the reason if it is known.
 func (w *waterfall) undeliveredVerdict(r *Report) verdict {
-	if why := r.Why; why != nil && why.Because != nil {
+	if why := r.Explanation; why != nil && why.Because != nil {
 		return verdict{Class: "bad", Text: notDeliveredSentence(why.Rule, why.Because.Text), At: Clean(why.Because.At)}
 	}
 	for _, s := range w.steps {
@@ -129,13 +129,13 @@ func atLeastPrefix(r *Report) (words string) {
 
 // notes returns warnings about clock skew and about missing or truncated traces.
 func (w *waterfall) notes(r *Report) (notes []string) {
-	if len(w.skewed) > 0 {
+	if len(w.skewedServers) > 0 {
 		var names []string
-		for _, n := range w.skewed {
+		for _, n := range w.skewedServers {
 			names = append(names, Clean(n.Message.Server.Name))
 		}
 		instead := "the order, and the time spent on the server itself (+)."
-		if len(r.Returned) > 0 {
+		if len(r.ReturnTimes) > 0 {
 			instead = "the order, the time spent on the server itself (+), and how soon its trace was back (within)."
 		}
 		notes = append(notes, fmt.Sprintf("The clocks of %s differ, so the time between them is unknown. Shown instead are %s",
@@ -154,8 +154,8 @@ func (w *waterfall) notes(r *Report) (notes []string) {
 	if len(missing) > 0 {
 		notes = append(notes, fmt.Sprintf("No trace came from %s.", joinWithAnd(abbreviateNames(missing))))
 	}
-	if r.Unlinked > 0 {
-		notes = append(notes, formatCount(r.Unlinked, "trace", "traces")+" had no place on the way and is not shown.")
+	if r.NumUnlinked > 0 {
+		notes = append(notes, formatCount(r.NumUnlinked, "trace", "traces")+" had no place on the way and is not shown.")
 	}
 	return notes
 }

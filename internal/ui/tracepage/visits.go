@@ -38,8 +38,8 @@ func collectVisits(root *link.Node, c *clocks) []visit {
 				}
 				continue
 			}
-			sent := c.at(n, e)
-			v := visit{via: e, from: me, depth: depth + 1, arrival: arrival{sent: sent, at: sent}, fault: faultOf(e)}
+			sent := c.eventTime(n, e)
+			v := visit{via: e, from: me, depth: depth + 1, arrival: arrival{sentAt: sent, at: sent}, fault: faultOf(e)}
 			v.cluster = clusterOf(all, &v)
 			all = append(all, v)
 		}
@@ -70,9 +70,11 @@ func clusterOf(all []visit, v *visit) string {
 	return ""
 }
 
-// silent reports whether the server got the message but sent no trace.
-func (v *visit) silent() bool { return v.fault == nil && (v.node == nil || v.node.Missing) }
+// sentNoTrace reports whether the server got the message but sent no trace.
+func (v *visit) sentNoTrace() bool { return v.fault == nil && (v.node == nil || v.node.Missing) }
 
 // transitTime returns the message's transit time from the previous server. It returns false if the timestamps do not allow
 // computing that time.
-func (v *visit) transitTime() (time.Duration, bool) { return v.at - v.sent, v.via != nil && v.known }
+func (v *visit) transitTime() (time.Duration, bool) {
+	return v.at - v.sentAt, v.via != nil && v.isKnown
+}

@@ -31,8 +31,8 @@ const archiveMagic = "NATSARC1"
 
 // Names of entries that are not messages.
 const (
-	archiveState     = "state.json"
-	archiveConsumers = "consumers/"
+	stateEntryName      = "state.json"
+	consumerEntryPrefix = "consumers/"
 
 	// These names occur only in the archives of midge's first releases.
 	legacyStreamEntry = "stream"

@@ -53,12 +53,12 @@ type budget struct {
 	decompressor      *s2.Reader
 	decompressedBytes int64 // decompressed bytes, excluding those of messages and accepted consumers
 
-	share     *Share
-	stored    func() uint64 // returns the number of messages stored so far
-	announced uint64        // message count that the archive declares, checked against the storage limits
+	share           *Share
+	countStoredMsgs func() uint64 // returns the number of messages stored so far
+	declaredMsgs    uint64        // message count that the archive declares, checked against the storage limits
 
-	current memoryUsage // reserved for the file or entry being read
-	kept    memoryUsage // stays in use: the memory of the S2 reader and of the consumers read so far
+	entryMemory    memoryUsage // reserved for the file or entry being read
+	retainedMemory memoryUsage // stays in use: the memory of the S2 reader and of the consumers read so far
 }
 
 // memoryUsage is an amount of memory in bytes. total is taken from the server's Pool. limited is the part of total that
@@ -66,7 +66,7 @@ type budget struct {
 type memoryUsage struct{ total, limited int64 }
 
 func newBudget(packed io.Reader, share *Share, stored func() uint64) *budget {
-	b := &budget{compressed: countingReader{from: packed}, share: share, stored: stored, kept: memoryUsage{total: decompressorBytes}}
+	b := &budget{compressed: countingReader{from: packed}, share: share, countStoredMsgs: stored, retainedMemory: memoryUsage{total: decompressorBytes}}
 	b.decompressor = s2.NewReader(&b.compressed, s2.ReaderMaxBlockSize(4<<20))
 	return b
 }
@@ -82,24 +82,24 @@ func (b *budget) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// noteMessage exempts a message's bytes from the decompression limit.
-func (b *budget) noteMessage(m *store.Record) {
+// exemptMessage exempts a message's bytes from the decompression limit.
+func (b *budget) exemptMessage(m *store.Record) {
 	b.decompressedBytes -= int64(store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload)))
 }
 
-// noteConsumer accounts for a consumer that has been read and has passed the checks of a create request. It releases
+// accountForConsumer accounts for a consumer that has been read and has passed the checks of a create request. It releases
 // the memory reserved for parsing the consumer, and reserves the memory that the decoded consumer occupies. config is
 // the consumer's configuration as JSON.
-func (b *budget) noteConsumer(config []byte, state *store.ConsumerState) error {
+func (b *budget) accountForConsumer(config []byte, state *store.ConsumerState) error {
 	var entries int64
 	if state != nil {
 		entries = int64(state.NumPending() + len(state.Redelivered))
 	}
 	b.decompressedBytes -= consumerBytes + int64(len(config)) + entries*pendingTextBytes
-	b.current = memoryUsage{}
-	b.kept.total += int64(consumerBytes+configMemory(config)) + entries*natsstore.PendingBytes
+	b.entryMemory = memoryUsage{}
+	b.retainedMemory.total += int64(consumerBytes+configMemory(config)) + entries*natsstore.PendingBytes
 	// Two entries per message are exempt from the limit, because each message may be both pending and redelivered.
-	b.kept.limited += max(entries-2*b.messageCount(), 0) * natsstore.PendingBytes
+	b.retainedMemory.limited += max(entries-2*b.messageCount(), 0) * natsstore.PendingBytes
 	return b.addUsage(0, 0)
 }
 
@@ -111,7 +111,7 @@ func configMemory(text []byte) int {
 
 // messageCount returns the number of messages in the stream, stored or declared by the archive. No consumer can have more
 // pending messages than that.
-func (b *budget) messageCount() int64 { return int64(max(b.stored(), b.announced)) }
+func (b *budget) messageCount() int64 { return int64(max(b.countStoredMsgs(), b.declaredMsgs)) }
 
 // Reserve implements natsstore.Memory.
 func (b *budget) Reserve(n int) error { return b.addUsage(int64(n), int64(n)) }
@@ -129,17 +129,17 @@ func (b *budget) reserveState(n, perMessage int64) error {
 }
 
 // Release implements natsstore.Memory. The memory is returned to the pool only at the next reservation.
-func (b *budget) Release() { b.current = memoryUsage{} }
+func (b *budget) Release() { b.entryMemory = memoryUsage{} }
 
 // addUsage reserves total more bytes for the current file or entry, of which limited bytes count against
 // memoryAllowance. It returns an error if the allowance or the pool is exhausted.
 func (b *budget) addUsage(total, limited int64) error {
-	b.current.total += total
-	b.current.limited += limited
-	if over := b.current.limited + b.kept.limited - memoryAllowance; over > 0 && over > allowancePerMessage*int64(b.stored()) {
+	b.entryMemory.total += total
+	b.entryMemory.limited += limited
+	if over := b.entryMemory.limited + b.retainedMemory.limited - memoryAllowance; over > 0 && over > allowancePerMessage*int64(b.countStoredMsgs()) {
 		return errTooMuchMetadata
 	}
-	return b.share.Resize(b.current.total + b.kept.total)
+	return b.share.Resize(b.entryMemory.total + b.retainedMemory.total)
 }
 
 // countingReader counts the bytes that are read.

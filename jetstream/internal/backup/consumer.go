@@ -13,13 +13,13 @@ import (
 type Consumer struct {
 	Name    string
 	Created time.Time
-	// Start is the first stream sequence that the consumer may deliver, or 0 if nats-server wrote the archive.
-	Start uint64
-	// Resume applies to the deliver policy last_per_subject: up to this sequence the consumer delivers only the last
+	// StartSeq is the first stream sequence that the consumer may deliver, or 0 if nats-server wrote the archive.
+	StartSeq uint64
+	// ResumeSeq applies to the deliver policy last_per_subject: up to this sequence the consumer delivers only the last
 	// message of each subject, and after it every message.
-	Resume uint64
-	Config *api.ConsumerConfig
-	State  *store.ConsumerState // nil if the archive has no state for the consumer
+	ResumeSeq uint64
+	Config    *api.ConsumerConfig
+	State     *store.ConsumerState // nil if the archive has no state for the consumer
 }
 
 // archivedConsumer is the JSON form of a consumer in an archive. nats-server ignores the fields that it does
@@ -54,7 +54,7 @@ type archivedPending struct {
 // archived converts the consumer to its form in an archive.
 func (c *Consumer) archived() *archivedConsumer {
 	st := c.State
-	a := &archivedConsumer{Created: c.Created, Start: c.Start, Resume: c.Resume, Config: c.Config}
+	a := &archivedConsumer{Created: c.Created, Start: c.StartSeq, Resume: c.ResumeSeq, Config: c.Config}
 	p := &a.State
 	p.Delivered, p.AckFloor = archivedPair(st.Delivered), archivedPair(st.AckFloor)
 	st.EachPending(func(w store.Pending) bool {
@@ -105,7 +105,7 @@ func readLegacyConsumer(text []byte) (*Consumer, error) {
 	if _, err := st.Decode(a.State); err != nil {
 		return nil, err
 	}
-	return &Consumer{Name: a.Name, Created: a.Created, Start: a.Start, Resume: a.Resume, Config: a.Config, State: st}, nil
+	return &Consumer{Name: a.Name, Created: a.Created, StartSeq: a.Start, ResumeSeq: a.Resume, Config: a.Config, State: st}, nil
 }
 
 // readConsumer decodes a consumer entry in the current format. It calls config to decode the consumer's
@@ -122,5 +122,5 @@ func readConsumer(name string, text []byte, config ConfigDecoder) (*Consumer, er
 	if err != nil {
 		return nil, err
 	}
-	return &Consumer{Name: name, Created: a.Created, Start: a.Start, Resume: a.Resume, Config: cfg, State: a.State.state()}, nil
+	return &Consumer{Name: name, Created: a.Created, StartSeq: a.Start, ResumeSeq: a.Resume, Config: cfg, State: a.State.state()}, nil
 }

@@ -19,9 +19,9 @@ import (
 // new messages.
 const MaxSeq uint64 = api.MaxSeq + 1<<61
 
-// maxAnnouncedMessages caps the message count that an archive declares, so that multiplying the count by a size cannot
+// maxDeclaredMessages caps the message count that an archive declares, so that multiplying the count by a size cannot
 // overflow. No disk can store that many messages.
-const maxAnnouncedMessages = 1 << 48
+const maxDeclaredMessages = 1 << 48
 
 // ConfigDecoder decodes the configuration of the named consumer from the JSON form in which nats-server stores it.
 type ConfigDecoder func(text []byte, name string) (*api.ConsumerConfig, error)
@@ -33,11 +33,11 @@ type Visitor struct {
 	Tar func()
 	// Message is called for each message, in order. The record is valid only during the call.
 	Message func(*store.Record) error
-	// Stored returns how many messages the stream has so far.
-	Stored func() uint64
-	// Expect is called with the number of messages that the archive declares. It returns an error if that many
+	// CountStored returns how many messages the stream has so far.
+	CountStored func() uint64
+	// CheckMessageCount is called with the number of messages that the archive declares. It returns an error if that many
 	// messages cannot fit into the storage limits.
-	Expect func(messages uint64) error
+	CheckMessageCount func(messages uint64) error
 	// Deleted is called with the sequence of a message that must be removed.
 	Deleted func(seq uint64) error
 	// Index is called after all messages if the archive contains an index. It must remove the messages for which live
@@ -48,14 +48,14 @@ type Visitor struct {
 	Consumer func(*Consumer) error
 	// Config decodes the configuration of each consumer.
 	Config ConfigDecoder
-	// Note is called with a description of each part of the archive that is damaged or was skipped.
-	Note func(text string)
+	// Warn is called with a description of each part of the archive that is damaged or was skipped.
+	Warn func(text string)
 }
 
 // Read reads a whole archive in any supported format, passes its contents to v, and returns the last sequence of the
 // archived stream. The memory for reading and for the decoded consumers is reserved from share.
 func Read(from io.Reader, share *Share, v *Visitor) (last uint64, err error) {
-	rd := &reader{Visitor: v, budget: newBudget(from, share, v.Stored)}
+	rd := &reader{Visitor: v, budget: newBudget(from, share, v.CountStored)}
 	if err := share.Resize(decompressorBytes); err != nil {
 		return 0, err
 	}
@@ -86,7 +86,7 @@ type reader struct {
 
 // visitMessage accounts for a message in the budget and passes it to the visitor.
 func (rd *reader) visitMessage(m *store.Record) error {
-	rd.budget.noteMessage(m)
+	rd.budget.exemptMessage(m)
 	return rd.Message(m)
 }
 
@@ -109,7 +109,7 @@ func (rd *reader) readEntries(r *bufio.Reader) error {
 		if err != nil {
 			return err
 		}
-		name, consumer := strings.CutPrefix(e.name, archiveConsumers)
+		name, consumer := strings.CutPrefix(e.name, consumerEntryPrefix)
 		switch {
 		case e.seq > 0:
 			rd.lastSeq = max(rd.lastSeq, e.seq)
@@ -117,7 +117,7 @@ func (rd *reader) readEntries(r *bufio.Reader) error {
 		// The archived stream configuration is ignored in favor of the one in the restore request.
 		case e.name == legacyStreamEntry:
 			first = true
-		case e.name == archiveState || e.name == legacyStateEntry && first:
+		case e.name == stateEntryName || e.name == legacyStateEntry && first:
 			err = rd.readState(e.payload)
 		case consumer:
 			err = rd.readConsumer(name, e.payload, first)
@@ -142,8 +142,8 @@ func (rd *reader) readState(text []byte) error {
 		return ErrMalformed
 	}
 	rd.lastSeq = max(rd.lastSeq, st.LastSeq)
-	rd.budget.announced = min(st.Messages, maxAnnouncedMessages)
-	return rd.Expect(rd.budget.announced)
+	rd.budget.declaredMsgs = min(st.Messages, maxDeclaredMessages)
+	return rd.CheckMessageCount(rd.budget.declaredMsgs)
 }
 
 func (rd *reader) readConsumer(name string, text []byte, first bool) error {
@@ -181,7 +181,7 @@ func (rd *reader) visitConsumer(c *Consumer, config []byte) error {
 	if err := rd.Consumer(c); err != nil {
 		return err
 	}
-	return rd.budget.noteConsumer(config, c.State)
+	return rd.budget.accountForConsumer(config, c.State)
 }
 
 // decodeConfig decodes the configuration of a consumer.
@@ -201,7 +201,7 @@ func (rd *reader) readTar(r io.Reader) error {
 	notes, err := natsstore.ReadTar(r, &natsstore.BackupVisitor{
 		Visitor: natsstore.Visitor{
 			Message: rd.visitMessage,
-			Dead:    rd.budget.noteMessage,
+			Dead:    rd.budget.exemptMessage,
 			Deleted: rd.Deleted,
 			Block:   func(_ int, last uint64, _ int64) error { rd.lastSeq = max(rd.lastSeq, last); return nil },
 		},
@@ -216,7 +216,7 @@ func (rd *reader) readTar(r io.Reader) error {
 		},
 	})
 	for _, n := range notes {
-		rd.Note(n)
+		rd.Warn(n)
 	}
 	if rd.lastSeq > MaxSeq {
 		return ErrMalformed

@@ -40,11 +40,11 @@ type Receiver struct {
 	chunks  chan chunk
 
 	// Publisher sends the responses; set it before the first Read.
-	Publisher  *core.Publisher
-	rest       []byte // unread part of the current chunk
-	bytes      int64
-	lastReply  []byte // reply subject of the last chunk
-	unfinished bool   // the restore has failed, and the client has more to send
+	Publisher         *core.Publisher
+	unread            []byte // unread part of the current chunk
+	bytes             int64
+	lastReply         []byte // reply subject of the last chunk
+	expectsMoreChunks bool   // the restore has failed, and the client has more to send
 }
 
 // NewReceiver returns a Receiver that subscribes to a new, unique subject for the chunks of the named stream's
@@ -78,7 +78,7 @@ func (rc *Receiver) Read(b []byte) (int, error) {
 		return 0, ErrStopped
 	default:
 	}
-	for len(rc.rest) == 0 {
+	for len(rc.unread) == 0 {
 		c, err := rc.nextChunk()
 		if err != nil {
 			return 0, err
@@ -91,12 +91,12 @@ func (rc *Receiver) Read(b []byte) (int, error) {
 			return 0, io.EOF
 		}
 		rc.bytes += int64(len(c.data))
-		rc.rest = c.data
+		rc.unread = c.data
 		rc.Publisher.PublishOutput(rc.account, c.reply, nil, nil, nil, nil)
 		rc.Publisher.EndBatch()
 	}
-	n := copy(b, rc.rest)
-	rc.rest = rc.rest[n:]
+	n := copy(b, rc.unread)
+	rc.unread = rc.unread[n:]
 	return n, nil
 }
 
@@ -107,9 +107,9 @@ func (rc *Receiver) Close(failed bool) {
 	if failed && len(rc.lastReply) == 0 {
 		// If no chunk arrives, the reply subject is empty and no response is sent.
 		c, _ := rc.nextChunk()
-		rc.lastReply, rc.unfinished = c.reply, len(c.data) > 0
+		rc.lastReply, rc.expectsMoreChunks = c.reply, len(c.data) > 0
 	}
-	if !rc.unfinished {
+	if !rc.expectsMoreChunks {
 		rc.account.RemoveHandler(rc.sub)
 	}
 }
@@ -117,7 +117,7 @@ func (rc *Receiver) Close(failed bool) {
 // RejectRemainingChunks responds with the error in body to every further chunk of a failed restore, up to and including the
 // final chunk. Some clients check only the response to the final chunk.
 func (rc *Receiver) RejectRemainingChunks(body []byte) {
-	for rc.unfinished {
+	for rc.expectsMoreChunks {
 		rc.lastReply = nil
 		rc.Close(true)
 		rc.Respond(core.Position{}, body)

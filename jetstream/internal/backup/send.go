@@ -40,11 +40,11 @@ type Sender struct {
 	window         int           // maximum number of unacknowledged chunks
 	acks           chan struct{} // one element for each acknowledgement received
 
-	account   *core.Account
-	publisher *core.Publisher
-	buf       []byte // the chunk being filled; its capacity is the chunk size
-	unacked   int    // number of unacknowledged chunks
-	sent      int    // number of full chunks sent
+	account       *core.Account
+	publisher     *core.Publisher
+	buf           []byte // the chunk being filled; its capacity is the chunk size
+	unackedChunks int    // number of unacknowledged chunks
+	sentChunks    int    // number of full chunks sent
 }
 
 // NewSender returns a sender for a client's snapshot request. It stops when quit is closed.
@@ -102,7 +102,7 @@ func (sn *Sender) status(err error) []byte {
 		return fmt.Appendf(nil, "NATS/1.0 %v\r\n\r\n", err)
 	case err != nil:
 		return fmt.Appendf(nil, "NATS/1.0 500 %v\r\n\r\n", err)
-	case sn.sent > 0:
+	case sn.sentChunks > 0:
 		return []byte("NATS/1.0 204\r\n\r\n")
 	}
 	return nil
@@ -162,19 +162,19 @@ func (sn *Sender) Write(b []byte) (int, error) {
 func (sn *Sender) sendChunk() error {
 	timeout := time.NewTimer(chunkAckTimeout)
 	defer timeout.Stop()
-	for sn.unacked >= sn.window {
+	for sn.unackedChunks >= sn.window {
 		select {
 		case <-sn.acks:
-			sn.unacked--
+			sn.unackedChunks--
 		case <-timeout.C:
 			return errNoFlow
 		case <-sn.quit:
 			return errStreamGone
 		}
 	}
-	sn.unacked++
-	sn.sent++
-	reply := fmt.Appendf(nil, "$JS.SNAPSHOT.ACK.%s.%s.%d.%d", sn.stream, sn.id, len(sn.buf), sn.sent)
+	sn.unackedChunks++
+	sn.sentChunks++
+	reply := fmt.Appendf(nil, "$JS.SNAPSHOT.ACK.%s.%s.%d.%d", sn.stream, sn.id, len(sn.buf), sn.sentChunks)
 	if !sn.publisher.PublishOutput(sn.account, sn.deliverSubject, reply, nil, nil, sn.buf) {
 		return errNoInterest
 	}

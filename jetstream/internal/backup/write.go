@@ -14,8 +14,8 @@ import (
 
 // Contents is the input of Write.
 type Contents struct {
-	// Shown is the stream's state as the API reports it. It is written to the archive.
-	Shown *api.StreamState
+	// APIState is the stream's state as the API reports it. It is written to the archive.
+	APIState *api.StreamState
 	// State is the state of the store, taken at the same moment as the state above. Messages after its last sequence
 	// are left out of the archive.
 	State     store.State
@@ -42,11 +42,11 @@ func Write(to io.Writer, c *Contents) error {
 		}
 		return put(&archiveEntry{name: name, time: c.State.LastTime.UnixNano(), payload: text})
 	}
-	if err := putJSON(archiveState, c.Shown); err != nil {
+	if err := putJSON(stateEntryName, c.APIState); err != nil {
 		return err
 	}
 	for i := range c.Consumers {
-		if err := putJSON(archiveConsumers+c.Consumers[i].Name, c.Consumers[i].archived()); err != nil {
+		if err := putJSON(consumerEntryPrefix+c.Consumers[i].Name, c.Consumers[i].archived()); err != nil {
 			return err
 		}
 	}

@@ -343,7 +343,7 @@ func (s *server) fetcher() *Fetcher {
 			}
 			return list, nil
 		},
-		Ask: func(name string, q *Request, a *Response) error {
+		SendRequest: func(name string, q *Request, a *Response) error {
 			for i, o := range s.world.servers {
 				if o.name == name && o.host != nil && !s.world.cut[s.n][i] {
 					*a = *Serve(o.machine.store, q)
@@ -428,7 +428,7 @@ func (w *world) step() error {
 	case k < 920: // the log forgets what is in the store
 		if g != nil && len(s.machine.uncommitted) == 0 {
 			if err = s.machine.store.Sync(); err == nil {
-				err = g.NoteSynced(s.machine.store.State().Applied)
+				err = g.CompactLog(s.machine.store.State().Applied)
 			}
 		}
 	case k < 925:

@@ -18,8 +18,8 @@ type Request struct {
 	Seq    uint64 `json:"seq"`
 	Offset int    `json:"offset,omitempty"` // where in the response the next piece begins
 
-	// Compared, if not zero, requests the result of the receiver's comparison with its leader at this log index.
-	Compared uint64 `json:"compared,omitempty"`
+	// ComparedAtIndex, if not zero, requests the result of the receiver's comparison with its leader at this log index.
+	ComparedAtIndex uint64 `json:"compared,omitempty"`
 	// Diverged informs the receiver, which was the leader during a comparison, that its replica differs from the
 	// majority.
 	Diverged bool `json:"wrong,omitempty"`
@@ -38,8 +38,8 @@ type Response struct {
 	Removed bool   `json:"removed,omitempty"`
 	Lost    bool   `json:"lost,omitempty"` // the message is damaged on the responding replica too
 
-	Compared bool    `json:"compared,omitempty"` // the responding replica has done the requested comparison
-	Differs  *Totals `json:"differs,omitempty"`  // the responding replica's totals, or nil if they equal its leader's
+	Compared        bool    `json:"compared,omitempty"` // the responding replica has done the requested comparison
+	DifferingTotals *Totals `json:"differs,omitempty"`  // the responding replica's totals, or nil if they equal its leader's
 
 	Accepted bool     `json:"accepted,omitempty"` // the responding replica takes part in the Forwarding
 	Replies  [][]byte `json:"replies,omitempty"`  // reply subjects of the collected Pulls
@@ -83,8 +83,8 @@ type Fetcher struct {
 	Group string
 	// Servers returns the other servers that have a replica.
 	Servers func() ([]string, error)
-	// Ask sends a request to the replica on the named server, and waits for the response.
-	Ask func(server string, q *Request, a *Response) error
+	// SendRequest sends a request to the replica on the named server, and waits for the response.
+	SendRequest func(server string, q *Request, a *Response) error
 
 	mu sync.Mutex
 	// buffered contains the encoded messages that followed the last fetched message. They cannot become stale, because
@@ -126,7 +126,7 @@ func (f *Fetcher) fetchFrom(server string, seq uint64) error {
 	f.buffered = nil
 	for {
 		var a Response
-		if err := f.Ask(server, &Request{Group: f.Group, Seq: seq, Offset: len(f.buffered)}, &a); err != nil {
+		if err := f.SendRequest(server, &Request{Group: f.Group, Seq: seq, Offset: len(f.buffered)}, &a); err != nil {
 			return err
 		}
 		switch {

@@ -18,7 +18,7 @@ var (
 type Receiver struct {
 	request  snapshotRequest
 	response []byte // the pieces of the current response received so far
-	next     uint64 // the stream's next sequence once the replica is complete
+	nextSeq  uint64 // the stream's next sequence once the replica is complete
 }
 
 // InstallSnapshot implements raft.StateMachine.InstallSnapshot for a stream's store: it installs one part of the
@@ -53,7 +53,7 @@ func (t *Receiver) InstallSnapshot(into *file.Store, index uint64, part []byte, 
 }
 
 // ExpectsMessages reports whether the next part of the snapshot will contain messages.
-func (t *Receiver) ExpectsMessages() bool { return t.request.phase == messages }
+func (t *Receiver) ExpectsMessages() bool { return t.request.phase == phaseMessages }
 
 // maxResponseBytes is the maximum size of a response with all its pieces. It is enough for the largest message, or
 // for the state of 100,000 consumers.
@@ -62,34 +62,34 @@ const maxResponseBytes = 2 * store.MaxRecordBytes
 // applyResponse applies a response to the store, and sets the next request.
 func (t *Receiver) applyResponse(into *file.Store, index, next uint64, data []byte, seen func(m *store.Record)) (done bool, err error) {
 	switch t.request.phase {
-	case begin:
-		t.next = next
+	case phaseBegin:
+		t.nextSeq = next
 		have := into.State().LastSeq + 1
 		if have > next {
 			return false, fmt.Errorf("%w: it has %d, the other one %d", errReplicaAhead, have-1, next-1)
 		}
-		t.request = snapshotRequest{phase: gone, from: 1, below: have}
+		t.request = snapshotRequest{phase: phaseRemoved, from: 1, below: have}
 		return false, nil
-	case gone:
+	case phaseRemoved:
 		if err := into.ApplyRemoved(data); err != nil {
 			return false, err
 		}
-		if t.request = (snapshotRequest{phase: gone, from: next, below: t.request.below}); next >= t.request.below {
-			t.request = snapshotRequest{phase: messages, from: t.request.below}
+		if t.request = (snapshotRequest{phase: phaseRemoved, from: next, below: t.request.below}); next >= t.request.below {
+			t.request = snapshotRequest{phase: phaseMessages, from: t.request.below}
 		}
-	case messages:
-		if next <= t.request.from && next < t.next {
+	case phaseMessages:
+		if next <= t.request.from && next < t.nextSeq {
 			return false, errMalformedResponse
 		}
 		if err := into.Apply(0, data, seen); err != nil {
 			return false, err
 		}
-		t.request = snapshotRequest{phase: messages, from: next}
-	case end:
+		t.request = snapshotRequest{phase: phaseMessages, from: next}
+	case phaseEnd:
 		return true, into.Apply(index, data, seen)
 	}
-	if t.request.phase == messages && t.request.from >= t.next {
-		t.request = snapshotRequest{phase: end}
+	if t.request.phase == phaseMessages && t.request.from >= t.nextSeq {
+		t.request = snapshotRequest{phase: phaseEnd}
 	}
 	return false, nil
 }

@@ -19,10 +19,10 @@ const (
 type phase byte
 
 const (
-	begin phase = iota
-	gone
-	messages
-	end
+	phaseBegin phase = iota
+	phaseRemoved
+	phaseMessages
+	phaseEnd
 	numPhases
 )
 
@@ -96,11 +96,11 @@ func (s *Sender) prepareResponse(q snapshotRequest) error {
 	}
 	next, data, err := s.snapshot.Next(), []byte(nil), error(nil)
 	switch q.phase {
-	case gone:
+	case phaseRemoved:
 		data, next, err = s.snapshot.Removed(q.from, q.below)
-	case messages:
+	case phaseMessages:
 		data, next, err = s.snapshot.Messages(q.from, partBytes)
-	case end:
+	case phaseEnd:
 		// This is the last phase. Release the response buffer, which may be large, because the Sender may live long.
 		data, s.response = s.snapshot.End(), nil
 	}

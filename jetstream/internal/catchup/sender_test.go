@@ -51,7 +51,7 @@ func TestLeaderServesMessagesWhileUncommitted(t *testing.T) {
 		t.Fatal(err)
 	}
 	askFrom := func(seq uint64) error {
-		_, err := sender.Snapshot(from, 1, (&snapshotRequest{phase: messages, from: seq}).encode())
+		_, err := sender.Snapshot(from, 1, (&snapshotRequest{phase: phaseMessages, from: seq}).encode())
 		return err
 	}
 	propose := func(index uint64) {

@@ -14,18 +14,18 @@ import (
 type Totals struct {
 	Messages uint64 `json:"messages"`
 	Bytes    uint64 `json:"bytes"`
-	First    uint64 `json:"first"`
-	Last     uint64 `json:"last"`
+	FirstSeq uint64 `json:"first"`
+	LastSeq  uint64 `json:"last"`
 	Subjects uint64 `json:"subjects"`
-	// Consumers is a checksum of the consumers' positions.
-	Consumers uint64 `json:"consumers"`
+	// ConsumersChecksum is a checksum of the consumers' positions.
+	ConsumersChecksum uint64 `json:"consumers"`
 }
 
 // TotalsOf returns the totals of a replica. The result ok is false if they must not be compared, as when the replica
 // has damaged messages that have not yet been repaired from other replicas.
 func TotalsOf(s store.Stream) (t Totals, ok bool) {
 	st := s.State()
-	t = Totals{Messages: st.Messages, Bytes: st.Bytes + st.Overhead, First: st.FirstSeq, Last: st.LastSeq, Subjects: uint64(st.Subjects)}
+	t = Totals{Messages: st.Messages, Bytes: st.Bytes + st.Overhead, FirstSeq: st.FirstSeq, LastSeq: st.LastSeq, Subjects: uint64(st.Subjects)}
 	names := s.Consumers()
 	slices.Sort(names)
 	sum := crc32.NewIEEE()
@@ -38,11 +38,11 @@ func TotalsOf(s store.Stream) (t Totals, ok bool) {
 		b := u(u(u(u(u([]byte(name), at.Delivered.Consumer), at.Delivered.Stream), at.AckFloor.Consumer), at.AckFloor.Stream), uint64(at.NumPending()))
 		_, _ = sum.Write(b) // never fails
 	}
-	t.Consumers = uint64(sum.Sum32())
+	t.ConsumersChecksum = uint64(sum.Sum32())
 	return t, st.Lost.Count == 0
 }
 
 // String formats the totals for the log.
 func (t Totals) String() string {
-	return fmt.Sprintf("%d messages from %d to %d, %d bytes, %d subjects, consumers %08x", t.Messages, t.First, t.Last, t.Bytes, t.Subjects, t.Consumers)
+	return fmt.Sprintf("%d messages from %d to %d, %d bytes, %d subjects, consumers %08x", t.Messages, t.FirstSeq, t.LastSeq, t.Bytes, t.Subjects, t.ConsumersChecksum)
 }

@@ -14,7 +14,7 @@ import (
 // A Clock is owned by the stream's goroutine, which advances it at the start of each turn.
 type Clock struct {
 	wall        func(time.Time) int64 // returns the wall-clock time in Unix nanoseconds
-	last        time.Time             // time of the last Read, with a monotonic reading
+	lastReadAt  time.Time             // time of the last Read, with a monotonic reading
 	lastReading int64                 // result of the last Read, Unix nanoseconds
 	now         int64                 // the time at the start of this turn, Unix nanoseconds
 
@@ -22,7 +22,7 @@ type Clock struct {
 }
 
 // New returns a clock that follows the wall-clock time, which the function wall returns in Unix nanoseconds.
-func New(wall func(time.Time) int64) Clock { return Clock{wall: wall, last: time.Now()} }
+func New(wall func(time.Time) int64) Clock { return Clock{wall: wall, lastReadAt: time.Now()} }
 
 // Now returns the time at the start of this turn, in Unix nanoseconds.
 func (c *Clock) Now() int64 { return c.now }
@@ -33,9 +33,9 @@ func (c *Clock) Advance() { c.now = c.Read() }
 // Read returns the time at this moment, in Unix nanoseconds.
 func (c *Clock) Read() int64 {
 	t := time.Now()
-	elapsed := int64(t.Sub(c.last))
+	elapsed := int64(t.Sub(c.lastReadAt))
 	c.lastReading = max(c.wall(t), c.lastReading+elapsed-elapsed/8)
-	c.last = t
+	c.lastReadAt = t
 	return c.lastReading
 }
 

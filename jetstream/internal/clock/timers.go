@@ -22,8 +22,8 @@ func (c *Clock) Set(t *Timer, at int64) {
 	heap.Push(&c.timers, t)
 }
 
-// SetBefore makes t fire at the given time, unless it is set to fire earlier.
-func (c *Clock) SetBefore(t *Timer, at int64) {
+// SetIfEarlier makes t fire at the given time, unless it is set to fire earlier.
+func (c *Clock) SetIfEarlier(t *Timer, at int64) {
 	if t.heapPos == 0 || t.at > at {
 		c.Set(t, at)
 	}
@@ -44,16 +44,16 @@ func (c *Clock) StopAll() {
 	c.timers = nil
 }
 
-// Next returns when the earliest timer fires, or 0 if no timer is set.
-func (c *Clock) Next() int64 {
+// NextDeadline returns when the earliest timer fires, or 0 if no timer is set.
+func (c *Clock) NextDeadline() int64 {
 	if len(c.timers) == 0 {
 		return 0
 	}
 	return c.timers[0].at
 }
 
-// Run fires the timers that are due.
-func (c *Clock) Run() {
+// FireDueTimers fires the timers that are due.
+func (c *Clock) FireDueTimers() {
 	for len(c.timers) > 0 && c.timers[0].at <= c.now {
 		t := c.timers[0]
 		heap.Pop(&c.timers)

@@ -18,10 +18,10 @@ func chooseBootstrapServer(self *Peer, others []*Peer) string {
 	free, bootstrapped := []string{self.Server}, []string(nil)
 	for _, o := range others {
 		switch {
-		case o.Usable:
+		case o.MetaUsable:
 			// A meta group is in use already, and its leader will add this server.
 			return ""
-		case o.Size != self.Size:
+		case o.ClusterSize != self.ClusterSize:
 		case o.MetaGroup == "":
 			free = append(free, o.Server)
 		case o.BootstrapServer == o.Server:
@@ -31,7 +31,7 @@ func chooseBootstrapServer(self *Peer, others []*Peer) string {
 	switch {
 	case len(bootstrapped) > 0:
 		return slices.Min(bootstrapped)
-	case len(free) < majority(self.Size):
+	case len(free) < majority(self.ClusterSize):
 		return ""
 	}
 	return slices.Min(free)
@@ -44,18 +44,18 @@ func mayBootstrap(self *Peer, others []*Peer) bool {
 	}
 	votes := 1
 	for _, o := range others {
-		if o.MetaGroup == "" && o.Size == self.Size && o.BootstrapServer == self.Server {
+		if o.MetaGroup == "" && o.ClusterSize == self.ClusterSize && o.BootstrapServer == self.Server {
 			votes++
 		}
 	}
-	return votes >= majority(self.Size)
+	return votes >= majority(self.ClusterSize)
 }
 
 // mayJoin reports whether a server without a meta group may join the named meta group. The group must either be in
 // use, or be the group of the bootstrap server that this server has chosen.
 func mayJoin(self *Peer, others []*Peer, group string) bool {
 	return slices.ContainsFunc(others, func(o *Peer) bool {
-		return o.MetaGroup == group && (o.Usable || o.Server == self.BootstrapServer)
+		return o.MetaGroup == group && (o.MetaUsable || o.Server == self.BootstrapServer)
 	})
 }
 
@@ -67,7 +67,7 @@ func isUsable(size int, members []raft.Member) bool { return countVoters(members
 // than a majority of the configured cluster size.
 func isUsedByOthers(self *Peer, members []raft.Member, others []*Peer) bool {
 	return slices.ContainsFunc(others, func(o *Peer) bool {
-		return o.Usable && o.MetaGroup == self.MetaGroup && o.Members > 0 && o.Members <= countVoters(members)
+		return o.MetaUsable && o.MetaGroup == self.MetaGroup && o.NumVoters > 0 && o.NumVoters <= countVoters(members)
 	})
 }
 
@@ -98,14 +98,14 @@ func allAreVoters(members []raft.Member, others []*Peer) bool {
 //   - Most members of the group have moved to another meta group.
 //   - The group never had another member.
 func isAbandoned(self *Peer, others []*Peer, members []raft.Member, led bool) bool {
-	if !self.Usable && self.BootstrapServer == self.Server && self.Members == 1 && slices.ContainsFunc(others, self.yieldsTo) {
+	if !self.MetaUsable && self.BootstrapServer == self.Server && self.NumVoters == 1 && slices.ContainsFunc(others, self.yieldsTo) {
 		return true
 	}
-	left, usable := 0, self.Usable
+	left, usable := 0, self.MetaUsable
 	for _, o := range others {
-		usable = usable || o.Usable && o.MetaGroup == self.MetaGroup
-		if o.MetaGroup != self.MetaGroup && o.Usable {
-			if !self.Usable {
+		usable = usable || o.MetaUsable && o.MetaGroup == self.MetaGroup
+		if o.MetaGroup != self.MetaGroup && o.MetaUsable {
+			if !self.MetaUsable {
 				return true
 			}
 			if slices.ContainsFunc(members, func(m raft.Member) bool { return m.Server == o.Server && m.Role&raft.Voter != 0 }) {
@@ -116,13 +116,13 @@ func isAbandoned(self *Peer, others []*Peer, members []raft.Member, led bool) bo
 	if usable {
 		return 2*left > len(members)
 	}
-	return !led && 1+len(others) >= majority(self.Size)
+	return !led && 1+len(others) >= majority(self.ClusterSize)
 }
 
 // yieldsTo resolves the case that peer and o have each bootstrapped a meta group at the same time. It reports whether
 // peer, which is the only member of its group, must leave that group for the group of o.
 func (peer *Peer) yieldsTo(o *Peer) bool {
-	return o.BootstrapServer == o.Server && o.MetaGroup != "" && o.MetaGroup != peer.MetaGroup && (o.Members > 1 || o.Members == 1 && o.Server < peer.Server)
+	return o.BootstrapServer == o.Server && o.MetaGroup != "" && o.MetaGroup != peer.MetaGroup && (o.NumVoters > 1 || o.NumVoters == 1 && o.Server < peer.Server)
 }
 
 // mustJoinLargerMeta reports whether this server's meta group is in use, but must be left for a larger meta group that is also
@@ -130,11 +130,11 @@ func (peer *Peer) yieldsTo(o *Peer) bool {
 // without a leader is ignored, because most of its members may have lost their data for it and then bootstrapped this
 // server's group.
 func mustJoinLargerMeta(self *Peer, others []*Peer) bool {
-	return self.Usable && slices.ContainsFunc(others, func(o *Peer) bool {
-		if !o.Usable || o.Leaderless || o.MetaGroup == "" || o.MetaGroup == self.MetaGroup {
+	return self.MetaUsable && slices.ContainsFunc(others, func(o *Peer) bool {
+		if !o.MetaUsable || o.Leaderless || o.MetaGroup == "" || o.MetaGroup == self.MetaGroup {
 			return false
 		}
-		return o.Members > self.Members || o.Members == self.Members && o.MetaGroup < self.MetaGroup
+		return o.NumVoters > self.NumVoters || o.NumVoters == self.NumVoters && o.MetaGroup < self.MetaGroup
 	})
 }
 

@@ -56,24 +56,24 @@ type driverOptions struct {
 // the groups runs them itself, unless another goroutine is already running them. This is faster than a handoff:
 // waking a goroutine takes longer than the work, and a replicated publish would wait for ten such wake-ups.
 type driver struct {
-	opt  driverOptions
-	run  uint64 // random ID of this run of the server
-	host *raft.Host
+	opt   driverOptions
+	runID uint64 // random ID of this run of the server
+	host  *raft.Host
 
-	events       *queue.Queue[func()]
-	writes       chan *raft.Batch // buffers the single batch in flight
-	clock        *time.Ticker
-	stop         chan struct{}
-	workers      group.Group
-	stalledSince atomic.Pointer[time.Time] // when the journal began to wait for disk space; nil if it is not waiting
-	failing      bool                      // the last maintainJournal call failed; owned by the goroutine that calls it
+	events             *queue.Queue[func()]
+	writes             chan *raft.Batch // buffers the single batch in flight
+	clock              *time.Ticker
+	stop               chan struct{}
+	workers            group.Group
+	stalledSince       atomic.Pointer[time.Time] // when the journal began to wait for disk space; nil if it is not waiting
+	maintenanceFailing bool                      // the last maintainJournal call failed; owned by the goroutine that calls it
 
-	busy sync.Mutex // held by the goroutine that runs the groups; guards all below
+	runMu sync.Mutex // held by the goroutine that runs the groups; guards all below
 
 	flows          map[string]*flowControl // by server
 	message        []byte                  // buffer for the next message
 	batch          []func()                // buffer for events
-	notified       []raft.Listener         // state machines that got work from their groups in this turn
+	toNotify       []raft.AsyncMachine     // state machines that got work from their groups in this turn
 	ticksPerWakeup int                     // the number of Raft ticks to run each time the ticker fires
 	stopped        bool
 }
@@ -81,7 +81,7 @@ type driver struct {
 // newDriver creates a driver and opens its raft.Host. Call start to run it.
 func newDriver(opt driverOptions) (*driver, error) {
 	d := &driver{
-		opt: opt, run: rand.Uint64(), events: queue.New[func()](math.MaxInt), writes: make(chan *raft.Batch, 1),
+		opt: opt, runID: rand.Uint64(), events: queue.New[func()](math.MaxInt), writes: make(chan *raft.Batch, 1),
 		stop: make(chan struct{}), flows: make(map[string]*flowControl), clock: time.NewTicker(raft.TickInterval), ticksPerWakeup: 1,
 	}
 	var err error
@@ -101,26 +101,26 @@ func (d *driver) start() {
 func (d *driver) maintainJournal() {
 	err := d.opt.journal.Maintain()
 	// Do not log a full disk here, because writeBatch reports it.
-	if err != nil && !d.failing && !errors.Is(err, store.ErrFull) {
+	if err != nil && !d.maintenanceFailing && !errors.Is(err, store.ErrFull) {
 		d.opt.logf("JetStream cluster: free space in the journal: %v", err)
 	}
-	d.failing = err != nil
+	d.maintenanceFailing = err != nil
 }
 
 // close stops the groups on this server. Everything they have acknowledged is on disk.
 func (d *driver) close() {
 	close(d.stop)
 	d.events.Close()
-	d.busy.Lock()
+	d.runMu.Lock()
 	d.stopped = true
 	close(d.writes)
-	d.busy.Unlock()
+	d.runMu.Unlock()
 	d.workers.Wait()
 }
 
 // Send implements raft.Transport.
 func (d *driver) Send(server string, frame []byte) {
-	m := d.flowControlFor(server).wrapFrame(d.message[:0], d.opt.server, d.run, frame)
+	m := d.flowControlFor(server).wrapFrame(d.message[:0], d.opt.server, d.runID, frame)
 	if m == nil {
 		return
 	}
@@ -150,7 +150,7 @@ func (d *driver) receive(message []byte, later bool) error {
 		add = d.events.PushQuietly
 	}
 	add(func() {
-		d.flowControlFor(h.server).noteHeader(&h, d.run)
+		d.flowControlFor(h.server).applyHeader(&h, d.runID)
 		if err := d.host.Receive(h.server, frame); err != nil {
 			d.opt.logf("JetStream cluster: %v", err)
 		}
@@ -165,30 +165,30 @@ func (d *driver) isOverrun() bool { return d.events.Len() >= maxEvents }
 // call runs f as the groups' goroutine, that is, while holding the lock on the groups. f must not block.
 func (d *driver) call(f func()) error {
 	defer exitOnPanic()
-	d.busy.Lock()
+	d.runMu.Lock()
 	if d.stopped {
-		d.busy.Unlock()
+		d.runMu.Unlock()
 		return errStopped
 	}
 	// Run the queued events first, so that f keeps its place in the order of events.
 	d.runEvents()
 	f()
-	d.endTurn(raft.Listener.Notify)
+	d.endTurn(raft.AsyncMachine.Notify)
 	return nil
 }
 
 // Work implements core.Worker. It lets the goroutine that received frames process them itself, if no other goroutine
 // is running the groups.
 func (d *driver) Work() {
-	if !d.busy.TryLock() {
+	if !d.runMu.TryLock() {
 		// Another goroutine is running the groups, and will see the new frames too.
 		return
 	}
 	if d.stopped {
-		d.busy.Unlock()
+		d.runMu.Unlock()
 		return
 	}
-	d.endTurn(raft.Listener.Work)
+	d.endTurn(raft.AsyncMachine.Work)
 }
 
 // loop is the groups' own goroutine. It drives their clock, and processes the events that other goroutines have
@@ -204,15 +204,15 @@ func (d *driver) loop() {
 		case <-d.stop:
 			return
 		}
-		d.busy.Lock()
+		d.runMu.Lock()
 		if d.stopped {
-			d.busy.Unlock()
+			d.runMu.Unlock()
 			return
 		}
 		if ticks {
 			d.tickGroups()
 		}
-		d.endTurn(raft.Listener.Notify)
+		d.endTurn(raft.AsyncMachine.Notify)
 	}
 }
 
@@ -246,7 +246,7 @@ func (d *driver) runEvents() {
 
 // endTurn does all pending work of the groups, unlocks them, and calls the function wake for each state machine
 // that has work.
-func (d *driver) endTurn(wake func(raft.Listener)) {
+func (d *driver) endTurn(wake func(raft.AsyncMachine)) {
 	b := d.workOnGroups()
 	for n := 0; n < maxInlineWrites && b != nil && b.IsQuick(); n++ {
 		err := b.Write()
@@ -275,10 +275,10 @@ func (d *driver) workOnGroups() *raft.Batch {
 	return b
 }
 
-func (d *driver) unlockAndNotify(wake func(raft.Listener)) {
-	listeners := d.notified
-	d.notified = nil
-	d.busy.Unlock()
+func (d *driver) unlockAndNotify(wake func(raft.AsyncMachine)) {
+	listeners := d.toNotify
+	d.toNotify = nil
+	d.runMu.Unlock()
 	// Wake the loop for any events that were queued while the lock was held.
 	d.events.Signal()
 	for _, l := range listeners {
@@ -287,9 +287,9 @@ func (d *driver) unlockAndNotify(wake func(raft.Listener)) {
 }
 
 // notify schedules a state machine to be woken at the end of this turn.
-func (d *driver) notify(l raft.Listener) {
-	if n := len(d.notified); n == 0 || d.notified[n-1] != l {
-		d.notified = append(d.notified, l)
+func (d *driver) notify(l raft.AsyncMachine) {
+	if n := len(d.toNotify); n == 0 || d.toNotify[n-1] != l {
+		d.toNotify = append(d.toNotify, l)
 	}
 }
 
@@ -299,16 +299,16 @@ func (d *driver) writeBatches() {
 	for b := range d.writes {
 		for b != nil {
 			err := d.writeBatch(b)
-			d.busy.Lock()
+			d.runMu.Lock()
 			d.host.FinishWrite(b, err)
 			if d.stopped {
-				d.busy.Unlock()
+				d.runMu.Unlock()
 				return
 			}
-			wake := raft.Listener.Work
+			wake := raft.AsyncMachine.Work
 			if b = d.workOnGroups(); b != nil {
 				// Another batch is waiting to be written, so leave the state machines' work to their own goroutines.
-				wake = raft.Listener.Notify
+				wake = raft.AsyncMachine.Notify
 			}
 			d.unlockAndNotify(wake)
 		}

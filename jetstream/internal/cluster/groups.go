@@ -88,21 +88,21 @@ func (node *Node) Raftz(o api.RaftzOptions) api.Raftz {
 func (node *Node) describeGroup(st *raft.Status, stream string) *api.RaftGroup {
 	g := &api.RaftGroup{
 		ID: PeerID(node.opt.Server), State: st.State, Size: st.Voters, Needed: majority(st.Voters), Committed: st.Committed, Applied: st.Applied,
-		CatchingUp: st.CatchingUp, Changing: st.Changing, Stuck: st.Stuck, EverHadLeader: st.EverLed, Term: st.Term, LastTerm: st.Last.Term, LastIndex: st.Last.Index,
-		SystemAccount: true, Traffic: node.opt.System, Log: api.RaftLog{Entries: st.Last.Index + 1 - st.First, First: st.First, Last: st.Last.Index},
+		CatchingUp: st.CatchingUp, Changing: st.ChangingMembers, Stuck: st.LacksMajority, EverHadLeader: st.EverHadLeader, Term: st.Term, LastTerm: st.Last.Term, LastIndex: st.Last.Index,
+		SystemAccount: true, Traffic: node.opt.System, Log: api.RaftLog{Entries: st.Last.Index + 1 - st.FirstIndex, First: st.FirstIndex, Last: st.Last.Index},
 		Peers: make(map[string]*api.RaftPeer), Stream: stream,
 	}
 	if st.Leader != "" {
 		g.Leader = PeerID(st.Leader)
 	}
 	if st.Leader == node.opt.Server {
-		g.LeaderSince = new(time.Now().UTC().Add(-st.Led).Truncate(time.Millisecond))
+		g.LeaderSince = new(time.Now().UTC().Add(-st.LeaderAge).Truncate(time.Millisecond))
 	}
 	if st.Vote != "" {
 		g.Vote = PeerID(st.Vote)
 	}
 	for _, c := range st.Progress {
-		p := &api.RaftPeer{Name: c.Server, Known: true, LastSeen: c.Silent.String()}
+		p := &api.RaftPeer{Name: c.Server, Known: true, LastSeen: c.SilentFor.String()}
 		if st.State == "LEADER" {
 			p.Confirmed = st.Last.Index - c.Lag
 		}
@@ -123,7 +123,7 @@ func (node *Node) Rescue(q api.RescueRequest) error {
 		if name != q.Group {
 			return
 		}
-		if l.stream == nil && !node.self.Usable {
+		if l.stream == nil && !node.self.MetaUsable {
 			err = errors.New("the list of streams has never been in use")
 		} else if err = node.driver.host.Rescue(l.name); err == nil {
 			node.opt.Log.Warnf("JetStream cluster: rescue: this server continues alone with group %s of account %q: the other replicas are removed from it", name, l.account)

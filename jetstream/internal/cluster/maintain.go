@@ -19,7 +19,7 @@ const startupTicks = 600
 // tick is called ten times a second.
 func (node *Node) tick() {
 	node.ticks++
-	if node.ticks%10 == 0 || node.ticks%2 == 0 && node.ticks < startupTicks && !node.self.Usable {
+	if node.ticks%10 == 0 || node.ticks%2 == 0 && node.ticks < startupTicks && !node.self.MetaUsable {
 		node.checkMeta()
 	}
 }
@@ -27,7 +27,7 @@ func (node *Node) tick() {
 // checkMeta finds or maintains the meta group, and announces this server. It is called each second, and more
 // often during startup.
 func (node *Node) checkMeta() {
-	if !node.self.Usable {
+	if !node.self.MetaUsable {
 		node.countServers()
 	}
 	others := node.others.present(time.Now())
@@ -37,15 +37,15 @@ func (node *Node) checkMeta() {
 		node.maintainMeta(others)
 	}
 	node.announceSelf()
-	node.stale = true
+	node.stateIsStale = true
 }
 
 // findMeta chooses the bootstrap server, and bootstraps the meta group if a majority has chosen this one.
 func (node *Node) findMeta(others []*Peer) {
 	for _, o := range others {
-		if o.Size != node.self.Size && !o.Counted && !node.self.Counted && !node.sizeMismatchLogged[o.Server] {
+		if o.ClusterSize != node.self.ClusterSize && !o.SizeIsCounted && !node.self.SizeIsCounted && !node.sizeMismatchLogged[o.Server] {
 			node.sizeMismatchLogged[o.Server] = true
-			node.opt.Log.Errorf("JetStream cluster: server %q has cluster_size %d, this one %d: they form no cluster before that is the same", o.Server, o.Size, node.self.Size)
+			node.opt.Log.Errorf("JetStream cluster: server %q has cluster_size %d, this one %d: they form no cluster before that is the same", o.Server, o.ClusterSize, node.self.ClusterSize)
 		}
 	}
 	node.warnNotAdded(others)
@@ -64,7 +64,7 @@ func (node *Node) findMeta(others []*Peer) {
 		node.opt.Log.Errorf("JetStream cluster: bootstrap the meta group: %v", err)
 		return
 	}
-	node.meta, node.self.MetaGroup, node.leaderlessFor = sm, name, 0
+	node.meta, node.self.MetaGroup, node.leaderlessSeconds = sm, name, 0
 	node.maintainMeta(others)
 }
 
@@ -72,23 +72,23 @@ func (node *Node) findMeta(others []*Peer) {
 // On the meta leader it also adds all JetStream servers as members.
 func (node *Node) maintainMeta(others []*Peer) {
 	if node.ticks%10 == 0 {
-		node.leaderlessFor++
-		node.sinceSync++
+		node.leaderlessSeconds++
+		node.secondsSinceSync++
 	}
 	if node.group != nil && (node.group.Leads() || node.group.Leader() != "") {
-		node.leaderlessFor = 0
+		node.leaderlessSeconds = 0
 	}
 	var members []raft.Member
 	if node.group != nil {
 		members = node.listMembers()
 	}
-	if node.leaderlessFor == leaderlessTimeout {
+	if node.leaderlessSeconds == leaderlessTimeoutSeconds {
 		node.warnLeaderless(others, members)
 	}
-	node.self.Members = countVoters(members)
-	if isAbandoned(&node.self, others, members, node.leaderlessFor < leaderlessTimeout) {
+	node.self.NumVoters = countVoters(members)
+	if isAbandoned(&node.self, others, members, node.leaderlessSeconds < leaderlessTimeoutSeconds) {
 		why := errAbandoned
-		if node.self.Usable {
+		if node.self.MetaUsable {
 			why = errReplaced
 		}
 		node.leaveMeta(why)
@@ -98,11 +98,11 @@ func (node *Node) maintainMeta(others []*Peer) {
 		node.leaveMeta(errLargerMetaExists)
 		return
 	}
-	if node.sinceSync >= syncSeconds && node.group != nil {
-		node.sinceSync = 0
+	if node.secondsSinceSync >= syncSeconds && node.group != nil {
+		node.secondsSinceSync = 0
 		node.syncMeta()
 	}
-	if node.group != nil && node.group.Leads() && !node.self.Usable {
+	if node.group != nil && node.group.Leads() && !node.self.MetaUsable {
 		// The leader of a meta group that is not in use yet announces itself as the bootstrap server. This also
 		// restores the announcement after a restart.
 		node.self.BootstrapServer = node.opt.Server
@@ -128,18 +128,18 @@ func (node *Node) warnLeaderless(others []*Peer, members []raft.Member) {
 }
 
 // warnNotAdded logs, on a server without a meta group, that the one in use has had no leader to add it for
-// leaderlessTimeout.
+// leaderlessTimeoutSeconds.
 func (node *Node) warnNotAdded(others []*Peer) {
 	var members []string
 	for _, o := range others {
-		if o.Usable && o.Leaderless {
+		if o.MetaUsable && o.Leaderless {
 			members = append(members, o.Server)
 		}
 	}
 	if len(members) == 0 {
-		node.waitedFor = 0
+		node.joinWaitSeconds = 0
 	} else if node.ticks%10 == 0 {
-		if node.waitedFor++; node.waitedFor == leaderlessTimeout {
+		if node.joinWaitSeconds++; node.joinWaitSeconds == leaderlessTimeoutSeconds {
 			node.opt.Log.Warnf("JetStream cluster: this server is new or has lost its disk, and cannot join the meta group of %q, which has no leader: start its missing servers with their disks or, if those are lost for good, run midge js rescue", members)
 		}
 	}
@@ -169,13 +169,13 @@ func (node *Node) handleMetaEnded(sm *metaMachine, err error) {
 	}
 	node.finishChanges(^uint64(0), ErrNoLeader)
 	name := node.self.MetaGroup
-	node.meta, node.group, node.self.MetaGroup, node.self.Usable, node.self.Members = nil, nil, "", false, 0
-	if node.opt.LeftMeta != nil {
-		node.opt.LeftMeta()
+	node.meta, node.group, node.self.MetaGroup, node.self.MetaUsable, node.self.NumVoters = nil, nil, "", false, 0
+	if node.opt.OnLeftMeta != nil {
+		node.opt.OnLeftMeta()
 	}
-	node.closing = true
+	node.closingOldMeta = true
 	node.driver.workers.Go("close meta store", func() {
-		defer node.driver.events.Push(func() { node.closing = false })
+		defer node.driver.events.Push(func() { node.closingOldMeta = false })
 		if failed := sm.Close(); failed != nil {
 			node.opt.Log.Warnf("JetStream cluster: close the meta store: %v", failed)
 		}
@@ -199,7 +199,7 @@ func (node *Node) syncMeta() {
 		node.driver.events.Push(func() {
 			if node.meta == sm {
 				// The error can be ignored: it means that the group has ended.
-				_ = g.NoteSynced(at)
+				_ = g.CompactLog(at)
 			}
 		})
 		// The error can be ignored, because the next periodic sync calls Maintain again.

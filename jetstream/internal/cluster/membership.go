@@ -39,18 +39,18 @@ var (
 	ErrNoMajority = errors.New("the remaining servers that are online would be no majority of the meta group")
 )
 
-// noteCommitted handles a committed entry of the meta group.
-func (node *Node) noteCommitted(k meta.Key, st *meta.Record) {
+// handleCommitted handles a committed entry of the meta group.
+func (node *Node) handleCommitted(k meta.Key, st *meta.Record) {
 	if st.Membership == nil {
-		node.opt.Committed(k, st)
+		node.opt.OnCommitted(k, st)
 		return
 	}
 	next := make(Memberships, len(node.memberships)+1)
 	maps.Copy(next, node.memberships)
 	next[st.Membership.Server] = *st.Membership
-	node.memberships, node.stale = next, true
+	node.memberships, node.stateIsStale = next, true
 	if m := st.Membership; !m.Removed { // a removal may be recorded under a name that no server has
-		node.driver.host.NoteName(m.Disk, next.CurrentName(m.Server))
+		node.driver.host.SetDiskName(m.Disk, next.CurrentName(m.Server))
 	}
 }
 
@@ -83,8 +83,8 @@ func (node *Node) Remove(server string) error {
 	})
 }
 
-// Admit undoes the removal of a server. This server must lead the meta group.
-func (node *Node) Admit(server string) error {
+// ReadmitServer undoes the removal of a server. This server must lead the meta group.
+func (node *Node) ReadmitServer(server string) error {
 	return node.Change(func(sm *meta.StateMachine) error {
 		record, known := node.memberships[node.memberships.CurrentName(server)]
 		if !known {
@@ -157,7 +157,7 @@ func (ms Memberships) chooseMembers(members []raft.Member, present Memberships) 
 // the result: a record that is not committed is proposed again.
 func (node *Node) recordMembers(present Memberships) {
 	// Wait while other changes are pending, because one of them may modify the same record.
-	if !node.self.Usable || len(node.pendingChanges) > 0 {
+	if !node.self.MetaUsable || len(node.pendingChanges) > 0 {
 		return
 	}
 	records := node.memberships.findChanges(present)
@@ -219,7 +219,7 @@ func RemovalAdvice(server string) string {
 func (s *State) ExpectedServers() int {
 	n := len(s.Members)
 	for i := range s.Present {
-		n = max(n, s.Present[i].Size)
+		n = max(n, s.Present[i].ClusterSize)
 	}
 	return n
 }

@@ -94,7 +94,7 @@ func TestRemovalSticks(t *testing.T) {
 		n.wait(time.Second)
 		n.expectStreams(all, "S") // removed servers follow, and no membership record is mistaken for a stream
 
-		n.check(n.nodes[leader].Admit(first))
+		n.check(n.nodes[leader].ReadmitServer(first))
 		rest = append(rest, first)
 		n.expectMembers(rest...)
 		n.stop(second)
@@ -174,7 +174,7 @@ func TestRemovalSticksThroughRenames(t *testing.T) {
 		n.start("X")
 		n.expectMembers("N1", "N2", "N3", "X")
 		n.start("Y")
-		n.check(n.nodes[n.expectMembers("N1", "N2", "N3", "X")].Admit("Y"))
+		n.check(n.nodes[n.expectMembers("N1", "N2", "N3", "X")].ReadmitServer("Y"))
 		n.expectMembers("N1", "N2", "N3", "X", "Y")
 	})
 }
@@ -225,7 +225,7 @@ func TestRenameToAnUnknownMember(t *testing.T) {
 		n.rename("N3", "N4")
 		n.start("N4")
 		n.wait(8 * time.Second)
-		if err := n.nodes["N4"].State().Misnamed; err == nil || !strings.Contains(err.Error(), `store of server "N3"`) {
+		if err := n.nodes["N4"].State().NameConflict; err == nil || !strings.Contains(err.Error(), `store of server "N3"`) {
 			t.Errorf("Misnamed = %v", err)
 		}
 		if after := n.nodes["N1"].State().Memberships; !maps.Equal(before, after) {

@@ -25,10 +25,10 @@ import (
 type Options struct {
 	// Server is the name of this server, System the name of the system account.
 	Server, System string
-	// Size is how many JetStream servers the system should have. If it is 0, the function below counts them instead.
+	// ClusterSize is how many JetStream servers the system should have. If it is 0, the function below counts them instead.
 	// That function is called repeatedly until there is a meta group, since its result may become more accurate.
-	Size  int
-	Count func() int
+	ClusterSize  int
+	CountServers func() int
 	// Store gives the node's directory and the encryption keys; the node sets the other fields.
 	Store file.Options
 	// Unsynced is set if replicated streams may acknowledge messages before they are synced.
@@ -37,25 +37,25 @@ type Options struct {
 	// here.
 	Place func() Place
 	// Send delivers a message to Node.Receive on the named server, and must not retain the slice. Broadcast delivers
-	// a message to Node.NotePeer on all other servers. Neither may block.
+	// a message to Node.HandleAnnouncement on all other servers. Neither may block.
 	Send      func(server string, message []byte)
 	Broadcast func(message []byte)
-	// Committed is called for each stream that was added, changed or deleted. It runs on the groups'
+	// OnCommitted is called for each stream that was added, changed or deleted. It runs on the groups'
 	// goroutine and must not block.
-	Committed func(k meta.Key, rec *meta.Record)
-	// LeftMeta is called on the groups' goroutine when this server leaves its meta group. The assignments that
+	OnCommitted func(k meta.Key, rec *meta.Record)
+	// OnLeftMeta is called on the groups' goroutine when this server leaves its meta group. The assignments that
 	// were reported so far are then no longer valid. It may be nil.
-	LeftMeta func()
-	// BecameLeader is called on the groups' goroutine when this server becomes the meta leader. It may be nil.
-	BecameLeader func(*State)
+	OnLeftMeta func()
+	// OnBecameLeader is called on the groups' goroutine when this server becomes the meta leader. It may be nil.
+	OnBecameLeader func(*State)
 	// Join returns a new state machine for a stream's group that has added this server as a member, or nil if this
 	// server must not join the group. Join may be nil if there are no replicated streams.
 	Join func(group string) raft.StateMachine
-	// SetBack is called when this server's disk turns out to be outdated, for example because it was restored from a
-	// backup. The node must then be closed and reopened, and rejoins as a new member. SetBack must not wait for the
+	// OnDiskReverted is called when this server's disk turns out to be outdated, for example because it was restored from a
+	// backup. The node must then be closed and reopened, and rejoins as a new member. OnDiskReverted must not wait for the
 	// node to close.
-	SetBack func()
-	Log     core.Logger
+	OnDiskReverted func()
+	Log            core.Logger
 }
 
 // Node is this server as a member of a JetStream cluster: it runs the meta group and the Raft groups of
@@ -73,13 +73,13 @@ type Node struct {
 	meta               *metaMachine // nil without a meta group
 	group              *raft.Group
 	ticks              int
-	leaderlessFor      int             // seconds without a meta leader
-	waitedFor          int             // seconds without a meta leader that could add this server
-	sinceSync          int             // seconds since the meta store was synced
+	leaderlessSeconds  int             // seconds without a meta leader
+	joinWaitSeconds    int             // seconds without a meta leader that could add this server
+	secondsSinceSync   int             // seconds since the meta store was synced
 	sizeMismatchLogged map[string]bool // servers that were already logged for having a different cluster_size
 	pendingChanges     []*pendingChange
-	stale              bool // the published State is outdated and must be rebuilt
-	closing            bool // the store of a meta group that this server has left is still open
+	stateIsStale       bool // the published State is outdated and must be rebuilt
+	closingOldMeta     bool // the store of a meta group that this server has left is still open
 
 	memberships Memberships // the committed membership records
 }
@@ -102,9 +102,9 @@ type State struct {
 	// this server.
 	Memberships Memberships
 	Removed     bool
-	// Misnamed is an error if this server has been renamed to the name of another member, which joined while this
+	// NameConflict is an error if this server has been renamed to the name of another member, which joined while this
 	// server was offline. Otherwise it is nil.
-	Misnamed error
+	NameConflict error
 }
 
 // pendingChange is a change to the meta group's state that a caller waits for.
@@ -120,15 +120,15 @@ var ErrNoLeader = errors.New("this server is not the meta leader")
 // syncSeconds is how often the meta store is synced, so that the Raft log can be compacted.
 const syncSeconds = 30
 
-// leaderlessTimeout is how many seconds a meta group may be without a leader before the server considers
+// leaderlessTimeoutSeconds is how many seconds a meta group may be without a leader before the server considers
 // abandoning it.
-const leaderlessTimeout = 10
+const leaderlessTimeoutSeconds = 10
 
 // Open opens the node from its directory, or creates one that has no meta group yet.
 func Open(opt Options) (*Node, error) {
 	node := &Node{
 		opt: opt, others: make(peers), sizeMismatchLogged: make(map[string]bool),
-		self: Peer{Server: opt.Server, Size: max(opt.Size, 1), Compares: true, Confirms: true, Level: protocolLevel},
+		self: Peer{Server: opt.Server, ClusterSize: max(opt.ClusterSize, 1), SupportsCompare: true, SupportsForming: true, ProtocolLevel: protocolLevel},
 	}
 	node.countServers()
 	node.state.Store(&State{})
@@ -146,7 +146,7 @@ func Open(opt Options) (*Node, error) {
 	if err := node.checkOwnName(node.isAssigned(opt.Server)); err != nil {
 		return nil, errors.Join(err, node.meta.Close(), node.journal.Close())
 	}
-	alone := node.meta == nil && node.self.Size == 1
+	alone := node.meta == nil && node.self.ClusterSize == 1
 	node.driver.start()
 	// A single server need not wait for announcements from others, so bootstrap the meta group right away.
 	if alone {
@@ -174,21 +174,21 @@ func (node *Node) restartMeta(name string) error {
 	if err != nil {
 		return err
 	}
-	node.meta, node.self.MetaGroup, node.self.Usable = sm, name, node.wasUsable(name)
-	node.startedWithMeta = node.self.Usable
+	node.meta, node.self.MetaGroup, node.self.MetaUsable = sm, name, node.wasUsable(name)
+	node.startedWithMeta = node.self.MetaUsable
 	return nil
 }
 
 // countServers updates how many servers to expect, unless that is configured.
 func (node *Node) countServers() {
-	if node.opt.Size > 0 || node.opt.Count == nil {
+	if node.opt.ClusterSize > 0 || node.opt.CountServers == nil {
 		return
 	}
-	node.self.Counted, node.self.Size = true, max(node.opt.Count(), 1)
+	node.self.SizeIsCounted, node.self.ClusterSize = true, max(node.opt.CountServers(), 1)
 	for _, o := range node.others.present(time.Now()) {
-		if o.Counted {
+		if o.SizeIsCounted {
 			// Use the highest count, because a server that expects more servers knows of some that the others do not.
-			node.self.Size = max(node.self.Size, o.Size)
+			node.self.ClusterSize = max(node.self.ClusterSize, o.ClusterSize)
 		}
 	}
 }
@@ -213,8 +213,8 @@ func HasMeta(fs vfs.FS, dir string) bool {
 // stream assignments at startup, so it could not know which streams exist.
 func (node *Node) StartedWithMeta() bool { return node.startedWithMeta }
 
-// noteUsable records on disk that the meta group is in use.
-func (node *Node) noteUsable() {
+// saveUsable records on disk that the meta group is in use.
+func (node *Node) saveUsable() {
 	name, o := node.self.MetaGroup, node.opt.Store
 	node.driver.workers.Go("mark meta group usable", func() {
 		if err := metafile.Write(o.FS, o.Dir, usableFileName, []byte(name)); err != nil {
@@ -233,14 +233,14 @@ func (node *Node) markJournalReverted() error {
 	return metafile.Write(o.FS, path.Join(o.Dir, "journal"), revertedFileName, []byte(raft.ErrJournalReverted.Error()))
 }
 
-// handleJournalReverted marks the journal as outdated, and calls Options.SetBack so that the node is reopened with a new
+// handleJournalReverted marks the journal as outdated, and calls Options.OnDiskReverted so that the node is reopened with a new
 // journal.
 func (node *Node) handleJournalReverted() {
 	if err := node.markJournalReverted(); err != nil {
 		node.opt.Log.Errorf("JetStream cluster: %v", err)
 		return
 	}
-	node.opt.SetBack()
+	node.opt.OnDiskReverted()
 }
 
 // openJournal opens the groups' journal. A damaged or outdated journal is quarantined and replaced by an empty one,
@@ -288,7 +288,7 @@ func (node *Node) openMeta(group string) (*metaMachine, error) {
 	o := node.opt.Store
 	o.Dir = path.Join(o.Dir, group)
 	node.memberships = nil
-	sm, err := meta.Open(meta.Options{Store: o, Committed: node.noteCommitted})
+	sm, err := meta.Open(meta.Options{Store: o, OnCommitted: node.handleCommitted})
 	if err != nil {
 		return nil, err
 	}
@@ -327,7 +327,7 @@ func (node *Node) Close() error {
 	if node.meta != nil {
 		err = node.meta.Close()
 	}
-	return errors.Join(err, node.driver.host.End(), node.journal.Close())
+	return errors.Join(err, node.driver.host.EndRun(), node.journal.Close())
 }
 
 // Receive queues a message from another server, and takes ownership of the slice. By setting the argument later, the
@@ -339,32 +339,32 @@ func (node *Node) Receive(message []byte, later bool) error {
 // Work implements core.Worker. It processes the messages that Receive has queued.
 func (node *Node) Work() { node.driver.Work() }
 
-// NotePeer handles another server's announcement.
-func (node *Node) NotePeer(message []byte) error {
+// HandleAnnouncement handles another server's announcement.
+func (node *Node) HandleAnnouncement(message []byte) error {
 	peer := new(Peer)
 	if err := json.Unmarshal(message, peer); err != nil {
 		return fmt.Errorf("JetStream cluster: %w", err)
 	}
 	if peer.Server != "" && peer.Server != node.opt.Server && !node.driver.isOverrun() {
 		node.driver.events.Push(func() {
-			if node.others.notePeer(peer, time.Now()) {
+			if node.others.update(peer, time.Now()) {
 				// The peer has just started or reconnected. Respond right away, so that it need not wait up to a
 				// second for the next announcement.
 				node.announceSelf()
 			}
-			node.stale = true
+			node.stateIsStale = true
 		})
 	}
 	return nil
 }
 
-// NoteUnreachable records that the connections to another server are closed. The groups that the server led elect a new
+// MarkUnreachable records that the connections to another server are closed. The groups that the server led elect a new
 // leader immediately. If the server is still running, its next announcement makes it present again within a second.
-func (node *Node) NoteUnreachable(server string) {
+func (node *Node) MarkUnreachable(server string) {
 	node.driver.events.Push(func() {
 		delete(node.others, server)
-		node.stale = true
-		node.driver.host.NoteUnreachable(server)
+		node.stateIsStale = true
+		node.driver.host.MarkUnreachable(server)
 	})
 }
 
@@ -376,7 +376,7 @@ func (node *Node) Enqueue(f func()) { node.driver.events.Push(f) }
 
 // Notify schedules a state machine that has its own goroutine to be woken at the end of the groups' current turn.
 // Only the groups' goroutine may call it.
-func (node *Node) Notify(l raft.Listener) { node.driver.notify(l) }
+func (node *Node) Notify(l raft.AsyncMachine) { node.driver.notify(l) }
 
 // Host returns the raft.Host that runs this server's groups. Only the groups' goroutine may use it.
 func (node *Node) Host() *raft.Host { return node.driver.host }
@@ -418,7 +418,7 @@ func (node *Node) proposePending() {
 			continue
 		}
 		err := ErrNoLeader
-		if node.group != nil && node.self.Usable && node.group.Leads() {
+		if node.group != nil && node.self.MetaUsable && node.group.Leads() {
 			err = node.proposeOne(c)
 		}
 		if errors.Is(err, raft.ErrTooManyUncommitted) {
@@ -471,7 +471,7 @@ func (node *Node) joinGroup(group string) raft.StateMachine {
 	if !isMetaGroup(group) && node.opt.Join != nil {
 		return node.opt.Join(group)
 	}
-	if !isMetaGroup(group) || node.meta != nil || node.closing || !mayJoin(&node.self, node.others.present(time.Now()), group) {
+	if !isMetaGroup(group) || node.meta != nil || node.closingOldMeta || !mayJoin(&node.self, node.others.present(time.Now()), group) {
 		return nil
 	}
 	sm, err := node.openMeta(group)
@@ -479,7 +479,7 @@ func (node *Node) joinGroup(group string) raft.StateMachine {
 		node.opt.Log.Errorf("JetStream cluster: %v", err)
 		return nil
 	}
-	node.meta, node.self.MetaGroup, node.self.BootstrapServer, node.leaderlessFor = sm, group, "", 0
+	node.meta, node.self.MetaGroup, node.self.BootstrapServer, node.leaderlessSeconds = sm, group, "", 0
 	return sm
 }
 
@@ -497,27 +497,27 @@ func (node *Node) announceSelf() {
 // publishState rebuilds the State that other goroutines read, if something has changed.
 func (node *Node) publishState() {
 	if node.meta != nil && node.group == nil {
-		node.group, node.stale = node.driver.host.Group(node.self.MetaGroup), true
+		node.group, node.stateIsStale = node.driver.host.Group(node.self.MetaGroup), true
 	}
 	old := node.State()
 	caughtUp := node.group != nil && (old.CaughtUp || node.group.IsCurrent())
-	if !node.stale && caughtUp == old.CaughtUp && (node.group == nil || node.group.Leader() == old.Leader && (node.group.Leads() && old.Usable) == old.Leads) {
+	if !node.stateIsStale && caughtUp == old.CaughtUp && (node.group == nil || node.group.Leader() == old.Leader && (node.group.Leads() && old.Usable) == old.Leads) {
 		return
 	}
-	node.stale = false
+	node.stateIsStale = false
 	next := &State{CaughtUp: caughtUp, Memberships: node.memberships, Removed: node.isRemoved() && (caughtUp || old.Removed)}
-	if next.Misnamed = node.checkOwnName(false); next.Misnamed != nil && old.Misnamed == nil {
-		node.opt.Log.Errorf("JetStream cluster: %v", next.Misnamed)
+	if next.NameConflict = node.checkOwnName(false); next.NameConflict != nil && old.NameConflict == nil {
+		node.opt.Log.Errorf("JetStream cluster: %v", next.NameConflict)
 	}
 	if node.group != nil {
 		list, others := node.listMembers(), node.listAdmitted()
 		// During startup, delay use of the meta group until all present servers are voters: a group with only two of
 		// three servers could not survive the loss of one.
-		if !node.self.Usable && (isUsable(node.self.Size, list) || isUsedByOthers(&node.self, list, others)) && (node.ticks > startupTicks || allAreVoters(list, others)) {
-			node.self.Usable = true
-			node.noteUsable()
+		if !node.self.MetaUsable && (isUsable(node.self.ClusterSize, list) || isUsedByOthers(&node.self, list, others)) && (node.ticks > startupTicks || allAreVoters(list, others)) {
+			node.self.MetaUsable = true
+			node.saveUsable()
 		}
-		next.Usable = node.self.Usable
+		next.Usable = node.self.MetaUsable
 		next.Leads, next.Leader = next.Usable && node.group.Leads(), node.group.Leader()
 		for _, m := range list {
 			next.Members = append(next.Members, m.Server)
@@ -538,7 +538,7 @@ func (node *Node) publishState() {
 		node.driver.events.Push(node.manageMembers)
 	}
 	node.state.Store(next)
-	if next.Leads && !old.Leads && node.opt.BecameLeader != nil {
-		node.opt.BecameLeader(next)
+	if next.Leads && !old.Leads && node.opt.OnBecameLeader != nil {
+		node.opt.OnBecameLeader(next)
 	}
 }

@@ -82,7 +82,7 @@ func (n *network) start(names ...string) {
 		heard := make(map[meta.Key]string)
 		n.committed[name] = heard
 		node, err := Open(Options{
-			Server: name, Size: n.size, Store: file.Options{FS: n.disks[name], Dir: "cluster"}, Log: n.logs[name],
+			Server: name, ClusterSize: n.size, Store: file.Options{FS: n.disks[name], Dir: "cluster"}, Log: n.logs[name],
 			Place: func() Place { return Place{Cluster: "C"} },
 			Send: func(server string, m []byte) {
 				n.frames.Add(1)
@@ -97,13 +97,13 @@ func (n *network) start(names ...string) {
 			},
 			Broadcast: func(m []byte) {
 				n.reach(name, func(_ string, node *Node) {
-					if err := node.NotePeer(m); err != nil {
+					if err := node.HandleAnnouncement(m); err != nil {
 						n.t.Error(err)
 					}
 				})
 			},
-			Committed: func(k meta.Key, rec *meta.Record) { heard[k] = rec.ID },
-			SetBack:   func() { n.setBack <- name },
+			OnCommitted:    func(k meta.Key, rec *meta.Record) { heard[k] = rec.ID },
+			OnDiskReverted: func() { n.setBack <- name },
 		})
 		if err != nil {
 			n.t.Fatal(err)

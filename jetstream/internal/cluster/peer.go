@@ -8,32 +8,32 @@ import (
 // Peer is the announcement that each JetStream server sends to the others every second.
 type Peer struct {
 	Server string `json:"server"`
-	// Size is how many JetStream servers the announcing server expects in the system.
-	Size int `json:"size"`
-	// Counted is set if that number was counted rather than configured, and so may change.
-	Counted bool `json:"counted,omitempty"`
+	// ClusterSize is how many JetStream servers the announcing server expects in the system.
+	ClusterSize int `json:"size"`
+	// SizeIsCounted is set if that number was counted rather than configured, and so may change.
+	SizeIsCounted bool `json:"counted,omitempty"`
 	// MetaGroup is the name of the server's meta group, or "" if it has none.
 	MetaGroup string `json:"list,omitempty"`
-	// Usable is set once a majority of all servers has joined that group.
-	Usable bool `json:"usable,omitempty"`
-	// Members is the number of voters in the server's meta group.
-	Members int `json:"members,omitempty"`
+	// MetaUsable is set once a majority of all servers has joined that group.
+	MetaUsable bool `json:"usable,omitempty"`
+	// NumVoters is the number of voters in the server's meta group.
+	NumVoters int `json:"members,omitempty"`
 	// Leaderless is set while the server knows of no leader of its meta group.
 	Leaderless bool `json:"leaderless,omitempty"`
 	// BootstrapServer is the server that the announcing server has chosen to bootstrap the meta group.
 	BootstrapServer string `json:"founder,omitempty"`
 	// Leaving is set when the server is shutting down cleanly.
 	Leaving bool `json:"leaving,omitempty"`
-	// Compares is set if the server supports comparing replicas, which earlier versions do not.
-	Compares bool `json:"compares,omitempty"`
-	// Confirms is set if the server supports meta.Record.Forming, which earlier versions ignore.
-	Confirms bool `json:"confirms,omitempty"`
-	// Level is the version of the protocol between Raft groups that the server supports.
-	Level int `json:"level,omitempty"`
+	// SupportsCompare is set if the server supports comparing replicas, which earlier versions do not.
+	SupportsCompare bool `json:"compares,omitempty"`
+	// SupportsForming is set if the server supports meta.Record.Forming, which earlier versions ignore.
+	SupportsForming bool `json:"confirms,omitempty"`
+	// ProtocolLevel is the version of the protocol between Raft groups that the server supports.
+	ProtocolLevel int `json:"level,omitempty"`
 	// Place describes the server's resources, for placing streams.
 	Place Place `json:"place"`
-	// Heard is when the local server received this announcement.
-	Heard time.Time `json:"-"`
+	// ReceivedAt is when the local server received this announcement.
+	ReceivedAt time.Time `json:"-"`
 }
 
 // protocolLevel is the protocol level that this version announces. Level 1 adds support for read index requests, and
@@ -42,18 +42,18 @@ const protocolLevel = 1
 
 // Place describes a server's resources for streams.
 type Place struct {
-	Cluster   string   `json:"cluster,omitempty"`
-	Tags      []string `json:"tags,omitempty"`
-	UniqueTag string   `json:"unique_tag,omitempty"`
-	Memory    int64    `json:"memory"` // bytes that streams may still reserve
-	File      int64    `json:"file"`
-	Streams   int      `json:"streams"`
-	Led       int      `json:"led"` // how many replicated streams the server leads
-	// Waiting is the number of the server's replicas that were migrated from a nats-server cluster and are not being
+	Cluster         string   `json:"cluster,omitempty"`
+	Tags            []string `json:"tags,omitempty"`
+	UniqueTagPrefix string   `json:"unique_tag,omitempty"`
+	FreeMemory      int64    `json:"memory"` // bytes that streams may still reserve
+	FreeDisk        int64    `json:"file"`
+	Streams         int      `json:"streams"`
+	StreamsLed      int      `json:"led"` // how many replicated streams the server leads
+	// PendingMigrations is the number of the server's replicas that were migrated from a nats-server cluster and are not being
 	// served yet.
-	Waiting int `json:"waiting,omitempty"`
-	// Full is set if the server has more Raft groups than max_ha_assets allows.
-	Full bool `json:"full,omitempty"`
+	PendingMigrations int `json:"waiting,omitempty"`
+	// TooManyGroups is set if the server has more Raft groups than max_ha_assets allows.
+	TooManyGroups bool `json:"full,omitempty"`
 	// DiskFull is set while the server refuses messages for lack of disk space.
 	DiskFull bool `json:"disk_full,omitempty"`
 	// Draining is set while the server is in lame duck mode. It is then not chosen for new replicas or as a leader.
@@ -79,13 +79,13 @@ const maxPeers = 1000
 // peers contains the latest announcement of each other JetStream server, by server name.
 type peers map[string]*Peer
 
-// notePeer records a server's announcement, and reports whether the server was unknown until then.
-func (m peers) notePeer(x *Peer, now time.Time) (first bool) {
+// update records a server's announcement, and reports whether the server was unknown until then.
+func (m peers) update(x *Peer, now time.Time) (first bool) {
 	if first = m[x.Server] == nil; first && len(m) >= maxPeers {
 		return false
 	}
 	m[x.Server] = new(*x)
-	m[x.Server].Heard = now
+	m[x.Server].ReceivedAt = now
 	return first
 }
 
@@ -94,7 +94,7 @@ func (m peers) notePeer(x *Peer, now time.Time) (first bool) {
 func (m peers) present(now time.Time) []*Peer {
 	var list []*Peer
 	for _, h := range m {
-		if !h.Leaving && now.Sub(h.Heard) < peerTimeout {
+		if !h.Leaving && now.Sub(h.ReceivedAt) < peerTimeout {
 			list = append(list, h)
 		}
 	}

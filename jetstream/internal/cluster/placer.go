@@ -15,18 +15,18 @@ import (
 // Placer chooses the servers for new streams. It remembers streams that are being created and are not assigned
 // yet. Any goroutine may use it.
 type Placer struct {
-	mu     sync.Mutex // guards the fields below
-	placed map[meta.Key]placement
-	known  map[string]Place // each server's last announced Place, by server name
+	mu          sync.Mutex // guards the fields below
+	pending     map[meta.Key]placement
+	knownPlaces map[string]Place // each server's last announced Place, by server name
 
-	saved map[string]Place // the places as last written to disk; owned by the goroutine that calls SavePlaces
+	savedPlaces map[string]Place // the places as last written to disk; owned by the goroutine that calls SavePlaces
 }
 
 // placement records the servers that were chosen for a stream that is being created.
 type placement struct {
 	servers []string // the first server creates the stream
 	needs   placementNeeds
-	until   time.Time
+	expires time.Time
 }
 
 // placementNeeds is the part of a stream's configuration that determines on which servers the stream may be placed.
@@ -54,12 +54,12 @@ func (p *Placer) Choose(st *State, k meta.Key, c *api.StreamConfig, near string)
 	now := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if x, ok := p.placed[k]; ok && now.Before(x.until) && x.needs == placementNeedsOf(c) && st.isOnline(x.servers[0]) {
+	if x, ok := p.pending[k]; ok && now.Before(x.expires) && x.needs == placementNeedsOf(c) && st.isOnline(x.servers[0]) {
 		return x.servers, nil
 	}
-	for old, x := range p.placed {
-		if !now.Before(x.until) {
-			delete(p.placed, old)
+	for old, x := range p.pending {
+		if !now.Before(x.expires) {
+			delete(p.pending, old)
 		}
 	}
 	chosen, err := meta.Place(append(p.candidatesLocked(st), p.listAbsentLocked(st)...), &meta.PlacementRequest{Config: c, Cluster: near})
@@ -69,10 +69,10 @@ func (p *Placer) Choose(st *State, k meta.Key, c *api.StreamConfig, near string)
 	slices.SortStableFunc(chosen, func(a, b string) int { return cmp.Compare(p.countLedLocked(st, a), p.countLedLocked(st, b)) })
 	first := max(slices.IndexFunc(chosen, st.isOnline), 0)
 	chosen[0], chosen[first] = chosen[first], chosen[0]
-	if p.placed == nil {
-		p.placed = make(map[meta.Key]placement)
+	if p.pending == nil {
+		p.pending = make(map[meta.Key]placement)
 	}
-	p.placed[k] = placement{chosen, placementNeedsOf(c), now.Add(placementTTL)}
+	p.pending[k] = placement{chosen, placementNeedsOf(c), now.Add(placementTTL)}
 	return chosen, nil
 }
 
@@ -81,7 +81,7 @@ func (p *Placer) Choose(st *State, k meta.Key, c *api.StreamConfig, near string)
 func (p *Placer) Forget(k meta.Key) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.placed, k)
+	delete(p.pending, k)
 }
 
 // Candidates returns the present servers as candidates for placement.
@@ -94,7 +94,7 @@ func (p *Placer) Candidates(st *State) []meta.Server {
 func (p *Placer) candidatesLocked(st *State) (list []meta.Server) {
 	for _, peer := range st.Present {
 		s := peer.Place.toServer(peer.Server)
-		for _, x := range p.placed {
+		for _, x := range p.pending {
 			if slices.Contains(x.servers, peer.Server) {
 				s.Streams++
 			}
@@ -107,7 +107,7 @@ func (p *Placer) candidatesLocked(st *State) (list []meta.Server) {
 // listAbsentLocked returns the offline members of the meta group as candidates for placement.
 func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
 	p.rememberPlacesLocked(st)
-	for server, place := range p.known {
+	for server, place := range p.knownPlaces {
 		if !st.IsPresent(server) && slices.Contains(st.Members, server) {
 			s := place.toServer(server)
 			s.Offline = true
@@ -119,19 +119,19 @@ func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
 
 // toServer converts p to the placement candidate that meta.Place takes for the named server.
 func (p *Place) toServer(server string) meta.Server {
-	return meta.Server{Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTag: p.UniqueTag, Memory: p.Memory, File: p.File, Streams: p.Streams, Offline: p.Draining, Full: p.Full, DiskFull: p.DiskFull}
+	return meta.Server{Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTagPrefix: p.UniqueTagPrefix, FreeMemory: p.FreeMemory, FreeDisk: p.FreeDisk, Streams: p.Streams, Offline: p.Draining, TooManyGroups: p.TooManyGroups, DiskFull: p.DiskFull}
 }
 
 // countLedLocked returns how many replicated streams a server leads, or is about to lead.
 func (p *Placer) countLedLocked(st *State, server string) (n int) {
-	for _, x := range p.placed {
+	for _, x := range p.pending {
 		if x.servers[0] == server {
 			n++
 		}
 	}
 	for _, peer := range st.Present {
 		if peer.Server == server {
-			n += peer.Place.Led
+			n += peer.Place.StreamsLed
 		}
 	}
 	return n
@@ -158,12 +158,12 @@ func (s *State) findPresent(server string) *Peer {
 
 // peersUpToDate reports whether all present servers support this version's protocol level for Raft groups.
 func (s *State) peersUpToDate() bool {
-	return len(s.Present) > 0 && !slices.ContainsFunc(s.Present, func(peer Peer) bool { return peer.Level < protocolLevel })
+	return len(s.Present) > 0 && !slices.ContainsFunc(s.Present, func(peer Peer) bool { return peer.ProtocolLevel < protocolLevel })
 }
 
 // CanCompare reports whether all present servers support comparing replicas.
 func (s *State) CanCompare() bool {
-	return !slices.ContainsFunc(s.Present, func(peer Peer) bool { return !peer.Compares })
+	return !slices.ContainsFunc(s.Present, func(peer Peer) bool { return !peer.SupportsCompare })
 }
 
 // CheckPreferred returns an error if leadership cannot be transferred from this server to the preferred server. An
@@ -226,7 +226,7 @@ func (s *State) Successor(replicas []raft.Progress, q *api.StepDownRequest) (bes
 	placement, lag := &q.Placement, uint64(0)
 	for _, c := range replicas {
 		i := slices.IndexFunc(s.Present, func(x Peer) bool { return x.Server == c.Server })
-		if i < 0 || s.Present[i].Place.Draining || c.Gone || c.IsLearner() || placement.Preferred != "" && placement.Preferred != c.Server || !meta.MatchesPlacement(s.Present[i].Place.Cluster, s.Present[i].Place.Tags, &placement.Placement) {
+		if i < 0 || s.Present[i].Place.Draining || c.Unreachable || c.IsLearner() || placement.Preferred != "" && placement.Preferred != c.Server || !meta.MatchesPlacement(s.Present[i].Place.Cluster, s.Present[i].Place.Tags, &placement.Placement) {
 			continue
 		}
 		if best == "" || c.Lag < lag {
@@ -261,7 +261,7 @@ func (p *Placer) placeAmong(servers []meta.Server, st *State, a *meta.Assignment
 	cluster := p.ClusterOf(st, a.Members)
 	servers = slices.DeleteFunc(servers, func(x meta.Server) bool { return leaves(x.Name) || cluster != "" && x.Cluster != cluster })
 	stay := slices.DeleteFunc(slices.Clone(a.Members), leaves)
-	chosen, err := meta.Place(servers, &meta.PlacementRequest{Config: a.StreamConfig, Has: stay, NeedsSpace: true})
+	chosen, err := meta.Place(servers, &meta.PlacementRequest{Config: a.StreamConfig, CurrentServers: stay, NeedsSpace: true})
 	if err != nil {
 		return nil, api.ErrPeerRemap
 	}
@@ -273,9 +273,9 @@ func (p *Placer) placeAmong(servers []meta.Server, st *State, a *meta.Assignment
 // stream. So are servers with a full disk, but only for a stream that grows and can still store messages then.
 // [JC-33] [JC-38]
 func (p *Placer) PlaceUpdated(st *State, a *meta.Assignment, next *api.StreamConfig, leader string) ([]string, *api.Error) {
-	r := &meta.PlacementRequest{Config: next, Cluster: p.ClusterOf(st, []string{leader}), Has: a.Members}
+	r := &meta.PlacementRequest{Config: next, Cluster: p.ClusterOf(st, []string{leader}), CurrentServers: a.Members}
 	if next.Replicas < a.StreamConfig.Replicas {
-		r.Keeps = leader
+		r.PreferredServer = leader
 		return meta.Place(slices.DeleteFunc(p.Candidates(st), func(x meta.Server) bool { return !slices.Contains(a.Members, x.Name) }), r)
 	}
 	if next.Replicas > a.StreamConfig.Replicas {
@@ -320,7 +320,7 @@ func (p *Placer) PlaceMoved(st *State, a *meta.Assignment, q *api.MoveRequest) (
 	servers := slices.DeleteFunc(p.Candidates(st), func(x meta.Server) bool {
 		return x.Name == q.Server || !slices.Contains(stay, x.Name) && !meta.MatchesPlacement("", x.Tags, &api.Placement{Tags: q.Tags})
 	})
-	return meta.Place(servers, &meta.PlacementRequest{Config: a.StreamConfig, Cluster: p.ClusterOf(st, a.Members), Has: stay, NeedsSpace: true})
+	return meta.Place(servers, &meta.PlacementRequest{Config: a.StreamConfig, Cluster: p.ClusterOf(st, a.Members), CurrentServers: stay, NeedsSpace: true})
 }
 
 // ClusterOf returns the cluster name of the first of the given servers whose cluster is known, or "" if none is
@@ -330,7 +330,7 @@ func (p *Placer) ClusterOf(st *State, servers []string) string {
 	defer p.mu.Unlock()
 	p.rememberPlacesLocked(st)
 	for _, server := range servers {
-		if place, ok := p.known[server]; ok {
+		if place, ok := p.knownPlaces[server]; ok {
 			return place.Cluster
 		}
 	}

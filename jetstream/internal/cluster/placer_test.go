@@ -51,7 +51,7 @@ func TestStreamShrinksOnFullServers(t *testing.T) {
 	var p Placer
 	st := &State{Members: []string{"A", "B", "C"}}
 	for _, name := range st.Members {
-		st.Present = append(st.Present, Peer{Server: name, Place: Place{Full: true}})
+		st.Present = append(st.Present, Peer{Server: name, Place: Place{TooManyGroups: true}})
 	}
 	a := &meta.Assignment{Record: &meta.Record{Members: st.Members}, StreamConfig: &api.StreamConfig{Replicas: 3, MaxBytes: 100}}
 	if got, err := p.PlaceUpdated(st, a, &api.StreamConfig{Replicas: 2, MaxBytes: 100}, "C"); !slices.Equal(got, []string{"A", "C"}) {

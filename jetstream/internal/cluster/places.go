@@ -22,7 +22,7 @@ func (p *Placer) LoadPlaces(node *Node) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.known, p.saved = known, maps.Clone(known)
+	p.knownPlaces, p.savedPlaces = known, maps.Clone(known)
 }
 
 // SavePlaces remembers the Place that each server has announced, so that it is still known when the server is
@@ -30,9 +30,9 @@ func (p *Placer) LoadPlaces(node *Node) {
 func (p *Placer) SavePlaces(node *Node) {
 	p.mu.Lock()
 	p.rememberPlacesLocked(node.State())
-	known := maps.Clone(p.known)
+	known := maps.Clone(p.knownPlaces)
 	p.mu.Unlock()
-	if maps.EqualFunc(known, p.saved, isSamePlace) {
+	if maps.EqualFunc(known, p.savedPlaces, isSamePlace) {
 		return
 	}
 	text, err := json.Marshal(known)
@@ -41,7 +41,7 @@ func (p *Placer) SavePlaces(node *Node) {
 	}
 	// After an error the places do not count as saved, so the next call retries the write.
 	if err == nil {
-		p.saved = known
+		p.savedPlaces = known
 	}
 }
 
@@ -52,7 +52,7 @@ func encodePlace(recorded string, p Place) string {
 		return recorded
 	}
 	// Marshaling strings and numbers cannot fail.
-	text, _ := json.Marshal(Place{Cluster: p.Cluster, Tags: p.Tags, UniqueTag: p.UniqueTag, Memory: p.Memory, File: p.File})
+	text, _ := json.Marshal(Place{Cluster: p.Cluster, Tags: p.Tags, UniqueTagPrefix: p.UniqueTagPrefix, FreeMemory: p.FreeMemory, FreeDisk: p.FreeDisk})
 	return string(text)
 }
 
@@ -64,27 +64,27 @@ func decodePlace(recorded string) (p Place, ok bool) {
 // isSamePlace reports whether a and b have the same cluster and tags. It ignores fields that change all the time,
 // such as the free space.
 func isSamePlace(a, b Place) bool {
-	return a.Cluster == b.Cluster && a.UniqueTag == b.UniqueTag && slices.Equal(a.Tags, b.Tags)
+	return a.Cluster == b.Cluster && a.UniqueTagPrefix == b.UniqueTagPrefix && slices.Equal(a.Tags, b.Tags)
 }
 
 func (p *Placer) rememberPlacesLocked(st *State) {
-	if p.known == nil {
-		p.known = make(map[string]Place)
+	if p.knownPlaces == nil {
+		p.knownPlaces = make(map[string]Place)
 	}
 	// Forget servers that are no longer members, but only once this server has caught up: until then st.Members may
 	// be outdated.
 	if st.CaughtUp {
-		maps.DeleteFunc(p.known, func(server string, _ Place) bool { return !slices.Contains(st.Members, server) })
+		maps.DeleteFunc(p.knownPlaces, func(server string, _ Place) bool { return !slices.Contains(st.Members, server) })
 	}
 	for _, server := range st.Members {
-		if _, heard := p.known[server]; !heard {
+		if _, heard := p.knownPlaces[server]; !heard {
 			if place, ok := decodePlace(st.Memberships[server].Place); ok {
-				p.known[server] = place
+				p.knownPlaces[server] = place
 			}
 		}
 	}
 	for _, peer := range st.Present {
 		peer.Place.Obstacles = nil
-		p.known[peer.Server] = peer.Place
+		p.knownPlaces[peer.Server] = peer.Place
 	}
 }

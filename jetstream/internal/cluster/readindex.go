@@ -33,7 +33,7 @@ func (node *Node) ReadIndex() error {
 }
 
 func (node *Node) requestReadIndex(result chan error) {
-	if node.group == nil || !node.self.Usable {
+	if node.group == nil || !node.self.MetaUsable {
 		result <- ErrNoLeader
 		return
 	}

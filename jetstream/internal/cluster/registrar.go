@@ -36,18 +36,18 @@ type Registrar struct {
 	Placer  *Placer
 	Dedupe  *rpc.Dedupe
 	Log     core.Logger
-	// Blocks reports whether a new stream must be refused because a stream with the same name is being migrated from
+	// BlockedByMigration reports whether a new stream must be refused because a stream with the same name is being migrated from
 	// a nats-server cluster.
-	Blocks func(k meta.Key, id string) bool
-	// Admit returns an error if a new stream would exceed the account's limits.
-	Admit func(account string, c *api.StreamConfig) *api.Error
+	BlockedByMigration func(k meta.Key, id string) bool
+	// CheckLimits returns an error if a new stream would exceed the account's limits.
+	CheckLimits func(account string, c *api.StreamConfig) *api.Error
 
-	changes sync.Mutex // held while the leader checks and assigns a stream
+	assignMu sync.Mutex // held while the leader checks and assigns a stream
 
 	// Owned by the goroutine that calls Maintain.
-	reassignedFor Memberships
-	reassignedAt  time.Time
-	present       int // servers, at that time
+	lastMemberships Memberships
+	reassignedAt    time.Time
+	numPresent      int // servers, at that time
 }
 
 // assignRequest asks the meta leader to record the assignment of a stream that exists on the requesting server.
@@ -55,9 +55,9 @@ type assignRequest struct {
 	Account string      `json:"account"`
 	Stream  string      `json:"stream"`
 	Entry   meta.Record `json:"entry"`
-	// Offered is set if the server found the stream on its disk, instead of creating it. Such a stream may already be
+	// FoundOnDisk is set if the server found the stream on its disk, instead of creating it. Such a stream may already be
 	// assigned to other servers.
-	Offered bool `json:"offered,omitempty"`
+	FoundOnDisk bool `json:"offered,omitempty"`
 }
 
 // unassignRequest asks the meta leader to remove the assignment of a stream that the requesting server is about to
@@ -150,16 +150,16 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 	if err := json.Unmarshal(q.Entry.Config, config); err != nil {
 		return api.ErrBadRequest
 	}
-	r.changes.Lock()
-	defer r.changes.Unlock()
+	r.assignMu.Lock()
+	defer r.assignMu.Unlock()
 	if q.Entry.Recreates != "" {
 		return r.assignRecreated(q)
 	}
-	if old := r.Streams.Get(q.Account, q.Stream); old.IsDeleted() && q.Entry.Follows != nil && *q.Entry.Follows != old.ID {
+	if old := r.Streams.Get(q.Account, q.Stream); old.IsDeleted() && q.Entry.TombstoneID != nil && *q.Entry.TombstoneID != old.ID {
 		return errOutdated // a repetition may have created the stream, and the client deleted it
 	}
-	q.Entry.Follows = nil
-	if q.Offered && q.Entry.Migrated == nil {
+	q.Entry.TombstoneID = nil
+	if q.FoundOnDisk && q.Entry.Migrated == nil {
 		if a := r.Streams.Get(q.Account, q.Stream); a != nil && a.RecordsDeletionOf(q.Entry.ID) {
 			return api.ErrStreamNotFound // its server has not applied the deletion yet
 		}
@@ -168,22 +168,22 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 		}
 	}
 	if a := r.Streams.Live(q.Account, q.Stream); a != nil {
-		if a.ID != q.Entry.ID || q.Offered && (!slices.Equal(a.Members, q.Entry.Members) || q.Entry.Migrated != nil && a.BootstrapServer != q.Entry.BootstrapServer) {
+		if a.ID != q.Entry.ID || q.FoundOnDisk && (!slices.Equal(a.Members, q.Entry.Members) || q.Entry.Migrated != nil && a.BootstrapServer != q.Entry.BootstrapServer) {
 			return api.ErrStreamNameExist
 		}
-		if !q.Offered && q.Entry.Revision != a.Revision {
+		if !q.FoundOnDisk && q.Entry.Revision != a.Revision {
 			return r.checkRepeated(&q.Entry, a.Record)
 		}
-		q.Entry.Revision, q.Entry.FoundOnDisk = a.Revision+1, a.FoundOnDisk
-	} else if r.Blocks(meta.Key{Account: q.Account, Stream: q.Stream}, q.Entry.ID) {
+		q.Entry.Revision, q.Entry.FoundOnDiskAt = a.Revision+1, a.FoundOnDiskAt
+	} else if r.BlockedByMigration(meta.Key{Account: q.Account, Stream: q.Stream}, q.Entry.ID) {
 		return api.ErrClusterNotAvail
-	} else if old := r.Streams.Get(q.Account, q.Stream); old != nil && !q.Offered && !q.Entry.Created.After(old.Created) {
+	} else if old := r.Streams.Get(q.Account, q.Stream); old != nil && !q.FoundOnDisk && !q.Entry.Created.After(old.Created) {
 		// The new stream is dated no later than the deleted stream of the same name: the creating server's clock is
 		// behind, and that server has not seen the deletion yet. [JC-83]
 		return api.ErrClusterNotAvail
 		// Account limits apply only to new streams. A stream that was found on a disk is never refused because of them.
-	} else if !q.Offered {
-		if err := r.Admit(q.Account, config); err != nil {
+	} else if !q.FoundOnDisk {
+		if err := r.CheckLimits(q.Account, config); err != nil {
 			return err
 		}
 	}
@@ -227,10 +227,10 @@ func (r *Registrar) checkRepeated(change, current *meta.Record) *api.Error {
 // conflict with it.
 func (r *Registrar) assignFromDisk(q *assignRequest, older []*meta.Assignment) *api.Error {
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
-	if r.Streams.Live(k.Account, k.Stream) == nil && r.Blocks(k, q.Entry.ID) {
+	if r.Streams.Live(k.Account, k.Stream) == nil && r.BlockedByMigration(k, q.Entry.ID) {
 		return api.ErrClusterNotAvail
 	}
-	q.Entry.FoundOnDisk = time.Now().UTC()
+	q.Entry.FoundOnDiskAt = time.Now().UTC()
 	return r.changeError(r.Node.Change(func(sm *meta.StateMachine) error {
 		if err := sm.Put(k, &q.Entry); err != nil {
 			return err
@@ -251,8 +251,8 @@ func (r *Registrar) assignFromDisk(q *assignRequest, older []*meta.Assignment) *
 
 // unassignStream handles an unassignRequest on the meta leader.
 func (r *Registrar) unassignStream(q *unassignRequest) *api.Error {
-	r.changes.Lock()
-	defer r.changes.Unlock()
+	r.assignMu.Lock()
+	defer r.assignMu.Unlock()
 	switch a := r.Streams.Live(q.Account, q.Stream); {
 	case !r.Node.State().Leads:
 		return api.ErrClusterNotAvail

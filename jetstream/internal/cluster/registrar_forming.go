@@ -20,15 +20,15 @@ type formedRequest struct {
 	Failed bool `json:"failed,omitempty"`
 }
 
-// CanConfirm reports whether a new stream on these servers may be assigned as forming. A leader of an earlier
+// SupportsForming reports whether a new stream on these servers may be assigned as forming. A leader of an earlier
 // version would serve it unconfirmed, and the version of an offline server is unknown.
-func (s *State) CanConfirm(servers []string) bool {
-	return !slices.ContainsFunc(s.Present, func(peer Peer) bool { return !peer.Confirms }) &&
+func (s *State) SupportsForming(servers []string) bool {
+	return !slices.ContainsFunc(s.Present, func(peer Peer) bool { return !peer.SupportsForming }) &&
 		!slices.ContainsFunc(servers, func(server string) bool { return !s.IsPresent(server) })
 }
 
-// Confirm records that the stream with an ID has formed. It fails if the stream was withdrawn or deleted.
-func (r *Registrar) Confirm(k meta.Key, id string) *api.Error {
+// ConfirmFormed records that the stream with an ID has formed. It fails if the stream was withdrawn or deleted.
+func (r *Registrar) ConfirmFormed(k meta.Key, id string) *api.Error {
 	if a := r.Streams.Live(k.Account, k.Stream); a != nil && a.ID == id && !a.Forming {
 		return nil
 	}
@@ -48,8 +48,8 @@ func (r *Registrar) requestFormed(q *formedRequest) *api.Error {
 // are not committed yet, so confirmations need no lock and share their commits.
 func (r *Registrar) endForming(q *formedRequest) *api.Error {
 	if q.Failed { // an assignment that was checked before must not bring the stream back
-		r.changes.Lock()
-		defer r.changes.Unlock()
+		r.assignMu.Lock()
+		defer r.assignMu.Unlock()
 	}
 	var refused *api.Error
 	err := r.Node.Change(func(sm *meta.StateMachine) error {

@@ -35,9 +35,9 @@ func (r *Registrar) RemoveServer(matches func(server string) bool) *api.Error {
 	return nil
 }
 
-// AdmitServer lets a removed server join the meta group again. This server must be the meta leader.
-func (r *Registrar) AdmitServer(matches func(server string) bool) *api.Error {
-	return r.membershipError(r.Node.Admit(findServer(r.Node.State(), matches)))
+// ReadmitServer lets a removed server join the meta group again. This server must be the meta leader.
+func (r *Registrar) ReadmitServer(matches func(server string) bool) *api.Error {
+	return r.membershipError(r.Node.ReadmitServer(findServer(r.Node.State(), matches)))
 }
 
 // findServer returns the name of the first current or former member of the meta group that matches, or "" if none
@@ -72,21 +72,21 @@ func (r *Registrar) await(done func(st *State) bool) {
 func (r *Registrar) Maintain() {
 	st := r.Node.State()
 	if !st.Leads {
-		r.reassignedFor = nil
+		r.lastMemberships = nil
 		return
 	}
-	if maps.Equal(st.Memberships, r.reassignedFor) && len(st.Present) == r.present && time.Since(r.reassignedAt) < reassignInterval {
+	if maps.Equal(st.Memberships, r.lastMemberships) && len(st.Present) == r.numPresent && time.Since(r.reassignedAt) < reassignInterval {
 		return
 	}
-	r.reassignedFor, r.reassignedAt, r.present = st.Memberships, time.Now(), len(st.Present)
+	r.lastMemberships, r.reassignedAt, r.numPresent = st.Memberships, time.Now(), len(st.Present)
 	r.reassignAll()
 }
 
 // reassignAll changes the assignments that name a removed, renamed or unknown server. It stops when this
 // server loses the leadership.
 func (r *Registrar) reassignAll() {
-	r.changes.Lock()
-	defer r.changes.Unlock()
+	r.assignMu.Lock()
+	defer r.assignMu.Unlock()
 	for k, a := range r.Streams.All() {
 		entry := r.reassign(r.Node.State(), k, a)
 		if entry != nil && r.changeError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Put(k, entry) })) != nil {
@@ -110,7 +110,7 @@ func (r *Registrar) reassign(st *State, k meta.Key, a *meta.Assignment) *meta.Re
 			r.Log.Warnf("JetStream stream '%s > %s' has one replica fewer until another server can have it", k.Account, k.Stream)
 		}
 	}
-	if a.Group != "" && a.FoundOnDisk.IsZero() && a.Migrated == nil { // others are older than this meta group
+	if a.Group != "" && a.FoundOnDiskAt.IsZero() && a.Migrated == nil { // others are older than this meta group
 		entry.Members = r.replaceUnknown(st, &meta.Assignment{Record: &entry, StreamConfig: a.StreamConfig})
 	}
 	if slices.Equal(entry.Members, a.Members) && entry.BootstrapServer == a.BootstrapServer {
@@ -151,5 +151,5 @@ func (r *Registrar) DeleteAll(account string) (deleted int, err *api.Error) {
 		}
 		deleted++
 	}
-	return deleted, r.changeError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.NotePurged(account) }))
+	return deleted, r.changeError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.RecordPurge(account) }))
 }

@@ -42,11 +42,11 @@ func TestFormingEndsOnce(t *testing.T) {
 		}
 		put("1")
 		expect("withdraw", r.Withdraw(k, "1"), nil, "")
-		expect("confirm too late", r.Confirm(k, "1"), api.ErrStreamNotFound, "")
+		expect("confirm too late", r.ConfirmFormed(k, "1"), api.ErrStreamNotFound, "")
 		put("2")
 		expect("withdraw the predecessor", r.Withdraw(k, "1"), nil, "2")
-		expect("confirm the predecessor", r.Confirm(k, "1"), api.ErrStreamNotFound, "2")
-		expect("confirm", r.Confirm(k, "2"), nil, "2")
+		expect("confirm the predecessor", r.ConfirmFormed(k, "1"), api.ErrStreamNotFound, "2")
+		expect("confirm", r.ConfirmFormed(k, "2"), nil, "2")
 		expect("withdraw too late", r.Withdraw(k, "2"), nil, "2")
 		put("2")
 		expect("withdraw after an outdated change", r.Withdraw(k, "2"), nil, "2")
@@ -61,9 +61,9 @@ func startRegistrar(t *testing.T) (*Registrar, *api.StreamConfig) {
 	time.Sleep(10 * time.Second)
 	r := &Registrar{
 		Server: "A", Node: n.nodes["A"], Streams: new(meta.Assignments), Dedupe: new(rpc.Dedupe), Log: n.logs["A"],
-		Blocks: func(meta.Key, string) bool { return false }, Admit: func(string, *api.StreamConfig) *api.Error { return nil },
+		BlockedByMigration: func(meta.Key, string) bool { return false }, CheckLimits: func(string, *api.StreamConfig) *api.Error { return nil },
 	}
-	n.check(r.Node.driver.call(func() { r.Node.opt.Committed = r.Streams.Apply }))
+	n.check(r.Node.driver.call(func() { r.Node.opt.OnCommitted = r.Streams.Apply }))
 	config := new(api.StreamConfig)
 	n.check(json.Unmarshal([]byte(`{"name":"S","storage":"file","retention":"limits","discard":"old","compression":"none"}`), config))
 	return r, config
@@ -148,10 +148,10 @@ func TestUnknownServerIsReplaced(t *testing.T) {
 	} {
 		st := &State{Members: c.members}
 		for _, server := range c.present {
-			st.Present = append(st.Present, Peer{Server: server, Place: Place{File: 1 << 30}})
+			st.Present = append(st.Present, Peer{Server: server, Place: Place{FreeDisk: 1 << 30}})
 		}
 		a := &meta.Assignment{
-			Record:       &meta.Record{Group: "G", Members: []string{"A", "B"}, BootstrapServer: "A", FoundOnDisk: c.found},
+			Record:       &meta.Record{Group: "G", Members: []string{"A", "B"}, BootstrapServer: "A", FoundOnDiskAt: c.found},
 			StreamConfig: &api.StreamConfig{Replicas: 2, Storage: api.FileStorage},
 		}
 		var got []string
@@ -166,20 +166,20 @@ func TestUnknownServerIsReplaced(t *testing.T) {
 
 // A server that has not applied a deletion yet cannot bring the stream back by offering it.
 func TestDeletedStreamIsNotOffered(t *testing.T) {
-	r := &Registrar{Streams: new(meta.Assignments), Blocks: func(meta.Key, string) bool { return true }}
+	r := &Registrar{Streams: new(meta.Assignments), BlockedByMigration: func(meta.Key, string) bool { return true }}
 	r.Streams.Apply(meta.Key{Account: "APP", Stream: "S"}, &meta.Record{ID: "1", Deleted: time.Now()})
-	q := &assignRequest{Account: "APP", Stream: "S", Entry: meta.Record{ID: "1", Config: []byte(`{"name":"S"}`)}, Offered: true}
+	q := &assignRequest{Account: "APP", Stream: "S", Entry: meta.Record{ID: "1", Config: []byte(`{"name":"S"}`)}, FoundOnDisk: true}
 	if err := r.assignStream(q); err != api.ErrStreamNotFound {
 		t.Errorf("the offer gets %v", err)
 	}
 }
 
 func TestCanConfirm(t *testing.T) {
-	st := &State{Present: []Peer{{Server: "A", Confirms: true}, {Server: "B", Confirms: true}}}
-	if !st.CanConfirm([]string{"A", "B"}) || st.CanConfirm([]string{"A", "B", "C"}) {
+	st := &State{Present: []Peer{{Server: "A", SupportsForming: true}, {Server: "B", SupportsForming: true}}}
+	if !st.SupportsForming([]string{"A", "B"}) || st.SupportsForming([]string{"A", "B", "C"}) {
 		t.Error("a stream is forming exactly if its servers are online")
 	}
-	if st.Present = append(st.Present, Peer{Server: "C"}); st.CanConfirm([]string{"A", "B"}) {
+	if st.Present = append(st.Present, Peer{Server: "C"}); st.SupportsForming([]string{"A", "B"}) {
 		t.Error("a stream is forming although an earlier version may become the meta leader")
 	}
 }

@@ -26,7 +26,7 @@ func (s *State) MetaGroup(own, cluster string) *api.MetaGroup {
 	// Until the meta group is in use, report at least the cluster size that this server expects. This server is the
 	// last element of Present.
 	if n := len(s.Present); !s.Usable && n > 0 {
-		g.Size = max(g.Size, s.Present[n-1].Size)
+		g.Size = max(g.Size, s.Present[n-1].ClusterSize)
 	}
 	g.Needed = majority(g.Size)
 	if s.Leader != "" {
@@ -39,7 +39,7 @@ func (s *State) MetaGroup(own, cluster string) *api.MetaGroup {
 		r := &api.Replica{Name: name, Offline: !s.isOnline(name), Peer: PeerID(name)}
 		r.Current = !r.Offline && (s.Leads || name == s.Leader)
 		if peer := s.findPresent(name); peer != nil {
-			r.Active = time.Since(peer.Heard)
+			r.Active = time.Since(peer.ReceivedAt)
 		}
 		g.Replicas = append(g.Replicas, r)
 	}
@@ -67,9 +67,9 @@ func (s *State) Replicas(own string, others []raft.Progress, leader string, all 
 	for _, x := range others {
 		here := s.isOnline(x.Server)
 		list = append(list, &api.Replica{
-			Name: x.Server, Peer: PeerID(x.Server), Active: x.Silent, Lag: x.Lag, Offline: !here, Pending: x.IsLearner(),
+			Name: x.Server, Peer: PeerID(x.Server), Active: x.SilentFor, Lag: x.Lag, Offline: !here, Pending: x.IsLearner(),
 			// Only the leader tracks the progress of followers, so a follower can report only the leader as current.
-			Current: (leader == own || leader == x.Server) && here && !x.Gone && !x.IsLearner() && x.Lag == 0,
+			Current: (leader == own || leader == x.Server) && here && !x.Unreachable && !x.IsLearner() && x.Lag == 0,
 		})
 	}
 	return list

@@ -38,7 +38,7 @@ func (s *State) LacksSpace(servers []string) bool {
 func (node *Node) Announce() {
 	node.driver.events.Push(func() {
 		node.announceSelf()
-		node.stale = true
+		node.stateIsStale = true
 	})
 }
 

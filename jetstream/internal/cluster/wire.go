@@ -30,10 +30,10 @@ var errMalformedMessage = errors.New("malformed Raft message from another server
 
 // flowControl is the flow control state for the messages between this server and one other server.
 type flowControl struct {
-	sent  uint64 // bytes of frames sent
-	acked uint64 // how many of the sent bytes were acknowledged
-	run   uint64 // the other server's run ID
-	taken uint64 // bytes that the other server has sent in its current run, whether received or lost
+	sent     uint64 // bytes of frames sent
+	acked    uint64 // how many of the sent bytes were acknowledged
+	theirRun uint64 // the other server's run ID
+	received uint64 // bytes that the other server has sent in its current run, whether received or lost
 }
 
 // wrapFrame appends to b the message that carries a frame to the other server. It returns nil if the
@@ -46,7 +46,7 @@ func (w *flowControl) wrapFrame(b []byte, server string, run uint64, frame []byt
 	w.sent += size
 	b = slices.Grow(b, messageHeaderBytes+len(server)+len(frame))
 	b = append(append(b, messageVersion, byte(len(server))), server...)
-	for _, x := range [...]uint64{run, w.sent, w.run, w.taken} {
+	for _, x := range [...]uint64{run, w.sent, w.theirRun, w.received} {
 		b = binary.LittleEndian.AppendUint64(b, x)
 	}
 	return append(b, frame...)
@@ -54,8 +54,8 @@ func (w *flowControl) wrapFrame(b []byte, server string, run uint64, frame []byt
 
 // header is the part of a message before its frame.
 type header struct {
-	server                     string
-	run, sent, theirRun, taken uint64
+	server                        string
+	run, sent, theirRun, received uint64
 }
 
 // parseMessage splits a message into its header and its frame. The frame aliases b.
@@ -65,17 +65,17 @@ func parseMessage(b []byte) (h header, frame []byte, err error) {
 	}
 	nameEnd := 2 + int(b[1])
 	h.server, b = string(b[2:nameEnd]), b[nameEnd:]
-	for i, x := range []*uint64{&h.run, &h.sent, &h.theirRun, &h.taken} {
+	for i, x := range []*uint64{&h.run, &h.sent, &h.theirRun, &h.received} {
 		*x = binary.LittleEndian.Uint64(b[8*i:])
 	}
 	return h, b[4*8:], nil
 }
 
-// noteHeader updates the counters from a received header. The argument run is this server's current run ID; an
+// applyHeader updates the counters from a received header. The argument run is this server's current run ID; an
 // acknowledgement that is meant for another run is ignored.
-func (w *flowControl) noteHeader(h *header, run uint64) {
-	w.run, w.taken = h.run, h.sent
-	if h.theirRun == run && h.taken <= w.sent {
-		w.acked = max(w.acked, h.taken)
+func (w *flowControl) applyHeader(h *header, run uint64) {
+	w.theirRun, w.received = h.run, h.sent
+	if h.theirRun == run && h.received <= w.sent {
+		w.acked = max(w.acked, h.received)
 	}
 }

@@ -28,7 +28,7 @@ var (
 
 // AckTokens are the numbers in an ack subject: the delivery count, the stream sequence and the consumer
 // sequence.
-type AckTokens struct{ Count, Stream, Consumer uint64 }
+type AckTokens struct{ Deliveries, StreamSeq, ConsumerSeq uint64 }
 
 // ParseAck parses the numbers in an ack subject, with or without the domain and account tokens. [J-36]
 func ParseAck(subj []byte) (t AckTokens, ok bool) {
@@ -72,11 +72,11 @@ func (c *Consumer) handleAck(m *Message) {
 		return
 	}
 	// The message counts as undelivered if it was never delivered, or not since the consumer was reset.
-	undelivered := t.Stream > c.state.State().Delivered.Stream
+	undelivered := t.StreamSeq > c.state.State().Delivered.Stream
 	switch p := m.Payload; {
 	case len(p) == 0, string(p) == "+ACK", string(p) == "+OK":
 		if undelivered {
-			c.confirmIfRemoved(t.Stream, m.Reply)
+			c.confirmIfRemoved(t.StreamSeq, m.Reply)
 			return
 		}
 		c.ack(t)
@@ -86,7 +86,7 @@ func (c *Consumer) handleAck(m *Message) {
 		c.extendAckWait(t)
 	case bytes.HasPrefix(p, ackTerm):
 		if undelivered {
-			c.confirmIfRemoved(t.Stream, m.Reply)
+			c.confirmIfRemoved(t.StreamSeq, m.Reply)
 			return
 		}
 		c.term(t, string(bytes.TrimSpace(p[len(ackTerm):])))
@@ -96,11 +96,11 @@ func (c *Consumer) handleAck(m *Message) {
 		}
 		pull := *m
 		pull.Payload = bytes.TrimSpace(p[len(ackNext):])
-		c.noteActivity()
+		c.resetIdleTimer()
 		c.handlePull(&pull)
 		return
 	}
-	c.noteActivity()
+	c.resetIdleTimer()
 	if len(m.Reply) > 0 {
 		c.stream.ConfirmAck(m.Reply)
 	}
@@ -123,31 +123,31 @@ func (c *Consumer) acksAll() bool {
 // ack acknowledges a message. With AckAll it also acknowledges all earlier messages.
 func (c *Consumer) ack(t AckTokens) {
 	all := c.acksAll()
-	p, pending := c.state.State().GetPending(t.Stream)
-	count := c.countDeliveries(t.Stream)
+	p, pending := c.state.State().GetPending(t.StreamSeq)
+	count := c.countDeliveries(t.StreamSeq)
 	var released []uint64
-	if all && (c.env.Traced || c.stream.Config().Retention != api.LimitsRetention) {
+	if all && (c.env.TracesLifecycle || c.stream.Config().Retention != api.LimitsRetention) {
 		c.state.State().EachPending(func(w store.Pending) bool {
-			if w.StreamSeq > t.Stream {
+			if w.StreamSeq > t.StreamSeq {
 				return false
 			}
 			released = append(released, w.StreamSeq)
 			return true
 		})
 	} else if pending {
-		released = append(released, t.Stream)
+		released = append(released, t.StreamSeq)
 	}
 	wasStalled := c.isStalled()
-	if c.env.Traced {
+	if c.env.TracesLifecycle {
 		for _, seq := range released {
 			c.stream.TraceSeq(events.Ack, seq, c.name, c.countDeliveries(seq))
 		}
 	}
-	if n := c.propose(Change{Kind: Ack, Seq: t.Stream, Flag: all}); n == 0 || !pending && !all {
-		c.ackLate(t.Stream)
+	if n := c.propose(Change{Kind: Ack, Seq: t.StreamSeq, Flag: all}); n == 0 || !pending && !all {
+		c.ackLate(t.StreamSeq)
 		return
 	}
-	c.acked = time.Unix(0, c.env.Clock.Now())
+	c.lastAckTime = time.Unix(0, c.env.Clock.Now())
 	if pending && c.samplePercent > 0 && rand.IntN(100) < c.samplePercent {
 		// Postponing a redelivery can move the stored delivery time into the future, so the duration could be
 		// negative.
@@ -169,7 +169,7 @@ func (c *Consumer) ack(t AckTokens) {
 // consumers.
 func (c *Consumer) ackLate(seq uint64) {
 	retention := c.stream.Config().Retention
-	if retention == api.LimitsRetention || retention == api.InterestRetention && seq < c.start {
+	if retention == api.LimitsRetention || retention == api.InterestRetention && seq < c.startSeq {
 		return
 	}
 	if c.env.Messages.Load(seq, &c.record) != nil || !c.MatchesSubject(c.record.Subject) {
@@ -182,7 +182,7 @@ func (c *Consumer) ackLate(seq uint64) {
 func (c *Consumer) adviseAck(t AckTokens, count uint64, took time.Duration) {
 	c.stream.Advise("$JS.EVENT.METRIC.CONSUMER.ACK."+c.env.Stream+"."+c.name, "metric.v1.consumer_ack", func(ev events.Advisory) any {
 		return &events.ConsumerAdvisory{
-			Advisory: ev, Stream: c.env.Stream, Consumer: c.name, ConsumerSeq: t.Consumer, StreamSeq: t.Stream, AckTime: took, Deliveries: count,
+			Advisory: ev, Stream: c.env.Stream, Consumer: c.name, ConsumerSeq: t.ConsumerSeq, StreamSeq: t.StreamSeq, AckTime: took, Deliveries: count,
 		}
 	})
 }
@@ -191,22 +191,22 @@ func (c *Consumer) adviseAck(t AckTokens, count uint64, took time.Duration) {
 // consumer was reset, because that message has been delivered again since.
 func (c *Consumer) nak(t AckTokens, arg []byte) {
 	st := c.state.State()
-	if _, ok := st.GetPending(t.Stream); !ok || t.Consumer > st.Delivered.Consumer {
+	if _, ok := st.GetPending(t.StreamSeq); !ok || t.ConsumerSeq > st.Delivered.Consumer {
 		return
 	}
-	count := c.countDeliveries(t.Stream)
+	count := c.countDeliveries(t.StreamSeq)
 	c.stream.Advise(events.AdvisoryPrefix+"CONSUMER.MSG_NAKED."+c.env.Stream+"."+c.name, "advisory.v1.nak", func(ev events.Advisory) any {
 		return &events.ConsumerAdvisory{
-			Advisory: ev, Stream: c.env.Stream, Consumer: c.name, ConsumerSeq: t.Consumer, StreamSeq: t.Stream, Deliveries: count,
+			Advisory: ev, Stream: c.env.Stream, Consumer: c.name, ConsumerSeq: t.ConsumerSeq, StreamSeq: t.StreamSeq, Deliveries: count,
 		}
 	})
-	c.stream.TraceSeq(events.Nak, t.Stream, c.name, count)
+	c.stream.TraceSeq(events.Nak, t.StreamSeq, c.name, count)
 	if delay := nakDelay(arg); delay > 0 {
-		c.redelivery.removeFromQueue(t.Stream)
-		c.redelivery.postpone(c, t.Stream, c.env.Clock.Now()+min(int64(delay), math.MaxInt64-c.env.Clock.Now()))
+		c.redelivery.removeFromQueue(t.StreamSeq)
+		c.redelivery.postpone(c, t.StreamSeq, c.env.Clock.Now()+min(int64(delay), math.MaxInt64-c.env.Clock.Now()))
 		return
 	}
-	c.redelivery.queueAgain(c, t.Stream)
+	c.redelivery.queueOrGiveUp(c, t.StreamSeq)
 	c.stream.Wake(c)
 }
 
@@ -233,23 +233,23 @@ func nakDelay(arg []byte) time.Duration {
 
 // extendAckWait restarts the ack wait of a message.
 func (c *Consumer) extendAckWait(t AckTokens) {
-	if _, ok := c.state.State().GetPending(t.Stream); !ok {
+	if _, ok := c.state.State().GetPending(t.StreamSeq); !ok {
 		return
 	}
-	c.redelivery.postpone(c, t.Stream, c.env.Clock.Now()+int64(c.ackWait(c.countDeliveries(t.Stream))))
+	c.redelivery.postpone(c, t.StreamSeq, c.env.Clock.Now()+int64(c.ackWait(c.countDeliveries(t.StreamSeq))))
 }
 
 // term handles +TERM. With AckAll it also acknowledges the earlier messages.
 // [jetstream-consumers.md 11]
 func (c *Consumer) term(t AckTokens, reason string) {
-	if _, pending := c.state.State().GetPending(t.Stream); !pending {
-		c.adviseTerminated(t.Stream, t.Consumer, c.countDeliveries(t.Stream), reason)
+	if _, pending := c.state.State().GetPending(t.StreamSeq); !pending {
+		c.adviseTerminated(t.StreamSeq, t.ConsumerSeq, c.countDeliveries(t.StreamSeq), reason)
 		// If the message had reached max_deliver, this removes the record of its deliveries.
-		c.propose(Change{Kind: Ack, Seq: t.Stream})
-		c.ackLate(t.Stream)
+		c.propose(Change{Kind: Ack, Seq: t.StreamSeq})
+		c.ackLate(t.StreamSeq)
 		return
 	}
-	c.Terminate(t.Stream, reason)
+	c.Terminate(t.StreamSeq, reason)
 	if c.acksAll() {
 		c.ack(t)
 	}
@@ -265,7 +265,7 @@ func (c *Consumer) Terminate(seq uint64, reason string) {
 	wasStalled := c.isStalled()
 	c.stream.TraceSeq(events.Term, seq, c.name, count)
 	c.propose(Change{Kind: Ack, Seq: seq})
-	c.acked = time.Unix(0, c.env.Clock.Now())
+	c.lastAckTime = time.Unix(0, c.env.Clock.Now())
 	c.adviseTerminated(seq, p.ConsumerSeq, count, reason)
 	if c.stream.Config().Retention != api.LimitsRetention {
 		c.stream.Release(c, seq, nil)

@@ -18,7 +18,7 @@ type Consumer struct {
 	env       *Env
 	name      string
 	created   time.Time
-	start     uint64 // the first stream sequence that the consumer may deliver
+	startSeq  uint64 // the first stream sequence that the consumer may deliver
 	resumeSeq uint64 // for last_per_subject: every message after this sequence is delivered
 	address   string // identifies the consumer in ack and flow control subjects
 
@@ -29,7 +29,7 @@ type Consumer struct {
 	samplePercent int // percent of acknowledgements published as metrics
 	maxAckPending int // maximum number of unacknowledged deliveries, or 0 for no limit
 
-	next               uint64 // the stream sequence at which the search for the next message starts
+	nextSeq            uint64 // the stream sequence at which the search for the next message starts
 	lastPerSubjectSeqs lastSeqs
 	pending            pendingCount
 	closed             bool
@@ -38,21 +38,21 @@ type Consumer struct {
 	// consumers, and the old file may still exist.
 	metaMoving bool
 
-	// Runnable is set by the stream while the consumer is in its run queue.
-	Runnable bool
+	// InRunQueue is set by the stream while the consumer is in its run queue.
+	InRunQueue bool
 
 	redelivery redeliveryState
 	pulls      pullQueue
 	push       pushState
 	replay     replayState
 
-	delivered, acked      time.Time   // times of the last delivery and ack; zero if there was none
-	idle                  clock.Timer // deletes the consumer after its inactive threshold
-	lastUsed              int64       // time of last use, Unix nanoseconds
-	pause                 clock.Timer // ends a pause
-	readRetry             clock.Timer // retries delivery after a failed read
-	record                store.Record
-	subjectBuf, headerBuf []byte // reusable buffers for the ack subject and the header block
+	lastDeliveryTime, lastAckTime time.Time   // times of the last delivery and ack; zero if there was none
+	idleTimer                     clock.Timer // deletes the consumer after its inactive threshold
+	lastUsed                      int64       // time of last use, Unix nanoseconds
+	pauseTimer                    clock.Timer // ends a pause
+	readRetryTimer                clock.Timer // retries delivery after a failed read
+	record                        store.Record
+	subjectBuf, headerBuf         []byte // reusable buffers for the ack subject and the header block
 }
 
 // Name returns the consumer's name.
@@ -71,7 +71,7 @@ func (c *Consumer) Filters() []string { return filtersOrAll(c.cfg) }
 func (c *Consumer) Closed() bool { return c.closed }
 
 // NextSeq returns the stream sequence that follows the last message which was delivered or skipped.
-func (c *Consumer) NextSeq() uint64 { return max(c.state.State().Delivered.Stream+1, c.start) }
+func (c *Consumer) NextSeq() uint64 { return max(c.state.State().Delivered.Stream+1, c.startSeq) }
 
 // Rewind resets the consumer to its stored state after a commit was rolled back. Deliveries that
 // were rolled back are repeated.
@@ -83,7 +83,7 @@ func (c *Consumer) Rewind() {
 
 // resumeFromState sets the consumer's in-memory position from its stored state.
 func (c *Consumer) resumeFromState() {
-	c.next, c.pending = c.NextSeq(), pendingCount{}
+	c.nextSeq, c.pending = c.NextSeq(), pendingCount{}
 	c.findLastSeqs()
 }
 
@@ -139,10 +139,10 @@ func (c *Consumer) Info() *api.ConsumerInfo {
 	c.pulls.removeAbandoned(c)
 	i := &api.ConsumerInfo{
 		Stream: c.env.Stream, Name: c.name, Created: c.created, Config: c.cfg.Shown(), Time: now,
-		Delivered:     api.SequenceInfo{Consumer: st.Delivered.Consumer, Stream: st.Delivered.Stream, Last: timeOrNil(c.delivered)},
-		AckFloor:      api.SequenceInfo{Consumer: st.AckFloor.Consumer, Stream: st.AckFloor.Stream, Last: timeOrNil(c.acked)},
+		Delivered:     api.SequenceInfo{Consumer: st.Delivered.Consumer, Stream: st.Delivered.Stream, Last: timeOrNil(c.lastDeliveryTime)},
+		AckFloor:      api.SequenceInfo{Consumer: st.AckFloor.Consumer, Stream: st.AckFloor.Stream, Last: timeOrNil(c.lastAckTime)},
 		NumAckPending: st.NumPending(), NumRedelivered: st.NumRedelivered(), NumWaiting: c.pulls.len(), NumPending: c.numPending(),
-		PushBound: c.push.bound,
+		PushBound: c.push.hasInterest,
 	}
 	if FeedsStream(c.cfg) {
 		i.Origin = &api.OriginInfo{Created: c.env.Created, LastSeq: c.env.Messages.State().LastSeq}

@@ -20,18 +20,18 @@ func (c *Consumer) Paused() bool {
 // armPause sets the timer that ends a pause.
 func (c *Consumer) armPause() {
 	if c.Paused() {
-		c.env.Clock.Set(&c.pause, c.env.Clock.FromWallTime(*c.cfg.PauseUntil))
+		c.env.Clock.Set(&c.pauseTimer, c.env.Clock.FromWallTime(*c.cfg.PauseUntil))
 		c.advisePause(true)
 		return
 	}
-	c.env.Clock.Stop(&c.pause)
+	c.env.Clock.Stop(&c.pauseTimer)
 }
 
 // endPause resumes delivery after a pause.
 func (c *Consumer) endPause() {
 	// If the wall clock was set back, the pause is not over yet.
 	if c.Paused() {
-		c.env.Clock.Set(&c.pause, c.env.Clock.FromWallTime(*c.cfg.PauseUntil))
+		c.env.Clock.Set(&c.pauseTimer, c.env.Clock.FromWallTime(*c.cfg.PauseUntil))
 		return
 	}
 	c.advisePause(false)
@@ -64,7 +64,7 @@ func (c *Consumer) SetPause(until time.Time) error {
 		c.armPause()
 		c.pulls.endNoWait(c)
 	} else if changed {
-		c.env.Clock.Stop(&c.pause)
+		c.env.Clock.Stop(&c.pauseTimer)
 		c.endPause()
 	}
 	return nil
@@ -76,35 +76,35 @@ const idleJitter = 100 * time.Millisecond
 // deleteRetryDelay is the delay before the deletion of an inactive consumer is retried after a disk error.
 const deleteRetryDelay = 10 * time.Second
 
-// noteActivity restarts the inactivity timer. [J-47]
-func (c *Consumer) noteActivity() {
+// resetIdleTimer restarts the inactivity timer. [J-47]
+func (c *Consumer) resetIdleTimer() {
 	c.lastUsed = c.env.Clock.Now()
 	t := c.cfg.InactiveThreshold
 	if c.closed {
 		return
 	}
 	// No timer is needed. Stop it, since it may still be set, for example for a threshold that an update has removed.
-	if t <= 0 || c.cfg.Push() && c.push.bound {
-		c.env.Clock.Stop(&c.idle)
+	if t <= 0 || c.cfg.Push() && c.push.hasInterest {
+		c.env.Clock.Stop(&c.idleTimer)
 		return
 	}
 	jitter := idleJitter + time.Duration(rand.Int64N(int64(900*time.Millisecond)))
 	if c.cfg.Push() {
 		jitter = 0
 	}
-	c.env.Clock.Set(&c.idle, store.Later(store.Later(c.env.Clock.Now(), t), jitter))
+	c.env.Clock.Set(&c.idleTimer, store.Later(store.Later(c.env.Clock.Now(), t), jitter))
 }
 
-// checkIdle deletes the consumer if it has been inactive for its inactive threshold. A pull consumer still counts as
+// deleteIfIdle deletes the consumer if it has been inactive for its inactive threshold. A pull consumer still counts as
 // active while a valid pull request is waiting or a delivery is within its ack wait.
-func (c *Consumer) checkIdle() {
+func (c *Consumer) deleteIfIdle() {
 	if c.cfg.Push() {
-		if c.push.checkInterest(); c.push.bound {
+		if c.push.checkInterest(); c.push.hasInterest {
 			return
 		}
 	} else {
 		if end := store.Later(c.lastUsed, c.cfg.InactiveThreshold); end > c.env.Clock.Now() {
-			c.env.Clock.Set(&c.idle, store.Later(end, idleJitter))
+			c.env.Clock.Set(&c.idleTimer, store.Later(end, idleJitter))
 			return
 		}
 		c.pulls.removeAbandoned(c)
@@ -117,13 +117,13 @@ func (c *Consumer) checkIdle() {
 			return !waits
 		})
 		if waits {
-			c.noteActivity()
+			c.resetIdleTimer()
 			return
 		}
 	}
 	if err := c.stream.Delete(c); err != nil {
 		c.env.Log.Warnf("JetStream consumer '%s > %s > %s' is unused and cannot be deleted: %v", c.env.Account.Name(), c.env.Stream, c.name, err)
-		c.env.Clock.Set(&c.idle, store.Later(c.env.Clock.Now(), deleteRetryDelay))
+		c.env.Clock.Set(&c.idleTimer, store.Later(c.env.Clock.Now(), deleteRetryDelay))
 	}
 }
 
@@ -136,7 +136,7 @@ func (c *Consumer) ackFromFlowResponse(header []byte) {
 	}
 	// After a restart the consumer may be behind the client, so acknowledge no further than the last delivered
 	// sequence.
-	c.ack(AckTokens{Stream: min(seq, c.state.State().Delivered.Stream)})
+	c.ack(AckTokens{StreamSeq: min(seq, c.state.State().Delivered.Stream)})
 }
 
 // Reset restarts delivery at seq or, if seq is 0, after the ack floor. It returns the sequence at which delivery
@@ -160,19 +160,19 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 			return 0, api.ErrConsumerInvalidReset.With("not allowed")
 		}
 	}
-	start, resume := c.start, c.resumeSeq
-	if c.start = min(c.start, seq); seq > c.stream.LastSeq()+1 {
+	start, resume := c.startSeq, c.resumeSeq
+	if c.startSeq = min(c.startSeq, seq); seq > c.stream.LastSeq()+1 {
 		// The sequence is beyond the end of the stream. Make it the start sequence, which is saved, so that it
 		// survives a restart.
-		c.start = seq
+		c.startSeq = seq
 	}
 	if c.cfg.DeliverPolicy == api.DeliverLastPerSubject {
 		// Deliver the messages that are the last on their subjects at the time of the reset.
 		c.resumeSeq = c.env.Messages.State().LastSeq
 	}
-	if start != c.start || resume != c.resumeSeq {
+	if start != c.startSeq || resume != c.resumeSeq {
 		if err := c.saveMeta(); err != nil {
-			c.start, c.resumeSeq = start, resume
+			c.startSeq, c.resumeSeq = start, resume
 			return 0, api.ErrConsumerStoreFailed.With(err)
 		}
 	}
@@ -191,7 +191,7 @@ func (c *Consumer) restart(seq uint64) {
 	c.redelivery.stop(c)
 	c.redelivery = redeliveryState{}
 	c.redelivery.begin(c)
-	c.start = min(c.start, seq)
+	c.startSeq = min(c.startSeq, seq)
 	c.resumeFromState()
 	c.stream.Wake(c)
 }
@@ -207,7 +207,7 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 	}
 	filtered := !slices.Equal(old.Filters(), next.Filters())
 	moved := old.DeliverSubject != next.DeliverSubject
-	if moved && c.push.bound {
+	if moved && c.push.hasInterest {
 		return api.ErrConsumerNameExist
 	}
 	if err := c.saveConfig(next); err != nil {
@@ -237,7 +237,7 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 		// Pending messages that only the old filters matched may have just been removed from the stream.
 		c.skipRemoved(0)
 	}
-	c.noteActivity()
+	c.resetIdleTimer()
 	c.stream.Wake(c)
 	return nil
 }
@@ -251,4 +251,4 @@ func (c *Consumer) RestartAs(cfg *api.ConsumerConfig) (floor, next uint64) {
 }
 
 // Unbind marks the deliver subject as having no subscriber.
-func (c *Consumer) Unbind() { c.push.bound = false }
+func (c *Consumer) Unbind() { c.push.hasInterest = false }

@@ -24,10 +24,10 @@ type pendingCount struct {
 // numPending returns the number of messages not yet delivered. [J-36]
 func (c *Consumer) numPending() uint64 {
 	if !c.pending.known {
-		from := c.next
+		from := c.nextSeq
 		n := uint64(0)
-		if c.resumeSeq > 0 && c.next <= c.resumeSeq {
-			n, from = c.lastPerSubjectSeqs.len(c.env.Messages.State().FirstSeq), c.resumeSeq+1
+		if c.resumeSeq > 0 && c.nextSeq <= c.resumeSeq {
+			n, from = c.lastPerSubjectSeqs.countFrom(c.env.Messages.State().FirstSeq), c.resumeSeq+1
 		}
 		c.pending = pendingCount{true, n + c.env.Messages.NumPending(c.filter, from)}
 	}
@@ -129,16 +129,16 @@ const readRetryDelay = time.Second
 // retryRead wakes the consumer after readRetryDelay. It is for messages that exist but could not be
 // read, for example for lack of file descriptors.
 func (c *Consumer) retryRead() {
-	c.env.Clock.SetBefore(&c.readRetry, c.env.Clock.Now()+int64(readRetryDelay))
+	c.env.Clock.SetIfEarlier(&c.readRetryTimer, c.env.Clock.Now()+int64(readRetryDelay))
 }
 
 // peekNext loads the stream's next message without advancing the consumer.
 func (c *Consumer) peekNext() (uint64, error) {
 	st := c.env.Messages
-	for c.resumeSeq > 0 && c.next <= c.resumeSeq {
+	for c.resumeSeq > 0 && c.nextSeq <= c.resumeSeq {
 		seq := c.lastPerSubjectSeqs.first()
 		if seq == 0 {
-			c.next = c.resumeSeq + 1
+			c.nextSeq = c.resumeSeq + 1
 			break
 		}
 		err := st.Load(seq, &c.record)
@@ -150,12 +150,12 @@ func (c *Consumer) peekNext() (uint64, error) {
 		c.lastPerSubjectSeqs.dropBefore(seq + 1)
 		c.pending.known = false
 	}
-	if c.next > c.stream.LastSeq() {
+	if c.nextSeq > c.stream.LastSeq() {
 		return 0, store.ErrNotFound
 	}
-	seq, err := st.Next(c.filter, c.next, &c.record)
+	seq, err := st.Next(c.filter, c.nextSeq, &c.record)
 	if errors.Is(err, store.ErrNotFound) {
-		c.next = c.stream.LastSeq() + 1
+		c.nextSeq = c.stream.LastSeq() + 1
 	}
 	return seq, err
 }
@@ -163,7 +163,7 @@ func (c *Consumer) peekNext() (uint64, error) {
 // skipTo advances the consumer to sequence next without delivering the messages before it.
 func (c *Consumer) skipTo(next uint64) {
 	c.lastPerSubjectSeqs.dropBefore(next)
-	c.next = next
+	c.nextSeq = next
 	c.pending.known = false
 }
 
@@ -173,7 +173,7 @@ func (c *Consumer) recordDelivery(d delivery, consumerSeq uint64) {
 	c.propose(Change{Kind: Deliver, Flag: noAck, Delivery: store.Delivery{
 		ConsumerSeq: consumerSeq, StreamSeq: d.seq, Time: c.env.Clock.Now(), Count: d.count,
 	}})
-	c.delivered, c.lastUsed = time.Unix(0, c.env.Clock.Now()), c.env.Clock.Now()
+	c.lastDeliveryTime, c.lastUsed = time.Unix(0, c.env.Clock.Now()), c.env.Clock.Now()
 	switch {
 	// The mirror or source that receives the message reports its own lifecycle event.
 	case FeedsStream(c.cfg):
@@ -194,8 +194,8 @@ func (c *Consumer) advance(d delivery) {
 	if d.count != 1 {
 		return
 	}
-	c.next = d.seq + 1
-	c.lastPerSubjectSeqs.dropBefore(c.next)
+	c.nextSeq = d.seq + 1
+	c.lastPerSubjectSeqs.dropBefore(c.nextSeq)
 	c.countFirstDelivery()
 }
 
@@ -266,16 +266,16 @@ func (c *Consumer) CountAppended(recs []store.Record, last, removed uint64, newR
 	if !c.pending.known {
 		return
 	}
-	if removed > 0 && (newRemoved || c.next <= last) {
+	if removed > 0 && (newRemoved || c.nextSeq <= last) {
 		c.pending.known = false
 		return
 	}
-	if c.next <= c.resumeSeq {
+	if c.nextSeq <= c.resumeSeq {
 		c.pending.known = false
 		return
 	}
 	for i := range recs {
-		if r := &recs[i]; r.Err == nil && r.Seq >= c.next && c.MatchesSubject(r.Subject) {
+		if r := &recs[i]; r.Err == nil && r.Seq >= c.nextSeq && c.MatchesSubject(r.Subject) {
 			c.pending.n++
 		}
 	}

@@ -9,23 +9,23 @@ import (
 // lastSeqs lists the sequence of the last message of each subject. A last_per_subject consumer delivers these
 // messages before any later message.
 type lastSeqs struct {
-	seqs    []uint64 // sorted; removedBit is set in the sequences of removed messages
-	removed int      // number of entries in seqs that have removedBit set
+	seqs       []uint64 // sorted; removedBit is set in the sequences of removed messages
+	numRemoved int      // number of entries in seqs that have removedBit set
 }
 
 const removedBit = 1 << 63
 
-// len drops the sequences lower than its argument, and returns how many messages remain to be delivered.
-func (l *lastSeqs) len(from uint64) uint64 {
+// countFrom drops the sequences lower than its argument, and returns how many messages remain to be delivered.
+func (l *lastSeqs) countFrom(from uint64) uint64 {
 	l.dropBefore(from)
-	return uint64(len(l.seqs) - l.removed)
+	return uint64(len(l.seqs) - l.numRemoved)
 }
 
 // first returns the next sequence to deliver, or 0 if there is none.
 func (l *lastSeqs) first() uint64 {
 	for len(l.seqs) > 0 && l.seqs[0]&removedBit != 0 {
 		l.seqs = l.seqs[1:]
-		l.removed--
+		l.numRemoved--
 	}
 	if len(l.seqs) == 0 {
 		return 0
@@ -37,7 +37,7 @@ func (l *lastSeqs) first() uint64 {
 func (l *lastSeqs) dropBefore(next uint64) {
 	for len(l.seqs) > 0 && l.seqs[0]&^removedBit < next {
 		if l.seqs[0]&removedBit != 0 {
-			l.removed--
+			l.numRemoved--
 		}
 		l.seqs = l.seqs[1:]
 	}
@@ -50,7 +50,7 @@ func (l *lastSeqs) remove(first, last uint64) (some bool) {
 	for ; at < len(l.seqs) && l.seqs[at]&^removedBit <= last; at++ {
 		if l.seqs[at]&removedBit == 0 {
 			l.seqs[at] |= removedBit
-			l.removed++
+			l.numRemoved++
 			some = true
 		}
 	}
@@ -60,9 +60,9 @@ func (l *lastSeqs) remove(first, last uint64) (some bool) {
 // findLastSeqs finds the last messages per subject that are still to be delivered.
 func (c *Consumer) findLastSeqs() {
 	c.lastPerSubjectSeqs = lastSeqs{}
-	if c.cfg.DeliverPolicy == api.DeliverLastPerSubject && c.next <= c.resumeSeq {
+	if c.cfg.DeliverPolicy == api.DeliverLastPerSubject && c.nextSeq <= c.resumeSeq {
 		c.lastPerSubjectSeqs.seqs = c.lastPerSubject(c.filter, c.resumeSeq)
-		c.lastPerSubjectSeqs.dropBefore(c.next)
+		c.lastPerSubjectSeqs.dropBefore(c.nextSeq)
 	}
 }
 

@@ -15,29 +15,29 @@ import (
 // New creates a consumer.
 func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig) (*Consumer, error) {
 	c := &Consumer{stream: s, env: env, name: name, created: time.Now().UTC(), stateInStore: env.Replicated && cfg.MemoryStorage && !cfg.Direct}
-	c.start = c.findStartSeq(cfg, &c.resumeSeq)
+	c.startSeq = c.findStartSeq(cfg, &c.resumeSeq)
 	if err := c.prepare(cfg); err != nil {
 		return nil, err
 	}
-	if err := c.saveInitialState(stateBefore(c.start)); err != nil {
+	if err := c.saveInitialState(stateBefore(c.startSeq)); err != nil {
 		return nil, err
 	}
-	c.next = c.start
+	c.nextSeq = c.startSeq
 	c.findLastSeqs()
 	return c, c.begin()
 }
 
 // Open recovers a consumer from its stored metadata and state.
 func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
-	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, start: meta.Start, resumeSeq: meta.Resume, stateInStore: meta.Stored}
+	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, startSeq: meta.Start, resumeSeq: meta.Resume, stateInStore: meta.Stored}
 	if err := c.prepare(meta.Config); err != nil {
 		return nil, err
 	}
 	st := c.state.State()
-	if st.Delivered.Stream == 0 && c.start > 1 {
-		c.resetBefore(c.start)
+	if st.Delivered.Stream == 0 && c.startSeq > 1 {
+		c.resetBefore(c.startSeq)
 	}
-	if clamped := st.Clone(); clamped.Clamp(max(env.Messages.State().LastSeq, c.start-1)) {
+	if clamped := st.Clone(); clamped.Clamp(max(env.Messages.State().LastSeq, c.startSeq-1)) {
 		c.propose(Change{Kind: Reset, State: &clamped})
 	}
 	return c, c.resumeAndBegin()
@@ -45,7 +45,7 @@ func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
 
 // Restore creates a consumer with a given state, such as one from a backup.
 func Restore(s Stream, env *Env, meta *layout.ConsumerMeta, st store.ConsumerState) (*Consumer, error) {
-	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, start: max(meta.Start, 1), resumeSeq: meta.Resume}
+	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, startSeq: max(meta.Start, 1), resumeSeq: meta.Resume}
 	if err := c.prepare(meta.Config); err != nil {
 		return nil, err
 	}
@@ -84,9 +84,9 @@ func (c *Consumer) resumeAndBegin() error {
 
 // begin sets up the consumer's timers and subscriptions, and wakes it.
 func (c *Consumer) begin() error {
-	c.idle.Fire = func(int64) { c.checkIdle() }
-	c.pause.Fire = func(int64) { c.endPause() }
-	c.readRetry.Fire = func(int64) { c.stream.Wake(c) }
+	c.idleTimer.Fire = func(int64) { c.deleteIfIdle() }
+	c.pauseTimer.Fire = func(int64) { c.endPause() }
+	c.readRetryTimer.Fire = func(int64) { c.stream.Wake(c) }
 	c.redelivery.begin(c)
 	c.pulls.begin(c)
 	c.push.begin(c)
@@ -96,7 +96,7 @@ func (c *Consumer) begin() error {
 	}
 	c.push.watch()
 	c.armPause()
-	c.noteActivity()
+	c.resetIdleTimer()
 	c.stream.Wake(c)
 	return nil
 }
@@ -168,7 +168,7 @@ func (c *Consumer) Close() bool {
 	for _, sub := range c.subs {
 		c.env.Account.RemoveHandler(sub)
 	}
-	for _, t := range []*clock.Timer{&c.idle, &c.pause, &c.readRetry} {
+	for _, t := range []*clock.Timer{&c.idleTimer, &c.pauseTimer, &c.readRetryTimer} {
 		c.env.Clock.Stop(t)
 	}
 	c.redelivery.stop(c)

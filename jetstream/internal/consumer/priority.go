@@ -15,14 +15,14 @@ import (
 // pinState tracks the pinned client of a priority group. Only that client's pull requests are served, while the other
 // clients wait. [jetstream-consumers.md 10]
 type pinState struct {
-	id    string
-	since time.Time
-	idle  clock.Timer // fires when the pinned client stops pulling
+	id        string
+	since     time.Time
+	idleTimer clock.Timer // fires when the pinned client stops pulling
 }
 
-func (n *pinState) begin(c *Consumer) { n.idle.Fire = func(int64) { n.clear(c, "timeout") } }
+func (n *pinState) begin(c *Consumer) { n.idleTimer.Fire = func(int64) { n.clear(c, "timeout") } }
 
-func (n *pinState) stop(c *Consumer) { c.env.Clock.Stop(&n.idle) }
+func (n *pinState) stop(c *Consumer) { c.env.Clock.Stop(&n.idleTimer) }
 
 // lowestPriority is the lowest priority that a pull can have; the highest is 0.
 const lowestPriority = 9
@@ -74,10 +74,10 @@ func (q *pullQueue) eligible(c *Consumer, p *pull) bool {
 	return true
 }
 
-// noteRequest restarts the pin's timeout if p is from the pinned client.
-func (n *pinState) noteRequest(c *Consumer, p *pull) {
+// refreshTimeout restarts the pin's timeout if p is from the pinned client.
+func (n *pinState) refreshTimeout(c *Consumer, p *pull) {
 	if n.id != "" && p.ID == n.id && c.cfg.PinnedTTL > 0 {
-		c.env.Clock.Set(&n.idle, store.Later(c.env.Clock.Now(), c.cfg.PinnedTTL))
+		c.env.Clock.Set(&n.idleTimer, store.Later(c.env.Clock.Now(), c.cfg.PinnedTTL))
 	}
 }
 
@@ -97,14 +97,14 @@ func (n *pinState) addPinHeader(c *Consumer, p *pull, header []byte) (id string,
 	return id, append(append([]byte{}, header[:len(header)-2]...), "Nats-Pin-Id: "+id+"\r\n\r\n"...)
 }
 
-// noteServed is called after a delivery to p with the given pin id. If the id is new, it pins the client that sent p.
-func (n *pinState) noteServed(c *Consumer, p *pull, id string) {
+// pinIfNew is called after a delivery to p with the given pin id. If the id is new, it pins the client that sent p.
+func (n *pinState) pinIfNew(c *Consumer, p *pull, id string) {
 	if id == n.id {
 		return
 	}
 	n.id, n.since = id, time.Unix(0, c.env.Clock.Now())
 	p.ID = id
-	n.noteRequest(c, p)
+	n.refreshTimeout(c, p)
 	n.advise(c, "PINNED", "pinned", id, "")
 }
 
@@ -116,7 +116,7 @@ func (n *pinState) clear(c *Consumer, reason string) {
 	}
 	old := n.id
 	n.id, n.since = "", time.Time{}
-	c.env.Clock.Stop(&n.idle)
+	c.env.Clock.Stop(&n.idleTimer)
 	n.advise(c, "UNPINNED", "unpinned", "", reason)
 	q := &c.pulls
 	for i := 0; i < len(q.list); {

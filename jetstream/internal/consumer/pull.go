@@ -36,25 +36,25 @@ const minPullHeartbeat = 10 * time.Millisecond
 // pull is a pull request that is waiting for messages.
 type pull struct {
 	pullRequest
-	reply         []byte
-	msgsLeft      int   // messages still to deliver
-	bytesLeft     int   // bytes still allowed by MaxBytes
-	delivered     int   // messages delivered
-	expires       int64 // Unix nanoseconds, 0 for never
-	nextHeartbeat int64 // time of the next heartbeat, or 0 if none is sent
-	seen          bool  // a call of EachLongPull has seen this request
+	reply          []byte
+	msgsLeft       int   // messages still to deliver
+	bytesLeft      int   // bytes still allowed by MaxBytes
+	delivered      int   // messages delivered
+	expires        int64 // Unix nanoseconds, 0 for never
+	nextHeartbeat  int64 // time of the next heartbeat, or 0 if none is sent
+	seenByLastScan bool  // a call of EachLongWaitingPull has seen this request
 }
 
 // pullQueue is the queue of a consumer's waiting pull requests, in the order in which they are served.
 type pullQueue struct {
-	list   []*pull
-	expiry clock.Timer
-	pin    pinState
-	env    *Env
+	list        []*pull
+	expiryTimer clock.Timer
+	pin         pinState
+	env         *Env
 }
 
 func (q *pullQueue) begin(c *Consumer) {
-	q.expiry.Fire = func(now int64) { q.expire(c, now) }
+	q.expiryTimer.Fire = func(now int64) { q.expire(c, now) }
 	q.pin.begin(c)
 	q.env = c.env
 }
@@ -95,7 +95,7 @@ func (c *Consumer) handlePull(m *Message) {
 		c.sendStatus(m.Reply, why)
 		return
 	}
-	c.noteActivity()
+	c.resetIdleTimer()
 	q, now := &c.pulls, c.env.Clock.Now()
 	if why := c.checkNoWait(&r); why != "" {
 		c.sendStatus(m.Reply, why)
@@ -116,15 +116,15 @@ func (c *Consumer) handlePull(m *Message) {
 	p := &pull{pullRequest: r, reply: bytes.Clone(m.Reply), msgsLeft: r.Batch, bytesLeft: r.MaxBytes}
 	if r.Expires != 0 {
 		p.expires = store.Later(now, r.Expires)
-		c.env.Clock.SetBefore(&q.expiry, p.expires)
+		c.env.Clock.SetIfEarlier(&q.expiryTimer, p.expires)
 	}
 	if r.Heartbeat > 0 {
 		p.nextHeartbeat = store.Later(now, r.Heartbeat)
-		c.env.Clock.SetBefore(&q.expiry, p.nextHeartbeat)
+		c.env.Clock.SetIfEarlier(&q.expiryTimer, p.nextHeartbeat)
 	}
 	q.list = append(q.list, p)
-	q.noteChange()
-	q.pin.noteRequest(c, p)
+	q.notifyPullsChanged()
+	q.pin.refreshTimeout(c, p)
 	if c.Paused() {
 		q.endNoWait(c)
 	}
@@ -249,7 +249,7 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 		q.remove(i)
 		return
 	}
-	q.pin.noteServed(c, p, id)
+	q.pin.pinIfNew(c, p, id)
 	c.redelivery.dequeueDelivered(d.seq)
 	c.advance(d)
 	c.recordDelivery(d, seq)
@@ -272,7 +272,7 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 
 // remove removes the pull at index i.
 func (q *pullQueue) remove(i int) {
-	q.noteChange()
+	q.notifyPullsChanged()
 	copy(q.list[i:], q.list[i+1:])
 	q.list[len(q.list)-1] = nil
 	q.list = q.list[:len(q.list)-1]
@@ -331,7 +331,7 @@ func (q *pullQueue) expire(c *Consumer, now int64) {
 		i++
 	}
 	if next > 0 {
-		c.env.Clock.Set(&q.expiry, next)
+		c.env.Clock.Set(&q.expiryTimer, next)
 	}
 }
 
@@ -347,10 +347,10 @@ func (c *Consumer) sendHeartbeat(to []byte, stalled string) bool {
 
 // end ends all waiting pull requests with the given status line.
 func (q *pullQueue) end(c *Consumer, line string, pending bool) {
-	c.env.Clock.Stop(&q.expiry)
+	c.env.Clock.Stop(&q.expiryTimer)
 	q.pin.stop(c)
 	for _, p := range q.list {
-		q.noteChange()
+		q.notifyPullsChanged()
 		if pending {
 			c.finishPull(p, line)
 		} else {
@@ -360,22 +360,22 @@ func (q *pullQueue) end(c *Consumer, line string, pending bool) {
 	q.list = nil
 }
 
-// noteChange calls Env.PullsChanged, if it is set, after a pull request was added or removed.
-func (q *pullQueue) noteChange() {
+// notifyPullsChanged calls Env.PullsChanged, if it is set, after a pull request was added or removed.
+func (q *pullQueue) notifyPullsChanged() {
 	if changed := q.env.PullsChanged; changed != nil {
 		changed()
 	}
 }
 
-// EachLongPull calls f with the reply subject of each pull request that was already waiting at the previous call. The
+// EachLongWaitingPull calls f with the reply subject of each pull request that was already waiting at the previous call. The
 // subject is immutable, so f may keep it. The result reports whether there are also newer requests, which were
 // skipped. [JC-52]
-func (c *Consumer) EachLongPull(f func(reply []byte)) (newer bool) {
+func (c *Consumer) EachLongWaitingPull(f func(reply []byte)) (newer bool) {
 	for _, p := range c.pulls.list {
-		if p.seen {
+		if p.seenByLastScan {
 			f(p.reply)
 		}
-		newer, p.seen = newer || !p.seen, true
+		newer, p.seenByLastScan = newer || !p.seenByLastScan, true
 	}
 	return newer
 }

@@ -19,7 +19,7 @@ const (
 type pushState struct {
 	c              *Consumer
 	subject        []byte
-	bound          bool        // the deliver subject has a subscriber
+	hasInterest    bool        // the deliver subject has a subscriber
 	unwatch        func()      // stops watching the deliver subject's subscriptions; may be nil
 	heartbeatTimer clock.Timer // sends the next heartbeat
 	rateTimer      clock.Timer // resumes delivery when the rate limit allows it
@@ -67,16 +67,16 @@ func (p *pushState) checkInterest() {
 		return
 	}
 	bound := c.env.Account.HasSubscription(p.subject, c.cfg.DeliverGroup)
-	if bound == p.bound {
+	if bound == p.hasInterest {
 		return
 	}
-	p.bound = bound
+	p.hasInterest = bound
 	if bound {
 		p.unconfirmedBytes, p.flowReplySubject = 0, ""
 		p.armHeartbeat()
 		c.stream.Wake(c)
 	}
-	c.noteActivity()
+	c.resetIdleTimer()
 }
 
 // armHeartbeat schedules the next heartbeat.
@@ -89,7 +89,7 @@ func (p *pushState) armHeartbeat() {
 // heartbeat sends an idle heartbeat. It is called when nothing was delivered for the heartbeat interval.
 func (p *pushState) heartbeat() {
 	p.armHeartbeat()
-	if !p.bound {
+	if !p.hasInterest {
 		return
 	}
 	stalled := ""
@@ -121,32 +121,32 @@ func (p *pushState) requestAcks() {
 }
 
 // ready reports whether a message may be sent now.
-func (p *pushState) ready() bool { return p.bound && !p.isWindowFull() }
+func (p *pushState) ready() bool { return p.hasInterest && !p.isWindowFull() }
 
-// isTooEarly reports whether the rate limit forbids sending a message of size bytes at this time. If so, it sets a
+// isRateLimited reports whether the rate limit forbids sending a message of size bytes at this time. If so, it sets a
 // timer that wakes the consumer when the message may be sent. If not, it charges the message to the rate limit.
-func (p *pushState) isTooEarly(size int) bool {
+func (p *pushState) isRateLimited(size int) bool {
 	now := p.c.env.Clock.Now()
 	if p.c.cfg.RateLimit == 0 {
 		return false
 	}
-	done := max(p.rateUsedUntil, now) + p.sendTime(int64(size))
-	if at := done - p.sendTime(p.burst()); p.rateUsedUntil > now && at > now {
-		p.c.env.Clock.SetBefore(&p.rateTimer, at)
+	done := max(p.rateUsedUntil, now) + p.sendDuration(int64(size))
+	if at := done - p.sendDuration(p.burstBytes()); p.rateUsedUntil > now && at > now {
+		p.c.env.Clock.SetIfEarlier(&p.rateTimer, at)
 		return true
 	}
 	p.rateUsedUntil = done
 	return false
 }
 
-// sendTime returns how many nanoseconds it takes to send the given number of bytes at the rate limit.
-func (p *pushState) sendTime(bytes int64) int64 {
+// sendDuration returns how many nanoseconds it takes to send the given number of bytes at the rate limit.
+func (p *pushState) sendDuration(bytes int64) int64 {
 	return int64(float64(bytes*8) / float64(p.c.cfg.RateLimit) * float64(time.Second))
 }
 
-// burst returns how many bytes the rate limit allows to be sent at once, which is the maximum message size.
+// burstBytes returns how many bytes the rate limit allows to be sent at once, which is the maximum message size.
 // [jetstream-consumers.md 8]
-func (p *pushState) burst() int64 {
+func (p *pushState) burstBytes() int64 {
 	if size := p.c.stream.Config().MaxMsgSize; size > 0 {
 		return int64(size)
 	}
@@ -164,11 +164,11 @@ func (p *pushState) send(d delivery) bool {
 	header, payload := c.body()
 	reply := c.ackSubject(d, seq, pending)
 	size := len(c.record.Subject) + len(reply) + len(header) + len(payload)
-	if p.isTooEarly(size) {
+	if p.isRateLimited(size) {
 		return false
 	}
 	if !c.stream.Deliver(c.needsCommit(d), p.subject, reply, c.record.Subject, header, payload) {
-		p.bound = false
+		p.hasInterest = false
 		c.stream.Enqueue(p.checkInterest)
 		return false
 	}

@@ -52,7 +52,7 @@ func (c *Consumer) countDeliveries(seq uint64) uint64 {
 // startAckWait makes sure that the redelivery timer fires when the ack wait of delivery d ends.
 func (r *redeliveryState) startAckWait(c *Consumer, d delivery, now int64) {
 	if w := c.ackWait(d.count); w > 0 {
-		c.env.Clock.SetBefore(&r.timer, store.Later(now, w))
+		c.env.Clock.SetIfEarlier(&r.timer, store.Later(now, w))
 	}
 }
 
@@ -63,7 +63,7 @@ func (r *redeliveryState) postpone(c *Consumer, seq uint64, at int64) {
 	c.propose(Change{Kind: Deliver, Delivery: store.Delivery{
 		ConsumerSeq: c.state.State().Delivered.Consumer, StreamSeq: seq, Time: at - int64(c.ackWait(n)), Count: n,
 	}})
-	c.env.Clock.SetBefore(&r.timer, at)
+	c.env.Clock.SetIfEarlier(&r.timer, at)
 }
 
 // dueAt returns when a pending message is due for redelivery, or 0 if it is never redelivered.
@@ -93,7 +93,7 @@ func (r *redeliveryState) expire(c *Consumer, now int64) {
 		return true
 	})
 	for _, seq := range due {
-		r.queueAgain(c, seq)
+		r.queueOrGiveUp(c, seq)
 	}
 	if next > 0 {
 		c.env.Clock.Set(&r.timer, next)
@@ -103,9 +103,9 @@ func (r *redeliveryState) expire(c *Consumer, now int64) {
 	}
 }
 
-// queueAgain queues a message for redelivery. If the message has reached max_deliver, it stops redelivering the
+// queueOrGiveUp queues a message for redelivery. If the message has reached max_deliver, it stops redelivering the
 // message instead.
-func (r *redeliveryState) queueAgain(c *Consumer, seq uint64) {
+func (r *redeliveryState) queueOrGiveUp(c *Consumer, seq uint64) {
 	if limit := c.cfg.MaxDeliver; limit > 0 && c.countDeliveries(seq) >= uint64(limit) {
 		c.giveUp(seq)
 		return
@@ -199,7 +199,7 @@ func (r *redeliveryState) queueAll(c *Consumer) {
 		return true
 	})
 	for _, seq := range seqs {
-		r.queueAgain(c, seq)
+		r.queueOrGiveUp(c, seq)
 	}
 	c.stream.Wake(c)
 }

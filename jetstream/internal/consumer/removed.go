@@ -64,12 +64,12 @@ func (c *Consumer) skipRemoved(first uint64) {
 		}
 	}
 	st := c.state.State()
-	if first > c.next && st.NumPending() == 0 && st.Delivered.Stream+1 < first {
+	if first > c.nextSeq && st.NumPending() == 0 && st.Delivered.Stream+1 < first {
 		n := st.Clone()
 		n.Delivered.Stream, n.AckFloor.Stream = first-1, first-1
 		n.AckFloor.Consumer = n.Delivered.Consumer
 		c.propose(Change{Kind: Reset, State: &n})
-		c.next = first
+		c.nextSeq = first
 	}
 	c.stream.Wake(c)
 }
@@ -103,7 +103,7 @@ func (c *Consumer) Needs(seq uint64, subj []byte) bool {
 // MayNeed is like Needs, but assumes that the message's subject matches the consumer's filters.
 func (c *Consumer) MayNeed(seq uint64) bool {
 	st := c.state.State()
-	if seq < c.start {
+	if seq < c.startSeq {
 		return false
 	}
 	if seq > st.Delivered.Stream {
@@ -120,7 +120,7 @@ func (c *Consumer) MayNeed(seq uint64) bool {
 // IsDone reports whether the consumer has finished with a message: the message matches its filters and is not before
 // its start, but the consumer does not need it any more.
 func (c *Consumer) IsDone(seq uint64, subj []byte) bool {
-	return c.MatchesSubject(subj) && seq >= c.start && !c.Needs(seq, subj)
+	return c.MatchesSubject(subj) && seq >= c.startSeq && !c.Needs(seq, subj)
 }
 
 // isRemoved reports whether a message was removed from the stream.

@@ -8,17 +8,17 @@ import (
 // replayState implements the replay policy "original": it delivers messages at the same intervals at which they were
 // stored. [J-49]
 type replayState struct {
-	until  uint64 // the last sequence to replay; later messages are delivered without delay
-	last   int64  // timestamp of the previous message, in Unix nanoseconds
-	sentAt int64
-	held   bool // the loaded message is not due yet
-	timer  clock.Timer
+	lastSeq     uint64 // the last sequence to replay; later messages are delivered without delay
+	prevMsgTime int64  // timestamp of the previous message, in Unix nanoseconds
+	sentAt      int64
+	held        bool // the loaded message is not due yet
+	timer       clock.Timer
 }
 
 func (r *replayState) begin(c *Consumer) {
 	r.timer.Fire = func(int64) { c.stream.Wake(c) }
 	if c.cfg.ReplayPolicy == api.ReplayOriginal {
-		r.until = c.stream.LastSeq()
+		r.lastSeq = c.stream.LastSeq()
 	}
 }
 
@@ -27,17 +27,17 @@ func (r *replayState) stop(c *Consumer) { c.env.Clock.Stop(&r.timer) }
 // isDue reports whether the loaded message may be delivered now. If not, it sets a timer that wakes the consumer when
 // the message is due.
 func (r *replayState) isDue(c *Consumer) bool {
-	if c.record.Seq > r.until {
+	if c.record.Seq > r.lastSeq {
 		return true
 	}
 	now := c.env.Clock.Now()
-	if r.last != 0 {
-		if at := r.sentAt + c.record.Time - r.last; at > now {
+	if r.prevMsgTime != 0 {
+		if at := r.sentAt + c.record.Time - r.prevMsgTime; at > now {
 			c.env.Clock.Set(&r.timer, at)
 			r.held = true
 			return false
 		}
 	}
-	r.last, r.sentAt = c.record.Time, now
+	r.prevMsgTime, r.sentAt = c.record.Time, now
 	return true
 }

@@ -66,17 +66,17 @@ type Stream interface {
 
 // Env holds the dependencies and settings that all consumers of one stream share. It is immutable.
 type Env struct {
-	Stream     string // the stream's name
-	Created    time.Time
-	Account    *core.Account
-	Messages   store.Stream
-	Clock      *clock.Clock
-	Log        core.Logger
-	FS         vfs.FS
-	Dir        string // the stream's directory, or "" for a memory stream
-	Replicated bool   // the stream is replicated
-	Interest   *Interest
-	Traced     bool // lifecycle tracing is on; see events.Lifecycle
+	Stream          string // the stream's name
+	Created         time.Time
+	Account         *core.Account
+	Messages        store.Stream
+	Clock           *clock.Clock
+	Log             core.Logger
+	FS              vfs.FS
+	Dir             string // the stream's directory, or "" for a memory stream
+	Replicated      bool   // the stream is replicated
+	Interest        *Interest
+	TracesLifecycle bool // lifecycle tracing is on; see events.Lifecycle
 
 	Domain        string
 	FullAddresses bool  // acknowledgement subjects include the domain and account

@@ -21,11 +21,11 @@ const (
 //
 //	<prefix>.<id>.<flow>.<gap>.<seq>.<op>.$FI
 type FastReply struct {
-	ID   string
-	Flow uint64
-	Fail bool // the gap mode is "fail": a missing message ends the batch
-	Seq  uint64
-	Op   int
+	ID        string
+	Flow      uint64
+	FailOnGap bool // the gap mode is "fail": a missing message ends the batch
+	Seq       uint64
+	Op        int
 }
 
 // ParseFastReply parses the reply subject of a message in a fast batch.
@@ -42,7 +42,7 @@ func ParseFastReply(reply []byte) (r FastReply, ok bool) {
 	}
 	switch string(t[2]) {
 	case "fail":
-		r.Fail = true
+		r.FailOnGap = true
 	case "ok":
 	default:
 		return r, false

@@ -22,20 +22,20 @@ import (
 // header is absent or empty, except that an empty time zone header yields an empty, non-nil ScheduleZone. Header
 // names are case-sensitive. [jetstream-api.md 8.2]
 type Publish struct {
-	MsgID, ExpectedStream, ExpectedLast, ExpectedLastSubject, LastSubject, ExpectedLastID []byte
-	Rollup, TTL, Increment, Source                                                        []byte
-	BatchID, BatchSeq, BatchCommit, RequiredLevel                                         []byte
-	Schedule, ScheduleTarget, ScheduleSource, ScheduleTTL, ScheduleRollup, ScheduleZone   []byte
-	ScheduleNext, Scheduler                                                               []byte
+	MsgID, ExpectedStream, ExpectedLastSeq, ExpectedLastSubjectSeq, ExpectedLastSubjectSeqSubject, ExpectedLastID []byte
+	Rollup, TTL, Increment, Source                                                                                []byte
+	BatchID, BatchSeq, BatchCommit, RequiredLevel                                                                 []byte
+	Schedule, ScheduleTarget, ScheduleSource, ScheduleTTL, ScheduleRollup, ScheduleZone                           []byte
+	ScheduleNext, Scheduler                                                                                       []byte
 
-	RequestInfo bool // the message has a Nats-Request-Info header, which streams do not store
-	Status      bool // the first line has a status code, which streams do not store
+	HasRequestInfo bool // the message has a Nats-Request-Info header, which streams do not store
+	HasStatus      bool // the first line has a status code, which streams do not store
 }
 
 // Parse fills in h from the header block hdr. The values point into hdr and are not copied.
 func (h *Publish) Parse(hdr []byte) {
 	first, rest, _ := bytes.Cut(hdr, crlf)
-	h.Status = len(first) > len(api.HeaderVersion)
+	h.HasStatus = len(first) > len(api.HeaderVersion)
 	for len(rest) > 0 {
 		var line []byte
 		line, rest, _ = bytes.Cut(rest, crlf)
@@ -70,11 +70,11 @@ func (h *Publish) field(name string) *[]byte {
 	case "Expected-Stream":
 		return &h.ExpectedStream
 	case "Expected-Last-Sequence":
-		return &h.ExpectedLast
+		return &h.ExpectedLastSeq
 	case "Expected-Last-Subject-Sequence":
-		return &h.ExpectedLastSubject
+		return &h.ExpectedLastSubjectSeq
 	case "Expected-Last-Subject-Sequence-Subject":
-		return &h.LastSubject
+		return &h.ExpectedLastSubjectSeqSubject
 	case "Expected-Last-Msg-Id":
 		return &h.ExpectedLastID
 	case "Rollup":
@@ -110,14 +110,14 @@ func (h *Publish) field(name string) *[]byte {
 	case "Scheduler":
 		return &h.Scheduler
 	case "Request-Info":
-		h.RequestInfo = true
+		h.HasRequestInfo = true
 	}
 	return nil
 }
 
 // HasExpectedHeaders reports whether any Nats-Expected header is set.
 func (h *Publish) HasExpectedHeaders() bool {
-	return h.ExpectedStream != nil || h.ExpectedLast != nil || h.ExpectedLastSubject != nil || h.LastSubject != nil || h.ExpectedLastID != nil
+	return h.ExpectedStream != nil || h.ExpectedLastSeq != nil || h.ExpectedLastSubjectSeq != nil || h.ExpectedLastSubjectSeqSubject != nil || h.ExpectedLastID != nil
 }
 
 // HasScheduleHeaders reports whether the message has a header that defines a schedule or cancels one.

@@ -10,7 +10,7 @@ func TestEmptyHeaders(t *testing.T) {
 	if h.MsgID != nil || h.ExpectedStream != nil || h.Rollup != nil {
 		t.Errorf("empty headers count: %q %q %q", h.MsgID, h.ExpectedStream, h.Rollup)
 	}
-	if string(h.ExpectedLast) != "3" || h.ScheduleZone == nil {
-		t.Errorf("last sequence %q, time zone %q", h.ExpectedLast, h.ScheduleZone)
+	if string(h.ExpectedLastSeq) != "3" || h.ScheduleZone == nil {
+		t.Errorf("last sequence %q, time zone %q", h.ExpectedLastSeq, h.ScheduleZone)
 	}
 }

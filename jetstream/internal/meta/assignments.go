@@ -23,23 +23,23 @@ type Assignments struct {
 type Assignment struct {
 	*Record
 	StreamConfig *api.StreamConfig // nil if the stream was deleted
-	// Replaces is the ID of the deleted stream that had the name before, if this server saw that deletion.
-	Replaces string
-	replaced time.Time // when that stream was deleted
+	// ReplacedID is the ID of the deleted stream that had the name before, if this server saw that deletion.
+	ReplacedID string
+	replacedAt time.Time // when that stream was deleted
 }
 
 // RecordsDeletionOf reports whether the assignment shows that the stream with the given ID was deleted. A stream's data may be
 // removed only if it does.
 func (a *Assignment) RecordsDeletionOf(id string) bool {
-	return a.StreamConfig == nil && a.ID == id || a.Replaces != "" && a.Replaces == id || slices.Contains(a.Deletions, id)
+	return a.StreamConfig == nil && a.ID == id || a.ReplacedID != "" && a.ReplacedID == id || slices.Contains(a.DeletedIDs, id)
 }
 
-// DeletedBy returns when the stream with the given ID was deleted or, if that is not known, a later time. The
+// DeletionTime returns when the stream with the given ID was deleted or, if that is not known, a later time. The
 // assignment must record that deletion.
-func (a *Assignment) DeletedBy(id string) time.Time {
+func (a *Assignment) DeletionTime(id string) time.Time {
 	switch {
-	case a.Replaces == id:
-		return a.replaced
+	case a.ReplacedID == id:
+		return a.replacedAt
 	case a.StreamConfig == nil:
 		return a.Deleted
 	}
@@ -70,9 +70,9 @@ func (as *Assignments) Apply(k Key, rec *Record) {
 		as.accounts[k.Account] = make(map[string]*Assignment)
 	}
 	if old := as.accounts[k.Account][k.Stream]; old != nil && old.ID == rec.ID {
-		a.Replaces, a.replaced = old.Replaces, old.replaced
+		a.ReplacedID, a.replacedAt = old.ReplacedID, old.replacedAt
 	} else if old != nil && old.StreamConfig == nil {
-		a.Replaces, a.replaced = old.ID, old.Deleted
+		a.ReplacedID, a.replacedAt = old.ID, old.Deleted
 	}
 	as.accounts[k.Account][k.Stream] = a
 }

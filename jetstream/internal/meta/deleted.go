@@ -8,39 +8,41 @@ import (
 // A server that was offline may remove a stream's data only if it is certain that the data is obsolete. The records
 // in this file show which streams and Raft groups were removed deliberately.
 
-// maxRemembered is how many deleted streams, and how many dissolved groups, a Record lists at most.
-const maxRemembered = 16
+// maxRecordHistory is how many deleted streams, and how many dissolved groups, a Record lists at most.
+const maxRecordHistory = 16
 
-// appendBounded returns a copy of list with name appended. It drops the oldest elements, so that at most maxRemembered
+// appendBounded returns a copy of list with name appended. It drops the oldest elements, so that at most maxRecordHistory
 // remain.
 func appendBounded(list []string, name string) []string {
-	return append(slices.Clone(list[max(len(list)+1-maxRemembered, 0):]), name)
+	return append(slices.Clone(list[max(len(list)+1-maxRecordHistory, 0):]), name)
 }
 
 // inheritDeletions returns a copy of rec with the deletions of the record that it replaces, which may be nil. A stream
 // that has formed stays so, even if rec was derived from an earlier record.
 func (rec *Record) inheritDeletions(old *Record) *Record {
 	next := *rec
-	if next.Deletions = nil; old == nil {
+	if next.DeletedIDs = nil; old == nil {
 		return &next
 	}
 	next.Forming = rec.Forming && (old.Forming || old.ID != rec.ID)
-	next.Deletions = slices.DeleteFunc(slices.Clone(old.Deletions), func(id string) bool { return id == rec.ID })
+	next.DeletedIDs = slices.DeleteFunc(slices.Clone(old.DeletedIDs), func(id string) bool { return id == rec.ID })
 	if !old.Deleted.IsZero() && old.ID != rec.ID {
-		next.Deletions = appendBounded(next.Deletions, old.ID)
+		next.DeletedIDs = appendBounded(next.DeletedIDs, old.ID)
 	}
 	return &next
 }
 
-// NoteDissolved records that the stream's Raft group has been dissolved, and that its last member has every message
+// MarkDissolved records that the stream's Raft group has been dissolved, and that its last member has every message
 // that was ever acknowledged.
-func (rec *Record) NoteDissolved() { rec.Dissolved = appendBounded(rec.Dissolved, rec.Group) }
+func (rec *Record) MarkDissolved() {
+	rec.DissolvedGroups = appendBounded(rec.DissolvedGroups, rec.Group)
+}
 
 // IsReplicaObsolete reports whether the replica that server has in the given Raft group is obsolete, because that group was
 // dissolved and the stream continued on another server.
 func (rec *Record) IsReplicaObsolete(group, server string) bool {
 	kept := rec.BootstrapServer == server || rec.Group == "" && slices.Contains(rec.Members, server)
-	return !kept && group != rec.Group && slices.Contains(rec.Dissolved, group)
+	return !kept && group != rec.Group && slices.Contains(rec.DissolvedGroups, group)
 }
 
 // purgeName is the stream name under which the tombstone for an account's purge is stored. It cannot collide with a
@@ -51,7 +53,7 @@ const purgeName = "account/purged"
 // purge.
 func (rec *Record) IsPurge() bool { return rec.ID == purgeName }
 
-// NotePurged records that an account was purged. Only the leader may call it.
-func (sm *StateMachine) NotePurged(account string) error {
+// RecordPurge records that an account was purged. Only the leader may call it.
+func (sm *StateMachine) RecordPurge(account string) error {
 	return sm.Put(Key{account, purgeName}, &Record{ID: purgeName, Deleted: time.Now().UTC()})
 }

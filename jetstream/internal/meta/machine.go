@@ -11,17 +11,17 @@ func (sm *StateMachine) Applied() uint64 { return sm.store.State().Applied }
 
 // Apply applies a committed entry that another server proposed.
 func (sm *StateMachine) Apply(index uint64, entry []byte) error {
-	if sm.failed != nil {
-		return sm.failed
+	if sm.fatalErr != nil {
+		return sm.fatalErr
 	}
-	list, err := sm.applyWith(func(seen func(*store.Record)) error { return sm.store.Apply(index, entry, seen) })
+	list, err := sm.applyRecords(func(seen func(*store.Record)) error { return sm.store.Apply(index, entry, seen) })
 	sm.reportChanges(list)
 	return err
 }
 
-// applyWith calls do, which adds records to the store and passes each of them to seen. It applies the changes in
+// applyRecords calls do, which adds records to the store and passes each of them to seen. It applies the changes in
 // those records to sm.records, and returns the changes.
-func (sm *StateMachine) applyWith(do func(seen func(*store.Record)) error) (list []change, err error) {
+func (sm *StateMachine) applyRecords(do func(seen func(*store.Record)) error) (list []change, err error) {
 	var bad error
 	err = do(func(r *store.Record) {
 		c, err := parseChange(r)
@@ -41,14 +41,14 @@ func (sm *StateMachine) applyWith(do func(seen func(*store.Record)) error) (list
 
 func (sm *StateMachine) reportChanges(list []change) {
 	for _, c := range list {
-		sm.committed(c.key, c.record)
+		sm.onCommitted(c.key, c.record)
 	}
 }
 
 // Committed is called when the leader's own proposals are committed up to an index.
 func (sm *StateMachine) Committed(index uint64) error {
-	if sm.failed != nil {
-		return sm.failed
+	if sm.fatalErr != nil {
+		return sm.fatalErr
 	}
 	if err := sm.store.WriteCommitted(index); err != nil {
 		return err
@@ -65,7 +65,7 @@ func (sm *StateMachine) Lead(uint64) {
 	sm.leads = true
 	// Setting the limit removes no messages at this point, because every replica already has only one message per
 	// stream.
-	sm.failed = errors.Join(sm.failed, sm.store.SetLimits(store.Limits{MaxMsgsPerSubject: 1}))
+	sm.fatalErr = errors.Join(sm.fatalErr, sm.store.SetLimits(store.Limits{MaxMsgsPerSubject: 1}))
 }
 
 // Follow is called when this server is a follower. If the server was the leader, Follow rolls back its uncommitted
@@ -75,7 +75,7 @@ func (sm *StateMachine) Follow(string) {
 		return
 	}
 	sm.leads, sm.staged, sm.uncommitted = false, nil, nil
-	sm.failed = errors.Join(sm.failed, sm.store.SetLimits(store.Limits{}), sm.store.Rollback(), sm.loadAll())
+	sm.fatalErr = errors.Join(sm.fatalErr, sm.store.SetLimits(store.Limits{}), sm.store.Rollback(), sm.loadAll())
 }
 
 // Snapshot returns one part of a snapshot of the state, for a replica that needs entries which have been compacted
@@ -86,7 +86,7 @@ func (sm *StateMachine) Snapshot(index uint64, request []byte) ([]byte, error) {
 
 // InstallSnapshot installs a part that Snapshot has returned on another replica.
 func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (request []byte, err error) {
-	list, err := sm.applyWith(func(seen func(*store.Record)) error {
+	list, err := sm.applyRecords(func(seen func(*store.Record)) error {
 		request, err = sm.receiver.InstallSnapshot(sm.store, index, part, first, seen)
 		return err
 	})

@@ -13,18 +13,18 @@ type Server struct {
 	Name    string
 	Cluster string
 	Tags    []string // the configured tags; compared case-insensitively
-	// UniqueTag is a tag prefix: no two replicas of a stream may be on servers that have the same tag with this
+	// UniqueTagPrefix is a tag prefix: no two replicas of a stream may be on servers that have the same tag with this
 	// prefix. It is "" if there is no such restriction.
-	UniqueTag string
+	UniqueTagPrefix string
 	// How many bytes of each storage type streams may still reserve on the server.
-	Memory, File int64
+	FreeMemory, FreeDisk int64
 	// Streams is the number of stream replicas on the server.
 	Streams int
 	// Offline is set while the server is unreachable. Such a server gets a replica only if there are too few other
 	// candidates.
 	Offline bool
-	// Full is set if the server has more replicated streams than max_ha_assets allows.
-	Full bool
+	// TooManyGroups is set if the server has more replicated streams than max_ha_assets allows.
+	TooManyGroups bool
 	// DiskFull is set while the server refuses messages. It gets a replica only if there are too few others; see also
 	// PlacementRequest.NeedsSpace.
 	DiskFull bool
@@ -38,10 +38,10 @@ type PlacementRequest struct {
 	Config *api.StreamConfig
 	// Cluster is the cluster of the requesting client.
 	Cluster string
-	// Has lists the servers that already have a replica. They keep their replicas if possible.
-	Has []string
-	// Keeps is the one of those servers that should keep its replica, or "" if there is no preference.
-	Keeps string
+	// CurrentServers lists the servers that already have a replica. They keep their replicas if possible.
+	CurrentServers []string
+	// PreferredServer is the one of those servers that should keep its replica, or "" if there is no preference.
+	PreferredServer string
 	// NeedsSpace is set if a server with a full disk must not get a new replica, even if there is no other.
 	NeedsSpace bool
 }
@@ -64,7 +64,7 @@ func Place(servers []Server, r *PlacementRequest) ([]string, *api.Error) {
 		}
 	}
 	// Scaling up an existing stream has its own error if max_ha_assets prevents it.
-	if why.obstacles&tooManyGroups != 0 && len(r.Has) > 0 && len(r.Has) < r.Config.Replicas {
+	if why.obstacles&tooManyGroups != 0 && len(r.CurrentServers) > 0 && len(r.CurrentServers) < r.Config.Replicas {
 		return nil, api.ErrInsufficientResources
 	}
 	return nil, api.ErrClusterNoPeers.With(why.String())
@@ -82,7 +82,7 @@ func rankClusters(servers []Server, named string, r *PlacementRequest) []string 
 	slices.Sort(list)
 	list = slices.Compact(list)
 	has := func(cluster string) bool {
-		return slices.ContainsFunc(servers, func(s Server) bool { return s.Cluster == cluster && slices.Contains(r.Has, s.Name) })
+		return slices.ContainsFunc(servers, func(s Server) bool { return s.Cluster == cluster && slices.Contains(r.CurrentServers, s.Name) })
 	}
 	slices.SortStableFunc(list, func(a, b string) int {
 		return cmp.Or(compareBool(has(b), has(a)), compareBool(b == r.Cluster, a == r.Cluster))
@@ -116,14 +116,14 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Placement
 		}
 	}
 	slices.SortFunc(fit, func(a, b *Server) int {
-		return cmp.Or(compareBool(b.Name == r.Keeps, a.Name == r.Keeps),
-			compareBool(slices.Contains(r.Has, b.Name), slices.Contains(r.Has, a.Name)), compareBool(a.Offline, b.Offline),
+		return cmp.Or(compareBool(b.Name == r.PreferredServer, a.Name == r.PreferredServer),
+			compareBool(slices.Contains(r.CurrentServers, b.Name), slices.Contains(r.CurrentServers, a.Name)), compareBool(a.Offline, b.Offline),
 			compareBool(a.DiskFull, b.DiskFull), cmp.Compare(a.Streams, b.Streams), cmp.Compare(a.Name, b.Name))
 	})
 	taken := make(map[string]bool) // the unique tags of the servers chosen so far
 	absent := 0
 	for _, s := range fit {
-		if s.Offline && !slices.Contains(r.Has, s.Name) {
+		if s.Offline && !slices.Contains(r.CurrentServers, s.Name) {
 			if absent++; 2*absent >= r.Config.Replicas { // a majority must be online
 				why.add(serverOffline, "")
 				break
@@ -131,7 +131,7 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Placement
 		}
 		// The uniqueness rule is waived if the placement itself requires such a tag, for example to keep all replicas
 		// in one zone.
-		if s.UniqueTag != "" && !slices.ContainsFunc(tags, s.isUniqueTag) {
+		if s.UniqueTagPrefix != "" && !slices.ContainsFunc(tags, s.isUniqueTag) {
 			tag, ok := s.uniqueTag()
 			if !ok || taken[tag] {
 				why.add(tagNotUnique, "")
@@ -150,21 +150,21 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Placement
 // findObstacle returns the first reason why a server cannot have a replica, regardless of which other servers are
 // chosen. If the reason is one of the placement's tags, it returns that tag too.
 func (s *Server) findObstacle(tags []string, r *PlacementRequest) (o obstacle, tag string) {
-	has := slices.Contains(r.Has, s.Name)
+	has := slices.Contains(r.CurrentServers, s.Name)
 	if !has && s.hasTag(NoNewReplicasTag) {
 		return serverExcluded, ""
 	}
 	if o, tag := s.matchTags(tags); o != noObstacle || has {
 		return o, tag
 	}
-	space := s.File
+	space := s.FreeDisk
 	if r.Config.Storage == api.MemoryStorage {
-		space = s.Memory
+		space = s.FreeMemory
 	}
 	switch {
 	case r.Config.MaxBytes > max(space, 0), s.DiskFull && r.NeedsSpace:
 		return noStorage, ""
-	case s.Full && r.Config.Replicas > 1:
+	case s.TooManyGroups && r.Config.Replicas > 1:
 		return tooManyGroups, ""
 	}
 	return noObstacle, ""
@@ -196,7 +196,7 @@ func (s *Server) hasTag(tag string) bool {
 	return slices.ContainsFunc(s.Tags, func(t string) bool { return strings.EqualFold(t, tag) })
 }
 
-// uniqueTag returns the server's first tag that starts with the UniqueTag prefix, in lower case.
+// uniqueTag returns the server's first tag that starts with the UniqueTagPrefix prefix, in lower case.
 func (s *Server) uniqueTag() (tag string, ok bool) {
 	for _, t := range s.Tags {
 		if s.isUniqueTag(t) {
@@ -206,7 +206,7 @@ func (s *Server) uniqueTag() (tag string, ok bool) {
 	return "", false
 }
 
-// isUniqueTag reports whether a tag starts with the server's UniqueTag prefix.
+// isUniqueTag reports whether a tag starts with the server's UniqueTagPrefix prefix.
 func (s *Server) isUniqueTag(tag string) bool {
-	return strings.HasPrefix(strings.ToLower(tag), strings.ToLower(s.UniqueTag))
+	return strings.HasPrefix(strings.ToLower(tag), strings.ToLower(s.UniqueTagPrefix))
 }

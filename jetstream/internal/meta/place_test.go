@@ -14,7 +14,7 @@ func twoClusters() []Server {
 		for i, zone := range []string{"a", "b", "c"} {
 			list = append(list, Server{
 				Name: cluster + "-" + zone, Cluster: cluster, Tags: []string{"az:" + zone, []string{"disk:ssd", "disk:SSD", "disk:hdd"}[i]},
-				Memory: 100, File: 1000 * int64(i+1), Streams: 3 - i,
+				FreeMemory: 100, FreeDisk: 1000 * int64(i+1), Streams: 3 - i,
 			})
 		}
 	}
@@ -48,12 +48,12 @@ func TestPlace(t *testing.T) {
 		{name: "a cluster in another case", config: api.StreamConfig{Placement: &api.Placement{Cluster: "east"}}, err: ""},
 		{name: "only one disk is large enough", config: api.StreamConfig{MaxBytes: 2500}, want: []string{"WEST-c"}},
 		{name: "no server has enough memory", config: api.StreamConfig{MaxBytes: 2500, Storage: api.MemoryStorage}, err: ", insufficient storage"},
-		{name: "one in each zone", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.UniqueTag = "az:" }, want: []string{"WEST-a", "WEST-b", "WEST-c"}},
-		{name: "not enough kinds of disks", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.UniqueTag = "disk:" }, err: ", server tag not unique"},
+		{name: "one in each zone", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.UniqueTagPrefix = "az:" }, want: []string{"WEST-a", "WEST-b", "WEST-c"}},
+		{name: "not enough kinds of disks", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.UniqueTagPrefix = "disk:" }, err: ", server tag not unique"},
 		{name: "a placement that names the kind overrides it", config: api.StreamConfig{Replicas: 2, Placement: &api.Placement{Tags: []string{"Disk:ssd"}}},
-			change: func(s *Server) { s.UniqueTag = "disk:" }, want: []string{"WEST-a", "WEST-b"}},
+			change: func(s *Server) { s.UniqueTagPrefix = "disk:" }, want: []string{"WEST-a", "WEST-b"}},
 		{name: "one that excludes a tag does not", config: api.StreamConfig{Replicas: 2, Placement: &api.Placement{Cluster: "WEST", Tags: []string{"!disk:hdd"}}},
-			change: func(s *Server) { s.UniqueTag = "disk:" }, err: ", server tag not unique, tags excluded ['disk:hdd']"},
+			change: func(s *Server) { s.UniqueTagPrefix = "disk:" }, err: ", server tag not unique, tags excluded ['disk:hdd']"},
 		{name: "servers that want no replicas", change: func(s *Server) { s.Tags = append(s.Tags, "!jetstream") }, err: ", exclude tag set"},
 		{name: "they keep what they have", config: api.StreamConfig{Replicas: 2}, has: []string{"EAST-a", "EAST-b"},
 			change: func(s *Server) { s.Tags = append(s.Tags, "!jetstream") }, want: []string{"EAST-a", "EAST-b"}},
@@ -61,8 +61,8 @@ func TestPlace(t *testing.T) {
 		{name: "while one of three is offline", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.Offline = s.Name == "WEST-c" }, want: []string{"WEST-a", "WEST-b", "WEST-c"}},
 		{name: "online servers first", config: api.StreamConfig{Replicas: 2}, change: func(s *Server) { s.Offline = s.Name == "WEST-c" }, want: []string{"WEST-a", "WEST-b"}},
 		{name: "not without a majority", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.Offline = s.Streams < 3 }, err: ", peer offline"},
-		{name: "max_ha_assets", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.Full = true }, err: ", miscellaneous issue"},
-		{name: "one replica in spite of it", change: func(s *Server) { s.Full = true }, want: []string{"WEST-c"}},
+		{name: "max_ha_assets", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.TooManyGroups = true }, err: ", miscellaneous issue"},
+		{name: "one replica in spite of it", change: func(s *Server) { s.TooManyGroups = true }, want: []string{"WEST-c"}},
 		{name: "the client's cluster is offline", change: func(s *Server) { s.Offline = s.Cluster == "WEST" }, want: []string{"EAST-c"}},
 	} {
 		servers := twoClusters()
@@ -71,7 +71,7 @@ func TestPlace(t *testing.T) {
 				row.change(&servers[i])
 			}
 		}
-		got, err := Place(servers, &PlacementRequest{Config: &row.config, Cluster: "WEST", Has: row.has})
+		got, err := Place(servers, &PlacementRequest{Config: &row.config, Cluster: "WEST", CurrentServers: row.has})
 		if !slices.Equal(got, row.want) {
 			t.Errorf("%s: placed on %v, want %v", row.name, got, row.want)
 		}
@@ -85,9 +85,9 @@ func TestPlace(t *testing.T) {
 func TestGrowingOntoFullServers(t *testing.T) {
 	servers := twoClusters()
 	for i := range servers {
-		servers[i].Full = true
+		servers[i].TooManyGroups = true
 	}
-	_, err := Place(servers, &PlacementRequest{Config: &api.StreamConfig{Replicas: 3}, Has: []string{"WEST-a"}})
+	_, err := Place(servers, &PlacementRequest{Config: &api.StreamConfig{Replicas: 3}, CurrentServers: []string{"WEST-a"}})
 	if err != api.ErrInsufficientResources {
 		t.Errorf("refused with %v", err)
 	}

@@ -54,15 +54,15 @@ type Record struct {
 	// Migrated is the position of the nats-server replica from which the group was bootstrapped, nil for other
 	// streams.
 	Migrated *layout.Migrated `json:"former,omitempty"`
-	// FoundOnDisk is when the stream was assigned because a server found it on its disk. It is zero if the stream was
+	// FoundOnDiskAt is when the stream was assigned because a server found it on its disk. It is zero if the stream was
 	// created through this meta group.
-	FoundOnDisk time.Time `json:"found,omitzero"`
+	FoundOnDiskAt time.Time `json:"found,omitzero"`
 	// Deleted is when the stream was deleted, or zero for a live stream.
 	Deleted time.Time `json:"deleted,omitzero"`
-	// Deletions are the IDs of the most recently deleted streams of the same name. StateMachine.Put fills them in.
-	Deletions []string `json:"deletions,omitempty"`
-	// Dissolved are the names of the stream's most recent Raft groups that were dissolved without losing data.
-	Dissolved []string `json:"dissolved,omitempty"`
+	// DeletedIDs are the IDs of the most recently deleted streams of the same name. StateMachine.Put fills them in.
+	DeletedIDs []string `json:"deletions,omitempty"`
+	// DissolvedGroups are the names of the stream's most recent Raft groups that were dissolved without losing data.
+	DissolvedGroups []string `json:"dissolved,omitempty"`
 	// Membership is set if this is the record of a server rather than a stream.
 	Membership *Membership `json:"membership,omitempty"`
 	Precondition
@@ -71,8 +71,8 @@ type Record struct {
 // Precondition is what must hold of a name for a new stream to be assigned to it. It is set in the proposed record,
 // and is not stored.
 type Precondition struct {
-	// Follows is the ID of the name's tombstone when the stream was placed, "" if there was none. Nil accepts any.
-	Follows *string `json:"follows,omitempty"`
+	// TombstoneID is the ID of the name's tombstone when the stream was placed, "" if there was none. Nil accepts any.
+	TombstoneID *string `json:"follows,omitempty"`
 	// Recreates is the ID of the lost memory stream that the new stream replaces, which must still be assigned.
 	Recreates string `json:"recreates,omitempty"`
 }
@@ -90,24 +90,24 @@ const tombstoneLifetime = 30 * 24 * time.Hour
 type Options struct {
 	// Store specifies the directory and the encryption keys. Open sets its other fields.
 	Store file.Options
-	// Committed is called with each committed change, in order. Open calls it with the latest change of each
+	// OnCommitted is called with each committed change, in order. Open calls it with the latest change of each
 	// stream.
-	Committed func(k Key, rec *Record)
+	OnCommitted func(k Key, rec *Record)
 }
 
 // StateMachine is one server's replica of the meta group's state. Its methods must be called on the goroutine that
 // drives the Raft groups. It implements all methods of raft.StateMachine except End.
 type StateMachine struct {
-	store     *file.Store
-	committed func(Key, *Record)
-	sender    catchup.Sender
-	receiver  catchup.Receiver
-	records   map[Key]*Record // including tombstones
+	store       *file.Store
+	onCommitted func(Key, *Record)
+	sender      catchup.Sender
+	receiver    catchup.Receiver
+	records     map[Key]*Record // including tombstones
 
 	leads       bool
 	staged      []change   // the leader's changes that are not proposed yet
 	uncommitted []proposal // proposed, not committed yet
-	failed      error      // a fatal error, which is returned when the next entry is applied or committed
+	fatalErr    error      // a fatal error, which is returned when the next entry is applied or committed
 }
 
 type change struct {
@@ -133,12 +133,12 @@ func Open(opt Options) (*StateMachine, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the meta store: %w", err)
 	}
-	sm := &StateMachine{store: st, committed: opt.Committed}
+	sm := &StateMachine{store: st, onCommitted: opt.OnCommitted}
 	if err := sm.loadAll(); err != nil {
 		return nil, errors.Join(err, st.Close())
 	}
 	for k, rec := range sm.records {
-		sm.committed(k, rec)
+		sm.onCommitted(k, rec)
 	}
 	return sm, nil
 }
@@ -212,7 +212,7 @@ func (sm *StateMachine) Put(k Key, rec *Record) error {
 func (sm *StateMachine) Replace(k Key, rec *Record) error {
 	old := sm.Get(k)
 	if old != nil {
-		old = &Record{ID: old.ID, Deletions: old.Deletions, Deleted: time.Now().UTC()}
+		old = &Record{ID: old.ID, DeletedIDs: old.DeletedIDs, Deleted: time.Now().UTC()}
 	}
 	return sm.stage(k, rec.inheritDeletions(cmp.Or(old, sm.records[k])))
 }
@@ -254,7 +254,7 @@ func (sm *StateMachine) Delete(k Key) error {
 			delete(sm.records, old)
 		}
 	}
-	return sm.Put(k, &Record{ID: rec.ID, Members: rec.Members, Created: rec.Created, FoundOnDisk: rec.FoundOnDisk, Deleted: now})
+	return sm.Put(k, &Record{ID: rec.ID, Members: rec.Members, Created: rec.Created, FoundOnDiskAt: rec.FoundOnDiskAt, Deleted: now})
 }
 
 // Changes returns the changes made since the last call, encoded as the Raft log entry for index, or nil if there are

@@ -29,7 +29,7 @@ func (s *server) open(t *testing.T) {
 	var err error
 	s.StateMachine, err = Open(Options{
 		Store: file.Options{FS: s.disk, Dir: "list"},
-		Committed: func(k Key, x *Record) {
+		OnCommitted: func(k Key, x *Record) {
 			if delete(s.reported, k); x.Deleted.IsZero() {
 				s.reported[k] = x.ID
 			}

@@ -14,7 +14,7 @@ import (
 // IsSupersededBy reports whether a conflicting stream with the given creation time supersedes the stream of rec. It does if
 // it is newer, and already existed when the stream of rec was found on a disk.
 func (rec *Record) IsSupersededBy(created time.Time) bool {
-	return rec.Created.Before(created) && created.Before(rec.FoundOnDisk)
+	return rec.Created.Before(created) && created.Before(rec.FoundOnDiskAt)
 }
 
 // Conflicts returns the streams of an account that have the name of c, or a subject in common with it.
@@ -46,7 +46,7 @@ func (as *Assignments) Predecessors(account string, c *api.StreamConfig, created
 // been found on a disk.
 func (as *Assignments) HasSuccessor(account string, c *api.StreamConfig, created time.Time) bool {
 	for _, a := range as.Conflicts(account, c) {
-		if a.Created.After(created) && (a.StreamConfig.Name == c.Name || !a.FoundOnDisk.IsZero()) {
+		if a.Created.After(created) && (a.StreamConfig.Name == c.Name || !a.FoundOnDiskAt.IsZero()) {
 			return true
 		}
 	}

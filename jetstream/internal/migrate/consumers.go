@@ -17,8 +17,8 @@ import (
 // copyConsumers copies the consumers and the positions of the stream's sources. A consumer that cannot be read is
 // skipped, and a note is added.
 func (si *streamImport) copyConsumers() error {
-	for i := range si.from.Consumers {
-		from := &si.from.Consumers[i]
+	for i := range si.original.Consumers {
+		from := &si.original.Consumers[i]
 		if err := si.copyConsumer(from); err != nil {
 			return fmt.Errorf("consumer %q: %w", from.Name, err)
 		}
@@ -41,20 +41,20 @@ func (si *streamImport) copyCursors() error {
 
 func (si *streamImport) copyConsumer(from *natsstore.Consumer) error {
 	if from.Err != nil {
-		si.from.Notes = append(si.from.Notes, fmt.Sprintf("consumer %q is left out: %v", from.Name, from.Err))
+		si.original.Notes = append(si.original.Notes, fmt.Sprintf("consumer %q is left out: %v", from.Name, from.Err))
 		return nil
 	}
 	cfg, err := parseConsumerConfig(from.Config, from.Name)
 	if err != nil {
-		si.from.Notes = append(si.from.Notes, fmt.Sprintf("consumer %q is left out: %v", from.Name, err))
+		si.original.Notes = append(si.original.Notes, fmt.Sprintf("consumer %q is left out: %v", from.Name, err))
 		return nil
 	}
 	if from.StateErr != nil {
-		si.from.Notes = append(si.from.Notes, fmt.Sprintf("consumer %q starts over, and may deliver messages again: %v", from.Name, from.StateErr))
+		si.original.Notes = append(si.original.Notes, fmt.Sprintf("consumer %q starts over, and may deliver messages again: %v", from.Name, from.StateErr))
 	}
 	if cfg.Sourcing && cfg.AckPolicy == api.AckFlowControl {
-		si.from.Notes = append(si.from.Notes, fmt.Sprintf("nats-server mirrored or sourced this stream through consumer %q. If that mirror or source is on midge now, it uses another consumer: "+
-			"delete this one (nats consumer rm %s %s), or messages are kept for it", from.Name, si.from.Name, from.Name))
+		si.original.Notes = append(si.original.Notes, fmt.Sprintf("nats-server mirrored or sourced this stream through consumer %q. If that mirror or source is on midge now, it uses another consumer: "+
+			"delete this one (nats consumer rm %s %s), or messages are kept for it", from.Name, si.original.Name, from.Name))
 	}
 	meta := si.consumerMeta(from, cfg)
 	state := convertConsumerState(si.store, from.State, &meta, si.checkpoint.Began)
@@ -81,7 +81,7 @@ func (si *streamImport) consumerMeta(from *natsstore.Consumer, cfg *api.Consumer
 	meta := layout.ConsumerMeta{Name: from.Name, Created: from.Created, Config: cfg}
 	// nats-server loses the creation time of an ephemeral consumer when it restarts.
 	if from.Created.Year() < 2 {
-		meta.Created = si.from.Created
+		meta.Created = si.original.Created
 	}
 	return meta
 }
@@ -157,8 +157,8 @@ func (si *streamImport) compareConsumers() error {
 
 // eachConsumerState calls f with the name and the converted state of each consumer that can be migrated.
 func (si *streamImport) eachConsumerState(f func(name string, state store.ConsumerState) error) error {
-	for i := range si.from.Consumers {
-		from := &si.from.Consumers[i]
+	for i := range si.original.Consumers {
+		from := &si.original.Consumers[i]
 		if from.Err != nil {
 			continue
 		}

@@ -50,9 +50,9 @@ var errStopped = errors.New("the server is stopping: the migration resumes at it
 
 // streamImport copies one nats-server stream into a midge stream directory.
 type streamImport struct {
-	imp    *importer
-	from   *natsstore.Stream
-	config *api.StreamConfig
+	imp      *importer
+	original *natsstore.Stream
+	config   *api.StreamConfig
 	// replicas is the number of replicas that the stream had in nats-server.
 	replicas       int
 	dir            string // temporary directory of the copy
@@ -61,8 +61,8 @@ type streamImport struct {
 	checkpointedAt time.Time
 	resumed        bool           // the copy was resumed from the checkpoint of an earlier attempt
 	recs           []store.Record // messages of the current block that are not stored yet
-	deleted        []uint64
-	result         store.State
+	deletedSeqs    []uint64
+	finalState     store.State
 	migrated       *layout.Migrated // nil if the stream need not wait for replicas on other servers
 }
 
@@ -104,7 +104,7 @@ func (si *streamImport) copyAndCompare() error {
 	if err != nil {
 		return errors.Join(err, si.store.Close())
 	}
-	si.result = si.store.State()
+	si.finalState = si.store.State()
 	return si.store.Close()
 }
 
@@ -112,13 +112,13 @@ func (si *streamImport) copyAndCompare() error {
 func (si *streamImport) copyContents() error {
 	have := si.store.State().LastSeq
 	if si.checkpoint.Copied == 0 {
-		si.checkpoint.Sources.addSaved(si.from)
+		si.checkpoint.Sources.addSaved(si.original)
 	}
 	note := func(m *store.Record) {
-		si.checkpoint.Sources.noteMessage(m)
-		si.checkpoint.Damage.noteIntact(m.Seq)
+		si.checkpoint.Sources.addFromMessage(m)
+		si.checkpoint.Damage.recordIntact(m.Seq)
 	}
-	err := si.from.Visit(si.checkpoint.Copied, &natsstore.Visitor{
+	err := si.original.Visit(si.checkpoint.Copied, &natsstore.Visitor{
 		Message: func(m *store.Record) error {
 			note(m)
 			if m.Seq > have {
@@ -127,15 +127,15 @@ func (si *streamImport) copyContents() error {
 			return nil
 		},
 		Dead:    note,
-		Damaged: si.checkpoint.Damage.noteLost,
-		Deleted: func(seq uint64) error { si.deleted = append(si.deleted, seq); return nil },
+		Damaged: si.checkpoint.Damage.recordLost,
+		Deleted: func(seq uint64) error { si.deletedSeqs = append(si.deletedSeqs, seq); return nil },
 		Block: func(done int, last uint64, _ int64) error {
 			si.checkpoint.Last = max(si.checkpoint.Last, last)
 			if err := si.storeBlock(); err != nil {
 				return err
 			}
 			si.checkpoint.Copied = done
-			return si.noteProgress()
+			return si.reportAndCheckpoint()
 		},
 	})
 	if err != nil {
@@ -182,21 +182,21 @@ func (si *streamImport) storeBlock() error {
 			return err
 		}
 	}
-	for _, seq := range si.deleted {
+	for _, seq := range si.deletedSeqs {
 		if _, err := si.store.Remove(seq, false); err != nil {
 			return err
 		}
 	}
 	clear(si.recs)
-	si.recs, si.deleted = si.recs[:0], si.deleted[:0]
+	si.recs, si.deletedSeqs = si.recs[:0], si.deletedSeqs[:0]
 	return si.store.Commit(0)
 }
 
-// noteProgress reports the progress and periodically writes the checkpoint. If the migration has been told to stop,
+// reportAndCheckpoint reports the progress and periodically writes the checkpoint. If the migration has been told to stop,
 // it writes the checkpoint and returns errStopped.
-func (si *streamImport) noteProgress() error {
-	si.imp.showProgress(si.from, 50*(si.checkpoint.Copied+si.checkpoint.Compared)/max(si.from.Blocks(), 1))
-	stopped := si.imp.stopped()
+func (si *streamImport) reportAndCheckpoint() error {
+	si.imp.showProgress(si.original, 50*(si.checkpoint.Copied+si.checkpoint.Compared)/max(si.original.Blocks(), 1))
+	stopped := si.imp.isStopRequested()
 	if !stopped && time.Since(si.checkpointedAt) < checkpointInterval {
 		return nil
 	}
@@ -238,7 +238,7 @@ func (si *streamImport) compareWithOriginal() error {
 		m.Missing = make(map[uint64]struct{})
 	}
 	var rec store.Record
-	err := si.from.Visit(m.Compared, &natsstore.Visitor{
+	err := si.original.Visit(m.Compared, &natsstore.Visitor{
 		Message: func(want *store.Record) error {
 			switch err := si.store.Load(want.Seq, &rec); {
 			case errors.Is(err, store.ErrDeleted), errors.Is(err, store.ErrNotFound):
@@ -262,7 +262,7 @@ func (si *streamImport) compareWithOriginal() error {
 		},
 		Block: func(done int, _ uint64, _ int64) error {
 			m.Compared = done
-			return si.noteProgress()
+			return si.reportAndCheckpoint()
 		},
 	})
 	if err != nil {

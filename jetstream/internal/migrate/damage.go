@@ -7,18 +7,18 @@ type lossCounter struct {
 	Missing uint64 `json:"missing,omitempty"`
 	// Last is the highest sequence that is known to be lost.
 	Last uint64 `json:"last,omitempty"`
-	// Intact is the sequence of the last intact message. Open is set if damage was found after that message.
-	Intact uint64 `json:"sound,omitempty"`
-	Open   bool   `json:"open,omitempty"`
+	// LastIntact is the sequence of the last intact message. Open is set if damage was found after that message.
+	LastIntact uint64 `json:"sound,omitempty"`
+	Open       bool   `json:"open,omitempty"`
 }
 
-func (d *lossCounter) noteLost(last uint64) { d.Last, d.Open = max(d.Last, last), true }
+func (d *lossCounter) recordLost(last uint64) { d.Last, d.Open = max(d.Last, last), true }
 
-func (d *lossCounter) noteIntact(seq uint64) {
-	if d.Open && seq > d.Intact {
-		d.Missing += seq - d.Intact - 1
+func (d *lossCounter) recordIntact(seq uint64) {
+	if d.Open && seq > d.LastIntact {
+		d.Missing += seq - d.LastIntact - 1
 	}
-	d.Intact, d.Open = seq, false
+	d.LastIntact, d.Open = seq, false
 }
 
 // countMissing returns how many messages are missing from a copy that ends at sequence last.

@@ -38,8 +38,8 @@ func (r *consumerProgress) hasAcked(m *store.Record) bool {
 // returns no consumers if any consumer could not be migrated, because the messages which that consumer needs are
 // unknown.
 func (si *streamImport) loadConsumerProgress() (list []consumerProgress, last uint64, err error) {
-	for i := range si.from.Consumers {
-		from := &si.from.Consumers[i]
+	for i := range si.original.Consumers {
+		from := &si.original.Consumers[i]
 		if from.Err != nil {
 			return nil, 0, nil
 		}
@@ -108,8 +108,8 @@ func (si *streamImport) handleReappearedMessages() error {
 	note := fmt.Sprintf("%d messages that all consumers had acknowledged are left out:%s", count, first)
 	if queue {
 		note = fmt.Sprintf("%d messages that were done are in the queue again, as nats-server has them after its crash. The same consumers do not get them; "+
-			"nats stream rmm %s removes one, they begin with%s", count, si.from.Name, first)
+			"nats stream rmm %s removes one, they begin with%s", count, si.original.Name, first)
 	}
-	si.from.Notes = append(si.from.Notes, note)
+	si.original.Notes = append(si.original.Notes, note)
 	return si.store.Commit(0)
 }

@@ -92,9 +92,9 @@ type importer struct {
 	configsByAccount map[string][]*api.StreamConfig // configurations of midge's existing streams, by account
 	cluster          *natsstore.Cluster             // the nats-server cluster that the server belonged to, or nil
 
-	number, total int // number of the current stream, from 1, and the number of streams
-	percent       int
-	plannedBytes  int64 // disk space in bytes that the streams of a dry run would have used so far
+	streamNumber, numStreams int // streamNumber of the current stream, from 1, and the number of streams
+	percent                  int
+	plannedBytes             int64 // disk space in bytes that the streams of a dry run would have used so far
 }
 
 // Import migrates the streams that a nats-server has stored in the directory o.Dir. No server may use the directory
@@ -121,7 +121,7 @@ func Import(o Options) (list []Result, err error) {
 		}
 		defer func() { err = errors.Join(err, unlock()) }()
 	}
-	imp := &importer{Options: o, total: len(refs), keys: o.keys(), configsByAccount: make(map[string][]*api.StreamConfig)}
+	imp := &importer{Options: o, numStreams: len(refs), keys: o.keys(), configsByAccount: make(map[string][]*api.StreamConfig)}
 	writer := ""
 	if dir != "" && !o.DryRun {
 		writer = findProcessUsing(dir, root, refs)
@@ -131,7 +131,7 @@ func Import(o Options) (list []Result, err error) {
 		clusterErr = imp.openCluster(root)
 	}
 	for i, ref := range refs {
-		imp.number, imp.percent = i+1, -1
+		imp.streamNumber, imp.percent = i+1, -1
 		r := Result{Account: ref.Account, Stream: ref.Name}
 		if writer == "" {
 			r.Err = imp.importStream(root, ref, &r)
@@ -200,7 +200,7 @@ func (d diskDir) withFullPath(err error) error {
 	return err
 }
 
-func (imp *importer) stopped() bool {
+func (imp *importer) isStopRequested() bool {
 	select {
 	case <-imp.Stop: // never ready if Stop is nil
 		return true
@@ -217,7 +217,7 @@ func (imp *importer) showProgress(s *natsstore.Stream, percent int) {
 		return
 	}
 	imp.percent = percent
-	imp.Progress(fmt.Sprintf("taking over '%s > %s' from nats-server's files, stream %d of %d: %d %%", s.Account, s.Name, imp.number, imp.total, percent))
+	imp.Progress(fmt.Sprintf("taking over '%s > %s' from nats-server's files, stream %d of %d: %d %%", s.Account, s.Name, imp.streamNumber, imp.numStreams, percent))
 }
 
 // importStream migrates one stream.
@@ -249,7 +249,7 @@ func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) erro
 	if err := imp.checkSubjects(ref, cfg); err != nil {
 		return err
 	}
-	si := &streamImport{imp: imp, from: s, config: cfg, replicas: replicas, dir: path.Join(imp.accountDir(ref.Account), layout.ImportingPrefix+layout.FileName(ref.Name))}
+	si := &streamImport{imp: imp, original: s, config: cfg, replicas: replicas, dir: path.Join(imp.accountDir(ref.Account), layout.ImportingPrefix+layout.FileName(ref.Name))}
 	defer func() { r.Notes = append(r.Notes, s.Notes...) }()
 	if err := si.prepareDir(now); err != nil {
 		return withAdvice(err)
@@ -264,7 +264,7 @@ func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) erro
 	// A power loss may have damaged the part that the earlier attempt had copied, so start over once.
 	if errors.Is(err, errCopyDiffers) && si.resumed {
 		if err = layout.ClearStreamDir(imp.FS, si.dir, checkpointFile); err == nil {
-			si = &streamImport{imp: imp, from: s, config: cfg, replicas: replicas, dir: si.dir}
+			si = &streamImport{imp: imp, original: s, config: cfg, replicas: replicas, dir: si.dir}
 			err = si.prepareDir(now)
 		}
 		if err == nil {
@@ -274,7 +274,7 @@ func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) erro
 	if err != nil {
 		return si.abortCopy(err)
 	}
-	st := si.result
+	st := si.finalState
 	r.Messages, r.Bytes = st.Messages, st.Bytes
 	if again, err := natsstore.Fingerprint(root, ref); err != nil || again != now {
 		return si.abortCopy(errors.Join(errOriginalChanged, err))
@@ -380,8 +380,8 @@ func (si *streamImport) abortCopy(err error) error {
 // installCopy turns the finished copy into a stream: it writes the stream's metadata, renames the directory to its
 // final name, and saves the import record.
 func (si *streamImport) installCopy(original string) error {
-	fs, ref := si.imp.FS, si.from.Ref
-	created := si.from.Created
+	fs, ref := si.imp.FS, si.original.Ref
+	created := si.original.Created
 	if cl := si.imp.cluster; cl != nil && cl.Streams[ref] != nil {
 		created = cl.Streams[ref].Created
 	}
@@ -423,9 +423,9 @@ func (si *streamImport) installCopy(original string) error {
 
 // countMessages counts the original's messages and bytes for a dry run, without copying them.
 func (si *streamImport) countMessages(r *Result) error {
-	t, err := si.from.Count(func(done, total int) error {
-		si.imp.showProgress(si.from, 100*done/total)
-		if si.imp.stopped() {
+	t, err := si.original.Count(func(done, total int) error {
+		si.imp.showProgress(si.original, 100*done/total)
+		if si.imp.isStopRequested() {
 			return errStopped
 		}
 		return nil

@@ -22,15 +22,15 @@ func (si *streamImport) applyLogTail() error {
 	if si.imp.cluster == nil {
 		return nil
 	}
-	log, err := si.imp.cluster.ReadLog(si.from, natsstore.Stored{Last: si.store.State().LastSeq, Duplicates: si.config.Duplicates, Mirror: si.config.Mirror != nil})
+	log, err := si.imp.cluster.ReadLog(si.original, natsstore.Stored{Last: si.store.State().LastSeq, Duplicates: si.config.Duplicates, Mirror: si.config.Mirror != nil})
 	missing := log.Missing
 	if log.Missing > 0 {
-		si.from.Notes = append(si.from.Notes, fmt.Sprintf("up to %d messages are neither in its files nor in its Raft log", log.Missing))
+		si.original.Notes = append(si.original.Notes, fmt.Sprintf("up to %d messages are neither in its files nor in its Raft log", log.Missing))
 	}
 	if err != nil {
 		// The unreadable part of the log counts as at least one missing message.
 		missing++
-		si.from.Notes = append(si.from.Notes, fmt.Sprintf("its Raft log cannot be read to its end: %v", err))
+		si.original.Notes = append(si.original.Notes, fmt.Sprintf("its Raft log cannot be read to its end: %v", err))
 	}
 	if err := si.repeatLastRollup(); err != nil {
 		return err
@@ -53,7 +53,7 @@ func (si *streamImport) applyLogTail() error {
 	if err := si.copyCursors(); err != nil {
 		return err
 	}
-	if !slices.Contains(si.imp.Alone, si.from.Name) {
+	if !slices.Contains(si.imp.Alone, si.original.Name) {
 		si.migrated = &layout.Migrated{Replicas: si.replicas, Term: log.Term, Index: log.Index, Last: si.store.State().LastSeq, Missing: missing}
 	}
 	return si.store.Commit(0)
@@ -82,7 +82,7 @@ func (si *streamImport) storeLoggedMessage(m *store.Record, checked bool) error 
 	}
 	rec := si.withTTL(*m)
 	rec.Seq = si.store.State().LastSeq + 1
-	si.checkpoint.Sources.noteMessage(&rec)
+	si.checkpoint.Sources.addFromMessage(&rec)
 	si.recs = append(si.recs, rec)
 	if err := si.storeBlock(); err != nil {
 		return err
@@ -143,8 +143,8 @@ func (si *streamImport) meetsExpectations(m *store.Record, checked bool) bool {
 		want, err := strconv.ParseUint(string(header), 10, 64)
 		return err != nil || want == have
 	}
-	return holds(h.ExpectedLast, si.store.State().LastSeq) &&
-		(checked || h.LastSubject != nil || holds(h.ExpectedLastSubject, si.store.SubjectState(string(m.Subject)).Last))
+	return holds(h.ExpectedLastSeq, si.store.State().LastSeq) &&
+		(checked || h.ExpectedLastSubjectSeqSubject != nil || holds(h.ExpectedLastSubjectSeq, si.store.SubjectState(string(m.Subject)).Last))
 }
 
 // isFull reports whether a stream with the discard policy "new" has no space for m. If the leader checked m before

@@ -40,7 +40,7 @@ func (s *Startup) Consumers(account, stream string) (list []NATSConsumer, err er
 	if root == nil {
 		return nil, errNoOriginals
 	}
-	s.openCluster.Do(func() { s.cluster, s.clusterErr = natsstore.OpenCluster(root, s.options.keys()) })
+	s.clusterOnce.Do(func() { s.cluster, s.clusterErr = natsstore.OpenCluster(root, s.options.keys()) })
 	ref := natsstore.Ref{Account: account, Name: stream}
 	if s.clusterErr != nil {
 		return nil, s.clusterErr
@@ -84,7 +84,7 @@ func (s *Startup) SetConsumers(account, dir string, cfg *api.StreamConfig, list 
 		}
 		from.Consumers = append(from.Consumers, c)
 	}
-	si := &streamImport{imp: &importer{Options: s.options}, from: from, config: cfg, dir: dir, checkpoint: checkpoint{Began: time.Now()}}
+	si := &streamImport{imp: &importer{Options: s.options}, original: from, config: cfg, dir: dir, checkpoint: checkpoint{Began: time.Now()}}
 	if err := si.openStore(); err != nil {
 		return err
 	}
@@ -118,8 +118,8 @@ func (si *streamImport) setConsumers(deleted []string) error {
 	if err = errors.Join(err, failed); err != nil {
 		return err
 	}
-	for i := range si.from.Consumers {
-		if err := si.copyConsumer(&si.from.Consumers[i]); err != nil {
+	for i := range si.original.Consumers {
+		if err := si.copyConsumer(&si.original.Consumers[i]); err != nil {
 			return err
 		}
 	}

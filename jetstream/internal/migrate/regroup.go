@@ -37,8 +37,8 @@ type RegroupOptions struct {
 	Reconcile func(k meta.Key)
 	// Ready reports whether HoldBack has been called for all streams on the disk.
 	Ready func() bool
-	// Has reports whether this server's new replica of a stream is complete at least up to the sequence last.
-	Has func(k meta.Key, last uint64) bool
+	// HasReplicaUpTo reports whether this server's new replica of a stream is complete at least up to the sequence last.
+	HasReplicaUpTo func(k meta.Key, last uint64) bool
 }
 
 // Regrouper reassembles, together with the other servers, the streams of a nats-server cluster from their
@@ -47,13 +47,13 @@ type Regrouper struct {
 	opt      RegroupOptions
 	natsMeta *natsMeta // nil if this server did not belong to a nats-server cluster
 
-	mu          sync.Mutex // guards the fields below
-	waiting     map[meta.Key]*MigratedReplica
-	quarantined []*MigratedReplica
-	keptLogged  map[string]bool // directories that logKept has logged
-	// awaited holds the streams that have a waiting replica on any server, each with the reason for the wait. It is
+	mu                 sync.Mutex // guards the fields below
+	waiting            map[meta.Key]*MigratedReplica
+	quarantined        []*MigratedReplica
+	loggedUnservedDirs map[string]bool // directories that logUnserved has logged
+	// awaitedStreams holds the streams that have a waiting replica on any server, each with the reason for the wait. It is
 	// nil except on the meta leader, once the leader has collected the offers of all servers.
-	awaited map[meta.Key]awaitedStream
+	awaitedStreams map[meta.Key]awaitedStream
 
 	// These fields are used only by Run, and only on the meta leader.
 	waitingSince time.Time // when replicas began to wait
@@ -65,7 +65,7 @@ type awaitedStream struct{ id, why string }
 
 // NewRegrouper returns a Regrouper.
 func NewRegrouper(opt RegroupOptions) *Regrouper {
-	p := &Regrouper{opt: opt, waiting: make(map[meta.Key]*MigratedReplica), keptLogged: make(map[string]bool)}
+	p := &Regrouper{opt: opt, waiting: make(map[meta.Key]*MigratedReplica), loggedUnservedDirs: make(map[string]bool)}
 	var err error
 	if p.natsMeta, err = readNATSMeta(opt.FS, opt.Dir); err != nil {
 		opt.Log.Errorf("JetStream: the meta group of the nats-server cluster cannot be read: %v", err)
@@ -136,7 +136,7 @@ func (p *Regrouper) unassignedReplicas() (list []MigratedReplica) {
 func (p *Regrouper) WaitReason(k meta.Key) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.awaited[k].why
+	return p.awaitedStreams[k].why
 }
 
 // BlocksStream reports whether the assignment of a new stream with the given key and ID must be postponed, because a
@@ -145,10 +145,10 @@ func (p *Regrouper) WaitReason(k meta.Key) string {
 func (p *Regrouper) BlocksStream(k meta.Key, id string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.awaited == nil {
+	if p.awaitedStreams == nil {
 		return anyServerHasWaiting(p.opt.State())
 	}
-	a, ok := p.awaited[k]
+	a, ok := p.awaitedStreams[k]
 	return ok && a.id != id
 }
 
@@ -215,7 +215,7 @@ func (p *Regrouper) reconcile(c *MigratedReplica) {
 		p.RemoveWaiting(c)
 		err = p.removeReplica(c)
 	case a.ID != c.ID || a.Group == "":
-		p.logKept(c, "another server has a stream of its name")
+		p.logUnserved(c, "another server has a stream of its name")
 	case a.BootstrapServer == p.opt.Server && a.Migrated != nil && c.Compare(a.Migrated) == 0:
 		// This replica was chosen, but a crash interrupted the first attempt to bootstrap the stream.
 		err = p.opt.Bootstrap(&BootstrapOrder{Replica: c, Servers: a.Members})
@@ -234,11 +234,11 @@ func (p *Regrouper) reconcile(c *MigratedReplica) {
 	}
 }
 
-// logKept logs, once, why a replica is kept but not served.
-func (p *Regrouper) logKept(c *MigratedReplica, why string) {
+// logUnserved logs, once, why a replica is kept but not served.
+func (p *Regrouper) logUnserved(c *MigratedReplica, why string) {
 	p.mu.Lock()
-	before := p.keptLogged[c.Dir]
-	p.keptLogged[c.Dir] = true
+	before := p.loggedUnservedDirs[c.Dir]
+	p.loggedUnservedDirs[c.Dir] = true
 	p.mu.Unlock()
 	if !before {
 		p.opt.Log.Errorf("JetStream stream '%s > %s': the replica that this server migrated from nats-server is not served, and stays in %s: %s", c.Account, c.Stream, c.Dir, why)
@@ -258,12 +258,12 @@ func (p *Regrouper) removeReplaced() {
 			continue
 		case a.StreamConfig == nil: // the stream was deleted
 		case a.Migrated != nil && a.Migrated.Missing > 0:
-			p.logKept(c, "it may have messages that were lost by the replica from which the stream was bootstrapped")
+			p.logUnserved(c, "it may have messages that were lost by the replica from which the stream was bootstrapped")
 			continue
 		case a.Migrated == nil || c.Compare(a.Migrated) > 0 || c.Last > a.Migrated.Last:
-			p.logKept(c, fmt.Sprintf("it has messages up to %d that the others did not have when the stream was bootstrapped", c.Last))
+			p.logUnserved(c, fmt.Sprintf("it has messages up to %d that the others did not have when the stream was bootstrapped", c.Last))
 			continue
-		case !p.opt.Has(c.key(), c.Last):
+		case !p.opt.HasReplicaUpTo(c.key(), c.Last):
 			continue
 		}
 		if err := p.removeReplica(c); err != nil {

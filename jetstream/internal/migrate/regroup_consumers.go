@@ -37,7 +37,7 @@ func (p *Regrouper) planBootstrap(c *replicaChoice, newest string) (*BootstrapOr
 	var ids []string
 	for _, server := range c.servers {
 		var x replicaConsumers
-		if err := p.callServer(server, &regroupRequest{Consumers: &c.MigratedReplica}, &x); err != nil {
+		if err := p.sendRequest(server, &regroupRequest{Consumers: &c.MigratedReplica}, &x); err != nil {
 			return nil, err
 		}
 		if server == c.bootstrapServer {

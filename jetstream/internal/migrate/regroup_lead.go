@@ -65,7 +65,7 @@ func (p *Regrouper) planStreams(st *cluster.State) {
 
 // anyServerHasWaiting reports whether any server that is present has waiting migrated replicas.
 func anyServerHasWaiting(st *cluster.State) bool {
-	return slices.ContainsFunc(st.Present, func(peer cluster.Peer) bool { return peer.Place.Waiting > 0 })
+	return slices.ContainsFunc(st.Present, func(peer cluster.Peer) bool { return peer.Place.PendingMigrations > 0 })
 }
 
 // setAwaited replaces the set of streams that are waiting to be bootstrapped. A nil map means that the set is
@@ -73,13 +73,13 @@ func anyServerHasWaiting(st *cluster.State) bool {
 func (p *Regrouper) setAwaited(now map[meta.Key]awaitedStream) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.awaited = now
+	p.awaitedStreams = now
 }
 
 func (p *Regrouper) knowsAwaited() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.awaited != nil
+	return p.awaitedStreams != nil
 }
 
 // logAwaited logs the reason why each stream is waiting, once the wait has lasted for waitLogDelay.
@@ -119,7 +119,7 @@ func (p *Regrouper) findAssigned(server string, ids []string) (map[string]bool, 
 	if server != "" && len(ids) > 0 {
 		q := &regroupRequest{Assigned: slices.Clone(ids)}
 		ids = nil
-		if err := p.callServer(server, q, &ids); err != nil {
+		if err := p.sendRequest(server, q, &ids); err != nil {
 			return nil, err
 		}
 	}
@@ -171,8 +171,8 @@ func (p *Regrouper) sendOrder(server string, q *regroupRequest) {
 	}
 }
 
-// callServer sends a request to a server, which may be this one, and decodes the response.
-func (p *Regrouper) callServer(server string, q *regroupRequest, into any) error {
+// sendRequest sends a request to a server, which may be this one, and decodes the response.
+func (p *Regrouper) sendRequest(server string, q *regroupRequest, into any) error {
 	if server != p.opt.Server {
 		return p.opt.RPC.Call(server, RegroupMethod, q, into, nil)
 	}

@@ -21,8 +21,8 @@ type MigratedReplica struct {
 
 func (c *MigratedReplica) key() meta.Key { return meta.Key{Account: c.Account, Stream: c.Stream} }
 
-// countKept returns the replica's last sequence minus the number of messages that it has lost to damage.
-func (c *MigratedReplica) countKept() uint64 { return c.Last - min(c.Missing, c.Last) }
+// countIntact returns the replica's last sequence minus the number of messages that it has lost to damage.
+func (c *MigratedReplica) countIntact() uint64 { return c.Last - min(c.Missing, c.Last) }
 
 // replicaOffer is a server's report to the meta leader: its waiting migrated replicas, and the log position of its natsMeta.
 type replicaOffer struct {
@@ -92,7 +92,7 @@ func chooseReplicas(offers []replicaOffer) map[string]*replicaChoice {
 		})
 		// The replica with the newest log has lost messages, so prefer the replica that has kept the most.
 		if list[0].Missing > 0 {
-			slices.SortStableFunc(list, func(a, b held) int { return cmp.Compare(b.countKept(), a.countKept()) })
+			slices.SortStableFunc(list, func(a, b held) int { return cmp.Compare(b.countIntact(), a.countIntact()) })
 		}
 		best := &replicaChoice{MigratedReplica: list[0].MigratedReplica, bootstrapServer: list[0].Server}
 		for _, c := range list[:min(len(list), max(best.Replicas, 1))] {

@@ -31,22 +31,22 @@ type Limits interface {
 	AdmitConsumer(name string, cfg *api.ConsumerConfig) error
 }
 
-// tarOverdraftBytes is the number of bytes by which a tar backup may exceed the storage limits while it is being read. Such a
+// maxTarExcessBytes is the number of bytes by which a tar backup may exceed the storage limits while it is being read. Such a
 // backup contains deleted messages, which can be identified and removed only after all messages have been read.
-const tarOverdraftBytes = 16 << 20
+const maxTarExcessBytes = 16 << 20
 
 // minMessageBytes is a lower bound for the accounted size of a stored message.
 const minMessageBytes = 16
 
 // restore holds the state of one call of Restore.
 type restore struct {
-	stream    *stream.Stream
-	config    *api.StreamConfig
-	limits    Limits
-	overdraft int64 // bytes by which the storage limits may be exceeded while reading
-	sources   sourcePositions
-	consumers []func() error // functions that each add one consumer; called after the messages are stored
-	visible   int            // number of consumers that count against max_consumers
+	stream              *stream.Stream
+	config              *api.StreamConfig
+	limits              Limits
+	excessBytesAllowed  int64 // bytes by which the storage limits may be exceeded while reading
+	sources             sourcePositions
+	consumers           []func() error // functions that each add one consumer; called after the messages are stored
+	numVisibleConsumers int            // number of consumers that count against max_consumers
 }
 
 // Restore reads an archive into a stream that is not yet visible to clients. The stream's own limits are applied only
@@ -60,15 +60,15 @@ func Restore(s *stream.Stream, archive io.Reader, limits Limits, pool *backup.Po
 		return err
 	}
 	last, err := backup.Read(archive, share, &backup.Visitor{
-		Tar:      func() { r.overdraft = tarOverdraftBytes },
-		Message:  r.addMessage,
-		Stored:   func() uint64 { return s.Messages.State().Messages },
-		Expect:   func(messages uint64) error { return limits.AdmitBytes(int64(messages) * minMessageBytes) },
-		Deleted:  s.RemoveRestored,
-		Index:    r.removeDeletedMessages,
-		Consumer: r.queueConsumer,
-		Config:   parseConsumerConfig,
-		Note: func(text string) {
+		Tar:               func() { r.excessBytesAllowed = maxTarExcessBytes },
+		Message:           r.addMessage,
+		CountStored:       func() uint64 { return s.Messages.State().Messages },
+		CheckMessageCount: func(messages uint64) error { return limits.AdmitBytes(int64(messages) * minMessageBytes) },
+		Deleted:           s.RemoveRestored,
+		Index:             r.removeDeletedMessages,
+		Consumer:          r.queueConsumer,
+		Config:            parseConsumerConfig,
+		Warn: func(text string) {
 			s.Env.Log.Warnf("JetStream restore '%s > %s': %s", s.Env.Account.Name(), s.Name, text)
 		},
 	})
@@ -83,13 +83,13 @@ func (r *restore) queueConsumer(c *backup.Consumer) error {
 	if c.Config == nil || !api.ValidName(c.Name) {
 		return backup.ErrMalformed
 	}
-	if err := r.limits.PrepareConsumer(c.Config, r.visible); err != nil {
+	if err := r.limits.PrepareConsumer(c.Config, r.numVisibleConsumers); err != nil {
 		return fmt.Errorf("consumer %.255q: %w", c.Name, err)
 	}
 	if !consumer.FeedsStream(c.Config) {
-		r.visible++
+		r.numVisibleConsumers++
 	}
-	meta := &layout.ConsumerMeta{Name: c.Name, Created: c.Created, Start: c.Start, Resume: c.Resume, Config: c.Config}
+	meta := &layout.ConsumerMeta{Name: c.Name, Created: c.Created, Start: c.StartSeq, Resume: c.ResumeSeq, Config: c.Config}
 	r.consumers = append(r.consumers, func() error {
 		if err := r.limits.AdmitConsumer(meta.Name, meta.Config); err != nil {
 			return fmt.Errorf("consumer %.255q: %w", meta.Name, err)
@@ -173,10 +173,10 @@ func (r *restore) addMessage(m *store.Record) error {
 		return fmt.Errorf("message %d: %w", m.Seq, err)
 	}
 	size := int64(store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload)))
-	if err := r.limits.AdmitBytes(size - r.overdraft); err != nil {
+	if err := r.limits.AdmitBytes(size - r.excessBytesAllowed); err != nil {
 		return err
 	}
-	r.sources.noteMessage(m)
+	r.sources.addFromMessage(m)
 	rec := *m
 	if v := protocol.HeaderValue(m.Header, "Nats-TTL"); v != nil && r.config.AllowMsgTTL {
 		rec.TTL, _ = headers.ParseTTL(v)

@@ -45,11 +45,11 @@ func (p *sourcePositions) set(name string, at sourcePosition) {
 	}
 }
 
-// noteMessage records the position in a message's Nats-Stream-Source header, if it has one. The header's fields are
+// addFromMessage records the position in a message's Nats-Stream-Source header, if it has one. The header's fields are
 // separated by spaces: the origin's name and sequence; since nats-server 2.10 also the filter and destination; since
 // 2.15 also the subject and the origin's identity. Multiple filters or destinations are separated by form feeds.
 // [jetstream-api.md 9]
-func (p *sourcePositions) noteMessage(m *store.Record) {
+func (p *sourcePositions) addFromMessage(m *store.Record) {
 	v := protocol.HeaderValue(m.Header, "Nats-Stream-Source")
 	if v == nil {
 		return

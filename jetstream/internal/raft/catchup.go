@@ -33,13 +33,13 @@ type catchUp struct {
 
 	deferredLeader uint64 // the leader whose MsgSnap was deferred because of maxCatchUps, or 0
 	fetching       bool
-	tries          int    // how many transfers this replica has started
+	attempts       int    // how many transfers this replica has started
 	from           uint64 // the member that serves the snapshot
-	number         uint64 // the number of the last request
-	answered       uint64 // the number of the last request that got a response
+	lastRequest    uint64 // the number of the last request
+	lastResponse   uint64 // the number of the last request that got a response
 	nextRequest    []byte
 	waitedTicks    int // ticks since the last request
-	at             journal.Mark
+	position       journal.Mark
 	members        members
 	// done is set once the state machine has installed the snapshot. etcd/raft may not have been informed yet.
 	done bool
@@ -55,7 +55,7 @@ func (g *Group) handleSnapshot(p *peer, m *pb.Message) {
 	commit := g.node.BasicStatus().GetCommit()
 	c := &g.catchUp
 	switch c.deferredLeader = 0; {
-	case c.done && c.at.Index+1 >= first && c.at.Index > commit:
+	case c.done && c.position.Index+1 >= first && c.position.Index > commit:
 		g.reportInstalled()
 	case commit+1 >= first:
 		g.step(&pb.Message{Type: pb.MsgSnap.Enum(), From: m.From, To: m.To, Term: m.Term, Snapshot: newSnapshotMetadata(journal.Mark{Index: commit}, &g.members)})
@@ -119,10 +119,10 @@ func (g *Group) chooseSnapshotSource() uint64 {
 // always have uncommitted entries applied to its state machine, and cannot take a snapshot while it does.
 func (g *Group) requestSnapshot(p *peer, from uint64) {
 	c := &g.catchUp
-	if c.tries++; c.tries%2 == 0 {
+	if c.attempts++; c.attempts%2 == 0 {
 		p, from = g.findOtherMember(p, from)
 	}
-	c.fetching, c.done, c.deferredLeader, c.from, c.nextRequest, c.at = true, false, 0, from, nil, journal.Mark{}
+	c.fetching, c.done, c.deferredLeader, c.from, c.nextRequest, c.position = true, false, 0, from, nil, journal.Mark{}
 	g.requestNextPart(p)
 }
 
@@ -142,16 +142,16 @@ func (g *Group) findOtherMember(p *peer, from uint64) (*peer, uint64) {
 func (g *Group) requestNextPart(p *peer) {
 	c := &g.catchUp
 	g.host.lastSnapshotRequest++
-	c.number = g.host.lastSnapshotRequest
+	c.lastRequest = g.host.lastSnapshotRequest
 	c.waitedTicks = 0
-	g.host.send(p, &framePart{kind: partSnapshotRequest, group: g.name, to: c.from, from: g.id, number: c.number, at: c.at, data: c.nextRequest})
+	g.host.send(p, &framePart{kind: partSnapshotRequest, group: g.name, to: c.from, from: g.id, number: c.lastRequest, logPosition: c.position, data: c.nextRequest})
 }
 
 // snapshotRequest is a replica's request for a part of a snapshot, on the member that serves it.
 type snapshotRequest struct {
-	from  *peer
-	part  framePart
-	until int // a leader with uncommitted entries retries the request until this tick
+	from         *peer
+	part         framePart
+	deadlineTick int // a leader with uncommitted entries retries the request until this tick
 }
 
 // sendSnapshot sends a part of a snapshot to a replica that is catching up. Any member can do so, even a newly
@@ -165,7 +165,7 @@ func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 		return
 	}
 	x := &r.part
-	index, request := x.at.Index, x.data
+	index, request := x.logPosition.Index, x.data
 	if index == 0 {
 		index, request = g.applied, nil
 	}
@@ -176,17 +176,17 @@ func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 	}
 	data, err := g.machine.Snapshot(index, request)
 	if errors.Is(err, ErrPending) {
-		if x.at.Index, x.data = index, request; request == nil {
+		if x.logPosition.Index, x.data = index, request; request == nil {
 			// An empty, non-nil request asks for the first part of the snapshot that was already taken at this index.
 			x.data = []byte{}
 		}
 		g.retries = append(g.retries, func() { g.sendSnapshot(r, appliedAtRequest) })
 		return
 	}
-	if errors.Is(err, store.ErrUncommitted) && g.host.ticks < r.until {
+	if errors.Is(err, store.ErrUncommitted) && g.host.ticks < r.deadlineTick {
 		if len(request) == 0 {
 			// This was a request for the first part, so let the retry take a new snapshot.
-			x.at.Index, x.data = 0, nil
+			x.logPosition.Index, x.data = 0, nil
 		}
 		g.snapshotRequests = append(g.snapshotRequests, r)
 		if g.applied != appliedAtRequest && len(g.uncommitted) == 0 {
@@ -202,28 +202,28 @@ func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 	g.snapshotSentAt, g.snapshotSentIndex = g.host.ticks, index
 	g.host.send(r.from, &framePart{
 		kind: partSnapshot, group: g.name, to: x.from, from: g.id, number: x.number,
-		at: journal.Mark{Index: index, Term: term}, members: g.membersAt(index), data: data,
+		logPosition: journal.Mark{Index: index, Term: term}, members: g.membersAt(index), data: data,
 	})
 }
 
 // receiveSnapshot handles a part of a snapshot that this replica has requested.
 func (g *Group) receiveSnapshot(x *framePart) {
 	c := &g.catchUp
-	if !c.fetching || x.from != c.from || x.number != c.number || x.number == c.answered {
+	if !c.fetching || x.from != c.from || x.number != c.lastRequest || x.number == c.lastResponse {
 		return
 	}
-	c.answered = x.number
-	first := c.at.Index == 0
+	c.lastResponse = x.number
+	first := c.position.Index == 0
 	if first {
-		c.at, c.members = x.at, x.members
+		c.position, c.members = x.logPosition, x.members
 	}
-	if x.at != c.at || x.at.Index < max(g.log.Base().Index, g.applied) {
+	if x.logPosition != c.position || x.logPosition.Index < max(g.log.Base().Index, g.applied) {
 		// Abandon the transfer: the part belongs to another snapshot, or the log would not continue where the
 		// snapshot ends.
 		c.fetching = false
 		return
 	}
-	if !c.needed && x.at.Index <= g.machineIndex {
+	if !c.needed && x.logPosition.Index <= g.machineIndex {
 		// The state machine already contains everything in the snapshot, so only the log must be reset.
 		c.fetching, c.done = false, true
 		g.reportInstalled()
@@ -261,10 +261,10 @@ func (g *Group) clearUnusableIfComplete() {
 // installPart passes a part of a snapshot to the state machine.
 func (g *Group) installPart(x *framePart, first bool) {
 	c := &g.catchUp
-	if !c.fetching || x.number != c.number || g.err != nil {
+	if !c.fetching || x.number != c.lastRequest || g.err != nil {
 		return
 	}
-	request, err := g.machine.InstallSnapshot(x.at.Index, x.data, first)
+	request, err := g.machine.InstallSnapshot(x.logPosition.Index, x.data, first)
 	if errors.Is(err, ErrPending) {
 		g.retries = append(g.retries, func() { g.installPart(x, first) })
 		return
@@ -283,7 +283,7 @@ func (g *Group) installPart(x *framePart, first bool) {
 		return
 	}
 	c.fetching, c.needed, c.done = false, false, true
-	g.machineIndex = c.at.Index
+	g.machineIndex = c.position.Index
 	g.clearUnusableIfComplete()
 	waiting := g.deferredApplies
 	g.deferredApplies = nil
@@ -320,7 +320,7 @@ func (g *Group) reportInstalled() {
 		return
 	}
 	term := st.GetTerm()
-	g.step(&pb.Message{Type: pb.MsgSnap.Enum(), From: &st.Lead, To: &g.id, Term: &term, Snapshot: newSnapshotMetadata(g.catchUp.at, &g.catchUp.members)})
+	g.step(&pb.Message{Type: pb.MsgSnap.Enum(), From: &st.Lead, To: &g.id, Term: &term, Snapshot: newSnapshotMetadata(g.catchUp.position, &g.catchUp.members)})
 }
 
 // replaceLog resets the log so that it begins after a snapshot that etcd/raft has accepted.

@@ -22,23 +22,23 @@ import (
 //
 // A server whose disk has changed counts as a new server, and its former member is removed.
 func (g *Group) SetDesiredServers(servers []string) {
-	if slices.Equal(g.wanted, servers) {
+	if slices.Equal(g.desiredServers, servers) {
 		return
 	}
-	g.wanted = slices.Clone(servers)
+	g.desiredServers = slices.Clone(servers)
 	g.wake()
 	g.scheduleWork()
 }
 
 // isGrowing reports whether the group has fewer members than wanted, or still has learners.
 func (g *Group) isGrowing() bool {
-	return len(g.members.list) < len(g.wanted) || g.members.countVoters() < len(g.members.list)
+	return len(g.members.list) < len(g.desiredServers) || g.members.countVoters() < len(g.members.list)
 }
 
 // advanceMembership proposes the next membership change that is needed to reach the set of servers passed to
 // SetDesiredServers.
 func (g *Group) advanceMembership() {
-	if len(g.wanted) == 0 || g.members.isJoint() || g.applied < g.changeIndex || g.successor != 0 || !g.votersHaveLastChange() {
+	if len(g.desiredServers) == 0 || g.members.isJoint() || g.applied < g.proposedChangeIndex || g.successor != 0 || !g.votersHaveLastChange() {
 		return
 	}
 	if g.advanceObservers() {
@@ -47,7 +47,7 @@ func (g *Group) advanceMembership() {
 	var wanted []uint64
 	var promote, remove []uint64
 	absent := false // whether some wanted server is not a voter yet and does not respond
-	for _, server := range g.wanted {
+	for _, server := range g.desiredServers {
 		disk, here := g.host.diskOf(server)
 		m := g.members.findOnDisk(server, disk)
 		switch {
@@ -78,7 +78,7 @@ func (g *Group) advanceMembership() {
 	}
 	// Remove no member until all wanted servers respond, but promote learners if the group has too few voters.
 	if absent {
-		if len(promote) > 0 && g.members.countVoters() < len(g.wanted) {
+		if len(promote) > 0 && g.members.countVoters() < len(g.desiredServers) {
 			g.proposeVoters(promote, nil)
 		}
 		return
@@ -149,13 +149,13 @@ const learnerTimeoutTicks = 10
 // learner is on record, the silence is measured from the first call.
 func (g *Group) isSilent(m *Member) bool {
 	if _, known := g.learnerSeenAt[m.ID]; !known {
-		g.noteLearner(m.ID)
+		g.markLearnerSeen(m.ID)
 	}
 	return !g.host.canReach(m) || g.host.ticks-g.learnerSeenAt[m.ID] >= learnerTimeoutTicks
 }
 
-// noteLearner records the current tick as the time of a learner's last message.
-func (g *Group) noteLearner(id uint64) {
+// markLearnerSeen records the current tick as the time of a learner's last message.
+func (g *Group) markLearnerSeen(id uint64) {
 	if g.learnerSeenAt == nil {
 		g.learnerSeenAt = make(map[uint64]int)
 	}
@@ -187,7 +187,7 @@ func (g *Group) proposeChange(c *pb.ConfChangeV2) {
 	g.callRaft(func() error { return g.node.ProposeConfChange(c) })
 	g.processReady()
 	// If etcd/raft refused the change, it has appended an empty entry at this index instead.
-	g.changeIndex = g.lastIndex
+	g.proposedChangeIndex = g.lastIndex
 }
 
 // applyChange applies a committed membership change.
@@ -204,8 +204,8 @@ func (g *Group) applyChange(e *pb.Entry) error {
 		}
 	}
 	var now *pb.ConfState
-	if added.rescued > 0 {
-		now = g.applyRescue(added.rescued)
+	if added.rescuedID > 0 {
+		now = g.applyRescue(added.rescuedID)
 	} else {
 		g.callRaft(func() error {
 			now = g.node.ApplyConfChange(&c)
@@ -267,7 +267,7 @@ func (g *Group) TransferLeadership(server string) error {
 		return fmt.Errorf("group %s: no server to transfer leadership to", g.name)
 	}
 	g.wake()
-	g.successor, g.transferTicks, g.transferRead = best, 2*electionTicks, g.readRequested
+	g.successor, g.transferTicks, g.lastReadBeforeTransfer = best, 2*electionTicks, g.lastReadRequested
 	g.scheduleWork()
 	g.transferWhenIdle()
 	return nil
@@ -275,7 +275,7 @@ func (g *Group) TransferLeadership(server string) error {
 
 // transferWhenIdle transfers leadership once no proposal and no earlier read index request is outstanding.
 func (g *Group) transferWhenIdle() {
-	if g.successor != 0 && g.leads && len(g.uncommitted) == 0 && g.readConfirmed >= g.transferRead {
+	if g.successor != 0 && g.leads && len(g.uncommitted) == 0 && g.lastReadConfirmed >= g.lastReadBeforeTransfer {
 		g.callRaft(func() error {
 			g.node.TransferLeader(g.successor)
 			return nil

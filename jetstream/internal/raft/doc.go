@@ -40,7 +40,7 @@
 //   - A member's ID is used once, on one disk. A server that may have lost state, because its disk is
 //     empty, damaged or restored from a backup, rejoins as a new member with a new ID. So does a server
 //     that was removed.
-//   - The log is compacted only up to the index that the state machine reports as on disk (NoteSynced).
+//   - The log is compacted only up to the index that the state machine reports as on disk (CompactLog).
 //   - A panic in etcd/raft ends only the affected group, with an error. So does a failure of a state
 //     machine; Restart opens the group again from the journal.
 //

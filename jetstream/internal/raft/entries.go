@@ -71,8 +71,8 @@ func (g *Group) processReady() {
 			ready = g.node.Ready()
 			return nil
 		})
-		g.noteLeader()
-		g.noteReadIndex(ready.ReadStates)
+		g.reportLeaderChange()
+		g.reportReadIndex(ready.ReadStates)
 		if n := len(ready.Entries); n > 0 {
 			g.lastIndex, g.idleTicks = ready.Entries[n-1].GetIndex(), 0
 		}
@@ -92,9 +92,9 @@ func (g *Group) processReady() {
 	}
 }
 
-// noteLeader reports a change of leader to the state machine, before the state machine gets any entry from the
+// reportLeaderChange reports a change of leader to the state machine, before the state machine gets any entry from the
 // new leader.
-func (g *Group) noteLeader() {
+func (g *Group) reportLeaderChange() {
 	st := g.node.BasicStatus()
 	if g.recovery != nil && st.RaftState == etcdraft.StateLeader {
 		// A recovering member campaigns only after enough other members have reported logs that are not ahead of its
@@ -110,9 +110,9 @@ func (g *Group) noteLeader() {
 	}
 	if g.leads || leader != g.leader {
 		g.leads, g.leader, g.leaderSince, g.uncommitted, g.uncommittedBytes, g.successor, g.transferTicks = false, leader, g.host.ticks, nil, 0, 0, 0
-		g.readConfirmed = g.readRequested
+		g.lastReadConfirmed = g.lastReadRequested
 		// Another leader may have overwritten the proposed membership change.
-		g.changeIndex = 0
+		g.proposedChangeIndex = 0
 		g.machine.Follow(leader)
 	}
 }
@@ -136,7 +136,7 @@ func (g *Group) writeLog(m *pb.Message) {
 		entries := make([]journal.Entry, len(m.GetEntries()))
 		for i, e := range m.GetEntries() {
 			if entries[i] = fromRaftEntry(e); e.GetType() != pb.EntryNormal {
-				g.memberChange = e.GetIndex()
+				g.unannouncedChangeIndex = e.GetIndex()
 			}
 		}
 		g.log.SetState(appendPersistentState(nil, &g.saved))
@@ -232,8 +232,8 @@ func (g *Group) applyEntry(e *pb.Entry) error {
 		g.machineIndex = index
 		return g.machine.Committed(index)
 	case index <= g.machineIndex:
-		if r, ok := g.machine.(Recaller); ok {
-			return r.Recall(index, e.GetData())
+		if r, ok := g.machine.(Replayer); ok {
+			return r.Replay(index, e.GetData())
 		}
 		return nil
 	}
@@ -276,7 +276,7 @@ func (g *Group) send(m *pb.Message) {
 // immediately. That is the case if followers serve reads, if the message commits a membership change, or if the
 // leader is still probing for the point where the follower's log diverges.
 func (g *Group) mustSendCommit(m *pb.Message) bool {
-	if r, ok := g.machine.(Reader); !ok || r.ServesReads() || g.memberChange > 0 && m.GetCommit() >= g.memberChange {
+	if r, ok := g.machine.(FollowerReader); !ok || r.ServesReads() || g.unannouncedChangeIndex > 0 && m.GetCommit() >= g.unannouncedChangeIndex {
 		return true
 	}
 	follows := false
@@ -286,9 +286,9 @@ func (g *Group) mustSendCommit(m *pb.Message) bool {
 	return !follows
 }
 
-// NoteSynced records that the state machine has everything up to index on disk, and compacts the log up to there as far
+// CompactLog records that the state machine has everything up to index on disk, and compacts the log up to there as far
 // as possible. A replica that needs compacted entries gets a snapshot instead.
-func (g *Group) NoteSynced(index uint64) error {
+func (g *Group) CompactLog(index uint64) error {
 	index = min(index, g.applied, g.compactableIndex())
 	if g.err != nil || index <= g.log.Base().Index || g.recovery != nil && g.recovery.resetPending {
 		return g.err

@@ -83,10 +83,10 @@ var errMalformedFrame = errors.New("frame is malformed")
 
 // journalPosition is the position of a server's journal: the disk ID, the ID of the server's current run, and the number of the
 // last durable record. See peer.go.
-type journalPosition struct{ disk, run, place uint64 }
+type journalPosition struct{ disk, run, seq uint64 }
 
 func appendJournalPosition(b []byte, m journalPosition) []byte {
-	for _, x := range [...]uint64{m.disk, m.run, m.place} {
+	for _, x := range [...]uint64{m.disk, m.run, m.seq} {
 		b = binary.LittleEndian.AppendUint64(b, x)
 	}
 	return b
@@ -101,12 +101,12 @@ func readJournalPosition(v *store.Varints) (m journalPosition) {
 
 // framePart is one message within a frame. Which fields are used depends on its kind.
 type framePart struct {
-	kind      partKind
-	group     string
-	to, from  uint64
-	message   *pb.Message  // for partMessage
-	at        journal.Mark // for partQuiesce, partSnapshotRequest, partSnapshot, partRecovering and partLogEnd
-	committed journal.Mark // for partRecovering: the last entry that the sender knows to be committed
+	kind        partKind
+	group       string
+	to, from    uint64
+	message     *pb.Message  // for partMessage
+	logPosition journal.Mark // for partQuiesce, partSnapshotRequest, partSnapshot, partRecovering and partLogEnd
+	committed   journal.Mark // for partRecovering: the last entry that the sender knows to be committed
 	// In a partRecovering, known means that the sender already accepts the receiver as its leader. In a partLogEnd,
 	// it means that the sender has the entry that the request reported as committed.
 	known   bool
@@ -128,9 +128,9 @@ func appendPart(b []byte, p *framePart) []byte {
 	case partMessage:
 		b = appendMessage(b, p.message)
 	case partQuiesce:
-		b = u(u(b, p.at.Term), p.at.Index)
+		b = u(u(b, p.logPosition.Term), p.logPosition.Index)
 	case partRecovering, partLogEnd:
-		b = u(u(b, p.at.Term), p.at.Index)
+		b = u(u(b, p.logPosition.Term), p.logPosition.Index)
 		if p.kind == partRecovering {
 			b = u(u(b, p.committed.Term), p.committed.Index)
 		}
@@ -139,9 +139,9 @@ func appendPart(b []byte, p *framePart) []byte {
 			b[len(b)-1] = 1
 		}
 	case partSnapshotRequest:
-		b = append(u(u(u(b, p.number), p.at.Index), uint64(len(p.data))), p.data...)
+		b = append(u(u(u(b, p.number), p.logPosition.Index), uint64(len(p.data))), p.data...)
 	case partSnapshot:
-		b = u(u(u(b, p.number), p.at.Index), p.at.Term)
+		b = u(u(u(b, p.number), p.logPosition.Index), p.logPosition.Term)
 		b = appendMembers(b, &p.members)
 		b = append(u(b, uint64(len(p.data))), p.data...)
 	case partRemoved, partLeftOut, partCheckMembership, partVerifyPosition, partPositionVerified:
@@ -168,19 +168,19 @@ func readPart(v *store.Varints) (p framePart, err error) {
 		}
 		return p, err
 	case partQuiesce:
-		p.at.Term, p.at.Index = v.Uint(), v.Uint()
+		p.logPosition.Term, p.logPosition.Index = v.Uint(), v.Uint()
 	case partRemoved, partLeftOut, partCheckMembership:
 	case partRecovering, partLogEnd:
-		p.at = journal.Mark{Term: v.Uint(), Index: v.Uint()}
+		p.logPosition = journal.Mark{Term: v.Uint(), Index: v.Uint()}
 		if p.kind == partRecovering {
 			p.committed = journal.Mark{Term: v.Uint(), Index: v.Uint()}
 		}
 		p.number, p.known = v.Uint(), v.Byte() != 0
 	case partSnapshotRequest:
-		p.number, p.at.Index = v.Uint(), v.Uint()
+		p.number, p.logPosition.Index = v.Uint(), v.Uint()
 		p.data = v.Bytes(v.Count(1))
 	case partSnapshot:
-		p.number, p.at = v.Uint(), journal.Mark{Index: v.Uint(), Term: v.Uint()}
+		p.number, p.logPosition = v.Uint(), journal.Mark{Index: v.Uint(), Term: v.Uint()}
 		if p.members, err = readMembers(v); err != nil {
 			return p, err
 		}

@@ -19,11 +19,11 @@ func FuzzFrame(f *testing.F) {
 		Entries: []*pb.Entry{toRaftEntry(&journal.Entry{Mark: journal.Mark{Index: 8, Term: 3}, Data: []byte("entry")})},
 	}
 	for _, p := range []framePart{
-		{kind: partVerifyPosition, mark: journalPosition{7, 8, 9}}, {kind: partQuiesce, group: "g", to: 1, from: 2, at: at}, {kind: partRemoved, group: "g", to: 1, from: 2},
-		{kind: partSnapshotRequest, group: "g", to: 1, from: 2, number: 1, at: journal.Mark{Index: 7}, data: []byte("ask")},
-		{kind: partRecovering, group: "g", to: 1, from: 2, at: at, committed: at, number: 3, known: true},
-		{kind: partLogEnd, group: "g", to: 1, from: 2, at: at, number: 3},
-		{kind: partSnapshot, group: "g", to: 1, from: 2, number: 1, at: at, members: m, data: []byte("state")},
+		{kind: partVerifyPosition, mark: journalPosition{7, 8, 9}}, {kind: partQuiesce, group: "g", to: 1, from: 2, logPosition: at}, {kind: partRemoved, group: "g", to: 1, from: 2},
+		{kind: partSnapshotRequest, group: "g", to: 1, from: 2, number: 1, logPosition: journal.Mark{Index: 7}, data: []byte("ask")},
+		{kind: partRecovering, group: "g", to: 1, from: 2, logPosition: at, committed: at, number: 3, known: true},
+		{kind: partLogEnd, group: "g", to: 1, from: 2, logPosition: at, number: 3},
+		{kind: partSnapshot, group: "g", to: 1, from: 2, number: 1, logPosition: at, members: m, data: []byte("state")},
 		{kind: partMessage, group: "g", to: 1, from: 2, message: app},
 	} {
 		f.Add(appendPart(nil, &p))

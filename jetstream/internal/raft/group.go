@@ -45,24 +45,24 @@ type Group struct {
 	deferredApplies []*pb.Message // committed entries to apply once the snapshot is installed
 
 	// Leadership.
-	leader           string // the leader's server, as last reported to the state machine
-	leaderSince      int    // the tick at which leader last changed
-	leads            bool
-	term             uint64
-	lastIndex        uint64 // the index of the last entry in the log
-	uncommitted      []int  // sizes of this leader's uncommitted entries
-	uncommittedBytes int
-	readRequested    uint64   // the number of the last read index request
-	readConfirmed    uint64   // the number of the last read index request that was confirmed or abandoned
-	wanted           []string // servers that should have a replica
-	observers        []string // servers that should follow without a vote
-	changeIndex      uint64   // index of the last membership change that this leader has proposed
-	// memberChange is the index of a membership change that followers may not yet know to be committed, or 0 if there
+	leader              string // the leader's server, as last reported to the state machine
+	leaderSince         int    // the tick at which leader last changed
+	leads               bool
+	term                uint64
+	lastIndex           uint64 // the index of the last entry in the log
+	uncommitted         []int  // sizes of this leader's uncommitted entries
+	uncommittedBytes    int
+	lastReadRequested   uint64   // the number of the last read index request
+	lastReadConfirmed   uint64   // the number of the last read index request that was confirmed or abandoned
+	desiredServers      []string // servers that should have a replica
+	desiredObservers    []string // servers that should follow without a vote
+	proposedChangeIndex uint64   // index of the last membership change that this leader has proposed
+	// unannouncedChangeIndex is the index of a membership change that followers may not yet know to be committed, or 0 if there
 	// is none.
-	memberChange  uint64
-	successor     uint64 // the target of a leadership transfer
-	transferTicks int    // ticks until the leadership transfer times out
-	transferRead  uint64 // the last read index request before the transfer
+	unannouncedChangeIndex uint64
+	successor              uint64 // the target of a leadership transfer
+	transferTicks          int    // ticks until the leadership transfer times out
+	lastReadBeforeTransfer uint64 // the last read index request before the transfer
 
 	learnerSeenAt map[uint64]int // by learner ID: the tick at which its last message arrived
 
@@ -121,10 +121,10 @@ type Progress struct {
 	Member
 	// Lag is the number of entries that the member has not acknowledged.
 	Lag uint64
-	// Silent is an upper bound on the time since the last frame from the member's server.
-	Silent time.Duration
-	// Gone is set while the member's server cannot be reached.
-	Gone bool
+	// SilentFor is an upper bound on the time since the last frame from the member's server.
+	SilentFor time.Duration
+	// Unreachable is set while the member's server cannot be reached.
+	Unreachable bool
 }
 
 // IsLearner reports whether the member is a learner, whose replica may still be incomplete.
@@ -137,12 +137,12 @@ func (g *Group) Progress() (list []Progress) {
 		if m.ID == g.id {
 			continue
 		}
-		c := Progress{Member: *m, Gone: !g.host.canReach(m)}
+		c := Progress{Member: *m, Unreachable: !g.host.canReach(m)}
 		if g.leads {
 			c.Lag = g.lastIndex - min(g.matchIndex(m.ID), g.lastIndex)
 		}
 		if m.Server != g.host.opt.Server {
-			c.Silent = time.Duration(g.host.peer(m.Server).silentTicks+1) * TickInterval
+			c.SilentFor = time.Duration(g.host.peer(m.Server).silentTicks+1) * TickInterval
 		}
 		list = append(list, c)
 	}

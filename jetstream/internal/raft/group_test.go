@@ -102,7 +102,7 @@ func TestKilledLeaderIsReplaced(t *testing.T) {
 	w.stop(first, false)
 	for _, s := range w.servers {
 		if s.host != nil {
-			s.host.NoteUnreachable(first.name) // its connections are closed
+			s.host.MarkUnreachable(first.name) // its connections are closed
 		}
 	}
 	ticks := w.tickUntil(t, "led again", func() bool { return w.leader(0) != nil })
@@ -157,7 +157,7 @@ func TestStaleSnapshotIsRejected(t *testing.T) {
 		before := s.machines[0].now
 		old := journal.Mark{Index: g.applied - 2, Term: g.log.Last().Term}
 		g.catchUp.needed = true // as during an install
-		g.receiveSnapshot(&framePart{from: g.catchUp.from, number: g.catchUp.number, at: old, members: g.members, data: make([]byte, 17)})
+		g.receiveSnapshot(&framePart{from: g.catchUp.from, number: g.catchUp.lastRequest, logPosition: old, members: g.members, data: make([]byte, 17)})
 		if s.machines[0].now != before {
 			t.Errorf("%s: it has %v, and was given a snapshot at entry %d", s.name, s.machines[0].now, old.Index)
 		}
@@ -180,17 +180,17 @@ func TestSyncedPlaceIsTold(t *testing.T) {
 	w.exchange(t)
 	before := s.host.opt.Journal.SyncedSeq() // the entry is behind that
 	w.tickUntil(t, "told", func() bool {
-		return s.host.self.place > before && !slices.ContainsFunc(w.servers[:3], func(o *server) bool {
+		return s.host.self.seq > before && !slices.ContainsFunc(w.servers[:3], func(o *server) bool {
 			return o != s && !slices.Contains(o.host.peerPositions, s.host.self)
 		})
 	})
-	told := s.host.self.place
+	told := s.host.self.seq
 	w.tickUntil(t, "quiesced again", w.settled)
 	for range 50 {
 		w.tickUntil(t, "a tick later", func() bool { s.host.Tick(); return true })
 	}
-	if s.host.self.place > told+2 {
-		t.Errorf("quiesced the place went on from %d to %d", told, s.host.self.place)
+	if s.host.self.seq > told+2 {
+		t.Errorf("quiesced the place went on from %d to %d", told, s.host.self.seq)
 	}
 }
 
@@ -217,7 +217,7 @@ func TestLeaderIsLostAfterChange(t *testing.T) {
 		}
 		w.tickUntil(t, "complete again", func() bool {
 			replicas := leader.host.Group(groupName(i)).Progress()
-			return len(replicas) == 2 && !slices.ContainsFunc(replicas, func(c Progress) bool { return c.IsLearner() || c.Gone || c.Lag > 0 })
+			return len(replicas) == 2 && !slices.ContainsFunc(replicas, func(c Progress) bool { return c.IsLearner() || c.Unreachable || c.Lag > 0 })
 		})
 		w.stop(leader, false)
 		w.tickUntil(t, "led by another server", func() bool { return w.leader(i) != nil })
@@ -291,12 +291,12 @@ func TestLargeBatchIsNotQuick(t *testing.T) {
 	}
 	w.tickUntil(t, "quiesced", w.settled)
 	h := w.leader(0).host
-	for _, size := range []int{100, 2 * quickBytes} {
+	for _, size := range []int{100, 2 * maxQuickBatchBytes} {
 		if err := h.Group(groupName(0)).Propose(func(uint64) []byte { return make([]byte, size) }); err != nil {
 			t.Fatal(err)
 		}
 		b := h.Work()
-		if want := size < quickBytes; b.IsQuick() != want {
+		if want := size < maxQuickBatchBytes; b.IsQuick() != want {
 			t.Errorf("IsQuick with an entry of %d bytes = %v, want %v", size, !want, want)
 		}
 		h.FinishWrite(b, b.Write())
@@ -566,11 +566,11 @@ func TestLogIsKeptForLaggingReplicas(t *testing.T) {
 		}
 	}
 	w.exchange(t)
-	if err := g.NoteSynced(g.applied); err != nil || g.applied != has+10 || g.log.Base().Index != has {
+	if err := g.CompactLog(g.applied); err != nil || g.applied != has+10 || g.log.Base().Index != has {
 		t.Fatalf("the log of %d entries begins behind %d, the replica has %d: %v", g.applied, g.log.Base().Index, has, err)
 	}
-	leader.host.NoteUnreachable(w.servers[slow].name)
-	if err := g.NoteSynced(g.applied); err != nil || g.log.Base().Index != g.applied {
+	leader.host.MarkUnreachable(w.servers[slow].name)
+	if err := g.CompactLog(g.applied); err != nil || g.log.Base().Index != g.applied {
 		t.Errorf("the log of %d entries begins behind %d: %v", g.applied, g.log.Base().Index, err)
 	}
 }

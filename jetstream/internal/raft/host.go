@@ -56,12 +56,12 @@ type Host struct {
 	runs                 []serverRun
 	peerPositions        []journalPosition // the last known journal positions of other servers, one per disk
 	peerPositionsChanged bool              // peerPositions has changes that are not in the journal yet
-	heardLog             *journal.Log
+	peerPositionsLog     *journal.Log
 	bootLog              *journal.Log
-	placeIsStale         bool // groups have written records beyond the position in self
+	selfSeqIsStale       bool // groups have written records beyond the position in self
 	lostPower            bool // the power may have failed after this server acknowledged unsynced entries
 
-	names        map[uint64]string // server names by disk ID; see NoteName
+	namesByDisk  map[uint64]string // server names by disk ID; see SetDiskName
 	namesChanged bool              // the groups have yet to apply a change of server names
 
 	groups  []*Group // sorted by name
@@ -82,9 +82,9 @@ type Batch struct {
 	journal *journal.Batch
 	groups  []*Group
 	replies []deferredReply
-	// restarted lists the groups whose logs this batch resets. They are reopened once the batch is written.
-	restarted []*Group
-	installs  []func() // each installs a snapshot part once the batch is written
+	// groupsToReopen lists the groups whose logs this batch resets. They are reopened once the batch is written.
+	groupsToReopen []*Group
+	installs       []func() // each installs a snapshot part once the batch is written
 }
 
 // deferredReply is a group's message that may be sent only after a batch is written.
@@ -97,17 +97,19 @@ type deferredReply struct {
 // can be tried again.
 func (b *Batch) Write() error { return b.journal.Write() }
 
-// quickBytes is the size up to which a batch counts as quick to write.
-const quickBytes = 256 << 10
+// maxQuickBatchBytes is the size up to which a batch counts as quick to write.
+const maxQuickBatchBytes = 256 << 10
 
 // IsQuick reports whether Write has little to write and does not wait for the disk. Any other batch is for
 // another goroutine: no group sends or acknowledges heartbeats while the host's own is busy.
-func (b *Batch) IsQuick() bool { return !b.journal.WaitsForDisk() && b.journal.Bytes() <= quickBytes }
+func (b *Batch) IsQuick() bool {
+	return !b.journal.WaitsForDisk() && b.journal.Bytes() <= maxQuickBatchBytes
+}
 
 // Open creates a Host on a journal, and writes a record that distinguishes this run of the server (from startup to
 // exit) from other runs. It does not open the groups that are in the journal; call Restart for each.
 func Open(opt Options) (*Host, error) {
-	h := &Host{opt: opt, staged: &Batch{}, names: make(map[uint64]string), lastSnapshotRequest: randomID() >> 32}
+	h := &Host{opt: opt, staged: &Batch{}, namesByDisk: make(map[uint64]string), lastSnapshotRequest: randomID() >> 32}
 	if err := h.startRun(); err != nil {
 		return nil, fmt.Errorf("open groups: %w", err)
 	}
@@ -116,11 +118,11 @@ func Open(opt Options) (*Host, error) {
 
 func (h *Host) startRun() error {
 	j := h.opt.Journal
-	own, err := j.Create(diskLog)
+	own, err := j.Create(diskLogName)
 	if err != nil {
 		return err
 	}
-	if h.heardLog, err = j.Create(heardLog); err != nil {
+	if h.peerPositionsLog, err = j.Create(peerPositionsLogName); err != nil {
 		return err
 	}
 	if err = h.beginRecovery(); err != nil {
@@ -130,11 +132,11 @@ func (h *Host) startRun() error {
 	if state := own.State(); len(state) > 0 {
 		err = h.readIdentity(state)
 	}
-	if err := errors.Join(err, h.readPeerPositions(h.heardLog.State())); err != nil {
+	if err := errors.Join(err, h.readPeerPositions(h.peerPositionsLog.State())); err != nil {
 		return err
 	}
-	h.self.run, h.self.place = randomID(), j.SyncedSeq()
-	h.runs = append(h.runs, serverRun{h.self.run, h.self.place})
+	h.self.run, h.self.seq = randomID(), j.SyncedSeq()
+	h.runs = append(h.runs, serverRun{h.self.run, h.self.seq})
 	h.runs = h.runs[max(0, len(h.runs)-maxRuns):]
 	if err := own.Compact(0, h.encodeIdentity()); err != nil {
 		return err
@@ -241,11 +243,11 @@ func (h *Host) Tick() {
 			p.unreachable = true
 			h.handleServerLost(p)
 		}
-		if !p.sent && len(p.out) == 0 {
+		if !p.sentThisTick && len(p.out) == 0 {
 			// An empty frame serves as a heartbeat between servers.
 			h.beginFrame(p)
 		}
-		p.sent, p.urgent = false, true
+		p.sentThisTick, p.mustFlush = false, true
 	}
 	for _, g := range slices.Clone(h.awake) {
 		g.tick()
@@ -272,7 +274,7 @@ func (h *Host) Receive(from string, frame []byte) error {
 	p := h.peer(from)
 	accepted := h.acceptRun(p, now)
 	if accepted {
-		h.noteFrameFrom(p, now)
+		h.markPeerAlive(p, now)
 		accepted = to == h.self.disk+h.self.run
 	}
 	for len(v.Rest) > 0 && h.err == nil {
@@ -296,8 +298,8 @@ func (h *Host) Receive(from string, frame []byte) error {
 	return nil
 }
 
-// noteFrameFrom records that a frame has arrived from p. now is the journal position in the frame's header.
-func (h *Host) noteFrameFrom(p *peer, now journalPosition) {
+// markPeerAlive records that a frame has arrived from p. now is the journal position in the frame's header.
+func (h *Host) markPeerAlive(p *peer, now journalPosition) {
 	p.silentTicks = 0
 	if p.run != now.run {
 		// The server is in a new run. Drop the unsent frame, which was meant for its previous run.
@@ -309,7 +311,7 @@ func (h *Host) noteFrameFrom(p *peer, now journalPosition) {
 		h.handleServerLost(p)
 	}
 	if before != now.disk {
-		h.noteRename(p)
+		h.applyRename(p)
 	}
 	if p.unreachable || before != now.disk {
 		h.handleServerBack(p)
@@ -334,7 +336,7 @@ func (h *Host) dispatch(p *peer, x *framePart) {
 	// that the old member was removed.
 	case g.id < x.to:
 		h.send(p, &framePart{kind: partCheckMembership, group: g.name, to: x.from, from: g.id})
-	case x.from < g.members.rescued && g.members.find(x.from) == nil:
+	case x.from < g.members.rescuedID && g.members.find(x.from) == nil:
 		// The sender was left out of a rescue, and addresses this member by its ID from before the rescue.
 		g.rejectFormerMember(p, x.from)
 	}
@@ -353,7 +355,7 @@ func (h *Host) Work() *Batch {
 		}
 	}
 	for _, p := range h.peers {
-		if p.urgent {
+		if p.mustFlush {
 			h.sendFrame(p)
 		}
 	}
@@ -371,7 +373,7 @@ func (h *Host) Work() *Batch {
 // FinishWrite records the result of writing a batch. An error ends all groups.
 func (h *Host) FinishWrite(b *Batch, err error) {
 	h.writing = nil
-	for _, g := range b.restarted {
+	for _, g := range b.groupsToReopen {
 		if errors.Is(g.err, errRescuing) {
 			g.err = nil
 		}
@@ -381,9 +383,9 @@ func (h *Host) FinishWrite(b *Batch, err error) {
 		return
 	}
 	h.opt.Journal.Finish(b.journal)
-	h.placeIsStale = h.placeIsStale || len(b.groups) > 0
-	if h.placeIsStale && b.journal.WaitsForDisk() { // writing only the marks of other servers is no progress worth announcing
-		h.self.place, h.placeIsStale = h.opt.Journal.SyncedSeq(), false
+	h.selfSeqIsStale = h.selfSeqIsStale || len(b.groups) > 0
+	if h.selfSeqIsStale && b.journal.WaitsForDisk() { // writing only the marks of other servers is no progress worth announcing
+		h.self.seq, h.selfSeqIsStale = h.opt.Journal.SyncedSeq(), false
 	}
 	for _, g := range b.groups {
 		if g.pendingBatch == b {
@@ -393,7 +395,7 @@ func (h *Host) FinishWrite(b *Batch, err error) {
 	for _, r := range b.replies {
 		r.group.deliverReply(r.message)
 	}
-	for _, g := range b.restarted {
+	for _, g := range b.groupsToReopen {
 		if g.err == nil {
 			g.reopenAfterReset()
 		}

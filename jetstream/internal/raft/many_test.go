@@ -84,7 +84,7 @@ func TestFailoverOfManyGroups(t *testing.T) {
 		c := newCrowd(t, groups)
 		c.stop(c.servers[0], false)
 		for _, s := range c.servers[1:] {
-			s.host.NoteUnreachable("N1") // its connections are closed
+			s.host.MarkUnreachable("N1") // its connections are closed
 		}
 		for ticks := 0; ; ticks++ {
 			c.exchange(t)
@@ -159,7 +159,7 @@ func TestReturningServerTakesLittleAtATime(t *testing.T) {
 		c.exchange(t)
 	}
 	for _, name := range c.names {
-		if g := c.findLeader(name); g.NoteSynced(g.applied) != nil || g.log.Base().Index != g.applied {
+		if g := c.findLeader(name); g.CompactLog(g.applied) != nil || g.log.Base().Index != g.applied {
 			t.Fatalf("the log of %s is not compacted", name)
 		}
 	}

@@ -40,10 +40,10 @@ const (
 // members is the membership of a group at one log index.
 type members struct {
 	highestID uint64 // the highest ID that a member ever had
-	// rescued is the ID of the member that continued alone in the last rescue, or 0 if the group was never rescued.
+	// rescuedID is the ID of the member that continued alone in the last rescue, or 0 if the group was never rescued.
 	// Members with lower IDs were left out of the group by that rescue.
-	rescued uint64
-	list    []Member
+	rescuedID uint64
+	list      []Member
 }
 
 var errMalformedMembers = errors.New("list of members is malformed")
@@ -56,8 +56,8 @@ const rescuedFlag = 64
 //	highest id | count | rescued id, if any | (id, server: length, bytes, disk: 8 bytes, role: 1 byte)...
 func appendMembers(b []byte, m *members) []byte {
 	u := binary.AppendUvarint
-	if b = u(b, m.highestID); m.rescued > 0 {
-		b = u(u(b, uint64(len(m.list))+rescuedFlag), m.rescued)
+	if b = u(b, m.highestID); m.rescuedID > 0 {
+		b = u(u(b, uint64(len(m.list))+rescuedFlag), m.rescuedID)
 	} else {
 		b = u(b, uint64(len(m.list)))
 	}
@@ -75,9 +75,9 @@ func readMembers(v *store.Varints) (m members, err error) {
 	n := v.Uint()
 	if n >= rescuedFlag {
 		n -= rescuedFlag
-		m.rescued = v.Uint()
+		m.rescuedID = v.Uint()
 	}
-	if v.Bad || n > maxMembers || m.rescued > m.highestID {
+	if v.Bad || n > maxMembers || m.rescuedID > m.highestID {
 		return m, errMalformedMembers
 	}
 	for range n {
@@ -159,7 +159,7 @@ func (m *members) confState() *pb.ConfState {
 // withChange returns the membership after a change. The argument c gives the resulting roles, and the argument added
 // gives the servers and disks of any new members.
 func (m *members) withChange(c *pb.ConfState, added *members) (members, error) {
-	n := members{highestID: max(m.highestID, added.highestID), rescued: max(m.rescued, added.rescued)}
+	n := members{highestID: max(m.highestID, added.highestID), rescuedID: max(m.rescuedID, added.rescuedID)}
 	for _, set := range []struct {
 		ids  []uint64
 		role Role

@@ -10,10 +10,10 @@ import (
 // promoted, and they remain members only while they can be reached. A server must not be passed to both SetDesiredObservers
 // and SetDesiredServers.
 func (g *Group) SetDesiredObservers(servers []string) {
-	if slices.Equal(g.observers, servers) {
+	if slices.Equal(g.desiredObservers, servers) {
 		return
 	}
-	g.observers = slices.Clone(servers)
+	g.desiredObservers = slices.Clone(servers)
 	g.wake()
 	g.scheduleWork()
 }
@@ -21,13 +21,13 @@ func (g *Group) SetDesiredObservers(servers []string) {
 // isObserver reports whether a member is a reachable observer, and so stays in the group although it is not wanted as
 // a voter.
 func (g *Group) isObserver(m *Member) bool {
-	return slices.Contains(g.observers, m.Server) && g.host.canReach(m)
+	return slices.Contains(g.desiredObservers, m.Server) && g.host.canReach(m)
 }
 
 // advanceObservers proposes to add one missing observer, or to demote one voter to an observer, and reports whether
 // it proposed a change. The leader never demotes itself; the next leader does that.
 func (g *Group) advanceObservers() bool {
-	for _, server := range g.observers {
+	for _, server := range g.desiredObservers {
 		disk, here := g.host.diskOf(server)
 		switch m := g.members.findOnDisk(server, disk); {
 		case !here:

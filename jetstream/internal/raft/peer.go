@@ -31,8 +31,8 @@ import (
 var ErrJournalReverted = errors.New("journal has less than other servers have heard of it")
 
 const (
-	diskLog  = "$disk"  // the log that stores this journal's disk ID and runs
-	heardLog = "$heard" // the log that stores the journal positions of other servers
+	diskLogName          = "$disk"  // the log that stores this journal's disk ID and runs
+	peerPositionsLogName = "$heard" // the log that stores the journal positions of other servers
 
 	// maxRuns limits how many runs of this server are remembered, and maxPeerPositions how many disks of other servers. A
 	// position in a run that is no longer remembered is treated as lost, which errs on the safe side.
@@ -42,25 +42,25 @@ const (
 
 // serverRun is one run of this server, from startup to exit: its random ID, and the journal's record number at which it
 // began.
-type serverRun struct{ id, place uint64 }
+type serverRun struct{ id, startSeq uint64 }
 
 // peer is another server.
 type peer struct {
-	name        string
-	disk        uint64 // the ID of the server's current disk, 0 if unknown
-	run         uint64 // the ID of the server's last accepted run
-	out         []byte // the frame that is being filled
-	urgent      bool   // the next call of Work must send the frame in out
-	sent        bool   // a frame was sent since the last tick
-	silentTicks int    // ticks since the last frame from the server
-	unreachable bool
+	name         string
+	disk         uint64 // the ID of the server's current disk, 0 if unknown
+	run          uint64 // the ID of the server's last accepted run
+	out          []byte // the frame that is being filled
+	mustFlush    bool   // the next call of Work must send the frame in out
+	sentThisTick bool   // a frame was sent since the last tick
+	silentTicks  int    // ticks since the last frame from the server
+	unreachable  bool
 }
 
-// encodeIdentity encodes the state that is stored in diskLog: disk | (run id, first record number)...; 8 bytes each.
+// encodeIdentity encodes the state that is stored in diskLogName: disk | (run id, first record number)...; 8 bytes each.
 func (h *Host) encodeIdentity() []byte {
 	b := binary.LittleEndian.AppendUint64(nil, h.self.disk)
 	for _, r := range h.runs {
-		b = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, r.id), r.place)
+		b = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, r.id), r.startSeq)
 	}
 	return b
 }
@@ -87,11 +87,11 @@ func (h *Host) containsPosition(m journalPosition) bool {
 	if i < 0 {
 		return false
 	}
-	end := h.self.place
+	end := h.self.seq
 	if i+1 < len(h.runs) {
-		end = h.runs[i+1].place
+		end = h.runs[i+1].startSeq
 	}
-	return m.place <= end
+	return m.seq <= end
 }
 
 // acceptRun reports whether to accept a frame from p, given the journal position in the frame's header. If the run is
@@ -105,10 +105,10 @@ func (h *Host) acceptRun(p *peer, now journalPosition) bool {
 		}
 		h.peerPositions = append(h.peerPositions, now)
 		h.peerPositionsChanged = true
-	case h.peerPositions[i].run != now.run || h.peerPositions[i].place > now.place:
+	case h.peerPositions[i].run != now.run || h.peerPositions[i].seq > now.seq:
 		h.send(p, &framePart{kind: partVerifyPosition, mark: h.peerPositions[i]})
 		return false
-	case h.peerPositions[i].place < now.place:
+	case h.peerPositions[i].seq < now.seq:
 		h.peerPositions[i] = now
 		h.peerPositionsChanged = true
 	}
@@ -139,7 +139,7 @@ func (h *Host) writePeerPositions() {
 	for _, m := range h.peerPositions {
 		b = appendJournalPosition(b, m)
 	}
-	if err := h.heardLog.Compact(0, b); err != nil {
+	if err := h.peerPositionsLog.Compact(0, b); err != nil {
 		h.fail(err)
 	}
 }
@@ -176,7 +176,7 @@ func (h *Host) addPeers(m *members) {
 
 // send adds a part to the outgoing frame for a server, and makes the next call of Work send that frame.
 func (h *Host) send(p *peer, x *framePart) {
-	p.urgent = true
+	p.mustFlush = true
 	h.sendLater(p, x)
 }
 
@@ -202,10 +202,10 @@ func (h *Host) sendFrame(p *peer) {
 	if len(p.out) == 0 {
 		return
 	}
-	binary.LittleEndian.PutUint64(p.out[frameHeaderBytes-16:], h.self.place)
+	binary.LittleEndian.PutUint64(p.out[frameHeaderBytes-16:], h.self.seq)
 	binary.LittleEndian.PutUint64(p.out[frameHeaderBytes-8:], p.disk+p.run)
 	h.opt.Transport.Send(p.name, p.out)
-	if p.out, p.sent, p.urgent = p.out[:0], true, false; cap(p.out) > MaxReusedFrameBytes {
+	if p.out, p.sentThisTick, p.mustFlush = p.out[:0], true, false; cap(p.out) > MaxReusedFrameBytes {
 		p.out = nil
 	}
 }
@@ -229,9 +229,9 @@ func (h *Host) handleServerBack(p *peer) {
 	}
 }
 
-// NoteUnreachable records that a server cannot be reached: its connection is closed, and it accepts no new connection.
+// MarkUnreachable records that a server cannot be reached: its connection is closed, and it accepts no new connection.
 // Without this call the host notices the loss only after unreachableTicks.
-func (h *Host) NoteUnreachable(server string) {
+func (h *Host) MarkUnreachable(server string) {
 	if server == h.opt.Server {
 		return
 	}

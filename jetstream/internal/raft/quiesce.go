@@ -48,14 +48,14 @@ func (g *Group) tickLeader() {
 	if g.leads {
 		g.leaveJointConfig()
 	}
-	if g.applied >= g.memberChange {
-		g.memberChange = 0
+	if g.applied >= g.unannouncedChangeIndex {
+		g.unannouncedChangeIndex = 0
 	}
 	if g.mayQuiesce() {
 		for i := range g.members.list {
 			m := &g.members.list[i]
 			if p := g.findPeer(m.ID); p != nil && m.ID != g.id {
-				g.host.send(p, &framePart{kind: partQuiesce, group: g.name, to: m.ID, from: g.id, at: g.log.Last()})
+				g.host.send(p, &framePart{kind: partQuiesce, group: g.name, to: m.ID, from: g.id, logPosition: g.log.Last()})
 			}
 		}
 		g.quiesce()
@@ -83,7 +83,7 @@ func (g *Group) tickTransfer() {
 // mayQuiesce reports whether the leader may quiesce the group: the group is idle, a majority is reachable, and every
 // reachable member has all entries.
 func (g *Group) mayQuiesce() bool {
-	if !g.leads || g.idleTicks < quiesceTicks || len(g.uncommitted) > 0 || g.readConfirmed < g.readRequested || g.applied != g.lastIndex || g.members.isJoint() || g.transferTicks != 0 {
+	if !g.leads || g.idleTicks < quiesceTicks || len(g.uncommitted) > 0 || g.lastReadConfirmed < g.lastReadRequested || g.applied != g.lastIndex || g.members.isJoint() || g.transferTicks != 0 {
 		return false
 	}
 	equal, voters, living := true, 0, 0
@@ -131,7 +131,7 @@ func (g *Group) quiesce() {
 // applied all of the leader's entries.
 func (g *Group) quiesceWithLeader(x *framePart) {
 	st := g.node.BasicStatus()
-	if st.Lead == x.from && st.GetTerm() == x.at.Term && st.GetCommit() == x.at.Index && g.applied == x.at.Index && g.log.Last() == x.at &&
+	if st.Lead == x.from && st.GetTerm() == x.logPosition.Term && st.GetCommit() == x.logPosition.Index && g.applied == x.logPosition.Index && g.log.Last() == x.logPosition &&
 		!g.catchUp.needed && g.recovery == nil && !g.quiesced {
 		g.quiesce()
 	}
@@ -160,7 +160,7 @@ func (g *Group) wakeFollowers() {
 
 // hasServer reports whether a server is a member of the group, or should become one according to SetDesiredServers.
 func (g *Group) hasServer(server string) bool {
-	return slices.Contains(g.wanted, server) || slices.ContainsFunc(g.members.list, func(m Member) bool { return m.Server == server })
+	return slices.Contains(g.desiredServers, server) || slices.ContainsFunc(g.members.list, func(m Member) bool { return m.Server == server })
 }
 
 // handleServerLost wakes the group when one of its servers becomes unreachable or restarts, and starts an election if
@@ -220,7 +220,7 @@ func (g *Group) receivePart(p *peer, x *framePart) {
 		// The sender was added by a membership change that this replica has not applied yet.
 		g.newcomer = Member{ID: x.from, Server: p.name, Disk: p.disk}
 	} else if g.leads && m.Role&Learner != 0 {
-		g.noteLearner(m.ID)
+		g.markLearnerSeen(m.ID)
 	}
 	switch x.kind {
 	case partMessage:
@@ -241,7 +241,7 @@ func (g *Group) receivePart(p *peer, x *framePart) {
 		g.receiveLogEnd(x)
 	case partSnapshotRequest:
 		g.wake()
-		g.sendSnapshot(snapshotRequest{from: p, part: *x, until: g.host.ticks + snapshotTimeoutTicks}, g.applied)
+		g.sendSnapshot(snapshotRequest{from: p, part: *x, deadlineTick: g.host.ticks + snapshotTimeoutTicks}, g.applied)
 	case partSnapshot:
 		g.receiveSnapshot(x)
 	case partLeftOut:

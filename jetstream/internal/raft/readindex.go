@@ -22,22 +22,22 @@ func (g *Group) ReadIndex() (request uint64, err error) {
 		return 0, nil
 	}
 	g.wake()
-	g.readRequested++
+	g.lastReadRequested++
 	g.callRaft(func() error {
-		g.node.ReadIndex(binary.LittleEndian.AppendUint64(nil, g.readRequested))
+		g.node.ReadIndex(binary.LittleEndian.AppendUint64(nil, g.lastReadRequested))
 		return nil
 	})
 	g.scheduleWork()
-	return g.readRequested, g.err
+	return g.lastReadRequested, g.err
 }
 
-// noteReadIndex notifies the state machine of the latest read index request that a majority has confirmed.
-func (g *Group) noteReadIndex(states []etcdraft.ReadState) {
+// reportReadIndex notifies the state machine of the latest read index request that a majority has confirmed.
+func (g *Group) reportReadIndex(states []etcdraft.ReadState) {
 	if len(states) == 0 || !g.leads {
 		return
 	}
-	g.readConfirmed = binary.LittleEndian.Uint64(states[len(states)-1].RequestCtx)
+	g.lastReadConfirmed = binary.LittleEndian.Uint64(states[len(states)-1].RequestCtx)
 	if c, ok := g.machine.(ReadIndexer); ok {
-		c.ReadIndexConfirmed(g.readConfirmed)
+		c.ReadIndexConfirmed(g.lastReadConfirmed)
 	}
 }

@@ -29,7 +29,7 @@ import (
 //     different entry at the same index. It then gets a snapshot from its leader instead.
 
 const (
-	bootLog = "$boot" // the log that stores Options.Boot while the journal may have unsynced entries
+	bootLogName = "$boot" // the log that stores Options.Boot while the journal may have unsynced entries
 
 	recoveryTicks        = 2   // between two partRecovering requests
 	logEndTicks          = 30  // how long a partLogEnd response stays valid
@@ -51,15 +51,15 @@ type recovery struct {
 
 // logEnd is the last log position that another member has reported.
 type logEnd struct {
-	last journal.Mark
-	at   int // the value of recovery.ticks when the report arrived
+	last       journal.Mark
+	receivedAt int // the value of recovery.ticks when the report arrived
 }
 
 // beginRecovery marks all groups in the journal as recovering if the power may have failed since the last run. It
 // also records whether this run may leave entries unsynced, so that the next startup knows to check for a power
 // failure.
 func (h *Host) beginRecovery() (err error) {
-	if h.bootLog, err = h.opt.Journal.Create(bootLog); err != nil {
+	if h.bootLog, err = h.opt.Journal.Create(bootLogName); err != nil {
 		return err
 	}
 	boot := binary.LittleEndian.AppendUint64(nil, h.opt.Boot)
@@ -92,9 +92,9 @@ func (h *Host) beginRecovery() (err error) {
 // been lost.
 func (h *Host) MayHaveLostEntries() bool { return h.lostPower }
 
-// End records that this run of the server has ended cleanly, with everything on disk. No method may
+// EndRun records that this run of the server has ended cleanly, with everything on disk. No method may
 // be called afterwards.
-func (h *Host) End() error {
+func (h *Host) EndRun() error {
 	if h.err != nil || h.writing != nil || len(h.bootLog.State()) == 0 {
 		return nil
 	}
@@ -132,8 +132,8 @@ func (g *Group) lastMark() journal.Mark {
 	case g.catchUp.needed:
 		// A member that needs a snapshot cannot lead, so it reports an empty log.
 		return journal.Mark{}
-	case g.recovery != nil && g.catchUp.done && g.catchUp.at.Index > last.Index:
-		return g.catchUp.at
+	case g.recovery != nil && g.catchUp.done && g.catchUp.position.Index > last.Index:
+		return g.catchUp.position
 	case g.recovery != nil && g.machineIndex > last.Index:
 		return journal.Mark{Index: g.machineIndex, Term: last.Term}
 	}
@@ -157,7 +157,7 @@ func (g *Group) tickRecovery() {
 		g.endRecovery()
 		return
 	}
-	if d.leader != 0 && d.logEnds[d.leader].at+logEndTicks < d.ticks {
+	if d.leader != 0 && d.logEnds[d.leader].receivedAt+logEndTicks < d.ticks {
 		d.leader, d.term = 0, 0
 	}
 	if d.ticks%recoveryTicks == 1 {
@@ -206,7 +206,7 @@ func (g *Group) requestLogEnd(id uint64) {
 		committed.Term = last.Term
 	}
 	g.host.send(p, &framePart{
-		kind: partRecovering, group: g.name, to: id, from: g.id, at: g.lastMark(), committed: committed, number: g.recovery.termAtFailure, known: g.recovery.leader == id,
+		kind: partRecovering, group: g.name, to: id, from: g.id, logPosition: g.lastMark(), committed: committed, number: g.recovery.termAtFailure, known: g.recovery.leader == id,
 	})
 }
 
@@ -236,7 +236,7 @@ func (g *Group) findLongestLog() (best journal.Mark, ok bool) {
 			}
 			all++
 			w, known := d.logEnds[m.ID]
-			if known = known && w.at+logEndTicks >= d.ticks; known && isBehind(best, w.last) {
+			if known = known && w.receivedAt+logEndTicks >= d.ticks; known && isBehind(best, w.last) {
 				best = w.last
 			}
 			if known || m.ID == g.id {
@@ -284,7 +284,7 @@ func (g *Group) acceptsWhileRecovering(m *pb.Message) bool {
 // serveRecovery responds to a recovering member's partRecovering with the last position of this member's log, and
 // with whether this member leads.
 func (g *Group) serveRecovery(p *peer, x *framePart) {
-	w := &framePart{kind: partLogEnd, group: g.name, to: x.from, from: g.id, at: g.lastMark()}
+	w := &framePart{kind: partLogEnd, group: g.name, to: x.from, from: g.id, logPosition: g.lastMark()}
 	st := g.node.BasicStatus()
 	if st.RaftState == etcdraft.StateLeader {
 		// The leader need not reset its progress if it has already done so, or if its term began after the member's
@@ -340,7 +340,7 @@ func (g *Group) receiveLogEnd(x *framePart) {
 	if d == nil || d.resetPending {
 		return
 	}
-	d.logEnds[x.from] = logEnd{x.at, d.ticks}
+	d.logEnds[x.from] = logEnd{x.logPosition, d.ticks}
 	switch {
 	case x.number == 0 || x.number < g.node.BasicStatus().GetTerm():
 		if d.leader == x.from {
@@ -357,7 +357,7 @@ func (g *Group) receiveLogEnd(x *framePart) {
 		// Empty the log. No leader's log reaches back to index 0, so the leader will send a snapshot.
 		g.restartLog(journal.Mark{}, 0)
 	default:
-		d.leader, d.term, d.targetIndex = x.from, x.number, x.at.Index
+		d.leader, d.term, d.targetIndex = x.from, x.number, x.logPosition.Index
 	}
 }
 
@@ -369,7 +369,7 @@ func (g *Group) restartLog(at journal.Mark, installed uint64) {
 		g.end(fmt.Errorf("group %s: %w", g.name, err))
 		return
 	}
-	g.host.staged.restarted = append(g.host.staged.restarted, g)
+	g.host.staged.groupsToReopen = append(g.host.staged.groupsToReopen, g)
 	g.pendingBatch = g.host.staged
 }
 

@@ -11,24 +11,24 @@ func (h *Host) DiskOf(server string) (disk uint64, ok bool) { return h.diskOf(se
 // that has been renamed.
 func (h *Host) AddPeer(server string) { h.peer(server) }
 
-// NoteName records the name that a disk had last. The logs keep the name under which a member was added, so a
+// SetDiskName records the name that a disk had last. The logs keep the name under which a member was added, so a
 // host that has restarted cannot otherwise know the name of a renamed member that is offline or lost. The groups
 // use it from the next tick on, unless a frame shows the disk under another name.
-func (h *Host) NoteName(disk uint64, server string) {
-	if h.names[disk] != server {
-		h.names[disk], h.namesChanged = server, true
+func (h *Host) SetDiskName(disk uint64, server string) {
+	if h.namesByDisk[disk] != server {
+		h.namesByDisk[disk], h.namesChanged = server, true
 	}
 }
 
-// noteRename is called when a peer first reports a disk ID. If that disk was known under another server name,
-// noteRename updates the name in all groups.
-func (h *Host) noteRename(p *peer) {
+// applyRename is called when a peer first reports a disk ID. If that disk was known under another server name,
+// applyRename updates the name in all groups.
+func (h *Host) applyRename(p *peer) {
 	for _, former := range h.peers {
 		if former != p && former.disk == p.disk {
 			former.disk, former.unreachable = 0, true
 		}
 	}
-	h.names[p.disk] = p.name
+	h.namesByDisk[p.disk] = p.name
 	h.renameMembers()
 }
 
@@ -64,5 +64,5 @@ func (h *Host) serverOf(disk uint64) string {
 			return p.name
 		}
 	}
-	return h.names[disk]
+	return h.namesByDisk[disk]
 }

@@ -50,7 +50,7 @@ func (h *Host) Rescue(name string) error {
 		return fmt.Errorf("group %s has no numbers left for members", name)
 	}
 	self := Member{ID: id, Server: h.opt.Server, Disk: h.self.disk, Role: Voter}
-	data, err := proto.Marshal(&pb.ConfChangeV2{Context: appendMembers(nil, &members{highestID: id, rescued: id, list: []Member{self}})})
+	data, err := proto.Marshal(&pb.ConfChangeV2{Context: appendMembers(nil, &members{highestID: id, rescuedID: id, list: []Member{self}})})
 	if err != nil {
 		return fmt.Errorf("rescue group %s: %w", name, err)
 	}
@@ -63,7 +63,7 @@ func (h *Host) Rescue(name string) error {
 	}
 	// Setting g.err suspends the group until the rescue entry is written.
 	g.err, g.saved = errRescuing, s
-	h.staged.restarted = append(h.staged.restarted, g)
+	h.staged.groupsToReopen = append(h.staged.groupsToReopen, g)
 	return nil
 }
 
@@ -100,7 +100,7 @@ func (g *Group) mayHaveMoreVoters() bool {
 }
 
 // WasRescued reports whether the group has ever been rescued.
-func (g *Group) WasRescued() bool { return g.members.rescued > 0 }
+func (g *Group) WasRescued() bool { return g.members.rescuedID > 0 }
 
 // checkRescue returns an error if this member must not rescue the group.
 func (g *Group) checkRescue() error {
@@ -159,7 +159,7 @@ func (g *Group) reopenAfterReset() {
 	h := g.host
 	h.groups = slices.DeleteFunc(h.groups, func(x *Group) bool { return x == g })
 	h.awake = slices.DeleteFunc(h.awake, func(x *Group) bool { return x == g })
-	*g = Group{host: h, name: g.name, id: g.saved.id, machine: g.machine, log: g.log, saved: g.saved, machineIndex: g.machineIndex, wanted: g.wanted, dirty: g.dirty}
+	*g = Group{host: h, name: g.name, id: g.saved.id, machine: g.machine, log: g.log, saved: g.saved, machineIndex: g.machineIndex, desiredServers: g.desiredServers, dirty: g.dirty}
 	if err := g.start(); err != nil {
 		g.machine.End(err)
 	}
@@ -190,7 +190,7 @@ func (g *Group) applyRescue(alone uint64) (now *pb.ConfState) {
 // removed or left out of a rescue.
 func (g *Group) rejectFormerMember(p *peer, from uint64) {
 	kind := partRemoved
-	if from < g.members.rescued {
+	if from < g.members.rescuedID {
 		kind = partLeftOut
 	}
 	g.host.send(p, &framePart{kind: kind, group: g.name, to: from, from: g.id})

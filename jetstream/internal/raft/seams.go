@@ -38,10 +38,10 @@ type StateMachine interface {
 	End(err error)
 }
 
-// Recaller is a state machine with extra state that is not saved along with its applied index, and so has to be
+// Replayer is a state machine with extra state that is not saved along with its applied index, and so has to be
 // rebuilt from the log. After a restart, it is passed each already applied entry that is still in the log.
-type Recaller interface {
-	Recall(index uint64, entry []byte) error
+type Replayer interface {
+	Replay(index uint64, entry []byte) error
 }
 
 // Transferrer is a state machine that needs to propose pending changes before leadership is transferred.
@@ -61,8 +61,8 @@ type ReadIndexer interface {
 	ReadIndexConfirmed(request uint64)
 }
 
-// Listener is a state machine with its own goroutine, for which its group has queued work.
-type Listener interface {
+// AsyncMachine is a state machine with its own goroutine, for which its group has queued work.
+type AsyncMachine interface {
 	// Work does the queued work on the calling goroutine, provided that there is not much of it and no other
 	// goroutine is already doing it.
 	Work()
@@ -70,10 +70,10 @@ type Listener interface {
 	Notify()
 }
 
-// Reader is a state machine whose followers may serve reads. While ServesReads is false, the leader sends followers a
+// FollowerReader is a state machine whose followers may serve reads. While ServesReads is false, the leader sends followers a
 // new commit index only with the next entry or after a tick, which saves a third of the messages between servers. If
 // a state machine does not implement this interface, the commit index is always sent immediately.
-type Reader interface {
+type FollowerReader interface {
 	// ServesReads reports whether followers currently serve reads. Any goroutine may call it.
 	ServesReads() bool
 }

@@ -321,9 +321,9 @@ func (w *world) marks(disk *vfs.Mem) (*Host, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &Host{self: journalPosition{place: j.SyncedSeq()}}
-	own, oerr := j.Create(diskLog)
-	others, herr := j.Create(heardLog)
+	h := &Host{self: journalPosition{seq: j.SyncedSeq()}}
+	own, oerr := j.Create(diskLogName)
+	others, herr := j.Create(peerPositionsLogName)
 	if err := errors.Join(oerr, herr); err != nil {
 		return nil, err
 	}
@@ -460,7 +460,7 @@ func (w *world) sync(s *server) error {
 			m.onDisk = m.now
 		}
 		if w.rng.IntN(2) == 0 {
-			if err := g.NoteSynced(m.now.applied); err != nil {
+			if err := g.CompactLog(m.now.applied); err != nil {
 				return err
 			}
 		}
@@ -550,7 +550,7 @@ func (w *world) injectFault(n int) error {
 			return nil // what the others have is all that there is
 		}
 		if w.forgets && w.rng.IntN(3) == 0 { // it shuts down cleanly first
-			if err := s.host.End(); err != nil {
+			if err := s.host.EndRun(); err != nil {
 				return err
 			}
 		}
@@ -591,7 +591,7 @@ func (w *world) injectFault(n int) error {
 			_ = g.TransferLeadership("") // without a successor it keeps leading
 		}
 	case k < 94:
-		s.host.NoteUnreachable(w.servers[w.rng.IntN(simServers)].name)
+		s.host.MarkUnreachable(w.servers[w.rng.IntN(simServers)].name)
 	}
 	return nil
 }
@@ -614,7 +614,7 @@ func (w *world) tell() {
 			if s.host == nil {
 				continue
 			}
-			if g := s.host.Group(groupName(i)); g != nil && !slices.Equal(g.wanted, w.wants[i]) {
+			if g := s.host.Group(groupName(i)); g != nil && !slices.Equal(g.desiredServers, w.wants[i]) {
 				g.SetDesiredServers(w.wants[i])
 			}
 		}
@@ -660,7 +660,7 @@ func (w *world) String() string {
 			st := g.node.Status()
 			fmt.Fprintf(&b, "\n%s %s: member %d, %v, term %d, leader %d, leads %v, quiesced %v; log %d to %d, commit %d, applied %d, state machine %d; want %v, members %v; %+v; recovery %+v",
 				s.name, g.name, g.id, st.RaftState, st.GetTerm(), st.Lead, g.leads, g.quiesced, g.log.Base().Index, g.lastIndex, st.GetCommit(), g.applied,
-				g.machineIndex, g.wanted, g.members.list, g.catchUp, g.recovery)
+				g.machineIndex, g.desiredServers, g.members.list, g.catchUp, g.recovery)
 		}
 	}
 	return b.String()

@@ -10,29 +10,29 @@ import (
 
 // Status is a member's view of its group, for monitoring.
 type Status struct {
-	State      string // LEADER, FOLLOWER or CANDIDATE
-	Term       uint64
-	Vote       string        // the server that this member voted for in the current term
-	Leader     string        // "" if none is known
-	Led        time.Duration // time since Leader last changed
-	EverLed    bool
-	Committed  uint64
-	Applied    uint64
-	First      uint64       // the first index in this member's log
-	Last       journal.Mark // the last entry in this member's log
-	CatchingUp bool
-	Voters     int
-	Changing   bool       // a membership change is in progress
-	Stuck      bool       // there is no leader, and too many members are lost to elect one
-	Progress   []Progress // the progress of the other members
+	State           string // LEADER, FOLLOWER or CANDIDATE
+	Term            uint64
+	Vote            string        // the server that this member voted for in the current term
+	Leader          string        // "" if none is known
+	LeaderAge       time.Duration // time since Leader last changed
+	EverHadLeader   bool
+	Committed       uint64
+	Applied         uint64
+	FirstIndex      uint64       // the first index in this member's log
+	Last            journal.Mark // the last entry in this member's log
+	CatchingUp      bool
+	Voters          int
+	ChangingMembers bool       // a membership change is in progress
+	LacksMajority   bool       // there is no leader, and too many members are lost to elect one
+	Progress        []Progress // the progress of the other members
 }
 
 // Status returns this member's view of the group.
 func (g *Group) Status() Status {
 	st := g.node.BasicStatus()
 	s := Status{
-		State: "FOLLOWER", Term: st.GetTerm(), Leader: g.leader, EverLed: g.log.Last().Term > 1 || g.leader != "", Led: time.Duration(g.host.ticks-g.leaderSince) * TickInterval,
-		Committed: st.GetCommit(), Applied: g.applied, First: g.log.Base().Index + 1, Last: g.log.Last(), CatchingUp: g.catchUp.needed, Voters: g.members.countVoters(), Changing: g.members.isJoint(), Stuck: g.leader == "" && g.lacksMajority(), Progress: g.Progress(),
+		State: "FOLLOWER", Term: st.GetTerm(), Leader: g.leader, EverHadLeader: g.log.Last().Term > 1 || g.leader != "", LeaderAge: time.Duration(g.host.ticks-g.leaderSince) * TickInterval,
+		Committed: st.GetCommit(), Applied: g.applied, FirstIndex: g.log.Base().Index + 1, Last: g.log.Last(), CatchingUp: g.catchUp.needed, Voters: g.members.countVoters(), ChangingMembers: g.members.isJoint(), LacksMajority: g.leader == "" && g.lacksMajority(), Progress: g.Progress(),
 	}
 	switch st.RaftState {
 	case etcdraft.StateLeader:

@@ -63,7 +63,7 @@ type accountWork struct {
 	changeQueued      bool // the queue contains a stream that was queued by Add rather than Retry
 	hasGoroutine      bool // a goroutine is running for the account
 	reconcilingChange bool // the goroutine is reconciling a stream that was queued by Add
-	pending           map[string]Status
+	outOfSync         map[string]Status
 	delay             time.Duration
 	timer             *time.Timer // the retry timer; nil if no retry is scheduled
 }
@@ -91,7 +91,7 @@ func (l *Loop) Stop() {
 // Add queues a stream whose assignment or local state has changed.
 func (l *Loop) Add(k meta.Key) { l.enqueue(k, true) }
 
-// Retry queues a stream that is not known to have changed. Unlike Add, it does not affect the result of IsSettled.
+// Retry queues a stream that is not known to have changed. Unlike Add, it does not affect the result of IsCaughtUp.
 func (l *Loop) Retry(k meta.Key) { l.enqueue(k, false) }
 
 func (l *Loop) enqueue(k meta.Key, changed bool) {
@@ -102,7 +102,7 @@ func (l *Loop) enqueue(k meta.Key, changed bool) {
 		if l.accounts == nil {
 			l.accounts = make(map[string]*accountWork)
 		}
-		a = &accountWork{queued: make(map[string]bool), pending: make(map[string]Status)}
+		a = &accountWork{queued: make(map[string]bool), outOfSync: make(map[string]Status)}
 		l.accounts[k.Account] = a
 	}
 	a.push(k.Stream)
@@ -146,21 +146,21 @@ func (l *Loop) work(name string, a *accountWork) {
 		}
 		l.scheduleLocked(name, a)
 	}
-	if a.hasGoroutine = false; len(a.pending)+len(a.queue) == 0 {
+	if a.hasGoroutine = false; len(a.outOfSync)+len(a.queue) == 0 {
 		delete(l.accounts, name)
 	}
 }
 
 // record stores a result. A stream whose state has just changed is retried soon.
 func (a *accountWork) record(k meta.Key, r Result) {
-	old, known := a.pending[k.Stream]
+	old, known := a.outOfSync[k.Stream]
 	switch {
 	case r.State == InSync:
-		delete(a.pending, k.Stream)
+		delete(a.outOfSync, k.Stream)
 	case known && old.State == r.State:
-		a.pending[k.Stream] = Status{k, r, old.Since}
+		a.outOfSync[k.Stream] = Status{k, r, old.Since}
 	default:
-		a.pending[k.Stream] = Status{k, r, time.Now()}
+		a.outOfSync[k.Stream] = Status{k, r, time.Now()}
 		a.stopTimer()
 		a.delay = 0
 	}
@@ -168,10 +168,10 @@ func (a *accountWork) record(k meta.Key, r Result) {
 
 // scheduleLocked starts the retry timer for an account's out-of-sync streams, unless the timer is already running.
 func (l *Loop) scheduleLocked(name string, a *accountWork) {
-	if len(a.pending) == 0 {
+	if len(a.outOfSync) == 0 {
 		a.stopTimer()
 	}
-	if len(a.pending) == 0 || a.timer != nil || !l.running {
+	if len(a.outOfSync) == 0 || a.timer != nil || !l.running {
 		return
 	}
 	a.delay = min(max(2*a.delay, minDelay), maxDelay)
@@ -183,7 +183,7 @@ func (l *Loop) scheduleLocked(name string, a *accountWork) {
 			return // the timer was stopped after it had already fired
 		}
 		a.timer = nil
-		for stream := range a.pending {
+		for stream := range a.outOfSync {
 			a.push(stream)
 		}
 		l.wakeLocked(name, a)
@@ -191,16 +191,16 @@ func (l *Loop) scheduleLocked(name string, a *accountWork) {
 	a.timer = timer
 }
 
-// IsSettled reports whether every stream queued by Add has been reconciled at least once, and no stream is in the
+// IsCaughtUp reports whether every stream queued by Add has been reconciled at least once, and no stream is in the
 // state Starting.
-func (l *Loop) IsSettled() bool {
+func (l *Loop) IsCaughtUp() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, a := range l.accounts {
 		if a.changeQueued || a.reconcilingChange {
 			return false
 		}
-		for _, s := range a.pending {
+		for _, s := range a.outOfSync {
 			if s.State == Starting {
 				return false
 			}
@@ -214,7 +214,7 @@ func (l *Loop) Status(k meta.Key) Status {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if a := l.accounts[k.Account]; a != nil {
-		return a.pending[k.Stream]
+		return a.outOfSync[k.Stream]
 	}
 	return Status{}
 }
@@ -223,7 +223,7 @@ func (l *Loop) Status(k meta.Key) Status {
 func (l *Loop) Pending() (list []Status) {
 	l.mu.Lock()
 	for _, a := range l.accounts {
-		for _, s := range a.pending {
+		for _, s := range a.outOfSync {
 			list = append(list, s)
 		}
 	}

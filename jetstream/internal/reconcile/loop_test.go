@@ -34,7 +34,7 @@ func TestLoopBacksOffUntilInSync(t *testing.T) {
 		})
 		k, began := meta.Key{Account: "A", Stream: "S"}, time.Now()
 		l.Add(k)
-		if synctest.Wait(); tries.Load() != 0 || l.IsSettled() {
+		if synctest.Wait(); tries.Load() != 0 || l.IsCaughtUp() {
 			t.Fatal("it works before Start")
 		}
 		l.Start()
@@ -42,7 +42,7 @@ func TestLoopBacksOffUntilInSync(t *testing.T) {
 		if n := tries.Load(); n != 13 { // at once, 8 times with a doubled delay, and every 10 s
 			t.Errorf("%d tries in a minute", n)
 		}
-		if p := l.Pending(); len(p) != 1 || p[0].Key != k || p[0].Why != "disk full" || !p[0].Since.Equal(began) || !l.IsSettled() {
+		if p := l.Pending(); len(p) != 1 || p[0].Key != k || p[0].Why != "disk full" || !p[0].Since.Equal(began) || !l.IsCaughtUp() {
 			t.Errorf("pending: %+v", p)
 		}
 		inSync.Store(true)
@@ -72,11 +72,11 @@ func TestLoopKeepsAccountsApart(t *testing.T) {
 		synctest.Wait()
 		l.Add(meta.Key{Account: "SLOW", Stream: "S"})
 		l.Add(meta.Key{Account: "QUICK", Stream: "S"})
-		if synctest.Wait(); slow.Load() != 1 || quick.Load() != 1 || l.IsSettled() {
+		if synctest.Wait(); slow.Load() != 1 || quick.Load() != 1 || l.IsCaughtUp() {
 			t.Errorf("while one waits: %d and %d passes", slow.Load(), quick.Load())
 		}
 		close(release)
-		if synctest.Wait(); slow.Load() != 2 || !l.IsSettled() {
+		if synctest.Wait(); slow.Load() != 2 || !l.IsCaughtUp() {
 			t.Errorf("afterwards: %d passes", slow.Load())
 		}
 	})

@@ -14,32 +14,32 @@ type LocalState struct {
 	Server string // the name of this server
 	// MetaCurrent is set if the meta group has a leader and this server has caught up with it.
 	MetaCurrent bool
-	// Account is set if the account is loaded and has JetStream. Its streams are open only then.
-	Account bool
+	// AccountLoaded is set if the account is loaded and has JetStream. Its streams are open only then.
+	AccountLoaded bool
 	// ID is the ID of the open stream, or "" if no stream is open. If the account is not loaded, it is instead the ID of a
 	// deleted stream whose files are still on this server.
 	ID string
 	// Replica is set if the open stream is replicated.
 	Replica *Replica
-	// Offline is the reason why a stream on disk is not open, and Cause classifies that reason.
-	Offline string
-	Cause   OfflineCause
+	// OfflineReason is the reason why a stream on disk is not open, and Cause classifies that reason.
+	OfflineReason string
+	Cause         OfflineCause
 	// OfflineID is the ID of that stream if Cause is NameTaken.
 	OfflineID string
 	// Superseded is set if a newer stream has taken the name or the subjects of the stream that is open or offline on
 	// this server.
 	Superseded bool
-	// Outlived is set if the open stream has stored messages after its deletion, which this server did not know of.
-	Outlived bool
-	// Remains is set if this server still has quarantined or offline files of a stream that is known to be deleted.
-	Remains bool
+	// StoredAfterDeletion is set if the open stream has stored messages after its deletion, which this server did not know of.
+	StoredAfterDeletion bool
+	// HasLeftoverFiles is set if this server still has quarantined or offline files of a stream that is known to be deleted.
+	HasLeftoverFiles bool
 	// Unconfirmed is set if a stream on disk is held back, since it may be left over from a failed create.
 	Unconfirmed bool
-	// Withdrawn is set if the assignment belongs to a stream whose creation this server has abandoned.
-	Withdrawn bool
-	// Migrated is set if this server has a replica that was migrated from a nats-server cluster and is waiting to be
+	// CreateAbandoned is set if the assignment belongs to a stream whose creation this server has abandoned.
+	CreateAbandoned bool
+	// HasMigratedReplica is set if this server has a replica that was migrated from a nats-server cluster and is waiting to be
 	// opened (see jetstream/internal/migrate).
-	Migrated bool
+	HasMigratedReplica bool
 }
 
 // OfflineCause classifies why a stream is offline. It distinguishes only the causes that the reconciler can remedy.
@@ -70,8 +70,8 @@ type Replica struct {
 	// BootstrapLost is set if the stream is forming, this replica is empty and knows no other leader, and the
 	// group's first member is offline or has lost its disk.
 	BootstrapLost bool
-	// Alone is how long the leader has been the only member of its group. It is set only on a leader.
-	Alone time.Duration
+	// AloneFor is how long the leader has been the only member of its group. It is set only on a leader.
+	AloneFor time.Duration
 	// Difference is the result of the function Difference. It is set only on a leader.
 	Difference string
 }
@@ -86,10 +86,10 @@ const (
 	LoadAccount                         // load the account from the resolver, if there is one
 	Delete                              // delete the open stream and its files
 	DeleteFiles                         // delete the files of a stream that is not open
-	DeleteRemains                       // delete the quarantined or offline files of a deleted stream
+	DeleteLeftoverFiles                 // delete the quarantined or offline files of a deleted stream
 	DropReplica                         // remove a replica whose group was dissolved in its absence
 	Discard                             // discard an unjoined replica
-	SettleUnconfirmed                   // serve or discard an unconfirmed stream
+	ResolveUnconfirmed                  // serve or discard an unconfirmed stream
 	Unassign                            // delete the assignment of a stream whose creation was abandoned
 	Withdraw                            // withdraw a stream that is forming, unless it is confirmed first
 	ContinueAlone                       // continue as the only member of the group, which loses no data
@@ -99,7 +99,7 @@ const (
 	Reopen                              // close and reopen a failed replica
 	Replace                             // quarantine the replica, and create a new one if the stream is assigned here
 	Quarantine                          // quarantine the directory of an offline stream
-	RetireSuperseded                    // quarantine a stream that a newer stream has replaced
+	QuarantineSuperseded                // quarantine a stream that a newer stream has replaced
 	QuarantineDeleted                   // quarantine a stream that has stored messages after its deletion
 	QuarantineMigrated                  // quarantine a migrated replica, because another server's replica was chosen
 	Bootstrap                           // bootstrap the Raft group from the unreplicated stream
@@ -123,30 +123,30 @@ func Next(want *meta.Assignment, have *LocalState) Step {
 	deleted := want != nil && have.ID != "" && want.RecordsDeletionOf(have.ID)
 	switch {
 	case have.Unconfirmed && have.MetaCurrent:
-		return Step{SettleUnconfirmed, "it has no assignment"}
+		return Step{ResolveUnconfirmed, "it has no assignment"}
 	case have.Unconfirmed:
 		return Step{Wait, "it is empty and has no assignment, and is not served until there is a meta leader"}
-	case have.Withdrawn:
+	case have.CreateAbandoned:
 		return Step{Unassign, "its create has failed, and it is still assigned"}
-	case deleted && have.Outlived:
+	case deleted && have.StoredAfterDeletion:
 		return Step{QuarantineDeleted, "it was deleted, and has stored messages since"}
-	case deleted && have.Account:
+	case deleted && have.AccountLoaded:
 		return Step{Delete, "it was deleted and is still open"}
 	case deleted:
 		return Step{DeleteFiles, "it was deleted and its files are still here"}
-	case have.Remains:
-		return Step{DeleteRemains, "files of a deleted stream are still here"}
+	case have.HasLeftoverFiles:
+		return Step{DeleteLeftoverFiles, "files of a deleted stream are still here"}
 	case have.Replica != nil && want != nil && want.ID == have.ID && want.IsReplicaObsolete(have.Replica.Group, have.Server):
 		return Step{DropReplica, "its replica was dropped and is still open"}
 	case have.Replica != nil && have.Replica.Failed:
 		return Step{Reopen, "its replica has failed"}
 	case have.Superseded && have.MetaCurrent:
-		return Step{RetireSuperseded, "a newer stream has its name or subjects"}
+		return Step{QuarantineSuperseded, "a newer stream has its name or subjects"}
 	case have.Superseded:
 		return Step{Wait, "a newer stream has its name or subjects, as far as is known without a meta leader"}
 	// Recover the stream even if it is assigned to other servers or deleted: opening it handles those cases too.
 	case want != nil && have.Cause == Unassigned:
-		return Step{Recover, "it is offline: " + have.Offline}
+		return Step{Recover, "it is offline: " + have.OfflineReason}
 	case want == nil || want.StreamConfig == nil:
 		return Step{}
 	}
@@ -155,12 +155,12 @@ func Next(want *meta.Assignment, have *LocalState) Step {
 	case have.Replica != nil:
 		return nextForReplica(want, have, assigned)
 	case have.OfflineID == want.ID && want.BootstrapServer == have.Server: // it was assigned to a former name
-		return Step{Recover, "it is offline: " + have.Offline}
+		return Step{Recover, "it is offline: " + have.OfflineReason}
 	case !assigned && (have.ID != want.ID || want.BootstrapServer != have.Server || want.Group == ""):
 		// The stream is not assigned here. The condition exempts a stream that is moving away from this server, which
 		// still has to bootstrap the stream's group.
 		return Step{}
-	case !have.Account:
+	case !have.AccountLoaded:
 		return Step{LoadAccount, "its account is unknown or has no JetStream"}
 	case have.ID != "":
 		return nextForUnreplicated(want, have)
@@ -171,17 +171,17 @@ func Next(want *meta.Assignment, have *LocalState) Step {
 // nextForMissing is Next for a stream that is assigned to this server and not open.
 func nextForMissing(want *meta.Assignment, have *LocalState) Step {
 	switch {
-	case have.Migrated && (want.Group == "" || want.BootstrapServer == have.Server):
+	case have.HasMigratedReplica && (want.Group == "" || want.BootstrapServer == have.Server):
 		return Step{} // package migrate opens the stream
-	case have.Migrated:
+	case have.HasMigratedReplica:
 		return Step{QuarantineMigrated, "a replica of a nats-server cluster is in its place"}
 	// The stream may have been assigned to this server under the server's previous name, so try to open it again.
 	case have.Cause == NameTaken && want.Group == "":
-		return Step{Recover, "it is offline: " + have.Offline}
+		return Step{Recover, "it is offline: " + have.OfflineReason}
 	case have.Cause == NameTaken && want.Group != "":
 		return Step{Quarantine, "another stream's directory is in its place"}
-	case have.Offline != "":
-		return Step{Wait, "it is offline: " + have.Offline}
+	case have.OfflineReason != "":
+		return Step{Wait, "it is offline: " + have.OfflineReason}
 	case want.Group != "":
 		return Step{Create, "its replica is missing"}
 	case want.StreamConfig.Storage != api.MemoryStorage:
@@ -243,7 +243,7 @@ func nextForLeader(want *meta.Assignment, have *LocalState) Step {
 	switch {
 	case !r.Leads:
 		return Step{}
-	case single && r.Difference == "" && r.Alone >= dissolveDelay:
+	case single && r.Difference == "" && r.AloneFor >= dissolveDelay:
 		return Step{Dissolve, "it has one replica and still has a group"}
 	case len(want.Members) < want.StreamConfig.Replicas:
 		return Step{AssignMissingReplicas, fmt.Sprintf("only %d of its %d replicas are assigned: no other server can take one", len(want.Members), want.StreamConfig.Replicas)}

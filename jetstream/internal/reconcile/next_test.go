@@ -28,20 +28,22 @@ func TestNext(t *testing.T) {
 		all, others = []string{"N1", "N2", "N3"}, []string{"N2", "N3", "N4"}
 		bootstraps  = func(a *meta.Assignment) { a.BootstrapServer = "N1" }
 		inMemory    = func(a *meta.Assignment) { a.StreamConfig.Storage = api.MemoryStorage }
-		replaces    = func(a *meta.Assignment) { a.Replaces = "old" }
-		dissolved   = func(a *meta.Assignment) { a.Dissolved = []string{"former"} }
+		replaces    = func(a *meta.Assignment) { a.ReplacedID = "old" }
+		dissolved   = func(a *meta.Assignment) { a.DissolvedGroups = []string{"former"} }
 		migrated    = func(a *meta.Assignment) { a.Migrated = new(layout.Migrated) }
 		forming     = func(a *meta.Assignment) { a.Forming = true }
 		unformed    = &Replica{Group: "G", Members: all, BootstrapLost: true}
 		deleted     = &meta.Assignment{Record: &meta.Record{ID: "id", Members: all}}
 		r1, r3      = assign("", 1, here), assign("G", 3, all)
-		nothing     = LocalState{Account: true}
-		open        = func(id string) LocalState { return LocalState{Account: true, ID: id} }
-		offline     = func(c OfflineCause) LocalState { return LocalState{Account: true, Offline: "why", Cause: c} }
-		taken       = func(id string) LocalState {
-			return LocalState{Account: true, Offline: "why", Cause: NameTaken, OfflineID: id}
+		nothing     = LocalState{AccountLoaded: true}
+		open        = func(id string) LocalState { return LocalState{AccountLoaded: true, ID: id} }
+		offline     = func(c OfflineCause) LocalState {
+			return LocalState{AccountLoaded: true, OfflineReason: "why", Cause: c}
 		}
-		replica = func(id string, r Replica) LocalState { return LocalState{Account: true, ID: id, Replica: &r} }
+		taken = func(id string) LocalState {
+			return LocalState{AccountLoaded: true, OfflineReason: "why", Cause: NameTaken, OfflineID: id}
+		}
+		replica = func(id string, r Replica) LocalState { return LocalState{AccountLoaded: true, ID: id, Replica: &r} }
 	)
 	for _, c := range []struct {
 		name string
@@ -51,16 +53,16 @@ func TestNext(t *testing.T) {
 	}{
 		{"no assignment deletes nothing", nil, open("id"), Done},
 		{"nor a replica", nil, replica("id", Replica{Group: "G", Removed: true}), Done},
-		{"left over from a create", r3, LocalState{Account: true, Unconfirmed: true}, Wait},
-		{"and there is a meta leader", nil, LocalState{Account: true, Unconfirmed: true, MetaCurrent: true}, SettleUnconfirmed},
-		{"its create was given up", r1, LocalState{Account: true, Withdrawn: true}, Unassign},
-		{"its bootstrap server is lost", assign("G", 3, all, forming), LocalState{Account: true, MetaCurrent: true, ID: "id", Replica: unformed}, Withdraw},
+		{"left over from a create", r3, LocalState{AccountLoaded: true, Unconfirmed: true}, Wait},
+		{"and there is a meta leader", nil, LocalState{AccountLoaded: true, Unconfirmed: true, MetaCurrent: true}, ResolveUnconfirmed},
+		{"its create was given up", r1, LocalState{AccountLoaded: true, CreateAbandoned: true}, Unassign},
+		{"its bootstrap server is lost", assign("G", 3, all, forming), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: unformed}, Withdraw},
 		{"and it may have formed since", assign("G", 3, all, forming), replica("id", *unformed), Done},
 		{"its partner was removed", r3, replica("id", Replica{Group: "G", Members: all, PartnerRemoved: true}), ContinueAlone},
 		{"deleted", deleted, open("id"), Delete},
-		{"deleted, and written since", deleted, LocalState{Account: true, ID: "id", Outlived: true}, QuarantineDeleted},
+		{"deleted, and written since", deleted, LocalState{AccountLoaded: true, ID: "id", StoredAfterDeletion: true}, QuarantineDeleted},
 		{"deleted, and failed", deleted, replica("id", Replica{Group: "G", Failed: true}), Delete},
-		{"deleted, and quarantined", deleted, LocalState{Remains: true}, DeleteRemains},
+		{"deleted, and quarantined", deleted, LocalState{HasLeftoverFiles: true}, DeleteLeftoverFiles},
 		{"its group was dissolved", assign("", 1, other, dissolved), replica("id", Replica{Group: "former"}), DropReplica},
 		{"and it has another one", assign("G", 3, all, dissolved), replica("id", Replica{Group: "former"}), DropReplica},
 		{"it was dissolved after a rescue", assign("", 1, other), replica("id", Replica{Group: "former"}), Replace},
@@ -76,7 +78,7 @@ func TestNext(t *testing.T) {
 		{"missing replica", r3, nothing, Create},
 		{"missing, assigned elsewhere", assign("G", 3, others), nothing, Done},
 		{"the only replica is never created empty", r1, nothing, Wait},
-		{"memory stream", assign("", 1, here, inMemory), LocalState{Account: true, MetaCurrent: true}, Recreate},
+		{"memory stream", assign("", 1, here, inMemory), LocalState{AccountLoaded: true, MetaCurrent: true}, Recreate},
 		{"memory stream, old assignment", assign("", 1, here, inMemory), nothing, Wait},
 		{"damaged", r3, offline(OtherCause), Wait},
 		{"offline before the assignment came", r3, offline(Unassigned), Recover},
@@ -90,11 +92,11 @@ func TestNext(t *testing.T) {
 		{"a stale replica, assigned elsewhere", assign("", 1, other), offline(Unassigned), Recover},
 		{"a stale replica, deleted", deleted, offline(Unassigned), Recover},
 		{"no assignment yet", nil, offline(Unassigned), Done},
-		{"superseded", assign("", 1, other), LocalState{Account: true, MetaCurrent: true, ID: "old", Superseded: true}, RetireSuperseded},
-		{"superseded by its subjects", nil, LocalState{Account: true, MetaCurrent: true, Offline: "why", Cause: NameTaken, Superseded: true}, RetireSuperseded},
-		{"superseded, old assignment", assign("", 1, other), LocalState{Account: true, ID: "old", Superseded: true}, Wait},
-		{"migrated, not chosen", r3, LocalState{Account: true, Migrated: true}, QuarantineMigrated},
-		{"migrated and chosen", assign("G", 3, all, bootstraps), LocalState{Account: true, Migrated: true}, Done},
+		{"superseded", assign("", 1, other), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "old", Superseded: true}, QuarantineSuperseded},
+		{"superseded by its subjects", nil, LocalState{AccountLoaded: true, MetaCurrent: true, OfflineReason: "why", Cause: NameTaken, Superseded: true}, QuarantineSuperseded},
+		{"superseded, old assignment", assign("", 1, other), LocalState{AccountLoaded: true, ID: "old", Superseded: true}, Wait},
+		{"migrated, not chosen", r3, LocalState{AccountLoaded: true, HasMigratedReplica: true}, QuarantineMigrated},
+		{"migrated and chosen", assign("G", 3, all, bootstraps), LocalState{AccountLoaded: true, HasMigratedReplica: true}, Done},
 
 		{"unreplicated", r1, open("id"), Done},
 		{"grows", assign("G", 3, all, bootstraps), open("id"), Bootstrap},
@@ -107,24 +109,24 @@ func TestNext(t *testing.T) {
 		{"new members", r3, replica("id", Replica{Group: "G", Members: others}), SetMembers},
 		{"failed", r3, replica("id", Replica{Group: "G", Members: all, Failed: true}), Reopen},
 		{"leaving, still a member", assign("G", 3, others), replica("id", Replica{Group: "G", Members: others}), Wait},
-		{"leaving, never joined", assign("G", 3, others), LocalState{Account: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", Members: others, Unjoined: true}}, Discard},
-		{"joining", r3, LocalState{Account: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", Members: all, Unjoined: true}}, Done},
+		{"leaving, never joined", assign("G", 3, others), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", Members: others, Unjoined: true}}, Discard},
+		{"joining", r3, LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", Members: all, Unjoined: true}}, Done},
 		{"leaving, removed", assign("G", 3, others), replica("id", Replica{Group: "G", Removed: true}), Delete},
 		{"removed and assigned again", r3, replica("id", Replica{Group: "G", Members: all, Removed: true}), Done},
 		{"left out is kept", assign("G", 3, others), replica("id", Replica{Group: "G", Removed: true, LeftOut: true}), Replace},
 		{"of an earlier group", r3, replica("id", Replica{Group: "F"}), Replace},
 		{"its group was dissolved elsewhere", assign("", 1, other), replica("id", Replica{Group: "G"}), Replace},
 		{"the name is another stream's", assign("", 1, other), replica("old", Replica{Group: "F"}), Wait},
-		{"and its own group is gone", assign("", 1, other), LocalState{Account: true, MetaCurrent: true, ID: "old", Replica: &Replica{Group: "F", Leaderless: true}}, Replace},
+		{"and its own group is gone", assign("", 1, other), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "old", Replica: &Replica{Group: "F", Leaderless: true}}, Replace},
 		{"a learner lags", r3, replica("id", Replica{Group: "G", Members: all, Leads: true, Difference: "N3"}), Wait},
 		{"too few servers", assign("G", 5, all), replica("id", Replica{Group: "G", Members: all, Leads: true}), AssignMissingReplicas},
 		{"too few servers, follower", assign("G", 5, all), replica("id", Replica{Group: "G", Members: all}), Done},
 		{"migrated", assign("G", 3, all, migrated), replica("id", Replica{Group: "G", Members: all, Leads: true}), AssignMissingReplicas},
 		{"shrinks", assign("G", 1, here), replica("id", Replica{Group: "G", Members: here, Leads: true, Difference: "N2"}), Wait},
 		{"has just shrunk", assign("G", 1, here), replica("id", Replica{Group: "G", Members: here, Leads: true}), Wait},
-		{"has shrunk", assign("G", 1, here), replica("id", Replica{Group: "G", Members: here, Leads: true, Alone: time.Second}), Dissolve},
-		{"half dissolved", r1, replica("id", Replica{Group: "G", Leads: true, Alone: time.Second}), Dissolve},
-		{"alone as its move begins", assign("G", 1, other), replica("id", Replica{Group: "G", Members: other, Leads: true, Alone: time.Second, Difference: "N2"}), Wait},
+		{"has shrunk", assign("G", 1, here), replica("id", Replica{Group: "G", Members: here, Leads: true, AloneFor: time.Second}), Dissolve},
+		{"half dissolved", r1, replica("id", Replica{Group: "G", Leads: true, AloneFor: time.Second}), Dissolve},
+		{"alone as its move begins", assign("G", 1, other), replica("id", Replica{Group: "G", Members: other, Leads: true, AloneFor: time.Second, Difference: "N2"}), Wait},
 	} {
 		c.have.Server = "N1"
 		if got := Next(c.want, &c.have); got.Action != c.next || (got.Why == "") != (c.next == Done) {

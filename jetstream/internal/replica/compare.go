@@ -19,23 +19,23 @@ import (
 // difference describes how this replica differs from the leader at a comparison.
 type difference struct {
 	stream.TotalsMismatch
-	leader  string    // the leader's server
-	until   time.Time // when the other replicas should have finished their comparison
-	settled bool      // the verdict is final and logged
+	leader   string    // the leader's server
+	deadline time.Time // when the other replicas should have finished their comparison
+	resolved bool      // the verdict is final and logged
 }
 
 // compareTimeout is how long a replica that found a mismatch waits for the other replicas to apply the same entry and
 // compare.
 const compareTimeout = 5 * time.Second
 
-// noteDifference records err and returns nil if err is a stream.TotalsMismatch. It returns any other error unchanged.
-func (rep *Replica) noteDifference(err error) error {
+// recordDifference records err and returns nil if err is a stream.TotalsMismatch. It returns any other error unchanged.
+func (rep *Replica) recordDifference(err error) error {
 	var d *stream.TotalsMismatch
 	if !errors.As(err, &d) {
 		return err
 	}
 	leader := rep.Leadership().Leader
-	rep.mismatch.Store(&difference{TotalsMismatch: *d, leader: leader, until: time.Now().Add(compareTimeout)})
+	rep.mismatch.Store(&difference{TotalsMismatch: *d, leader: leader, deadline: time.Now().Add(compareTimeout)})
 	rep.warn("the local replica differs from that of the leader %s: it has %v, and the other %v", leader, d.Own, d.Leader)
 	return nil
 }
@@ -47,20 +47,20 @@ func (rep *Replica) serveComparison(q *catchup.Request) *catchup.Response {
 		rep.diverged.Store(true)
 		return &catchup.Response{}
 	}
-	if d := rep.mismatch.Load(); d != nil && d.Index == q.Compared {
-		return &catchup.Response{Compared: true, Differs: &d.Own}
+	if d := rep.mismatch.Load(); d != nil && d.Index == q.ComparedAtIndex {
+		return &catchup.Response{Compared: true, DifferingTotals: &d.Own}
 	}
-	return &catchup.Response{Compared: rep.Stream.Messages.State().Applied >= q.Compared}
+	return &catchup.Response{Compared: rep.Stream.Messages.State().Applied >= q.ComparedAtIndex}
 }
 
 // HasDiverged reports whether this replica differs from the majority. The server stays a member of the group, because
 // only the stream's data is wrong, not the Raft log.
 func (rep *Replica) HasDiverged() bool { return rep.diverged.Load() }
 
-// settleDifference arranges for a replica that differs from the majority to be replaced. It is called periodically,
+// resolveDifference arranges for a replica that differs from the majority to be replaced. It is called periodically,
 // always from the same goroutine.
-func (rep *Replica) settleDifference() {
-	if d := rep.mismatch.Load(); d != nil && !d.settled && time.Now().After(d.until) {
+func (rep *Replica) resolveDifference() {
+	if d := rep.mismatch.Load(); d != nil && !d.resolved && time.Now().After(d.deadline) {
 		rep.judgeDifference(d)
 	}
 	switch {
@@ -70,7 +70,7 @@ func (rep *Replica) settleDifference() {
 	default:
 		rep.leftOut.Store(true)
 		rep.ended.Store(true)
-		rep.opt.Ended()
+		rep.opt.OnEnded()
 	}
 }
 
@@ -85,12 +85,12 @@ func (rep *Replica) judgeDifference(d *difference) {
 		}
 		voters++
 		var a catchup.Response
-		switch err := rep.opt.Ask(c.Server, &catchup.Request{Group: rep.opt.Group, Compared: d.Index}, &a); {
+		switch err := rep.opt.SendRequest(c.Server, &catchup.Request{Group: rep.opt.Group, ComparedAtIndex: d.Index}, &a); {
 		case err != nil || !a.Compared:
 			silent++
-		case a.Differs == nil:
+		case a.DifferingTotals == nil:
 			asLeader++
-		case *a.Differs == d.Own:
+		case *a.DifferingTotals == d.Own:
 			asThis++
 		}
 	}
@@ -100,7 +100,7 @@ func (rep *Replica) judgeDifference(d *difference) {
 		rep.diverged.Store(true)
 	case 2*asThis > voters:
 		rep.warn("most replicas match the local one: that of %s is replaced", d.leader)
-		if rep.opt.Ask(d.leader, &catchup.Request{Group: rep.opt.Group, Diverged: true}, new(catchup.Response)) != nil {
+		if rep.opt.SendRequest(d.leader, &catchup.Request{Group: rep.opt.Group, Diverged: true}, new(catchup.Response)) != nil {
 			// The leader was not informed. Leave the difference unsettled, so that the next call retries.
 			return
 		}
@@ -109,7 +109,7 @@ func (rep *Replica) judgeDifference(d *difference) {
 	default:
 		rep.warn("no replica matches a majority, and all are kept: that of %s serves", d.leader)
 	}
-	d.settled = true
+	d.resolved = true
 }
 
 func (rep *Replica) warn(format string, v ...any) {

@@ -19,25 +19,25 @@ const (
 
 // erasures tracks the erasures whose messages may still be in the journal.
 type erasures struct {
-	pending map[*Replica]uint64 // the log index of each replica's pending erasure
-	next    time.Time           // when to check for erasures next
+	pending   map[*Replica]uint64 // the log index of each replica's pending erasure
+	nextCheck time.Time           // when to check for erasures next
 }
 
 // expungeIfDue calls expunge if the next check for erasures is due. The caller must hold the lock for saving replicas.
 func (r *Registry) expungeIfDue() {
 	e := &r.erasures
-	if time.Now().Before(e.next) {
+	if time.Now().Before(e.nextCheck) {
 		return
 	}
-	if e.next = time.Now().Add(eraseCheckInterval - saveCheckInterval/2); r.expunge() {
-		e.next = time.Now().Add(erasePause)
+	if e.nextCheck = time.Now().Add(eraseCheckInterval - saveCheckInterval/2); r.expunge() {
+		e.nextCheck = time.Now().Add(erasePause)
 	}
 }
 
 // expungeNow calls expunge immediately, whether or not a check is due.
 func (r *Registry) expungeNow() {
-	r.saving.Lock()
-	defer r.saving.Unlock()
+	r.saveMu.Lock()
+	defer r.saveMu.Unlock()
 	r.expunge()
 }
 
@@ -50,7 +50,7 @@ func (r *Registry) expunge() (found bool) {
 	for _, rep := range r.All() {
 		index := e.pending[rep]
 		if index == 0 {
-			index = rep.Stream.TakeErasure()
+			index = rep.Stream.TakeErasureIndex()
 		}
 		if index == 0 {
 			continue

@@ -12,7 +12,7 @@ import (
 
 // A leader that is cut off does not know at once that a new leader has stored more. It serves no read from
 // its stale data, and rejects no message because of it. [JC-80] [JC-81]
-func TestFormerLeaderAnswersNothing(t *testing.T) {
+func TestDeposedLeaderDoesNotRespond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := startTrio(t)
 		x.publish("first")
@@ -31,8 +31,8 @@ func TestFormerLeaderAnswersNothing(t *testing.T) {
 		<-time.After(10 * time.Second)
 
 		x.setLost(func(to string) bool { return to == "N0" })
-		x.node(1).NoteUnreachable("N0")
-		x.node(2).NoteUnreachable("N0")
+		x.node(1).MarkUnreachable("N0")
+		x.node(2).MarkUnreachable("N0")
 		<-time.After(500 * time.Millisecond)
 		publishBehind(x.brokers[1], "1")
 		publishBehind(x.brokers[2], "1")
@@ -46,7 +46,7 @@ func TestFormerLeaderAnswersNothing(t *testing.T) {
 		}
 		synctest.Wait()
 		if len(x.responses) > 0 {
-			t.Errorf("the former leader answers %s", <-x.responses)
+			t.Errorf("the deposed leader responds %s", <-x.responses)
 		}
 		for i := range x.nodes {
 			x.stop(i)

@@ -15,7 +15,7 @@ import (
 // stream's inbox, so that the publishes held back by both replicas fit into the successor's inbox.
 func (rep *Replica) newForwarding(id uint64, isLeader bool) *forwarding {
 	half := publishBuffer{maxMsgs: rep.Stream.Env.MaxBufferedMsgs/2 + 1, maxBytes: rep.Stream.Env.MaxBufferedBytes/2 + 1}
-	return &forwarding{id: id, isLeader: isLeader, settled: make(chan struct{}, 1), peerDone: make(chan struct{}, 1), held: half, forwarded: half}
+	return &forwarding{id: id, isLeader: isLeader, decided: make(chan struct{}, 1), peerStepped: make(chan struct{}, 1), held: half, forwarded: half}
 }
 
 // closeGate makes the leader hold publishes back instead of storing them. It returns the leader's term, or 0 if this
@@ -42,7 +42,7 @@ func (rep *Replica) openGate(r *forwarding, then func(held []catchup.Publish)) (
 	})
 	rep.unsubscribe(r)
 	rep.gate.withLock(func() { held = r.held.takeAll() })
-	<-rep.forwarding
+	<-rep.transferSlot
 	return held
 }
 
@@ -67,7 +67,7 @@ func (rep *Replica) unsubscribe(r *forwarding) {
 // that server accepted the step.
 func (rep *Replica) sendStep(server string, step *catchup.Forwarding) bool {
 	var a catchup.Response
-	return rep.opt.Ask(server, &catchup.Request{Group: rep.opt.Group, Forwarding: step}, &a) == nil && a.Accepted
+	return rep.opt.SendRequest(server, &catchup.Request{Group: rep.opt.Group, Forwarding: step}, &a) == nil && a.Accepted
 }
 
 // serveForwarding handles a step of the forwarding protocol from the other server of a leadership transfer, and
@@ -86,7 +86,7 @@ func (rep *Replica) serveForwarding(step *catchup.Forwarding) bool {
 		r.forwarded.add(p)
 	}
 	r.step = step.Step
-	signal(r.peerDone)
+	signal(r.peerStepped)
 	return true
 }
 

@@ -21,10 +21,10 @@ type publishGate struct {
 
 // forwarding is this replica's state in one leadership transfer.
 type forwarding struct {
-	id       uint64
-	isLeader bool          // whether this replica is the outgoing leader, rather than the successor
-	settled  chan struct{} // signaled once this replica has begun or ceased to lead, or the transfer is canceled
-	peerDone chan struct{} // signaled for each step of the other replica
+	id          uint64
+	isLeader    bool          // whether this replica is the outgoing leader, rather than the successor
+	decided     chan struct{} // signaled once this replica has begun or ceased to lead, or the transfer is canceled
+	peerStepped chan struct{} // signaled for each step of the other replica
 
 	held      publishBuffer
 	forwarded publishBuffer        // on the successor: the publishes that the leader has forwarded
@@ -77,11 +77,11 @@ func (g *publishGate) withLock(f func()) {
 	f()
 }
 
-// noteSettled signals the leadership transfer in progress, if any, that its outcome is decided.
-func (g *publishGate) noteSettled() {
+// signalDecided signals the leadership transfer in progress, if any, that its outcome is decided.
+func (g *publishGate) signalDecided() {
 	g.withLock(func() {
 		if g.forwarding != nil {
-			signal(g.forwarding.settled)
+			signal(g.forwarding.decided)
 		}
 	})
 }

@@ -31,7 +31,7 @@ func (rep *Replica) runIncomingTransfer(r *forwarding, from *catchup.Forwarding)
 	})
 	broker.AwaitRoutes(routeTimeout)
 	if rep.sendStep(from.Leader, &catchup.Forwarding{Step: catchup.StepReady, ID: r.id}) && rep.awaitForwarded(r) {
-		rep.await(r.settled, time.After(forwardTimeout))
+		rep.await(r.decided, time.After(forwardTimeout))
 	}
 	var t *duplicateFilter
 	rep.openGate(r, func(held []catchup.Publish) {
@@ -62,7 +62,7 @@ func (g *publishGate) isSuccessor() (takes bool) {
 // The timeout applies to each step, since their number depends on how much was published.
 func (rep *Replica) awaitForwarded(r *forwarding) bool {
 	step := catchup.StepMore
-	for step == catchup.StepMore && rep.await(r.peerDone, time.After(forwardTimeout)) {
+	for step == catchup.StepMore && rep.await(r.peerStepped, time.After(forwardTimeout)) {
 		rep.gate.withLock(func() { step = r.step })
 	}
 	return step == catchup.StepLast
@@ -100,7 +100,7 @@ func (rep *Replica) beginIncomingTransfer(from *catchup.Forwarding) bool {
 		return false
 	}
 	select {
-	case rep.forwarding <- struct{}{}:
+	case rep.transferSlot <- struct{}{}:
 	default:
 		return false
 	}

@@ -15,7 +15,7 @@ func (p proposer) Propose(entry func(index uint64) []byte) error {
 	return p.runAsLeader(func() error {
 		return p.group.Propose(func(index uint64) []byte {
 			text := entry(index)
-			p.noteUnsaved(len(text))
+			p.addUnsavedBytes(len(text))
 			return text
 		})
 	})

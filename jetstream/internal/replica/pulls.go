@@ -32,7 +32,7 @@ const (
 	maxPullBytes = 256 << 10
 )
 
-var leadershipChange = []byte(api.HeaderVersion + " " + api.LeadershipChange + "\r\n\r\n")
+var leadershipChangeHeader = []byte(api.HeaderVersion + " " + api.LeadershipChange + "\r\n\r\n")
 
 // pullTracker tracks the waiting pull requests that a replica has reported to its followers, or has received from its
 // leader.
@@ -51,12 +51,12 @@ type pullTracker struct {
 func (rep *Replica) watchPulls() {
 	rep.pulls.timer = time.AfterFunc(time.Hour, func() { rep.Stream.Env.Broker.Go("stream's pulls", rep.scanPulls) })
 	rep.pulls.timer.Stop()
-	rep.machine.WatchPulls(rep.pulls.noteChange)
+	rep.machine.WatchPulls(rep.pulls.markChanged)
 }
 
-// noteChange schedules a scan of the waiting pulls. If a change is already noted, as is usual for a busy consumer, it
+// markChanged schedules a scan of the waiting pulls. If a change is already noted, as is usual for a busy consumer, it
 // costs only an atomic load.
-func (p *pullTracker) noteChange() {
+func (p *pullTracker) markChanged() {
 	if !p.changed.Load() {
 		p.changed.Store(true)
 		p.scheduleScan()
@@ -78,7 +78,7 @@ func (p *pullTracker) isDue() bool {
 // resendPullsIfDue schedules a scan if it is time to send the list of pulls to the followers again.
 func (rep *Replica) resendPullsIfDue() {
 	if rep.pulls.isDue() {
-		rep.pulls.noteChange()
+		rep.pulls.markChanged()
 	}
 }
 
@@ -96,7 +96,7 @@ func (rep *Replica) scanPulls() {
 			}
 		}))
 	})
-	if rep.hasQuit() {
+	if rep.isStopping() {
 		return
 	}
 	slices.SortFunc(now.Replies, bytes.Compare)
@@ -118,12 +118,12 @@ func (rep *Replica) scanPulls() {
 func (rep *Replica) sendPullsRequest(q *catchup.Pulls, onResponse func(replies [][]byte)) {
 	var asking group.Group
 	for _, c := range rep.Progress() {
-		if c.Gone {
+		if c.Unreachable {
 			continue
 		}
 		asking.Go("ask about pulls", func() {
 			var a catchup.Response
-			if rep.opt.Ask(c.Server, &catchup.Request{Group: rep.opt.Group, Pulls: q}, &a) == nil {
+			if rep.opt.SendRequest(c.Server, &catchup.Request{Group: rep.opt.Group, Pulls: q}, &a) == nil {
 				onResponse(a.Replies)
 			}
 		})
@@ -156,7 +156,7 @@ func (rep *Replica) endPreviousLeaderPulls(term uint64) {
 		for _, reply := range replies {
 			if !orderly && !ended[string(reply)] && s.Env.Account.HasInterest(reply) {
 				ended[string(reply)] = true
-				s.SendNow(reply, nil, nil, leadershipChange, nil)
+				s.SendNow(reply, nil, nil, leadershipChangeHeader, nil)
 			}
 		}
 	}
@@ -171,8 +171,8 @@ func (rep *Replica) endPreviousLeaderPulls(term uint64) {
 	})
 }
 
-// hasQuit reports whether the stream is stopping.
-func (rep *Replica) hasQuit() bool {
+// isStopping reports whether the stream is stopping.
+func (rep *Replica) isStopping() bool {
 	select {
 	case <-rep.Stream.Quit():
 		return true

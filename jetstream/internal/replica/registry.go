@@ -13,15 +13,15 @@ import (
 
 // Registry holds this server's replicas of replicated streams. Any goroutine may use it.
 type Registry struct {
-	// Urgent reports whether logs have to be compacted soon, because a disk is full. It is optional, and must be set
+	// MustCompactSoon reports whether logs have to be compacted soon, because a disk is full. It is optional, and must be set
 	// before SaveAll is called.
-	Urgent func() bool
+	MustCompactSoon func() bool
 
-	// unsaved approximates the sum of unsaved bytes over all replicas, which would take too long to compute four
+	// unsavedBytes approximates the sum of unsaved bytes over all replicas, which would take too long to compute four
 	// times a second. SaveAll recomputes it after each round of saves.
-	unsaved atomic.Int64
+	unsavedBytes atomic.Int64
 
-	saving   sync.Mutex // held while replicas are saved; guards erasures
+	saveMu   sync.Mutex // held while replicas are saved; guards erasures
 	erasures erasures
 
 	mu       sync.Mutex // guards the fields below
@@ -70,7 +70,7 @@ func (r *Registry) Join(group string) raft.StateMachine {
 	// A replica that has just left would come back under its old ID with an empty log, and the leader's next
 	// heartbeat would make the whole journal look rolled back.
 	rep := r.OfGroup(group)
-	if rep == nil || rep.left {
+	if rep == nil || rep.hasLeft {
 		return nil // a nil interface, not a nil *Replica
 	}
 	rep.opt.Groups.Enqueue(rep.findGroup)

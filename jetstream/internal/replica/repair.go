@@ -9,11 +9,11 @@ import (
 
 // repairFromPeers sets the store up to fetch messages that are damaged on disk from other replicas.
 func (rep *Replica) repairFromPeers() {
-	fetcher := &catchup.Fetcher{Group: rep.opt.Group, Servers: rep.otherServers, Ask: rep.opt.Ask}
+	fetcher := &catchup.Fetcher{Group: rep.opt.Group, Servers: rep.otherServers, SendRequest: rep.opt.SendRequest}
 	rep.Stream.FileStore().RepairFrom(func(seq uint64, into *store.Record) error {
 		err := fetcher.Fetch(seq, into)
 		if err == nil {
-			rep.fetched.Add(1)
+			rep.numFetched.Add(1)
 		}
 		return err
 	})
@@ -37,7 +37,7 @@ func (rep *Replica) otherServers() (list []string, err error) {
 
 // logFetchedMessages logs that messages are damaged on this server's disk.
 func (rep *Replica) logFetchedMessages() {
-	if n := rep.fetched.Swap(0); n > 0 {
+	if n := rep.numFetched.Swap(0); n > 0 {
 		s := rep.Stream
 		s.Env.Log.Warnf("JetStream stream '%s > %s': messages are damaged on this server's disk: %d were read from other replicas, which replace them",
 			s.Env.Account.Name(), s.Name, n)
@@ -68,7 +68,7 @@ func (r *Registry) ServePeer(c *rpc.Request) (any, *api.Error) {
 // that server, concerns a comparison of replicas, or is part of a change of leader.
 func (r *Registry) serveRequest(q *catchup.Request) *catchup.Response {
 	rep := r.OfGroup(q.Group)
-	if rep != nil && (q.Compared > 0 || q.Diverged) {
+	if rep != nil && (q.ComparedAtIndex > 0 || q.Diverged) {
 		return rep.serveComparison(q)
 	}
 	if rep != nil && q.Forwarding != nil {

@@ -26,7 +26,7 @@ type Groups interface {
 	// Host returns the raft.Host that runs the groups. Only the groups' goroutine may use it.
 	Host() *raft.Host
 	// Notify wakes a stream at the end of the groups' current turn. Only the groups' goroutine may call it.
-	Notify(l raft.Listener)
+	Notify(l raft.AsyncMachine)
 }
 
 // Options configure a Replica. All are required, except HasSpace, IsFull and the confirmation of a new stream.
@@ -34,17 +34,17 @@ type Options struct {
 	Server string // the name of this server
 	Group  string // the name of the stream's group
 	Groups Groups
-	// Ask sends a request to the replica on another server, and waits for the response.
-	Ask func(server string, q *catchup.Request, a *catchup.Response) error
+	// SendRequest sends a request to the replica on another server, and waits for the response.
+	SendRequest func(server string, q *catchup.Request, a *catchup.Response) error
 	// CanCompare reports whether the other servers support comparing replicas.
 	CanCompare func() bool
-	// Confirm records in the meta group that a new stream has formed, and reports whether it has. It may wait.
+	// ConfirmFormed records in the meta group that a new stream has formed, and reports whether it has. It may wait.
 	// It is nil if the stream is known to have formed.
-	Confirm func() bool
-	// Led is called when this server begins to lead the stream, on the stream's goroutine.
-	Led func()
-	// Ended is called when this server is no longer a member of the group. It must not block.
-	Ended func()
+	ConfirmFormed func() bool
+	// OnLead is called when this server begins to lead the stream, on the stream's goroutine.
+	OnLead func()
+	// OnEnded is called when this server is no longer a member of the group. It must not block.
+	OnEnded func()
 	// HasSpace reports whether this server's disk has space for size bytes of messages. IsFull reports whether
 	// another server's disk is known to be full.
 	HasSpace func(size int) bool
@@ -69,15 +69,15 @@ type Replica struct {
 	failedAt atomic.Pointer[time.Time]
 	// servesDirect is set while the replica leads, or is current enough to respond to direct gets.
 	servesDirect atomic.Bool
-	// unsaved counts the bytes of entries and snapshots received since the replica was last saved. It starts at 1, so
+	// unsavedBytes counts the bytes of entries and snapshots received since the replica was last saved. It starts at 1, so
 	// that the first save is never skipped.
-	unsaved atomic.Int64
+	unsavedBytes atomic.Int64
 	// registry is nil until the replica is added to a Registry.
 	registry atomic.Pointer[Registry]
-	// saved is the log index up to which the replica is synced to disk.
-	saved atomic.Uint64
-	// fetched counts the damaged messages that were fetched from other replicas since that was last logged.
-	fetched atomic.Int64
+	// savedIndex is the log index up to which the replica is synced to disk.
+	savedIndex atomic.Uint64
+	// numFetched counts the damaged messages that were fetched from other replicas since that was last logged.
+	numFetched atomic.Int64
 
 	lastDesired atomic.Pointer[[]string]  // the servers passed to the last call of SetDesiredServers
 	aloneSince  atomic.Pointer[time.Time] // since when the group has had no other members; see AloneFor
@@ -88,14 +88,14 @@ type Replica struct {
 	diverged atomic.Bool
 
 	// Owned by the goroutine of the groups.
-	group    *raft.Group              // nil while the group is not open on this server
-	term     uint64                   // the term in which this replica leads, 0 if it follows
-	wanted   []string                 // servers that should have a replica
-	err      error                    // why the replica has failed
-	results  map[string]*streamResult // keyed by the result of requestKey
-	stall    stall
-	survived bool // the group's first rescue was by ContinueAlone, which loses nothing
-	left     bool // set once Leave has run
+	group          *raft.Group              // nil while the group is not open on this server
+	term           uint64                   // the term in which this replica leads, 0 if it follows
+	desiredServers []string                 // servers that should have a replica
+	err            error                    // why the replica has failed
+	results        map[string]*streamResult // keyed by the result of requestKey
+	stall          stall
+	continuedAlone bool // the group's first rescue was by ContinueAlone, which loses nothing
+	hasLeft        bool // set once Leave has run
 
 	confirming bool // the meta group is being asked to confirm that the stream has formed
 
@@ -107,8 +107,8 @@ type Replica struct {
 	gate  publishGate
 	// hasFollowed is set once the stream has handled a call of Follow, which shows that its goroutine is running.
 	hasFollowed atomic.Bool
-	// forwarding is a semaphore, held during a leadership transfer from or to this replica.
-	forwarding        chan struct{}
+	// transferSlot is a semaphore, held during a leadership transfer from or to this replica.
+	transferSlot      chan struct{}
 	outgoingTransfers atomic.Int32 // the number of runOutgoingTransfer calls in progress
 	transferring      atomic.Bool  // set while a transfer started by PrepareTransferTo is in progress
 
@@ -118,13 +118,13 @@ type Replica struct {
 // The group finds the optional interfaces by type assertion, so without these compile-time checks a renamed method
 // would go unnoticed.
 var (
-	_ raft.StateMachine  = (*Replica)(nil)
-	_ raft.Recaller      = (*Replica)(nil)
-	_ raft.Transferrer   = (*Replica)(nil)
-	_ raft.ReadIndexer   = (*Replica)(nil)
-	_ raft.Reader        = (*Replica)(nil)
-	_ raft.UnsyncedAcker = (*Replica)(nil)
-	_ raft.Limiter       = (*Replica)(nil)
+	_ raft.StateMachine   = (*Replica)(nil)
+	_ raft.Replayer       = (*Replica)(nil)
+	_ raft.Transferrer    = (*Replica)(nil)
+	_ raft.ReadIndexer    = (*Replica)(nil)
+	_ raft.FollowerReader = (*Replica)(nil)
+	_ raft.UnsyncedAcker  = (*Replica)(nil)
+	_ raft.Limiter        = (*Replica)(nil)
 )
 
 // Leadership is this replica's view of who leads the stream.
@@ -143,9 +143,9 @@ type streamResult struct {
 
 // New turns a stream into a replica of its Raft group. The stream must be open, but not started yet.
 func New(s *stream.Stream, opt Options) (*Replica, error) {
-	rep := &Replica{Stream: s, opt: opt, elected: make(chan struct{}, 1), forwarding: make(chan struct{}, 1), results: make(map[string]*streamResult)}
+	rep := &Replica{Stream: s, opt: opt, elected: make(chan struct{}, 1), transferSlot: make(chan struct{}, 1), results: make(map[string]*streamResult)}
 	rep.state.Store(&Leadership{Since: time.Now().UTC()})
-	rep.unsaved.Store(1)
+	rep.unsavedBytes.Store(1)
 	rep.repairFromPeers()
 	var err error
 	rep.machine, err = s.Replicate(proposer{rep}, func(err error) { rep.opt.Groups.Enqueue(func() { rep.closeFailed(err) }) })
@@ -205,7 +205,7 @@ func (rep *Replica) findGroup() {
 func (rep *Replica) SetDesiredServers(servers []string) {
 	rep.lastDesired.Store(&servers)
 	rep.opt.Groups.Enqueue(func() {
-		rep.wanted = servers
+		rep.desiredServers = servers
 		rep.applyDesiredServers()
 	})
 }
@@ -234,8 +234,8 @@ func (rep *Replica) AloneFor(others []raft.Progress) time.Duration {
 }
 
 func (rep *Replica) applyDesiredServers() {
-	if rep.group != nil && len(rep.wanted) > 0 {
-		rep.group.SetDesiredServers(rep.wanted)
+	if rep.group != nil && len(rep.desiredServers) > 0 {
+		rep.group.SetDesiredServers(rep.desiredServers)
 	}
 }
 
@@ -288,7 +288,7 @@ func (rep *Replica) Progress() (list []raft.Progress) {
 // all servers; its log is then also removed from the journal.
 func (rep *Replica) Leave(forget bool) error {
 	return rep.runOnGroups(func() error {
-		rep.opt.Ended, rep.left = func() {}, true
+		rep.opt.OnEnded, rep.hasLeft = func() {}, true
 		if h := rep.opt.Groups.Host(); forget {
 			h.Forget(rep.opt.Group)
 		} else {
@@ -355,14 +355,14 @@ var errStreamQueueFull = errors.New("the stream does not keep up with its group"
 // Applied implements raft.StateMachine.
 func (rep *Replica) Applied() uint64 { return rep.machine.Applied() }
 
-// quickBytes is the size up to which an entry may be applied by the goroutine that runs the groups, instead of the
+// maxInlineEntryBytes is the size up to which an entry may be applied by the goroutine that runs the groups, instead of the
 // stream's own.
-const quickBytes = 16 << 10
+const maxInlineEntryBytes = 16 << 10
 
 // Apply implements raft.StateMachine.
 func (rep *Replica) Apply(index uint64, text []byte) error {
-	rep.noteUnsaved(len(text))
-	if !rep.queueOnStream(len(text) <= quickBytes, func() error { return rep.noteDifference(rep.machine.Apply(index, text)) }) {
+	rep.addUnsavedBytes(len(text))
+	if !rep.queueOnStream(len(text) <= maxInlineEntryBytes, func() error { return rep.recordDifference(rep.machine.Apply(index, text)) }) {
 		// Fail immediately. Otherwise the next entry might be queued although this one was dropped.
 		return errStreamQueueFull
 	}
@@ -372,9 +372,9 @@ func (rep *Replica) Apply(index uint64, text []byte) error {
 	return rep.err
 }
 
-// Recall implements raft.Recaller.
-func (rep *Replica) Recall(_ uint64, text []byte) error {
-	rep.queueOnStream(false, func() error { return rep.machine.Recall(text) })
+// Replay implements raft.Replayer.
+func (rep *Replica) Replay(_ uint64, text []byte) error {
+	rep.queueOnStream(false, func() error { return rep.machine.RecoverMsgIDs(text) })
 	return rep.err
 }
 
@@ -395,7 +395,7 @@ func (rep *Replica) ReadIndexConfirmed(request uint64) {
 // AcksBeforeSync implements raft.UnsyncedAcker. If sync_interval is set, acknowledgements do not wait for a sync.
 func (rep *Replica) AcksBeforeSync() bool { return rep.Stream.SyncLevel() != file.SyncAlways }
 
-// ServesReads implements raft.Reader. Followers serve direct gets if the stream's configuration allows them.
+// ServesReads implements raft.FollowerReader. Followers serve direct gets if the stream's configuration allows them.
 func (rep *Replica) ServesReads() bool { return rep.Stream.Config().AllowDirect }
 
 // Lead implements raft.StateMachine. A new stream is served only once a second replica has joined, so that no message
@@ -422,7 +422,7 @@ func (rep *Replica) IsCurrentThrough(last uint64) bool {
 func (rep *Replica) Maintain() {
 	rep.ServeIfReady()
 	rep.logFetchedMessages()
-	rep.settleDifference()
+	rep.resolveDifference()
 	rep.serveDirect()
 	rep.resendPullsIfDue()
 	rep.askIfRemoved()
@@ -457,14 +457,14 @@ func (rep *Replica) ServeIfReady() {
 }
 
 func (rep *Replica) serveIfReady() {
-	if !rep.servingDeferred.Load() || rep.group == nil || rep.awaitsSecondReplica() || !rep.confirm() {
+	if !rep.servingDeferred.Load() || rep.group == nil || rep.awaitsSecondReplica() || !rep.confirmFormed() {
 		return
 	}
 	rep.servingDeferred.Store(false)
 	term := rep.term
 	rep.queueOnStream(false, func() error {
 		rep.streamTerm = term
-		defer rep.gate.noteSettled()
+		defer rep.gate.signalDecided()
 		if err := rep.machine.Lead(rep.takeSubscriptions()...); err != nil {
 			return err
 		}
@@ -472,7 +472,7 @@ func (rep *Replica) serveIfReady() {
 			rep.machine.CompareTotals()
 		}
 		rep.endPreviousLeaderPulls(term)
-		rep.opt.Led()
+		rep.opt.OnLead()
 		rep.state.Store(&Leadership{Leader: rep.opt.Server, Leads: true, Since: time.Now().UTC()})
 		return nil
 	})
@@ -510,10 +510,10 @@ func (rep *Replica) IsPlaceholder() (yes bool) {
 	return yes
 }
 
-// confirm reports whether the stream is known to have formed. If not, it asks the meta group to record that, as
+// confirmFormed reports whether the stream is known to have formed. If not, it asks the meta group to record that, as
 // soon as the group can elect another leader. A joint configuration with the bootstrap member cannot.
-func (rep *Replica) confirm() bool {
-	confirm := rep.opt.Confirm
+func (rep *Replica) confirmFormed() bool {
+	confirm := rep.opt.ConfirmFormed
 	if confirm == nil || !rep.IsUnused() {
 		return true
 	}
@@ -525,7 +525,7 @@ func (rep *Replica) confirm() bool {
 		ok := confirm()
 		rep.opt.Groups.Enqueue(func() {
 			if rep.confirming = false; ok {
-				rep.opt.Confirm = nil
+				rep.opt.ConfirmFormed = nil
 				rep.serveIfReady()
 			}
 		})
@@ -546,7 +546,7 @@ func (rep *Replica) Follow(leader string) {
 	rep.queueOnStream(false, func() error {
 		if rep.streamTerm != 0 {
 			rep.keepSubscriptions()
-			defer rep.gate.noteSettled()
+			defer rep.gate.signalDecided()
 		}
 		rep.streamTerm = 0
 		rep.hasFollowed.Store(true)
@@ -566,7 +566,7 @@ func (rep *Replica) End(err error) {
 			s.Env.Log.Errorf("JetStream stream '%s > %s': it was rescued while this server was away, and has continued without the local replica, which is quarantined", s.Env.Account.Name(), s.Name)
 		}
 		rep.ended.Store(true)
-		rep.opt.Ended()
+		rep.opt.OnEnded()
 		return
 	}
 	if errors.Is(err, raft.ErrClosed) {
@@ -590,7 +590,7 @@ var errSnapshotUnavailable = errors.New("the state of the stream as of that chan
 // InstallSnapshot implements raft.StateMachine.
 func (rep *Replica) InstallSnapshot(index uint64, part []byte, first bool) ([]byte, error) {
 	rep.servesDirect.Store(false)
-	rep.noteUnsaved(len(part))
+	rep.addUnsavedBytes(len(part))
 	return rep.runOnStreamAsync("install", index, part, func() ([]byte, error) { return rep.installPart(index, part, first) })
 }
 

@@ -42,10 +42,10 @@ type broker struct {
 // host has space for everything.
 type host struct{}
 
-func (host) AddUsage(*api.StreamConfig, int64)           {}
-func (host) Refuses(*api.StreamConfig, int64) *api.Error { return nil }
-func (host) NoteRefused(error)                           {}
-func (host) MaxAckPending(*api.StreamConfig) int         { return 0 }
+func (host) AddUsage(*api.StreamConfig, int64)                      {}
+func (host) CheckStorageLimits(*api.StreamConfig, int64) *api.Error { return nil }
+func (host) RecordRefusal(error)                                    {}
+func (host) MaxAckPending(*api.StreamConfig) int                    { return 0 }
 func (host) ServeDirect(*stream.Stream, string) ([]*core.Subscription, error) {
 	return nil, nil
 }
@@ -132,8 +132,8 @@ func (x *trio) start(i int) {
 	log := new(testutil.Log)
 	b.stream.Env.Log, x.logs[i] = log, log
 	node, err := cluster.Open(cluster.Options{
-		Server: fmt.Sprint("N", i), Size: 3, Store: file.Options{FS: disk, Dir: "cluster"}, Unsynced: x.unsynced, Log: log,
-		Place: func() cluster.Place { return cluster.Place{} }, Committed: func(meta.Key, *meta.Record) {},
+		Server: fmt.Sprint("N", i), ClusterSize: 3, Store: file.Options{FS: disk, Dir: "cluster"}, Unsynced: x.unsynced, Log: log,
+		Place: func() cluster.Place { return cluster.Place{} }, OnCommitted: func(meta.Key, *meta.Record) {},
 		Send: func(to string, m []byte) {
 			if o := x.node(int(to[1] - '0')); o != nil && !x.loses(to) {
 				_ = o.Receive(slices.Clone(m), false) // the groups survive what is lost
@@ -142,19 +142,19 @@ func (x *trio) start(i int) {
 		Broadcast: func(m []byte) {
 			for k := range x.nodes {
 				if o := x.node(k); o != nil && k != i {
-					_ = o.NotePeer(m)
+					_ = o.HandleAnnouncement(m)
 				}
 			}
 		},
-		Join: x.registries[i].Join, SetBack: func() { x.t.Errorf("N%d takes its journal for an old copy", i) },
+		Join: x.registries[i].Join, OnDiskReverted: func() { x.t.Errorf("N%d takes its journal for an old copy", i) },
 	})
 	if err != nil {
 		x.t.Fatal(err)
 	}
 	rep, err := New(b.stream, Options{
-		Server: fmt.Sprint("N", i), Group: groupName, Groups: node, Led: func() {}, Ended: func() {},
+		Server: fmt.Sprint("N", i), Group: groupName, Groups: node, OnLead: func() {}, OnEnded: func() {},
 		CanCompare: func() bool { return !x.old.Load() },
-		Ask: func(server string, q *catchup.Request, a *catchup.Response) error {
+		SendRequest: func(server string, q *catchup.Request, a *catchup.Response) error {
 			if x.silent.Load() {
 				return rpc.ErrNoResponse
 			}

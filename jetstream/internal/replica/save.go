@@ -29,13 +29,13 @@ const (
 func (r *Registry) SaveAll(stop <-chan struct{}) {
 	regular, earliest, last := time.Now().Add(saveInterval), time.Time{}, time.Time{}
 	group.Every(saveCheckInterval, stop, func() {
-		r.saving.Lock()
-		defer r.saving.Unlock()
+		r.saveMu.Lock()
+		defer r.saveMu.Unlock()
 		r.expungeIfDue()
 		began := time.Now()
 		due := began.After(regular)
-		urgent := r.Urgent != nil && began.Sub(last) > urgentInterval && r.Urgent()
-		if !due && (began.Before(earliest) || r.unsaved.Load() < saveBytes && !urgent) {
+		urgent := r.MustCompactSoon != nil && began.Sub(last) > urgentInterval && r.MustCompactSoon()
+		if !due && (began.Before(earliest) || r.unsavedBytes.Load() < saveBytes && !urgent) {
 			return
 		}
 		last = began
@@ -47,7 +47,7 @@ func (r *Registry) SaveAll(stop <-chan struct{}) {
 				rep.Stream.Env.Log.Debugf("JetStream: save stream %s: %v", rep.Stream.Name, err)
 			}
 		}
-		r.unsaved.Store(r.countUnsaved())
+		r.unsavedBytes.Store(r.countUnsaved())
 		if earliest = began.Add(saveTimeDivisor * time.Since(began)); due {
 			regular = began.Add(saveInterval)
 		}
@@ -59,22 +59,22 @@ func (r *Registry) countUnsaved() (n int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, rep := range r.byStream {
-		n += rep.unsaved.Load()
+		n += rep.unsavedBytes.Load()
 	}
 	return n
 }
 
-// noteUnsaved adds size to the number of bytes that the replica has received since it was last saved.
-func (rep *Replica) noteUnsaved(size int) {
-	rep.unsaved.Add(int64(size))
+// addUnsavedBytes adds size to the number of bytes that the replica has received since it was last saved.
+func (rep *Replica) addUnsavedBytes(size int) {
+	rep.unsavedBytes.Add(int64(size))
 	if r := rep.registry.Load(); r != nil {
-		r.unsaved.Add(int64(size))
+		r.unsavedBytes.Add(int64(size))
 	}
 }
 
 // saveChanges is like Save, but skips the sync if the replica has not changed since the last save.
 func (rep *Replica) saveChanges() error {
-	if rep.unsaved.Load() == 0 && rep.saved.Load() == rep.machine.Applied() {
+	if rep.unsavedBytes.Load() == 0 && rep.savedIndex.Load() == rep.machine.Applied() {
 		// Compact anyway, because the last compaction may have kept entries for a replica that was behind.
 		rep.compactLog()
 		return nil
@@ -84,7 +84,7 @@ func (rep *Replica) saveChanges() error {
 
 // Save syncs the replica to disk, so that the group's log can be compacted.
 func (rep *Replica) Save() error {
-	size := rep.unsaved.Load()
+	size := rep.unsavedBytes.Load()
 	var mark stream.Mark
 	if err := rep.Stream.Inspect(func() { mark = rep.machine.Mark() }); err != nil {
 		return err
@@ -92,19 +92,19 @@ func (rep *Replica) Save() error {
 	if err := rep.machine.Save(&mark); err != nil {
 		return err
 	}
-	rep.unsaved.Add(-size)
-	rep.saved.Store(mark.Index)
+	rep.unsavedBytes.Add(-size)
+	rep.savedIndex.Store(mark.Index)
 	rep.compactLog()
 	return nil
 }
 
 // compactLog compacts the group's log up to the saved index.
 func (rep *Replica) compactLog() {
-	index := rep.saved.Load()
+	index := rep.savedIndex.Load()
 	rep.opt.Groups.Enqueue(func() {
 		if rep.group != nil {
 			// The error can be ignored: it means that the group has ended.
-			_ = rep.group.NoteSynced(index)
+			_ = rep.group.CompactLog(index)
 		}
 	})
 }

@@ -24,7 +24,7 @@ func (rep *Replica) ContinueAlone() error {
 		if rep.group == nil || rep.group.LostPartner() == "" {
 			return errors.New("the replica is not the survivor of two")
 		}
-		rep.survived = !rep.group.WasRescued()
+		rep.continuedAlone = !rep.group.WasRescued()
 		return rep.opt.Groups.Host().Rescue(rep.opt.Group)
 	})
 }
@@ -32,7 +32,7 @@ func (rep *Replica) ContinueAlone() error {
 // HasAllAcknowledged reports whether the group is certain to have every acknowledged message. After a rescue it may
 // not, because a former member may have acknowledged messages that the rescued member lacked.
 func (rep *Replica) HasAllAcknowledged() (yes bool) {
-	_ = rep.opt.Groups.Call(func() { yes = rep.group != nil && (rep.survived || !rep.group.WasRescued()) })
+	_ = rep.opt.Groups.Call(func() { yes = rep.group != nil && (rep.continuedAlone || !rep.group.WasRescued()) })
 	return yes
 }
 
@@ -45,7 +45,7 @@ func (rep *Replica) askIfRemoved() {
 	}
 	rep.opt.Groups.Enqueue(func() {
 		if rep.group != nil {
-			rep.group.AskIfRemoved(rep.wanted)
+			rep.group.AskIfRemoved(rep.desiredServers)
 		}
 	})
 }

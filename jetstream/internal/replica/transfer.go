@@ -72,7 +72,7 @@ func (rep *Replica) PrepareTransferTo(server string) {
 // CancelTransfer implements raft.Transferrer.
 func (rep *Replica) CancelTransfer() {
 	rep.queueOnStream(true, func() error {
-		rep.gate.noteSettled()
+		rep.gate.signalDecided()
 		return nil
 	})
 }
@@ -83,14 +83,14 @@ func (rep *Replica) runOutgoingTransfer(server string, begun chan<- error) {
 	defer rep.outgoingTransfers.Add(-1)
 	led := rep.Leadership()
 	select {
-	case rep.forwarding <- struct{}{}:
+	case rep.transferSlot <- struct{}{}:
 	case <-rep.Stream.Quit():
 		begun <- raft.ErrNotLeader
 		return
 	}
 	// If leadership changed while this call waited for the semaphore, an earlier call has already done the transfer.
 	if led.Leads && rep.Leadership() != led {
-		<-rep.forwarding
+		<-rep.transferSlot
 		begun <- nil
 		return
 	}
@@ -110,7 +110,7 @@ func (rep *Replica) runOutgoingTransfer(server string, begun chan<- error) {
 	}
 	err := rep.startRaftTransfer(successor)
 	if begun <- err; err == nil {
-		rep.await(r.settled, nil)
+		rep.await(r.decided, nil)
 	}
 	stays := false
 	if rep.awaitTurn(func() { stays = rep.streamTerm == term }); stays {
@@ -118,7 +118,7 @@ func (rep *Replica) runOutgoingTransfer(server string, begun chan<- error) {
 		rep.sendStep(successor, &catchup.Forwarding{Step: catchup.StepCancel, ID: r.id})
 		return
 	}
-	rep.await(r.peerDone, time.After(forwardTimeout))
+	rep.await(r.peerStepped, time.After(forwardTimeout))
 	rep.Stream.Env.Broker.AwaitRoutes(routeTimeout)
 	rep.unsubscribe(r)
 	// Inspect acts as a barrier: when it returns, every publish that was in the inbox has been held back by the gate.
@@ -131,7 +131,7 @@ func (rep *Replica) runOutgoingTransfer(server string, begun chan<- error) {
 func (rep *Replica) chooseSuccessor(server string) string {
 	var best raft.Progress
 	for _, c := range rep.Progress() {
-		if c.Role&raft.Voter != 0 && !c.Gone && (server == "" || c.Server == server) && (best.Server == "" || c.Lag < best.Lag) {
+		if c.Role&raft.Voter != 0 && !c.Unreachable && (server == "" || c.Server == server) && (best.Server == "" || c.Lag < best.Lag) {
 			best = c
 		}
 	}

@@ -13,7 +13,7 @@ import (
 // request twice when the request is repeated, or is forwarded by another server that had held it.
 type Dedupe struct {
 	mu                sync.Mutex // guards the fields below
-	rotated           time.Time
+	rotatedAt         time.Time
 	current, previous map[requestKey]struct{}
 }
 
@@ -34,8 +34,8 @@ func (d *Dedupe) Admit(reply, scope string, again bool) bool {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if now := time.Now(); now.Sub(d.rotated) > dedupeWindow {
-		d.rotated, d.previous, d.current = now, d.current, make(map[requestKey]struct{})
+	if now := time.Now(); now.Sub(d.rotatedAt) > dedupeWindow {
+		d.rotatedAt, d.previous, d.current = now, d.current, make(map[requestKey]struct{})
 	}
 	// The copy that a gateway has delivered may have a prefix which a forwarded one lacks.
 	k := requestKey{string(core.PlainReply([]byte(reply))), scope}

@@ -63,8 +63,8 @@ type Endpoint struct {
 	mu sync.Mutex // guards the fields below
 	// lastID is the ID of the last request. It starts at a random value, so that a late response to a request from
 	// before a restart matches no new request.
-	lastID  uint64
-	waiting map[uint64]chan *response
+	lastID          uint64
+	pendingRequests map[uint64]chan *response
 }
 
 type outgoingMessage struct {
@@ -99,7 +99,7 @@ type response struct {
 func NewEndpoint(opt Options) *Endpoint {
 	return &Endpoint{
 		opt: opt, outbox: queue.New[outgoingMessage](maxOutbox), inbox: make(chan *Request, maxRequests), stop: make(chan struct{}),
-		lastID: uint64(rand.Uint32()) << 16, waiting: make(map[uint64]chan *response), groupPublisher: opt.Broker.NewPublisher(core.KindJetStream),
+		lastID: uint64(rand.Uint32()) << 16, pendingRequests: make(map[uint64]chan *response), groupPublisher: opt.Broker.NewPublisher(core.KindJetStream),
 	}
 }
 
@@ -215,11 +215,11 @@ func (ep *Endpoint) Call(server, method string, req, resp any, canceled func() b
 	ep.mu.Lock()
 	ep.lastID++
 	id := ep.lastID
-	ep.waiting[id] = responded
+	ep.pendingRequests[id] = responded
 	ep.mu.Unlock()
 	defer func() {
 		ep.mu.Lock()
-		delete(ep.waiting, id)
+		delete(ep.pendingRequests, id)
 		ep.mu.Unlock()
 	}()
 	ep.Publish(subjectOf(server, requestSuffix), &Request{From: ep.opt.Server, ID: id, Method: method, Body: body})
@@ -285,10 +285,10 @@ func (ep *Endpoint) receiveResponse(b []byte) error {
 	}
 	ep.mu.Lock()
 	defer ep.mu.Unlock()
-	if w := ep.waiting[resp.ID]; w != nil {
+	if w := ep.pendingRequests[resp.ID]; w != nil {
 		// This send cannot block: the channel has a buffer for the single response.
 		w <- resp
-		delete(ep.waiting, resp.ID)
+		delete(ep.pendingRequests, resp.ID)
 	}
 	return nil
 }

@@ -44,7 +44,7 @@ type Queue[T any] struct {
 }
 
 type queuedRequest[T any] struct {
-	who     Caller
+	caller  Caller
 	request T
 }
 
@@ -86,12 +86,12 @@ func (q *Queue[T]) Drop(unwanted func(T) bool) (n int) {
 		case e := <-q.ready:
 			if unwanted(e.request) {
 				n++
-				waiting := q.backlog[e.who]
+				waiting := q.backlog[e.caller]
 				if len(waiting) == 0 {
-					delete(q.backlog, e.who)
+					delete(q.backlog, e.caller)
 					continue
 				}
-				e.request, q.backlog[e.who] = waiting[0], waiting[1:]
+				e.request, q.backlog[e.caller] = waiting[0], waiting[1:]
 			}
 			q.ready <- e
 		default: // a worker has taken the request in the meantime
@@ -117,7 +117,7 @@ func (q *Queue[T]) next(who Caller) (request T, ok bool) {
 // Work handles requests until the queue is closed and empty. Several goroutines may call it.
 func (q *Queue[T]) Work(do func(T)) {
 	for e := range q.ready {
-		for more := true; more; e.request, more = q.next(e.who) {
+		for more := true; more; e.request, more = q.next(e.caller) {
 			do(e.request)
 		}
 	}

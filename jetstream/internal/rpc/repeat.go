@@ -35,7 +35,7 @@ type Repeater struct {
 	System *core.Account
 	Stop   <-chan struct{} // closed to stop all repetitions
 
-	repeated atomic.Int32 // number of requests that are currently being repeated
+	numRepeating atomic.Int32 // number of requests that are currently being repeated
 }
 
 // Watch repeats a request until it receives a response. The request must have entered the system account through a
@@ -43,8 +43,8 @@ type Repeater struct {
 // request, so it cannot overtake the original. Watch retains m and does not block.
 func (r *Repeater) Watch(m Message) {
 	time.AfterFunc(firstRepeatDelay, func() {
-		defer r.repeated.Add(-1)
-		if r.repeated.Add(1) <= maxRepeatingRequests {
+		defer r.numRepeating.Add(-1)
+		if r.numRepeating.Add(1) <= maxRepeatingRequests {
 			r.repeat(m)
 		}
 	})

@@ -30,7 +30,7 @@ func TestRequestsAreRepeatedUntilResponse(t *testing.T) {
 			workers, stop := new(group.Group), make(chan struct{})
 			b := core.New(workers, new(testutil.Log))
 			system, app := b.Account("SYS"), b.Account("APP")
-			im, err := core.NewServiceImport(system, "service", "service", false, &core.Export{Subject: "service", Service: true})
+			im, err := core.NewServiceImport(system, "service", "service", false, &core.Export{Subject: "service", IsService: true})
 			if err == nil {
 				err = app.SetServiceImports([]*core.ServiceImport{im})
 			}

@@ -74,12 +74,12 @@ type accountTier struct {
 
 // usageReport is one server's report of its accounts' storage usage.
 type usageReport struct {
-	From string                 `json:"from"`
-	Use  map[string]StoredBytes `json:"use"` // by account
+	From  string                 `json:"from"`
+	Usage map[string]StoredBytes `json:"use"` // by account
 	// Full is set if this report replaces all earlier ones from the server.
 	Full bool `json:"full,omitempty"`
-	// Ask is set if the server wants a full report from the others.
-	Ask bool `json:"ask,omitempty"`
+	// WantsFull is set if the server wants a full report from the others.
+	WantsFull bool `json:"ask,omitempty"`
 }
 
 // reportedUsage is the usage that another server has reported for one tier of an account.
@@ -91,13 +91,13 @@ type reportedUsage struct {
 // RemoteUsage tracks how many bytes each account has stored on the other servers that are online.
 type RemoteUsage struct {
 	// Owned by the caller of Publish.
-	reported map[string]StoredBytes // the usage that this server reported in the last round
-	online   []string               // the other servers that were online in the last round
+	lastReport map[string]StoredBytes // the usage that this server reported in the last round
+	online     []string               // the other servers that were online in the last round
 
-	mu      sync.RWMutex // guards the fields below
-	round   int
-	asked   bool                                     // another server wants a full report
-	servers map[accountTier]map[string]reportedUsage // the reported usage, by account and tier, then by server name
+	mu                  sync.RWMutex // guards the fields below
+	round               int
+	fullReportRequested bool                                     // another server wants a full report
+	servers             map[accountTier]map[string]reportedUsage // the reported usage, by account and tier, then by server name
 }
 
 // Publish reports the accounts' usage on this server to the other servers. It also discards the reports of servers
@@ -112,27 +112,27 @@ func (x *RemoteUsage) Publish(ep *Endpoint, here map[string]StoredBytes, online 
 
 // nextReport runs one round and returns the report to send, or nil if there is nothing to report.
 func (x *RemoteUsage) nextReport(here map[string]StoredBytes, online []string) *usageReport {
-	m := &usageReport{Use: make(map[string]StoredBytes)}
-	m.Ask = slices.ContainsFunc(online, func(server string) bool { return !slices.Contains(x.online, server) })
+	m := &usageReport{Usage: make(map[string]StoredBytes)}
+	m.WantsFull = slices.ContainsFunc(online, func(server string) bool { return !slices.Contains(x.online, server) })
 	x.mu.Lock()
-	m.Full = m.Ask || x.asked || x.round%fullReportRounds == 0
-	x.round, x.asked = x.round+1, false
+	m.Full = m.WantsFull || x.fullReportRequested || x.round%fullReportRounds == 0
+	x.round, x.fullReportRequested = x.round+1, false
 	x.forgetLocked(func(server string, u reportedUsage) bool {
 		return !slices.Contains(online, server) || x.round-u.round > expiryRounds
 	})
 	x.mu.Unlock()
 	for account, now := range here {
-		if now != x.reported[account] || m.Full && now != (StoredBytes{}) {
-			m.Use[account] = now
+		if now != x.lastReport[account] || m.Full && now != (StoredBytes{}) {
+			m.Usage[account] = now
 		}
 	}
-	for account, was := range x.reported {
+	for account, was := range x.lastReport {
 		if _, ok := here[account]; !ok && was != (StoredBytes{}) {
-			m.Use[account] = StoredBytes{}
+			m.Usage[account] = StoredBytes{}
 		}
 	}
-	x.reported, x.online = here, online
-	if len(m.Use) == 0 && !m.Full {
+	x.lastReport, x.online = here, online
+	if len(m.Usage) == 0 && !m.Full {
 		return nil
 	}
 	return m
@@ -147,8 +147,8 @@ func (x *RemoteUsage) forgetLocked(outdated func(server string, u reportedUsage)
 	}
 }
 
-// NoteUsage records another server's report.
-func (x *RemoteUsage) NoteUsage(b []byte) error {
+// HandleReport records another server's report.
+func (x *RemoteUsage) HandleReport(b []byte) error {
 	var m usageReport
 	if err := json.Unmarshal(b, &m); err != nil {
 		return err
@@ -158,11 +158,11 @@ func (x *RemoteUsage) NoteUsage(b []byte) error {
 	if x.servers == nil {
 		x.servers = make(map[accountTier]map[string]reportedUsage)
 	}
-	x.asked = x.asked || m.Ask
+	x.fullReportRequested = x.fullReportRequested || m.WantsFull
 	if m.Full {
 		x.forgetLocked(func(server string, _ reportedUsage) bool { return server == m.From })
 	}
-	for name, s := range m.Use {
+	for name, s := range m.Usage {
 		account, tier, _ := strings.Cut(name, tierSeparator)
 		k := accountTier{account, api.ParseTier(tier)}
 		if x.servers[k] == nil {

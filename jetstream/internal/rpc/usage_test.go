@@ -14,7 +14,7 @@ func deliver(t *testing.T, x *RemoteUsage, m *usageReport) {
 	m.From = "B"
 	text, err := json.Marshal(m)
 	if err == nil {
-		err = x.NoteUsage(text)
+		err = x.HandleReport(text)
 	}
 	if err != nil {
 		t.Fatal(err)

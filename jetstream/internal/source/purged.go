@@ -24,9 +24,9 @@ import (
 
 // purgeCheck is the state of the check for missed purges.
 type purgeCheck struct {
-	request originRequest // the pending STREAM.INFO request
-	seq     uint64        // last origin sequence that was stored when the check began
-	pending uint64        // number of messages after seq that the origin had then
+	request    originRequest // the pending STREAM.INFO request
+	seq        uint64        // last origin sequence that was stored when the check began
+	numPending uint64        // number of messages after seq that the origin had then
 }
 
 const (
@@ -60,13 +60,13 @@ func (src *Source) checkForPurges(pending uint64) {
 		return
 	}
 	for _, m := range src.transforms {
-		if m.to != nil {
+		if m.compiled != nil {
 			return
 		}
 	}
 	// If an earlier check is still pending, keep the position at which it began.
 	if src.purgeCheck.request.sub == nil {
-		src.purgeCheck.seq, src.purgeCheck.pending = src.seq, pending
+		src.purgeCheck.seq, src.purgeCheck.numPending = src.seq, pending
 	}
 	src.requestSubjects("")
 }
@@ -102,7 +102,7 @@ func (src *Source) compareSubjects(body []byte) {
 		return
 	}
 	src.endPurgeCheck()
-	missed := is.State.LastSeq - min(src.purgeCheck.seq+src.purgeCheck.pending, is.State.LastSeq)
+	missed := is.State.LastSeq - min(src.purgeCheck.seq+src.purgeCheck.numPending, is.State.LastSeq)
 	c := &is.Config
 	if is.Error != nil || missed == 0 || c.Retention != api.LimitsRetention || !c.AllowRollup || !c.AllowMsgTTL {
 		return
@@ -154,7 +154,7 @@ func (src *Source) findLocalOnlySubjects(is *streamInfoResponse) (list []string,
 		case at == 0, at > src.purgeCheck.seq:
 		// Skip a message that may have expired in the origin. For a source that is any message, since it does not
 		// store the origin's timestamps.
-		case c.MaxAge > 0 && (!src.mirror || rec.Time+int64(c.MaxAge) <= src.env.Clock.Now()):
+		case c.MaxAge > 0 && (!src.isMirror || rec.Time+int64(c.MaxAge) <= src.env.Clock.Now()):
 		case (c.MaxMsgs > 0 || c.MaxBytes > 0) && at < is.State.FirstSeq:
 		case protocol.HeaderValue(rec.Header, "Nats-TTL") != nil:
 		default:
@@ -167,7 +167,7 @@ func (src *Source) findLocalOnlySubjects(is *streamInfoResponse) (list []string,
 // originSeq returns the sequence that a stored message has in the origin, or 0 if the message did not come from this
 // origin.
 func (src *Source) originSeq(rec *store.Record) uint64 {
-	if src.mirror {
+	if src.isMirror {
 		return rec.Seq
 	}
 	f := bytes.Split(protocol.HeaderValue(rec.Header, "Nats-Stream-Source"), []byte(" "))

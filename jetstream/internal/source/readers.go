@@ -28,12 +28,12 @@ type ConsumerCleaner struct {
 	log     core.Logger
 	file    DeletionsFile
 
-	mu        sync.Mutex // guards the fields below
-	loaded    bool
-	enabled   bool              // all existing mirrors and sources have registered their consumers
-	users     map[string]int    // number of mirrors and sources that use each consumer, by its key
-	deletions []*originConsumer // consumers to delete once they are unused; saved in the file
-	publisher *core.Publisher
+	mu              sync.Mutex // guards the fields below
+	loaded          bool
+	deletionEnabled bool              // all existing mirrors and sources have registered their consumers
+	userCounts      map[string]int    // number of mirrors and sources that use each consumer, by its key
+	deletions       []*originConsumer // consumers to delete once they are unused; saved in the file
+	publisher       *core.Publisher
 }
 
 // DeletionsFile persists the pending consumer deletions. Load returns an empty slice if nothing was saved.
@@ -49,12 +49,12 @@ type originConsumer struct {
 	Name     string            `json:"name"`
 	Metadata map[string]string `json:"metadata"` // distinguishes the consumer from one that another client has created
 
-	nextRequestAt time.Time // when to send the next request
-	retryDelay    time.Duration
-	sub           *core.Subscription // receives the response to the pending request; nil if there is none
-	response      chan *consumerResponse
-	timesBound    int  // number of responses that showed a subscriber bound to the consumer
-	logged        bool // the pending deletion has been logged
+	nextRequestAt  time.Time // when to send the next request
+	retryDelay     time.Duration
+	sub            *core.Subscription // receives the response to the pending request; nil if there is none
+	response       chan *consumerResponse
+	timesBound     int  // number of responses that showed a subscriber bound to the consumer
+	deletionLogged bool // the pending deletion has been logged
 }
 
 // consumerResponse holds the relevant fields of the responses to CONSUMER.INFO and CONSUMER.DELETE.
@@ -77,7 +77,7 @@ const (
 
 // NewConsumerCleaner returns the tracker for the consumers of an account's mirrors and sources.
 func NewConsumerCleaner(account *core.Account, b *core.Broker, file DeletionsFile) *ConsumerCleaner {
-	return &ConsumerCleaner{account: account, log: b.Log(), file: file, publisher: b.NewPublisher(core.KindJetStream), users: make(map[string]int)}
+	return &ConsumerCleaner{account: account, log: b.Log(), file: file, publisher: b.NewPublisher(core.KindJetStream), userCounts: make(map[string]int)}
 }
 
 func (e *originConsumer) key() string { return e.API + " " + e.Stream + " " + e.Name }
@@ -123,7 +123,7 @@ func (r *ConsumerCleaner) addUser(e *originConsumer, onDisk bool) {
 	defer r.mu.Unlock()
 	r.loadLocked()
 	key := e.key()
-	r.users[key]++
+	r.userCounts[key]++
 	if i := r.indexLocked(key); i >= 0 && onDisk {
 		r.removeLocked(i)
 	}
@@ -138,7 +138,7 @@ func (r *ConsumerCleaner) scheduleDeletion(e *originConsumer) {
 		return
 	}
 	if len(r.deletions) >= maxPendingDeletions {
-		if i := slices.IndexFunc(r.deletions, func(e *originConsumer) bool { return r.users[e.key()] == 0 }); i >= 0 {
+		if i := slices.IndexFunc(r.deletions, func(e *originConsumer) bool { return r.userCounts[e.key()] == 0 }); i >= 0 {
 			r.giveUpLocked(i, "there are too many")
 		}
 	}
@@ -152,10 +152,10 @@ func (r *ConsumerCleaner) removeUser(e *originConsumer) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	key := e.key()
-	if r.users[key]--; r.users[key] > 0 {
+	if r.userCounts[key]--; r.userCounts[key] > 0 {
 		return false
 	}
-	delete(r.users, key)
+	delete(r.userCounts, key)
 	return true
 }
 
@@ -180,7 +180,7 @@ func (r *ConsumerCleaner) giveUpLocked(i int, why string) {
 func (r *ConsumerCleaner) EnableDeletion() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.enabled = true
+	r.deletionEnabled = true
 }
 
 // DeleteUnused advances the pending deletion of each consumer that no mirror or source uses: it handles the origin's
@@ -188,13 +188,13 @@ func (r *ConsumerCleaner) EnableDeletion() {
 func (r *ConsumerCleaner) DeleteUnused() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.enabled {
+	if !r.deletionEnabled {
 		return
 	}
 	r.loadLocked()
 	for i := len(r.deletions) - 1; i >= 0; i-- {
 		e := r.deletions[i]
-		if r.users[e.key()] > 0 {
+		if r.userCounts[e.key()] > 0 {
 			r.endRequest(e)
 			continue
 		}
@@ -216,7 +216,7 @@ func (r *ConsumerCleaner) handleResponseLocked(i int, a *consumerResponse) {
 	missing := a.Error != nil && (errors.Is(a.Error, api.ErrConsumerNotFound) || errors.Is(a.Error, api.ErrStreamNotFound))
 	switch {
 	case a.Success, missing:
-		if e.logged {
+		if e.deletionLogged {
 			r.log.Noticef("JetStream account %q: consumer %s of stream %q (%s) is deleted", r.account.Name(), e.Name, e.Stream, e.API)
 		}
 		r.removeLocked(i)
@@ -248,8 +248,8 @@ func (r *ConsumerCleaner) requestConsumerInfo(e *originConsumer) {
 	if now.Before(e.nextRequestAt) {
 		return
 	}
-	if e.retryDelay > minRetryDelay && !e.logged {
-		e.logged = true
+	if e.retryDelay > minRetryDelay && !e.deletionLogged {
+		e.deletionLogged = true
 		r.log.Noticef("JetStream account %q: consumer %s of stream %q (%s) is not needed any more and will be deleted when it can be reached", r.account.Name(), e.Name, e.Stream, e.API)
 	}
 	e.retryDelay = min(max(2*e.retryDelay, minRetryDelay), maxRetryDelay)

@@ -19,7 +19,7 @@ import (
 
 // originMessage is a message that the consumer on the origin has delivered.
 type originMessage struct {
-	consumer, stream         uint64 // consumer sequence and stream sequence in the origin
+	consumerSeq, streamSeq   uint64 // consumerSeq sequence and stream sequence in the origin
 	time                     int64
 	subject, header, payload []byte
 }
@@ -27,12 +27,12 @@ type originMessage struct {
 // Handle handles a message from the origin.
 func (src *Source) Handle(it *Message) {
 	switch {
-	case it.Response && it.Attempt == src.request.id:
+	case it.IsResponse && it.Attempt == src.request.id:
 		src.handleResponse(it.Header, it.Payload)
-	case it.Response && it.Attempt == src.purgeCheck.request.id:
+	case it.IsResponse && it.Attempt == src.purgeCheck.request.id:
 		src.compareSubjects(it.Payload)
-	case !it.Response && it.Attempt == src.deliverSubID:
-		src.noteAlive()
+	case !it.IsResponse && it.Attempt == src.deliverSubID:
+		src.markAlive()
 		if bytes.HasPrefix(it.Header, []byte(api.HeaderVersion+" 100")) {
 			src.handleStatus(it)
 		} else {
@@ -51,7 +51,7 @@ func (src *Source) handleStatus(it *Message) {
 		src.respondToFlowControl(v)
 	}
 	last, err := strconv.ParseUint(string(protocol.HeaderValue(it.Header, "Nats-Last-Consumer")), 10, 64)
-	if err == nil && (!src.awaitingFirst && last != src.lastConsumerSeq || src.awaitingFirst && last != 0) {
+	if err == nil && (!src.awaitingFirstMessage && last != src.lastConsumerSeq || src.awaitingFirstMessage && last != 0) {
 		src.requestMissing()
 		return
 	}
@@ -78,7 +78,7 @@ func (src *Source) respondToFlowControl(reply []byte) {
 			}
 		})
 		return
-	case src.awaitingFirst:
+	case src.awaitingFirstMessage:
 		// Ignore the request: the consumer sent it before it was reset.
 		return
 	}
@@ -98,7 +98,7 @@ func (src *Source) requestMissing() {
 		src.RequestConsumer()
 	// Do not reset again while a recent reset is pending: the message that revealed the gap was sent before that
 	// reset.
-	case !src.awaitingFirst || src.env.Clock.Now()-src.requestedAt > int64(originSilenceTimeout):
+	case !src.awaitingFirstMessage || src.env.Clock.Now()-src.requestedAt > int64(originSilenceTimeout):
 		src.resetConsumer(0)
 	}
 }
@@ -110,22 +110,22 @@ func (src *Source) handleMessage(it *Message) {
 		return
 	}
 	src.activeAt = src.env.Clock.Now()
-	m := originMessage{consumer: t.Consumer, stream: t.Stream, time: at, subject: it.Subject, header: it.Header, payload: it.Payload}
+	m := originMessage{consumerSeq: t.ConsumerSeq, streamSeq: t.StreamSeq, time: at, subject: it.Subject, header: it.Header, payload: it.Payload}
 	switch {
-	case !src.awaitingFirst && t.Consumer == src.lastConsumerSeq+1:
-	case t.Consumer != 1 || !src.awaitingFirst && !src.durable:
+	case !src.awaitingFirstMessage && t.ConsumerSeq == src.lastConsumerSeq+1:
+	case t.ConsumerSeq != 1 || !src.awaitingFirstMessage && !src.durable:
 		src.requestMissing()
 		return
-	case src.durable && !src.trustStart && src.seq > 0 && t.Stream > src.seq+1:
+	case src.durable && !src.acceptFirstGap && src.seq > 0 && t.StreamSeq > src.seq+1:
 		// The first message skips origin sequences. Either the skipped messages were deleted, or another client has
 		// reset the consumer past them. Reset it to the next expected sequence, so that no message is lost.
 		src.resetConsumer(src.seq + 1)
 		return
 	// This is the first message since the consumer was created or reset, by this stream or by another client.
 	default:
-		src.awaitingFirst, src.trustStart = false, false
+		src.awaitingFirstMessage, src.acceptFirstGap = false, false
 	}
-	src.lastConsumerSeq, src.pending = t.Consumer, pending
+	src.lastConsumerSeq, src.numPending = t.ConsumerSeq, pending
 	if src.waiting.hasMessages() || !src.storeMessage(&m) {
 		src.waiting.push(&m)
 	}
@@ -150,10 +150,10 @@ func parseDelivery(reply []byte) (t consumer.AckTokens, at int64, pending uint64
 // storeMessage stores a message, unless it is filtered out or already stored. It returns false if the stream
 // currently has no space for the message.
 func (src *Source) storeMessage(m *originMessage) bool {
-	if m.stream > src.seq && !src.sourceMessage(m) {
+	if m.streamSeq > src.seq && !src.sourceMessage(m) {
 		return false
 	}
-	src.lastStored = store.SeqPair{Consumer: m.consumer, Stream: m.stream}
+	src.lastStored = store.SeqPair{Consumer: m.consumerSeq, Stream: m.streamSeq}
 	src.initialBacklog -= min(src.initialBacklog, 1)
 	src.updateDirectGets()
 	return true
@@ -163,9 +163,9 @@ func (src *Source) sourceMessage(m *originMessage) bool {
 	subj, wanted := src.mapSubject(m.subject)
 	switch {
 	case !wanted:
-		src.savePosition(m.stream)
-	case src.mirror:
-		if !src.stream.StoreMirrored(store.Record{Seq: m.stream, Time: m.time, Subject: subj, Header: src.stripUntrustedTrace(m.header), Payload: m.payload}) {
+		src.savePosition(m.streamSeq)
+	case src.isMirror:
+		if !src.stream.StoreMirrored(store.Record{Seq: m.streamSeq, Time: m.time, Subject: subj, Header: src.stripUntrustedTrace(m.header), Payload: m.payload}) {
 			return false
 		}
 	default:
@@ -173,9 +173,9 @@ func (src *Source) sourceMessage(m *originMessage) bool {
 		if !src.stream.StoreSourced(from, subj, src.sourceHeader(m), m.payload) {
 			return false
 		}
-		src.savePosition(m.stream)
+		src.savePosition(m.streamSeq)
 	}
-	src.seq, src.sourcedAt = m.stream, src.env.Clock.Now()
+	src.seq, src.sourcedAt = m.streamSeq, src.env.Clock.Now()
 	return true
 }
 
@@ -188,10 +188,10 @@ func (src *Source) mapSubject(subj []byte) ([]byte, bool) {
 		if !subject.Matches(subj, m.source) {
 			continue
 		}
-		if m.to == nil {
+		if m.compiled == nil {
 			return subj, true
 		}
-		to, ok := m.to.Apply(string(subj))
+		to, ok := m.compiled.Apply(string(subj))
 		switch {
 		case !ok:
 			return nil, false
@@ -207,7 +207,7 @@ func (src *Source) mapSubject(subj []byte) ([]byte, bool) {
 
 // savePosition records a source's position in the origin, in the same commit as the message.
 func (src *Source) savePosition(seq uint64) {
-	if src.mirror {
+	if src.isMirror {
 		return
 	}
 	src.stream.RequireCommit()
@@ -248,7 +248,7 @@ func (src *Source) sourceHeader(m *originMessage) []byte {
 	if dest == "" {
 		dest = ">"
 	}
-	return fmt.Appendf(b, "Nats-Stream-Source: %s %d %s %s %s %s\r\n\r\n", src.config.Name, m.stream, filter, dest, m.subject, src.originHash())
+	return fmt.Appendf(b, "Nats-Stream-Source: %s %d %s %s %s %s\r\n\r\n", src.config.Name, m.streamSeq, filter, dest, m.subject, src.originHash())
 }
 
 // originHash returns eight characters that distinguish origins with the same name. They are the origin's identity if
@@ -273,7 +273,7 @@ func (src *Source) updateDirectGets() {
 	if src.config.FilterSubject != "" || len(src.config.SubjectTransforms) > 0 {
 		return
 	}
-	if !src.mirror || !src.stream.Config().MirrorDirect || src.directGetSubs != nil || src.initialBacklog > 0 || src.lag() >= directGetLagLimit || src.config.External != nil {
+	if !src.isMirror || !src.stream.Config().MirrorDirect || src.directGetSubs != nil || src.initialBacklog > 0 || src.lag() >= directGetLagLimit || src.config.External != nil {
 		return
 	}
 	src.stream.RequireCommit()

@@ -26,7 +26,7 @@ func (src *Source) RequestConsumer() {
 	if !src.durable {
 		src.subscribeTo("")
 	}
-	src.alive = false
+	src.originAlive = false
 	if src.config.Consumer != nil {
 		src.resetConsumer(0)
 		return
@@ -38,14 +38,14 @@ func (src *Source) RequestConsumer() {
 	if err != nil { // cannot happen: a configuration always encodes
 		return
 	}
-	src.trustStart = false
+	src.acceptFirstGap = false
 	src.requestOrigin("CONSUMER.CREATE."+src.config.Name, body)
 }
 
 // newDeliverSubject returns a new deliver subject for the consumer.
 func (src *Source) newDeliverSubject() string {
 	prefix := "$JS.S"
-	if src.mirror {
+	if src.isMirror {
 		prefix = "$JS.M"
 	}
 	if x := src.config.External; x != nil && x.DeliverPrefix != "" {
@@ -88,7 +88,7 @@ func (src *Source) consumerConfig() api.ConsumerConfig {
 // origin can see who owns the consumer.
 func (src *Source) metadata() map[string]string {
 	prefix := "_nats.src."
-	if src.mirror {
+	if src.isMirror {
 		prefix = "_nats.mirror."
 	}
 	m := map[string]string{prefix + "stream": src.env.Stream, prefix + "acc": src.env.Account.Name()}
@@ -102,7 +102,7 @@ func (src *Source) metadata() map[string]string {
 // restarts after the last message that was acknowledged to it.
 func (src *Source) resetConsumer(seq uint64) {
 	var body []byte
-	if src.trustStart = seq > 0; src.trustStart {
+	if src.acceptFirstGap = seq > 0; src.acceptFirstGap {
 		body, _ = json.Marshal(&api.ResetRequest{Seq: seq}) // cannot fail: a number always encodes
 	}
 	src.requestOrigin("CONSUMER.RESET."+src.config.Name+"."+src.consumerName, body)
@@ -113,8 +113,8 @@ func (src *Source) resetConsumer(seq uint64) {
 // earlier messages.
 func (src *Source) requestOrigin(endpoint string, body []byte) {
 	src.endRequest()
-	src.pending, src.lastConsumerSeq, src.lastStored = src.lag(), 0, store.SeqPair{}
-	src.awaitingFirst, src.requestedAt, src.activeAt = true, src.env.Clock.Now(), src.env.Clock.Now()
+	src.numPending, src.lastConsumerSeq, src.lastStored = src.lag(), 0, store.SeqPair{}
+	src.awaitingFirstMessage, src.requestedAt, src.activeAt = true, src.env.Clock.Now(), src.env.Clock.Now()
 	src.waiting.clear()
 	id := nuid.Next()
 	// The reply subject is not below $JS., because servers accept only their own responses there.
@@ -125,7 +125,7 @@ func (src *Source) requestOrigin(endpoint string, body []byte) {
 		return
 	}
 	src.request = originRequest{id, sub}
-	src.env.Clock.Set(&src.retry, src.env.Clock.Now()+int64(src.retryDelay+originSilenceTimeout))
+	src.env.Clock.Set(&src.retryTimer, src.env.Clock.Now()+int64(src.retryDelay+originSilenceTimeout))
 	src.stream.RequireCommit()
 	src.stream.AfterTurn(func(err error) {
 		if err != nil || src.request.id != id {
@@ -137,11 +137,11 @@ func (src *Source) requestOrigin(endpoint string, body []byte) {
 			return
 		}
 		if src.resetHadNoResponders = src.isResetRequest(endpoint); src.resetHadNoResponders {
-			src.env.Clock.Set(&src.retry, src.env.Clock.Now())
+			src.env.Clock.Set(&src.retryTimer, src.env.Clock.Now())
 			return
 		}
 		// The request had no responders, so retry soon.
-		src.env.Clock.Set(&src.retry, src.env.Clock.Now()+int64(minRetryDelay))
+		src.env.Clock.Set(&src.retryTimer, src.env.Clock.Now()+int64(minRetryDelay))
 	})
 }
 
@@ -160,7 +160,7 @@ func (src *Source) sendRequest(endpoint string, reply, body []byte) bool {
 		header = []byte(api.HeaderVersion + "\r\n" + api.StreamIdentityHeader + ": ")
 		// A mirror sends no identity, because it may continue with a restored origin, whose identity differs. See
 		// findMismatch.
-		if !src.mirror {
+		if !src.isMirror {
 			header = append(header, src.identity...)
 		}
 		header = append(header, "\r\n\r\n"...)
@@ -204,8 +204,8 @@ func (src *Source) subscribeTo(deliver string) {
 func (src *Source) subscribeAndForward(subj, id string, response bool) (*core.Subscription, error) {
 	return src.env.Account.HandleWithImports(subj, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		shown := m.Subject
-		if len(m.Deliver) > 0 {
-			shown = m.Deliver
+		if len(m.DeliverSubject) > 0 {
+			shown = m.DeliverSubject
 		}
 		return src.stream.ReceiveFrom(src, id, response, shown, m)
 	})
@@ -218,11 +218,11 @@ func (src *Source) checkAlive() {
 	if src.resetHadNoResponders {
 		src.resetHadNoResponders = false
 		src.RequestConsumer()
-		src.trustStart = true
+		src.acceptFirstGap = true
 		return
 	}
-	if src.alive && now-src.lastContact < int64(originSilenceTimeout) {
-		src.env.Clock.Set(&src.retry, src.lastContact+int64(originSilenceTimeout))
+	if src.originAlive && now-src.lastContact < int64(originSilenceTimeout) {
+		src.env.Clock.Set(&src.retryTimer, src.lastContact+int64(originSilenceTimeout))
 		return
 	}
 	if src.config.Consumer != nil && src.err == nil {
@@ -235,16 +235,16 @@ func (src *Source) checkAlive() {
 // retryLater schedules another consumer request, with exponential backoff.
 func (src *Source) retryLater() {
 	src.endRequest()
-	src.alive = false
-	src.env.Clock.Set(&src.retry, src.env.Clock.Now()+int64(src.retryDelay))
+	src.originAlive = false
+	src.env.Clock.Set(&src.retryTimer, src.env.Clock.Now()+int64(src.retryDelay))
 	src.retryDelay = min(2*src.retryDelay, maxRetryDelay)
 }
 
-// noteAlive records that a message has arrived from the origin. It clears the error and the backoff, and restarts the
+// markAlive records that a message has arrived from the origin. It clears the error and the backoff, and restarts the
 // timer that detects silence.
-func (src *Source) noteAlive() {
-	src.lastContact, src.alive, src.retryDelay, src.err = src.env.Clock.Now(), true, minRetryDelay, nil
-	src.env.Clock.Set(&src.retry, src.lastContact+int64(originSilenceTimeout))
+func (src *Source) markAlive() {
+	src.lastContact, src.originAlive, src.retryDelay, src.err = src.env.Clock.Now(), true, minRetryDelay, nil
+	src.env.Clock.Set(&src.retryTimer, src.lastContact+int64(originSilenceTimeout))
 }
 
 // originResponse holds the relevant fields of the response to a consumer create or reset request.
@@ -275,15 +275,15 @@ func (src *Source) handleResponse(header, body []byte) {
 		src.handleErrorResponse(r.Error)
 		return
 	}
-	src.noteAlive()
+	src.markAlive()
 	src.durable = r.Config.AckPolicy == api.AckFlowControl
 	if src.durableMayExist = src.durable; src.durable && src.env.InMemory {
 		src.ScheduleConsumerDeletion()
 	}
 	// Messages may arrive before the response. Their pending count is then more recent than the response's, and is
 	// kept.
-	if src.awaitingFirst {
-		src.pending = r.NumPending
+	if src.awaitingFirstMessage {
+		src.numPending = r.NumPending
 	}
 	src.initialBacklog = r.NumPending - min(src.lastStored.Consumer, r.NumPending)
 	from := r.Delivered.Stream
@@ -291,7 +291,7 @@ func (src *Source) handleResponse(header, body []byte) {
 	if src.durable {
 		from = r.AckFloor.Stream
 	}
-	if src.mirror && src.stream.LastSeq() == 0 && from > 0 && from < api.MaxSeq {
+	if src.isMirror && src.stream.LastSeq() == 0 && from > 0 && from < api.MaxSeq {
 		src.startMirrorAfter(from)
 	}
 	src.saveIdentity(identity)
@@ -307,7 +307,7 @@ func (src *Source) handleResponse(header, body []byte) {
 // returns the error if not, and nil otherwise.
 func (src *Source) findMismatch(identity string, r *originResponse) *api.Error {
 	if src.config.Consumer != nil && r.Config.AckPolicy != api.AckFlowControl {
-		if src.mirror {
+		if src.isMirror {
 			return api.ErrMirrorConsumerRequiresAckFC
 		}
 		return api.ErrSourceConsumerRequiresAckFC
@@ -326,20 +326,20 @@ func (src *Source) isOriginRecreated(identity string, is *api.OriginInfo) bool {
 	if identity == "" || src.identity == "" {
 		return behind && src.sourcedAt > 0 && is.Created.UnixNano() > src.sourcedAt
 	}
-	return identity != src.identity && (behind || !src.mirror)
+	return identity != src.identity && (behind || !src.isMirror)
 }
 
 // handleErrorResponse handles an error response to a consumer create or reset request.
 func (src *Source) handleErrorResponse(err *api.Error) {
 	switch {
-	case errors.Is(err, api.ErrConsumerInvalidReset) && src.trustStart:
+	case errors.Is(err, api.ErrConsumerInvalidReset) && src.acceptFirstGap:
 		// The consumer has rejected the start sequence. Reset it without one, and accept the position that it resumes
 		// from.
 		src.resetConsumer(0)
-		src.trustStart = true
+		src.acceptFirstGap = true
 		return
 	case errors.Is(err, api.ErrConsumerStreamIdentityMismatch):
-		if !src.mirror {
+		if !src.isMirror {
 			src.restartFromBeginning()
 			return
 		}

@@ -29,7 +29,7 @@ type Source struct {
 	stream       Stream
 	env          *Env
 	config       *api.StreamSource
-	mirror       bool
+	isMirror     bool
 	transforms   []subjectTransform
 	consumerName string // name of the consumer on the origin
 
@@ -46,23 +46,23 @@ type Source struct {
 	deliverSubject       string // deliver subject of the consumer
 	durable              bool   // the consumer is durable and expects acknowledgements
 	durableMayExist      bool   // a durable consumer may exist on the origin, possibly from an earlier attempt
-	awaitingFirst        bool   // a create or reset was requested, and the first message has not arrived yet
-	trustStart           bool   // a gap before the first message is accepted without another reset
+	awaitingFirstMessage bool   // a create or reset was requested, and the first message has not arrived yet
+	acceptFirstGap       bool   // a gap before the first message is accepted without another reset
 	resetHadNoResponders bool   // the last reset request had no responders
 	requestedAt          int64  // when the last request was sent, Unix nanoseconds
 	activeAt             int64  // time of the last delivered message or the last request, in Unix nanoseconds
 	lastConsumerSeq      uint64 // the consumer sequence of the last message received
 	lastStored           store.SeqPair
-	retry                clock.Timer // runs checkAlive, which also retries failed requests
+	retryTimer           clock.Timer // runs checkAlive, which also retries failed requests
 	retryDelay           time.Duration
-	alive                bool
+	originAlive          bool
 	legacyOrigin         bool // omit the newer consumer options, which the origin's server does not support
 
 	waiting    waitQueue // received messages for which the stream has no space yet
 	purgeCheck purgeCheck
 
 	// The progress and status, as reported in the stream info.
-	pending        uint64 // number of origin messages after the last one received
+	numPending     uint64 // number of origin messages after the last one received
 	initialBacklog uint64 // number of messages that existed when the consumer was created and are not stored yet
 	lastContact    int64  // when the origin last sent anything, in Unix nanoseconds; 0 if never
 	err            *api.Error
@@ -73,7 +73,7 @@ type Source struct {
 // subject applies. Without a compiled transform, it only filters and leaves the subject unchanged.
 type subjectTransform struct {
 	source, dest string
-	to           *subject.Transform
+	compiled     *subject.Transform
 }
 
 const (
@@ -85,16 +85,16 @@ const (
 	// An ephemeral consumer that sends only heartbeats for this long is recreated; see handleStatus.
 	originStallTimeout = 5 * time.Minute
 	// A mirror starts to serve direct gets only when it lags by fewer messages than this.
-	directGetLagLimit = 10
-	cursorPrefix      = "$source "
-	mirrorPrefix      = "$mirror "
+	directGetLagLimit  = 10
+	cursorPrefix       = "$source "
+	mirrorCursorPrefix = "$mirror "
 )
 
 // New returns a Source for the stream s. It acts as a mirror if the parameter mirror is true. lastTime is the time of
 // the last message stored in s, in Unix nanoseconds.
 func New(s Stream, env *Env, cfg *api.StreamSource, mirror bool, lastTime int64) (*Source, error) {
-	src := &Source{stream: s, env: env, config: cfg, mirror: mirror, retryDelay: minRetryDelay, sourcedAt: lastTime}
-	src.retry.Fire = func(int64) { src.checkAlive() }
+	src := &Source{stream: s, env: env, config: cfg, isMirror: mirror, retryDelay: minRetryDelay, sourcedAt: lastTime}
+	src.retryTimer.Fire = func(int64) { src.checkAlive() }
 	for _, t := range cfg.SubjectTransforms {
 		m := subjectTransform{source: t.Source, dest: t.Destination}
 		if t.Destination != "" {
@@ -102,7 +102,7 @@ func New(s Stream, env *Env, cfg *api.StreamSource, mirror bool, lastTime int64)
 			if err != nil {
 				return nil, err
 			}
-			m.to = tr
+			m.compiled = tr
 		}
 		if m.source == "" {
 			m.source = ">"
@@ -123,7 +123,7 @@ func New(s Stream, env *Env, cfg *api.StreamSource, mirror bool, lastTime int64)
 	// A saved identity shows that the origin was reached before, so it may still have the consumer.
 	src.durableMayExist = src.identity != ""
 	if cfg.Consumer == nil {
-		env.Readers.addUser(src.originConsumer(), !env.InMemory)
+		env.ConsumerCleaner.addUser(src.originConsumer(), !env.InMemory)
 	}
 	return src, nil
 }
@@ -138,7 +138,7 @@ func (src *Source) originConsumer() *originConsumer {
 // The record survives a restart of this server.
 func (src *Source) ScheduleConsumerDeletion() {
 	if src.durableMayExist && src.config.Consumer == nil {
-		src.env.Readers.scheduleDeletion(src.originConsumer())
+		src.env.ConsumerCleaner.scheduleDeletion(src.originConsumer())
 	}
 }
 
@@ -152,7 +152,7 @@ func (src *Source) openCursor() (err error) {
 			name, src.identity = known, rest
 		}
 	}
-	if src.mirror {
+	if src.isMirror {
 		src.seq = src.stream.LastSeq()
 		return nil
 	}
@@ -167,8 +167,8 @@ func (src *Source) openCursor() (err error) {
 // last part of the name.
 func (src *Source) cursorName(identity string) string {
 	name := cursorPrefix + src.key()
-	if src.mirror {
-		name = mirrorPrefix + src.config.Name
+	if src.isMirror {
+		name = mirrorCursorPrefix + src.config.Name
 	}
 	if identity == "" {
 		return name
@@ -197,7 +197,7 @@ func (src *Source) saveIdentity(identity string) {
 		src.stream.RemoveState(old)
 	}
 	src.identity = identity
-	if !src.mirror {
+	if !src.isMirror {
 		src.cursor = next
 	}
 }
@@ -222,21 +222,21 @@ func (src *Source) key() string {
 func (src *Source) Rewind() {
 	had := src.seq
 	src.seq = src.stream.LastSeq()
-	if !src.mirror {
+	if !src.isMirror {
 		src.seq = src.cursor.State().Delivered.Stream
 	}
 	src.endRequest()
 	src.subscribeTo("")
-	src.pending, src.lastConsumerSeq, src.lastStored = src.lag()+had-min(src.seq, had), 0, store.SeqPair{}
-	src.awaitingFirst, src.alive = true, false
-	src.env.Clock.Set(&src.retry, src.env.Clock.Now()+int64(minRetryDelay))
+	src.numPending, src.lastConsumerSeq, src.lastStored = src.lag()+had-min(src.seq, had), 0, store.SeqPair{}
+	src.awaitingFirstMessage, src.originAlive = true, false
+	src.env.Clock.Set(&src.retryTimer, src.env.Clock.Now()+int64(minRetryDelay))
 }
 
 // Stop ends sourcing permanently. It has the durable consumer on the origin deleted, unless the user created it, so
 // that the origin stops retaining messages for this mirror or source.
 func (src *Source) Stop() {
 	src.ScheduleConsumerDeletion()
-	if src.config.Consumer == nil && src.env.Readers.removeUser(src.originConsumer()) && src.durable {
+	if src.config.Consumer == nil && src.env.ConsumerCleaner.removeUser(src.originConsumer()) && src.durable {
 		src.sendRequest("CONSUMER.DELETE."+src.config.Name+"."+src.consumerName, nil, nil) // best effort
 	}
 	src.endSourcing()
@@ -246,7 +246,7 @@ func (src *Source) Stop() {
 // continue with it.
 func (src *Source) StopLocally() {
 	if src.config.Consumer == nil {
-		src.env.Readers.removeUser(src.originConsumer())
+		src.env.ConsumerCleaner.removeUser(src.originConsumer())
 	}
 	src.endSourcing()
 }
@@ -259,7 +259,7 @@ func (src *Source) endSourcing() {
 		src.env.Account.RemoveHandler(sub)
 	}
 	src.directGetSubs = nil
-	src.env.Clock.Stop(&src.retry)
+	src.env.Clock.Stop(&src.retryTimer)
 }
 
 // Info describes the progress of the mirror or source.
@@ -268,7 +268,7 @@ func (src *Source) Info() *api.SourceInfo {
 		Name: src.config.Name, External: src.config.External, Lag: src.lag(), Active: -1, Error: src.err,
 		FilterSubject: src.config.FilterSubject, SubjectTransforms: src.config.SubjectTransforms,
 	}
-	if !src.mirror {
+	if !src.isMirror {
 		i.Seq = src.seq
 	}
 	if src.lastContact > 0 {
@@ -278,10 +278,12 @@ func (src *Source) Info() *api.SourceInfo {
 }
 
 // lag returns the number of origin messages that are known to exist and that the local stream has not stored yet.
-func (src *Source) lag() uint64 { return src.pending + src.lastConsumerSeq - src.lastStored.Consumer }
+func (src *Source) lag() uint64 {
+	return src.numPending + src.lastConsumerSeq - src.lastStored.Consumer
+}
 
 // IsMirror reports whether the stream is a mirror of the origin.
-func (src *Source) IsMirror() bool { return src.mirror }
+func (src *Source) IsMirror() bool { return src.isMirror }
 
 // Config returns the configuration of the mirror or source.
 func (src *Source) Config() *api.StreamSource { return src.config }

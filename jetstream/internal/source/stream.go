@@ -44,21 +44,21 @@ type Stream interface {
 
 // Env holds the dependencies that all sources of one stream share. It is immutable.
 type Env struct {
-	Stream   string // name of the local stream
-	Account  *core.Account
-	Messages store.Stream
-	Clock    *clock.Clock
-	Log      core.Logger
-	Domain   string
-	Readers  *ConsumerCleaner // shared by all streams of the account
-	InMemory bool             // the stream has no directory, so it is lost when the server stops
+	Stream          string // name of the local stream
+	Account         *core.Account
+	Messages        store.Stream
+	Clock           *clock.Clock
+	Log             core.Logger
+	Domain          string
+	ConsumerCleaner *ConsumerCleaner // shared by all streams of the account
+	InMemory        bool             // the stream has no directory, so it is lost when the server stops
 }
 
 // Message is one message from an origin. Its slices are valid until the end of the
 // stream's turn.
 type Message struct {
 	Attempt                         string // ID of the request or subscription that received the message
-	Response                        bool   // true for an API response, false for a message from the consumer
+	IsResponse                      bool   // true for an API response, false for a message from the consumer
 	Subject, Reply, Header, Payload []byte
 }
 

@@ -20,19 +20,19 @@ const maxBatchIDLen = 64
 // atomicBatch is an atomic batch whose messages are still arriving. They are kept in memory only, because the
 // publisher is guaranteed nothing until the batch is committed. [J-101] [jetstream-api.md 8.11]
 type atomicBatch struct {
-	id    string
-	msgs  []publication
-	bytes int // total size of msgs
-	idle  clock.Timer
+	id        string
+	msgs      []publication
+	bytes     int // total size of msgs
+	idleTimer clock.Timer
 }
 
 // batchStaging is used while an atomic batch is checked before its commit. It records the changes that the earlier
 // messages of the batch would make, so that the later messages can be checked against them.
 type batchStaging struct {
-	subjects map[string]bool
-	ids      map[string]bool
-	counters map[string]*big.Int
-	n        uint64
+	subjects    map[string]bool
+	ids         map[string]bool
+	counters    map[string]*big.Int
+	numMessages uint64
 }
 
 // handleAtomicBatch handles one message of an atomic batch.
@@ -73,7 +73,7 @@ func (s *Stream) handleAtomicBatch(p *publication) {
 		return
 	}
 	s.stageMessage(b, p)
-	s.clock.Set(&b.idle, s.clock.Now()+int64(s.Env.Limits.MaxBatchTimeout))
+	s.clock.Set(&b.idleTimer, s.clock.Now()+int64(s.Env.Limits.MaxBatchTimeout))
 	if h.BatchCommit == nil {
 		s.queueReply(p, &effect{kind: effectEmpty}, trace.Outcome{Subject: string(p.subject)})
 		return
@@ -134,7 +134,7 @@ func (s *Stream) checkBatchStart(p *publication, seq uint64) *api.Error {
 
 // openBatch registers a new atomic batch.
 func (s *Stream) openBatch(b *atomicBatch) {
-	b.idle.Fire = func(int64) { s.dropBatch(b, "timeout") }
+	b.idleTimer.Fire = func(int64) { s.dropBatch(b, "timeout") }
 	if s.batches == nil {
 		s.batches = make(map[string]*atomicBatch)
 	}
@@ -206,7 +206,7 @@ func (s *Stream) commitBatch(b *atomicBatch, p *publication) {
 	s.mustCommit = true
 	before, displaced, previous := s.Messages.State(), s.findDisplaced(recs), s.findPreviousSeqs(recs)
 	if _, err := s.changeStore().Append(recs, true); err != nil {
-		s.refuse(p, &refusal{err: api.ErrStreamStoreFailed.With(err), trace: err.Error()})
+		s.refuse(p, &refusal{err: api.ErrStreamStoreFailed.With(err), traceText: err.Error()})
 		return
 	}
 	s.lastSeq = s.Messages.State().LastSeq
@@ -217,17 +217,17 @@ func (s *Stream) commitBatch(b *atomicBatch, p *publication) {
 		if previous != nil && !s.lacksInterest(r.Subject) {
 			s.effects = append(s.effects, effect{kind: effectRepublish, record: r, seq: previous[i]})
 		}
-		s.noteStored(r)
+		s.armMessageTimers(r)
 	}
 	s.messagesAppended(before, recs)
 	s.notifyReplaced(before, recs, displaced)
 	for i := range recs {
 		if s.lacksInterest(recs[i].Subject) {
-			s.remove(recs[i].Seq)
+			s.removeMessage(recs[i].Seq)
 		}
 	}
 	last := &b.msgs[len(b.msgs)-1]
-	s.queueReply(p, &effect{kind: effectStored, seq: s.lastSeq, batch: b.id, count: len(b.msgs), value: last.value}, trace.Outcome{Subject: string(last.subject)})
+	s.queueReply(p, &effect{kind: effectStored, seq: s.lastSeq, batchID: b.id, batchSize: len(b.msgs), counterValue: last.counterValue}, trace.Outcome{Subject: string(last.subject)})
 }
 
 // checkBatch checks each message of a batch against the store and against the earlier messages of the batch.
@@ -246,7 +246,7 @@ func (s *Stream) checkBatch(b *atomicBatch) *refusal {
 			}
 			s.staged.ids[string(id)] = true
 		}
-		if why := s.check(m); why != nil {
+		if why := s.checkMessage(m); why != nil {
 			return why
 		}
 		if why := s.checkStorable(m); why != nil {
@@ -254,7 +254,7 @@ func (s *Stream) checkBatch(b *atomicBatch) *refusal {
 		}
 		s.raiseTTL(m)
 		s.staged.subjects[string(m.subject)] = true
-		s.staged.n++
+		s.staged.numMessages++
 	}
 	return nil
 }
@@ -265,7 +265,7 @@ func (s *Stream) closeBatch(b *atomicBatch) {
 		return
 	}
 	delete(s.batches, b.id)
-	s.clock.Stop(&b.idle)
+	s.clock.Stop(&b.idleTimer)
 	s.batchBytes -= b.bytes
 	s.Env.Batches.Atomic.Add(-1)
 }

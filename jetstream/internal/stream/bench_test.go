@@ -57,10 +57,10 @@ type feed struct {
 // host is a Host without limits.
 type host struct{}
 
-func (host) AddUsage(*api.StreamConfig, int64)           {}
-func (host) Refuses(*api.StreamConfig, int64) *api.Error { return nil }
-func (host) NoteRefused(error)                           {}
-func (host) MaxAckPending(*api.StreamConfig) int         { return 0 }
+func (host) AddUsage(*api.StreamConfig, int64)                      {}
+func (host) CheckStorageLimits(*api.StreamConfig, int64) *api.Error { return nil }
+func (host) RecordRefusal(error)                                    {}
+func (host) MaxAckPending(*api.StreamConfig) int                    { return 0 }
 func (host) ServeDirect(*Stream, string) ([]*core.Subscription, error) {
 	return nil, nil
 }
@@ -82,7 +82,7 @@ func newBenchOn(t *testing.T, disk vfs.FS, cfg *api.StreamConfig) *bench {
 			Limits: BatchLimits{MaxBatchInflightPerStream: 1000, MaxBatchInflightTotal: 1000, MaxBatchSize: 100, MaxBatchTimeout: 10 * time.Second},
 		},
 		Account: b.account, Broker: b.broker, Log: log, Interest: new(consumer.Interest), Batches: new(OpenBatches), Host: host{},
-		Readers: source.NewConsumerCleaner(b.account, b.broker, noFile{}),
+		ConsumerCleaner: source.NewConsumerCleaner(b.account, b.broker, noFile{}),
 	}
 	b.stream = New(env, cfg, time.Now(), "data")
 	b.stream.Identity, b.stream.Replicated = 7, cfg.Replicas > 1
@@ -161,11 +161,11 @@ func (b *bench) hear(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool 
 	text := fmt.Sprintf("%s: %q %q", m.Subject, m.Header(), m.Payload())
 	if t, ok := consumer.ParseAck(m.Reply); ok {
 		name := strings.Split(string(m.Reply), ".")[3]
-		b.acks[fmt.Sprintf("%s %06d", name, t.Stream)] = string(m.Reply)
-		if b.replicas[0] != nil && !b.committing && (t.Count > 1 || name != "ALL") { // ALL has no max_deliver
+		b.acks[fmt.Sprintf("%s %06d", name, t.StreamSeq)] = string(m.Reply)
+		if b.replicas[0] != nil && !b.committing && (t.Deliveries > 1 || name != "ALL") { // ALL has no max_deliver
 			b.early = append(b.early, text)
 		}
-		text = fmt.Sprintf("%s %s %d for the %d. time: %s", name, m.Deliver, t.Stream, t.Count, text)
+		text = fmt.Sprintf("%s %s %d for the %d. time: %s", name, m.DeliverSubject, t.StreamSeq, t.Deliveries, text)
 	}
 	b.heard = append(b.heard, text)
 	return true
@@ -192,7 +192,7 @@ func (b *bench) turn(a action) {
 	a.do(b)
 	b.client.EndBatch()
 	s := b.stream
-	s.work = s.inbox.takeAll(s.reusableInput())
+	s.input = s.inbox.takeAll(s.reusableInput())
 	s.runTurn()
 	s.publisher.EndBatch()
 }

@@ -20,14 +20,14 @@ var errSubjectTooLong = errors.New("subject is too long")
 
 // refusal is the reason why a message is not stored. If err is nil, the message is a duplicate.
 type refusal struct {
-	err   *api.Error
-	trace string // error text for the message's trace; if empty, the text of err is used
-	seq   uint64 // for a duplicate, the sequence of the original message
+	err       *api.Error
+	traceText string // error text for the message's trace; if empty, the text of err is used
+	seq       uint64 // for a duplicate, the sequence of the original message
 }
 
-// check runs all checks that are possible before a message is stored, in the same order as nats-server.
+// checkMessage runs all checks that are possible before a message is stored, in the same order as nats-server.
 // [J-22]
-func (s *Stream) check(p *publication) *refusal {
+func (s *Stream) checkMessage(p *publication) *refusal {
 	c := s.Config()
 	p.subject = s.transformSubject(p.subject)
 	if why := s.checkRecordSize(p, s.isReplicated()); why != nil {
@@ -44,7 +44,7 @@ func (s *Stream) check(p *publication) *refusal {
 	if why := checkSize(p, c); why != nil {
 		return why
 	}
-	if s.failed.Load() != nil {
+	if s.readOnlyErr.Load() != nil {
 		return &refusal{err: api.ErrInsufficientResources}
 	}
 	return nil
@@ -65,7 +65,7 @@ func (s *Stream) checkRecordSize(p *publication, replicated bool) *refusal {
 // checkSize refuses a message or a header that is larger than the stream allows.
 func checkSize(p *publication, c *api.StreamConfig) *refusal {
 	if exceedsMaxMsgSize(p, c) {
-		return &refusal{err: api.ErrStreamMessageExceedsMaximum, trace: "maximum payload exceeded"}
+		return &refusal{err: api.ErrStreamMessageExceedsMaximum, traceText: "maximum payload exceeded"}
 	}
 	if len(p.header) > maxHeaderBytes {
 		return &refusal{err: api.ErrStreamHeaderExceedsMaximum}
@@ -129,7 +129,7 @@ func (s *Stream) checkHeaders(p *publication, c *api.StreamConfig) *refusal {
 		return &refusal{err: err}
 	}
 	if h.ExpectedStream != nil && string(h.ExpectedStream) != s.Name {
-		return &refusal{err: api.ErrStreamNotMatch, trace: "expected stream does not match"}
+		return &refusal{err: api.ErrStreamNotMatch, traceText: "expected stream does not match"}
 	}
 	if h.TTL != nil && !c.AllowMsgTTL {
 		if ttl, ok := headers.ParseTTL(h.TTL); ok && ttl != 0 {
@@ -150,14 +150,14 @@ func (s *Stream) checkHeaders(p *publication, c *api.StreamConfig) *refusal {
 	if h.MsgID != nil {
 		// A message that is too large gets the size error, even if its id is a duplicate.
 		if seq, ok := s.findDuplicate(h.MsgID); ok && !exceedsMaxMsgSize(p, c) {
-			return &refusal{seq: seq, trace: "msgid is duplicate"}
+			return &refusal{seq: seq, traceText: "msgid is duplicate"}
 		}
 	}
 	if h.ExpectedLastID != nil {
 		// Append the accepted messages first: the store may refuse the last of them, which changes the last id.
 		s.appendAccepted()
 		if last := s.dedupe.lastID; string(h.ExpectedLastID) != last {
-			return &refusal{err: api.ErrStreamWrongLastMsgID.With(last), trace: fmt.Sprintf("last msgid mismatch: %q vs %q", h.ExpectedLastID, last)}
+			return &refusal{err: api.ErrStreamWrongLastMsgID.With(last), traceText: fmt.Sprintf("last msgid mismatch: %q vs %q", h.ExpectedLastID, last)}
 		}
 	}
 	if why := checkRollup(p, c); why != nil {
@@ -173,31 +173,31 @@ func (s *Stream) checkHeaders(p *publication, c *api.StreamConfig) *refusal {
 // subject. [J-24]
 func (s *Stream) checkExpected(p *publication) *refusal {
 	h := &p.headers
-	if h.ExpectedLastSubject != nil {
+	if h.ExpectedLastSubjectSeq != nil {
 		s.appendAccepted()
-		if s.staged != nil && (s.staged.subjects[string(p.subject)] || s.staged.subjects[string(h.LastSubject)]) {
+		if s.staged != nil && (s.staged.subjects[string(p.subject)] || s.staged.subjects[string(h.ExpectedLastSubjectSeqSubject)]) {
 			return &refusal{err: api.ErrStreamWrongLastSequenceConstant}
 		}
-		want, last := parseExpected(h.ExpectedLastSubject), s.lastSeqFor(p.subject)
-		if h.LastSubject != nil {
-			last = s.lastSeqFor(h.LastSubject)
+		want, last := parseExpected(h.ExpectedLastSubjectSeq), s.lastSeqFor(p.subject)
+		if h.ExpectedLastSubjectSeqSubject != nil {
+			last = s.lastSeqFor(h.ExpectedLastSubjectSeqSubject)
 		}
 		if want != last {
-			return &refusal{err: api.ErrStreamWrongLastSequence.With(last), trace: fmt.Sprintf("last sequence by subject mismatch: %d vs %d", want, last)}
+			return &refusal{err: api.ErrStreamWrongLastSequence.With(last), traceText: fmt.Sprintf("last sequence by subject mismatch: %d vs %d", want, last)}
 		}
-	} else if h.LastSubject != nil {
+	} else if h.ExpectedLastSubjectSeqSubject != nil {
 		return &refusal{err: api.ErrStreamExpectedLastSeqPerSubjectInvalid}
 	}
-	if h.ExpectedLast == nil {
+	if h.ExpectedLastSeq == nil {
 		return nil
 	}
 	s.appendAccepted()
 	last := s.lastSeq
 	if s.staged != nil {
-		last += s.staged.n
+		last += s.staged.numMessages
 	}
-	if want := parseExpected(h.ExpectedLast); want != last {
-		return &refusal{err: api.ErrStreamWrongLastSequence.With(last), trace: fmt.Sprintf("last sequence mismatch: %d vs %d", want, last)}
+	if want := parseExpected(h.ExpectedLastSeq); want != last {
+		return &refusal{err: api.ErrStreamWrongLastSequence.With(last), traceText: fmt.Sprintf("last sequence mismatch: %d vs %d", want, last)}
 	}
 	return nil
 }
@@ -246,14 +246,14 @@ func checkRollup(p *publication, c *api.StreamConfig) *refusal {
 	case v == nil:
 		return nil
 	case !c.AllowRollup || c.DenyPurge:
-		return &refusal{err: api.ErrStreamRollupFailed.With(errRollup), trace: errRollup.Error()}
+		return &refusal{err: api.ErrStreamRollupFailed.With(errRollup), traceText: errRollup.Error()}
 	case bytes.EqualFold(v, rollupSub):
 		p.rollup = store.RollupSubject
 	case bytes.EqualFold(v, rollupAll):
 		p.rollup = store.RollupAll
 	default:
 		err := fmt.Errorf("rollup value invalid: %q", v)
-		return &refusal{err: api.ErrStreamRollupFailed.With(err), trace: err.Error()}
+		return &refusal{err: api.ErrStreamRollupFailed.With(err), traceText: err.Error()}
 	}
 	return nil
 }

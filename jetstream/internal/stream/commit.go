@@ -18,14 +18,14 @@ const lazyCommitDelay = 100 * time.Millisecond
 func (s *Stream) changeStore() store.Stream {
 	s.changed = true
 	if !s.mustCommit {
-		s.clock.SetBefore(&s.lazyCommitTimer, s.clock.Now()+int64(lazyCommitDelay))
+		s.clock.SetIfEarlier(&s.lazyCommitTimer, s.clock.Now()+int64(lazyCommitDelay))
 	}
 	return s.Messages
 }
 
-// remove removes a message, skipTo sets the next sequence, and removeStoredState removes the stored state of a consumer,
+// removeMessage removes a message, skipTo sets the next sequence, and removeStoredState removes the stored state of a consumer,
 // source or schedule. All three ignore disk errors, because the next commit reports them.
-func (s *Stream) remove(seq uint64)             { _, _ = s.changeStore().Remove(seq, false) }
+func (s *Stream) removeMessage(seq uint64)      { _, _ = s.changeStore().Remove(seq, false) }
 func (s *Stream) skipTo(next uint64)            { _ = s.changeStore().Skip(next) }
 func (s *Stream) removeStoredState(name string) { _ = s.changeStore().RemoveConsumer(name) }
 
@@ -48,11 +48,11 @@ func (s *Stream) commit() (done bool) {
 	s.mustCommit = false
 	s.clock.Stop(&s.lazyCommitTimer)
 	if err != nil {
-		s.commitFailed(err)
+		s.handleCommitFailure(err)
 	}
 	s.schedulesChanged = false
 	if s.Config().PersistMode == api.AsyncPersist {
-		s.clock.SetBefore(&s.flushTimer, s.clock.Now()+int64(flushDelay))
+		s.clock.SetIfEarlier(&s.flushTimer, s.clock.Now()+int64(flushDelay))
 	}
 	s.updateUsage()
 	return true
@@ -80,7 +80,7 @@ const flushDelay = 5 * time.Millisecond
 
 // flushNow passes the committed changes of a stream with asynchronous persistence to the operating system.
 func (s *Stream) flushNow() {
-	if f := s.FileStore(); f != nil && s.failed.Load() == nil {
+	if f := s.FileStore(); f != nil && s.readOnlyErr.Load() == nil {
 		s.handleMaintenanceError(f.Flush())
 	}
 }

@@ -33,7 +33,7 @@ func (s *Stream) registerConsumer(c *consumer.Consumer) error {
 		return err
 	}
 	if !c.Config().Direct {
-		s.numVisible.Add(1)
+		s.numVisibleConsumers.Add(1)
 	}
 	if c.Config().Sourcing {
 		s.numSourcing++
@@ -44,7 +44,7 @@ func (s *Stream) registerConsumer(c *consumer.Consumer) error {
 // addFilters adds a consumer's filter subjects to the stream's index of consumers by subject.
 func (s *Stream) addFilters(c *consumer.Consumer) error {
 	for _, f := range c.Filters() {
-		if err := s.byFilter.Insert(f, "", c); err != nil {
+		if err := s.consumersByFilter.Insert(f, "", c); err != nil {
 			return err
 		}
 	}
@@ -53,7 +53,7 @@ func (s *Stream) addFilters(c *consumer.Consumer) error {
 
 func (s *Stream) removeFilters(c *consumer.Consumer, filters []string) {
 	for _, f := range filters {
-		s.byFilter.Remove(f, "", c)
+		s.consumersByFilter.Remove(f, "", c)
 	}
 }
 
@@ -79,7 +79,7 @@ func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleted bool) {
 	delete(s.consumers, c.Name())
 	s.removeFilters(c, c.Filters())
 	if !c.Config().Direct {
-		s.numVisible.Add(-1)
+		s.numVisibleConsumers.Add(-1)
 	}
 	if c.Config().Sourcing {
 		s.numSourcing--
@@ -238,7 +238,7 @@ func (s *Stream) Consumer(name string) *consumer.Consumer { return s.consumers[n
 
 // OfflineReason returns the error text for a consumer that could not be opened, or "" if the named consumer is not
 // offline.
-func (s *Stream) OfflineReason(name string) string { return s.offline[layout.FileName(name)] }
+func (s *Stream) OfflineReason(name string) string { return s.offlineReasons[layout.FileName(name)] }
 
 // NumVisibleConsumers returns the number of consumers that are visible to users. Any goroutine may call it.
-func (s *Stream) NumVisibleConsumers() int { return int(s.numVisible.Load()) }
+func (s *Stream) NumVisibleConsumers() int { return int(s.numVisibleConsumers.Load()) }

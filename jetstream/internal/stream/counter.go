@@ -64,8 +64,8 @@ func (s *Stream) readCounter(subj string) (value *big.Int, sources string, err *
 
 // setCounter makes v the payload of the message.
 func (s *Stream) setCounter(p *publication, v *big.Int) *refusal {
-	p.value = v.String()
-	p.payload = []byte(`{"val":"` + p.value + `"}`)
+	p.counterValue = v.String()
+	p.payload = []byte(`{"val":"` + p.counterValue + `"}`)
 	if limit := s.Env.MaxPayload; limit > 0 && int64(len(p.header)+len(p.payload)) > limit {
 		return &refusal{err: api.ErrStreamMessageExceedsMaximum}
 	}

@@ -31,7 +31,7 @@ const (
 // saveDedupe saves the message ids of the duplicate window to disk.
 func (s *Stream) saveDedupe() {
 	// A replicated stream saves its ids in StateMachine.Save instead.
-	if s.Dir == "" || s.failed.Load() != nil || s.savedIDsSeq.Load() == s.lastSeq || s.isReplicated() {
+	if s.Dir == "" || s.readOnlyErr.Load() != nil || s.savedIDsSeq.Load() == s.lastSeq || s.isReplicated() {
 		return
 	}
 	s.dedupe.expire(s.clock.Now())
@@ -147,13 +147,13 @@ func (s *Stream) lastID() (string, error) {
 	return string(protocol.HeaderValue(s.scratch.Header, "Nats-Msg-Id")), nil
 }
 
-// rewind resets the stream to the state of its store after a commit was rolled back.
-func (s *Stream) rewind(last uint64) {
-	s.recs, s.owners, s.numAppended = s.recs[:0], s.owners[:0], 0
+// rewindToStore resets the stream to the state of its store after a commit was rolled back.
+func (s *Stream) rewindToStore(last uint64) {
+	s.recs, s.pendingAcks, s.numAppended = s.recs[:0], s.pendingAcks[:0], 0
 	s.rewindIDs(last)
 	s.rewindSchedules()
 	for _, c := range s.consumers {
 		c.Rewind()
 	}
-	s.clock.SetBefore(&s.expiryTimer, s.clock.Now()+int64(minExpiryInterval))
+	s.clock.SetIfEarlier(&s.expiryTimer, s.clock.Now()+int64(minExpiryInterval))
 }

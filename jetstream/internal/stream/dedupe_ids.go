@@ -10,19 +10,19 @@ import (
 
 // msgIDs holds the message ids in a stream's duplicate window, so that no message is stored twice. [J-23]
 type msgIDs struct {
-	window time.Duration
-	ids    map[string]seenID
-	order  []agedID // oldest first; an entry is stale if ids has another time for its id
-	head   int
-	lastID string // id of the message with the stream's last sequence, or "" if it has no id
+	window      time.Duration
+	ids         map[string]seqAndTime
+	oldestFirst []idAndTime // oldest first; an entry is stale if ids has another time for its id
+	head        int
+	lastID      string // id of the message with the stream's last sequence, or "" if it has no id
 }
 
-type seenID struct {
+type seqAndTime struct {
 	seq uint64
 	at  int64 // Unix nanoseconds
 }
 
-type agedID struct {
+type idAndTime struct {
 	id string
 	at int64
 }
@@ -33,10 +33,10 @@ func (d *msgIDs) add(id string, seq uint64, now int64) {
 		return
 	}
 	if d.ids == nil {
-		d.ids = make(map[string]seenID)
+		d.ids = make(map[string]seqAndTime)
 	}
-	d.ids[id] = seenID{seq, now}
-	d.order = append(d.order, agedID{id, now})
+	d.ids[id] = seqAndTime{seq, now}
+	d.oldestFirst = append(d.oldestFirst, idAndTime{id, now})
 }
 
 // addAll sorts rows by sequence and records their ids. It is used for ids that come from log entries or from another
@@ -81,16 +81,16 @@ func (d *msgIDs) findSeq(id []byte, now int64) (uint64, bool) {
 
 // expire forgets the ids that are older than the window.
 func (d *msgIDs) expire(now int64) {
-	for d.head < len(d.order) && now-d.order[d.head].at >= int64(d.window) {
-		a := d.order[d.head]
-		d.order[d.head] = agedID{}
+	for d.head < len(d.oldestFirst) && now-d.oldestFirst[d.head].at >= int64(d.window) {
+		a := d.oldestFirst[d.head]
+		d.oldestFirst[d.head] = idAndTime{}
 		d.head++
 		if s, ok := d.ids[a.id]; ok && s.at == a.at {
 			delete(d.ids, a.id)
 		}
 	}
-	if d.head > 1024 && d.head*2 > len(d.order) {
-		d.order = append(d.order[:0], d.order[d.head:]...)
+	if d.head > 1024 && d.head*2 > len(d.oldestFirst) {
+		d.oldestFirst = append(d.oldestFirst[:0], d.oldestFirst[d.head:]...)
 		d.head = 0
 	}
 }
@@ -106,7 +106,7 @@ type idRow struct {
 func (d *msgIDs) rows() (list []idRow) {
 	// An id can be in d.order twice with the same time, if it was rolled back and added again. List it only once.
 	listed := make(map[string]bool, len(d.ids))
-	for _, a := range d.order[d.head:] {
+	for _, a := range d.oldestFirst[d.head:] {
 		if known, ok := d.ids[a.id]; ok && known.at == a.at && !listed[a.id] {
 			listed[a.id] = true
 			list = append(list, idRow{a.id, known.seq, a.at})

@@ -20,32 +20,32 @@ const maxMultiLast = 1024
 
 // DirectRequest is a direct get as a client has sent it.
 type DirectRequest struct {
-	// Last is set if the request's subject ends in a message subject. It asks for the last message on that subject.
-	Last   []byte `json:"last,omitempty"`
-	Reply  []byte `json:"reply"`
-	Header []byte `json:"header,omitempty"`
-	Body   []byte `json:"body,omitempty"`
-	// Needs is the position of the last write to the stream that was acknowledged to the client's connection. The
+	// LastForSubject is set if the request's subject ends in a message subject. It asks for the last message on that subject.
+	LastForSubject []byte `json:"last,omitempty"`
+	Reply          []byte `json:"reply"`
+	Header         []byte `json:"header,omitempty"`
+	Body           []byte `json:"body,omitempty"`
+	// MinPosition is the position of the last write to the stream that was acknowledged to the client's connection. The
 	// replica that responds must have reached it. It is zero if the connection has not written to the stream.
-	Needs core.Position `json:"needs"`
+	MinPosition core.Position `json:"needs"`
 }
 
 // DirectGet is a direct get that is queued for a worker. It reads the store outside the stream's goroutine.
 type DirectGet struct {
 	DirectRequest
-	Stream *Stream
-	Caller rpc.Caller
-	Held   bool // the request has already waited once for a replica to catch up
+	Stream    *Stream
+	Caller    rpc.Caller
+	HasWaited bool // the request has already waited once for a replica to catch up
 
-	snapshots uint32 // the result of Stream.SnapshotInstallCount when Serve began
-	refused   bool
+	installCountAtStart uint32 // the result of Stream.SnapshotInstallCount when Serve began
+	refused             bool
 }
 
 // Serve responds to the direct get. It returns false, and sends nothing, if this replica has not reached the position
 // that the request requires. [J-18] [JC-83] [jetstream-api.md 7]
 func (g *DirectGet) Serve(p *core.Publisher) bool {
 	if g.requiresPosition() {
-		if g.snapshots = g.Stream.SnapshotInstallCount(); !g.Stream.HasReached(g.Needs) {
+		if g.installCountAtStart = g.Stream.SnapshotInstallCount(); !g.Stream.HasReached(g.MinPosition) {
 			return false
 		}
 	}
@@ -65,7 +65,7 @@ func (g *DirectGet) Serve(p *core.Publisher) bool {
 	return true
 }
 
-func (g *DirectGet) requiresPosition() bool { return g.Needs != core.Position{} }
+func (g *DirectGet) requiresPosition() bool { return g.MinPosition != core.Position{} }
 
 // parse decodes the request into q. It returns the status line for an invalid request, or "".
 func (g *DirectGet) parse(q *api.MsgGetRequest) string {
@@ -77,11 +77,11 @@ func (g *DirectGet) parse(q *api.MsgGetRequest) string {
 			return "408 Malformed Request"
 		}
 	}
-	if len(g.Last) > 0 {
+	if len(g.LastForSubject) > 0 {
 		if q.Selects() || q.Batch > 0 || q.UpToSeq > 0 || q.UpToTime != nil {
 			return "408 Bad Request"
 		}
-		q.LastFor = string(g.Last)
+		q.LastFor = string(g.LastForSubject)
 		return ""
 	}
 	if len(g.Body) == 0 || !q.Selects() {
@@ -112,7 +112,7 @@ func statusHeader(line string) []byte { return []byte(api.HeaderVersion + " " + 
 // publish sends one message of the response. If the request requires a position and the replica has begun to install
 // a snapshot since Serve began, the data read may be incomplete, so publish refuses the request instead.
 func (g *DirectGet) publish(p *core.Publisher, header, payload []byte) {
-	if g.requiresPosition() && g.snapshots != g.Stream.SnapshotInstallCount() {
+	if g.requiresPosition() && g.installCountAtStart != g.Stream.SnapshotInstallCount() {
 		g.Refuse(p)
 		return
 	}

@@ -32,7 +32,7 @@ func (s *Stream) countUnwanted(p *publication) { s.countDropped(drops.StreamNoIn
 
 // countStoreRefusal counts a message that the store has refused as dropped. Mirrored and sourced messages are not
 // counted, because they are retried.
-func (s *Stream) countStoreRefusal(r *store.Record, o *recordOwner) {
+func (s *Stream) countStoreRefusal(r *store.Record, o *pendingAck) {
 	if o.item == nil {
 		return
 	}

@@ -20,14 +20,14 @@ type effect struct {
 	kind  effectKind
 
 	// The fields below describe the result of a publish.
-	seq     uint64
-	value   string // the new value, on a counter stream
-	err     *api.Error
-	batch   string // id of an atomic batch
-	count   int    // number of messages in the batch
-	trace   *trace.Recorder
-	event   *trace.JetStreamEvent
-	outcome trace.Outcome
+	seq          uint64
+	counterValue string // the new value, on a counter stream
+	err          *api.Error
+	batchID      string // id of an atomic batch
+	batchSize    int    // number of messages in the batch
+	trace        *trace.Recorder
+	event        *trace.JetStreamEvent
+	outcome      trace.Outcome
 
 	message *outgoingMessage // the message to send, for effectMessage
 	record  *store.Record    // the stored message, for effectRepublish
@@ -48,13 +48,13 @@ const (
 )
 
 // outgoingMessage is an outgoing message, held until the changes it depends on are committed.
-type outgoingMessage struct{ to, reply, shown, header, payload []byte }
+type outgoingMessage struct{ to, reply, deliverSubject, header, payload []byte }
 
 // waitingTurn is a finished turn whose effects are held back until its log index is committed.
 type waitingTurn struct {
 	index     uint64
 	readIndex uint64 // read index request that must also be confirmed, or 0 if there is none
-	last      uint64 // the stream's last sequence after the turn
+	lastSeq   uint64 // the stream's last sequence after the turn
 	notes     []note
 	turnMemory
 	chunks [][]byte // the inbox chunks that the effects point to
@@ -77,7 +77,7 @@ func (s *Stream) finishEffects() {
 		s.readIndex = s.log.ReadIndex()
 	}
 	if s.hasRead = false; s.committed < s.index || s.confirmedReadIndex < s.readIndex || len(s.waitingTurns) > 0 {
-		s.waitingTurns = append(s.waitingTurns, waitingTurn{index: s.index, readIndex: s.readIndex, last: s.lastSeq, notes: s.notes, turnMemory: turnMemory{s.effects, s.recs}})
+		s.waitingTurns = append(s.waitingTurns, waitingTurn{index: s.index, readIndex: s.readIndex, lastSeq: s.lastSeq, notes: s.notes, turnMemory: turnMemory{s.effects, s.recs}})
 		next := turnMemory{}
 		if n := len(s.spareMemory); n > 0 {
 			next, s.spareMemory = s.spareMemory[n-1], s.spareMemory[:n-1]
@@ -104,7 +104,7 @@ func (s *Stream) completeTurns(index uint64) error {
 		}
 	}
 	committed, last := s.committed, s.lastCommitted
-	s.noteCommitted(index)
+	s.advanceCommitted(index)
 	// The entries are already in the journal, so send the replies before the store writes its own file.
 	s.publisher.EndBatch()
 	if err := s.FileStore().WriteCommitted(index); err != nil {
@@ -114,20 +114,20 @@ func (s *Stream) completeTurns(index uint64) error {
 	return nil
 }
 
-// noteCommitted records that all turns up to index are committed. It sends their effects and wakes the
+// advanceCommitted records that all turns up to index are committed. It sends their effects and wakes the
 // consumers.
-func (s *Stream) noteCommitted(index uint64) {
+func (s *Stream) advanceCommitted(index uint64) {
 	s.committed = index
 	s.committedIndex.Store(index)
-	s.finishWaiting()
+	s.finishWaitingTurns()
 	for _, c := range s.consumers {
 		s.Wake(c)
 	}
 }
 
-// finishWaiting sends the effects of the waiting turns, oldest first. It stops at the first turn that is not
+// finishWaitingTurns sends the effects of the waiting turns, oldest first. It stops at the first turn that is not
 // committed yet or whose read index request is not confirmed yet.
-func (s *Stream) finishWaiting() {
+func (s *Stream) finishWaitingTurns() {
 	for len(s.waitingTurns) > 0 {
 		o := &s.waitingTurns[0]
 		if o.index > s.committed || o.index == s.committed && o.readIndex > s.confirmedReadIndex {
@@ -136,7 +136,7 @@ func (s *Stream) finishWaiting() {
 		for i := range o.effects {
 			s.finishEffect(&o.effects[i], nil)
 		}
-		s.lastCommitted = o.last
+		s.lastCommitted = o.lastSeq
 		s.inbox.recycle(o.chunks)
 		if len(s.spareMemory) < maxSpareTurns && cap(o.effects) <= maxSpareEffects && cap(o.recs) <= maxSpareEffects {
 			clear(o.effects)
@@ -164,7 +164,7 @@ func (s *Stream) finishEffect(e *effect, err error) {
 			s.SendNow(subj, nil, nil, header, payload)
 		}
 	case e.kind == effectMessage:
-		s.SendNow(e.message.to, e.message.reply, e.message.shown, e.message.header, e.message.payload)
+		s.SendNow(e.message.to, e.message.reply, e.message.deliverSubject, e.message.header, e.message.payload)
 	case len(e.reply) == 0 || e.kind == effectNothing:
 	case e.kind == effectEmpty:
 		if s.Config().Retention == api.LimitsRetention {
@@ -174,7 +174,7 @@ func (s *Stream) finishEffect(e *effect, err error) {
 			s.acknowledge(e.reply, nil)
 		}
 	default:
-		ack := api.PubAck{Stream: s.quotedName, Domain: s.Env.Domain, Seq: e.seq, Duplicate: e.kind == effectDuplicate, Value: e.value, Batch: e.batch, Count: e.count}
+		ack := api.PubAck{Stream: s.quotedName, Domain: s.Env.Domain, Seq: e.seq, Duplicate: e.kind == effectDuplicate, Value: e.counterValue, Batch: e.batchID, Count: e.batchSize}
 		if e.kind == effectRefused {
 			ack.Error = e.err
 		}
@@ -183,10 +183,10 @@ func (s *Stream) finishEffect(e *effect, err error) {
 	}
 }
 
-// commitFailed completes the effects of a turn whose commit has failed. If the disk is full, the store has rolled
+// handleCommitFailure completes the effects of a turn whose commit has failed. If the disk is full, the store has rolled
 // back the whole turn, so its publishes get an error response. After any other error the state on disk is unknown:
 // the stream becomes read only and does not reply. [J-22: 23] [J-70]
-func (s *Stream) commitFailed(err error) {
+func (s *Stream) handleCommitFailure(err error) {
 	full := errors.Is(err, store.ErrFull)
 	if !full {
 		s.makeReadOnly(err)
@@ -199,7 +199,7 @@ func (s *Stream) commitFailed(err error) {
 		undone := e.kind == effectStored || e.kind == effectDuplicate && (!full || e.seq > last)
 		switch {
 		case undone && full:
-			s.Env.Host.NoteRefused(err)
+			s.Env.Host.RecordRefusal(err)
 			e.kind, e.err = effectRefused, api.ErrInsufficientResources
 			e.outcome.Error = traceError(e.err)
 		case undone || e.kind == effectEmpty:
@@ -211,7 +211,7 @@ func (s *Stream) commitFailed(err error) {
 	}
 	clear(s.effects)
 	s.effects = s.effects[:0]
-	s.rewind(last)
+	s.rewindToStore(last)
 	for _, src := range s.sources {
 		src.Rewind()
 	}
@@ -219,7 +219,7 @@ func (s *Stream) commitFailed(err error) {
 
 // makeReadOnly makes the stream read only and logs the error. Only the first call has an effect.
 func (s *Stream) makeReadOnly(err error) {
-	if s.failed.CompareAndSwap(nil, &err) {
+	if s.readOnlyErr.CompareAndSwap(nil, &err) {
 		s.Env.Log.Errorf("JetStream stream '%s > %s' is read only: %v", s.Env.Account.Name(), s.Name, err)
 	}
 }

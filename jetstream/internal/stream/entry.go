@@ -85,7 +85,7 @@ func encodeEntry(notes []note, changes []byte) ([]byte, error) {
 			b = text(b, string(c))
 		case noteTotals:
 			t := &n.Totals
-			b = u(u(u(u(u(u(b, t.Messages), t.Bytes), t.First), t.Last), t.Subjects), t.Consumers)
+			b = u(u(u(u(u(u(b, t.Messages), t.Bytes), t.FirstSeq), t.LastSeq), t.Subjects), t.ConsumersChecksum)
 		}
 	}
 	return append(b, changes...), nil
@@ -115,7 +115,7 @@ func ParseEntry(b []byte) (notes []note, changes []byte, err error) {
 				return nil, nil, errors.Join(errMalformedEntry, err)
 			}
 		case noteTotals:
-			n.Totals = catchup.Totals{Messages: v.Uint(), Bytes: v.Uint(), First: v.Uint(), Last: v.Uint(), Subjects: v.Uint(), Consumers: v.Uint()}
+			n.Totals = catchup.Totals{Messages: v.Uint(), Bytes: v.Uint(), FirstSeq: v.Uint(), LastSeq: v.Uint(), Subjects: v.Uint(), ConsumersChecksum: v.Uint()}
 		default:
 			return nil, nil, errMalformedEntry
 		}
@@ -141,14 +141,14 @@ func idsInNotes(notes []note) (list []idRow) {
 	return list
 }
 
-// packBytes is roughly how many bytes of notes packNotes puts into an entry.
-const packBytes = 256 << 10
+// noteBytesPerEntry is roughly how many bytes of notes packNotes puts into an entry.
+const noteBytesPerEntry = 256 << 10
 
-// packNotes encodes about packBytes of notes, starting at notes[from], as a log entry. The result next is the index
+// packNotes encodes about noteBytesPerEntry of notes, starting at notes[from], as a log entry. The result next is the index
 // of the first note that was not encoded, or 0 if no notes remain.
 func packNotes(notes []note, from int) (text []byte, next int, err error) {
 	size, to := 0, from
-	for ; to < len(notes) && size < packBytes; to++ {
+	for ; to < len(notes) && size < noteBytesPerEntry; to++ {
 		n := &notes[to]
 		size += len(n.ID.ID) + len(n.Consumer.Name) + len(n.Consumer.Text) + 32
 	}

@@ -17,7 +17,7 @@ func FuzzEntry(f *testing.F) {
 		{Kind: noteConsumer, Consumer: layout.ConsumerRecord{Name: "GONE"}},
 		{Kind: noteID, ID: idRow{ID: "id", Seq: 7, At: 1e18}},
 		{Kind: noteConfig, Config: &api.StreamConfig{Name: "S"}},
-		{Kind: noteTotals, Totals: catchup.Totals{Messages: 1, Bytes: 2, First: 3, Last: 4, Subjects: 5, Consumers: 6}},
+		{Kind: noteTotals, Totals: catchup.Totals{Messages: 1, Bytes: 2, FirstSeq: 3, LastSeq: 4, Subjects: 5, ConsumersChecksum: 6}},
 	}, []byte("changes"))
 	if err != nil {
 		f.Fatal(err)

@@ -15,25 +15,25 @@ import (
 // Env holds the dependencies and settings that the server provides to all streams of an account. It is immutable.
 type Env struct {
 	Options
-	Account  *core.Account
-	Broker   *core.Broker
-	Log      core.Logger
-	Interest *consumer.Interest      // tracks subscribers for the push consumers of all streams
-	Batches  *OpenBatches            // counts the open batches of all streams
-	Readers  *source.ConsumerCleaner // shared by the account's mirrors and sources
-	Host     Host
-	// Halted, if not nil, is called when a panic has stopped an unreplicated stream. It must not block.
-	Halted func(s *Stream)
+	Account         *core.Account
+	Broker          *core.Broker
+	Log             core.Logger
+	Interest        *consumer.Interest      // tracks subscribers for the push consumers of all streams
+	Batches         *OpenBatches            // counts the open batches of all streams
+	ConsumerCleaner *source.ConsumerCleaner // shared by the account's mirrors and sources
+	Host            Host
+	// OnHalt, if not nil, is called when a panic has stopped an unreplicated stream. It must not block.
+	OnHalt func(s *Stream)
 }
 
 // Host is the interface through which a stream uses its account, for storage limits and direct gets.
 type Host interface {
 	// AddUsage adds the given number of bytes, which may be negative, to the account's storage usage.
 	AddUsage(c *api.StreamConfig, by int64)
-	// Refuses returns an error if storing another size bytes would exceed a server or account limit.
-	Refuses(c *api.StreamConfig, size int64) *api.Error
-	// NoteRefused records the error for which a message could not be stored.
-	NoteRefused(why error)
+	// CheckStorageLimits returns an error if storing another size bytes would exceed a server or account limit.
+	CheckStorageLimits(c *api.StreamConfig, size int64) *api.Error
+	// RecordRefusal records the error for which a message could not be stored.
+	RecordRefusal(why error)
 	// MaxAckPending returns the server's or account's limit on a consumer's max_ack_pending, or 0 if there is no
 	// limit.
 	MaxAckPending(c *api.StreamConfig) int
@@ -59,11 +59,11 @@ type Options struct {
 	Clustered bool
 	// Domain is the JetStream domain, or "" if there is none.
 	Domain string
-	// FullAddresses puts the domain and account into acknowledgement subjects.
-	FullAddresses bool
-	// Lifecycle enables lifecycle tracing, which reports events of traced messages after they are stored, such as
+	// FullAckSubjects puts the domain and account into acknowledgement subjects.
+	FullAckSubjects bool
+	// TraceLifecycle enables lifecycle tracing, which reports events of traced messages after they are stored, such as
 	// deliveries and acknowledgements.
-	Lifecycle bool
+	TraceLifecycle bool
 	// MaxPayload is the server's max_payload, in bytes.
 	MaxPayload int64
 	// MaxBufferedMsgs and MaxBufferedBytes bound the inbox of each stream. [J-30]

@@ -23,23 +23,23 @@ const sweepFile = "sweep"
 
 // erasureState tracks erased messages whose data may still be on this server's disk. Any goroutine may use it.
 type erasureState struct {
-	index atomic.Uint64 // last log entry that erases a message; reset to 0 by TakeErasure
+	index atomic.Uint64 // last log entry that erases a message; reset to 0 by TakeErasureIndex
 
 	mu            sync.Mutex  // guards the fields below, and sweepFile
 	markerChecked bool        // the directory has been checked for sweepFile since the stream was opened
 	sweep         *file.Sweep // the sweep in progress, or nil; only RunMaintenance advances it
 }
 
-// noteErasures records the index of a committed entry for TakeErasure, if the entry's changes erase a message.
-func (s *Stream) noteErasures(index uint64, changes []byte) {
+// recordErasures records the index of a committed entry for TakeErasureIndex, if the entry's changes erase a message.
+func (s *Stream) recordErasures(index uint64, changes []byte) {
 	if format.HasErasures(changes) {
 		s.maintenance.erased.index.Store(index)
 	}
 }
 
-// noteOwnErasure is called when the leader erases a message in the current turn. Once the turn is committed, it
-// records the index for TakeErasure.
-func (s *Stream) noteOwnErasure() {
+// recordOwnErasure is called when the leader erases a message in the current turn. Once the turn is committed, it
+// records the index for TakeErasureIndex.
+func (s *Stream) recordOwnErasure() {
 	s.effects = append(s.effects, effect{fn: func(err error) {
 		if err == nil {
 			s.maintenance.erased.index.Store(s.committed)
@@ -47,9 +47,9 @@ func (s *Stream) noteOwnErasure() {
 	}})
 }
 
-// TakeErasure returns the index of the last log entry that erased a message, or 0 if no message was erased since the
+// TakeErasureIndex returns the index of the last log entry that erased a message, or 0 if no message was erased since the
 // previous call. Any goroutine may call it.
-func (s *Stream) TakeErasure() uint64 { return s.maintenance.erased.index.Swap(0) }
+func (s *Stream) TakeErasureIndex() uint64 { return s.maintenance.erased.index.Swap(0) }
 
 // scheduleSweep starts a sweep after a snapshot was installed, unless the store's files contain no removed messages.
 func (s *Stream) scheduleSweep() error {
@@ -63,8 +63,8 @@ func (s *Stream) scheduleSweep() error {
 	return metafile.Write(s.Env.FS, s.Dir, sweepFile, []byte("removed messages may still be in the files"))
 }
 
-// dueSweep returns the sweep that is in progress, or nil if there is none.
-func (s *Stream) dueSweep() *file.Sweep {
+// currentSweep returns the sweep that is in progress, or nil if there is none.
+func (s *Stream) currentSweep() *file.Sweep {
 	e := &s.maintenance.erased
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -82,11 +82,11 @@ func (s *Stream) sweepIfDue() {
 	if !s.Replicated {
 		return
 	}
-	pass := s.dueSweep()
+	pass := s.currentSweep()
 	if pass == nil {
 		return
 	}
-	s.maintenance.pace.noteActive()
+	s.maintenance.pace.markActive()
 	done, err := s.FileStore().Sweep(pass)
 	if !errors.Is(err, store.ErrUncommitted) {
 		s.logFailure(err) // the next tick tries again

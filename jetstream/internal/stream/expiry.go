@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// expireBatch is how many messages may expire in one turn.
-	expireBatch = 1024
+	// maxExpiredPerTurn is how many messages may expire in one turn.
+	maxExpiredPerTurn = 1024
 	// minExpiryInterval is the minimum time between two expiry checks. [J-26]
 	minExpiryInterval = 50 * time.Millisecond
 )
@@ -26,10 +26,10 @@ func (s *Stream) expire() {
 		return
 	}
 	s.appendAccepted()
-	due, next := s.Messages.Expired(s.clock.Now(), expireBatch, nil)
+	due, next := s.Messages.Expired(s.clock.Now(), maxExpiredPerTurn, nil)
 	before := s.Messages.State()
 	switch {
-	case len(due) == expireBatch:
+	case len(due) == maxExpiredPerTurn:
 		s.clock.Set(&s.expiryTimer, s.clock.Now()+1)
 	case next > 0:
 		s.clock.Set(&s.expiryTimer, max(next, s.clock.Now()+int64(minExpiryInterval)))
@@ -57,7 +57,7 @@ func (s *Stream) expireOne(seq uint64, c *api.StreamConfig) {
 		marker = s.Messages.SubjectState(subj).Last == seq && !headers.IsDeleteMarker(s.scratch.Header)
 	}
 	s.TraceSeq(events.Expire, seq, "", 0)
-	s.remove(seq)
+	s.removeMessage(seq)
 	s.notifyRemoved(seq)
 	if marker {
 		s.storeDeleteMarker(subj, c.SubjectDeleteMarkerTTL)
@@ -69,7 +69,7 @@ func (s *Stream) storeDeleteMarker(subj string, ttl time.Duration) {
 	header := fmt.Sprintf(api.HeaderVersion+"\r\nNats-Marker-Reason: MaxAge\r\nNats-TTL: %v\r\nNats-Rollup: sub\r\n\r\n", ttl)
 	s.mustCommit = true
 	s.recs = append(s.recs, store.Record{Time: s.nextTime(), TTL: ttl, Subject: []byte(subj), Header: []byte(header), Rollup: store.RollupSubject})
-	s.owners = append(s.owners, recordOwner{})
+	s.pendingAcks = append(s.pendingAcks, pendingAck{})
 	s.lastSeq++
 	s.appendAccepted()
 }
@@ -77,17 +77,17 @@ func (s *Stream) storeDeleteMarker(subj string, ttl time.Duration) {
 // armExpiry makes sure that the expiry timer fires within max_age.
 func (s *Stream) armExpiry() {
 	if age := s.Config().MaxAge; age > 0 {
-		s.clock.SetBefore(&s.expiryTimer, store.Later(s.clock.Now(), age))
+		s.clock.SetIfEarlier(&s.expiryTimer, store.Later(s.clock.Now(), age))
 	}
 }
 
-// noteStored arms the timers for a new message's TTL and schedule.
-func (s *Stream) noteStored(r *store.Record) {
+// armMessageTimers arms the timers for a new message's TTL and schedule.
+func (s *Stream) armMessageTimers(r *store.Record) {
 	if at := r.Expires(); at > 0 {
-		s.clock.SetBefore(&s.expiryTimer, at)
+		s.clock.SetIfEarlier(&s.expiryTimer, at)
 	}
 	if s.Config().AllowMsgSchedules {
-		s.noteSchedule(r)
+		s.updateSchedules(r)
 	}
 }
 

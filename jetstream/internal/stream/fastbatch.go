@@ -19,12 +19,12 @@ const (
 
 // fastBatch is a batch whose messages are stored as they arrive.
 type fastBatch struct {
-	id          string
-	next        uint64 // the next expected sequence within the batch
-	ackInterval uint64 // messages per acknowledgement
-	count       int    // number of messages stored
-	last        uint64 // stream sequence of the last stored message
-	idle        clock.Timer
+	id            string
+	nextBatchSeq  uint64 // the next expected sequence within the batch
+	ackInterval   uint64 // messages per acknowledgement
+	count         int    // number of messages stored
+	lastStreamSeq uint64 // stream sequence of the last stored message
+	idleTimer     clock.Timer
 }
 
 func (s *Stream) isFastBatch(reply []byte) bool { return bytes.HasSuffix(reply, headers.FastSuffix) }
@@ -52,15 +52,15 @@ func (s *Stream) handleFastBatch(p *publication) {
 	if b == nil {
 		b = s.openFastBatch(&r)
 	}
-	s.clock.Set(&b.idle, s.clock.Now()+int64(s.Env.Limits.MaxBatchTimeout))
+	s.clock.Set(&b.idleTimer, s.clock.Now()+int64(s.Env.Limits.MaxBatchTimeout))
 	if r.Op == headers.FastPing {
 		s.queueTraceOutcome(p, trace.Outcome{})
-		s.ackFastBatch(p, b.next-1, b)
+		s.ackFastBatch(p, b.nextBatchSeq-1, b)
 		return
 	}
-	if r.Seq > b.next {
+	if r.Seq > b.nextBatchSeq {
 		s.reportGap(p, b, &r)
-		if r.Fail {
+		if r.FailOnGap {
 			return
 		}
 	}
@@ -85,8 +85,8 @@ func (s *Stream) checkFastMessage(r *headers.FastReply, parsed bool) *api.Error 
 }
 
 func (s *Stream) openFastBatch(r *headers.FastReply) *fastBatch {
-	b := &fastBatch{id: r.ID, next: 1}
-	b.idle.Fire = func(int64) { s.closeFastBatch(b) }
+	b := &fastBatch{id: r.ID, nextBatchSeq: 1}
+	b.idleTimer.Fire = func(int64) { s.closeFastBatch(b) }
 	if s.fastBatches == nil {
 		s.fastBatches = make(map[string]*fastBatch)
 	}
@@ -102,16 +102,16 @@ func (s *Stream) closeFastBatch(b *fastBatch) {
 	}
 	s.Env.Batches.Fast.Add(-1)
 	delete(s.fastBatches, b.id)
-	s.clock.Stop(&b.idle)
+	s.clock.Stop(&b.idleTimer)
 }
 
 // reportGap notifies the publisher that messages of a fast batch are missing. If the publisher chose the gap mode
 // "fail", it also ends the batch.
 func (s *Stream) reportGap(p *publication, b *fastBatch, r *headers.FastReply) {
-	text := `{"type":"gap","last_seq":` + strconv.FormatUint(b.next, 10) + `,"seq":` + strconv.FormatUint(r.Seq, 10) + `}`
+	text := `{"type":"gap","last_seq":` + strconv.FormatUint(b.nextBatchSeq, 10) + `,"seq":` + strconv.FormatUint(r.Seq, 10) + `}`
 	s.respondWhenDurable(p, text)
-	b.next = r.Seq
-	if r.Fail {
+	b.nextBatchSeq = r.Seq
+	if r.FailOnGap {
 		s.endFastBatch(p, b)
 	}
 }
@@ -119,7 +119,7 @@ func (s *Stream) reportGap(p *publication, b *fastBatch, r *headers.FastReply) {
 // storeFastMessage stores a message of a fast batch, unless the message is only an end marker. It then queues a
 // flow-control acknowledgement or the final acknowledgement, if either is due.
 func (s *Stream) storeFastMessage(p *publication, b *fastBatch, r *headers.FastReply) {
-	b.next = r.Seq + 1
+	b.nextBatchSeq = r.Seq + 1
 	if r.Op == headers.FastEnd {
 		s.endFastBatch(p, b)
 		return
@@ -130,7 +130,7 @@ func (s *Stream) storeFastMessage(p *publication, b *fastBatch, r *headers.FastR
 		return
 	}
 	b.count++
-	b.last = seq
+	b.lastStreamSeq = seq
 	switch {
 	case r.Op == headers.FastCommit:
 		s.endFastBatch(p, b)
@@ -146,7 +146,7 @@ func (s *Stream) refuseFastMessage(p *publication, b *fastBatch, r *headers.Fast
 	if why.err == nil {
 		why.err = api.ErrStreamDuplicateMessageConflict
 	}
-	if r.Fail && b.count == 0 && r.Seq == 1 {
+	if r.FailOnGap && b.count == 0 && r.Seq == 1 {
 		s.closeFastBatch(b)
 		s.refuse(p, why)
 		return
@@ -154,14 +154,14 @@ func (s *Stream) refuseFastMessage(p *publication, b *fastBatch, r *headers.Fast
 	s.queueTraceOutcome(p, trace.Outcome{Error: traceError(why.err)})
 	text := why.err.AppendJSON([]byte(`{"type":"err","seq":` + strconv.FormatUint(r.Seq, 10) + `,"error":`))
 	s.respondWhenDurable(p, string(append(text, '}')))
-	if r.Fail || r.Op == headers.FastCommit {
+	if r.FailOnGap || r.Op == headers.FastCommit {
 		s.endFastBatch(p, b)
 	}
 }
 
 // storeNow checks and stores one message and returns its sequence.
 func (s *Stream) storeNow(p *publication) (uint64, *refusal) {
-	if why := s.check(p); why != nil {
+	if why := s.checkMessage(p); why != nil {
 		return 0, why
 	}
 	unwanted := s.lacksInterest(p.subject)
@@ -205,5 +205,5 @@ func (s *Stream) respondWhenDurable(p *publication, body string) {
 func (s *Stream) endFastBatch(p *publication, b *fastBatch) {
 	s.closeFastBatch(b)
 	s.mustCommit = true
-	s.queueReply(p, &effect{kind: effectStored, seq: b.last, batch: b.id, count: b.count}, trace.Outcome{})
+	s.queueReply(p, &effect{kind: effectStored, seq: b.lastStreamSeq, batchID: b.id, batchSize: b.count}, trace.Outcome{})
 }

@@ -14,9 +14,9 @@ func (s *Stream) runGuarded(turn func()) bool {
 	if f := s.FileStore(); f != nil {
 		f.Abandon(err)
 	}
-	s.halted = err
+	s.haltErr = err
 	s.stopping.Store(true)
-	s.failed.CompareAndSwap(nil, &s.halted)
+	s.readOnlyErr.CompareAndSwap(nil, &s.haltErr)
 	return false
 }
 
@@ -41,8 +41,8 @@ func (s *Stream) halt() {
 	switch {
 	case s.stepDown != nil:
 		// Another replica becomes the leader, and this replica is reopened as after any other failure.
-		s.stepDown(s.halted)
-	case s.Env.Halted != nil:
-		s.Env.Halted(s)
+		s.stepDown(s.haltErr)
+	case s.Env.OnHalt != nil:
+		s.Env.OnHalt(s)
 	}
 }

@@ -27,9 +27,9 @@ type item struct {
 	// These fields are set for a message from the origin of a mirror or source. attempt identifies the attempt to
 	// read from the origin that the message belongs to. response is set if the message is the response to the
 	// consumer create request.
-	source   *source.Source
-	attempt  string
-	response bool
+	source     *source.Source
+	attempt    string
+	isResponse bool
 
 	// These fields are set for a traced publish. trace is the recorder, which the stream holds open until it has
 	// handled the message. event is this stream's event in the trace.
@@ -74,15 +74,15 @@ type inbox struct {
 	throttleOnce sync.Once // creates throttle, which most streams never need
 	throttle     *Throttle // slows down the publishers on this server
 
-	mu         sync.Mutex // guards the fields below
-	items      []item
-	chunks     [][]byte // memory that the items point to; the last chunk is being filled
-	free       [][]byte
-	bytes      int
-	received   int64 // bytes ever enqueued
-	peakChunks int   // most chunks used by one turn since the last call of shrink
-	woken      bool  // the stream's goroutine has been woken for the queued items
-	closed     bool
+	mu            sync.Mutex // guards the fields below
+	items         []item
+	chunks        [][]byte // memory that the items point to; the last chunk is being filled
+	freeChunks    [][]byte
+	bytes         int
+	receivedBytes int64 // bytes ever enqueued
+	peakChunks    int   // most chunks used by one turn since the last call of shrink
+	woken         bool  // the stream's goroutine has been woken for the queued items
+	closed        bool
 }
 
 func newInbox(maxItems, maxBytes int) *inbox {
@@ -109,7 +109,7 @@ func (b *inbox) enqueue(it item, later bool) bool {
 		it.payload, _ = copyInto(it.payload, mem)
 	}
 	b.bytes += n
-	b.received += int64(n)
+	b.receivedBytes += int64(n)
 	b.items = append(b.items, it)
 	wake := !b.woken && (!later || len(b.items) > maxInlineItems)
 	b.woken = b.woken || wake
@@ -124,7 +124,7 @@ func (b *inbox) enqueue(it item, later bool) bool {
 func (b *inbox) backlog() (Backlog, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return Backlog{Received: b.received, Queued: int64(b.bytes), Limit: int64(b.maxBytes)}, !b.closed
+	return Backlog{Received: b.receivedBytes, Queued: int64(b.bytes), Limit: int64(b.maxBytes)}, !b.closed
 }
 
 // copyInto copies b to the front of mem. It returns the copy and the unused rest of mem.
@@ -141,8 +141,8 @@ func (b *inbox) allocLocked(n int) []byte {
 	last := len(b.chunks) - 1
 	if last < 0 || cap(b.chunks[last])-len(b.chunks[last]) < n {
 		var c []byte
-		if k := len(b.free); k > 0 && n <= chunkBytes {
-			c, b.free = b.free[k-1], b.free[:k-1]
+		if k := len(b.freeChunks); k > 0 && n <= chunkBytes {
+			c, b.freeChunks = b.freeChunks[k-1], b.freeChunks[:k-1]
 		} else {
 			c = make([]byte, 0, max(n, chunkBytes))
 		}
@@ -185,7 +185,7 @@ func (b *inbox) take(t turnInput, maxBytes int) turnInput {
 		size += b.items[n].size()
 	}
 	clear(t.items)
-	b.keepLocked(t.chunks)
+	b.recycleLocked(t.chunks)
 	items := b.items[:n:n]
 	// The remaining items may share chunks with the items taken, so none of the current chunks is reused.
 	b.items, b.chunks, b.bytes, b.woken = b.items[n:], nil, b.bytes-size, true
@@ -206,7 +206,7 @@ func (b *inbox) takeFew(t turnInput) (turnInput, bool) {
 
 func (b *inbox) takeLocked(t turnInput) turnInput {
 	clear(t.items)
-	b.keepLocked(t.chunks)
+	b.recycleLocked(t.chunks)
 	clear(t.chunks) // let the GC have the chunks that were not kept
 	b.peakChunks = max(b.peakChunks, len(b.chunks))
 	items, chunks := b.items, b.chunks
@@ -218,13 +218,13 @@ func (b *inbox) takeLocked(t turnInput) turnInput {
 func (b *inbox) recycle(chunks [][]byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.keepLocked(chunks)
+	b.recycleLocked(chunks)
 }
 
-func (b *inbox) keepLocked(chunks [][]byte) {
+func (b *inbox) recycleLocked(chunks [][]byte) {
 	for _, c := range chunks {
-		if cap(c) == chunkBytes && len(b.free) < maxFreeChunks {
-			b.free = append(b.free, c[:0])
+		if cap(c) == chunkBytes && len(b.freeChunks) < maxFreeChunks {
+			b.freeChunks = append(b.freeChunks, c[:0])
 		}
 	}
 }
@@ -242,12 +242,12 @@ func (b *inbox) shrink(t turnInput) (turnInput, bool) {
 	}
 	t = b.takeLocked(t)
 	if most <= 1 {
-		b.items, b.chunks, b.free = nil, nil, nil
+		b.items, b.chunks, b.freeChunks = nil, nil, nil
 		return turnInput{}, true
 	}
-	if len(b.free) > most {
-		clear(b.free[most:])
-		b.free = b.free[:most]
+	if len(b.freeChunks) > most {
+		clear(b.freeChunks[most:])
+		b.freeChunks = b.freeChunks[:most]
 	}
 	return t, false
 }

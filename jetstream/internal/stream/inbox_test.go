@@ -17,7 +17,7 @@ func TestInboxGivesMemoryBack(t *testing.T) {
 		w, _ = b.shrink(w)
 	}
 	kept := 0
-	for _, list := range [][][]byte{b.free, b.chunks[:cap(b.chunks)], w.chunks[:cap(w.chunks)]} {
+	for _, list := range [][][]byte{b.freeChunks, b.chunks[:cap(b.chunks)], w.chunks[:cap(w.chunks)]} {
 		for _, block := range list {
 			kept += cap(block)
 		}

@@ -29,7 +29,7 @@ func (s *Stream) APIState(q *api.StreamInfoRequest, page *api.Paged) api.StreamS
 	out := api.StreamState{
 		Messages: st.Messages, Bytes: st.Bytes, FirstSeq: st.FirstSeq, LastSeq: st.LastSeq,
 		FirstTime: st.FirstTime.UTC(), LastTime: st.LastTime.UTC(), NumSubjects: st.Subjects, NumDeleted: int(st.Deleted),
-		Consumers: int(s.numVisible.Load()),
+		Consumers: int(s.numVisibleConsumers.Load()),
 	}
 	if st.Lost.Count > 0 {
 		out.Lost = &api.Lost{Msgs: st.Lost.Seqs, Bytes: st.Lost.Bytes}
@@ -85,7 +85,7 @@ func (s *Stream) SyncInfo() *api.SyncInfo {
 // messages.
 func (s *Stream) HealthProblems() []api.HealthProblem {
 	var list []api.HealthProblem
-	if err := s.failed.Load(); err != nil {
+	if err := s.readOnlyErr.Load(); err != nil {
 		list = append(list, api.HealthProblem{
 			Type: "STREAM", Account: s.Env.Account.Name(), Stream: s.Name, Text: fmt.Sprintf("JetStream stream '%s > %s' is read only: %v", s.Env.Account.Name(), s.Name, *err),
 		})

@@ -17,7 +17,7 @@ import (
 // from the store, so it can be discarded and rebuilt between any two turns.
 type leaderState struct {
 	recs                []store.Record // the publishes accepted in this turn
-	owners              []recordOwner  // element i has what is needed to acknowledge recs[i]
+	pendingAcks         []pendingAck   // element i has what is needed to acknowledge recs[i]
 	numAppended         int            // how many of recs have been appended to the store
 	uncountedBytes      int64          // accepted bytes not yet counted in the account's usage
 	restoredBytes       uint64         // bytes that a restore has stored since its last commit
@@ -42,13 +42,13 @@ type leaderState struct {
 	readIndex          uint64 // the last read index request since the last entry, or 0 if there is none
 	confirmedReadIndex uint64 // the last read index request that the Raft group has confirmed
 
-	consumers        map[string]*consumer.Consumer
-	offline          map[string]string                    // why a consumer could not be opened, by file name
-	byFilter         *sublist.Sublist[*consumer.Consumer] // consumers by filter subject
-	runnable         []*consumer.Consumer                 // consumers that may have messages to deliver
-	spareRunnable    []*consumer.Consumer                 // reusable buffer for runnable
-	numSourcing      int                                  // number of consumers that feed mirrors or sources
-	deletedConsumers consumer.NameSet                     // deleted consumers whose state may still be on disk
+	consumers         map[string]*consumer.Consumer
+	offlineReasons    map[string]string                    // why a consumer could not be opened, by file name
+	consumersByFilter *sublist.Sublist[*consumer.Consumer] // consumers by filter subject
+	runnable          []*consumer.Consumer                 // consumers that may have messages to deliver
+	spareRunnable     []*consumer.Consumer                 // reusable buffer for runnable
+	numSourcing       int                                  // number of consumers that feed mirrors or sources
+	deletedConsumers  consumer.NameSet                     // deleted consumers whose state may still be on disk
 
 	sources          []*source.Source
 	batches          map[string]*atomicBatch
@@ -88,7 +88,7 @@ func (s *Stream) RunAsLeaderThen(fn, then func()) error {
 // initLeaderState initializes the leader's state from the store. The caller completes the setup by calling RecoverConsumers,
 // Serve, Resume and StartSources.
 func (s *Stream) initLeaderState() {
-	s.leaderState = leaderState{consumers: make(map[string]*consumer.Consumer), offline: make(map[string]string), byFilter: sublist.New[*consumer.Consumer]()}
+	s.leaderState = leaderState{consumers: make(map[string]*consumer.Consumer), offlineReasons: make(map[string]string), consumersByFilter: sublist.New[*consumer.Consumer]()}
 	s.lazyCommitTimer.Fire = func(int64) { s.mustCommit = true }
 	s.flushTimer.Fire = func(int64) { s.flushNow() }
 	s.expiryTimer.Fire = func(int64) { s.expire() }
@@ -132,7 +132,7 @@ func (s *Stream) stopLeading(rollback func() error) error {
 	s.changed, s.index = false, s.committed
 	s.rewindIDs(s.Messages.State().LastSeq)
 	s.clock.StopAll()
-	s.numVisible.Store(0)
+	s.numVisibleConsumers.Store(0)
 	s.offlineNames.Store(nil)
 	s.leaderState = leaderState{}
 	if s.committedConfig != s.Config() {
@@ -174,7 +174,7 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]note, error) {
 		return nil, err
 	}
 	s.dedupe.addAll(append(ids, idsInNotes(notes)...))
-	s.noteErasures(index, changes)
+	s.recordErasures(index, changes)
 	return notes, nil
 }
 

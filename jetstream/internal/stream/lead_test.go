@@ -24,7 +24,7 @@ func TestLeadLostBetweenTurns(t *testing.T) {
 	lost, back := 0, 0
 	for seed := from; seed < to; seed++ {
 		synctest.Test(t, func(t *testing.T) {
-			r := newRivals(t, seed)
+			r := newStreamPair(t, seed)
 			defer r.stop()
 			if err := r.run(); err != nil {
 				t.Fatalf("seed %d, step %d: %v (MIDGE_SEED=%d runs it alone)\n%s", seed, r.steps, err, seed, strings.Join(r.history, "\n"))
@@ -69,7 +69,7 @@ func TestSimulationDetectsLostLeaderState(t *testing.T) {
 		found := false
 		for seed := uint64(0); seed < 40 && !found; seed++ {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRivals(t, seed)
+				r := newStreamPair(t, seed)
 				defer r.stop()
 				r.forget, r.shaky.skipRollback = forget, forget == nil
 				found = r.run() != nil
@@ -81,8 +81,8 @@ func TestSimulationDetectsLostLeaderState(t *testing.T) {
 	}
 }
 
-// rivals are two streams with the same work: one leads all the time, the other loses leadership now and then.
-type rivals struct {
+// streamPair are two streams with the same work: one leads all the time, the other loses leadership now and then.
+type streamPair struct {
 	rng           *rand.Rand
 	steady, shaky *bench
 	uncommitted   []action        // performed, but not yet committed by the shaky stream
@@ -99,10 +99,10 @@ type action struct {
 	pulls bool // it is a pull request
 }
 
-// newRivals creates both streams. Clients act at whole seconds, and each kind of timer fires at a
+// newStreamPair creates both streams. Clients act at whole seconds, and each kind of timer fires at a
 // different fraction of a second, because the order of simultaneous events is unspecified.
-func newRivals(t *testing.T, seed uint64) *rivals {
-	r := &rivals{rng: rand.New(rand.NewPCG(seed, 11))}
+func newStreamPair(t *testing.T, seed uint64) *streamPair {
+	r := &streamPair{rng: rand.New(rand.NewPCG(seed, 11))}
 	cfg := r.streamConfig(t)
 	r.steady, r.shaky = newBench(t, cfg), newBench(t, cfg)
 	filter := "s.>"
@@ -118,7 +118,7 @@ func newRivals(t *testing.T, seed uint64) *rivals {
 	return r
 }
 
-func (r *rivals) streamConfig(t *testing.T) *api.StreamConfig {
+func (r *streamPair) streamConfig(t *testing.T) *api.StreamConfig {
 	cfg := &api.StreamConfig{
 		Name: "S", Subjects: []string{"s.>"}, Storage: api.FileStorage, Duplicates: 10 * time.Second, AllowRollup: true, AllowMsgTTL: true,
 		AllowAtomicPublish: true, AllowBatchPublish: true,
@@ -148,7 +148,7 @@ func (r *rivals) streamConfig(t *testing.T) *api.StreamConfig {
 	return cfg
 }
 
-func (r *rivals) addConsumer(t *testing.T, cfg api.ConsumerConfig) {
+func (r *streamPair) addConsumer(t *testing.T, cfg api.ConsumerConfig) {
 	if err := cfg.Prepare(&api.ConsumerEnv{Stream: r.steady.stream.Config()}, false); err != nil {
 		t.Fatal(err)
 	}
@@ -163,12 +163,12 @@ func (r *rivals) addConsumer(t *testing.T, cfg api.ConsumerConfig) {
 	}
 }
 
-func (r *rivals) stop() {
+func (r *streamPair) stop() {
 	r.steady.stop()
 	r.shaky.stop()
 }
 
-func (r *rivals) run() error {
+func (r *streamPair) run() error {
 	for r.steps = range 150 {
 		if len(r.steady.stream.sources) > 0 && r.rng.IntN(8) == 0 {
 			if err := r.source(); err != nil {
@@ -208,7 +208,7 @@ func (r *rivals) run() error {
 
 // source lets both streams mirror or source some messages. Nothing else happens meanwhile, because the
 // order in which the messages would be stored is unspecified.
-func (r *rivals) source() error {
+func (r *streamPair) source() error {
 	if err := r.settle(); err != nil {
 		return err
 	}
@@ -241,7 +241,7 @@ func (r *rivals) source() error {
 }
 
 // loseLead makes the shaky stream lose leadership and regain it.
-func (r *rivals) loseLead() error {
+func (r *streamPair) loseLead() error {
 	r.lost++
 	another := r.rng.IntN(2) == 0
 	r.history = append(r.history, fmt.Sprint("  loses leadership, to another replica ", another))
@@ -255,7 +255,7 @@ func (r *rivals) loseLead() error {
 }
 
 // settle commits and delivers everything, and compares the two streams.
-func (r *rivals) settle() error {
+func (r *streamPair) settle() error {
 	asks := slices.ContainsFunc(r.uncommitted, func(a action) bool { return a.pulls })
 	if !asks { // else nothing has changed, and the client asks again
 		if err := r.commit(); err != nil {
@@ -286,15 +286,15 @@ func (r *rivals) settle() error {
 	return r.compare()
 }
 
-func (r *rivals) commit() error { return errors.Join(r.steady.commit(), r.shaky.commit()) }
+func (r *streamPair) commit() error { return errors.Join(r.steady.commit(), r.shaky.commit()) }
 
 // pass lets time pass. Each timer that fires meanwhile gets its own turn.
-func (r *rivals) pass(pause time.Duration) error {
+func (r *streamPair) pass(pause time.Duration) error {
 	r.history = append(r.history, fmt.Sprint("  waits ", pause))
 	for end := time.Now().Add(pause).UnixNano(); time.Now().UnixNano() < end; {
 		next := end
 		for _, b := range []*bench{r.steady, r.shaky} {
-			if at := b.stream.clock.Next(); at > 0 {
+			if at := b.stream.clock.NextDeadline(); at > 0 {
 				next = min(next, at)
 			}
 		}
@@ -312,7 +312,7 @@ func (r *rivals) pass(pause time.Duration) error {
 }
 
 // compare checks that both streams have sent and stored the same.
-func (r *rivals) compare() error {
+func (r *streamPair) compare() error {
 	a, b := r.steady, r.shaky
 	if len(b.early) > 0 {
 		return fmt.Errorf("deliveries were not committed: %q", b.early)
@@ -355,7 +355,7 @@ func (r *rivals) compare() error {
 }
 
 // next returns what clients do next.
-func (r *rivals) next() action {
+func (r *streamPair) next() action {
 	inbox := fmt.Sprint("_INBOX.", r.steps)
 	switch k := r.rng.IntN(20); {
 	case k < 8:
@@ -379,7 +379,7 @@ func (r *rivals) next() action {
 }
 
 // header makes the header block of a message.
-func (r *rivals) header() string {
+func (r *streamPair) header() string {
 	h := ""
 	if r.rng.IntN(2) == 0 {
 		h += fmt.Sprintf("Nats-Msg-Id: %d\r\n", r.rng.IntN(12))
@@ -401,7 +401,7 @@ func (r *rivals) header() string {
 }
 
 // batch returns an atomic batch, which its client may forget to commit.
-func (r *rivals) batch(inbox string) action {
+func (r *streamPair) batch(inbox string) action {
 	id, n, end := r.steps, 1+r.rng.IntN(4), r.rng.IntN(3) > 0
 	return action{name: fmt.Sprintf("batch of %d, committed %v", n, end), do: func(b *bench) {
 		for i := 1; i <= n; i++ {
@@ -414,8 +414,8 @@ func (r *rivals) batch(inbox string) action {
 	}}
 }
 
-// schedule returns the publish of a schedule. There is only one at a time; see newRivals.
-func (r *rivals) schedule(inbox string) action {
+// schedule returns the publish of a schedule. There is only one at a time; see newStreamPair.
+func (r *streamPair) schedule(inbox string) action {
 	when := fmt.Sprintf("@every %ds", 1+r.rng.IntN(5))
 	if r.rng.IntN(2) == 0 {
 		when = "@at " + time.Now().Add(time.Duration(1+r.rng.IntN(9))*time.Second).UTC().Format(time.RFC3339Nano)
@@ -425,7 +425,7 @@ func (r *rivals) schedule(inbox string) action {
 }
 
 // change creates or deletes a consumer, or changes the configuration of the stream.
-func (r *rivals) change() action {
+func (r *streamPair) change() action {
 	if r.rng.IntN(2) == 0 {
 		text := fmt.Sprint("changed in step ", r.steps)
 		return action{name: "configure: " + text, do: func(b *bench) {
@@ -461,7 +461,7 @@ func (r *rivals) change() action {
 }
 
 // remove returns a purge, or the deletion of one message.
-func (r *rivals) remove() action {
+func (r *streamPair) remove() action {
 	if r.rng.IntN(3) == 0 {
 		p := store.Purge{Filter: []string{"", "s.1", "s.2"}[r.rng.IntN(3)], Keep: r.rng.Uint64N(3)}
 		return action{name: fmt.Sprintf("purge %+v", p), do: func(b *bench) {
@@ -475,7 +475,7 @@ func (r *rivals) remove() action {
 }
 
 // acknowledge responds to a message that was delivered.
-func (r *rivals) acknowledge(inbox string) action {
+func (r *streamPair) acknowledge(inbox string) action {
 	list := r.steady.delivered()
 	if len(list) == 0 {
 		return action{name: "nothing", do: func(*bench) {}}

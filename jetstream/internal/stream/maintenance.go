@@ -13,11 +13,11 @@ import (
 // maintenance is the state of a stream's background work. It is owned by the goroutine that calls RunMaintenance,
 // except for the pace and the record of erased messages, which any goroutine may use.
 type maintenance struct {
-	pace       maintenancePace
-	scrub      scrubber
-	reported   int       // number of lost messages already reported
-	lossSeenAt time.Time // when unreported losses were first seen; replicas may still repair them
-	erased     erasureState
+	pace            maintenancePace
+	scrub           scrubber
+	numLostReported int       // number of lost messages already reported
+	lossSeenAt      time.Time // when unreported losses were first seen; replicas may still repair them
+	erased          erasureState
 }
 
 // RunMaintenance does the stream's background work for one maintenance tick, if any is due. It reads up to about
@@ -29,10 +29,10 @@ func (s *Stream) RunMaintenance(tick, scrubBytes int) (read int) {
 	}
 	s.Maintain()
 	s.sweepIfDue()
-	if s.Dir != "" && s.failed.Load() == nil {
+	if s.Dir != "" && s.readOnlyErr.Load() == nil {
 		var err error
 		if read, err = c.scrub.advance(s.Messages, scrubBytes); read > 0 {
-			c.pace.noteActive()
+			c.pace.markActive()
 		}
 		s.handleMaintenanceError(err)
 	}
@@ -49,10 +49,10 @@ func (s *Stream) reportLost() {
 	lost, c := s.Messages.State().Lost, &s.maintenance
 	if s.Replicated && lost.Count > 0 {
 		// Keep maintenance running on every tick, because the store counts ticks until it retries the repair.
-		c.pace.noteActive()
+		c.pace.markActive()
 	}
-	if int(lost.Count) <= c.reported {
-		c.reported, c.lossSeenAt = int(lost.Count), time.Time{}
+	if int(lost.Count) <= c.numLostReported {
+		c.numLostReported, c.lossSeenAt = int(lost.Count), time.Time{}
 		return
 	}
 	if c.lossSeenAt.IsZero() {
@@ -61,7 +61,7 @@ func (s *Stream) reportLost() {
 	if s.Replicated && time.Since(c.lossSeenAt) < repairTimeout {
 		return
 	}
-	c.reported = int(lost.Count)
+	c.numLostReported = int(lost.Count)
 	s.Env.Log.Errorf("JetStream stream '%s > %s' has lost %d messages to damage on disk: %v", s.Env.Account.Name(), s.Name, lost.Count, lost.Seqs)
 	s.inbox.push(item{kind: itemCall, call: func() {
 		s.Advise(events.AdvisoryPrefix+"STREAM.MESSAGES_LOST."+s.Name, "advisory.v1.stream_messages_lost", func(ev events.Advisory) any {
@@ -70,8 +70,8 @@ func (s *Stream) reportLost() {
 	}})
 }
 
-// maintainBytes is how much one stream may compact per maintenance tick.
-const maintainBytes = 4 << 20
+// maxCompactBytesPerTick is how much one stream may compact per maintenance tick.
+const maxCompactBytesPerTick = 4 << 20
 
 // Sync syncs all acknowledged changes to disk.
 func (s *Stream) Sync() { s.handleMaintenanceError(s.Messages.Sync()) }
@@ -79,9 +79,9 @@ func (s *Stream) Sync() { s.handleMaintenanceError(s.Messages.Sync()) }
 // Maintain frees memory and runs the store's deferred work.
 func (s *Stream) Maintain() {
 	s.shrink()
-	more, err := s.Messages.Maintain(maintainBytes)
+	more, err := s.Messages.Maintain(maxCompactBytesPerTick)
 	if s.handleMaintenanceError(err); more {
-		s.maintenance.pace.noteActive()
+		s.maintenance.pace.markActive()
 	}
 	// Save the message ids from time to time. A replicated stream does that in StateMachine.Save instead.
 	if s.groupEvents == nil && s.Messages.State().LastSeq > s.savedIDsSeq.Load()+dedupeSaveInterval {

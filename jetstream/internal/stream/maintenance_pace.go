@@ -16,22 +16,22 @@ const (
 // A server may have thousands of idle streams, and visiting all of them every second would be most of its work. Idle
 // streams cannot be skipped altogether, because reads open files and find damage without making a stream active.
 type maintenancePace struct {
-	idle atomic.Int32 // ticks since the last activity, up to activeTicks
+	idleTicks atomic.Int32 // ticks since the last activity, up to activeTicks
 }
 
-// noteActive marks the stream as active, because it has run a turn or has maintenance work left. Any goroutine may
+// markActive marks the stream as active, because it has run a turn or has maintenance work left. Any goroutine may
 // call it.
-func (p *maintenancePace) noteActive() {
-	if p.idle.Load() != 0 {
-		p.idle.Store(0)
+func (p *maintenancePace) markActive() {
+	if p.idleTicks.Load() != 0 {
+		p.idleTicks.Store(0)
 	}
 }
 
 // isDue reports whether the stream's maintenance runs on the given tick. It is called once per tick. The tick number
 // is server-wide, so all idle streams are due on the same ticks and the other ticks are cheap.
 func (p *maintenancePace) isDue(tick int) bool {
-	if p.idle.Load() < activeTicks {
-		p.idle.Add(1)
+	if p.idleTicks.Load() < activeTicks {
+		p.idleTicks.Add(1)
 		return true
 	}
 	return tick%idleTickInterval == 0

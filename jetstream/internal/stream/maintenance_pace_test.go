@@ -11,7 +11,7 @@ func TestPace(t *testing.T) {
 	var due []int
 	for tick := 1; tick <= 30; tick++ {
 		if tick == 17 {
-			p.noteActive()
+			p.markActive()
 		}
 		if p.isDue(tick) {
 			due = append(due, tick)

@@ -33,7 +33,7 @@ func (s *Stream) HasReached(at core.Position) bool { return !s.Position().Before
 
 // SnapshotInstallCount returns how many snapshots this replica has begun to install. If the number changes during a read, the
 // read may have missed messages.
-func (s *Stream) SnapshotInstallCount() uint32 { return s.snapshots.Load() }
+func (s *Stream) SnapshotInstallCount() uint32 { return s.snapshotInstalls.Load() }
 
 // acknowledge sends the response to a write whose turn is committed.
 func (s *Stream) acknowledge(reply, body []byte) {

@@ -24,21 +24,21 @@ const maxHeaderBytes = 65535
 type publication struct {
 	subject, reply, header, payload []byte
 
-	headers   headers.Publish
-	ttl       time.Duration
-	rollup    store.Rollup
-	value     string // the new value on a counter stream, for the acknowledgement
-	item      *item  // the inbox item, or nil if the stream itself produced the message
-	sourced   bool   // mirrored or sourced, so the server's own headers are kept
-	traceOnly bool   // the message is only checked and traced, not stored [T-41]
+	headers      headers.Publish
+	ttl          time.Duration
+	rollup       store.Rollup
+	counterValue string // the new value on a counter stream, for the acknowledgement
+	item         *item  // the inbox item, or nil if the stream itself produced the message
+	sourced      bool   // mirrored or sourced, so the server's own headers are kept
+	traceOnly    bool   // the message is only checked and traced, not stored [T-41]
 }
 
-// recordOwner describes the publish that produced a record: it has the data needed to respond once the record is appended.
-type recordOwner struct {
-	reply []byte
-	value string
-	msgID string
-	item  *item
+// pendingAck describes the publish that produced a record: it has the data needed to respond once the record is appended.
+type pendingAck struct {
+	reply        []byte
+	counterValue string
+	msgID        string
+	item         *item
 }
 
 // ingest is the subscription handler for the stream's subjects. It runs on the publisher's goroutine and only copies
@@ -100,7 +100,7 @@ func (s *Stream) publish(it *item) {
 
 // storeOrRefuse checks one message, and accepts or refuses it.
 func (s *Stream) storeOrRefuse(p *publication) {
-	if why := s.check(p); why != nil {
+	if why := s.checkMessage(p); why != nil {
 		s.refuse(p, why)
 		return
 	}
@@ -133,7 +133,7 @@ func (s *Stream) storeOrRefuse(p *publication) {
 func (s *Stream) refuse(p *publication, why *refusal) {
 	s.countRefused(p, why.err)
 	e := effect{kind: effectRefused, err: why.err, seq: why.seq}
-	text := why.trace
+	text := why.traceText
 	if why.err == nil {
 		e.kind = effectDuplicate
 	} else if text == "" {
@@ -196,12 +196,12 @@ func (s *Stream) accept(p *publication) {
 	s.recs = append(s.recs, store.Record{
 		Time: s.nextTime(), TTL: p.ttl, Subject: p.subject, Header: s.storedHeader(p), Payload: p.payload, Rollup: p.rollup,
 	})
-	o := recordOwner{reply: p.reply, value: p.value, item: p.item}
+	o := pendingAck{reply: p.reply, counterValue: p.counterValue, item: p.item}
 	if p.headers.MsgID != nil {
 		o.msgID = string(p.headers.MsgID)
 		s.dedupe.add(o.msgID, s.lastSeq, s.clock.Now())
 	}
-	s.owners = append(s.owners, o)
+	s.pendingAcks = append(s.pendingAcks, o)
 }
 
 // nextTime returns the timestamp of the next message. Timestamps never go backwards.
@@ -218,7 +218,7 @@ func (s *Stream) storedHeader(p *publication) []byte {
 		return nil
 	}
 	h := &p.headers
-	if h.RequestInfo {
+	if h.HasRequestInfo {
 		hdr = protocol.AppendWithoutHeader(nil, hdr, api.RequestInfoHeader)
 		if len(hdr) == len(api.HeaderVersion+"\r\n\r\n") {
 			// Only the server's header was present: the publisher had sent no headers.
@@ -228,7 +228,7 @@ func (s *Stream) storedHeader(p *publication) []byte {
 	if p.item != nil && p.item.trace != nil {
 		hdr = headers.DisableTrace(hdr)
 	}
-	if h.Status {
+	if h.HasStatus {
 		hdr = headers.StripStatus(hdr)
 	}
 	if !p.sourced {
@@ -242,7 +242,7 @@ func (s *Stream) appendAccepted() {
 	if s.numAppended == len(s.recs) {
 		return
 	}
-	recs, owners := s.recs[s.numAppended:], s.owners[s.numAppended:]
+	recs, owners := s.recs[s.numAppended:], s.pendingAcks[s.numAppended:]
 	s.numAppended = len(s.recs)
 	before := s.Messages.State()
 	previous, displaced := s.findPreviousSeqs(recs), s.findDisplaced(recs)
@@ -260,7 +260,7 @@ func (s *Stream) appendAccepted() {
 
 // finishAppended queues the acknowledgement for a record that was passed to the store, or the error response if the
 // store refused it.
-func (s *Stream) finishAppended(r *store.Record, o *recordOwner, err error) {
+func (s *Stream) finishAppended(r *store.Record, o *pendingAck, err error) {
 	p := publication{reply: o.reply, item: o.item}
 	if r.Err == nil && err != nil {
 		r.Err = err
@@ -271,7 +271,7 @@ func (s *Stream) finishAppended(r *store.Record, o *recordOwner, err error) {
 			s.dedupe.remove(o.msgID)
 		}
 		if errors.Is(r.Err, store.ErrFull) {
-			s.Env.Host.NoteRefused(r.Err)
+			s.Env.Host.RecordRefusal(r.Err)
 		}
 		s.queueReply(&p, &effect{kind: effectRefused, err: storeErrorToAPI(r.Err)}, trace.Outcome{Subject: string(r.Subject), Error: r.Err.Error()})
 		return
@@ -284,8 +284,8 @@ func (s *Stream) finishAppended(r *store.Record, o *recordOwner, err error) {
 	if o.item != nil && o.item.trace != nil {
 		outcome.Subject = string(r.Subject)
 	}
-	s.queueReply(&p, &effect{kind: effectStored, seq: r.Seq, value: o.value}, outcome)
-	s.noteStored(r)
+	s.queueReply(&p, &effect{kind: effectStored, seq: r.Seq, counterValue: o.counterValue}, outcome)
+	s.armMessageTimers(r)
 }
 
 // storeErrorToAPI returns the API error for a message that the store has refused with err.

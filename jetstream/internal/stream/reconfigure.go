@@ -31,7 +31,7 @@ func (s *Stream) Reconfigure(next *api.StreamConfig) *api.Error {
 		return api.ErrStreamUpdate.With(err)
 	}
 	s.messagesRemoved(before)
-	s.notifyLimits()
+	s.notifyLimitsChanged()
 	if next.Retention == api.InterestRetention && old.Retention != next.Retention {
 		s.removeConsumed()
 	}
@@ -86,7 +86,7 @@ func (s *Stream) DeleteMsg(seq uint64, erase bool) *api.Error {
 		return api.ErrSequenceNotFound.With(seq)
 	}
 	if erase && s.Replicated {
-		s.noteOwnErasure()
+		s.recordOwnErasure()
 	}
 	s.messagesRemoved(before)
 	s.notifyRemoved(seq)

@@ -65,10 +65,10 @@ func (s *Stream) RecoverConsumers() error {
 			return err
 		} else if err != nil {
 			s.Env.Log.Errorf("JetStream consumer '%s > %s > %s' is offline: %v", s.Env.Account.Name(), s.Name, n, err)
-			s.offline[n] = err.Error()
+			s.offlineReasons[n] = err.Error()
 		}
 	}
-	s.offlineNames.Store(new(slices.Sorted(maps.Keys(s.offline))))
+	s.offlineNames.Store(new(slices.Sorted(maps.Keys(s.offlineReasons))))
 	dir = path.Join(s.Dir, layout.ShortLivedDir)
 	if names, err = metafile.List(fs, dir); err != nil {
 		return err

@@ -79,9 +79,9 @@ func (s *Stream) notifyReplaced(before store.State, recs []store.Record, displac
 	}
 }
 
-// notifyLimits updates the consumers after the stream's limits have changed, because the new limits may have removed
+// notifyLimitsChanged updates the consumers after the stream's limits have changed, because the new limits may have removed
 // any message.
-func (s *Stream) notifyLimits() {
+func (s *Stream) notifyLimitsChanged() {
 	for _, c := range s.SortedConsumers() {
 		c.ForgetDeleted()
 		for _, seq := range c.UnackedSeqs(math.MaxUint64) {

@@ -13,7 +13,7 @@ import (
 
 // republishRule is a stream's compiled republish setting. [J-91]
 type republishRule struct {
-	to          *subject.Transform
+	transform   *subject.Transform
 	headersOnly bool
 }
 
@@ -23,13 +23,13 @@ func newRepublishRule(r *api.RePublish) (*republishRule, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &republishRule{to: t, headersOnly: r.HeadersOnly}, nil
+	return &republishRule{transform: t, headersOnly: r.HeadersOnly}, nil
 }
 
 // apply builds the message to republish for the stored message m. It returns a nil subj if m is not to be
 // republished. The parameter before is the sequence of the previous message on the subject of m.
 func (r *republishRule) apply(stream string, m *store.Record, before uint64) (subj, header, payload []byte) {
-	to, ok := r.to.Apply(string(m.Subject))
+	to, ok := r.transform.Apply(string(m.Subject))
 	if !ok || !subject.ValidLiteral(to) {
 		return nil, nil, nil
 	}

@@ -52,7 +52,7 @@ func (s *Stream) CheckRestored(rec *store.Record) error {
 
 // StoreRestored stores a message from a backup under its original sequence, and adds its size to the account's usage.
 func (s *Stream) StoreRestored(rec store.Record) error {
-	if err := s.jumpTo(rec.Seq); err != nil {
+	if err := s.startSegmentAfterGap(rec.Seq); err != nil {
 		return err
 	}
 	recs := []store.Record{rec}
@@ -79,9 +79,9 @@ func (s *Stream) StoreRestored(rec store.Record) error {
 	return err
 }
 
-// jumpTo starts a new segment at sequence next if that is far beyond the last sequence. A backup may contain
+// startSegmentAfterGap starts a new segment at sequence next if that is far beyond the last sequence. A backup may contain
 // arbitrarily large gaps, and a gap within a segment takes memory.
-func (s *Stream) jumpTo(next uint64) error {
+func (s *Stream) startSegmentAfterGap(next uint64) error {
 	f := s.FileStore()
 	if f == nil || next <= f.State().LastSeq+file.MaxGap {
 		return nil
@@ -105,7 +105,7 @@ func (s *Stream) RemoveRestored(seq uint64) error {
 // EndRestore finishes restoring the messages: it advances the stream to last, the last sequence of the original
 // stream, and enables the limits again.
 func (s *Stream) EndRestore(last uint64) error {
-	if err := s.jumpTo(last + 1); err != nil {
+	if err := s.startSegmentAfterGap(last + 1); err != nil {
 		return err
 	}
 	if last > s.Messages.State().LastSeq {

@@ -11,13 +11,13 @@ import (
 // lacksInterest reports whether this is an interest stream and no consumer is interested in subj, so that a message on
 // that subject need not be stored. [J-27] [T-42]
 func (s *Stream) lacksInterest(subj []byte) bool {
-	return s.Config().Retention == api.InterestRetention && len(s.offline) == 0 && !s.byFilter.HasInterest(subj)
+	return s.Config().Retention == api.InterestRetention && len(s.offlineReasons) == 0 && !s.consumersByFilter.HasInterest(subj)
 }
 
 // mustKeepAllMessages reports whether an interest stream must keep all messages because a consumer is
 // offline and its interest is unknown. [J-68]
 func (s *Stream) mustKeepAllMessages() bool {
-	return len(s.offline) > 0 && s.Config().Retention == api.InterestRetention
+	return len(s.offlineReasons) > 0 && s.Config().Retention == api.InterestRetention
 }
 
 // sharesMessages reports whether several consumers may need the same message: on an interest
@@ -43,7 +43,7 @@ func (s *Stream) Release(by *consumer.Consumer, seq uint64, subj []byte) {
 		return subj == nil || c.MatchesSubject(subj)
 	}
 	if !s.sharesMessages() || !s.anyConsumer(needs) {
-		s.remove(seq)
+		s.removeMessage(seq)
 	}
 }
 
@@ -55,7 +55,7 @@ func (s *Stream) removeBeforeStart(recs []store.Record) {
 	}
 	for i := range recs {
 		if r := &recs[i]; r.Err == nil && !s.isNeeded(r.Seq, r.Subject) {
-			s.remove(r.Seq)
+			s.removeMessage(r.Seq)
 		}
 	}
 }
@@ -109,7 +109,7 @@ func (s *Stream) removeUnneeded(f *store.Filter, useless func(seq uint64, subj [
 			break
 		}
 		if seq = at; err == nil && useless(seq, rec.Subject) {
-			s.remove(seq)
+			s.removeMessage(seq)
 		}
 	}
 	s.messagesRemoved(before)

@@ -23,8 +23,8 @@ import (
 type schedule struct {
 	subject string
 	seq     uint64 // sequence of the message that defines the schedule
-	when    headers.Schedule
-	at      time.Time // when the schedule fires next
+	spec    headers.Schedule
+	firesAt time.Time // when the schedule fires next
 	timer   clock.Timer
 	state   store.Consumer // persists the next firing time of a recurring schedule; otherwise nil
 }
@@ -112,9 +112,9 @@ func (s *Stream) checkScheduleEnd(p *publication) *api.Error {
 	return nil
 }
 
-// noteSchedule updates the schedules for a newly stored message. The message replaces any schedule on its subject,
+// updateSchedules updates the schedules for a newly stored message. The message replaces any schedule on its subject,
 // and may define a new schedule or end another one.
-func (s *Stream) noteSchedule(r *store.Record) {
+func (s *Stream) updateSchedules(r *store.Record) {
 	subj := string(r.Subject)
 	s.forgetSchedule(subj)
 	if len(r.Header) == 0 {
@@ -168,7 +168,7 @@ func (s *Stream) addSchedule(subj string, seq uint64, from time.Time, h *headers
 		// stored before the stream allowed schedules.
 		return
 	}
-	sc := &schedule{subject: subj, seq: seq, when: when}
+	sc := &schedule{subject: subj, seq: seq, spec: when}
 	sc.timer.Fire = func(int64) { s.fireSchedule(sc) }
 	if s.schedules == nil {
 		s.schedules = make(map[string]*schedule)
@@ -199,7 +199,7 @@ func (s *Stream) findNextTime(sc *schedule, at time.Time, h *headers.Publish) ti
 		return clock.UnixTime(int64(kept))
 	}
 	if s.clock.FromWallTime(at) < s.clock.Now() {
-		at = sc.when.Next(time.Unix(0, s.Env.Wall(time.Now())))
+		at = sc.spec.Next(time.Unix(0, s.Env.Wall(time.Now())))
 		if s.Messages.LastFor(string(h.ScheduleTarget), 0, &s.scratch) == nil {
 			var made headers.Publish
 			made.Parse(s.scratch.Header)
@@ -223,7 +223,7 @@ func (s *Stream) storeNextTime(sc *schedule, at time.Time) {
 
 // armSchedule arms a schedule's timer for a wall-clock time.
 func (s *Stream) armSchedule(sc *schedule, at time.Time) {
-	sc.at = at
+	sc.firesAt = at
 	s.clock.Set(&sc.timer, max(s.clock.FromWallTime(at), s.clock.Now()+int64(minScheduleDelay)))
 }
 
@@ -232,9 +232,9 @@ func (s *Stream) fireSchedule(sc *schedule) {
 	if s.schedules[sc.subject] != sc {
 		return
 	}
-	if _, every := sc.when.(headers.IntervalSchedule); !every && s.clock.FromWallTime(sc.at) > s.clock.Now()+int64(minScheduleDelay) {
+	if _, every := sc.spec.(headers.IntervalSchedule); !every && s.clock.FromWallTime(sc.firesAt) > s.clock.Now()+int64(minScheduleDelay) {
 		// The wall clock was set back, so the schedule is not due yet.
-		s.armSchedule(sc, sc.at)
+		s.armSchedule(sc, sc.firesAt)
 		return
 	}
 	if err := s.Messages.Load(sc.seq, &s.scratch); s.retryUnreadable(&sc.timer, err) {
@@ -248,8 +248,8 @@ func (s *Stream) fireSchedule(sc *schedule) {
 	h.Parse(header)
 	now := time.Unix(0, s.Env.Wall(time.Now()))
 	next := time.Time{}
-	if _, once := sc.when.(headers.OnceSchedule); !once {
-		next = sc.when.Next(now)
+	if _, once := sc.spec.(headers.OnceSchedule); !once {
+		next = sc.spec.Next(now)
 	}
 	if h.ScheduleSource != nil {
 		if err := s.Messages.LastFor(string(h.ScheduleSource), 0, &s.scratch); s.retryUnreadable(&sc.timer, err) {

@@ -19,32 +19,32 @@ const ScrubBytes = 1 << 20
 // a message that is not read for years could go unnoticed until the other replicas have lost the message too. [J-66]
 // [J-129]
 type scrubber struct {
-	due  time.Time // when the next pass begins; zero before the first tick
-	next uint64    // the next sequence to read
-	last store.Record
+	nextPassAt time.Time // when the next pass begins; zero before the first tick
+	nextSeq    uint64    // the next sequence to read
+	scratch    store.Record
 }
 
 // advance continues the current pass, if one is due, by reading about budget bytes. It returns the number of bytes
 // read. A read error ends the pass, but a damaged message is skipped and is not an error.
 func (c *scrubber) advance(messages store.Stream, budget int) (read int, err error) {
 	now := time.Now()
-	if c.due.IsZero() {
-		c.due = now.Add(scrubDelay)
+	if c.nextPassAt.IsZero() {
+		c.nextPassAt = now.Add(scrubDelay)
 	}
-	if now.Before(c.due) {
+	if now.Before(c.nextPassAt) {
 		return 0, nil
 	}
 	for read < budget {
-		seq, err := messages.Next(nil, c.next, &c.last)
+		seq, err := messages.Next(nil, c.nextSeq, &c.scratch)
 		if err != nil && !errors.Is(err, store.ErrLost) {
-			*c = scrubber{due: now.Add(scrubInterval)}
+			*c = scrubber{nextPassAt: now.Add(scrubInterval)}
 			if errors.Is(err, store.ErrNotFound) {
 				err = nil
 			}
 			return read, err
 		}
-		read += len(c.last.Subject) + len(c.last.Header) + len(c.last.Payload) + 1
-		c.next = seq + 1
+		read += len(c.scratch.Subject) + len(c.scratch.Header) + len(c.scratch.Payload) + 1
+		c.nextSeq = seq + 1
 	}
 	return read, nil
 }

@@ -29,7 +29,7 @@ func (sm *StateMachine) Snapshot(index uint64, request []byte) (part []byte, err
 	defer func() { s.mustCommit = s.pause.update(err, s.inbox.signal) || s.mustCommit }()
 	switch {
 	case request == nil:
-		if sm.firstStorePart, err = sm.source.Snapshot(messages, index, nil); err == nil {
+		if sm.firstStorePart, err = sm.snapshotSender.Snapshot(messages, index, nil); err == nil {
 			sm.notes, err = s.allNotes()
 		}
 		if err != nil {
@@ -45,7 +45,7 @@ func (sm *StateMachine) Snapshot(index uint64, request []byte) (part []byte, err
 	case len(request) == 1:
 		return append([]byte{partStore}, sm.firstStorePart...), nil
 	}
-	part, err = sm.source.Snapshot(messages, index, request[1:])
+	part, err = sm.snapshotSender.Snapshot(messages, index, request[1:])
 	return append([]byte{partStore}, part...), err
 }
 
@@ -76,12 +76,12 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 	s := sm.stream
 	if first {
 		s.unsubscribe()
-		sm.target, sm.storePartBegun, sm.servesDirect = catchup.Receiver{}, false, false
+		sm.snapshotReceiver, sm.storePartBegun, sm.servesDirect = catchup.Receiver{}, false, false
 		s.dedupe = msgIDs{window: s.dedupe.window}
 		if err = s.FileStore().BeginSnapshot(); err == nil {
 			// Increment the counter after BeginSnapshot has reset the replica's position to 0 and before anything is
 			// removed, so that direct gets notice the snapshot.
-			s.snapshots.Add(1)
+			s.snapshotInstalls.Add(1)
 			err = layout.ClearConsumers(s.Env.FS, s.Dir)
 		}
 		if err != nil {
@@ -94,7 +94,7 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 	if part[0] == partNotes {
 		return sm.installNotes(part[1:])
 	}
-	request, err = sm.target.InstallSnapshot(s.FileStore(), index, part[1:], !sm.storePartBegun, func(*store.Record) {})
+	request, err = sm.snapshotReceiver.InstallSnapshot(s.FileStore(), index, part[1:], !sm.storePartBegun, func(*store.Record) {})
 	sm.storePartBegun = true
 	s.updateUsage()
 	if err != nil || request != nil {
@@ -140,4 +140,4 @@ func (sm *StateMachine) installNotes(part []byte) (request []byte, err error) {
 }
 
 // ExpectsMessages reports whether the next part for InstallSnapshot contains messages.
-func (sm *StateMachine) ExpectsMessages() bool { return sm.target.ExpectsMessages() }
+func (sm *StateMachine) ExpectsMessages() bool { return sm.snapshotReceiver.ExpectsMessages() }

@@ -118,7 +118,7 @@ func (s *Stream) prepareSourced(p *publication) bool {
 	}
 	// The result is ignored: if the stream does not allow rollups, the message is stored as an ordinary message.
 	checkRollup(p, c)
-	if s.failed.Load() != nil || c.Sealed || exceedsMaxMsgSize(p, c) {
+	if s.readOnlyErr.Load() != nil || c.Sealed || exceedsMaxMsgSize(p, c) {
 		return false
 	}
 	return s.checkSpace(p) == nil
@@ -149,7 +149,7 @@ func (s *Stream) StoreMirrored(m store.Record) bool {
 	s.recs = append(s.recs, store.Record{
 		Seq: m.Seq, Time: m.Time, TTL: p.ttl, Subject: p.subject, Header: p.header, Payload: p.payload, Rollup: p.rollup,
 	})
-	s.owners = append(s.owners, recordOwner{})
+	s.pendingAcks = append(s.pendingAcks, pendingAck{})
 	if !s.appendSourced() {
 		return false
 	}
@@ -206,7 +206,7 @@ func (s *Stream) AfterTurn(fn func(err error)) { s.effects = append(s.effects, e
 // ReceiveFrom implements source.Stream.
 func (s *Stream) ReceiveFrom(src *source.Source, attempt string, response bool, shown []byte, m *core.Msg) bool {
 	return s.inbox.push(item{
-		kind: itemSource, source: src, attempt: attempt, response: response, subject: shown, reply: m.Reply, header: m.Header(), payload: m.Payload(),
+		kind: itemSource, source: src, attempt: attempt, isResponse: response, subject: shown, reply: m.Reply, header: m.Header(), payload: m.Payload(),
 	})
 }
 

@@ -21,5 +21,5 @@ func (s *Stream) checkLimits(c *api.StreamConfig, size int64) *api.Error {
 	if space, ok := s.Env.Host.(spaceHost); ok && space.LacksSpace(c, size) {
 		return api.ErrInsufficientResources
 	}
-	return s.Env.Host.Refuses(c, size)
+	return s.Env.Host.CheckStorageLimits(c, size)
 }

@@ -23,16 +23,16 @@ type StateMachine struct {
 	servesDirect bool // this replica may serve direct gets while it is a follower
 
 	// Used while sending a snapshot to another replica.
-	source         catchup.Sender
+	snapshotSender catchup.Sender
 	firstStorePart []byte // the first part of the store's snapshot
 	notes          []note // the snapshot's state that is kept outside the store
 
-	saving        sync.Mutex // held by Save
+	saveMu        sync.Mutex // held by Save
 	comparedIndex uint64     // index of the last entry that asked followers to compare their totals
 
 	// Used while receiving a snapshot.
-	target         catchup.Receiver
-	storePartBegun bool // the first part of the store's snapshot has been received
+	snapshotReceiver catchup.Receiver
+	storePartBegun   bool // the first part of the store's snapshot has been received
 }
 
 // Replicate makes an open stream a replica in its Raft group. The stream is a follower until Lead is
@@ -40,7 +40,7 @@ type StateMachine struct {
 // replica must then lead.
 func (s *Stream) Replicate(group Proposer, onFailure func(error)) (*StateMachine, error) {
 	err := s.stopLeading(s.commitChanges)
-	s.log, s.groupEvents, s.stepDown = groupLog{Messages: s.FileStore(), Proposer: group}, queue.New[func()](maxEvents), onFailure
+	s.log, s.groupEvents, s.stepDown = groupLog{Messages: s.FileStore(), Proposer: group}, queue.New[func()](maxGroupEvents), onFailure
 	return &StateMachine{stream: s}, err
 }
 
@@ -54,8 +54,8 @@ func (s *Stream) SaveGroup(group string) error {
 	return errors.Join(gone, err)
 }
 
-// maxEvents is the maximum number of callbacks that a Raft group may queue for its stream.
-const maxEvents = 1 << 20
+// maxGroupEvents is the maximum number of callbacks that a Raft group may queue for its stream.
+const maxGroupEvents = 1 << 20
 
 // RunBetweenTurns queues a function to run between the turns of a replicated stream, before any work for clients. It
 // reports whether the queue had space. If the parameter later is true, the stream's goroutine is not woken, and the
@@ -100,8 +100,8 @@ func (sm *StateMachine) Mark() Mark {
 
 // Save makes the replica's state durable up to the checkpoint m. Any goroutine may call it.
 func (sm *StateMachine) Save(m *Mark) error {
-	sm.saving.Lock()
-	defer sm.saving.Unlock()
+	sm.saveMu.Lock()
+	defer sm.saveMu.Unlock()
 	// The index is 0 while a snapshot is being installed. The message ids may be incomplete then, so they are not
 	// saved.
 	if err := sm.stream.Messages.Sync(); err != nil || m.Index == 0 {
@@ -129,9 +129,9 @@ func (sm *StateMachine) Apply(index uint64, text []byte) error {
 	return compareTotals(index, notes, sm.stream.Messages)
 }
 
-// Recall restores the message ids from a log entry that the replica applied before a restart. This is needed because
+// RecoverMsgIDs restores the message ids from a log entry that the replica applied before a restart. This is needed because
 // the ids saved on disk may predate the entry, and its messages may have been removed from the store.
-func (sm *StateMachine) Recall(text []byte) error {
+func (sm *StateMachine) RecoverMsgIDs(text []byte) error {
 	notes, changes, err := ParseEntry(text)
 	var ids []idRow
 	if err == nil && len(changes) > 0 {
@@ -139,7 +139,7 @@ func (sm *StateMachine) Recall(text []byte) error {
 	}
 	sm.stream.dedupe.addAll(append(ids, idsInNotes(notes)...))
 	// If the entry erases a message, the Raft log still has that message, so the erasure must be recorded again.
-	sm.stream.noteErasures(sm.Applied(), changes)
+	sm.stream.recordErasures(sm.Applied(), changes)
 	return err
 }
 
@@ -207,10 +207,10 @@ func (sm *StateMachine) BeginTransfer(next func() error) {
 func (sm *StateMachine) WatchPulls(changed func()) { sm.stream.consumerEnv.PullsChanged = changed }
 
 // EachLongPull calls f with the reply subject of each pull request, of any consumer, that was already waiting at the
-// previous call. The result reports whether there are also newer requests; see Consumer.EachLongPull.
+// previous call. The result reports whether there are also newer requests; see Consumer.EachLongWaitingPull.
 func (sm *StateMachine) EachLongPull(f func(reply []byte)) (newer bool) {
 	for _, x := range sm.stream.consumers {
-		newer = x.EachLongPull(f) || newer
+		newer = x.EachLongWaitingPull(f) || newer
 	}
 	return newer
 }
@@ -236,7 +236,7 @@ func (sm *StateMachine) ServeDirect() error {
 func (sm *StateMachine) ReadIndexConfirmed(request uint64) {
 	if s := sm.stream; s.isLeading() {
 		s.confirmedReadIndex = request
-		s.finishWaiting()
+		s.finishWaitingTurns()
 	}
 }
 

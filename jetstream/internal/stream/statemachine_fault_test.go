@@ -136,7 +136,7 @@ func TestFailedTurnIsNotAcknowledged(t *testing.T) {
 		s := leader.bench.stream
 		leader.faulty, s.log = true, &failingLog{entryLog: s.log}
 		leader.send(0)
-		stuck := s.isStuck() // as the stream's goroutine asks next
+		stuck := s.mustDelayTurn() // as the stream's goroutine asks next
 		s.publisher.EndBatch()
 		if len(all.stored) > 0 || !stuck {
 			t.Errorf("acknowledged are %v, which no other replica has; the stream is stuck: %v", all.stored, stuck)

@@ -208,10 +208,10 @@ func (m *member) stop(power bool) {
 func (m *member) hear(x *core.Msg) {
 	all := m.all
 	if t, ok := consumer.ParseAck(x.Reply); ok {
-		if all.done[t.Stream] {
-			all.err = fmt.Errorf("message %d is delivered again, after its acknowledgement was confirmed", t.Stream)
+		if all.done[t.StreamSeq] {
+			all.err = fmt.Errorf("message %d is delivered again, after its acknowledgement was confirmed", t.StreamSeq)
 		}
-		all.delivered[t.Stream] = string(x.Reply)
+		all.delivered[t.StreamSeq] = string(x.Reply)
 		return
 	}
 	what, n := "", 0
@@ -318,7 +318,7 @@ func (all *members) step() error {
 			m.host.FinishWrite(b, b.Write())
 		}
 	case k < 910:
-		if g != nil && g.Leads() && m.sm.stream.isLeading() && (!m.broken || !m.sm.stream.isStuck()) {
+		if g != nil && g.Leads() && m.sm.stream.isLeading() && (!m.broken || !m.sm.stream.mustDelayTurn()) {
 			if err = m.addConsumer(); err == nil {
 				m.work()
 			}
@@ -327,7 +327,7 @@ func (all *members) step() error {
 		if g != nil {
 			mark := m.sm.Mark()
 			if err = m.sm.Save(&mark); err == nil {
-				err = g.NoteSynced(mark.Index)
+				err = g.CompactLog(mark.Index)
 			}
 		}
 	case k < 930 && !all.calm:

@@ -42,19 +42,19 @@ type Stream struct {
 	groupEvents *queue.Queue[func()]
 	stepDown    func(error) // gives up the Raft leadership after an error
 
-	config         atomic.Pointer[api.StreamConfig] // replaced on update, never modified in place
-	failed         atomic.Pointer[error]            // the error that made the stream read only, or nil
-	usedBytes      atomic.Int64                     // stored bytes counted in the account's usage
-	numVisible     atomic.Int64                     // number of consumers that are visible to users
-	committedIndex atomic.Uint64                    // index of the last committed turn of a replicated stream
-	offlineNames   atomic.Pointer[[]string]         // file names of offline consumers, for health checks; may be nil
-	positionKey    atomic.Uint64                    // the stream's key in a core.Position; 0 until first use
-	snapshots      atomic.Uint32                    // see SnapshotInstallCount
-	stopping       atomic.Bool
-	sourceCount    atomic.Int64
-	savedIDsSeq    atomic.Uint64 // last sequence covered by the message ids saved on disk
-	drain          drain         // lets maintenance briefly stop the leader's turns
-	maintenance    maintenance
+	config              atomic.Pointer[api.StreamConfig] // replaced on update, never modified in place
+	readOnlyErr         atomic.Pointer[error]            // the error that made the stream read only, or nil
+	usedBytes           atomic.Int64                     // stored bytes counted in the account's usage
+	numVisibleConsumers atomic.Int64                     // number of consumers that are visible to users
+	committedIndex      atomic.Uint64                    // index of the last committed turn of a replicated stream
+	offlineNames        atomic.Pointer[[]string]         // file names of offline consumers, for health checks; may be nil
+	positionKey         atomic.Uint64                    // the stream's key in a core.Position; 0 until first use
+	snapshotInstalls    atomic.Uint32                    // see SnapshotInstallCount
+	stopping            atomic.Bool
+	sourceCount         atomic.Int64
+	savedIDsSeq         atomic.Uint64 // last sequence covered by the message ids saved on disk
+	drain               drain         // lets maintenance briefly stop the leader's turns
+	maintenance         maintenance
 
 	busy sync.Mutex // held by the goroutine that runs a turn; guards the fields below
 
@@ -64,7 +64,7 @@ type Stream struct {
 
 	publisher     *core.Publisher
 	clock         clock.Clock
-	work          turnInput // the inbox items of the current turn
+	input         turnInput // the inbox items of the current turn
 	timer         *time.Timer
 	timerDeadline int64        // when timer fires, in Unix nanoseconds; 0 if it is not set
 	scratch       store.Record // reusable buffer for loading a message
@@ -75,9 +75,9 @@ type Stream struct {
 	committed uint64 // log index of the last committed turn
 	dedupe    msgIDs // message ids in the duplicate window, including those of removed messages
 
-	broken error    // the error with which this replica failed; see unlessBroken
-	halted error    // set after a turn has panicked; see halt.go
-	divert Diverter // intercepts publishes during a leader change; otherwise nil
+	broken  error    // the error with which this replica failed; see unlessBroken
+	haltErr error    // set after a turn has panicked; see halt.go
+	divert  Diverter // intercepts publishes during a leader change; otherwise nil
 
 	subsMu    sync.Mutex           // guards subs if the stream is replicated
 	subs      []*core.Subscription // subscriptions to the stream's subjects and direct gets
@@ -104,7 +104,7 @@ func (s *Stream) loop() {
 	defer close(s.done)
 	defer s.timer.Stop()
 	s.busy.Lock()
-	if !s.runGuarded(s.runTurns) || s.halted != nil {
+	if !s.runGuarded(s.runTurns) || s.haltErr != nil {
 		s.halt()
 	}
 }
@@ -112,27 +112,27 @@ func (s *Stream) loop() {
 // runTurns runs turns until the stream is told to stop. The mutex s.busy is held when it is called and when it
 // returns.
 func (s *Stream) runTurns() {
-	if s.halted != nil {
+	if s.haltErr != nil {
 		return
 	}
 	s.endTurn()
-	for s.awaitWork() && s.halted == nil {
-		s.runEvents()
-		if s.isStuck() {
+	for s.awaitWork() && s.haltErr == nil {
+		s.runGroupEvents()
+		if s.mustDelayTurn() {
 			s.waitForGroup()
 			continue
 		}
-		s.work = s.inbox.take(s.reusableInput(), s.turnByteLimit())
+		s.input = s.inbox.take(s.reusableInput(), s.turnByteLimit())
 		s.runTurn()
 		s.deliver(deliveryBudget)
 		s.commitDeliveries()
 		s.endTurn()
 	}
-	if s.halted != nil {
+	if s.haltErr != nil {
 		return
 	}
 	// Process the items that were queued before the inbox was closed.
-	s.work = s.inbox.takeAll(s.reusableInput())
+	s.input = s.inbox.takeAll(s.reusableInput())
 	s.runTurn()
 	if s.commit() {
 		s.finishEffects()
@@ -168,20 +168,20 @@ func (s *Stream) reusableInput() turnInput {
 	}
 	// The last turn is still waiting for its commit, so its chunks are recycled only after that.
 	if n := len(s.waitingTurns); n > 0 {
-		s.waitingTurns[n-1].chunks = append(s.waitingTurns[n-1].chunks, s.work.chunks...)
-		return turnInput{items: s.work.items}
+		s.waitingTurns[n-1].chunks = append(s.waitingTurns[n-1].chunks, s.input.chunks...)
+		return turnInput{items: s.input.items}
 	}
-	return s.work
+	return s.input
 }
 
 // endTurn flushes the messages that the turn has sent, schedules the next wake-up and unlocks s.busy.
 func (s *Stream) endTurn() {
-	s.maintenance.pace.noteActive()
+	s.maintenance.pace.markActive()
 	s.publisher.EndBatch()
 	if len(s.runnable) > 0 {
 		s.inbox.signal()
 	}
-	if at := s.clock.Next(); at != 0 && (s.timerDeadline == 0 || at < s.timerDeadline) {
+	if at := s.clock.NextDeadline(); at != 0 && (s.timerDeadline == 0 || at < s.timerDeadline) {
 		s.timerDeadline = at
 		s.timer.Reset(time.Duration(at - s.clock.Read()))
 	}
@@ -196,22 +196,22 @@ func (s *Stream) Work() {
 		s.inbox.signal()
 		return
 	}
-	if s.halted != nil || !s.runGuarded(s.runQuickTurn) {
+	if s.haltErr != nil || !s.runGuarded(s.runInlineTurn) {
 		s.busy.Unlock()
 		// A turn has panicked. Wake the stream's goroutine so that it halts the stream.
 		s.inbox.signal()
 	}
 }
 
-// runQuickTurn is the body of Work. It is called with s.busy held, and unlocks it.
-func (s *Stream) runQuickTurn() {
-	if !s.Messages.Quick() || !s.runQuietEvents() {
+// runInlineTurn is the body of Work. It is called with s.busy held, and unlocks it.
+func (s *Stream) runInlineTurn() {
+	if !s.Messages.Quick() || !s.runGroupEventsInline() {
 		s.busy.Unlock()
 		s.inbox.signal()
 		return
 	}
 	var ok bool
-	if s.work, ok = s.inbox.takeFew(s.reusableInput()); !ok {
+	if s.input, ok = s.inbox.takeFew(s.reusableInput()); !ok {
 		s.endTurn()
 		s.inbox.signal()
 		return
@@ -224,9 +224,9 @@ func (s *Stream) runQuickTurn() {
 	s.endTurn()
 }
 
-// runEvents runs the callbacks that the stream's Raft group has queued. They take precedence over the items in the
+// runGroupEvents runs the callbacks that the stream's Raft group has queued. They take precedence over the items in the
 // inbox.
-func (s *Stream) runEvents() {
+func (s *Stream) runGroupEvents() {
 	if s.groupEvents == nil {
 		return
 	}
@@ -235,9 +235,9 @@ func (s *Stream) runEvents() {
 	}
 }
 
-// runQuietEvents is the variant of runEvents that Work uses: it runs the Raft group's callbacks only if they were
+// runGroupEventsInline is the variant of runGroupEvents that Work uses: it runs the Raft group's callbacks only if they were
 // queued without waking the stream's goroutine. It reports whether Work may go on to run a turn.
-func (s *Stream) runQuietEvents() bool {
+func (s *Stream) runGroupEventsInline() bool {
 	if s.groupEvents == nil {
 		return true
 	}
@@ -250,12 +250,12 @@ func (s *Stream) runQuietEvents() bool {
 	return ok && !s.mustCommit && !s.pause.isActive() && !s.drain.isRequested()
 }
 
-// isStuck reports whether a replicated stream must wait before it begins another turn. That is the case if the
+// mustDelayTurn reports whether a replicated stream must wait before it begins another turn. That is the case if the
 // previous turn could not be proposed yet. It is also the case while something needs all turns to be committed: a
 // snapshot for a follower, the store's maintenance, or the start of a new segment.
 //
 // While the stream waits, the inbox is not read, so it fills up and publishes are refused.
-func (s *Stream) isStuck() bool {
+func (s *Stream) mustDelayTurn() bool {
 	if s.groupEvents == nil {
 		return false
 	}
@@ -297,16 +297,16 @@ const (
 func (s *Stream) runTurn() {
 	s.clock.Advance()
 	size := 0
-	for i := range s.work.items {
-		it := &s.work.items[i]
+	for i := range s.input.items {
+		it := &s.input.items[i]
 		if size += len(it.header) + len(it.payload); size > maxCommitBytes {
 			s.commitTurn()
 			s.publisher.EndBatch()
 			size = 0
 		}
-		s.handle(it)
+		s.handleItem(it)
 	}
-	s.clock.Run()
+	s.clock.FireDueTimers()
 	s.storeWaitingSourced()
 	s.commitTurn()
 }
@@ -324,11 +324,11 @@ func (s *Stream) commitTurn() {
 	}
 	s.finishEffects()
 	clear(s.recs)
-	s.recs, s.owners, s.numAppended = s.recs[:0], s.owners[:0], 0
+	s.recs, s.pendingAcks, s.numAppended = s.recs[:0], s.pendingAcks[:0], 0
 }
 
-// handle dispatches one item by its kind.
-func (s *Stream) handle(it *item) {
+// handleItem dispatches one item by its kind.
+func (s *Stream) handleItem(it *item) {
 	switch it.kind {
 	case itemPublish:
 		// A diverted publish is stored later. A publish that reaches a follower is dropped, and the client retries.
@@ -339,7 +339,7 @@ func (s *Stream) handle(it *item) {
 		s.publish(it)
 		return
 	case itemSource:
-		it.source.Handle(&source.Message{Attempt: it.attempt, Response: it.response, Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload})
+		it.source.Handle(&source.Message{Attempt: it.attempt, IsResponse: it.isResponse, Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload})
 		return
 	}
 	// Append the accepted publishes first, so that this item sees them in the store.
@@ -357,7 +357,7 @@ func (s *Stream) deliver(budget int) {
 	list := s.runnable
 	s.runnable = s.spareRunnable[:0]
 	for _, c := range list {
-		c.Runnable = false
+		c.InRunQueue = false
 		if c.Deliver(budget) {
 			s.Wake(c)
 		}
@@ -380,8 +380,8 @@ const deliveryBudget = 256
 
 // Wake implements consumer.Stream: it schedules a consumer to deliver in this turn or the next.
 func (s *Stream) Wake(c *consumer.Consumer) {
-	if !c.Runnable && !c.Closed() {
-		c.Runnable = true
+	if !c.InRunQueue && !c.Closed() {
+		c.InRunQueue = true
 		s.runnable = append(s.runnable, c)
 	}
 }
@@ -392,12 +392,12 @@ func (s *Stream) shrink() {
 		return
 	}
 	defer s.busy.Unlock()
-	if s.halted != nil {
+	if s.haltErr != nil {
 		return
 	}
 	var quiet bool
-	if s.work, quiet = s.inbox.shrink(s.reusableInput()); quiet && len(s.effects) == 0 {
-		s.recs, s.owners, s.effects, s.spareMemory, s.scratch = nil, nil, nil, nil, store.Record{}
+	if s.input, quiet = s.inbox.shrink(s.reusableInput()); quiet && len(s.effects) == 0 {
+		s.recs, s.pendingAcks, s.effects, s.spareMemory, s.scratch = nil, nil, nil, nil, store.Record{}
 		s.publisher.Release()
 	}
 }

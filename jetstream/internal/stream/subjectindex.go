@@ -136,8 +136,8 @@ func streamOfConsumerSubject(subject []byte) []byte {
 	return stream
 }
 
-// Forwarded implements core.Streams.
-func (x *SubjectIndex) Forwarded(acc *core.Account, subject []byte, size int) core.Throttle {
+// RecordForwarded implements core.Streams.
+func (x *SubjectIndex) RecordForwarded(acc *core.Account, subject []byte, size int) core.Throttle {
 	if e := x.find(acc.Name(), subject); e != nil && e.throttle.Add(size) {
 		return e.throttle
 	}

@@ -25,7 +25,7 @@ func TestSubjectIndex(t *testing.T) {
 	want("a.x", "")
 	want("c", "A")
 	subject := []byte("b")
-	if n := testing.AllocsPerRun(100, func() { x.Forwarded(acc, subject, publishBytes) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { x.RecordForwarded(acc, subject, publishBytes) }); n != 0 {
 		t.Errorf("a forwarded message allocates %v times", n)
 	}
 	x.Remove(acc.Name(), "A")

@@ -17,14 +17,14 @@ type Backlog struct {
 }
 
 const (
-	// Publishers wait once the leader's inbox is filled to 1/queueShare of its limit. Beyond that, each server may
-	// send a window of 1/windowShare of the limit. The inbox therefore has space for 14 servers that publish at full
+	// Publishers wait once the leader's inbox is filled to 1/queueDivisor of its limit. Beyond that, each server may
+	// send a window of 1/windowDivisor of the limit. The inbox therefore has space for 14 servers that publish at full
 	// speed at once.
-	queueShare  = 8
-	windowShare = 16
-	// A server requests the leader's backlog when 1/pollShare of its window is used, so that the response usually
+	queueDivisor  = 8
+	windowDivisor = 16
+	// A server requests the leader's backlog when 1/pollDivisor of its window is used, so that the response usually
 	// arrives before any publisher has to wait.
-	pollShare = 4
+	pollDivisor = 4
 
 	// stallTimeout is how long publishers wait for a stream that makes no progress.
 	stallTimeout        = 5 * time.Second
@@ -37,9 +37,11 @@ func (b *Backlog) IsShort() bool { return b.hasReached(b.Received) }
 // hasReached reports whether the stream has processed its input nearly up to a byte position, which is an earlier
 // value of b.Received. Waiting for a position rather than for a short queue is fair: later publishers cannot starve
 // earlier ones.
-func (b *Backlog) hasReached(received int64) bool { return b.taken()+b.Limit/queueShare >= received }
+func (b *Backlog) hasReached(received int64) bool {
+	return b.processedBytes()+b.Limit/queueDivisor >= received
+}
 
-func (b *Backlog) taken() int64 { return b.Received - b.Queued }
+func (b *Backlog) processedBytes() int64 { return b.Received - b.Queued }
 
 // ErrNoBacklog means that the backlog cannot be obtained and that retrying will not help: the stream has stopped, or
 // its leader runs a version that does not report a backlog.
@@ -53,41 +55,41 @@ type Throttle struct {
 	window       int64
 	fetchBacklog func() (Backlog, error)
 
-	last Backlog // the latest backlog fetched; owned by the polling goroutine
+	lastBacklog Backlog // the latest backlog fetched; owned by the polling goroutine
 
-	mu      sync.Mutex // guards the fields below
-	sent    int64      // bytes sent for which the stream has not confirmed space yet
-	polling bool
-	stalled bool          // the stream makes no progress, so publishers do not wait and may be refused
-	relief  chan struct{} // closed to wake waiting publishers; nil if there are none
+	mu               sync.Mutex // guards the fields below
+	unconfirmedBytes int64      // bytes sent for which the stream has not confirmed space yet
+	polling          bool
+	stalled          bool          // the stream makes no progress, so publishers do not wait and may be refused
+	relief           chan struct{} // closed to wake waiting publishers; nil if there are none
 }
 
 // NewThrottle returns a throttle for a stream whose inbox holds up to limit bytes. The function request fetches the
 // backlog of the stream's leader, and may block for a few seconds.
 func NewThrottle(b *core.Broker, limit int, request func() (Backlog, error)) *Throttle {
-	return &Throttle{broker: b, window: max(int64(limit)/windowShare, 1), fetchBacklog: request}
+	return &Throttle{broker: b, window: max(int64(limit)/windowDivisor, 1), fetchBacklog: request}
 }
 
 // Add counts size bytes that were sent to the stream, and reports whether their publisher has to wait.
 func (t *Throttle) Add(size int) (wait bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.sent += int64(size)
-	if !t.polling && t.isDueLocked() {
+	t.unconfirmedBytes += int64(size)
+	if !t.polling && t.isPollDueLocked() {
 		t.polling = true
 		t.broker.Go("stream throttle", t.pollBacklog)
 	}
-	return t.isFullLocked()
+	return t.isWindowFullLocked()
 }
 
-func (t *Throttle) isDueLocked() bool  { return t.sent > t.window/pollShare }
-func (t *Throttle) isFullLocked() bool { return t.sent >= t.window && !t.stalled }
+func (t *Throttle) isPollDueLocked() bool    { return t.unconfirmedBytes > t.window/pollDivisor }
+func (t *Throttle) isWindowFullLocked() bool { return t.unconfirmedBytes >= t.window && !t.stalled }
 
-// Relief implements core.Throttle.
-func (t *Throttle) Relief() <-chan struct{} {
+// RetrySignal implements core.Throttle.
+func (t *Throttle) RetrySignal() <-chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.isFullLocked() {
+	if !t.isWindowFullLocked() {
 		return nil
 	}
 	if t.relief == nil {
@@ -97,16 +99,16 @@ func (t *Throttle) Relief() <-chan struct{} {
 }
 
 // pollBacklog polls the stream's backlog and frees the send window as the stream catches up. It runs on its own
-// goroutine, and returns when at most 1/pollShare of the window is in use.
+// goroutine, and returns when at most 1/pollDivisor of the window is in use.
 func (t *Throttle) pollBacklog() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for t.isDueLocked() {
-		sent := t.sent
+	for t.isPollDueLocked() {
+		sent := t.unconfirmedBytes
 		t.mu.Unlock()
 		caughtUp := t.awaitStream()
 		t.mu.Lock()
-		t.sent, t.stalled = t.sent-sent, !caughtUp
+		t.unconfirmedBytes, t.stalled = t.unconfirmedBytes-sent, !caughtUp
 		if t.relief != nil {
 			close(t.relief)
 			t.relief = nil
@@ -129,8 +131,8 @@ func (t *Throttle) awaitStream() bool {
 		if goal == nil || b.Server != goal.Server || b.Received < goal.Received {
 			goal = &b
 		}
-		moved := b.Server != t.last.Server || b.taken() != t.last.taken()
-		if t.last = b; b.hasReached(goal.Received) {
+		moved := b.Server != t.lastBacklog.Server || b.processedBytes() != t.lastBacklog.processedBytes()
+		if t.lastBacklog = b; b.hasReached(goal.Received) {
 			return true
 		}
 		if moved {

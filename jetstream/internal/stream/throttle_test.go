@@ -46,7 +46,7 @@ func (in *fakeInbox) publish(t *Throttle, size int) time.Duration {
 	for range size / publishBytes {
 		_, _ = in.receive(publishBytes)
 		for t.Add(publishBytes); ; {
-			relief := t.Relief()
+			relief := t.RetrySignal()
 			if relief == nil {
 				break
 			}

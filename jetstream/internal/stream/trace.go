@@ -10,7 +10,7 @@ import (
 // addLifecycleHeaders adds the headers for lifecycle tracing to the header block of a traced message that is about to be
 // stored. It adds the trace destination only if that is in the stream's account.
 func (s *Stream) addLifecycleHeaders(p *publication, hdr []byte) []byte {
-	if !s.Env.Lifecycle || p.item == nil || p.item.trace == nil {
+	if !s.Env.TraceLifecycle || p.item == nil || p.item.trace == nil {
 		return hdr
 	}
 	r := p.item.trace
@@ -25,7 +25,7 @@ func (s *Stream) addLifecycleHeaders(p *publication, hdr []byte) []byte {
 // deliveries are zero for events without a consumer.
 func (s *Stream) TraceMessage(what string, m *store.Record, consumer string, deliveries uint64) {
 	at := s.clock.Now() // the event keeps this time even if it is sent later
-	if s.Env.Lifecycle && s.hasUncommitted() {
+	if s.Env.TraceLifecycle && s.hasUncommitted() {
 		kept := store.Record{Seq: m.Seq, Time: m.Time, TTL: m.TTL}
 		kept.SetBody(m.Subject, m.Header, m.Payload)
 		s.effects = append(s.effects, effect{fn: func(err error) {
@@ -39,7 +39,7 @@ func (s *Stream) TraceMessage(what string, m *store.Record, consumer string, del
 }
 
 func (s *Stream) reportLifecycle(what string, at int64, m *store.Record, consumer string, deliveries uint64) {
-	if s.Env.Lifecycle {
+	if s.Env.TraceLifecycle {
 		c := s.consumers[consumer]
 		r := events.Lifecycle{Broker: s.Env.Broker, Account: s.Env.Account, Stream: s.Name, Publisher: s.publisher}
 		r.Export(what, m, consumer, deliveries, at, c != nil && c.Config().AckPolicy != api.AckNone)
@@ -50,7 +50,7 @@ func (s *Stream) reportLifecycle(what string, at int64, m *store.Record, consume
 // TraceSeq is like TraceMessage, but loads the message and reports it once the turn is durable.
 func (s *Stream) TraceSeq(typ string, seq uint64, consumer string, deliveries uint64) {
 	s.countUndeliverable(typ, seq, consumer)
-	if !s.Env.Lifecycle {
+	if !s.Env.TraceLifecycle {
 		return
 	}
 	var m store.Record

@@ -34,25 +34,25 @@ func (s *Store) accountedSize(size uint64, hasHeader bool) uint64 {
 func (s *Store) accountedTotalsLocked() store.Totals {
 	t := s.totals
 	if s.opt.MemorySizes {
-		t.Bytes -= min(t.Bytes, messageOverhead*t.Messages+headerOverhead*s.withHeaders)
+		t.Bytes -= min(t.Bytes, messageOverhead*t.Messages+headerOverhead*s.numWithHeaders)
 	}
 	return t
 }
 
 // setHeaderCountLocked sets how many live messages of a segment have headers.
 func (s *Store) setHeaderCountLocked(g *segment, n uint64) {
-	s.withHeaders += n - g.withHeaders
-	g.withHeaders = n
+	s.numWithHeaders += n - g.numWithHeaders
+	g.numWithHeaders = n
 }
 
 // appendHeaderCountsLocked appends the optional last section of a checkpoint: the number of messages with headers in
 // each segment. Only stores with Options.MemorySizes write this section.
 func (s *Store) appendHeaderCountsLocked(b []byte) []byte {
-	if !s.opt.MemorySizes || s.withHeaders == 0 {
+	if !s.opt.MemorySizes || s.numWithHeaders == 0 {
 		return b
 	}
 	for _, g := range s.segs {
-		b = binary.AppendUvarint(b, g.withHeaders)
+		b = binary.AppendUvarint(b, g.numWithHeaders)
 	}
 	return b
 }
@@ -63,6 +63,6 @@ func (s *Store) decodeHeaderCounts(v *store.Varints, table []*segment) {
 		return
 	}
 	for _, g := range table {
-		s.setHeaderCountLocked(g, min(v.Uint(), g.live))
+		s.setHeaderCountLocked(g, min(v.Uint(), g.numLive))
 	}
 }

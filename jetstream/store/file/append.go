@@ -21,8 +21,8 @@ const (
 	minPreallocBytes = 24 << 10
 	// paddingBytes is the minimum number of zero bytes after the log in a segment's file.
 	paddingBytes = 8
-	// batchSlack is the space reserved for a batch's frames other than messages.
-	batchSlack = 4 << 10
+	// batchReserveBytes is the space reserved for a batch's frames other than messages.
+	batchReserveBytes = 4 << 10
 	// While the in-memory tail of the log is smaller than smallTailBytes, its buffer grows only as needed. A buffer
 	// that has grown for a large batch is kept for the next batch if its capacity is at most keptTailBytes.
 	smallTailBytes = 16 << 10
@@ -35,7 +35,7 @@ var zeros [maxPreallocBytes]byte
 func (s *Store) Append(recs []store.Record, atomic bool) (int, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	size := int64(batchSlack)
+	size := int64(batchReserveBytes)
 	for i := range recs {
 		r := &recs[i]
 		size += int64(format.MessageOverhead + len(r.Subject) + len(r.Header) + len(r.Payload))
@@ -97,7 +97,7 @@ func (s *Store) admitLocked(r *store.Record, have store.Totals, before uint64) (
 	if len(r.Subject)+len(r.Header)+len(r.Payload) > store.MaxRecordBytes || len(r.Subject) > math.MaxUint16 {
 		return 0, store.ErrTooLarge
 	}
-	if r.Seq != 0 && r.Seq < s.next {
+	if r.Seq != 0 && r.Seq < s.nextSeq {
 		return 0, store.ErrSequence
 	}
 	size = store.FileMsgBytes(len(r.Subject), len(r.Header), len(r.Payload))
@@ -111,7 +111,7 @@ func (s *Store) admitLocked(r *store.Record, have store.Totals, before uint64) (
 		replaces = replaces || a.OnSubject >= uint64(s.limits.MaxMsgsPerSubject)
 		if replaces && a.OnSubject > 0 && s.limits.MaxBytes > 0 {
 			if first, ferr := s.firstOfSubjectLocked(id); ferr == nil {
-				if m, merr := s.inspectLocked(first); merr == nil {
+				if m, merr := s.readMessageInfoLocked(first); merr == nil {
 					a.Oldest = s.accountedSize(m.accountedBytes, m.hasHeader)
 				}
 			}
@@ -128,8 +128,8 @@ func (s *Store) appendLocked(r *store.Record) error {
 		return err
 	}
 	if r.Seq == 0 {
-		r.Seq = s.next
-	} else if r.Seq > s.next {
+		r.Seq = s.nextSeq
+	} else if r.Seq > s.nextSeq {
 		s.skipLocked(r.Seq)
 	}
 	if r.Seq-s.active.base > math.MaxInt32 {
@@ -152,26 +152,26 @@ func (s *Store) appendLocked(r *store.Record) error {
 func (s *Store) addMessageLocked(g *segment, r *store.Record, off, frame int64, size uint64) {
 	id := s.subjects.Intern(r.Subject)
 	s.subjects.Add(id, r.Seq)
-	if len(s.lostNewest) > 0 {
-		delete(s.lostNewest, string(r.Subject))
+	if len(s.lostNewestBySubject) > 0 {
+		delete(s.lostNewestBySubject, string(r.Subject))
 	}
 	g.positions = append(g.positions, format.MakePosition(uint32(r.Seq-g.base), off))
 	g.subjectIDs = append(g.subjectIDs, id)
 	g.lastSeq = r.Seq
-	g.live++
+	g.numLive++
 	g.liveBytes += frame
-	g.msgBytes += size
-	s.setHeaderCountLocked(g, g.withHeaders+boolToUint(len(r.Header) > 0))
+	g.accountedBytes += size
+	s.setHeaderCountLocked(g, g.numWithHeaders+boolToUint(len(r.Header) > 0))
 	if g.firstTime == 0 {
 		g.firstTime = r.Time
 	}
 	g.lastTime = r.Time
 	if s.totals.Messages == 0 {
-		s.floor = r.Seq
+		s.firstLiveSeq = r.Seq
 	}
 	s.totals.Messages++
 	s.totals.Bytes += size
-	s.next = r.Seq + 1
+	s.nextSeq = r.Seq + 1
 	s.lastTime = r.Time
 	s.everUsed = true
 	if e := r.Expires(); e != 0 {
@@ -225,15 +225,15 @@ func (s *Store) closeFrame(b []byte) {
 func (s *Store) Skip(next uint64) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.prepareToStage(batchSlack); err != nil {
+	if err := s.prepareToStage(batchReserveBytes); err != nil {
 		return s.failBatch(err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if next < s.next {
+	if next < s.nextSeq {
 		return store.ErrSequence
 	}
-	if next > s.next {
+	if next > s.nextSeq {
 		s.skipLocked(next)
 	}
 	return nil
@@ -247,10 +247,10 @@ func (s *Store) skipLocked(next uint64) {
 
 // setNextSeqLocked sets the stream's next sequence in memory, without staging a frame.
 func (s *Store) setNextSeqLocked(next uint64) {
-	s.next = next
+	s.nextSeq = next
 	s.everUsed = true
 	if s.totals.Messages == 0 {
-		s.floor = next
+		s.firstLiveSeq = next
 	}
 }
 
@@ -261,7 +261,7 @@ func (s *Store) prepareToStage(size int64) error {
 		return err
 	}
 	if s.active != nil && !s.batch.dirty &&
-		(s.active.end >= s.opt.SegmentBytes || s.next-s.active.base > math.MaxInt32/2) {
+		(s.active.end >= s.opt.SegmentBytes || s.nextSeq-s.active.base > math.MaxInt32/2) {
 		if err := s.endSegment(); err != nil {
 			return err
 		}
@@ -280,7 +280,7 @@ func (s *Store) prepareToStage(size int64) error {
 // always longer than the log in it, and recovery can treat a file without trailing zeros as truncated. REQUIRES: wmu.
 func (s *Store) preallocate(size int64) error {
 	need := s.active.end + size
-	if s.opt.Sync != SyncAlways || need <= s.allocated {
+	if s.opt.Sync != SyncAlways || need <= s.allocatedEnd {
 		return nil
 	}
 	f, err := s.files.Acquire(s.active.file)
@@ -288,7 +288,7 @@ func (s *Store) preallocate(size int64) error {
 		return wrapShortage(err)
 	}
 	defer s.files.Release(s.active.file)
-	from := max(s.allocated, s.active.end)
+	from := max(s.allocatedEnd, s.active.end)
 	step := min(max(s.loggedTotal, s.active.end, minPreallocBytes), maxPreallocBytes)
 	to := max(need, min(from+step, s.opt.SegmentBytes))
 	if s.isDiskFull() {
@@ -302,7 +302,7 @@ func (s *Store) preallocate(size int64) error {
 	if err != nil {
 		return wrapShortage(err)
 	}
-	s.allocated = to
+	s.allocatedEnd = to
 	return nil
 }
 
@@ -322,7 +322,7 @@ func (s *Store) trimTail() {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	cut := min(len(s.tail.buf)-s.opt.TailBytes, int(s.written-s.tail.off))
+	cut := min(len(s.tail.buf)-s.opt.TailBytes, int(s.writtenEnd-s.tail.off))
 	if cut <= 0 {
 		return
 	}

@@ -19,9 +19,9 @@ type fileCache struct {
 	dir string
 
 	// Guarded by mu.
-	mu   sync.Mutex
-	open []*cachedFile
-	hand int // position in open of the clock hand that picks a file to close
+	mu        sync.Mutex
+	open      []*cachedFile
+	clockHand int // position in open of the clock hand that picks a file to close
 }
 
 // newFileCache returns a cache for the files in dir.
@@ -32,10 +32,10 @@ type cachedFile struct {
 	Name string // immutable after construction
 
 	// Guarded by fileCache.mu.
-	file    vfs.File
-	readers int
-	used    bool
-	retired bool
+	file         vfs.File
+	readers      int
+	recentlyUsed bool
+	retired      bool
 }
 
 // Acquire returns the file of a handle, opening it if necessary. The caller must call Release when it is done with
@@ -50,7 +50,7 @@ func (p *fileCache) Acquire(h *cachedFile) (vfs.File, error) {
 		}
 		p.adoptLocked(h, f)
 	}
-	h.used = true
+	h.recentlyUsed = true
 	h.readers++
 	return h.file, nil
 }
@@ -73,13 +73,13 @@ func (p *fileCache) adoptLocked(h *cachedFile, f vfs.File) {
 // evictLocked closes one idle file: the next that was not used since the clock hand last passed it.
 func (p *fileCache) evictLocked() {
 	for range 2 * len(p.open) {
-		p.hand = (p.hand + 1) % len(p.open)
-		h := p.open[p.hand]
-		if h.readers == 0 && !h.used {
+		p.clockHand = (p.clockHand + 1) % len(p.open)
+		h := p.open[p.clockHand]
+		if h.readers == 0 && !h.recentlyUsed {
 			p.closeLocked(h)
 			return
 		}
-		h.used = false
+		h.recentlyUsed = false
 	}
 }
 
@@ -142,10 +142,10 @@ func (p *fileCache) CloseIdle() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i := len(p.open) - 1; i >= 0; i-- {
-		if h := p.open[i]; h.readers == 0 && !h.used {
+		if h := p.open[i]; h.readers == 0 && !h.recentlyUsed {
 			p.closeLocked(h)
 		} else {
-			h.used = false
+			h.recentlyUsed = false
 		}
 	}
 }

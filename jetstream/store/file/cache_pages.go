@@ -10,12 +10,12 @@ import (
 // algorithm. Pages are immutable, so a reader may keep using a page after it has been evicted.
 type pageCache struct {
 	mu sync.Mutex
-	// limit is the maximum number of slots. Slots are allocated on demand, because most of a server's stores are
+	// maxSlots is the maximum number of slots. Slots are allocated on demand, because most of a server's stores are
 	// idle.
-	limit     int
+	maxSlots  int
 	slots     []pageSlot
 	slotByKey map[pageKey]int
-	hand      int
+	clockHand int
 	// requested is set when a page is requested, and cleared by DropIfIdle.
 	requested bool
 }
@@ -27,14 +27,14 @@ type pageKey struct {
 }
 
 type pageSlot struct {
-	key  pageKey
-	data []byte
-	used bool
+	key          pageKey
+	data         []byte
+	recentlyUsed bool
 }
 
 // newPageCache returns a cache with a capacity of about the given number of bytes.
 func newPageCache(bytes int) *pageCache {
-	return &pageCache{limit: max(16, bytes/format.PageBytes), slotByKey: map[pageKey]int{}}
+	return &pageCache{maxSlots: max(16, bytes/format.PageBytes), slotByKey: map[pageKey]int{}}
 }
 
 // Get returns a cached page, or nil if the page is not in the cache.
@@ -46,7 +46,7 @@ func (c *pageCache) Get(k pageKey) []byte {
 	if !ok {
 		return nil
 	}
-	c.slots[i].used = true
+	c.slots[i].recentlyUsed = true
 	return c.slots[i].data
 }
 
@@ -57,19 +57,19 @@ func (c *pageCache) Put(k pageKey, data []byte) {
 	if _, ok := c.slotByKey[k]; ok {
 		return
 	}
-	if len(c.slots) < c.limit {
+	if len(c.slots) < c.maxSlots {
 		c.slotByKey[k] = len(c.slots)
 		c.slots = append(c.slots, pageSlot{key: k, data: data})
 		return
 	}
-	for c.slots[c.hand].used {
-		c.slots[c.hand].used = false
-		c.hand = (c.hand + 1) % len(c.slots)
+	for c.slots[c.clockHand].recentlyUsed {
+		c.slots[c.clockHand].recentlyUsed = false
+		c.clockHand = (c.clockHand + 1) % len(c.slots)
 	}
-	delete(c.slotByKey, c.slots[c.hand].key)
-	c.slots[c.hand] = pageSlot{key: k, data: data}
-	c.slotByKey[k] = c.hand
-	c.hand = (c.hand + 1) % len(c.slots)
+	delete(c.slotByKey, c.slots[c.clockHand].key)
+	c.slots[c.clockHand] = pageSlot{key: k, data: data}
+	c.slotByKey[k] = c.clockHand
+	c.clockHand = (c.clockHand + 1) % len(c.slots)
 }
 
 // Drop releases all pages.
@@ -77,7 +77,7 @@ func (c *pageCache) Drop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	clear(c.slotByKey)
-	c.slots, c.hand = nil, 0
+	c.slots, c.clockHand = nil, 0
 }
 
 // DropIfIdle drops all pages if no page has been requested since the previous call.

@@ -57,8 +57,8 @@ type checker struct {
 	r           *recoverer
 	report      *CheckReport
 	progress    Progress
-	done        int64
-	total       int64
+	doneBytes   int64
+	totalBytes  int64
 	unlock      func() error
 	previousSeg uint64 // number of the previously checked segment
 }
@@ -89,7 +89,7 @@ func newChecker(opt Options, progress Progress) (*checker, error) {
 			c.close()
 			return nil, err
 		}
-		c.total += size
+		c.totalBytes += size
 	}
 	return c, nil
 }
@@ -118,10 +118,10 @@ func (c *checker) checkSegment(i int, g *segment) error {
 		return fmt.Errorf("read %s: %w", name, err)
 	}
 	sc := g.codec.Scan(b, format.DataStart)
-	if c.previousSeg != 0 && g.head.Previous > c.previousSeg {
-		c.reportProblem(Damage{File: format.SegmentName(g.head.Previous), What: "segment is missing"})
+	if c.previousSeg != 0 && g.header.Previous > c.previousSeg {
+		c.reportProblem(Damage{File: format.SegmentName(g.header.Previous), What: "segment is missing"})
 	}
-	c.previousSeg = g.head.Last
+	c.previousSeg = g.header.Last
 	g.end = end
 	if known {
 		if sc.Rest.Size > 0 {
@@ -137,8 +137,8 @@ func (c *checker) checkSegment(i int, g *segment) error {
 	}
 	c.report.Segments++
 	c.checkFrames(g, b, &sc, name)
-	c.done += size
-	c.progress(c.done, c.total)
+	c.doneBytes += size
+	c.progress(c.doneBytes, c.totalBytes)
 	return nil
 }
 
@@ -263,7 +263,7 @@ func Repair(opt Options, progress Progress) (*RepairReport, error) {
 	report := &RepairReport{Recovery: s.Recovery()}
 	total := int64(len(s.segs))
 	for i, g := range slices.Clone(s.segs) {
-		if err := s.rewriteDamaged(g); err != nil {
+		if err := s.rewriteDamagedSegment(g); err != nil {
 			return nil, errors.Join(fmt.Errorf("repair segment %d: %w", g.id, err), s.Close())
 		}
 		progress(int64(i+1), total)

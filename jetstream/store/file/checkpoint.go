@@ -36,11 +36,11 @@ func (s *Store) encodeCheckpointLocked() []byte {
 	u, v := binary.AppendUvarint, binary.AppendVarint
 	b := make([]byte, format.CheckpointHead, format.CheckpointOverhead+256+len(s.segs)*96+s.subjects.Len()*40)
 	at := s.logEndLocked()
-	for _, x := range [...]uint64{at.segment, uint64(at.off), s.next, s.floor} {
+	for _, x := range [...]uint64{at.segment, uint64(at.off), s.nextSeq, s.firstLiveSeq} {
 		b = u(b, x)
 	}
 	b = v(b, s.lastTime)
-	for _, x := range [...]uint64{s.applied, s.totals.Messages, s.totals.Bytes, boolToUint(s.everUsed), s.ageFrom, s.consumerSnapshotSeg,
+	for _, x := range [...]uint64{s.applied, s.totals.Messages, s.totals.Bytes, boolToUint(s.everUsed), s.ageScanFrom, s.consumerSnapshotSeg,
 		uint64(s.loggedSinceSnapshot), s.lostBytes, uint64(len(s.lost.Ranges))} {
 		b = u(b, x)
 	}
@@ -49,13 +49,13 @@ func (s *Store) encodeCheckpointLocked() []byte {
 	}
 	b = u(b, uint64(len(s.segs)))
 	for _, g := range s.segs {
-		for _, x := range [...]uint64{g.id, g.head.Last, uint64(g.head.Generation), g.base, g.lastSeq + 1 - g.base, uint64(g.end),
-			g.live, uint64(g.liveBytes), g.msgBytes} {
+		for _, x := range [...]uint64{g.id, g.header.Last, uint64(g.header.Generation), g.base, g.lastSeq + 1 - g.base, uint64(g.end),
+			g.numLive, uint64(g.liveBytes), g.accountedBytes} {
 			b = u(b, x)
 		}
 		b = u(v(v(b, g.firstTime), g.lastTime), boolToUint(g.damaged))
-		b = u(b, uint64(len(g.dead)))
-		for _, w := range g.dead {
+		b = u(b, uint64(len(g.removedBits)))
+		for _, w := range g.removedBits {
 			b = binary.LittleEndian.AppendUint64(b, w)
 		}
 	}
@@ -68,8 +68,8 @@ func (s *Store) encodeCheckpointLocked() []byte {
 	for name, c := range s.consumers {
 		b = c.state.AppendState(format.AppendName(b, name))
 	}
-	b = u(b, uint64(len(s.lostNewest)))
-	for name, seq := range s.lostNewest {
+	b = u(b, uint64(len(s.lostNewestBySubject)))
+	for name, seq := range s.lostNewestBySubject {
 		b = u(append(u(b, uint64(len(name))), name...), seq)
 	}
 	return s.appendHeaderCountsLocked(b)
@@ -101,28 +101,28 @@ func boolToUint(v bool) uint64 {
 func (s *Store) logEndLocked() logPosition {
 	if n := len(s.segs); n > 0 {
 		g := s.segs[n-1]
-		return logPosition{g.head.Last, g.end}
+		return logPosition{g.header.Last, g.end}
 	}
-	if n := len(s.trash); n > 0 {
-		g := s.trash[n-1]
-		return logPosition{g.head.Last, g.end}
+	if n := len(s.obsoleteSegs); n > 0 {
+		g := s.obsoleteSegs[n-1]
+		return logPosition{g.header.Last, g.end}
 	}
 	return s.checkpoint
 }
 
-// sealCheckpoint returns the contents of a checkpoint file for the current state, the log position that it covers,
+// buildCheckpointFile returns the contents of a checkpoint file for the current state, the log position that it covers,
 // and the number of obsolete segments that wait to be deleted.
-func (s *Store) sealCheckpoint() (b []byte, at logPosition, trash int, err error) {
+func (s *Store) buildCheckpointFile() (b []byte, at logPosition, trash int, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	b, err = format.SealCheckpoint(s.encodeCheckpointLocked(), s.streamID, s.opt.Cipher, s.opt.Key)
-	return b, s.logEndLocked(), len(s.trash), err
+	return b, s.logEndLocked(), len(s.obsoleteSegs), err
 }
 
 // writeCheckpoint writes the state to disk and removes the files that only the old checkpoint needed.
 // REQUIRES: wmu, nothing staged, no active segment.
 func (s *Store) writeCheckpoint() error {
-	b, at, trash, err := s.sealCheckpoint()
+	b, at, trash, err := s.buildCheckpointFile()
 	if err != nil {
 		return fmt.Errorf("checkpoint: %w", err)
 	}
@@ -132,9 +132,9 @@ func (s *Store) writeCheckpoint() error {
 	}
 	s.diskFull = false
 	s.mu.Lock()
-	s.checkpoint, s.sinceCheckpoint = at, 0
+	s.checkpoint, s.loggedSinceCheckpoint = at, 0
 	s.mu.Unlock()
-	s.emptyTrash(trash)
+	s.removeObsoleteSegments(trash)
 	return nil
 }
 
@@ -169,7 +169,7 @@ func (s *Store) readCheckpoint(r *recoverer) error {
 	table := decodeSegments(v)
 	s.decodeTables(v)
 	s.decodeHeaderCounts(v, table)
-	if v.Bad || len(v.Rest) > 0 || s.floor > s.next || s.next == 0 {
+	if v.Bad || len(v.Rest) > 0 || s.firstLiveSeq > s.nextSeq || s.nextSeq == 0 {
 		return format.ErrCheckpoint
 	}
 	return r.attachSegments(table)
@@ -177,9 +177,9 @@ func (s *Store) readCheckpoint(r *recoverer) error {
 
 func (s *Store) decodeTotals(v *store.Varints) {
 	s.checkpoint = logPosition{v.Uint(), int64(v.Uint())}
-	s.next, s.floor, s.lastTime, s.applied = v.Uint(), v.Uint(), v.Int(), v.Uint()
+	s.nextSeq, s.firstLiveSeq, s.lastTime, s.applied = v.Uint(), v.Uint(), v.Int(), v.Uint()
 	s.totals = store.Totals{Messages: v.Uint(), Bytes: v.Uint()}
-	s.everUsed, s.ageFrom, s.consumerSnapshotSeg = v.Uint() == 1, v.Uint(), v.Uint()
+	s.everUsed, s.ageScanFrom, s.consumerSnapshotSeg = v.Uint() == 1, v.Uint(), v.Uint()
 	s.loggedSinceSnapshot, s.lostBytes = int64(v.Uint()), v.Uint()
 	for range v.Count(2) {
 		first := v.Uint()
@@ -190,9 +190,9 @@ func (s *Store) decodeTotals(v *store.Varints) {
 func decodeSegments(v *store.Varints) (table []*segment) {
 	for range v.Count(12) {
 		g := &segment{}
-		g.id, g.head.Last, g.head.Generation, g.base = v.Uint(), v.Uint(), uint32(v.Uint()), v.Uint()
+		g.id, g.header.Last, g.header.Generation, g.base = v.Uint(), v.Uint(), uint32(v.Uint()), v.Uint()
 		g.lastSeq = g.base + v.Uint() - 1
-		g.end, g.live, g.liveBytes, g.msgBytes = int64(v.Uint()), v.Uint(), int64(v.Uint()), v.Uint()
+		g.end, g.numLive, g.liveBytes, g.accountedBytes = int64(v.Uint()), v.Uint(), int64(v.Uint()), v.Uint()
 		g.firstTime, g.lastTime, g.damaged = v.Int(), v.Int(), v.Uint() == 1
 		n := v.Count(8)
 		words := v.Bytes(8 * n)
@@ -200,7 +200,7 @@ func decodeSegments(v *store.Varints) (table []*segment) {
 			return nil
 		}
 		for i := range n {
-			g.dead = append(g.dead, binary.LittleEndian.Uint64(words[8*i:]))
+			g.removedBits = append(g.removedBits, binary.LittleEndian.Uint64(words[8*i:]))
 		}
 		table = append(table, g)
 	}
@@ -238,10 +238,10 @@ func (s *Store) decodeTables(v *store.Varints) {
 	}
 	for range v.Count(2) {
 		name := string(v.Bytes(int(min(v.Uint(), math.MaxUint16))))
-		if s.lostNewest == nil {
-			s.lostNewest = map[string]uint64{}
+		if s.lostNewestBySubject == nil {
+			s.lostNewestBySubject = map[string]uint64{}
 		}
-		s.lostNewest[name] = v.Uint()
+		s.lostNewestBySubject[name] = v.Uint()
 	}
 }
 
@@ -252,11 +252,11 @@ func (r *recoverer) attachSegments(table []*segment) error {
 	var again []*segment
 	known := map[uint64]bool{}
 	for _, t := range table {
-		if t.lastSeq < t.base-1 || t.lastSeq >= s.next {
+		if t.lastSeq < t.base-1 || t.lastSeq >= s.nextSeq {
 			return format.ErrCheckpoint
 		}
 		g := r.findCoveringSegment(t.id)
-		if g == nil && s.opt.Replicated && t.live > 0 {
+		if g == nil && s.opt.Replicated && t.numLive > 0 {
 			r.createPlaceholder(t)
 			g = t
 		}
@@ -273,21 +273,21 @@ func (r *recoverer) attachSegments(table []*segment) error {
 		if g.base != t.base {
 			return format.ErrCheckpoint
 		}
-		g.lastSeq, g.live, g.liveBytes, g.msgBytes, g.withHeaders = t.lastSeq, t.live, t.liveBytes, t.msgBytes, t.withHeaders
-		g.firstTime, g.lastTime, g.damaged, g.dead = t.firstTime, t.lastTime, t.damaged, t.dead
-		if g.head.Generation == t.head.Generation {
+		g.lastSeq, g.numLive, g.liveBytes, g.accountedBytes, g.numWithHeaders = t.lastSeq, t.numLive, t.liveBytes, t.accountedBytes, t.numWithHeaders
+		g.firstTime, g.lastTime, g.damaged, g.removedBits = t.firstTime, t.lastTime, t.damaged, t.removedBits
+		if g.header.Generation == t.header.Generation {
 			g.end = t.end
 		}
 		s.segs = append(s.segs, g)
 	}
 	for _, g := range r.segments {
-		if g.head.Last > s.checkpoint.segment || known[g.id] {
+		if g.header.Last > s.checkpoint.segment || known[g.id] {
 			continue
 		}
-		if next := r.seqAfter(g); next > s.floor {
+		if next := r.seqAfter(g); next > s.firstLiveSeq {
 			return fmt.Errorf("%w: it does not know segment %d", format.ErrCheckpoint, g.id)
 		}
-		s.trash = append(s.trash, g) // the file was to be deleted, but the deletion did not reach the disk
+		s.obsoleteSegs = append(s.obsoleteSegs, g) // the file was to be deleted, but the deletion did not reach the disk
 	}
 	for _, g := range s.segs {
 		if g.file == nil {
@@ -308,7 +308,7 @@ func (r *recoverer) attachSegments(table []*segment) error {
 		if s.opt.Replicated && s.lacksMessagesLocked(g) {
 			return fmt.Errorf("%w: segment %d and its index are damaged", format.ErrCheckpoint, g.id)
 		}
-		r.rebuilt = append(r.rebuilt, g)
+		r.reindexedSegs = append(r.reindexedSegs, g)
 	}
 	return nil
 }
@@ -323,7 +323,7 @@ func (s *Store) isShorterThanLog(g *segment) bool {
 // if there is none.
 func (r *recoverer) findCoveringSegment(id uint64) *segment {
 	for _, g := range r.segments {
-		if g.id <= id && id <= g.head.Last {
+		if g.id <= id && id <= g.header.Last {
 			return g
 		}
 	}
@@ -336,7 +336,7 @@ func (r *recoverer) seqAfter(g *segment) uint64 {
 	if i := slices.Index(r.segments, g); i+1 < len(r.segments) {
 		return r.segments[i+1].base
 	}
-	return r.s.next
+	return r.s.nextSeq
 }
 
 // mergeSegment adds the totals and removed sequences of t, a segment listed in the checkpoint, to g, into which a
@@ -344,10 +344,10 @@ func (r *recoverer) seqAfter(g *segment) uint64 {
 func mergeSegment(g, t *segment) {
 	g.lastSeq = max(g.lastSeq, t.lastSeq)
 	g.addTotals(t)
-	for i, w := range t.dead {
+	for i, w := range t.removedBits {
 		for k := range 64 {
 			if seq := t.base + uint64(64*i+k); w&(1<<k) != 0 && seq <= t.lastSeq {
-				g.setDead(seq)
+				g.markRemoved(seq)
 			}
 		}
 	}

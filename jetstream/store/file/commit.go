@@ -81,12 +81,12 @@ func (s *Store) commit(applied uint64, level SyncLevel) error {
 // writeBatch writes and syncs the finished batches as the sync level requires, and then overwrites erased messages.
 // The parameter from is the offset of the first of these batches.
 func (s *Store) writeBatch(from int64, level SyncLevel) error {
-	if level == SyncAsync && s.active.end-s.written < maxUnwrittenBytes && len(s.batch.erase) == 0 {
+	if level == SyncAsync && s.active.end-s.writtenEnd < maxUnwrittenBytes && len(s.batch.erasures) == 0 {
 		return nil
 	}
 	// The staged frames may have used up the zeros that were preallocated after the log. Restore the padding, because
 	// recovery treats a file without it as truncated.
-	err := s.noteDiskFull(s.preallocate(paddingBytes))
+	err := s.recordDiskFull(s.preallocate(paddingBytes))
 	if errors.Is(err, store.ErrFull) {
 		return s.undoUnwritten(err)
 	} else if err != nil {
@@ -95,7 +95,7 @@ func (s *Store) writeBatch(from int64, level SyncLevel) error {
 	if err := s.flush(); err != nil {
 		return err
 	}
-	if level == SyncAlways || len(s.batch.erase) > 0 {
+	if level == SyncAlways || len(s.batch.erasures) > 0 {
 		if err := s.sync(); errors.Is(err, store.ErrFull) {
 			return s.undoWrite(err, from)
 		} else if err != nil {
@@ -109,14 +109,14 @@ func (s *Store) writeBatch(from int64, level SyncLevel) error {
 // commit frame.
 func (s *Store) finishBatchLocked(applied uint64) {
 	// Removals below the stream's first sequence need not be listed: the Floor in the commit frame implies them.
-	removed := slices.DeleteFunc(s.batch.removed, func(seq uint64) bool { return seq < s.floor })
+	removed := slices.DeleteFunc(s.batch.removedSeqs, func(seq uint64) bool { return seq < s.firstLiveSeq })
 	if len(removed) > 0 {
 		slices.Sort(removed)
 		s.closeFrame(format.AppendRanges(s.openFrame(format.KindRemove, 0), removed))
 	}
-	s.batch.removed = removed[:0]
-	for i := range s.batch.erase {
-		s.closeFrame(format.AppendVoid(s.openFrame(format.KindErase, 0), &s.batch.erase[i].void))
+	s.batch.removedSeqs = removed[:0]
+	for i := range s.batch.erasures {
+		s.closeFrame(format.AppendVoid(s.openFrame(format.KindErase, 0), &s.batch.erasures[i].void))
 	}
 	if s.batch.dismissedLost.Count > 0 {
 		s.closeFrame(format.AppendRanges(s.openFrame(format.KindRemove, 0), s.batch.dismissedLost.List(math.MaxInt)))
@@ -126,10 +126,10 @@ func (s *Store) finishBatchLocked(applied uint64) {
 		s.closeFrame(format.AppendRanges(s.openFrame(format.KindLost, 0), s.batch.lost.List(math.MaxInt)))
 		s.batch.lost = seqSet{}
 	}
-	c := format.Commit{Start: uint32(s.batch.start), Applied: applied, Next: s.next, Floor: s.floor, Time: s.lastTime}
+	c := format.Commit{Start: uint32(s.batch.start), Applied: applied, Next: s.nextSeq, Floor: s.firstLiveSeq, Time: s.lastTime}
 	s.closeFrame(format.AppendCommit(s.openFrame(format.KindCommit, 0), &c))
 	s.loggedSinceSnapshot += s.active.end - s.batch.start
-	s.sinceCheckpoint += s.active.end - s.batch.start
+	s.loggedSinceCheckpoint += s.active.end - s.batch.start
 	s.loggedTotal += s.active.end - s.batch.start
 	s.applied = applied
 	s.batch.dirty = false
@@ -148,16 +148,16 @@ func (s *Store) flush() error {
 	if len(s.uncommitted) > 0 {
 		end = s.uncommitted[0].start
 	}
-	if s.written >= end {
+	if s.writtenEnd >= end {
 		return nil
 	}
-	err := s.noteDiskFull(s.writeActive(end))
+	err := s.recordDiskFull(s.writeActive(end))
 	if vfs.IsShortage(err) {
 		return s.undoUnwritten(err)
 	} else if err != nil {
 		return s.fail(fmt.Errorf("write segment %d: %w", s.active.id, err))
 	}
-	s.written = end
+	s.writtenEnd = end
 	return nil
 }
 
@@ -167,7 +167,7 @@ func (s *Store) writeActive(end int64) error {
 		return err
 	}
 	defer s.files.Release(s.active.file)
-	_, err = f.WriteAt(s.tail.buf[s.written-s.tail.off:end-s.tail.off], s.written)
+	_, err = f.WriteAt(s.tail.buf[s.writtenEnd-s.tail.off:end-s.tail.off], s.writtenEnd)
 	return err
 }
 
@@ -179,13 +179,13 @@ func (s *Store) undoUnwritten(cause error) error {
 	defer s.mu.Unlock()
 	s.undoCount.Add(1)
 	before, limits := s.state, s.limits
-	s.noteUnsynced()
+	s.recordUnsyncedPart()
 	s.retireAllFiles()
 	if err := s.reloadLocked(true); vfs.IsShortage(err) {
 		s.retireAllFiles()
 		s.state = before
-		s.written, s.synced = 0, 0 // noteUnsynced has recorded the unsynced part
-		s.broken.Store(&err)
+		s.writtenEnd, s.syncedEnd = 0, 0 // recordUnsyncedPart has recorded the unsynced part
+		s.brokenErr.Store(&err)
 		return wrapShortage(cause)
 	} else if err != nil {
 		return s.fail(errors.Join(cause, err))
@@ -201,7 +201,7 @@ func (s *Store) fail(err error) error {
 	if errors.Is(err, store.ErrFull) || vfs.IsShortage(err) {
 		err = errors.New(err.Error())
 	}
-	s.failed = err
+	s.writeErr = err
 	return fmt.Errorf("%w: %w", store.ErrFailed, err)
 }
 
@@ -213,7 +213,7 @@ func (s *Store) sync() error {
 		return err
 	}
 	err := s.syncEarlierSegments()
-	if err == nil && s.active != nil && s.synced < s.written {
+	if err == nil && s.active != nil && s.syncedEnd < s.writtenEnd {
 		err = s.syncActive()
 		s.syncFailed = err != nil
 	}
@@ -223,17 +223,17 @@ func (s *Store) sync() error {
 		return s.fail(fmt.Errorf("sync: %w", err))
 	}
 	if s.active != nil {
-		s.synced = s.written
+		s.syncedEnd = s.writtenEnd
 	}
 	s.lastSync.Store(time.Now().UnixNano())
 	return nil
 }
 
-// emptyTrash removes the files of the first n obsolete segments, which the checkpoint on disk no longer refers to.
+// removeObsoleteSegments removes the files of the first n obsolete segments, which the checkpoint on disk no longer refers to.
 // Failing to remove a file is harmless; the removal is retried after the next checkpoint.
-func (s *Store) emptyTrash(n int) {
+func (s *Store) removeObsoleteSegments(n int) {
 	for ; n > 0; n-- {
-		g := s.trash[0]
+		g := s.obsoleteSegs[0]
 		var err error
 		if g.damaged {
 			err = s.quarantine(g.id)
@@ -246,7 +246,7 @@ func (s *Store) emptyTrash(n int) {
 		_ = s.opt.FS.Remove(s.path(format.IndexName(g.id))) // the index may never have been written
 		s.retireSegmentFiles(g)
 		s.mu.Lock()
-		s.trash = slices.Delete(s.trash, 0, 1)
+		s.obsoleteSegs = slices.Delete(s.obsoleteSegs, 0, 1)
 		s.mu.Unlock()
 	}
 }
@@ -276,7 +276,7 @@ func (s *Store) Sync() error {
 // contents never reach the disk. If they were overwritten on disk afterwards, a crash during that write could make
 // the whole batch look torn.
 func (s *Store) eraseStagedLocked() {
-	s.batch.erase = slices.DeleteFunc(s.batch.erase, func(e erasure) bool {
+	s.batch.erasures = slices.DeleteFunc(s.batch.erasures, func(e erasure) bool {
 		if e.seg != s.active || e.off < s.batch.start {
 			return false
 		}
@@ -290,17 +290,17 @@ func (s *Store) eraseStagedLocked() {
 // the same size, so the neighbouring frames are not affected. An erasure that fails for lack of disk space or file
 // descriptors is retried with the next batch. [J-14: erase]
 func (s *Store) overwriteErased() error {
-	for len(s.batch.erase) > 0 {
-		e := &s.batch.erase[0]
+	for len(s.batch.erasures) > 0 {
+		e := &s.batch.erasures[0]
 		if err := s.overwriteMessage(e); vfs.IsShortage(err) {
 			e.isRetry = true
 			return nil
 		} else if err != nil && !errors.Is(err, vfs.ErrNotExist) {
 			return s.fail(fmt.Errorf("erase in segment %d: %w", e.seg.id, err))
 		}
-		s.batch.erase = s.batch.erase[1:]
+		s.batch.erasures = s.batch.erasures[1:]
 	}
-	s.batch.erase = nil
+	s.batch.erasures = nil
 	return nil
 }
 
@@ -308,7 +308,7 @@ func (s *Store) overwriteErased() error {
 // written, because the next recovery has to replay those frames again if this one is interrupted too. If the log
 // could not be synced, the erasures are left to the next batch.
 func (s *Store) finishErasures() error {
-	s.batch.erase = slices.DeleteFunc(s.batch.erase, func(e erasure) bool { return !slices.Contains(s.segs, e.seg) })
+	s.batch.erasures = slices.DeleteFunc(s.batch.erasures, func(e erasure) bool { return !slices.Contains(s.segs, e.seg) })
 	if len(s.unsyncedParts) > 0 {
 		return nil
 	}
@@ -340,7 +340,7 @@ func (s *Store) overwriteMessage(e *erasure) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e.seg.erased++
+	e.seg.numErased++
 	s.removalWindow = readAhead{}
 	if e.seg == s.active && e.off >= s.tail.off {
 		copy(s.tail.buf[e.off-s.tail.off:], blank)

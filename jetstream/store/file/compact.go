@@ -16,8 +16,8 @@ import (
 
 func subjectID(id int) subjects.ID { return subjects.ID(id) }
 
-// defaultBudget is the default limit on the bytes that one call of Maintain copies.
-const defaultBudget = 16 << 20
+// defaultMaintainBytes is the default limit on the bytes that one call of Maintain copies.
+const defaultMaintainBytes = 16 << 20
 
 // Maintain implements store.Stream.
 //
@@ -28,7 +28,7 @@ func (s *Store) Maintain(budget int64) (bool, error) {
 	s.maintainMu.Lock()
 	defer s.maintainMu.Unlock()
 	if budget <= 0 {
-		budget = defaultBudget
+		budget = defaultMaintainBytes
 	}
 	s.releaseIfIdle()
 	if s.maintainCalls++; s.maintainCalls%repairRetryCalls == 0 {
@@ -49,18 +49,18 @@ func (s *Store) Maintain(budget int64) (bool, error) {
 		return false, err
 	}
 	if err := s.compact(run); err != nil {
-		return false, fmt.Errorf("compact segments %d to %d: %w", run[0].seg.id, run[len(run)-1].seg.head.Last, err)
+		return false, fmt.Errorf("compact segments %d to %d: %w", run[0].seg.id, run[len(run)-1].seg.header.Last, err)
 	}
 	return true, nil
 }
 
 // compactionInput is one segment to compact, with a copy of its removed sequences as of the latest checkpoint.
 type compactionInput struct {
-	seg    *segment
-	dead   []uint64
-	erased int
-	floor  uint64
-	repair bool // fetch damaged messages from other replicas
+	seg          *segment
+	removedBits  []uint64
+	numErased    int
+	firstLiveSeq uint64
+	repair       bool // fetch damaged messages from other replicas
 }
 
 // planMaintenance writes a checkpoint if one is due or if there is something to compact, and returns the
@@ -68,16 +68,16 @@ type compactionInput struct {
 func (s *Store) planMaintenance(budget int64) ([]compactionInput, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if s.closed || s.failed != nil || s.broken.Load() != nil || s.stageErr != nil {
+	if s.closed || s.writeErr != nil || s.brokenErr.Load() != nil || s.stageErr != nil {
 		return nil, nil
 	}
 	s.mu.RLock()
-	run := s.chooseRunLocked(budget)
+	run := s.chooseSegmentsToCompactLocked(budget)
 	waste := int64(0)
-	for _, g := range s.trash {
+	for _, g := range s.obsoleteSegs {
 		waste += g.end
 	}
-	due := s.sinceCheckpoint >= s.opt.CheckpointBytes || waste >= s.opt.CheckpointBytes/8 || s.diskFull || len(run) > 0 || s.isDiskFull() && s.hasGarbageLocked()
+	due := s.loggedSinceCheckpoint >= s.opt.CheckpointBytes || waste >= s.opt.CheckpointBytes/8 || s.diskFull || len(run) > 0 || s.isDiskFull() && s.hasGarbageLocked()
 	s.mu.RUnlock()
 	if !due {
 		return nil, nil
@@ -97,24 +97,24 @@ func (s *Store) planMaintenance(budget int64) ([]compactionInput, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	var plan []compactionInput
-	for _, g := range s.chooseRunLocked(budget) {
-		plan = append(plan, compactionInput{seg: g, dead: slices.Clone(g.dead), erased: g.erased, floor: s.floor, repair: g.damaged})
+	for _, g := range s.chooseSegmentsToCompactLocked(budget) {
+		plan = append(plan, compactionInput{seg: g, removedBits: slices.Clone(g.removedBits), numErased: g.numErased, firstLiveSeq: s.firstLiveSeq, repair: g.damaged})
 	}
 	return plan, nil
 }
 
-// maxRunSpan bounds the sequences of segments that are merged: positions in a segment have 32 bits for them.
-const maxRunSpan = 1 << 30
+// maxMergedSeqSpan bounds the sequences of segments that are merged: positions in a segment have 32 bits for them.
+const maxMergedSeqSpan = 1 << 30
 
-// chooseRunLocked returns adjacent segments that are worth rewriting as one segment, because each is small or at
+// chooseSegmentsToCompactLocked returns adjacent segments that are worth rewriting as one segment, because each is small or at
 // least half garbage. A damaged segment is chosen only if other replicas can repair it, and is then returned alone.
-func (s *Store) chooseRunLocked(budget int64) []*segment {
-	if g := s.chooseDamagedLocked(); g != nil {
+func (s *Store) chooseSegmentsToCompactLocked(budget int64) []*segment {
+	if g := s.chooseSegmentToRepairLocked(); g != nil {
 		return []*segment{g}
 	}
 	worth := func(g *segment) (garbage, size int64) {
 		size = g.end - format.DataStart
-		return size - g.liveBytes - g.overhead, size
+		return size - g.liveBytes - g.overheadBytes, size
 	}
 	for i := 0; i < len(s.segs); i++ {
 		var live, size int64
@@ -129,9 +129,9 @@ func (s *Store) chooseRunLocked(budget int64) []*segment {
 			if j > i && g.base-s.segs[j-1].lastSeq > MaxGap {
 				break
 			}
-			live += g.liveBytes + g.overhead
+			live += g.liveBytes + g.overheadBytes
 			size += n
-			if live > budget || j > i && (live > s.opt.SegmentBytes || g.lastSeq >= s.segs[i].base+maxRunSpan) {
+			if live > budget || j > i && (live > s.opt.SegmentBytes || g.lastSeq >= s.segs[i].base+maxMergedSeqSpan) {
 				break
 			}
 			if j > i || 2*garbage >= n && garbage > 0 {
@@ -194,7 +194,7 @@ func (s *Store) compact(run []compactionInput) error {
 	}
 	c.finish()
 	tmp := format.SegmentName(c.newSeg.id) + format.TempSuffix
-	data := append(c.newSeg.head.Encode(), c.buf...)
+	data := append(c.newSeg.header.Encode(), c.buf...)
 	if err := metafile.CreateFile(s.opt.FS, s.path(tmp), data, true); err != nil {
 		return wrapShortage(err)
 	}
@@ -204,18 +204,18 @@ func (s *Store) compact(run []compactionInput) error {
 func (s *Store) newCompaction(run []compactionInput) (*compaction, error) {
 	first, last := run[0].seg, run[len(run)-1].seg
 	h := format.Header{
-		Cipher: s.opt.Cipher, Level: uint8(s.opt.Sync), Stream: first.head.Stream, ID: first.id, Last: last.head.Last, Base: first.base,
-		Previous: first.head.Previous, PreviousEnd: first.head.PreviousEnd, Created: time.Now().UnixNano(),
+		Cipher: s.opt.Cipher, Level: uint8(s.opt.Sync), Stream: first.header.Stream, ID: first.id, Last: last.header.Last, Base: first.base,
+		Previous: first.header.Previous, PreviousEnd: first.header.PreviousEnd, Created: time.Now().UnixNano(),
 		Boot: s.opt.FS.Boot(), SegmentBytes: s.opt.SegmentBytes,
 	}
 	for _, e := range run {
-		h.Generation = max(h.Generation, e.seg.head.Generation+1)
+		h.Generation = max(h.Generation, e.seg.header.Generation+1)
 	}
 	codec, err := h.NewCodec(s.opt.Key)
 	if err != nil {
 		return nil, err
 	}
-	g := &segment{id: h.ID, base: h.Base, lastSeq: last.lastSeq, file: &cachedFile{Name: format.SegmentName(h.ID)}, head: h, codec: codec}
+	g := &segment{id: h.ID, base: h.Base, lastSeq: last.lastSeq, file: &cachedFile{Name: format.SegmentName(h.ID)}, header: h, codec: codec}
 	s.mu.RLock()
 	older := len(s.segs) > 0 && s.segs[0] != first
 	s.mu.RUnlock()
@@ -241,14 +241,14 @@ func (c *compaction) copySegment(e compactionInput) (damaged bool, err error) {
 	s.mu.RLock()
 	snapshotAt := s.consumerSnapshotSeg
 	s.mu.RUnlock()
-	dead := segment{base: e.seg.base, dead: e.dead}
+	dead := segment{base: e.seg.base, removedBits: e.removedBits}
 	for _, fr := range sc.Frames {
 		frame := format.Frame(b[fr.Off-format.DataStart : fr.End()-format.DataStart])
 		var ok bool
 		switch fr.Kind {
 		case format.KindMessage:
 			var seq uint64
-			if seq, ok = format.MessageSeq(frame); ok && (seq < e.floor || dead.isDead(seq)) {
+			if seq, ok = format.MessageSeq(frame); ok && (seq < e.firstLiveSeq || dead.isRemoved(seq)) {
 				continue
 			}
 			if ok {
@@ -257,7 +257,7 @@ func (c *compaction) copySegment(e compactionInput) (damaged bool, err error) {
 			}
 		case format.KindVoid:
 			var v format.Void
-			if v, ok = format.ParseVoid(frame.Body()); ok && v.Seq >= e.floor && !dead.isDead(v.Seq) {
+			if v, ok = format.ParseVoid(frame.Body()); ok && v.Seq >= e.firstLiveSeq && !dead.isRemoved(v.Seq) {
 				c.fetchMissing(e.seg, v.Seq)
 				ok = c.copyVoid(e.seg, &v)
 			}
@@ -322,8 +322,8 @@ func (c *compaction) recordMessage(seq uint64, subject []byte, at int64, size ui
 	c.subjectNames = append(c.subjectNames, subject...)
 	c.subjectLens = append(c.subjectLens, uint16(len(subject)))
 	c.sizes = append(c.sizes, size)
-	if len(c.remaining) > 0 && c.remaining[0] == seq {
-		c.remaining = c.remaining[1:]
+	if len(c.remainingSeqs) > 0 && c.remainingSeqs[0] == seq {
+		c.remainingSeqs = c.remainingSeqs[1:]
 	}
 }
 
@@ -344,7 +344,7 @@ func (c *compaction) copyFrame(e compactionInput, frame format.Frame, off int64,
 		// removals of messages in older segments, whose files may still contain them.
 		var seqs []uint64
 		ok = format.EachRange(b, func(first, last uint64) bool {
-			for seq := max(first, e.floor); seq <= last && seq < c.newSeg.base; seq++ {
+			for seq := max(first, e.firstLiveSeq); seq <= last && seq < c.newSeg.base; seq++ {
 				seqs = append(seqs, seq)
 			}
 			return true
@@ -354,7 +354,7 @@ func (c *compaction) copyFrame(e compactionInput, frame format.Frame, off int64,
 		}
 		return ok
 	case format.KindErase:
-		if v, vok := format.ParseVoid(b); vok && v.Seq >= e.floor && v.Seq < c.newSeg.base {
+		if v, vok := format.ParseVoid(b); vok && v.Seq >= e.firstLiveSeq && v.Seq < c.newSeg.base {
 			c.appendFrame(k, 0, b)
 		}
 	case format.KindPurge:
@@ -362,7 +362,7 @@ func (c *compaction) copyFrame(e compactionInput, frame format.Frame, off int64,
 			c.appendFrame(k, frame.Flags()&format.FlagLiteral, b)
 		}
 	case format.KindConsumer, format.KindConsumers, format.KindSnapshot, format.KindForget:
-		if e.seg.head.Last >= snapshotAt {
+		if e.seg.header.Last >= snapshotAt {
 			c.appendFrame(k, 0, b)
 		}
 	case format.KindLost:
@@ -385,7 +385,7 @@ func (c *compaction) finish() {
 		c.appendFrame(format.KindCommit, 0, format.AppendCommit(nil, &c.lastCommit))
 	}
 	c.newSeg.end = int64(format.DataStart + len(c.buf))
-	c.newSeg.head.End = c.newSeg.end
+	c.newSeg.header.End = c.newSeg.end
 }
 
 // replaceSegments replaces the old segments with the new segment. If an old segment was dropped, had a message erased or was
@@ -397,9 +397,9 @@ func (c *compaction) replaceSegments(run []compactionInput, tmp string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	at := slices.Index(s.segs, run[0].seg)
-	ok := at >= 0 && at+len(run) <= len(s.segs) && !s.closed && s.failed == nil
+	ok := at >= 0 && at+len(run) <= len(s.segs) && !s.closed && s.writeErr == nil
 	for i := 0; ok && i < len(run); i++ {
-		ok = s.segs[at+i] == run[i].seg && run[i].seg.erased == run[i].erased && (c.repairing || !run[i].seg.damaged)
+		ok = s.segs[at+i] == run[i].seg && run[i].seg.numErased == run[i].numErased && (c.repairing || !run[i].seg.damaged)
 	}
 	if !ok {
 		return s.opt.FS.Remove(s.path(tmp)) // the new segment is out of date; a later compaction retries
@@ -436,10 +436,10 @@ func (c *compaction) inheritState(run []compactionInput) {
 	for _, e := range run {
 		g.addTotals(e.seg)
 	}
-	g.overhead = g.end - format.DataStart - g.liveBytes
+	g.overheadBytes = g.end - format.DataStart - g.liveBytes
 	// A sequence counts as removed if it was not copied, or if it was removed during the compaction. Mark all as
 	// removed, then unmark the live messages.
-	g.setAllDead()
+	g.markAllRemoved()
 	g.positions = c.positions
 	name, k := 0, 0
 	for i, p := range c.positions {
@@ -449,9 +449,9 @@ func (c *compaction) inheritState(run []compactionInput) {
 		}
 		g.subjectIDs = append(g.subjectIDs, c.s.subjects.Intern(c.subjectNames[name:name+int(c.subjectLens[i])]))
 		name += int(c.subjectLens[i])
-		if !run[k].seg.isDead(seq) && seq >= c.s.floor {
+		if !run[k].seg.isRemoved(seq) && seq >= c.s.firstLiveSeq {
 			d := seq - g.base
-			g.dead[d>>6] &^= 1 << (d & 63)
+			g.removedBits[d>>6] &^= 1 << (d & 63)
 		}
 	}
 }

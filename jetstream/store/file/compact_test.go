@@ -7,22 +7,22 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
-// Segments are merged only within maxRunSpan, and one that is wider by itself is still compacted.
+// Segments are merged only within maxMergedSeqSpan, and one that is wider by itself is still compacted.
 func TestChooseRunBoundsItsSpan(t *testing.T) {
 	garbage := func(id, base, last uint64) *segment {
-		return &segment{id: id, head: format.Header{ID: id, Last: id}, base: base, lastSeq: last, end: format.DataStart + 100}
+		return &segment{id: id, header: format.Header{ID: id, Last: id}, base: base, lastSeq: last, end: format.DataStart + 100}
 	}
 	for name, x := range map[string]struct {
 		segs []*segment
 		want int
 	}{
 		"narrow":        {[]*segment{garbage(1, 2, 10), garbage(2, 11, 20)}, 2},
-		"wide together": {[]*segment{garbage(1, 2, maxRunSpan), garbage(2, maxRunSpan+1, 2*maxRunSpan)}, 1},
-		"wide alone":    {[]*segment{garbage(1, 2, maxRunSpan+10)}, 1},
+		"wide together": {[]*segment{garbage(1, 2, maxMergedSeqSpan), garbage(2, maxMergedSeqSpan+1, 2*maxMergedSeqSpan)}, 1},
+		"wide alone":    {[]*segment{garbage(1, 2, maxMergedSeqSpan+10)}, 1},
 	} {
 		s := &Store{opt: Options{SegmentBytes: 1 << 20}}
 		s.segs = x.segs
-		if run := s.chooseRunLocked(math.MaxInt64); len(run) != x.want {
+		if run := s.chooseSegmentsToCompactLocked(math.MaxInt64); len(run) != x.want {
 			t.Errorf("%s: a run of %d segments, want %d", name, len(run), x.want)
 		}
 	}

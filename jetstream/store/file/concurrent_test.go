@@ -127,11 +127,11 @@ func TestFileRemovedBeforeItIsRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	var r store.Record
-	err = s.loadDisk(g, off, &r)
+	err = s.loadFromDisk(g, off, &r)
 	if !errors.Is(err, fs.ErrNotExist) {
 		t.Fatalf("read from a file that is gone: %v", err)
 	}
-	if err := s.readError(g, 1, off, err); err != nil {
+	if err := s.handleReadError(g, 1, off, err); err != nil {
 		t.Errorf("the reader gives up: %v", err)
 	}
 	if err := s.Load(1, &r); !errors.Is(err, store.ErrDeleted) {

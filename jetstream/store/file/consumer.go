@@ -51,7 +51,7 @@ func (s *Store) Consumer(name string) (store.Consumer, error) {
 	if c := s.consumers[name]; c != nil {
 		return c, nil
 	}
-	if err := s.prepareToStage(batchSlack); err != nil {
+	if err := s.prepareToStage(batchReserveBytes); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
@@ -156,7 +156,7 @@ func (s *Store) snapshotConsumers() error {
 		c.stagedChanges = c.stagedChanges[:0] // the snapshot includes these changes
 	}
 	s.consumerSnapshotSeg, s.loggedSinceSnapshot = s.active.id, 0
-	s.raiseFloorLocked(s.floor)
+	s.advanceFirstLiveSeqLocked(s.firstLiveSeq)
 	return nil
 }
 

@@ -238,7 +238,7 @@ func TestKillAfterLongBatch(t *testing.T) {
 	if _, err := s.Append([]store.Record{{Time: 1, Subject: []byte("a")}}, false); err != nil {
 		t.Fatal(err)
 	}
-	for i := range uint64(2 * batchSlack / 3) { // three bytes each, at least
+	for i := range uint64(2 * batchReserveBytes / 3) { // three bytes each, at least
 		c.Deliver(store.Delivery{ConsumerSeq: i + 1, StreamSeq: 1, Time: int64(i), Count: i + 1}, false)
 	}
 	if err := s.Commit(1); err != nil {

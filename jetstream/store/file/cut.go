@@ -45,7 +45,7 @@ func (r *recoverer) endAtDamage(g *segment, sc *format.ScanResult, name string) 
 // segments would appear to have been removed. Other replicas then send the whole stream.
 func (r *recoverer) discardLog() error {
 	s := r.s
-	r.reportDamage(Damage{File: format.SegmentName(r.segments[0].head.Previous), What: "segment is missing"})
+	r.reportDamage(Damage{File: format.SegmentName(r.segments[0].header.Previous), What: "segment is missing"})
 	s.retireAllFiles()
 	s.resetState()
 	r.maybeLost, r.pendingDamage, r.commitFloor = seqSet{}, nil, 0
@@ -54,7 +54,7 @@ func (r *recoverer) discardLog() error {
 
 // resetState resets the state to that of a stream that was never used.
 func (s *Store) resetState() {
-	s.state = state{streamID: s.streamID, maxUnusableID: s.maxUnusableID, consumers: map[string]*consumer{}, next: s.opt.FirstSeq, floor: s.opt.FirstSeq}
+	s.state = state{streamID: s.streamID, maxUnusableID: s.maxUnusableID, consumers: map[string]*consumer{}, nextSeq: s.opt.FirstSeq, firstLiveSeq: s.opt.FirstSeq}
 	s.subjects.Seed = s.streamID
 }
 
@@ -64,7 +64,7 @@ func (r *recoverer) quarantineFrom(i int) error {
 	s := r.s
 	for _, g := range r.segments[i:] {
 		s.files.Retire(g.file)
-		s.maxUnusableID = max(s.maxUnusableID, g.head.Last)
+		s.maxUnusableID = max(s.maxUnusableID, g.header.Last)
 		if err := s.quarantine(g.id); err != nil {
 			return err
 		}

@@ -17,18 +17,18 @@ func (s *Store) isDiskFull() bool { return s.diskFull || s.opt.DiskFull != nil &
 // hasGarbageLocked reports whether a checkpoint would free space, or let a compaction do so.
 func (s *Store) hasGarbageLocked() bool {
 	g := s.active
-	return len(s.trash) > 0 || g != nil && g.end-g.liveBytes >= max(g.liveBytes, minGarbageBytes)
+	return len(s.obsoleteSegs) > 0 || g != nil && g.end-g.liveBytes >= max(g.liveBytes, minGarbageBytes)
 }
 
-// noteDiskFull records whether err reports a full disk, in which case the next Maintain frees as much space as it
+// recordDiskFull records whether err reports a full disk, in which case the next Maintain frees as much space as it
 // can. It returns err. REQUIRES: wmu.
-func (s *Store) noteDiskFull(err error) error {
+func (s *Store) recordDiskFull(err error) error {
 	s.diskFull = s.diskFull || err != nil && vfs.IsNoSpace(err)
 	return err
 }
 
 // prepareToRemove makes sure that a change other than a new message, such as a removal, can be staged. REQUIRES: wmu.
-func (s *Store) prepareToRemove() error { return s.noteDiskFull(s.prepareToStage(batchSlack)) }
+func (s *Store) prepareToRemove() error { return s.recordDiskFull(s.prepareToStage(batchReserveBytes)) }
 
 // failBatch handles the failure to stage one change, and returns the error. After ErrFull the next Commit discards the
 // whole batch, even if the disk has space again by then; any other error makes the stream read-only. This keeps

@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// indexCount counts the indexes opened so far, to give each a unique ID in the page cache.
-var indexCount atomic.Uint64
+// lastIndexCacheID counts the indexes opened so far, to give each a unique ID in the page cache.
+var lastIndexCacheID atomic.Uint64
 
 // index reads the index file of one segment through the page cache. It is
 // immutable after construction.
@@ -113,11 +113,11 @@ func (s *Store) openIndex(g *segment) (*index, error) {
 		return nil, fmt.Errorf("%w: %w", format.ErrIndex, err)
 	}
 	ih, err := format.DecodeIndexHeader(b)
-	if err == nil && (ih.Generation != g.head.Generation || ih.Stream != g.head.Stream || ih.Segment != g.id ||
+	if err == nil && (ih.Generation != g.header.Generation || ih.Stream != g.header.Stream || ih.Segment != g.id ||
 		ih.End != g.end || ih.Base != g.base) {
 		err = fmt.Errorf("%w: belongs to another state of the segment", format.ErrIndex)
 	}
-	x := &index{cacheID: indexCount.Add(1), file: h, files: s.files, cache: s.cache, IndexHeader: ih}
+	x := &index{cacheID: lastIndexCacheID.Add(1), file: h, files: s.files, cache: s.cache, IndexHeader: ih}
 	if err == nil {
 		if x.aead, err = ih.OpenKey(s.opt.keys()); err != nil {
 			err = fmt.Errorf("%w: %w", format.ErrIndex, err)
@@ -198,7 +198,7 @@ func (w *indexBuilder) build(ents []format.Position, ids []subjects.ID, t *subje
 // writeIndex writes a segment's index file from the rows and posts in w. It does not sync the file, because an index
 // that is damaged or out of date is simply rebuilt.
 func (s *Store) writeIndex(g *segment, w *indexBuilder, ents []format.Position) error {
-	h := format.IndexHeader{Cipher: s.opt.Cipher, Generation: g.head.Generation, Stream: g.head.Stream, Segment: g.id, End: g.end, Base: g.base}
+	h := format.IndexHeader{Cipher: s.opt.Cipher, Generation: g.header.Generation, Stream: g.header.Stream, Segment: g.id, End: g.end, Base: g.base}
 	b, err := format.EncodeIndex(h, s.opt.Key, ents, w.rows, w.posts)
 	if err != nil {
 		return err

@@ -148,7 +148,7 @@ func TestCompactionBudget(t *testing.T) {
 		}
 		copied := int64(0)
 		for _, g := range s.segs {
-			if !seen[g] && g.head.Generation > 0 {
+			if !seen[g] && g.header.Generation > 0 {
 				copied += g.end
 			}
 			seen[g] = true

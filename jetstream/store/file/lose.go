@@ -22,8 +22,8 @@ func (s *Store) markLostLocked(g *segment, seq uint64, off int64) {
 	if s.opt.Replicated {
 		return
 	}
-	if f.id != subjects.None {
-		s.noteLostNewestLocked(f.id, seq)
+	if f.subjectID != subjects.None {
+		s.recordLostNewestLocked(f.subjectID, seq)
 	}
 	s.removeFromStateLocked(seq, &f)
 }
@@ -31,25 +31,25 @@ func (s *Store) markLostLocked(g *segment, seq uint64, off int64) {
 // estimateMessageInfoLocked returns the messageInfo of a message that cannot be read. It takes the subject from the index, and
 // estimates the accounted size from the size of the frame.
 func (s *Store) estimateMessageInfoLocked(g *segment, seq uint64, off int64) messageInfo {
-	f := messageInfo{seg: g, off: off, frameBytes: s.frameSizeLocked(g, off), seq: seq, id: s.subjectOfLocked(g, seq)}
-	if f.id == subjects.None && g.idx != nil && s.opt.Replicated && !s.isLoadingLocked() {
+	f := messageInfo{seg: g, off: off, frameBytes: s.frameSizeLocked(g, off), seq: seq, subjectID: s.subjectOfLocked(g, seq)}
+	if f.subjectID == subjects.None && g.idx != nil && s.opt.Replicated && !s.isLoadingLocked() {
 		_ = s.reindexLocked(g) // marks the store as broken if the index is damaged, too
 	}
 	f.accountedBytes = uint64(max(f.frameBytes-format.MinMessageSize+30, 30))
 	return f
 }
 
-// noteLostNewestLocked records the loss of the message seq if it is the newest on its subject, so that a key-value read reports
+// recordLostNewestLocked records the loss of the message seq if it is the newest on its subject, so that a key-value read reports
 // the loss instead of returning the key's previous value. [J-66]
-func (s *Store) noteLostNewestLocked(id subjects.ID, seq uint64) {
+func (s *Store) recordLostNewestLocked(id subjects.ID, seq uint64) {
 	name := string(s.subjects.Name(id))
-	if s.subjects.Entry(id).Last != seq || seq < s.lostNewest[name] || len(s.lostNewest) >= store.LostListed {
+	if s.subjects.Entry(id).Last != seq || seq < s.lostNewestBySubject[name] || len(s.lostNewestBySubject) >= store.LostListed {
 		return
 	}
-	if s.lostNewest == nil {
-		s.lostNewest = map[string]uint64{}
+	if s.lostNewestBySubject == nil {
+		s.lostNewestBySubject = map[string]uint64{}
 	}
-	s.lostNewest[name] = seq
+	s.lostNewestBySubject[name] = seq
 }
 
 // dismissLostLocked takes the sequences from first to last off the list of lost messages, and stages that change. It is
@@ -67,7 +67,7 @@ func (s *Store) dismissLostLocked(first, last uint64) {
 
 func (s *Store) forgetLostLocked(first, last uint64) {
 	s.lost.Remove(first, last)
-	maps.DeleteFunc(s.lostNewest, func(_ string, seq uint64) bool { return first <= seq && seq <= last })
+	maps.DeleteFunc(s.lostNewestBySubject, func(_ string, seq uint64) bool { return first <= seq && seq <= last })
 	if s.lost.Count == 0 {
 		s.lostBytes = 0
 	}
@@ -77,7 +77,7 @@ func (s *Store) forgetLostLocked(first, last uint64) {
 // the end of the segment. It returns 0 if the index cannot be read.
 func (s *Store) frameSizeLocked(g *segment, off int64) int64 {
 	next := g.end
-	for i := range g.count() {
+	for i := range g.numPositions() {
 		e, err := g.entry(i)
 		if err != nil {
 			return 0

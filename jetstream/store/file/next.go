@@ -22,11 +22,11 @@ import (
 type cursor struct {
 	match *subjects.Match
 
-	seg   *segment          // the segment being read
-	posts []format.Position // positions of the matching messages in seg
-	// scanned is the number of the segment's positions that have been examined, so that only new messages of the
+	seg            *segment          // the segment being read
+	matchPositions []format.Position // positions of the matching messages in seg
+	// numScanned is the number of the segment's positions that have been examined, so that only new messages of the
 	// active segment need to be examined later.
-	scanned int
+	numScanned int
 
 	window readAhead
 }
@@ -59,10 +59,10 @@ func (s *Store) nextLocal(f *store.Filter, from uint64, into *store.Record) (uin
 			return seq, err
 		}
 		if err = at.err; !at.loaded {
-			err = s.loadWindow(c, g, off, at.end, f != nil, into)
+			err = s.loadThroughWindow(c, g, off, at.end, f != nil, into)
 		}
 		if err != nil || into.Seq != seq {
-			if err = s.readError(g, seq, off, err); err != nil {
+			if err = s.handleReadError(g, seq, off, err); err != nil {
 				return seq, err
 			}
 			continue
@@ -94,14 +94,14 @@ func (s *Store) locateNext(c *cursor, from uint64, into *store.Record) (seq uint
 	if at.end = at.seg.end; at.seg == s.active {
 		at.end = s.tail.off
 	}
-	at.loaded, at.err = s.loadTailLocked(at.seg, at.off, into)
+	at.loaded, at.err = s.loadFromTailLocked(at.seg, at.off, into)
 	return seq, at, nil
 }
 
-// loadWindow reads a message through the cursor's read-ahead window. If prefetch is set and the message is shortly
+// loadThroughWindow reads a message through the cursor's read-ahead window. If prefetch is set and the message is shortly
 // after the previous read, the window is refilled at the message's offset. The window never extends past the offset
 // end, because later data is in memory and may not have been written yet.
-func (s *Store) loadWindow(c *cursor, g *segment, off, end int64, prefetch bool, into *store.Record) error {
+func (s *Store) loadThroughWindow(c *cursor, g *segment, off, end int64, prefetch bool, into *store.Record) error {
 	w := &c.window
 	f := w.frame(g, off)
 	if f == nil && prefetch && w.isNear(g, off) {
@@ -114,16 +114,16 @@ func (s *Store) loadWindow(c *cursor, g *segment, off, end int64, prefetch bool,
 		return g.codec.DecodeMessage(b, off, into)
 	}
 	w.markPosition(g, off)
-	return s.loadDisk(g, off, into)
+	return s.loadFromDisk(g, off, into)
 }
 
 // nextLocked finds the first matching live message at or after from.
 func (s *Store) nextLocked(c *cursor, from uint64) (uint64, *segment, int64, error) {
-	from = max(from, s.floor)
-	last := s.next - 1
+	from = max(from, s.firstLiveSeq)
+	last := s.nextSeq - 1
 	c.match.Update(&s.subjects)
 	if !c.match.MatchesAllSeen() {
-		first, end := s.boundsLocked(c.match)
+		first, end := s.matchBoundsLocked(c.match)
 		from, last = max(from, first), min(last, end)
 	}
 	if from > last || s.totals.Messages == 0 {
@@ -131,7 +131,7 @@ func (s *Store) nextLocked(c *cursor, from uint64) (uint64, *segment, int64, err
 	}
 	for i := s.findSegment(from); i < len(s.segs); i++ {
 		g := s.segs[i]
-		if g.live == 0 {
+		if g.numLive == 0 {
 			continue
 		}
 		if g.base > last {
@@ -148,13 +148,13 @@ func (s *Store) nextLocked(c *cursor, from uint64) (uint64, *segment, int64, err
 	return 0, nil, 0, store.ErrNotFound
 }
 
-// boundsLocked returns a range of sequences that contains all messages on the matching subjects. If many subjects
+// matchBoundsLocked returns a range of sequences that contains all messages on the matching subjects. If many subjects
 // match, it returns the whole stream, because examining each subject would cost more than it saves.
-func (s *Store) boundsLocked(m *subjects.Match) (first, last uint64) {
+func (s *Store) matchBoundsLocked(m *subjects.Match) (first, last uint64) {
 	if m.Update(&s.subjects) > 16 {
-		return 0, s.next - 1
+		return 0, s.nextSeq - 1
 	}
-	first = s.next
+	first = s.nextSeq
 	for id := range m.Each {
 		if e := s.subjects.Entry(id); e.Messages > 0 {
 			first, last = min(first, e.First), max(last, e.Last)
@@ -167,9 +167,9 @@ func (s *Store) boundsLocked(m *subjects.Match) (first, last uint64) {
 func (s *Store) nextInSegmentLocked(c *cursor, g *segment, from uint64) (format.Position, bool, error) {
 	if c.match.MatchesAllSeen() {
 		k, err := g.seek(from)
-		for n := g.count(); err == nil && k < n; k++ {
+		for n := g.numPositions(); err == nil && k < n; k++ {
 			var e format.Position
-			if e, err = g.entry(k); err == nil && !g.isDead(g.seqOf(e)) {
+			if e, err = g.entry(k); err == nil && !g.isRemoved(g.seqOf(e)) {
 				return e, true, nil
 			}
 		}
@@ -180,10 +180,10 @@ func (s *Store) nextInSegmentLocked(c *cursor, g *segment, from uint64) (format.
 	}
 	k := 0
 	if from > g.base {
-		k, _ = slices.BinarySearch(c.posts, format.MakePosition(uint32(min(from-g.base, 1<<32-1)), 0))
+		k, _ = slices.BinarySearch(c.matchPositions, format.MakePosition(uint32(min(from-g.base, 1<<32-1)), 0))
 	}
-	for ; k < len(c.posts); k++ {
-		if p := c.posts[k]; !g.isDead(g.seqOf(p)) {
+	for ; k < len(c.matchPositions); k++ {
+		if p := c.matchPositions[k]; !g.isRemoved(g.seqOf(p)) {
 			return p, true, nil
 		}
 	}
@@ -194,25 +194,25 @@ func (s *Store) nextInSegmentLocked(c *cursor, g *segment, from uint64) (format.
 // be up to date.
 func (s *Store) collectMatchesLocked(c *cursor, g *segment) error {
 	if c.seg != g {
-		c.seg, c.scanned, c.posts = g, 0, c.posts[:0]
+		c.seg, c.numScanned, c.matchPositions = g, 0, c.matchPositions[:0]
 	}
-	if c.scanned >= g.count() {
+	if c.numScanned >= g.numPositions() {
 		return nil
 	}
 	if g.idx == nil {
-		for ; c.scanned < len(g.subjectIDs); c.scanned++ {
-			if c.match.HasID(g.subjectIDs[c.scanned]) {
-				c.posts = append(c.posts, g.positions[c.scanned])
+		for ; c.numScanned < len(g.subjectIDs); c.numScanned++ {
+			if c.match.HasID(g.subjectIDs[c.numScanned]) {
+				c.matchPositions = append(c.matchPositions, g.positions[c.numScanned])
 			}
 		}
 		return nil
 	}
-	c.posts = c.posts[:0]
+	c.matchPositions = c.matchPositions[:0]
 	if err := s.collectIndexMatchesLocked(c, g); err != nil {
 		c.seg = nil
 		return err
 	}
-	c.scanned = g.count()
+	c.numScanned = g.numPositions()
 	return nil
 }
 
@@ -226,7 +226,7 @@ func (s *Store) collectIndexMatchesLocked(c *cursor, g *segment) error {
 			if err != nil {
 				return err
 			}
-			c.posts = append(c.posts, p)
+			c.matchPositions = append(c.matchPositions, p)
 		}
 		runs++
 		return nil
@@ -265,7 +265,7 @@ func (s *Store) collectIndexMatchesLocked(c *cursor, g *segment) error {
 		}
 	}
 	if runs > 1 {
-		slices.SortFunc(c.posts, func(a, b format.Position) int { return cmp.Compare(a, b) })
+		slices.SortFunc(c.matchPositions, func(a, b format.Position) int { return cmp.Compare(a, b) })
 	}
 	return nil
 }
@@ -309,16 +309,16 @@ func (s *Store) firstOfSubjectLocked(id subjects.ID) (uint64, error) {
 // nextOfSubjectLocked finds the first live message of one subject at or after from.
 func (s *Store) nextOfSubjectLocked(id subjects.ID, from uint64) (uint64, error) {
 	e := s.subjects.Entry(id)
-	from = max(from, s.floor)
+	from = max(from, s.firstLiveSeq)
 	for i := s.findSegment(from); i < len(s.segs) && s.segs[i].base <= e.Last; i++ {
 		g := s.segs[i]
-		if g.live == 0 {
+		if g.numLive == 0 {
 			continue
 		}
 		if g.idx == nil {
 			k, _ := g.seek(from)
 			for ; k < len(g.subjectIDs); k++ {
-				if g.subjectIDs[k] == id && !g.isDead(g.seqOf(g.positions[k])) {
+				if g.subjectIDs[k] == id && !g.isRemoved(g.seqOf(g.positions[k])) {
 					return g.seqOf(g.positions[k]), nil
 				}
 			}
@@ -334,7 +334,7 @@ func (s *Store) nextOfSubjectLocked(id subjects.ID, from uint64) (uint64, error)
 		k, err := searchPosts(g, first, count, from)
 		for ; err == nil && k < first+count; k++ {
 			var p format.Position
-			if p, err = g.idx.post(k); err == nil && !g.isDead(g.seqOf(p)) {
+			if p, err = g.idx.post(k); err == nil && !g.isRemoved(g.seqOf(p)) {
 				return g.seqOf(p), nil
 			}
 		}
@@ -350,13 +350,13 @@ func (s *Store) lastOfSubjectLocked(id subjects.ID, upTo uint64) (uint64, error)
 	e := s.subjects.Entry(id)
 	for i := min(s.findSegment(upTo), len(s.segs)-1); i >= 0 && s.segs[i].lastSeq >= e.First; i-- {
 		g := s.segs[i]
-		if g.live == 0 || g.base > upTo {
+		if g.numLive == 0 || g.base > upTo {
 			continue
 		}
 		if g.idx == nil {
 			k, _ := g.seek(upTo + 1)
 			for k--; k >= 0; k-- {
-				if g.subjectIDs[k] == id && !g.isDead(g.seqOf(g.positions[k])) {
+				if g.subjectIDs[k] == id && !g.isRemoved(g.seqOf(g.positions[k])) {
 					return g.seqOf(g.positions[k]), nil
 				}
 			}
@@ -372,7 +372,7 @@ func (s *Store) lastOfSubjectLocked(id subjects.ID, upTo uint64) (uint64, error)
 		k, err := searchPosts(g, first, count, upTo+1)
 		for k--; err == nil && k >= first; k-- {
 			var p format.Position
-			if p, err = g.idx.post(k); err == nil && !g.isDead(g.seqOf(p)) {
+			if p, err = g.idx.post(k); err == nil && !g.isRemoved(g.seqOf(p)) {
 				return g.seqOf(p), nil
 			}
 		}

@@ -20,13 +20,13 @@ func (s *Store) Purge(p store.Purge) (uint64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := s.totals.Messages
-	below := s.next
+	below := s.nextSeq
 	if p.Seq > 0 {
-		below = min(p.Seq, s.next)
+		below = min(p.Seq, s.nextSeq)
 	}
 	all := p.Filter == "" || p.Filter == ">"
 	if p.Keep > 0 {
-		below = s.keepBoundLocked(p.Filter, p.Keep)
+		below = s.purgeBoundForKeepLocked(p.Filter, p.Keep)
 	}
 	s.beginBatch()
 	if all {
@@ -34,7 +34,7 @@ func (s *Store) Purge(p store.Purge) (uint64, error) {
 		s.dropBelowLocked(below)
 	} else {
 		s.closeFrame(format.AppendPurge(s.openFrame(format.KindPurge, 0), below, []byte(p.Filter)))
-		for name, seq := range s.lostNewest {
+		for name, seq := range s.lostNewestBySubject {
 			if seq < below && subject.Matches(name, p.Filter) {
 				s.dismissLostLocked(seq, seq)
 			}
@@ -46,23 +46,23 @@ func (s *Store) Purge(p store.Purge) (uint64, error) {
 	return before - s.totals.Messages, s.checkWritable()
 }
 
-// keepBoundLocked returns the sequence below which matching messages must be purged so that only the newest keep of
+// purgeBoundForKeepLocked returns the sequence below which matching messages must be purged so that only the newest keep of
 // them remain.
-func (s *Store) keepBoundLocked(filter string, keep uint64) uint64 {
+func (s *Store) purgeBoundForKeepLocked(filter string, keep uint64) uint64 {
 	f := store.NewFilter()
 	if filter != "" {
 		f = store.NewFilter(filter)
 	}
-	have, err := s.numPendingLocked(s.cursorFor(f), s.floor) // counting from the first sequence reads no index
+	have, err := s.numPendingLocked(s.cursorFor(f), s.firstLiveSeq) // counting from the first sequence reads no index
 	if err != nil {
-		return s.floor
+		return s.firstLiveSeq
 	}
 	if have <= keep {
-		return s.floor
+		return s.firstLiveSeq
 	}
 	// Step over the oldest matching messages until only keep of them are left.
 	c := s.cursorFor(f)
-	seq := s.floor
+	seq := s.firstLiveSeq
 	for range have - keep {
 		at, g, _, err := s.nextLocked(c, seq)
 		if errors.Is(err, format.ErrIndex) {
@@ -106,23 +106,23 @@ func (s *Store) purgeSubjectIDLocked(id subjects.ID, below uint64) {
 // dropBelowLocked removes all messages before the given sequence: whole segments by means of their index, and the
 // remaining messages one by one. The removals need no frame, because the Floor in the commit frame implies them.
 func (s *Store) dropBelowLocked(below uint64) {
-	if below >= s.next {
+	if below >= s.nextSeq {
 		s.dropAllLocked()
 		return
 	}
-	top := s.floor
+	top := s.firstLiveSeq
 	for _, g := range s.segs {
-		if g == s.active || g.lastSeq >= below || g.live > 0 && !s.dropSegmentLocked(g) {
+		if g == s.active || g.lastSeq >= below || g.numLive > 0 && !s.dropSegmentLocked(g) {
 			break
 		}
 		top = max(top, g.lastSeq+1)
 	}
-	if top > s.floor {
-		s.raiseFloorLocked(top)
+	if top > s.firstLiveSeq {
+		s.advanceFirstLiveSeqLocked(top)
 	}
-	for s.totals.Messages > 0 && s.floor < below {
-		at := s.floor
-		if _, ok := s.dropFirstLocked(); !ok || s.floor == at {
+	for s.totals.Messages > 0 && s.firstLiveSeq < below {
+		at := s.firstLiveSeq
+		if _, ok := s.dropFirstLocked(); !ok || s.firstLiveSeq == at {
 			return
 		}
 	}
@@ -133,15 +133,15 @@ func (s *Store) dropAllLocked() {
 	s.subjects.Reset()
 	s.ttls = nil
 	for _, g := range s.segs {
-		g.live, g.liveBytes, g.msgBytes = 0, 0, 0
+		g.numLive, g.liveBytes, g.accountedBytes = 0, 0, 0
 		s.setHeaderCountLocked(g, 0)
 		for i := range g.subjectIDs {
 			g.subjectIDs[i] = subjects.None
 		}
-		g.setAllDead()
+		g.markAllRemoved()
 	}
 	s.totals = store.Totals{}
-	s.raiseFloorLocked(s.next)
+	s.advanceFirstLiveSeqLocked(s.nextSeq)
 }
 
 // dropSegmentLocked removes all messages of a sealed segment from the in-memory state, reading only the segment's
@@ -167,7 +167,7 @@ func (s *Store) dropSegmentLocked(g *segment) bool {
 			if err != nil {
 				return false
 			}
-			if !g.isDead(g.seqOf(e)) {
+			if !g.isRemoved(g.seqOf(e)) {
 				d.n++
 			}
 		}
@@ -181,10 +181,10 @@ func (s *Store) dropSegmentLocked(g *segment) bool {
 			e.First, e.FirstStale = max(e.First, g.lastSeq+1), true
 		}
 	}
-	s.totals.Messages -= g.live
-	s.totals.Bytes -= g.msgBytes
+	s.totals.Messages -= g.numLive
+	s.totals.Bytes -= g.accountedBytes
 	s.setHeaderCountLocked(g, 0)
-	g.live, g.liveBytes, g.msgBytes = 0, 0, 0
-	g.setAllDead()
+	g.numLive, g.liveBytes, g.accountedBytes = 0, 0, 0
+	g.markAllRemoved()
 	return true
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// rewriteDamaged rewrites a damaged segment without its damaged regions, which an ordinary compaction does not do. It
+// rewriteDamagedSegment rewrites a damaged segment without its damaged regions, which an ordinary compaction does not do. It
 // keeps a copy of the original file.
-func (s *Store) rewriteDamaged(g *segment) error {
+func (s *Store) rewriteDamagedSegment(g *segment) error {
 	if !g.damaged || g.file == nil {
 		return nil
 	}
@@ -21,7 +21,7 @@ func (s *Store) rewriteDamaged(g *segment) error {
 		return err
 	}
 	s.wmu.Lock()
-	err := s.prepareToStage(batchSlack)
+	err := s.prepareToStage(batchReserveBytes)
 	if err == nil {
 		// Log the lost sequences first, because the rewrite removes the damaged regions that show them to be lost.
 		s.mu.Lock()
@@ -43,8 +43,8 @@ func (s *Store) rewriteDamaged(g *segment) error {
 	}
 	s.mu.Lock()
 	g.damaged = false
-	run := []compactionInput{{seg: g, erased: g.erased, floor: s.floor}}
-	run[0].dead = append(run[0].dead, g.dead...)
+	run := []compactionInput{{seg: g, numErased: g.numErased, firstLiveSeq: s.firstLiveSeq}}
+	run[0].removedBits = append(run[0].removedBits, g.removedBits...)
 	s.mu.Unlock()
 	c, err := s.newCompaction(run)
 	if err != nil {
@@ -56,7 +56,7 @@ func (s *Store) rewriteDamaged(g *segment) error {
 	}
 	c.finish()
 	tmp := format.SegmentName(c.newSeg.id) + format.TempSuffix
-	if err := metafile.CreateFile(s.opt.FS, s.path(tmp), append(c.newSeg.head.Encode(), c.buf...), true); err != nil {
+	if err := metafile.CreateFile(s.opt.FS, s.path(tmp), append(c.newSeg.header.Encode(), c.buf...), true); err != nil {
 		return err
 	}
 	return c.replaceSegments(run, tmp)
@@ -78,15 +78,15 @@ func (s *Store) keepSegmentCopy(g *segment) error {
 		return err
 	}
 	for n := 1; ; n++ {
-		err := metafile.CreateFile(s.opt.FS, s.path(lostName(g.id, n)), b, true)
+		err := metafile.CreateFile(s.opt.FS, s.path(quarantineName(g.id, n)), b, true)
 		if !errors.Is(err, vfs.ErrExist) {
 			return err
 		}
 	}
 }
 
-// lostName returns the name of the nth quarantined file of a segment.
-func lostName(id uint64, n int) string {
+// quarantineName returns the name of the nth quarantined file of a segment.
+func quarantineName(id uint64, n int) string {
 	if n == 1 {
 		return format.LostPrefix + format.SegmentName(id)
 	}
@@ -101,8 +101,8 @@ func (s *Store) quarantine(id uint64) error {
 		return err
 	}
 	n := 1
-	for slices.Contains(names, lostName(id, n)) {
+	for slices.Contains(names, quarantineName(id, n)) {
 		n++
 	}
-	return s.opt.FS.Rename(s.path(format.SegmentName(id)), s.path(lostName(id, n)))
+	return s.opt.FS.Rename(s.path(format.SegmentName(id)), s.path(quarantineName(id, n)))
 }

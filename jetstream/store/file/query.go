@@ -37,7 +37,7 @@ func (s *Store) LastFor(filter string, upTo uint64, into *store.Record) error {
 	for {
 		best := uint64(0)
 		err := s.withIndexRetry(func() error {
-			if best = s.lostNewest[filter]; upTo == 0 && s.lost.Has(best) {
+			if best = s.lostNewestBySubject[filter]; upTo == 0 && s.lost.Has(best) {
 				return nil
 			}
 			best = 0
@@ -128,7 +128,7 @@ func (s *Store) NumPending(f *store.Filter, from uint64) (n uint64) {
 
 // numPendingLocked counts matching messages at or after from.
 func (s *Store) numPendingLocked(c *cursor, from uint64) (n uint64, err error) {
-	if from <= s.floor {
+	if from <= s.firstLiveSeq {
 		c.match.Update(&s.subjects)
 		if c.match.MatchesAllSeen() {
 			return s.totals.Messages, nil
@@ -140,7 +140,7 @@ func (s *Store) numPendingLocked(c *cursor, from uint64) (n uint64, err error) {
 	}
 	c.match.Update(&s.subjects)
 	if !c.match.MatchesAllSeen() {
-		first, last := s.boundsLocked(c.match)
+		first, last := s.matchBoundsLocked(c.match)
 		if from = max(from, first); from > last {
 			return 0, nil
 		}
@@ -157,11 +157,11 @@ func (s *Store) numPendingLocked(c *cursor, from uint64) (n uint64, err error) {
 
 // countInSegmentLocked counts the matching messages of one segment.
 func (s *Store) countInSegmentLocked(c *cursor, g *segment, from uint64) (n uint64, err error) {
-	if g.live == 0 {
+	if g.numLive == 0 {
 		return 0, nil
 	}
 	if c.match.MatchesAllSeen() && from <= g.base {
-		return g.live, nil
+		return g.numLive, nil
 	}
 	for at := from; ; n++ {
 		p, ok, err := s.nextInSegmentLocked(c, g, at)
@@ -176,13 +176,13 @@ func (s *Store) countInSegmentLocked(c *cursor, g *segment, from uint64) (n uint
 func (s *Store) SubjectState(name string) store.SubjectState {
 	st := store.SubjectState{Subject: name}
 	_ = s.withIndexRetry(func() error { // on an index error, st.First is only a lower bound
-		st.Last = s.lostNewest[name]
+		st.Last = s.lostNewestBySubject[name]
 		id, ok := s.subjects.GetString(name)
 		if !ok {
 			return nil
 		}
 		err := s.subjectStateLocked(id, &st)
-		st.Last = max(st.Last, s.lostNewest[name])
+		st.Last = max(st.Last, s.lostNewestBySubject[name])
 		return err
 	})
 	return st
@@ -226,11 +226,11 @@ func (s *Store) Deleted() iter.Seq[store.SeqRange] {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 		c := &cursor{match: subjects.NewMatch(nil)}
-		at := s.floor
-		for at < s.next {
+		at := s.firstLiveSeq
+		for at < s.nextSeq {
 			seq, _, _, err := s.nextLocked(c, at)
 			if err != nil {
-				seq = s.next
+				seq = s.nextSeq
 			}
 			if seq > at && !yield(store.SeqRange{First: at, Last: seq - 1}) {
 				return
@@ -246,13 +246,13 @@ func (s *Store) SeqByTime(unixNano int64) uint64 {
 	defer s.mu.RUnlock()
 	var r store.Record
 	for _, g := range s.segs {
-		if g.live == 0 || g.lastTime < unixNano {
+		if g.numLive == 0 || g.lastTime < unixNano {
 			continue
 		}
 		i := 0
 		if g.firstTime < unixNano {
-			i = sort.Search(g.count(), func(i int) bool {
-				for ; i < g.count(); i++ { // for a removed message, use the time of the next live message
+			i = sort.Search(g.numPositions(), func(i int) bool {
+				for ; i < g.numPositions(); i++ { // for a removed message, use the time of the next live message
 					if _, at, ok := s.timeAtLocked(g, i, &r); ok {
 						return at >= unixNano
 					}
@@ -260,13 +260,13 @@ func (s *Store) SeqByTime(unixNano int64) uint64 {
 				return true
 			})
 		}
-		for ; i < g.count(); i++ {
+		for ; i < g.numPositions(); i++ {
 			if seq, at, ok := s.timeAtLocked(g, i, &r); ok && at >= unixNano {
 				return seq
 			}
 		}
 	}
-	return s.next
+	return s.nextSeq
 }
 
 // timeAtLocked returns the sequence and timestamp of the ith message of a segment. It returns ok false if the message
@@ -278,12 +278,12 @@ func (s *Store) timeAtLocked(g *segment, i int, r *store.Record) (seq uint64, un
 		return g.base, math.MaxInt64, vfs.IsShortage(err)
 	}
 	seq = g.seqOf(e)
-	if g.isDead(seq) {
+	if g.isRemoved(seq) {
 		return 0, 0, false
 	}
-	done, err := s.loadTailLocked(g, e.Off(), r)
+	done, err := s.loadFromTailLocked(g, e.Off(), r)
 	if !done {
-		err = s.loadDisk(g, e.Off(), r)
+		err = s.loadFromDisk(g, e.Off(), r)
 	}
 	if err != nil {
 		return seq, math.MaxInt64, vfs.IsShortage(err)
@@ -301,13 +301,13 @@ func (s *Store) Expired(now int64, limit int, into []uint64) ([]uint64, int64) {
 		_, _, err := s.findLocked(seq)
 		return err == nil || errors.Is(err, format.ErrIndex)
 	}, into[:0])
-	return store.Aged(now, s.limits.MaxAge, &s.ageFrom, s.nextReadableLocked, limit, into, next)
+	return store.Aged(now, s.limits.MaxAge, &s.ageScanFrom, s.nextReadableLocked, limit, into, next)
 }
 
 // nextReadableLocked returns the first live message at or after seq, skipping lost messages.
 func (s *Store) nextReadableLocked(seq uint64) (store.AgedMessage, bool) {
-	for seq, ok := s.firstLiveLocked(max(seq, s.floor)); ok; seq, ok = s.firstLiveLocked(seq + 1) {
-		if f, err := s.inspectLocked(seq); !errors.Is(err, store.ErrLost) {
+	for seq, ok := s.firstLiveLocked(max(seq, s.firstLiveSeq)); ok; seq, ok = s.firstLiveLocked(seq + 1) {
+		if f, err := s.readMessageInfoLocked(seq); !errors.Is(err, store.ErrLost) {
 			return store.AgedMessage{Seq: seq, Time: f.time, TTL: f.ttl}, err == nil
 		}
 	}
@@ -325,7 +325,7 @@ func (s *Store) Consumers() []string {
 func (s *Store) State() store.State {
 	s.mu.RLock()
 	st := store.State{
-		Messages: s.totals.Messages, Bytes: s.accountedTotalsLocked().Bytes, FirstSeq: s.floor, LastSeq: s.next - 1,
+		Messages: s.totals.Messages, Bytes: s.accountedTotalsLocked().Bytes, FirstSeq: s.firstLiveSeq, LastSeq: s.nextSeq - 1,
 		Subjects: s.subjects.NumLive(), Applied: s.applied,
 		Lost:     store.Lost{Seqs: s.lost.List(store.LostListed), Count: s.lost.Count, Bytes: s.lostBytes},
 		LastSync: time.Unix(0, s.lastSync.Load()),
@@ -340,7 +340,7 @@ func (s *Store) State() store.State {
 	if st.Messages > 0 {
 		st.Deleted = st.LastSeq - st.FirstSeq + 1 - st.Messages
 	}
-	first := s.floor
+	first := s.firstLiveSeq
 	s.mu.RUnlock()
 	if st.Messages > 0 {
 		st.FirstTime = s.firstTime(first)

@@ -30,12 +30,12 @@ func (s *Store) loadLocal(seq uint64, into *store.Record) error {
 			return err
 		}
 		if err = at.err; !at.loaded {
-			err = s.loadDisk(g, off, into)
+			err = s.loadFromDisk(g, off, into)
 		}
 		if err == nil && into.Seq == seq {
 			return nil
 		}
-		if err = s.readError(g, seq, off, err); err != nil {
+		if err = s.handleReadError(g, seq, off, err); err != nil {
 			return err
 		}
 	}
@@ -55,7 +55,7 @@ func (s *Store) locate(seq uint64, into *store.Record) (at location, err error) 
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if at.seg, at.off, err = s.findLocked(seq); err == nil {
-		at.loaded, at.err = s.loadTailLocked(at.seg, at.off, into)
+		at.loaded, at.err = s.loadFromTailLocked(at.seg, at.off, into)
 	}
 	return at, err
 }
@@ -65,9 +65,9 @@ func (s *Store) findLocked(seq uint64) (*segment, int64, error) {
 	switch {
 	case s.closed:
 		return nil, 0, store.ErrClosed
-	case seq == 0 || seq >= s.next:
+	case seq == 0 || seq >= s.nextSeq:
 		return nil, 0, store.ErrNotFound
-	case seq < s.floor:
+	case seq < s.firstLiveSeq:
 		return nil, 0, s.missingErrorLocked(seq)
 	}
 	i := s.findSegment(seq)
@@ -90,10 +90,10 @@ func (s *Store) missingErrorLocked(seq uint64) error {
 	return store.ErrDeleted
 }
 
-// readError handles a failed read of the message seq, and marks the message as lost if its frame is damaged. It
+// handleReadError handles a failed read of the message seq, and marks the message as lost if its frame is damaged. It
 // returns the error to report, or nil if the caller should retry because the segment was replaced or the message was
 // removed in the meantime.
-func (s *Store) readError(g *segment, seq uint64, off int64, err error) error {
+func (s *Store) handleReadError(g *segment, seq uint64, off int64, err error) error {
 	if err != nil && !errors.Is(err, format.ErrFrame) {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
@@ -123,9 +123,9 @@ func (s *Store) readError(g *segment, seq uint64, off int64, err error) error {
 	return store.ErrLost
 }
 
-// loadTailLocked reads a message from the in-memory tail of the log. The result done is false if the message is not
+// loadFromTailLocked reads a message from the in-memory tail of the log. The result done is false if the message is not
 // in the tail.
-func (s *Store) loadTailLocked(g *segment, off int64, into *store.Record) (done bool, err error) {
+func (s *Store) loadFromTailLocked(g *segment, off int64, into *store.Record) (done bool, err error) {
 	if g != s.active || off < s.tail.off {
 		return false, nil
 	}
@@ -138,8 +138,8 @@ func (s *Store) loadTailLocked(g *segment, off int64, into *store.Record) (done 
 	return true, g.codec.DecodeMessage(b, off, into)
 }
 
-// loadDisk reads a message from the file of its segment, without locks.
-func (s *Store) loadDisk(g *segment, off int64, into *store.Record) error {
+// loadFromDisk reads a message from the file of its segment, without locks.
+func (s *Store) loadFromDisk(g *segment, off int64, into *store.Record) error {
 	b, err := s.readFrame(g, off, into)
 	if err != nil {
 		return err

@@ -78,13 +78,13 @@ type recoverer struct {
 	pendingDamage      *Damage // the latest damaged region, while its sequences are still unknown
 	damageIsOneMessage bool    // the latest damaged region is exactly one message
 	commitFloor        uint64  // Floor of the last commit frame
-	// rebuilt lists the segments in the checkpoint whose index had to be rebuilt. After the log has been replayed,
+	// reindexedSegs lists the segments in the checkpoint whose index had to be rebuilt. After the log has been replayed,
 	// they are checked for messages that the checkpoint counts but the file lacks.
-	rebuilt      []*segment
-	replayed     bool // at least one frame was replayed
-	trusted      bool // incomplete data at the end of the log is known not to have been acknowledged
-	logShortened bool // recovery ended the log early and discarded the data that follows
-	buf          []byte
+	reindexedSegs   []*segment
+	replayedAny     bool // at least one frame was replayed
+	tornTailUnacked bool // incomplete data at the end of the log is known not to have been acknowledged
+	logShortened    bool // recovery ended the log early and discarded the data that follows
+	buf             []byte
 }
 
 // load fills the state from disk.
@@ -98,14 +98,14 @@ func (s *Store) load() error {
 // the end of the log was acknowledged; recovery then does not skip any sequences.
 func (s *Store) reloadLocked(trusted bool) error {
 	old := s.consumers
-	s.state = state{consumers: map[string]*consumer{}, limits: store.Limits{}, next: s.opt.FirstSeq, floor: s.opt.FirstSeq}
+	s.state = state{consumers: map[string]*consumer{}, limits: store.Limits{}, nextSeq: s.opt.FirstSeq, firstLiveSeq: s.opt.FirstSeq}
 	s.batch, s.uncommitted = batch{}, nil
-	s.broken.Store(nil)
+	s.brokenErr.Store(nil)
 	s.removalWindow = readAhead{}
 	s.cache.Drop()
 	s.recovery = Recovery{}
 	r := &recoverer{s: s, report: &s.recovery, files: map[uint64]*segment{}}
-	r.trusted = trusted
+	r.tornTailUnacked = trusted
 	// If the replay finds a segment that lacks messages, it removes that segment's index. Start again: the next
 	// attempt notices the missing index while it reads the checkpoint.
 	if err := r.run(); errors.Is(err, errMissingMessages) {
@@ -128,7 +128,7 @@ func (s *Store) reloadLocked(trusted bool) error {
 	}
 	for name, c := range s.consumers {
 		if !store.OfAnotherStream(name) {
-			c.state.Clamp(s.next - 1)
+			c.state.Clamp(s.nextSeq - 1)
 		}
 	}
 	return nil
@@ -150,12 +150,12 @@ func (r *recoverer) run() error {
 		if len(r.segments) > 0 || !errors.Is(err, vfs.ErrNotExist) {
 			r.report.Rebuilt, r.report.Why = true, err.Error()
 		}
-		r.rebuilt = nil
+		r.reindexedSegs = nil
 		for _, g := range r.segments { // reset the segments, which the bad checkpoint may have partly filled in
 			if g.idx != nil {
 				s.files.Retire(g.idx.file)
 			}
-			*g = segment{head: g.head, id: g.id, base: g.base, lastSeq: g.base - 1, file: g.file, codec: g.codec, end: g.head.End}
+			*g = segment{header: g.header, id: g.id, base: g.base, lastSeq: g.base - 1, file: g.file, codec: g.codec, end: g.header.End}
 		}
 		s.resetState()
 		if !errors.Is(err, vfs.ErrNotExist) {
@@ -172,7 +172,7 @@ func (r *recoverer) run() error {
 	}
 	r.finish()
 	s.logShortened = r.logShortened
-	if b := s.broken.Load(); b != nil {
+	if b := s.brokenErr.Load(); b != nil {
 		return *b
 	}
 	return nil
@@ -211,7 +211,7 @@ func (r *recoverer) readHeaders() error {
 	// Remove the segments that an interrupted compaction has replaced.
 	kept := r.segments[:0]
 	for _, g := range r.segments {
-		if n := len(kept); n > 0 && g.id <= kept[n-1].head.Last {
+		if n := len(kept); n > 0 && g.id <= kept[n-1].header.Last {
 			s.files.Retire(g.file)
 			_ = s.opt.FS.Remove(s.path(format.SegmentName(g.id))) // on failure, the next recovery retries
 			_ = s.opt.FS.Remove(s.path(format.IndexName(g.id)))
@@ -254,7 +254,7 @@ func (r *recoverer) readHeader(id uint64, name string) (*segment, error) {
 	if !healthy {
 		r.reportDamage(Damage{File: name, Bytes: format.HeaderBytes, What: "one of two header copies is damaged"})
 	}
-	g := &segment{head: head, id: id, base: head.Base, lastSeq: head.Base - 1, file: h, end: head.End}
+	g := &segment{header: head, id: id, base: head.Base, lastSeq: head.Base - 1, file: h, end: head.End}
 	if g.codec, err = head.OpenCodec(s.opt.keys()); err != nil {
 		return nil, fmt.Errorf("open %s: %w", name, err)
 	}
@@ -275,10 +275,10 @@ func (r *recoverer) replayAll() error {
 	s.subjects.Seed = s.streamID
 	last := s.checkpoint
 	for i, g := range r.segments {
-		if g.head.Last <= s.checkpoint.segment {
+		if g.header.Last <= s.checkpoint.segment {
 			continue // readCheckpoint has already handled this segment
 		}
-		if s.opt.Replicated && (r.logShortened || g.head.Previous > last.segment && last.segment > 0) {
+		if s.opt.Replicated && (r.logShortened || g.header.Previous > last.segment && last.segment > 0) {
 			return r.quarantineFrom(i)
 		}
 		s.segs = append(s.segs, g)
@@ -287,7 +287,7 @@ func (r *recoverer) replayAll() error {
 		if err := r.replaySegment(g, end, known); err != nil {
 			return err
 		}
-		last = logPosition{g.head.Last, g.end}
+		last = logPosition{g.header.Last, g.end}
 		s.buildIndexLocked(g)
 	}
 	return nil
@@ -297,15 +297,15 @@ func (r *recoverer) replayAll() error {
 // next sequence to the base of g.
 func (r *recoverer) checkChain(g *segment, last logPosition) {
 	s := r.s
-	missing := g.head.Previous > last.segment
-	if last.segment == 0 && g.head.Previous != 0 {
+	missing := g.header.Previous > last.segment
+	if last.segment == 0 && g.header.Previous != 0 {
 		return // earlier segments may have been deleted normally; finish checks that
 	}
 	if missing {
-		r.pendingDamage, r.damageIsOneMessage = r.reportDamage(Damage{File: format.SegmentName(g.head.Previous), What: "segment is missing"}), false
+		r.pendingDamage, r.damageIsOneMessage = r.reportDamage(Damage{File: format.SegmentName(g.header.Previous), What: "segment is missing"}), false
 	}
 	r.resolvePendingDamage(g.base)
-	if g.base > s.next {
+	if g.base > s.nextSeq {
 		s.setNextSeqLocked(g.base)
 	}
 }
@@ -315,11 +315,11 @@ func (r *recoverer) checkChain(g *segment, last logPosition) {
 // must then be found by scanning.
 func (r *recoverer) logEndOf(i int) (end int64, known bool) {
 	g := r.segments[i]
-	if g.head.End > 0 {
-		return g.head.End, true
+	if g.header.End > 0 {
+		return g.header.End, true
 	}
-	if i+1 < len(r.segments) && r.segments[i+1].head.Previous == g.head.Last {
-		return r.segments[i+1].head.PreviousEnd, true
+	if i+1 < len(r.segments) && r.segments[i+1].header.Previous == g.header.Last {
+		return r.segments[i+1].header.PreviousEnd, true
 	}
 	return 0, i+1 < len(r.segments)
 }
@@ -368,7 +368,7 @@ func (r *recoverer) replaySegment(g *segment, end int64, known bool) error {
 	} else {
 		r.findLogEnd(g, &sc, size, name)
 	}
-	endsAtGap := r.s.opt.Replicated || r.s.opt.EndAtGap && !known && g.level() != SyncAlways && !r.isSameBoot(g)
+	endsAtGap := r.s.opt.Replicated || r.s.opt.EndAtGap && !known && g.syncLevel() != SyncAlways && !r.isSameBoot(g)
 	r.logShortened = endsAtGap && r.endAtDamage(g, &sc, name)
 	r.applyFrames(g, &sc, name)
 	r.syncReplayedSegment(g, f)
@@ -380,7 +380,7 @@ func (r *recoverer) replaySegment(g *segment, end int64, known bool) error {
 // by the store's next sync. [J-60]
 func (r *recoverer) syncReplayedSegment(g *segment, f vfs.File) {
 	// A reload within the running process needs no sync, because unsyncedParts already lists the unsynced data.
-	if r.trusted || g.end <= format.DataStart {
+	if r.tornTailUnacked || g.end <= format.DataStart {
 		return
 	}
 	if f.Sync() != nil {
@@ -392,7 +392,7 @@ func (r *recoverer) syncReplayedSegment(g *segment, f vfs.File) {
 // It returns false if there is a checkpoint, because missing segments are then detected from the checkpoint's segment
 // list.
 func (r *recoverer) lacksFirstSegments() bool {
-	if r.s.checkpoint.segment > 0 || len(r.segments) == 0 || r.segments[0].head.Previous == 0 {
+	if r.s.checkpoint.segment > 0 || len(r.segments) == 0 || r.segments[0].header.Previous == 0 {
 		return false
 	}
 	return r.commitFloor < r.segments[0].base && (r.commitFloor != 0 || r.s.opt.Replicated)
@@ -402,7 +402,7 @@ func (r *recoverer) lacksFirstSegments() bool {
 // many sequences to skip.
 func (r *recoverer) finish() {
 	s := r.s
-	for _, g := range r.rebuilt {
+	for _, g := range r.reindexedSegs {
 		r.checkRebuiltSegment(g)
 	}
 	for _, g := range slices.Clone(s.segs) {
@@ -412,33 +412,33 @@ func (r *recoverer) finish() {
 	}
 	if r.lacksFirstSegments() {
 		first := r.segments[0]
-		d := r.reportDamage(Damage{File: format.SegmentName(first.head.Previous), What: "segment is missing"})
+		d := r.reportDamage(Damage{File: format.SegmentName(first.header.Previous), What: "segment is missing"})
 		d.Lost = []store.SeqRange{{First: r.commitFloor, Last: first.base - 1}}
 		r.maybeLost.Add(r.commitFloor, first.base-1)
 	}
-	if n := len(r.segments); s.maxUnusableID > 0 && (n == 0 || s.maxUnusableID > r.segments[n-1].head.Last) {
+	if n := len(r.segments); s.maxUnusableID > 0 && (n == 0 || s.maxUnusableID > r.segments[n-1].header.Last) {
 		// The newest segment is unusable and its contents are unknown, so skip as many sequences as a segment can
 		// hold.
 		r.report.Skipped += uint64(s.opt.SegmentBytes)/format.MinMessageSize + 1
 	}
-	if r.trusted || s.opt.Mirror || s.opt.Replicated {
+	if r.tornTailUnacked || s.opt.Mirror || s.opt.Replicated {
 		r.report.Skipped = 0
 	}
 	if n := r.report.Skipped; n > 0 {
-		s.setNextSeqLocked(s.next + n)
+		s.setNextSeqLocked(s.nextSeq + n)
 	}
 	r.dropErasedDamage()
 	for _, x := range r.maybeLost.Ranges {
 		s.lost.Add(x.First, x.Last)
-		r.markDead(x)
+		r.markLostAsRemoved(x)
 	}
 	for _, d := range r.report.Damage {
 		if len(d.Lost) > 0 {
 			s.lostBytes += uint64(d.Bytes)
 		}
 	}
-	s.raiseFloorLocked(s.floor)
-	r.report.Clean = !r.replayed && !r.report.Rebuilt && len(r.report.Damage) == 0
+	s.advanceFirstLiveSeqLocked(s.firstLiveSeq)
+	r.report.Clean = !r.replayedAny && !r.report.Rebuilt && len(r.report.Damage) == 0
 }
 
 // checkRebuiltSegment checks a segment whose index was rebuilt. Messages that the checkpoint counts in that segment but that the
@@ -482,14 +482,14 @@ func (r *recoverer) dropErasedDamage() {
 	}
 }
 
-// markDead marks lost sequences as removed in their segments, because an index written before the damage may still
+// markLostAsRemoved marks lost sequences as removed in their segments, because an index written before the damage may still
 // list them.
-func (r *recoverer) markDead(x store.SeqRange) {
+func (r *recoverer) markLostAsRemoved(x store.SeqRange) {
 	s := r.s
 	for i := s.findSegment(x.First); i < len(s.segs) && s.segs[i].base <= x.Last; i++ {
 		g := s.segs[i]
 		for seq := max(x.First, g.base); seq <= min(x.Last, g.lastSeq); seq++ {
-			g.setDead(seq)
+			g.markRemoved(seq)
 		}
 	}
 }
@@ -498,8 +498,8 @@ func (r *recoverer) markDead(x store.SeqRange) {
 func (r *recoverer) markSegmentLost(g *segment) {
 	s := r.s
 	d := Damage{File: format.SegmentName(g.id), Bytes: g.end, What: "segment is missing"}
-	for seq := max(g.base, s.floor); seq <= g.lastSeq && g.live > 0; seq++ {
-		if g.isDead(seq) {
+	for seq := max(g.base, s.firstLiveSeq); seq <= g.lastSeq && g.numLive > 0; seq++ {
+		if g.isRemoved(seq) {
 			continue
 		}
 		r.maybeLost.Add(seq, seq)
@@ -509,13 +509,13 @@ func (r *recoverer) markSegmentLost(g *segment) {
 			d.Lost = append(d.Lost, store.SeqRange{First: seq, Last: seq})
 		}
 	}
-	if g.live == 0 {
+	if g.numLive == 0 {
 		d.What = "segment without messages is missing"
 	}
 	r.reportDamage(d)
 	s.segs = slices.DeleteFunc(s.segs, func(o *segment) bool { return o == g })
-	s.totals.Messages -= g.live
-	s.totals.Bytes -= g.msgBytes
+	s.totals.Messages -= g.numLive
+	s.totals.Bytes -= g.accountedBytes
 	s.setHeaderCountLocked(g, 0)
 	// The subjects of the lost messages are unknown, so recount the messages of all subjects.
 	s.recountSubjectsLocked()

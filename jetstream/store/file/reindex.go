@@ -26,16 +26,16 @@ func (s *Store) reindexLocked(g *segment) error {
 // lacksMessagesLocked reports whether a segment's positions include fewer live messages than the segment has counted.
 func (s *Store) lacksMessagesLocked(g *segment) bool {
 	live := uint64(0)
-	for i := range g.count() {
+	for i := range g.numPositions() {
 		e, err := g.entry(i)
 		if err != nil {
 			return false // the damaged index is dealt with when it is next used
 		}
-		if seq := g.seqOf(e); seq >= s.floor && !g.isDead(seq) {
+		if seq := g.seqOf(e); seq >= s.firstLiveSeq && !g.isRemoved(seq) {
 			live++
 		}
 	}
-	return live < g.live
+	return live < g.numLive
 }
 
 // isLoadingLocked reports whether the state is being loaded from disk. s.recovering alone does not show that, because
@@ -103,7 +103,7 @@ func (s *Store) scanMessagesLocked(g *segment) ([]format.Position, []subjects.ID
 			continue
 		}
 		ents = append(ents, format.MakePosition(uint32(fact.seq-g.base), fr.Off))
-		ids = append(ids, fact.id)
+		ids = append(ids, fact.subjectID)
 	}
 	return ents, ids, nil
 }
@@ -114,19 +114,19 @@ func (s *Store) scanMessagesLocked(g *segment) ([]format.Position, []subjects.ID
 func (s *Store) markMissingLostLocked(g *segment) {
 	g.damaged = true
 	have := map[uint64]bool{}
-	for i := range g.count() {
+	for i := range g.numPositions() {
 		if e, err := g.entry(i); err == nil {
 			have[g.seqOf(e)] = true
 		}
 	}
-	for seq := max(g.base, s.floor); seq <= g.lastSeq; seq++ {
-		if have[seq] || g.isDead(seq) || s.lost.Has(seq) {
+	for seq := max(g.base, s.firstLiveSeq); seq <= g.lastSeq; seq++ {
+		if have[seq] || g.isRemoved(seq) || s.lost.Has(seq) {
 			continue
 		}
 		s.lost.Add(seq, seq)
 		s.batch.lost.Add(seq, seq)
-		if g.live > 0 {
-			s.removeFromTotalsLocked(g, seq, 0, g.msgBytes/g.live)
+		if g.numLive > 0 {
+			s.removeFromTotalsLocked(g, seq, 0, g.accountedBytes/g.numLive)
 		}
 	}
 	s.recountSubjectsLocked()
@@ -139,7 +139,7 @@ func (s *Store) recountSubjectsLocked() {
 	sums := make([]sum, s.subjects.Len())
 	count := func(g *segment, id subjects.ID, p format.Position) {
 		seq := g.seqOf(p)
-		if seq < s.floor || g.isDead(seq) {
+		if seq < s.firstLiveSeq || g.isRemoved(seq) {
 			return
 		}
 		c := &sums[id]

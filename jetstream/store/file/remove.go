@@ -18,17 +18,17 @@ type messageInfo struct {
 	frameBytes     int64 // size of the message's frame in bytes
 	accountedBytes uint64
 	seq            uint64
-	id             subjects.ID // the message's subject, or None if it is unknown
+	subjectID      subjects.ID // the message's subject, or None if it is unknown
 	time           int64
 	ttl            time.Duration
 
 	hasHeader bool // false if unknown
 }
 
-// inspectLocked reads a live message and returns the information needed to remove it. It may read from disk while mu
+// readMessageInfoLocked reads a live message and returns the information needed to remove it. It may read from disk while mu
 // is held. To make that cheap for limits, which remove the oldest messages in order, it reads ahead in windows of 64
 // KiB. REQUIRES: wmu.
-func (s *Store) inspectLocked(seq uint64) (messageInfo, error) {
+func (s *Store) readMessageInfoLocked(seq uint64) (messageInfo, error) {
 	g, off, err := s.findLocked(seq)
 	if g != nil && errors.Is(err, format.ErrIndex) {
 		if err = s.reindexLocked(g); err == nil {
@@ -71,7 +71,7 @@ func (s *Store) peekFrameLocked(g *segment, off int64, m *store.Record) (format.
 	} else if f = s.removalWindow.frame(g, off); f == nil && s.removalWindow.isNear(g, off) {
 		end := g.end
 		if g == s.active {
-			end = s.written
+			end = s.writtenEnd
 		}
 		s.removalWindow.refill(s, g, off, end)
 		f = s.removalWindow.frame(g, off)
@@ -87,13 +87,13 @@ func (s *Store) peekFrameLocked(g *segment, off int64, m *store.Record) (format.
 
 // messageInfoLocked decodes the messageInfo from a message frame, or from the void frame of an erased message.
 func (s *Store) messageInfoLocked(g *segment, frame format.Frame, off int64) (messageInfo, error) {
-	f := messageInfo{seg: g, off: off, frameBytes: int64(len(frame)), id: subjects.None}
+	f := messageInfo{seg: g, off: off, frameBytes: int64(len(frame)), subjectID: subjects.None}
 	if frame.Kind() == format.KindVoid {
 		v, ok := format.ParseVoid(frame.Body())
 		if !ok {
 			return f, format.ErrFrame
 		}
-		f.seq, f.accountedBytes, f.id = v.Seq, v.Account, s.subjectByHash(v.Hash)
+		f.seq, f.accountedBytes, f.subjectID = v.Seq, v.Account, s.subjectByHash(v.Hash)
 		return f, nil
 	}
 	m := &s.scratchRecord
@@ -102,7 +102,7 @@ func (s *Store) messageInfoLocked(g *segment, frame format.Frame, off int64) (me
 	}
 	// Add the subject to the table if necessary, so that a rebuilt index can list it even if all its messages have
 	// been removed.
-	f.id = s.subjects.Intern(m.Subject)
+	f.subjectID = s.subjects.Intern(m.Subject)
 	f.seq, f.time, f.ttl, f.hasHeader = m.Seq, m.Time, m.TTL, len(m.Header) > 0
 	f.accountedBytes = store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload))
 	return f, nil
@@ -114,30 +114,30 @@ func (s *Store) removeFromStateLocked(seq uint64, f *messageInfo) {
 		s.clearLostLocked(seq, seq)
 		s.lastRepairAttempt = 0
 	}
-	s.setHeaderCountLocked(f.seg, f.seg.withHeaders-min(f.seg.withHeaders, boolToUint(f.hasHeader)))
+	s.setHeaderCountLocked(f.seg, f.seg.numWithHeaders-min(f.seg.numWithHeaders, boolToUint(f.hasHeader)))
 	s.removeFromTotalsLocked(f.seg, seq, f.frameBytes, f.accountedBytes)
-	if f.id != subjects.None {
-		s.removeFromSubjectLocked(f.id, seq)
+	if f.subjectID != subjects.None {
+		s.removeFromSubjectLocked(f.subjectID, seq)
 	} else {
 		s.subjectsMiscounted = true
 	}
-	if seq == s.floor {
-		s.raiseFloorLocked(seq + 1)
+	if seq == s.firstLiveSeq {
+		s.advanceFirstLiveSeqLocked(seq + 1)
 	}
 }
 
 // removeFromTotalsLocked marks one message as removed, and subtracts it from the totals of its segment and of the stream.
 func (s *Store) removeFromTotalsLocked(g *segment, seq uint64, frame int64, account uint64) {
-	g.setDead(seq)
-	g.live--
-	s.setHeaderCountLocked(g, min(g.withHeaders, g.live))
+	g.markRemoved(seq)
+	g.numLive--
+	s.setHeaderCountLocked(g, min(g.numWithHeaders, g.numLive))
 	g.liveBytes = max(0, g.liveBytes-frame)
-	if account = min(account, g.msgBytes); g.live == 0 {
+	if account = min(account, g.accountedBytes); g.numLive == 0 {
 		// With the segment's last message, subtract all remaining bytes. This corrects any error from the estimated
 		// sizes of damaged messages.
-		account = g.msgBytes
+		account = g.accountedBytes
 	}
-	g.msgBytes -= account
+	g.accountedBytes -= account
 	s.totals.Messages--
 	s.totals.Bytes -= account
 }
@@ -174,22 +174,22 @@ func (s *Store) removeFromSubjectLocked(id subjects.ID, seq uint64) {
 	}
 }
 
-// raiseFloorLocked advances the stream's first sequence to the first live message at or after seq. Leading
+// advanceFirstLiveSeqLocked advances the stream's first sequence to the first live message at or after seq. Leading
 // segments that are no longer needed become obsolete, and the next checkpoint deletes them.
-func (s *Store) raiseFloorLocked(seq uint64) {
-	floor := s.next
+func (s *Store) advanceFirstLiveSeqLocked(seq uint64) {
+	floor := s.nextSeq
 	if s.totals.Messages > 0 {
 		if first, ok := s.firstLiveLocked(seq); ok {
 			floor = first
 		}
 	}
-	if s.floor = floor; s.opt.Replicated && s.lost.Count > 0 {
+	if s.firstLiveSeq = floor; s.opt.Replicated && s.lost.Count > 0 {
 		s.clearLostLocked(1, floor-1)
 	}
 	n := 0
-	for n < len(s.segs) && s.segs[n] != s.active && s.segs[n].live == 0 && s.segs[n].lastSeq < s.floor &&
-		s.segs[n].head.Last < s.consumerSnapshotSeg {
-		s.trash = append(s.trash, s.segs[n])
+	for n < len(s.segs) && s.segs[n] != s.active && s.segs[n].numLive == 0 && s.segs[n].lastSeq < s.firstLiveSeq &&
+		s.segs[n].header.Last < s.consumerSnapshotSeg {
+		s.obsoleteSegs = append(s.obsoleteSegs, s.segs[n])
 		n++
 	}
 	if n > 0 {
@@ -201,16 +201,16 @@ func (s *Store) raiseFloorLocked(seq uint64) {
 func (s *Store) firstLiveLocked(seq uint64) (uint64, bool) {
 	for i := s.findSegment(seq); i < len(s.segs); i++ {
 		g := s.segs[i]
-		if g.live == 0 {
+		if g.numLive == 0 {
 			continue
 		}
 		k, err := g.seek(seq)
-		for ; err == nil && k < g.count(); k++ {
+		for ; err == nil && k < g.numPositions(); k++ {
 			var e format.Position
 			if e, err = g.entry(k); err != nil {
 				break
 			}
-			if at := g.seqOf(e); !g.isDead(at) {
+			if at := g.seqOf(e); !g.isRemoved(at) {
 				return at, true
 			}
 		}
@@ -228,7 +228,7 @@ func (s *Store) firstLiveLocked(seq uint64) (uint64, bool) {
 // removeLocked removes one message and adds it to the batch's list of removals. The caller sets logged if another
 // frame of the batch already implies the removal, in which case it is not listed.
 func (s *Store) removeLocked(seq uint64, logged bool) (messageInfo, error) {
-	f, err := s.inspectLocked(seq)
+	f, err := s.readMessageInfoLocked(seq)
 	if s.opt.Replicated && errors.Is(err, store.ErrLost) {
 		var g *segment
 		if g, f.off, err = s.findLocked(seq); err == nil {
@@ -241,7 +241,7 @@ func (s *Store) removeLocked(seq uint64, logged bool) (messageInfo, error) {
 	s.removeFromStateLocked(seq, &f)
 	if !logged {
 		s.beginBatch()
-		s.batch.removed = append(s.batch.removed, seq)
+		s.batch.removedSeqs = append(s.batch.removedSeqs, seq)
 	}
 	return f, nil
 }
@@ -254,13 +254,13 @@ func (s *Store) dropFirstLocked() (subjects.ID, bool) {
 	}
 	if s.active != nil { // there is no active segment during recovery
 		s.beginBatch()
-		s.dismissLostLocked(1, s.floor)
+		s.dismissLostLocked(1, s.firstLiveSeq)
 	}
-	f, err := s.removeLocked(s.floor, true)
+	f, err := s.removeLocked(s.firstLiveSeq, true)
 	if err != nil {
 		return subjects.None, errors.Is(err, store.ErrLost)
 	}
-	return f.id, true
+	return f.subjectID, true
 }
 
 // enforceLimitsLocked removes the oldest messages until the stream is within its limits. It returns the number of removed
@@ -314,7 +314,7 @@ func (s *Store) Remove(seq uint64, secure bool) (bool, error) {
 		s.dismissLostLocked(seq, seq)
 		return true, nil
 	}
-	if seq == s.floor && s.limits.MaxAge > 0 {
+	if seq == s.firstLiveSeq && s.limits.MaxAge > 0 {
 		// Lost messages before this one are at least as old, so treat them as expired too.
 		s.dismissLostLocked(1, seq)
 	}
@@ -328,10 +328,10 @@ func (s *Store) Remove(seq uint64, secure bool) (bool, error) {
 	if secure {
 		s.beginBatch()
 		v := format.Void{Seq: seq, Account: f.accountedBytes}
-		if f.id != subjects.None {
-			v.Hash = s.subjects.Entry(f.id).Hash
+		if f.subjectID != subjects.None {
+			v.Hash = s.subjects.Entry(f.subjectID).Hash
 		}
-		s.batch.erase = append(s.batch.erase, erasure{seg: f.seg, off: f.off, void: v})
+		s.batch.erasures = append(s.batch.erasures, erasure{seg: f.seg, off: f.off, void: v})
 	}
 	return true, nil
 }

@@ -50,7 +50,7 @@ func (s *Store) LoadCommitted(seq uint64, into *store.Record) error {
 	defer s.wmu.Unlock()
 	s.mu.RLock()
 	g, off, err := s.findLocked(seq)
-	uncommitted := err == nil && g == s.active && off >= s.written
+	uncommitted := err == nil && g == s.active && off >= s.writtenEnd
 	s.mu.RUnlock()
 	if uncommitted || errors.Is(err, store.ErrDeleted) && (len(s.uncommitted) > 0 || s.batch.dirty || s.checkWritable() != nil) {
 		return store.ErrNotFound
@@ -61,9 +61,9 @@ func (s *Store) LoadCommitted(seq uint64, into *store.Record) error {
 // repairRetryCalls is the number of Maintain calls after which a failed repair is retried.
 const repairRetryCalls = 60
 
-// chooseDamagedLocked returns a damaged segment whose repair has not been attempted recently, or nil if there is
+// chooseSegmentToRepairLocked returns a damaged segment whose repair has not been attempted recently, or nil if there is
 // none.
-func (s *Store) chooseDamagedLocked() *segment {
+func (s *Store) chooseSegmentToRepairLocked() *segment {
 	for _, g := range s.segs {
 		if s.fetch != nil && g.damaged && g.id > s.lastRepairAttempt {
 			return g
@@ -74,10 +74,10 @@ func (s *Store) chooseDamagedLocked() *segment {
 
 // repairState tracks the messages of a damaged segment while a compaction repairs it.
 type repairState struct {
-	remaining  []uint64 // sequences of the live messages that are still to be written
-	unrepaired []uint64 // sequences of the messages that no replica could supply
-	fetched    int
-	sizes      []uint64 // accounted size of each message in the new segment
+	remainingSeqs  []uint64 // sequences of the live messages that are still to be written
+	unrepairedSeqs []uint64 // sequences of the messages that no replica could supply
+	numFetched     int
+	sizes          []uint64 // accounted size of each message in the new segment
 }
 
 // beginRepair turns the compaction into a repair, which fetches the segment's unreadable messages from other
@@ -97,15 +97,15 @@ func (c *compaction) beginRepair(e *compactionInput) error {
 
 // listLiveMessagesLocked lists the sequences of the segment's live messages, all of which the repaired segment must contain.
 func (c *compaction) listLiveMessagesLocked(e *compactionInput) error {
-	dead := segment{base: e.seg.base, dead: e.dead}
-	c.remaining = nil
-	for i := range e.seg.count() {
+	dead := segment{base: e.seg.base, removedBits: e.removedBits}
+	c.remainingSeqs = nil
+	for i := range e.seg.numPositions() {
 		p, err := e.seg.entry(i)
 		if err != nil {
 			return err
 		}
-		if seq := e.seg.seqOf(p); seq >= e.floor && !dead.isDead(seq) {
-			c.remaining = append(c.remaining, seq)
+		if seq := e.seg.seqOf(p); seq >= e.firstLiveSeq && !dead.isRemoved(seq) {
+			c.remainingSeqs = append(c.remainingSeqs, seq)
 		}
 	}
 	return nil
@@ -115,20 +115,20 @@ func (c *compaction) listLiveMessagesLocked(e *compactionInput) error {
 // the damaged segment, and writes them to the new segment. A message that no replica supplies is recorded as lost.
 func (c *compaction) fetchMissing(g *segment, below uint64) {
 	s := c.s
-	for len(c.remaining) > 0 && c.remaining[0] < below {
-		seq := c.remaining[0]
+	for len(c.remainingSeqs) > 0 && c.remainingSeqs[0] < below {
+		seq := c.remainingSeqs[0]
 		if s.fetch(seq, &c.rec) == nil {
-			c.fetched++
+			c.numFetched++
 			c.writeMessage(nil)
 			continue
 		}
 		s.mu.Lock()
-		if !g.isDead(seq) && seq >= s.floor {
+		if !g.isRemoved(seq) && seq >= s.firstLiveSeq {
 			s.lost.Add(seq, seq)
 			s.batch.lost.Add(seq, seq)
 		}
 		s.mu.Unlock()
-		c.unrepaired = append(c.unrepaired, seq)
+		c.unrepairedSeqs = append(c.unrepairedSeqs, seq)
 		c.recordMessage(seq, c.subjectOf(g, seq), int64(format.DataStart+len(c.buf)), 0)
 		c.buf = append(c.buf, make([]byte, format.MinMessageSize)...) // zeros as a placeholder, so that the message keeps a position
 	}
@@ -137,10 +137,10 @@ func (c *compaction) fetchMissing(g *segment, below uint64) {
 // acceptRepair reports whether the new segment should replace the old segment g. It should not if messages are missing
 // and none could be fetched. After a partial repair, acceptRepair first saves a copy of the old file.
 func (c *compaction) acceptRepair(g *segment) (bool, error) {
-	if len(c.unrepaired) == 0 {
+	if len(c.unrepairedSeqs) == 0 {
 		return true, nil
 	}
-	if c.fetched == 0 {
+	if c.numFetched == 0 {
 		return false, nil
 	}
 	err := c.s.keepSegmentCopy(g)
@@ -164,16 +164,16 @@ func (c *compaction) finishRepairLocked() {
 	}
 	for i, p := range c.positions {
 		seq := g.seqOf(p)
-		if _, gap := slices.BinarySearch(c.unrepaired, seq); gap {
+		if _, gap := slices.BinarySearch(c.unrepairedSeqs, seq); gap {
 			g.damaged = true
-		} else if !g.isDead(seq) {
+		} else if !g.isRemoved(seq) {
 			s.clearLostLocked(seq, seq)
 			sum += c.sizes[i]
 		}
 	}
 	if !g.damaged {
-		s.totals.Bytes += sum - g.msgBytes
-		g.msgBytes = sum
+		s.totals.Bytes += sum - g.accountedBytes
+		g.accountedBytes = sum
 	}
 }
 
@@ -182,9 +182,9 @@ func (c *compaction) finishRepairLocked() {
 func (r *recoverer) createPlaceholder(g *segment) {
 	s := r.s
 	r.reportDamage(Damage{File: format.SegmentName(g.id), Bytes: g.end, What: "segment is missing"})
-	g.file, g.damaged, g.head.Stream = &cachedFile{Name: format.SegmentName(g.id)}, true, s.streamID
+	g.file, g.damaged, g.header.Stream = &cachedFile{Name: format.SegmentName(g.id)}, true, s.streamID
 	if n := len(s.segs); n > 0 {
-		g.head.Previous, g.head.PreviousEnd = s.segs[n-1].head.Last, s.segs[n-1].end
+		g.header.Previous, g.header.PreviousEnd = s.segs[n-1].header.Last, s.segs[n-1].end
 	}
 	_ = metafile.CreateFile(s.opt.FS, s.path(g.file.Name), nil, false) // the file exists already if only its header is damaged
 }

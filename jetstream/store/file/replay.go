@@ -14,7 +14,7 @@ import (
 func (r *recoverer) applyFrames(g *segment, sc *format.ScanResult, name string) {
 	const from = int64(format.DataStart)
 	s := r.s
-	r.replayed = r.replayed || len(sc.Frames) > 0
+	r.replayedAny = r.replayedAny || len(sc.Frames) > 0
 	g.damaged = g.damaged || len(sc.Damage) > 0
 	damage, erasedTo := sc.Damage, 0
 	for i, f := range sc.Frames {
@@ -33,7 +33,7 @@ func (r *recoverer) applyFrames(g *segment, sc *format.ScanResult, name string) 
 	for _, d := range damage {
 		r.recordDamagedRegion(g, d, name)
 	}
-	s.sinceCheckpoint += g.end - from
+	s.loggedSinceCheckpoint += g.end - from
 	s.loggedSinceSnapshot += g.end - from
 }
 
@@ -44,7 +44,7 @@ func (r *recoverer) replayErasuresFirst(frames []format.ScannedFrame) (n int) {
 	for ; n < len(frames) && frames[n].Kind != format.KindCommit; n++ {
 		if f := frames[n]; f.Kind == format.KindErase {
 			v, ok := format.ParseVoid(format.Frame(r.buf[f.Off-format.DataStart : f.End()-format.DataStart]).Body())
-			if ok && v.Seq < r.s.next && !r.maybeLost.Has(v.Seq) {
+			if ok && v.Seq < r.s.nextSeq && !r.maybeLost.Has(v.Seq) {
 				r.replayErase(&v) // has no effect when the frame is replayed again in log order
 			}
 		}
@@ -75,8 +75,8 @@ func (r *recoverer) recordDamagedRegion(g *segment, d format.Span, name string) 
 			seq := g.seqOf(p)
 			r.addLostRange(seq, seq)
 			known = true
-			if seq >= s.next {
-				s.next = seq + 1 // so that this sequence is not recorded as lost a second time
+			if seq >= s.nextSeq {
+				s.nextSeq = seq + 1 // so that this sequence is not recorded as lost a second time
 			}
 		}
 	}
@@ -116,8 +116,8 @@ func (r *recoverer) addLostRange(first, last uint64) {
 // as lost.
 func (r *recoverer) resolvePendingDamage(seq uint64) {
 	s := r.s
-	if r.pendingDamage != nil && seq > s.next {
-		r.addLostRange(s.next, seq-1)
+	if r.pendingDamage != nil && seq > s.nextSeq {
+		r.addLostRange(s.nextSeq, seq-1)
 		s.setNextSeqLocked(seq)
 	}
 	r.pendingDamage = nil
@@ -162,10 +162,10 @@ func (r *recoverer) applyFrame(g *segment, frame format.Frame, off int64) bool {
 		// The skip frame does not record where the skip began. So if a damaged region precedes it, the lost sequences
 		// cannot be told from the skipped ones, unless the region was exactly one message.
 		if r.pendingDamage != nil && r.damageIsOneMessage {
-			r.resolvePendingDamage(s.next + 1)
+			r.resolvePendingDamage(s.nextSeq + 1)
 		}
 		r.pendingDamage = nil
-		if next > s.next {
+		if next > s.nextSeq {
 			s.setNextSeqLocked(next)
 		}
 		return true
@@ -195,7 +195,7 @@ func (r *recoverer) applyMessage(g *segment, frame format.Frame, off int64) bool
 	m := &s.scratchRecord
 	b := m.Bytes(len(frame))
 	copy(b, frame)
-	if g.codec.DecodeMessage(b, off, m) != nil || m.Seq < s.next || m.Seq-g.base > 1<<31 {
+	if g.codec.DecodeMessage(b, off, m) != nil || m.Seq < s.nextSeq || m.Seq-g.base > 1<<31 {
 		return false
 	}
 	r.resolvePendingDamage(m.Seq)
@@ -208,14 +208,14 @@ func (r *recoverer) applyMessage(g *segment, frame format.Frame, off int64) bool
 // segment's positions, and so its index, are the same whenever they are computed.
 func (r *recoverer) applyVoid(g *segment, v *format.Void, off int64) bool {
 	s := r.s
-	if v.Seq < s.next || v.Seq-g.base > 1<<31 {
+	if v.Seq < s.nextSeq || v.Seq-g.base > 1<<31 {
 		return false
 	}
 	r.resolvePendingDamage(v.Seq)
 	g.positions = append(g.positions, format.MakePosition(uint32(v.Seq-g.base), off))
 	g.subjectIDs = append(g.subjectIDs, subjects.None)
 	g.lastSeq = v.Seq
-	g.setDead(v.Seq)
+	g.markRemoved(v.Seq)
 	s.setNextSeqLocked(v.Seq + 1)
 	return true
 }
@@ -223,7 +223,7 @@ func (r *recoverer) applyVoid(g *segment, v *format.Void, off int64) bool {
 func (r *recoverer) replayRemove(first, last uint64) bool {
 	s := r.s
 	r.maybeLost.Remove(first, last)
-	for seq := first; seq <= last && seq < s.next; seq++ {
+	for seq := first; seq <= last && seq < s.nextSeq; seq++ {
 		_, _ = s.removeLocked(seq, true) // fails only if the message is already removed or lost
 	}
 	s.forgetLostLocked(first, last)
@@ -236,25 +236,25 @@ func (r *recoverer) replayErase(v *format.Void) {
 	s := r.s
 	if r.maybeLost.Has(v.Seq) {
 		r.maybeLost.Remove(v.Seq, v.Seq)
-		r.markDead(store.SeqRange{First: v.Seq, Last: v.Seq}) // a power loss may bring back the half-overwritten message
+		r.markLostAsRemoved(store.SeqRange{First: v.Seq, Last: v.Seq}) // a power loss may bring back the half-overwritten message
 		return
 	}
 	i := s.findSegment(v.Seq)
-	if i == len(s.segs) || v.Seq < s.floor {
+	if i == len(s.segs) || v.Seq < s.firstLiveSeq {
 		return
 	}
 	g := s.segs[i]
-	if v.Seq < g.base || g.isDead(v.Seq) || g.live == 0 || s.lost.Has(v.Seq) && !s.opt.Replicated {
+	if v.Seq < g.base || g.isRemoved(v.Seq) || g.numLive == 0 || s.lost.Has(v.Seq) && !s.opt.Replicated {
 		return
 	}
 	off, err := g.locate(v.Seq)
 	if err == nil && off == 0 && g.id > s.checkpoint.segment {
 		return // a compaction dropped the message, so the replay has not counted it
 	}
-	if err == nil && off > 0 && !r.trusted { // the process may have ended before it overwrote the message
-		s.batch.erase = append(s.batch.erase, erasure{seg: g, off: off, void: *v})
+	if err == nil && off > 0 && !r.tornTailUnacked { // the process may have ended before it overwrote the message
+		s.batch.erasures = append(s.batch.erasures, erasure{seg: g, off: off, void: *v})
 	}
-	s.removeFromStateLocked(v.Seq, &messageInfo{seg: g, accountedBytes: v.Account, id: s.subjectByHash(v.Hash)})
+	s.removeFromStateLocked(v.Seq, &messageInfo{seg: g, accountedBytes: v.Account, subjectID: s.subjectByHash(v.Hash)})
 }
 
 func (r *recoverer) replayPurge(below uint64, filter string, literal bool) {
@@ -273,7 +273,7 @@ func (r *recoverer) replayPurge(below uint64, filter string, literal bool) {
 // replayLost replays a KindLost frame: it marks as lost the sequences that were found unreadable before the restart.
 func (r *recoverer) replayLost(first, last uint64) {
 	s := r.s
-	for seq := first; seq <= last && seq < s.next; seq++ {
+	for seq := first; seq <= last && seq < s.nextSeq; seq++ {
 		if g, off, err := s.findLocked(seq); err == nil {
 			s.markLostLocked(g, seq, off)
 		}
@@ -285,11 +285,11 @@ func (r *recoverer) replayLost(first, last uint64) {
 func (r *recoverer) replayCommit(c *format.Commit) {
 	s := r.s
 	r.resolvePendingDamage(c.Next)
-	if c.Next > s.next {
+	if c.Next > s.nextSeq {
 		s.setNextSeqLocked(c.Next)
 	}
-	if c.Floor > s.floor {
-		s.dropBelowLocked(min(c.Floor, s.next))
+	if c.Floor > s.firstLiveSeq {
+		s.dropBelowLocked(min(c.Floor, s.nextSeq))
 	}
 	if c.Floor > 1 {
 		r.maybeLost.Remove(1, c.Floor-1)
@@ -300,7 +300,7 @@ func (r *recoverer) replayCommit(c *format.Commit) {
 		s.lastTime = c.Time
 	}
 	s.everUsed = true
-	s.batch.removed = s.batch.removed[:0]
+	s.batch.removedSeqs = s.batch.removedSeqs[:0]
 }
 
 // reindex rebuilds a segment's index after the index was found to be damaged.

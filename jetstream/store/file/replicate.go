@@ -18,10 +18,10 @@ import (
 
 // uncommittedBatch is a batch that has been proposed, and that Raft has not committed yet.
 type uncommittedBatch struct {
-	before  uint64 // the applied index before this batch
-	applied uint64
-	start   int64     // offset of the batch in the active segment
-	erase   []erasure // messages to overwrite once the batch is committed
+	appliedBefore uint64 // the applied index before this batch
+	applied       uint64
+	start         int64     // offset of the batch in the active segment
+	erasures      []erasure // messages to overwrite once the batch is committed
 }
 
 // Changes ends the batch as Commit does, but writes nothing: it returns the encoded changes, or nil if
@@ -51,8 +51,8 @@ func (s *Store) Changes(applied uint64) ([]byte, error) {
 	before := s.applied
 	s.finishBatchLocked(applied)
 	s.eraseStagedLocked()
-	s.uncommitted = append(s.uncommitted, uncommittedBatch{before, applied, s.batch.start, s.batch.erase})
-	s.batch.erase = nil
+	s.uncommitted = append(s.uncommitted, uncommittedBatch{before, applied, s.batch.start, s.batch.erasures})
+	s.batch.erasures = nil
 	return s.encodeChangesLocked(s.batch.start)
 }
 
@@ -74,7 +74,7 @@ func (s *Store) Begin() error {
 // replicas. It leaves out the commit frame.
 func (s *Store) encodeChangesLocked(from int64) ([]byte, error) {
 	log := s.tail.buf[from-s.tail.off:]
-	b := format.AppendChangesHead(make([]byte, 0, len(log)+64), s.streamID, &format.Commit{Next: s.next, Floor: s.floor, Time: s.lastTime})
+	b := format.AppendChangesHead(make([]byte, 0, len(log)+64), s.streamID, &format.Commit{Next: s.nextSeq, Floor: s.firstLiveSeq, Time: s.lastTime})
 	for off := from; len(log) > 0; {
 		n := format.FrameLen(log)
 		frame := format.Frame(log[:n])
@@ -121,7 +121,7 @@ func (s *Store) WriteCommitted(applied uint64) error {
 	n := 0
 	var erase []erasure
 	for n < len(s.uncommitted) && s.uncommitted[n].applied <= applied {
-		erase = append(erase, s.uncommitted[n].erase...)
+		erase = append(erase, s.uncommitted[n].erasures...)
 		n++
 	}
 	if n == 0 {
@@ -129,12 +129,12 @@ func (s *Store) WriteCommitted(applied uint64) error {
 	}
 	from := s.uncommitted[0].start
 	s.uncommitted = slices.Delete(s.uncommitted, 0, n)
-	staged := s.batch.erase
-	s.batch.erase = erase
+	staged := s.batch.erasures
+	s.batch.erasures = erase
 	if err := s.writeBatch(from, s.opt.Sync); err != nil {
 		return err
 	}
-	s.batch.erase = append(s.batch.erase, staged...)
+	s.batch.erasures = append(s.batch.erasures, staged...)
 	return nil
 }
 
@@ -160,7 +160,7 @@ func (s *Store) Rollback() error {
 func (s *Store) rollback() error {
 	committed := s.applied
 	if len(s.uncommitted) > 0 {
-		committed = s.uncommitted[0].before
+		committed = s.uncommitted[0].appliedBefore
 	}
 	if s.checkWritable() == nil {
 		if err := s.sync(); err != nil && !errors.Is(err, store.ErrFull) {
@@ -191,13 +191,13 @@ func (s *Store) Apply(applied uint64, changes []byte, seen func(m *store.Record)
 	}
 	v := store.Varints{Rest: changes}
 	stream, c, ok := format.ReadChangesHead(&v)
-	if c.Applied = applied; !ok || stream != s.streamID || c.Next < s.next || c.Next > math.MaxInt64 || c.Floor > c.Next {
+	if c.Applied = applied; !ok || stream != s.streamID || c.Next < s.nextSeq || c.Next > math.MaxInt64 || c.Floor > c.Next {
 		return format.ErrChanges
 	}
 	if err := s.prepareForChanges(c.Next, int64(len(changes))); err != nil {
 		return errors.Join(err, s.rollback()) // starting a new segment may have staged frames
 	}
-	r := &applier{recoverer: recoverer{s: s, report: &Recovery{}, trusted: true}, next: c.Next, seen: seen}
+	r := &applier{recoverer: recoverer{s: s, report: &Recovery{}, tornTailUnacked: true}, nextSeq: c.Next, onMessage: seen}
 	s.withLock(func() {
 		s.beginBatch()
 		s.recovering = true
@@ -224,20 +224,20 @@ func (s *Store) prepareForChanges(next uint64, size int64) error {
 			return err
 		}
 	}
-	return s.prepareToStage(size + batchSlack)
+	return s.prepareToStage(size + batchReserveBytes)
 }
 
 // applier applies the changes from a leader, using the code with which recovery replays the log.
 type applier struct {
 	recoverer
-	next uint64 // the next sequence after the changes
-	seen func(m *store.Record)
+	nextSeq   uint64 // the next sequence after the changes
+	onMessage func(m *store.Record)
 }
 
 func (r *applier) applyChanges(v *store.Varints) bool {
 	for len(v.Rest) > 0 {
 		k, flags, b, ok := format.ReadChange(v)
-		if !ok || !r.applyChange(k, flags, b) || r.s.next > r.next {
+		if !ok || !r.applyChange(k, flags, b) || r.s.nextSeq > r.nextSeq {
 			return false
 		}
 	}
@@ -263,7 +263,7 @@ func (r *applier) applyChange(k format.Kind, flags byte, b []byte) bool {
 	frame, off := s.stageLeaderFrameLocked(k, flags, b)
 	ok := frame != nil && r.applyFrame(s.active, frame, off)
 	if ok && k == format.KindMessage {
-		r.seen(&s.scratchRecord)
+		r.onMessage(&s.scratchRecord)
 	}
 	return ok
 }
@@ -272,7 +272,7 @@ func (r *applier) applyChange(k format.Kind, flags byte, b []byte) bool {
 // the replica has installed a snapshot of a later state. It stages no frame, because the caller stages the leader's
 // frame for the range.
 func (s *Store) removeRangeLocked(first, last uint64) bool {
-	for seq := first; seq <= last && seq < s.next; seq++ {
+	for seq := first; seq <= last && seq < s.nextSeq; seq++ {
 		if _, err := s.removeLocked(seq, true); err != nil && last-seq > 64 {
 			live, ok := s.firstLiveLocked(seq + 1)
 			if !ok {
@@ -281,7 +281,7 @@ func (s *Store) removeRangeLocked(first, last uint64) bool {
 			seq = live - 1
 		}
 	}
-	s.forgetLostLocked(first, min(last, s.next-1))
+	s.forgetLostLocked(first, min(last, s.nextSeq-1))
 	return true
 }
 
@@ -293,9 +293,9 @@ func (r *applier) applyErase(b []byte) bool {
 		return false
 	}
 	v, _ := format.ParseVoid(b)
-	if f, err := s.inspectLocked(v.Seq); err == nil {
+	if f, err := s.readMessageInfoLocked(v.Seq); err == nil {
 		s.removeFromStateLocked(v.Seq, &f)
-		s.batch.erase = append(s.batch.erase, erasure{seg: f.seg, off: f.off, void: v})
+		s.batch.erasures = append(s.batch.erasures, erasure{seg: f.seg, off: f.off, void: v})
 	} else if errors.Is(err, store.ErrLost) {
 		_, _ = s.removeLocked(v.Seq, true) // the damaged bytes are dropped when the segment is repaired
 	}

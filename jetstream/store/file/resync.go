@@ -26,7 +26,7 @@ type unsyncedPart struct {
 // syncActive syncs the active segment. REQUIRES: wmu.
 func (s *Store) syncActive() error {
 	if s.syncFailed {
-		return s.writeAgain(&unsyncedPart{s.active.file.Name, s.active.codec, s.synced, s.written})
+		return s.rewriteUnsyncedPart(&unsyncedPart{s.active.file.Name, s.active.codec, s.syncedEnd, s.writtenEnd})
 	}
 	f, err := s.files.Acquire(s.active.file)
 	if err != nil {
@@ -39,7 +39,7 @@ func (s *Store) syncActive() error {
 // syncEarlierSegments rewrites and syncs the unsynced parts of segments that are no longer active. REQUIRES: wmu.
 func (s *Store) syncEarlierSegments() error {
 	for len(s.unsyncedParts) > 0 {
-		if err := s.writeAgain(&s.unsyncedParts[0]); err != nil && !errors.Is(err, vfs.ErrNotExist) {
+		if err := s.rewriteUnsyncedPart(&s.unsyncedParts[0]); err != nil && !errors.Is(err, vfs.ErrNotExist) {
 			return err
 		}
 		s.unsyncedParts = s.unsyncedParts[1:]
@@ -47,11 +47,11 @@ func (s *Store) syncEarlierSegments() error {
 	return nil
 }
 
-// noteUnsynced records the unsynced part of the active segment, before another one becomes active. REQUIRES:
+// recordUnsyncedPart records the unsynced part of the active segment, before another one becomes active. REQUIRES:
 // wmu.
-func (s *Store) noteUnsynced() {
-	if s.active != nil && s.synced < s.written {
-		s.unsyncedParts = append(s.unsyncedParts, unsyncedPart{s.active.file.Name, s.active.codec, s.synced, s.written})
+func (s *Store) recordUnsyncedPart() {
+	if s.active != nil && s.syncedEnd < s.writtenEnd {
+		s.unsyncedParts = append(s.unsyncedParts, unsyncedPart{s.active.file.Name, s.active.codec, s.syncedEnd, s.writtenEnd})
 	}
 	s.syncFailed = false
 }
@@ -62,13 +62,13 @@ func (s *Store) dropPendingWrites(run []compactionInput) {
 	s.unsyncedParts = slices.DeleteFunc(s.unsyncedParts, func(u unsyncedPart) bool {
 		return slices.ContainsFunc(run, func(c compactionInput) bool { return u.name == format.SegmentName(c.seg.id) })
 	})
-	s.batch.erase = slices.DeleteFunc(s.batch.erase, func(e erasure) bool {
+	s.batch.erasures = slices.DeleteFunc(s.batch.erasures, func(e erasure) bool {
 		return slices.ContainsFunc(run, func(c compactionInput) bool { return e.seg == c.seg })
 	})
 }
 
-// writeAgain reads an unsynced part of a segment, verifies it, writes it back to the same offset and syncs the file.
-func (s *Store) writeAgain(u *unsyncedPart) error {
+// rewriteUnsyncedPart reads an unsynced part of a segment, verifies it, writes it back to the same offset and syncs the file.
+func (s *Store) rewriteUnsyncedPart(u *unsyncedPart) error {
 	f, err := s.opt.FS.Open(s.path(u.name))
 	if err != nil {
 		return err
@@ -94,20 +94,20 @@ func (s *Store) writeAgain(u *unsyncedPart) error {
 func (s *Store) undoWrite(cause error, from int64) error {
 	f, err := s.files.Acquire(s.active.file)
 	if err == nil {
-		_, err = f.WriteAt(make([]byte, s.written-from), from)
+		_, err = f.WriteAt(make([]byte, s.writtenEnd-from), from)
 		s.files.Release(s.active.file)
 	}
 	if err != nil {
 		return s.fail(errors.Join(cause, err))
 	}
-	s.written = from
+	s.writtenEnd = from
 	return s.undoUnwritten(cause)
 }
 
 // shortageError returns ErrFull if the state in memory is out of date, because a resource shortage has made a read
 // from disk fail.
 func (s *Store) shortageError() error {
-	if b := s.broken.Load(); b != nil && vfs.IsShortage(*b) {
+	if b := s.brokenErr.Load(); b != nil && vfs.IsShortage(*b) {
 		return fmt.Errorf("%w: %w", store.ErrFull, *b)
 	}
 	return nil

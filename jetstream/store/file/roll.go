@@ -27,15 +27,15 @@ func (s *Store) EndSegment() error {
 // in the segment is acknowledged. [J-63] REQUIRES: wmu, no active segment.
 func (s *Store) startSegment() error {
 	h := format.Header{
-		Cipher: s.opt.Cipher, Level: uint8(s.opt.Sync), Stream: s.streamID, ID: 1, Base: s.next,
+		Cipher: s.opt.Cipher, Level: uint8(s.opt.Sync), Stream: s.streamID, ID: 1, Base: s.nextSeq,
 		Created: time.Now().UnixNano(), Boot: s.opt.FS.Boot(), SegmentBytes: s.opt.SegmentBytes,
 	}
 	if n := len(s.segs); n > 0 {
 		last := s.segs[n-1]
-		h.ID, h.Previous, h.PreviousEnd = last.head.Last+1, last.head.Last, last.end
+		h.ID, h.Previous, h.PreviousEnd = last.header.Last+1, last.header.Last, last.end
 	}
-	for _, g := range s.trash {
-		h.ID = max(h.ID, g.head.Last+1)
+	for _, g := range s.obsoleteSegs {
+		h.ID = max(h.ID, g.header.Last+1)
 	}
 	h.ID = max(h.ID, s.maxUnusableID+1)
 	h.Last = h.ID
@@ -48,7 +48,7 @@ func (s *Store) startSegment() error {
 	s.active = g
 	s.tail.buf, s.tail.off = s.tail.buf[:0], g.end
 	s.mu.Unlock()
-	s.written, s.synced, s.allocated = g.end, g.end, g.end
+	s.writtenEnd, s.syncedEnd, s.allocatedEnd = g.end, g.end, g.end
 	return s.snapshotConsumers()
 }
 
@@ -59,7 +59,7 @@ func (s *Store) createSegment(h *format.Header, name string) (*segment, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := &segment{head: *h, id: h.ID, base: h.Base, lastSeq: h.Base - 1, file: &cachedFile{Name: name}, codec: codec, end: format.DataStart}
+	g := &segment{header: *h, id: h.ID, base: h.Base, lastSeq: h.Base - 1, file: &cachedFile{Name: name}, codec: codec, end: format.DataStart}
 	tmp := s.path(name + format.TempSuffix)
 	if err := metafile.RemoveOwnFile(s.opt.FS, tmp); err != nil {
 		return nil, err
@@ -101,7 +101,7 @@ func (s *Store) sealActive() error {
 	defer s.mu.Unlock()
 	s.active = nil
 	s.tail.buf = s.tail.buf[:0]
-	if s.allocated > g.end {
+	if s.allocatedEnd > g.end {
 		// Release the preallocated space. Errors are ignored, because the end of the log can be found regardless of
 		// the file's size. Some padding is kept, because recovery treats a file without padding as truncated.
 		if f, err := s.files.Acquire(g.file); err == nil {

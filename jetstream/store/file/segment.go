@@ -15,28 +15,28 @@ import (
 // All fields except the first group are guarded by Store.mu.
 type segment struct {
 	// Immutable after construction.
-	head  format.Header
-	id    uint64
-	base  uint64
-	file  *cachedFile
-	codec format.Codec
+	header format.Header
+	id     uint64
+	base   uint64
+	file   *cachedFile
+	codec  format.Codec
 
 	// end is the offset at which the log ends in this segment, including staged frames.
 	end int64
 	// lastSeq is the highest sequence in the segment, or base-1 if it has no messages.
 	lastSeq uint64
-	// live is the number of messages that have not been removed. liveBytes is the size of their frames, and msgBytes
+	// numLive is the number of messages that have not been removed. liveBytes is the size of their frames, and accountedBytes
 	// is their size as counted in the stream's state.
-	live      uint64
-	liveBytes int64
-	msgBytes  uint64
-	// withHeaders counts the live messages that have headers (accounting.go).
-	withHeaders uint64
+	numLive        uint64
+	liveBytes      int64
+	accountedBytes uint64
+	// numWithHeaders counts the live messages that have headers (accounting.go).
+	numWithHeaders uint64
 	// firstTime and lastTime are the timestamps of the segment's first and last message.
 	firstTime int64
 	lastTime  int64
-	// dead is a bitmap of the removed sequences, in which bit 0 stands for base. It is nil if none was removed.
-	dead []uint64
+	// removedBits is a bitmap of the removed sequences, in which bit 0 stands for base. It is nil if none was removed.
+	removedBits []uint64
 	// positions has the position of each message, in sequence order, and subjectIDs has the subject of each. Both are used
 	// only while the segment has no index.
 	positions  []format.Position
@@ -47,58 +47,58 @@ type segment struct {
 	damaged bool
 	// needsRepair is set if the stream is replicated and one of the segment's messages could not be read on this replica.
 	needsRepair bool
-	// overhead is the number of bytes other than live messages that the last compaction had to keep in the segment.
-	overhead int64
-	// erased counts the messages that were overwritten in place. A compaction compares it to detect an erasure that
+	// overheadBytes is the number of bytes other than live messages that the last compaction had to keep in the segment.
+	overheadBytes int64
+	// numErased counts the messages that were overwritten in place. A compaction compares it to detect an erasure that
 	// happened while it was copying.
-	erased int
+	numErased int
 }
 
-// level returns the sync level with which the segment was created.
-func (g *segment) level() SyncLevel { return SyncLevel(g.head.Level) }
+// syncLevel returns the sync level with which the segment was created.
+func (g *segment) syncLevel() SyncLevel { return SyncLevel(g.header.Level) }
 
 // addTotals adds the counts of a later segment that is merged into this one.
 func (g *segment) addTotals(o *segment) {
-	g.live += o.live
+	g.numLive += o.numLive
 	g.liveBytes += o.liveBytes
-	g.msgBytes += o.msgBytes
-	g.withHeaders += o.withHeaders
+	g.accountedBytes += o.accountedBytes
+	g.numWithHeaders += o.numWithHeaders
 	g.firstTime = cmp.Or(g.firstTime, o.firstTime)
 	g.lastTime = cmp.Or(o.lastTime, g.lastTime)
 }
 
-// isDead reports whether a sequence of this segment was removed.
-func (g *segment) isDead(seq uint64) bool {
+// isRemoved reports whether a sequence of this segment was removed.
+func (g *segment) isRemoved(seq uint64) bool {
 	d := seq - g.base
-	return d>>6 < uint64(len(g.dead)) && g.dead[d>>6]&(1<<(d&63)) != 0
+	return d>>6 < uint64(len(g.removedBits)) && g.removedBits[d>>6]&(1<<(d&63)) != 0
 }
 
-func (g *segment) setDead(seq uint64) {
+func (g *segment) markRemoved(seq uint64) {
 	d := seq - g.base
-	if need := int(d>>6) + 1; need > len(g.dead) {
+	if need := int(d>>6) + 1; need > len(g.removedBits) {
 		grown := make([]uint64, max(need, int((g.lastSeq-g.base)>>6)+1))
-		copy(grown, g.dead)
-		g.dead = grown
+		copy(grown, g.removedBits)
+		g.removedBits = grown
 	}
-	g.dead[d>>6] |= 1 << (d & 63)
+	g.removedBits[d>>6] |= 1 << (d & 63)
 }
 
-// setAllDead marks every sequence up to lastSeq as removed. It leaves the higher bits clear, because the segment may
+// markAllRemoved marks every sequence up to lastSeq as removed. It leaves the higher bits clear, because the segment may
 // be active and receive more messages.
-func (g *segment) setAllDead() {
+func (g *segment) markAllRemoved() {
 	if g.lastSeq < g.base {
 		return
 	}
-	g.setDead(g.lastSeq)
+	g.markRemoved(g.lastSeq)
 	d := g.lastSeq - g.base
 	for i := range d >> 6 {
-		g.dead[i] = ^uint64(0)
+		g.removedBits[i] = ^uint64(0)
 	}
-	g.dead[d>>6] |= ^uint64(0) >> (63 - d&63)
+	g.removedBits[d>>6] |= ^uint64(0) >> (63 - d&63)
 }
 
-// count returns the number of positions, removed messages included.
-func (g *segment) count() int {
+// numPositions returns the number of positions, removed messages included.
+func (g *segment) numPositions() int {
 	if g.idx != nil {
 		return g.idx.Entries
 	}
@@ -119,7 +119,7 @@ func (g *segment) entry(i int) (format.Position, error) {
 // seek returns the index of the first position whose sequence is at least seq, or the number of positions if there is
 // none. It first tries the index that seq would have in a segment without gaps, and falls back to binary search.
 func (g *segment) seek(seq uint64) (int, error) {
-	n := g.count()
+	n := g.numPositions()
 	if n == 0 || seq <= g.base {
 		return 0, nil
 	}
@@ -156,11 +156,11 @@ func (g *segment) seek(seq uint64) (int, error) {
 
 // locate returns the offset of a live message, or 0 if the segment has no live message with this sequence.
 func (g *segment) locate(seq uint64) (off int64, err error) {
-	if seq < g.base || seq > g.lastSeq || g.isDead(seq) {
+	if seq < g.base || seq > g.lastSeq || g.isRemoved(seq) {
 		return 0, nil
 	}
 	i, err := g.seek(seq)
-	if err != nil || i >= g.count() {
+	if err != nil || i >= g.numPositions() {
 		return 0, err
 	}
 	e, err := g.entry(i)

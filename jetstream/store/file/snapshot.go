@@ -37,12 +37,12 @@ type Snapshot struct {
 func (s *Store) Snapshot() (*Snapshot, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.checkShareable(); err != nil {
+	if err := s.checkCanSnapshot(); err != nil {
 		return nil, err
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	x := &Snapshot{s: s, state: format.Commit{Applied: s.applied, Next: s.next, Floor: s.floor, Time: s.lastTime}}
+	x := &Snapshot{s: s, state: format.Commit{Applied: s.applied, Next: s.nextSeq, Floor: s.firstLiveSeq, Time: s.lastTime}}
 	x.consumers = format.AppendChange(nil, format.KindConsumers, 0, nil)
 	for _, name := range slices.Sorted(maps.Keys(s.consumers)) {
 		x.consumers = format.AppendChange(x.consumers, format.KindSnapshot, 0, s.consumers[name].state.AppendState(format.AppendName(nil, name)))
@@ -50,8 +50,8 @@ func (s *Store) Snapshot() (*Snapshot, error) {
 	return x, nil
 }
 
-// checkShareable returns an error if the state cannot be sent to other replicas now. REQUIRES: wmu.
-func (s *Store) checkShareable() error {
+// checkCanSnapshot returns an error if the state cannot be sent to other replicas now. REQUIRES: wmu.
+func (s *Store) checkCanSnapshot() error {
 	if err := s.checkWritable(); err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (x *Snapshot) Removed(from, below uint64) (gone []byte, next uint64, err er
 	s := x.s
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.checkShareable(); err != nil {
+	if err := s.checkCanSnapshot(); err != nil {
 		return nil, 0, err
 	}
 	s.mu.RLock()
@@ -139,7 +139,7 @@ func (s *Store) applyRemovedLocked(gone []byte) error {
 		if v.Bad || first < last || end <= first {
 			return format.ErrChanges
 		}
-		for seq, ok := s.firstLiveLocked(max(first, s.floor)); ok && seq < end; seq, ok = s.firstLiveLocked(seq + 1) {
+		for seq, ok := s.firstLiveLocked(max(first, s.firstLiveSeq)); ok && seq < end; seq, ok = s.firstLiveLocked(seq + 1) {
 			if _, err := s.removeLocked(seq, false); err != nil && !errors.Is(err, store.ErrLost) {
 				return err
 			}
@@ -159,7 +159,7 @@ func (x *Snapshot) Messages(from uint64, size int) (changes []byte, next uint64,
 	s := x.s
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	unsettled := s.checkShareable()
+	unsettled := s.checkCanSnapshot()
 	if unsettled != nil && (!errors.Is(unsettled, store.ErrUncommitted) || s.lost.Count > 0) {
 		return nil, 0, unsettled
 	}

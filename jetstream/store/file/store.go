@@ -22,9 +22,9 @@ type Store struct {
 
 	lastSync atomic.Int64 // Unix nanoseconds
 	compress atomic.Bool  // see SetCompress
-	// broken is the error that has made the in-memory state unsafe to write to disk, such as the failure of a read
+	// brokenErr is the error that has made the in-memory state unsafe to write to disk, such as the failure of a read
 	// that a removal needed. It is nil while the state is sound.
-	broken         atomic.Pointer[error]
+	brokenErr      atomic.Pointer[error]
 	recovery       Recovery
 	maintainMu     sync.Mutex // one Maintain at a time
 	firstTimeCache struct {
@@ -39,14 +39,14 @@ type Store struct {
 
 	// The writer's state, guarded by wmu.
 	wmu        sync.Mutex
-	failed     error
+	writeErr   error
 	closed     bool
-	written    int64 // offset up to which the active segment has been written
-	synced     int64 // offset up to which the active segment is on stable storage
+	writtenEnd int64 // offset up to which the active segment has been written
+	syncedEnd  int64 // offset up to which the active segment is on stable storage
 	syncFailed bool  // a sync has failed, so the unsynced part must be written again
 	// unsyncedParts are the parts of earlier segments that are not synced.
 	unsyncedParts []unsyncedPart
-	allocated     int64 // offset up to which the active segment is preallocated with zeros
+	allocatedEnd  int64 // offset up to which the active segment is preallocated with zeros
 	batch         batch
 	uncommitted   []uncommittedBatch // batches that Raft has not committed yet, oldest first
 	builder       indexBuilder
@@ -80,39 +80,39 @@ type Store struct {
 
 // state is everything that recovery rebuilds.
 type state struct {
-	streamID uint64 // random ID that all replicas share
-	limits   store.Limits
-	segs     []*segment // sorted by number, and so by sequence; the last may be the active segment
-	active   *segment   // nil until something is staged
-	tail     tail
-	subjects subjects.Table
-	ttls     store.ExpiryHeap
-	totals   store.Totals
-	next     uint64 // sequence of the next message
-	floor    uint64 // sequence of the first live message; the next sequence if there is none
-	lastTime int64
-	applied  uint64 // index of the last applied Raft entry
+	streamID     uint64 // random ID that all replicas share
+	limits       store.Limits
+	segs         []*segment // sorted by number, and so by sequence; the last may be the active segment
+	active       *segment   // nil until something is staged
+	tail         tail
+	subjects     subjects.Table
+	ttls         store.ExpiryHeap
+	totals       store.Totals
+	nextSeq      uint64 // sequence of the next message
+	firstLiveSeq uint64 // sequence of the first live message; the next sequence if there is none
+	lastTime     int64
+	applied      uint64 // index of the last applied Raft entry
 
-	withHeaders uint64 // number of live messages with headers, in all segments
+	numWithHeaders uint64 // number of live messages with headers, in all segments
 
-	lost       seqSet
-	lostBytes  uint64
-	lostNewest map[string]uint64 // by subject: the sequence of its newest message, if that message is lost
+	lost                seqSet
+	lostBytes           uint64
+	lostNewestBySubject map[string]uint64 // by subject: the sequence of its newest message, if that message is lost
 
 	consumers        map[string]*consumer
 	changedConsumers []*consumer // consumers changed since the last commit; may contain duplicates
 	// consumerSnapshotSeg is the number of the segment with the latest snapshot of all consumers; consumer frames in earlier
 	// segments are obsolete. loggedSinceSnapshot counts the bytes logged since that snapshot.
-	consumerSnapshotSeg uint64
-	loggedSinceSnapshot int64
-	ageFrom             uint64 // sequence at which the search for messages older than max_age begins
-	checkpoint          logPosition
-	sinceCheckpoint     int64      // bytes of log after the checkpoint
-	trash               []*segment // segments without live messages; the next checkpoint deletes them
-	maxUnusableID       uint64     // highest number of an unusable segment, which must not be reused
-	everUsed            bool       // a message was stored or a sequence skipped at some time
-	lastRepairAttempt   uint64     // number of the last segment whose repair was attempted; 0 retries all
-	subjectsMiscounted  bool       // a damaged message with an unknown subject was removed
+	consumerSnapshotSeg   uint64
+	loggedSinceSnapshot   int64
+	ageScanFrom           uint64 // sequence at which the search for messages older than max_age begins
+	checkpoint            logPosition
+	loggedSinceCheckpoint int64      // bytes of log after the checkpoint
+	obsoleteSegs          []*segment // segments without live messages; the next checkpoint deletes them
+	maxUnusableID         uint64     // highest number of an unusable segment, which must not be reused
+	everUsed              bool       // a message was stored or a sequence skipped at some time
+	lastRepairAttempt     uint64     // number of the last segment whose repair was attempted; 0 retries all
+	subjectsMiscounted    bool       // a damaged message with an unknown subject was removed
 }
 
 // logPosition is a position in the log: a segment number and an offset in that segment.
@@ -132,8 +132,8 @@ type tail struct {
 type batch struct {
 	start         int64 // offset of the batch's first frame in the active segment
 	dirty         bool
-	removed       []uint64 // sequences of the removed messages
-	erase         []erasure
+	removedSeqs   []uint64 // sequences of the removed messages
+	erasures      []erasure
 	lost          seqSet // sequences found unreadable since the last commit
 	dismissedLost seqSet // sequences to take off the list of lost messages
 }
@@ -199,7 +199,7 @@ func (s *Store) retireAllFiles() {
 	for _, g := range s.segs {
 		s.retireSegmentFiles(g)
 	}
-	for _, g := range s.trash {
+	for _, g := range s.obsoleteSegs {
 		s.retireSegmentFiles(g)
 	}
 }
@@ -229,29 +229,29 @@ func (s *Store) checkWritable() error {
 	if s.closed {
 		return store.ErrClosed
 	}
-	if s.failed == nil {
+	if s.writeErr == nil {
 		if err := s.shortageError(); err != nil {
 			return err // temporary: the next commit reloads the state
 		}
-		if b := s.broken.Load(); b != nil {
-			s.failed = *b
+		if b := s.brokenErr.Load(); b != nil {
+			s.writeErr = *b
 		}
 	}
-	if s.failed != nil {
-		return fmt.Errorf("%w: %w", store.ErrFailed, s.failed)
+	if s.writeErr != nil {
+		return fmt.Errorf("%w: %w", store.ErrFailed, s.writeErr)
 	}
 	return nil
 }
 
 // markBroken makes the stream read only because of a failed read. It returns err.
 func (s *Store) markBroken(err error) error {
-	s.broken.CompareAndSwap(nil, &err)
+	s.brokenErr.CompareAndSwap(nil, &err)
 	return err
 }
 
 // Abandon stops all further writes, including those that Close would make. It is for callers that can no longer trust
 // the staged or in-memory state. Reopening the store restores the state of the last commit.
-func (s *Store) Abandon(why error) { s.broken.Store(&why) }
+func (s *Store) Abandon(why error) { s.brokenErr.Store(&why) }
 
 // withLock calls f with mu held, and releases mu even if f panics. withReadLock does the same with mu held for reading.
 func (s *Store) withLock(f func()) {
@@ -321,5 +321,5 @@ func (s *Store) isCheckpointCurrent() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.recovery.Clean && s.checkpoint.segment > 0 && s.checkpoint == s.logEndLocked() &&
-		s.sinceCheckpoint == 0 && len(s.trash) == 0 && s.batch.lost.Count == 0
+		s.loggedSinceCheckpoint == 0 && len(s.obsoleteSegs) == 0 && s.batch.lost.Count == 0
 }

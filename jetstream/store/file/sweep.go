@@ -14,26 +14,26 @@ type Sweep struct {
 	// Rewritten is the size of the segments that were rewritten so far, in bytes.
 	Rewritten int64
 
-	from  uint64 // sequences below this one have been swept
-	below uint64 // the stream's next sequence when the pass began; 0 until then
+	fromSeq uint64 // sequences below this one have been swept
+	endSeq  uint64 // the stream's next sequence when the pass began; 0 until then
 }
 
 // HoldsRemoved reports whether any of the store's files may still contain a removed message.
 func (s *Store) HoldsRemoved() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return len(s.trash) > 0 || slices.ContainsFunc(s.segs, (*segment).holdsRemoved)
+	return len(s.obsoleteSegs) > 0 || slices.ContainsFunc(s.segs, (*segment).holdsRemoved)
 }
 
 // holdsRemoved reports whether the segment's file still contains removed messages.
 func (g *segment) holdsRemoved() bool {
 	if g.idx != nil {
-		return uint64(g.idx.Entries) > g.live
+		return uint64(g.idx.Entries) > g.numLive
 	}
-	return uint64(len(g.positions)) > g.live
+	return uint64(len(g.positions)) > g.numLive
 }
 
-// Sweep continues the pass w by rewriting about defaultBudget bytes of segments. The result done reports that the
+// Sweep continues the pass w by rewriting about defaultMaintainBytes bytes of segments. The result done reports that the
 // pass is complete: no file, except for damaged files, still contains a message that was removed before the pass
 // began. Sweep may be called again after an error.
 func (s *Store) Sweep(w *Sweep) (done bool, err error) {
@@ -62,7 +62,7 @@ func (s *Store) Sweep(w *Sweep) (done bool, err error) {
 		if unchanged {
 			break
 		}
-		w.from, w.Rewritten = next, w.Rewritten+size
+		w.fromSeq, w.Rewritten = next, w.Rewritten+size
 	}
 	return len(plan) == 0, nil
 }
@@ -80,10 +80,10 @@ func (s *Store) planSweep(w *Sweep) ([]compactionInput, error) {
 		return nil, store.ErrUncommitted
 	}
 	s.mu.RLock()
-	if w.below == 0 {
-		w.below = s.next
+	if w.endSeq == 0 {
+		w.endSeq = s.nextSeq
 	}
-	due := len(s.trash) > 0 || slices.ContainsFunc(s.segs, w.needsRewrite)
+	due := len(s.obsoleteSegs) > 0 || slices.ContainsFunc(s.segs, w.needsRewrite)
 	s.mu.RUnlock()
 	if !due {
 		return nil, nil
@@ -99,9 +99,9 @@ func (s *Store) planSweep(w *Sweep) ([]compactionInput, error) {
 	var plan []compactionInput
 	size := int64(0)
 	for _, g := range s.segs {
-		if size < defaultBudget && w.needsRewrite(g) {
+		if size < defaultMaintainBytes && w.needsRewrite(g) {
 			size += g.end
-			plan = append(plan, compactionInput{seg: g, dead: slices.Clone(g.dead), erased: g.erased, floor: s.floor})
+			plan = append(plan, compactionInput{seg: g, removedBits: slices.Clone(g.removedBits), numErased: g.numErased, firstLiveSeq: s.firstLiveSeq})
 		}
 	}
 	return plan, nil
@@ -109,5 +109,5 @@ func (s *Store) planSweep(w *Sweep) ([]compactionInput, error) {
 
 // needsRewrite reports whether this pass still has to rewrite the segment g.
 func (w *Sweep) needsRewrite(g *segment) bool {
-	return g.lastSeq >= w.from && g.base < w.below && !g.damaged && g.holdsRemoved()
+	return g.lastSeq >= w.fromSeq && g.base < w.endSeq && !g.damaged && g.holdsRemoved()
 }

@@ -25,7 +25,7 @@ func (r *recoverer) findLogEnd(g *segment, sc *format.ScanResult, size int64, na
 		// the last batch can be torn like this: the previous batch was synced first, so any invalid part of it is
 		// damage.
 		n = countCommittedFrames(sc.Frames[:n-1])
-		for g.level() != SyncAlways && n > 0 && r.isBatchTorn(sc, n-1) {
+		for g.syncLevel() != SyncAlways && n > 0 && r.isBatchTorn(sc, n-1) {
 			n = countCommittedFrames(sc.Frames[:n-1])
 		}
 	}
@@ -58,8 +58,8 @@ func (r *recoverer) findLogEnd(g *segment, sc *format.ScanResult, size int64, na
 		tornEnd = max(tornEnd, sc.Rest.End())
 	}
 	sc.Frames = sc.Frames[:n]
-	capacity := uint64(max(g.head.SegmentBytes-g.end, 0)) / format.MinMessageSize
-	cut := g.level() == SyncAlways && r.isTruncated(sc.Rest, tornEnd, size)
+	capacity := uint64(max(g.header.SegmentBytes-g.end, 0)) / format.MinMessageSize
+	cut := g.syncLevel() == SyncAlways && r.isTruncated(sc.Rest, tornEnd, size)
 	sameBoot := r.isSameBoot(g)
 	switch {
 	case cut:
@@ -67,11 +67,11 @@ func (r *recoverer) findLogEnd(g *segment, sc *format.ScanResult, size int64, na
 		// acknowledged messages, or the final batch was not synced and reached the disk without those zeros. Skip as
 		// many sequences as the rest of the segment could have held. [J-67]
 		skip += capacity
-	case g.level() != SyncAlways && !sameBoot:
+	case g.syncLevel() != SyncAlways && !sameBoot:
 		// The system may have lost power. Messages that were acknowledged before they were synced may be missing, and
 		// their sequences must not be reused. [J-67]
 		skip += capacity + maxBatchMessages
-	case g.level() == SyncAsync:
+	case g.syncLevel() == SyncAsync:
 		// The process may have been killed while acknowledged messages were only in memory, and their sequences must
 		// not be reused. [J-67]
 		skip += maxUnwrittenBytes/format.MinMessageSize + maxBatchMessages
@@ -87,12 +87,12 @@ func (r *recoverer) findLogEnd(g *segment, sc *format.ScanResult, size int64, na
 // isSameBoot reports whether the system has not rebooted since the segment was started, in which case no
 // written data is lost.
 func (r *recoverer) isSameBoot(g *segment) bool {
-	return g.head.Boot != 0 && g.head.Boot == r.s.opt.FS.Boot()
+	return g.header.Boot != 0 && g.header.Boot == r.s.opt.FS.Boot()
 }
 
-// memoryPage is the unit in which the kernel copies a write: a write that a kill interrupts ends at a page
+// memoryPageBytes is the unit in which the kernel copies a write: a write that a kill interrupts ends at a page
 // boundary.
-const memoryPage = 4096
+const memoryPageBytes = 4096
 
 // endsInInterruptedWrite reports whether the log looks as if the process was killed in the middle of a write: it ends at a page
 // boundary, inside a frame. Nothing in that batch was acknowledged, so its sequences can be reused. In contrast, a
@@ -101,7 +101,7 @@ func (r *recoverer) endsInInterruptedWrite(end int64, rest format.Span) bool {
 	if rest.Size == 0 {
 		rest.Off = end
 	}
-	border := (end + memoryPage - 1) / memoryPage * memoryPage
+	border := (end + memoryPageBytes - 1) / memoryPageBytes * memoryPageBytes
 	if border-rest.Off < format.FrameHead {
 		return true
 	}

@@ -15,7 +15,7 @@ func (s *Store) releaseIfIdle() {
 	s.firstTimeCache.mu.Unlock()
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if s.closed || s.batch.dirty || s.failed != nil {
+	if s.closed || s.batch.dirty || s.writeErr != nil {
 		return
 	}
 	moved := s.loggedTotal - s.loggedAtIdleCheck
@@ -25,12 +25,12 @@ func (s *Store) releaseIfIdle() {
 	}
 	s.mu.Lock()
 	s.compressBuf, s.scratchRecord, s.builder, s.removalWindow = nil, store.Record{}, indexBuilder{}, readAhead{}
-	if cap(s.tail.buf) > idleBytes && (s.active == nil || s.written == s.active.end) {
-		s.tail = tail{off: s.written}
+	if cap(s.tail.buf) > idleBytes && (s.active == nil || s.writtenEnd == s.active.end) {
+		s.tail = tail{off: s.writtenEnd}
 	}
 	s.mu.Unlock()
 	// Keep the files open while data is unsynced: the next sync needs the same open file to learn of write errors.
-	if s.synced == s.written {
+	if s.syncedEnd == s.writtenEnd {
 		s.files.CloseIdle()
 	}
 }
@@ -40,7 +40,7 @@ func (s *Store) CloseIdleFiles() {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	// Keep the files open while data is unsynced: the next sync needs the same open file to learn of write errors.
-	if s.synced == s.written {
+	if s.syncedEnd == s.writtenEnd {
 		s.files.CloseIdle()
 		s.files.CloseIdle()
 	}

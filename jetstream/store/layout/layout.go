@@ -254,7 +254,7 @@ func FindFreeDir(fs vfs.FS, parent, stream string, inUse func(name string) bool)
 			return dir, nil
 		}
 	}
-	return "", fmt.Errorf("no folder in %s is free for stream %s: other files have all its possible names", parent, stream)
+	return "", fmt.Errorf("no directory in %s is free for stream %s: other files have all its possible names", parent, stream)
 }
 
 // MaxCandidates is the maximum number of directory names that are tried for one stream.

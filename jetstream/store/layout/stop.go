@@ -15,18 +15,18 @@ const stoppedFile = "stopped"
 // SyncTrackingFS is a file system that remembers whether a directory sync has failed.
 type SyncTrackingFS struct {
 	vfs.FS
-	failed atomic.Bool
+	syncFailed atomic.Bool
 }
 
 // SyncDir implements vfs.FS.
-func (d *SyncTrackingFS) SyncDir(name string) error { return d.noteFailure(d.FS.SyncDir(name)) }
+func (d *SyncTrackingFS) SyncDir(name string) error { return d.recordFailure(d.FS.SyncDir(name)) }
 
 // MkdirAll implements vfs.FS. It syncs directories, too.
-func (d *SyncTrackingFS) MkdirAll(name string) error { return d.noteFailure(d.FS.MkdirAll(name)) }
+func (d *SyncTrackingFS) MkdirAll(name string) error { return d.recordFailure(d.FS.MkdirAll(name)) }
 
-func (d *SyncTrackingFS) noteFailure(err error) error {
+func (d *SyncTrackingFS) recordFailure(err error) error {
 	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
-		d.failed.Store(true)
+		d.syncFailed.Store(true)
 	}
 	return err
 }
@@ -34,7 +34,7 @@ func (d *SyncTrackingFS) noteFailure(err error) error {
 // MarkCleanShutdown writes the marker of a clean shutdown to a store_dir, so that SyncAfterKill can skip its syncs at the
 // next startup. It writes nothing if a directory sync has failed, or if there are no streams and so no syncs to skip.
 func (d *SyncTrackingFS) MarkCleanShutdown(storeDir string) {
-	if !d.failed.Load() && len(ListAccounts(d, path.Join(storeDir, "jetstream"))) > 0 {
+	if !d.syncFailed.Load() && len(ListAccounts(d, path.Join(storeDir, "jetstream"))) > 0 {
 		// An error is harmless: without the marker, the next startup is only slower.
 		_ = metafile.Write(d, storeDir, stoppedFile, nil)
 	}

@@ -15,7 +15,7 @@ type DirMismatchError struct{ Stream, DirName string }
 
 // Error implements error.
 func (e *DirMismatchError) Error() string {
-	return fmt.Sprintf("the configuration is that of stream %q, whose folder is called %q", e.Stream, e.DirName)
+	return fmt.Sprintf("the configuration is that of stream %q, whose directory is called %q", e.Stream, e.DirName)
 }
 
 // ReadStream reads the metadata of the stream in dir, and checks that this server can serve the stream from that

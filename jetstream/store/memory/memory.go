@@ -16,34 +16,34 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// blockMessages is how many sequences a block holds.
-const blockMessages = 1024
+// messagesPerBlock is how many sequences a block holds.
+const messagesPerBlock = 1024
 
 // Store is the memory store of one stream. It implements store.Stream.
 type Store struct {
 	// Guarded by mu.
-	mu            sync.RWMutex
-	closed        bool
-	limits        store.Limits
-	first         uint64 // configured first sequence
-	blocks        map[uint64]*block
-	table         subjects.Table
-	seqsBySubject []subjectSeqs // by subject ID
-	totals        store.Totals
-	next          uint64 // sequence of the next message
-	floor         uint64 // sequence of the first message
-	lastTime      int64
-	applied       uint64
-	used          bool // a message was stored or a sequence skipped at some time
-	ttls          store.ExpiryHeap
-	ageFrom       uint64
-	consumers     map[string]*consumer
+	mu                 sync.RWMutex
+	closed             bool
+	limits             store.Limits
+	configuredFirstSeq uint64 // configured first sequence
+	blocks             map[uint64]*block
+	table              subjects.Table
+	seqsBySubject      []subjectSeqs // by subject ID
+	totals             store.Totals
+	next               uint64 // sequence of the next message
+	firstLiveSeq       uint64 // sequence of the first message
+	lastTime           int64
+	applied            uint64
+	everUsed           bool // a message was stored or a sequence skipped at some time
+	ttls               store.ExpiryHeap
+	ageScanFrom        uint64
+	consumers          map[string]*consumer
 }
 
-// block holds the messages of blockMessages sequences.
+// block holds the messages of messagesPerBlock sequences.
 type block struct {
-	live int
-	msgs [blockMessages]message
+	numLive int
+	msgs    [messagesPerBlock]message
 }
 
 // message is one slot of a block. Its data is nil if no message is stored at that sequence.
@@ -51,7 +51,7 @@ type message struct {
 	data       []byte // subject, header, payload
 	time       int64
 	ttl        time.Duration
-	id         subjects.ID
+	subjectID  subjects.ID
 	subjectLen uint16
 	headerLen  uint32
 }
@@ -66,18 +66,18 @@ type subjectSeqs struct {
 func Open(limits store.Limits, firstSeq uint64) *Store {
 	firstSeq = max(firstSeq, 1)
 	return &Store{
-		limits: limits, first: firstSeq, next: firstSeq, floor: firstSeq,
+		limits: limits, configuredFirstSeq: firstSeq, next: firstSeq, firstLiveSeq: firstSeq,
 		blocks: map[uint64]*block{}, consumers: map[string]*consumer{},
 	}
 }
 
 // messageAt returns the message at a sequence, or nil if there is none.
 func (s *Store) messageAt(seq uint64) *message {
-	b := s.blocks[seq/blockMessages]
+	b := s.blocks[seq/messagesPerBlock]
 	if b == nil {
 		return nil
 	}
-	if m := &b.msgs[seq%blockMessages]; m.data != nil {
+	if m := &b.msgs[seq%messagesPerBlock]; m.data != nil {
 		return m
 	}
 	return nil
@@ -167,21 +167,21 @@ func (s *Store) append(r *store.Record) error {
 		s.seqsBySubject = append(s.seqsBySubject, subjectSeqs{})
 	}
 	s.seqsBySubject[id].seqs = append(s.seqsBySubject[id].seqs, r.Seq)
-	b := s.blocks[r.Seq/blockMessages]
+	b := s.blocks[r.Seq/messagesPerBlock]
 	if b == nil {
 		b = &block{}
-		s.blocks[r.Seq/blockMessages] = b
+		s.blocks[r.Seq/messagesPerBlock] = b
 	}
-	b.live++
+	b.numLive++
 	data := make([]byte, 0, len(r.Subject)+len(r.Header)+len(r.Payload))
 	data = append(append(append(data, r.Subject...), r.Header...), r.Payload...)
-	b.msgs[r.Seq%blockMessages] = message{data: data, time: r.Time, ttl: r.TTL, id: id, subjectLen: uint16(len(r.Subject)), headerLen: uint32(len(r.Header))}
+	b.msgs[r.Seq%messagesPerBlock] = message{data: data, time: r.Time, ttl: r.TTL, subjectID: id, subjectLen: uint16(len(r.Subject)), headerLen: uint32(len(r.Header))}
 	if s.totals.Messages == 0 {
-		s.floor = r.Seq
+		s.firstLiveSeq = r.Seq
 	}
 	s.totals.Messages++
 	s.totals.Bytes += size
-	s.next, s.lastTime, s.used = r.Seq+1, r.Time, true
+	s.next, s.lastTime, s.everUsed = r.Seq+1, r.Time, true
 	if e := r.Expires(); e != 0 {
 		s.ttls.Add(e, r.Seq)
 	}
@@ -204,7 +204,7 @@ func (s *Store) remove(seq uint64) bool {
 	}
 	s.totals.Messages--
 	s.totals.Bytes -= m.size()
-	p := &s.seqsBySubject[m.id]
+	p := &s.seqsBySubject[m.subjectID]
 	if i, ok := slices.BinarySearch(p.seqs[p.head:], seq); ok && i == 0 {
 		p.head++
 		if p.head > 64 && 2*p.head > len(p.seqs) {
@@ -214,20 +214,20 @@ func (s *Store) remove(seq uint64) bool {
 	} else if ok {
 		p.seqs = slices.Delete(p.seqs, p.head+i, p.head+i+1)
 	}
-	if s.table.Drop(m.id, 1) {
-		e := s.table.Entry(m.id)
+	if s.table.Drop(m.subjectID, 1) {
+		e := s.table.Entry(m.subjectID)
 		e.First, e.Last = p.seqs[p.head], p.seqs[len(p.seqs)-1]
 	} else {
 		*p = subjectSeqs{}
 	}
 	*m = message{}
-	if b := s.blocks[seq/blockMessages]; b != nil {
-		if b.live--; b.live == 0 {
-			delete(s.blocks, seq/blockMessages)
+	if b := s.blocks[seq/messagesPerBlock]; b != nil {
+		if b.numLive--; b.numLive == 0 {
+			delete(s.blocks, seq/messagesPerBlock)
 		}
 	}
-	if seq == s.floor {
-		s.floor = s.firstLive(seq + 1)
+	if seq == s.firstLiveSeq {
+		s.firstLiveSeq = s.firstLive(seq + 1)
 	}
 	return true
 }
@@ -238,12 +238,12 @@ func (s *Store) firstLive(seq uint64) uint64 {
 		return s.next
 	}
 	for seq < s.next {
-		b := s.blocks[seq/blockMessages]
+		b := s.blocks[seq/messagesPerBlock]
 		if b == nil {
 			seq = s.nextBlock(seq)
 			continue
 		}
-		if b.msgs[seq%blockMessages].data != nil {
+		if b.msgs[seq%messagesPerBlock].data != nil {
 			return seq
 		}
 		seq++
@@ -255,13 +255,13 @@ func (s *Store) firstLive(seq uint64) uint64 {
 // adjacent block is missing, it scans all existing blocks, which for a long gap is faster than looking up each block
 // number.
 func (s *Store) nextBlock(seq uint64) uint64 {
-	next := (seq/blockMessages + 1) * blockMessages
-	if s.blocks[next/blockMessages] != nil {
+	next := (seq/messagesPerBlock + 1) * messagesPerBlock
+	if s.blocks[next/messagesPerBlock] != nil {
 		return next
 	}
 	best := s.next
 	for n := range maps.Keys(s.blocks) {
-		if at := n * blockMessages; at > seq && at < best {
+		if at := n * messagesPerBlock; at > seq && at < best {
 			best = at
 		}
 	}
@@ -272,10 +272,10 @@ func (s *Store) nextBlock(seq uint64) uint64 {
 // removed, and the subject of the last removed message.
 func (s *Store) enforceLimits() (removed int, subject []byte) {
 	for s.limits.Exceeded(s.totals) {
-		if m := s.messageAt(s.floor); m != nil {
-			subject = s.table.Name(m.id)
+		if m := s.messageAt(s.firstLiveSeq); m != nil {
+			subject = s.table.Name(m.subjectID)
 		}
-		if !s.remove(s.floor) {
+		if !s.remove(s.firstLiveSeq) {
 			break
 		}
 		removed++
@@ -299,8 +299,8 @@ func (s *Store) purgeSubject(id subjects.ID, below uint64) {
 }
 
 func (s *Store) removeBelow(below uint64) {
-	for s.totals.Messages > 0 && s.floor < below {
-		s.remove(s.floor)
+	for s.totals.Messages > 0 && s.firstLiveSeq < below {
+		s.remove(s.firstLiveSeq)
 	}
 }
 
@@ -314,10 +314,10 @@ func (s *Store) Skip(next uint64) error {
 	if next < s.next {
 		return store.ErrSequence
 	}
-	s.used = s.used || next > s.next
+	s.everUsed = s.everUsed || next > s.next
 	s.next = next
 	if s.totals.Messages == 0 {
-		s.floor = next
+		s.firstLiveSeq = next
 	}
 	return nil
 }
@@ -432,7 +432,7 @@ func (s *Store) Maintain(int64) (bool, error) {
 	for _, b := range s.blocks {
 		for i := range b.msgs {
 			if b.msgs[i].data != nil {
-				b.msgs[i].id = ids[b.msgs[i].id]
+				b.msgs[i].subjectID = ids[b.msgs[i].subjectID]
 			}
 		}
 	}

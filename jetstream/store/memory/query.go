@@ -63,7 +63,7 @@ func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, 
 
 // nextSeq returns the sequence of the first message at or after from that matches m, or 0 if there is none.
 func (s *Store) nextSeq(m *subjects.Match, from uint64) uint64 {
-	from = max(from, s.floor)
+	from = max(from, s.firstLiveSeq)
 	if m.MatchesAll() {
 		if seq := s.firstLive(from); seq < s.next {
 			return seq
@@ -86,7 +86,7 @@ func (s *Store) nextSeq(m *subjects.Match, from uint64) uint64 {
 		return best
 	}
 	for seq := s.firstLive(from); seq < s.next; seq = s.firstLive(seq + 1) {
-		if m.HasID(s.messageAt(seq).id) {
+		if m.HasID(s.messageAt(seq).subjectID) {
 			return seq
 		}
 	}
@@ -153,7 +153,7 @@ func (s *Store) LastSeqs(f *store.Filter, upTo uint64, limit int) ([]uint64, boo
 func (s *Store) NumPending(f *store.Filter, from uint64) (n uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if m := matchForFilter(f); !m.MatchesAll() || from > s.floor {
+	if m := matchForFilter(f); !m.MatchesAll() || from > s.firstLiveSeq {
 		for id := range m.Resolve(&s.table) {
 			if int(id) >= len(s.seqsBySubject) {
 				continue
@@ -176,11 +176,11 @@ func (s *Store) SeqByTime(unixNano int64) uint64 {
 	}
 	// Do a binary search over the sequences. A sequence whose message was removed counts as the next sequence that
 	// has a message.
-	n := sort.Search(int(s.next-s.floor), func(i int) bool {
-		seq := s.firstLive(s.floor + uint64(i))
+	n := sort.Search(int(s.next-s.firstLiveSeq), func(i int) bool {
+		seq := s.firstLive(s.firstLiveSeq + uint64(i))
 		return seq == s.next || s.messageAt(seq).time >= unixNano
 	})
-	return s.firstLive(s.floor + uint64(n))
+	return s.firstLive(s.firstLiveSeq + uint64(n))
 }
 
 // SubjectState implements store.Stream.
@@ -217,7 +217,7 @@ func (s *Store) Deleted() iter.Seq[store.SeqRange] {
 	return func(yield func(store.SeqRange) bool) {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
-		for at := s.floor; at < s.next; {
+		for at := s.firstLiveSeq; at < s.next; {
 			seq := s.firstLive(at)
 			if seq > at && !yield(store.SeqRange{First: at, Last: seq - 1}) {
 				return
@@ -232,8 +232,8 @@ func (s *Store) Expired(now int64, limit int, into []uint64) (due []uint64, next
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	due, next = s.ttls.Due(now, limit, func(seq uint64) bool { return s.messageAt(seq) != nil }, into[:0])
-	return store.Aged(now, s.limits.MaxAge, &s.ageFrom, func(seq uint64) (store.AgedMessage, bool) {
-		if seq = s.firstLive(max(seq, s.floor)); seq >= s.next {
+	return store.Aged(now, s.limits.MaxAge, &s.ageScanFrom, func(seq uint64) (store.AgedMessage, bool) {
+		if seq = s.firstLive(max(seq, s.firstLiveSeq)); seq >= s.next {
 			return store.AgedMessage{}, false
 		}
 		m := s.messageAt(seq)
@@ -253,17 +253,17 @@ func (s *Store) State() store.State {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	st := store.State{
-		Messages: s.totals.Messages, Bytes: s.totals.Bytes, FirstSeq: s.floor, LastSeq: s.next - 1,
+		Messages: s.totals.Messages, Bytes: s.totals.Bytes, FirstSeq: s.firstLiveSeq, LastSeq: s.next - 1,
 		Subjects: s.table.NumLive(), Applied: s.applied,
 	}
-	if !s.used && s.first == 1 {
+	if !s.everUsed && s.configuredFirstSeq == 1 {
 		// A stream that has never been used reports 0 as its first sequence. [J-13]
 		st.FirstSeq = 0
 	}
 	if s.lastTime != 0 {
 		st.LastTime = time.Unix(0, s.lastTime)
 	}
-	if m := s.messageAt(s.floor); m != nil {
+	if m := s.messageAt(s.firstLiveSeq); m != nil {
 		st.FirstTime = time.Unix(0, m.time)
 		st.Deleted = st.LastSeq - st.FirstSeq + 1 - st.Messages
 	}

@@ -13,8 +13,8 @@ var _ store.Stream = (*Store)(nil)
 // TestSuite runs the suite of the file store. [J-76]
 func TestSuite(t *testing.T) {
 	storetest.Run(t, storetest.Options{
-		Forgets: true,
-		Size:    store.MemoryMsgBytes,
+		Volatile: true,
+		Size:     store.MemoryMsgBytes,
 		Open: func(_ testing.TB, _ string, limits store.Limits, first uint64) store.Stream {
 			return Open(limits, first)
 		},

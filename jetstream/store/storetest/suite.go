@@ -13,9 +13,9 @@ type Open func(t testing.TB, place string, limits store.Limits, first uint64) st
 
 // Options describes the store under test.
 type Options struct {
-	Open    Open
-	Size    func(subject, header, payload int) uint64
-	Forgets bool // the store keeps nothing after Close
+	Open     Open
+	Size     func(subject, header, payload int) uint64
+	Volatile bool // the store keeps nothing after Close
 }
 
 // Run runs the whole suite.
@@ -58,7 +58,7 @@ func testRandom(t *testing.T, o Options) {
 			if err == nil && step%20 == 0 {
 				err = r.Model.Check(s)
 			}
-			if err == nil && !o.Forgets && r.Rand.IntN(60) == 0 {
+			if err == nil && !o.Volatile && r.Rand.IntN(60) == 0 {
 				if err = r.Commit(); err == nil {
 					err = s.Close()
 				}

@@ -12,34 +12,34 @@ import (
 // only the subjects that were added since its last call, and starts over after Table.Compact. A Match is not safe for
 // concurrent use.
 type Match struct {
-	patterns []string
-	literals int // the first this many patterns have no wildcard
-	all      bool
+	patterns    []string
+	numLiterals int // the first this many patterns have no wildcard
+	matchesAll  bool
 
-	epoch uint32
-	seen  int // all IDs below this value have been tested
-	count int // number of tested IDs that match
+	epoch       uint32
+	numTested   int // all IDs below this value have been tested
+	numMatching int // number of tested IDs that match
 
 	// The matching IDs are stored in the most compact of three forms. While this flag is false, every tested ID matches
 	// and nothing is stored. Otherwise they are in the ascending list ids or, if there are many, in the bitmap bits.
 	// The aim is that a thousand consumers on a million subjects cost only kilobytes each.
-	listed bool
-	ids    []ID
-	bits   []uint64
+	storesIDs bool
+	ids       []ID
+	bits      []uint64
 }
 
 // NewMatch compiles subject filters, which must be valid. If there are no filters, every subject matches.
 func NewMatch(patterns []string) *Match {
-	m := &Match{all: len(patterns) == 0}
+	m := &Match{matchesAll: len(patterns) == 0}
 	for _, p := range patterns {
 		if p == ">" || p == "" {
-			m.all = true
+			m.matchesAll = true
 		}
 		if !subject.HasWildcard(p) {
 			m.patterns = append(m.patterns, p)
 		}
 	}
-	m.literals = len(m.patterns)
+	m.numLiterals = len(m.patterns)
 	for _, p := range patterns {
 		if subject.HasWildcard(p) {
 			m.patterns = append(m.patterns, p)
@@ -49,11 +49,11 @@ func NewMatch(patterns []string) *Match {
 }
 
 // MatchesAll reports whether the filters match every possible subject, in which case no IDs need to be looked up.
-func (m *Match) MatchesAll() bool { return m.all }
+func (m *Match) MatchesAll() bool { return m.matchesAll }
 
 // Has reports whether the filters match the given subject.
 func (m *Match) Has(name []byte) bool {
-	if m.all {
+	if m.matchesAll {
 		return true
 	}
 	for _, p := range m.patterns {
@@ -65,24 +65,24 @@ func (m *Match) Has(name []byte) bool {
 }
 
 // MatchesAllSeen reports whether the filters match all subjects that Update has tested so far.
-func (m *Match) MatchesAllSeen() bool { return m.all || !m.listed && m.seen > 0 }
+func (m *Match) MatchesAllSeen() bool { return m.matchesAll || !m.storesIDs && m.numTested > 0 }
 
 // Update tests the subjects that were added to the table since the last call, and returns the total number of
 // matching IDs. The count may include subjects that have no messages.
 func (m *Match) Update(t *Table) int {
-	if m.epoch != t.epoch || m.seen > t.Len() {
-		m.epoch, m.seen, m.count, m.listed, m.ids, m.bits = t.epoch, 0, 0, false, m.ids[:0], nil
+	if m.epoch != t.epoch || m.numTested > t.Len() {
+		m.epoch, m.numTested, m.numMatching, m.storesIDs, m.ids, m.bits = t.epoch, 0, 0, false, m.ids[:0], nil
 	}
 	switch {
-	case m.all:
-		m.seen, m.count = t.Len(), t.Len()
-	case m.literals == len(m.patterns):
+	case m.matchesAll:
+		m.numTested, m.numMatching = t.Len(), t.Len()
+	case m.numLiterals == len(m.patterns):
 		m.updateLiterals(t)
 	default:
-		for ; m.seen < t.Len(); m.seen++ {
-			id := ID(m.seen)
+		for ; m.numTested < t.Len(); m.numTested++ {
+			id := ID(m.numTested)
 			matches := m.Has(t.Name(id))
-			if !matches && !m.listed {
+			if !matches && !m.storesIDs {
 				m.switchToList(id)
 			}
 			if matches {
@@ -90,28 +90,28 @@ func (m *Match) Update(t *Table) int {
 			}
 		}
 	}
-	return m.count
+	return m.numMatching
 }
 
 // updateLiterals implements Update for filters without wildcards. It looks up each filter in the table instead of
 // testing every subject.
 func (m *Match) updateLiterals(t *Table) {
-	m.listed = true
-	if m.seen < t.Len() && m.count < len(m.patterns) {
+	m.storesIDs = true
+	if m.numTested < t.Len() && m.numMatching < len(m.patterns) {
 		for _, p := range m.patterns {
 			id, ok := t.GetString(p)
 			if at, known := slices.BinarySearch(m.ids, id); ok && !known {
 				m.ids = slices.Insert(m.ids, at, id)
-				m.count++
+				m.numMatching++
 			}
 		}
 	}
-	m.seen = t.Len()
+	m.numTested = t.Len()
 }
 
 // switchToList switches to storing the matching IDs explicitly. It begins with all IDs below end, which are known to match.
 func (m *Match) switchToList(end ID) {
-	m.listed, m.count = true, 0
+	m.storesIDs, m.numMatching = true, 0
 	for id := range end {
 		m.add(id)
 	}
@@ -119,9 +119,9 @@ func (m *Match) switchToList(end ID) {
 
 // add records a matching ID, which must be greater than all IDs recorded before.
 func (m *Match) add(id ID) {
-	m.count++
+	m.numMatching++
 	switch {
-	case !m.listed:
+	case !m.storesIDs:
 	case m.bits != nil:
 		m.setBit(id)
 	case len(m.ids) >= 64 && len(m.ids) > int(id)/32:
@@ -146,10 +146,10 @@ func (m *Match) setBit(id ID) {
 // HasID reports whether the subject with the given ID matches. Update must already have tested the ID.
 func (m *Match) HasID(id ID) bool {
 	switch {
-	case m.all:
+	case m.matchesAll:
 		return true
-	case !m.listed:
-		return int(id) < m.seen
+	case !m.storesIDs:
+		return int(id) < m.numTested
 	case m.bits != nil:
 		return int(id>>6) < len(m.bits) && m.bits[id>>6]&(1<<(id&63)) != 0
 	}
@@ -160,8 +160,8 @@ func (m *Match) HasID(id ID) bool {
 // Each calls yield for each matching ID that Update has found, in ascending order, until yield returns false.
 func (m *Match) Each(yield func(ID) bool) {
 	switch {
-	case !m.listed:
-		for id := range ID(m.seen) {
+	case !m.storesIDs:
+		for id := range ID(m.numTested) {
 			if !yield(id) {
 				return
 			}

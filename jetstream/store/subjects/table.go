@@ -28,7 +28,7 @@ type Entry struct {
 	First uint64
 	Last  uint64
 
-	nameAt     uint32
+	nameOffset uint32
 	nameBytes  uint16
 	FirstStale bool
 }
@@ -43,13 +43,13 @@ type Table struct {
 	entries []Entry
 	// slots is an open-addressing hash table. Each slot holds an ID plus 1, or 0 if it is free. The length is a power
 	// of two, and at most 3/4 of the slots are in use.
-	slots []uint32
-	live  int
-	epoch uint32
+	slots   []uint32
+	numLive int
+	epoch   uint32
 }
 
 // NumLive returns the number of subjects with at least one message.
-func (t *Table) NumLive() int { return t.live }
+func (t *Table) NumLive() int { return t.numLive }
 
 // Len returns the number of assigned IDs. Every valid ID is less than Len.
 func (t *Table) Len() int { return len(t.entries) }
@@ -60,7 +60,7 @@ func (t *Table) Entry(id ID) *Entry { return &t.entries[id] }
 // Name returns the subject of an ID. The caller must not modify the returned slice.
 func (t *Table) Name(id ID) []byte {
 	e := &t.entries[id]
-	return t.names[e.nameAt : e.nameAt+uint32(e.nameBytes)]
+	return t.names[e.nameOffset : e.nameOffset+uint32(e.nameBytes)]
 }
 
 // Get returns the ID of a subject, and reports whether the subject is in the table.
@@ -113,7 +113,7 @@ func (t *Table) Intern(name []byte) ID {
 		return id
 	}
 	id = ID(len(t.entries))
-	t.entries = append(t.entries, Entry{Hash: hash, nameAt: uint32(len(t.names)), nameBytes: uint16(len(name))})
+	t.entries = append(t.entries, Entry{Hash: hash, nameOffset: uint32(len(t.names)), nameBytes: uint16(len(name))})
 	t.names = append(t.names, name...)
 	t.slots[slot] = uint32(id) + 1
 	return id
@@ -136,7 +136,7 @@ func (t *Table) Add(id ID, seq uint64) {
 	e := &t.entries[id]
 	if e.Messages == 0 {
 		e.First, e.FirstStale = seq, false
-		t.live++
+		t.numLive++
 	}
 	e.Messages++
 	e.Last = seq
@@ -153,7 +153,7 @@ func (t *Table) Drop(id ID, n uint64) bool {
 	e.Messages -= min(n, e.Messages)
 	if e.Messages == 0 {
 		e.First, e.Last, e.FirstStale = 0, 0, false
-		t.live--
+		t.numLive--
 		return false
 	}
 	return true
@@ -162,7 +162,7 @@ func (t *Table) Drop(id ID, n uint64) bool {
 // NeedsCompaction reports whether Compact, which rebuilds the whole table, is worthwhile: the table is large, and most of
 // its subjects have no messages.
 func (t *Table) NeedsCompaction() bool {
-	return len(t.entries) > 1024 && len(t.entries) > 2*t.live
+	return len(t.entries) > 1024 && len(t.entries) > 2*t.numLive
 }
 
 // Compact removes the subjects that have no messages, and renumbers the rest. It returns a slice that maps each old
@@ -178,10 +178,10 @@ func (t *Table) Compact() []ID {
 		}
 		ids[id] = next.Intern(t.Name(ID(id)))
 		n := &next.entries[ids[id]]
-		e.nameAt, e.nameBytes = n.nameAt, n.nameBytes
+		e.nameOffset, e.nameBytes = n.nameOffset, n.nameBytes
 		*n = e
 	}
-	next.live = t.live
+	next.numLive = t.numLive
 	*t = next
 	return ids
 }
@@ -191,7 +191,7 @@ func (t *Table) Restore(name []byte, messages, first, last uint64, stale bool) {
 	id := t.Intern(name)
 	e := &t.entries[id]
 	if e.Messages == 0 && messages > 0 {
-		t.live++
+		t.numLive++
 	}
 	e.Messages, e.First, e.Last, e.FirstStale = messages, first, last, stale
 }

@@ -22,8 +22,8 @@ type table struct {
 }
 
 type subscription struct {
-	conn *conn
-	lead string // the start of the control line of each delivery
+	conn       *conn
+	linePrefix string // the start of the control line of each delivery
 }
 
 type conn struct {
@@ -96,7 +96,7 @@ func (c *conn) publish(subject, rest []byte) {
 		c.table.mu.Unlock()
 	}
 	for _, sub := range c.receivers {
-		c.queue(sub.conn, sub.lead, rest)
+		c.enqueue(sub.conn, sub.linePrefix, rest)
 	}
 }
 
@@ -108,10 +108,10 @@ func (c *conn) subscribe(subject, sid string) {
 	t.version.Add(1)
 }
 
-func (c *conn) reply(line string) { c.queue(c, line, nil) }
+func (c *conn) reply(line string) { c.enqueue(c, line, nil) }
 
-// queue adds to what is pending for a connection. Whoever adds the first bytes flushes.
-func (c *conn) queue(to *conn, lead string, rest []byte) {
+// enqueue adds to what is pending for a connection. Whoever adds the first bytes flushes.
+func (c *conn) enqueue(to *conn, lead string, rest []byte) {
 	to.mu.Lock()
 	if len(to.pending) == 0 {
 		c.toFlush = append(c.toFlush, to)

@@ -21,8 +21,8 @@ const (
 	// shortPayloadBytes is the longest payload that is kept as text. Longer ones are kept as a checksum.
 	shortPayloadBytes = 80
 
-	// askAgainAfter is the timeout of a request: a group without a leader gives no response.
-	askAgainAfter = 2 * time.Second
+	// requestTimeout is the timeout of a request: a group without a leader gives no response.
+	requestTimeout = 2 * time.Second
 )
 
 // expectation is expect.json: what a nats-server reports of the sample.
@@ -91,10 +91,10 @@ func request(nc *nats.Conn, subject, body string, into any, timeout time.Duratio
 	return json.Unmarshal(response.Data, into)
 }
 
-// ask repeats a request that changes nothing until it succeeds or finds nothing.
-func ask(nc *nats.Conn, subject, body string, into any) (err error) {
+// requestWithRetry repeats a request that changes nothing until it succeeds or finds nothing.
+func requestWithRetry(nc *nats.Conn, subject, body string, into any) (err error) {
 	await(func() error {
-		if err = request(nc, subject, body, into, askAgainAfter); errors.Is(err, errNotFound) {
+		if err = request(nc, subject, body, into, requestTimeout); errors.Is(err, errNotFound) {
 			return nil
 		}
 		return err
@@ -104,7 +104,7 @@ func ask(nc *nats.Conn, subject, body string, into any) (err error) {
 
 func streamNames(nc *nats.Conn) []string {
 	var response struct{ Streams []string }
-	check(ask(nc, "STREAM.NAMES", "", &response))
+	check(requestWithRetry(nc, "STREAM.NAMES", "", &response))
 	slices.Sort(response.Streams)
 	return response.Streams
 }
@@ -113,7 +113,7 @@ func streamNames(nc *nats.Conn) []string {
 func readStreams(nc *nats.Conn, pending outstanding) (streams []stream) {
 	for _, name := range streamNames(nc) {
 		s := stream{Name: name, Messages: []message{}}
-		check(ask(nc, "STREAM.INFO."+name, `{"deleted_details":true}`, &s))
+		check(requestWithRetry(nc, "STREAM.INFO."+name, `{"deleted_details":true}`, &s))
 		var state struct {
 			First     uint64 `json:"first_seq"`
 			Last      uint64 `json:"last_seq"`
@@ -142,7 +142,7 @@ func readMessage(nc *nats.Conn, stream string, seq uint64) (m message, found boo
 			Time       time.Time
 		}
 	}
-	if ask(nc, "STREAM.MSG.GET."+stream, fmt.Sprintf(`{"seq":%d}`, seq), &response) != nil {
+	if requestWithRetry(nc, "STREAM.MSG.GET."+stream, fmt.Sprintf(`{"seq":%d}`, seq), &response) != nil {
 		return m, false
 	}
 	got := response.Message
@@ -160,7 +160,7 @@ func readConsumers(nc *nats.Conn, stream string, n int) []consumer {
 	var list struct{ Consumers []consumer }
 	await(func() error {
 		list.Consumers = nil
-		check(ask(nc, "CONSUMER.LIST."+stream, "{}", &list))
+		check(requestWithRetry(nc, "CONSUMER.LIST."+stream, "{}", &list))
 		if len(list.Consumers) != n {
 			return fmt.Errorf("%s lists %d of %d consumers", stream, len(list.Consumers), n)
 		}

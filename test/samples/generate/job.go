@@ -51,8 +51,8 @@ func (j *job) cleanUp() {
 	check(os.RemoveAll(j.workDir))
 }
 
-// keep copies the store of a server into a directory of the sample.
-func (j *job) keep(s *server, dir string) {
+// saveStore copies the store of a server into a directory of the sample.
+func (j *job) saveStore(s *server, dir string) {
 	check(os.CopyFS(filepath.Join(j.sampleDir, dir, "jetstream"), os.DirFS(filepath.Join(s.storeDir, "jetstream"))))
 }
 
@@ -116,7 +116,7 @@ func (s *server) connect(options ...nats.Option) (nc *nats.Conn) {
 		nc, err = nats.Connect(s.url, append(options, nats.NoReconnect())...)
 		return err
 	})
-	check(ask(nc, "INFO", "", nil))
+	check(requestWithRetry(nc, "INFO", "", nil))
 	return nc
 }
 

@@ -28,24 +28,24 @@ type recipe struct {
 }
 
 var recipes = []recipe{
-	{name: "2.9-plain", make: stopped, note: "stopped in order"},
-	{name: "2.9-aes", make: stopped, cipher: "aes", small: true, note: "encrypted, stopped in order"},
-	{name: "2.9-killed", make: killed, small: true, note: "kill -9 right after the last acknowledgement"},
-	{name: "2.9-upgraded", make: upgraded, small: true, note: "written by 2.9, then started once by 2.15, some more messages and deletes, stopped in order"},
-	{name: "2.9-backup", make: backup, note: "nats account backup"},
-	{name: "2.11-plain", make: stopped, note: "stopped in order; PACKED is compressed"},
-	{name: "2.11-chacha", make: stopped, cipher: "chachapoly", small: true, note: "encrypted, stopped in order"},
-	{name: "2.11-lostkey", make: lostKey, cipher: "aes", note: "encrypted, kill -9, started again, stopped in order: the server has " +
+	{name: "2.9-plain", make: makeStopped, note: "stopped in order"},
+	{name: "2.9-aes", make: makeStopped, cipher: "aes", small: true, note: "encrypted, stopped in order"},
+	{name: "2.9-killed", make: makeKilled, small: true, note: "kill -9 right after the last acknowledgement"},
+	{name: "2.9-upgraded", make: makeUpgraded, small: true, note: "written by 2.9, then started once by 2.15, some more messages and deletes, stopped in order"},
+	{name: "2.9-backup", make: makeBackup, note: "nats account backup"},
+	{name: "2.11-plain", make: makeStopped, note: "stopped in order; PACKED is compressed"},
+	{name: "2.11-chacha", make: makeStopped, cipher: "chachapoly", small: true, note: "encrypted, stopped in order"},
+	{name: "2.11-lostkey", make: makeLostKey, cipher: "aes", note: "encrypted, kill -9, started again, stopped in order: the server has " +
 		"overwritten meta.key and cannot read meta.inf any more; what is expected here is what it had before the stop"},
-	{name: "2.11-backup", make: backup, note: "nats account backup"},
-	{name: "2.15-plain", make: stopped, note: "stopped in order; PACKED is compressed"},
-	{name: "2.15-chacha", make: stopped, cipher: "chachapoly", note: "encrypted and compressed, stopped in order"},
-	{name: "2.15-aes", make: stopped, cipher: "aes", small: true, note: "encrypted, stopped in order"},
-	{name: "2.15-killed", make: killed, small: true, note: "kill -9 right after the last acknowledgement"},
-	{name: "2.15-torn", make: torn, small: true, note: "as 2.15-killed, then the newest block of ORDERS cut by 5 bytes"},
-	{name: "2.15-accounts", make: accounts, note: "two accounts, SHOP and BANK"},
-	{name: "2.15-cluster", make: cluster, note: "a stream with three replicas and one with one; the directories of all three servers, stopped in order"},
-	{name: "2.15-backup", make: backup, note: "nats account backup"},
+	{name: "2.11-backup", make: makeBackup, note: "nats account backup"},
+	{name: "2.15-plain", make: makeStopped, note: "stopped in order; PACKED is compressed"},
+	{name: "2.15-chacha", make: makeStopped, cipher: "chachapoly", note: "encrypted and compressed, stopped in order"},
+	{name: "2.15-aes", make: makeStopped, cipher: "aes", small: true, note: "encrypted, stopped in order"},
+	{name: "2.15-killed", make: makeKilled, small: true, note: "kill -9 right after the last acknowledgement"},
+	{name: "2.15-torn", make: makeTorn, small: true, note: "as 2.15-killed, then the newest block of ORDERS cut by 5 bytes"},
+	{name: "2.15-accounts", make: makeAccounts, note: "two accounts, SHOP and BANK"},
+	{name: "2.15-cluster", make: makeCluster, note: "a stream with three replicas and one with one; the directories of all three servers, stopped in order"},
+	{name: "2.15-backup", make: makeBackup, note: "nats account backup"},
 }
 
 // The programs that make samples.
@@ -65,7 +65,7 @@ func main() {
 	for _, r := range recipes {
 		switch {
 		case !strings.Contains(r.name, *only):
-		case !r.possible():
+		case !r.hasPrograms():
 			log.Printf("%s stays as it is: a program that it needs is not named", r.name)
 		default:
 			check(os.WriteFile(filepath.Join(*out, r.name+".tar.gz"), r.generate(), 0o644))
@@ -79,8 +79,8 @@ func (r recipe) release() string {
 	return release
 }
 
-// possible reports whether the programs for a sample are there.
-func (r recipe) possible() bool {
+// hasPrograms reports whether the programs for a sample are there.
+func (r recipe) hasPrograms() bool {
 	return *releases[r.release()] != "" &&
 		(samples.KindOf(r.name) != samples.Backup || *natsCommand != "") &&
 		(r.name != "2.9-upgraded" || *releases["2.15"] != "")

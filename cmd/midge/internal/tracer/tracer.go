@@ -46,17 +46,17 @@ func (r *Request) HasSideEffects() bool {
 
 // Message is one message that was sent, with its traces.
 type Message struct {
-	dest      string // trace destination, used for this message only
-	Published time.Time
-	Collector link.Collector
-	Returned  map[string]time.Duration // time from the publish until each server's trace arrived, by hop ID
-	Raw       []json.RawMessage        // the trace messages, unless they were compressed
-	Events    []StreamEvent            // events that occurred after a stream stored the message
+	dest       string // trace destination, used for this message only
+	Published  time.Time
+	Collector  link.Collector
+	RoundTrips map[string]time.Duration // time from the publish until each server's trace arrived, by hop ID
+	Raw        []json.RawMessage        // the trace messages, unless they were compressed
+	Events     []StreamEvent            // events that occurred after a stream stored the message
 }
 
-// shape returns a string that lists the hops of the message and marks those whose trace is missing. Two probes that
+// pathSignature returns a string that lists the hops of the message and marks those whose trace is missing. Two probes that
 // reached the same subscriptions have the same shape.
-func (s *Message) shape() string {
+func (s *Message) pathSignature() string {
 	root := s.Collector.Root()
 	if root == nil {
 		return ""
@@ -107,7 +107,7 @@ func New(nc *nats.Conn, request Request, asyncErrors <-chan error) (*Tracer, err
 // delivered or has a reply subject; then the real message is sent next.
 func (t *Tracer) Trace(ctx context.Context) (*Message, error) {
 	if t.request.HasSideEffects() {
-		if err := t.await(ctx, propagationDelay, func() bool { return false }); err != nil {
+		if err := t.receiveUntil(ctx, propagationDelay, func() bool { return false }); err != nil {
 			return nil, err
 		}
 	} else {
@@ -121,7 +121,7 @@ func (t *Tracer) Trace(ctx context.Context) (*Message, error) {
 		return nil, err
 	}
 	for ctx.Err() == nil && !final.Collector.Complete() {
-		if err := t.await(ctx, time.Hour, final.Collector.Complete); err != nil {
+		if err := t.receiveUntil(ctx, time.Hour, final.Collector.Complete); err != nil {
 			return nil, err
 		}
 	}
@@ -147,20 +147,20 @@ func (t *Tracer) TraceRepeatedly(count int, interval, timeout time.Duration) ([]
 			return nil, err
 		}
 		list = append(list, s)
-		if err := t.await(context.Background(), interval, func() bool { return false }); err != nil {
+		if err := t.receiveUntil(context.Background(), interval, func() bool { return false }); err != nil {
 			return nil, err
 		}
 	}
 	complete := func() bool {
 		return !slices.ContainsFunc(list, func(s *Message) bool { return !s.Collector.Complete() })
 	}
-	return list, t.await(context.Background(), timeout, complete)
+	return list, t.receiveUntil(context.Background(), timeout, complete)
 }
 
 // Follow keeps receiving stream events and adding them to the sent messages, until d has passed or done returns true.
 // It calls done once before waiting, and again after each message that it receives.
 func (t *Tracer) Follow(d time.Duration, done func() bool) error {
-	return t.await(context.Background(), d, done)
+	return t.receiveUntil(context.Background(), d, done)
 }
 
 // Conn returns the connection that was passed to New.
@@ -182,13 +182,13 @@ func (t *Tracer) sendProbes(ctx context.Context) (*Message, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := t.await(limited, wait, func() bool { return t.findComplete() != nil }); err != nil {
+		if err := t.receiveUntil(limited, wait, func() bool { return t.findComplete() != nil }); err != nil {
 			return nil, err
 		}
 		if done := t.findComplete(); done != nil {
 			return done, nil
 		}
-		shape := p.shape()
+		shape := p.pathSignature()
 		settled := limited != ctx && shape != "" && shape == last && time.Since(begin) > propagationDelay
 		if settled || limited.Err() != nil {
 			return t.mostTraced()
@@ -223,7 +223,7 @@ func (t *Tracer) mostTraced() (*Message, error) {
 
 // send publishes the message with a new, unique trace destination.
 func (t *Tracer) send(deliver bool, reply string) (*Message, error) {
-	s := &Message{dest: t.inbox + "." + strconv.Itoa(len(t.sent)+1), Published: time.Now(), Returned: map[string]time.Duration{}}
+	s := &Message{dest: t.inbox + "." + strconv.Itoa(len(t.sent)+1), Published: time.Now(), RoundTrips: map[string]time.Duration{}}
 	m := &nats.Msg{Subject: t.request.Subject, Reply: reply, Data: t.request.Payload, Header: nats.Header{}}
 	for k, v := range t.request.Header {
 		if !deliver && t.request.Deliver && strings.EqualFold(k, "traceparent") {
@@ -247,10 +247,10 @@ func (t *Tracer) send(deliver bool, reply string) (*Message, error) {
 	return s, nil
 }
 
-// await handles incoming traces until done returns true, d has passed or ctx ends. It returns an error if the server
+// receiveUntil handles incoming traces until done returns true, d has passed or ctx ends. It returns an error if the server
 // denies access to the inbox or the connection reports another error. A permission violation for the message itself
 // is only recorded.
-func (t *Tracer) await(ctx context.Context, d time.Duration, done func() bool) error {
+func (t *Tracer) receiveUntil(ctx context.Context, d time.Duration, done func() bool) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	for !done() {
@@ -290,7 +290,7 @@ func (t *Tracer) addTrace(m *nats.Msg) {
 	if !s.Collector.Add(parsed) {
 		return
 	}
-	s.Returned[parsed.Hop()] = time.Since(s.Published)
+	s.RoundTrips[parsed.Hop()] = time.Since(s.Published)
 	if encoding == "" || encoding == "identity" {
 		s.Raw = append(s.Raw, m.Data)
 	}

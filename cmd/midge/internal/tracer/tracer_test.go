@@ -101,7 +101,7 @@ func TestLostConnectionIsNoRefusal(t *testing.T) {
 	lost, errs := errors.New("connection lost: EOF"), make(chan error, 1)
 	errs <- lost
 	tr := &Tracer{asyncErrors: errs}
-	if err := tr.await(t.Context(), time.Minute, func() bool { return false }); err == nil || err.Error() != lost.Error() {
+	if err := tr.receiveUntil(t.Context(), time.Minute, func() bool { return false }); err == nil || err.Error() != lost.Error() {
 		t.Errorf("got %v, want %v", err, lost)
 	}
 }

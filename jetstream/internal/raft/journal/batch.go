@@ -32,19 +32,19 @@ type write struct {
 // purge is a request to remove a log's old records from the store. It removes the records before the first one to
 // keep, which is either an existing record or one of the batch's writes.
 type purge struct {
-	log  string
-	keep *record // the first record to keep, or nil
-	nth  int     // otherwise, the index in Batch.writes of the first record to keep
-	seq  uint64  // the sequence to purge below, if an earlier batch has computed it
+	log          string
+	firstKept    *record // the first record to keep, or nil
+	writeIndex   int     // otherwise, the index in Batch.writes of the first record to keep
+	earlierBound uint64  // the sequence to purge below, if an earlier batch has computed it
 
-	below uint64 // the sequence to purge below, as computed by Batch.Write
+	bound uint64 // the sequence to purge below, as computed by Batch.Write
 	done  bool
 }
 
 // stageWrite adds a record to the next batch, or only the log's state if r is nil.
 func (j *Journal) stageWrite(l *Log, r *record, sync bool) {
-	w := write{log: l.name, record: r, content: recordContent{reset: l.reset, base: l.base, state: l.state}}
-	l.reset = false
+	w := write{log: l.name, record: r, content: recordContent{reset: l.resetPending, base: l.base, state: l.state}}
+	l.resetPending = false
 	if r != nil {
 		w.content.entries = r.entries
 	}
@@ -55,9 +55,9 @@ func (j *Journal) stageWrite(l *Log, r *record, sync bool) {
 // stagePurge makes the next batch remove the records that a log no longer needs. The caller must then stage a record
 // with the log's state.
 func (j *Journal) stagePurge(l *Log) {
-	p := purge{log: l.name, nth: len(j.staged.writes)}
+	p := purge{log: l.name, writeIndex: len(j.staged.writes)}
 	if len(l.records) > 0 {
-		p.keep = l.records[0]
+		p.firstKept = l.records[0]
 	}
 	j.staged.purges = append(j.staged.purges, p)
 }
@@ -89,8 +89,8 @@ func (b *Batch) Bytes() (size int) {
 // Write writes the batch, and syncs it if WaitsForDisk reports true. After store.ErrFull it can be retried;
 // after any other error the journal must be reopened.
 func (b *Batch) Write() error {
-	b.journal.writing.Lock()
-	defer b.journal.writing.Unlock()
+	b.journal.writeMu.Lock()
+	defer b.journal.writeMu.Unlock()
 	s := b.journal.store
 	text := slices.Grow(b.journal.scratch[:0], b.Bytes())
 	if b.journal.scratch = text; cap(text) > splitBytes {
@@ -112,8 +112,8 @@ func (b *Batch) Write() error {
 	}
 	for i := range b.purges {
 		p := &b.purges[i]
-		p.below = b.purgeBound(p)
-		_, err := s.Purge(store.Purge{Filter: p.log, Seq: p.below})
+		p.bound = b.purgeBound(p)
+		_, err := s.Purge(store.Purge{Filter: p.log, Seq: p.bound})
 		if err != nil && !errors.Is(err, store.ErrFull) {
 			return fmt.Errorf("cut journal: %w", err)
 		}
@@ -137,15 +137,15 @@ func (b *Batch) Write() error {
 
 // purgeBound returns the sequence below which a purge removes records.
 func (b *Batch) purgeBound(p *purge) uint64 {
-	if p.seq > 0 {
-		return p.seq
+	if p.earlierBound > 0 {
+		return p.earlierBound
 	}
-	if p.keep != nil && p.keep.seq > 0 {
-		return p.keep.seq
+	if p.firstKept != nil && p.firstKept.seq > 0 {
+		return p.firstKept.seq
 	}
-	nth := p.nth
-	if p.keep != nil {
-		nth = slices.IndexFunc(b.writes, func(w write) bool { return w.record == p.keep })
+	nth := p.writeIndex
+	if p.firstKept != nil {
+		nth = slices.IndexFunc(b.writes, func(w write) bool { return w.record == p.firstKept })
 	}
 	if nth < len(b.writes) {
 		return b.writes[nth].seq
@@ -167,12 +167,12 @@ func (j *Journal) Finish(b *Batch) {
 	}
 	for _, p := range b.purges {
 		if !p.done {
-			j.staged.purges = append(j.staged.purges, purge{log: p.log, seq: p.below})
+			j.staged.purges = append(j.staged.purges, purge{log: p.log, earlierBound: p.bound})
 			j.staged.sweep = j.staged.sweep || b.sweep
 		}
 	}
 	if b.sweep {
-		j.sweeper.wanted.Store(true)
+		j.sweeper.requested.Store(true)
 	}
 	j.evictOldest()
 }

@@ -46,11 +46,11 @@ type Journal struct {
 	writtenSeq uint64
 	unsynced   bool // Options.Unsynced; immutable
 
-	recent      list.List // the *record values whose data is in memory, oldest first
-	recentBytes int
-	maxRecent   int
+	recent         list.List // the *record values whose data is in memory, oldest first
+	recentBytes    int
+	maxRecentBytes int
 
-	writing sync.Mutex // held while a batch is written, so that the store frees space only between batches
+	writeMu sync.Mutex // held while a batch is written, so that the store frees space only between batches
 	sweeper sweeper
 }
 
@@ -66,14 +66,14 @@ func Open(opt Options) (*Journal, error) {
 	o.Mirror = true
 	o.EndAtGap = true
 	o.TailBytes = tailBytes
-	j := &Journal{logs: map[string]*Log{}, maxRecent: opt.RecentBytes, unsynced: opt.Unsynced}
-	o.Drain = func() func() { j.writing.Lock(); return j.writing.Unlock }
+	j := &Journal{logs: map[string]*Log{}, maxRecentBytes: opt.RecentBytes, unsynced: opt.Unsynced}
+	o.Drain = func() func() { j.writeMu.Lock(); return j.writeMu.Unlock }
 	s, err := file.Open(o)
 	if err != nil {
 		return nil, fmt.Errorf("open journal: %w", err)
 	}
-	if j.store = s; j.maxRecent <= 0 {
-		j.maxRecent = 16 << 20
+	if j.store = s; j.maxRecentBytes <= 0 {
+		j.maxRecentBytes = 16 << 20
 	}
 	if err := j.load(); err != nil {
 		return nil, fmt.Errorf("open journal %s: %w", o.Dir, errors.Join(err, s.Close()))
@@ -157,7 +157,7 @@ func (j *Journal) Remove(name string) {
 	}
 	l.dropRecords(0, len(l.records))
 	delete(j.logs, name)
-	j.staged.purges = append(j.staged.purges, purge{log: name, nth: len(j.staged.writes)})
+	j.staged.purges = append(j.staged.purges, purge{log: name, writeIndex: len(j.staged.writes)})
 	j.stageSweep()
 }
 
@@ -199,9 +199,9 @@ func (j *Journal) uncacheRecord(r *record) {
 	}
 }
 
-// evictOldest drops the data of the oldest written records from memory, until at most maxRecent bytes remain.
+// evictOldest drops the data of the oldest written records from memory, until at most maxRecentBytes bytes remain.
 func (j *Journal) evictOldest() {
-	for j.recentBytes > j.maxRecent {
+	for j.recentBytes > j.maxRecentBytes {
 		r := j.recent.Front().Value.(*record)
 		if r.seq == 0 {
 			// The record is not on disk yet, so its data must stay in memory.

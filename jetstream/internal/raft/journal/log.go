@@ -13,29 +13,29 @@ var ErrCompacted = errors.New("entries were compacted from the log")
 
 // Log is one log of a journal. Only the goroutine that owns the journal may use it.
 type Log struct {
-	journal *Journal
-	name    string
-	state   []byte
-	base    Mark // the last entry that was compacted
-	reset   bool // the next record discards all earlier ones
-	records []*record
+	journal      *Journal
+	name         string
+	state        []byte
+	base         Mark // the last entry that was compacted
+	resetPending bool // the next record discards all earlier ones
+	records      []*record
 }
 
 // record is the in-memory form of a journal record with at least one entry. Its entries have consecutive indexes, and
 // the log's next record starts at the following index.
 type record struct {
-	entries []Entry       // their Data is nil once it has been evicted from memory
-	bytes   int           // the memory size of the entries, including their data
-	recent  *list.Element // the element in Journal.recent, or nil if the data is only on disk
-	seq     uint64        // the sequence in the store, 0 until the record is written
-	start   uint64        // the index of the first entry on disk, which compaction does not change
+	entries     []Entry       // their Data is nil once it has been evicted from memory
+	bytes       int           // the memory size of the entries, including their data
+	recent      *list.Element // the element in Journal.recent, or nil if the data is only on disk
+	seq         uint64        // the sequence in the store, 0 until the record is written
+	firstOnDisk uint64        // the index of the first entry on disk, which compaction does not change
 }
 
 // entryOverheadBytes is the memory overhead of an entry, in bytes, in addition to its data.
 const entryOverheadBytes = 64
 
 func newRecord(entries []Entry) *record {
-	r := &record{entries: entries, start: entries[0].Index}
+	r := &record{entries: entries, firstOnDisk: entries[0].Index}
 	for i := range entries {
 		r.bytes += len(entries[i].Data) + entryOverheadBytes
 	}
@@ -228,7 +228,7 @@ func (l *Log) Reset(base Mark, state []byte) error {
 	l.dropRecords(0, len(l.records))
 	l.base, l.state = base, state
 	l.journal.stagePurge(l)
-	l.reset = true
+	l.resetPending = true
 	return l.Append(nil)
 }
 

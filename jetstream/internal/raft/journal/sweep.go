@@ -13,24 +13,24 @@ import (
 // sweeper physically removes purged records from the journal's files, so that an erased message can no longer be read
 // from them. [J-14]
 type sweeper struct {
-	wanted atomic.Bool
+	requested atomic.Bool
 
 	mu          sync.Mutex // held during a sweep; guards the fields below
 	interrupted bool       // set by Open: the previous process may have exited with a sweep pending
-	pause       int64      // how many calls of Maintain must still skip sweeping
+	callsToSkip int64      // how many calls of Maintain must still skip sweeping
 }
 
-// After a sweep, one call of Maintain skips sweeping for each pauseBytes that the sweep has rewritten, up to maxPause
+// After a sweep, one call of Maintain skips sweeping for each bytesPerSkippedCall that the sweep has rewritten, up to maxCallsToSkip
 // calls. That stops applications that constantly erase messages from keeping the disk busy.
 const (
-	pauseBytes = 4 << 20
-	maxPause   = 15
+	bytesPerSkippedCall = 4 << 20
+	maxCallsToSkip      = 15
 )
 
 // Expunge schedules the entries up to index to be physically removed from all files. It returns false if that is not
 // possible yet: those entries must first be compacted, and so must all entries that share a record with them.
 func (l *Log) Expunge(index uint64) bool {
-	if l.base.Index < index || len(l.records) > 0 && l.records[0].start <= index {
+	if l.base.Index < index || len(l.records) > 0 && l.records[0].firstOnDisk <= index {
 		return false
 	}
 	l.journal.stageSweep()
@@ -45,11 +45,11 @@ func (j *Journal) sweepIfDue() error {
 	w := &j.sweeper
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.pause > 0 {
-		w.pause--
+	if w.callsToSkip > 0 {
+		w.callsToSkip--
 		return nil
 	}
-	if !w.wanted.Swap(false) && !w.interrupted {
+	if !w.requested.Swap(false) && !w.interrupted {
 		return nil
 	}
 	w.interrupted = false
@@ -60,7 +60,7 @@ func (j *Journal) sweepIfDue() error {
 func (j *Journal) sweepBeforeClose() {
 	j.sweeper.mu.Lock()
 	defer j.sweeper.mu.Unlock()
-	if j.sweeper.wanted.Swap(false) {
+	if j.sweeper.requested.Swap(false) {
 		// An error can be ignored, because the journal sweeps again after the next Open.
 		_ = j.sweepLocked()
 	}
@@ -71,11 +71,11 @@ func (j *Journal) sweepLocked() (err error) {
 	for done := false; !done && err == nil; {
 		done, err = j.store.Sweep(&pass)
 	}
-	j.sweeper.pause = min(pass.Rewritten/pauseBytes, maxPause)
+	j.sweeper.callsToSkip = min(pass.Rewritten/bytesPerSkippedCall, maxCallsToSkip)
 	if err == nil {
 		return nil
 	}
-	j.sweeper.wanted.Store(true)
+	j.sweeper.requested.Store(true)
 	// A batch is waiting for disk space. That is not a failure of the sweep, which is retried later.
 	if errors.Is(err, store.ErrUncommitted) {
 		return nil

@@ -26,16 +26,16 @@ const (
 )
 
 const (
-	saltBytes  = 16
-	tagBytes   = 16
-	nonceBytes = 12
-	checkBytes = 16 + tagBytes
+	saltBytes     = 16
+	tagBytes      = 16
+	nonceBytes    = 12
+	keyCheckBytes = 16 + tagBytes
 )
 
 // keyHint is the information that a file stores about its encryption key: a 16-byte salt and a 32-byte check value.
 // The check value is a block of zeros encrypted with the key, and detects a wrong key. The keyHint of an unencrypted
 // file is all zeros.
-type keyHint [saltBytes + checkBytes]byte
+type keyHint [saltBytes + keyCheckBytes]byte
 
 // newFileKey derives the encryption key of a new file, or returns nil for NoCipher. Every file has its own key, so
 // the file offset can serve as the nonce. No offset of a file is encrypted twice, because a segment is never written
@@ -49,7 +49,7 @@ func newFileKey(c Cipher, key []byte, use string) (a cipher.AEAD, hint keyHint, 
 		return nil, hint, err
 	}
 	var n [nonceBytes]byte
-	a.Seal(hint[:saltBytes], nonceAt(&n, noOffset), make([]byte, checkBytes-tagBytes), nil)
+	a.Seal(hint[:saltBytes], nonceAt(&n, keyCheckOffset), make([]byte, keyCheckBytes-tagBytes), nil)
 	return a, hint, nil
 }
 
@@ -59,7 +59,7 @@ func openFileKey(c Cipher, keys [][]byte, hint keyHint, use string) (cipher.AEAD
 	if c == NoCipher {
 		return nil, nil
 	}
-	a, _, err := openSealed(c, keys, hint[:saltBytes], use, noOffset, hint[saltBytes:])
+	a, _, err := openSealed(c, keys, hint[:saltBytes], use, keyCheckOffset, hint[saltBytes:])
 	return a, err
 }
 
@@ -111,8 +111,8 @@ func nonceAt(n *[nonceBytes]byte, off uint64) []byte {
 	return n[:]
 }
 
-// noOffset is an offset at which no file has data. It provides the nonce for the check value in a keyHint.
-const noOffset = 1 << 63
+// keyCheckOffset is an offset at which no file has data. It provides the nonce for the check value in a keyHint.
+const keyCheckOffset = 1 << 63
 
 // Seal encrypts data that is kept outside a stream's store but reveals something about the stream's messages. With
 // NoCipher it returns data unchanged.

@@ -25,7 +25,7 @@ const (
 	FrameHead     = 6
 	checksumBytes = 4
 	FrameOverhead = FrameHead + checksumBytes
-	maxFrame      = 64 << 20
+	maxFrameBytes = 64 << 20
 )
 
 // Kind is the type of a frame.
@@ -73,7 +73,7 @@ func (f Frame) Body() []byte { return f[FrameHead : len(f)-checksumBytes] }
 // header. b must have at least FrameHead bytes.
 func FrameLen(b []byte) int {
 	n := binary.LittleEndian.Uint32(b)
-	if n < FrameOverhead || n > maxFrame || b[4] == 0 || b[4] >= byte(kindEnd) || b[5]&^flagAll != 0 {
+	if n < FrameOverhead || n > maxFrameBytes || b[4] == 0 || b[4] >= byte(kindEnd) || b[5]&^flagAll != 0 {
 		return 0
 	}
 	return int(n)

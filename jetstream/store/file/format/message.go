@@ -36,12 +36,12 @@ const (
 
 // messageHead is the fixed part of a message body.
 type messageHead struct {
-	seq     uint64
-	time    int64
-	ttl     int64
-	subject int
-	header  int
-	payload int
+	seq        uint64
+	time       int64
+	ttl        int64
+	subjectLen int
+	headerLen  int
+	payloadLen int
 }
 
 // AppendMessage appends the frame of a message that will be stored at offset off. packed is the result of Pack for
@@ -86,11 +86,11 @@ func parseMessageHead(f Frame) (h messageHead, ok bool) {
 		return h, false
 	}
 	h = messageHead{
-		subject: int(binary.LittleEndian.Uint16(b)),
-		seq:     binary.LittleEndian.Uint64(b[2:]),
-		time:    int64(binary.LittleEndian.Uint64(b[10:])),
-		header:  int(binary.LittleEndian.Uint32(b[18:])),
-		payload: int(binary.LittleEndian.Uint32(b[22:])),
+		subjectLen: int(binary.LittleEndian.Uint16(b)),
+		seq:        binary.LittleEndian.Uint64(b[2:]),
+		time:       int64(binary.LittleEndian.Uint64(b[10:])),
+		headerLen:  int(binary.LittleEndian.Uint32(b[18:])),
+		payloadLen: int(binary.LittleEndian.Uint32(b[22:])),
 	}
 	if flags&flagTTL != 0 {
 		h.ttl = int64(binary.LittleEndian.Uint64(b[messageFixedBytes:]))
@@ -98,9 +98,9 @@ func parseMessageHead(f Frame) (h messageHead, ok bool) {
 	if flags&flagEncrypted != 0 {
 		rest -= tagBytes
 	}
-	want := h.subject + h.header + h.payload
+	want := h.subjectLen + h.headerLen + h.payloadLen
 	if flags&flagS2 != 0 {
-		return h, rest >= h.subject && h.seq != 0 && want <= maxFrame
+		return h, rest >= h.subjectLen && h.seq != 0 && want <= maxFrameBytes
 	}
 	return h, rest == want && h.seq != 0
 }
@@ -135,9 +135,9 @@ func (c *Codec) DecodeMessage(f Frame, off int64, into *store.Record) error {
 	if f[5]&flagS2 != 0 {
 		return unpack(&h, area, into)
 	}
-	into.Subject = area[:h.subject:h.subject]
-	into.Header = area[h.subject : h.subject+h.header : h.subject+h.header]
-	into.Payload = area[h.subject+h.header:]
+	into.Subject = area[:h.subjectLen:h.subjectLen]
+	into.Header = area[h.subjectLen : h.subjectLen+h.headerLen : h.subjectLen+h.headerLen]
+	into.Payload = area[h.subjectLen+h.headerLen:]
 	return nil
 }
 
@@ -149,7 +149,7 @@ func (c *Codec) PackedBlock(f Frame, off int64) []byte {
 	}
 	h, _ := parseMessageHead(f)
 	area, _ := c.open(f, unencryptedBytes(KindMessage, f[5]), off)
-	return area[h.subject:]
+	return area[h.subjectLen:]
 }
 
 // minCompressBytes is the smallest size in bytes for which S2 compression is worthwhile.
@@ -179,7 +179,7 @@ var unpackPool = sync.Pool{New: func() any { return new([]byte) }}
 // unpack fills a record from area, which is the subject followed by the compressed header and payload. Because area
 // aliases the record's buffer, it is first copied to a temporary buffer.
 func unpack(h *messageHead, area []byte, into *store.Record) error {
-	if n, err := s2.DecodedLen(area[h.subject:]); err != nil || n != h.header+h.payload {
+	if n, err := s2.DecodedLen(area[h.subjectLen:]); err != nil || n != h.headerLen+h.payloadLen {
 		return ErrFrame
 	}
 	p, ok := unpackPool.Get().(*[]byte)
@@ -188,13 +188,13 @@ func unpack(h *messageHead, area []byte, into *store.Record) error {
 	}
 	defer unpackPool.Put(p)
 	*p = append((*p)[:0], area...)
-	b := into.Bytes(h.subject + h.header + h.payload)
-	n := copy(b, (*p)[:h.subject])
-	if _, err := s2.Decode(b[n:], (*p)[h.subject:]); err != nil {
+	b := into.Bytes(h.subjectLen + h.headerLen + h.payloadLen)
+	n := copy(b, (*p)[:h.subjectLen])
+	if _, err := s2.Decode(b[n:], (*p)[h.subjectLen:]); err != nil {
 		return ErrFrame
 	}
 	into.Subject = b[:n:n]
-	into.Header = b[n : n+h.header : n+h.header]
-	into.Payload = b[n+h.header:]
+	into.Header = b[n : n+h.headerLen : n+h.headerLen]
+	into.Payload = b[n+h.headerLen:]
 	return nil
 }

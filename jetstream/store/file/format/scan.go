@@ -50,7 +50,7 @@ func (c *Codec) Scan(b []byte, base int64) (out ScanResult) {
 // checksummed.
 func (c *Codec) findNextFrame(b []byte, at int, base int64) int {
 	for ; at+FrameOverhead <= len(b); at++ {
-		if b[at+4] == 0 || b[at+4] >= byte(kindEnd) || b[at+3] > maxFrame>>24 {
+		if b[at+4] == 0 || b[at+4] >= byte(kindEnd) || b[at+3] > maxFrameBytes>>24 {
 			continue
 		}
 		if c.Check(b[at:], base+int64(at)) != nil {
