@@ -31,7 +31,7 @@ var defects = []defect{
 	{
 		invariant: 3, what: "a leader serves reads without a read index",
 		file: "jetstream/internal/stream/effect.go", old: "s.readIndex = s.log.ReadIndex()", new: "",
-		pkg: "jetstream/internal/replica", test: "TestDeposedLeaderDoesNotRespond", says: `the former leader (reads|answers)`,
+		pkg: "jetstream/internal/replica", test: "TestDeposedLeaderDoesNotRespond", says: `the deposed leader (reads|responds)`,
 	},
 	{
 		invariant: 3, what: "a snapshot contains an uncommitted removal",

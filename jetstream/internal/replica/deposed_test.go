@@ -42,7 +42,7 @@ func TestDeposedLeaderDoesNotRespond(t *testing.T) {
 
 		publishBehind(former, "2")
 		if err := read(); !errors.Is(err, stream.ErrNotLeader) {
-			t.Errorf("the former leader reads %d: %v", last, err)
+			t.Errorf("the deposed leader reads %d: %v", last, err)
 		}
 		synctest.Wait()
 		if len(x.responses) > 0 {
