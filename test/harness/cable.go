@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -19,7 +20,7 @@ type Cable struct {
 	muted bool          // data is dropped while the connections stay open
 	delay time.Duration // of each write
 
-	holdAt   []byte        // see Hold
+	holdAt   []string      // see Hold
 	released chan struct{} // nil while nothing is held
 }
 
@@ -80,7 +81,7 @@ func (l faultWriter) Write(b []byte) (int, error) {
 	muted, delay := l.cable.muted, l.cable.delay
 	holdAt, released := l.cable.holdAt, l.cable.released
 	l.cable.mu.Unlock()
-	if released != nil && bytes.Contains(b, holdAt) {
+	if released != nil && slices.ContainsFunc(holdAt, func(text string) bool { return bytes.Contains(b, []byte(text)) }) {
 		<-released
 	}
 	if muted {
@@ -99,12 +100,12 @@ func (c *Cable) Slow(delay time.Duration) {
 	c.delay = delay
 }
 
-// Hold stalls each direction of each connection at the first piece that contains a text, until Release is called.
-// Nothing is lost, and the other connections continue.
-func (c *Cable) Hold(text string) {
+// Hold stalls each direction of each connection at the first piece that contains one of the texts, until Release
+// is called. Nothing is lost, and the other connections continue.
+func (c *Cable) Hold(texts ...string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.holdAt = []byte(text); c.released == nil {
+	if c.holdAt = texts; c.released == nil {
 		c.released = make(chan struct{})
 	}
 }

@@ -82,6 +82,13 @@ func startCabled(t *testing.T, more func(server int) string) *cabled {
 			return code == http.StatusOK
 		})
 	}
+	from := c.connect(coreOnly).Conn() // whose routes no health check covers
+	for i := range coreOnly {
+		to := c.connect(i).Conn()
+		harness.AwaitDelivery(t, from, to, nats.NewInbox())
+		to.Close()
+	}
+	from.Close()
 	c.admin = c.connect(outsider)
 	return c
 }

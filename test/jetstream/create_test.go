@@ -72,6 +72,7 @@ func (c *cabled) leadMeta(server int) {
 	c.t.Helper()
 	name := fmt.Sprint("N", server+1)
 	sys := harness.Connect(c.t, c.servers[server], nats.UserInfo("sys", "sys"))
+	nc := c.connect(coreOnly).Conn()
 	retry(c.t, name+" leads the meta group", func(ctx context.Context) error {
 		for _, srv := range c.servers[:coreOnly] {
 			var jsz struct {
@@ -82,7 +83,9 @@ func (c *cabled) leadMeta(server int) {
 				return errors.Join(fmt.Errorf("%q leads it", jsz.Meta.Leader), err)
 			}
 		}
-		return nil
+		// A new leader is known before it serves requests, and sendCreate sends only once.
+		_, err := nc.RequestWithContext(ctx, api.Prefix+"STREAM.NAMES", nil)
+		return err
 	})
 }
 
@@ -137,7 +140,7 @@ func TestAssignmentOfAFailedCreateIsWithdrawn(t *testing.T) {
 			c := startCabled(t, nil)
 			c.leadMeta(outsider)
 			for other := 1; other <= outsider; other++ { // N1 is the first by name, and is chosen
-				c.cables[[2]int{other, 0}].Hold(".ANSWER")
+				c.cables[[2]int{other, 0}].Hold(".ANSWER", `"strike"`) // the response, and the withdrawal until it is expected
 			}
 			config := jetstream.StreamConfig{Name: "S", Replicas: replicas, Placement: onReplicas}
 			response := c.sendCreate(config)
