@@ -10,24 +10,24 @@ import (
 	"strings"
 )
 
-// FindServers returns, in ascending order, the ids of the processes that run the program name as a server, except for the
-// process id self. It reads the directory proc (normally /proc), which also works in containers that have no pgrep.
+// FindServers returns, in ascending order, the ids of the processes that run the named program as a server. It leaves
+// out ownPID. It finds them by reading procDir (normally /proc), so it also works in containers that have no pgrep.
 // [C-12]
 //
 // If isTool is not nil, it is called with the first argument of each process, and reports whether that argument is a
 // subcommand that does not start a server.
-func FindServers(proc, name string, self int, isTool func(word string) bool) ([]int, error) {
-	entries, err := os.ReadDir(proc)
+func FindServers(procDir, name string, ownPID int, isTool func(word string) bool) ([]int, error) {
+	entries, err := os.ReadDir(procDir)
 	if err != nil {
 		return nil, err
 	}
 	var pids []int
 	for _, e := range entries {
 		pid, err := strconv.Atoi(e.Name())
-		if err != nil || pid == self {
+		if err != nil || pid == ownPID {
 			continue
 		}
-		if runsServer(filepath.Join(proc, e.Name()), name, isTool) {
+		if runsServer(filepath.Join(procDir, e.Name()), name, isTool) {
 			pids = append(pids, pid)
 		}
 	}
@@ -35,7 +35,7 @@ func FindServers(proc, name string, self int, isTool func(word string) bool) ([]
 	return pids, nil
 }
 
-// runsServer reports whether the process whose /proc directory is dir runs the program name as a server. It returns
+// runsServer reports whether the process whose /proc directory is dir runs the named program as a server. It returns
 // false if the process has exited, or runs one of the program's other subcommands.
 func runsServer(dir, name string, isTool func(string) bool) bool {
 	cmdline, err := os.ReadFile(filepath.Join(dir, "cmdline"))

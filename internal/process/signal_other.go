@@ -8,7 +8,8 @@ import (
 	"syscall"
 )
 
-// These signals do not exist on this system; they are defined so that the shared code compiles.
+// The signals for reopening the log file and for lame duck mode do not exist on this system. They are defined only so
+// that the platform-independent code compiles.
 const (
 	Reopen   = syscall.Signal(0x1e)
 	LameDuck = syscall.Signal(0x1f)

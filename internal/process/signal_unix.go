@@ -4,7 +4,7 @@ package process
 
 import "syscall"
 
-// Signals that only Unix has.
+// The signals that make a server reopen its log file and enter lame duck mode. Only Unix has them.
 const (
 	Reopen   = syscall.SIGUSR1
 	LameDuck = syscall.SIGUSR2

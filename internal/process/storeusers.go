@@ -13,12 +13,12 @@ import (
 	"github.com/midge-nats/midge/conf"
 )
 
-// StoreUsers finds the running nats-server processes that store their streams in dir. It reads their command lines
-// from proc (normally /proc) and their configuration files, because an idle server has no open files that would
-// reveal its directory. The result unknown lists the servers whose store directory could not be determined, for
-// example for lack of permission.
-func StoreUsers(proc, dir string) (users, unknown []string) {
-	processes, err := os.ReadDir(proc)
+// StoreUsers finds the running nats-server processes that store their streams in dir. It reads their command lines from
+// procDir (normally /proc), and also their configuration files, because an idle server has no open files that would
+// reveal its directory. The second result lists the servers whose store directory could not be determined, for example
+// for lack of permission.
+func StoreUsers(procDir, dir string) (users, unknown []string) {
+	processes, err := os.ReadDir(procDir)
 	if err != nil {
 		return nil, nil
 	}
@@ -26,7 +26,7 @@ func StoreUsers(proc, dir string) (users, unknown []string) {
 		if pid, err := strconv.Atoi(p.Name()); err != nil || pid == os.Getpid() {
 			continue
 		}
-		s := natsServer{dir: filepath.Join(proc, p.Name())}
+		s := natsServer{dir: filepath.Join(procDir, p.Name())}
 		if !s.readCommandLine() {
 			continue
 		}
@@ -74,8 +74,8 @@ func (s *natsServer) readCommandLine() bool {
 	return strings.Contains(filepath.Base(exe), "nats-server")
 }
 
-// storeDir returns the directory in which the server keeps its streams, or "" if it has no JetStream. The path is usable
-// by this process even if the server runs in another container.
+// storeDir returns the directory in which the server keeps its streams, or "" if it has no JetStream. This process can
+// open the path even if the server runs in another container.
 func (s *natsServer) storeDir() (string, error) {
 	if _, err := os.Stat(filepath.Join(s.dir, "root")); errors.Is(err, fs.ErrNotExist) {
 		return "", nil // the process has exited

@@ -36,18 +36,19 @@ type System struct {
 	account *core.Account
 	monitor *monitor.Monitor
 	server  Server
-	id      string
+	id      string // the server's public key
 
-	jobs                          *queue.Queue[job]
-	stop                          chan struct{}
-	done                          chan struct{}
-	started, stopping             atomic.Bool
-	watchingServers, statszQueued atomic.Bool
-	peers                         peerSet
-	latencyHalves                 latencyHalves
-	remoteConns                   remoteConnTracker
-	subscriberCounts              pendingCounts
-	numSurveys                    atomic.Uint64 // the number of surveys so far
+	jobs              *queue.Queue[job]
+	stop              chan struct{}
+	done              chan struct{}
+	started, stopping atomic.Bool
+	watchingServers   atomic.Bool // WatchServers has been called
+	statszQueued      atomic.Bool // a job that publishes the statistics is already queued
+	peers             peerSet
+	latencyHalves     latencyHalves
+	remoteConns       remoteConnTracker
+	subscriberCounts  pendingCounts
+	numSurveys        atomic.Uint64 // number of calls to NewSurvey; gives each Survey its own inbox
 
 	mu   sync.Mutex // guards the field below
 	subs []accountSubscription
@@ -62,8 +63,8 @@ type accountSubscription struct {
 	sub *core.Subscription
 }
 
-// maxJobs is the capacity of the job queue. Events beyond it are dropped, so that a flood of connections cannot
-// exhaust memory.
+// maxJobs is the capacity of the job queue. While the queue is full, new events are dropped, so that a flood of
+// connections cannot exhaust memory.
 const maxJobs = 64 << 10
 
 // New returns a System that uses account as the system account. id is the server's public key.
@@ -104,7 +105,7 @@ func (s *System) Stop() {
 	s.subs = nil
 }
 
-// PublishLameDuck publishes that the server enters lame duck mode.
+// PublishLameDuck publishes the event that announces that the server is entering lame duck mode.
 func (s *System) PublishLameDuck() { s.publish("$SYS.SERVER."+s.id+".LAMEDUCK", s.serverBlockEvent) }
 
 // loop does the queued work, and publishes statistics regularly. [M-9]
@@ -144,7 +145,8 @@ func (s *System) loop() {
 // fields.
 type envelope map[string]any
 
-// publish queues an event for the system account, if anybody listens.
+// publish queues an event for the system account, if its subject has subscribers. newBody builds the body when the
+// event is sent.
 func (s *System) publish(subject string, newBody func() any) {
 	if !s.hasInterest(subject) {
 		return
@@ -160,8 +162,8 @@ func (s *System) sendEvent(p *core.Publisher, acc *core.Account, subject string,
 	s.sendJSON(p, core.IntentServer, acc, subject, "", nil, body)
 }
 
-// send publishes body as JSON on a subject that a user may have chosen, such as a reply subject. accept is the
-// receiver's Accept-Encoding value, which selects the compression.
+// send publishes body as JSON on a subject that a user may have chosen, such as a reply subject. The accept argument is
+// the receiver's Accept-Encoding value, which selects the compression.
 func (s *System) send(p *core.Publisher, acc *core.Account, subject, accept string, header []byte, body any) {
 	s.sendJSON(p, core.IntentOutput, acc, subject, accept, header, body)
 }
@@ -178,7 +180,7 @@ func (s *System) sendJSON(p *core.Publisher, intent core.Intent, acc *core.Accou
 	p.PublishInternalWithIntent(intent, acc, []byte(subject), nil, header, text)
 }
 
-// serverBlock returns the block that identifies this server in its messages. [M-16]
+// serverBlock returns the "server" JSON object that identifies this server in its messages. [M-16]
 func (s *System) serverBlock() json.RawMessage {
 	block := s.broker.Server()
 	if block == nil {

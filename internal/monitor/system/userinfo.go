@@ -14,7 +14,7 @@ type UserInfo struct {
 	AccountName string           `json:"account_name"`
 	UserName    string           `json:"user_name,omitempty"`
 	Permissions *UserPermissions `json:"permissions,omitempty"`
-	Expires     time.Duration    `json:"expires,omitempty"`
+	Expires     time.Duration    `json:"expires,omitempty"` // time left until the credentials expire
 }
 
 // UserPermissions are a user's permissions as configured.
@@ -31,7 +31,7 @@ type Responses struct {
 	TTL time.Duration `json:"ttl"`
 }
 
-// AllowDeny is a pair of subject lists.
+// AllowDeny holds the allowed and the denied subjects of one permission, publish or subscribe.
 type AllowDeny struct {
 	Allow []string `json:"allow,omitempty"`
 	Deny  []string `json:"deny,omitempty"`

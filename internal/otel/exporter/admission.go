@@ -8,13 +8,15 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Limits on how much exporting clients can cause, in addition to the configured rate limit. [O-41]
+// Limits on the work and memory that traced messages can cost the exporter. They apply in addition to the configured
+// rate limit. [O-41]
 const (
 	// serversPerMessage is how many trace messages one published message may cause, on
 	// average over a second.
 	serversPerMessage = 100
 
-	// maxDecisions is the maximum number of admission decisions in one generation.
+	// maxDecisions is the maximum number of admission decisions in one generation. Decisions are kept in two maps, a
+	// current and an older generation, so that old decisions can be dropped all at once.
 	maxDecisions = 1 << 16
 
 	// decisionRetention is how long a generation of admission decisions stays current. That is ample, because the trace
@@ -22,7 +24,7 @@ const (
 	decisionRetention = time.Minute
 )
 
-// overloadQuietPeriod is how long no message must be refused before an overload is considered over.
+// overloadQuietPeriod is the time without a refused message after which an overload is considered over.
 const overloadQuietPeriod = 10 * time.Second
 
 // admission limits how many published messages per second are converted to spans. The decision made for the first
@@ -32,23 +34,25 @@ type admission struct {
 	limit int // messages per second; negative means unlimited
 	log   otlp.Log
 
-	originRate, downstreamRate otlp.RateLimiter
-	decisions, olderDecisions  map[messageID]bool
-	generationStart            time.Time // start of the current generation
+	originRate                otlp.RateLimiter   // limits newly published messages
+	downstreamRate            otlp.RateLimiter   // limits the further trace messages of admitted messages
+	decisions, olderDecisions map[messageID]bool // whether each message was admitted, in two generations
+	generationStart           time.Time          // start of the current generation
 
 	numRefused  int       // messages refused since the overload began
 	lastRefused time.Time // zero if there is no overload
 }
 
-// messageID identifies a published message. Identical messages published under the same parent span have the same ID.
+// messageID identifies a published message by the Trace, Anchor and MessageKey of its spans.Place. Identical messages
+// published under the same parent span have the same ID.
 type messageID struct {
 	trace  trace.TraceID
 	anchor trace.SpanID
 	key    string
 }
 
-// admit reports whether the trace message at p should be converted to spans. hasSpace says whether the send queue can
-// accept another published message.
+// admit reports whether the trace message that p describes should be converted to spans. hasSpace says whether the send
+// queue can accept another published message.
 func (a *admission) admit(p *spans.Place, hasSpace bool, now time.Time) bool {
 	a.rotateGenerations(now)
 	id := messageID{p.Trace, p.Anchor, p.MessageKey}

@@ -39,7 +39,8 @@ type Options struct {
 	// OnMessage, if not nil, is called for each trace message with a text that says whether the message was exported.
 	OnMessage func(m *trace.Message, what string)
 
-	// Shared must be set if several exporters divide the trace messages among themselves.
+	// Shared must be set if this exporter receives only some of the trace messages, and other exporters receive the
+	// rest.
 	Shared bool
 
 	// RetryForever makes the exporter keep retrying spans for as long as the collector is unavailable. [O-42]
@@ -152,7 +153,7 @@ func (x *Exporter) Close(timeout time.Duration) {
 	x.sender.Close(timeout)
 }
 
-// run makes spans of messages that have waited long enough, until the exporter is
+// run periodically converts the messages that have been buffered for one interval to spans, until the exporter is
 // closed.
 func (x *Exporter) run() {
 	tick := time.NewTicker(max(x.settings.Interval/4, time.Millisecond))
@@ -234,8 +235,7 @@ func (x *Exporter) export(list []bufferedMessage) {
 	}
 }
 
-// sendSpans adds spans to the sender's queue. If the queue is full, the spans are kept for a retry if done is not
-// nil, and dropped otherwise.
+// sendSpans adds spans to the sender's queue. Spans that do not fit are kept for a retry, or dropped if done is nil.
 func (x *Exporter) sendSpans(made *tracepb.ResourceSpans, done func()) {
 	settle := func(o otlp.Outcome) {
 		if done != nil && o != otlp.Expired {
@@ -253,7 +253,7 @@ func (x *Exporter) sendSpans(made *tracepb.ResourceSpans, done func()) {
 	x.admission.countRefusal(time.Now())
 }
 
-// skipMessage drops a message that is not exported.
+// skipMessage discards a message without exporting it. It reports the reason to OnMessage and calls done.
 func (x *Exporter) skipMessage(m *trace.Message, done func(), why string) {
 	x.reportMessage(m, "left out: "+why)
 	if done != nil {

@@ -7,8 +7,8 @@
 //	if err != nil {
 //		return err
 //	}
-//	sender := otlp.NewSender(settings, otlp.Options{Agent: version, Log: log})
-//	sender.Add(made, nil) // false if the queue is full
+//	sender := otlp.NewSender(settings, otlp.Options{Version: version, Log: log})
+//	sender.Add(resourceSpans, nil) // false if the queue is full
 //	...
 //	sender.Close(5 * time.Second)
 //

@@ -86,7 +86,8 @@ func (e *environment) endpoint() *url.URL {
 	return u
 }
 
-// checkProtocol warns of protocols that midge does not speak. [O-12]
+// checkProtocol records a warning if the environment selects an OTLP protocol other than http/protobuf, the only one
+// that midge supports. [O-12]
 func (e *environment) checkProtocol() {
 	for _, name := range []string{exporterEnvPrefix + "TRACES_PROTOCOL", exporterEnvPrefix + "PROTOCOL"} {
 		if v := e.get(name); v != "" && v != "http/protobuf" {
@@ -118,7 +119,7 @@ func readEnv[T any](e *environment, to *T, parse func(string) (T, error), names 
 	}
 }
 
-// parseHeaders is parsePairs for HTTP headers.
+// parseHeaders is like parsePairs, but also checks that the pairs are valid HTTP headers.
 func parseHeaders(s string) (map[string]string, error) {
 	m, err := parsePairs(s)
 	if err != nil {
@@ -130,7 +131,7 @@ func parseHeaders(s string) (map[string]string, error) {
 	return m, nil
 }
 
-// parsePairs reads "k=v,k2=v2", percent-encoded.
+// parsePairs parses a list of the form "k=v,k2=v2", whose keys and values are percent-encoded.
 func parsePairs(s string) (map[string]string, error) {
 	m := make(map[string]string)
 	for pair := range strings.SplitSeq(s, ",") {
@@ -157,7 +158,7 @@ func parseCompression(s string) (string, error) {
 	return s, nil
 }
 
-// maxMillis is a day, in milliseconds.
+// maxMillis is the longest duration that an environment variable may set: one day, in milliseconds.
 const maxMillis = 24 * 60 * 60 * 1000
 
 func parseMillis(s string) (time.Duration, error) {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// isRetryable reports whether the same spans may be sent again. [O-31]
+// isRetryable reports whether the request failed for a temporary reason, so that its spans may be sent again. [O-31]
 func (a *response) isRetryable() bool {
 	switch a.status {
 	case 0, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
@@ -38,9 +38,9 @@ const (
 	maxRetryAfter = time.Hour
 )
 
-// retryState holds the retry state, which determines when the next request may be sent.
+// retryState determines when the next request may be sent after a failure.
 type retryState struct {
-	notBefore      time.Time
+	notBefore      time.Time     // earliest time for the next request
 	backoff        time.Duration // current backoff; doubles with each failure
 	fromRetryAfter bool          // notBefore comes from Retry-After, so it also applies during Close
 }
@@ -79,6 +79,7 @@ type batchSize struct {
 	changedAt  time.Time
 }
 
+// current returns the batch size to use now. It doubles a reduced size once batchGrowInterval has passed.
 func (b *batchSize) current(now time.Time) int {
 	if b.reduced == 0 {
 		return b.configured
@@ -93,7 +94,8 @@ func (b *batchSize) current(now time.Time) int {
 	return b.reduced
 }
 
-// shrink halves the batch size after the collector rejected a request with the given number of spans as too large.
-func (b *batchSize) shrink(spans int, now time.Time) {
-	b.reduced, b.changedAt = max(1, min(b.current(now), spans)/2), now
+// shrink halves the batch size after the collector rejected a request as too large. numSpans is the number of spans in
+// that request.
+func (b *batchSize) shrink(numSpans int, now time.Time) {
+	b.reduced, b.changedAt = max(1, min(b.current(now), numSpans)/2), now
 }

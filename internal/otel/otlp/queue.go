@@ -23,7 +23,7 @@ const (
 // Outcome is the final result of sending spans to the collector.
 type Outcome int
 
-// The numOutcomes. [O-34]
+// The possible outcomes, from best to worst. [O-34]
 const (
 	Sent     Outcome = iota // the collector accepted the spans
 	Rejected                // the collector accepted the request but not these spans (partial success)
@@ -79,8 +79,8 @@ type queue struct {
 func Size(rs *tracepb.ResourceSpans) int { return proto.Size(rs) }
 
 // add queues all spans of rs, or none if they do not all fit. The second result reports whether the sender must be
-// woken. That is the case if the queue was empty, because the batch interval then starts, and whenever another batch
-// has filled up.
+// woken. It must be woken if the queue was empty, so that it starts the batch interval, or if the new spans fill a
+// batch.
 func (q *queue) add(account string, rs *tracepb.ResourceSpans, now time.Time, batch int, done func(Outcome)) (taken, wake bool) {
 	m := &submission{done: done}
 	var list []queuedSpan
@@ -114,8 +114,8 @@ func (q *queue) add(account string, rs *tracepb.ResourceSpans, now time.Time, ba
 
 func (q *queue) freeSpaceLocked() Load { return Load{q.maxSpans, maxQueueBytes}.Minus(q.total) }
 
-// takeBatch removes and returns the next batch, with at most maxSpans spans. If no batch is due yet, it returns nil
-// and the time until the oldest span is due. That time is negative if the queue is empty.
+// takeBatch removes and returns the next batch, with at most maxSpans spans. If no batch is due yet, it returns nil and
+// the time until the oldest span is due. The returned duration is negative if the queue is empty.
 func (q *queue) takeBatch(maxSpans int, interval time.Duration, now time.Time) ([]queuedSpan, time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -148,8 +148,8 @@ func (q *queue) takeBatch(maxSpans int, interval time.Duration, now time.Time) (
 	return batch, 0
 }
 
-// rotateLocked removes the spans that were just batched from the first account's queue. If that account has more
-// spans, it moves to the end of the round-robin order.
+// rotateLocked removes the spans that were just batched from the first account's queue. If that account has more spans,
+// the account moves to the end of the round-robin order.
 func (q *queue) rotateLocked(taken Load) {
 	l := q.accounts[0]
 	l.entries, l.bytes, q.total = slices.Delete(l.entries, 0, taken.Count), l.bytes-taken.Bytes, q.total.Minus(taken)
@@ -161,12 +161,13 @@ func (q *queue) rotateLocked(taken Load) {
 	}
 }
 
-// hasSpace reports whether an account may start to export another message. The parameters own and all count the
-// messages that were admitted but are not queued yet, for this account and for all accounts. [O-6]
-func (q *queue) hasSpace(account string, own, all int) bool {
+// hasSpace reports whether an account may start to export another message. accountPending is the number of this
+// account's messages that were admitted but are not queued yet, and totalPending is the same number for all accounts.
+// [O-6]
+func (q *queue) hasSpace(account string, accountPending, totalPending int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return MayAdmit(q.byAccount[account].load().Plus(Load{Count: own}), q.freeSpaceLocked().Minus(Load{Count: all}))
+	return MayAdmit(q.byAccount[account].load().Plus(Load{Count: accountPending}), q.freeSpaceLocked().Minus(Load{Count: totalPending}))
 }
 
 func (q *queue) len() int {
@@ -182,12 +183,12 @@ func (q *queue) resize(maxSpans int) {
 }
 
 // reportOutcome records the outcome o for the spans of a batch, and calls each done callback whose spans all have an
-// outcome. The parameter rejected is the number of spans that the collector rejected; they are taken to be the last
-// spans of the batch. Only the sender's goroutine calls it.
-func reportOutcome(batch []queuedSpan, o Outcome, rejected int) {
+// outcome. numRejected is the number of spans that the collector rejected; they are assumed to be the last spans of the
+// batch. Only the sender's goroutine calls reportOutcome.
+func reportOutcome(batch []queuedSpan, o Outcome, numRejected int) {
 	for i := range batch {
 		m := batch[i].submission
-		if o == Sent && i >= len(batch)-rejected {
+		if o == Sent && i >= len(batch)-numRejected {
 			m.worstOutcome = max(m.worstOutcome, Rejected)
 		}
 		m.worstOutcome = max(m.worstOutcome, o)

@@ -28,7 +28,7 @@ const (
 // a new target. Only the sender's goroutine uses it.
 type target struct {
 	settings   *Settings
-	userAgent  string
+	userAgent  string // midge's version, for the User-Agent header
 	transport  http.RoundTripper
 	secrets    secrets
 	gzipWriter *gzip.Writer // reused, because a gzip.Writer is far larger than a request
@@ -98,7 +98,7 @@ func (t *target) setHeaders(req *http.Request) {
 	}
 }
 
-// compress returns body compressed with gzip. The errors cannot occur, because the output is a bytes.Buffer.
+// compress returns body compressed with gzip. Writing to a bytes.Buffer cannot fail, so compress returns no error.
 func (t *target) compress(body []byte) []byte {
 	out := bytes.NewBuffer(make([]byte, 0, len(body)/4+64))
 	if t.gzipWriter == nil {
@@ -134,7 +134,7 @@ func newRequest(batch []queuedSpan) *collectorpb.ExportTraceServiceRequest {
 	return r
 }
 
-// readResponse reads a response, which is not trusted.
+// readResponse reads the collector's response. The collector is not trusted, so the size of the body is limited.
 func readResponse(res *http.Response) response {
 	a := response{status: res.StatusCode, retryAfter: res.Header.Get("Retry-After")}
 	body, err := io.ReadAll(io.LimitReader(res.Body, maxResponseBytes+1))

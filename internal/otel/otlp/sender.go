@@ -45,9 +45,9 @@ type Sender struct {
 	queue         queue
 	target        atomic.Pointer[target]
 	closeDeadline atomic.Pointer[time.Time] // deadline set by Close; nil until Close is called
-	counts        [numOutcomes]atomic.Int64
+	counts        [numOutcomes]atomic.Int64 // number of spans, by Outcome
 
-	// Owned by run.
+	// Used only by the goroutine that executes run.
 	currentTarget *target // target of the latest request
 	retry         retryState
 	batchSize     batchSize
@@ -92,10 +92,10 @@ func (s *Sender) AddForAccount(account string, spans *tracepb.ResourceSpans, don
 	return taken
 }
 
-// HasSpace reports whether an account is within its share of the queue. The parameters own and all count the messages
-// that were admitted but not added yet, for this account and for all accounts. [O-6]
-func (s *Sender) HasSpace(account string, own, all int) bool {
-	return s.queue.hasSpace(account, own, all)
+// HasSpace reports whether an account is within its share of the queue. accountPending is the number of this account's
+// messages that were admitted but are not queued yet, and totalPending is the same number for all accounts. [O-6]
+func (s *Sender) HasSpace(account string, accountPending, totalPending int) bool {
+	return s.queue.hasSpace(account, accountPending, totalPending)
 }
 
 // QueueLen returns how many spans are queued.
@@ -123,12 +123,12 @@ func (s *Sender) wakeUp() {
 	}
 }
 
-// run sends batches until the sender is closed and the queue empty.
+// run sends batches until the sender is closed and the queue is empty.
 func (s *Sender) run() {
 	defer s.closeIdleConns()
 	for {
-		// Read closing before taking a batch. AddForAccount checks closing before it queues spans, so spans added before
-		// Close are not missed.
+		// Read closeDeadline first, and only then take a batch. AddForAccount accepts no spans after Close, so this
+		// order ensures that no queued span is missed.
 		closing := s.closeDeadline.Load() != nil
 		s.applyTarget()
 		interval := s.currentTarget.settings.Interval

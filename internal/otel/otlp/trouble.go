@@ -15,7 +15,7 @@ type outage struct {
 	lostSpans int    // number of spans lost during the failure
 }
 
-// begin logs a failure, unless the last one was of the same kind and at the same address.
+// begin logs a failure, unless the previous failure was of the same kind and had the same collector address.
 func (t *outage) begin(log Log, to *target, a response) {
 	kind := fmt.Sprint(a.status, a.isHTML, to.settings.Address())
 	if t.kind == kind {
@@ -57,7 +57,7 @@ func (t *target) describeFailure(a response) string {
 	return said
 }
 
-// remedy returns advice for the operator, empty if there is nothing to do but wait.
+// remedy returns advice for the operator about a failed request, or "" if there is nothing to do but wait.
 func (a *response) remedy() string {
 	switch {
 	case a.status == http.StatusNotFound, a.isHTML && a.status/100 == 2:

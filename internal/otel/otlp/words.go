@@ -57,7 +57,7 @@ func newSecrets(s *Settings) secrets {
 	}
 	for _, value := range s.Headers {
 		add(value)
-		for part := range strings.FieldsSeq(value) { // "Bearer token"
+		for part := range strings.FieldsSeq(value) { // also redact the token alone, as in "Bearer <token>"
 			if !strings.EqualFold(part, "Bearer") && !strings.EqualFold(part, "Basic") {
 				add(part)
 			}
@@ -82,7 +82,7 @@ func newSecrets(s *Settings) secrets {
 	return slices.Compact(list)
 }
 
-// quote returns an untrusted text for a log line: without secrets, shortened, and quoted.
+// quote makes untrusted text safe to log: it redacts the secrets, and then shortens and quotes the text.
 func (list secrets) quote(text string) string {
 	if text = list.redact(text); len(text) > maxLoggedTextBytes {
 		text = strings.ToValidUTF8(text[:maxLoggedTextBytes], "") + "..."

@@ -6,21 +6,21 @@
 // uses a [Registry], which derives the ids from the parts of a message that are the same on all servers:
 //
 //	maker := &spans.Maker{Version: version}
-//	var register spans.Registry
+//	var registry spans.Registry
 //	m, err := trace.Parse(body, contentEncoding)
 //	if err != nil || m.Span != "" { // the server exports its own spans
 //		return
 //	}
-//	if ids, ok := register.Enter(m, time.Now()); ok {
-//		made, err := maker.Spans(m, ids)
+//	if ids, ok := registry.AssignIDs(m, time.Now()); ok {
+//		resourceSpans, err := maker.Spans(m, ids)
 //		if err != nil {
 //			return // a timestamp is out of range
 //		}
-//		sender.Add(made)
+//		sender.Add(resourceSpans, nil)
 //	}
 //
-// The trace messages of upstream servers must be entered first, so collect trace messages for a while and sort them
-// with [ByPosition].
+// The trace messages of upstream servers must be passed to the Registry first, so collect trace messages for a while
+// and sort them with [ByPosition].
 //
 // Anything in a trace message may be forged. The number and size of spans are therefore bounded, and their strings
 // are made valid UTF-8. [O-28] [O-41]

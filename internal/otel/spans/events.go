@@ -8,12 +8,12 @@ import (
 	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 )
 
-// maxEvents bounds the events of a span. [O-28]
+// maxEvents is the maximum number of events in one span. [O-28]
 const maxEvents = 128
 
-// makeEvents returns the events of the server's span, and how many were dropped because there are
-// more than maxEvents. Successful deliveries are dropped first, since their number is also an
-// attribute, and then the last events. [O-26] [O-28]
+// makeEvents returns the events of the server's span, and how many were dropped because there are more than maxEvents.
+// Successful deliveries are dropped first, because an attribute of the span already counts them. If there are still too
+// many events, the last ones are dropped. [O-26] [O-28]
 func (k *Maker) makeEvents(m *trace.Message) (list []*tracepb.Span_Event, dropped uint32) {
 	total, plain := 0, 0
 	for i := range m.Events {

@@ -10,7 +10,7 @@ import (
 type fault struct {
 	kind        string // value of the error.type attribute; empty if the message was not stopped
 	text        string // the original error text
-	isFailure   bool   // not an intended effect of the configuration, so the span gets status ERROR
+	isFailure   bool   // the span gets status ERROR; false for intended effects, such as no echo
 	isDuplicate bool   // the stream had the message already
 }
 
@@ -65,8 +65,8 @@ func findFault(e *trace.Event) fault {
 	return fault{kind: "_OTHER", text: e.Error}
 }
 
-// serverFault returns the fault of the server's span: the message was refused, or dropped for
-// a slow consumer.
+// serverFault returns the fault to report on the server's span. There is one only if the server refused the message or
+// dropped it for a slow consumer.
 func serverFault(m *trace.Message) fault {
 	if f := findFault(m.Ingress()); f.kind != "" {
 		return f

@@ -9,9 +9,9 @@ import (
 	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 )
 
-// maxTraceAge is how long after a message was stored its deliveries are still added to the original trace. Later
-// deliveries start a new trace with a link to the original, because tracing tools draw a trace that lasts for hours
-// as a few dots on a long line. [O-45]
+// maxTraceAge is the maximum age of a stored message whose deliveries are still added to the publisher's original
+// trace. Later deliveries start a new trace with a link to the original, because tracing tools draw a trace that lasts
+// for hours as a few dots on a long line. [O-45]
 const maxTraceAge = time.Minute
 
 // Settlement says how the delivery of a stored message to a consumer ended. [O-47]

@@ -55,16 +55,16 @@ const (
 // not overlap, so a trace message with more than a few stream events is forged.
 const maxStreams = 128
 
-// Maker makes spans out of trace messages. Its fields are set before the first use.
-// It is not safe for concurrent use.
+// Maker builds spans from trace messages. Its exported fields must be set before its first use. It is not safe for
+// concurrent use.
 type Maker struct {
 	// Version is midge's version.
 	Version string
 
-	// Service is the service.name of all servers, if not empty. [O-29]
+	// Service, if not empty, is used as the service.name attribute of every server. [O-29]
 	Service string
 
-	// Attributes are added to those of each server, such as the environment.
+	// Attributes are extra resource attributes for every server, such as the name of the deployment environment.
 	Attributes map[string]string
 
 	// Host is the host name to report for the server. It is empty if the server's host is not known.
@@ -92,7 +92,7 @@ func (k *Maker) Spans(m *trace.Message, ids IDs) (*tracepb.ResourceSpans, error)
 	return k.resourceOf(&m.Server).wrapSpans(made), nil
 }
 
-// checkTimes reports an error if a time does not fit 64 bits of nanoseconds.
+// checkTimes returns an error if the time of an event cannot be represented as a positive int64 of Unix nanoseconds.
 func checkTimes(m *trace.Message) error {
 	first, last := time.Unix(1, 0), time.Unix(0, math.MaxInt64)
 	for i := range m.Events {
@@ -108,7 +108,8 @@ func eventUnixNano(m *trace.Message, e *trace.Event) uint64 {
 	return uint64(max(e.Time.UnixNano(), m.Ingress().Time.UnixNano()))
 }
 
-// serverSpan makes the span of the server itself. [O-23]
+// serverSpan builds the span that covers the server's handling of the message. It is the parent of the stream spans.
+// [O-23]
 func (k *Maker) serverSpan(m *trace.Message, ids *IDs) *tracepb.Span {
 	in := m.Ingress()
 	s := k.newSpan(m, ids.Span, ids.Parent)

@@ -17,7 +17,7 @@ type Place struct {
 	Flags byte
 
 	// Anchor is the nearest ancestor span whose id the message carries in a header. That is the span of the last
-	// upstream server that exports its own spans, or else the publisher's span. AnchorAt is the position of that
+	// upstream server that exports its own spans, or else the publisher's span. AnchorPosition is the position of that
 	// server, or "" for the publisher.
 	Anchor         trace.SpanID
 	AnchorPosition string
@@ -44,11 +44,12 @@ func FindPlace(m *trace.Message) (Place, bool) {
 	return Place{Trace: c.TraceID, Flags: c.Flags, Anchor: c.SpanID, MessageKey: messageKey(&m.Request), Position: position}, true
 }
 
-// ServerSpanID returns the derived id of the server's own span. [O-19]
+// ServerSpanID returns the id of the server's own span. The id is derived from p by hashing, so every exporter computes
+// the same id. [O-19]
 func (p *Place) ServerSpanID() trace.SpanID { return p.spanIDAt(p.Position) }
 
-// ParentSpanID returns the id of the parent of the server's span. It assumes that every server between the anchor and this
-// server has a span with a derived id. [O-19]
+// ParentSpanID returns the id of the parent of the server's span. It assumes that every server after p.AnchorPosition
+// on the path has a span with a derived id. [O-19]
 func (p *Place) ParentSpanID() trace.SpanID {
 	if p.Position == trace.Origin || parentPosition(p.Position) == p.AnchorPosition {
 		return p.Anchor
@@ -84,7 +85,7 @@ func messageKey(r *trace.Request) string {
 	return hashToSpanID(append(lines, strconv.Itoa(size))).String()
 }
 
-// changedByServers reports whether servers add or change a header on the way.
+// changedByServers reports whether servers may add or change the named header when they forward a message.
 func changedByServers(name string) bool {
 	return strings.HasPrefix(name, "Nats-Trace-") || name == "Nats-Request-Info" || name == trace.ParentHeader
 }
@@ -112,8 +113,8 @@ func parentPosition(position string) string {
 	return trace.Origin
 }
 
-// ByPosition compares trace messages by how far their servers are from where the
-// client published, for [slices.SortStableFunc].
+// ByPosition compares trace messages by the number of hops between their server and the server that the client
+// published to. It is meant for [slices.SortStableFunc].
 func ByPosition(a, b *trace.Message) int { return depth(a.Position()) - depth(b.Position()) }
 
 func depth(position string) int {

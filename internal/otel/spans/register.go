@@ -7,9 +7,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// IDs are the ids of the spans of one trace message, and their parent.
+// IDs holds the ids for the spans of one trace message, and the id of the server span's parent.
 type IDs struct {
-	// Span is the server's own span, with the flags of the trace.
+	// Span holds the trace id, span id and trace flags of the server's own span.
 	Span trace.SpanContext
 
 	// Parent is the id of the parent span, which belongs to an upstream server or to the publisher. It is zero if the
@@ -38,8 +38,8 @@ const maxGenerationSize = 1 << 17
 //
 // The zero value is ready for use. It is not safe for concurrent use.
 type Registry struct {
-	// Shared must be set if several exporters share the work. A trace message that this registry has not seen is then
-	// assumed to have been exported by another exporter.
+	// Shared must be set if several exporters each receive only some of the trace messages. A trace message that this
+	// registry has not seen is then assumed to have been exported by another exporter.
 	Shared bool
 
 	// The assigned ids are kept in two generations, so that the older generation can be dropped as a whole.
@@ -47,11 +47,12 @@ type Registry struct {
 	generationStart time.Time // start of the current generation
 }
 
+// generation holds what a Registry has recorded during one period of about generationLifetime.
 type generation struct {
 	assignedIDs map[spanKey]bool
 
-	// forwards records which spans forwarded a message to a server, oldest first. The key is the derived span id and the
-	// name of the receiving server.
+	// forwards records which spans forwarded a message to a server, oldest first. The key identifies the receiving
+	// server, by the derived id of its span and by its name.
 	forwards    map[forwardKey][]trace.SpanID
 	numForwards int
 }
@@ -74,9 +75,8 @@ func newGeneration() generation {
 	return generation{assignedIDs: make(map[spanKey]bool), forwards: make(map[forwardKey][]trace.SpanID)}
 }
 
-// AssignIDs returns the ids for the spans of a trace message. It returns false for a message
-// without trace context, and for one that was entered before. Messages should be entered in
-// the order of [ByPosition].
+// AssignIDs returns the ids for the spans of a trace message. It returns false if the message has no trace context, or
+// if the Registry has already seen it. Messages should be passed in the order of [ByPosition].
 func (r *Registry) AssignIDs(m *trace.Message, now time.Time) (IDs, bool) {
 	p, ok := FindPlace(m)
 	if !ok {
@@ -85,7 +85,7 @@ func (r *Registry) AssignIDs(m *trace.Message, now time.Time) (IDs, bool) {
 	return r.AssignIDsAt(m, &p, now)
 }
 
-// AssignIDsAt assigns the ids for a message whose place is already known.
+// AssignIDsAt is like AssignIDs, for a caller that already has the result of FindPlace.
 func (r *Registry) AssignIDsAt(m *trace.Message, p *Place, now time.Time) (IDs, bool) {
 	r.rotateGenerations(now)
 	derived := p.ServerSpanID()
@@ -109,15 +109,16 @@ func (r *Registry) AssignIDsAt(m *trace.Message, p *Place, now time.Time) (IDs, 
 	}, true
 }
 
-// recordForwards records the span id as the parent for each server that m's server forwarded the message to.
-func (r *Registry) recordForwards(m *trace.Message, p *Place, id trace.SpanID) {
+// recordForwards records each server to which m says that the message was forwarded. The spans of those servers will
+// get spanID as their parent.
+func (r *Registry) recordForwards(m *trace.Message, p *Place, spanID trace.SpanID) {
 	for i := range m.Events {
 		e := &m.Events[i]
 		if e.Type != trace.EgressType || !trace.IsPosition(e.Hop) || r.current.numForwards >= maxGenerationSize {
 			continue
 		}
 		key := forwardKey{spanKey{p.Trace, p.spanIDAt(e.Hop)}, hashServerName(e.Name)}
-		r.current.forwards[key] = append(r.current.forwards[key], id)
+		r.current.forwards[key] = append(r.current.forwards[key], spanID)
 		r.current.numForwards++
 	}
 }
@@ -141,8 +142,9 @@ func (r *Registry) takeForwarder(key forwardKey) (trace.SpanID, bool) {
 	return trace.SpanID{}, false
 }
 
-// nearestAncestor returns the span id of the nearest upstream server whose trace message has been entered, or the anchor if
-// there is none. If r is shared, the direct parent is assumed to exist.
+// nearestAncestor returns the span id of the nearest upstream server to which r has assigned an id. If there is none,
+// it returns p.Anchor, the span id that the message carries in its headers. If r.Shared is set, it always returns the
+// id of the direct parent span, because another exporter may have exported that span.
 func (r *Registry) nearestAncestor(p *Place) trace.SpanID {
 	if r.Shared {
 		return p.ParentSpanID()

@@ -11,7 +11,7 @@ import (
 	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 )
 
-// schemaURL is the version of the semantic conventions that spans follow. [O-29]
+// schemaURL identifies the version of the semantic conventions that spans follow. [O-29]
 const schemaURL = "https://opentelemetry.io/schemas/1.44.0"
 
 // maxResources limits the number of cached server resources, because an attacker can invent any number of servers.
@@ -20,7 +20,7 @@ const maxResources = 1024
 // serverKey is the part of a server's information that its resource depends on.
 type serverKey struct{ id, name, cluster, version string }
 
-// resource describes the server that a span is about. There is one pointer per server, so
+// resource is the OpenTelemetry resource that describes one server. All spans of a server share the same pointer, so
 // that the sender can group spans by server.
 type resource struct {
 	resource *resourcepb.Resource

@@ -13,8 +13,8 @@ const (
 	maxTraceStateBytes = 512
 )
 
-// sanitizeText returns a string as valid UTF-8, which protobuf requires, and shortened to the limit
-// without cutting a character. [O-28]
+// sanitizeText converts s to valid UTF-8, which protobuf requires, and shortens it to maxTextBytes without splitting a
+// character. [O-28]
 func sanitizeText(s string) string {
 	if len(s) > maxTextBytes {
 		// Clone, so that the span does not keep the whole original string in memory.
@@ -46,7 +46,7 @@ func (k *Maker) redactSubject(s string) string {
 	return first + ".>"
 }
 
-// traceState returns the message's tracestate, unless it is too long. [O-28]
+// traceState returns the message's W3C tracestate header, or "" if the header is too long or is not valid UTF-8. [O-28]
 func traceState(r *trace.Request) string {
 	list := r.Header["tracestate"]
 	if list == nil {

@@ -11,8 +11,8 @@ import (
 
 // patternSet is an index of the subjects in an allow or deny list. A nil *patternSet matches nothing.
 //
-// A check of the first byte rules out most subjects without an index lookup: the subjects that servers deny to each
-// other begin with a dollar sign, and most other subjects do not.
+// A check of the first byte rules out most subjects without an index lookup: the subjects in the deny lists of links
+// between servers begin with a dollar sign, and most other subjects do not.
 type patternSet struct {
 	index      *sublist.Sublist[int]
 	firstBytes [256]bool // firstBytes[b] reports whether a subject that begins with byte b can match

@@ -18,7 +18,7 @@ type allowedReply struct {
 // replySweepThreshold is the number of tracked reply subjects at which Allow starts to remove expired entries.
 const replySweepThreshold = 1024
 
-// Allow permits responses to the subject reply, within the count and time limits in r.
+// Allow permits responses to the given reply subject, within the count and time limits in r.
 func (a *Replies) Allow(reply []byte, r *Responses) {
 	allowed := allowedReply{remaining: r.Max}
 	now := time.Now()

@@ -67,7 +67,7 @@ type Examples struct {
 // add adds x to the examples for reason r. If x's account already has maxExamplesPerAccount examples, x replaces that account's
 // oldest example. Otherwise, if the list is full, x replaces the oldest example of any account.
 //
-// keep returns the time of the account's oldest example in Unix nanoseconds, or 0 if the account still has fewer than
+// add returns the time of the account's oldest example in Unix nanoseconds, or 0 if the account still has fewer than
 // maxExamplesPerAccount examples.
 func (e *Examples) add(r Reason, x *Example) (since int64) {
 	e.mu.Lock()

@@ -29,8 +29,9 @@ func NewLedger(account string, all *Examples) *Ledger {
 // Add counts n messages as dropped for reason r.
 func (l *Ledger) Add(r Reason, n int64) { l.counts[r].Add(n) }
 
-// WantsExample reports whether an example for reason r is due at the time now, in Unix nanoseconds. The check is
-// cheap, because it runs for every dropped message and, when many are dropped, almost always returns false.
+// WantsExample reports whether an example for reason r should be stored. The now argument is the current time in Unix
+// nanoseconds. The check is cheap, because it runs for every dropped message and, when many are dropped, almost always
+// returns false.
 func (l *Ledger) WantsExample(r Reason, now int64) bool { return now >= l.nextExampleAt[r].Load() }
 
 // exampleInterval limits the rate at which an account stores examples. Within this interval, the account stores at most one
@@ -49,7 +50,7 @@ func (l *Ledger) KeepExample(r Reason, x *Example) {
 	l.nextExampleAt[r].Store(since + exampleInterval)
 }
 
-// AddCountsTo adds the ledger's nonzero drop counts to the map counts, which is keyed by reason name.
+// AddCountsTo adds the ledger's nonzero drop counts to the given map, which is keyed by reason name.
 func (l *Ledger) AddCountsTo(counts map[string]int64) {
 	for r := range reasonCount {
 		if n := l.counts[r].Load(); n > 0 {

@@ -135,13 +135,13 @@ func appendCut(dst, token []byte, n int) []byte {
 	return append(dst, token[n:]...)
 }
 
-// appendSlices cuts token into pieces and appends them to dst as separate tokens. The parameter first is the length
-// of the first piece in bytes, and size is the length of the following pieces. The last piece may be shorter.
-func appendSlices(dst, token []byte, first, size int) []byte {
+// appendSlices cuts token into pieces and appends them to dst as separate tokens. The first piece has firstSize bytes,
+// and the following pieces have size bytes. The last piece may be shorter.
+func appendSlices(dst, token []byte, firstSize, size int) []byte {
 	if size <= 0 || size >= len(token) {
 		return append(dst, token...)
 	}
-	for piece := first; len(token) > piece; piece = size {
+	for piece := firstSize; len(token) > piece; piece = size {
 		dst = append(dst, token[:piece]...)
 		dst = append(dst, Separator)
 		token = token[piece:]

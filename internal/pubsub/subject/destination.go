@@ -120,8 +120,8 @@ func (t *Transform) parseToken(token string, forImport bool) (step, error) {
 	return t.parseCall(token, strings.TrimSpace(name), list, forImport)
 }
 
-// parseCall compiles a call of the named mapping function. The parameter list is the text between the parentheses.
-func (t *Transform) parseCall(token, name, list string, forImport bool) (step, error) {
+// parseCall compiles a call of the named mapping function. argText is the text between the parentheses.
+func (t *Transform) parseCall(token, name, argText string, forImport bool) (step, error) {
 	fail := func(problem string) (step, error) {
 		return step{}, &DestinationError{Problem: problem, Token: token}
 	}
@@ -130,8 +130,8 @@ func (t *Transform) parseCall(token, name, list string, forImport bool) (step, e
 		return fail(ProblemFunction)
 	}
 	var args []string
-	if strings.TrimSpace(list) != "" {
-		args = strings.Split(list, ",")
+	if strings.TrimSpace(argText) != "" {
+		args = strings.Split(argText, ",")
 	}
 	for i := range args {
 		args[i] = strings.TrimSpace(args[i])

@@ -20,7 +20,7 @@ type MappingDest struct {
 	Cluster string
 }
 
-// Mappings are an account's compiled subject mappings. Immutable.
+// Mappings are an account's compiled subject mappings. They are immutable.
 type Mappings struct {
 	list     []Mapping // the mappings as configured
 	rules    []mappingRule
@@ -29,22 +29,22 @@ type Mappings struct {
 }
 
 // mappingRule is a compiled Mapping. If the weights add up to less than 100%, the remaining messages keep their
-// subject. The exception is a rule that lists its own source as a destination, which drops the remaining messages.
+// subject. But if the rule lists its own source as a destination, the remaining messages are dropped.
 type mappingRule struct {
 	source         string
 	dests          []weightedDest
 	dropsRemainder bool
 }
 
-// weightedDest is a compiled destination. cumulativePercent is its cumulative weight in percent, which includes the weights of all
-// earlier destinations.
+// weightedDest is a compiled destination. cumulativePercent is its own weight plus the weights of all earlier
+// destinations.
 type weightedDest struct {
 	cumulativePercent int
 	transform         *Transform
 }
 
-// NewMappings compiles list for a server in the named cluster; cluster is "" if the server is not in one. A message
-// is mapped by the first rule that matches, and the result is not mapped again.
+// NewMappings compiles the given mappings for a server in the named cluster; cluster is "" if the server is not in one.
+// A message is mapped by the first rule that matches, and the result is not mapped again.
 func NewMappings(list []Mapping, cluster string) (*Mappings, error) {
 	if len(list) == 0 {
 		return nil, nil
@@ -110,8 +110,8 @@ func (m *Mappings) List() []Mapping {
 }
 
 // Map applies the mappings to subj. It returns the new subject appended to dst, or subj itself if the subject is not
-// rewritten. The result matched reports whether a rule matched subj, and the result lost reports whether that rule
-// drops the message.
+// rewritten. The second result reports whether a rule matched subj, and the third reports whether that rule drops the
+// message.
 func (m *Mappings) Map(dst, subj []byte) (to []byte, matched, lost bool) {
 	r := m.find(subj)
 	if r == nil {

@@ -95,9 +95,9 @@ func HasWildcard[S Bytes](s S) bool {
 	return false
 }
 
-// Matches reports whether the published subject literal matches the subscription subject pattern, which must be
-// valid. Wildcard characters in literal have no special meaning: `a.*` as a published subject matches `a.*`, `a.>`
-// and `>`, but not `a.b`. A literal with an empty token matches nothing. [client protocol: PUB]
+// Matches reports whether a published subject (the literal argument) matches a subscription's pattern. The pattern must
+// be valid. Wildcard characters in the published subject have no special meaning: `a.*` as a published subject matches
+// `a.*`, `a.>` and `>`, but not `a.b`. A published subject with an empty token matches nothing. [client protocol: PUB]
 func Matches[L, P Bytes](literal L, pattern P) bool {
 	l, p := 0, 0
 	for {

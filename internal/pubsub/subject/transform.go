@@ -2,9 +2,9 @@ package subject
 
 import "strings"
 
-// Transform rewrites subjects that match a source pattern according to a destination template. It implements account
-// subject mappings, the subject transforms and republish settings of streams, and imports, which may use only
-// wildcard references.
+// Transform rewrites subjects that match a source pattern according to a destination template. It is used for account
+// subject mappings, for a stream's subject transform and republish settings, and for imports. The destination of an
+// import may use no function other than wildcard references.
 //
 // A Transform is immutable and safe for concurrent use. It does not retain the subjects that are passed to its
 // methods.
@@ -124,8 +124,8 @@ func (t *Transform) Apply(subject string) (string, bool) {
 func (t *Transform) Inverse() (*Transform, error) {
 	inverse := &Transform{tail: -1}
 	var source, destination []string
-	// used maps the position of a wildcard in t.source to the number of the corresponding wildcard in the inverse,
-	// counting from 1.
+	// The map "used" translates the position of a wildcard in t.source to the number of the corresponding wildcard in
+	// the inverse, counting from 1.
 	used := make(map[int]int)
 	for position := range t.steps {
 		s := &t.steps[position]

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// ways is the associativity of the cache: the number of slots that can hold a given subject. With only two, even
-	// a table with four slots per active subject failed to hold one subject in ten.
+	// ways is the associativity of the cache: the number of slots that can hold a given subject. With an associativity
+	// of two, 10% of the active subjects did not stay cached, even in a table with four slots per subject.
 	ways = 4
 	// cacheFreeGrowthSlots is the number of slots up to which a Cache grows without evidence that growing improves the hit
 	// rate. maxCacheSlots is the maximum number of slots.
@@ -21,7 +21,8 @@ const (
 	// maxCachedSubjectBytes is the length in bytes of the longest subject that is cached. It ensures that a hostile publisher
 	// cannot make a Cache hold more than 2 MiB of subjects.
 	maxCachedSubjectBytes = 256
-	// sparseAdmissionRate controls admission while most lookups miss: the Cache then admits only one in this many new subjects.
+	// sparseAdmissionRate applies while most lookups miss: the Cache then stores only one of every sparseAdmissionRate
+	// new subjects.
 	sparseAdmissionRate = 32
 	// matchesPerStatsFlush is the number of matches after which a Cache adds its statistics to the Sublist's counters.
 	matchesPerStatsFlush = 64
@@ -42,15 +43,15 @@ const (
 type Cache[T comparable] struct {
 	list  *Sublist[T]
 	last  *slot[T]  // the most recently used element of slots
-	slots []slot[T] // the table; each run of ways consecutive slots is one set
+	slots []slot[T] // the table; each set is a run of consecutive slots (see the constant ways)
 
 	// Statistics since the last call to resize, which uses them to decide whether to grow the table.
 	// A late hit is one in the older half of its set, which a table of half the size would have missed.
 	lookups, hits, lateHits, evictions int
-	sparseAdmission                    bool
+	sparseAdmission                    bool // most lookups miss, so only a sample of new subjects is stored
 
-	// Match statistics that have not yet been added to the Sublist's counters, and the number of matches at which
-	// they will be.
+	// Match statistics that have not yet been added to the Sublist's counters, and the number of pending matches that
+	// triggers the next flush.
 	pendingStats matchCounts
 	flushStatsAt uint64
 }
@@ -121,8 +122,8 @@ func (c *Cache[T]) handleHit(m *slot[T], i int, version uint64) *Result[T] {
 	return m.result
 }
 
-// handleMiss handles a cache miss: it matches subj in the index and stores the result in set. While most lookups
-// miss, it usually skips storing a result that would evict a current one.
+// handleMiss handles a cache miss: it matches subj in the index and stores the result in set. While most lookups miss,
+// it usually does not store the result if that would evict an entry that is still valid.
 func (c *Cache[T]) handleMiss(set []slot[T], hash, version uint64, subj []byte) *Result[T] {
 	r := c.match(subj)
 	if last := &set[ways-1]; last.result != nil && last.version == c.list.version(last.hash) {
@@ -175,8 +176,8 @@ func (c *Cache[T]) grow() {
 	}
 }
 
-// slotsFor returns the slots that can hold a subject with the given hash. It uses the high bits of the hash, because the
-// low bits already select the version shard.
+// slotsFor returns the slots that can hold a subject with the given hash. It uses the high bits of the hash, because
+// the low bits already select the counter in Sublist.shardVersions.
 func (c *Cache[T]) slotsFor(hash uint64) []slot[T] {
 	i := int(hash>>32) & (len(c.slots) - ways)
 	return c.slots[i : i+ways : i+ways]

@@ -5,14 +5,14 @@ import (
 	"sync/atomic"
 )
 
-// indexThreshold is the length at which a list of subscriptions or queue groups gets a map from element to position. Shorter
-// lists are searched linearly, and keep their order when an element is removed.
+// indexThreshold is the length at which a list of subscriptions or queue groups is also indexed by a map, for fast
+// lookup. Shorter lists are searched linearly, and keep their order when an element is removed.
 const indexThreshold = 32
 
 // leaf holds all subscriptions to one subject or pattern; it is never empty. It is guarded by the Sublist's mutex,
-// except for the field result, which may be set while holding only the read lock.
+// except for its result field, which may be set while holding only the read lock.
 type leaf[T comparable] struct {
-	// While the field many is nil, this array holds the leaf's only subscription, which is not in a queue group. The
+	// As long as leaf.many is nil, this array holds the leaf's only subscription, which is not in a queue group. The
 	// array never changes, so a Result can expose it as a slice.
 	single [1]T
 	many   *subscriberSet[T]
@@ -23,7 +23,7 @@ type leaf[T comparable] struct {
 
 // subscriberSet holds the subscriptions of a leaf once the leaf has a second subscription or a queue group.
 type subscriberSet[T comparable] struct {
-	plain  memberList[T]
+	plain  memberList[T] // subscriptions outside any queue group
 	groups []*queueGroup[T]
 	byName map[string]int // index in groups by queue name; nil until there are indexThreshold groups
 }
@@ -61,7 +61,7 @@ func (l *leaf[T]) add(queue string, v T) bool {
 	return l.many.addGroup(queue).members.add(v)
 }
 
-// remove removes the subscription v from the leaf and reports whether it was present. The result last reports whether
+// remove removes the subscription v from the leaf and reports whether it was present. The second result reports whether
 // no subscription remains, in which case the caller must delete the leaf.
 func (l *leaf[T]) remove(queue string, v T) (removed, last bool) {
 	if l.many == nil {
@@ -154,8 +154,8 @@ func (c *subscriberSet[T]) removeGroup(i int) {
 	}
 }
 
-// memberList is a list of subscriptions without duplicates. Adding or removing an element takes constant time, except that
-// the first removal after the list was shared with a Result copies the list. That happens at most once for each
+// memberList is a list of subscriptions without duplicates. Adding or removing an element takes constant time, with one
+// exception: if a Result refers to the list, the next removal has to copy it. That happens at most once for each
 // message that is delivered to the whole list, and the delivery costs far more than the copy.
 type memberList[T comparable] struct {
 	list  []T

@@ -2,7 +2,7 @@ package sublist
 
 // Hot path.
 
-// inlineLeaves is the number of leaves a match collects without allocating.
+// inlineLeaves is the number of matching leaves that a lookup can collect without allocating.
 const inlineLeaves = 16
 
 // Match returns the subscriptions that match subj. The Result is never nil, is immutable and does not refer to subj.

@@ -121,8 +121,8 @@ func (n *node[T]) insert(rest, queue string, v T) bool {
 	return true
 }
 
-// leafSlot returns the address of the leaf pointer for the pattern whose remaining tokens are rest, creating nodes as
-// needed. If the leaf pointer is nil, the caller must set it.
+// leafSlot returns the address of the leaf pointer for a pattern, creating nodes as needed. The rest argument holds the
+// tokens of the pattern that lie below n. If the leaf pointer is nil, the caller must set it.
 func (n *node[T]) leafSlot(rest string) **leaf[T] {
 	for {
 		token, next, more := strings.Cut(rest, ".")
@@ -153,8 +153,8 @@ func (n *node[T]) leafSlot(rest string) **leaf[T] {
 	}
 }
 
-// remove removes the subscription v from the pattern whose remaining tokens are rest, and reports whether v was
-// present.
+// remove removes the subscription v from a pattern, and reports whether v was present. The rest argument holds the
+// tokens of the pattern that lie below n.
 func (n *node[T]) remove(rest, queue string, v T) (removed bool) {
 	token, rest, more := strings.Cut(rest, ".")
 	switch {

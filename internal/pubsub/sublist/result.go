@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 )
 
-// Result holds the subscriptions that match a published subject. It is immutable except for its atomic field, and callers may
-// retain it, but must not modify its slices. A retained Result may contain subscriptions that have since been
-// removed; the caller must detect those.
+// Result holds the subscriptions that match a published subject. It is immutable except for Memo. Callers may retain
+// it, but must not modify its slices. A retained Result may contain subscriptions that have since been removed; the
+// caller must detect those.
 type Result[T any] struct {
 	// Plain lists the subscriptions outside any queue group, each of which receives the message. Subscriptions to the
 	// literal subject come before wildcard subscriptions.

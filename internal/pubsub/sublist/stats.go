@@ -55,8 +55,8 @@ func (s *Sublist[T]) Stats() Stats {
 		MaxFanout:     int(c.maxFanout.Load()),
 	}
 	fanout := c.fanout.Load()
-	// Load matches after hits. A match is counted before its cache hit, so this order ensures that the hit rate never
-	// exceeds 1.
+	// Load c.matches after c.hits. A match is counted before its cache hit, so this order ensures that the hit rate
+	// never exceeds 1.
 	stats.Matches = c.matches.Load()
 	if asked := stats.Matches - stats.CacheHits; asked > 0 {
 		stats.AvgFanout = float64(fanout) / float64(asked)

@@ -12,9 +12,9 @@ import (
 // ErrInvalidSubject is returned by Insert if the subject is not valid. [client protocol: SUB]
 var ErrInvalidSubject = errors.New("invalid subject")
 
-// shardCount is the number of version counters for literal subjects. Adding or removing a literal subscription, such
-// as an inbox, increments one counter and so invalidates only one in shardCount cached results. It is a power of two;
-// the counters take 1 KiB per account.
+// shardCount is the number of version counters for literal subjects. Adding or removing a literal subscription, such as
+// an inbox, increments one counter and so invalidates only a fraction, 1/shardCount, of the cached results. The number
+// is a power of two; the counters take 1 KiB per account.
 const shardCount = 128
 
 // seed is the seed for hashing literal subjects. Sublist and Cache share it so that they assign a subject to the same
@@ -28,20 +28,20 @@ type Key struct{ Subject, Queue string }
 // concurrent use. T is typically a pointer to a subscription.
 type Sublist[T comparable] struct {
 	// Immutable after construction.
-	empty *Result[T]
+	empty *Result[T] // returned for every subject that matches nothing
 
 	// Guarded by mu. The keys in literals and patterns are not copies: they share memory with the subject string of
 	// the first subscription that was inserted under them.
 	mu           sync.RWMutex
 	literals     map[string]*leaf[T]
 	patterns     patternIndex[T]
-	count        int
+	count        int // number of subscriptions
 	peakLiterals int // largest size of literals since the map was allocated; see shrinkLocked
 
 	// Version counters. They are incremented with mu held and read without locking.
-	generation      atomic.Uint64
-	wildcardVersion atomic.Uint64
-	shardVersions   [shardCount]atomic.Uint64
+	generation      atomic.Uint64             // counts all changes
+	wildcardVersion atomic.Uint64             // counts changes to wildcard subscriptions
+	shardVersions   [shardCount]atomic.Uint64 // count changes to literal subscriptions, by subject hash
 
 	counters counters
 }

@@ -43,8 +43,8 @@ func (a *Acceptor) Open() error {
 // acceptPause is the wait after a failed accept.
 const acceptPause = 100 * time.Millisecond
 
-// Serve accepts connections in the background, and calls serve for each of them on a new goroutine. kind names the
-// kind of link in goroutine names and log lines.
+// Serve accepts connections in the background, and calls serve for each of them on a new goroutine. The kind argument
+// names the type of link in goroutine names and log lines.
 func (a *Acceptor) Serve(kind string, serve func(net.Conn)) {
 	a.broker.Go("accept "+kind, func() {
 		l := a.Listener()

@@ -24,20 +24,21 @@ const (
 // Compression is the compression configured for one kind of link.
 type Compression struct {
 	Mode string
-	// RTTThresholds holds the thresholds of mode Auto: the highest round-trip times at which it uses the levels Uncompressed,
-	// Fast and Better, in that order. A zero entry skips its level. If there are none, defaultRTTThresholds applies.
+	// RTTThresholds holds the thresholds of mode Auto: the highest round-trip times at which it uses the levels
+	// Uncompressed, Fast and Better, in that order. A zero entry skips its level. If the slice is empty,
+	// defaultRTTThresholds applies.
 	RTTThresholds []time.Duration
 }
 
-// Equal reports whether two configurations are equal.
+// Equal reports whether c and o have the same mode and thresholds.
 func (c Compression) Equal(o Compression) bool {
 	return c.Mode == o.Mode && slices.Equal(c.RTTThresholds, o.RTTThresholds)
 }
 
 var defaultRTTThresholds = []time.Duration{10 * time.Millisecond, 50 * time.Millisecond, 100 * time.Millisecond}
 
-// Negotiate returns the compression mode to use for sending to a server that has announced the mode theirs. Both servers
-// reach the same decision on whether to compress at all.
+// Negotiate returns the compression mode to use for sending to another server, given the mode that the other server
+// announced. Both servers reach the same decision on whether to compress at all.
 func (c Compression) Negotiate(theirs string) (mode string, err error) {
 	switch {
 	case theirs == "", theirs == NotSupported:

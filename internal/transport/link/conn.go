@@ -21,8 +21,8 @@ type Conn struct {
 
 	// Immutable after construction.
 	compression Compression
-	auto        bool
-	start       time.Time
+	auto        bool           // the negotiated mode is Auto
+	start       time.Time      // when NewConn was called
 	tryWriter   netx.TryWriter // nil if the connection supports only blocking writes
 
 	// Owned by the reader.
@@ -32,7 +32,7 @@ type Conn struct {
 	// Owned by the writer.
 	frames   frameBuilder // used at level Uncompressed
 	out      *s2.Writer
-	outLevel string
+	outLevel string // compression level that the out field was created for
 
 	level atomic.Pointer[string] // compression level of the next write
 }
@@ -47,7 +47,7 @@ const (
 	readBufferBytes = 16 << 10
 )
 
-// NewConn wraps nc in compression. mode is the mode that Compression.Negotiate returned.
+// NewConn returns a Conn that compresses the traffic on nc. The mode argument is the result of Compression.Negotiate.
 func NewConn(nc net.Conn, mode string, c Compression) *Conn {
 	l := &Conn{Conn: nc, compression: c, auto: mode == Auto, start: time.Now(), tryWriter: netx.NewTryWriter(nc)}
 	l.in = s2.NewReader(bufio.NewReaderSize(nc, readBufferBytes), s2.ReaderMaxBlockSize(maxBlockBytes), s2.ReaderAllocBlock(initialBlockSize))
@@ -58,7 +58,7 @@ func NewConn(nc net.Conn, mode string, c Compression) *Conn {
 	return l
 }
 
-// NetConn returns the underlying connection, for netx.TLS.
+// NetConn returns the underlying connection, so that callers can reach its TLS state.
 func (l *Conn) NetConn() net.Conn { return l.Conn }
 
 // Read reads decompressed bytes. The time from NewConn until the first bytes arrive is an upper bound of the
@@ -128,8 +128,8 @@ func (l *Conn) compress(p []byte, level string) error {
 }
 
 // RecordRTT records a measured round-trip time and, in mode Auto, adjusts the compression level. The level depends on
-// the shortest round trip so far, because longer ones may be caused by a busy server, which compression would slow
-// down further.
+// the shortest round trip so far, because a longer round trip may only mean that a server is busy. More compression
+// would slow that server down further.
 func (l *Conn) RecordRTT(rtt time.Duration) {
 	if l.minRTT == 0 || rtt < l.minRTT {
 		l.minRTT = rtt
