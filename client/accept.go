@@ -36,11 +36,12 @@ func (s *Server) Serve(nc net.Conn) {
 	c.conn.Serve()
 }
 
-// Refuse sends INFO and the error e to a new client and closes the socket, for example when the server is full. With
-// handshake_first, the socket is closed without sending anything, because the client expects TLS.
+// Refuse sends INFO and the error e to a new client and closes the socket, for example when the server has reached its
+// connection limit. If handshake_first is configured, Refuse closes the socket without sending anything, because the
+// client expects a TLS handshake first.
 func (s *Server) Refuse(nc net.Conn, e *protocol.Error) {
 	c := s.newConn(nc)
-	// An error does not matter, because the connection is refused in any case.
+	// An error in reading the PROXY header is ignored, because the connection is refused in any case.
 	_ = c.readProxyHeader(refusedHeaderTimeout)
 	if set := s.Settings(); set.TLS == nil || !set.HandshakeFirst {
 		info := c.newInfo()
@@ -76,7 +77,7 @@ func (c *Conn) startTransport(nc net.Conn) error {
 			}
 			return c.sendInfo(tc)
 		}
-		nc = c.conn.Transport() // includes the bytes already peeked
+		nc = c.conn.Transport() // this transport replays any bytes that waitForTLS has peeked at
 	}
 	if err := c.sendInfo(nc); err != nil {
 		return err
@@ -105,9 +106,9 @@ func (c *Conn) startTransport(nc net.Conn) error {
 	return err
 }
 
-// waitForTLS waits up to fallback for the client to start a TLS handshake, and returns the connection on which to run
-// the handshake. It returns nil if the client sends nothing in that time or sends plain text; INFO must then be sent
-// unencrypted. If no fallback is configured, it returns nc immediately.
+// waitForTLS waits for the client to start a TLS handshake, and returns the connection on which to run the handshake.
+// It returns nil if the client sends plain text, or sends nothing within the fallback duration; INFO must then be sent
+// unencrypted. If fallback is not positive, waitForTLS returns nc immediately.
 func (c *Conn) waitForTLS(nc net.Conn, fallback time.Duration) (net.Conn, error) {
 	if fallback <= 0 {
 		return nc, nil
@@ -125,8 +126,8 @@ func (c *Conn) waitForTLS(nc net.Conn, fallback time.Duration) (net.Conn, error)
 	return nil, nil
 }
 
-// handshake runs the server side of the TLS handshake on nc, within the configured TLS timeout, and makes the TLS
-// connection the transport.
+// handshake runs the server side of the TLS handshake on nc, within the configured TLS timeout. On success, c reads and
+// writes through the returned TLS connection.
 func (c *Conn) handshake(nc net.Conn, s *Settings) (net.Conn, error) {
 	tc := tls.Server(nc, s.TLS)
 	if err := netx.Handshake(tc, s.TLSTimeout); err != nil {
@@ -136,8 +137,8 @@ func (c *Conn) handshake(nc net.Conn, s *Settings) (net.Conn, error) {
 	return tc, nil
 }
 
-// sendInfo writes INFO directly to nc. It can bypass the outbound queue, because nothing is queued before the
-// connection is served.
+// sendInfo writes INFO directly to nc. Bypassing the outbound queue is safe, because nothing is queued before the read
+// loop starts.
 func (c *Conn) sendInfo(nc net.Conn) error {
 	info := c.newInfo()
 	defer info.free()

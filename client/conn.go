@@ -12,7 +12,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Conn implements the client protocol for one connection. It is the core.Peer of a core.Conn.
+// Conn implements the client protocol for one connection. It wraps a core.Conn, which calls back into it through the
+// core.Peer interface.
 type Conn struct {
 	// Immutable after construction.
 	conn   *core.Conn
@@ -20,20 +21,20 @@ type Conn struct {
 
 	// Owned by the read loop.
 	core.Operations
-	verbose         bool
-	pedantic        bool
-	noResponders    bool
-	headers         bool
-	connectAccepted bool // CONNECT was accepted
-	scratch         []byte
+	verbose         bool   // acknowledge each accepted operation with +OK
+	pedantic        bool   // send an error for a publish to an invalid subject
+	noResponders    bool   // send status 503 for a request that has no subscriber
+	headers         bool   // both the client and the server support message headers
+	connectAccepted bool   // CONNECT was accepted
+	scratch         []byte // reusable buffer for the subject that a mapping produces
 
 	// Safe to read from any goroutine.
-	proxy         *netx.ProxyConn // the socket, if it may begin with a PROXY protocol header
-	firstPongSent atomic.Bool     // whether the client has been sent the PONG for its first PING after CONNECT
-	authTimer     atomic.Pointer[time.Timer]
+	proxy         *netx.ProxyConn            // the socket, if the listener accepts the PROXY protocol; otherwise nil
+	firstPongSent atomic.Bool                // whether the client has been sent the PONG for its first PING after CONNECT
+	authTimer     atomic.Pointer[time.Timer] // enforces the authentication timeout
 }
 
-// nonceBytes is the number of random bytes in a nonce. They encode to 15 characters. [P-22]
+// nonceBytes is the number of random bytes in the nonce that INFO carries. In base64 they take 15 characters. [P-22]
 const nonceBytes = 11
 
 func (s *Server) newConn(nc net.Conn) *Conn {
@@ -45,14 +46,15 @@ func (s *Server) newConn(nc net.Conn) *Conn {
 	c.applyLimits(s.Settings())
 	if s.Settings().SendNonce {
 		var raw [nonceBytes]byte
-		rand.Read(raw[:]) // never fails: the runtime aborts first
+		rand.Read(raw[:]) // never returns an error: on failure it crashes the program
 		c.conn.SetNonce(base64.RawURLEncoding.EncodeToString(raw[:]))
 	}
 	s.broker.Log().Debugf("%s - Client connection created", c.conn)
 	return c
 }
 
-// applyLimits applies the smallest of the user's, the account's and the server's limits.
+// applyLimits sets the connection's limits and ping settings. For subscriptions and payload size, the strictest of the
+// user's, the account's and the server's limits applies.
 func (c *Conn) applyLimits(s *Settings) {
 	subs := s.MaxSubs
 	payload := s.MaxPayload
@@ -105,8 +107,8 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 		return c.handleConnect(p.Arg)
 	case protocol.OpErr:
 		return protocol.ErrClientError
-	// INFO from a client is ignored, but it must be well formed.
 	case protocol.OpInfo:
+		// INFO from a client is ignored, but it must be well formed.
 		_, err := protocol.ParseInfo(p.Arg)
 		return err
 	}
@@ -131,7 +133,7 @@ func (c *Conn) handlePing() {
 	c.conn.Reply(info.text())
 }
 
-// Closed implements core.Peer. It stops the authentication timer and removes the client from the server's list.
+// Closed implements core.Peer. It stops the authentication timer and unregisters the client from the Server.
 func (c *Conn) Closed(protocol.CloseReason) {
 	stopTimer(&c.authTimer)
 	c.server.conns.Delete(c.conn.ID())

@@ -22,7 +22,8 @@ func (c *Conn) expectConnect() {
 	}
 }
 
-// admitDefault binds a client that sent no CONNECT to the global account, or to the no_auth_user.
+// admitDefault authenticates a client that has sent no CONNECT. The client joins the global account, or is logged in as
+// the no_auth_user if one is configured.
 func (c *Conn) admitDefault() error {
 	o := protocol.DefaultConnect()
 	if err := c.admit(&o); err != nil {
@@ -66,8 +67,8 @@ func describeUser(o *protocol.Connect) string {
 // [P-28]
 func (c *Conn) handleConnect(arg []byte) error {
 	o, err := c.parseConnect(arg)
-	// The argument is not logged, because it may contain a password.
 	if err != nil {
+		// The JSON of the CONNECT is not logged, because it may contain a password.
 		c.server.broker.Log().Errorf("%s - CONNECT is not valid JSON, or has a value of the wrong type", c.conn)
 		return err
 	}
@@ -103,8 +104,9 @@ func (c *Conn) handleConnect(arg []byte) error {
 	return nil
 }
 
-// parseConnect parses CONNECT on a separate goroutine. encoding/json grows a goroutine's stack to 8 KiB, twice what
-// the read loop otherwise needs, and the read loops of mostly idle clients would keep that larger stack.
+// parseConnect parses CONNECT on a separate goroutine, to keep the read loop's stack small. encoding/json grows a stack
+// to 8 KiB, twice what the read loop needs for its other work, and the read loop of a mostly idle client would keep the
+// larger stack.
 func (c *Conn) parseConnect(arg []byte) (o *protocol.Connect, err error) {
 	done := make(chan struct{})
 	c.server.broker.Go("connect", func() {
@@ -125,7 +127,7 @@ func (c *Conn) replyOK() {
 	}
 }
 
-// Regrant replaces the permissions and limits of a live connection, after a reload.
+// Regrant replaces the permissions and limits of an open connection with those in g, after a configuration reload.
 func (c *Conn) Regrant(g *core.Grant) {
 	c.conn.Regrant(g)
 	c.applyLimits(c.server.Settings())

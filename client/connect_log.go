@@ -33,7 +33,7 @@ func redactConnect(arg []byte) string {
 	}))
 }
 
-// isCredential reports whether the value of a key of CONNECT is secret.
+// isCredential reports whether the given JSON key has a secret value in the CONNECT options o.
 func isCredential(key string, o *protocol.Connect) bool {
 	// Fold the key's case as encoding/json does when it matches keys to fields.
 	switch key = strings.ToLower(strings.ToUpper(key)); key {

@@ -26,7 +26,7 @@ func (c *Conn) logRefused(err error, p *protocol.Parser) {
 	}
 }
 
-// logError logs an error of an operation and returns it.
+// logError logs err, prefixed with a description of the connection, and returns err.
 func (c *Conn) logError(err error) error {
 	c.server.broker.Log().Errorf("%s - %v", c.conn, err)
 	return err

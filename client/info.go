@@ -15,7 +15,7 @@ type infoLine struct {
 
 var infoPool = sync.Pool{New: func() any { return new(infoLine) }}
 
-// newInfo returns the server's INFO for this client. The caller must free it.
+// newInfo returns the server's INFO for this client. The caller must call free on the result.
 func (c *Conn) newInfo() *infoLine {
 	s := c.server.Settings()
 	i := infoPool.Get().(*infoLine)

@@ -5,9 +5,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// sendNoResponders sends the no-responders status for a request. It goes only to the client's own
-// plain subscription for the reply subject, and does not count towards an auto-unsubscribe maximum.
-// [P-12]
+// sendNoResponders tells the client that its request m has no responders. The status message goes only to the client's
+// own non-queue subscription for the reply subject, and does not count towards an auto-unsubscribe maximum. [P-12]
 func (c *Conn) sendNoResponders(m *core.Msg) {
 	for _, sub := range m.Account.Index().Match(m.Reply).Plain {
 		if sub.Conn() == c.conn {

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// logOperation logs an operation as received. [C-14]
+// logOperation writes an operation received from the client to the protocol log. [C-14]
 func (c *Conn) logOperation(t *core.ProtocolLog, op protocol.Op, p *protocol.Parser) {
 	log := c.server.broker.Log()
 	switch op {

@@ -13,12 +13,13 @@ const (
 	refusedHeaderTimeout = 100 * time.Millisecond
 )
 
-// readProxyHeader waits for the PROXY protocol header, if the listener accepts one. [V-20]
-func (c *Conn) readProxyHeader(limit time.Duration) error {
+// readProxyHeader reads the PROXY protocol header. It does nothing if the listener does not accept the PROXY protocol.
+// [V-20]
+func (c *Conn) readProxyHeader(timeout time.Duration) error {
 	if c.proxy == nil {
 		return nil
 	}
-	err := c.proxy.ReadHeader(limit)
-	c.conn.SetTransport(c.conn.Transport()) // puts the new address into the log prefix
+	err := c.proxy.ReadHeader(timeout)
+	c.conn.SetTransport(c.conn.Transport()) // updates the log prefix with the client address from the PROXY header
 	return err
 }

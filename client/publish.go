@@ -10,9 +10,10 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// publish processes PUB and HPUB. A pedantic client is first sent an error if the subject, before any mapping, is
-// invalid. [P-10] Tracing starts before all other checks, so that a refused publish is traced too. A publish with a
-// forbidden trace destination is discarded without being counted as received. [T-53]
+// publish processes PUB and HPUB. If the client is in pedantic mode and the subject is invalid before any mapping, the
+// client is sent an error first. [P-10] Tracing starts before all other checks, so that a refused publish is traced
+// too. If the client may not publish to the trace destination, the message is discarded and is not counted as received.
+// [T-53]
 func (c *Conn) publish(op protocol.Op, p *protocol.Parser) error {
 	if c.pedantic && !subject.ValidLiteral(p.Subject) {
 		c.conn.ReplyErr(protocol.ErrInvalidPublishSubject)
@@ -108,7 +109,8 @@ func (c *Conn) isReservedSubject(s []byte) bool {
 	return protocol.ForGateways(s) || subject.HasPrefix(s, protocol.GroupPrefix) && acc != c.server.systemAccount() || acc.IsServerOnlySubject(s)
 }
 
-// isReservedReply reports whether a reply subject is reserved.
+// isReservedReply reports whether s is a reply subject that only servers may use: one for service imports, gateways or
+// JetStream.
 func isReservedReply(s []byte) bool {
 	if len(s) < 4 || s[0] != '_' && s[0] != '$' || s[1] == 'I' {
 		return false

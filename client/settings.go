@@ -10,22 +10,22 @@ import (
 // Settings is the part of the server's configuration that applies to clients. It is immutable: a reload replaces the
 // whole value.
 type Settings struct {
-	MaxPayload     int64 // bytes of header block and payload; negative for unlimited
-	MaxControlLine int   // bytes
+	MaxPayload     int64 // maximum bytes of headers plus payload in a message; negative means unlimited
+	MaxControlLine int   // maximum length of a protocol control line, in bytes
 	MaxPending     int64 // maximum number of bytes queued for one client
 	MaxSubs        int   // maximum subscriptions per connection; 0 means unlimited
 	MaxSubTokens   int   // maximum tokens in a subscription's subject; 0 means unlimited
 	WriteDeadline  time.Duration
-	RetryWrites    bool // keep a client whose writes time out but make progress
+	RetryWrites    bool // do not disconnect a client after a write timeout if the write made progress
 	PingInterval   time.Duration
 	MaxPingsOut    int  // maximum number of outstanding PINGs
 	NoEarlyPing    bool // wait a full PingInterval before the first PING
-	NoHeaders      bool // headers are not supported at all
+	NoHeaders      bool // disable support for message headers
 	AuthRequired   bool // CONNECT must carry credentials
-	HasNoAuthUser  bool // there is a no_auth_user
+	HasNoAuthUser  bool // no_auth_user is configured: clients without credentials log in as that user
 	AllowAnonymous bool // clients without credentials are admitted, although INFO asks for them
 	AuthTimeout    time.Duration
-	SendNonce      bool // INFO carries a nonce to sign
+	SendNonce      bool // INFO carries a nonce for the client to sign
 	TLS            *tls.Config
 	TLSTimeout     time.Duration
 	AllowNonTLS    bool // TLS is offered, not required

@@ -22,7 +22,8 @@ func (c *Conn) subscribe(p *protocol.Parser) error {
 	return nil
 }
 
-// unsubscribe processes UNSUB. A malformed count unsubscribes at once, like a missing one. [P-14]
+// unsubscribe processes UNSUB. If the max_msgs argument is missing or malformed, the subscription is removed at once.
+// [P-14]
 func (c *Conn) unsubscribe(p *protocol.Parser) error {
 	limit := uint64(0)
 	if p.HasMax && p.Max > 0 {

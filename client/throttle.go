@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// handshakeThrottle limits the number of TLS handshakes per second, because one handshake costs more than a thousand
-// messages. [client.md 11]
+// handshakeThrottle limits the number of TLS handshakes per second, because one handshake is more expensive than
+// handling a thousand messages. [client.md 11]
 type handshakeThrottle struct {
 	mu          sync.Mutex
-	windowStart time.Time
-	count       int64
+	windowStart time.Time // start of the current one-second window
+	count       int64     // handshakes since windowStart
 }
 
 // exceedsLimit counts a handshake and reports whether the count for the current second exceeds limit. A limit of 0 means

@@ -10,7 +10,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// startTrace decides whether a message with tracing headers is traced.
+// startTrace decides whether a message with tracing headers is traced, and if so starts the trace. It returns false if
+// the message must be dropped.
 func (c *Conn) startTrace(m *core.Msg) (process bool) {
 	return c.conn.StartTrace(m, core.TraceRules{ShouldSample: shouldSample, MayTrace: c.mayTrace})
 }
@@ -25,8 +26,9 @@ func (c *Conn) mayTrace(dest string) bool {
 	return true
 }
 
-// Refused logs input that the parser refused. An oversized message is traced if enough of its
-// header arrived with the control line; its payload is never read. [T-23]
+// Refused is called when the parser rejects input from the client, and logs the error. A message that exceeds the
+// maximum payload is also traced, if enough of its header arrived together with the control line. Its payload is never
+// read. [T-23]
 func (c *Conn) Refused(err error, p *protocol.Parser) {
 	c.logRefused(err, p)
 	if !errors.Is(err, protocol.ErrMaxPayload) || c.conn.Grant() == nil {
@@ -60,8 +62,8 @@ func (c *Conn) Refused(err error, p *protocol.Parser) {
 	c.conn.Publisher().FinishTrace(r)
 }
 
-// shouldSample decides at random, with the given probability in percent, whether a message with a traceparent header is
-// traced.
+// shouldSample decides at random whether to trace a message that has a traceparent header. It returns true with the
+// given probability, in percent.
 func shouldSample(percent int) bool {
 	return trace.Sampled(percent, func() int { return rand.IntN(100) })
 }

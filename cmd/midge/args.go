@@ -10,8 +10,8 @@ import (
 // parseServerArgs parses a server command line the way Go's flag package does: -p 4222, -p=4222, --port 4222, -DVV,
 // -T=false. It does not use pflag, which would read -DVV as three flags and -sd as two.
 //
-// Parsing stops at the first argument that is not a flag. The result words contains that argument and all later ones.
-// The error texts are the same as nats-server's. [C-11]
+// Parsing stops at the first argument that is not a flag. That argument and all later ones are returned as the second
+// result. The error texts are the same as nats-server's. [C-11]
 func parseServerArgs(args []string) (values flagValues, words []string, err error) {
 	values = flagValues{}
 	for len(args) > 0 {
@@ -58,8 +58,8 @@ func badFlagValue(f serverFlag, name, value string, err error) error {
 	return fmt.Errorf("invalid value %q for flag -%s: %w", value, name, err)
 }
 
-// suggestFlag returns the name of the server flag that is most similar to the unknown flag name, or "" if no flag is
-// similar enough to suggest.
+// suggestFlag takes the name of an unknown flag and returns the name of the most similar server flag. It returns "" if
+// no flag is similar enough to suggest.
 func suggestFlag(name string) string {
 	var all []string
 	for _, g := range serverFlags {

@@ -18,15 +18,15 @@ type auditFlags struct {
 	connect        connectFlags
 	json           bool
 	timeout        time.Duration
-	maxResponseGap time.Duration
-	rounds         int
+	maxResponseGap time.Duration // stop collecting responses after this long without one
+	rounds         int           // a difference is reported only if this many consecutive rounds find it
 }
 
 // auditResult is the output of midge interest-audit.
 type auditResult struct {
 	Servers     []string                     `json:"servers"`
-	Unsupported []string                     `json:"silent"` // servers that respond to PING but not to INTERESTZ
-	Compared    int                          `json:"compared"`
+	Unsupported []string                     `json:"silent"`   // servers that respond to PING but not to INTERESTZ
+	Compared    int                          `json:"compared"` // number of links compared, counting each direction
 	Differences []monitor.InterestDifference `json:"differences"`
 }
 

@@ -139,8 +139,8 @@ func (e *problemFormatter) addProblem(severity string, problem conf.Problem) {
 	e.text.WriteString("\n")
 }
 
-// sourceLine returns the source line at the given position, with secrets redacted. It returns false if the line cannot be
-// read.
+// sourceLine returns the source line at the given position, with secrets redacted. It returns false if the line cannot
+// be read.
 func (e *problemFormatter) sourceLine(at conf.Pos) (string, bool) {
 	if at.Line <= 0 {
 		return "", false
@@ -174,7 +174,8 @@ func underline(line string, at conf.Pos) string {
 	return indent + strings.Repeat("^", max(1, len([]rune(wordAt(line, at)))))
 }
 
-// offsetInLine returns the byte offset in line of the given position, and reports whether that offset is within the line.
+// offsetInLine returns the byte offset in line of the given position, and reports whether that offset is within the
+// line.
 func offsetInLine(line string, at conf.Pos) (int, bool) {
 	// Columns count from 0 in the first line of a file, and from 1 in all other lines. [C-5]
 	column := at.Col
@@ -206,11 +207,11 @@ var (
 	})
 )
 
-// noColumn is the column used for parse errors, which report a line number but no column.
+// noColumn is the value of conf.Pos.Col for a parse error, which has a line number but no column.
 const noColumn = -1
 
-// problemFromParseError converts a parse error to a conf.Problem, taking the line number from the error text if it has one. An
-// error in an included file gets no position; its text already says where it is.
+// problemFromParseError converts a parse error to a conf.Problem, taking the line number from the error text if it has
+// one. An error in an included file gets no position; its text already says where it is.
 func problemFromParseError(file string, err error) conf.Problem {
 	text := err.Error()
 	problem := conf.Problem{Text: text}
@@ -234,6 +235,7 @@ var remedies = []struct{ text, remedy string }{
 	{"to end with a new line", "two entries on one line need a comma between them"},
 }
 
+// remedyFor returns the advice for the problem with the given text, or "" if there is none.
 func remedyFor(text string) string {
 	for _, r := range remedies {
 		if strings.Contains(text, r.text) {
@@ -243,6 +245,7 @@ func remedyFor(text string) string {
 	return ""
 }
 
+// formatCount returns n followed by the noun in singular or plural, such as "1 server" or "3 servers".
 func formatCount(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun

@@ -137,7 +137,8 @@ func readCAFile(file string) (*x509.CertPool, error) {
 	return roots, nil
 }
 
-// connect opens a connection; the caller closes it.
+// connect connects to the server that the flags specify, with the given client name. The caller must close the
+// connection.
 func (c *connectFlags) connect(name string, timeout time.Duration, more ...nats.Option) (*nats.Conn, error) {
 	o, err := c.options(name, timeout)
 	if err != nil {
@@ -175,7 +176,7 @@ func (c *connectFlags) addAdvice(err error) error {
 	return failed
 }
 
-// withoutPassword removes user and password from a list of server urls.
+// withoutPassword removes the user name and password from each URL in a comma-separated list.
 func withoutPassword(urls string) string {
 	list := strings.Split(urls, ",")
 	for i, u := range list {
@@ -193,8 +194,9 @@ func withoutPassword(urls string) string {
 	return strings.Join(list, ",")
 }
 
-// gatherResponses publishes a request and calls handle with the payload of each response. It waits up to timeout for
-// the first response, which may be slow, and returns once no further response has arrived for maxGap.
+// gatherResponses publishes a request and calls handle with the payload of each response. The timeout argument limits
+// the wait for the first response, which may be slow. After the first response, gatherResponses returns as soon as
+// maxGap passes without another one.
 func gatherResponses(nc *nats.Conn, subject string, request []byte, timeout, maxGap time.Duration, handle func(data []byte) error) error {
 	inbox := nc.NewInbox()
 	sub, err := nc.SubscribeSync(inbox)

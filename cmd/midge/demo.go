@@ -19,8 +19,8 @@ import (
 	"github.com/midge-nats/midge/server/otel"
 )
 
-// demoServer is one server of the demo. The function config returns the server's configuration text. It is passed the
-// servers that are already running, keyed by name, so that it can use their addresses.
+// demoServer describes one server of the demo. Its config function returns the server's configuration text. That
+// function receives the servers that are already running, keyed by name, so that it can use their addresses.
 type demoServer struct {
 	name   string
 	config func(running map[string]*server.Server) string
@@ -63,12 +63,13 @@ accounts {
 }
 `
 
-// demoClusterServer returns a demo server that belongs to one of the two clusters. The server has a route to the first server of
-// its cluster. Servers in WEST also have a gateway to EAST.
-func demoClusterServer(name, cluster, first, more string) demoServer {
+// demoClusterServer returns a demo server that belongs to one of the two clusters, EAST or WEST. The server has a route
+// to the server named seed, and a server in WEST also has a gateway to EAST. extraConfig is appended to its
+// configuration.
+func demoClusterServer(name, cluster, seed, extraConfig string) demoServer {
 	return demoServer{name, func(running map[string]*server.Server) string {
 		routes, gateways := "", ""
-		if f := running[first]; f != nil {
+		if f := running[seed]; f != nil {
 			routes = fmt.Sprintf(`, routes: ["nats-route://%s"]`, f.ClusterAddr())
 		}
 		if east := running["EAST-1"]; east != nil && cluster == "WEST" {
@@ -77,7 +78,7 @@ func demoClusterServer(name, cluster, first, more string) demoServer {
 		return demoAccounts + fmt.Sprintf(`server_name: %s
 			cluster { name: %s, listen: "127.0.0.1:-1"%s }
 			gateway { name: %s, listen: "127.0.0.1:-1"%s }
-			%s`, name, cluster, routes, cluster, gateways, more)
+			%s`, name, cluster, routes, cluster, gateways, extraConfig)
 	}}
 }
 
@@ -110,14 +111,14 @@ var (
 	demoStream = jetstream.StreamConfig{Name: "INVOICES", Subjects: []string{"bill.*"}, NoAck: true}
 )
 
-// demoDirPlaceholder is the placeholder for the store directory in a demo configuration. demoConfigName is the file name by which
-// the output refers to these configurations.
+// demoDirPlaceholder is the placeholder for the store directory in a demo configuration. demoConfigName is the file
+// name by which the output refers to these configurations.
 const (
 	demoDirPlaceholder = "DEMO_DIR"
 	demoConfigName     = "demo.conf"
 )
 
-// demoSystem has the servers and clients of the demo.
+// demoSystem holds the running servers and clients of the demo.
 type demoSystem struct {
 	dir        string // JetStream store directory
 	otlp       string // URL of an OpenTelemetry collector; may be empty
@@ -129,7 +130,7 @@ type demoSystem struct {
 // demoFlags are the flags of midge demo.
 type demoFlags struct {
 	pages       pageFlags
-	fault       string
+	fault       string // name of the demoFault to show; empty for the normal demo
 	keepRunning bool
 	otlp        string // URL of an OpenTelemetry collector
 }
@@ -162,7 +163,7 @@ subscribers and one member of a queue group.`,
 	return c
 }
 
-// demo starts the system, traces a message and stops the system.
+// demo runs midge demo: it starts the demo servers and clients, traces one message, and stops them again.
 func (p *program) demo(d *demoFlags) error {
 	f := &traceFlags{pages: d.pages, deliver: true, timeout: demoTimeout, inboxPrefix: "_INBOX", header: []string{"Order-Id: 42"}}
 	var span *demoSpan
@@ -209,8 +210,8 @@ func (p *program) demo(d *demoFlags) error {
 	return nil
 }
 
-// traceDemo describes the demo system and traces the demo message. If fault is not nil, it describes the fault
-// instead, traces the fault's message, and explains why that message is not delivered.
+// traceDemo prints a description of the demo system and traces the demo message. If fault is not nil, it prints the
+// fault scenario instead, traces the scenario's message, and explains why that message is not delivered.
 func (p *program) traceDemo(f *traceFlags, s *demoSystem, fault *demoFault) (published time.Time, err error) {
 	first := s.startOrder[0].ClientURL()
 	f.connect = connectFlags{server: first, user: "shop", password: "demo"}
@@ -231,7 +232,7 @@ func (p *program) traceDemo(f *traceFlags, s *demoSystem, fault *demoFault) (pub
 	return p.trace(f, []string{"orders.new", `{"item":"hat"}`})
 }
 
-// String describes the client for the first lines of the demo.
+// String describes the client in one line, for the introduction that the demo prints.
 func (c demoClient) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%q of user %q on server %q subscribes to %q", c.name, c.user, c.server, c.subject)
@@ -282,7 +283,7 @@ func (s *demoSystem) waitForLinks() error {
 	return nil
 }
 
-// demoPollInterval is the interval at which the servers' links are polled.
+// demoPollInterval is how often waitForLinks checks whether the demo servers are connected to each other.
 const demoPollInterval = 5 * time.Millisecond
 
 func (s *demoSystem) allLinksUp() bool {
@@ -353,7 +354,7 @@ func (s *demoSystem) start(d demoServer) error {
 	return nil
 }
 
-// connect connects and subscribes a client.
+// connect connects the demo client c to its server and creates its subscription.
 func (s *demoSystem) connect(c demoClient) error {
 	nc, err := nats.Connect(s.servers[c.server].ClientURL(), nats.Name(c.name), nats.UserInfo(c.user, "demo"),
 		nats.Timeout(demoTimeout), nats.NoReconnect())

@@ -15,10 +15,10 @@ import (
 // of a rule in demoAccounts.
 type demoFault struct {
 	name          string
-	story         string
-	user, subject string // the publishing user and the message's subject
-	client        demoClient
-	stream        *jetstream.StreamConfig // if set, the receiver is this stream instead of client
+	story         string                  // one sentence that introduces the scenario in the output
+	user, subject string                  // the publishing user and the message's subject
+	client        demoClient              // the subscriber that expects the message
+	stream        *jetstream.StreamConfig // if set, the intended receiver is this stream, and the client field is unused
 }
 
 // demoFaults are the faults that the demo can show, in the order of docs/tutorial/faults.md.

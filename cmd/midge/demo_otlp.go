@@ -40,11 +40,11 @@ func (p *program) newDemoSpan(url string) (*demoSpan, error) {
 	}, nil
 }
 
-// header returns the message's traceparent header.
+// header returns the traceparent header line that makes this span the parent of the demo message's trace.
 func (d *demoSpan) header() string { return fmt.Sprintf("traceparent: 00-%v-%v-01", d.trace, d.id) }
 
-// sendDemoSpan sends the span, with the time when the message was published, and prints
-// the trace's id. It returns an error if the collector does not accept the span.
+// sendDemoSpan sends the publisher's span to the collector and prints the trace ID. The span's timestamp is the time at
+// which the message was published. sendDemoSpan returns an error if the collector does not accept the span.
 func (p *program) sendDemoSpan(d *demoSpan, published time.Time) error {
 	text := func(key, value string) *commonpb.KeyValue {
 		return &commonpb.KeyValue{Key: key, Value: &commonpb.AnyValue{Value: &commonpb.AnyValue_StringValue{StringValue: value}}}
@@ -72,7 +72,7 @@ func (p *program) sendDemoSpan(d *demoSpan, published time.Time) error {
 	return nil
 }
 
-// firstWarning is a log that keeps only the first warning.
+// firstWarning is a logger that keeps the first warning and discards everything else.
 type firstWarning string
 
 // Warnf implements [otlp.Log].

@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/redact"
 )
 
-// requireOneArgument checks that a command has a single argument. Its error shows the command's first
+// requireOneArgument checks that a command was given exactly one argument. The error includes the command's first usage
 // example.
 func requireOneArgument(c *cobra.Command, args []string) error {
 	if len(args) == 1 {
@@ -29,7 +29,7 @@ func (e exitError) Error() string {
 	return fmt.Sprintf("exit status %d", int(e))
 }
 
-// statusError is an error with an exit status.
+// statusError wraps an error with the status that the program exits with. Unlike an exitError, it is printed.
 type statusError struct {
 	error
 	status int

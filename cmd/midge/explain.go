@@ -19,7 +19,7 @@ import (
 type explainFlags struct {
 	connect  connectFlags
 	question explain.Question
-	config   string
+	config   string // path of the configuration file; if empty, a running server is queried
 	json     bool
 	timeout  time.Duration
 }

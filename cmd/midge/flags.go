@@ -23,13 +23,13 @@ type serverFlag struct {
 	kind         flagKind
 	arg          string // placeholder for the value in the help text
 	help         string
-	defaultValue string // default value, for the help only
+	defaultValue string // default value as the help text shows it; not used in parsing
 	// isAction marks a flag that does something other than run a server, such as --version. Such a flag has no
 	// environment variable.
 	isAction bool
 }
 
-// flagGroup is one section of the help.
+// flagGroup is a set of server flags that the help text lists under one heading.
 type flagGroup struct {
 	title string
 	flags []serverFlag
@@ -177,11 +177,11 @@ func (v flagValues) isTrue(name string) bool {
 	return ok && b
 }
 
-// addEnvironment adds the flags that are set by environment variables and not on the command line. Command-line flags
-// thus override variables, and variables override the configuration file.
+// addEnvironment adds to v each flag that is set by an environment variable but not on the command line. Command-line
+// flags thus override variables, and variables override the configuration file.
 //
-// If there is a service called "midge-http", Kubernetes sets MIDGE_HTTP_PORT=tcp://10.0.0.1:8222 in every container,
-// and likewise for other service names. A variable for a numeric flag is therefore ignored if its value is a URL.
+// A variable for a numeric flag is ignored if its value is a URL, because Kubernetes sets such variables in every
+// container. For example, a Kubernetes service called "midge-http" results in MIDGE_HTTP_PORT=tcp://10.0.0.1:8222.
 func (v flagValues) addEnvironment(getenv func(string) string) error {
 	for _, g := range serverFlags {
 		for _, f := range g.flags {

@@ -21,8 +21,8 @@ import (
 // healthcheck holds the settings for one run of midge healthcheck. [M-1]
 type healthcheck struct {
 	connect connectFlags
-	url     string
-	port    int
+	url     string // URL of the health endpoint; if empty, it is built from port
+	port    int    // monitoring port on this host
 	timeout time.Duration
 
 	procDir     string // path of /proc, used to find the server's process
@@ -69,11 +69,11 @@ clients. With --server it connects as a client and sends a PING.`,
 	return c
 }
 
-// checkLocalServer locates the server that runs on this host and checks its health. If the server's options cannot be determined,
-// it uses the default ports.
+// checkLocalServer locates the server that runs on this host and checks its health. If the server's options cannot be
+// determined, it uses the default ports.
 //
-// If nothing listens on the monitoring port, it checks instead that the client port sends INFO. The monitoring port
-// may have been added to the configuration file after the server started.
+// If nothing listens on the monitoring port, checkLocalServer checks instead that the client port sends INFO. A closed
+// monitoring port is not a failure, because it may have been added to the configuration file after the server started.
 func (h *healthcheck) checkLocalServer(ctx context.Context, p *program) error {
 	o, err := p.runningOptions(h.procDir)
 	if err != nil {

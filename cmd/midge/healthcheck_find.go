@@ -21,7 +21,8 @@ import (
 // uses the server's command line and configuration file, and the environment of this process, which in a container is
 // the same as the server's. proc is the path of /proc.
 //
-// Without these options, a server that has no monitoring port or a non-default one would appear to be unhealthy.
+// The health check needs the options to find the server's ports. It would otherwise report a server as unhealthy if
+// monitoring is disabled or on a non-default port.
 func (p *program) runningOptions(proc string) (*conf.Options, error) {
 	exe, err := os.Executable()
 	if err != nil {
@@ -60,8 +61,8 @@ func (p *program) runningOptions(proc string) (*conf.Options, error) {
 	return opts, nil
 }
 
-// localHealthzURL returns the /healthz URL of a local server with the options o. It returns "" if monitoring is disabled or
-// uses a random port.
+// localHealthzURL returns the /healthz URL of a local server with the options o. It returns "" if monitoring is
+// disabled or uses a random port.
 func localHealthzURL(o *conf.Options) string {
 	scheme, port := "http", o.HTTPPort
 	if o.HTTPSPort > 0 {
@@ -81,7 +82,7 @@ func localHealthzURL(o *conf.Options) string {
 	return scheme + "://" + net.JoinHostPort(dialHost(host), strconv.Itoa(port)) + path + "/healthz"
 }
 
-// dialHost returns the host to dial in order to reach a local server that listens on host. A wildcard address
+// dialHost returns the address to dial in order to reach a local server with the given listen host. A wildcard address
 // becomes 127.0.0.1.
 func dialHost(host string) string {
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
@@ -119,9 +120,9 @@ func checkClientPort(ctx context.Context, o *conf.Options) error {
 	return completeTLSHandshake(ctx, conn, o)
 }
 
-// completeTLSHandshake completes the TLS handshake, because otherwise the server would log an error for each health check. It
-// presents the server's own certificate as the client certificate. A rejection of that certificate counts as success,
-// since it also shows that the server is responding.
+// completeTLSHandshake completes the TLS handshake, because otherwise the server would log an error for each health
+// check. It presents the server's own certificate as the client certificate. A rejection of that certificate counts as
+// success, since it also shows that the server is responding.
 func completeTLSHandshake(ctx context.Context, conn net.Conn, o *conf.Options) error {
 	// The server is on this machine, so the name in its certificate does not matter.
 	secure := tls.Client(conn, &tls.Config{InsecureSkipVerify: true, Certificates: o.TLSConfig.Certificates})
@@ -133,7 +134,7 @@ func completeTLSHandshake(ctx context.Context, conn net.Conn, o *conf.Options) e
 	if err != nil {
 		return fmt.Errorf("TLS handshake: %w", err)
 	}
-	// The server may still be reading the last part of the handshake.
+	// Do not close the connection yet, because the server may still be reading the last part of the handshake.
 	if err := secure.CloseWrite(); err == nil {
 		_, _ = io.Copy(io.Discard, secure) // wait for the server to close the connection; any error is fine
 	}

@@ -12,20 +12,21 @@ import (
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 )
 
-// imageFilesVariable is an environment variable that is set in midge's container image. It lists, separated as in
-// PATH, the configuration files that the official NATS images read.
+// imageFilesVariable names an environment variable that is set in midge's container image. The variable lists the paths
+// at which the official NATS images read their configuration file, separated as in PATH.
 const imageFilesVariable = "MIDGE_IMAGE_CONFIGS"
 
 // imageHTTPPort is the monitoring port of a container that is started without arguments and without a mounted
 // configuration file.
 const imageHTTPPort = "8222"
 
-// imageDefaults is the content of the default configuration files in the container image. They exist so that
-// arguments such as -c nats-server.conf work. A file with any other content must have been mounted by the user.
+// imageDefaults is the content of the default configuration files in the container image. The files exist so that
+// arguments such as -c nats-server.conf work. If one of them has different content, the user must have mounted a file
+// over it.
 const imageDefaults = "# Mount your own configuration in the place of this file.\nhttp_port: " + imageHTTPPort + "\n"
 
-// trimImageProgramName removes a leading "nats-server" argument when midge runs in its container image. Container commands
-// written for the nats:alpine image begin with that program name.
+// trimImageProgramName removes a leading "nats-server" argument when midge runs in its container image. Container
+// commands written for the nats:alpine image begin with that program name.
 func (p *program) trimImageProgramName(args []string) []string {
 	if p.getenv(imageFilesVariable) != "" && len(args) > 0 && filepath.Base(args[0]) == "nats-server" {
 		return args[1:]
@@ -33,8 +34,8 @@ func (p *program) trimImageProgramName(args []string) []string {
 	return args
 }
 
-// completeFlags adds flags from environment variables, and the defaults of the container image, to the flags of a
-// command line.
+// completeFlags adds to the command-line flags in values the flags that are set by environment variables. In the
+// container image it also adds the defaults of the image.
 func (p *program) completeFlags(values flagValues) error {
 	bare := len(values) == 0
 	if err := values.addEnvironment(p.getenv); err != nil {
@@ -44,8 +45,8 @@ func (p *program) completeFlags(values flagValues) error {
 	if len(files) == 0 {
 		return nil
 	}
-	// Use a mounted configuration file unless --config names a different one, even if other flags are given.
-	// Otherwise adding a flag such as -js would start the server without the passwords in the mounted file.
+	// Use a mounted configuration file unless --config names a different one. The file is used even if other flags are
+	// given, so that adding a flag such as -js does not start the server without the passwords in the file.
 	if named, _ := values.text("config"); named == "" || hasContent(named, []byte(imageDefaults)) {
 		file, err := mountedConfigFile(files)
 		if err != nil {
@@ -62,8 +63,9 @@ func (p *program) completeFlags(values flagValues) error {
 	return nil
 }
 
-// mountedConfigFile returns the configuration file of the image that the user has replaced with a mount, or "" if there is
-// none. An unreadable file counts as mounted, so that the server reports the error and does not start.
+// mountedConfigFile returns the path, among the image's default configuration files, at which the user has mounted a
+// file. It returns "" if there is none. An unreadable file counts as mounted, so that the server reports the error and
+// does not start.
 func mountedConfigFile(files []string) (string, error) {
 	mounted := slices.DeleteFunc(slices.Clone(files), func(file string) bool {
 		_, err := os.Lstat(file)

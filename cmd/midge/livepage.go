@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// addLivePage adds the live page to the monitoring pages of a server that is not started yet.
+// addLivePage registers the live page, the web UI at /ui/, on the monitoring port of srv. Call it before srv starts.
 func addLivePage(srv *server.Server, o *conf.Options) {
 	source := func(receive func(page string, response []byte)) (livepage.Survey, error) {
 		return srv.NewSurvey(receive)

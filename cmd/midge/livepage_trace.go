@@ -20,11 +20,11 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// pageTracer traces messages on behalf of a server's live page. It connects with the credentials entered on the page,
-// so it has only that user's permissions.
+// pageTracer traces messages for the live page, the server's web UI. It connects with the credentials that a user has
+// typed into the page, so it has only that user's permissions.
 type pageTracer struct{ server *server.Server }
 
-// pageTraceTimeout is how long the page waits for all traces.
+// pageTraceTimeout is how long the live page waits for the trace messages of all servers.
 const pageTraceTimeout = 3 * time.Second
 
 // errHasSideEffects is the error for a request that the server would execute even if it is sent as trace-only.
@@ -100,9 +100,9 @@ func (p inProcessDialer) InProcessConn() (net.Conn, error) {
 	return &connectBufferingConn{Conn: c}, err
 }
 
-// connectBufferingConn buffers the CONNECT line and writes it together with the PING that follows; nats.go writes the two
-// separately. This avoids a deadlock on the unbuffered in-process connection: if the server rejected the user, it
-// would block writing the error while the client blocked writing the PING.
+// connectBufferingConn buffers the CONNECT line and writes it together with the PING that follows. nats.go writes the
+// two separately, which can deadlock on the unbuffered in-process connection: a server that rejects the user blocks
+// writing the error while the client blocks writing the PING.
 type connectBufferingConn struct {
 	net.Conn
 	connectLine []byte

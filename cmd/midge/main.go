@@ -4,7 +4,7 @@
 // tools are subcommands, such as midge check and midge trace. [C-11]
 //
 // Each subcommand has its own file, with a cobra.Command and the functions that implement it. These functions do all
-// input and output through the fields of program, so that they can be tested without starting a process.
+// input and output through the fields of the program struct, so that they can be tested without starting a process.
 package main
 
 import (
@@ -13,7 +13,7 @@ import (
 	"path/filepath"
 )
 
-// program is one run of the executable, with its input and output.
+// program holds the name, standard streams and environment of one invocation of midge. Tests substitute their own.
 type program struct {
 	name   string // base name of the executable, for messages
 	stdin  io.Reader

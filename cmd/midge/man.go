@@ -36,7 +36,7 @@ func (p *program) manCommand() *cobra.Command {
 	}
 }
 
-// addManPages adds a man page to pages for each subcommand of c, recursively.
+// addManPages generates a man page for each subcommand of c, recursively, and stores it in the map under its file name.
 func addManPages(pages map[string]string, c *cobra.Command) {
 	for _, sub := range c.Commands() {
 		if sub.IsAvailableCommand() && sub.Name() != "help" {
@@ -49,7 +49,7 @@ func addManPages(pages map[string]string, c *cobra.Command) {
 // manName returns the name of a command's page, such as midge-store-check.
 func manName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(), " ", "-") }
 
-// manServerPage returns midge(1), made from the table of server flags.
+// manServerPage returns the man page midge(1), which it generates from serverFlags.
 func (p *program) manServerPage(root *cobra.Command) string {
 	var b strings.Builder
 	writeManHeader(&b, "midge", root.Short)

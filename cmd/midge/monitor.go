@@ -5,7 +5,8 @@ import (
 	"github.com/midge-nats/midge/server/otel"
 )
 
-// exporterMetrics returns the exporter's counters of spans and messages, for /metrics. [O-34]
+// exporterMetrics returns a function that reads the OpenTelemetry exporter's span and message counters, for /metrics.
+// [O-34]
 func exporterMetrics(e *otel.Exporter) func() []metrics.ExtraMetric {
 	return func() (list []metrics.ExtraMetric) {
 		for _, f := range e.Figures() {

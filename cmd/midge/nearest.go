@@ -15,8 +15,8 @@ func closestMatch(word string, candidates []string) string {
 	return best
 }
 
-// editDistance returns the edit distance between a and b: the number of insertions, deletions, substitutions and swaps of
-// adjacent characters that turn a into b.
+// editDistance returns the edit distance between a and b: the number of insertions, deletions, substitutions and swaps
+// of adjacent characters that turn a into b.
 func editDistance(a, b string) int {
 	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
 	for j := range last {

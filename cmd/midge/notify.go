@@ -17,9 +17,9 @@ func notifyReloading(monotonicMicros int64) string {
 	return fmt.Sprintf("RELOADING=1\nMONOTONIC_USEC=%d", monotonicMicros)
 }
 
-// notify sends a new state to the service manager that listens on socket ($NOTIFY_SOCKET). If socket is empty, there
-// is no service manager and notify does nothing. A name that starts with @ is in the abstract socket namespace;
-// package net handles that case.
+// notify sends a state notification to the service manager (systemd). The socket argument is the value of
+// $NOTIFY_SOCKET; if it is empty, there is no service manager and notify does nothing. A socket name that starts with @
+// is in the abstract namespace, which package net supports.
 func notify(socket, state string) error {
 	if socket == "" {
 		return nil

@@ -23,8 +23,8 @@ func (v flagValues) override(o *conf.Options) error {
 	return v.overrideTLS(o)
 }
 
-// devSyncInterval is how often --dev syncs to disk. A power cut may lose messages that were acknowledged since
-// the last sync, as with nats-server's default. [J-62]
+// devSyncInterval is how often JetStream syncs to disk under the --dev flag. A power failure may lose messages that
+// were acknowledged since the last sync, as with nats-server's default. [J-62]
 const devSyncInterval = 2 * time.Minute
 
 // overrideValues applies the flags that set one option each.
@@ -66,7 +66,7 @@ func (v flagValues) overrideValues(o *conf.Options) {
 	}
 }
 
-// overrideLevels applies the flags that set several log levels.
+// overrideLevels applies -VV, -DV and -DVV, each of which sets several logging options at once.
 func (v flagValues) overrideLevels(o *conf.Options) {
 	if b, ok := v.boolean("VV"); ok {
 		o.Trace, o.TraceVerbose = b, b

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/trace/render"
 )
 
-// printTrace prints the path of a message as a tree with the time of each step, and a note
-// if parts are missing.
+// printTrace prints the path of a message as a tree, with the time of each step. It adds a note if the trace is
+// incomplete.
 func (p *program) printTrace(r tracer.Request, s *tracer.Message) error {
 	how := "traced only, not delivered"
 	if r.Deliver {
@@ -27,7 +27,7 @@ func (p *program) printTrace(r tracer.Request, s *tracer.Message) error {
 	return nil
 }
 
-// printTraceMermaid prints the path as a Mermaid diagram.
+// printTraceMermaid prints the path of a message as a Mermaid diagram.
 func (p *program) printTraceMermaid(_ tracer.Request, s *tracer.Message) error {
 	if err := render.Mermaid(p.stdout, s.Collector.Root()); err != nil {
 		return fmt.Errorf("write trace: %w", err)

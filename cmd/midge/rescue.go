@@ -25,7 +25,7 @@ type rescueFlags struct {
 	account        string
 	dryRun, yes    bool
 	timeout        time.Duration
-	maxResponseGap time.Duration
+	maxResponseGap time.Duration // stop collecting responses after this long without one
 }
 
 func (p *program) jsCommand() *cobra.Command {
@@ -70,9 +70,9 @@ This needs a user of the system account.`,
 	return c
 }
 
-// survivor is a replica whose server has responded.
+// survivor is a replica of a Raft group on a server that is still online, that is, one that responded to RAFTZ.
 type survivor struct {
-	server, id string
+	server, id string // the server's name and ID
 	*api.RaftGroup
 }
 
@@ -82,7 +82,7 @@ type stuckGroup struct {
 	account, name  string
 	survivors      []survivor // replicas that responded, most up-to-date first
 	missingServers []string
-	sinceLastSeen  time.Duration // time since any missing server was last heard from
+	sinceLastSeen  time.Duration // time since the most recent contact with any of the missing servers
 }
 
 func (g *stuckGroup) String() string {
@@ -169,8 +169,8 @@ func (f *rescueFlags) queryReplicas(nc *nats.Conn) ([]*stuckGroup, error) {
 	return slices.Collect(maps.Values(groups)), err
 }
 
-// resolveAccount returns the public key of the account whose JWT has the name in --account. Groups are listed
-// under that key.
+// resolveAccount converts the account name given with --account to the public key of that account. In operator mode the
+// name comes from the account JWT, but RAFTZ lists Raft groups by public key.
 func (f *rescueFlags) resolveAccount(nc *nats.Conn) (string, error) {
 	var accounts []*api.AccountDetail
 	q := fmt.Appendf(nil, `{"accounts":true,"limit":%d}`, math.MaxInt32)
@@ -209,8 +209,8 @@ func findAccount(accounts []*api.AccountDetail, name string) (string, error) {
 	return "", remedy.With(fmt.Errorf("%s have the name %q", formatCount(len(ids), "account"), name), "use a public key: %s", strings.Join(ids, " or "))
 }
 
-// selectStuckGroups returns the groups that match the command line and cannot elect a leader on their own. It returns an error
-// if a stream named on the command line needs no rescue.
+// selectStuckGroups returns the groups that match the command line and cannot elect a leader on their own. It returns
+// an error if a stream named on the command line needs no rescue.
 func (f *rescueFlags) selectStuckGroups(groups []*stuckGroup, streams []string) (stuck []*stuckGroup, err error) {
 	found := make(map[string]bool)
 	for _, g := range groups {
@@ -247,8 +247,8 @@ func countLeaderless(groups []*stuckGroup) (n int) {
 	return n
 }
 
-// assessRescue decides whether the group needs a rescue. It returns "" if so, and otherwise the reason why no rescue is
-// needed. It also sorts the surviving replicas, most up-to-date first.
+// assessRescue returns the reason why the group needs no rescue, or "" if it needs one. It also sorts the surviving
+// replicas, most up-to-date first, and records the missing servers of a group that needs a rescue.
 func (g *stuckGroup) assessRescue() (why string) {
 	slices.SortFunc(g.survivors, func(a, b survivor) int {
 		whole := func(c survivor) int {
@@ -281,7 +281,8 @@ func (g *stuckGroup) assessRescue() (why string) {
 	return ""
 }
 
-// printRescuePlan prints the rescue plan: the replica from which each group will continue, and which servers are missing.
+// printRescuePlan prints the rescue plan: the replica from which each group will continue, and which servers are
+// missing.
 func (p *program) printRescuePlan(stuck []*stuckGroup) {
 	var missing []string
 	for _, g := range stuck {
@@ -305,7 +306,7 @@ Do this only if %[2]s lost for good, or stopped.
 `, strings.Join(missing, " and "), joinWithVerb(missing))
 }
 
-// joinWithVerb returns "n1 is" or "n1 and n2 are".
+// joinWithVerb joins server names and appends the matching verb, as in "n1 is" or "n1 and n2 are".
 func joinWithVerb(servers []string) string {
 	if len(servers) == 1 {
 		return servers[0] + " is"
@@ -313,7 +314,8 @@ func joinWithVerb(servers []string) string {
 	return strings.Join(servers, " and ") + " are"
 }
 
-// confirm asks the operator for confirmation, unless yes is set.
+// confirm asks the user for confirmation, and returns an error if it is not given. If the yes argument is true, confirm
+// does not ask.
 func (p *program) confirm(yes bool) error {
 	if yes {
 		return nil

@@ -24,8 +24,8 @@ func isHelpTopic(words []string) bool {
 	return len(words) > 0 && isCommand(words[0]) && words[0] != "help"
 }
 
-// rootCommand returns the root of the cobra command tree. The server's flags are registered on it only for shell completion;
-// they are parsed by parseServerArgs.
+// rootCommand returns the root of the cobra command tree. The server's flags are registered on it only for shell
+// completion; they are parsed by parseServerArgs.
 func (p *program) rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "midge [options]",
@@ -126,7 +126,7 @@ func (p *program) versionCommand() *cobra.Command {
 	return c
 }
 
-// oneLine returns a text with its line breaks replaced by spaces.
+// oneLine returns s with each run of white space, including line breaks, replaced by one space.
 func oneLine(s string) string {
 	return strings.Join(strings.Fields(s), " ")
 }

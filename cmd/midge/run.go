@@ -13,8 +13,8 @@ import (
 )
 
 // runServer handles a command line without a subcommand. Depending on the flags it shows the help or the version,
-// signals another server, checks a configuration, or runs a server. If several of these are requested, the same one
-// takes precedence as in nats-server. [C-11]
+// signals another server, checks a configuration, or runs a server. If the flags request several of these actions,
+// their precedence is the same as in nats-server. [C-11]
 func (p *program) runServer(args []string) int {
 	values, words, err := parseServerArgs(args)
 	if err != nil {
@@ -54,8 +54,8 @@ func (p *program) runServer(args []string) int {
 // badUsage reports an invalid flag and returns the exit status. The status is 0, as in nats-server, because scripts
 // that probe for supported flags rely on that. [C-11]
 //
-// With --ready-json it returns 1 and writes nothing to standard output, so that a parent process waiting for the JSON
-// line notices the failure.
+// If the command line has --ready-json, badUsage instead returns 1 and writes nothing to standard output, so that a
+// parent process that waits for the JSON line notices the failure.
 func (p *program) badUsage(args []string, err error) int {
 	fmt.Fprintln(p.stderr, err)
 	if name, ok := strings.CutPrefix(err.Error(), "flag provided but not defined: -"); ok {
@@ -79,7 +79,8 @@ func hasReadyJSONFlag(args []string) bool {
 	})
 }
 
-// runPositionalArg handles a positional argument on the server's command line. Only "version" and "help" are valid there.
+// runPositionalArg handles a positional argument on the server's command line. Only "version" and "help" are valid
+// there.
 func (p *program) runPositionalArg(word string) int {
 	switch strings.ToLower(word) {
 	case "version":

@@ -35,7 +35,8 @@ func (p *program) testConfig(values flagValues) int {
 	if err == nil {
 		err = validateStartup(opts, values)
 	}
-	// nats-server's -t does not report this error, and scripts may rely on that, so it is only printed.
+	// A missing system account is printed but does not fail -t, because nats-server's -t does not report it and scripts
+	// may rely on that.
 	if errors.Is(err, conf.ErrNoSystemAccount) {
 		fmt.Fprintf(p.stderr, "%s: a start with this file fails: %v\n", p.name, err)
 		err = nil
@@ -43,7 +44,8 @@ func (p *program) testConfig(values flagValues) int {
 	if err != nil {
 		return p.failConfig(err)
 	}
-	// Unused options fail midge check but not -t, because nats-server's -t accepts them.
+	// Options that midge does not use make midge check fail. Here they are only printed, because nats-server's -t
+	// accepts them.
 	for _, w := range opts.Unused() {
 		fmt.Fprintln(p.stderr, w)
 	}
@@ -58,9 +60,9 @@ func (p *program) testConfig(values flagValues) int {
 // restart.
 const needsRestartStatus = 3
 
-// testReload checks whether a server that was started with the options in running could reload file. Like a real
-// reload, it tolerates warnings. [C-17] [C-19]
-func (p *program) testReload(running *conf.Options, file string, values flagValues) int {
+// testReload checks whether a server that was started with oldOpts could reload the given configuration file, and
+// returns the exit status. Like a real reload, it tolerates warnings. [C-17] [C-19]
+func (p *program) testReload(oldOpts *conf.Options, file string, values flagValues) int {
 	next, _, err := conf.Load(file)
 	if err == nil {
 		err = validateStartup(next, values)
@@ -68,7 +70,7 @@ func (p *program) testReload(running *conf.Options, file string, values flagValu
 	if err != nil {
 		return p.failConfig(err)
 	}
-	if _, err := conf.Diff(running, next); err != nil {
+	if _, err := conf.Diff(oldOpts, next); err != nil {
 		p.fail(remedy.With(err, "restart the server to apply it"))
 		return needsRestartStatus
 	}
@@ -190,8 +192,8 @@ type readyLine struct {
 	server.Ports
 }
 
-// writeReady prints the addresses of the server in one line of JSON, for the program
-// that started it.
+// writeReady writes the server's addresses to w as one line of JSON. The parent process reads this line to learn that
+// the server is ready.
 func writeReady(w io.Writer, srv *server.Server) error {
 	ports := srv.PortsInfo(time.Second)
 	if ports == nil {

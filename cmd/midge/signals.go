@@ -25,7 +25,7 @@ type signalLogger interface {
 	Errorf(format string, v ...any)
 }
 
-// signalHandler acts on the signals of the process. [C-15]
+// signalHandler handles the operating system signals that the server process receives. [C-15]
 type signalHandler struct {
 	// Immutable after construction.
 	server       serverControl
@@ -34,7 +34,7 @@ type signalHandler struct {
 	group        *group.Group
 
 	// Accessed only by the run method.
-	lameDuck bool
+	lameDuck bool // lame duck mode has begun
 }
 
 // handledSignals are the signals that the server acts on.
@@ -47,8 +47,8 @@ func watchSignals() (signals chan os.Signal, stop func()) {
 	return signals, func() { signal.Stop(signals) }
 }
 
-// run handles signals until the channel stopped is closed, which happens after the server has shut down. It never
-// exits the process itself, so that the shutdown can flush all data.
+// run handles signals until the stopped channel is closed, which happens after the server has shut down. It never calls
+// os.Exit, so that the shutdown can flush all data.
 func (h *signalHandler) run(signals <-chan os.Signal, stopped <-chan struct{}) {
 	if every := watchdogInterval(os.Getenv, os.Getpid()); every > 0 && h.notifySocket != "" {
 		h.group.Go("watchdog", func() { h.runWatchdog(every, stopped) })
@@ -69,8 +69,8 @@ func (h *signalHandler) handleSignal(sig os.Signal) {
 	case syscall.SIGINT:
 		h.shutdown()
 	case syscall.SIGTERM:
-		// An orchestrator may send TERM soon after USR2, which must not cut lame
-		// duck mode short.
+		// Ignore SIGTERM in lame duck mode. An orchestrator may send it soon after SIGUSR2, and the gradual shutdown
+		// must not be cut short.
 		if !h.lameDuck {
 			h.shutdown()
 		}

@@ -87,9 +87,9 @@ func (p *program) storeOptions(dir string, f *storeFlags) (file.Options, error) 
 	return o, nil
 }
 
-// eachStream calls do for every stream under dir, and prints any errors that do returns. If there were any, the
-// command exits with status 1.
-func (p *program) eachStream(dir string, f *storeFlags, do func(dir string, o file.Options) error) error {
+// eachStream calls fn for every stream under dir, and prints any errors that fn returns. If there were any, the command
+// exits with status 1.
+func (p *program) eachStream(dir string, f *storeFlags, fn func(dir string, o file.Options) error) error {
 	if f.config != "" {
 		if _, err := readConfig(f.config, f, map[string][]byte{}); err != nil {
 			return err
@@ -118,7 +118,7 @@ func (p *program) eachStream(dir string, f *storeFlags, do func(dir string, o fi
 		if err != nil {
 			return err
 		}
-		if err := do(d, o); err != nil {
+		if err := fn(d, o); err != nil {
 			bad++
 			locked = locked || errors.Is(err, store.ErrKey) || errors.Is(err, natsstore.ErrKey)
 			fmt.Fprintf(p.stdout, "  %v\n", err)
@@ -140,8 +140,8 @@ func isStreamDir(dir string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// progressWriter returns the writer for progress lines, which are overwritten in place. It is standard error if that is a
-// terminal, and io.Discard otherwise.
+// progressWriter returns the writer for progress lines, which are overwritten in place. It returns stderr if stderr is
+// a terminal, and io.Discard otherwise.
 func (p *program) progressWriter() io.Writer {
 	if f, ok := p.stderr.(*os.File); ok && logging.IsTerminal(f) {
 		return f

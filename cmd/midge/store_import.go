@@ -174,6 +174,7 @@ func (p *program) printImportResults(list []jetstream.ImportResult, dry bool) (f
 	return failed
 }
 
+// unmatchedConfigs returns the names of the streams that have a configuration in configs but no import result.
 func unmatchedConfigs(list []jetstream.ImportResult, configs map[string][]byte) (names []string) {
 	for name := range configs {
 		found := false
@@ -187,9 +188,9 @@ func unmatchedConfigs(list []jetstream.ImportResult, configs map[string][]byte) 
 	return names
 }
 
-// readConfig reads a file given with --config. If the file contains stream configurations as JSON, it adds them to
-// streams and returns nil. Otherwise it loads the file as a server configuration, copies the encryption settings to
-// f, and returns the server options.
+// readConfig reads a file given with --config. If the file contains stream configurations as JSON, readConfig adds them
+// to the streams map and returns nil. Otherwise it loads the file as a server configuration, copies the encryption
+// settings to f, and returns the server options.
 func readConfig(name string, f *storeFlags, streams map[string][]byte) (*conf.Options, error) {
 	text, err := os.ReadFile(name)
 	if err != nil {
@@ -211,9 +212,9 @@ func readConfig(name string, f *storeFlags, streams map[string][]byte) (*conf.Op
 	return o, nil
 }
 
-// addConfigs parses JSON text and adds the stream configurations in it to streams. The text may be a configuration,
-// an object with a configuration in its "config" field, or a list of these. addConfigs returns false for any other
-// text.
+// addConfigs adds the stream configurations in the JSON text to the streams map, keyed by stream name. The text may be
+// a configuration, an object with a configuration in its "config" field, or an array of either. addConfigs returns
+// false for any other text.
 func addConfigs(text []byte, streams map[string][]byte) bool {
 	var list []json.RawMessage
 	if json.Unmarshal(text, &list) == nil {

@@ -1,5 +1,5 @@
 package main
 
-// Embed the time zone database, which a minimal container lacks. Message schedules and the times_location setting of
-// users refer to time zones by name.
+// Embed the time zone database, because a minimal container has none. Message schedules and the times_location setting
+// in user JWTs refer to time zones by name.
 import _ "time/tzdata"

@@ -23,12 +23,12 @@ type traceFlags struct {
 	pages       pageFlags
 	header      []string // each in the form "key:value"
 	reply       string
-	deliver     bool
+	deliver     bool // deliver the message as well as tracing it
 	json        bool
 	mermaid     bool
 	timeout     time.Duration
 	follow      time.Duration // how long to keep showing stream events after the trace
-	explain     string        // a configuration file, or the url of a server
+	explain     string        // source of the rules for --explain: a configuration file or a server URL
 	inboxPrefix string
 }
 
@@ -117,7 +117,7 @@ func (f *traceFlags) request(args []string) (tracer.Request, error) {
 
 // connectTracer connects to the server and returns a tracer for r. The caller must close the tracer's connection.
 func (f *traceFlags) connectTracer(r tracer.Request, more ...nats.Option) (*tracer.Tracer, error) {
-	// The buffer has space for more errors than one message can cause.
+	// The channel is large enough to hold all the errors that one traced message can cause.
 	refused := make(chan error, 8)
 	report := func(err error) {
 		select {
@@ -201,8 +201,8 @@ func (p *program) finishTrace(f *traceFlags, r tracer.Request, s *tracer.Message
 	return why, unexplained
 }
 
-// fetchExplanation returns the rules that determine whether the message is delivered, according to the configuration file or
-// server named by --explain. It returns nil if that flag is not set.
+// fetchExplanation returns the rules that determine whether the message is delivered, according to the configuration
+// file or server named by --explain. It returns nil if that flag is not set.
 func (f *traceFlags) fetchExplanation(r tracer.Request, s *tracer.Message) (*explain.Answer, error) {
 	if f.explain == "" {
 		return nil, nil

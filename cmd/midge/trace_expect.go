@@ -117,8 +117,8 @@ func readRecording(file string) (string, *link.Node, error) {
 }
 
 // stableSteps describes a trace as a sorted list of steps. It omits details that vary between messages on the same
-// path, such as which queue group member was chosen. If the parameter servers is true, the steps name the server of
-// each event; otherwise they name only its cluster.
+// path, such as which queue group member was chosen. If the servers argument is true, the steps name the server of each
+// event; otherwise they name only its cluster.
 func stableSteps(root *link.Node, servers bool) (list []string) {
 	add := func(format string, v ...any) { list = append(list, fmt.Sprintf(format, v...)) }
 	root.Walk(func(n *link.Node) {
@@ -158,7 +158,8 @@ func stableSteps(root *link.Node, servers bool) (list []string) {
 	return list
 }
 
-// clusterOrServerName returns the cluster name of the node's server, or the server name if the server is not in a cluster.
+// clusterOrServerName returns the cluster name of the node's server, or the server name if the server is not in a
+// cluster.
 func clusterOrServerName(n *link.Node) string {
 	if s := &n.Message.Server; s.Cluster != "" {
 		return s.Cluster
@@ -166,13 +167,12 @@ func clusterOrServerName(n *link.Node) string {
 	return n.Message.Server.Name
 }
 
-// subtractLines returns the elements of list that are not in other. Duplicates count: each element of other cancels only
-// one element of list.
-func subtractLines(list, other []string) (rest []string) {
-	other = slices.Clone(other)
-	for _, l := range list {
-		if i := slices.Index(other, l); i >= 0 {
-			other = slices.Delete(other, i, i+1)
+// subtractLines returns the elements of a that are not in b. Each element of b cancels only one equal element of a.
+func subtractLines(a, b []string) (rest []string) {
+	b = slices.Clone(b)
+	for _, l := range a {
+		if i := slices.Index(b, l); i >= 0 {
+			b = slices.Delete(b, i, i+1)
 		} else {
 			rest = append(rest, l)
 		}

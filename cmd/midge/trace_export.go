@@ -33,11 +33,11 @@ const (
 type exportFlags struct {
 	connect    connectFlags
 	otlp       conf.OTLP
-	headers    []string // each in the form "key=value"
-	attributes []string // each in the form "key=value"
-	redact     []string
-	queue      string // queue group name
-	stream     string
+	headers    []string      // each in the form "key=value"
+	attributes []string      // each in the form "key=value"
+	redact     []string      // what to omit from spans: "subjects", "names" or both
+	queue      string        // queue group name; with --stream, the name of the durable consumer
+	stream     string        // name of the stream to read trace messages from; empty to subscribe instead
 	timeout    time.Duration // connect timeout
 	verbose    bool
 }
@@ -106,7 +106,7 @@ func (f *exportFlags) register(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.verbose, "verbose", false, "print a line for each trace message")
 }
 
-// checkArgs checks the subjects, which are optional with --stream.
+// checkArgs validates the subjects given as arguments. At least one is required unless --stream is set.
 func (f *exportFlags) checkArgs(args []string) error {
 	if len(args) == 0 && f.stream == "" {
 		return withStatus(remedy.With(errors.New("the subject of the trace messages is missing"),

@@ -9,27 +9,27 @@ import (
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 )
 
-// pageEvent converts a stream event for the trace page.
+// pageEvent converts a stream event to the type that the HTML and SVG output of a trace uses.
 func pageEvent(s *tracer.StreamEvent) tracepage.StreamEvent {
 	return tracepage.StreamEvent{
 		Time: s.JS.Time, Type: s.JS.Type, Server: s.Server.Name, Stream: s.JS.Stream, Seq: s.JS.Seq, Consumer: s.JS.Consumer, Deliveries: s.JS.Deliveries,
 	}
 }
 
-// followStreamEvents prints the stream events of a delivered message as they arrive. It also calls write for new events to update
-// the HTML and SVG files, so that the files are complete if the command is interrupted.
-func (p *program) followStreamEvents(t *tracer.Tracer, of *tracer.Message, f *traceFlags, write func() error) error {
+// followStreamEvents prints the stream events of a delivered message as they arrive. After new events it calls
+// updateFiles to rewrite the HTML and SVG files, so that the files are up to date if the command is interrupted.
+func (p *program) followStreamEvents(t *tracer.Tracer, msg *tracer.Message, f *traceFlags, updateFiles func() error) error {
 	if !f.json {
 		fmt.Fprintf(p.stdout, "\nEvents in streams during the next %v:\n", f.follow)
 	}
 	shown := 0
 	var unwritten error
 	show := func() bool {
-		if shown < len(of.Events) {
-			unwritten = write()
+		if shown < len(msg.Events) {
+			unwritten = updateFiles()
 		}
-		for ; shown < len(of.Events); shown++ {
-			if s := &of.Events[shown]; f.json {
+		for ; shown < len(msg.Events); shown++ {
+			if s := &msg.Events[shown]; f.json {
 				fmt.Fprintf(p.stdout, "%s\n", s.Raw)
 			} else {
 				fmt.Fprintln(p.stdout, s)
@@ -49,6 +49,6 @@ func (p *program) followStreamEvents(t *tracer.Tracer, of *tracer.Message, f *tr
 	return nil
 }
 
-// errFollowNeedsDeliver is the error for --follow without --deliver. A trace-only message is never stored, so it has no stream
-// events to follow.
+// errFollowNeedsDeliver is the error for --follow without --deliver. A trace-only message is never stored, so it has no
+// stream events to follow.
 var errFollowNeedsDeliver = remedy.With(errors.New("--follow is for a message that is delivered"), "add --deliver")

@@ -42,8 +42,8 @@ func (f *pageFlags) check() error {
 	return nil
 }
 
-// checkOverwritable returns an error if the named file cannot or should not be overwritten. A file may be written if it does
-// not exist, is empty, or contains a trace written by midge.
+// checkOverwritable returns an error if the named file cannot or should not be overwritten. A file may be written if it
+// does not exist, is empty, or contains a trace written by midge.
 func checkOverwritable(name string) error {
 	file, err := os.OpenFile(name, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -70,11 +70,11 @@ func checkOverwritable(name string) error {
 	return err
 }
 
-// write writes the trace to the requested HTML and SVG files. The explanation why may be nil.
-func (f *pageFlags) write(r tracer.Request, s *tracer.Message, why *explain.Answer) error {
+// write writes the trace to the requested HTML and SVG files. The explanation may be nil.
+func (f *pageFlags) write(r tracer.Request, s *tracer.Message, explanation *explain.Answer) error {
 	report := &tracepage.Report{
 		Root: s.Collector.Root(), Subject: r.Subject, Size: len(r.Payload), Delivered: r.Deliver, Published: s.Published,
-		ReturnTimes: s.RoundTrips, NumUnlinked: len(s.Collector.Unlinked()), Explanation: why, Build: server.Build(),
+		ReturnTimes: s.RoundTrips, NumUnlinked: len(s.Collector.Unlinked()), Explanation: explanation, Build: server.Build(),
 	}
 	for i := range s.Events {
 		report.StreamEvents = append(report.StreamEvents, pageEvent(&s.Events[i]))

@@ -19,15 +19,15 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// maxRouteCount is the maximum value of --count. The limit exists because all traces are kept in memory until the
-// report is printed.
+// maxRouteCount is the maximum value of midge trace route --count. The limit exists because all traces are kept in
+// memory until the report is printed.
 const maxRouteCount = 1000
 
 // routeFlags are the flags of midge trace route.
 type routeFlags struct {
 	traceFlags
-	count    int
-	interval time.Duration
+	count    int           // number of messages to trace
+	interval time.Duration // time between two messages
 }
 
 func (p *program) traceRouteCommand() *cobra.Command {
@@ -82,7 +82,7 @@ func (p *program) traceRoute(f *routeFlags, topic string) error {
 // routeServer holds the statistics for one server at one position in the tree of message paths.
 type routeServer struct {
 	name, ingressKind string
-	numSent           int
+	numSent           int             // messages sent to this server, whether or not their traces arrived
 	roundTrips        []time.Duration // round-trip times of the traces that arrived
 	children          []*routeServer
 }
@@ -93,8 +93,8 @@ type memberCounts map[string]int
 // routeReport aggregates the paths of many messages.
 type routeReport struct {
 	numMessages int
-	root        routeServer // dummy root; its children are the servers where messages entered
-	groups      map[string]memberCounts
+	root        routeServer             // dummy root; its children are the servers that received messages from the publisher
+	groups      map[string]memberCounts // deliveries to queue groups, keyed by queue name and subscription subject
 }
 
 func newRouteReport() *routeReport { return &routeReport{groups: make(map[string]memberCounts)} }
@@ -107,14 +107,15 @@ func (r *routeReport) add(s *tracer.Message) {
 	}
 }
 
-func (r *routeReport) visit(from *routeServer, n *link.Node, s *tracer.Message) {
+// visit adds the trace node n and its descendants to the statistics, below the given parent.
+func (r *routeReport) visit(parent *routeServer, n *link.Node, s *tracer.Message) {
 	name, by := n.Message.Server.Name, n.Message.Ingress().Kind.String()
-	i := slices.IndexFunc(from.children, func(other *routeServer) bool { return other.name == name && other.ingressKind == by })
+	i := slices.IndexFunc(parent.children, func(other *routeServer) bool { return other.name == name && other.ingressKind == by })
 	if i < 0 {
-		i = len(from.children)
-		from.children = append(from.children, &routeServer{name: name, ingressKind: by})
+		i = len(parent.children)
+		parent.children = append(parent.children, &routeServer{name: name, ingressKind: by})
 	}
-	here := from.children[i]
+	here := parent.children[i]
 	here.numSent++
 	if back, ok := s.RoundTrips[n.Hop]; ok && !n.Missing {
 		here.roundTrips = append(here.roundTrips, back)

@@ -22,8 +22,8 @@ const (
 	// specifies another name.
 	exportConsumer = "midge-trace-export"
 
-	// exportAckWait is the ack wait of the export consumer; it is extended while a message's spans wait for the
-	// collector. maxUnacked is the consumer's limit on unacknowledged messages.
+	// exportAckWait is the AckWait of the durable consumer. It is extended for a message whose spans the collector has
+	// not yet accepted. maxUnacked is the consumer's MaxAckPending.
 	exportAckWait = 30 * time.Second
 	maxUnacked    = 1024
 )
@@ -36,15 +36,15 @@ type traceSource struct {
 	log      *lineLog
 
 	// Set by subscribe or readStream.
-	name  string
-	stop  func()
+	name  string // the subjects or the stream, for log messages
+	stop  func() // stops receiving trace messages
 	group group.Group
 
 	mu      sync.Mutex // guards unacked
 	unacked map[jetstream.Msg]bool
 }
 
-// String describes the source, its subjects or its stream, for use in log messages.
+// String returns the subjects or the stream that s reads from, for use in log messages.
 func (s *traceSource) String() string { return s.name }
 
 // connectWithReconnect connects to a server, and reconnects whenever the connection is lost.
