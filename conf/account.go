@@ -5,14 +5,14 @@ import "time"
 // Account is one configured account.
 type Account struct {
 	Name               string
-	Nkey               string
+	Nkey               string // the account's public key; validated but otherwise unused
 	Mappings           []*Mapping
 	Exports            []*Export
 	Imports            []*Import
 	Limits             *AccountLimits
 	DefaultPermissions *Permissions
-	TraceDest          string
-	TraceSampling      int // percent
+	TraceDest          string // subject that receives the traces of sampled messages
+	TraceSampling      int    // percentage of the messages with a sampled traceparent header that are traced
 	JetStream          *JetStreamLimits
 	Pos                Pos
 
@@ -29,15 +29,15 @@ type AccountLimits struct {
 
 // JetStreamLimits limits an account's use of JetStream; -1 means unlimited.
 type JetStreamLimits struct {
-	MaxMemory            int64 // bytes
-	MaxStore             int64 // bytes
+	MaxMemory            int64 // bytes in memory
+	MaxStore             int64 // bytes on disk
 	MaxStreams           int
 	MaxConsumers         int
 	MaxAckPending        int
-	MemoryMaxStreamBytes int64
-	StoreMaxStreamBytes  int64
-	MaxBytesRequired     bool
-	ClusterTraffic       string
+	MemoryMaxStreamBytes int64  // largest max_bytes of a memory stream
+	StoreMaxStreamBytes  int64  // largest max_bytes of a file stream
+	MaxBytesRequired     bool   // every stream must set max_bytes
+	ClusterTraffic       string // account for replication traffic; ignored, because midge always uses the system account
 }
 
 // Mapping redirects messages published on the Source subject to one of several destination subjects.
@@ -50,36 +50,36 @@ type Mapping struct {
 // MapDest is one destination of a mapping. An empty Cluster means that the destination applies in all clusters.
 type MapDest struct {
 	Subject string
-	Weight  uint8 // percent
+	Weight  uint8 // percentage of the messages that go to this destination
 	Cluster string
 }
 
 // Export is a stream or service that other accounts may import.
 type Export struct {
-	Stream, Service   string // the exported subject; only one of the two is set
-	Accounts          []string
-	TokenPosition     int // position of the token that must equal the importer's name; 0 if there is none
-	ResponseType      string
-	ResponseThreshold time.Duration
+	Stream, Service   string        // the exported subject; only one of the two is set
+	Accounts          []string      // accounts that may import it; nil means all
+	TokenPosition     int           // position of the subject token that must equal the importer's name; 0 for none
+	ResponseType      string        // "" for one response per request; "stream" or "chunked" for several
+	ResponseThreshold time.Duration // how long a response may take
 	Latency           *Latency
-	AllowTrace        bool
+	AllowTrace        bool // services only: an importer's trace may continue in this account
 	Pos               Pos
 }
 
 // Latency configures the latency measurements of a service.
 type Latency struct {
-	Sampling int // percent; 0 means that the request's tracing headers decide
-	Subject  string
+	Sampling int    // percentage of requests to measure; 0 means that each request's tracing headers decide
+	Subject  string // subject on which the measurements are published
 }
 
 // Import is a stream or service that an account imports from another.
 type Import struct {
 	Stream, Service string // the subject in the exporting account; only one of the two is set
 	Account         string // name of the exporting account
-	To              string
-	Prefix          string
-	Share           bool
-	AllowTrace      bool
+	To              string // the subject in the importing account, if it differs
+	Prefix          string // streams only: prepended to the subject in the importing account
+	Share           bool   // services only: give the exporter details about the requesting client
+	AllowTrace      bool   // streams only: the exporter's trace may continue in this account
 	Pos             Pos
 }
 
@@ -93,7 +93,7 @@ type User struct {
 	AccountName            string
 	Permissions            *Permissions
 	AllowedConnectionTypes []string
-	ProxyRequired          bool
+	ProxyRequired          bool // the user must connect through a trusted proxy
 	Pos                    Pos
 }
 
@@ -103,7 +103,7 @@ type NkeyUser struct {
 	Account                *Account // nil means the global account
 	Permissions            *Permissions
 	AllowedConnectionTypes []string
-	ProxyRequired          bool
+	ProxyRequired          bool // the user must connect through a trusted proxy
 	Pos                    Pos
 }
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// describeChanges returns the log lines that describe a reload from old to next, in the order in which nats-server logs them.
-// [C-20]
+// describeChanges returns the log lines for a reload that replaces the options old with the options next. The lines are
+// in the order in which nats-server logs them. [C-20]
 func describeChanges(old, next *Options) *Changes {
 	c := new(Changes)
 	c.compareLog(old, next)
@@ -66,6 +66,8 @@ func (c *Changes) compareLimits(old, next *Options) {
 	c.addIf(old.MaxPayload != next.MaxPayload, "max_payload", next.MaxPayload)
 }
 
+// compareLinks adds the log lines for routes and gateways. It also covers JetStream and the log, PID and ports files,
+// to keep nats-server's order.
 func (c *Changes) compareLinks(old, next *Options) {
 	c.addIf(optionsDiffer(old.Cluster, next.Cluster), "cluster")
 	c.addIf(optionsDiffer(old.Gateway.Users(), next.Gateway.Users()) || !slices.EqualFunc(old.Gateway.Gateways, next.Gateway.Gateways,
@@ -80,6 +82,7 @@ func (c *Changes) compareLinks(old, next *Options) {
 	c.addIf(optionsDiffer(old.Routes, next.Routes), "cluster routes")
 }
 
+// compareOther adds the log lines for TLS, OCSP and the other options that the compare methods above do not cover.
 func (c *Changes) compareOther(old, next *Options) {
 	c.addIf(old.TLSTimeout != next.TLSTimeout, "tls timeout", next.TLSTimeout)
 	state := "disabled"
@@ -95,7 +98,7 @@ func (c *Changes) compareOther(old, next *Options) {
 	c.addIf(old.MaxTracedMsgLen != next.MaxTracedMsgLen, "max_traced_msg_len", next.MaxTracedMsgLen)
 	c.addIf(old.ConnectErrorReports != next.ConnectErrorReports, "connect_error_reports", next.ConnectErrorReports)
 	c.addIf(old.ReconnectErrorReports != next.ReconnectErrorReports, "reconnect_error_reports", next.ReconnectErrorReports)
-	// The new OTLP settings are not logged, because their headers are secret.
+	// The new OTLP settings are not logged, because their HTTP headers may contain credentials.
 	c.addIf(optionsDiffer(old.OTLP, next.OTLP), "otlp")
 	c.addIf(old.ProxyProtocol != next.ProxyProtocol || !slices.Equal(old.ProxyProtocolTrusted, next.ProxyProtocolTrusted), "proxy_protocol", next.ProxyProtocol)
 	c.addIf(old.DefaultSentinel != next.DefaultSentinel, "default_sentinel")

@@ -7,7 +7,7 @@ type accountEntry struct {
 	*Account
 	users    []*User
 	nkeys    []*NkeyUser
-	usersPos position
+	usersPos position // position of the users list in the file
 }
 
 var accountFields block[accountEntry]
@@ -164,6 +164,7 @@ func (d *decoder) msgTrace(a *Account, f *field) {
 	}
 }
 
+// traceDest sets the trace destination of the account, or reports an error if dest is not a literal subject.
 func (d *decoder) traceDest(a *Account, f *field, dest string) {
 	if !subject.ValidLiteral(dest) {
 		d.fail(f.Pos, "Trace destination %q is not valid", dest)

@@ -8,13 +8,13 @@ type authBlock struct {
 	timeout               float64
 	users                 []*User
 	nkeys                 []*NkeyUser
-	hasUsers              bool
+	hasUsers              bool // the block has a users option, even if the list is empty
 	proxyRequired         bool // the user must connect through a trusted proxy
 	defaultPermissions    *Permissions
 	callout               *AuthCallout
-	account, nkey         string   // leafnodes only
-	passwords             []string // passwords and otherUsers are used only for routes and gateways
-	otherUsers            []LinkUser
+	account, nkey         string     // leafnodes only
+	passwords             []string   // routes and gateways only: the value of password if it is a list
+	otherUsers            []LinkUser // routes and gateways only: further accepted credentials
 }
 
 // The decoders for authorization blocks. Each kind of listener accepts a different set of options.
@@ -64,8 +64,8 @@ func decodeAuthTimeout(d *decoder, a *authBlock, f *field) {
 	}
 }
 
-// authorization decodes an authorization block, accepting the options in fields. It reports an error and returns nil
-// if the value is not a map.
+// authorization decodes an authorization block. The fields argument lists the options that the block may contain. If
+// the value is not a map, authorization reports an error and returns nil.
 func (d *decoder) authorization(f *field, fields block[authBlock]) *authBlock {
 	t, ok := f.Node.Value.(*tree)
 	if !ok {
@@ -77,8 +77,8 @@ func (d *decoder) authorization(f *field, fields block[authBlock]) *authBlock {
 	return a
 }
 
-// linkAuthorization decodes the authorization block inside a cluster or gateway block. The last argument is "Cluster"
-// or "Gateway" and is used in error messages.
+// linkAuthorization decodes the authorization block inside a cluster or gateway block. blockName is "Cluster" or
+// "Gateway" and is used in error messages.
 func (d *decoder) linkAuthorization(f *field, blockName string) *authBlock {
 	a := d.authorization(f, linkAuthFields)
 	if a == nil {
@@ -130,8 +130,8 @@ func decodeAuthorization(d *decoder, o *Options, f *field) {
 	d.refuseDuplicates(f.Pos, a.users, a.nkeys)
 }
 
-// refuseDuplicates reports an error for each user name or nkey that is already defined, even if in a different
-// account.
+// refuseDuplicates reports an error for each user name or nkey that is already defined, in the same account or in
+// another one.
 func (d *decoder) refuseDuplicates(at position, users []*User, nkeys []*NkeyUser) {
 	if d.users == nil {
 		d.users, d.nkeys = make(map[string]bool), make(map[string]bool)

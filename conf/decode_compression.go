@@ -21,8 +21,8 @@ var compressionModes = map[string]string{
 // uncompressed, fast, better and best.
 const maxRTTThresholds = 3
 
-// compressionOption returns a decoder for a compression option, whose value is a mode name, a boolean or a map. The last
-// argument is the mode that true or "on" selects.
+// compressionOption returns a decoder for a compression option, whose value is a mode name, a boolean or a map. onMode
+// is the mode that the values true and "on" select.
 func compressionOption[T any](parts func(*T) (mode *string, rtt *[]time.Duration), onMode string) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		mode, rtt := parts(to)

@@ -57,7 +57,7 @@ func (d *decoder) exportSubject(f *field, to *string) {
 	*to = v
 }
 
-// responseTypes maps the names of response types to their values in Export.
+// responseTypes maps each accepted spelling of response_type to the value that is stored in Export.ResponseType.
 var responseTypes = map[string]string{"single": "", "singleton": "", "stream": "stream", "chunk": "chunked", "chunked": "chunked"}
 
 func (d *decoder) responseType(e *Export, f *field) {
@@ -73,7 +73,7 @@ func (d *decoder) responseType(e *Export, f *field) {
 	e.ResponseType = typ
 }
 
-// responseThreshold decodes how long requesters wait for a response.
+// responseThreshold decodes response_threshold, the time that a service has to respond to a request.
 func (d *decoder) responseThreshold(f *field) time.Duration {
 	v, ok := f.Node.Value.(string)
 	if !ok {
@@ -87,7 +87,7 @@ func (d *decoder) responseThreshold(f *field) time.Duration {
 	return t
 }
 
-// latency decodes the latency measurements of a service.
+// latency decodes the latency option of a service export, which configures latency tracking.
 func (d *decoder) latency(f *field) *Latency {
 	l := &Latency{Sampling: 100}
 	switch v := f.Node.Value.(type) {

@@ -94,10 +94,10 @@ func (d *decoder) imports(f *field) []*Import {
 	return list
 }
 
-// checkImport reports an error if the import i is invalid. The map services contains the account's earlier service
-// imports and is used to detect duplicates. The position at is the end of the entry, where nats-server reports
-// problems with an entry as a whole.
-func (d *decoder) checkImport(i *importEntry, at position, services map[string]*Import) {
+// checkImport reports an error if the import i is invalid. The services argument holds the account's earlier service
+// imports, to detect duplicates. A duplicate is reported at entryEnd, because nats-server reports problems with a whole
+// entry at its end.
+func (d *decoder) checkImport(i *importEntry, entryEnd position, services map[string]*Import) {
 	if i.Service == "" {
 		if i.Prefix != "" && i.To != "" {
 			d.fail(laterPos(i.prefixPos, i.toPos), "Stream import can not have a 'prefix' and a 'to' property")
@@ -112,7 +112,7 @@ func (d *decoder) checkImport(i *importEntry, at position, services map[string]*
 	local := i.LocalSubject()
 	key := i.Account + " " + local
 	if old := services[key]; old != nil {
-		d.fail(at, "Duplicate service import subject %q, previously used in import for account %q, subject %q", local, old.Account, old.Service)
+		d.fail(entryEnd, "Duplicate service import subject %q, previously used in import for account %q, subject %q", local, old.Account, old.Service)
 	}
 	services[key] = &i.Import
 }

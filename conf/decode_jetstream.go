@@ -113,7 +113,7 @@ func init() {
 	}
 }
 
-// decodeStoreDir decodes store_dir, which may appear at the top or in the jetstream block, but not in both.
+// decodeStoreDir decodes store_dir, which may appear at the top level or in the jetstream block, but not in both.
 func decodeStoreDir(d *decoder, o *Options, f *field) {
 	if o.StoreDir != "" {
 		d.fail(f.Pos, "Duplicate 'store_dir' configuration")

@@ -2,8 +2,8 @@ package conf
 
 import "strings"
 
-// leafUserFields holds the decoders for a user entry in the leafnodes block. Unlike other users, such an entry names
-// its own account.
+// leafUserFields holds the decoders for a user entry in the leafnodes block. Such an entry has an account option,
+// whereas other users belong to the account in whose block they are listed.
 var leafUserFields block[User]
 
 func init() {
@@ -74,7 +74,8 @@ func decodeLeafAuth(d *decoder, l *LeafNodeOpts, f *field) {
 	l.ProxyRequired = a.proxyRequired
 }
 
-// minLeafVersion is the lowest version that the leafnode option min_version accepts, encoded with ten bits per component.
+// minLeafVersion is the lowest version that the leafnode option min_version accepts, in the encoding of parseVersion:
+// ten bits each for major, minor and patch.
 const minLeafVersion = 2<<20 | 8<<10 // 2.8.0
 
 // decodeLeafVersion decodes min_version, the oldest release that may connect as a leafnode.

@@ -27,12 +27,12 @@ type tlsTargets struct {
 	block   **TLS
 }
 
-// tlsOption returns a decoder for a tls block. The decoder stores its results in the fields that the function parts
-// selects.
-func tlsOption[T any](parts func(*T) tlsTargets, fields *block[tlsEntry]) decodeField[T] {
+// tlsOption returns a decoder for a tls block. The decoder stores its results through the pointers that the targets
+// function returns.
+func tlsOption[T any](targets func(*T) tlsTargets, fields *block[tlsEntry]) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		if t, cfg := d.tlsBlock(f, *fields); t != nil {
-			p := parts(to)
+			p := targets(to)
 			*p.config, *p.timeout, *p.block = cfg, t.Timeout, t
 		}
 	}

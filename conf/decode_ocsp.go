@@ -9,12 +9,12 @@ const (
 	unknownOCSPCache unknownKeyFormat = "error parsing OCSP peer cache config, unknown field [%q]"
 )
 
-// decodeBoolOrMap decodes an option whose value is a boolean or a map. A boolean is passed to the function set, and a map
-// is decoded with the decoders in fields.
-func decodeBoolOrMap[T any](d *decoder, f *field, to *T, set func(bool), fields block[T], unknown unknownKeyFormat) {
+// decodeBoolOrMap decodes an option whose value is a boolean or a map. It passes a boolean to setBool, and decodes a
+// map with the decoders in the fields argument.
+func decodeBoolOrMap[T any](d *decoder, f *field, to *T, setBool func(bool), fields block[T], unknown unknownKeyFormat) {
 	switch v := f.Node.Value.(type) {
 	case bool:
-		set(v)
+		setBool(v)
 	case *tree:
 		decodeBlock(d, fields, to, v, unknown)
 	default:

@@ -33,26 +33,26 @@ func (d *decoder) permissions(f *field) *Permissions {
 	return p
 }
 
-// subjectPermission decodes a publish or subscribe permission. The value is a subject, a list of subjects, or a map with allow
-// and deny lists. If queues is true, a subject may be followed by a queue group name.
-func (d *decoder) subjectPermission(f *field, queues bool) *SubjectPermission {
+// subjectPermission decodes a publish or subscribe permission. The value is a subject, a list of subjects, or a map
+// with allow and deny lists. If allowQueues is true, a subject may be followed by a queue group name.
+func (d *decoder) subjectPermission(f *field, allowQueues bool) *SubjectPermission {
 	t, ok := f.Node.Value.(*tree)
 	if !ok {
-		return &SubjectPermission{Allow: d.subjectList(f, queues), AllowPos: Pos(f.Pos)}
+		return &SubjectPermission{Allow: d.subjectList(f, allowQueues), AllowPos: Pos(f.Pos)}
 	}
 	p := new(SubjectPermission)
 	decodeBlock(d, block[SubjectPermission]{
 		"allow": func(d *decoder, p *SubjectPermission, f *field) {
-			p.Allow, p.AllowPos = d.subjectList(f, queues), Pos(f.Pos)
+			p.Allow, p.AllowPos = d.subjectList(f, allowQueues), Pos(f.Pos)
 		},
 		"deny": func(d *decoder, p *SubjectPermission, f *field) {
-			p.Deny, p.DenyPos = d.subjectList(f, queues), Pos(f.Pos)
+			p.Deny, p.DenyPos = d.subjectList(f, allowQueues), Pos(f.Pos)
 		},
 	}, p, t, unknownSubjectPermission)
 	return p
 }
 
-func (d *decoder) subjectList(f *field, queues bool) []string {
+func (d *decoder) subjectList(f *field, allowQueues bool) []string {
 	switch f.Node.Value.(type) {
 	case string, []*node:
 	default:
@@ -64,7 +64,7 @@ func (d *decoder) subjectList(f *field, queues bool) []string {
 		words := strings.Fields(s)
 		switch {
 		case len(words) == 1 && s == words[0] && subject.Valid(s):
-		case queues && len(words) == 2 && subject.Valid(words[0]):
+		case allowQueues && len(words) == 2 && subject.Valid(words[0]):
 			if !subject.Valid(words[1]) {
 				d.fail(f.Pos, "queue %q is not a valid queue", words[1])
 			}

@@ -1,7 +1,7 @@
 package conf
 
-// decodeProxies decodes the proxies block, which lists the public keys of trusted proxies. A trusted proxy signs for
-// the clients that connect through it.
+// decodeProxies decodes the proxies block, which lists the public keys of trusted proxies. A proxy adds its signature
+// to a client's CONNECT to prove that the client connected through it.
 func decodeProxies(d *decoder, o *Options, f *field) {
 	type proxies struct{ trusted []string }
 	type proxy struct{ key string }

@@ -19,7 +19,7 @@ func decodeProxyProtocol(d *decoder, o *Options, f *field) {
 	}
 }
 
-// decodeTrustedNetworks decodes the trusted list of proxy_protocol. Each entry is a CIDR network or a single IP
+// decodeTrustedNetworks decodes the "trusted" option of proxy_protocol. Each entry is a CIDR network or a single IP
 // address.
 func decodeTrustedNetworks(d *decoder, o *Options, f *field) {
 	if list, ok := f.Node.Value.([]*node); ok && len(list) == 0 {

@@ -36,7 +36,7 @@ func init() {
 	}
 }
 
-// decodeResolver decodes the resolver of account JWTs.
+// decodeResolver decodes the resolver option, which says where the server gets account JWTs.
 func decodeResolver(d *decoder, o *Options, f *field) {
 	r := o.ensureResolver()
 	switch v := f.Node.Value.(type) {
@@ -173,8 +173,8 @@ func (o *Options) addTrustedOperator(token string) {
 	}
 }
 
-// GivenOperators returns the TrustedOperators that an embedding program set, without those that were added from the
-// configuration file.
+// GivenOperators returns the elements of TrustedOperators that an embedding program set. It omits the operators that
+// came from the configuration file.
 func (o *Options) GivenOperators() []*jwt.OperatorClaims {
 	return slices.DeleteFunc(slices.Clone(o.TrustedOperators), func(c *jwt.OperatorClaims) bool {
 		return c != nil && slices.Contains(o.fileOperatorIDs, c.ID)

@@ -133,9 +133,9 @@ func (t *tlsEntry) config() (*tls.Config, error) {
 	return cfg, nil
 }
 
-// pinnedCertVerifier returns a function for tls.Config.VerifyConnection that requires the peer's certificate to have one of
-// the pinned public keys. Each element of keys is the hexadecimal SHA-256 hash of a DER-encoded public key. The check
-// is made in addition to the normal certificate verification.
+// pinnedCertVerifier returns a function for tls.Config.VerifyConnection that requires the peer's certificate to have
+// one of the pinned public keys. Each element of keys is the hexadecimal SHA-256 hash of a DER-encoded public key. The
+// check is made in addition to the normal certificate verification.
 func pinnedCertVerifier(keys []string) func(tls.ConnectionState) error {
 	return func(s tls.ConnectionState) error {
 		if len(s.PeerCertificates) == 0 {
@@ -223,8 +223,8 @@ func decodeCurves(d *decoder, t *tlsEntry, f *field) {
 	t.curves = append(t.curves, decodeTLSNames(d, f, known, "curve preference")...)
 }
 
-// decodeTLSNames decodes a list of cipher suite or curve names, and returns the crypto/tls identifiers that the map known
-// gives for them.
+// decodeTLSNames decodes a list of cipher suite or curve names and returns their crypto/tls identifiers. The known
+// argument maps each valid name to its identifier.
 func decodeTLSNames[T any](d *decoder, f *field, known map[string]T, what string) (ids []T) {
 	list := d.stringsWithPos(f)
 	if len(list) == 0 {

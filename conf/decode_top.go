@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Explanations for the notes about options that are accepted but have no effect.
+// Reasons that the decoder gives when it notes that an option is accepted but has no effect.
 const (
 	whyNotApplicable = "it tunes something that midge does not have"
 )

@@ -21,16 +21,16 @@ type (
 
 // decoder converts a parsed configuration file into Options and collects the problems that it finds.
 type decoder struct {
-	o        *Options
-	report   *Report
-	problems []Problem
+	o        *Options  // the options that are being filled in
+	report   *Report   // warnings and notes
+	problems []Problem // errors, which make the file invalid
 
 	accountsPos        position        // position of the accounts block, where import and export errors are reported
-	accountsHaveErrors bool            // the accounts block has errors already
+	accountsHaveErrors bool            // decoding the accounts block failed, so imports are not checked
 	accountUsersPos    position        // position of the first users list inside an account; zero if there is none
 	accountNames       map[string]bool // account names seen so far
-	users              map[string]bool
-	nkeys              map[string]bool
+	users              map[string]bool // user names seen so far
+	nkeys              map[string]bool // user nkeys seen so far
 }
 
 // decodeField decodes one field into an options struct.
@@ -39,9 +39,9 @@ type decodeField[T any] func(d *decoder, to *T, f *field)
 // block maps the lower-case keys of a configuration block to the functions that decode their values.
 type block[T any] map[string]decodeField[T]
 
-// alias registers others as alternative keys for the option name.
-func (b block[T]) alias(name string, others ...string) {
-	for _, o := range others {
+// alias registers each of the aliases as an alternative key for the named option.
+func (b block[T]) alias(name string, aliases ...string) {
+	for _, o := range aliases {
 		b[o] = b[name]
 	}
 }
@@ -71,8 +71,8 @@ const (
 // suggestion requires a search, and a file that is not a configuration at all may have an unknown key on every line.
 const maxHints = 100
 
-// decodeBlock decodes the fields of a map. Unknown fields are allowed if they are used
-// as variables.
+// decodeBlock decodes the fields of the map t with the decoders in b. An unknown key is an error, unless the file
+// refers to it as a variable ($name).
 func decodeBlock[T any](d *decoder, b block[T], to *T, t *tree, unknown unknownKeyFormat) {
 	for _, f := range t.EffectiveFields() {
 		if decode := b[strings.ToLower(f.Key)]; decode != nil {
@@ -270,12 +270,12 @@ func (d *decoder) stringsWithPos(f *field) []stringWithPos {
 	}
 }
 
-// mapList returns the elements of f, whose value must be a list of maps. The parameters field and entry describe the
-// list and one of its elements in error messages.
-func (d *decoder) mapList(f *field, field, entry string) []*node {
+// mapList returns the elements of f, whose value must be a list of maps. Error messages about the list begin with
+// listPrefix, such as "Exports should". Error messages about an element call it entryName.
+func (d *decoder) mapList(f *field, listPrefix, entryName string) []*node {
 	list, ok := f.Node.Value.([]*node)
 	if !ok {
-		d.fail(f.Pos, "%s be an array, got %s", field, typeName(f.Node.Value))
+		d.fail(f.Pos, "%s be an array, got %s", listPrefix, typeName(f.Node.Value))
 		return nil
 	}
 	var entries []*node
@@ -283,7 +283,7 @@ func (d *decoder) mapList(f *field, field, entry string) []*node {
 		if _, ok := n.Value.(*tree); ok {
 			entries = append(entries, n)
 		} else {
-			d.fail(n.ErrorPos(), "Expected %s to be a map/struct, got %v", entry, redactedValue(n))
+			d.fail(n.ErrorPos(), "Expected %s to be a map/struct, got %v", entryName, redactedValue(n))
 		}
 	}
 	return entries

@@ -11,18 +11,18 @@ const (
 	DefaultMaxPayload          = 1 << 20
 	DefaultMaxPending          = 64 << 20
 	DefaultPingInterval        = 2 * time.Minute
-	DefaultPingMax             = 2
+	DefaultPingMax             = 2 // unanswered pings before a connection is closed
 	DefaultWriteDeadline       = 10 * time.Second
-	DefaultAuthTimeout         = 2.0 // seconds
-	DefaultTLSTimeout          = 2.0 // seconds
-	DefaultMaxClosed           = 10_000
+	DefaultAuthTimeout         = 2.0    // seconds
+	DefaultTLSTimeout          = 2.0    // seconds
+	DefaultMaxClosed           = 10_000 // closed connections that are remembered for /connz
 	DefaultLameDuckDuration    = 2 * time.Minute
 	DefaultLameDuckGracePeriod = 10 * time.Second
 	DefaultSystemAccount       = "$SYS"
 	DefaultPoolSize            = 3 // connections between two servers of a cluster
 
 	DefaultConnectErrorReports   = 3600 // one in this many failed connection attempts is logged
-	DefaultReconnectErrorReports = 1
+	DefaultReconnectErrorReports = 1    // every failed attempt to reconnect is logged
 )
 
 // defaultResolverInterval is how often, by default, a resolver of type "full" compares its account JWTs with those of
@@ -61,8 +61,8 @@ func (o *Options) SetDefaults() {
 	setDefault(&o.ReconnectErrorReports, DefaultReconnectErrorReports)
 }
 
-// setLinkDefaults sets the defaults of the route, gateway and leafnode listeners. Listeners that are not configured
-// are left at zero, because /varz displays these options.
+// setLinkDefaults sets the defaults of the route, gateway and leafnode listeners. The options of a listener that is not
+// configured stay zero, so that /varz does not show settings for it.
 func (o *Options) setLinkDefaults() {
 	if o.Cluster.Port != 0 {
 		setDefault(&o.Cluster.PoolSize, DefaultPoolSize)

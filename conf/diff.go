@@ -14,7 +14,7 @@ import (
 // Changes holds the log lines that describe what a reload changed. [C-20]
 type Changes struct{ Lines []string }
 
-// nonReloadableOptions lists the fields of Options that a reload cannot change. Error messages use the same names. [C-19]
+// nonReloadableOptions lists the fields of Options that a reload cannot change. Error messages quote these names. [C-19]
 var nonReloadableOptions = []string{
 	"Port", "Host", "ServerName", "HTTPHost", "HTTPPort", "HTTPSPort", "HTTPBasePath", "UI", "MaxSubs", "MaxSubTokens", "MaxPending",
 	"MaxClosedClients", "SystemAccount", "NoSystemAccount", "LameDuckDuration", "LameDuckGracePeriod", "AllowNonTLS",
@@ -28,7 +28,8 @@ var nonReloadableJetStreamOptions = []string{
 	"SyncInterval", "SyncAlways", "JetStreamRequestQueueLimit", "JetStreamInfoQueueLimit", "StreamMaxBufferedMsgs", "StreamMaxBufferedSize",
 }
 
-// reloadableBlockFields lists, for each of these configuration blocks, the only fields that a reload may change.
+// reloadableBlockFields maps the name of a struct in Options to the only fields of that struct that a reload may
+// change.
 var reloadableBlockFields = map[string][]string{
 	"Gateway": {"TLSConfig", "TLSTimeout", "TLSBlock", "AuthTimeout", "Gateways", "Username", "Password", "OtherUsers"},
 	"LeafNode": {"TLSConfig", "TLSTimeout", "TLSBlock", "AuthTimeout", "Compression", "CompressionRTT", "Remotes",
@@ -203,8 +204,9 @@ func sameAddress(a, b *url.URL) bool {
 	return sameURL(&x, &y)
 }
 
-// checkStoreReload returns an error if a reload changes the JetStream store directory or lowers the memory or file storage
-// limit. A limit that is not configured is computed at startup, so a reload cannot add or remove a limit either.
+// checkStoreReload returns an error if a reload changes the JetStream store directory or lowers the memory or file
+// storage limit. Adding or removing a limit is also an error, because the server computes an omitted limit once, at
+// startup.
 func checkStoreReload(old, next *Options) error {
 	const prefix = "config reload not supported for "
 	switch {

@@ -8,7 +8,7 @@ import (
 
 // ineffectiveOptions collects errors and warnings about options that would not take effect because of other options.
 // unsupported.go explains which cases are errors and which are warnings. The checks run on the final options rather
-// than on the file, because flags and embedding programs can both cause and resolve such conflicts.
+// than on the file, because a flag or an embedding program can create or resolve such a conflict.
 type ineffectiveOptions struct {
 	positions      optionPositions
 	errs, warnings []Problem
@@ -131,8 +131,8 @@ func (f *ineffectiveOptions) checkListenerAuth(o *Options) {
 func (f *ineffectiveOptions) checkClientTLS(o *Options) {
 	const remedy = "set TLSConfig, for example with GenTLSConfig"
 	if o.TLSConfig == nil {
-		// TLS, TLSCert and TLSKey only cause warnings, because programs written for nats-server set these three
-		// fields without TLSConfig and then connect in plain text. [embedded.md]
+		// TLS, TLSCert and TLSKey cause warnings rather than errors, because some programs written for nats-server set
+		// these three fields without TLSConfig and then connect in plain text. [embedded.md]
 		f.warnIf(o.TLS, "TLS", remedy)
 		f.warnIf(o.TLSCert != "" || o.TLSKey != "", "TLSCert", remedy)
 		f.refuseIf(o.TLSCaCert != "", "TLSCaCert", remedy)
@@ -149,8 +149,8 @@ func asksForCertificate(c *tls.Config) bool {
 	return c != nil && (c.ClientAuth != tls.NoClientCert || c.GetConfigForClient != nil)
 }
 
-// checkPinnedCerts records an error if the tls block b lists pinned certificates but the tls.Config c does not verify them, which
-// can happen when an embedding program fills in both.
+// checkPinnedCerts records an error if the tls block b lists pinned certificates but the tls.Config c does not verify
+// them. That can happen when an embedding program builds b and c itself.
 func (f *ineffectiveOptions) checkPinnedCerts(path string, b *TLS, c *tls.Config) {
 	f.refuseIf(b != nil && len(b.Pinned) > 0 && (c == nil || c.VerifyConnection == nil), path+".pinned_certs",
 		"TLSConfig has no VerifyConnection that checks them")

@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/conf/internal/conflang"
 )
 
-// ProcessConfigFile applies a configuration file on top of o. Each later reload applies the file again on top of the
-// original values of o. If the file is invalid, o is left unchanged. Warnings are ignored.
+// ProcessConfigFile applies a configuration file on top of o. Each later reload starts from the values that o had
+// before this call, and applies the file again. If the file is invalid, o is left unchanged. Warnings are ignored.
 func (o *Options) ProcessConfigFile(file string) error {
 	next := &Options{ConfigFile: file, base: o.Clone()}
 	next, _, err := next.Reread()

@@ -72,8 +72,8 @@ func tokenAt(subj string, n int) string {
 	return ""
 }
 
-// checkImport checks the import im of account a. The set seen contains the account's earlier stream imports and is
-// used to detect duplicates.
+// checkImport checks one import of account a. The seen argument holds the account's earlier stream imports, to detect
+// duplicates.
 func (c *importChecker) checkImport(a *Account, im *Import, seen map[string]bool) {
 	word, subj := kindAndSubject(im.Stream, im.Service)
 	from := c.byName[im.Account]
@@ -125,8 +125,8 @@ func (im *Import) checkLocalSubject() string {
 	return fmt.Sprintf("failed to create mapping transform for %s import subject from %q to %q: %v", word, im.To, subj, err)
 }
 
-// ExportOf returns the export of a that authorizes the account named importer to make the import im, or nil if there
-// is none.
+// ExportOf returns the account's export that authorizes the import im, or nil if there is none. The importer argument
+// is the name of the importing account.
 //
 // If several exports cover the imported subject, only the most specific subject is considered, so a private service
 // stays private even if a public wildcard export also covers it. If the same subject is exported twice with different
@@ -166,20 +166,20 @@ func (e *Export) allowsImport(importer, subj string) bool {
 // maxImportDepth is the length of the longest chain of imports that the search for cycles follows.
 const maxImportDepth = 1024
 
-// findCycle checks whether the import first of the account start forms a cycle with the imports that were already
-// checked. A cycle is a chain of imports that leads back to start on an overlapping subject. findCycle returns a
+// findCycle checks whether newImport, an import of the account start, forms a cycle with the imports that were already
+// checked. A cycle is a chain of imports that leads back to that account on an overlapping subject. findCycle returns a
 // description of each import in the cycle, or nil if there is no cycle.
 //
 // An import from the account itself is not a cycle: it only adds an alias for the subject.
-func (c *importChecker) findCycle(start *Account, first *Import) []string {
+func (c *importChecker) findCycle(start *Account, newImport *Import) []string {
 	type place struct{ account, subj string }
 	seen := make(map[place]bool)
-	local := first.LocalSubject()
+	local := newImport.LocalSubject()
 	var visit func(importer string, im *Import, depth int) []string
 	visit = func(importer string, im *Import, depth int) []string {
 		word, subj := kindAndSubject(im.Stream, im.Service)
 		step := fmt.Sprintf("account %q imports %s %q from %q", importer, word, subj, im.Account)
-		if im.Account == start.Name && im != first && subject.Overlaps(subj, local) {
+		if im.Account == start.Name && im != newImport && subject.Overlaps(subj, local) {
 			return []string{step}
 		}
 		at := place{im.Account, subj}
@@ -188,7 +188,7 @@ func (c *importChecker) findCycle(start *Account, first *Import) []string {
 		}
 		seen[at] = true
 		for _, next := range c.validImports[im.Account] {
-			if (next.Stream != "") != (first.Stream != "") || !subject.Overlaps(next.LocalSubject(), subj) {
+			if (next.Stream != "") != (newImport.Stream != "") || !subject.Overlaps(next.LocalSubject(), subj) {
 				continue
 			}
 			if cycle := visit(im.Account, next, depth+1); cycle != nil {
@@ -197,7 +197,7 @@ func (c *importChecker) findCycle(start *Account, first *Import) []string {
 		}
 		return nil
 	}
-	return visit(start.Name, first, 0)
+	return visit(start.Name, newImport, 0)
 }
 
 // LocalSubject returns the subject, possibly with wildcards, under which the import appears in the importing account.

@@ -35,8 +35,8 @@ func kindOf(v any) string {
 	return kindText
 }
 
-// failWrongType reports that the value n of the option key is not of the kind want. If adding or removing quotes would fix
-// the value, the error says so.
+// failWrongType reports that an option's value n is of the wrong kind. The want argument is the expected kind, such as
+// kindNumber. If adding or removing quotes would fix the value, the error says so.
 func (d *decoder) failWrongType(at position, key string, n *node, want string) {
 	text, isText := n.Value.(string)
 	switch have := kindOf(n.Value); {
@@ -52,7 +52,7 @@ func (d *decoder) failWrongType(at position, key string, n *node, want string) {
 	}
 }
 
-// kindWithoutQuotes returns the kind of value that a quoted string would be parsed as if its quotes were removed.
+// kindWithoutQuotes returns the kind of value that the parser would read if text were written without quotes.
 func kindWithoutQuotes(text string) string {
 	if _, _, ok := conflang.SplitInteger(text); ok {
 		return kindNumber

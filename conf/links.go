@@ -9,13 +9,13 @@ import (
 // TLS holds the settings of a tls block as they are written in the configuration file. [C-24]
 type TLS struct {
 	CertFile, KeyFile, CaFile string
-	Verify, Map               bool
-	Insecure                  bool
-	Timeout                   float64
-	KnownURLs                 bool     // verify_cert_and_check_known_urls
-	Pinned                    []string // pinned_certs: SHA-256 hashes of public keys
-	RateLimit                 int64
-	HandshakeFirst            bool
+	Verify, Map               bool          // verify: require a client certificate; verify_and_map: also take the user from it
+	Insecure                  bool          // do not verify the remote server's certificate
+	Timeout                   float64       // handshake timeout in seconds
+	KnownURLs                 bool          // verify_cert_and_check_known_urls
+	Pinned                    []string      // pinned_certs: SHA-256 hashes of public keys
+	RateLimit                 int64         // handshakes per second; 0 means unlimited
+	HandshakeFirst            bool          // do the TLS handshake before INFO is sent
 	Fallback                  time.Duration // with HandshakeFirst, how long to wait for the client's handshake before sending INFO
 	OCSPPeer                  *OCSPPeer     // nil if the block has no ocsp_peer option
 	Pos                       Pos
@@ -33,22 +33,22 @@ type ClusterOpts struct {
 	Username       string
 	Password       string
 	OtherUsers     []LinkUser // accepted in addition to Username, for example during a password rotation
-	AuthTimeout    float64
+	AuthTimeout    float64    // seconds
 	TLSConfig      *tls.Config
-	TLSTimeout     float64
-	TLSBlock       *TLS // settings that TLSConfig cannot hold
-	Advertise      string
+	TLSTimeout     float64 // seconds
+	TLSBlock       *TLS    // the tls block, for settings that a tls.Config cannot hold
+	Advertise      string  // address to announce instead of Host and Port
 	NoAdvertise    bool
-	ConnectRetries int
-	PoolSize       int
-	PinnedAccounts []string
-	Compression    string          // off, accept, s2_auto, s2_fast, s2_better, s2_best or not supported; empty for the default
+	ConnectRetries int             // retries for a discovered server; configured routes are retried forever
+	PoolSize       int             // route connections to each server; -1 disables pooling
+	PinnedAccounts []string        // accounts that get a route connection of their own
+	Compression    string          // a mode such as "off", "accept" or "s2_auto"; empty for the default
 	CompressionRTT []time.Duration // round-trip times at which s2_auto changes the compression level
 	PingInterval   time.Duration
 	MaxPingsOut    int
 	WriteDeadline  time.Duration
-	WriteTimeout   string
-	ConnectBackoff bool
+	WriteTimeout   string // WriteDefault, WriteClose or WriteRetry
+	ConnectBackoff bool   // double the wait after each failed attempt to connect
 	Permissions    *Permissions
 }
 
@@ -60,16 +60,16 @@ type GatewayOpts struct {
 	Username       string
 	Password       string
 	OtherUsers     []LinkUser // accepted in addition to Username, for example during a password rotation
-	AuthTimeout    float64
+	AuthTimeout    float64    // seconds
 	TLSConfig      *tls.Config
-	TLSTimeout     float64
-	TLSBlock       *TLS // settings that TLSConfig cannot hold
-	Advertise      string
-	ConnectRetries int
-	ConnectBackoff bool
+	TLSTimeout     float64 // seconds
+	TLSBlock       *TLS    // the tls block, for settings that a tls.Config cannot hold
+	Advertise      string  // address to announce instead of Host and Port
+	ConnectRetries int     // retries for a discovered cluster; configured ones are retried forever
+	ConnectBackoff bool    // double the wait after each failed attempt to connect
 	WriteDeadline  time.Duration
-	WriteTimeout   string
-	RejectUnknown  bool
+	WriteTimeout   string // WriteDefault, WriteClose or WriteRetry
+	RejectUnknown  bool   // refuse clusters that are not listed in Gateways
 	Gateways       []*RemoteGatewayOpts
 }
 
@@ -77,8 +77,8 @@ type GatewayOpts struct {
 type RemoteGatewayOpts struct {
 	Name       string
 	TLSConfig  *tls.Config
-	TLSTimeout float64
-	TLSBlock   *TLS // settings that TLSConfig cannot hold
+	TLSTimeout float64 // seconds
+	TLSBlock   *TLS    // the tls block, for settings that a tls.Config cannot hold
 	URLs       []*url.URL
 }
 
@@ -88,23 +88,23 @@ type LeafNodeOpts struct {
 	Port              int
 	Username          string
 	Password          string
-	Account           string
+	Account           string // account that incoming leafnodes are bound to
 	Users             []*User
-	AuthTimeout       float64
+	AuthTimeout       float64 // seconds
 	TLSConfig         *tls.Config
-	TLSTimeout        float64
-	TLSBlock          *TLS // settings that TLSConfig cannot hold
-	Advertise         string
+	TLSTimeout        float64 // seconds
+	TLSBlock          *TLS    // the tls block, for settings that a tls.Config cannot hold
+	Advertise         string  // address to announce instead of Host and Port
 	NoAdvertise       bool
-	Nkey              string
-	ProxyRequired     bool // the user in Username or Nkey must connect through a trusted proxy
+	Nkey              string // public key with which incoming leafnodes authenticate
+	ProxyRequired     bool   // the user in Username or Nkey must connect through a trusted proxy
 	ReconnectInterval time.Duration
 	DialTimeout       time.Duration
 	WriteDeadline     time.Duration
-	WriteTimeout      string
-	Isolate           bool // do not pass one leafnode's subscriptions on to the others
-	MinVersion        string
-	Compression       string          // off, accept, s2_auto, s2_fast, s2_better, s2_best or not supported; empty for the default
+	WriteTimeout      string          // WriteDefault, WriteClose or WriteRetry
+	Isolate           bool            // do not pass one leafnode's subscriptions on to the others
+	MinVersion        string          // oldest server version that may connect
+	Compression       string          // a mode such as "off", "accept" or "s2_auto"; empty for the default
 	CompressionRTT    []time.Duration // round-trip times at which s2_auto changes the compression level
 	Remotes           []*RemoteLeafOpts
 }
@@ -113,23 +113,23 @@ type LeafNodeOpts struct {
 type RemoteLeafOpts struct {
 	LocalAccount   string
 	URLs           []*url.URL
-	Credentials    string
-	Nkey           string
+	Credentials    string // path of a .creds file
+	Nkey           string // seed of the nkey to authenticate with
 	TLSConfig      *tls.Config
-	TLSTimeout     float64
-	TLSBlock       *TLS // settings that TLSConfig cannot hold
-	Hub            bool
+	TLSTimeout     float64 // seconds
+	TLSBlock       *TLS    // the tls block, for settings that a tls.Config cannot hold
+	Hub            bool    // swap the roles: this server dials but acts as the hub
 	DenyImports    []string
 	DenyExports    []string
-	NoRandomize    bool
-	Compression    string          // off, accept, s2_auto, s2_fast, s2_better, s2_best or not supported; empty for the default
+	NoRandomize    bool            // try the URLs in the listed order
+	Compression    string          // a mode such as "off", "accept" or "s2_auto"; empty for the default
 	CompressionRTT []time.Duration // round-trip times at which s2_auto changes the compression level
 	Disabled       bool
 
 	FirstInfoTimeout time.Duration
 	DialTimeout      time.Duration
 	Isolate          bool // do not send other leafnodes' subscriptions over this connection
-	RequestIsolation bool // ask the hub to do the same
+	RequestIsolation bool // ask the hub not to send other leafnodes' subscriptions to this server
 	IgnoreDiscovered bool // do not use the addresses that the hub advertises
 	WSCompression    bool
 	WSNoMasking      bool
@@ -160,21 +160,21 @@ func (r *RemoteLeafOpts) Same(o *RemoteLeafOpts) bool {
 type WebsocketOpts struct {
 	Host             string
 	Port             int
-	Advertise        string
+	Advertise        string // address to announce instead of Host and Port
 	NoTLS            bool
 	TLSConfig        *tls.Config
-	TLSTimeout       float64
-	TLSBlock         *TLS // settings that TLSConfig cannot hold
+	TLSTimeout       float64 // seconds
+	TLSBlock         *TLS    // the tls block, for settings that a tls.Config cannot hold
 	Username         string
 	Password         string
 	Token            string
-	AuthTimeout      float64
+	AuthTimeout      float64 // seconds
 	JWTCookie        string
 	UserCookie       string
 	PassCookie       string
 	TokenCookie      string
-	NoAuthUser       string
-	Headers          map[string]string
+	NoAuthUser       string            // user for clients that present no credentials
+	Headers          map[string]string // added to the HTTP upgrade response
 	PingInterval     time.Duration
 	SameOrigin       bool
 	AllowedOrigins   []string
@@ -190,11 +190,11 @@ type MQTTOpts struct {
 	Username          string
 	Password          string
 	Token             string
-	AuthTimeout       float64
+	AuthTimeout       float64 // seconds
 	NoAuthUser        string
 	TLSConfig         *tls.Config
-	TLSTimeout        float64
-	TLSBlock          *TLS // settings that TLSConfig cannot hold
+	TLSTimeout        float64 // seconds
+	TLSBlock          *TLS    // the tls block, for settings that a tls.Config cannot hold
 	AckWait           time.Duration
 	APITimeout        time.Duration
 	MaxAckPending     uint16
@@ -210,23 +210,23 @@ type MQTTOpts struct {
 // selects the default.
 type JSLimitOpts struct {
 	MaxAckPending             int
-	MaxHAAssets               int
+	MaxHAAssets               int           // a server with more Raft groups than this gets no new replicas
 	MaxRequestBatch           int           // maximum number of messages per pull request
 	Duplicates                time.Duration // longest duplicate_window of a stream
 	DefaultMaxConsumers       int           // consumer limit for streams that do not set their own
-	MaxBatchInflightPerStream int
-	MaxBatchInflightTotal     int
-	MaxBatchSize              int // maximum number of messages per batch
-	MaxBatchTimeout           time.Duration
+	MaxBatchInflightPerStream int           // maximum number of open atomic batches per stream
+	MaxBatchInflightTotal     int           // maximum number of open atomic batches on the server
+	MaxBatchSize              int           // maximum number of messages per atomic batch
+	MaxBatchTimeout           time.Duration // idle time after which a batch is abandoned
 }
 
 // AuthCallout delegates authentication to a service.
 type AuthCallout struct {
-	Issuer          string
-	Account         string
-	AuthUsers       []string
-	XKey            string
-	AllowedAccounts []string
+	Issuer          string   // public key that signs the service's responses
+	Account         string   // account in which the service runs
+	AuthUsers       []string // users that bypass the callout, such as the service's own
+	XKey            string   // public key to which requests are encrypted; optional
+	AllowedAccounts []string // accounts whose configured users go through the callout; empty means all
 }
 
 // Resolver configures the account resolver, from which the server gets account JWTs.
@@ -235,10 +235,10 @@ type Resolver struct {
 	URL         string
 	Dir         string
 	AllowDelete bool
-	HardDelete  bool
-	Interval    time.Duration
-	TTL         time.Duration
-	Timeout     time.Duration
-	Limit       int64
-	Preload     map[string]string
+	HardDelete  bool              // remove a deleted account's file instead of renaming it
+	Interval    time.Duration     // type full: time between synchronizations with other servers
+	TTL         time.Duration     // type cache: how long a JWT is kept
+	Timeout     time.Duration     // timeout for fetching an account
+	Limit       int64             // maximum number of stored JWTs
+	Preload     map[string]string // account JWTs from resolver_preload, by public key
 }

@@ -15,9 +15,9 @@ type LinkUser struct{ Username, Password string }
 // gossip.
 func (c *ClusterOpts) Users() []LinkUser { return linkUsers(c.Username, c.Password, c.OtherUsers) }
 
-// Users returns the credentials that this server accepts on incoming gateway connections. An empty result means that
-// no credentials are required. The server presents the first entry when it dials a cluster none of whose URLs
-// contains credentials.
+// Users returns the credentials that this server accepts on incoming gateway connections. An empty result means that no
+// credentials are required. The server presents the first entry when it dials a cluster whose URLs contain no
+// credentials.
 func (g *GatewayOpts) Users() []LinkUser { return linkUsers(g.Username, g.Password, g.OtherUsers) }
 
 func linkUsers(name, password string, others []LinkUser) []LinkUser {
@@ -27,8 +27,8 @@ func linkUsers(name, password string, others []LinkUser) []LinkUser {
 	return append([]LinkUser{{name, password}}, others...)
 }
 
-// maxLinkUsers is the maximum number of passwords for routes or for gateways. It is limited because a CONNECT may be
-// compared with every password, and each may be a bcrypt hash, which is slow to check.
+// maxLinkUsers is the maximum number of passwords for routes or for gateways. The limit exists because a CONNECT may be
+// compared with every password, and checking a bcrypt hash is slow.
 const maxLinkUsers = 16
 
 // decodeLinkPassword decodes the password for routes or gateways. The value is one password, or a list of passwords
@@ -88,7 +88,7 @@ func decodeLinkUsers(d *decoder, a *authBlock, f *field) {
 
 // collectLinkUsers normalizes the credentials of a route or gateway authorization block, which may be written as a
 // single password, a list of passwords or a list of users. It stores the first pair in a.user and a.password, and the
-// remaining pairs in a.others.
+// remaining pairs in a.otherUsers.
 func (d *decoder) collectLinkUsers(a *authBlock, at position, blockName string) {
 	switch {
 	case a.hasUsers && (a.user != "" || a.password != "" || a.passwords != nil):
@@ -137,7 +137,7 @@ func (f *ineffectiveOptions) checkLinkPasswords(o *Options) {
 	checkUsers("cluster.authorization", o.Cluster.Users(), hasCredentials(o.Routes), false)
 	var inURLs, needed bool
 	for _, r := range o.Gateway.Gateways {
-		// Skip this server's own cluster, which is listed if all clusters share one list of gateways.
+		// Skip this server's own cluster. It appears here when all clusters use the same list of gateways.
 		if r != nil && r.Name != o.Gateway.Name {
 			has := hasCredentials(r.URLs)
 			inURLs, needed = inURLs || has, needed || !has

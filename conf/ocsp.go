@@ -21,9 +21,9 @@ type OCSPPeer struct {
 	Verify                 bool
 	Timeout                float64 // ca_timeout; 0 for the default
 	ClockSkew              float64 // 0 allows no skew; the decoder sets the default if the file omits the option
-	TTLUnsetNextUpdate     float64 // 0 for the default
-	WarnOnly               bool
-	UnknownIsGood          bool
+	TTLUnsetNextUpdate     float64 // cache lifetime of a response without a NextUpdate time; 0 for the default
+	WarnOnly               bool    // log a failed check but accept the peer
+	UnknownIsGood          bool    // accept a certificate that the responder does not know
 	AllowWhenCAUnreachable bool
 }
 
@@ -56,8 +56,8 @@ const (
 // OCSPResponseCacheConfig is the ocsp_cache option. Zero means the default. [V-5]
 type OCSPResponseCacheConfig struct {
 	Type            string
-	LocalStore      string // a directory
-	PreserveRevoked bool
+	LocalStore      string  // directory in which the cache is saved
+	PreserveRevoked bool    // never evict "revoked" responses from a full cache
 	SaveInterval    float64 // seconds
 }
 

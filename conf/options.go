@@ -15,9 +15,9 @@ import (
 // Fields that also exist in nats-server's Options have the same names.
 type Options struct {
 	ConfigFile      string          // path of the loaded file, which a reload reads again
-	CheckConfig     bool            // only check the file
+	CheckConfig     bool            // has no effect; exists for compatibility with nats-server
 	Digest          string          // hash of the configuration file; empty if there is no file
-	Notes           []Problem       // tuning options in the file that have no effect; see also Unused
+	Notes           []Problem       // notes on tuning options in the file that have no effect; see also the Unused method
 	positions       optionPositions // positions of the options in the file
 	base            *Options        // options that an embedding program set before the file was read, or nil
 	fileOperatorIDs []string        // ids of the TrustedOperators that come from the file
@@ -27,33 +27,33 @@ type Options struct {
 
 	// Clients.
 	Host                  string
-	Port                  int // 0 means 4222; -1 picks a free port
-	DontListen            bool
+	Port                  int  // 0 means 4222; -1 picks a free port
+	DontListen            bool // open no client port; clients can only connect in process
 	ClientAdvertise       string
 	ServerName            string
 	Tags                  []string
 	Metadata              map[string]string
 	FeatureFlags          map[string]bool
-	MaxConn               int // maximum number of connections; negative means unlimited
-	MaxSubs               int // maximum number of subscriptions per connection; 0 means unlimited
-	MaxSubTokens          uint8
+	MaxConn               int   // maximum number of connections; negative means unlimited
+	MaxSubs               int   // maximum number of subscriptions per connection; 0 means unlimited
+	MaxSubTokens          uint8 // maximum number of tokens in the subject of a subscription
 	MaxControlLine        int32 // bytes
 	MaxPayload            int32 // bytes
-	MaxPending            int64 // bytes
-	MaxClosedClients      int
+	MaxPending            int64 // bytes that may be buffered for one connection
+	MaxClosedClients      int   // closed connections that are remembered for /connz
 	PingInterval          time.Duration
 	MaxPingsOut           int
-	DisableShortFirstPing bool
+	DisableShortFirstPing bool // omit the early ping that measures a new client's round-trip time
 	WriteDeadline         time.Duration
-	WriteTimeout          string // default, close or retry
+	WriteTimeout          string // WriteDefault, WriteClose or WriteRetry
 	NoHeaderSupport       bool
-	NoFastProducerStall   bool
-	NoSublistCache        bool
-	AlwaysEnableNonce     bool
+	NoFastProducerStall   bool // never slow a publisher down for a slow subscriber or stream
+	NoSublistCache        bool // has no effect
+	AlwaysEnableNonce     bool // send a nonce in INFO even if no user needs one
 	LameDuckDuration      time.Duration
 	LameDuckGracePeriod   time.Duration
-	ConnectErrorReports   int
-	ReconnectErrorReports int
+	ConnectErrorReports   int // log one in this many failed attempts at a first connection to a server
+	ReconnectErrorReports int // log one in this many failed attempts to reconnect to a server
 
 	// ProxyProtocol allows a client connection to begin with a PROXY protocol header. The source address in the
 	// header is then used as the client's address. If ProxyProtocolTrusted is not empty, only connections from those
@@ -68,17 +68,17 @@ type Options struct {
 	AuthTimeout        float64  // seconds
 	AuthorizationBlock bool     // the file has an authorization block, so clients need credentials
 	ProxyRequired      bool     // clients that use Username or Authorization must connect through a trusted proxy
-	TrustedProxies     []string // public keys of the proxies that may sign for the clients behind them
+	TrustedProxies     []string // public keys of the trusted proxies
 	Users              []*User
 	Nkeys              []*NkeyUser
 	DefaultPermissions *Permissions
-	NoAuthUser         string
+	NoAuthUser         string // user for clients that present no credentials
 	Accounts           []*Account
 	Mappings           []*Mapping // subject mappings of the global account
 	SystemAccount      string
 	NoSystemAccount    bool
 	AuthCallout        *AuthCallout
-	TrustedKeys        []string
+	TrustedKeys        []string // public keys of trusted operators
 	Operators          []string // operator JWTs
 	Resolver           *Resolver
 	// Programs that embed the server can set TrustedOperators and AccountResolver instead of Operators and Resolver.
@@ -86,22 +86,22 @@ type Options struct {
 	TrustedOperators []*jwt.OperatorClaims
 	AccountResolver  AccountResolver
 	ResolverTLS      *tls.Config // for connections to a URL resolver
-	DefaultSentinel  string
-	PinnedAccounts   []string
+	DefaultSentinel  string      // bearer JWT for clients that present no JWT
+	PinnedAccounts   []string    // if set, only users of these accounts and of the system account may connect
 
 	// TLS of the client listener.
 	TLS                       bool
 	TLSVerify                 bool
-	TLSMap                    bool
+	TLSMap                    bool // take the user from the client's certificate
 	TLSCert                   string
 	TLSKey                    string
 	TLSCaCert                 string
 	TLSTimeout                float64 // seconds
 	TLSConfig                 *tls.Config
-	TLSBlock                  *TLS
+	TLSBlock                  *TLS  // the tls block, for settings that a tls.Config cannot hold
 	TLSRateLimit              int64 // handshakes per second; 0 means unlimited
 	TLSHandshakeFirst         bool
-	TLSHandshakeFirstFallback time.Duration
+	TLSHandshakeFirstFallback time.Duration // how long to wait for the client's handshake before sending INFO
 	AllowNonTLS               bool
 
 	// OCSP settings that apply to all tls blocks; nil selects the defaults. Peer verification (ocsp_peer) is
@@ -109,18 +109,18 @@ type Options struct {
 	OCSPConfig      *OCSPConfig
 	OCSPCacheConfig *OCSPResponseCacheConfig
 
-	// Log.
+	// Logging, process files and profiling.
 	NoLog           bool
-	NoSigs          bool
+	NoSigs          bool // do not handle signals
 	Debug           bool
-	Trace           bool
-	TraceVerbose    bool
-	TraceHeaders    bool
+	Trace           bool // log the protocol; unrelated to message tracing
+	TraceVerbose    bool // with Trace, also log the system account's traffic
+	TraceHeaders    bool // with Trace, log headers but no payloads
 	Logtime         bool
 	LogtimeUTC      bool
 	LogJSON         bool
 	LogFile         string
-	LogSizeLimit    int64
+	LogSizeLimit    int64 // size in bytes at which the log file is rotated
 	LogMaxFiles     int64
 	MaxTracedMsgLen int // in bytes; 0 means unlimited
 	Syslog          bool
@@ -148,25 +148,25 @@ type Options struct {
 	// Connections to other servers, JetStream, WebSocket and MQTT.
 	Cluster            ClusterOpts
 	Routes             []*url.URL
-	RoutesStr          string
+	RoutesStr          string // comma-separated route URLs; the server reads only Routes
 	Gateway            GatewayOpts
 	LeafNode           LeafNodeOpts
 	JetStream          bool
 	JetStreamMaxMemory int64
 	JetStreamMaxStore  int64
 	JetStreamDomain    string
-	JsAccDefaultDomain map[string]string // by account
-	JetStreamStrict    bool
+	JsAccDefaultDomain map[string]string // default JetStream domain, by account name
+	JetStreamStrict    bool              // refuse API requests with unknown fields
 	JetStreamLimits    JSLimitOpts
-	JetStreamUniqueTag string
-	// JetStreamClusterSize is the number of servers with JetStream in the system, 0 to derive
-	// it from the configured routes and gateways.
+	JetStreamUniqueTag string // tag prefix in which the servers of a stream's replicas must differ
+	// JetStreamClusterSize is the number of servers with JetStream in the system. If it is 0, the number is derived
+	// from the configured routes and gateways.
 	JetStreamClusterSize int
-	JetStreamKey         string
-	JetStreamOldKey      string
+	JetStreamKey         string // key for encryption at rest
+	JetStreamOldKey      string // the previous JetStreamKey, during a key rotation
 	JetStreamCipher      string
 	JetStreamLifecycle   bool // keep tracing a message after it is stored in a stream
-	// DisableJetStreamBanner has no effect: there is no banner.
+	// DisableJetStreamBanner exists for compatibility with nats-server. It has no effect: midge logs no banner.
 	DisableJetStreamBanner bool
 
 	// JetStreamRequestQueueLimit limits the number of queued API requests, and JetStreamInfoQueueLimit the number of

@@ -29,8 +29,7 @@ type OTLP struct {
 	// account are exported.
 	Accounts []string
 
-	// Limit is how many messages per second are exported, for each account. Negative
-	// means unlimited.
+	// Limit is the maximum number of messages exported per second and account. Negative means unlimited.
 	Limit int
 
 	Interval time.Duration // maximum time that a span waits before it is sent
@@ -40,7 +39,7 @@ type OTLP struct {
 	RedactSubjects bool // keep only the first token of each subject
 	RedactNames    bool // leave out client names
 	Adhoc          bool // also export messages that have Nats-Trace-Dest but no traceparent
-	Collector      bool // midge trace export exports the spans of the other servers on a message's path
+	Collector      bool // "midge trace export" is running and exports the spans of the other servers
 }
 
 // The values of OTLP.Compression.

@@ -20,8 +20,8 @@ var canonicalNames = map[string]string{
 // maxOptionPathDepth is the number of components in the longest option path whose position is ever looked up.
 const maxOptionPathDepth = 3
 
-// add records the positions of the fields of t, and of nested fields up to depth levels. prefix is the path of t,
-// including the trailing dot.
+// add records the positions of the fields of t and of its nested fields. The depth argument limits the number of
+// levels. The prefix argument is the path of t, including the trailing dot.
 func (p optionPositions) add(prefix string, t *tree, depth int) {
 	for _, f := range t.EffectiveFields() {
 		key := strings.ToLower(f.Key)

@@ -63,7 +63,7 @@ or on the command line:
 Check it with: %[1]s check -c FILE
 `
 
-// printUsage shows the help of the server.
+// printUsage prints the help text for the server: its commands, flags and environment variables.
 func (p *program) printUsage() {
 	fmt.Fprintf(p.stdout, helpIntro, p.name)
 	root := p.rootCommand()
@@ -130,7 +130,8 @@ func (f serverFlag) dashedNames() string {
 	return s
 }
 
-// printVersion prints the protocol version. It uses nats-server's format, because scripts depend on that format.
+// printVersion prints the nats-server version that midge is compatible with, not midge's own release. It uses
+// nats-server's format, because scripts depend on that format.
 func (p *program) printVersion() {
 	fmt.Fprintf(p.stdout, "%s: v%s\n", p.name, version)
 }

@@ -22,9 +22,9 @@ func watchdogInterval(getenv func(string) string, pid int) time.Duration {
 	return max(time.Duration(micros)*time.Microsecond/2, time.Millisecond)
 }
 
-// runWatchdog sends keep-alive notifications to the service manager as long as the server is responsive. It uses Varz as
-// the test: Varz takes the locks of all server components, so it blocks if one of them hangs. The health of streams
-// is not checked, because a restart would not repair a disk.
+// runWatchdog sends keep-alive notifications to the service manager as long as the server is responsive. It tests that
+// by calling Varz, which takes the locks of all server components and so blocks if a component hangs. It does not check
+// the health of streams: they fail when a disk fails, and a restart would not repair the disk.
 func (h *signalHandler) runWatchdog(every time.Duration, stopped <-chan struct{}) {
 	tick := time.NewTicker(every)
 	defer tick.Stop()

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	defaultSlack = 50 * time.Microsecond // the Linux default
-	wideSlack    = 500 * time.Microsecond
+	defaultSlack = 50 * time.Microsecond  // the Linux default
+	wideSlack    = 500 * time.Microsecond // the slack that Widen sets
 )
 
 // Widen lets the kernel end the timed sleeps of all threads up to half a millisecond late (prctl(2),
@@ -18,7 +18,7 @@ const (
 // socket and disk I/O are not delayed.
 //
 // Widen does nothing if the operator has set a non-default slack. It also does nothing if the system call is not
-// available, as in a binary linked with cgo; that affects only performance.
+// available, as in a binary linked with cgo. The server then works as usual but uses more CPU time.
 func Widen() {
 	slack, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
 	if err == nil && time.Duration(slack) == defaultSlack {

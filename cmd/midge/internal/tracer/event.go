@@ -17,7 +17,7 @@ type StreamEvent struct {
 		Seq        uint64
 		Subject    string
 		Consumer   string
-		Deliveries uint64
+		Deliveries uint64 // number of times that the message has been delivered to Consumer
 	}
 	Raw []byte `json:"-"` // the event as it was received
 }

@@ -25,7 +25,7 @@ const (
 	// propagationDelay is the typical time for a new subscription to propagate across gateways. [trace.md 15]
 	propagationDelay = 250 * time.Millisecond
 
-	// maxProbeTime is the maximum time spent on probes before sending a message that is to be delivered.
+	// maxProbeTime limits the time spent on probes if the real message is to be sent after them.
 	maxProbeTime = time.Second
 )
 
@@ -38,8 +38,9 @@ type Request struct {
 	Compress       bool // let servers compress their traces
 }
 
-// HasSideEffects reports whether the message may have side effects even if it is trace-only. That is the case for $JS.
-// and $SYS. subjects, because the server's internal services execute such requests anyway. [trace.md 13]
+// HasSideEffects reports whether the message may have side effects even if it is trace-only. That is the case for
+// subjects that begin with "$JS." or "$SYS.", because the server's internal services execute trace-only requests too.
+// [trace.md 13]
 func (r *Request) HasSideEffects() bool {
 	return strings.HasPrefix(r.Subject, "$JS.") || strings.HasPrefix(r.Subject, "$SYS.")
 }
@@ -48,14 +49,14 @@ func (r *Request) HasSideEffects() bool {
 type Message struct {
 	dest       string // trace destination, used for this message only
 	Published  time.Time
-	Collector  link.Collector
+	Collector  link.Collector           // links the servers' traces into a tree
 	RoundTrips map[string]time.Duration // time from the publish until each server's trace arrived, by hop ID
-	Raw        []json.RawMessage        // the trace messages, unless they were compressed
+	Raw        []json.RawMessage        // the JSON of each trace; compressed traces are left out
 	Events     []StreamEvent            // events that occurred after a stream stored the message
 }
 
-// pathSignature returns a string that lists the hops of the message and marks those whose trace is missing. Two probes that
-// reached the same subscriptions have the same shape.
+// pathSignature returns a string that lists the hops of the message and marks the hops whose trace is missing. Two
+// probes have the same signature if they took the same path and the same servers sent traces.
 func (s *Message) pathSignature() string {
 	root := s.Collector.Root()
 	if root == nil {
@@ -77,9 +78,9 @@ type Tracer struct {
 	asyncErrors <-chan error // asynchronous errors of the connection
 
 	// Accessed only by the method that is currently running.
-	sent          []*Message
-	byDest        map[string]*Message
-	permissionErr error // permission violation for the message; reported if no trace arrives
+	sent          []*Message          // all messages sent so far, including probes
+	byDest        map[string]*Message // the messages in sent, by trace destination
+	permissionErr error               // the server's refusal to publish the message; reported if no trace arrives
 }
 
 // New returns a Tracer that is subscribed to a new inbox. The channel asyncErrors must deliver the connection's
@@ -131,8 +132,9 @@ func (t *Tracer) Trace(ctx context.Context) (*Message, error) {
 	return final, nil
 }
 
-// TraceRepeatedly sends count trace-only messages, one per interval, and returns them when all their
-// traces have arrived. timeout bounds the probes before the first message, and the wait after the last.
+// TraceRepeatedly sends count trace-only messages, one per interval, and returns them when all their traces have
+// arrived. The timeout argument applies twice: to the probes before the first message, and to the wait for traces after
+// the last message.
 func (t *Tracer) TraceRepeatedly(count int, interval, timeout time.Duration) ([]*Message, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -166,9 +168,9 @@ func (t *Tracer) Follow(d time.Duration, done func() bool) error {
 // Conn returns the connection that was passed to New.
 func (t *Tracer) Conn() *nats.Conn { return t.nc }
 
-// sendProbes sends probes until one of them has all its traces. If the message is to be delivered, it also stops
-// after two consecutive incomplete probes with the same shape, so that a server that never responds does not delay
-// the message.
+// sendProbes sends probes until one of them has all its traces. If the real message is to be sent afterwards,
+// sendProbes also stops after two consecutive incomplete probes with the same pathSignature, so that a server that
+// never responds does not delay the message.
 func (t *Tracer) sendProbes(ctx context.Context) (*Message, error) {
 	limited := ctx
 	if t.request.Deliver || t.request.Reply != "" {
@@ -227,7 +229,7 @@ func (t *Tracer) send(deliver bool, reply string) (*Message, error) {
 	m := &nats.Msg{Subject: t.request.Subject, Reply: reply, Data: t.request.Payload, Header: nats.Header{}}
 	for k, v := range t.request.Header {
 		if !deliver && t.request.Deliver && strings.EqualFold(k, "traceparent") {
-			continue // probes do not belong to the OpenTelemetry trace
+			continue // only the real message, not its probes, should appear in the caller's OpenTelemetry trace
 		}
 		m.Header[k] = v
 	}
@@ -247,9 +249,9 @@ func (t *Tracer) send(deliver bool, reply string) (*Message, error) {
 	return s, nil
 }
 
-// receiveUntil handles incoming traces until done returns true, d has passed or ctx ends. It returns an error if the server
-// denies access to the inbox or the connection reports another error. A permission violation for the message itself
-// is only recorded.
+// receiveUntil handles incoming traces until done returns true, d has passed or ctx ends. It returns an error if the
+// server denies access to the inbox or the connection reports another error. If the server only denies publishing the
+// traced message, receiveUntil stores that error in t.permissionErr and continues.
 func (t *Tracer) receiveUntil(ctx context.Context, d time.Duration, done func() bool) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -296,8 +298,8 @@ func (t *Tracer) addTrace(m *nats.Msg) {
 	}
 }
 
-// addAdvice adds to a permission violation advice on which permissions the user needs. It returns other errors, such
-// as a lost connection, unchanged.
+// addAdvice wraps a permission violation with advice that lists the permissions that the user needs. It returns other
+// errors, such as a lost connection, unchanged.
 func (t *Tracer) addAdvice(err error) error {
 	if errors.Is(err, nats.ErrPermissionViolation) {
 		return remedy.With(fmt.Errorf("the server refused: %w", err),
