@@ -25,8 +25,8 @@ func (p Pos) String() string {
 type Problem struct {
 	Pos  Pos
 	Text string
-	Hint string // the word that was probably meant; empty if unknown
-	More string // details, on a line of their own
+	Hint string // for a misspelled key, the key that was probably meant; otherwise empty
+	More string // further details, printed on a separate line
 }
 
 // String returns the problem's position, if it has one, followed by its text and details.
@@ -55,7 +55,7 @@ func (e *Errors) Error() string {
 
 // Report holds the warnings, the notes and the digest that result from loading a configuration file.
 type Report struct {
-	Warnings []Problem // problems that fail a configuration check but do not prevent startup [C-6]
+	Warnings []Problem // problems that make a configuration check fail but do not prevent startup [C-6]
 	Notes    []Problem // options that are accepted but not used: Options.Notes, then Options.Unused [C-9]
-	Digest   string
+	Digest   string    // hash of the configuration, independent of how the file is formatted
 }

@@ -13,11 +13,11 @@ type AccountResolver interface {
 type RunningAccount interface {
 	// EnableJetStream enables JetStream for the account. If limits is nil, the account is unlimited.
 	EnableJetStream(limits *JetStreamLimits) error
-	// Share adds an export or an import, whichever is not nil.
+	// Share adds the export e or the import im to the account, whichever is not nil.
 	Share(e *Export, im *Import) error
 }
 
-// Bind attaches a to the corresponding account of a running server. Afterwards, methods such as AddStreamExport and
+// Bind attaches the account to r, its counterpart in a running server. Afterwards, methods such as AddStreamExport and
 // EnableJetStream take effect on that server.
 func (a *Account) Bind(r RunningAccount) { a.running = r }
 
@@ -27,9 +27,9 @@ const defaultTier = ""
 
 var errNotRunning = errors.New("the account belongs to no running server: get it from one with LookupAccount")
 
-// EnableJetStream enables JetStream for an account that was returned by a running server's LookupAccount. The map
-// limits is keyed by tier, and only the tier "", which covers all streams, is supported. A nil map means unlimited.
-// The channel is not used.
+// EnableJetStream enables JetStream for an account that was returned by a running server's LookupAccount. The limits
+// argument is keyed by tier, and only the tier "", which covers all streams, is supported. A nil map means unlimited.
+// The channel argument is ignored.
 func (a *Account) EnableJetStream(limits map[string]JetStreamLimits, _ chan<- func()) error {
 	if a.running == nil {
 		return errNotRunning

@@ -27,8 +27,8 @@ func sameValue(a, b reflect.Value) bool {
 		return true
 	case typeTLSConfig:
 		return sameTLS(a.Interface().(*tls.Config), b.Interface().(*tls.Config))
-	// The account that a user points to is compared by name only.
 	case typeAccount:
+		// A reference to an account, such as a user's, is compared by the account's name only.
 		return sameAccount(a.Interface().(*Account), b.Interface().(*Account))
 	case typeURL:
 		return sameURL(a.Interface().(*url.URL), b.Interface().(*url.URL))

@@ -7,12 +7,12 @@ import "errors"
 
 var errNoAccount = errors.New("account missing")
 
-// AddStreamExport exports the stream subject to the given accounts, or to all accounts if the list is nil.
+// AddStreamExport exports subject as a stream to the given accounts, or to all accounts if accounts is nil.
 func (a *Account) AddStreamExport(subject string, accounts []*Account) error {
 	return a.addExportOrImport(&Export{Stream: subject, Accounts: namesOfAccounts(accounts)}, nil)
 }
 
-// AddServiceExport exports the service subject to the given accounts, or to all accounts if the list is nil.
+// AddServiceExport exports subject as a service to the given accounts, or to all accounts if accounts is nil.
 func (a *Account) AddServiceExport(subject string, accounts []*Account) error {
 	return a.addExportOrImport(&Export{Service: subject, Accounts: namesOfAccounts(accounts)}, nil)
 }
@@ -26,21 +26,21 @@ func (a *Account) AddStreamImport(from *Account, subject, prefix string) error {
 	return a.addExportOrImport(nil, &Import{Account: from.Name, Stream: subject, Prefix: prefix})
 }
 
-// AddServiceImport imports a service from another account: requests published on the subject local are forwarded to
-// the given subject in that account. If subject is empty, local is used in both accounts.
-func (a *Account) AddServiceImport(to *Account, local, subject string) error {
+// AddServiceImport imports a service from another account: requests published on localSubject are forwarded to subject
+// in the other account. If subject is empty, localSubject is used in both accounts.
+func (a *Account) AddServiceImport(to *Account, localSubject, subject string) error {
 	if to == nil {
 		return errNoAccount
 	}
-	im := &Import{Account: to.Name, Service: subject, To: local}
-	if subject == "" || subject == local {
-		im.Service, im.To = local, ""
+	im := &Import{Account: to.Name, Service: subject, To: localSubject}
+	if subject == "" || subject == localSubject {
+		im.Service, im.To = localSubject, ""
 	}
 	return a.addExportOrImport(nil, im)
 }
 
-// namesOfAccounts returns the names of the accounts. It returns nil for a nil list, because in an export nil means all
-// accounts.
+// namesOfAccounts returns the names of the accounts. It returns nil for a nil list, because a nil list in an export
+// means "all accounts".
 func namesOfAccounts(accounts []*Account) []string {
 	if accounts == nil {
 		return nil
@@ -52,8 +52,8 @@ func namesOfAccounts(accounts []*Account) []string {
 	return list
 }
 
-// addExportOrImport adds an export or an import to a. If a is bound to a running server, the change is also applied to that
-// server.
+// addExportOrImport adds an export or an import to the account. If the account is bound to a running server, the change
+// is also applied to that server.
 func (a *Account) addExportOrImport(e *Export, im *Import) error {
 	if a.running != nil {
 		if err := a.running.Share(e, im); err != nil {

@@ -8,12 +8,12 @@ import (
 // A nats-server option that midge does not apply is handled in one of three ways. [C-9]
 //
 //   - It is an error if the option protects something, or if clients depend on it.
-//   - It is a warning, which makes "midge check" fail, if the option requests behavior that the
-//     server will not provide, but ignoring it gives nobody additional access.
+//   - It is a warning if the option requests behavior that the server will not provide, and ignoring it gives
+//     nobody additional access. A warning makes "midge check" fail.
 //   - It is a note if the option only tunes something.
 //
-// This file contains the decoders for options that can be classified by their own value. effective.go checks the
-// options whose classification depends on other options.
+// This file contains the decoders for options whose own value decides which of the three applies. Where that depends on
+// other options too, the check is in effective.go.
 
 // Advice that is included in the error messages for unsupported options.
 const (
@@ -67,9 +67,9 @@ func (d *decoder) noteNoEffect(f *field, why string) {
 	d.report.Notes = append(d.report.Notes, Problem{Pos: Pos(f.Pos), Text: fmt.Sprintf("%q has no effect: %s", f.Key, why)})
 }
 
-// decodeFeatureFlags decodes feature_flags. The only flag that midge applies is js_ack_fc_v2, which selects the
-// format of acknowledgement subjects. The other flags change nats-server's protocol between servers, and are noted as
-// having no effect.
+// decodeFeatureFlags decodes feature_flags. The only flag that midge applies is js_ack_fc_v2, which selects the format
+// of acknowledgement subjects. The other flags change nats-server's protocol between servers, so each gets a note that
+// it has no effect.
 func decodeFeatureFlags(d *decoder, o *Options, f *field) {
 	o.FeatureFlags = d.boolMap(f)
 	if t, ok := f.Node.Value.(*tree); ok {
@@ -82,7 +82,7 @@ func decodeFeatureFlags(d *decoder, o *Options, f *field) {
 }
 
 // decodeExtensionHint decodes extension_hint. The value will_extend, which asks a leafnode to join the JetStream
-// cluster of its hub, is not supported and is an error. Any other value is noted as having no effect.
+// cluster of its hub, is not supported and is an error. Any other value gets a note that it has no effect.
 func decodeExtensionHint(d *decoder, _ *jetStreamEntry, f *field) {
 	if hint, _ := f.Node.Value.(string); strings.EqualFold(hint, "will_extend") {
 		unsupportedOption[jetStreamEntry](`a leafnode never joins the JetStream cluster of its hub; give it its own "domain", `+

@@ -96,8 +96,8 @@ func (o *Options) checkAccounts() error {
 // ErrNoSystemAccount is the error for a system_account that names no configured account.
 var ErrNoSystemAccount = errors.New("error resolving system account: account missing")
 
-// checkOperators returns an error if a resolver lacks the operator that it needs, or if the options conflict with
-// operator mode.
+// checkOperators returns an error if a full or cache resolver is configured without an operator, or if the options
+// conflict with operator mode.
 func (o *Options) checkOperators() error {
 	if !o.hasOperators() && o.Resolver != nil && (o.Resolver.Type == "full" || o.Resolver.Type == "cache") {
 		return errors.New("Could not start resolver: no operator key found")
@@ -184,7 +184,7 @@ func (o *Options) checkCluster() error {
 		return fmt.Errorf("cluster name %q is reserved", reservedCluster)
 	case o.Gateway.Name != "" && o.Cluster.Name != "" && o.Gateway.Name != o.Cluster.Name:
 		return errors.New("cluster name conflicts between cluster and gateway definitions")
-	// Only a file is rejected for this: an embedding program may set Routes without a cluster port. [E-6]
+	// Routes without a cluster port are an error only in a configuration file; an embedding program may set them. [E-6]
 	case len(o.Routes) > 0 && o.Cluster.Port == 0 && o.ConfigFile != "":
 		return errors.New("solicited routes require cluster capabilities, e.g. --cluster")
 	}
@@ -250,8 +250,8 @@ func (o *Options) checkLeafnodes() error {
 	return nil
 }
 
-// hasSystemAccount reports whether a system account is configured explicitly, which is required if the server has both
-// leafnodes and gateways.
+// hasSystemAccount reports whether a system account is configured explicitly. A server that has both leafnodes and
+// gateways needs one.
 func (o *Options) hasSystemAccount() bool {
 	return !o.NoSystemAccount && (o.SystemAccount != DefaultSystemAccount && o.SystemAccount != "" || o.account(DefaultSystemAccount) != nil)
 }

@@ -23,16 +23,16 @@ type Account struct {
 	nameBytes []byte // the name as bytes, for the control lines sent to other servers
 	broker    *Broker
 	subs      *sublist.Sublist[*Subscription]
-	// replyToken is a part of the reply subjects that this server generates for requests to the account's services.
-	// It makes the responses return to this server.
+	// replyToken is a part of the reply subjects that this server generates for requests to the account's services. It
+	// identifies this server, so that the responses are routed back here.
 	replyToken token.Token
 
 	isSystem      atomic.Bool
-	displayName   atomic.Pointer[string] // display name; nil if name is displayed
+	displayName   atomic.Pointer[string] // nil unless SetDisplayName was called
 	mappings      atomic.Pointer[subject.Mappings]
 	tracing       atomic.Pointer[Tracing]
 	traffic       inOutTraffic
-	linkTraffic   [linkGroupCount]inOutTraffic // the part of traffic that went over links
+	linkTraffic   [linkGroupCount]inOutTraffic // the part of the traffic field that went over links
 	slowConsumers atomic.Int64                 // connections closed as slow consumers
 	drops         atomic.Pointer[drops.Ledger] // nil until the first message is dropped
 
@@ -43,12 +43,12 @@ type Account struct {
 	importMu       sync.Mutex // guards the field below; taken before interestMu
 	serviceImports []*ServiceImport
 
-	handlersMu        sync.Mutex // guards the field below; taken before any interestMu
-	importingHandlers map[*Subscription]struct{}
+	handlersMu        sync.Mutex                 // guards the field below; taken before any interestMu
+	importingHandlers map[*Subscription]struct{} // internal subscriptions that also receive from stream imports
 
 	remoteQueueMembers atomic.Int64   // number of queue group members on other servers
-	singleResponseSubs atomic.Int64   // number of subscriptions for which matchesSingleResponses is true
-	measuredReplies    latencyReplies // pending requests of the account's users whose latency is measured
+	singleResponseSubs atomic.Int64   // number of subscriptions to individual service responses; see matchesSingleResponses
+	measuredReplies    latencyReplies // reply subjects of the account's pending requests whose latency is measured
 
 	// interestMu makes a change of interest and its announcement to links one atomic step.
 	interestMu sync.Mutex
@@ -81,8 +81,8 @@ var Unlimited = AccountLimits{-1, -1, -1, -1}
 // Tracing is an account's configuration for tracing messages that have a sampled traceparent header but name no trace
 // destination. [T-10]
 type Tracing struct {
-	Dest     string
-	Sampling int // percent
+	Dest     string // subject to which the trace messages are published
+	Sampling int    // percentage of these messages that are traced
 }
 
 func newAccount(b *Broker, name string) *Account {
@@ -131,8 +131,8 @@ func (a *Account) Mappings() *subject.Mappings { return a.mappings.Load() }
 // SetTracing sets how messages with a sampled traceparent header are traced; nil removes the setting.
 func (a *Account) SetTracing(t *Tracing) { a.tracing.Store(t) }
 
-// Tracing returns the configuration set by SetTracing. If there is none, it returns an empty configuration while the
-// server exports spans, and nil otherwise.
+// Tracing returns the configuration set by SetTracing. If none is set, the result is nil, unless the server exports
+// spans: then it is an empty configuration, so that messages are still traced.
 func (a *Account) Tracing() *Tracing {
 	if t := a.tracing.Load(); t != nil {
 		return t
@@ -173,8 +173,8 @@ func (a *Account) CloseExcessConns(remoteConns int) {
 	}
 }
 
-// SetRemoteConns sets how many clients and leafnodes the account has on other servers,
-// which count against its limits here.
+// SetRemoteConns sets how many clients and leafnodes the account has on other servers, which count against its limits
+// on this server too.
 func (a *Account) SetRemoteConns(clients, leafnodes int) {
 	a.connMu.Lock()
 	defer a.connMu.Unlock()
@@ -211,7 +211,7 @@ func (a *Account) addConn(c *Conn) bool {
 	return true
 }
 
-// addLeafnode is addConn for a leafnode.
+// addLeafnode is like addConn, but adds a leafnode connection.
 func (a *Account) addLeafnode(c *Conn) bool {
 	a.connMu.Lock()
 	defer a.connMu.Unlock()
@@ -282,7 +282,7 @@ func (a *Account) Subscriptions() iter.Seq[*Subscription] {
 // SubscriptionCount returns the number of the account's subscriptions.
 func (a *Account) SubscriptionCount() int { return a.subs.Len() }
 
-// Index returns the account's subject index.
+// Index returns the account's subscriptions as a sublist, which looks them up by subject.
 func (a *Account) Index() *sublist.Sublist[*Subscription] { return a.subs }
 
 // HasInterest reports whether subject has a subscriber, in this cluster or in another one. A gateway reply subject is

@@ -4,8 +4,8 @@ package core
 
 import "github.com/midge-nats/midge/internal/pubsub/sublist"
 
-// accountState is a publisher's state for one account: its match cache and the statistics of the current batch. A
-// publisher that sends requests to another account's service alternates between two of these states.
+// accountState is a publisher's state for one account: its cache of subject matches and the statistics of the current
+// batch. A publisher that sends requests to another account's service alternates between two of these states.
 type accountState struct {
 	acc    *Account
 	cache  sublist.Cache[*Subscription]
@@ -15,7 +15,7 @@ type accountState struct {
 	gatewayCache any // see Publisher.GatewayCache
 }
 
-// stateFor returns the publisher's state in an account and marks it as used in this batch.
+// stateFor returns the publisher's state for acc, and marks that state as used in the current batch.
 func (p *Publisher) stateFor(acc *Account) *accountState {
 	if l := p.current; l != nil && l.acc == acc {
 		return l
@@ -52,8 +52,8 @@ func (p *Publisher) match(acc *Account, subject []byte) *sublist.Result[*Subscri
 	return p.stateFor(acc).cache.Match(acc.subs, subject)
 }
 
-// GatewayCache returns the slot in which [Gateways] caches other clusters' interest in an account
-// for this publisher.
+// GatewayCache returns a pointer to a cache that the [Gateways] implementation keeps for this publisher and acc. The
+// cache holds the other clusters' interest.
 func (p *Publisher) GatewayCache(acc *Account) *any { return &p.stateFor(acc).gatewayCache }
 
 // commitStats adds the statistics of the current batch to the server, account and connection totals.

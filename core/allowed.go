@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/access"
 )
 
-// MayPublish reports whether the connection may publish to subj. If only allow_responses permits the message, the
-// call uses up one permitted response, so call it exactly once for each message. [P-19]
+// MayPublish reports whether the connection may publish to subj. If the message is permitted only by allow_responses,
+// MayPublish uses up one permitted response, so call it exactly once for each message. [P-19]
 func (p *Publisher) MayPublish(subj []byte) bool {
 	rules := p.conn.grant.Load().Permissions
 	return rules == nil || p.permissionCache.MayPublish(rules, subj) || rules.MayRespond() && p.conn.useResponsePermission(subj)

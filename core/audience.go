@@ -15,7 +15,7 @@ func kindSetOf(kinds ...Kind) kindSet {
 // whether it receives its own messages (echo), and that is checked at delivery.
 const allKinds kindSet = 1<<kindCount - 1
 
-// localKinds are the kinds that receive messages on this server itself.
+// localKinds are the kinds that are not links: clients and the parts of this server.
 var localKinds = kindSetOf(KindClient, KindSystem, KindJetStream, KindAccount)
 
 // audience lists the kinds of connection that may receive a message, indexed by the kind of its sender.
@@ -40,15 +40,15 @@ var queueRedirects = [kindCount]kindSet{
 	KindRoute: kindSetOf(KindRoute),
 }
 
-// mayRedirect reports whether a queue group's message that no local member accepts may be redirected, given the kinds
-// of its sender (from) and of the new receiver (to).
+// mayRedirect reports whether a message may be redirected to another server when no local member of its queue group
+// accepts it. The arguments are the kinds of its sender and of the new receiver.
 func mayRedirect(from, to Kind) bool { return queueRedirects[from]&(1<<to) != 0 }
 
 // offeredToGateways lists the kinds of sender whose messages may be forwarded to other clusters.
 var offeredToGateways = kindSetOf(KindClient, KindSystem, KindJetStream, KindAccount, KindLeafHub, KindLeafSpoke)
 
-// leafnodeKinds are the two kinds of leafnode connection. Queue group members behind them are chosen only as a last
-// resort.
+// leafnodeKinds are the two kinds of leafnode connection. Queue group members that are reached through a leafnode are
+// chosen only as a last resort.
 var leafnodeKinds = kindSetOf(KindLeafHub, KindLeafSpoke)
 
 // advertisedToRoutes lists the kinds of link whose subscriptions this server announces to its routes. [L-12]
@@ -59,8 +59,8 @@ var advertisedToRoutes = kindSetOf(KindLeafHub)
 var alwaysGetReplies = kindSetOf(KindLeafSpoke)
 
 // advertisedToLeafnodes lists the kinds of subscriber whose interest is announced over a leafnode connection, indexed
-// by this server's side of that connection. A hub announces all interest. A spoke announces its local interest and
-// the interest of the leafnodes whose hub it is. [leafnode.md 7.1]
+// by this server's side of that connection. A hub announces all interest. A spoke announces its local interest and, if
+// it is itself a hub for other leafnodes, their interest. [leafnode.md 7.1]
 var advertisedToLeafnodes = [kindCount]kindSet{
 	KindLeafHub:   localKinds | kindSetOf(KindRoute, KindLeafHub, KindLeafSpoke),
 	KindLeafSpoke: localKinds | kindSetOf(KindLeafHub),

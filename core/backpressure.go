@@ -23,9 +23,9 @@ const (
 	linkPendingFactor = 8           // a link is closed when its backlog exceeds this multiple of max_pending
 )
 
-// stallLocked stalls the publisher briefly because the receiver c is slow. Only a client that has stall budget
-// left is stalled. The result is a trace.NotDelivered reason if the message must not be queued, and "" otherwise.
-// c.outbound.mu is released during the wait.
+// stallLocked stalls the publisher briefly because the receiver c is slow. Only clients are stalled, and only until
+// their stalls in this batch add up to stallBudget (maxLinkStall for a full link). The result is a trace.NotDelivered
+// reason if the message must not be queued, and "" otherwise. c.outbound.mu is released during the wait.
 func (p *Publisher) stallLocked(c *Conn) string {
 	o := &c.outbound
 	if o.flags&outClosed != 0 {
@@ -65,9 +65,9 @@ func (p *Publisher) stallLocked(c *Conn) string {
 	return ""
 }
 
-// When a batch has a single receiver and more than maxBacklog bytes are queued for that receiver, the publisher
-// pauses for at most maxBacklogPause. A longer backlog falls out of the CPU caches, and fetching it again costs more than the
-// pause.
+// When a batch has a single receiver and more than maxBacklog bytes are queued for that receiver, the publisher pauses
+// for at most maxBacklogPause. A larger backlog would fall out of the CPU caches, and reading it back from memory would
+// cost more than the pause.
 const (
 	maxBacklog      = 1 << 20
 	maxBacklogPause = 2 * time.Millisecond

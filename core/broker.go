@@ -18,7 +18,7 @@ type Broker struct {
 	subscriptionObservers []SubscriptionObserver
 	gateways              Gateways
 	events                Events
-	requesterInfo         func(c *Conn, service string) []byte
+	requesterInfo         func(c *Conn, service string) []byte // see SetRequesterInfo
 	latencies             Latencies
 	limitsChanged         func(acc *Account)
 	measuredReplySuffix   []byte // appended to the reply subjects of measured requests; see SetLatencies
@@ -27,21 +27,21 @@ type Broker struct {
 	processorCount int
 	nextID         atomic.Uint64
 	conns          sync.Map      // uint64 -> *Conn
-	routes         sync.Map      // set of the *Conn that AwaitRoutes pings
+	routes         sync.Map      // set of route connections (*Conn), which AwaitRoutes pings
 	closeAllReason atomic.Uint32 // close reason + 1 after CloseAll; 0 before
 
-	mu       sync.Mutex // serializes writes to accounts; reads need no lock
+	mu       sync.Mutex // serializes writes to the accounts map; reads need no lock
 	accounts sync.Map   // string -> *Account
 
-	traffic, clientTraffic inOutTraffic // traffic of all connections, and of clients only
-	subscriptions          atomic.Int64
-	slowConsumers          [kindCount]atomic.Int64
+	traffic, clientTraffic inOutTraffic            // traffic of all connections, and of clients only
+	subscriptions          atomic.Int64            // number of subscriptions in all accounts
+	slowConsumers          [kindCount]atomic.Int64 // number of connections closed as slow consumers, by kind
 	openConns              [kindCount]atomic.Int64 // number of open connections, by kind
-	staleConns             [kindCount]atomic.Int64
-	stalls                 atomic.Int64
-	drops                  *drops.Ledger // dropped messages that belong to no account; the pointer never changes
+	staleConns             [kindCount]atomic.Int64 // number of connections closed as stale, by kind
+	stalls                 atomic.Int64            // how often a slow receiver has stalled a publisher
+	drops                  *drops.Ledger           // dropped messages that belong to no account; the pointer never changes
 	dropExamples           drops.Examples
-	noStall                atomic.Bool
+	noStall                atomic.Bool                 // see SetNoStall
 	maxPayload, maxSubject atomic.Int64                // bytes; see SetSizeLimits
 	protocolLog            atomic.Pointer[ProtocolLog] // nil: deliveries are not logged
 	streams                atomic.Pointer[Streams]     // nil unless JetStream is clustered
@@ -79,14 +79,14 @@ func (b *Broker) SetRequesterInfo(fn func(c *Conn, service string) []byte) { b.r
 // before the first connection is created.
 func (b *Broker) OnLimitsChanged(fn func(acc *Account)) { b.limitsChanged = fn }
 
-// SetLatencies sets the receiver of service latency measurements. The name identifies this server in the reply
-// subjects of measured requests, and must consist of letters and digits. Call SetLatencies before the first
-// connection is created.
+// SetLatencies sets the receiver of service latency measurements. The name argument identifies this server in the reply
+// subjects of measured requests, and must consist of letters and digits. Call SetLatencies before the first connection
+// is created.
 func (b *Broker) SetLatencies(l Latencies, name string) {
 	b.latencies, b.measuredReplySuffix = l, []byte("."+name+latencyReplySuffix)
 }
 
-// AddSubscriptionObserver adds an observer of subscriptions. Call it before the first connection.
+// AddSubscriptionObserver adds an observer of subscriptions. Call it before the first connection is created.
 func (b *Broker) AddSubscriptionObserver(o SubscriptionObserver) {
 	b.subscriptionObservers = append(b.subscriptionObservers, o)
 }
@@ -146,11 +146,11 @@ func (b *Broker) CloseAll(reason protocol.CloseReason) {
 // Totals are the server's statistics.
 type Totals struct {
 	In, Out             Traffic
-	ClientIn, ClientOut Traffic
-	Subscriptions       int64
-	SlowConsumers       map[Kind]int64
-	StaleConnections    map[Kind]int64
-	Stalls              int64
+	ClientIn, ClientOut Traffic        // the part of In and Out that belongs to clients
+	Subscriptions       int64          // current number of subscriptions
+	SlowConsumers       map[Kind]int64 // connections closed as slow consumers
+	StaleConnections    map[Kind]int64 // connections closed because the peer stopped responding
+	Stalls              int64          // how often a slow receiver has stalled a publisher
 }
 
 // Totals returns the statistics of all connections since the server started.

@@ -21,13 +21,12 @@ type burst struct {
 	subject     []byte // points into the read buffer
 	origin      []byte // leafnode cluster that the messages come from
 	hasHeaders  bool   // the messages have headers
-	skipQueues  bool   // the sender excludes queue groups
+	skipQueues  bool   // the sending server asked that no queue group receive the messages
 	account     *accountState
 	repeatCount uint64 // number of messages after the first
 
-	// The receivers are looked up when the second message arrives. result has the matching subscriptions, and
-	// clientCount is how many of them belong to local clients. The links that receive the burst are in
-	// Publisher.links.
+	// result holds the matching subscriptions, which are looked up when the second message arrives. clientCount is how
+	// many of them belong to local clients. The links that receive the burst are in Publisher.links.
 	result      *sublist.Result[*Subscription]
 	clientCount int
 
@@ -37,34 +36,34 @@ type burst struct {
 	msgBytes      int               // total length of their header blocks and payloads
 }
 
-// maxBurst is the maximum number of messages that a burst buffers. It covers a full read unless the messages are very
-// small; with a lower limit, the rest of the read would need another write. A burst is also delivered early enough
-// that the bytes for one receiver fit into one outbound block.
+// maxBurst is the maximum number of messages that a burst buffers. It is enough for all messages of one socket read,
+// unless they are very small; a lower limit would cost additional socket writes. Buffered messages are delivered before
+// this limit is reached if they would otherwise overflow one outbound block.
 const maxBurst = 1024
 
-// maxLinePrefix is the space, in bytes, that is assumed for a delivery's control line apart from the subject and the
-// sizes. A long sid exceeds it, and the delivery may then need another outbound block.
+// maxLinePrefix is the estimated length, in bytes, of a delivery's control line without its subject and size fields.
+// With a long sid the estimate is too low, and the delivery may then need another outbound block.
 const maxLinePrefix = 32
 
 // burstBuffers pools the arrays for burst.buffered, which a connection needs only briefly.
 var burstBuffers = sync.Pool{New: func() any { return new([maxBurst][]byte) }}
 
-// StartBurst begins a burst with m, which has just been published. Later messages join the burst if their control
-// line begins with the prefix lead. Both m and lead point into the read buffer. No burst begins if lead is nil, which
-// means that the sender expects a response to each message. Nor does one begin if the account has mappings or m names
-// queue groups, since each message may then go to different receivers.
-func (p *Publisher) StartBurst(m *Msg, lead []byte) {
-	if lead == nil || len(m.Queues) > 0 || m.Account.Mappings() != nil {
+// StartBurst begins a burst with m, which has just been published. Later messages join the burst if their control line
+// begins with linePrefix. Both m and linePrefix point into the read buffer. No burst begins if linePrefix is nil, which
+// means that the sender expects a response to each message. Nor does a burst begin if the account has mappings or m
+// names queue groups, since each message may then go to different receivers.
+func (p *Publisher) StartBurst(m *Msg, linePrefix []byte) {
+	if linePrefix == nil || len(m.Queues) > 0 || m.Account.Mappings() != nil {
 		return
 	}
 	b := &p.burst
-	b.prefix, b.subject, b.origin, b.account = lead, m.Subject, m.Origin, p.stateFor(m.Account)
+	b.prefix, b.subject, b.origin, b.account = linePrefix, m.Subject, m.Origin, p.stateFor(m.Account)
 	b.hasHeaders, b.skipQueues = m.HdrLen > 0, m.QueuesOnly
 }
 
-// extendBurst adds to the burst the messages at the front of buf that continue it, and returns the number of bytes
-// consumed. Messages with a reply subject never join a burst, because the sender may need a "no responders" response
-// for each.
+// extendBurst parses messages from the front of buf and adds them to the burst, as long as they have the burst's
+// prefix. It returns the number of bytes consumed. Messages with a reply subject never join a burst, because the sender
+// may need a "no responders" response for each.
 func (p *Publisher) extendBurst(msg *protocol.Parser, buf []byte) (used int) {
 	if p.publishState == nil || p.burst.prefix == nil {
 		return 0

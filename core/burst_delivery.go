@@ -61,8 +61,8 @@ func (p *Publisher) sendBurstToLink(t *linkTarget) bool {
 	if b.hasHeaders && c.remoteAccount != "" || c.sendDeniedReason(b.subject, "") != "" {
 		return false
 	}
-	// The control line is formatted once and its sizes are cut off, because each buffered message begins with its own
-	// sizes.
+	// Format the control line once and remove its size fields, because each buffered message begins with its own size
+	// fields.
 	line, sizes := &p.line, len(crlf)
 	*line = protocol.LinkMsg{Origin: b.origin, Account: b.account.acc.nameBytes, Subject: b.subject, Queues: t.queues}
 	if b.hasHeaders {
@@ -79,10 +79,10 @@ func (p *Publisher) sendBurstToLink(t *linkTarget) bool {
 	return true
 }
 
-// fitsPayloadLimit reports whether each buffered message is certain to be within the max_payload of the link c.
-// Usually even their total size is within the limit. Otherwise the size of each message is overestimated by the few
-// bytes of protocol around it. For a message just below the limit the result is therefore false, and the caller falls
-// back to individual deliveries, which check the exact size.
+// fitsPayloadLimit reports whether each buffered message is certain to be within the max_payload of the link c. It
+// checks their total size first, which is usually within the limit. If the total is too large, it checks each message,
+// counting the few bytes of protocol around the message too. For a message just below the limit the result is therefore
+// false, and the caller falls back to individual deliveries, which check the exact size.
 func (b *burst) fitsPayloadLimit(c *Conn) bool {
 	if c.acceptsPayload(b.msgBytes) {
 		return true
@@ -102,9 +102,9 @@ const maxSizesBytes = len("999999999 999999999")
 var placeholderSize = []byte("0")
 
 // queueBurst queues the buffered messages for c, each preceded by line, and flushes c if its backlog reaches
-// earlyFlushBytes. The parameter counted is the subscription whose delivery count is increased, or nil if c is a
-// link. queueBurst returns false, having done nothing, if the messages have to be delivered one by one.
-func (p *Publisher) queueBurst(c *Conn, line []byte, counted *Subscription) bool {
+// earlyFlushBytes. It increases the delivery count of sub, which is nil if c is a link. queueBurst returns false,
+// having done nothing, if the messages have to be delivered one by one.
+func (p *Publisher) queueBurst(c *Conn, line []byte, sub *Subscription) bool {
 	b, o := &p.burst, &c.outbound
 	total := b.bufferedBytes + b.count*len(line)
 	needs := uint8(0)
@@ -113,12 +113,12 @@ func (p *Publisher) queueBurst(c *Conn, line []byte, counted *Subscription) bool
 	}
 	o.mu.Lock()
 	if o.flags&(outSlow|outClosed|needs) != needs || o.flags&outNoEcho != 0 && c == p.conn ||
-		counted != nil && counted.max != 0 || o.pendingBytes+int64(total) > o.stallThreshold {
+		sub != nil && sub.max != 0 || o.pendingBytes+int64(total) > o.stallThreshold {
 		o.mu.Unlock()
 		return false
 	}
-	if counted != nil {
-		counted.delivered += uint64(b.count)
+	if sub != nil {
+		sub.delivered += uint64(b.count)
 	}
 	before := o.sent.Msgs
 	o.pendingBytes += int64(total)
@@ -152,8 +152,8 @@ func (p *Publisher) queueBurst(c *Conn, line []byte, counted *Subscription) bool
 	return true
 }
 
-// earlyFlushBytes is the backlog at which a burst is written at once, while still in the CPU cache,
-// instead of at the end of the batch.
+// earlyFlushBytes is the size of a receiver's backlog at which a burst is written to the socket immediately, instead of
+// at the end of the batch. The data is then still in the CPU cache.
 const earlyFlushBytes = blockBytes / 2
 
 // deliverBurstOneByOne delivers the buffered messages one by one, by calling send for each. Like deliver, send returns "" or

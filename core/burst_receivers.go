@@ -31,16 +31,16 @@ func (p *Publisher) findBurstReceivers() bool {
 	return true
 }
 
-// The classes of a match result's receivers. classifyReceivers caches the class in the result's Note field.
+// The classes of a match result's receivers. classifyReceivers caches the class in the result's Memo field.
 const (
 	onlyClients         uint32 = iota + 1 // only local clients, each with one matching subscription
 	hasLinks                              // like onlyClients, but there are links too
 	needsSingleDelivery                   // messages have to be delivered one by one
 )
 
-// classifyReceivers returns the class of the receivers in r, and caches it in r. A client with two matching
-// subscriptions must get each message for both before it gets the next message, so such a client rules out delivering
-// a burst together.
+// classifyReceivers returns the class of the receivers in r, and caches it in r. If a client has two matching
+// subscriptions, the messages have to be delivered one by one, because the client must get each message on both
+// subscriptions before it gets the next.
 func classifyReceivers(r *sublist.Result[*Subscription]) uint32 {
 	if note := r.Memo.Load(); note != 0 {
 		return note

@@ -22,9 +22,9 @@ func (c *Conn) setCloseReason(reason protocol.CloseReason) bool {
 	return c.closeReason.CompareAndSwap(0, uint32(reason)+1)
 }
 
-// closeInline is Close for the read loop itself. It returns when the queued data is written, and leaves
-// the socket to teardown: a client that sees it close and reconnects at once must not find its old
-// connection counted against max_connections.
+// closeInline is like Close, but is called on the connection's own read loop and returns when the queued data is
+// written. It does not close the socket; teardown does, after it has removed the connection. Otherwise a client that
+// reconnects at once could find its old connection still counted against max_connections.
 func (c *Conn) closeInline(reason protocol.CloseReason) {
 	if c.setCloseReason(reason) {
 		c.flushForClose(reason)

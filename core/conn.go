@@ -24,20 +24,20 @@ type Conn struct {
 	customFormat  bool      // whether SetFormat has replaced the NATS format
 	nonce         string    // the nonce that the peer has to sign; empty if there is none
 	tlsFirst      bool      // TLS began before INFO
-	remoteAccount string    // the other server's name for the account, if it differs; see SetRemoteAccount
+	remoteAccount string    // the other server's name for the account, if it differs from ours; see SetRemoteAccount
 	startWriter   func()    // writeLoop as a bound method, so that starting it allocates no closure
 
 	// The transport is set before Serve, and changed later only by WrapTransport. The read loop and the flushing
 	// goroutine read it without a lock; other goroutines must hold mu.
 	nc        net.Conn
-	tryWriter netx.TryWriter // nil where only blocking writes are possible
+	tryWriter netx.TryWriter // nil if the transport supports only blocking writes
 
 	// Owned by the read loop.
 	publisher    Publisher
-	closedInline bool // teardown has to close the socket
+	closedInline bool // closeInline was called, so teardown has to close the socket
 
 	// Safe to read from any goroutine.
-	kind                atomic.Uint32 // a Kind; see BecomeSpoke
+	kind                atomic.Uint32 // holds a Kind; atomic because BecomeSpoke changes it
 	closeReason         atomic.Uint32 // close reason + 1; 0 while open
 	grant               atomic.Pointer[Grant]
 	writeDeadline       atomic.Int64                       // nanoseconds; 0 means none
@@ -49,7 +49,7 @@ type Conn struct {
 	lastActivity        atomic.Int64                       // last message or subscription (not ping), in Unix nanoseconds
 	rtt                 atomic.Int64                       // nanoseconds; 0 while not measured
 	sendPermissions     atomic.Pointer[access.Permissions] // subjects that may be sent over a link; nil allows all
-	tracksReplies       atomic.Bool                        // permissions have allow_responses
+	tracksReplies       atomic.Bool                        // whether the connection's permissions include allow_responses
 	peerSupportsTracing atomic.Bool                        // whether the other server of a link supports tracing
 	peerSupportsIntents atomic.Bool                        // whether the other server of a link understands intent marks
 	forwardsAPI         atomic.Bool                        // see SetForwardsAPI
@@ -66,12 +66,12 @@ type Conn struct {
 	ping pinger
 
 	gatewayReplies   gatewayReplies                   // gateway reply subjects of requests delivered to this client
-	requestTimes     atomic.Pointer[requestTimes]     // nil until the client gets a request that another server measures
-	writtenPositions atomic.Pointer[writtenPositions] // nil until a write to a stream is acknowledged
+	requestTimes     atomic.Pointer[requestTimes]     // nil until the client gets a request whose latency another server measures
+	writtenPositions atomic.Pointer[writtenPositions] // stream positions of acknowledged writes; nil until the first one
 
-	// replies records the reply subjects that allow_responses lets the peer publish to. It is guarded by outbound.mu.
-	// A subject is recorded before its request can be written, so that a response never arrives before its permission
-	// exists.
+	// replies records the reply subjects that allow_responses lets the peer publish to. It is guarded by outbound.mu. A
+	// reply subject is recorded before the request is written to the socket, so that the permission exists when the
+	// response arrives.
 	replies access.Replies
 
 	mu          sync.Mutex // guards the fields below
@@ -137,7 +137,7 @@ func (c *Conn) Peer() Peer { return c.peer }
 // Broker returns the server that the connection belongs to.
 func (c *Conn) Broker() *Broker { return c.broker }
 
-// Publisher returns the publisher for the messages that the connection receives. Only the read loop may use it.
+// Publisher returns the publisher that delivers the messages read from this connection. Only the read loop may use it.
 func (c *Conn) Publisher() *Publisher { return &c.publisher }
 
 // StartTime returns when the connection was made.
@@ -160,8 +160,9 @@ func (c *Conn) SetLimits(maxPending int64, writeDeadline time.Duration, maxSubs 
 	}
 }
 
-// SetRetryWrites sets whether a write that times out is retried if it wrote at least one byte. With retries, a timeout
-// closes only a peer that reads nothing. The default is true for links and false for clients. [client.md 8]
+// SetRetryWrites sets whether a write that times out is retried, provided that it wrote at least one byte. With
+// retries, a timeout closes the connection only if the peer has read nothing. The default is true for links and false
+// for clients. [client.md 8]
 func (c *Conn) SetRetryWrites(on bool) { c.retriesWrites.Store(on) }
 
 // SetDeliveryOptions sets whether the client gets headers, and whether it gets its own messages.

@@ -8,9 +8,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Publish delivers m to all matching subscriptions that its sender may reach, and reports whether any accepted it.
-// The order is: plain subscriptions, one member of each queue group, one copy for each link, and other clusters.
-// [P-15] [T-18]
+// Publish delivers m to all matching subscriptions that its sender may reach, and reports whether any accepted it. It
+// delivers first to plain subscriptions, then to one member of each queue group, then once over each link that has
+// interest, and last to other clusters. [P-15] [T-18]
 func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	if c := p.conn; c != nil && m.From == p.kind {
 		if t := c.requestTimes.Load(); t != nil {
@@ -19,7 +19,8 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	}
 	reserved := mayBeReserved(m.Subject)
 	if reserved && !p.admitReserved(m) {
-		// Report this server's own messages as delivered, because a consumer would otherwise retry forever.
+		// The message is refused. If this server created it, report it as delivered anyway, because a JetStream
+		// consumer would otherwise retry forever.
 		return m.intent != intentPeer
 	}
 	dropped := p.dropCount
@@ -99,9 +100,8 @@ func (p *Publisher) offerClient(sub *Subscription, m *Msg) string {
 
 // deliver queues m for the connection of sub. It returns "", or a trace.NotDelivered reason. [T-31]
 //
-// It takes the destination's outbound lock once and does no I/O. The control
-// line is appended directly to the destination's block: building it in a
-// scratch buffer first costs one more copy per delivery.
+// It takes the destination's outbound lock once and does no I/O. The control line is appended directly to the
+// destination's outbound buffer, because building it in a scratch buffer first would cost one more copy per delivery.
 func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	c := sub.conn
 	subject := p.deliverySubject(sub, m)
@@ -196,8 +196,8 @@ func (p *Publisher) localSubject(im *StreamImport, subject []byte) []byte {
 	return p.subjectScratch
 }
 
-// appendMsgLocked queues a message in the format of its receiver and returns its size
-// as delivered.
+// appendMsgLocked queues a message in the format of its receiver and returns the number of header and payload bytes
+// queued.
 func appendMsgLocked(c *Conn, subject []byte, sid string, reply []byte, m *Msg) int {
 	o := &c.outbound
 	most := maxFormatBytes + len(subject) + len(sid) + len(reply) + len(m.HdrText) + len(m.SizeText)

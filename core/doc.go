@@ -1,7 +1,7 @@
 // Package core implements Core NATS: accounts, subscriptions, interest, message delivery and the outbound queue of
 // each connection.
 //
-// It is a part of the server, and its names may change: programs embed package server.
+// Its API is not stable. Programs that embed midge use package server instead.
 //
 // It contains no protocol handshake, configuration, JSON or HTTP. Each protocol (client, route, gateway, leafnode) is
 // a package that imports core and implements [Peer]. The interfaces that core needs other packages to implement are
@@ -13,7 +13,7 @@
 //	interest      the subscriptions of an account, including those that links announce
 //	link          a connection to another server: a route, gateway or leafnode
 //	publisher     a producer of messages: a read loop, a stream, the system client
-//	frame         one message on a publisher's stack; an import pushes a second one
+//	frame         one message on a publisher's stack; an import pushes a second frame
 //	batch         the operations of one read from a socket; their output is flushed together
 //	grant         the result of authentication: a connection's account, permissions and limits
 //	audience      the kinds of connection that may receive a message, given the kind that sent it
@@ -29,7 +29,7 @@
 //
 //	Broker.mu -> Account.interestMu -> sublist's lock
 //	Conn.mu   -> Account.interestMu
-//	Outbound.mu is a leaf.
+//	Outbound.mu is last: no other lock is acquired under it.
 //
 // A goroutine never holds two interestMu or two Conn.mu at once, and never takes a Conn.mu while it holds an
 // interestMu. Methods that must be called with a lock held have names that end in Locked.

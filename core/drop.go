@@ -1,6 +1,6 @@
 package core
 
-// Hot path for discarded messages only.
+// Hot path, but only for messages that are dropped.
 
 import (
 	"cmp"
@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Drops returns the ledger of the account's discarded messages, nil if there are none.
+// Drops returns the ledger that counts the account's dropped messages, or nil if none has been dropped.
 func (a *Account) Drops() *drops.Ledger { return a.drops.Load() }
 
 // Drops returns the ledger of dropped messages whose account is not known, such as messages that were queued for a
@@ -23,8 +23,8 @@ func (b *Broker) DropExamples() map[string]map[string][]drops.Example {
 	return b.dropExamples.ByAccount()
 }
 
-// Drop counts n dropped messages of the account, for callers that have no Publisher. The function example describes
-// one of the messages. It is called only if the ledger wants a new example.
+// Drop counts n dropped messages of the account, for callers that have no Publisher. The example argument is a function
+// that describes one of the messages. It is called only if the account's ledger needs a new example.
 func (a *Account) Drop(r drops.Reason, n int64, example func() drops.Example) {
 	l := a.dropLedger()
 	l.Add(r, n)
@@ -45,9 +45,9 @@ func (a *Account) dropLedger() *drops.Ledger {
 	return a.drops.Load()
 }
 
-// Drop counts m as dropped, in the ledger of its account if it has one. The parameter to is the intended receiver, or
-// nil if there is no particular one. A trace-only message is not meant to be delivered, so it is counted only if it
-// cannot be forwarded because the next server does not support tracing.
+// Drop counts m as dropped, in the ledger of m's account, or of the broker if m has no account. The last argument is
+// the intended receiver, or nil if there is no particular receiver. A trace-only message is not meant to be delivered,
+// so it is counted only if it cannot be forwarded because the next server does not support tracing.
 func (p *Publisher) Drop(m *Msg, r drops.Reason, to *Conn) {
 	if m.Trace != nil && m.Trace.Only() && r != drops.NoTraceSupport {
 		return
@@ -61,7 +61,7 @@ func (p *Publisher) Drop(m *Msg, r drops.Reason, to *Conn) {
 	p.keepDropExample(l, m.Subject, r, to)
 }
 
-// DropTooLarge counts as dropped a message that exceeds its sender's max_payload. It takes a subject instead of a Msg
+// DropTooLarge counts the drop of a message that exceeds its sender's max_payload. It takes a subject instead of a Msg
 // because only the control line of such a message is read.
 func (p *Publisher) DropTooLarge(acc *Account, subject []byte) {
 	m := p.Push()
@@ -70,7 +70,7 @@ func (p *Publisher) DropTooLarge(acc *Account, subject []byte) {
 	p.Pop()
 }
 
-// keepDropExample records a dropped message as an example in l, if l wants a new example for this reason.
+// keepDropExample records a dropped message as an example in l, if l needs a new example for the reason r.
 func (p *Publisher) keepDropExample(l *drops.Ledger, subject []byte, r drops.Reason, to *Conn) {
 	if now := p.batchStart(); l.WantsExample(r, now) {
 		l.KeepExample(r, &drops.Example{Time: time.Unix(0, now).UTC(), Subject: string(subject), From: p.conn.dropParty(), To: to.dropParty()})
@@ -89,8 +89,7 @@ func (c *Conn) dropParty() *drops.Party {
 	return party
 }
 
-// dropRefused counts a message that was not delivered to a connection. why is a trace.NotDelivered
-// reason.
+// dropRefused counts a message that was not delivered to a connection. The why argument is a trace.NotDelivered reason.
 func (p *Publisher) dropRefused(m *Msg, why string, to *Conn) {
 	r := drops.ReasonFromTrace(why)
 	if r == drops.ClientClosed && to.Kind().IsLink() {
@@ -115,8 +114,8 @@ func (p *Publisher) dropNoInterest(m *Msg) {
 	}
 }
 
-// countUnsent counts as dropped the messages that were still queued when the connection closed. All messages of a
-// partly written block are counted.
+// countUnsent counts a drop for each message that was still queued when the connection closed. If a block was only
+// partly written, all its messages count as dropped.
 func (c *Conn) countUnsent(reason protocol.CloseReason) {
 	o := &c.outbound
 	o.mu.Lock()

@@ -2,10 +2,10 @@ package core
 
 import "time"
 
-// ResponseType is how many responses a service sends to a request.
+// ResponseType says whether a service sends one response to a request, or several.
 type ResponseType uint8
 
-// The response types. A stream or chunked response ends with an empty message.
+// The response types. With ResponseStream and ResponseChunked, an empty message ends the series of responses.
 const (
 	ResponseSingle ResponseType = iota
 	ResponseStream

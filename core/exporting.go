@@ -11,14 +11,14 @@ import (
 // and must not block. [O-32]
 type Exporter interface {
 	// Admit reports whether spans may be exported for a message of the account. It is called before the message is
-	// delivered or forwarded. The parameter announced is true if a server behind a route or gateway has already
-	// admitted the message. [O-6]
-	Admit(account string, announced bool) bool
+	// delivered or forwarded. admittedUpstream is true if the message came over a route or gateway, from a server that
+	// has already admitted it. [O-6]
+	Admit(account string, admittedUpstream bool) bool
 	// Adhoc reports whether spans are also exported for traced messages that have no trace context, by starting a new
 	// trace for each. [O-5]
 	Adhoc() bool
-	// Export exports the trace r of an admitted message; server describes the server that recorded it. The exporter
-	// may keep both arguments, but must not modify them.
+	// Export exports the trace r of a message that Admit has accepted. The server argument describes the server that
+	// recorded r. The exporter may keep both arguments, but must not modify them.
 	Export(r *trace.Recorder, server *trace.Server)
 	// ExportLife exports a lifecycle event of a message that a stream has stored.
 	ExportLife(server *trace.Server, l *trace.Life)
@@ -32,8 +32,8 @@ type spanExportState struct {
 }
 
 // SetExporter sets the exporter of traced messages; nil disables the export. While there is an exporter, a sampled
-// traceparent header activates tracing in all accounts. The parameter server describes this server in spans if
-// SetServer has set no description. [O-2]
+// traceparent header activates tracing in all accounts. The server argument describes this server in spans if SetServer
+// has set no description. [O-2]
 func (b *Broker) SetExporter(e Exporter, server *trace.Server) {
 	if e == nil {
 		b.spanExport.Store(nil)
@@ -51,8 +51,8 @@ func (b *Broker) exportTracing() *Tracing {
 	return nil
 }
 
-// AdmitExport decides whether this server exports spans for an incoming message, and
-// returns nil if not. [O-1] [O-6]
+// AdmitExport decides whether this server exports spans for an incoming message. It returns the state for exporting
+// them, or nil if no spans are exported. [O-1] [O-6]
 func (c *Conn) AdmitExport(acc *Account, reply []byte, h *trace.Headers) *trace.Export {
 	x, link := c.broker.spanExport.Load(), c.Kind().IsLink()
 	if x == nil || link && isFromStream(reply) {
@@ -69,8 +69,9 @@ func (c *Conn) AdmitExport(acc *Account, reply []byte, h *trace.Headers) *trace.
 // because anybody with a user's credentials can run one.
 func (c *Conn) isTrustedServer() bool { return c.Kind().IsRoute() || c.Kind().IsGateway() }
 
-// removeParentHeader removes trace.ParentHeader from a client's or leafnode's message that this server has not admitted
-// for span export. Servers downstream would take that header as proof that the message was admitted. [O-6]
+// removeParentHeader removes trace.ParentHeader from a client's or leafnode's message for which this server exports no
+// spans. Servers downstream would take that header as proof that Exporter.Admit had accepted the message, and would
+// export spans for it. [O-6]
 func (c *Conn) removeParentHeader(m *Msg) {
 	if c.broker.spanExport.Load() == nil || c.isTrustedServer() || isFromStream(m.Reply) || !bytes.Contains(m.Header(), []byte(trace.ParentHeader)) {
 		return
@@ -118,8 +119,8 @@ func withTracingDisabled(hdr []byte) []byte {
 	return protocol.AppendWithHeader(nil, hdr, trace.DestHeader, trace.DestDisabled)
 }
 
-// exportTrace passes the trace r to the span exporter if its message was admitted for export, and reports whether it
-// did. The parameter server is nil if there is no system account.
+// exportTrace passes the trace r to the span exporter if Exporter.Admit accepted the traced message, and reports
+// whether r was exported. The server argument is nil if there is no system account.
 func (p *Publisher) exportTrace(server *trace.Server, r *trace.Recorder) bool {
 	x := p.broker.spanExport.Load()
 	if r.Export() == nil || x == nil {

@@ -32,8 +32,8 @@ func (p *Publisher) flush() {
 }
 
 // flushShared flushes c, which is one of several receivers of the batch. The publisher's own goroutine does the
-// writing, which costs less than waking another goroutine and slows the publisher down to the pace of its receivers.
-// Helper goroutines join in if there is enough to write.
+// writing, which costs less than waking another goroutine and slows the publisher down to the pace of its receivers. If
+// there is a lot to write, helper goroutines take over some of the receivers.
 func (p *Publisher) flushShared(c *Conn) {
 	if p.parallelFlush == nil {
 		helper := func(fn func()) { p.broker.Go("writer", fn) }
@@ -54,7 +54,7 @@ func (p *Publisher) batchStart() int64 {
 // non-blocking write itself and leaves only the remainder to the writer goroutine. If another goroutine is already
 // writing, there is nothing to do, because that goroutine continues until the queue is empty.
 //
-// The parameter now is the approximate time, which is recorded as the connection's last activity. The result behind
+// The now argument is the approximate current time, which is recorded as the connection's last activity. The result
 // reports whether another goroutine is writing and more than maxBacklog bytes are still queued.
 func (c *Conn) flush(inline bool, now int64) (behind bool) {
 	o := &c.outbound
@@ -127,8 +127,8 @@ func (c *Conn) drain(nc net.Conn) {
 	}
 }
 
-// tryWriteLocked writes blocks without blocking, until the queue is empty or the socket is full. It reports
-// whether the queue is empty. The lock is released around each write.
+// tryWriteLocked writes queued data with non-blocking writes, until the queue is empty or the socket is full. It
+// reports whether the queue is empty. The lock is released around each write.
 func (c *Conn) tryWriteLocked() bool {
 	o := &c.outbound
 	for {
@@ -155,8 +155,8 @@ func (c *Conn) tryWriteLocked() bool {
 	}
 }
 
-// writeLoop writes blocks until the queue is empty. Each write may block until the write deadline. It runs only while
-// there is something to write, so an idle connection has no writer goroutine.
+// writeLoop writes queued data until the queue is empty. Each write may block until the write deadline. writeLoop runs
+// only while there is something to write, so an idle connection has no writer goroutine.
 func (c *Conn) writeLoop() {
 	o := &c.outbound
 	o.mu.Lock()
@@ -197,17 +197,17 @@ func (c *Conn) writeAllLocked() error {
 	}
 }
 
-// WrapTransport writes the queued data followed by the bytes in last, and then replaces the socket with wrap(socket).
-// All later data, in both directions, passes through the wrapper. Call it on the read loop, while the peer is waiting
-// to receive last.
-func (c *Conn) WrapTransport(last []byte, wrap func(net.Conn) net.Conn) {
+// WrapTransport writes the queued data followed by lastBytes, and then replaces the socket with wrap(socket). All later
+// data, in both directions, passes through the wrapper. Call it on the read loop, while the peer is waiting to receive
+// lastBytes.
+func (c *Conn) WrapTransport(lastBytes []byte, wrap func(net.Conn) net.Conn) {
 	o := &c.outbound
 	o.mu.Lock()
 	if o.flags&outClosed != 0 {
 		o.mu.Unlock()
 		return
 	}
-	o.appendLocked(last)
+	o.appendLocked(lastBytes)
 	for o.flags&outFlushing != 0 {
 		if o.flushEnded == nil {
 			o.flushEnded = make(chan struct{})
@@ -253,8 +253,8 @@ func (c *Conn) writeBlock(b []byte) (int, error) {
 	return c.nc.Write(b)
 }
 
-// mayRetryWrite reports whether a write that ended with err may be continued. It may not on a
-// closing connection, nor on TLS and WebSocket, which cannot resume a partial write.
+// mayRetryWrite reports whether a write that ended with err may be continued. Writes are never continued on a closing
+// connection, or on TLS and WebSocket transports, which cannot resume a partial write.
 func (c *Conn) mayRetryWrite(err error) bool {
 	return c.tryWriter != nil && c.retriesWrites.Load() && c.drainDeadline.Load() == 0 && errors.Is(err, os.ErrDeadlineExceeded)
 }

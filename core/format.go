@@ -4,9 +4,9 @@ package core
 
 import "github.com/midge-nats/midge/protocol"
 
-// Format encodes a message for delivery to one of a client's subscriptions. It appends the control line to dst and
-// returns the result as line. The result rest is the part of m.Wire that is sent after the control line, and size is
-// the number of header and payload bytes in rest.
+// Format encodes a message for delivery to one of a client's subscriptions. It returns three values: dst with the
+// control line appended, the part of m.Wire that is sent after the control line, and the number of header and payload
+// bytes in that part.
 //
 // The control line may be at most [maxFormatBytes] longer than subject, sid, reply and the message's size fields
 // together.

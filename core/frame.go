@@ -37,7 +37,7 @@ func (p *Publisher) PushCopy(m *Msg) *Msg {
 	return n
 }
 
-// Pop removes the top frame. If that was the last frame and its message is traced, the trace is queued for
+// Pop removes the top frame. If the stack is then empty and the message was traced, Pop queues the trace for
 // publication, unless a stream still has a reference to the trace.
 func (p *Publisher) Pop() {
 	p.depth--

@@ -108,9 +108,9 @@ func (a *gatewayReplies) sweepLocked(now time.Time) {
 	}
 }
 
-// forwardGatewayReply checks whether m is a response to a request from another cluster, and if so sends it to that cluster
-// only. A server without gateways sends such a response to its leafnode hubs. The result done reports whether m was
-// handled as such a response. [gateway.md 8.3]
+// forwardGatewayReply checks whether m is a response to a request from another cluster, and if so sends it to that
+// cluster only. A server without gateways sends such a response to its leafnode hubs. The first result reports whether
+// m was handled as such a response. [gateway.md 8.3]
 func (p *Publisher) forwardGatewayReply(m *Msg) (done, delivered bool) {
 	switch c := p.conn; {
 	case IsGatewayReply(m.Subject):
@@ -135,8 +135,8 @@ func (p *Publisher) forwardGatewayReply(m *Msg) (done, delivered bool) {
 	return false, false
 }
 
-// forwardToRequesterCluster forwards m, whose subject is a gateway reply subject, toward the requester: through the gateways and,
-// unless m arrived over a link, to this server's leafnode hubs.
+// forwardToRequesterCluster forwards m, whose subject is a gateway reply subject, toward the requester. It sends m
+// through the gateways. If m did not arrive over a link, it also sends m to this server's leafnode hubs.
 func (p *Publisher) forwardToRequesterCluster(m *Msg) (delivered bool) {
 	if g := p.broker.gateways; g != nil {
 		delivered = g.ForwardReply(p, m)
@@ -160,9 +160,9 @@ func (p *Publisher) ForwardTo(c *Conn, m *Msg, reply []byte) bool {
 	return p.sendToLinks(first, m)
 }
 
-// HasRecentSubscription reports whether a client or leafnode of this server has a subscription that matches subject
-// and is younger than the given duration. Other clusters may not have learned of such a subscription by the time they
-// respond. [G-26]
+// HasRecentSubscription reports whether a client or leafnode of this server has a subscription that matches subject and
+// is younger than the given duration. If subject is a reply subject, other clusters may not know of so new a
+// subscription when they send the response. [G-26]
 func (p *Publisher) HasRecentSubscription(acc *Account, subject []byte, within time.Duration) bool {
 	r := p.match(acc, subject)
 	since := time.Now().Add(-within).UnixNano()

@@ -102,8 +102,8 @@ func (c *Conn) stopExpiryLocked() {
 	}
 }
 
-// Regrant replaces the permissions of a live connection and removes the subscriptions that they no longer
-// allow, with an error to the peer for each. The account stays the same. [P-19]
+// Regrant replaces the permissions of a live connection and removes the subscriptions that the new permissions do not
+// allow. The peer is sent an error for each removed subscription. The account stays the same. [P-19]
 func (c *Conn) Regrant(g *Grant) {
 	c.setGrant(g)
 	for _, s := range c.Subscriptions() {
@@ -117,8 +117,8 @@ func (c *Conn) Regrant(g *Grant) {
 	}
 }
 
-// updateNeedsFilter recomputes, for the permissions p, whether the messages for s need a permission check each. It also
-// updates the shadow subscriptions that stream imports have created for s.
+// updateNeedsFilter recomputes whether each message for s has to be checked against the permissions p. It also updates
+// the shadow subscriptions that stream imports have created for s.
 func (c *Conn) updateNeedsFilter(s *Subscription, p *access.Permissions) {
 	filtered := p.NeedsFilter(s.subject, s.queue)
 	c.mu.Lock()

@@ -13,18 +13,18 @@ import (
 // ErrInternal is the error that a requester gets after a panic. The details are in the log only.
 var ErrInternal = errors.New("internal error, see the server's log")
 
-// PanicPrefix begins the line that a recovered panic is logged with.
+// PanicPrefix is the beginning of the log line for a recovered panic.
 const PanicPrefix = "Panic in "
 
 // LogPanic logs a recovered panic with its stack trace. Call it from the deferred function that recovered. The first
-// two arguments say where the panic happened: the kind of work, such as "JetStream API request", and the subject or
-// name that the work concerned.
+// argument is the kind of work that panicked, such as "JetStream API request". The second is the subject or name that
+// was being handled.
 func (b *Broker) LogPanic(what, subject string, value any) {
 	b.log.Errorf("%s%s %.256q: %.1024q\n%s", PanicPrefix, what, subject, fmt.Sprint(value), debug.Stack())
 }
 
-// Guard calls f, which may publish on p. If f panics, Guard logs that as LogPanic does, discards the
-// messages that f was publishing, and returns ErrInternal.
+// Guard calls f, which may publish on p. If f panics, Guard logs the panic with LogPanic, discards the messages that f
+// was publishing, and returns ErrInternal.
 func (p *Publisher) Guard(what, subject string, f func()) (err error) {
 	defer p.recoverTo(p.stackPosition(), what, subject, &err)
 	f()

@@ -9,18 +9,20 @@ import "github.com/midge-nats/midge/internal/pubsub/subject"
 // as a mark: the name of a queue group that has no members. (A header would be visible to subscribers.) A mark can
 // only restrict where a message goes, so it is safe to accept one from any peer. [P-31]
 
-// intentMarks maps each restricted intent to the queue group name that represents it on links.
+// intentMarks maps an intent to the queue group name that represents it on links. intentPeer and IntentServer have no
+// mark.
 var intentMarks = [IntentServer + 1]string{
 	IntentOutput: "$_O", IntentAPIResponse: "$_A", IntentFlowControl: "$_F", IntentSourcing: "$_S", intentRemoteEvent: "$_E",
 }
 
-// unmarkedPrefixes lists the subject prefixes for which no intent mark is sent: inboxes, responses to service imports, and
-// deliveries to mirrors and sources. They cover most of the server's own messages, and nobody maps them to an API
-// subject. API responses are marked even on these subjects, because their mark also limits who receives them.
+// unmarkedPrefixes lists the subject prefixes for which no intent mark is sent: inboxes, responses to service imports,
+// and deliveries to mirrors and sources. These prefixes cover most of the server's own messages, and they need no mark
+// because nobody maps them to an API subject. API responses are marked even on these subjects, because their mark also
+// limits who receives them.
 var unmarkedPrefixes = [...]string{"_INBOX.", replyPrefix, "$JS.M.", "$JS.S."}
 
 // SetPeerSupportsIntents sets whether the server at the other end of the link understands intent marks.
-func (c *Conn) SetPeerSupportsIntents(reads bool) { c.peerSupportsIntents.Store(reads) }
+func (c *Conn) SetPeerSupportsIntents(on bool) { c.peerSupportsIntents.Store(on) }
 
 // markIntent adds the queue group name that represents m's intent to the target's queue groups, if m needs such a
 // mark.

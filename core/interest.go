@@ -25,8 +25,8 @@ func (a *Account) insertSubscription(s *Subscription) error {
 	return nil
 }
 
-// removeSubscription removes s from the account's index. If s matched the reply subject of a pending measured
-// request, the measurements of requests that have lost their requester are ended in the background.
+// removeSubscription removes s from the account's index. If s matched the reply subject of a pending request whose
+// latency is measured, the requester may be gone, so endAbandonedMeasurements is started in the background.
 func (a *Account) removeSubscription(s *Subscription) {
 	a.removeFromIndex(s)
 	if a.measuredReplies.HasPending() && a.measuredReplies.Matches(s.subject) {
@@ -55,14 +55,14 @@ func (a *Account) setWeight(s *Subscription, weight int32) {
 	}
 }
 
-// reportInterestLocked notifies the subscription observers that the number of subscribers that s represents has
-// changed. The last argument is the difference.
-func (a *Account) reportInterestLocked(s *Subscription, by int32) {
+// reportInterestLocked notifies the subscription observers that s now represents delta more subscribers (fewer, if
+// delta is negative).
+func (a *Account) reportInterestLocked(s *Subscription, delta int32) {
 	if s.queue != "" && s.conn != nil && s.conn.Kind().IsLink() {
-		a.remoteQueueMembers.Add(int64(by))
+		a.remoteQueueMembers.Add(int64(delta))
 	}
 	for _, o := range a.broker.subscriptionObservers {
-		o.SubscriptionChanged(s, by)
+		o.SubscriptionChanged(s, delta)
 	}
 }
 
@@ -110,8 +110,9 @@ func (a *Account) HandlePrivate(subject string, h MsgHandler) (*Subscription, er
 	return s, nil
 }
 
-// AddLoopProbe subscribes to the subject with which this server detects leafnode loops. It is the only local
-// subscription to a loop detection subject that is announced to other servers; see newSubscription. [L-8]
+// AddLoopProbe subscribes to the subject with which this server detects leafnode loops. This subscription is announced
+// to all other servers. Any other local subscription to a loop detection subject is marked private; see
+// newSubscription. [L-8]
 func (a *Account) AddLoopProbe(subject string) error {
 	s := newSubscription(a, nil, []byte(subject), nil, nil, time.Now().UnixNano())
 	s.handler, s.private = func(*Publisher, *Subscription, *Msg) bool { return false }, false

@@ -15,17 +15,17 @@ const (
 	KindLeafSpoke      // a leafnode connection in which this server is the spoke
 	KindSystem         // the server's own events and services
 	KindJetStream      // a stream or consumer
-	KindAccount        // messages published by the account itself, such as traces [T-35]
+	KindAccount        // the server publishing on behalf of an account, for example traces [T-35]
 	kindCount
 )
 
 // kindInfo lists the properties of each kind. The rules for forwarding between kinds are in audience.go.
 var kindInfo = [kindCount]struct {
 	name   string
-	prefix string // label of the connection id in log lines
-	web    string // replaces prefix for WebSocket connections
-	wire   trace.Kind
-	link   bool // messages are forwarded once per connection, not once per subscription
+	prefix string     // label of the connection id in log lines
+	web    string     // replaces prefix for WebSocket connections
+	wire   trace.Kind // number that represents the kind in trace events
+	link   bool       // messages are forwarded once per connection, not once per subscription
 }{
 	KindClient:    {"Client", "cid", "wid", 0, false},
 	KindRoute:     {"Router", "rid", "", 1, true},
@@ -47,8 +47,8 @@ func (k Kind) TraceKind() trace.Kind { return kindInfo[k].wire }
 // many matching subscriptions the other server has.
 func (k Kind) IsLink() bool { return kindInfo[k].link }
 
-// IsClient reports whether k is a client connection. Only the publishes of clients are sampled for tracing, refused
-// with -ERR, or given a "no responders" response.
+// IsClient reports whether k is a client connection. Only messages from clients are sampled for tracing, refused with
+// -ERR, or given a "no responders" response.
 func (k Kind) IsClient() bool { return k == KindClient }
 
 // IsRoute reports whether the peer is another server of this cluster. A response for another cluster that arrived

@@ -11,7 +11,7 @@ import (
 // Latency configures the latency measurements of a service. Immutable.
 type Latency struct {
 	Subject  string // subject on which the measurements are published, in the exporting account
-	Sampling int    // percentage of requests to measure; 0 measures those whose headers ask for it
+	Sampling int    // percentage of requests to measure; if 0, a request is measured when its headers ask for it
 }
 
 // LatencyStatus is how a measured request ended.
@@ -20,8 +20,8 @@ type LatencyStatus int
 // The statuses. Their numeric values are defined by [ADR-3].
 const (
 	LatencyOK             LatencyStatus = 200
-	LatencyNoReply        LatencyStatus = 400
-	LatencyRequesterGone  LatencyStatus = 408
+	LatencyNoReply        LatencyStatus = 400 // the request had no reply subject
+	LatencyRequesterGone  LatencyStatus = 408 // the requester unsubscribed before the response arrived
 	LatencyNoResponders   LatencyStatus = 503
 	LatencyServiceTimeout LatencyStatus = 504
 )
@@ -29,18 +29,18 @@ const (
 // Measurement is the latency record of one completed request to a service. [ADR-3]
 type Measurement struct {
 	Export        *Export
-	Exporter      *Account
+	Exporter      *Account        // the account that exports the service
 	Requester     string          // the requester's description in JSON, as sent to the service
 	RequesterRTT  time.Duration   // 0 when it is not known
 	Header        []SampledHeader // the headers by which the request asked to be measured
 	Start         time.Time       // when the requester sent the request
 	Status        LatencyStatus
 	Responder     *Conn         // nil unless a client of this server responded
-	RemoteRequest string        // reply subject that identifies the request on the responder's server, if that is remote
+	RemoteRequest string        // if the responder is on another server: the reply subject that identifies the request there
 	ServiceTime   time.Duration // from forwarding the request to receiving the response, including the responder's RTT
-	Total         time.Duration // since Start; 0 without a response
+	Total         time.Duration // from Start to the response; 0 if there was no response
 
-	sentAt           time.Time // when the service was sent the request
+	sentAt           time.Time // when the request was forwarded to the service
 	hadReplyInterest bool      // whether the reply subject had a subscriber when the request was sent
 }
 
@@ -78,8 +78,8 @@ func (ms *Measurement) finish(b *Broker, status LatencyStatus) {
 	b.latencies.RequestMeasured(ms)
 }
 
-// finishWithResponse completes the measurement when the response m has arrived. The parameter delivered is whether
-// the response reached the requester.
+// finishWithResponse completes the measurement when the response m has arrived. The delivered argument says whether the
+// response reached the requester.
 func (ms *Measurement) finishWithResponse(p *Publisher, m *Msg, delivered bool) {
 	if ms.hadReplyInterest && !delivered {
 		ms.finish(p.broker, LatencyRequesterGone)
@@ -97,8 +97,8 @@ func (ms *Measurement) finishWithResponse(p *Publisher, m *Msg, delivered bool) 
 	ms.finish(p.broker, LatencyOK)
 }
 
-// endAbandonedMeasurements ends, with LatencyRequesterGone, the measurements of the account's pending requests whose
-// reply subject has lost all subscribers.
+// endAbandonedMeasurements finds the account's pending requests whose reply subject has no subscribers left, and ends
+// their latency measurements with LatencyRequesterGone.
 func (a *Account) endAbandonedMeasurements() {
 	seen := make(map[*responseTable]bool)
 	for _, im := range a.ServiceImports() {
@@ -118,8 +118,8 @@ func (a *Account) endAbandonedMeasurements() {
 	}
 }
 
-// latencyReplies counts, by reply subject, the pending requests of an account's users whose latency is measured. With
-// these counts the server notices when a requester unsubscribes, and can report that to the service at once.
+// latencyReplies counts an account's pending requests whose latency is being measured, by reply subject. With these
+// counts the server notices when a requester unsubscribes, and can report that to the service at once.
 type latencyReplies struct {
 	nonEmpty atomic.Bool // whether replies has entries; checked on every unsubscribe
 	mu       sync.Mutex  // guards the field below

@@ -30,8 +30,9 @@ func (b *Broker) SetSizeLimits(maxPayload int64, maxControlLine int) {
 // trace destination or the result of a mapping. It is max_control_line, but at least the default of that option.
 func (b *Broker) MaxSubjectLen() int { return int(b.maxSubject.Load()) }
 
-// SubjectGrewTooLong reports whether a mapping or transform has lengthened a subject beyond MaxSubjectLen; from is its input and
-// to is its result. Without this check, a chain of mappings could multiply a subject's length at every step.
+// SubjectGrewTooLong reports whether a mapping or transform has lengthened a subject beyond MaxSubjectLen. The
+// arguments are the subject before and after the change. Without this check, a chain of mappings could multiply a
+// subject's length at every step.
 func (b *Broker) SubjectGrewTooLong(from, to []byte) bool {
 	return len(to) > len(from) && len(to) > b.MaxSubjectLen()
 }
@@ -81,9 +82,9 @@ func (c *Conn) checkLinkMsg(l *protocol.LinkMsg, size int) string {
 	return ""
 }
 
-// trimQueuesToFit removes queue groups from the control line l, longest name first, until l fits the link's limit or only
-// one group is left. It reports whether it removed any. The removed groups miss the message: sending them a second
-// copy would deliver it twice to plain subscriptions.
+// trimQueuesToFit removes queue groups from the control line l, longest name first, until l fits the link's limit or
+// only one group is left. It reports whether it removed any. The removed groups do not get the message. It cannot be
+// sent again for them, because the other server would then deliver it twice to its plain subscriptions.
 func (c *Conn) trimQueuesToFit(l *protocol.LinkMsg) (cut bool) {
 	if len(l.Queues) < 2 {
 		return false
@@ -101,8 +102,8 @@ func (c *Conn) trimQueuesToFit(l *protocol.LinkMsg) (cut bool) {
 	return true
 }
 
-// MayAnnounce reports whether the interest update i is well formed and short enough to be sent over the link. If it
-// is not, and it adds interest, MayAnnounce counts a drop in acc and logs a warning.
+// MayAnnounce reports whether the interest update i is well formed and short enough to be sent over the link. If an
+// update that adds interest cannot be sent, MayAnnounce counts a drop in acc and logs a warning.
 func (c *Conn) MayAnnounce(acc *Account, i *protocol.Interest) bool {
 	if i.WellFormed() && i.ArgBytes() <= c.peerMaxControlLine() {
 		return true
@@ -126,7 +127,7 @@ func (c *Conn) warnLinkLimit(acc *Account, what, subject, why string) {
 }
 
 // maxTraceBytes returns the maximum size of a trace message to dest. The message must fit this server's max_payload,
-// which other servers are likely to share, and the max_payload of each leafnode that subscribes to dest.
+// which is probably the other servers' limit too, and the max_payload of each leafnode that subscribes to dest.
 func (p *Publisher) maxTraceBytes(acc *Account, dest []byte) int {
 	most := p.broker.maxPayload.Load()
 	lower := func(subs []*Subscription) {
@@ -148,8 +149,8 @@ func (p *Publisher) maxTraceBytes(acc *Account, dest []byte) int {
 // fields alone take about that much.
 const smallTraceBytes = 512
 
-// maxTraceHeadroom is the maximum number of bytes that a truncated trace message leaves free for headers that are
-// added on its way.
+// maxTraceHeadroom is the maximum number of bytes that a truncated trace message leaves free below max_payload, for
+// headers that are added on the way to its subscriber.
 const maxTraceHeadroom = 1024
 
 // encodeTrace encodes r as a trace message for the subject in p.destScratch, and truncates it if it is too large.

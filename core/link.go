@@ -9,9 +9,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// SetLink makes the connection a link: it sets the style of its control lines, and whether the
-// other server supports headers and tracing. Call it before Serve or on the read loop, before
-// anything is subscribed.
+// SetLink makes the connection a link: it sets the style of its control lines, and whether the other server supports
+// headers and tracing. Call it before Serve or on the read loop, before the connection's first subscription.
 func (c *Conn) SetLink(style LinkStyle, headers, traces bool) {
 	c.style = style
 	c.peerSupportsTracing.Store(traces)
@@ -65,8 +64,8 @@ func (c *Conn) AddInterest(acc *Account, subject, queue, origin, key []byte, wei
 	return nil
 }
 
-// Bind binds a leafnode connection to its grant, if the account's limit allows it.
-// [leafnode.md 5]
+// Bind gives a leafnode connection the grant g and adds the connection to g's account. It returns an error if the
+// account has reached its limit of leafnodes. [leafnode.md 5]
 func (c *Conn) Bind(g *Grant) error {
 	if !g.Account.addLeafnode(c) {
 		return protocol.ErrMaxAccountConnections
@@ -92,8 +91,8 @@ func (c *Conn) sendDeniedReason(subject []byte, queue string) string {
 		return trace.NotDeliveredSubscriptionDenied
 	case p == nil || p.MayPublish(subject):
 		return ""
-	// For a route, a denial by the cluster's permissions is reported as a denied subscription.
 	case c.Kind().IsRoute():
+		// For a route, a denial by the cluster's permissions is reported as a denied subscription.
 		return trace.NotDeliveredSubscriptionDenied
 	}
 	return trace.NotDeliveredPublishDenied
@@ -102,8 +101,8 @@ func (c *Conn) sendDeniedReason(subject []byte, queue string) string {
 // MaySend reports whether the link's permissions allow this server to send a message on subject.
 func (c *Conn) MaySend(subject []byte) bool { return c.sendDeniedReason(subject, "") == "" }
 
-// MayRespond reports whether allow_responses lets the other server of a link publish to subject, because that server
-// was sent a request with this reply subject. If so, it uses up one permitted response.
+// MayRespond reports whether allow_responses lets the other server of a link publish to subject. It does if that server
+// was sent a request with this reply subject. In that case MayRespond uses up one permitted response.
 func (c *Conn) MayRespond(subject []byte) bool {
 	return c.tracksReplies.Load() && c.useResponsePermission(PlainReply(subject))
 }

@@ -5,9 +5,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Msg is one message in one account. It lives in its publisher's frame; the
-// slices are borrowed, mostly from the read buffer, and valid until the frame
-// is popped.
+// Msg is one message in one account. It is a frame on its publisher's stack; see Publisher.Push. Its slices mostly
+// point into the read buffer, and are valid only until the frame is popped.
 type Msg struct {
 	Account *Account
 	Subject []byte
@@ -21,8 +20,8 @@ type Msg struct {
 	// HdrLen counts the bytes of the header block at the front of Wire; 0
 	// means none.
 	HdrLen int
-	// SizeText and HdrText are the decimal total size and header size as
-	// received: sizes are echoed verbatim. [P-3]
+	// SizeText and HdrText are the total size and the header size, as the decimal text that was received. Subscribers
+	// are sent the same text. [P-3]
 	SizeText []byte
 	HdrText  []byte
 	// If QueuesOnly is set, only the queue groups named in Queues receive the message. A link may send an empty list,
@@ -39,7 +38,7 @@ type Msg struct {
 	Trace *trace.Recorder
 
 	marks
-	position Position // valid if role is set
+	position Position // stream position; valid unless marks.role is noPosition
 
 	// These fields are set by imports. importedBy is the service import that pushed this frame. In a chain of
 	// imports, firstImport is the first import and request is the original message. traceDest, if set, overrides the
@@ -55,8 +54,8 @@ type Msg struct {
 // marks is the metadata that is sent to other servers along with a message, encoded as queue group names. Most
 // messages have none.
 type marks struct {
-	intent Intent // limits the reserved subjects that the message reaches
-	role   positionRole
+	intent Intent       // limits the reserved subjects that the message reaches
+	role   positionRole // why the message carries a stream position, if it does
 }
 
 // frameMemory holds the buffers that a frame reuses for its next message.
@@ -68,8 +67,8 @@ func (m *Msg) Size() int { return len(m.Wire) - len(crlf) }
 // Header returns the message's header block, empty if there is none.
 func (m *Msg) Header() []byte { return m.Wire[:m.HdrLen] }
 
-// WantsTrace reports whether the headers mention tracing, so that Conn.StartTrace has to
-// decide. It is fast for nearly all messages.
+// WantsTrace reports whether the headers mention tracing, in which case Conn.StartTrace decides whether the message is
+// traced. The check is fast for nearly all messages.
 func (m *Msg) WantsTrace() bool {
 	return m.HdrLen > 0 && trace.Wanted(m.Header(), m.Account != nil && m.Account.Tracing() != nil)
 }

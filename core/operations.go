@@ -31,8 +31,8 @@ func NewOperations(c *Conn, d protocol.Dialect, h OpHandler) Operations {
 	return Operations{Parser: protocol.Parser{Dialect: d}, conn: c, handler: h}
 }
 
-// Process handles every complete operation in buf. It returns the number of bytes
-// used, and how many more the next operation needs.
+// Process handles every complete operation in buf. It returns the number of bytes consumed and, if buf ends in an
+// incomplete operation, how many more bytes that operation needs.
 func (o *Operations) Process(buf []byte) (used, need int, err error) {
 	c, p := o.conn, &o.Parser
 	p.MaxPayload, p.MaxControlLine = c.maxPayload.Load(), int(c.maxControlLine.Load())

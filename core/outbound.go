@@ -52,15 +52,15 @@ type Outbound struct {
 	flushEnded             chan struct{} // closed when the current flush ends; nil when nobody waits
 }
 
-// block is a full outbound buffer. Its field msgs is the total number of messages queued for the connection up to the
+// block is a full outbound buffer. Its msgs field is the total number of messages queued for the connection up to the
 // end of this block.
 type block struct {
 	bytes []byte
 	msgs  int64
 }
 
-// setLimit sets the backlog, in bytes, above which the connection is a slow consumer. Publishers are stalled above 75
-// % of that limit. [P-24]
+// setLimit sets the backlog, in bytes, above which the connection is a slow consumer. Publishers are stalled when the
+// backlog exceeds 75 % of that limit. [P-24]
 func (o *Outbound) setLimit(maxPending int64) {
 	o.mu.Lock()
 	o.maxPending = maxPending
@@ -68,8 +68,8 @@ func (o *Outbound) setLimit(maxPending int64) {
 	o.mu.Unlock()
 }
 
-// reserveLocked returns the tail buffer with space for need more bytes, as far as one block allows. commitLocked puts
-// any excess into further blocks.
+// reserveLocked returns the tail buffer with space for the given number of additional bytes, or for as many as fit into
+// one block. commitLocked puts any excess into further blocks.
 func (o *Outbound) reserveLocked(need int) []byte {
 	if free := cap(o.tail) - len(o.tail); need <= free {
 		return o.tail
@@ -96,10 +96,10 @@ func (o *Outbound) growLocked(need int) []byte {
 	return o.tail
 }
 
-// commitLocked makes b the tail and queues wire after it. b must be the buffer that reserveLocked returned, with a
-// control line appended. The parameter before is the length that b had without that control line.
-func (o *Outbound) commitLocked(b []byte, before int, wire []byte) {
-	o.pendingBytes += int64(len(b) - before + len(wire))
+// commitLocked makes b the tail and queues the bytes in wire after it. b must be the buffer that reserveLocked
+// returned, with a control line appended. oldLen is the length of b before that control line was appended.
+func (o *Outbound) commitLocked(b []byte, oldLen int, wire []byte) {
+	o.pendingBytes += int64(len(b) - oldLen + len(wire))
 	// A message that is larger than a block is split across several blocks.
 	for len(b)+len(wire) > cap(b) {
 		n := cap(b) - len(b)
@@ -111,13 +111,13 @@ func (o *Outbound) commitLocked(b []byte, before int, wire []byte) {
 	o.tail = append(b, wire...)
 }
 
-// appendLocked queues bytes as they are.
+// appendLocked queues raw bytes, without adding a control line.
 func (o *Outbound) appendLocked(bytes []byte) {
 	b := o.reserveLocked(len(bytes))
 	o.commitLocked(b, len(b), bytes)
 }
 
-// popBlockLocked removes the next block to write, nil when nothing is queued.
+// popBlockLocked removes and returns the next block to write. It returns nil if nothing is queued.
 func (o *Outbound) popBlockLocked() []byte {
 	if b := o.blocks.Pop(); b.bytes != nil {
 		o.takenMsgs = b.msgs
@@ -136,14 +136,14 @@ func (o *Outbound) popBlockLocked() []byte {
 // putBackLocked returns the unwritten remainder of a block to the front of the queue.
 func (o *Outbound) putBackLocked(rest []byte) { o.blocks.PushFront(block{rest, o.takenMsgs}) }
 
-// releaseLocked frees the block taken last, after all of it was written.
+// releaseLocked frees b, the block that popBlockLocked returned last. Call it when all of b has been written.
 func (o *Outbound) releaseLocked(b []byte) {
 	o.writtenMsgs = o.takenMsgs
 	bufpool.Put(b)
 }
 
 // recordWriteLocked subtracts n written bytes from the backlog, and wakes the waiting publishers if the connection has
-// caught up. If the queue was discarded during the write, pending is already 0 and stays 0.
+// caught up. If the queue was discarded during the write, pendingBytes is already 0 and stays 0.
 func (o *Outbound) recordWriteLocked(n int) {
 	o.pendingBytes = max(o.pendingBytes-int64(n), 0)
 	if o.flags&outSlow != 0 && o.pendingBytes <= o.stallThreshold {

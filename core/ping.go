@@ -13,18 +13,18 @@ import (
 // restart. [P-23]
 const firstPingDelay = 2 * time.Second
 
-// rttMaxAge is the age at which the round trip is measured again even if the peer
-// is active.
+// rttMaxAge is how long a measurement of the round-trip time stays valid. After that time a PING is sent to measure it
+// again, even if the peer is active.
 const rttMaxAge = time.Hour
 
 // pinger pings a quiet peer and measures the round trip.
 type pinger struct {
 	mu             sync.Mutex
-	timer          *time.Timer // nil before the first ping is due and after stop
+	timer          *time.Timer // nil until StartPing schedules the first PING
 	interval       time.Duration
-	maxOutstanding int // maximum number of outstanding PINGs before the connection is stale
-	outstanding    int // number of PINGs sent since the last PONG
-	sentAt         time.Time
+	maxOutstanding int       // maximum number of outstanding PINGs before the connection is stale
+	outstanding    int       // number of PINGs sent since the last PONG
+	sentAt         time.Time // when the PING that is being timed was sent; zero if there is none
 	measuredAt     time.Time // when the round-trip time was last measured
 	lastPeerPing   time.Time // when the peer last sent a PING
 	stopped        bool
@@ -33,15 +33,15 @@ type pinger struct {
 	pongWaiters []chan struct{}
 }
 
-// StartPing starts pinging the peer at the given interval. The connection is closed as stale when more than max PINGs
-// would be outstanding. If early is set, the first PING is sent after about firstPingDelay, unless the interval is
-// shorter.
-// StartPing may be called again with other values; an interval of zero or less stops the pinging.
-func (c *Conn) StartPing(interval time.Duration, max int, early bool) {
+// StartPing starts pinging the peer at the given interval. The connection is closed as stale when more than
+// maxOutstanding PINGs would be without a PONG. If the early argument is true, the first PING is sent after about
+// firstPingDelay, unless the interval is shorter. StartPing may be called again with other values; an interval of zero
+// or less stops the pinging.
+func (c *Conn) StartPing(interval time.Duration, maxOutstanding int, early bool) {
 	p := &c.ping
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.interval, p.maxOutstanding = interval, max
+	p.interval, p.maxOutstanding = interval, maxOutstanding
 	if p.stopped {
 		return
 	}
@@ -184,7 +184,7 @@ func (c *Conn) HandlePong() {
 	p.mu.Unlock()
 }
 
-// HandlePing responds to a PING from the peer, which also shows that it is alive.
+// HandlePing responds to a PING from the peer, and records the PING as a sign that the peer is alive.
 func (c *Conn) HandlePing() {
 	p := &c.ping
 	p.mu.Lock()

@@ -27,8 +27,8 @@ type Position struct {
 	Index   uint64 `json:"index"`   // index of an entry in the stream's Raft log
 }
 
-// Latest is a value for Position.Created or Position.Index that stands for the newest state. No replica ever reaches
-// the value itself; only a leader can resolve it.
+// Latest is a value for Position.Created or Position.Index that stands for the newest state. No replica's own position
+// is ever that high, so only the leader can serve a request for it.
 const Latest = math.MaxInt64
 
 // Before reports whether a is earlier than b. Both must refer to the same stream name.
@@ -82,9 +82,10 @@ func (p *Publisher) PublishAck(intent Intent, at Position, acc *Account, subject
 	return delivered
 }
 
-// RecordWrittenPosition records the stream position of m, if m acknowledges a write, in each client and leafnode connection
-// that subscribes to m's subject. Call it before Publish, and again whenever such a message gets a new subject. This
-// is not done in deliver, because a check there would slow down every message.
+// RecordWrittenPosition does nothing unless m acknowledges a write to a stream. It then records m's stream position in
+// each client and leafnode connection that subscribes to m's subject. Call it before Publish, and again whenever such a
+// message gets a new subject. The deliver method does not record positions, because a check there would slow down every
+// message.
 func (p *Publisher) RecordWrittenPosition(m *Msg) {
 	if m.role != positionWritten || m.Account == nil || IsGatewayReply(m.Subject) {
 		return
@@ -136,7 +137,7 @@ const maxWrittenStreams = 1024
 type writtenPositions struct {
 	mu         sync.Mutex // guards the fields below
 	byStream   map[uint64]Position
-	overflowed bool // there were writes to streams that are not in byStream
+	overflowed bool // byStream was full, so the writes to some streams were not recorded
 }
 
 func (w *writtenPositions) record(at Position) {
@@ -161,9 +162,9 @@ func (w *writtenPositions) find(stream uint64) (Position, bool) {
 	return Position{Stream: stream, Created: Latest, Index: Latest}, w.overflowed
 }
 
-// On routes and gateways a position is sent as the name of a queue group, as an intent is. No subscription may use
-// such a name, so a user cannot make a server send a forged position. The three numbers are big endian and encoded in
-// base64.
+// On routes and gateways a position is sent as the name of a queue group, like an intent mark (see intent_mark.go). No
+// subscription may use such a name, so a user cannot make a server send a forged position. The three numbers are big
+// endian and encoded in base64.
 //
 //	0     3      4                                      36
 //	+-----+------+------------+------------+------------+

@@ -45,8 +45,8 @@ func (p *parser) checkLineEnd() {
 	}
 }
 
-// skipSurplusBrackets skips unmatched closing braces if they are all that remains of the file, and reports whether it
-// did. They are tolerated because people who copy a block often copy one brace too many.
+// skipSurplusBrackets skips unmatched closing braces if nothing else remains of the file, and reports whether it
+// skipped any. Such braces are tolerated because people who copy a block often copy one brace too many.
 func (p *parser) skipSurplusBrackets() bool {
 	before := *p
 	for p.skipSpace(); p.peek() == '}'; p.skipSpace() {

@@ -3,7 +3,7 @@ package conflang
 import "strings"
 
 // This file recognizes unquoted values that are numbers or dates. They are parsed by hand because that is faster than
-// regular expressions, and every server startup parses some.
+// regular expressions, and such values are parsed at every server startup.
 
 // countLeadingDigits returns the number of leading digits in s.
 func countLeadingDigits(s string) int {

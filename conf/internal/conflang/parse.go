@@ -28,16 +28,16 @@ type parser struct {
 	file             string // file name to report in positions
 	dir              string // directory against which relative include paths are resolved
 	text             string
-	offset           int // offset of the next byte in text
-	line             int // current line number, starting at 1
-	lineStart        int // offset at which the current line begins
-	depth            int
-	includeDepth     int
+	offset           int             // offset of the next byte in text
+	line             int             // current line number, starting at 1
+	lineStart        int             // offset at which the current line begins
+	depth            int             // current nesting of maps and arrays
+	includeDepth     int             // current nesting of includes
 	scopes           []*Tree         // the maps that enclose the current position, outermost first
-	expandingEnvVars map[string]bool // environment variables whose values are being parsed
-	usage            *limitUsage
-	inSecret         bool  // the value being read may be a password
-	surplusBraces    []Pos // positions of unmatched closing braces at the end of the file
+	expandingEnvVars map[string]bool // environment variables whose values are being parsed, to detect cycles
+	usage            *limitUsage     // shared with the parsers of included files and environment variables
+	inSecret         bool            // the value being read may be a password
+	surplusBraces    []Pos           // positions of unmatched closing braces at the end of the file
 }
 
 // parseError is the panic value with which the parser aborts at an error.
@@ -139,7 +139,7 @@ func (p *parser) next() byte {
 	return c
 }
 
-// skipBlanks skips blanks within a line.
+// skipBlanks skips spaces, tabs and carriage returns, but not newlines.
 func (p *parser) skipBlanks() {
 	for p.peek() == ' ' || p.peek() == '\t' || p.peek() == '\r' {
 		p.checkLineEnd()
@@ -160,7 +160,7 @@ func (p *parser) skipComment() bool {
 	return true
 }
 
-// skipSpace skips blanks, new lines and comments.
+// skipSpace skips white space, including newlines, and comments.
 func (p *parser) skipSpace() {
 	for {
 		p.skipBlanks()
@@ -243,7 +243,7 @@ func (p *parser) redactWord(word string) string {
 }
 
 // skipSeparator skips the optional "=" or ":" and the white space between a key and its value. The value may be on a
-// later line, except after "=" or ":" at the top level of the file.
+// later line, with one exception: at the top level of the file, a value after "=" or ":" must begin on the same line.
 func (p *parser) skipSeparator() {
 	if p.peek() == ':' || p.peek() == '=' {
 		p.offset++

@@ -29,7 +29,7 @@ type Field struct {
 // Node is one value: string, int64, float64, bool, time.Time, *Tree or []*Node.
 type Node struct {
 	Value  any
-	Quoted bool
+	Quoted bool // the value was written in single or double quotes
 	Pos    Pos
 	End    Pos // position just after the value
 
@@ -66,7 +66,7 @@ func (n *Node) ErrorPos() Pos {
 	return n.Pos
 }
 
-// computeSizeAndDepth computes a value's size and depth from those of its direct children.
+// computeSizeAndDepth sets n.numValues and n.depth, from the same fields of n's direct children.
 func (n *Node) computeSizeAndDepth() {
 	n.numValues, n.depth = 1, 0
 	inside := func(e *Node) {
@@ -91,7 +91,7 @@ func (n *Node) computeSizeAndDepth() {
 // one overrides the earlier ones.
 func (t *Tree) EffectiveFields() []*Field {
 	seen := make(map[string]int, len(t.Fields))   // index in list by key
-	latest := make(map[string]int, len(t.Fields)) // index in list of the last spelling, by lower-case key
+	latest := make(map[string]int, len(t.Fields)) // by lower-case key: index in list of the last field with that key in any case
 	var list []*Field
 	for _, f := range t.Fields {
 		key := strings.ToLower(f.Key)
@@ -100,7 +100,7 @@ func (t *Tree) EffectiveFields() []*Field {
 				list[i] = f
 				continue
 			}
-			list[i] = nil // f goes to the end, so that it also overrides the key's other spellings
+			list[i] = nil // f goes to the end, so that it also overrides keys that differ only in case
 		}
 		seen[f.Key], latest[key] = len(list), len(list)
 		list = append(list, f)

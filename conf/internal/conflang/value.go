@@ -194,7 +194,7 @@ func mappingFunctionLength(s string) int {
 	return end + len("}}")
 }
 
-// parseUnquoted reads a value without quotes: boolean, number, date, or else a string.
+// parseUnquoted parses an unquoted value: a boolean, a number, a date or, if it is none of these, a string.
 func (p *parser) parseUnquoted() any {
 	begin := p.offset
 	w := p.readWord()
@@ -246,8 +246,8 @@ func (p *parser) readEscapedWord() string {
 
 func isLetter(c byte) bool { return c|0x20 >= 'a' && c|0x20 <= 'z' }
 
-// applyUnit returns the integer in digits multiplied by its unit. For example, the unit k means 1000, whereas kb, ki and
-// kib mean 1024. [C-3]
+// applyUnit parses the digits argument as an integer and multiplies it by the unit. For example, the unit k means 1000,
+// whereas kb, ki and kib mean 1024. [C-3]
 func (p *parser) applyUnit(digits, unit string) int64 {
 	v, err := strconv.ParseInt(digits, 10, 64)
 	if err != nil {
@@ -306,8 +306,8 @@ func isBcryptStub(word string) bool {
 	return len(word) >= head && len(word) <= head+22 && word[0] == '2' && word[2] == '$' && word[5] == '$'
 }
 
-// expandVariable returns the value n of the named variable. It fails the parse if substituting the value would exceed
-// maxDepth or maxExpandedValues.
+// expandVariable returns the value of n, the node that defines the named variable. It fails the parse if substituting
+// the value would exceed maxDepth or maxExpandedValues.
 func (p *parser) expandVariable(name string, n *Node) any {
 	p.usage.numExpandedValues += n.numValues
 	switch {
