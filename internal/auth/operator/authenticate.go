@@ -23,8 +23,8 @@ type Delegation struct {
 	MaySign func(issuer, issuerAccount string) bool
 }
 
-// Delegate requests the user claims for a client from an authorization service. It verifies the signature of the
-// claims; the caller must check who signed them and what they allow.
+// Delegate is a function that requests a client's user claims from an authorization service. It verifies the signature
+// of the claims; the caller must check who signed them and what they allow.
 type Delegate func(c *core.Conn, req *protocol.Connect, d Delegation) (*jwt.UserClaims, error)
 
 // SetDelegate sets the function that sends requests to the authorization services of accounts. It must be called
@@ -83,15 +83,15 @@ func (m *Manager) admitUser(c *core.Conn, u *User) (*account, *core.Grant, error
 	return a, g, err
 }
 
-// delegateToService delegates a client to the authorization service of account a, and returns the grant for the user in the
-// response. The parameter token holds the claims of the user JWT that the client presented, which a has issued.
-//
-func (m *Manager) delegateToService(c *core.Conn, req *protocol.Connect, a *account, token *jwt.UserClaims) (*core.Grant, error) {
+// delegateToService asks the account's authorization service to authenticate a client, and returns the grant for the
+// user that the service responds with. The presented argument holds the claims of the client's own user JWT, which the
+// account issued.
+func (m *Manager) delegateToService(c *core.Conn, req *protocol.Connect, a *account, presented *jwt.UserClaims) (*core.Grant, error) {
 	if m.delegate == nil {
 		return nil, errors.New("no authorization service can be asked")
 	}
 	ext := &a.claims.Authorization
-	claims, err := m.delegate(c, req, Delegation{Account: a.core, ID: a.id, XKey: ext.XKey, UserClaims: token, MaySign: a.hasSigningKey})
+	claims, err := m.delegate(c, req, Delegation{Account: a.core, ID: a.id, XKey: ext.XKey, UserClaims: presented, MaySign: a.hasSigningKey})
 	if err != nil {
 		return nil, err
 	}

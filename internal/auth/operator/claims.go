@@ -22,8 +22,8 @@ const (
 	textNoAccount = "n/a" // stands in for the account when it is not known
 )
 
-// errPushNotPersisted is the response to a JWT that is pushed to a server with a memory resolver. The nsc tool shows this text
-// to the person who pushed the JWT.
+// errPushNotPersisted is the response to a JWT that is pushed to a server with a memory resolver. The nsc tool shows
+// this text to the person who pushed the JWT.
 var errPushNotPersisted = errors.New("the memory resolver forgets pushed accounts at a restart: " +
 	"put the new JWT into resolver_preload and reload, or configure a resolver of type full")
 
@@ -97,8 +97,8 @@ func (s *Service) handleDelete(p *core.Publisher, r *claimsRequest) {
 	s.replyJSON(p, r, "data", updateResponse{Code: 200, Message: fmt.Sprintf("deleted %d accounts", asked)})
 }
 
-// parseDeleteRequest parses and validates a request to delete accounts, and returns the accounts that it lists. The request is
-// a generic JWT whose subject is an operator's key, and it must be signed by the same key. The result requester is
+// parseDeleteRequest parses and validates a request to delete accounts, and returns the accounts that it lists. The
+// request is a generic JWT, self-signed with an operator's key. The requester result is the JWT's subject, which is
 // that key, or "" if the JWT cannot be decoded.
 func (s *Service) parseDeleteRequest(token string) (requester string, ids []string, err error) {
 	defer resolver.RecoverPanic(&err)
@@ -141,8 +141,8 @@ func (s *Service) parseDeleteRequest(token string) (requester string, ids []stri
 }
 
 // sendAllTokens handles a CLAIMS.PACK request, whose payload is the hash of the requesting server's account JWTs. If
-// the hash differs from this server's, it responds with every JWT that it has. An empty message marks the end of the
-// responses.
+// this server's hash differs, sendAllTokens responds with all of this server's JWTs. An empty message marks the end of
+// the responses.
 func (s *Service) sendAllTokens(p *core.Publisher, r *claimsRequest) {
 	if hash := s.dir.Hash(); !bytes.Equal(r.payload, hash[:]) {
 		for _, id := range s.dir.List() {

@@ -13,9 +13,9 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// compileImports compiles the imports of an account. An import that is not allowed is skipped and reported in
-// problems. The result until is the earliest time at which the activation token of a compiled import expires, or zero
-// if none expires. The caller must hold Manager.mu.
+// compileImports compiles the imports of an account. It skips each import that is not allowed, and adds an error for it
+// to problems. The until result is the earliest expiry time among the activation tokens of the compiled imports, or
+// zero if no token expires. The caller must hold Manager.mu.
 func (m *Manager) compileImports(a *account, now time.Time) (streams []*core.StreamImport, services []*core.ServiceImport, until time.Time, problems []error) {
 	for _, im := range a.claims.Imports {
 		from := m.accounts[im.Account]
@@ -55,9 +55,9 @@ func (m *Manager) compileImports(a *account, now time.Time) (streams []*core.Str
 	return streams, services, until, problems
 }
 
-// importSubjects returns an import's subject in the exporting account (remote) and in the importing account (local). The
-// deprecated field "to" is a prefix for the local subject in a stream import, but is the remote subject in a service
-// import.
+// importSubjects returns an import's subject in the exporting account (remote) and in the importing account (local).
+// The deprecated field "to" is a prefix for the local subject in a stream import, but is the remote subject in a
+// service import.
 func importSubjects(im *jwt.Import) (remote, local string) {
 	remote, local = string(im.Subject), string(im.LocalSubject)
 	to := im.GetTo()
@@ -71,9 +71,10 @@ func importSubjects(im *jwt.Import) (remote, local string) {
 	return remote, local
 }
 
-// authorizeImport returns the export of a that allows the account importer to import the subject remote. It also returns
-// when that permission expires, or the zero time if it never does. If several exports cover the subject, only the
-// narrowest one is considered.
+// authorizeImport finds the account's export that allows another account, identified by importer, to import a subject.
+// The remote argument is that subject as the exporting account names it. authorizeImport also returns when the
+// permission expires, or the zero time if it never does. If several exports cover the subject, only the narrowest one
+// is considered.
 func (a *account) authorizeImport(importer string, im *jwt.Import, remote string, now time.Time) (*core.Export, time.Time, error) {
 	if !subject.Valid(remote) {
 		return nil, time.Time{}, errors.New("invalid subject")
@@ -106,9 +107,9 @@ func (a *account) authorizeImport(importer string, im *jwt.Import, remote string
 	return e.core, ends, nil
 }
 
-// checkActivation checks the activation token that is required to import a private export. The token must be issued
-// to importer for the subject remote, be signed by the exporting account a, and be neither expired nor revoked. The
-// result ends is the token's expiry time.
+// checkActivation checks the activation token that is required to import a private export, and returns the token's
+// expiry time. The token must be issued to the importing account, cover the imported subject (remote), be signed by the
+// exporting account, and be neither expired nor revoked.
 func (a *account) checkActivation(importer string, e *jwt.Export, im *jwt.Import, remote string, now time.Time) (ends time.Time, err error) {
 	defer resolver.RecoverPanic(&err)
 	if im.Token == "" {

@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// applyClaims applies an account's claims, except for its imports, to its core.Account, and starts the timer that
-// closes its connections when the claims expire. The caller must hold m.mu.
+// applyClaims applies an account's claims, except for the imports, to the corresponding core.Account. It also starts
+// the timer that closes the account's connections when the claims expire. The caller must hold m.mu.
 func (m *Manager) applyClaims(a *account) {
 	a.core.SetDisplayName(a.claims.Name)
 	a.core.SetMappings(a.mappings)
@@ -121,8 +121,7 @@ func rulesOf(g *core.Grant) *access.Rules {
 	return &r
 }
 
-// DropAccounts unloads the accounts whose tokens were deleted, and closes their connections with the given
-// reason.
+// DropAccounts unloads accounts whose JWTs were deleted, and closes their connections with the given error.
 func (m *Manager) DropAccounts(ids []string, why *protocol.Error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -173,9 +172,9 @@ func (m *Manager) mayConnect(id string) bool {
 	return len(pinned) == 0 || id == m.SystemAccount || slices.Contains(pinned, id)
 }
 
-// Opened checks a newly opened connection again if its account's claims or the pinned accounts have changed since it
-// was authenticated. Such a change rechecks only the connections that are already open, so it has missed this
-// connection.
+// Opened implements core.Events. It rechecks a newly opened connection if the account's claims or the pinned accounts
+// changed after the connection was authenticated. Such a change rechecks only open connections, so it misses a
+// connection that is authenticated but not yet open.
 func (m *Manager) Opened(c *core.Conn) {
 	g := c.Grant()
 	if g == nil {
@@ -210,7 +209,7 @@ func (m *Manager) LeftAccount(*core.Account) {}
 // Closed implements core.Events.
 func (m *Manager) Closed(*core.Conn, protocol.CloseReason) {}
 
-// UpdateAccount validates and stores a new JWT for an account. If the account is in use, or an account in use imports
+// UpdateAccount validates and stores a new JWT for an account. If the account is loaded, or a loaded account imports
 // from it, the JWT is applied at once.
 func (m *Manager) UpdateAccount(id, token string) error {
 	claims, err := m.Trust.parseAccount(id, token)
@@ -224,15 +223,15 @@ func (m *Manager) UpdateAccount(id, token string) error {
 	return nil
 }
 
-// CheckToken returns an error if token is not a valid JWT for the account id. An expired JWT is not an error.
+// CheckToken returns an error if token is not a valid JWT for the given account. An expired JWT is not an error.
 func (m *Manager) CheckToken(id, token string) error {
 	_, err := m.Trust.parseAccount(id, token)
 	return err
 }
 
-// applyToken applies a stored account JWT if the account is in use, or if an account in use imports from it. The
-// accounts that it imports from are loaded in the background, because their JWTs may have to be fetched from other
-// servers.
+// applyToken applies a stored account JWT if the account is loaded, or if a loaded account imports from it. The
+// accounts named in the JWT's imports are loaded in the background, because their JWTs may have to be fetched from
+// other servers.
 func (m *Manager) applyToken(id string, p parsedJWT) {
 	if !m.isUsedOrImported(id) {
 		return
@@ -252,7 +251,7 @@ func (m *Manager) applyToken(id string, p parsedJWT) {
 	})
 }
 
-// isUsedOrImported reports whether the account id is in use, or an account in use imports from it.
+// isUsedOrImported reports whether the given account is loaded, or a loaded account imports from it.
 func (m *Manager) isUsedOrImported(id string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -21,23 +21,24 @@ import (
 type Config struct {
 	Broker *core.Broker
 	Trust  *Trust
-	// FetchTimeout bounds fetching an account and all accounts that it imports from.
+	// FetchTimeout limits the total time to fetch the JWTs of an account and of all accounts that it imports from.
 	FetchTimeout time.Duration
-	// ServiceImports returns the complete list of an account's service imports: first the imports that every account has,
-	// then those in own.
+	// ServiceImports returns the complete list of an account's service imports: first the built-in imports that every
+	// account has, then the account's own imports, which the caller passes in.
 	ServiceImports func(acc *core.Account, own []*core.ServiceImport) ([]*core.ServiceImport, error)
-	// ApplyJetStreamLimits, if not nil, is called with an account's JetStream limits whenever the account's claims are applied.
-	// The limits are nil if JetStream is not enabled for the account.
+	// ApplyJetStreamLimits, if not nil, is called with an account's JetStream limits whenever the account's claims are
+	// applied. The limits are nil if JetStream is not enabled for the account.
 	ApplyJetStreamLimits func(acc *core.Account, limits *jwt.OperatorLimits)
-	// Mappings, if not nil, returns subject mappings that are placed before those in the account's claims.
+	// Mappings, if not nil, returns additional subject mappings for an account. They are placed before the mappings
+	// from the account's claims.
 	Mappings func(id string, hasJetStream bool) []subject.Mapping
 	// Cluster returns the name of this server's cluster, which selects the cluster-specific destinations of subject
 	// mappings.
 	Cluster func() string
 	// SystemAccount is the public key of the system account, or "" if there is none.
 	SystemAccount string
-	// PinnedAccounts lists the only accounts, besides the system account, whose users may connect. An empty list allows every
-	// account.
+	// PinnedAccounts lists the only accounts, besides the system account, whose users may connect. An empty list allows
+	// every account.
 	PinnedAccounts []string
 	// Sentinel is the user JWT that is used for clients that present no JWT.
 	Sentinel string
@@ -48,19 +49,19 @@ type Manager struct {
 	Config
 
 	source         atomic.Pointer[Source] // nil until Open
-	fetches        singleflight.Group
-	context        context.Context // canceled by Stop
+	fetches        singleflight.Group     // merges concurrent fetches of the same account's JWT
+	context        context.Context        // canceled by Stop
 	cancel         context.CancelFunc
 	delegate       Delegate // nil unless SetDelegate was called
 	pinnedAccounts atomic.Pointer[[]string]
-	sentinel       atomic.Pointer[string]
+	sentinel       atomic.Pointer[string] // the user JWT for clients that present no JWT
 
 	mu       sync.Mutex // guards the fields below, and the state of the accounts in core
 	accounts map[string]*account
 	stopped  bool
 }
 
-// DefaultFetchTimeout bounds fetching an account. [accounts.md 10]
+// DefaultFetchTimeout is the default time limit for fetching an account's JWT. [accounts.md 10]
 const DefaultFetchTimeout = 1900 * time.Millisecond
 
 // New returns a Manager without accounts. The Manager cannot load any account until Open is called.
@@ -107,8 +108,8 @@ func (m *Manager) LoadAccountQuietly(id string) error {
 	return err
 }
 
-// loadAccount returns the account id, and loads it first if it is not yet in use. An account whose claims have
-// expired is fetched again, because the resolver may have newer claims that were never pushed to this server.
+// loadAccount returns the account with the given public key, loading it first if necessary. An account whose claims
+// have expired is fetched again, because the resolver may have newer claims that were never pushed to this server.
 func (m *Manager) loadAccount(id string) (*account, error) {
 	return m.loadAccountWith(id, m.warnf)
 }
@@ -137,7 +138,7 @@ func (m *Manager) loadAccountWith(id string, warnf func(format string, v ...any)
 	return m.installAccounts(found, id), nil
 }
 
-// Token returns the JWT of an account, or "" if the account is not in use.
+// Token returns the JWT of an account, or "" if the account is not loaded.
 func (m *Manager) Token(id string) string {
 	if a := m.loadedAccount(id); a != nil {
 		return a.token
@@ -157,8 +158,8 @@ type parsedJWT struct {
 	claims *jwt.AccountClaims
 }
 
-// fetchExporters fetches the JWTs of the accounts that the accounts in found import from, directly or indirectly,
-// adds them to found, and returns found. It skips an exporter that cannot be fetched in time, because the importing
+// fetchExporters takes a map of account JWTs, adds the JWTs of all accounts that those accounts import from, directly
+// or indirectly, and returns the map. It skips an exporter that cannot be fetched in time, because the importing
 // account still works without that import.
 func (m *Manager) fetchExporters(ctx context.Context, found map[string]parsedJWT) map[string]parsedJWT {
 	var queue []string
@@ -220,7 +221,7 @@ const slowFetchThreshold = time.Second
 // errFetchTimeout is returned when no other server sends the account's JWT in time.
 var errFetchTimeout = errors.New("fetching jwt timed out")
 
-// findToken returns a token from the store, or else from other servers.
+// findToken returns an account's JWT from the local store or, if the store does not have it, from other servers.
 func (m *Manager) findToken(ctx context.Context, id string) (string, error) {
 	s := m.source.Load()
 	if s == nil {
@@ -243,13 +244,13 @@ func (m *Manager) findToken(ctx context.Context, id string) (string, error) {
 	return token, nil
 }
 
-// installAccounts compiles the accounts in found and puts them in use, replacing their earlier versions. It then
-// recompiles all imports that depend on them. It returns the account with the public key id.
-func (m *Manager) installAccounts(found map[string]parsedJWT, id string) *account {
+// installAccounts compiles the given JWTs into loaded accounts, replacing earlier versions of those accounts. It then
+// recompiles all imports that depend on them. It returns the account whose public key is id.
+func (m *Manager) installAccounts(jwts map[string]parsedJWT, id string) *account {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	changed := make(map[string]bool)
-	for id, p := range found {
+	for id, p := range jwts {
 		old := m.accounts[id]
 		if old != nil && old.token == p.token {
 			continue
@@ -274,8 +275,8 @@ func (m *Manager) installAccounts(found map[string]parsedJWT, id string) *accoun
 	return m.accounts[id]
 }
 
-// recompileAffectedImports recompiles the imports of the changed accounts, and of every account that imports from a changed
-// account. The caller must hold m.mu.
+// recompileAffectedImports recompiles the imports of the changed accounts, and of every account that imports from a
+// changed account. The caller must hold m.mu.
 func (m *Manager) recompileAffectedImports(changed map[string]bool) {
 	for id, a := range m.accounts {
 		if changed[id] || slices.ContainsFunc(a.claims.Imports, func(i *jwt.Import) bool { return changed[i.Account] }) {

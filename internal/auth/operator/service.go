@@ -27,18 +27,18 @@ type Service struct {
 	dir           *resolver.Dir // nil unless the resolver keeps JWTs in files
 	syncInterval  time.Duration // how often JWTs are compared with other servers; 0 for never
 	refusesPushes bool          // the resolver would lose a pushed JWT at the next restart
-	gatewayName   string
+	gatewayName   string        // this server's cluster name; empty without gateways
 
 	inbox   string // prefix of reply subjects of this server's own requests
 	jobs    *queue.Queue[func(p *core.Publisher)]
 	stop    chan struct{}
 	done    chan struct{}
 	started atomic.Bool
-	nextID  atomic.Uint64
+	nextID  atomic.Uint64 // numbers the reply subjects of JWT lookups
 
 	mu             sync.Mutex // guards the fields below
 	subs           []*core.Subscription
-	pendingLookups map[string]chan string // channels of pending JWT lookups, by reply subject
+	pendingLookups map[string]chan string // response channels of pending JWT lookups, by reply subject
 }
 
 // ServiceConfig configures a Service.
@@ -48,8 +48,8 @@ type ServiceConfig struct {
 	Manager      *Manager      // receives the JWTs that are pushed
 	Dir          *resolver.Dir // nil unless the resolver keeps JWTs in files
 	SyncInterval time.Duration // how often JWTs are compared with other servers; 0 for never
-	// RefusePushes is set if the resolver would lose a pushed JWT at the next restart, which would admit revoked users
-	// again. The Service then refuses all pushes.
+	// RefusePushes makes the Service refuse all pushed JWTs. It is set if the resolver would lose a pushed JWT at the
+	// next restart, because users that the JWT revoked could then connect again.
 	RefusePushes bool
 	// GatewayName is the name of this server's cluster if it has gateways, else empty.
 	GatewayName string
@@ -105,7 +105,8 @@ func (s *Service) Start() error {
 	return nil
 }
 
-// subscribeDirSubjects subscribes to the subjects that are served only if the resolver keeps JWTs in a directory. [A-23]
+// subscribeDirSubjects subscribes to the subjects that are served only if the resolver keeps JWTs in a directory.
+// [A-23]
 func (s *Service) subscribeDirSubjects() error {
 	if err := s.subscribe("$SYS.REQ.CLAIMS.LIST", "", s.handleList); err != nil {
 		return err
@@ -124,9 +125,9 @@ func (s *Service) subscribeDirSubjects() error {
 	return s.subscribe("$SYS.REQ.CLAIMS.PACK", "responder", s.sendAllTokens)
 }
 
-// packClustersSubject is a variant of the CLAIMS.PACK subject with one queue group for each cluster, so that every cluster
-// responds. CLAIMS.PACK has a single queue group, which is always served within the requester's cluster. With that
-// subject alone, a cluster that has missed a push would never receive the JWT.
+// packClustersSubject is a variant of the CLAIMS.PACK subject with one queue group for each cluster, so that every
+// cluster responds. The plain CLAIMS.PACK subject is not enough: it has a single queue group, so the response always
+// comes from the requester's own cluster, and a cluster that has missed a push would never receive the JWT.
 const packClustersSubject = "$SYS.REQ.CLAIMS.PACK.CLUSTERS"
 
 func (s *Service) subscribe(subject, group string, handle func(p *core.Publisher, r *claimsRequest)) error {
@@ -149,8 +150,8 @@ func (s *Service) subscribe(subject, group string, handle func(p *core.Publisher
 	return nil
 }
 
-// accountFromSubject returns the token of a request subject that identifies an account, or "" if the subject has no such
-// token.
+// accountFromSubject returns the token of a request subject that identifies an account, or "" if the subject has no
+// such token.
 func accountFromSubject(subject string) string {
 	for _, prefix := range []string{accountPrefix, oldAccountPrefix} {
 		if rest, ok := strings.CutPrefix(subject, prefix); ok {
@@ -182,7 +183,7 @@ func (s *Service) Stop() {
 	s.subs = nil
 }
 
-// loop does the queued work, and periodically compares the tokens with those of other servers.
+// loop handles the queued requests, and periodically compares this server's account JWTs with those of other servers.
 func (s *Service) loop() {
 	defer close(s.done)
 	p := s.broker.NewPublisher(core.KindSystem)
@@ -278,7 +279,8 @@ func (s *Service) reply(p *core.Publisher, r *claimsRequest, payload []byte) {
 	}
 }
 
-// replyJSON sends a JSON response with two fields: "server", which describes this server, and key, which holds value.
+// replyJSON sends a JSON object with two fields. The field "server" describes this server; the key and value arguments
+// give the other field.
 func (s *Service) replyJSON(p *core.Publisher, r *claimsRequest, key string, value any) {
 	server := json.RawMessage("{}")
 	if b := s.broker.Server(); b != nil {
@@ -300,6 +302,7 @@ type updateResponse struct {
 	Description string `json:"description,omitempty"`
 }
 
+// replyError logs a failed request and sends an error response. The what argument is the text that precedes the error.
 func (s *Service) replyError(p *core.Publisher, r *claimsRequest, account, what string, err error) {
 	if account == "" {
 		s.broker.Log().Errorf("%s - %v", what, err)

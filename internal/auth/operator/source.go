@@ -14,12 +14,12 @@ type Store interface {
 // Source is where a Manager gets account JWTs from.
 type Source struct {
 	Store Store
-	// FetchRemote requests an account's JWT from other servers. It returns ErrUnknownAccount if no server responds before the
-	// context is done. It is nil if there are no other servers.
+	// FetchRemote requests an account's JWT from other servers. It returns ErrUnknownAccount if no server responds
+	// before the context is done. It is nil if there are no other servers.
 	FetchRemote func(ctx context.Context, id string) (string, error)
 }
 
-// ErrNotOpen is returned for any account until Open is called.
+// ErrNotOpen is returned by every attempt to load or save an account's JWT before Open is called.
 var ErrNotOpen = errors.New("the account resolver is not open yet")
 
 // Open sets the source of account JWTs. The Manager is created before its resolver, and other goroutines may already

@@ -17,8 +17,8 @@ type template struct {
 	account *jwt.AccountClaims
 }
 
-// maxExpandedSubjects is the maximum number of subjects that one template may expand to. The number can grow quickly, because
-// there is a subject for each combination of the values of the tags in the template.
+// maxExpandedSubjects is the maximum number of subjects that one template may expand to. The number can grow quickly,
+// because there is a subject for each combination of the values of the tags in the template.
 const maxExpandedSubjects = 4096
 
 var (
@@ -26,9 +26,9 @@ var (
 	functionPattern    = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^\s*([a-z-]+)\(\s*([^()]*?)\s*\)\s*$`) })
 )
 
-// expandPermissions expands the placeholders in all subjects of p. If a placeholder in an allowed subject has no value, the
-// subject is dropped; if that empties the allow list, everything is denied. If a placeholder in a denied subject has
-// no value, permissions returns an error, and the user is refused.
+// expandPermissions expands the placeholders in all subjects of p. If a placeholder in an allowed subject has no value,
+// the subject is dropped; if that empties the allow list, everything is denied. If a placeholder in a denied subject
+// has no value, expandPermissions returns an error, and the user is refused.
 func (t *template) expandPermissions(p *jwt.Permissions) (jwt.Permissions, error) {
 	out := jwt.Permissions{Resp: p.Resp}
 	for _, pair := range []struct{ from, to *jwt.Permission }{{&p.Pub, &out.Pub}, {&p.Sub, &out.Sub}} {
@@ -87,7 +87,8 @@ func (t *template) expand(entry string) ([]string, error) {
 	return list, nil
 }
 
-// values returns the values of a placeholder.
+// values returns the values that a placeholder stands for. The text argument is the part between the braces, such as
+// "tag(team)".
 func (t *template) values(text string) ([]string, error) {
 	f := functionPattern().FindStringSubmatch(strings.ToLower(text))
 	if f == nil {
@@ -111,6 +112,7 @@ func (t *template) values(text string) ([]string, error) {
 	return nil, fmt.Errorf("template operation in %q is not defined", text)
 }
 
+// valueList returns a list that contains only v, or nil if v is empty.
 func valueList(v string) []string {
 	if v == "" {
 		return nil

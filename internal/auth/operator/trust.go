@@ -59,7 +59,7 @@ func NewTrust(operators, keys []string, version string) (*Trust, error) {
 	return t, nil
 }
 
-// jwtPrefix begins every JWT: it is the base64 of `{"` before a letter.
+// jwtPrefix is the start of every JWT. It is the base64 encoding of `{"` followed by a letter.
 const jwtPrefix = "eyJ"
 
 func readOperator(text string) (c *jwt.OperatorClaims, err error) {
@@ -110,8 +110,8 @@ func (t *Trust) addOperator(c *jwt.OperatorClaims, version string) error {
 	return nil
 }
 
-// assertVersion returns an error if version, this server's version, is older than the minimum that the operator's
-// claims require.
+// assertVersion returns an error if the given server version is older than the minimum that the operator's claims
+// require.
 func assertVersion(c *jwt.OperatorClaims, version string) error {
 	var want [3]int
 	var err error
@@ -136,7 +136,7 @@ func assertVersion(c *jwt.OperatorClaims, version string) error {
 	return nil
 }
 
-// checkIssuer returns an error unless the key may sign accounts.
+// checkIssuer returns an error unless the issuer's public key is trusted to sign account JWTs.
 func (t *Trust) checkIssuer(issuer string) error {
 	switch {
 	case t.keys[issuer]:
@@ -147,7 +147,7 @@ func (t *Trust) checkIssuer(issuer string) error {
 	return errUntrusted
 }
 
-// Describe returns the lines about the operators that the server logs when it starts.
+// Describe returns log lines that describe the trusted operators. The server logs them at startup.
 func (t *Trust) Describe() []string {
 	if len(t.Operators) == 0 {
 		return nil

@@ -16,12 +16,12 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// User is the user that a connection was admitted as. It is the Source of the connection's
-// grant, so that the user can be checked again when the account changes.
+// User holds the claims with which a connection was authenticated. It is stored in the AuthData field of the
+// connection's grant, so that the user can be checked again when the account changes.
 type User struct {
 	Claims     *jwt.UserClaims
 	Token      string   // the encoded JWT; empty if an authorization service issued the claims
-	admittedBy *account // the version of the account that admitted the user
+	admittedBy *account // the account, with the claims it had when the user was last checked
 }
 
 // decodeUser decodes a user JWT and checks its signature, its structure and its validity period. It does not check
@@ -42,8 +42,8 @@ func decodeUser(token string) (c *jwt.UserClaims, err error) {
 	return c, nil
 }
 
-// accountOf returns the public key of the account that a user's claims name as their issuer. The claim is not
-// verified.
+// accountOf returns the public key of the account that issued a user's claims, according to the claims themselves. It
+// does not verify that the account really issued them.
 func accountOf(c *jwt.UserClaims) string {
 	if c.IssuerAccount != "" {
 		return c.IssuerAccount
@@ -51,8 +51,8 @@ func accountOf(c *jwt.UserClaims) string {
 	return c.Issuer
 }
 
-// admit checks a user against its account, in the order of accounts.md 10, and returns the
-// user's grant. The caller checks the signature of the nonce.
+// admit checks a user against the account's claims and returns the user's grant. The checks run in the order that
+// accounts.md 10 specifies. The caller must check the signature of the nonce.
 func (a *account) admit(c *core.Conn, u *User, now time.Time) (*core.Grant, error) {
 	limits, err := a.permissionsOf(u.Claims)
 	if err != nil {
@@ -98,8 +98,8 @@ func (a *account) admit(c *core.Conn, u *User, now time.Time) (*core.Grant, erro
 	}, nil
 }
 
-// GrantFor returns the grant for a user that an authorization service has placed in the account to, which is defined
-// in the configuration file. The caller must check who signed the user's claims.
+// GrantFor returns the grant for a user that an authorization service has assigned to the given account. That account
+// is defined in the configuration file, not by a JWT. The caller must check who signed the user's claims.
 func GrantFor(c *core.Conn, u *User, to *core.Account, now time.Time) (*core.Grant, error) {
 	a := &account{id: u.Claims.Issuer, claims: new(jwt.AccountClaims), core: to}
 	return a.admit(c, u, now)
@@ -116,8 +116,7 @@ func (a *account) revoked(c *jwt.UserClaims) bool {
 	return a.claims.Revocations.IsRevoked(c.Subject, time.Unix(c.IssuedAt, 0))
 }
 
-// errUnknownIssuer is the error for a user JWT that was signed by a key that does not belong to the account, or no longer
-// does.
+// errUnknownIssuer is the error for a user JWT whose signing key is not, or is no longer, one of the account's keys.
 var errUnknownIssuer = errors.New("User JWT issuer is not known")
 
 // permissionsOf returns a user's permissions and limits. They come from the key's scope if the user JWT was signed by
@@ -168,6 +167,8 @@ func hasNoRules(r access.Rules) bool {
 	return len(r.PublishAllow)+len(r.PublishDeny)+len(r.SubscribeAllow)+len(r.SubscribeDeny) == 0 && r.Responses == nil
 }
 
+// typeAllowed reports whether the connection's type, such as WEBSOCKET, is in the list. An empty list allows every
+// type.
 func typeAllowed(types jwt.StringList, c *core.Conn) bool {
 	return len(types) == 0 || slices.ContainsFunc(types, func(t string) bool {
 		return strings.EqualFold(t, auth.ConnectionType(c))
@@ -191,8 +192,8 @@ func sourceAllowed(networks jwt.CIDRList, c *core.Conn) bool {
 // timeOfDayLayout is the layout of the times of day in a user's claims.
 const timeOfDayLayout = "15:04:05"
 
-// findTimeWindow reports whether now falls within one of the daily time ranges in which the user may connect, and returns the
-// end of that range. A range whose end is earlier than its start spans midnight.
+// findTimeWindow reports whether now falls within one of the daily time ranges in which the user may connect, and
+// returns the end of that range. A range whose end is earlier than its start spans midnight.
 func findTimeWindow(l *jwt.UserLimits, now time.Time) (until time.Time, ok bool) {
 	if len(l.Times) == 0 {
 		return time.Time{}, true

@@ -18,8 +18,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/textfile"
 )
 
-// The suffixes of the files that hold tokens and deleted tokens, and the prefix of files that are still being
-// written.
+// The parts of file names that mark a token, a deleted token, and a file that is still being written.
 const (
 	jwtSuffix     = ".jwt"
 	deletedSuffix = ".jwt.deleted"
@@ -29,8 +28,8 @@ const (
 // Settings configure a directory of tokens.
 type Settings struct {
 	Dir string
-	// Cache makes the directory evict tokens. It evicts the least recently used token when Limit is reached, and any
-	// token that was saved more than TTL ago. If Cache is not set, a token that would exceed Limit is refused.
+	// Cache makes the directory a cache, which evicts tokens: the least recently used token when Limit is reached, and
+	// any token that was saved more than TTL ago. If Cache is not set, a token that would exceed Limit is refused.
 	Cache bool
 	Limit int64         // maximum number of tokens; 0 for no limit
 	TTL   time.Duration // 0 means that tokens never expire
@@ -48,7 +47,7 @@ type Dir struct {
 	mu         sync.Mutex // guards the fields below and the directory
 	entries    map[string]*entry
 	hash       [sha256.Size]byte // XOR of the hashes of all tokens
-	useCounter uint64
+	useCounter uint64            // incremented at each use of a token, for LRU eviction
 }
 
 // entry is the in-memory index entry for one token file.
@@ -62,8 +61,8 @@ type entry struct {
 // ErrNoDelete is the error when the configuration does not allow deletion.
 var ErrNoDelete = errors.New("delete must be enabled in server config")
 
-// Open indexes the tokens in a directory, creating the directory if necessary. A file that is named after an account
-// but does not hold that account's token is left alone and reported in ignored.
+// Open indexes the tokens in a directory, creating the directory if necessary. If a file is named after an account but
+// does not hold that account's token, Open leaves the file alone and adds an error to the ignored result.
 func Open(set Settings) (d *Dir, ignored []error, err error) {
 	d = &Dir{settings: set, stepHook: func(string) error { return nil }, entries: make(map[string]*entry)}
 	if err := os.MkdirAll(set.Dir, 0o755); err != nil {
@@ -155,6 +154,7 @@ func (d *Dir) removeFromIndex(id string) {
 	}
 }
 
+// toggleHash XORs an entry's hash into the directory's hash. The same operation adds the entry and removes it.
 func (d *Dir) toggleHash(e *entry) {
 	for i := range d.hash {
 		d.hash[i] ^= e.hash[i]
@@ -163,8 +163,8 @@ func (d *Dir) toggleHash(e *entry) {
 
 func (d *Dir) path(id string) string { return filepath.Join(d.settings.Dir, id+jwtSuffix) }
 
-// read returns the token in an account's file. It also accepts the decorated form in which tools save a token,
-// because the file may have been put there by hand.
+// read returns the token in an account's file. The file may have been put there by hand, so read also accepts a token
+// between BEGIN and END lines, as tools save it.
 func (d *Dir) read(id string) (string, error) {
 	b, err := textfile.ReadArmored(d.path(id))
 	if err != nil {
@@ -216,17 +216,17 @@ func (d *Dir) SaveIfNewer(id, token string) (bool, error) {
 	})
 }
 
-// Preload writes a token from the configuration unless the stored token was signed later. If both were signed in the
-// same second, the stored token is kept, because it was pushed after the server had started with the configured
-// token.
+// Preload writes a token from the configuration file unless the stored token was signed later. If both were signed in
+// the same second, the stored token is kept: it must have been pushed while the server ran with the configured token,
+// so it is the newer one.
 func (d *Dir) Preload(id, token string) error {
 	_, err := d.save(id, token, func(iat int64, e *entry) bool { return iat > e.issuedAt })
 	return err
 }
 
-// save writes a token and reports whether it did. If the account already has a different token, the function replaces
-// decides whether to overwrite that token.
-func (d *Dir) save(id, token string, replaces func(iat int64, e *entry) bool) (bool, error) {
+// save writes a token and reports whether it did. If the account already has a different token, save overwrites it only
+// if shouldReplace returns true.
+func (d *Dir) save(id, token string, shouldReplace func(iat int64, e *entry) bool) (bool, error) {
 	whose, iat, err := decodeSubjectAndTime(token)
 	if err != nil {
 		return false, err
@@ -241,7 +241,7 @@ func (d *Dir) save(id, token string, replaces func(iat int64, e *entry) bool) (b
 	case e != nil && e.hash == sha256.Sum256([]byte(token)):
 		e.savedAt = time.Now()
 		return false, nil
-	case e != nil && !replaces(iat, e):
+	case e != nil && !shouldReplace(iat, e):
 		return false, nil
 	case e == nil:
 		if err := d.makeSpace(); err != nil {
@@ -344,7 +344,8 @@ func (d *Dir) Hash() [sha256.Size]byte {
 	return d.hash
 }
 
-// IsFullResolver reports whether the directory is meant to hold the token of every account, as opposed to being a cache.
+// IsFullResolver reports whether the directory is meant to hold the token of every account, as opposed to being a
+// cache.
 func (d *Dir) IsFullResolver() bool { return !d.settings.Cache }
 
 // Path returns the path of the directory.

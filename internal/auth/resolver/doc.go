@@ -16,8 +16,8 @@ import (
 // ErrUnknownAccount means that the resolver has no token for the account.
 var ErrUnknownAccount = errors.New("account unknown")
 
-// decodeSubjectAndTime decodes a token and returns its subject, which is the account's public key, and the time at which it was
-// signed, in Unix seconds. Errors come from the JWT library.
+// decodeSubjectAndTime decodes a token and returns its subject (the account's public key) and its signing time in Unix
+// seconds. Errors come from the JWT library.
 func decodeSubjectAndTime(token string) (id string, at int64, err error) {
 	c, err := Decode(token)
 	if err != nil {

@@ -29,7 +29,7 @@ func (m *Memory) Save(id, token string) error {
 	return nil
 }
 
-// Store is the same as Save. It is the name that programs use when they add tokens to a resolver themselves.
+// Store is an alias of Save, for programs that embed the server and add tokens to the resolver themselves.
 func (m *Memory) Store(id, token string) error { return m.Save(id, token) }
 
 // Remove deletes an account's token.

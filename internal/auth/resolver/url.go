@@ -25,8 +25,8 @@ type URL struct {
 	client  atomic.Pointer[http.Client]
 }
 
-// NewURL returns a URL resolver whose requests are limited to timeout. If tls is nil, the system's root certificates
-// are used.
+// NewURL returns a URL resolver whose requests have the given timeout. If the TLS configuration is nil, the system's
+// root certificates are used.
 func NewURL(base string, timeout time.Duration, tls *tls.Config) *URL {
 	if !strings.HasSuffix(base, "/") {
 		base += "/"
@@ -44,8 +44,8 @@ func (u *URL) SetTLS(tls *tls.Config) {
 	}
 }
 
-// CheckReachable checks the web server by requesting the base URL without an account key. It returns an error unless that
-// request succeeds.
+// CheckReachable checks the web server by requesting the base URL without an account key. It returns an error unless
+// that request succeeds.
 func (u *URL) CheckReachable() error {
 	_, err := u.get("")
 	return err

@@ -18,7 +18,7 @@ const (
 	// maxCacheBytes is the maximum size of a cache. It is enough for about 100,000 responses that are signed by the
 	// issuer itself, or 30,000 that include the certificate of a separate signer.
 	maxCacheBytes = 64 << 20
-	// entryOverheadBytes is the size that is counted for an entry in addition to the bytes of its response.
+	// entryOverheadBytes is the estimated memory that a cache entry takes in addition to its response.
 	entryOverheadBytes = 200
 )
 
@@ -27,12 +27,12 @@ type fingerprint [sha256.Size]byte
 
 func fingerprintOf(cert *x509.Certificate) fingerprint { return sha256.Sum256(cert.Raw) }
 
-// entry is a cached response. Only raw is trusted, and only after it is verified again;
-// the other fields are for statistics and eviction.
+// entry is a cached OCSP response. Revocation checks use only the encoded response in raw, and verify it again each
+// time. The other fields are for statistics and eviction.
 type entry struct {
 	raw        []byte
 	status     int
-	thisUpdate time.Time // the response's thisUpdate
+	thisUpdate time.Time // when the responder knew the status to be correct
 }
 
 func (e entry) size() int { return len(e.raw) + entryOverheadBytes }
@@ -41,7 +41,7 @@ func (e entry) size() int { return len(e.raw) + entryOverheadBytes }
 type cacheSettings struct {
 	disabled        bool
 	dir             string // directory of the cache file; empty if there is no file
-	preserveRevoked bool
+	preserveRevoked bool   // never evict a response that reports a revocation
 }
 
 // cache holds the latest OCSP response for each certificate. An expired response is kept until it is replaced or
@@ -59,7 +59,7 @@ type cache struct {
 	mu       sync.Mutex
 	settings cacheSettings
 	entries  map[fingerprint]entry
-	bytes    int
+	bytes    int  // total size of the entries
 	dirty    bool // entries differ from the file
 }
 

@@ -23,7 +23,8 @@ import (
 //	FINGERPRINT STATUS THIS-UPDATE RESPONSE
 //	hex         0 to 2 Unix time   base64 of the DER
 const (
-	// cacheFile is stored next to nats-server's cache.json, which midge never touches.
+	// cacheFile is the name of the cache file. It shares a directory with nats-server's cache.json, which midge never
+	// touches.
 	cacheFile   = "midge-ocsp.cache"
 	cacheHeader = "midge ocsp cache 1\n"
 
@@ -85,8 +86,8 @@ func (c *cache) save() {
 	c.logFileErrorLocked(dir, err)
 }
 
-// logFileErrorLocked logs an error in reading or writing the cache file, unless the previous attempt failed too. The caller
-// must hold fileMu.
+// logFileErrorLocked logs an error in reading or writing the cache file, unless the previous attempt failed too. The
+// caller must hold fileMu.
 func (c *cache) logFileErrorLocked(dir string, err error) {
 	if err != nil && !c.saveFailing {
 		c.log.Warnf("OCSP responses are cached in memory only: %s: %v", filepath.Join(dir, cacheFile), err)
@@ -120,7 +121,7 @@ func (c *cache) load(dir string) error {
 	})
 }
 
-// readEntries passes the intact entries of a file to add.
+// readEntries reads a cache file and calls the add function for each intact entry.
 func readEntries(r io.Reader, add func(fingerprint, entry)) error {
 	lines := bufio.NewReaderSize(r, maxLineBytes)
 	header, err := lines.Peek(len(cacheHeader))
@@ -163,7 +164,7 @@ func appendEntry(line []byte, key fingerprint, e entry) []byte {
 	return append(base64.StdEncoding.AppendEncode(line, e.raw), '\n')
 }
 
-// writeEntries replaces the file atomically.
+// writeEntries atomically replaces the cache file in dir with one that holds the given entries.
 func writeEntries(dir string, entries map[fingerprint]entry) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err

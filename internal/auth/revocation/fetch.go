@@ -25,11 +25,12 @@ const (
 	maxResponders    = 8
 )
 
-// errUnreachable marks a request that got no response, as opposed to an invalid response.
+// errUnreachable is wrapped by the error for a request that got no OCSP response at all. The error for an invalid
+// response does not wrap it.
 var errUnreachable = errors.New("exhausted OCSP responders")
 
-// newClient returns the HTTP client for responders. Requests are too rare for idle
-// connections to be worth keeping.
+// newClient returns the HTTP client for requests to OCSP responders. It keeps no idle connections, because requests are
+// rare.
 func newClient() *http.Client {
 	return &http.Client{
 		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, MaxResponseHeaderBytes: maxHeaderBytes},
@@ -45,7 +46,7 @@ func newClient() *http.Client {
 	}
 }
 
-// responders returns the http and https URLs in list, up to maxResponders of them. [V-2]
+// responders returns the http and https URLs in the given list, up to maxResponders of them. [V-2]
 func responders(list []string) (urls []string) {
 	for _, text := range list {
 		if u, err := url.Parse(text); err == nil && (u.Scheme == "http" || u.Scheme == "https") && len(urls) < maxResponders {
@@ -105,8 +106,8 @@ func (m *Manager) fetch(q query) (*response, error) {
 	return nil, err
 }
 
-// queryResponder sends a request to one responder and verifies the response. It tries GET first, which HTTP caches can serve,
-// and falls back to POST if the responder does not understand the GET request. [RFC 6960 A.1]
+// queryResponder sends a request to one responder and verifies the response. It tries GET first, which HTTP caches can
+// serve, and falls back to POST if the responder does not understand the GET request. [RFC 6960 A.1]
 func (m *Manager) queryResponder(ctx context.Context, responder string, request []byte, c certWithIssuer) outcome {
 	encoded := url.QueryEscape(base64.StdEncoding.EncodeToString(request))
 	status, body, err := m.exchange(ctx, http.MethodGet, strings.TrimSuffix(responder, "/")+"/"+encoded, nil)

@@ -12,11 +12,11 @@ import (
 type hooks struct {
 	manager    *Manager
 	plan       *Plan
-	original   *tls.Config
-	kind       string
+	original   *tls.Config // the configuration without OCSP callbacks
+	kind       string      // Client, Leafnode, Router or Gateway
 	peerPolicy *peerPolicy // nil without ocsp_peer
-	// isStapledLink is set for routes and gateways that use stapling: the peer's staple is checked, and this server also
-	// staples when it dials.
+	// isStapledLink is set for routes and gateways that use OCSP stapling. On such connections this server checks the
+	// peer's staple, and sends its own staple even when it is the TLS client.
 	isStapledLink    bool
 	handshakeTimeout time.Duration // TLS handshake timeout
 }
@@ -56,8 +56,9 @@ func (h *hooks) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error)
 	return cfg, hello.Conn.SetDeadline(time.Now().Add(h.handshakeTimeout + h.peerPolicy.timeout))
 }
 
-// withVerification returns a copy of base that applies the OCSP checks to the peer, after the VerifyConnection callback of
-// base has passed.
+// withVerification returns a copy of the base configuration that also runs the OCSP checks on the peer. The checks run
+// after any existing VerifyConnection callback has passed. A peer that fails the ocsp_peer check is rejected with the
+// error in the refusal argument.
 func (h *hooks) withVerification(base *tls.Config, refusal error) *tls.Config {
 	cfg := base.Clone()
 	if h.isStapledLink {
@@ -83,8 +84,8 @@ func (h *hooks) withVerification(base *tls.Config, refusal error) *tls.Config {
 	return cfg
 }
 
-// clientCertificate selects a client certificate in the same way as crypto/tls, and attaches its staple. TLS 1.3
-// allows clients to staple too, and nats-server requires that of routes and gateways.
+// clientCertificate selects a client certificate in the same way as crypto/tls, and attaches its staple. TLS 1.3 allows
+// clients to staple too, and nats-server requires a staple from routes and gateways that dial it.
 func (h *hooks) clientCertificate(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 	for _, c := range h.withStaples(h.original.Certificates) {
 		if request.SupportsCertificate(&c) == nil {

@@ -48,8 +48,8 @@ func peerCertificate(s tls.ConnectionState) (certWithIssuer, bool) {
 	return certWithIssuer{}, false
 }
 
-// isRevoked reports whether a certificate is known to be revoked. It waits only briefly,
-// since the peer's TLS timeout is running.
+// isRevoked reports whether a certificate is known to be revoked. It waits only briefly for the OCSP responder, because
+// the wait counts against the peer's TLS handshake timeout.
 func (m *Manager) isRevoked(c certWithIssuer) bool {
 	urls := m.plan.Load().responders(c.cert)
 	if len(urls) == 0 {
@@ -62,8 +62,8 @@ func (m *Manager) isRevoked(c certWithIssuer) bool {
 	return m.peerCache.get(c).revoked()
 }
 
-// CheckStaplePresent returns an error if the peer of a route or gateway should have sent an OCSP staple and did not. The
-// parameter info is the peer's first INFO, and conn identifies the connection in the log. [V-11]
+// CheckStaplePresent returns an error if the peer of a route or gateway should have sent an OCSP staple and did not.
+// The parameter info is the peer's first INFO, and conn identifies the connection in the log. [V-11]
 func (m *Manager) CheckStaplePresent(kind string, conn fmt.Stringer, s tls.ConnectionState, info *protocol.Info) error {
 	p := m.plan.Load()
 	c, ok := peerCertificate(s)
@@ -84,8 +84,8 @@ func (m *Manager) CheckStaplePresent(kind string, conn fmt.Stringer, s tls.Conne
 }
 
 // predatesStapling reports whether an INFO comes from a release of midge that could not staple. Those releases do not
-// identify themselves as midge, but their INFO differs from that of nats-server, which has a nonce in a route's INFO
-// and no Go version in a gateway's INFO.
+// identify themselves as midge, so they are recognized by two differences from nats-server: their route INFO has no
+// nonce, and their gateway INFO has a Go version.
 func predatesStapling(info *protocol.Info) bool {
 	released := info.Version == "2.15.2" || info.Version == "2.15.3" // the versions that those releases announce
 	return released && !info.CanStaple && info.Go != "" && info.Nonce == "" && (info.GatewayIOM || info.LeafNoOrigin)

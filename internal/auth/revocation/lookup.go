@@ -8,11 +8,12 @@ import (
 )
 
 const (
-	// optionalResponseTimeout limits how long a handshake waits for an OCSP response if the handshake is allowed to succeed without
-	// a response and the previous request for the same certificate timed out. A peer's own handshake timeout is often
-	// no longer than ca_timeout, so with the full wait the peer could never connect while a responder hangs.
+	// optionalResponseTimeout is a shortened wait for an OCSP response. It applies if the handshake may succeed without
+	// a response and the previous request for the same certificate timed out. A peer's handshake timeout is often no
+	// longer than ca_timeout, so if every handshake waited for ca_timeout, the peer could never connect while a
+	// responder hangs.
 	optionalResponseTimeout = 500 * time.Millisecond
-	// maxTimedOutCerts is the maximum number of certificates that are remembered as having had a request time out.
+	// maxTimedOutCerts limits the size of Manager.timedOutCerts, the set of certificates whose last request timed out.
 	maxTimedOutCerts = 100_000
 )
 
@@ -77,7 +78,8 @@ func (m *Manager) refresh(q query, w validityWindow) outcome {
 	return outcome{response: r}
 }
 
-// finishFlight wakes the handshakes that wait for a request.
+// finishFlight records that an OCSP request has ended and whether it timed out, and wakes the handshakes that are
+// waiting for it.
 func (m *Manager) finishFlight(key flightKey, f *flight) {
 	m.mu.Lock()
 	delete(m.flights, key)
@@ -92,13 +94,13 @@ func (m *Manager) finishFlight(key flightKey, f *flight) {
 	close(f.done)
 }
 
-// wait blocks until the lookup has a result, and returns it. The parameter optional means that the caller can proceed
-// without a response. In that case, if the previous request timed out, wait gives up after optionalResponseTimeout.
-func (l *lookup) wait(optional bool) (*response, error) {
+// wait blocks until the lookup has a result, and returns it. If responseOptional is set and the previous request for
+// the certificate timed out, wait gives up after optionalResponseTimeout.
+func (l *lookup) wait(responseOptional bool) (*response, error) {
 	if l.flight == nil {
 		return l.cached, nil
 	}
-	if optional && l.flight.isRetry {
+	if responseOptional && l.flight.isRetry {
 		select {
 		case <-l.flight.done:
 		case <-time.After(time.Until(l.started.Add(optionalResponseTimeout))):

@@ -20,9 +20,9 @@ import (
 type Deps struct {
 	Log        logging.Logger
 	Goroutines *group.Group
-	// OnInvalidCert is called for each certificate in a peer's chains that fails the OCSP check. OnPeerRejected is called for
-	// each connection that is refused as a result. [V-4]
-	OnInvalidCert  func(peer, link *x509.Certificate, reason string)
+	// OnInvalidCert is called for each certificate in a peer's chains that fails the OCSP check. OnPeerRejected is
+	// called for each connection that is refused as a result. [V-4]
+	OnInvalidCert  func(peer, invalid *x509.Certificate, reason string)
 	OnPeerRejected func(kind string, peer *x509.Certificate, reason string)
 	// OnOwnCertRevoked is called when the server has to stop because its certificate is revoked.
 	OnOwnCertRevoked func(error)
@@ -37,17 +37,17 @@ type Manager struct {
 	cancel      context.CancelFunc
 	client      *http.Client
 	peerCache   *cache        // responses about the certificates of peers
-	stapleCache *cache        // own staples, used at startup if the responder is down
-	wake        chan struct{} // notifies run of a new plan
+	stapleCache *cache        // this server's staples, used at startup if the responder is down
+	wake        chan struct{} // tells the run goroutine that the plan has changed
 
 	plan         atomic.Pointer[Plan]
 	startOnce    sync.Once
-	hits, misses atomic.Int64 // statistics of the peers cache
+	hits, misses atomic.Int64 // statistics of peerCache
 
 	// Guarded by mu.
 	mu            sync.Mutex
-	flights       map[flightKey]*flight
-	timedOutCerts map[fingerprint]bool // certificates whose last request timed out
+	flights       map[flightKey]*flight // OCSP requests in progress
+	timedOutCerts map[fingerprint]bool  // certificates whose last request timed out
 }
 
 // New returns a Manager for the options o, which must be valid. Like Prepare, it replaces the TLS configurations in
@@ -78,11 +78,11 @@ func (m *Manager) Start() error {
 	return nil
 }
 
-// FetchNewStaples fetches the staples that the plan p of a configuration reload adds. If it returns an error, p must not be
-// applied.
+// FetchNewStaples fetches the staples that a configuration reload adds; p is the plan for the new configuration. If
+// FetchNewStaples returns an error, p must not be applied.
 func (m *Manager) FetchNewStaples(p *Plan) error { return m.fetchStaples(p, m.plan.Load()) }
 
-// fetchStaples fetches the staples of the plan p. It skips those that the plan old already has with the same
+// fetchStaples fetches the staples of the plan p. It skips staples that the old plan already has with the same
 // settings, so that an outage of the responder does not block unrelated reloads.
 func (m *Manager) fetchStaples(p, old *Plan) error {
 	for key, s := range p.staples {
@@ -105,7 +105,7 @@ func (m *Manager) fetchStaples(p, old *Plan) error {
 	return nil
 }
 
-// Apply makes a plan the current one.
+// Apply puts the OCSP settings and staples of p into effect, replacing the current plan.
 func (m *Manager) Apply(p *Plan) {
 	m.plan.Store(p)
 	m.peerCache.configure(p.peerCache)

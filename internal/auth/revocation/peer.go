@@ -30,7 +30,7 @@ const (
 // peerPolicy is the ocsp_peer option of one tls block. [V-1]
 type peerPolicy struct {
 	conf.OCSPPeer
-	timeout time.Duration
+	timeout time.Duration // time limit for the OCSP responders of one certificate
 	window  validityWindow
 }
 
@@ -53,8 +53,9 @@ func seconds(s float64) time.Duration {
 	return time.Duration(min(max(s, 0), century) * float64(time.Second))
 }
 
-// verifyPeer returns the error refusal unless at least one of the peer's certificate chains passes the OCSP check. It
-// is called from VerifyConnection, which unlike VerifyPeerCertificate also runs for resumed sessions. [V-2]
+// verifyPeer accepts a peer if at least one of its certificate chains passes the OCSP check. Otherwise it returns the
+// refusal argument as the error. It is called from VerifyConnection, which, unlike VerifyPeerCertificate, also runs for
+// resumed sessions. [V-2]
 func (m *Manager) verifyPeer(p *peerPolicy, kind string, s tls.ConnectionState, refusal error) error {
 	if len(s.PeerCertificates) == 0 {
 		// The TLS configuration decides whether a certificate is required.

@@ -25,25 +25,25 @@ const (
 // returned it.
 type Plan struct {
 	mode           conf.OCSPMode
-	stapleRequired bool     // the ocsp option is set, so an unavailable staple is an error, not a warning
-	urls           []string // responder URLs that override those in the certificates
-	staples        map[string]*staple
-	staplingKinds  map[string]bool // the kinds of connection that use stapling
+	stapleRequired bool               // the ocsp option is set, so an unavailable staple is an error, not a warning
+	urls           []string           // responder URLs that override those in the certificates
+	staples        map[string]*staple // by DER-encoded certificate
+	staplingKinds  map[string]bool    // the kinds of connection that use stapling
 	warnings       []error
 
 	checksPeers  bool // at least one tls block has ocsp_peer
 	peerCache    cacheSettings
 	stapleCache  cacheSettings
-	saveInterval time.Duration
+	saveInterval time.Duration // how often the peer cache is written to its file
 
-	originalConfigs map[*tls.Config]*tls.Config // the original of each configuration that was replaced
+	originalConfigs map[*tls.Config]*tls.Config // maps a configuration with OCSP callbacks to its original
 }
 
-// endpoint is one tls block of the options.
+// endpoint describes one tls block of the options: a listener, a remote gateway or a leafnode remote.
 type endpoint struct {
 	name         string // names the block in error messages
 	kind         string
-	config       **tls.Config
+	config       **tls.Config // points to the field in the options, so that Prepare can replace it
 	block        *conf.TLS
 	timeout      float64 // TLS handshake timeout, in seconds
 	usesStapling bool
@@ -119,8 +119,8 @@ func (m *Manager) Prepare(o *conf.Options) (*Plan, error) {
 	return p, nil
 }
 
-// OriginalConfig returns the original TLS configuration, without OCSP callbacks, that the current plan replaced with cfg. If
-// cfg is not such a replacement, it returns cfg.
+// OriginalConfig returns the TLS configuration from which the current plan derived cfg by adding OCSP callbacks. If the
+// plan did not create cfg, OriginalConfig returns cfg itself.
 func (m *Manager) OriginalConfig(cfg *tls.Config) *tls.Config {
 	return cmp.Or(m.plan.Load().originalConfigs[cfg], cfg)
 }
@@ -156,8 +156,8 @@ func (p *Plan) addStaples(e endpoint, old *Plan) error {
 	return nil
 }
 
-// newStaple returns the staple for a certificate. It reuses the staple of this plan or the old plan if there is one
-// with the same responders.
+// newStaple returns the staple for a certificate. If this plan or the old plan already has a staple for the certificate
+// with the same responders, that staple is reused.
 func (p *Plan) newStaple(leaf *x509.Certificate, chain [][]byte, cfg *tls.Config, old *Plan) (*staple, error) {
 	urls := p.responders(leaf)
 	if len(urls) == 0 {
@@ -187,8 +187,8 @@ func (p *Plan) stopsOnRevocation() bool {
 	return p.mode == conf.OCSPModeAlways || p.mode == conf.OCSPModeMust
 }
 
-// planCaches determines the settings of both response caches. A cache gets a directory only if its feature, peer
-// checks or stapling, is in use. [V-5]
+// planCaches determines the settings of both response caches. The peer cache gets a directory only if peers are
+// checked, and the staple cache only if there are staples. [V-5]
 func (p *Plan) planCaches(o *conf.Options) {
 	c := cmp.Or(o.OCSPCacheConfig, new(conf.OCSPResponseCacheConfig))
 	p.peerCache = cacheSettings{disabled: c.Type == conf.OCSPCacheNone, preserveRevoked: c.PreserveRevoked}

@@ -24,13 +24,13 @@ type response struct {
 	raw                    []byte
 	status                 int               // ocsp.Good, ocsp.Revoked or ocsp.Unknown
 	thisUpdate, nextUpdate time.Time         // nextUpdate may be zero
-	delegatedSigner        *x509.Certificate // the signer; nil if that is the issuer
+	delegatedSigner        *x509.Certificate // nil if the issuer itself signed the response
 }
 
 // validityWindow holds the parameters that determine the period in which a response is valid.
 type validityWindow struct {
 	skew time.Duration // clock skew that is tolerated at both ends of the period
-	ttl  time.Duration // lifetime of a response without a next update
+	ttl  time.Duration // lifetime of a response that has no nextUpdate time
 }
 
 // verify parses an OCSP response about the certificate and checks everything except its validity period. [V-3]
@@ -44,7 +44,8 @@ func (c certWithIssuer) verify(raw []byte) (*response, error) {
 	}
 	r := &response{raw: raw, status: parsed.Status, thisUpdate: parsed.ThisUpdate, nextUpdate: parsed.NextUpdate}
 	if err := parsed.CheckSignatureFrom(c.issuer); err != nil {
-		// x/crypto/ocsp has already checked that this certificate signed the response.
+		// The issuer did not sign the response, so the signer must be the certificate that the response includes.
+		// x/crypto/ocsp has already checked the signature against that certificate.
 		r.delegatedSigner = parsed.Certificate
 		switch {
 		case r.delegatedSigner == nil:
@@ -76,8 +77,8 @@ type responseIDs struct {
 	}
 }
 
-// checkIssuerHashes checks that a response names the certificate's issuer. x/crypto/ocsp compares serial
-// numbers only, and one signing key may serve several authorities.
+// checkIssuerHashes checks that a response names the certificate's issuer. The check is needed because x/crypto/ocsp
+// compares only serial numbers, and one key may sign responses for several certificate authorities.
 func (c certWithIssuer) checkIssuerHashes(parsed *ocsp.Response) error {
 	der, err := ocsp.CreateRequest(c.cert, c.issuer, &ocsp.RequestOptions{Hash: parsed.IssuerHash})
 	if err != nil {
@@ -127,7 +128,7 @@ func (r *response) isCurrent(w validityWindow) bool {
 	return !now.Add(-w.skew).After(r.expiresAt(w))
 }
 
-// isFresh reports whether a stored response can be used without a new request. Unlike current, it does not extend the
+// isFresh reports whether a stored response can be used without a new request. Unlike isCurrent, it does not extend the
 // expiry time by the tolerated clock skew, because that would delay learning of a revocation.
 func (r *response) isFresh(w validityWindow) bool {
 	return r != nil && r.isCurrent(w) && time.Now().Before(r.expiresAt(w))
@@ -136,8 +137,9 @@ func (r *response) isFresh(w validityWindow) bool {
 // revoked reports whether r is not nil and says that the certificate is revoked.
 func (r *response) revoked() bool { return r != nil && r.status == ocsp.Revoked }
 
-// chooseResponse chooses between a known response, which may be nil, and the response next that has just arrived. It returns
-// next, unless known is a revocation that is more recent: a replayed old response must not undo a revocation.
+// chooseResponse chooses between the known response, which may be nil, and a response that has just arrived. It returns
+// the new response, unless the known response reports a revocation and is more recent: a replayed old response must not
+// undo a revocation.
 func chooseResponse(known, next *response) *response {
 	if known.revoked() && !next.revoked() && next.thisUpdate.Before(known.thisUpdate) {
 		return known

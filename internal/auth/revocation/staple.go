@@ -24,7 +24,7 @@ const (
 	maxRetryDelay = 30 * time.Second
 )
 
-// stapleWindow determines the validity period of staples, both this server's and those of its peers.
+// stapleWindow holds the clock skew and default lifetime for checking staples, both this server's and its peers'.
 var stapleWindow = validityWindow{skew: 30 * time.Second, ttl: 48 * time.Hour}
 
 // ErrRevoked is wrapped by the error that reports the server's own certificate as revoked.
@@ -43,7 +43,7 @@ type staple struct {
 	retryDelay time.Duration // the current retry delay; 0 if the last renewal succeeded
 }
 
-// latest returns the last response, nil if there was none.
+// latest returns the most recent OCSP response, or nil if none has arrived yet.
 func (s *staple) latest() *response {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -66,8 +66,8 @@ func (s *staple) untilRenewal() time.Duration {
 	return time.Until(s.renewAt)
 }
 
-// update records a new response, or a failure if r is nil, and schedules the next renewal.
-// It returns the time until then. [V-11]
+// update records a new response, or a failure if r is nil, and schedules the next renewal. It returns the time until
+// that renewal. [V-11]
 func (s *staple) update(r *response) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

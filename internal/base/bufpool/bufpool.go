@@ -1,6 +1,6 @@
-// Package bufpool is a pool of byte blocks in four sizes. The smallest has space for a few control lines, and the
-// largest for everything that a publisher writes to one receiver after a full read. Blocks contain no pointers, so
-// the garbage collector does not scan them.
+// Package bufpool is a pool of byte blocks in four sizes. The smallest holds a few protocol control lines. The largest
+// holds all the output for one receiver that can result from one full read buffer of a publisher. Blocks contain no
+// pointers, so the garbage collector does not scan them.
 package bufpool
 
 // Hot path.
@@ -15,8 +15,7 @@ const (
 	Full   = 160 << 10
 )
 
-// The pools keep pointers to arrays: a slice would be boxed, and so allocated,
-// at each Put.
+// The pools hold pointers to arrays, because putting a slice into a sync.Pool would allocate each time.
 var (
 	small  = sync.Pool{New: func() any { return new([Small]byte) }}
 	medium = sync.Pool{New: func() any { return new([Medium]byte) }}
@@ -41,8 +40,8 @@ func Get(size int) []byte {
 	}
 }
 
-// Put returns a block from Get to the pool; nothing may use it afterwards. Slices of
-// other capacities (nil, an oversized block, the rest of a block) are ignored.
+// Put returns a block that was obtained from Get to the pool. The block must not be used afterwards. Put ignores a
+// slice whose capacity is not a pooled size, such as nil, an oversized block or the tail of a block.
 func Put(b []byte) {
 	switch cap(b) {
 	case Small:

@@ -2,7 +2,7 @@ package group
 
 import "time"
 
-// Every calls do at each interval until stop is closed.
+// Every calls the given function once per interval until the stop channel is closed.
 func Every(interval time.Duration, stop <-chan struct{}, do func()) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()

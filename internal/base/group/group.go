@@ -28,8 +28,8 @@ type Group struct {
 // Go runs fn in a new goroutine. The name should identify the kind of goroutine ("accept client", "stream") rather
 // than the instance, because names are never removed from the group.
 //
-// Go may be called while another goroutine is in Wait, as happens when an accept loop races with shutdown. An
-// errgroup allows that only while it is not empty, so a new errgroup is started whenever nothing is running.
+// Go may be called while another goroutine is in Wait, as happens when an accept loop races with shutdown. An errgroup
+// allows such a call only while it has running goroutines, so Go creates a new errgroup whenever none are running.
 func (g *Group) Go(name string, fn func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -53,7 +53,8 @@ func (g *Group) Go(name string, fn func()) {
 	})
 }
 
-// done removes a goroutine from the counts, before its errgroup sees it end.
+// done decrements the counts of running goroutines when a goroutine ends. It runs before the goroutine returns to its
+// errgroup, so the counts are up to date when the errgroup's Wait returns.
 func (g *Group) done(count *int) {
 	g.mu.Lock()
 	*count--
@@ -64,7 +65,7 @@ func (g *Group) done(count *int) {
 // Wait blocks until no goroutine of the group is running, including goroutines that are started during the wait.
 func (g *Group) Wait() {
 	for members := g.currentGroup(); members != nil; members = g.currentGroup() {
-		// The goroutines always return nil.
+		// There is no error to handle, because the goroutines always return nil.
 		_ = members.Wait()
 	}
 }

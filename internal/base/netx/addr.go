@@ -10,9 +10,9 @@ import (
 	"unicode"
 )
 
-// SplitHostPort splits an address of the form "host:port", "[v6]:port" or ":port". If defaultPort is not negative, a host
-// without a port is accepted too. The returned host has no brackets and may be empty. The port must be between -1,
-// which means any port, and 65535.
+// SplitHostPort splits an address of the form "host:port", "[v6]:port" or ":port". If defaultPort is not negative, a
+// host without a port is accepted too. The returned host has no brackets and may be empty. The port must be between -1
+// and 65535; -1 means any port.
 func SplitHostPort(addr string, defaultPort int) (host string, port int, err error) {
 	addr = strings.TrimSpace(addr)
 	if defaultPort >= 0 {
@@ -34,8 +34,8 @@ func SplitHostPort(addr string, defaultPort int) (host string, port int, err err
 	return host, port, nil
 }
 
-// parseBareHost reports whether addr is a host without a port: a name, an IPv4 address, or an IPv6 address with or without
-// brackets. It returns the host without brackets.
+// parseBareHost reports whether addr is a host without a port: a name, an IPv4 address, or an IPv6 address with or
+// without brackets. It returns the host without brackets.
 func parseBareHost(addr string) (string, bool) {
 	if inner, ok := strings.CutPrefix(addr, "["); ok {
 		if inner, ok = strings.CutSuffix(inner, "]"); ok {
@@ -65,9 +65,9 @@ func IsWildcard(host string) bool {
 	return err == nil && ip.IsUnspecified()
 }
 
-// ReachableHosts returns the hosts at which other machines can reach a listener on host. That is host itself, unless it is
-// a wildcard. For a wildcard it is all addresses of the machine that are neither loopback nor link-local, IPv4 first;
-// if there are none, the loopback addresses are returned instead. [P-27]
+// ReachableHosts returns the addresses at which other machines can reach a listener that is bound to the given host. If
+// the host is not a wildcard, it is the only result. For a wildcard, the result is all addresses of the machine that
+// are neither loopback nor link-local, IPv4 first; if there are none, it is the loopback addresses. [P-27]
 func ReachableHosts(host string) []string {
 	if !IsWildcard(host) {
 		return []string{host}
@@ -79,14 +79,14 @@ func ReachableHosts(host string) []string {
 	return selectAddresses(host, addrs, false)
 }
 
-// TLSServerName returns the name to verify in the TLS certificate of the server at host. That is host itself, unless host
-// is an IP address, as it is for servers that were discovered through other servers. In that case it is the first DNS
-// name among the addresses in others, if there is one.
-func TLSServerName(host string, others []string) string {
+// TLSServerName returns the name to verify in the TLS certificate of the server at the given host. Normally this is the
+// host itself. If the host is an IP address, as it is for a server that was discovered through other servers,
+// TLSServerName returns the first DNS name in otherAddrs, if there is one.
+func TLSServerName(host string, otherAddrs []string) string {
 	if net.ParseIP(host) == nil {
 		return host
 	}
-	for _, o := range others {
+	for _, o := range otherAddrs {
 		if h, _, err := SplitHostPort(o, 1); err == nil && net.ParseIP(h) == nil {
 			return h
 		}
@@ -94,8 +94,8 @@ func TLSServerName(host string, others []string) string {
 	return host
 }
 
-// PublicAddress returns the host and port at which other machines can reach a listener. That is the advertise address if one
-// is set. Otherwise it is the listener's own host or, for a wildcard host, the machine's first address.
+// PublicAddress returns the host and port at which other machines can reach a listener. That is the advertise address
+// if one is set. Otherwise it is the listener's own host or, for a wildcard host, the machine's first address.
 func PublicAddress(host, advertise string, port int) (string, int) {
 	if advertise != "" {
 		if h, p, err := SplitHostPort(advertise, port); err == nil {
@@ -121,10 +121,11 @@ func AllHosts(host string) []string {
 	return selectAddresses(host, addrs, true)
 }
 
-// selectAddresses selects the usable addresses among the machine's addrs, or returns host if there are none. Loopback addresses
-// are included if loopback is set or there are no others. It returns both IPv4 and IPv6 addresses, because a Go
-// listener on either wildcard accepts both, and nats-server lists both.
-func selectAddresses(host string, addrs []net.Addr, loopback bool) []string {
+// selectAddresses filters the machine's addresses, dropping link-local, multicast and unspecified ones. It keeps
+// loopback addresses only if includeLoopback is set or no other address remains. If nothing is left, it returns the
+// host argument. It returns both IPv4 and IPv6 addresses, because a Go listener on 0.0.0.0 or :: accepts both, and
+// nats-server lists both.
+func selectAddresses(host string, addrs []net.Addr, includeLoopback bool) []string {
 	var reachable, local []netip.Addr
 	for _, a := range addrs {
 		prefix, err := netip.ParsePrefix(a.String())
@@ -140,7 +141,7 @@ func selectAddresses(host string, addrs []net.Addr, loopback bool) []string {
 			reachable = append(reachable, ip)
 		}
 	}
-	if loopback || len(reachable) == 0 {
+	if includeLoopback || len(reachable) == 0 {
 		reachable = append(reachable, local...)
 	}
 	if len(reachable) == 0 {

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// Handshake runs the TLS handshake, with limit as its timeout.
-func Handshake(tc *tls.Conn, limit time.Duration) error {
-	if err := tc.SetDeadline(time.Now().Add(limit)); err != nil {
+// Handshake runs the TLS handshake with the given timeout.
+func Handshake(tc *tls.Conn, timeout time.Duration) error {
+	if err := tc.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return err
 	}
 	if err := tc.Handshake(); err != nil {

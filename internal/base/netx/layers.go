@@ -5,8 +5,7 @@ import (
 	"net"
 )
 
-// layeredConn is a connection on top of another one, as TLS and WebSocket
-// connections are.
+// layeredConn is a connection that wraps another connection, such as a TLS or WebSocket connection.
 type layeredConn interface{ NetConn() net.Conn }
 
 // FindTLSConn returns the TLS connection among nc and the connections that nc wraps, and reports whether there is one.

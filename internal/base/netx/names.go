@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// hostResolver is implemented by a Network that can resolve host names. Any other Network is given the host name itself to
-// dial.
+// hostResolver is implemented by a Network that can resolve host names. If a Network does not implement it, the host
+// name is passed to the Network's Dial method unresolved.
 type hostResolver interface {
 	Lookup(host string, timeout time.Duration) (ips []string, err error)
 }
@@ -28,7 +28,7 @@ func (Sockets) Lookup(host string, timeout time.Duration) (ips []string, err err
 type Dialer struct {
 	resolvedAddrs []string // addresses returned by the last lookup
 	lastAddr      string   // address that was dialed last
-	selfAddrs     []string // addresses that have led to this server itself
+	selfAddrs     []string // addresses at which this server has connected to itself
 
 	// Addresses that led to this server are retried after a delay, because they may belong to a load balancer that
 	// picks another server the next time.
@@ -38,7 +38,7 @@ type Dialer struct {
 
 const (
 	minSelfRetryDelay = 2 * time.Second
-	// The delay can grow this long because a server that starts later dials this server itself.
+	// A long delay does no harm: if another server starts in the meantime, that server dials this one.
 	maxSelfRetryDelay = time.Hour
 )
 
@@ -78,8 +78,8 @@ func (d *Dialer) MarkSelf(host string) bool {
 	return net.ParseIP(host) == nil
 }
 
-// OtherAddresses returns the addresses from the last lookup, except the address dialed last and the addresses that lead to
-// this server.
+// OtherAddresses returns the addresses from the last lookup, except the address dialed last and the addresses that lead
+// to this server.
 func (d *Dialer) OtherAddresses() []string {
 	return slices.DeleteFunc(slices.Clone(d.resolvedAddrs), func(a string) bool { return a == d.lastAddr || slices.Contains(d.selfAddrs, a) })
 }

@@ -7,14 +7,14 @@ import (
 	"syscall"
 )
 
-// writeThroughConn is implemented by connection wrappers that affect only reads. Writes pass unchanged to the underlying
-// connection, which WritesTo returns.
+// writeThroughConn is implemented by connection wrappers that affect only reads. Writes pass unchanged to the
+// underlying connection, which WritesTo returns.
 type writeThroughConn interface{ WritesTo() net.Conn }
 
 // RawConn returns the file descriptor of nc if nc writes directly to a TCP or Unix socket. It returns false for TLS,
 // compressed and WebSocket connections, which transform the bytes; for net.Pipe, which has no descriptor; and on
-// systems for which this package has no non-blocking write. It checks the concrete type rather than for a SyscallConn
-// method, because a wrapper that embeds a *net.TCPConn has that method too.
+// systems for which this package has no non-blocking write. It checks the concrete type of nc. Checking for a
+// SyscallConn method would not do, because a wrapper that embeds a *net.TCPConn has that method too.
 func RawConn(nc net.Conn) (syscall.RawConn, bool) {
 	if !canWrite {
 		return nil, false
@@ -41,8 +41,8 @@ type TryWriter interface {
 	TryWrite(buf []byte) (n int, err error)
 }
 
-// NewTryWriter returns a TryWriter for nc: nc itself if it is one, or one for its socket. It returns nil if neither is
-// possible.
+// NewTryWriter returns nc if nc implements TryWriter, and otherwise a NonBlockingWriter for nc's socket. It returns nil
+// if nc does not write directly to a socket.
 func NewTryWriter(nc net.Conn) TryWriter {
 	if w, ok := nc.(TryWriter); ok {
 		return w
@@ -53,11 +53,11 @@ func NewTryWriter(nc net.Conn) TryWriter {
 	return nil
 }
 
-// NonBlockingWriter writes to a socket without blocking. The connection's owner must ensure that only one goroutine uses it
-// at a time, and that nothing else writes to the connection meanwhile.
+// NonBlockingWriter writes to a socket without blocking. The connection's owner must ensure that only one goroutine
+// uses it at a time, and that nothing else writes to the connection meanwhile.
 type NonBlockingWriter struct {
 	rc        syscall.RawConn
-	writeFunc func(fd uintptr) // made once, so that a write allocates nothing
+	writeFunc func(fd uintptr) // closure for rc.Control; created once, so that writes do not allocate
 
 	// The write in progress.
 	buf []byte

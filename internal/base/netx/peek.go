@@ -9,10 +9,10 @@ import (
 // tlsHandshakeByte is the first byte of a TLS handshake.
 const tlsHandshakeByte = 0x16
 
-// PeekTLS waits up to limit for the first byte from nc, and reports whether that byte begins a TLS handshake. The
-// byte can still be read from the returned connection.
-func PeekTLS(nc net.Conn, limit time.Duration) (peeked net.Conn, isTLS bool, err error) {
-	if err := nc.SetReadDeadline(time.Now().Add(limit)); err != nil {
+// PeekTLS waits for the first byte from nc, at most for the given timeout, and reports whether that byte begins a TLS
+// handshake. The byte can still be read from the returned connection.
+func PeekTLS(nc net.Conn, timeout time.Duration) (peeked net.Conn, isTLS bool, err error) {
+	if err := nc.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		return nil, false, err
 	}
 	first := make([]byte, 1)

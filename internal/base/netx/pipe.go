@@ -56,7 +56,7 @@ func (p *pipeEnd) SetDeadline(t time.Time) error {
 // pipeBuffer is one direction of a pipe.
 type pipeBuffer struct {
 	mu                          sync.Mutex // guards the fields below
-	changed                     *sync.Cond
+	changed                     *sync.Cond // broadcast when a blocked read or write may be able to return
 	buf                         []byte
 	writerClosed                bool // the writer has closed
 	readerClosed                bool // the reader has closed
@@ -90,8 +90,8 @@ func (s *pipeBuffer) setDeadline(d *deadline, t time.Time) {
 	s.changed.Broadcast()
 }
 
-// wake wakes the waiting reads and writes. It takes mu so that it cannot run between a call's check of the deadline
-// and its Wait.
+// wake wakes the blocked reads and writes when a deadline passes. It locks mu so that the wake-up cannot be lost
+// between their check of the deadline and their call to Wait.
 func (s *pipeBuffer) wake() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -145,7 +145,7 @@ func (s *pipeBuffer) write(b []byte) (written int, err error) {
 	}
 }
 
-// close closes the writing or the reading side.
+// close closes the buffer's writing side if the writer argument is true, and its reading side otherwise.
 func (s *pipeBuffer) close(writer bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

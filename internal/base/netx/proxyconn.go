@@ -14,7 +14,7 @@ import (
 // returns the source address given in the header. [V-20]
 type ProxyConn struct {
 	net.Conn
-	trusted    bool
+	trusted    bool                        // the peer is allowed to send a PROXY header
 	source     atomic.Pointer[net.TCPAddr] // the header's source address; nil if there is none
 	headerDone atomic.Bool                 // the header has been read, or there is none
 	buffered   []byte                      // bytes read from the socket but not yet returned by Read
@@ -28,26 +28,26 @@ func (e ProxyError) Unwrap() error { return e.error }
 
 var errUntrustedProxy = errors.New("the address is not among the trusted networks of proxy_protocol")
 
-// NewProxyConn wraps an accepted socket. If trusted is not empty, a PROXY header is accepted only from a peer in one
-// of those networks. [V-21]
-func NewProxyConn(nc net.Conn, trusted []netip.Prefix) *ProxyConn {
+// NewProxyConn wraps an accepted socket. If trustedNetworks is not empty, a PROXY header is accepted only from a peer
+// in one of those networks. [V-21]
+func NewProxyConn(nc net.Conn, trustedNetworks []netip.Prefix) *ProxyConn {
 	tcp, _ := nc.RemoteAddr().(*net.TCPAddr)
 	peer := tcp.AddrPort().Addr().Unmap().WithZone("")
 	contains := func(p netip.Prefix) bool { return p.Contains(peer) }
-	return &ProxyConn{Conn: nc, trusted: len(trusted) == 0 || slices.ContainsFunc(trusted, contains)}
+	return &ProxyConn{Conn: nc, trusted: len(trustedNetworks) == 0 || slices.ContainsFunc(trustedNetworks, contains)}
 }
 
 // HeaderDone reports whether the header has been read or is known to be absent, so that RemoteAddr will not change any
 // more.
 func (p *ProxyConn) HeaderDone() bool { return p.headerDone.Load() }
 
-// ReadHeader waits up to limit until the PROXY header has arrived, or until the first bytes show that there is no
-// header.
-func (p *ProxyConn) ReadHeader(limit time.Duration) error {
+// ReadHeader waits until the PROXY header has arrived, the first bytes show that there is no header, or the timeout
+// expires.
+func (p *ProxyConn) ReadHeader(timeout time.Duration) error {
 	if p.HeaderDone() {
 		return nil
 	}
-	if err := p.SetReadDeadline(time.Now().Add(limit)); err != nil {
+	if err := p.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		return err
 	}
 	switch err := p.readHeader(); {

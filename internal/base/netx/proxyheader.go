@@ -24,10 +24,12 @@ const (
 
 // The values of the two bytes that follow the signature in a version 2 header.
 const (
-	proxyLocal   = 0x20 // version and command
-	proxyProxied = 0x21
+	// The first byte holds the version and the command.
+	proxyLocal   = 0x20 // the proxy's own connection, such as a health check
+	proxyProxied = 0x21 // a connection on behalf of a client
 
-	proxyUnspecified = 0x00 // address family and transport
+	// The second byte holds the address family and the transport.
+	proxyUnspecified = 0x00
 	proxyTCP4        = 0x11
 	proxyTCP6        = 0x21
 	proxyUnix        = 0x31
@@ -37,7 +39,7 @@ const (
 var errShortHeader = errors.New("incomplete header")
 
 // parseProxyHeader parses the PROXY protocol header at the beginning of b. It returns the header's length, which is 0
-// if b does not begin with a header. The result source is the zero AddrPort if the header has no TCP address, as in a
+// if b does not begin with a header. The source address is the zero AddrPort if the header has no TCP address, as in a
 // load balancer's own health check.
 func parseProxyHeader(b []byte) (source netip.AddrPort, n int, err error) {
 	begins := func(signature string) bool {

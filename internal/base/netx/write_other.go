@@ -8,7 +8,7 @@ import "errors"
 // for every connection.
 const canWrite = false
 
-// write is never called.
+// write exists only so that the package compiles. It is never called, because canWrite is false.
 func write(uintptr, []byte) (int, error) {
 	return 0, errors.ErrUnsupported
 }

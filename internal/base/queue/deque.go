@@ -8,8 +8,8 @@ type Deque[T any] struct {
 	head int // index of the first value; the elements before it are zeroed
 }
 
-// Push appends a value. The space of popped values is reused once it is half of the slice, because a slow
-// consumer's queue may never become empty.
+// Push appends a value. When the slice is full and popped values take up at least half of it, Push moves the remaining
+// values to the front. Otherwise a queue that never becomes empty, such as a slow consumer's, would grow forever.
 func (q *Deque[T]) Push(v T) {
 	if q.head > 0 && len(q.list) == cap(q.list) && q.head >= len(q.list)/2 {
 		n := copy(q.list, q.list[q.head:])
@@ -19,7 +19,7 @@ func (q *Deque[T]) Push(v T) {
 	q.list = append(q.list, v)
 }
 
-// Pop removes and returns the first value, zero if there is none.
+// Pop removes and returns the first value. It returns the zero value if the queue is empty.
 func (q *Deque[T]) Pop() (v T) {
 	if q.head == len(q.list) {
 		return v

@@ -120,8 +120,8 @@ func (q *Queue[T]) Len() int {
 	return len(q.items)
 }
 
-// Close makes Push refuse from now on and closes Ready. Queued values can still be popped. A second Close does
-// nothing.
+// Close makes later calls to Push return false, and closes the Ready channel. Queued values can still be popped. A
+// second Close does nothing.
 func (q *Queue[T]) Close() {
 	q.mu.Lock()
 	if !q.closed {

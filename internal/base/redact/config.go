@@ -31,15 +31,15 @@ func IsVariableName(word string) bool {
 }
 
 var (
-	// keyPattern matches a key and what separates it from its value.
+	// keyPattern matches a configuration key and the separator between the key and its value.
 	keyPattern      = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`([\w.$-]+)["']?(?:[ \t]*[:=]\s*|[ \t\x{a0}]*)`) })
 	variablePattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\$([\w-]+)`) })
 )
 
 // Config returns the text of a configuration with each byte of its secrets replaced by an asterisk, so that line and
-// column numbers are preserved. The text need not be valid. The optional arguments name additional keys whose values
-// are secret. The values of variables that a secret refers to are hidden too.
-func Config(text string, more ...string) string {
+// column numbers are preserved. The text need not be valid. The secretKeys arguments name additional keys whose values
+// are secret. If a secret refers to a variable, the variable's value is hidden too.
+func Config(text string, secretKeys ...string) string {
 	masked := []byte(text)
 	mask := func(from, to int) {
 		for i := from; i < to; i++ {
@@ -49,7 +49,7 @@ func Config(text string, more ...string) string {
 		}
 	}
 	names := make(map[string]bool)
-	for _, name := range more {
+	for _, name := range secretKeys {
 		names[name] = true
 	}
 	// A variable is defined before it is used, so one backward pass finds every variable that a secret refers to,
@@ -87,17 +87,19 @@ var configURLPattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(://(?:[^\s":@]*:)?|["'][^\s"':@/]+:)[^"\n]+@`)
 })
 
+// queryPattern matches the query string of a URL.
 var queryPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(://[^\s"?]*\?)[^\s"]+`) })
 
-// keyCandidate locates a possible key and its value, as byte offsets into the configuration text. The search for the end
-// of the value stops at limit.
+// keyCandidate locates a possible key and its value, as byte offsets into the configuration text. The search for the
+// end of the value stops at limit.
 type keyCandidate struct{ key, keyEnd, value, limit int }
 
 // maxValueBytes limits the search for the end of one value, in bytes, so that a file full of unclosed brackets does not
 // take quadratic time.
 const maxValueBytes = 16 << 10
 
-// secretCandidates returns the words that are followed by a value.
+// secretCandidates returns the position of each word in the text that is followed by a value, and so may be a
+// configuration key.
 func secretCandidates(text string) (list []keyCandidate) {
 	for _, m := range keyPattern().FindAllStringSubmatchIndex(text, -1) {
 		if !strings.ContainsAny(text[m[2]:m[3]], "$.") && m[1] < len(text) && !strings.ContainsRune(",;}]\n", rune(text[m[1]])) {
@@ -107,8 +109,9 @@ func secretCandidates(text string) (list []keyCandidate) {
 	return list
 }
 
-// valueEnd returns the end offset of the value that begins at text[at]. The value may be a password that lacks its
-// quotes, so it is taken to include any text up to the next separator, and also a single word after that separator.
+// valueEnd returns the end offset of the value that begins at text[at]. The value may be an unquoted password that
+// contains a separator, such as a comma. A separator therefore does not end the value if it is followed by a lone word,
+// which cannot be the next key.
 func valueEnd(text string, at, limit int) int {
 	depth := 0
 	for i := at; i < limit; i++ {

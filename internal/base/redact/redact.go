@@ -9,7 +9,7 @@ import (
 	"sync"
 )
 
-// Mark is the replacement text for a secret. In URLs, urlPlaceholder is used instead, as in net/url.
+// Placeholder is the replacement text for a secret. In URLs, urlPlaceholder is used instead, as in net/url.
 const (
 	Placeholder    = "[REDACTED]"
 	urlPlaceholder = "xxxxx"
@@ -18,6 +18,7 @@ const (
 // The patterns are compiled on first use, so that they do not slow down the server's startup. In each pattern, the
 // first group matches the text before the secret, which is kept.
 var (
+	// keyPatterns match PEM private keys, JWTs and nkey seeds.
 	keyPatterns = sync.OnceValue(func() []*regexp.Regexp {
 		return []*regexp.Regexp{
 			regexp.MustCompile(`(?s)()-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*-----|$)`),
@@ -33,7 +34,7 @@ var (
 	})
 )
 
-// Keys hides JWTs, nkey seeds and private keys in PEM.
+// Keys returns the text with JWTs, nkey seeds and PEM-encoded private keys replaced by Placeholder.
 func Keys(text string) string {
 	for _, p := range keyPatterns() {
 		text = p.ReplaceAllString(text, "${1}"+Placeholder)
@@ -72,8 +73,8 @@ func replaceSecret(p *regexp.Regexp, text string, with func(secret string) strin
 // hidden.
 func Headers(block string) string { return headerPattern().ReplaceAllString(block, "${1}"+Placeholder) }
 
-// URL hides the password and the query of a URL, even of one that cannot be parsed. A user without
-// a password is a token, and is hidden too.
+// URL hides the password and the query string of a URL, even if the URL cannot be parsed. A user name without a
+// password is an authentication token, so it is hidden too.
 func URL(url string) string {
 	start := 0
 	if scheme, _, ok := strings.Cut(url, "://"); ok && !strings.ContainsAny(scheme, ":@") {

@@ -6,8 +6,8 @@ import (
 )
 
 // open opens a file for reading. If that fails, it looks for the file in $CREDENTIALS_DIRECTORY, where systemd makes
-// root-only files available to an unprivileged service. There the file has its base name or, if the unit loads a
-// whole directory, the directory's name and the base name, as in keys_server.pem. [systemd.exec(5): LoadCredential]
+// root-only files available to an unprivileged service. systemd stores keys/server.pem there as server.pem, or as
+// keys_server.pem if the unit loads the whole directory. [systemd.exec(5): LoadCredential]
 func open(name string) (*os.File, error) {
 	f, err := os.Open(name)
 	dir := os.Getenv("CREDENTIALS_DIRECTORY")

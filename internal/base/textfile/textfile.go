@@ -47,8 +47,9 @@ var (
 // all certificate authorities that browsers trust takes 300 kB.
 const maxArmoredBytes = 64 << 20
 
-// ReadArmored returns the content of a file of certificates, keys or tokens, for a PEM or credentials decoder.
-// Decoders look for ASCII between lines of dashes, so comments outside those lines may be in any encoding.
+// ReadArmored reads a file of certificates, keys or tokens, and returns its content for a PEM or credentials decoder.
+// Unlike Read, it accepts invalid UTF-8: decoders read only the ASCII between the BEGIN and END lines, so comments
+// outside those lines may be in any encoding.
 func ReadArmored(name string) ([]byte, error) {
 	raw, err := readAll(name, maxArmoredBytes)
 	if err != nil {
@@ -98,7 +99,7 @@ func readAll(name string, limit int64) ([]byte, error) {
 	return raw, nil
 }
 
-// Read returns the text of a file of at most limit bytes.
+// Read returns the text of a file as UTF-8. It returns an error if the file is larger than limit bytes.
 func Read(name string, limit int64) (string, error) {
 	raw, err := readAll(name, limit)
 	if err != nil {

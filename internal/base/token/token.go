@@ -20,7 +20,7 @@ const (
 	halfRange = 62 * 62 * 62
 )
 
-// digitValues maps each digit to its value plus one.
+// digitValues maps each digit to its value plus one, so that 0 marks a byte that is not a digit.
 var digitValues = func() (v [256]uint8) {
 	for i, c := range []byte(digits) {
 		v[c] = uint8(i + 1)
@@ -28,12 +28,12 @@ var digitValues = func() (v [256]uint8) {
 	return v
 }()
 
-// New returns a token whose low bits encode an index into a table of the given size, which must be a power of two.
-// The token's other bits are random. It is never 0.
-func New(place, size int) Token {
+// New returns a token whose low bits hold the given index into a table. The table's size must be a power of two. The
+// token's other bits are random, and the token is never 0.
+func New(index, size int) Token {
 	of := uint64(halfRange*halfRange)>>bits.TrailingZeros64(uint64(size)) - 1
 	random, _ := bits.Mul64(rand.Uint64(), of)
-	return Token(uint64(place) + uint64(size)*(random+1))
+	return Token(uint64(index) + uint64(size)*(random+1))
 }
 
 // Index returns the token's index in a table of the given size.
@@ -62,8 +62,8 @@ func (t Token) Append(dst []byte) []byte {
 	return append(dst, digits[a/n/n%n], digits[a/n%n], digits[a%n], digits[b/n/n%n], digits[b/n%n], digits[b%n])
 }
 
-// ShortName returns the hash that identifies a server or cluster name in subjects. It consists of length letters and
-// digits; length must be at most 32. [route.md 16] [G-25]
+// ShortName returns the hash that identifies a server or cluster name in subjects. The hash consists of letters and
+// digits and has the given length, which must be at most 32. [route.md 16] [G-25]
 func ShortName(name string, length int) string {
 	sum := sha256.Sum256([]byte(name))
 	for i, c := range sum {

@@ -9,11 +9,11 @@ import (
 	"strings"
 )
 
-// A generator builds the Go file that uses the API. It emits line directives, so that a compile error is reported
-// under the API name concerned instead of a line of the generated file.
+// A generator builds the Go file that uses the API. It emits line directives, so that a compile error names the
+// affected API identifier instead of a line of the generated file.
 type generator struct {
 	body        strings.Builder
-	helpers     strings.Builder
+	helpers     strings.Builder          // the generic helper functions that useSignature generates
 	imports     map[string]string        // import names, by package path
 	publicNames map[types.Type]string    // qualified name of the exported alias for each aliased type
 	visited     map[*types.TypeName]bool // internal types whose members have been emitted
@@ -66,10 +66,10 @@ func (g *generator) newName() string {
 	return fmt.Sprint("v", g.numNames)
 }
 
-// emit writes one statement, preceded by a line directive. The parameter what is the API name under which compile
-// errors in the statement are reported.
-func (g *generator) emit(what, format string, args ...any) {
-	fmt.Fprintf(&g.body, "//line %s:1\n%s\n", what, fmt.Sprintf(format, args...))
+// emit writes one statement, preceded by a line directive that makes the compiler report errors in the statement under
+// apiName.
+func (g *generator) emit(apiName, format string, args ...any) {
+	fmt.Fprintf(&g.body, "//line %s:1\n%s\n", apiName, fmt.Sprintf(format, args...))
 }
 
 // useObject emits a function that uses the package-level object o.

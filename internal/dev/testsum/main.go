@@ -38,7 +38,7 @@ type event struct {
 type outcome int
 
 const (
-	deferred outcome = iota + 1
+	deferred outcome = iota + 1 // skipped by make test, for another make target to run
 	skipped
 	passed
 	failed
@@ -51,7 +51,7 @@ type summary struct {
 	output         map[string][]string // by package and test
 	numTestsRun    map[string]int      // number of tests that ran, by package
 	failedPackages map[string]bool     // packages that failed
-	brief          bool
+	brief          bool                // the -brief flag
 }
 
 func newSummary(out io.Writer, brief bool) *summary {
@@ -79,7 +79,8 @@ func main() {
 	}
 }
 
-// report prints the counts as the last line and reports whether no test failed.
+// report prints the failed tests, followed by the number of tests with each outcome. It returns true if no test failed.
+// If the complete argument is set, a deferred test that no make target ran counts as failed.
 func (s *summary) report(complete bool) bool {
 	count := make(map[outcome]int)
 	for _, key := range slices.Sorted(maps.Keys(s.outcomes)) {
@@ -211,8 +212,8 @@ func (s *summary) printf(format string, args ...any) {
 	}
 }
 
-// If the output of a failed test has more than longOutputLines lines, the last maxRepeatedLines lines that the test itself
-// logged are repeated after it.
+// A failed test's output counts as long if it has more than longOutputLines lines. After long output, showFailure
+// repeats the test's own log lines, at most the last maxRepeatedLines of them.
 const longOutputLines, maxRepeatedLines = 20, 8
 
 // showFailure prints the output of a failed test. If the output is long, it repeats the test's own messages at the
@@ -227,7 +228,7 @@ func (s *summary) showFailure(key string) {
 
 var testLinePattern = regexp.MustCompile(`^\s+\w+_test\.go:\d+: `)
 
-// ownLines returns the lines that a test logged itself.
+// ownLines returns the lines of output that were logged from a _test.go file, as opposed to server logs.
 func ownLines(output []string) []string {
 	return slices.DeleteFunc(slices.Clone(output), func(line string) bool { return !testLinePattern.MatchString(line) })
 }
