@@ -1,13 +1,13 @@
-// Package logging writes the server's log. It writes to an io.Writer or a rotated file, either with nats-server's
-// levels and line format or as JSON lines, or it writes to syslog. [C-14]
+// Package logging writes the server's log. The destination is an io.Writer, a rotated file or syslog. The first two
+// take either JSON lines or text with nats-server's levels and line format. [C-14]
 //
 // A server logs to a Log. The Log passes each line to a Logger, which is either one of this package's implementations
 // or the embedding program's own. The Log drops debug and trace lines unless those levels are enabled. A reload may
 // change the levels while other goroutines are logging. [C-18]
 package logging
 
-// Logger receives the server's log lines. Programs that embed the server can implement it. A format without arguments
-// is literal text. All methods must be safe for concurrent use.
+// Logger receives the server's log lines. Programs that embed the server can implement it. If a method gets no
+// arguments after the format string, it must log that string literally. All methods must be safe for concurrent use.
 type Logger interface {
 	// Noticef logs an informational message for operators.
 	Noticef(format string, v ...any)

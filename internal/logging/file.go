@@ -22,8 +22,8 @@ type FileOptions struct {
 	Format
 	// SizeLimit is the size in bytes at which a file is rotated; zero means never. (logfile_size_limit)
 	SizeLimit int64
-	// MaxFiles is how many log files there may be, the current one
-	// included; older ones are removed. Zero keeps all. (logfile_max_num)
+	// MaxFiles is the maximum number of log files, including the current file. The oldest files are removed first; zero
+	// keeps all. (logfile_max_num)
 	MaxFiles int
 }
 
@@ -33,8 +33,8 @@ type File struct {
 	output rotatingFile
 }
 
-// rotatingFile is the io.Writer that a File writes to. It owns the open file and rotates it. It is guarded by the mu of
-// the File's Writer.
+// rotatingFile is the io.Writer that a File writes to. It owns the open file and rotates it. It is guarded by
+// File.Writer.mu.
 type rotatingFile struct {
 	name         string
 	opts         FileOptions
@@ -127,7 +127,7 @@ func (s *rotatingFile) rotate() {
 	err := s.moveTo(backup)
 	if err == nil {
 		if err = s.open(); err == nil {
-			// The notice ends in \r\n, as nats-server's does. [C-14]
+			// The \r makes this line end in \r\n, like the same notice in nats-server. [C-14]
 			s.writeOwnLine(levelInfo, "Rotated log, backup saved as %q\r", backup)
 			if err := closeFile(old); err != nil {
 				s.writeOwnLine(levelError, "%v\r", err)

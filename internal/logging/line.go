@@ -39,7 +39,7 @@ type Format struct {
 	UTC bool
 	// Colour colours the level labels with terminal escape codes. It is ignored for JSON.
 	Colour bool
-	// JSON writes an object per line instead of text.
+	// JSON writes each line as a JSON object instead of text.
 	JSON bool
 }
 
@@ -84,7 +84,7 @@ func appendText(b []byte, format string, v []any) []byte {
 	return fmt.Appendf(b, format, v...)
 }
 
-// appendJSON appends the line as an object: time (RFC 3339), level, pid, msg.
+// appendJSON appends the line to b as a JSON object with the keys time (RFC 3339), level, pid and msg.
 func (f *Format) appendJSON(b []byte, now time.Time, lv level, format string, v []any) []byte {
 	b = append(b, '{')
 	if !f.NoTime {

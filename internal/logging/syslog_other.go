@@ -4,7 +4,7 @@ package logging
 
 import "errors"
 
-// Syslog exists on unix systems only.
+// Syslog is a stub, because syslog is available only on Unix systems.
 type Syslog struct{ Writer }
 
 // OpenSyslog returns an error: this system has no syslog.

@@ -22,7 +22,7 @@ type Writer struct {
 // maxLineBufferBytes is the capacity in bytes above which the line buffer is released instead of reused.
 const maxLineBufferBytes = 16 << 10
 
-// NewWriter returns a Writer to w in the given format. Writes are serialised.
+// NewWriter returns a Writer that writes lines to w in the given format. It never calls w.Write concurrently.
 func NewWriter(w io.Writer, format Format) *Writer {
 	return &Writer{out: w, format: format}
 }
@@ -33,8 +33,8 @@ func NewStderr(format Format) *Writer {
 	return NewWriter(os.Stderr, format)
 }
 
-// IsTerminal reports whether f is a character device. That is either a terminal or a device such as /dev/null, where
-// colour codes do no harm.
+// IsTerminal reports whether f is a character device. This is true for terminals, but also for devices such as
+// /dev/null, where colour codes do no harm.
 func IsTerminal(f *os.File) bool {
 	info, err := f.Stat()
 	return err == nil && info.Mode()&os.ModeCharDevice != 0

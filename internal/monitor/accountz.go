@@ -13,7 +13,7 @@ import (
 type Accountz struct {
 	ID       string         `json:"server_id"`
 	Now      time.Time      `json:"now"`
-	System   string         `json:"system_account,omitempty"`
+	System   string         `json:"system_account,omitempty"` // name of the system account
 	Accounts []string       `json:"accounts,omitempty"`
 	Account  *AccountDetail `json:"account_detail,omitempty"`
 }
@@ -21,10 +21,10 @@ type Accountz struct {
 // AccountDetail describes one account in /accountz.
 type AccountDetail struct {
 	Name      string       `json:"account_name"`
-	Updated   time.Time    `json:"update_time"`
+	Updated   time.Time    `json:"update_time"` // when the configuration was loaded
 	IsSystem  bool         `json:"is_system,omitempty"`
-	Expired   bool         `json:"expired"`
-	Complete  bool         `json:"complete"`
+	Expired   bool         `json:"expired"`  // the account's JWT has expired
+	Complete  bool         `json:"complete"` // always true
 	JetStream bool         `json:"jetstream_enabled"`
 	Leafs     int          `json:"leafnode_connections"`
 	Clients   int          `json:"client_connections"`
@@ -32,7 +32,7 @@ type AccountDetail struct {
 	Mappings  MappingsInfo `json:"mappings,omitempty"`
 	Exports   []ExportInfo `json:"exports,omitempty"`
 	Imports   []ImportInfo `json:"imports,omitempty"`
-	NameTag   string       `json:"name_tag,omitempty"`
+	NameTag   string       `json:"name_tag,omitempty"` // the account's display name
 	AccountToken
 	Sublist SublistStats `json:"sublist_stats"`
 }
@@ -98,8 +98,8 @@ type AccountData struct {
 
 // AccountStat holds the statistics of one account, as shown in system events and in /accstatz.
 type AccountStat struct {
-	Account       string      `json:"acc"`
-	Name          string      `json:"name"`
+	Account       string      `json:"acc"`  // the account's name, or its public key in operator mode
+	Name          string      `json:"name"` // the account's display name
 	Conns         int         `json:"conns"`
 	Leafs         int         `json:"leafnodes"`
 	TotalConns    int         `json:"total_conns"` // Conns + Leafs

@@ -15,8 +15,8 @@ const maxClosedConnSubs = 20
 type closedList struct {
 	mu    sync.Mutex
 	ring  []*connEntry // once the ring is full, ring[next] is the oldest entry
-	next  int
-	total uint64
+	next  int          // index in ring to overwrite next
+	total uint64       // number of connections added, including those no longer in ring
 }
 
 func newClosedList() *closedList { return new(closedList) }

@@ -14,17 +14,17 @@ import (
 	"github.com/midge-nats/midge/internal/base/netx"
 )
 
-// ConnInfo is one connection of /connz. [M-3]
+// ConnInfo describes one connection in /connz. [M-3]
 type ConnInfo struct {
 	Cid            uint64         `json:"cid"`
-	Kind           string         `json:"kind,omitempty"`
-	Type           string         `json:"type,omitempty"`
+	Kind           string         `json:"kind,omitempty"` // client, leafnode or gateway
+	Type           string         `json:"type,omitempty"` // "nats" or "websocket"; set only for clients
 	IP             string         `json:"ip"`
 	Port           int            `json:"port"`
 	Start          time.Time      `json:"start"`
 	LastActivity   time.Time      `json:"last_activity"`
-	Stop           *time.Time     `json:"stop,omitempty"`
-	Reason         string         `json:"reason,omitempty"`
+	Stop           *time.Time     `json:"stop,omitempty"`   // when the connection was closed
+	Reason         string         `json:"reason,omitempty"` // why the connection was closed
 	RTT            string         `json:"rtt,omitempty"`
 	Uptime         string         `json:"uptime"`
 	Idle           string         `json:"idle"`
@@ -41,12 +41,12 @@ type ConnInfo struct {
 	TLSVersion     string         `json:"tls_version,omitempty"`
 	TLSCipher      string         `json:"tls_cipher_suite,omitempty"`
 	TLSPeerCerts   []*TLSPeerCert `json:"tls_peer_certs,omitempty"`
-	TLSFirst       bool           `json:"tls_first,omitempty"`
+	TLSFirst       bool           `json:"tls_first,omitempty"` // the TLS handshake came before INFO
 	AuthorizedUser string         `json:"authorized_user,omitempty"`
 	Account        string         `json:"account,omitempty"`
 	JWT            string         `json:"jwt,omitempty"`
 	IssuerKey      string         `json:"issuer_key,omitempty"`
-	NameTag        string         `json:"name_tag,omitempty"`
+	NameTag        string         `json:"name_tag,omitempty"` // the account's display name
 	Tags           jwt.TagList    `json:"tags,omitempty"`
 	Subs           []string       `json:"subscriptions_list,omitempty"`
 	SubsDetail     []SubDetail    `json:"subscriptions_list_detail,omitempty"`
@@ -56,7 +56,7 @@ type ConnInfo struct {
 type connEntry struct {
 	ConnInfo
 	rtt  time.Duration
-	conn *core.Conn // nil once the entry has been filled in completely
+	conn *core.Conn // the open connection; nil after fillDetails
 }
 
 // TLSPeerCert describes a client's certificate.
@@ -69,12 +69,12 @@ type TLSPeerCert struct {
 // SubDetail describes one subscription on the monitoring pages. [M-3]
 type SubDetail struct {
 	Account    string `json:"account,omitempty"`
-	AccountTag string `json:"account_tag,omitempty"`
+	AccountTag string `json:"account_tag,omitempty"` // the account's display name
 	Subject    string `json:"subject"`
 	Queue      string `json:"qgroup,omitempty"`
 	Sid        string `json:"sid"`
-	Msgs       int64  `json:"msgs"`
-	Max        int64  `json:"max,omitempty"`
+	Msgs       int64  `json:"msgs"`          // messages delivered
+	Max        int64  `json:"max,omitempty"` // message limit set by UNSUB; 0 for none
 	Cid        uint64 `json:"cid"`
 }
 
@@ -135,7 +135,7 @@ func (ci *connEntry) fillDetails(now time.Time, subs bool) {
 // measureRTT starts a round-trip measurement if the connection has no RTT yet. The result appears in a later /connz
 // response.
 func measureRTT(c *core.Conn) {
-	// Client libraries set Lang; checking it leaves out telnet sessions.
+	// Only client libraries set Lang. Requiring it avoids sending a PING to a person in a telnet session.
 	if o := c.Connect(); o != nil && c.RTT() == 0 && o.Lang != "" {
 		c.MeasureRTT()
 	}

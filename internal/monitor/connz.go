@@ -18,17 +18,17 @@ const defaultLimit = 1024
 // account instead of over HTTP. [M-3]
 type ConnzOptions struct {
 	Sort       string `json:"sort"`
-	Auth       bool   `json:"auth"`
+	Auth       bool   `json:"auth"` // include each connection's user, account and JWT
 	Subs       bool   `json:"subscriptions"`
 	SubsDetail bool   `json:"subscriptions_detail"`
 	Offset     int    `json:"offset"`
 	Limit      int    `json:"limit"`
 	CID        uint64 `json:"cid"`
-	MQTTClient string `json:"mqtt_client"`
-	State      int    `json:"state"`
+	MQTTClient string `json:"mqtt_client"` // matches no connection, because midge has no MQTT
+	State      int    `json:"state"`       // StateOpen, StateClosed or StateAll
 	User       string `json:"user"`
 	Account    string `json:"acc"`
-	Subject    string `json:"filter_subject"`
+	Subject    string `json:"filter_subject"` // only connections with a subscription that overlaps this subject
 }
 
 // Values of ConnzOptions.State, which selects open connections, closed connections or both.
@@ -42,8 +42,8 @@ const (
 type Connz struct {
 	ID       string      `json:"server_id"`
 	Now      time.Time   `json:"now"`
-	NumConns int         `json:"num_connections"`
-	Total    int         `json:"total"`
+	NumConns int         `json:"num_connections"` // connections in this response
+	Total    int         `json:"total"`           // matching connections, before Offset and Limit apply
 	Offset   int         `json:"offset"`
 	Limit    int         `json:"limit"`
 	Conns    []*ConnInfo `json:"connections"`
@@ -131,7 +131,7 @@ func (o *ConnzOptions) clearUnrequested(c *connEntry) {
 	if !o.SubsDetail {
 		c.SubsDetail = nil
 	}
-	if c.Account == core.GlobalAccount { // the default account is never shown
+	if c.Account == core.GlobalAccount { // the global account is never shown
 		c.Account = ""
 	}
 	if !o.Auth {

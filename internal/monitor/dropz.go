@@ -17,7 +17,7 @@ type Dropz struct {
 	Accounts []AccountDrops `json:"accounts"`
 }
 
-// AccountDrops are the discarded messages of one account.
+// AccountDrops reports the discarded messages of one account.
 type AccountDrops struct {
 	Account string           `json:"acc"`
 	Name    string           `json:"name"`
@@ -51,8 +51,8 @@ func (m *Monitor) Dropz(o DropzOptions) *Dropz {
 }
 
 // countDropped returns the number of an account's discarded messages by reason; the result may be nil if there are
-// none. Messages that were lost together with a server link have no known account, so they are counted under the
-// system account.
+// none. Messages that were lost when a link to another server closed have no known account, so they are counted under
+// the system account.
 func (m *Monitor) countDropped(acc *core.Account) map[string]int64 {
 	l, system := acc.Drops(), acc == m.SystemAccount()
 	if l == nil && !system {

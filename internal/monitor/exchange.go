@@ -2,13 +2,13 @@ package monitor
 
 import "github.com/midge-nats/midge/core"
 
-// MappingsInfo are an account's mappings by source subject.
+// MappingsInfo holds the destinations of an account's subject mappings, keyed by source subject.
 type MappingsInfo map[string][]MapDestInfo
 
 // MapDestInfo is one destination of a mapping.
 type MapDestInfo struct {
 	Subject string `json:"subject"`
-	Weight  int    `json:"weight"`
+	Weight  int    `json:"weight"` // percentage of the messages
 	Cluster string `json:"cluster,omitempty"`
 }
 
@@ -25,7 +25,7 @@ type ExportInfo struct {
 // LatencyInfo describes the latency measurements of a service.
 type LatencyInfo struct {
 	Sampling any    `json:"sampling"` // a percentage, or "headers" if request headers turn measuring on
-	Results  string `json:"results"`
+	Results  string `json:"results"`  // subject on which the measurements are published
 }
 
 func latencyInfo(l *core.Latency) *LatencyInfo {
@@ -43,14 +43,14 @@ func latencyInfo(l *core.Latency) *LatencyInfo {
 // LocalSubject.
 type ImportInfo struct {
 	Subject      string       `json:"subject"`
-	Account      string       `json:"account"`
+	Account      string       `json:"account"` // the exporting account
 	To           string       `json:"to,omitempty"`
 	LocalSubject string       `json:"local_subject,omitempty"`
 	Type         string       `json:"type"`
-	Share        bool         `json:"share"`
+	Share        bool         `json:"share"` // the service is told the requester's details
 	AllowTrace   bool         `json:"allow_trace,omitempty"`
-	Invalid      bool         `json:"invalid"`
-	Tracking     bool         `json:"tracking"`
+	Invalid      bool         `json:"invalid"`  // always false
+	Tracking     bool         `json:"tracking"` // always false
 	Latency      *LatencyInfo `json:"latency,omitempty"`
 }
 

@@ -18,7 +18,7 @@ type GatewayLink struct {
 	Name       string // name of the remote cluster
 	ServerID   string // ID from the remote server's INFO
 	Conn       *core.Conn
-	Configured bool
+	Configured bool // the remote cluster is in the configuration, rather than discovered
 	// Accounts returns, per account, the interest that was received from the remote cluster or sent to it.
 	Accounts func() []*AccountGatewayz
 	// EachInterest calls f for each subject in which the remote cluster has announced interest. It is nil for inbound
@@ -48,7 +48,7 @@ type RemoteGatewayOptsVarz struct {
 	URLs       []string `json:"urls,omitempty"`
 }
 
-// AccountGatewayz is another cluster's interest in an account.
+// AccountGatewayz describes the subject interest that a gateway connection carries for one account.
 type AccountGatewayz struct {
 	Name                  string `json:"name"`
 	InterestMode          string `json:"interest_mode,omitempty"`
@@ -60,11 +60,11 @@ type AccountGatewayz struct {
 	SubsDetail []SubDetail `json:"subscriptions_list_detail,omitempty"`
 }
 
-// interestOnlyThreshold is the number of subjects without interest after which nats-server switches an account
-// to interest-only mode. midge uses that mode from the beginning.
+// interestOnlyThreshold is the number of subjects without interest after which nats-server switches an account to
+// interest-only mode. midge always uses that mode, and only reports this number in /gatewayz.
 const interestOnlyThreshold = 1000
 
-// RemoteGatewayz is one connection to another cluster.
+// RemoteGatewayz describes one gateway connection in /gatewayz.
 type RemoteGatewayz struct {
 	IsConfigured bool               `json:"configured"`
 	Connection   *ConnInfo          `json:"connection,omitempty"`
@@ -82,8 +82,8 @@ type Gatewayz struct {
 	InboundGateways  map[string][]*RemoteGatewayz `json:"inbound_gateways"`
 }
 
-// GatewayzOptions are the parameters of /gatewayz. Name restricts the page to one remote cluster. Accounts adds the
-// interest of all accounts, and AccountName the interest of one account.
+// GatewayzOptions are the parameters of /gatewayz. Name restricts the page to one remote cluster. Accounts includes the
+// subject interest of every account in the page. AccountName includes that of one account only.
 type GatewayzOptions struct {
 	Name                       string `json:"name"`
 	Accounts                   bool   `json:"accounts"`
@@ -92,7 +92,7 @@ type GatewayzOptions struct {
 	AccountSubscriptionsDetail bool   `json:"subscriptions_detail"`
 }
 
-// selectsCluster reports whether the options select a cluster.
+// selectsCluster reports whether the page should include the named remote cluster.
 func (o *GatewayzOptions) selectsCluster(cluster string) bool {
 	return o.Name == "" || o.Name == cluster
 }

@@ -18,7 +18,7 @@ type HealthStatus struct {
 	Notices []HealthzError `json:"notices,omitempty"`
 }
 
-// HealthzError describes one problem in a /healthz response with details.
+// HealthzError describes one problem in a /healthz response. It is used only if the request asks for details.
 type HealthzError struct {
 	Type     string `json:"type"`
 	Account  string `json:"account,omitempty"`
@@ -29,14 +29,14 @@ type HealthzError struct {
 
 // HealthzOptions are the parameters of /healthz.
 type HealthzOptions struct {
-	JSEnabled     bool   `json:"js-enabled,omitempty"` // accepted but ignored
-	JSEnabledOnly bool   `json:"js-enabled-only,omitempty"`
-	JSServerOnly  bool   `json:"js-server-only,omitempty"`
-	JSMetaOnly    bool   `json:"js-meta-only,omitempty"`
+	JSEnabled     bool   `json:"js-enabled,omitempty"`      // accepted but ignored
+	JSEnabledOnly bool   `json:"js-enabled-only,omitempty"` // skip JetStream's checks, even at startup
+	JSServerOnly  bool   `json:"js-server-only,omitempty"`  // skip JetStream's checks once the server is ready
+	JSMetaOnly    bool   `json:"js-meta-only,omitempty"`    // ignore problems of individual streams and consumers
 	Account       string `json:"account,omitempty"`
 	Stream        string `json:"stream,omitempty"`
 	Consumer      string `json:"consumer,omitempty"`
-	Details       bool   `json:"details,omitempty"`
+	Details       bool   `json:"details,omitempty"` // list every problem and notice
 }
 
 // notAcceptingProblem is the problem reported while the server does not accept client connections. The text is the same as

@@ -12,11 +12,11 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// pageFunc produces one monitoring page. It returns the value to encode as JSON and the HTTP status. A status of 0 means
-// 200, or 400 if the error is not nil.
+// pageFunc produces one monitoring page. It returns the value to encode as JSON and the HTTP status. A status of 0
+// selects the default: 200 on success, and 400 if the error is not nil.
 type pageFunc func(q *queryParser) (any, int, error)
 
-// Handler returns the HTTP handler that serves the monitoring pages under the path prefix base. [M-2]
+// Handler returns the HTTP handler that serves the monitoring pages under the given base path. [M-2]
 func (m *Monitor) Handler(base string) http.Handler {
 	pages := map[string]pageFunc{
 		"/varz": func(*queryParser) (any, int, error) { return m.Varz(), 0, nil },
@@ -113,7 +113,8 @@ func (m *Monitor) healthzPage(q *queryParser) (any, int, error) {
 	return h, code, nil
 }
 
-// writePage writes a page as the response.
+// writePage calls p and writes its result to w as JSON, which is indented unless compact is true. An error from p is
+// written as plain text.
 func (m *Monitor) writePage(w http.ResponseWriter, r *http.Request, p pageFunc, compact bool) {
 	body, code, err := p(&queryParser{values: r.URL.Query()})
 	if err != nil {
@@ -153,6 +154,7 @@ func (q *queryParser) firstError(err error) error {
 	return err
 }
 
+// text returns the first value of the named parameter, or "" if it is absent.
 func (q *queryParser) text(name string) string {
 	if v := q.values[name]; len(v) > 0 {
 		return v[0]
@@ -160,6 +162,7 @@ func (q *queryParser) text(name string) string {
 	return ""
 }
 
+// fail records err as the error from parsing the named parameter, unless err is nil or an error is already recorded.
 func (q *queryParser) fail(kind, name string, err error) {
 	if err != nil && q.err == nil {
 		q.err = fmt.Errorf("Error decoding %s for '%s': %w", kind, name, err)

@@ -9,8 +9,8 @@ import (
 )
 
 // Interestz reports, for each link, the interest that this server has announced to its peer and the interest that the
-// peer has announced to this server. If two servers are in sync, their lists match. The page is a midge extension,
-// used by "midge interest-audit".
+// peer has announced to this server. If two servers are in sync, what one has announced equals what the other has
+// recorded. The page is a midge extension, used by "midge interest-audit".
 type Interestz struct {
 	ID      string         `json:"server_id"`
 	Name    string         `json:"server_name"`
@@ -59,8 +59,8 @@ func (m *Monitor) Interestz() *Interestz {
 	return z
 }
 
-// InterestDifference is an interest on which two servers disagree. The server named in Wants announced the count in
-// Told, but the server named in Knows recorded the count in Held.
+// InterestDifference describes a subject for which two servers disagree about the interest. The server named in Wants
+// announced the count in Told, but the server named in Knows recorded the count in Held.
 type InterestDifference struct {
 	Type    string `json:"type"`
 	Wants   string `json:"wants"`
@@ -91,7 +91,7 @@ func (d InterestDifference) String() string {
 type linkEnd struct{ kind, server, peer string }
 
 // CompareInterest compares the interest pages of several servers. It returns the differences, in a stable order, and
-// the number of links compared. A link is compared only if the servers at both ends are in the list.
+// the number of links compared. A link is compared only if the servers at both ends are in the servers argument.
 func CompareInterest(servers []*Interestz) (all []InterestDifference, compared int) {
 	told, held := make(map[linkEnd]InterestSet), make(map[linkEnd]InterestSet)
 	responded := make(map[string]bool)

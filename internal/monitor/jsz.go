@@ -14,8 +14,7 @@ type Streams interface {
 	Varz() api.Varz
 	// Jsz returns the JetStream page, without the fields that all pages share.
 	Jsz(o api.JszOptions) *api.Jsz
-	// Health lists the problems of all streams, or of the account, stream or consumer
-	// named.
+	// Health lists the problems of all streams. Non-empty arguments restrict it to one account, stream or consumer.
 	Health(account, stream, consumer string) []api.HealthProblem
 }
 
@@ -30,8 +29,8 @@ func (m *Monitor) Jsz(o api.JszOptions) *api.Jsz {
 	return p
 }
 
-// setSyncAlways sets sync_always in c only if that option is configured, as tools expect. A sync_interval of 0 has the
-// same effect, but is not shown as sync_always.
+// setSyncAlways sets c.SyncAlways to the configured sync_always option, which is what tools expect to see. A
+// sync_interval of 0 also syncs every write, but is not shown as sync_always.
 func (m *Monitor) setSyncAlways(c *api.ServerConfig) { c.SyncAlways = m.Options().SyncAlways }
 
 // AccountJsz describes the streams of one account. [M-11]

@@ -6,7 +6,7 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// LeafInfo is one leafnode connection.
+// LeafInfo describes one leafnode connection in /leafz.
 type LeafInfo struct {
 	ID          uint64 `json:"id"`
 	Name        string `json:"name"`
@@ -77,7 +77,7 @@ type RemoteLeafOptsVarz struct {
 	TLSOCSPPeerVerify bool       `json:"tls_ocsp_peer_verify,omitempty"`
 }
 
-// DenyRules lists the subjects that are denied on a connection.
+// DenyRules lists the subjects that a leafnode remote may not export to its hub or import from it.
 type DenyRules struct {
 	Exports []string `json:"exports,omitempty"`
 	Imports []string `json:"imports,omitempty"`

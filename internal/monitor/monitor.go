@@ -15,14 +15,14 @@ import (
 // Source provides the data for the pages. Its functions may be called by any goroutine.
 type Source struct {
 	Broker  *core.Broker
-	Started time.Time
-	Build   string // midge's own version, a tag or a commit
+	Started time.Time // when the server started
+	Build   string    // midge's own version, a tag or a commit
 	// Options returns the current options. ConfigLoadTime returns when they were loaded. ConfigDigest returns the
 	// digest of the configuration file, or "" if there is no file.
 	Options        func() *conf.Options
 	ConfigLoadTime func() time.Time
 	ConfigDigest   func() string
-	// Info is the server's current INFO.
+	// Info returns the server's current INFO.
 	Info func() *protocol.Info
 	// SystemAccount returns the system account, or nil if there is none.
 	SystemAccount func() *core.Account
@@ -34,26 +34,28 @@ type Source struct {
 	// clustered.
 	Routes  func() []*RouteInfo
 	Cluster func() *ClusterState
-	// OCSPCache describes the response cache of ocsp_peer. It returns nil if there is no cache.
+	// OCSPCache describes the OCSP response cache that the ocsp_peer option uses. It returns nil if there is no cache.
 	OCSPCache func() *OCSPCacheInfo
 	// Gateways describes the gateways. It returns nil if none are configured.
 	Gateways func() *GatewayState
-	// Leafnodes lists the leafnode connections, and LeafOptions describes their configuration. Both may be nil.
+	// Leafnodes lists the leafnode connections, and LeafOptions describes their configuration. Both functions may be
+	// nil.
 	Leafnodes   func() []*LeafInfo
 	LeafOptions func() LeafNodeOptsVarz
-	// Interest returns the interest exchanged over each link to another server. It may be nil if the server has no
-	// links.
+	// Interest returns the interest exchanged over each link to another server. The function may be nil if the server
+	// has no links.
 	Interest func() []LinkInterest
 	// Streams returns the source of JetStream's monitoring data, or nil if JetStream is disabled.
 	Streams func() Streams
 	// RaftGroups returns this server's Raft groups (the meta group and the groups of replicated streams), or nil if it
 	// has none.
 	RaftGroups func() RaftGroups
-	// WebSocket describes the listener for WebSocket clients. It may be nil if there is no such listener.
+	// WebSocket describes the listener for WebSocket clients. The function may be nil if there is no such listener.
 	WebSocket func() WebsocketOptsVarz
 	// IsReady reports whether clients can connect.
 	IsReady func() bool
-	// IsLameDuck reports whether the server is in lame duck mode. It may be nil if the server never enters that mode.
+	// IsLameDuck reports whether the server is in lame duck mode. The function may be nil if the server never enters
+	// that mode.
 	IsLameDuck func() bool
 }
 
@@ -96,7 +98,7 @@ func New(src Source) *Monitor {
 // Opened implements core.Events. It does nothing, because connections are counted when they are accepted.
 func (m *Monitor) Opened(*core.Conn) {}
 
-// LeftAccount implements core.Events.
+// LeftAccount implements core.Events. It does nothing.
 func (m *Monitor) LeftAccount(*core.Account) {}
 
 // Closed adds a connection to the list of closed ones. [M-4]

@@ -6,7 +6,7 @@ type OCSPCacheInfo struct {
 	Hits      int64  `json:"cache_hits,omitempty"`
 	Misses    int64  `json:"cache_misses,omitempty"`
 	Responses int64  `json:"cached_responses,omitempty"`
-	Revokes   int64  `json:"cached_revoked_responses,omitempty"`
-	Goods     int64  `json:"cached_good_responses,omitempty"`
-	Unknowns  int64  `json:"cached_unknown_responses,omitempty"`
+	Revokes   int64  `json:"cached_revoked_responses,omitempty"` // cached responses with status "revoked"
+	Goods     int64  `json:"cached_good_responses,omitempty"`    // cached responses with status "good"
+	Unknowns  int64  `json:"cached_unknown_responses,omitempty"` // cached responses with status "unknown"
 }

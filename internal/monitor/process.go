@@ -32,7 +32,8 @@ type cpuMeter struct {
 	lastPercent float64
 }
 
-// minCPUInterval is the shortest interval over which CPU usage is measured. An earlier reading repeats the previous value.
+// minCPUInterval is the shortest interval over which CPU usage is measured. A reading that comes sooner returns the
+// previous value.
 const minCPUInterval = 100 * time.Millisecond
 
 func (c *cpuMeter) percent(now time.Time) float64 {

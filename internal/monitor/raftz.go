@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// RaftGroups gives access to the Raft groups of replicated streams.
+// RaftGroups gives access to this server's Raft groups.
 type RaftGroups interface {
 	// Raftz describes this server's groups.
 	Raftz(o api.RaftzOptions) api.Raftz

@@ -7,12 +7,12 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// RouteInfo is one route.
+// RouteInfo describes one route in /routez.
 type RouteInfo struct {
-	RID          uint64    `json:"rid"`
+	RID          uint64    `json:"rid"` // the route's connection ID
 	RemoteID     string    `json:"remote_id"`
 	RemoteName   string    `json:"remote_name"`
-	DidSolicit   bool      `json:"did_solicit"`
+	DidSolicit   bool      `json:"did_solicit"` // this server dialed the route
 	IsConfigured bool      `json:"is_configured"`
 	IP           string    `json:"ip"`
 	Port         int       `json:"port"`
@@ -47,7 +47,8 @@ type LinkOptions struct {
 	Account    string `json:"account"` // restricts /leafz to one account
 }
 
-// listSubscriptions lists the subscriptions of a link, with details if the options ask for them.
+// listSubscriptions returns the subscriptions of the link with the given connection ID: as subjects if o.Subs is set,
+// or in detail if o.SubsDetail is set.
 func (m *Monitor) listSubscriptions(id uint64, o LinkOptions) (list []string, detail []SubDetail) {
 	c := m.Broker.Conn(id)
 	if c == nil || !o.Subs && !o.SubsDetail {
@@ -81,7 +82,7 @@ type ClusterOptsVarz struct {
 // ClusterState describes the server's cluster.
 type ClusterState struct {
 	Info           ClusterOptsVarz
-	Import, Export *protocol.SubjectPermission // for /routez
+	Import, Export *protocol.SubjectPermission // this server's route permissions, shown in /routez
 }
 
 // Routez is the response of /routez, which lists routes. [M-1]

@@ -5,13 +5,13 @@ import (
 	"slices"
 )
 
-// topConns keeps the first N connections, in sort order, of those that are added to it in any order. /connz usually
-// lists only a few of very many connections, so entries that sort after the cutoff are not even copied.
+// topConns collects connections in any order and keeps the maxLen connections that sort first. /connz usually lists
+// only a few of very many connections, so entries that sort after the last kept entry (the cutoff) are not even copied.
 type topConns struct {
 	compare func(a, b *connEntry) int
 	maxLen  int
 	list    []*connEntry
-	sorted  bool // list is full and sorted, so its last entry is the cutoff
+	sorted  bool // list[:maxLen] is sorted, so list[maxLen-1] is the cutoff
 	total   int  // number of connections added, including those not kept
 }
 

@@ -11,7 +11,7 @@ import (
 type SubszOptions struct {
 	Offset        int    `json:"offset"`
 	Limit         int    `json:"limit"`
-	Subscriptions bool   `json:"subscriptions"`
+	Subscriptions bool   `json:"subscriptions"` // list the subscriptions, not only their statistics
 	Account       string `json:"account,omitempty"`
 	Test          string `json:"test,omitempty"` // list only subscriptions that match this subject
 }

@@ -51,15 +51,15 @@ type Varz struct {
 	Start             time.Time          `json:"start"`
 	Now               time.Time          `json:"now"`
 	Uptime            string             `json:"uptime"`
-	Mem               int64              `json:"mem"`
+	Mem               int64              `json:"mem"` // resident memory in bytes
 	Cores             int                `json:"cores"`
 	MaxProcs          int                `json:"gomaxprocs"`
 	MemLimit          int64              `json:"gomemlimit,omitempty"`
-	CPU               float64            `json:"cpu"`
+	CPU               float64            `json:"cpu"` // percent of one CPU
 	Connections       int                `json:"connections"`
 	TotalConnections  uint64             `json:"total_connections"`
 	Routes            int                `json:"routes"`
-	Remotes           int                `json:"remotes"`
+	Remotes           int                `json:"remotes"` // number of servers that the routes lead to
 	Leafs             int                `json:"leafnodes"`
 	InMsgs            int64              `json:"in_msgs"`
 	OutMsgs           int64              `json:"out_msgs"`
@@ -100,7 +100,7 @@ type ProxyOptsVarz struct {
 	Key string `json:"key"`
 }
 
-// trustedProxies returns the proxies with these keys, nil if there are none.
+// trustedProxies returns the /varz entry for the proxies with the given public keys, or nil if keys is empty.
 func trustedProxies(keys []string) *ProxiesOptsVarz {
 	if len(keys) == 0 {
 		return nil
@@ -142,6 +142,7 @@ type SlowConsumersStats struct {
 	Leafs    uint64 `json:"leafs"`
 }
 
+// kindCounts converts counts by connection kind to their /varz form, and also returns their sum.
 func kindCounts(by map[core.Kind]int64) (c SlowConsumersStats, total int64) {
 	c = SlowConsumersStats{
 		Clients: uint64(by[core.KindClient]), Routes: uint64(by[core.KindRoute]), Gateways: uint64(by[core.KindGateway]),
@@ -184,7 +185,7 @@ func (m *Monitor) Varz() *Varz {
 	v.HTTPReqStats, v.ConfigLoadTime, v.ConfigDigest = m.requestCounts(), m.ConfigLoadTime().UTC(), m.ConfigDigest()
 	v.Tags, v.Metadata, v.FeatureFlags, v.Proxies = o.Tags, o.Metadata, o.FeatureFlags, trustedProxies(o.TrustedProxies)
 	if b := m.Broker.Server(); b != nil {
-		// Unlike the options, the server block also includes the default feature flags.
+		// The options hold only the configured feature flags. The broker's server description also has the defaults.
 		v.FeatureFlags = b.FeatureFlags
 	}
 	v.Operators, v.OperatorClaims, v.TLSCertNotAfter = o.Operators, decodeAllClaims(o.Operators), earliestCertExpiry(o.TLSConfig)

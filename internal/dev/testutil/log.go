@@ -9,8 +9,8 @@ import (
 	"sync"
 )
 
-// maxLines is the maximum number of lines that a Log keeps. Older lines are dropped, because fuzz tests log a very
-// large number.
+// maxLines is the maximum number of lines that a Log keeps. A full Log drops all its lines and starts over, because
+// fuzz tests log too many to keep.
 const maxLines = 10_000
 
 // Log records lines, each prefixed with its three-letter level. The zero Log is ready to use.

@@ -1,10 +1,10 @@
-// Command tooltests prints the go test arguments that select the tests which need external programs. These are the
-// tests that make test skips and make interop runs.
+// Command tooltests prints the go test arguments that select the tests which need external programs. "make test" skips
+// these tests, and "make interop" runs them.
 //
 //	go test $(go run ./internal/dev/tooltests test/client test/jetstream)
 //
-// It follows references within the test files of a package by name only, without type information, so it may select
-// too many tests. If it selects too few, testsum -complete fails the CI run.
+// It follows references within the test files of a package by name only, without type information, so it may select too
+// many tests. If it selects too few, "testsum -complete" fails the CI run.
 package main
 
 import (
@@ -37,7 +37,7 @@ func main() {
 	fmt.Fprintf(os.Stdout, "-run=^(%s)$ %s\n", strings.Join(all, "|"), strings.Join(packages, " "))
 }
 
-// findTests returns the tests in dir that use one of the toolFuncs functions, directly or indirectly.
+// findTests returns the tests in dir that use a function listed in toolFuncs, directly or indirectly.
 func findTests(dir string) ([]string, error) {
 	files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 	if err != nil {
@@ -67,8 +67,8 @@ func findTests(dir string) ([]string, error) {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(reached)), func(name string) bool { return !strings.HasPrefix(name, "Test") }), nil
 }
 
-// addUsers adds the declarations of file to users, which maps each name to the declarations that refer to it. Methods
-// are recorded as ".name", and exported names of test/harness as "harness.Name".
+// addUsers records which names the declarations in file refer to. The users argument maps each name to the declarations
+// that refer to it. Methods are recorded as ".name", and exported names of test/harness as "harness.Name".
 func addUsers(users map[string][]string, file *ast.File) {
 	add := func(user string, body ast.Node) {
 		for _, name := range referencedNames(body) {

@@ -1,7 +1,7 @@
 // Package explain determines whether a message published to a subject would be delivered and to whom. If it would not
 // be delivered, the package names the rule that prevents it.
 //
-// It works from a configuration and, for a running server, also from the server's subscriptions. It publishes
+// The package works from a configuration and, for a running server, also from the server's subscriptions. It publishes
 // nothing. Instead it applies the same rules as a server, in the same order, in each account that the message enters:
-// first limits and permissions, then the account's mapping, then interest and imports.
+// first limits, then the account's mapping, then permissions, then interest and imports.
 package explain

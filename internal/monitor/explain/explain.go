@@ -18,10 +18,10 @@ type Question struct {
 	Size    int64  `json:"size,omitempty"`    // bytes of header and payload
 }
 
-// Verdict is whether the message is delivered.
+// Verdict says whether the message would be delivered.
 type Verdict string
 
-// The possible verdicts. IfSubscribed is used when there is no running server, so that the subscriptions are unknown.
+// The possible verdicts. IfSubscribed is used when the subscriptions are unknown because there is no running server.
 const (
 	Delivered    Verdict = "delivered"
 	IfSubscribed Verdict = "delivered if subscribed"
@@ -33,15 +33,15 @@ type Rule string
 
 // The rules, in the order in which they are applied.
 const (
-	ByLimit      Rule = "limit"
-	ByMapping    Rule = "mapping"
-	ByPermission Rule = "permission"
-	ByImport     Rule = "missing import"
-	ByLeader     Rule = "no leader"
-	ByInterest   Rule = "no interest"
+	ByLimit      Rule = "limit"          // the message exceeds max_payload
+	ByMapping    Rule = "mapping"        // a mapping discards the message
+	ByPermission Rule = "permission"     // publishing or receiving is not permitted
+	ByImport     Rule = "missing import" // another account exports the service, but it is not imported
+	ByLeader     Rule = "no leader"      // the stream for the subject has no leader
+	ByInterest   Rule = "no interest"    // nobody subscribes, or nobody may
 )
 
-// Reasons for non-delivery that other packages also report. They are shared so that the text is the same everywhere.
+// Reasons for non-delivery that other packages also report. They are exported so that the text is the same everywhere.
 const (
 	NobodySubscribes = "nobody subscribes to it"
 	MayNotReceive    = "its user may not receive this subject"
@@ -59,7 +59,7 @@ type Receiver struct {
 	Account string `json:"account"`
 	Subject string `json:"subject"` // the subscription's subject, or the message's if subscriptions are unknown
 	Queue   string `json:"queue,omitempty"`
-	Who     string `json:"who"`
+	Who     string `json:"who"`               // description of the receiver, such as "user alice"
 	Refused string `json:"refused,omitempty"` // why the message is not delivered to this receiver
 	At      string `json:"at,omitempty"`      // configuration position of the rule behind Refused
 
@@ -72,9 +72,9 @@ type Answer struct {
 	Verdict   Verdict    `json:"verdict"`
 	Rule      Rule       `json:"rule,omitempty"`
 	Because   *Step      `json:"because,omitempty"` // details of the rule that prevents delivery
-	Steps     []Step     `json:"steps"`
+	Steps     []Step     `json:"steps"`             // what happens to the message, in order
 	Receivers []Receiver `json:"receivers"`
-	Notes     []Step     `json:"notes,omitempty"`
+	Notes     []Step     `json:"notes,omitempty"`   // warnings, such as a missing import
 	Nearest   []string   `json:"nearest,omitempty"` // similar subjects with subscribers
 
 	// Subjects lists the subject that the message has in each account that it reaches.
@@ -107,15 +107,15 @@ type user struct {
 	pos           conf.Pos
 }
 
-// New returns a Model for the configuration o. The parameter more lists additional accounts that are not in the
-// configuration. The parameter interest provides the subscriptions of a running server, and is nil if there is none.
-func New(o *conf.Options, more []*conf.Account, interest Interest) *Model {
+// New returns a Model for the configuration o. The extraAccounts argument lists accounts that are not in the
+// configuration. The interest argument provides the subscriptions of a running server, and is nil if there is none.
+func New(o *conf.Options, extraAccounts []*conf.Account, interest Interest) *Model {
 	w := &Model{
 		accounts: make(map[string]*conf.Account), users: make(map[string]*user),
 		maxPayload: int64(o.MaxPayload), cluster: o.Cluster.Name, interest: interest,
 	}
 	w.accounts[conf.GlobalAccount] = &conf.Account{Name: conf.GlobalAccount, Mappings: o.Mappings}
-	for _, a := range slices.Concat(more, o.Accounts) {
+	for _, a := range slices.Concat(extraAccounts, o.Accounts) {
 		w.accounts[a.Name] = a
 	}
 	nameOf := func(a *conf.Account) string {

@@ -16,11 +16,10 @@ const (
 	maxCandidates  = 100_000
 )
 
-// suggestName returns a "did you mean" hint with the element of known that is most similar to name, or "" if no
-// element is similar.
-func suggestName(name string, known []string) string {
+// suggestName returns a "did you mean" hint with the candidate that is most similar to name, or "" if none is similar.
+func suggestName(name string, candidates []string) string {
 	best, bestCost := "", max(len(name)/2, 1)+1
-	for _, k := range known {
+	for _, k := range candidates {
 		if c := conf.Distance(name, k, bestCost); c < bestCost {
 			best, bestCost = k, c
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// deliveryWalk holds the state of following one message through mappings, permissions and imports.
+// deliveryWalk follows one message through mappings, permissions and imports, and records what happens to it.
 type deliveryWalk struct {
 	model            *Model
 	user             *user // the publisher; nil if only an account was named
@@ -49,9 +49,9 @@ func (k *deliveryWalk) withinLimits(acc *conf.Account) bool {
 	return true
 }
 
-// publish delivers the message if the user may publish to subj. Permissions apply to the subject after the account's
-// mapping, so subj must already be mapped. They are not checked for a message that arrived through a service import.
-//
+// publish simulates the delivery of the message if the user may publish to subj. Permissions apply to the subject after
+// the account's mapping, so subj must already be mapped. Permissions are not checked for a message that arrived through
+// a service import.
 func (k *deliveryWalk) publish(acc *conf.Account, subj string, importChain []*conf.Import) {
 	if len(importChain) > 0 || k.checkPublishPermission(subj) {
 		k.publishPermitted = true
@@ -181,8 +181,7 @@ func (k *deliveryWalk) localDestinations(dests []conf.MapDest) (list []conf.MapD
 	return list
 }
 
-// deliverIn finds the receivers of the message in one account, and follows its service
-// imports.
+// deliverIn finds the receivers of the message in one account, and follows the account's service imports.
 func (k *deliveryWalk) deliverIn(acc *conf.Account, subj string, importChain []*conf.Import) {
 	k.result.Subjects = append(k.result.Subjects, subj)
 	for _, im := range acc.Imports {
@@ -219,8 +218,8 @@ func (k *deliveryWalk) deliverIn(acc *conf.Account, subj string, importChain []*
 	}
 }
 
-// importedSubject returns the subject that a message published to subj has in the importing account of the stream import
-// im.
+// importedSubject translates subj, a subject in the exporting account, to the subject under which the stream import im
+// delivers it.
 func importedSubject(im *conf.Import, subj string) string {
 	if im.Prefix != "" {
 		return im.Prefix + "." + subj
@@ -256,7 +255,7 @@ func (k *deliveryWalk) crossImport(acc *conf.Account, im *conf.Import, subj stri
 	k.enterAccount(from, remote, append(slices.Clone(importChain), im))
 }
 
-// addPotentialReceivers adds every user of the account who may subscribe to subj to the receivers.
+// addPotentialReceivers records as a receiver every user of the account who may subscribe to subj.
 func (k *deliveryWalk) addPotentialReceivers(account, subj string) {
 	for _, u := range k.model.accountUsers(account) {
 		if u.maySubscribe(subj) {
@@ -265,8 +264,8 @@ func (k *deliveryWalk) addPotentialReceivers(account, subj string) {
 	}
 }
 
-// addRefusalRule adds to a refused receiver the subscribe permission that causes the refusal, and that permission's
-// position in the configuration.
+// addRefusalRule explains why r may not receive the message, if r.Refused is set. It appends the responsible subscribe
+// permission to r.Refused, and sets r.At to that permission's position in the configuration.
 func (w *Model) addRefusalRule(r *Receiver, subj string) {
 	u := w.users[r.User]
 	if r.Refused == "" || u == nil || u.permissions == nil || u.permissions.Subscribe == nil {
@@ -372,9 +371,9 @@ func (k *deliveryWalk) missingImports(acc *conf.Account) (list []Step) {
 	return list
 }
 
-// importsService reports whether acc imports a service that matches subj from the account named from.
-func (k *deliveryWalk) importsService(acc *conf.Account, from, subj string) bool {
+// importsService reports whether acc imports a service that matches subj from the account named exporter.
+func (k *deliveryWalk) importsService(acc *conf.Account, exporter, subj string) bool {
 	return slices.ContainsFunc(acc.Imports, func(im *conf.Import) bool {
-		return im.Account == from && im.Service != "" && (subject.Matches(subj, im.Service) || subject.Matches(subj, im.LocalSubject()))
+		return im.Account == exporter && im.Service != "" && (subject.Matches(subj, im.Service) || subject.Matches(subj, im.LocalSubject()))
 	})
 }

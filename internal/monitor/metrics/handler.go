@@ -15,16 +15,16 @@ import (
 // concurrently. [M-1]
 type Source func() (*monitor.Snapshot, error)
 
-// Handler serves /metrics in the Prometheus text format. The metrics are the data from source, the Go runtime's
-// metrics (go_*, process_*), and the values from figures, which cover components without a monitoring page. A page
-// that cannot be read is left out and reported in midge_scrape_failed.
+// Handler serves /metrics in the Prometheus text format. It serves the monitoring pages that the source function
+// returns, the Go runtime's metrics (go_*, process_*), and the results of the extras functions, which cover components
+// without a monitoring page. A page that cannot be read is left out and reported in midge_scrape_failed.
 //
 // The collectors are created on the first scrape, so a server that is never scraped does not pay for them.
-func Handler(source Source, figures ...func() []ExtraMetric) http.Handler {
+func Handler(source Source, extras ...func() []ExtraMetric) http.Handler {
 	first := sync.OnceValue(func() http.Handler {
 		registry := prometheus.NewRegistry()
 		registry.MustRegister(
-			&collector{source: source, extraMetrics: figures},
+			&collector{source: source, extraMetrics: extras},
 			collectors.NewGoCollector(),
 			collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		)

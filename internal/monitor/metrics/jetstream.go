@@ -20,7 +20,7 @@ func (s *sink) emitJsz(z *api.Jsz) {
 	s.gauge("jetstream_server_reserved_storage", float64(z.ReservedStorage))
 	s.gauge("jetstream_server_api_total", float64(z.API.Total))
 	s.gauge("jetstream_server_api_errors", float64(z.API.Errors))
-	// Dashboards group by the labels cluster and meta_leader, so the labels exist even without a meta group.
+	// Dashboards group by the labels "cluster" and "meta_leader", so emit both even if there is no meta group.
 	var cluster, leader string
 	if z.Meta != nil {
 		cluster, leader = z.Meta.Name, z.Meta.Leader

@@ -11,12 +11,12 @@ import (
 	"github.com/midge-nats/midge/internal/monitor"
 )
 
-// varzLabels lists the string fields of /varz that are exported. Each becomes a gauge of 1 with the string in the
-// label "value".
+// varzLabels lists the string fields of /varz that become metrics. Each is a gauge that is always 1 and has the string
+// in its "value" label.
 var varzLabels = []string{"server_id", "server_name", "version", "midge_version", "domain"}
 
-// varzSkippedKeys lists the keys of /varz that are not exported because they are not measurements: free-form text from
-// the configuration, and the ports and timeouts of links. http_req_stats is skipped here because it is exported
+// varzSkippedKeys lists the keys of /varz that do not become metrics because they are not measurements: free-form text
+// from the configuration, and the ports and timeouts of links. http_req_stats is skipped here because emitVarz emits it
 // separately.
 var varzSkippedKeys = []string{"tags", "metadata", "feature_flags", "trusted_operators_jwt", "trusted_operators_claim", "leaf", "proxies", "http_req_stats"}
 

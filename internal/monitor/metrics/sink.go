@@ -56,7 +56,7 @@ func (s *sink) gaugeUnlessZero(name string, value float64, labels ...label) {
 	}
 }
 
-// appendLabels returns labels followed by more, without modifying labels.
+// appendLabels is like append, but never writes to the backing array of its first argument.
 func appendLabels(labels []label, more ...label) []label { return append(slices.Clip(labels), more...) }
 
 func helpText(name string) string {

@@ -12,9 +12,9 @@ import (
 // [M-8]
 const connsInterval = 30 * time.Second
 
-// remoteConnTracker tracks how many connections each account with a connection limit has on other servers, because the limit
-// applies to all servers together. Every server publishes its own counts. This server subscribes only to the counts
-// of accounts with a limit, so other accounts cost nothing.
+// remoteConnTracker tracks how many connections an account has on other servers. It does so for accounts with a
+// connection limit, because the limit applies to the sum over all servers. Every server publishes its own counts. This
+// server subscribes only to the counts of accounts with a limit, so other accounts cost nothing.
 type remoteConnTracker struct {
 	mu       sync.Mutex // guards the field below
 	accounts map[*core.Account]*remoteConns
@@ -22,7 +22,7 @@ type remoteConnTracker struct {
 
 // remoteConns holds the connection counts of one account on other servers.
 type remoteConns struct {
-	sub   *core.Subscription    // nil while there are no other servers
+	sub   *core.Subscription    // receives the other servers' counts; nil until WatchServers is called
 	conns map[string]connCounts // by server id
 	// awaitingPeers is set while the account is over its limit and this server waits for other servers to close
 	// connections.
@@ -36,7 +36,8 @@ type connCounts struct{ clients, leafnodes int }
 // connections.
 const excessConnsTimeout = 200 * time.Millisecond
 
-// LimitsChanged is called when an account's limits have changed. [M-8]
+// LimitsChanged is called when an account's limits have changed. It publishes the account's connection counts and, if
+// the account has a connection limit, starts tracking its connections on other servers. [M-8]
 func (s *System) LimitsChanged(acc *core.Account) {
 	if l := acc.Limits(); l.Connections >= 0 || l.Leafnodes >= 0 {
 		s.watchAccount(acc)
@@ -149,7 +150,7 @@ func (s *System) forgetConnCounts(gone []string) {
 // higher IDs. If the excess remains after a timeout, for example because those servers still have a different limit,
 // this server closes connections itself.
 //
-// The caller must hold s.census.mu.
+// The caller must hold s.remoteConns.mu.
 func (s *System) applyRemoteConns(acc *core.Account, e *remoteConns) {
 	sum, before, leafnodes := 0, 0, 0
 	for id, n := range e.conns {

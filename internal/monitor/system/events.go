@@ -132,8 +132,8 @@ func (s *System) disconnectEvent(c *core.Conn, reason protocol.CloseReason) any 
 	return e
 }
 
-// publishConnCounts publishes an account's connection count on both the legacy subject and the current subject of that
-// event.
+// publishConnCounts publishes an account's connection count on two subjects: the event's legacy subject and its current
+// one.
 func (s *System) publishConnCounts(acc *core.Account) {
 	old, now := "$SYS.SERVER.ACCOUNT."+acc.Name()+".CONNS", "$SYS.ACCOUNT."+acc.Name()+".SERVER.CONNS"
 	if !s.hasInterest(old) && !s.hasInterest(now) {

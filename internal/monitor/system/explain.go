@@ -14,8 +14,8 @@ func (s *System) Explain(q explain.Question) (*explain.Answer, error) {
 	var more []*conf.Account
 	for acc := range s.broker.Accounts() {
 		if acc.Name() != core.GlobalAccount {
-			// If the account is also in the configuration, explain.New prefers that version, which has file
-			// positions.
+			// If the account is also in the configuration, explain.New prefers the configured account, which has
+			// positions in the configuration file.
 			more = append(more, toConfAccount(acc))
 		}
 	}
@@ -49,7 +49,7 @@ func toConfAccount(acc *core.Account) *conf.Account {
 // brokerInterest implements explain.Interest with this server's subscriptions.
 type brokerInterest struct{ broker *core.Broker }
 
-// maxPatterns is the maximum number of subscription subjects that are searched for subjects similar to the message's.
+// maxPatterns is the maximum number of subjects that Patterns returns. It bounds the search for similar subjects.
 const maxPatterns = 100_000
 
 // Receivers returns the subscribers that match a subject in an account, including other servers that have announced

@@ -14,7 +14,7 @@ import (
 
 const typeLatency = "io.nats.server.metric.v1.service_latency"
 
-// ServiceLatency is the event that reports the latency of one request to the owner of the service. Total is the sum
+// ServiceLatency is the event that tells the account that exports a service how long one request took. Total is the sum
 // of Service, System and the round-trip times of the requester and the responder. [A-14] [ADR-3]
 type ServiceLatency struct {
 	Type        string          `json:"type"`
@@ -26,8 +26,8 @@ type ServiceLatency struct {
 	Responder   json.RawMessage `json:"responder,omitempty"`
 	Header      http.Header     `json:"header,omitempty"`
 	Start       time.Time       `json:"start"`
-	Service     time.Duration   `json:"service"`
-	System      time.Duration   `json:"system"`
+	Service     time.Duration   `json:"service"` // time spent in the responder
+	System      time.Duration   `json:"system"`  // time spent in and between servers
 	Total       time.Duration   `json:"total"`
 }
 
@@ -43,12 +43,12 @@ var latencyTexts = map[core.LatencyStatus]string{
 // responses and latency reports to this server.
 func (s *System) ShortName() string { return token.ShortName(s.broker.Server().Name, 8) }
 
-// remoteLatencyPrefix is the subject prefix on which the responder's server sends its half of a latency measurement. The short
-// name of the measuring server follows the prefix.
+// remoteLatencyPrefix begins the subject on which the responder's server sends its half of a latency measurement to the
+// server that measures the request. The rest of the subject is the measuring server's ShortName.
 const remoteLatencyPrefix = "$SYS.LATENCY.M2."
 
-// latencyHalfTimeout is how long one half of a latency measurement that spans two servers is kept while waiting for the other
-// half.
+// latencyHalfTimeout is how long one half of a latency measurement waits for the other half. A measurement has two
+// halves if the responder is connected to another server.
 const latencyHalfTimeout = 2 * time.Second
 
 // remoteLatency is the part of a latency measurement that the responder's server sends to the measuring server.
@@ -136,39 +136,41 @@ func (h *latencyHalves) addRemote(a *remoteLatency) *core.Measurement {
 	return h.matchHalf(a.Request, latencyHalf{remote: &a.Latency}).local
 }
 
-// matchHalf removes and returns the half that is waiting under request. If none is waiting, it stores the given half
-// and returns the zero value.
-func (h *latencyHalves) matchHalf(request string, one latencyHalf) (other latencyHalf) {
+// matchHalf removes and returns the stored half of the measurement with the given reply subject. If there is none, it
+// stores the given half and returns the zero value.
+func (h *latencyHalves) matchHalf(reply string, half latencyHalf) (other latencyHalf) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	other, there := h.byReply[request]
+	other, there := h.byReply[reply]
 	if there {
-		delete(h.byReply, request)
+		delete(h.byReply, reply)
 		return other
 	}
 	if h.byReply == nil {
 		h.byReply = make(map[string]latencyHalf)
 	}
-	h.byReply[request] = one
+	h.byReply[reply] = half
 	return latencyHalf{}
 }
 
-// remove removes half a measurement and reports whether it was still there.
-func (h *latencyHalves) remove(request string) bool {
+// remove removes the stored half of the measurement with the given reply subject, and reports whether it was still
+// there.
+func (h *latencyHalves) remove(reply string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	_, there := h.byReply[request]
-	delete(h.byReply, request)
+	_, there := h.byReply[reply]
+	delete(h.byReply, reply)
 	return there
 }
 
-// publishLatency publishes the measurement m, merged with the half from the responder's server if that is not nil.
-func (s *System) publishLatency(m *core.Measurement, far *ServiceLatency) {
+// publishLatency publishes the measurement m. If remote, the half from the responder's server, is not nil, the two are
+// merged first.
+func (s *System) publishLatency(m *core.Measurement, remote *ServiceLatency) {
 	now := time.Now().UTC()
 	s.jobs.Push(func(p *core.Publisher) {
 		l := s.newLatency(m, now)
-		if far != nil {
-			mergeRemote(l, m, far)
+		if remote != nil {
+			mergeRemote(l, m, remote)
 		}
 		s.send(p, m.Exporter, m.Export.Latency.Subject, "", nil, l)
 	})
@@ -176,12 +178,12 @@ func (s *System) publishLatency(m *core.Measurement, far *ServiceLatency) {
 
 // mergeRemote sets the responder and the service time in l to the more accurate values from the responder's server,
 // and recomputes the system time.
-func mergeRemote(l *ServiceLatency, m *core.Measurement, far *ServiceLatency) {
+func mergeRemote(l *ServiceLatency, m *core.Measurement, remote *ServiceLatency) {
 	var responder protocol.RequestInfo
-	if err := json.Unmarshal(far.Responder, &responder); err != nil {
+	if err := json.Unmarshal(remote.Responder, &responder); err != nil {
 		return
 	}
-	l.Responder, l.Service = far.Responder, min(max(0, far.Service), l.Total)
+	l.Responder, l.Service = remote.Responder, min(max(0, remote.Service), l.Total)
 	l.System = max(0, l.Total-l.Service-m.RequesterRTT-responder.RTT)
 }
 

@@ -33,8 +33,8 @@ func (s *System) PublishPeerRejected(kind string, peer *x509.Certificate, reason
 	})
 }
 
-// PublishPeerLinkInvalid publishes an event saying that link, a certificate in the peer's chain, failed the OCSP check.
-// [V-4]
+// PublishPeerLinkInvalid publishes an event saying that a certificate in the peer's chain failed the OCSP check. The
+// link argument is that certificate. [V-4]
 func (s *System) PublishPeerLinkInvalid(peer, link *x509.Certificate, reason string) {
 	s.publish("$SYS.SERVER."+s.id+".OCSP.PEER.LINK.INVALID", func() any {
 		e := s.newEvent(typeLinkInvalid)

@@ -10,18 +10,18 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Servers publish their statistics on $SYS.SERVER.<id>.STATSZ.
+// Servers publish their statistics on $SYS.SERVER.<id>.STATSZ, and their shutdown on $SYS.SERVER.<id>.SHUTDOWN.
 const (
 	statszPrefix   = "$SYS.SERVER."
 	statszSuffix   = ".STATSZ"
 	shutdownSuffix = ".SHUTDOWN"
 )
 
-// peerTimeout is how long another server may send no statistics before it is removed from the list of peers. It
-// allows for three missed STATSZ messages.
+// peerTimeout is how long this server waits for statistics from a peer before it forgets that peer. It allows for three
+// missed STATSZ messages.
 const peerTimeout = 3 * statszInterval
 
-// Peer is another server of the system.
+// Peer is another server, known from the statistics that it publishes in the system account.
 type Peer struct {
 	Name, Cluster string
 	Domain        string // JetStream domain
@@ -31,7 +31,7 @@ type Peer struct {
 	lastSeen time.Time // when the server's latest statistics arrived
 }
 
-// peerSet are the other servers of the system, by id.
+// peerSet holds the known peers, keyed by server ID.
 type peerSet struct {
 	mu   sync.Mutex
 	byID map[string]Peer
@@ -60,12 +60,12 @@ func (p *peerSet) list() (list []Peer) {
 	return list
 }
 
-// Peers returns the other servers of the system.
+// Peers returns the other servers whose statistics this server receives.
 func (s *System) Peers() []Peer { return s.peers.list() }
 
-// remove removes the server with the given ID and returns it. The result last reports whether it was the last known
-// server with its name and domain. It is false if the ID is unknown, or if the server has restarted and is already
-// known under a new ID.
+// remove removes the server with the given ID and returns it. The second result reports whether it was the only known
+// server with its name and domain. That result is false if the ID is unknown, or if the server has restarted and is
+// already known under a new ID.
 func (p *peerSet) remove(id string) (x Peer, last bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -89,8 +89,8 @@ func (p *peerSet) timedOutIDs() (ids []string) {
 	return ids
 }
 
-// forgetServers removes servers that have shut down or timed out, together with their JetStream claims and connection
-// counts.
+// forgetServers removes servers that have shut down or timed out, together with their connection counts and their
+// claims to serve streams (see api.Claim).
 func (s *System) forgetServers(ids []string) {
 	for _, id := range ids {
 		if x, last := s.peers.remove(id); last {
@@ -142,15 +142,15 @@ func (s *System) WatchServers() error {
 	return nil
 }
 
-// JetStreamFlags is the "flags" value in the server block of a midge server with JetStream: the bits for JetStream and
-// for binary snapshots. nats-server sets more bits. [trace.md 4]
+// JetStreamFlags is the "flags" value in the "server" object of the events that a midge server with JetStream sends. It
+// has the bits for JetStream and for binary snapshots. nats-server sets more bits. [trace.md 4]
 const JetStreamFlags = 3
 
 // handleServerStatsz handles a STATSZ message from another server. If that server was unknown, this server
 // immediately publishes its own statistics and connection counts.
 //
-// The parameter remote is true if this server's JetStream API requests cannot reach the other server. The other
-// server's JetStream claim is then ignored. [M-9]
+// The remote argument is true if this server's JetStream API requests cannot reach the other server. The other server's
+// claim to serve streams (see api.Claim) is then ignored. [M-9]
 func (s *System) handleServerStatsz(p *core.Publisher, id, body string, remote bool) {
 	var m struct {
 		Server struct {
@@ -173,7 +173,8 @@ func (s *System) handleServerStatsz(p *core.Publisher, id, body string, remote b
 		m.Claim = nil
 	}
 	natsServer := !remote && m.Claim == nil && m.Server.JetStream && m.Server.Flags != JetStreamFlags
-	// A nats-server sends no claim and never becomes a standby for midge, so create a claim on its behalf.
+	// A nats-server serves streams without sending a claim, and never goes into standby. Create a claim on its behalf,
+	// so that this server can go into standby instead.
 	if natsServer {
 		m.Claim = &api.Claim{Since: m.Statsz.Start, Streams: true, Foreign: true}
 	}
@@ -185,8 +186,8 @@ func (s *System) handleServerStatsz(p *core.Publisher, id, body string, remote b
 	s.server.ServerSeen(m.Server.Name, m.Server.Domain, m.Claim)
 }
 
-// SubscriptionChanged implements core.SubscriptionObserver. When another server subscribes to STATSZ events, it
-// publishes this server's statistics immediately.
+// SubscriptionChanged implements core.SubscriptionObserver. It publishes this server's statistics immediately when
+// another server subscribes to STATSZ events.
 func (s *System) SubscriptionChanged(sub *core.Subscription, by int32) {
 	if sub.Account() != s.account || !s.watchingServers.Load() || by <= 0 || sub.Conn() == nil || !sub.Conn().Kind().IsLink() {
 		return
@@ -196,8 +197,8 @@ func (s *System) SubscriptionChanged(sub *core.Subscription, by int32) {
 	}
 }
 
-// PublishStatsz schedules a STATSZ message without waiting for the next interval. It is called for a new subscriber
-// or after a change.
+// PublishStatsz schedules a STATSZ message without waiting for the next interval. It is called when there is a new
+// subscriber, or a change that other servers should learn of at once.
 func (s *System) PublishStatsz() {
 	if s.started.Load() && !s.statszQueued.Swap(true) {
 		s.jobs.Push(func(p *core.Publisher) {

@@ -13,7 +13,7 @@ import (
 // profileOptions are the parameters of a PROFILEZ request. Duration is the length of a CPU profile, in nanoseconds.
 type profileOptions struct {
 	Name     string        `json:"name"`
-	Debug    int           `json:"debug"`
+	Debug    int           `json:"debug"` // the debug argument of pprof.Profile.WriteTo
 	Duration time.Duration `json:"duration"`
 }
 
@@ -33,8 +33,8 @@ func newProfileResponse(text []byte, err error) profileResponse {
 	return profileResponse{Profile: text}
 }
 
-// profilez responds with a profile of the process, for "nats server request profile". A CPU profile is taken
-// on another goroutine, since it takes long. [M-17]
+// profilez responds with a profile of the process, for "nats server request profile". A CPU profile runs for seconds,
+// so another goroutine waits for it and sends the response. [M-17]
 func (s *System) profilez(r *request) (any, error) {
 	o, err := decodeOptions[profileOptions](r)
 	if err != nil {

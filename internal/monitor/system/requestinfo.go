@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// RequestInfo returns the full description of the requester c as JSON. The parameter service names the account that
+// RequestInfo returns the full description of the requester c as JSON. The service argument names the account that
 // forwards the request, or is "" if there is none.
 func (s *System) RequestInfo(c *core.Conn, service string) []byte {
 	ci := clientInfo(c)

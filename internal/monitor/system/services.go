@@ -18,7 +18,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// request is a system request, copied out of its message because the publisher keeps ownership of the message.
+// request is a request to a service of the system account. Its fields are copies, because the publisher keeps ownership
+// of the message.
 type request struct {
 	subject        string
 	reply          string
@@ -92,7 +93,7 @@ type serverFilter struct {
 	Host    string   `json:"host"`
 	Domain  string   `json:"domain"`
 	Tags    []string `json:"tags"`
-	Exact   bool     `json:"exact_match"`
+	Exact   bool     `json:"exact_match"` // Name, Cluster and Host must match in full, not as substrings
 }
 
 // isAddressed reports whether the server filter in the request's payload selects this server. It returns true for an
@@ -141,7 +142,7 @@ func decodeOptions[T any](r *request) (o T, err error) {
 	return o, nil
 }
 
-// withOptions returns a handler that decodes the request's options and passes them to page.
+// withOptions returns a handler that decodes the request's options and passes them to the page function.
 func withOptions[T any](page func(o T) (any, error)) handler {
 	return func(r *request) (any, error) {
 		o, err := decodeOptions[T](r)
@@ -302,8 +303,8 @@ func (s *System) accountServices() map[string]handler {
 	}
 }
 
-// ServiceImports returns the service imports from the system account that every other account gets implicitly. They let
-// users query their own account and user. [A-20] [M-12] [M-13]
+// ServiceImports returns the services that acc implicitly imports from the system account. They let a client request
+// information about its own account and user. [A-20] [M-12] [M-13]
 func (s *System) ServiceImports(acc *core.Account) ([]*core.ServiceImport, error) {
 	if acc == s.account {
 		return nil, nil

@@ -61,7 +61,7 @@ type GatewayStat struct {
 	Inbound  int               `json:"inbound_connections"`
 }
 
-// linkStats returns the traffic of each link to other servers of the system.
+// linkStats returns the traffic of this server's routes and gateways.
 func (s *System) linkStats() (routes []RouteStat, gateways []GatewayStat) {
 	for _, r := range s.monitor.Routes() {
 		routes = append(routes, RouteStat{

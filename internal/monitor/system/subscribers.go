@@ -12,15 +12,15 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// The subjects of requests that count subscribers. Users of the system account send to the first, and servers send to
-// the second. Both responses are a number in plain text.
+// The subjects of requests that count subscribers. Users of the system account send to subscribersSubject, and servers
+// query each other on serverSubscribersSubject. Both responses are a number in plain text.
 const (
 	subscribersSubject       = "$SYS.DEBUG.SUBSCRIBERS" // payload: "subject [queue]"
 	serverSubscribersSubject = "$SYS.REQ.ACCOUNT.NSUBS" // payload: JSON with account, subject and queue
 )
 
-// countTimeout is how long a subscriber count waits for the responses of other servers. A server without subscribers
-// might not respond at all.
+// countTimeout is how long this server waits for other servers to report their subscriber counts. A server without
+// subscribers might not respond at all.
 const countTimeout = 500 * time.Millisecond
 
 // subscriberQuery selects the subscribers to count: an account, a subject and optionally a queue group.
@@ -40,7 +40,7 @@ type pendingCounts struct {
 // pendingCount is a subscriber count request that is waiting for responses from other servers.
 type pendingCount struct {
 	reply                       string // reply subject of the request
-	subscribers, pendingServers int    // subscribers so far, servers that have not responded
+	subscribers, pendingServers int    // subscribers counted so far; servers yet to respond
 }
 
 // serveSubscriberCounts starts the service that counts the subscribers of a subject across this server and all other
@@ -92,8 +92,8 @@ func (s *System) serveSubscriberCounts() error {
 	return nil
 }
 
-// countAllSubscribers counts the local subscribers, requests the counts of the other servers if there are any, and sends the sum
-// to reply.
+// countAllSubscribers counts the local subscribers, requests the counts of the other servers if there are any, and
+// sends the sum to the reply subject.
 func (s *System) countAllSubscribers(p *core.Publisher, i *subscriberQuery, inbox, reply string) {
 	c := &pendingCount{reply: reply, subscribers: s.countLocalSubscribers(i), pendingServers: s.peers.count()}
 	payload, err := json.Marshal(i)
@@ -127,10 +127,10 @@ func (l *pendingCounts) register(inbox string, c *pendingCount) string {
 
 // addResponse adds one server's response to a pending count. If no more responses are outstanding, it removes the count and
 // returns it; otherwise it returns nil.
-func (l *pendingCounts) addResponse(which string, n int) *pendingCount {
+func (l *pendingCounts) addResponse(reply string, n int) *pendingCount {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	c := l.byReply[which]
+	c := l.byReply[reply]
 	if c == nil {
 		return nil
 	}
@@ -138,16 +138,16 @@ func (l *pendingCounts) addResponse(which string, n int) *pendingCount {
 	if c.pendingServers--; c.pendingServers > 0 {
 		return nil
 	}
-	delete(l.byReply, which)
+	delete(l.byReply, reply)
 	return c
 }
 
 // remove removes a pending count and returns it. It returns nil if the count has already completed.
-func (l *pendingCounts) remove(which string) *pendingCount {
+func (l *pendingCounts) remove(reply string) *pendingCount {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	c := l.byReply[which]
-	delete(l.byReply, which)
+	c := l.byReply[reply]
+	delete(l.byReply, reply)
 	return c
 }
 

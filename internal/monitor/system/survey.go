@@ -10,15 +10,15 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// Survey requests monitoring pages from all servers of the system, including this server.
+// Survey requests monitoring pages from all servers that the system account reaches, including this server.
 type Survey struct {
 	system *System
 	inbox  string
 	sub    *core.Subscription
 }
 
-// NewSurvey returns a Survey that passes each response to receive, together with the name of the page. The receive
-// function may be called concurrently and must return quickly.
+// NewSurvey returns a Survey that passes each response to the receive function, together with the name of the page.
+// That function may be called concurrently and must return quickly.
 func (s *System) NewSurvey(receive func(page string, body []byte)) (*Survey, error) {
 	v := &Survey{system: s, inbox: "$SYS._INBOX." + s.ShortName() + ".PAGES." + strconv.FormatUint(s.numSurveys.Add(1), 10) + "."}
 	var err error
