@@ -28,7 +28,7 @@ type account struct {
 	streamEnv *stream.Env   // shared by all streams of the account
 
 	dirOnce  sync.Once // initializes dir
-	dir      string    // parent of the stream directories; read it through the method directory
+	dir      string    // parent of the stream directories; read it only through acc.directory()
 	stopOnce sync.Once // runs stopStreams
 
 	storedBytes         rpc.UsageMeter
@@ -39,17 +39,17 @@ type account struct {
 	// mu.
 	changeMu        sync.Mutex
 	restoring       map[string]*stream.Stream // streams that are being restored, by name; guarded by changeMu
-	withheldStreams []*stream.Stream          // recovered streams that wait for the meta group; guarded by changeMu
+	withheldStreams []*stream.Stream          // streams found on disk, which wait for the meta group before they are served; guarded by changeMu
 	restoreWorkers  group.Group
 	runningRestores atomic.Int32 // number of running restores
 
 	mu          sync.RWMutex // guards the fields below
 	limits      api.AccountLimits
-	tiers       Tiers // nil if the account has no tiers; if it has, limits is a copy of the R1 tier
+	tiers       Tiers // limits by replica count, or nil; if set, the limits field is a copy of the R1 tier
 	streams     map[string]*stream.Stream
-	offline     map[string]error // streams that are not served, and why
-	ignoredDirs []string         // for each directory that midge leaves alone, its path and the reason
-	subs        []*core.Subscription
+	offline     map[string]error     // streams that are not served, and why
+	ignoredDirs []string             // one note for each ignored directory: its path, a space, and the reason
+	subs        []*core.Subscription // subscriptions made by subscribeAPI
 }
 
 func newAccount(e *Engine, ca *core.Account) *account {
@@ -99,7 +99,7 @@ func (acc *account) unsortedStreams() []*stream.Stream {
 	return slices.AppendSeq(make([]*stream.Stream, 0, len(acc.streams)), maps.Values(acc.streams))
 }
 
-// anyStream reports whether f returns true for any stream. It avoids the cost of sorting them.
+// anyStream reports whether f returns true for any stream. It visits the streams in no particular order.
 func (acc *account) anyStream(f func(s *stream.Stream) bool) bool {
 	acc.mu.RLock()
 	defer acc.mu.RUnlock()
@@ -127,8 +127,8 @@ func (acc *account) CheckStorageLimits(c *api.StreamConfig, size int64) *api.Err
 	return acc.checkStorage(c, size, func(tier int) int64 { return acc.storedElsewhere(tier, c.Storage) })
 }
 
-// checkStorage returns an error if storing another size bytes would exceed a limit of the server or the account. The
-// function elsewhere returns how many bytes the account has stored in a tier on other servers.
+// checkStorage returns an error if storing size more bytes would exceed a limit of the server or the account. The
+// elsewhere callback returns how many bytes the account has stored in a tier on other servers.
 func (acc *account) checkStorage(c *api.StreamConfig, size int64, elsewhere func(tier int) int64) *api.Error {
 	if acc.engine.isFull(c.Storage, size) {
 		return api.ErrInsufficientResources
@@ -185,7 +185,7 @@ func (acc *account) stopStreams() {
 	}
 }
 
-// usageHere returns the account's usage on this server in a tier, or its total for tier 0.
+// usageHere returns the account's usage of the given tier on this server. Tier 0 means all tiers together.
 func (acc *account) usageHere(tier int) api.Usage {
 	stored, coming := acc.storedBytes.InTier(tier), acc.pendingReplicaBytes.InTier(tier)
 	for i := range stored {
@@ -233,7 +233,8 @@ func (acc *account) newStream(cfg *api.StreamConfig) (*stream.Stream, error) {
 	created := time.Now().UTC()
 	// The previous stream of this name may have been created on a server whose clock is ahead of this server's.
 	if old := acc.assignment(cfg.Name); old != nil && !created.After(old.Created) {
-		// Positions are ordered by creation time, so the new stream must have the later one. [JC-83]
+		// Stream positions (core.Position) are ordered by the stream's creation time, so the new stream must have a
+		// later creation time than the old stream. [JC-83]
 		created = old.Created.Add(time.Nanosecond)
 	}
 	return stream.New(acc.streamEnv, cfg, created, dir), nil

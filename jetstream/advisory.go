@@ -25,9 +25,10 @@ func (r *request) audit(response []byte) {
 	})
 }
 
-// publishStreamAdvisory publishes that a stream was created, deleted or modified.
-func (r *request) publishStreamAdvisory(name, past, action string) {
-	r.engine.publishAdvisory(r.publisher, r.account.core, events.AdvisoryPrefix+"STREAM."+past+"."+name, "advisory.v1.stream_action", func(ev events.Advisory) any {
+// publishStreamAdvisory publishes an advisory that a stream was created, deleted or modified. subjectToken names the
+// event in the subject, such as "CREATED", and action names it in the body, such as "create".
+func (r *request) publishStreamAdvisory(name, subjectToken, action string) {
+	r.engine.publishAdvisory(r.publisher, r.account.core, events.AdvisoryPrefix+"STREAM."+subjectToken+"."+name, "advisory.v1.stream_action", func(ev events.Advisory) any {
 		return &events.StreamAdvisory{Advisory: ev, Stream: name, Action: action}
 	})
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// createConsumer handles CONSUMER.CREATE and its older form. [J-31]
+// createConsumer handles CONSUMER.CREATE and its older form, CONSUMER.DURABLE.CREATE. [J-31]
 func createConsumer(r *request, resp *api.ConsumerResponse) *api.Error {
 	q, err := api.ParseConsumerCall(r.tokens, r.payload, r.engine.opts.Strict)
 	if err != nil {
@@ -75,7 +75,7 @@ func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.
 	}
 	cfg.Stamp()
 	if cfg.Sourcing && cfg.Durable != "" {
-		// The consumer must not expire, however long its mirror or source is disconnected.
+		// The consumer must not expire, no matter how long the mirror or source that reads from it is disconnected.
 		cfg.InactiveThreshold = 0
 	}
 	if feeding != nil {
@@ -111,7 +111,7 @@ func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.
 	return c.Info(), nil
 }
 
-// consumerEnv returns the context in which the configurations of a stream's consumers are validated.
+// consumerEnv returns the limits and the stream configuration against which a stream's consumers are validated.
 func (acc *account) consumerEnv(s *stream.Stream) api.ConsumerEnv {
 	return api.ConsumerEnv{
 		Stream: s.Config(), MaxAckPending: acc.MaxAckPending(s.Config()), MaxBatch: acc.engine.opts.Limits.MaxRequestBatch,
@@ -154,9 +154,9 @@ func (acc *account) admitConsumer(s *stream.Stream, name string, cfg *api.Consum
 	return cmp.Or(checkWorkQueue(s, cfg), api.CheckConsumerNameLength(name))
 }
 
-// admitsAnotherConsumer reports whether max_consumers allows a consumer with configuration cfg to be added to a
-// stream. The parameter others is the number of consumers that the stream already has.
-func (acc *account) admitsAnotherConsumer(s *stream.Stream, cfg *api.ConsumerConfig, others int) bool {
+// admitsAnotherConsumer reports whether max_consumers allows a consumer with configuration cfg to be added to a stream.
+// numExisting is the number of consumers that the stream already has.
+func (acc *account) admitsAnotherConsumer(s *stream.Stream, cfg *api.ConsumerConfig, numExisting int) bool {
 	limit := s.Config().MaxConsumers
 	if limit <= 0 {
 		account, _ := acc.limitsOf(s.Config().Replicas)
@@ -165,7 +165,7 @@ func (acc *account) admitsAnotherConsumer(s *stream.Stream, cfg *api.ConsumerCon
 	if limit <= 0 {
 		limit = acc.engine.opts.Limits.DefaultMaxConsumers
 	}
-	return consumer.FeedsStream(cfg) || limit <= 0 || others < limit
+	return consumer.FeedsStream(cfg) || limit <= 0 || numExisting < limit
 }
 
 // checkWorkQueue returns an error if the stream is a work queue and the new consumer would violate the rules for work
@@ -189,6 +189,7 @@ func (r *request) withConsumer(fn func(s *stream.Stream, c *consumer.Consumer) *
 	return r.withConsumerVia((*stream.Stream).Call, fn)
 }
 
+// withConsumerVia is like withConsumer, but the run argument selects how fn is run: Stream.Call or Stream.Inspect.
 func (r *request) withConsumerVia(run func(*stream.Stream, func()) error, fn func(s *stream.Stream, c *consumer.Consumer) *api.Error) *api.Error {
 	s, err := r.findStream(2)
 	if err != nil {

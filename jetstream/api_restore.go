@@ -84,7 +84,7 @@ type restore struct {
 	receiver *backup.Receiver
 	client   []byte // the client's info, as JSON
 	start    time.Time
-	position core.Position // the stream's position once it is served
+	position core.Position // the restored stream's position, sent with the final response
 }
 
 // run reads the archive and responds to the last chunk with the result.
@@ -96,11 +96,12 @@ func (rs *restore) run() {
 	rs.account.runningRestores.Add(-1)
 	rs.receiver.Close(err != nil)
 	if errors.Is(err, api.ErrClusterNotAvail) {
-		resp.Error = api.ErrClusterNotAvail // clients know by the code that they may retry
+		resp.Error = api.ErrClusterNotAvail // this error code tells clients that they may retry
 	} else if err != nil {
 		resp.Error = api.ErrStreamRestore.With(err)
 	} else if await := rs.engine.opts.AwaitInterest; await != nil {
-		// Otherwise the client's first publish to the stream could fail with "no responders".
+		// Wait for the stream's interest to reach the other servers. Without the wait, the client's first publish to
+		// the stream could fail with "no responders".
 		await(rs.account.core)
 	}
 	body, jsonErr := json.Marshal(resp)
@@ -167,7 +168,7 @@ func (rs *restore) commit(s *stream.Stream, info *api.StreamInfo) error {
 	}
 	// Check a copy, because the check fills in defaults and the stream's configuration must not change.
 	err := rs.admitConfig(new(*rs.config))
-	if err == nil && acc.stream(s.Name) != nil { // the reconciler has opened it during the upload
+	if err == nil && acc.stream(s.Name) != nil { // the reconciler opened a stream of this name during the upload
 		err = api.ErrStreamNameExist
 	}
 	if err == nil {
@@ -201,8 +202,8 @@ func (rs *restore) admitConfig(c *api.StreamConfig) *api.Error {
 	return nil
 }
 
-// awaitReplicas waits briefly for the other servers to get their replicas of the restored stream, so that their bytes
-// count against the account's limits by the time of its next restore.
+// awaitReplicas waits briefly for the other servers to get their replicas of the restored stream, so that the replicas
+// already count against the account's limits when the account starts its next restore.
 func (rs *restore) awaitReplicas() {
 	acc := rs.account
 	if l, _ := acc.limitsOf(rs.config.Replicas); len(rs.servers) <= 1 || l.Bytes(rs.config.Storage) < 0 {
@@ -215,7 +216,8 @@ func (rs *restore) awaitReplicas() {
 	}
 }
 
-// reserve returns the new stream, which is not open, and reserves its name and directory in account.restoring.
+// reserve returns the new stream, whose store is not open yet, and reserves its name and directory in
+// account.restoring.
 func (rs *restore) reserve() (*stream.Stream, error) {
 	acc, name := rs.account, rs.config.Name
 	acc.changeMu.Lock()

@@ -51,7 +51,8 @@ func snapshotStream(r *request, resp *api.SnapshotResponse) *api.Error {
 	return nil
 }
 
-// archiveConsumer returns a snapshot of a consumer. Call it on the stream's goroutine.
+// archiveConsumer returns a copy of a consumer's configuration and state, for the archive. Call it on the stream's
+// goroutine.
 func archiveConsumer(c *consumer.Consumer) backup.Consumer {
 	m, st := c.Meta(), c.State().Clone()
 	return backup.Consumer{Name: m.Name, Created: m.Created, StartSeq: m.Start, ResumeSeq: m.Resume, Config: m.Config, State: &st}

@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// streamConfigEnv returns the context in which stream configurations are validated.
+// streamConfigEnv returns the limits and other settings against which a stream configuration is validated.
 func (acc *account) streamConfigEnv(replicas int) *api.StreamEnv {
 	account, _ := acc.limitsOf(replicas)
 	limit := acc.engine.opts.Limits.Duplicates
@@ -128,8 +128,9 @@ func (e *Engine) admitOnMetaLeader(account string, c *api.StreamConfig) *api.Err
 	return nil
 }
 
-// checkAccountLimits returns an error if another stream would exceed the account's limits. It skips the check if the
-// name is already assigned: that may be the result of an earlier attempt of the same request, and is counted already.
+// checkAccountLimits returns an error if one more stream would exceed the account's limits. It skips the check if the
+// stream's name is already assigned: the assignment may come from an earlier attempt of the same request, and it
+// already counts against the limits.
 func (acc *account) checkAccountLimits(c *api.StreamConfig) *api.Error {
 	if acc.assignment(c.Name).IsLive() {
 		return nil
@@ -159,8 +160,8 @@ func (acc *account) checkReservation(c, old *api.StreamConfig) *api.Error {
 	return cmp.Or(acc.checkAccountReservation(c, old), acc.checkServerReservation(c, old))
 }
 
-// checkAccountReservation checks a change of a stream's reserved bytes against the account's limits; see checkReservation. Each
-// replica counts against the limits, unless they are tiered. [JC-60] [JC-65]
+// checkAccountReservation checks a change of a stream's reserved bytes against the account's limits; see
+// checkReservation. With tiered limits the stream counts once; otherwise it counts once per replica. [JC-60] [JC-65]
 func (acc *account) checkAccountReservation(c, old *api.StreamConfig) *api.Error {
 	here := max(c.MaxBytes, 0) - max(old.MaxBytes, 0)
 	by := acc.accounting()
@@ -230,8 +231,8 @@ func (acc *account) overlapsOtherStream(c *api.StreamConfig) (yes bool) {
 	return yes
 }
 
-// addStream creates a stream on disk and then serves it. In a cluster, servers are the ones that get a
-// replica, and the meta leader checks pre. [J-63]
+// addStream creates a stream on disk and then serves it. In a cluster, the servers argument lists the servers that get
+// a replica, and the meta leader checks the precondition pre. [J-63]
 func (acc *account) addStream(c *api.StreamConfig, servers []string, pre meta.Precondition) (*stream.Stream, *api.Error) {
 	if acc.overlapsOtherStream(c) {
 		return nil, api.ErrStreamSubjectOverlap
@@ -266,7 +267,7 @@ func (acc *account) addStream(c *api.StreamConfig, servers []string, pre meta.Pr
 }
 
 // assignNewStream records a newly created or restored stream in the meta group, whose leader checks the account's limits
-// again. If servers lists more than one server, the stream is then scaled up to those servers.
+// again. If more than one server is given, the stream is then scaled up to those servers.
 func (acc *account) assignNewStream(s *stream.Stream, c *api.StreamConfig, servers []string, pre meta.Precondition) *api.Error {
 	if !acc.engine.clustered() {
 		return nil
@@ -278,7 +279,8 @@ func (acc *account) assignNewStream(s *stream.Stream, c *api.StreamConfig, serve
 		servers, from = here.Members, nil
 	}
 	err := acc.assignToServers(s, here, c, servers, from)
-	if pre.Recreates == "" { // an assigned memory stream that is not open is recreated again, not withdrawn
+	// If recreating a lost memory stream fails, its assignment must not be withdrawn: the recreation is tried again.
+	if pre.Recreates == "" {
 		acc.recordAbandonedCreate(s, err)
 	}
 	return err
@@ -304,7 +306,8 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	// While changeMu is held, only retryOnDisk can close the stream, and that must not count as an interruption.
+	// Clear the target, so that wasInterrupted reports false. While changeMu is held, only retryOnDisk can close the
+	// stream, and a close by retryOnDisk must not cause the request to be retried.
 	r.target = nil
 	if err := acc.retryOnDisk(&s, func() *api.Error { return acc.changeStream(s, &q.StreamConfig) }); err != nil {
 		return err

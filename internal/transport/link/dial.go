@@ -26,9 +26,9 @@ var (
 )
 
 // KeepConnected connects to r, and reconnects whenever the connection ends. It returns when r is removed from the
-// configuration or gives up, or when the acceptor stops. The function reports returns the current settings for which
-// failures are logged.
-func (a *Acceptor) KeepConnected(r Remote, reports func() FailureLogPolicy) {
+// configuration, when r gives up, or when the acceptor stops. logPolicy returns the current policy that selects the
+// failures to log.
+func (a *Acceptor) KeepConnected(r Remote, logPolicy func() FailureLogPolicy) {
 	failures, connected := 0, false
 	for {
 		err := r.Connect()
@@ -39,7 +39,7 @@ func (a *Acceptor) KeepConnected(r Remote, reports func() FailureLogPolicy) {
 			return
 		case !errors.Is(err, ErrNotCounted):
 			failures++
-			if reports().ShouldLog(failures, connected) {
+			if logPolicy().ShouldLog(failures, connected) {
 				r.ReportFailure(failures, err)
 			}
 		}

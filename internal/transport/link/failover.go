@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// probeInterval is how often a connection that sends but receives nothing is pinged.
+	// probeInterval is how often a connection is pinged while it sends data but receives none.
 	probeInterval = time.Second
 	// minSilence and maxSilence bound the time to wait for a PONG before trying other servers. The wait doubles each
 	// time that no replacement server is found.
@@ -40,8 +40,8 @@ type Failover struct {
 	Prefer func(address string)
 }
 
-// Watch probes the connection whenever it has sent data but has not received any recently. It runs until the
-// connection or the channel done is closed.
+// Watch probes the connection whenever the connection has sent data but has not received any recently. Watch runs until
+// the connection or the done channel is closed.
 func (f *Failover) Watch(done <-chan struct{}) {
 	// probed is the outgoing traffic at the time of the last probe. A connection that has sent nothing since then
 	// needs no probe.

@@ -12,8 +12,8 @@ import (
 // frameBuilder builds S2 streams that consist of a single uncompressed chunk. It exists because the s2 package would copy
 // the data twice, and write the stream identifier, the chunk header and the body separately.
 //
-// The socket may accept only part of a frame. The remainder is then sent before anything else, and its body bytes
-// count as the first bytes of the next write.
+// The socket may accept only part of a frame. The remainder is then sent before anything else. The caller passes the
+// unwritten body bytes again at the start of its next write, and they are counted as written by that write.
 type frameBuilder struct {
 	frame     []byte // the most recent frame; its memory is reused
 	unwritten []byte // the part of frame that is not yet written to the socket
@@ -21,8 +21,8 @@ type frameBuilder struct {
 
 const (
 	streamIdentifier = "\xff\x06\x00\x00S2sTwO"
-	// frameHeaderBytes is how many bytes precede a body: the identifier, the type of
-	// the chunk, three bytes of length, four of checksum.
+	// frameHeaderBytes is the number of bytes that precede a body: the stream identifier, one byte of chunk type, three
+	// bytes of length and four bytes of checksum.
 	frameHeaderBytes = len(streamIdentifier) + 8
 	// maxBodyBytes is the maximum size of a chunk's body in bytes. It equals the most that the server writes to a
 	// connection at once. S2 allows up to [maxBlockBytes], unlike Snappy, whose limit is 64 KiB.

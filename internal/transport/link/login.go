@@ -22,18 +22,18 @@ func CredentialsOf(u *url.URL) Credentials {
 // CONNECT.
 type Login struct {
 	mu              sync.Mutex
-	sent            bool
+	sent            bool // a CONNECT has been sent
 	sentCredentials Credentials
 }
 
-// SendConnect sends the CONNECT that hello returns, unless its credentials equal the ones that were sent last. hello is
-// called under a lock, so that with concurrent calls the newest credentials are sent last. It reports whether
-// the peer is trusted; nothing is sent to an untrusted peer.
-func (l *Login) SendConnect(c *core.Conn, hello func() *protocol.LinkConnect, trust TrustCheck) bool {
+// SendConnect sends the CONNECT that newConnect returns, unless its credentials equal the ones that were sent last.
+// newConnect is called under a lock, so that with concurrent calls the newest credentials are sent last. SendConnect
+// reports whether the peer is trusted; nothing is sent to an untrusted peer.
+func (l *Login) SendConnect(c *core.Conn, newConnect func() *protocol.LinkConnect, trust TrustCheck) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	h := hello()
-	// Check trust after calling hello, so that the check uses options at least as new as the credentials.
+	h := newConnect()
+	// Check trust after calling newConnect, so that the check uses options at least as new as the credentials.
 	if !trust.KeepIfTrusted(c) {
 		return false
 	}

@@ -13,18 +13,18 @@ type PingPolicy struct {
 	MaxOutstanding int
 }
 
-// NewPingPolicy returns the ping settings for a link. The interval is capped at longest, and defaults to longest if it is
-// not positive.
-func NewPingPolicy(interval time.Duration, maxOutstanding int, longest time.Duration) PingPolicy {
+// NewPingPolicy returns the ping settings for a link. An interval that is not positive, or that exceeds maxInterval, is
+// replaced by maxInterval.
+func NewPingPolicy(interval time.Duration, maxOutstanding int, maxInterval time.Duration) PingPolicy {
 	if interval <= 0 {
-		interval = longest
+		interval = maxInterval
 	}
-	return PingPolicy{min(interval, longest), maxOutstanding}
+	return PingPolicy{min(interval, maxInterval), maxOutstanding}
 }
 
 // StartHandshakeTimer starts a timer that closes c as stale after the time that the PINGs would take to time out. The
 // caller stops the timer when the other server has completed the handshake. The timer is needed because no PINGs are
-// sent before then.
+// sent during the handshake.
 func (p PingPolicy) StartHandshakeTimer(c *core.Conn) *time.Timer {
 	return time.AfterFunc(p.Interval*time.Duration(p.MaxOutstanding+1), func() { c.Close(protocol.StaleConnection) })
 }
@@ -32,8 +32,8 @@ func (p PingPolicy) StartHandshakeTimer(c *core.Conn) *time.Timer {
 // FailureLogPolicy selects which consecutive connect failures are logged: the first, and then every nth.
 // [C-9: connect_error_reports]
 type FailureLogPolicy struct {
-	Connect   int // log every nth failure while the server has never been connected
-	Reconnect int
+	Connect   int // log every nth failure if the other server has never been connected
+	Reconnect int // log every nth failure if the other server was connected before
 }
 
 // ShouldLog reports whether a failed attempt should be logged, given the number of consecutive failures and whether the

@@ -10,8 +10,8 @@ import (
 var errUnknownHost = errors.New("the certificate names no host of a configured URL")
 
 // ServerTLS returns the TLS configuration for a route or gateway listener, which always requires a client
-// certificate. If known is not nil, the certificate must also be valid for the host of one of those URLs; this
-// implements verify_cert_and_check_known_urls. [config.md 2.3]
+// certificate. If the known argument is not nil, the certificate must also be valid for the host of one of its
+// URLs; this implements verify_cert_and_check_known_urls. [config.md 2.3]
 func ServerTLS(cfg *tls.Config, known []*url.URL) *tls.Config {
 	cfg = cfg.Clone()
 	cfg.ClientAuth = tls.RequireAndVerifyClientCert
@@ -40,8 +40,8 @@ func ServerTLS(cfg *tls.Config, known []*url.URL) *tls.Config {
 	return cfg
 }
 
-// CheckKnownHost returns an error unless the peer's certificate is valid for the host of one of the known URLs. If known
-// is nil, any certificate is accepted.
+// CheckKnownHost returns an error unless the peer's certificate is valid for the host of one of the known URLs. If the
+// slice is nil, any certificate is accepted.
 func CheckKnownHost(s tls.ConnectionState, known []*url.URL) error {
 	if known == nil {
 		return nil

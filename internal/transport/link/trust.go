@@ -9,20 +9,20 @@ import (
 )
 
 // VerifyClientCert verifies the client certificate of an established incoming connection against the certificate
-// authorities in cfg. connected is the time at which the peer connected. VerifyClientCert returns nil without verifying
-// if the peer has no certificate, if cfg does not verify client certificates, or if cfg selects the authorities
-// through GetConfigForClient.
-func VerifyClientCert(s tls.ConnectionState, cfg *tls.Config, connected time.Time) error {
+// authorities in cfg. connectedAt is the time at which the peer connected. VerifyClientCert returns nil without
+// verifying if the peer has no certificate, if cfg does not verify client certificates, or if cfg selects the
+// authorities through GetConfigForClient.
+func VerifyClientCert(s tls.ConnectionState, cfg *tls.Config, connectedAt time.Time) error {
 	if len(s.PeerCertificates) == 0 || cfg.ClientAuth < tls.VerifyClientCertIfGiven || cfg.GetConfigForClient != nil {
 		return nil
 	}
-	return verifyIssuer(s, cfg, connected, x509.VerifyOptions{Roots: cfg.ClientCAs, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+	return verifyIssuer(s, cfg, connectedAt, x509.VerifyOptions{Roots: cfg.ClientCAs, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 }
 
 // VerifyServerCert verifies the server certificate of an established outgoing connection against the certificate
-// authorities in cfg. connected is the time at which the server was dialed. VerifyServerCert returns nil without verifying
-// if cfg has InsecureSkipVerify set.
-func VerifyServerCert(s tls.ConnectionState, cfg *tls.Config, connected time.Time, peer net.Addr) error {
+// authorities in cfg. connectedAt is the time at which the server was dialed. VerifyServerCert returns nil without
+// verifying if cfg has InsecureSkipVerify set.
+func VerifyServerCert(s tls.ConnectionState, cfg *tls.Config, connectedAt time.Time, peer net.Addr) error {
 	if cfg.InsecureSkipVerify {
 		return nil
 	}
@@ -33,19 +33,19 @@ func VerifyServerCert(s tls.ConnectionState, cfg *tls.Config, connected time.Tim
 		host, _, _ := net.SplitHostPort(peer.String())
 		o.DNSName = cmp.Or(cfg.ServerName, s.ServerName, host, peer.String())
 	}
-	return verifyIssuer(s, cfg, connected, o)
+	return verifyIssuer(s, cfg, connectedAt, o)
 }
 
 // verifyIssuer checks that the peer's certificates were issued by a trusted authority. It ignores whether they have expired
 // since the handshake. The authority's own certificate must be valid either at the time of the handshake or at the
 // current time, since it may have been renewed in between.
-func verifyIssuer(s tls.ConnectionState, cfg *tls.Config, connected time.Time, o x509.VerifyOptions) error {
+func verifyIssuer(s tls.ConnectionState, cfg *tls.Config, connectedAt time.Time, o x509.VerifyOptions) error {
 	o.Intermediates = x509.NewCertPool()
 	for _, cert := range s.PeerCertificates[1:] {
 		o.Intermediates.AddCert(withoutExpiry(cert))
 	}
 	leaf := withoutExpiry(s.PeerCertificates[0])
-	o.CurrentTime = connected
+	o.CurrentTime = connectedAt
 	if _, err := leaf.Verify(o); err == nil {
 		return nil
 	}
@@ -57,8 +57,8 @@ func verifyIssuer(s tls.ConnectionState, cfg *tls.Config, connected time.Time, o
 	return err
 }
 
-// withoutExpiry returns a copy of a certificate that is valid at any time. Its signature still holds,
-// since that covers the raw bytes.
+// withoutExpiry returns a copy of cert whose validity period is unlimited. The copy's signature still verifies, because
+// the signature covers the raw bytes, which are unchanged.
 func withoutExpiry(cert *x509.Certificate) *x509.Certificate {
 	c := *cert
 	c.NotBefore, c.NotAfter = time.Time{}, time.Date(9999, time.December, 31, 0, 0, 0, 0, time.UTC)

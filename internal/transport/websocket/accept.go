@@ -30,12 +30,12 @@ type AcceptOptions struct {
 	TLS         *tls.Config // nil if TLS is off
 	TLSTimeout  time.Duration
 	Timeout     time.Duration // time limit for receiving the request line and headers
-	SameOrigin  bool
-	Origins     Origins  // allowed origins; empty allows any
-	Cookies     []string // names of the cookies to keep for Conn.Cookie
-	Headers     http.Header
-	Compression bool
-	MaxMessage  int64 // maximum message size in bytes, after decompression
+	SameOrigin  bool          // the Origin header, if present, must match the host and port of the request
+	Origins     Origins       // allowed origins; empty allows any
+	Cookies     []string      // names of the cookies to keep for Conn.Cookie
+	Headers     http.Header   // extra headers for the response that accepts the handshake
+	Compression bool          // accept permessage-deflate if the client offers it
+	MaxMessage  int64         // maximum message size in bytes, after decompression
 }
 
 // ErrTLS is wrapped by the errors that Accept returns for a failed TLS handshake.
@@ -173,7 +173,7 @@ func offersDeflate(h http.Header) bool {
 	return false
 }
 
-// hasToken reports whether the comma-separated values of the named header include word, ignoring case.
+// hasToken reports whether the comma-separated values of the named header include the given word, ignoring case.
 func hasToken(h http.Header, name, word string) bool {
 	for _, line := range h.Values(name) {
 		for token := range strings.SplitSeq(line, ",") {

@@ -129,9 +129,9 @@ func (c *Conn) writeLocked(op ws.OpCode, payload []byte) error {
 	return err
 }
 
-// handleControl responds to a control frame, whose payload is at most 125 bytes. The response waits for a
-// write in progress, and both have a deadline, so a peer that sends PINGs and reads nothing blocks only its
-// own connection.
+// handleControl responds to a control frame, whose payload is at most 125 bytes. The response waits for any Write in
+// progress. That Write and the response each have a deadline, so a peer that sends PINGs and reads nothing blocks only
+// its own connection.
 func (c *Conn) handleControl(op ws.OpCode, payload []byte) error {
 	switch op {
 	case ws.OpPing:

@@ -22,8 +22,9 @@ var (
 // compression window from one message to the next.
 var deflateParams = wsflate.DefaultParameters
 
-// tail is appended to a compressed message before it is decompressed. It consists of the end of the empty block that
-// senders strip, and a final block that makes the decompressor return io.EOF. [RFC 7692 7.2.2]
+// tail is appended to a compressed message before the message is decompressed. Its first four bytes restore the end of
+// the empty block, which senders strip. The rest is a final block, which makes the decompressor return io.EOF. [RFC
+// 7692 7.2.2]
 const tail = "\x00\x00\xff\xff\x01\x00\x00\xff\xff"
 
 // inflater decompresses one message. It is used instead of wsflate.Reader, whose ReadByte wrongly returns a byte at

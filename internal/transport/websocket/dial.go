@@ -20,8 +20,8 @@ const LeafPath = "/leafnode"
 
 // DialOptions holds the options for the client side of the handshake.
 type DialOptions struct {
-	Compression bool
-	NoMasking   bool
+	Compression bool // offer permessage-deflate
+	NoMasking   bool // ask the server to accept unmasked frames
 	Timeout     time.Duration
 	MaxMessage  int64 // maximum message size in bytes, after decompression
 }

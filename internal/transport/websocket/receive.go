@@ -27,7 +27,7 @@ var errTooBig = newViolation(ws.StatusMessageTooBig, "message too big")
 type receiver struct {
 	// Immutable after construction.
 	src           *bufio.Reader
-	side          ws.State // 0 if masking was turned off in the handshake
+	side          ws.State // this end's role, client or server, for checking masks; 0 if the handshake turned masking off
 	deflate       bool
 	maxMessage    int64
 	handleControl func(op ws.OpCode, payload []byte) error
@@ -116,7 +116,7 @@ func (r *receiver) readMessage(p []byte) (int, error) {
 	return n, err
 }
 
-// nextFrame reads the header of the next data frame, and responds to the control frames before it.
+// nextFrame reads the header of the next data frame, and responds to any control frames that precede that frame.
 func (r *receiver) nextFrame() error {
 	for {
 		h, err := ws.ReadHeaderBuffer(r.src, r.header[:])

@@ -15,7 +15,7 @@ const maxFramePayload = bufpool.Large - ws.MaxHeaderSize
 // minDeflateSize is the minimum size in bytes of a message that gets compressed.
 const minDeflateSize = 64
 
-// sender builds frames. Guarded by the connection's mutex.
+// sender builds outgoing frames. It is guarded by the connection's mutex.
 type sender struct {
 	block  []byte // pooled buffer with the current frame
 	header [ws.MaxHeaderSize]byte

@@ -14,10 +14,10 @@ const (
 
 // axis holds the pixel positions of either the columns or the rows of the grid.
 type axis struct {
-	start, size []int
+	start, size []int // of each column or row
 	lane        []int // center of the gap before each column or row, and after the last
 	laneSpace   []int // free space on each side of each lane's center
-	length      int
+	length      int   // total width or height, including the margins
 }
 
 // lanePosition returns the position that is shift pixels from the center of the given lane, clamped to the lane's free
@@ -28,7 +28,7 @@ func (a *axis) lanePosition(lane, shift int) int {
 
 func (a *axis) end(i int) int { return a.start[i] + a.size[i] }
 
-// frameEdges records where frames begin and end along an axis.
+// frameEdges holds the indexes of the columns (or rows) in which a frame begins or ends.
 type frameEdges struct{ begins, ends map[int]bool }
 
 // measure computes the pixel positions of the grid's columns and rows.
@@ -62,9 +62,9 @@ func padToLength(list []int, n int) []int {
 	return append(list, make([]int, max(0, n-len(list)))...)
 }
 
-// newAxis lays out columns or rows of the given sizes, leaving a gap between them and extra space for frames. head is
-// the extra space needed where a frame begins.
-func newAxis(size []int, e frameEdges, gap, head int) axis {
+// newAxis lays out columns or rows of the given sizes, leaving a gap between them and extra space for frames.
+// frameStartSpace is the extra space, in pixels, that is needed where a frame begins.
+func newAxis(size []int, e frameEdges, gap, frameStartSpace int) axis {
 	a := axis{size: size}
 	at := 0
 	for i := range len(size) + 1 {
@@ -81,7 +81,7 @@ func newAxis(size []int, e frameEdges, gap, head int) axis {
 			break
 		}
 		if e.begins[i] {
-			at += head
+			at += frameStartSpace
 		}
 		a.start = append(a.start, at)
 		at += size[i]

@@ -2,12 +2,12 @@ package diagram
 
 import "slices"
 
-// cell is a position in the grid. The coordinate along runs in the direction of the links, and across is
-// perpendicular to it.
+// cell is a position in the grid. The field "along" counts cells in the direction of the links, and the field "across"
+// counts them perpendicular to that direction.
 type cell struct{ along, across int }
 
-// oriented converts c to screen orientation: in the result, along is the column and across is the row. The two are
-// swapped if the drawing runs from top to bottom.
+// oriented converts c to screen orientation: in the result, "along" is the column and "across" is the row. It swaps the
+// two fields if down is set, which means that the drawing runs from top to bottom.
 func (c cell) oriented(down bool) cell {
 	if down {
 		return cell{c.across, c.along}
@@ -18,8 +18,8 @@ func (c cell) oriented(down bool) cell {
 // group is a set of boxes that are placed together, and the rectangle of cells that they occupy.
 type group struct {
 	name     string
-	members  []int
-	at, size cell
+	members  []int // box indexes
+	at, size cell  // the rectangle's first cell, and its size in cells
 }
 
 // lastCell returns the cell of the group's bottom right corner.
@@ -29,16 +29,16 @@ func (g *group) lastCell() cell {
 
 // grid assigns a cell to each box.
 type grid struct {
-	maxAcross int    // maximum number of cells in the across direction
+	maxAcross int    // maximum number of cells side by side, perpendicular to the links
 	cells     []cell // cell of each box, by box index
 	groups    []*group
 	occupied  map[cell]bool
 }
 
-// arrange assigns a grid cell to each box. The parameter across limits the number of cells perpendicular to the
+// arrange assigns a grid cell to each box. maxAcross limits the number of cells side by side, perpendicular to the
 // direction of the links.
-func arrange(boxes []Box, links []Link, across int) *grid {
-	g := &grid{maxAcross: across, cells: make([]cell, len(boxes)), occupied: make(map[cell]bool)}
+func arrange(boxes []Box, links []Link, maxAcross int) *grid {
+	g := &grid{maxAcross: maxAcross, cells: make([]cell, len(boxes)), occupied: make(map[cell]bool)}
 	senders := firstPredecessors(len(boxes), links)
 	byName, levels := make(map[string]*group), make([]int, len(boxes))
 	for i, b := range boxes {
@@ -76,8 +76,9 @@ func firstPredecessors(boxes int, links []Link) []int {
 	return senders
 }
 
-// arrangeMembers positions the boxes of a group relative to the group's first cell. Boxes of the same level are placed side by
-// side, and each level comes after the level that links to it.
+// arrangeMembers positions the boxes of a group relative to the group's first cell. A box's level is the number of
+// links that lead to it, one after another, within the group. Boxes of the same level are placed side by side, and each
+// level comes after the level that links to it.
 func (g *grid) arrangeMembers(gr *group, levels []int) {
 	byLevel := slices.Clone(gr.members)
 	slices.SortStableFunc(byLevel, func(a, b int) int { return levels[a] - levels[b] })
@@ -92,7 +93,7 @@ func (g *grid) arrangeMembers(gr *group, levels []int) {
 	}
 }
 
-// placeGroup places a group at the first free position that it finds, searching forward from the cell start.
+// placeGroup places a group at the first free position that it finds, searching forward from the start cell.
 func (g *grid) placeGroup(gr *group, start cell) {
 	highest := g.maxAcross - gr.size.across
 	for at := start; ; at.along++ {

@@ -18,7 +18,7 @@ type Space struct {
 	BoxWidth      int
 	Width, Height int
 
-	// Undirected means that links are undirected, so they need not all enter boxes from the same side.
+	// Undirected means that links have no direction, so they need not all enter boxes from the same side.
 	Undirected bool
 }
 
@@ -59,10 +59,10 @@ func Place(boxes []Box, links []Link, s Space) *Drawing {
 	}
 }
 
-// layOut computes the drawing for one direction: top to bottom if down is set, otherwise left to right. The parameter
-// across limits the number of boxes side by side.
-func layOut(boxes []Box, links []Link, s Space, down bool, across int) *Drawing {
-	g := arrange(boxes, links, across)
+// layOut computes the drawing for one direction: top to bottom if down is set, otherwise left to right. maxAcross
+// limits the number of boxes side by side.
+func layOut(boxes []Box, links []Link, s Space, down bool, maxAcross int) *Drawing {
+	g := arrange(boxes, links, maxAcross)
 	columns, rows := g.measure(boxes, s.BoxWidth, down)
 	d := &Drawing{Width: columns.length, Height: rows.length, TopToBottom: down}
 	for i, b := range boxes {

@@ -10,15 +10,15 @@ const firstPortOffset = 15
 type router struct {
 	drawing       *Drawing
 	cells         []cell
-	along, across axis
+	along, across axis // the axis in the direction of the links, and the axis perpendicular to it
 	undirected    bool
 }
 
 // trunk is the segment that a box's outgoing links of one kind share.
 type trunk struct{ box, kind int }
 
-// trunkOffsets are the pixel shifts that keep a trunk apart from other trunks: leave shifts the point where it leaves its
-// box, and lane shifts its position within the lane.
+// trunkOffsets are the pixel shifts that keep a trunk apart from other trunks. The exit field shifts the point where
+// the trunk leaves its box, and the lane field shifts its position within the lane (the gap between rows or columns).
 type trunkOffsets struct{ exit, lane int }
 
 // routes returns the path of each link, in the same order as links.
@@ -60,8 +60,8 @@ func (r *router) areNeighbours(l Link) bool {
 	return from.along == to.along && to.across == from.across+1
 }
 
-// routeWithinLevel returns the path between two boxes of the same level: straight if they are side by side, or else
-// through the next lane.
+// routeWithinLevel returns the path between two boxes of the same level, that is, with the same "along" coordinate. The
+// path is straight if the boxes are side by side, and otherwise runs through the next lane.
 func (r *router) routeWithinLevel(l Link, o trunkOffsets) []Point {
 	a, b := r.drawing.Boxes[l.From], r.drawing.Boxes[l.To]
 	down := r.drawing.TopToBottom

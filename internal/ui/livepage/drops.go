@@ -26,7 +26,7 @@ type DropExampleView struct {
 	Messages int64     `json:"messages"` // number of messages dropped at once; 0 means one
 	From     string    `json:"from"`     // the sender, or "" if unknown
 	User     string    `json:"user"`     // the sender's user name, or "" if unknown
-	To       string    `json:"to"`
+	To       string    `json:"to"`       // the intended receiver, or "" if unknown
 	Server   string    `json:"server"`
 }
 

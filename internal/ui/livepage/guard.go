@@ -45,8 +45,8 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// isOwnHost reports whether a Host header is safe from DNS rebinding: an address, a name that
-// is not in the public DNS, or a name of this machine.
+// isOwnHost reports whether a Host header is safe from DNS rebinding. It is safe if it is an IP address, a name that is
+// not in the public DNS, or a name of this machine.
 func (g *guard) isOwnHost(host string) bool {
 	name, _, err := net.SplitHostPort(host)
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 // maxListeners is the maximum number of browser tabs that may have the live page open at a time.
 const maxListeners = 32
 
-// Intervals for polling the servers. Polling starts fast, so that the first view appears quickly and the second one,
-// which adds message rates, soon after. Large systems are polled less often.
+// Intervals for polling the servers. The interval is short at first, so that the first view appears quickly. The second
+// view, which adds message rates, follows soon after. Large systems are polled less often.
 const (
 	firstInterval   = 200 * time.Millisecond
 	defaultInterval = 2 * time.Second
@@ -37,13 +37,13 @@ type hub struct {
 // pollLoop polls the servers and builds the views that are sent to all listeners.
 type pollLoop struct {
 	survey     Survey
-	unwatch    func()
+	unwatch    func() // stops the Watcher
 	stop       chan struct{}
 	goroutines group.Group
 
-	mu          sync.Mutex // guards the fields below
-	view        []byte     // the latest View, encoded as JSON
-	viewChanged chan struct{}
+	mu          sync.Mutex    // guards the fields below
+	view        []byte        // the latest View, encoded as JSON
+	viewChanged chan struct{} // closed and replaced when a new view is published
 	inbox       inbox
 
 	traces traceStore

@@ -15,20 +15,21 @@ const (
 	kindLeafnode = "leafnode"
 )
 
-// toleratedPendingBytes is the number of pending bytes that a connection may have without being shown as slow. It is less than a
-// server writes at once. Some tolerance is needed because the page's own requests count as pending bytes too.
+// toleratedPendingBytes is the number of pending bytes that a connection may have without being shown as slow. The
+// value is less than what a server sends in one write. Some tolerance is needed because the page's own requests count
+// as pending bytes too.
 const toleratedPendingBytes = 16 << 10
 
 // linkBuilder builds the list of links, merging the reports from the two ends of each link.
 type linkBuilder struct {
 	view   *View
-	byID   map[string]int
-	byName map[string]int
+	byID   map[string]int         // index in view.Servers, by server ID
+	byName map[string]int         // index in view.Servers, by server name
 	links  map[LinkView]*LinkView // keyed by From, To and Kind
 }
 
-// linksOf returns the links between the servers in shown, those with the most pending bytes first. The servers must
-// have the same indexes in v.Servers as in shown. Leafnode servers that do not respond, for example because they use
+// linksOf returns the links between the given servers, those with the most pending bytes first. Each server must have
+// the same index in v.Servers as in the argument. Leafnode servers that do not respond, for example because they use
 // another system account, are appended to v.Servers.
 func (v *View) linksOf(shown []*server) []LinkView {
 	l := &linkBuilder{view: v, byID: make(map[string]int), byName: make(map[string]int), links: make(map[LinkView]*LinkView)}

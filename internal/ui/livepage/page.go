@@ -28,8 +28,8 @@ type Survey interface {
 	Close()
 }
 
-// Source starts a Survey. The function receive is called with each response and the name of the monitoring page that
-// it belongs to.
+// Source starts a Survey. The survey calls receive with each response and the name of the monitoring page that the
+// response belongs to.
 type Source func(receive func(page string, body []byte)) (Survey, error)
 
 // Watcher calls receive for each trace message sent to an account's configured trace destination, until stop is
@@ -46,7 +46,8 @@ type System struct {
 // sendTimeout is the timeout for writing one view to a browser.
 const sendTimeout = 10 * time.Second
 
-// Handlers returns the handlers of the page by path. host is the address that the server listens on.
+// Handlers returns the page's HTTP handlers, keyed by URL path. The host argument is the address that the server
+// listens on.
 func Handlers(host string, s System) map[string]http.Handler {
 	h := &hub{source: s.Source, watch: s.Watch}
 	file := func(kind, text string) http.Handler {
@@ -66,7 +67,7 @@ func Handlers(host string, s System) map[string]http.Handler {
 	}
 }
 
-// redirectWithSlash redirects to the page's address with a slash at the end, below any base path.
+// redirectWithSlash redirects /ui to /ui/. The redirect is relative, so that it keeps any base path.
 func redirectWithSlash(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Location", "ui/")
 	w.WriteHeader(http.StatusFound)

@@ -17,14 +17,14 @@ const (
 // inbox collects the responses from which the next view is built.
 type inbox struct {
 	responses  []response
-	bytes      int
-	sizes      map[string]int // bytes by page, dropped responses included
+	bytes      int            // total size of the queued responses
+	sizes      map[string]int // bytes received for each monitoring page, including dropped responses
 	numDropped int            // number of dropped responses
 }
 
 // response is one server's response to the request for a monitoring page.
 type response struct {
-	page       string
+	page       string // name of the monitoring page, such as STATSZ
 	body       []byte
 	receivedAt time.Time
 }
@@ -107,7 +107,7 @@ type conn struct {
 	Pending int64  `json:"pending_bytes"`
 }
 
-// account has the streams of an account.
+// account is an account and its streams, as JSZ reports them.
 type account struct {
 	Name    string   `json:"name"`
 	Streams []stream `json:"stream_detail"`

@@ -45,15 +45,15 @@ type TraceView struct {
 type traceStore struct {
 	mu             sync.Mutex // guards the fields below
 	undecoded      []rawTrace
-	undecodedBytes int         // total size of the traces in waiting
-	unmatchedParts []tracePart // parts that arrived before the part of the preceding hop
+	undecodedBytes int         // total size of the undecoded traces
+	unmatchedParts []tracePart // decoded traces that arrived before the preceding server's trace
 	lastID         int         // ID of the newest traced message
 	messages       []*tracedMessage
 }
 
 // rawTrace is one server's trace of a message, not yet decoded.
 type rawTrace struct {
-	account, encoding string
+	account, encoding string // encoding names the compression of body, if any
 	body              []byte
 }
 
@@ -137,8 +137,8 @@ func (r *rawTrace) decode() (tracePart, bool) {
 	return p, p.traceparent != ""
 }
 
-// addPart adds p to the oldest traced message that is waiting for it, and reports whether p was added. A part from
-// the first server on the path starts a new traced message.
+// addPart adds the trace p to the oldest traced message that is waiting for p, and reports whether p was added. A trace
+// from the first server on the path starts a new traced message.
 func (t *traceStore) addPart(p *tracePart) bool {
 	if p.message.Hop() == "" {
 		t.lastID++
@@ -157,8 +157,8 @@ func (t *traceStore) addPart(p *tracePart) bool {
 	return i >= 0
 }
 
-// assignParts decodes the queued traces and adds them to their messages. A part that arrives before the part of the
-// preceding server cannot be matched yet, and is retried during the next few views.
+// assignParts decodes the queued traces and adds them to their messages. A trace that arrives before the preceding
+// server's trace cannot be matched yet. It is tried again when each of the next few views is built.
 func (t *traceStore) assignParts() {
 	const maxViews = 3
 	parts, space := t.unmatchedParts, maxTraceMemory

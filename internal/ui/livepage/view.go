@@ -27,7 +27,7 @@ type View struct {
 	Servers  []ServerView     `json:"servers"`
 	Links    []LinkView       `json:"links"`
 	Streams  []StreamView     `json:"streams"`
-	Slow     []SlowClientView `json:"slow"`
+	Slow     []SlowClientView `json:"slow"` // clients with pending outbound data
 	Drops    []DropView       `json:"drops"`
 	Traces   []TraceView      `json:"traces"`
 	Notes    []string         `json:"notes"` // remarks, such as that a list is not complete
@@ -39,8 +39,8 @@ type ServerView struct {
 	Name    string  `json:"name"`
 	Cluster string  `json:"cluster"`
 	Version string  `json:"version"`
-	In      float64 `json:"in"` // messages per second, or -1 if unknown
-	Out     float64 `json:"out"`
+	In      float64 `json:"in"`  // messages received per second, or -1 if unknown
+	Out     float64 `json:"out"` // messages sent per second, or -1 if unknown
 	Clients int     `json:"clients"`
 	Slow    int64   `json:"slow"` // slow consumers since the server's start
 	CPU     float64 `json:"cpu"`
@@ -55,7 +55,7 @@ type LinkView struct {
 	From    int     `json:"from"`
 	To      int     `json:"to"`
 	Kind    string  `json:"kind"`    // route, gateway or leafnode
-	RTT     float64 `json:"rtt"`     // highest of the connections, in milliseconds; 0 if unknown
+	RTT     float64 `json:"rtt"`     // highest round-trip time among the connections, in milliseconds; 0 if unknown
 	Pending int64   `json:"pending"` // pending bytes, summed over both ends
 }
 
@@ -74,7 +74,7 @@ type StreamView struct {
 // ConsumerView is the backlog of one consumer.
 type ConsumerView struct {
 	Name    string `json:"name"`
-	Pending uint64 `json:"pending"`
+	Pending uint64 `json:"pending"` // messages not yet delivered
 	Unacked int    `json:"unacked"`
 }
 
@@ -114,8 +114,8 @@ func (k *systemState) view(now time.Time) *View {
 	return v
 }
 
-// truncateList truncates *list to the given maximum length. If the list was longer, it appends a note saying so to notes. It
-// returns the notes.
+// truncateList truncates *list to the given maximum length, and returns the notes. If the list was longer, a note about
+// the truncation is appended to them.
 func truncateList[T any](notes []string, list *[]T, most int, what string) []string {
 	if n := len(*list); n > most {
 		*list = (*list)[:most]

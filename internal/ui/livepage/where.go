@@ -27,17 +27,17 @@ var ErrCredentials = errors.New("the server refuses this user or password")
 
 // Limits on requests from the trace form. They make it hard to use the form for guessing passwords.
 const (
-	maxConcurrentTraces = 4 // concurrent traces
+	maxConcurrentTraces = 4 // further requests are rejected
 	maxFormBytes        = 64 << 10
-	formTimeout         = 5 * time.Second
+	formTimeout         = 5 * time.Second // time limit for reading the form
 	traceTimeout        = 10 * time.Second
-	refusalDelay        = time.Second
+	refusalDelay        = time.Second // delay of the response after a failed login
 )
 
 // traceFormHandler is the HTTP handler for the form that traces a message as a given user.
 type traceFormHandler struct {
 	trace Tracer
-	slots chan struct{}
+	slots chan struct{} // semaphore that limits the number of concurrent traces
 }
 
 func newTraceFormHandler(trace Tracer) *traceFormHandler {
@@ -66,8 +66,8 @@ func (f *traceFormHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		select {
 		case <-over:
 		case <-r.Context().Done():
-			// Send no response: a client that has only half-closed its connection could read the result without
-			// waiting.
+			// Send no response. Otherwise a client could half-close its connection and read the result without waiting
+			// for the delay.
 			return
 		}
 	}

@@ -14,7 +14,7 @@ const maxDuration = 1000 * time.Hour
 // server.
 type arrival struct {
 	sentAt time.Duration // when the previous server sent the message
-	at     time.Duration
+	at     time.Duration // when this server received the message
 
 	// isKnown is false if the server reported no arrival time or an impossible one. The message is then assumed to have
 	// arrived at the moment it was sent.
@@ -31,6 +31,7 @@ type clocks struct {
 	skewedServers []*link.Node // servers whose clocks disagree with the first server's
 }
 
+// readClocks places the message's arrival at each server of the tree on the common timeline.
 func readClocks(root *link.Node, returned map[string]time.Duration) *clocks {
 	c := &clocks{start: root.Message.Ingress().Time, returnTimes: returned, arrivals: make(map[*link.Node]arrival)}
 	root.Walk(c.recordArrival) // Walk visits parents before their children

@@ -38,15 +38,15 @@ var icons = map[string]string{
 type cardLine struct {
 	X, Y       int
 	Icon, Path string // the icon's CSS class and SVG path
-	Text, Full string
+	Text, Full string // the text as truncated to fit the card, and the full text for the tooltip
 }
 
 // card is a box in the drawing. It represents a server or the publishing client.
 type card struct {
 	diagram.Rect
 	Class      string
-	Name, Full string
-	Time       string
+	Name, Full string // the name as truncated to fit the card, and the full name for the tooltip
+	Time       string // formatted time of the message's arrival
 	Visits     string // space-separated indexes of the visits to this server
 	Target     string // HTML ID of the timeline row that the card links to
 	Lines      []cardLine
@@ -57,8 +57,8 @@ type card struct {
 type hop struct {
 	Visit, From int // indexes of the visits at the hop's end and start
 	Class       string
-	Path, Arrow string
-	Full        string
+	Path, Arrow string // SVG paths of the line and of its arrowhead
+	Full        string // tooltip
 }
 
 // frame is the labelled rectangle drawn around the servers of a cluster.
@@ -78,16 +78,16 @@ type drawing struct {
 	Cards         []card
 }
 
-// drawingBuilder holds the state for building a drawing from the visits and steps of a waterfall.
+// drawingBuilder holds the state for building a drawing from the visits and steps of the timeline chart.
 type drawingBuilder struct {
 	*waterfall
 	space  diagram.Space
 	cards  []card
 	boxes  []diagram.Box
 	links  []diagram.Link
-	byID   map[string]int
-	byName map[string]int
-	cardOf []int // card index, by visit index
+	byID   map[string]int // card index, by server ID
+	byName map[string]int // card index, by server name
+	cardOf []int          // card index, by visit index
 }
 
 // draw returns the drawing of the message's path, laid out to fit the given space.
@@ -249,14 +249,14 @@ func roundedPath(way []diagram.Point, down bool) string {
 	return b.String()
 }
 
-// moveToward returns the point reached by moving from corner in the direction of other. The move is limited to far
-// pixels, and to half the distance between the two points.
-func moveToward(corner, other diagram.Point, far int) diagram.Point {
+// moveToward returns the point that is reached by moving from corner toward target. The move is limited to maxPixels,
+// and to half the distance between the two points.
+func moveToward(corner, target diagram.Point, maxPixels int) diagram.Point {
 	step := func(from, to int) int {
 		d := to - from
-		return from + max(-far, min(far, d/2))
+		return from + max(-maxPixels, min(maxPixels, d/2))
 	}
-	return diagram.Point{X: step(corner.X, other.X), Y: step(corner.Y, other.Y)}
+	return diagram.Point{X: step(corner.X, target.X), Y: step(corner.Y, target.Y)}
 }
 
 // arrowheadPath returns the SVG path of the arrowhead.

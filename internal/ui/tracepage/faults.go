@@ -13,7 +13,7 @@ import (
 type fault struct {
 	Rule  explain.Rule // the kind of rule responsible, or "" if no rule was the cause
 	Short string       // short label for the drawing
-	Text  string
+	Text  string       // full explanation
 }
 
 // faults maps the known error texts in trace events, from servers and streams, to their explanations. [T-31]

@@ -13,15 +13,15 @@ type StreamEvent struct {
 	Stream     string
 	Seq        uint64
 	Consumer   string // "" if no consumer was involved
-	Deliveries uint64
+	Deliveries uint64 // how often the consumer has delivered the message so far
 }
 
 // streamEventRow is the table row that shows one stream event.
 type streamEventRow struct {
-	At      string
+	At      string // formatted time of day
 	Phrase  []word
 	Message []word // identifies the message by sequence, stream and server
-	Bad     bool
+	Bad     bool   // the message expired, was terminated, or reached its delivery limit
 }
 
 // streamEventRows returns the table rows for the stream events in list, and the number of events omitted because they

@@ -50,25 +50,26 @@ type page struct {
 	Style        template.CSS
 	Script       template.JS
 
-	Title, About string
+	Title, About string // the message's subject, and the subtitle
 	Verdict      verdict
 	Notes        []string
 	Rules        []explain.Step
-	Nearest      []string
+	Nearest      []string // similar subjects that have subscribers
 	Drawings     []*drawing
 	Legend       []legendEntry
 	Steps        []step
-	End          string // label for the end of the time axis
-	Later        []streamEventRow
-	MoreLater    int // number of stream events that are not shown
+	End          string           // label for the end of the time axis
+	Later        []streamEventRow // events after a stream stored the message
+	MoreLater    int              // number of stream events that are not shown
 	Headers      []header
-	Made         string
+	Made         string // footer that names the midge version; "" in an iframe
 }
 
 // header is one header of the traced message.
 type header struct{ Name, Value string }
 
-// legendEntry is an entry of the drawing's legend.
+// legendEntry is an entry of the drawing's legend. Way is the SVG path of a sample hop, and Path is the SVG path of an
+// icon; an entry has one or the other.
 type legendEntry struct{ Class, Way, Path, Text string }
 
 // HTML writes the report to w as a self-contained HTML page.

@@ -20,7 +20,7 @@ type Report struct {
 	Root      *link.Node
 	Subject   string // as published
 	Size      int    // of the payload, in bytes
-	Delivered bool   // false if it was only traced
+	Delivered bool   // false for a trace-only message
 	Published time.Time
 
 	// ReturnTimes is the time from the publish until each server's trace was received, by hop ID.

@@ -13,7 +13,7 @@ import (
 // word is a part of a phrase: the page's own text, or a name from the trace.
 type word struct {
 	Text string
-	Name bool
+	Name bool // Text is a name from the trace
 }
 
 // makePhrase builds a phrase from arguments that alternate between fixed text and names from the trace, beginning with fixed
@@ -44,7 +44,7 @@ type step struct {
 	Label   string // short form of Phrase, for the drawing
 	Phrase  []word
 	Fault   *fault
-	Depth   int
+	Depth   int    // nesting level, for indentation
 	Hop     string // transit time from the previous server
 	At      string // time since the message entered the first server
 	Bars    []bar
@@ -112,7 +112,7 @@ func (w *waterfall) addEvents(i int) {
 		s.Visit, s.Depth = i, v.depth+1
 		at, from := w.eventTime(v.node, e), w.eventTime(v.node, e)
 		if e.Type == trace.JetStreamType {
-			from = v.at // the bar for storing spans from the arrival to the event
+			from = v.at // a stream's bar starts at the message's arrival and ends at the event
 		}
 		s.At = w.timeText(v, at)
 		s.Bars = []bar{w.bar(s.iconClass(), from, at)}
@@ -167,8 +167,8 @@ func (w *waterfall) addArrival(i int) {
 	w.steps = append(w.steps, s)
 }
 
-// timeText formats the time of an event during visit v. If the server's clock is wrong, it shows an event's time
-// relative to the arrival at that server, and an upper bound for the time of the arrival itself.
+// timeText formats the time of an event during visit v. If the server's clock is wrong, the time is shown relative to
+// the arrival at that server. For the arrival itself, only an upper bound is then shown.
 func (w *waterfall) timeText(v *visit, at time.Duration) string {
 	if v.isKnown {
 		return formatDuration(at)

@@ -93,8 +93,8 @@ func notDeliveredSentence(rule explain.Rule, text string) string {
 // capitalize returns s with its first letter in upper case. That letter must be ASCII.
 func capitalize(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
 
-// appliedRules returns the configuration rules that affected the message's delivery. The final reason, which the verdict
-// already shows, is included only if other steps led up to it.
+// appliedRules returns the configuration rules that affected the message's delivery. The verdict already shows the
+// final reason, so the result repeats that reason only if other rules led up to it.
 func appliedRules(why *explain.Answer) (list []explain.Step) {
 	list = slices.Clone(why.Steps)
 	for _, r := range why.Receivers {

@@ -12,7 +12,7 @@ type visit struct {
 	node  *link.Node   // nil if no trace is expected from this server
 	via   *trace.Event // the previous server's egress event; nil at the first server
 	from  int          // index of the previous visit; -1 at the first server
-	depth int
+	depth int          // number of hops from the first server
 	arrival
 	fault   *fault // why the message did not reach the server, or nil
 	cluster string // "" for a server that is not in a cluster
