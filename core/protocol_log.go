@@ -8,7 +8,7 @@ import (
 
 // ProtocolLog configures how operations and deliveries are logged. [C-14]
 type ProtocolLog struct {
-	HeadersOnly bool
+	HeadersOnly bool // log a message's header block but not its payload
 	MaxBytes    int  // maximum number of payload bytes to log; 0 logs all
 	Internal    bool // also log the messages that the server itself publishes
 }
@@ -19,7 +19,7 @@ func (b *Broker) SetProtocolLog(t *ProtocolLog) { b.protocolLog.Store(t) }
 // ProtocolLog returns the configuration of the protocol log, or nil if it is disabled.
 func (b *Broker) ProtocolLog() *ProtocolLog { return b.protocolLog.Load() }
 
-// logDelivery logs a message as it was queued for a client.
+// logDelivery logs a message in the form in which it was queued for a client.
 func (c *Conn) logDelivery(t *ProtocolLog, subject []byte, sid string, m *Msg) {
 	reply := ""
 	if len(m.Reply) > 0 {
@@ -40,8 +40,8 @@ func (p *Publisher) logInternal(m *Msg) {
 		return
 	}
 	kind := p.kind
-	// An internal message on a connection's read loop is a trace message. Log it as sent by the account, not by that
-	// connection.
+	// The only messages that the server itself publishes on a connection's read loop are trace messages. Log the
+	// account as their sender, not the connection.
 	if p.conn != nil {
 		kind = KindAccount
 	}

@@ -20,18 +20,18 @@ type Publisher struct {
 
 	*publishState        // nil until something is published
 	depth         int    // number of frames in use
-	dropCount     uint64 // running count of drops; an increase shows that a delivery has counted one
+	dropCount     uint64 // drops counted so far; compared before and after a delivery to detect a drop
 
 	current  *accountState // state for the last message's account; nil when a batch begins
 	previous *accountState // state for the account that was used before current
 	accounts map[*Account]*accountState
-	active   []*accountState // the states used in this batch
+	active   []*accountState // states of the accounts that were used in this batch
 
 	toFlush            []*Conn            // destinations that this publisher will flush
 	parallelFlush      *sharedWork[*Conn] // flushes several destinations in parallel; nil until first needed
 	traces             []*trace.Recorder  // completed traces, to be published at the end of the batch
 	stallTime          time.Duration      // total time that the publisher was stalled in this batch
-	writtenAtLastPause int64              // the receiver's Outbound.writtenMsgs at the last pause in pauseForBacklog
+	writtenAtLastPause int64              // the receiver's Outbound.writtenMsgs when pauseForBacklog last paused
 	permissionCache    access.Cache       // caches checks of the connection's publish permissions
 }
 
@@ -41,9 +41,9 @@ type publishState struct {
 	frames [maxFrames]Msg // frame stack: the published message, then one frame per import
 
 	links          []linkTarget     // links to which the messages on the frame stack will be sent
-	line           protocol.LinkMsg // the current control line
+	line           protocol.LinkMsg // the control line of the message that is being sent over a link
 	servedQueues   []string         // queue groups that have received the messages on the frame stack
-	refusal        refusal          // last refusal by a member of the queue group being served
+	refusal        refusal          // why a member of the current queue group last refused the message
 	exhaustedSubs  []*Subscription  // subscriptions that reached their auto-unsubscribe maximum
 	burst          burst            // buffered messages to one subject
 	random         rand.PCG
@@ -54,7 +54,7 @@ type publishState struct {
 	destScratch    []byte   // scratch for the destination subject of a trace message
 	textScratch    []byte   // scratch for the control line of one delivery
 	replyScratch   []byte   // scratch for the result of replyWithDeliver
-	deferredWork   []Worker // to run at the end of the batch
+	deferredWork   []Worker // work to run at the end of the batch
 
 	throttles []Throttle // throttles that the read loop waits for before its next read
 }
@@ -68,8 +68,8 @@ func (p *Publisher) initPublishState() {
 	p.random.Seed(rand.Uint64(), rand.Uint64())
 }
 
-// now returns the current time, read only once per batch. That is precise enough for timeouts that are measured in
-// seconds.
+// now returns the current time, but reads the clock only once per batch. That is precise enough for timeouts that are
+// measured in seconds.
 func (p *Publisher) now() time.Time {
 	if p.batchTime.IsZero() {
 		p.batchTime = time.Now()
@@ -77,8 +77,8 @@ func (p *Publisher) now() time.Time {
 	return p.batchTime
 }
 
-// NewPublisher returns an internal publisher. It belongs to one goroutine, which calls EndBatch
-// whenever it runs out of things to send.
+// NewPublisher returns a publisher for the server's own messages. Only one goroutine may use it, and that goroutine
+// must call EndBatch whenever it has nothing more to send.
 func (b *Broker) NewPublisher(k Kind) *Publisher {
 	p := new(Publisher)
 	p.init(b, nil, k)
@@ -101,8 +101,8 @@ func (p *Publisher) EndBatch() {
 	}
 }
 
-// maxBatchTraces is the number of completed traces at which they are published without waiting for the end of the
-// batch. The traces of a full read would have left the CPU caches by the end of the batch.
+// maxBatchTraces limits how many completed traces wait for the end of the batch. At this limit they are published
+// early, while they are still in the CPU caches.
 const maxBatchTraces = 64
 
 // flushTraces flushes the batch early if maxBatchTraces completed traces are waiting to be published.
@@ -112,9 +112,9 @@ func (p *Publisher) flushTraces() {
 	}
 }
 
-// flushBatch commits the batch's statistics, sends what it queued, and publishes its completed
-// traces. Statistics come first, because a client may ask for them as soon as it has its PONG.
-// Traces come last, so that they do not delay delivery. [T-38]
+// flushBatch adds the batch's statistics to the totals, sends the queued output, and publishes the completed traces.
+// Statistics come first, because a client may ask for them as soon as it has its PONG. Traces come last, so that they
+// do not delay delivery. [T-38]
 func (p *Publisher) flushBatch() {
 	p.commitStats()
 	p.flush()
@@ -136,8 +136,8 @@ func (p *Publisher) Release() {
 const maxDeferredWork = 8
 
 // DeferClientWork schedules one call of w.Work at the end of the batch if the publisher is a client, and reports
-// whether it did. Running the work on the client's read loop is cheaper than waking a goroutine. Links do not run
-// such work, because a link carries the messages of many clients, which must not wait for one another.
+// whether the call was scheduled. Running the work on the client's read loop is cheaper than waking a goroutine. Links
+// do not run such work, because a link carries the messages of many clients, which must not wait for one another.
 func (p *Publisher) DeferClientWork(w Worker) bool {
 	return p.kind.IsClient() && p.DeferWork(w)
 }

@@ -9,8 +9,8 @@ import (
 )
 
 // publishQueues offers m to one member of each queue group, and reports whether any member on this server accepted
-// it. If the chosen member is on another server, its link is added to p.links, for sendToLinks to send the message.
-// Subscriptions with the same queue name form one group, even if their subjects differ. [P-17]
+// it. If the chosen member is on another server, its link is added to p.links[first:], and sendToLinks sends the
+// message later. Subscriptions with the same queue name form one group, even if their subjects differ. [P-17]
 func (p *Publisher) publishQueues(groups []sublist.Group[*Subscription], m *Msg, first int) (delivered bool) {
 	remote := m.Account.remoteQueueMembers.Load() > 0
 	for i := range groups {
@@ -46,9 +46,9 @@ type refusal struct {
 	conn   *Conn
 }
 
-// offerGroup offers m to the members of a queue group, which must all be local, until one accepts it. It starts at a
-// random member to spread the load evenly. A member is skipped if it is closed, may not receive the message, or is
-// the sender and has echo disabled. [P-16]
+// offerGroup offers m to the members of a queue group until one accepts it. All members must be on this server. It
+// starts at a random member to spread the load evenly. A member is skipped if it is closed, may not receive the
+// message, or is the sender and has echo disabled. [P-16]
 func (p *Publisher) offerGroup(members []*Subscription, m *Msg) bool {
 	n := len(members)
 	at := 0
@@ -116,7 +116,7 @@ func (p *Publisher) offerWeighted(g *sublist.Group[*Subscription], m *Msg, first
 
 // redirectQueueMessage forwards a queue group's message that arrived over a route to a member on another server of
 // the cluster. This is needed when the local member has unsubscribed since the message was sent. The message cannot
-// loop, because a server announces that it has no members before it redirects. [R-33] [route.md 12.2]
+// loop: by the time a server redirects, it has already announced that it has no members. [R-33] [route.md 12.2]
 func (p *Publisher) redirectQueueMessage(g *sublist.Group[*Subscription], m *Msg, first int) bool {
 	var chosen *Subscription
 	total := 0
@@ -150,9 +150,9 @@ func (p *Publisher) mayRedirectTo(sub *Subscription, m *Msg) bool {
 	return !slices.ContainsFunc(p.match(m.Account, m.Subject).Plain, func(o *Subscription) bool { return o.conn == c })
 }
 
-// offerStartingAt offers m to the eligible members of g in turn until one accepts it. It starts at the member selected by
-// draw, a random number below the members' total weight. If leafs is set, it considers only members behind leafnodes;
-// otherwise it considers only the other members. The results are as for offerWeighted.
+// offerStartingAt offers m to the eligible members of g in turn until one accepts it. The draw argument, a random
+// number below the members' total weight, selects the member to start at. If leafs is set, it considers only members
+// behind leafnodes; otherwise it considers only the other members. The results are as for offerWeighted.
 func (p *Publisher) offerStartingAt(g *sublist.Group[*Subscription], m *Msg, first, draw int, leafs bool) (served, here bool) {
 	start := 0
 	for i, sub := range g.Members {

@@ -13,9 +13,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The read buffer starts at minReadBuffer, doubles while reads fill it, up to
-// maxReadBuffer, and shrinks again after smallReadsBeforeShrink reads that would have fit into
-// half of it. It grows beyond maxReadBuffer only for a message that needs it.
+// The read buffer starts at minReadBuffer bytes, and doubles whenever a read fills it, up to maxReadBuffer. It shrinks
+// again after smallReadsBeforeShrink reads that used less than half of it. It grows beyond maxReadBuffer only to hold a
+// larger message.
 const (
 	minReadBuffer          = 512
 	maxReadBuffer          = 128 << 10
@@ -60,8 +60,8 @@ func (c *Conn) readLoop() {
 	}
 }
 
-// countSmallReads returns the updated number of consecutive reads that used less than half of the buffer, given the
-// previous number, smallReads.
+// countSmallReads counts consecutive reads that used less than half of the buffer. It returns smallReads+1 after such a
+// read, and 0 after any other.
 func countSmallReads(smallReads, buffered, size int) int {
 	if buffered < size/2 {
 		return smallReads + 1
@@ -69,9 +69,9 @@ func countSmallReads(smallReads, buffered, size int) int {
 	return 0
 }
 
-// nextReadSize returns the size of the read buffer for the next read. The buffer has the given size, and buffered is
-// the number of unprocessed bytes in it. The last read returned n bytes, need is the number of bytes missing from the
-// incomplete operation, and smallReads is the count from countSmallReads.
+// nextReadSize returns the size of the read buffer for the next read. The arguments are, in order: the current size of
+// the buffer, the number of unprocessed bytes in it, the number of bytes that the last read returned, the number of
+// bytes missing from the incomplete operation, and the result of countSmallReads.
 func nextReadSize(size, buffered, n, need, smallReads int) int {
 	switch {
 	case buffered+need > size:
@@ -88,8 +88,8 @@ func nextReadSize(size, buffered, n, need, smallReads int) int {
 	return size
 }
 
-// resizeReadBuffer replaces buf with a pooled buffer of at least want bytes, and copies buf[:buffered] to it. The new buffer
-// uses any extra capacity of the pooled block, up to maxReadBuffer.
+// resizeReadBuffer replaces buf with a pooled buffer whose length is at least the want argument, and copies
+// buf[:buffered] to it. The new buffer uses any extra capacity of the pooled block, up to maxReadBuffer.
 func resizeReadBuffer(buf []byte, buffered, want int) []byte {
 	next := bufpool.Get(want)
 	next = next[:max(want, min(cap(next), maxReadBuffer))]

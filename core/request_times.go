@@ -19,14 +19,14 @@ func isLatencyReply(reply []byte) bool {
 	return len(reply) > len(latencyReplyPrefix)+len(latencyReplySuffix) && string(reply[len(reply)-len(latencyReplySuffix):]) == latencyReplySuffix && string(reply[:len(latencyReplyPrefix)]) == latencyReplyPrefix
 }
 
-// requestTimes records the delivery times of the requests to one client whose latency another server measures. An
-// entry is removed when the client responds.
+// requestTimes records when requests were delivered to one client. It covers only requests whose latency another server
+// measures. An entry is removed when the client responds.
 type requestTimes struct {
 	mu      sync.Mutex
 	started map[string]time.Time // by reply subject
 }
 
-// When there are maxRequestTimes entries, those older than requestTimeLifetime are removed. If none is that
+// When a requestTimes has maxRequestTimes entries, those older than requestTimeLifetime are removed. If none is that
 // old, further requests are not timed.
 const (
 	requestTimeLifetime = 2 * time.Minute
@@ -53,7 +53,7 @@ func (t *requestTimes) Begin(reply []byte) {
 	}
 }
 
-// End returns when the client was sent the request with this reply subject, and forgets it.
+// End returns when the client was sent the request with this reply subject, and removes the request's entry.
 func (t *requestTimes) End(reply []byte) (began time.Time, found bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -69,8 +69,8 @@ type TimedResponse struct {
 	Request         string // the request's reply subject
 	MeasuringServer string // the name of the measuring server, a token of Request
 	Responder       *Conn
-	Start           time.Time // when the responder was sent the request
-	Total           time.Duration
+	Start           time.Time     // when the responder was sent the request
+	Total           time.Duration // time from Start until the response arrived
 }
 
 // recordRequestTime records the current time as the delivery time of a request whose latency another server measures.

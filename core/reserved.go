@@ -18,17 +18,19 @@ import (
 //
 // Permissions are checked when a client or leafnode publishes. No permissions apply to the server's own messages,
 // although users choose many of their subjects: reply subjects, deliver subjects, and republish and trace
-// destinations. So the server that creates such a message checks its subject against its Intent, and checks again
-// after each import. See intent_mark.go for imports on other servers. [P-31] [P-32]
+// destinations. So each such message has an Intent. The server that creates the message checks that the Intent allows
+// the subject, and checks again after each import. See intent_mark.go for imports on other servers. [P-31] [P-32]
 
-// Intent is why a message is published. It limits the reserved subjects that the message reaches.
+// Intent is the purpose for which a message is published. It determines which reserved subjects the message may be
+// published to.
 type Intent uint8
 
 // The intents.
 const (
 	// intentPeer is for messages received from a client or another server.
 	intentPeer Intent = iota
-	// IntentOutput is for this server's messages to a subject that a user may have chosen.
+	// IntentOutput is for messages that this server publishes to a subject that a user may have chosen, such as a reply
+	// subject or a consumer's deliver subject.
 	IntentOutput
 	// IntentAPIResponse is like IntentOutput, for the JetStream API's responses to accounts other than the system
 	// account. These responses are published in the system account, and a leafnode receives them only if it forwards
@@ -38,8 +40,8 @@ const (
 	IntentFlowControl
 	// IntentSourcing is for the requests by which a mirror or source manages its consumer.
 	IntentSourcing
-	// intentRemoteEvent is for events from a server that this server cannot send API requests to; see
-	// MarkRemoteEvent.
+	// intentRemoteEvent is for server events that arrived over a link that does not carry this server's API requests;
+	// see MarkRemoteEvent.
 	intentRemoteEvent
 	// IntentServer is for requests and events whose subject the server itself has chosen.
 	IntentServer
@@ -48,12 +50,12 @@ const (
 // subjectClass classifies a subject by the purpose for which servers reserve it.
 type subjectClass uint8
 
-// The subject classes. Clients may not publish to classServerEvent or to any class after it.
+// The subject classes. Their order matters: clients may not publish to classServerEvent or to any later class.
 const (
 	classOrdinary       subjectClass = iota
 	classRequest                     // JetStream API requests, acknowledgements and system requests
 	classSourcing                    // the API requests that mirrors and sources need
-	classFlowControl                 // responses to the flow control of consumers and snapshots
+	classFlowControl                 // flow control responses for consumers and stream backups
 	classServerEvent                 // events that servers send each other, and that system users may read
 	classServerResponse              // responses to a server's request for the other servers' connection counts
 	classReplication                 // Raft messages and requests between servers
@@ -87,8 +89,8 @@ func mayBeReserved(s []byte) bool {
 	return len(s) > len(replyPrefix) && (s[0] == '$' || s[0] == '_' && s[1] != 'I')
 }
 
-// FinalSubject returns s with all gateway reply prefixes removed. The server that such a prefix names publishes the
-// message without the prefix, so subject checks must be applied to the remainder.
+// FinalSubject returns s with all gateway reply prefixes removed. Such a prefix routes a message to one server, which
+// then publishes it without the prefix, so subject checks must be applied to the remainder.
 func FinalSubject(s []byte) []byte {
 	for IsGatewayReply(s) {
 		s = PlainReply(s)
@@ -173,8 +175,8 @@ func (p *Publisher) importsSystemAPI(sub *Subscription, m *Msg) bool {
 // sourcingRequests are the prefixes of the API requests in classSourcing.
 var sourcingRequests = [...]string{"CONSUMER.CREATE.", "CONSUMER.RESET.", "CONSUMER.INFO.", "CONSUMER.DELETE.", "STREAM.INFO."}
 
-// IsServerOnlySubject reports whether no client may publish to a subject, whatever its permissions.
-// [P-32]
+// IsServerOnlySubject reports whether only servers may publish to a subject. Clients may not, whatever their
+// permissions. [P-32]
 func (a *Account) IsServerOnlySubject(subject []byte) bool {
 	return a.classifySubject(subject) >= classServerEvent
 }
@@ -184,8 +186,8 @@ func (m *Msg) mayReachClass(class subjectClass) bool {
 	switch {
 	case m.intent != intentPeer:
 		return allowedClassesByIntent[m.intent]&(1<<class) != 0
-	// Only routes and gateways carry replication. A message with an Origin was forwarded from a leafnode by an older
-	// server.
+	// Only routes and gateways carry replication. A message with an Origin is refused, because it came from a leafnode
+	// and was forwarded by an older server.
 	case class == classReplication:
 		return (m.From.IsRoute() || m.From.IsGateway()) && len(m.Origin) == 0
 	case class >= classServerEvent:
@@ -231,8 +233,9 @@ func (a *Account) privatePrefix(s []byte) string {
 }
 
 // publishPrivate delivers m to this server's handlers and to other servers, but not to clients or importing accounts.
-// It also skips another server's interest if its subject does not begin with prefix. Such interest comes from a
-// client's wildcard subscription, and the client's server may be an older version that would deliver the message.
+// It ignores another server's subscription if the subscribed subject does not begin with the prefix argument. Such a
+// subscription stands for a client's wildcard subscription, and the client's server may be an older version that would
+// deliver the message.
 func (p *Publisher) publishPrivate(m *Msg, prefix string) (delivered bool) {
 	dropped, first := p.dropCount, len(p.links)
 	for _, sub := range p.match(m.Account, m.Subject).Plain {
@@ -256,8 +259,8 @@ func (p *Publisher) publishPrivate(m *Msg, prefix string) (delivered bool) {
 
 // leafnodeMayReceivePrivate reports whether a leafnode's subscription to pattern may receive private messages. API requests are
 // allowed, because a leafnode that extends the JetStream domain serves the API. Service responses are allowed only if
-// the pattern spells out the reply token, as a leafnode's subscription for the responses to its own imports does.
-// Replication messages are never allowed.
+// the token after replyPrefix is not a wildcard. That is the case when a leafnode subscribes to the responses to its
+// own imports. Replication messages are never allowed.
 func leafnodeMayReceivePrivate(pattern string) bool {
 	if rest, ok := strings.CutPrefix(pattern, replyPrefix); ok {
 		return rest[0] != '*' && rest[0] != '>'
@@ -265,7 +268,8 @@ func leafnodeMayReceivePrivate(pattern string) bool {
 	return !strings.HasPrefix(pattern, ReplicationPrefix)
 }
 
-// SetForwardsAPI sets whether a leafnode link carries the JetStream API's responses to other accounts.
+// SetForwardsAPI sets whether a leafnode link may carry the JetStream API responses that are meant for accounts other
+// than the system account.
 func (c *Conn) SetForwardsAPI(on bool) { c.forwardsAPI.Store(on) }
 
 // MarkRemoteEvent marks m, if it is a server event, as having arrived over a link that does not carry this server's
@@ -279,9 +283,9 @@ func (m *Msg) MarkRemoteEvent() {
 // IsRemoteEvent reports whether m was marked by MarkRemoteEvent, on this server or on a server that forwarded m.
 func (m *Msg) IsRemoteEvent() bool { return m.intent == intentRemoteEvent }
 
-// mustWithhold reports whether m must not be sent over the link c even though c has matching interest. That applies to
-// API responses and leafnodes that do not forward the API. Interest alone proves nothing, because a server's reply
-// prefix is announced to every leafnode of the system account, and any of them could subscribe to it.
+// mustWithhold reports whether m must not be sent over the link c even though c has matching interest. That is the case
+// if m is an API response and c is a leafnode that does not forward the API. Interest alone proves nothing, because a
+// server's reply prefix is announced to every leafnode of the system account, and any of them could subscribe to it.
 func (c *Conn) mustWithhold(m *Msg) bool {
 	return m.intent == IntentAPIResponse && c.Kind().IsLeafnode() && !c.forwardsAPI.Load()
 }

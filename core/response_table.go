@@ -13,8 +13,8 @@ import (
 
 // responseTable is an exporting account's table of the service requests that are awaiting a response. Each entry is
 // identified by a token, and its index in the table is the token modulo the table's size. The other bits of the token
-// are random, so that nobody can guess one token from others. When the table doubles, each entry moves to one of two
-// indexes that no other entry can have.
+// are random, so that nobody can guess a token from earlier ones. Entries cannot collide when the table doubles: the
+// entry at index i either stays there or moves to i plus the old size.
 //
 // A map was measured to be twice as slow. A request and its response are usually handled by different processors, so
 // the cost depends on how much memory both touch. Slots are used in sequence, so that consecutive entries are close
@@ -27,15 +27,15 @@ type responseTable struct {
 	created       time.Time
 
 	mu           sync.Mutex      // guards the fields below
-	slots        []responseEntry // the slots; their number is 0 or a power of two
+	slots        []responseEntry // the length is 0 or a power of two
 	nextSlot     int             // index at which the search for a free slot starts
-	pendingCount int
-	timer        *time.Timer
-	timerDue     time.Duration // when the timer fires, relative to the table's creation; 0 if it is not set
+	pendingCount int             // number of slots in use
+	timer        *time.Timer     // removes expired entries
+	timerDue     time.Duration   // when the timer fires, relative to the table's creation; 0 if it is not set
 }
 
-// responseEntry is an entry of a responseTable. It awaits either the responses to a request, or the trace messages of the
-// servers that a traced request reaches after the import. It occupies two cache lines.
+// responseEntry is an entry of a responseTable. It routes back either the responses to a request, or the trace messages
+// that other servers publish about the request after it was imported. An entry occupies two cache lines.
 type responseEntry struct {
 	id       token.Token     // 0 if the slot is free
 	expires  time.Duration   // relative to the table's creation
@@ -63,8 +63,8 @@ func (r *responseEntry) subject() []byte {
 // minSlots is the minimum number of slots in a responseTable.
 const minSlots = 16
 
-// addEntry adds an entry whose responses will be forwarded to reply in the importing account, and returns the entry's
-// token. The last argument may be nil.
+// addEntry adds an entry whose responses will be forwarded to the given reply subject in the importing account, and
+// returns the entry's token. The extras argument may be nil.
 func (t *responseTable) addEntry(p *Publisher, im *ServiceImport, reply []byte, extras *responseExtras) token.Token {
 	now := p.now().Sub(t.created)
 	expires := now + im.Export.responseThreshold()
@@ -151,8 +151,8 @@ func (t *responseTable) remove(id token.Token) (measured *Measurement) {
 	return measured
 }
 
-// measuredRequestsOf returns, by token, the reply subjects of the pending measured requests from the given account. It
-// includes only requests whose reply subject had a subscriber when they were sent.
+// measuredRequestsOf returns, by token, the reply subjects of the given account's pending requests whose latency is
+// measured. It includes only requests whose reply subject had a subscriber when they were sent.
 func (t *responseTable) measuredRequestsOf(requester *Account) map[token.Token][]byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -166,10 +166,10 @@ func (t *responseTable) measuredRequestsOf(requester *Account) map[token.Token][
 	return found
 }
 
-// lookup finds the entry for the response m. It returns the import through which the request arrived, or nil if there
-// is no entry, and the requester's reply subject appended to dst. The entry is removed if m is the last response: the
-// single response of an ordinary service, or the empty message without headers that ends a streamed or chunked
-// response.
+// lookup finds the entry for the response m. It returns the import through which the request arrived, and the
+// requester's reply subject appended to dst. The import is nil if there is no entry. The entry is removed if m is the
+// last response: the single response of an ordinary service, or the empty message without headers that ends a streamed
+// or chunked response.
 func (t *responseTable) lookup(p *Publisher, id token.Token, m *Msg, dst []byte) (im *ServiceImport, reply []byte, extras *responseExtras) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -191,9 +191,9 @@ func (t *responseTable) lookup(p *Publisher, id token.Token, m *Msg, dst []byte)
 	return im, reply, extras
 }
 
-// setTimerLocked sets the expiry timer to fire at the time expires. The timer is not reset when an entry is removed:
-// nearly every response arrives long before its expiry, and letting the timer fire in vain is cheaper than resetting
-// it for each response.
+// setTimerLocked sets the expiry timer to fire at the time given by the expires argument. The timer is not reset when
+// an entry is removed: nearly every response arrives long before its expiry, and letting the timer fire in vain is
+// cheaper than resetting it for each response.
 func (t *responseTable) setTimerLocked(now, expires time.Duration) {
 	if t.timer == nil {
 		t.timer = time.AfterFunc(expires-now, t.expire)
@@ -203,8 +203,7 @@ func (t *responseTable) setTimerLocked(now, expires time.Duration) {
 	t.timerDue = expires
 }
 
-// stop stops the timer, which would keep the account in memory until the last response
-// expires.
+// stop stops the expiry timer. A running timer would keep the account in memory until the last entry expires.
 func (t *responseTable) stop() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

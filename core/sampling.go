@@ -8,15 +8,15 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// SampledHeader is one line of a header block.
+// SampledHeader is a header of a request. MatchSampling returns those that mark the request as sampled.
 type SampledHeader struct{ Name, Value string }
 
 // samplingHeaders are the headers by which tracing systems mark a request as sampled, in the order in which they are
-// checked. When one matches, the latency report includes all headers whose name begins with its group field. [ADR-3]
+// checked. [ADR-3]
 var samplingHeaders = []struct {
 	name  string
-	says  func(value string) bool
-	group string
+	says  func(value string) bool // reports whether the header's value means "sampled"
+	group string                  // after a match, the latency report includes all headers whose name has this prefix
 }{
 	{"Uber-Trace-Id", sampledByJaeger, "Uber-Trace-Id"},
 	{"X-B3-Sampled", func(v string) bool { return v == "1" }, "X-B3-"},

@@ -6,10 +6,10 @@ import "github.com/midge-nats/midge/protocol"
 // messages with [Conn.SetFormat]. Peers that speak the NATS protocol use [Operations].
 type Peer interface {
 	// Process handles all complete input in buf, on the connection's read loop. It returns the number
-	// of bytes used and how many more it needs; buf is valid only during the call. An error closes the
-	// connection, and is sent first if it is a *protocol.Error.
+	// of bytes used and how many more it needs; buf is valid only during the call. An error closes the connection; a
+	// *protocol.Error is sent to the peer before that.
 	Process(buf []byte) (used, need int, err error)
-	// Regrant replaces the user's permissions and limits, in the same account.
+	// Regrant replaces the user's permissions and limits with those of g. The account stays the same.
 	Regrant(g *Grant)
 	// Closed is called once, after the connection has closed and its subscriptions have been removed.
 	Closed(reason protocol.CloseReason)
@@ -18,10 +18,10 @@ type Peer interface {
 // SubscriptionObserver is notified of changes to all subscriptions. That includes the subscriptions of links, because
 // some of those are announced to leafnodes.
 type SubscriptionObserver interface {
-	// SubscriptionChanged is called when the number of subscribers that s represents changes. The last argument is
-	// the difference, which is the whole weight of s when s is added or removed. The account's interest lock is held
+	// SubscriptionChanged is called when the number of subscribers that s represents changes. The delta argument is the
+	// change; when s is added or removed, the change is the whole weight of s. The account's interest lock is held
 	// during the call, so implementations should only queue bytes and return.
-	SubscriptionChanged(s *Subscription, by int32)
+	SubscriptionChanged(s *Subscription, delta int32)
 }
 
 // LinkStyle appends the control line for m to dst, in the syntax of a link's protocol.
@@ -29,8 +29,8 @@ type LinkStyle func(dst []byte, m *protocol.LinkMsg) []byte
 
 // Gateways forwards messages to other clusters. A broker has none if no gateways are configured.
 type Gateways interface {
-	// AddTargets calls p.AddTarget for each other cluster that has interest in m. It ignores the queue groups named
-	// in served, which have already received m in this cluster.
+	// AddTargets calls p.AddTarget for each other cluster that has interest in m. It ignores the queue groups in the
+	// served argument, because they have already received m in this cluster.
 	AddTargets(p *Publisher, m *Msg, served []string)
 	// ForwardReply forwards m, whose subject is a gateway reply subject, toward the requester's server. If that is
 	// this server, it delivers m locally. [gateway.md 8.3]
@@ -51,12 +51,11 @@ type Authenticator interface {
 
 // Events is notified when connections open and close, for advisories and monitoring.
 type Events interface {
-	// Opened is called when a connection has its grant.
+	// Opened is called when a connection has been authenticated and has received its Grant.
 	Opened(c *Conn)
 	// LeftAccount is called when a connection moves from acc to another account.
 	LeftAccount(acc *Account)
-	// Closed is called once for each connection that NewConn made, at the end of its
-	// cleanup.
+	// Closed is called once for each connection that NewConn has created, at the end of the connection's cleanup.
 	Closed(c *Conn, reason protocol.CloseReason)
 }
 

@@ -18,7 +18,7 @@ import (
 
 const requestInfoHeader = protocol.RequestInfoHeader
 
-// ServiceImport lets the users of one account send requests to a service of another. Immutable except for its
+// ServiceImport lets the users of one account send requests to a service of another. It is immutable except for its
 // subscription.
 type ServiceImport struct {
 	From    *Account // the exporting account
@@ -28,27 +28,27 @@ type ServiceImport struct {
 	Export  *Export  // the export that is imported
 
 	importer       *Account
-	toRemote       *subject.Transform // nil when both subjects are the same
+	toRemote       *subject.Transform // translates Local to Subject; nil if they are the same
 	literalSubject []byte             // Subject as bytes; nil if Subject has wildcards
 	sub            *Subscription
 }
 
-// NewServiceImport returns an import of the service that the account from exports on subj. The service is available
-// on the subject local in the importing account, or on subj if local is empty.
-func NewServiceImport(from *Account, subj, local string, share bool, export *Export) (*ServiceImport, error) {
-	im := &ServiceImport{From: from, Subject: subj, Local: subj, Share: share, Export: export}
+// NewServiceImport returns an import of the service that exporter offers on subj. In the importing account the service
+// is available on localSubj, or on subj if localSubj is empty.
+func NewServiceImport(exporter *Account, subj, localSubj string, share bool, export *Export) (*ServiceImport, error) {
+	im := &ServiceImport{From: exporter, Subject: subj, Local: subj, Share: share, Export: export}
 	if !subject.HasWildcard(subj) {
 		im.literalSubject = []byte(subj)
 	}
-	if local == "" || local == subj {
+	if localSubj == "" || localSubj == subj {
 		return im, nil
 	}
-	t, err := subject.NewImportTransform(subj, local)
+	t, err := subject.NewImportTransform(subj, localSubj)
 	if err != nil {
-		return nil, fmt.Errorf("failed to create mapping transform for service import subject from %q to %q: %w", local, subj, err)
+		return nil, fmt.Errorf("failed to create mapping transform for service import subject from %q to %q: %w", localSubj, subj, err)
 	}
 	if im.toRemote, err = t.Inverse(); err != nil {
-		return nil, fmt.Errorf("failed to create mapping transform for service import subject from %q to %q: %w", local, subj, err)
+		return nil, fmt.Errorf("failed to create mapping transform for service import subject from %q to %q: %w", localSubj, subj, err)
 	}
 	im.Local = im.toRemote.Source()
 	return im, nil
@@ -65,9 +65,9 @@ func (im *ServiceImport) equal(other *ServiceImport) bool {
 func (a *Account) SetServiceImports(list []*ServiceImport) error {
 	for _, im := range list {
 		if im.Export.AllowTrace {
-			// Create the response table now, which subscribes to the subjects on which traces return. If that waited
-			// for the first traced request, the subscription would reach other clusters after the request, and they
-			// would drop its traces.
+			// Create the response table now, because that subscribes to the subjects on which trace messages return. If
+			// the first traced request created the table, other clusters would get the request before the subscription,
+			// and would drop the request's trace messages.
 			im.From.responseTable()
 		}
 	}
@@ -144,7 +144,7 @@ func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (deliver
 }
 
 // isGatewayAck reports whether m is a JetStream acknowledgement or flow control response that another cluster has
-// sent to a gateway reply subject. That happens while a consumer is new. [G-35]
+// sent to a gateway reply subject. Such subjects are used for a short time after a consumer is created. [G-35]
 func (m *Msg) isGatewayAck() bool {
 	return m.ToGateways && (subject.HasPrefix(m.Subject, ackPrefix) || m.Account.classifySubject(m.Subject) == classFlowControl)
 }
@@ -199,7 +199,7 @@ func (p *Publisher) popImport(n *Msg) {
 }
 
 // passedThrough reports whether the current message has already passed through im or an equivalent import. That can
-// happen while imports are being updated, when they may briefly form a cycle.
+// happen because imports may briefly form a cycle while they are being updated.
 func (p *Publisher) passedThrough(im *ServiceImport) bool {
 	for i := range p.depth {
 		if via := p.frames[i].importedBy; via != nil && (via == im || via.Export == im.Export && via.From == im.From && via.importer == im.importer) {
@@ -228,9 +228,9 @@ func (im *ServiceImport) setSubject(n, m *Msg) bool {
 	return n.applyMappings()
 }
 
-// setReply gives the request n a generated reply subject in the exporting account, whose responses are forwarded to
-// the requester, and returns the subject's token. A JetStream ack subject is kept unchanged. The result is 0 in that
-// case, and if the request has no reply subject.
+// setReply gives the request n a generated reply subject in the exporting account, and returns that subject's token.
+// Responses to that subject are forwarded to the requester. If m has no reply subject, or if it has a JetStream ack
+// subject, n keeps the reply subject of m and the result is 0.
 func (im *ServiceImport) setReply(p *Publisher, n, m *Msg, ms *Measurement) (id token.Token) {
 	switch {
 	case len(m.Reply) == 0:
@@ -254,9 +254,9 @@ func (im *ServiceImport) setReply(p *Publisher, n, m *Msg, ms *Measurement) (id 
 }
 
 // setHeader gives n the headers and payload of m, plus a header that names the requester's account. If m is traced
-// and the export does not allow tracing, it disables tracing in n. If the export allows tracing, it sets a trace
-// destination from which other servers' traces are forwarded to the original destination, and returns the token and
-// trace counter of that response table entry. [T-43] [T-44]
+// and the export does not allow tracing, setHeader disables tracing in n. If the export allows tracing, n gets a
+// generated trace destination, and a new response table entry forwards other servers' trace messages from there to the
+// original destination. The results are that entry's token and its counter of trace messages. [T-43] [T-44]
 func (im *ServiceImport) setHeader(p *Publisher, n, m *Msg) (id token.Token, returns *trace.Returns) {
 	info := im.requesterInfo(p, n)
 	hdr := info.block
@@ -301,19 +301,19 @@ func (im *ServiceImport) requesterInfo(p *Publisher, n *Msg) *requestInfoCache {
 	return c
 }
 
-// requestInfoCache caches the request info header that a publisher built last, because its next request usually needs the
-// same one.
+// requestInfoCache caches the last request info header that a publisher has built, because the next request usually
+// needs the same header.
 type requestInfoCache struct {
 	requestInfoKey
-	text  string
+	text  string // the header's value, in JSON
 	block []byte // complete header block, for requests that have no other headers
 }
 
 // requestInfoKey is the set of inputs that determine a request info header.
 type requestInfoKey struct {
-	im, first *ServiceImport
-	account   *Account // the requester's account
-	conn      *Conn    // the requester; nil if the server itself sent the message
+	im, first *ServiceImport // the current import, and the first import of the chain
+	account   *Account       // the requester's account
+	conn      *Conn          // the requester; nil if the server itself sent the message
 	rtt       time.Duration
 }
 

@@ -39,7 +39,7 @@ func (a *Account) responseTable() *responseTable {
 	return t
 }
 
-// PendingResponses returns the number of responses that the account waits for.
+// PendingResponses returns the number of requests to the account's services that are still awaiting a response.
 func (a *Account) PendingResponses() int {
 	t := a.responses.Load()
 	if t == nil {
@@ -80,7 +80,8 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 		// kind of connection.
 		n.Account, n.From, n.crossedAccount = im.importer, KindAccount, true
 		// The requester chose the reply subject, so restrict the subjects that the response may reach. Flow control
-		// subjects are allowed for a response to a consumer, but not for the server's own output.
+		// subjects are allowed, because a client may be responding to a consumer. They are not allowed if m has
+		// IntentOutput or IntentAPIResponse.
 		if n.intent = IntentFlowControl; m.intent == IntentOutput || m.intent == IntentAPIResponse {
 			n.intent = IntentOutput
 		}
@@ -107,7 +108,7 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 			t.remove(id)
 		}
 	case !delivered && im.Export.Response != ResponseSingle:
-		// The requester is not receiving, so stop forwarding the remaining responses.
+		// The response did not reach the requester, so stop forwarding the remaining responses.
 		t.remove(id)
 	}
 	return delivered
@@ -140,11 +141,11 @@ func copyResponse(n, m *Msg) bool {
 	return !r.Only()
 }
 
-// responseLookupSubject returns the subject with which to look up the subscribers of a message. For a service
-// response that is one fixed subject; any other subject is returned unchanged. Each response has its own subject, but
-// all have the same subscribers (the response table and wildcard subscriptions), so they can share one entry in the
-// match cache. The fixed subject is not used while anybody subscribes to individual responses, as some servers behind
-// leafnodes do.
+// responseLookupSubject returns the subject with which to look up the subscribers of a message. For all service
+// responses it returns the same fixed subject; any other subject is returned unchanged. Each response has its own
+// subject, but all have the same subscribers (the response table and wildcard subscriptions), so they can share one
+// entry in the match cache. The fixed subject is not used while anybody subscribes to individual responses, as some
+// servers behind leafnodes do.
 func (a *Account) responseLookupSubject(subject []byte) []byte {
 	t := a.responses.Load()
 	if t == nil || len(subject) != len(t.prefix)+token.Len || !bytes.HasPrefix(subject, t.prefix) || a.singleResponseSubs.Load() > 0 {
@@ -153,8 +154,9 @@ func (a *Account) responseLookupSubject(subject []byte) []byte {
 	return t.lookupSubject
 }
 
-// matchesSingleResponses reports whether pattern has a literal request token, and so matches an individual response
-// of the account's services rather than all of them.
+// matchesSingleResponses reports whether pattern matches the reply subject of one particular request to the account's
+// services, rather than those of all requests. In such a pattern, the token that identifies the request is not a
+// wildcard.
 func (a *Account) matchesSingleResponses(pattern string) bool {
 	if pattern[0] != replyPrefix[0] && pattern[0] != '*' {
 		return false

@@ -8,9 +8,9 @@ import (
 )
 
 // helperStartDelay, divided by the number of other processors, is how long the owner of a sharedWork works before it
-// allows more helper goroutines. Short work costs less than waking a goroutine for it. The delay shrinks with more
-// processors because one of them is more likely to be idle; with only two, the other one is usually busy running the
-// receivers.
+// allows more helper goroutines. Doing a little work costs less than waking a goroutine to do it. The delay shrinks
+// with more processors because one of them is more likely to be idle; with only two, the other one is usually busy
+// running the receivers.
 const helperStartDelay = time.Millisecond
 
 // maxQueuedPerHelper is the maximum number of queued items per helper. If no processor is idle to run the helpers, the
@@ -18,11 +18,11 @@ const helperStartDelay = time.Millisecond
 const maxQueuedPerHelper = 4
 
 // sharedWork is a batch of items that may be processed in any order. One goroutine, the owner, processes them,
-// and helper goroutines join in when that takes long. Only the owner calls Do and Finish.
+// and helper goroutines join in if the batch takes long. Only the owner calls Do and Finish.
 type sharedWork[T any] struct {
-	do         func(T)
-	start      func(fn func())
-	helperFunc func() // runHelper as a bound method, so that starting a helper allocates no closure
+	do         func(T)         // processes one item
+	start      func(fn func()) // runs fn on a new helper goroutine
+	helperFunc func()          // runHelper as a bound method, so that starting a helper allocates no closure
 	processors int
 
 	limitRaisedAt time.Time // when the batch began or the helper limit was last raised; zero before the first item
@@ -34,8 +34,8 @@ type sharedWork[T any] struct {
 	helperCount int
 }
 
-// newSharedWork returns a sharedWork that calls do for each item, and calls start to start a helper goroutine. It
-// uses at most processors-1 helpers.
+// newSharedWork returns a sharedWork that processes each item with the function do, and starts helper goroutines with
+// the function start. It uses at most processors-1 helpers.
 func newSharedWork[T any](processors int, start func(fn func()), do func(T)) *sharedWork[T] {
 	w := &sharedWork[T]{do: do, start: start, processors: processors}
 	w.helperFunc = w.runHelper
@@ -92,8 +92,8 @@ func (w *sharedWork[T]) Finish() {
 	w.limitRaisedAt, w.maxHelpers = time.Time{}, 0
 }
 
-// popItem removes and returns a queued item. If there is none, it subtracts leaving from the number of running helpers:
-// a helper passes 1, because it then exits, and the owner passes 0.
+// popItem removes and returns a queued item. If there is none, it subtracts the leaving argument from the number of
+// running helpers: a helper passes 1, because it then exits, and the owner passes 0.
 func (w *sharedWork[T]) popItem(leaving int) (item T, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

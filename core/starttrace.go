@@ -11,7 +11,7 @@ import (
 
 // TraceRules are a protocol's rules for messages whose headers ask for tracing.
 type TraceRules struct {
-	// Account is the message's account as the sender named it, for the log.
+	// Account is the account name that the sender gave with the message. It is used only in log messages.
 	Account string
 	// ShouldSample decides at random, with the given probability in percent, whether a message with an external
 	// traceparent is traced. It is nil if the server that first received the message has already decided. [T-11]
@@ -21,8 +21,8 @@ type TraceRules struct {
 	MayTrace func(dest string) bool
 }
 
-// StartTrace decides whether a message with tracing headers is traced here. It returns false if the
-// message is to be dropped untraced. [trace.md 2.4] [T-53]
+// StartTrace decides whether a message with tracing headers is traced on this server. It returns false if the message
+// must be dropped, in which case no trace is published. [trace.md 2.4] [T-53]
 func (c *Conn) StartTrace(m *Msg, rules TraceRules) (process bool) {
 	h, ok := trace.Scan(m.Header())
 	if !ok {
@@ -75,8 +75,8 @@ func (c *Conn) StartTrace(m *Msg, rules TraceRules) (process bool) {
 	return true
 }
 
-// NewRecorder begins the trace of a message that this connection sent; size is
-// in bytes, headers included.
+// NewRecorder begins the trace of a message that was received on this connection. The size argument is the message's
+// size in bytes, including its headers.
 func (c *Conn) NewRecorder(h trace.Headers, acc *Account, subj []byte, size int) *trace.Recorder {
 	in := trace.Ingress{Kind: c.Kind().TraceKind(), CID: c.id, Name: c.Name(), Account: acc.Name(), Subject: string(subj)}
 	return trace.NewRecorder(h, in, size, time.Now())

@@ -6,7 +6,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 )
 
-// Traffic counts messages and their bytes: header block and payload.
+// Traffic counts messages and their total size in bytes, including headers.
 type Traffic struct{ Msgs, Bytes int64 }
 
 func (t *Traffic) add(bytes int) {
@@ -20,7 +20,7 @@ func (t *Traffic) addMany(msgs, bytes int) {
 	t.Bytes += int64(bytes)
 }
 
-// atomicTraffic is Traffic that many goroutines add to.
+// atomicTraffic is like Traffic, but is safe for concurrent use.
 type atomicTraffic struct{ msgs, bytes atomic.Int64 }
 
 func (t *atomicTraffic) add(d Traffic) {
@@ -44,7 +44,7 @@ type batchStats struct {
 	noInterest int64 // messages that nobody was interested in
 }
 
-// commitStats adds the account's part of a batch to the totals and resets it.
+// commitStats adds the batch's statistics for this account to the shared counters, and resets the batch's statistics.
 func (l *accountState) commitStats(p *Publisher) {
 	st := &l.stats
 	if st.in.Msgs != 0 {
@@ -77,5 +77,5 @@ func (l *accountState) commitStats(p *Publisher) {
 	*st = batchStats{}
 }
 
-// CountReceived counts a received message for the publisher's connection and the account.
+// CountReceived adds a received message to the statistics of the publisher's connection and of acc.
 func (p *Publisher) CountReceived(acc *Account, size int) { p.stateFor(acc).stats.in.add(size) }

@@ -16,24 +16,24 @@ type StreamImport struct {
 	Local      string   // the subject in the importing account
 	AllowTrace bool     // tracing may continue in the importing account [T-49]
 
-	toLocal  *subject.Transform // nil when both subjects are the same
-	toRemote *subject.Transform
+	toLocal  *subject.Transform // translates Subject to Local; nil if they are the same
+	toRemote *subject.Transform // the inverse of toLocal
 }
 
-// NewStreamImport returns an import of the messages that the account from exports on subj. The messages appear on the
-// subject local in the importing account, or on subj if local is empty.
-func NewStreamImport(from *Account, subj, local string, allowTrace bool) (*StreamImport, error) {
-	im := &StreamImport{From: from, Subject: subj, Local: subj, AllowTrace: allowTrace}
-	if local == "" || local == subj {
+// NewStreamImport returns an import of the messages that exporter exports on subj. In the importing account the
+// messages appear on localSubj, or on subj if localSubj is empty.
+func NewStreamImport(exporter *Account, subj, localSubj string, allowTrace bool) (*StreamImport, error) {
+	im := &StreamImport{From: exporter, Subject: subj, Local: subj, AllowTrace: allowTrace}
+	if localSubj == "" || localSubj == subj {
 		return im, nil
 	}
-	t, err := subject.NewImportTransform(subj, local)
+	t, err := subject.NewImportTransform(subj, localSubj)
 	if err != nil {
-		return nil, fmt.Errorf("failed to create mapping transform for stream import subject from %q to %q: %w", subj, local, err)
+		return nil, fmt.Errorf("failed to create mapping transform for stream import subject from %q to %q: %w", subj, localSubj, err)
 	}
 	back, err := t.Inverse()
 	if err != nil {
-		return nil, fmt.Errorf("failed to create mapping transform for stream import subject from %q to %q: %w", subj, local, err)
+		return nil, fmt.Errorf("failed to create mapping transform for stream import subject from %q to %q: %w", subj, localSubj, err)
 	}
 	im.toLocal, im.toRemote, im.Local = t, back, back.Source()
 	return im, nil

@@ -7,8 +7,8 @@ import (
 )
 
 // ackPrefix begins the reply subject of a message that a JetStream consumer delivers. Such a reply subject has at
-// least ackDots dots. Between servers, the message is routed by the consumer's deliver subject, so "@" and the stored
-// subject, which clients must see, are appended to the reply subject.
+// least ackDots dots. Between servers, the message is routed by the consumer's deliver subject, but clients must see
+// the subject under which it was stored. So "@" and the stored subject are appended to the reply subject.
 const (
 	ackPrefix = protocol.AckPrefix
 	ackDots   = 8

@@ -14,8 +14,8 @@ import (
 type Streams interface {
 	// Find returns the name of the stream that captures subject, or "" if there is none.
 	Find(acc *Account, subject []byte) string
-	// RecordForwarded records that a message of size bytes on subject was forwarded to other servers. It returns a Throttle
-	// that the publisher has to wait for, or nil if the publisher may continue.
+	// RecordForwarded records that a message with the given subject and size in bytes was forwarded to other servers.
+	// It returns a Throttle that the publisher has to wait for, or nil if the publisher may continue.
 	RecordForwarded(acc *Account, subject []byte, size int) Throttle
 }
 
@@ -38,8 +38,8 @@ func (b *Broker) FindStream(acc *Account, subject []byte) string {
 
 // findLeaderlessStream is called for a message that had no receiver. It returns the name of the clustered stream whose
 // leader should have received the message, or "" if there is none. It also returns "" for a message from a route or
-// gateway, because another copy of that message may have reached the leader; only the server that first received a
-// message can tell.
+// gateway, because the server that forwarded it may have sent it to the leader too; only the server that first received
+// a message can tell.
 func (p *Publisher) findLeaderlessStream(from Kind, acc *Account, subject []byte) string {
 	if !isClientOrLeafnode(from) {
 		return ""

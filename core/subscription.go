@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Subscription is a client's SUB, another server's interest on a link, or a
-// handler of this server.
+// Subscription is a client's subscription, another server's interest on a link, or an internal subscription, whose
+// messages go to a MsgHandler of this server.
 type Subscription struct {
 	// Immutable after construction.
 	acc     *Account
@@ -23,17 +23,17 @@ type Subscription struct {
 	// exporting account. They point to the original subscription and to the import.
 	original  *Subscription
 	viaImport *StreamImport
-	private   bool // announced only to leafnodes, as the subscription of a service import is
+	private   bool // announced to leafnodes, but not to routes or gateways; set for service imports, for example
 
 	// needsFilter is true if the subscriber's permissions deny some subject that this subscription matches, so that each
 	// message has to be checked. [P-19]
 	needsFilter atomic.Bool
 	closed      atomic.Bool
-	// weight is how many members a remote server has in the queue group.
+	// weight is the number of queue group members that a remote subscription represents, and 1 otherwise.
 	weight atomic.Int32
 
-	// shadows are the copies of this subscription in the accounts that it imports from. The field is guarded by the
-	// connection's mu or, for an internal subscription, by the account's handlersMu.
+	// shadows are the copies of this subscription that stream imports have added to the exporting accounts. The field
+	// is guarded by the connection's mu or, for an internal subscription, by the account's handlersMu.
 	shadows []*Subscription
 
 	// The delivery count and its maximum are guarded by the connection's Outbound.mu. Deliveries to a shadow are
@@ -42,9 +42,9 @@ type Subscription struct {
 	max       uint64 // 0 means unlimited [P-14]
 }
 
-// newSubscription copies subject, queue and sid into one string, to save two small
-// allocations: there are hundreds of thousands of subscriptions. now is in unix
-// nanoseconds.
+// newSubscription returns a subscription that was created at the given time, in Unix nanoseconds. It copies subject,
+// queue and sid into one string to save two small allocations, because a server may have hundreds of thousands of
+// subscriptions.
 func newSubscription(acc *Account, c *Conn, subject, queue, sid []byte, now int64) *Subscription {
 	var b strings.Builder
 	b.Grow(len(subject) + len(queue) + len(sid))
@@ -61,7 +61,7 @@ func newSubscription(acc *Account, c *Conn, subject, queue, sid []byte, now int6
 	return s
 }
 
-// Subject returns the pattern subscribed to.
+// Subject returns the subscription's subject, which may contain wildcards.
 func (s *Subscription) Subject() string { return s.subject }
 
 // Queue returns the queue group's name, empty for a plain subscription.
@@ -86,7 +86,7 @@ func (s *Subscription) Weight() int32 { return s.weight.Load() }
 // SID returns the subscriber's id for the subscription.
 func (s *Subscription) SID() string { return s.sid }
 
-// Account returns the account whose messages are subscribed to.
+// Account returns the account in which the subscription receives messages.
 func (s *Subscription) Account() *Account { return s.acc }
 
 // Conn returns the subscriber's connection, or nil for an internal subscription.
@@ -115,8 +115,8 @@ func (s *Subscription) setMax(max uint64) (reached bool) {
 	return false
 }
 
-// exhaustedLocked reports whether the subscription has reached its maximum. The
-// connection's outbound lock is held.
+// exhaustedLocked reports whether the subscription has reached its auto-unsubscribe maximum. The caller must hold the
+// connection's Outbound.mu.
 func (s *Subscription) exhaustedLocked() bool { return s.max != 0 && s.delivered >= s.max }
 
 // countingSubscription returns the subscription in which deliveries to s are counted: the original if s is a stream

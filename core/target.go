@@ -10,9 +10,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// linkTarget is a link that the current message will be sent over. The message is sent once, however many matching
-// subscriptions the other server has. The field queues names the queue groups for which the other server must deliver
-// the message to a member. [R-32] [R-34]
+// linkTarget is a link that the current message will be sent over. The message is sent only once, even if the other
+// server has several matching subscriptions. The field queues names the queue groups for which the other server must
+// deliver the message to a member. [R-32] [R-34]
 type linkTarget struct {
 	conn      *Conn
 	renamedBy *StreamImport // the import that changes the subject; nil if none does
@@ -44,7 +44,7 @@ func (p *Publisher) mayForward(sub *Subscription, m *Msg) bool {
 
 // returnsToHub reports whether m came from the same hub as sub, and matches sub only because of an import on this
 // server. Such a message is not sent back, because the hub applies the imports between its own accounts itself. A hub
-// without a cluster name counts as the same as any hub. [leafnode.md 7.4]
+// without a cluster name is assumed to be the same hub. [leafnode.md 7.4]
 func (p *Publisher) returnsToHub(sub *Subscription, m *Msg) bool {
 	if sub.viaImport == nil && !m.crossedAccount {
 		return false
@@ -123,8 +123,8 @@ func (t *linkTarget) addQueue(name string) {
 	t.queues[n] = append(t.queues[n][:0], name...)
 }
 
-// sameLocalSubject reports whether the imports a and b translate subject to the same local subject. A nil import
-// leaves the subject unchanged.
+// sameLocalSubject reports whether the imports a and b translate the given subject to the same local subject. A nil
+// import leaves the subject unchanged.
 func (p *Publisher) sameLocalSubject(a, b *StreamImport, subject []byte) bool {
 	both := a.appendLocal(p.subjectScratch[:0], subject)
 	n := len(both)
@@ -157,8 +157,8 @@ func (p *Publisher) sendToLinks(first int, m *Msg) (delivered bool) {
 			refused = p.sendTraced(t, m)
 		}
 		// A JetStream delivery that is too large for the link is reported as delivered, as if it had been lost in
-		// transit. The consumer then redelivers it up to max_deliver times, and it does not block the messages after
-		// it.
+		// transit. The consumer then redelivers it up to max_deliver times, and the message does not block later
+		// messages.
 		delivered = delivered || refused == "" || refused == trace.NotDeliveredTooLarge && len(m.DeliverSubject) > 0
 		if refused != "" {
 			p.dropRefused(m, refused, t.conn)
@@ -219,8 +219,8 @@ func (p *Publisher) pushWithHeader(m *Msg, name, value string) *Msg {
 	return n
 }
 
-// accountKey precedes the requester's account name in the JSON of a request info header. It cannot match inside a
-// JSON string, where its quotes would be escaped.
+// accountKey precedes the requester's account name in the JSON of a request info header. A search for it cannot match
+// inside a JSON string value, because quotes are escaped there.
 var accountKey = []byte(`"acc":"`)
 
 // replaceRequester returns the request info JSON with the requester's account replaced by the given name, which must
@@ -275,7 +275,8 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 	return p.queueForLink(c, line, m)
 }
 
-// queueForLink queues a message with its control line for a link.
+// queueForLink appends a message and its control line to the outbound buffer of the link c. It returns "", or a
+// trace.NotDelivered reason.
 func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string {
 	reply := line.Reply
 	var permission *access.Responses
@@ -370,8 +371,8 @@ func (p *Publisher) sendTraced(t *linkTarget, m *Msg) string {
 	return failed
 }
 
-// withoutTraceHeaders returns hdr without the NATS tracing headers, so the result is never longer than hdr. A
-// traceparent header is kept, because it belongs to the application.
+// withoutTraceHeaders returns hdr without the NATS tracing headers. The result is never longer than hdr. A traceparent
+// header is kept, because it belongs to the application.
 func withoutTraceHeaders(hdr []byte) []byte {
 	for _, name := range []string{trace.DestHeader, trace.HopHeader, trace.ParentHeader} {
 		hdr = protocol.AppendWithoutHeader(nil, hdr, name)
@@ -379,9 +380,9 @@ func withoutTraceHeaders(hdr []byte) []byte {
 	return hdr
 }
 
-// sendUntraced sends a traced message to a leafnode through an import that does not allow tracing:
-// the trace ends at the import, and the header stops the other server from starting one. A
-// trace-only message counts as delivered. [T-49]
+// sendUntraced sends a traced message to a leafnode through an import that does not allow tracing. The trace ends at
+// the import, and a header tells the other server not to start a new trace. A trace-only message is not sent, but
+// counts as delivered. [T-49]
 func (p *Publisher) sendUntraced(t *linkTarget, m *Msg) string {
 	m.Trace.StreamExport(t.conn.Account().name, string(p.localSubject(t.renamedBy, m.Subject)))
 	if m.Trace.Only() {

@@ -9,8 +9,8 @@ import (
 
 // Throttle slows down the connections that publish to a receiver that has fallen behind.
 type Throttle interface {
-	// RetrySignal returns nil if publishers may continue. Otherwise it returns a channel that is closed when they should
-	// ask again.
+	// RetrySignal returns nil if publishers may continue. Otherwise it returns a channel that is closed when they
+	// should call RetrySignal again.
 	RetrySignal() <-chan struct{}
 }
 

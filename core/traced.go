@@ -53,8 +53,8 @@ func (p *Publisher) checkDelivery(sub *Subscription, m *Msg) string {
 	return ""
 }
 
-// rejectsEcho reports whether c is the sender of m and has echo disabled. Traces report this reason in preference to
-// all others.
+// rejectsEcho reports whether c is the sender of m and has echo disabled. If a delivery fails for several reasons, the
+// trace reports this one.
 func (p *Publisher) rejectsEcho(c *Conn, m *Msg) bool {
 	if c != p.conn || m.From != p.kind {
 		return false
@@ -72,14 +72,14 @@ func (p *Publisher) FinishTrace(r *trace.Recorder) {
 	}
 }
 
-// publishTraces publishes the completed traces of the batch. Each is published in the account in which its message
-// arrived, as the account's own message, so no permissions, mappings or tracing apply to it. Nothing is published if
-// there is no system account. [T-35] [T-37] Traces that were admitted for span export are also passed to the
-// exporter. [O-1]
+// publishTraces publishes the completed traces of the batch. Each is published in the account in which the traced
+// message arrived. The sender is the account itself (KindAccount), so no permissions, mappings or tracing apply.
+// Nothing is published if there is no system account. [T-35] [T-37] Traces that were admitted for span export are also
+// passed to the exporter. [O-1]
 func (p *Publisher) publishTraces() {
 	server := p.broker.server.Load()
 	if p.publishState == nil {
-		// The state is missing if the traced message was refused before the publisher had published anything.
+		// publishState is still nil if the traced message was refused before the publisher had published anything.
 		p.initPublishState()
 	}
 	now := time.Now()
@@ -111,8 +111,8 @@ func (p *Publisher) publishTrace(server *trace.Server, r *trace.Recorder, now ti
 	p.PublishInternal(acc, p.destScratch, nil, header, body)
 }
 
-// PublishInternal publishes a message as the account itself, with IntentOutput. The slices are
-// borrowed for the call, and handlers may publish on p meanwhile.
+// PublishInternal publishes a message with IntentOutput and with the account itself (KindAccount) as the sender. It
+// does not retain the slices. Handlers that receive the message may publish on p during the call.
 func (p *Publisher) PublishInternal(acc *Account, subject, reply, header, payload []byte) bool {
 	return p.PublishInternalWithIntent(IntentOutput, acc, subject, reply, header, payload)
 }
@@ -122,9 +122,9 @@ func (p *Publisher) PublishInternalWithIntent(intent Intent, acc *Account, subje
 	return p.publishInternal(KindAccount, intent, acc, subject, reply, nil, header, payload)
 }
 
-// PublishOutput publishes a message with IntentOutput and with the publisher's own Kind as the sender. If deliver is not
-// nil, subscribers see it instead of subject. The slices are borrowed for the call, and handlers may publish on p
-// meanwhile.
+// PublishOutput publishes a message with IntentOutput and with the publisher's own Kind as the sender. If the deliver
+// argument is not nil, subscribers see it as the message's subject. PublishOutput does not retain the slices. Handlers
+// that receive the message may publish on p during the call.
 func (p *Publisher) PublishOutput(acc *Account, subject, reply, deliver, header, payload []byte) bool {
 	return p.publishInternal(p.kind, IntentOutput, acc, subject, reply, deliver, header, payload)
 }
@@ -149,8 +149,8 @@ func (p *Publisher) publishInternal(from Kind, intent Intent, acc *Account, subj
 }
 
 // Requester returns the account that the request m comes from, and whether m arrived through a service import. In a
-// chain of imports it returns the importing account of the last import, because that account lets the others send
-// requests on its behalf.
+// chain of imports it returns the importing account of the last import, because that account lets the earlier accounts
+// of the chain send requests on its behalf.
 func (p *Publisher) Requester(m *Msg) (acc *Account, imported bool) {
 	if m.importedBy != nil {
 		return m.importedBy.importer, true

@@ -6,8 +6,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The commands that an INFO can carry on a gateway connection. cmdGossip announces a cluster. cmdInterestStart and cmdInterestDone
-// enclose the complete plain interest of an account. [gateway.md 3]
+// The commands that an INFO can carry on a gateway connection. cmdGossip announces a cluster. cmdInterestStart and
+// cmdInterestDone are sent before and after the complete list of an account's plain (non-queue) subscriptions.
+// [gateway.md 3]
 const (
 	cmdGossip        = 1
 	cmdInterestStart = 2
@@ -31,7 +32,7 @@ func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
 	}
 }
 
-// EachSentInterest calls fn for each interest in an account that was sent to other clusters.
+// EachSentInterest calls fn for each interest that this server has announced to other clusters for acc.
 func (m *Manager) EachSentInterest(acc *core.Account, fn func(i link.Interest)) {
 	acc.WithInterestLock(func() {
 		for i := range m.tallies.Of(acc) {
@@ -67,8 +68,8 @@ func (c *Conn) sendSnapshot() {
 	}
 }
 
-// appendAccountInterest appends an account's complete interest to dst: first its queue groups, then its plain subscriptions,
-// enclosed by the commands cmdInterestStart and cmdInterestDone.
+// appendAccountInterest appends an account's complete interest to dst: its queue groups, the command cmdInterestStart,
+// its plain subscriptions, and the command cmdInterestDone.
 func (c *Conn) appendAccountInterest(dst []byte, acc *core.Account, all link.Tally) []byte {
 	for i := range all {
 		if i.Queue != "" {

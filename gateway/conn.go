@@ -25,14 +25,14 @@ type Conn struct {
 	urls     []string      // this cluster's URLs, as sent in the INFO of an accepted connection
 	ended    chan struct{} // closed when a dialed connection has ended
 
-	info            atomic.Pointer[protocol.Info] // the other server's INFO
-	registered      atomic.Bool
+	info            atomic.Pointer[protocol.Info]    // the other server's INFO
+	registered      atomic.Bool                      // the handshake is complete, and the Manager knows the connection
 	peerCredentials atomic.Pointer[link.Credentials] // the other server's credentials, on an accepted connection
 	login           link.Login                       // this server's credentials, on a dialed connection
 	authTimer       atomic.Pointer[time.Timer]
 
 	interest     remoteInterest // the other cluster's interest, on a dialed connection
-	sentAccounts sentAccounts   // accounts announced to the other server, on an accepted connection
+	sentAccounts sentAccounts   // accounts whose interest has been sent, on an accepted connection
 }
 
 func (m *Manager) newConn(nc net.Conn, r *remote) *Conn {
@@ -106,7 +106,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	return nil
 }
 
-// Refused logs input that the parser refused. Such messages are not traced.
+// Refused logs input that the parser has refused. A message that is refused in this way is not traced.
 func (c *Conn) Refused(err error, p *protocol.Parser) {
 	link.LogParseError(c.manager.deps.Broker.Log(), c.conn, err, p)
 }
@@ -162,11 +162,11 @@ func formatWithoutOrigin(dst []byte, m *protocol.LinkMsg) []byte {
 type sentAccounts struct {
 	mu       sync.Mutex
 	accounts map[string]bool
-	absent   map[string]bool // accounts already reported as not existing here
+	absent   map[string]bool // accounts that the other server has been told do not exist on this server
 }
 
-// add adds an account to the set. It reports whether the account was already in the set, and whether it had been
-// reported to the other server as not existing.
+// add adds an account to the set. It reports whether the account was already in the set, and whether the other server
+// had been told that the account does not exist.
 func (t *sentAccounts) add(name string) (already, wasAbsent bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -18,8 +18,8 @@ func (c *Conn) startFailover(serverID string) {
 	m.deps.Broker.Go("gateway failover", func() { failover.Watch(c.ended) })
 }
 
-// probeServerID serves link.Failover: it connects to address and returns the server ID in the INFO that it
-// receives, or "" on failure. It sends no credentials.
+// probeServerID connects to address and returns the server ID from the INFO that it receives, or "" on failure. It
+// sends no credentials. link.Failover calls it to find a server that responds.
 func (r *remote) probeServerID(address string) (serverID string) {
 	host, port, err := netx.SplitHostPort(address, defaultPort)
 	if err != nil {

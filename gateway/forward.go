@@ -19,7 +19,7 @@ func (m *Manager) AddTargets(p *core.Publisher, msg *core.Msg, served []string) 
 	}
 	known := matchCacheOf(p, msg.Account)
 	var names [8]string
-	assigned := names[:0] // queue groups assigned so far, in cluster order
+	assigned := names[:0] // queue groups that have been assigned to a cluster, nearest cluster first
 	var reply []byte      // the reply subject that other clusters receive
 	wanted := false
 	for _, c := range list {

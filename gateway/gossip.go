@@ -6,14 +6,14 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// gossipLines returns the INFO lines that announce all other known clusters to the cluster named to. [G-9]
-func (m *Manager) gossipLines(to string) []byte {
+// gossipLines returns the INFO lines that tell the recipient cluster about all other known clusters. [G-9]
+func (m *Manager) gossipLines(recipient string) []byte {
 	id := m.deps.Info().ServerID
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var lines []byte
 	for _, r := range m.remotes {
-		if r.name != to {
+		if r.name != recipient {
 			lines = append(lines, gossipLine(id, "", r)...)
 		}
 	}
@@ -26,8 +26,8 @@ func gossipLine(id, name string, r *remote) []byte {
 	return i.Marshal()
 }
 
-// ServerJoined is called when a server joins this cluster. It sends that server, over route, the addresses of the clusters
-// that this server is connected to. [G-10]
+// ServerJoined is called when a server joins this cluster. It uses the given route to send that server the addresses of
+// the clusters that this server is connected to. [G-10]
 func (m *Manager) ServerJoined(route *core.Conn) {
 	info := m.deps.Info()
 	m.mu.Lock()
@@ -43,7 +43,7 @@ func (m *Manager) ServerJoined(route *core.Conn) {
 	}
 }
 
-// HandleGossip handles an INFO that another server of this cluster sent about a gateway.
+// HandleGossip handles an INFO in which another server of this cluster announces a remote cluster.
 func (m *Manager) HandleGossip(info *protocol.Info) {
 	if info.GatewayCmd == cmdGossip {
 		m.DiscoverCluster(info.Gateway, info.GatewayURLs)
@@ -70,12 +70,12 @@ func (m *Manager) DiscoverCluster(name string, urls []string) {
 	m.solicitLocked(r)
 }
 
-// learnURLs records the addresses of a remote cluster and announces them to the other servers of this cluster. If the
-// parameter all is true, urls replaces the addresses learned earlier. [G-11]
-func (m *Manager) learnURLs(r *remote, urls []string, all bool) {
+// learnURLs records the addresses of a remote cluster and announces them to the other servers of this cluster. If
+// replace is true, urls replaces the addresses learned earlier. [G-11]
+func (m *Manager) learnURLs(r *remote, urls []string, replace bool) {
 	info := m.deps.Info()
 	m.mu.Lock()
-	if all {
+	if replace {
 		clear(r.learnedAddresses)
 	}
 	r.learnLocked(urls)
@@ -104,7 +104,7 @@ func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 	return nil
 }
 
-// handleCommand handles cmdInterestStart and cmdInterestDone, with which the other server marks the start and the end of sending its
+// handleCommand handles cmdInterestStart and cmdInterestDone, which the other server sends before and after its
 // complete interest in an account.
 func (c *Conn) handleCommand(info *protocol.Info) error {
 	account := string(info.GatewayCmdPayload)

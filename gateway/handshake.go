@@ -46,7 +46,7 @@ func (m *Manager) serveDialed(nc net.Conn, r *remote, host string) *Conn {
 	return c
 }
 
-// handshakeTLS performs the TLS handshake and reports whether it succeeded. If it fails, it closes the connection.
+// handshakeTLS performs the TLS handshake and reports whether it succeeded. On failure it closes the connection.
 func (c *Conn) handshakeTLS(tc *tls.Conn, limit time.Duration) bool {
 	if err := netx.Handshake(tc, limit); err != nil {
 		c.manager.deps.Broker.Log().Errorf("%s - TLS gateway handshake error: %v", c.conn, err)
@@ -58,7 +58,7 @@ func (c *Conn) handshakeTLS(tc *tls.Conn, limit time.Duration) bool {
 }
 
 // handleConnect validates the dialing server's CONNECT. A repeated CONNECT replaces the credentials of the previous
-// one. [G-3] [G-5] [G-6]
+// CONNECT. [G-3] [G-5] [G-6]
 func (c *Conn) handleConnect(arg []byte) error {
 	if c.IsOutbound() {
 		return link.CloseSilently(protocol.ProtocolViolation)

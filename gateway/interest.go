@@ -21,10 +21,10 @@ const (
 	modeInterestOnly                      // the remote cluster has sent all its interest
 )
 
-// InterestOnly is the name, in monitoring, of the mode of an account whose complete interest has been sent.
+// InterestOnly is the mode that monitoring shows for an account once its complete interest has been sent.
 const InterestOnly = "Interest-Only"
 
-// String returns the mode's name in monitoring.
+// String returns the name that monitoring shows for the mode.
 func (m interestMode) String() string {
 	switch m {
 	case modeTransitioning:
@@ -37,7 +37,7 @@ func (m interestMode) String() string {
 
 // remoteInterest holds the subscriptions that a remote cluster has announced, by account.
 type remoteInterest struct {
-	// changed is called whenever an interest is added or removed, in the order of the changes. Immutable.
+	// changed is called whenever an interest is added or removed, in the order of the changes. The field is immutable.
 	changed func(account string, i link.Interest, by int32)
 
 	mu       sync.RWMutex // guards the fields below
@@ -50,10 +50,11 @@ type accountInterest struct {
 	mode       atomic.Uint32 // an interestMode
 	noInterest atomic.Bool   // the cluster has declared no interest in the account
 	subs       *sublist.Sublist[*interestEntry]
-	entries    map[string]*interestEntry
-	queueCount int
+	entries    map[string]*interestEntry // the subscriptions in subs, by protocol.Parser.Key
+	queueCount int                       // number of entries that are queue subscriptions
 }
 
+// interestEntry is a subscription that a remote cluster has announced.
 type interestEntry struct{ subject, queue string }
 
 // forAccount returns the remote cluster's interest in an account, or nil if the cluster has announced nothing for the
@@ -73,9 +74,9 @@ func (w *remoteInterest) match(account string, subject []byte) (plain bool, grou
 	return i.effectiveMatch(i.subs.Match(subject))
 }
 
-// effectiveMatch returns the part of the match result r that is used for forwarding messages. The result plain reports
-// whether there is a plain subscription; plain subscriptions count only after the remote cluster has sent all its
-// interest. The result groups lists the matching queue groups. [G-12] [G-14]
+// effectiveMatch returns the part of the match result r that is used for forwarding messages. It reports whether a
+// plain subscription matches, and lists the matching queue groups. Plain subscriptions count only after the remote
+// cluster has sent all its interest. [G-12] [G-14]
 func (i *accountInterest) effectiveMatch(r *sublist.Result[*interestEntry]) (plain bool, groups []sublist.Group[*interestEntry]) {
 	if i.noInterest.Load() {
 		return false, nil
@@ -212,8 +213,8 @@ func (m *Manager) HasSubscription(acc *core.Account, subject []byte, queue strin
 type AccountSummary struct {
 	Name   string
 	Mode   string // the interest mode, spelled as in nats-server
-	Plain  int
-	Queues int
+	Plain  int    // number of plain subscriptions
+	Queues int    // number of queue subscriptions
 }
 
 // Accounts returns a summary of the remote cluster's interest in each account, in no particular order.

@@ -27,8 +27,8 @@ type Deps struct {
 	Authorize func(user, password string) bool
 	// Trust checks another server's certificate against the current options. It may be nil.
 	Trust link.TrustCheck
-	// CheckStaple returns an error if another server sent no OCSP staple although it should have, judging by its
-	// first INFO. It may be nil.
+	// CheckStaple returns an error if another server has sent no OCSP staple although its first INFO shows that it
+	// should have. It may be nil.
 	CheckStaple func(*core.Conn, *protocol.Info) error
 	// ClusterURLs returns the gateway addresses of the other servers in this cluster.
 	ClusterURLs func() []string
@@ -38,9 +38,11 @@ type Deps struct {
 	RouteTo func(hash string) *core.Conn
 	// SendToRoutes sends a line to the other servers of the cluster.
 	SendToRoutes func(line []byte)
-	// InterestChanged is called when a remote cluster gains interest in a subject (by is 1) or loses it (by is -1).
-	InterestChanged func(account string, i link.Interest, by int32)
-	// AccountChanged is called when a remote cluster's interest in an account is switched on or off as a whole.
+	// InterestChanged is called when a remote cluster gains interest in a subject (delta is 1) or loses it (delta is
+	// -1).
+	InterestChanged func(account string, i link.Interest, delta int32)
+	// AccountChanged is called when a remote cluster's interest in a whole account changes: the cluster declares or
+	// withdraws that interest (A+, A-), or begins or finishes sending its subscriptions.
 	AccountChanged func(account string)
 }
 
@@ -53,7 +55,7 @@ type Manager struct {
 	deps        Deps
 	clusterHash string
 	serverHash  string
-	replyPrefix string // replyPrefix of mapped reply subjects
+	replyPrefix string // prepended to a reply subject to route the response back to this server
 
 	outbound atomic.Pointer[[]*Conn] // registered outbound connections, nearest first
 

@@ -22,12 +22,12 @@ type remote struct {
 	hash    string
 	config  *Remote // nil unless configured
 
-	preferredAddress atomic.Pointer[string] // the address that the failover has chosen for the next attempt
+	preferredAddress atomic.Pointer[string] // the address to dial first in the next attempt; set by link.Failover
 
 	// Guarded by the manager's mu.
 	learnedAddresses map[string]bool // addresses that other servers have announced for the cluster
-	dialing          bool
-	conn             *Conn // the registered outbound connection, or nil
+	dialing          bool            // the goroutine that dials and redials the cluster has been started
+	conn             *Conn           // the registered outbound connection, or nil
 }
 
 // maxLearnedAddresses is the maximum number of announced addresses that are remembered for one cluster.
@@ -60,8 +60,8 @@ func (r *remote) listAddresses() []string {
 	return r.addresses()
 }
 
-// clientTLS returns the TLS configuration and handshake timeout for dialing host. It is like the method tls, but also
-// fills in the server name.
+// clientTLS returns the TLS configuration and handshake timeout for dialing host. It is like remote.tls, but also fills
+// in the server name.
 func (r *remote) clientTLS(host string) (*tls.Config, time.Duration) {
 	cfg, limit := r.tls(r.manager.settings())
 	if cfg != nil && cfg.ServerName == "" {
@@ -114,7 +114,8 @@ func (m *Manager) solicitLocked(r *remote) {
 	m.deps.Broker.Go("dial gateway", func() { m.KeepConnected(r, func() link.FailureLogPolicy { return m.settings().FailureLog }) })
 }
 
-// Connect tries each address once and serves the first connection until it ends.
+// Connect dials the cluster's addresses in turn until a connection is established, and then serves that connection
+// until it ends.
 func (r *remote) Connect() error {
 	if r.manager.dialRound(r) {
 		return nil

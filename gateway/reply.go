@@ -9,9 +9,10 @@ import (
 
 var serviceReplyPrefix = []byte(protocol.ServiceReplyPrefix)
 
-// ForwardReply forwards a response that is addressed to a mapped reply subject by one hop. From the responder's
-// cluster it goes over a gateway to the requester's cluster, and from there over a route to the requester's server.
-// That server delivers it to the subscribers of the original reply subject. [gateway.md 8.3]
+// ForwardReply sends a response one hop closer to the requester, whose cluster and server are named in the prefix of
+// the response's subject. From the responder's cluster the response goes over a gateway to the requester's cluster, and
+// from there over a route to the requester's server. That server delivers it to the subscribers of the original reply
+// subject. [gateway.md 8.3]
 func (m *Manager) ForwardReply(p *core.Publisher, msg *core.Msg) bool {
 	cluster, server, plain := core.SplitGatewayReply(msg.Subject)
 	home := string(cluster) == m.clusterHash
@@ -30,8 +31,8 @@ func (m *Manager) ForwardReply(p *core.Publisher, msg *core.Msg) bool {
 }
 
 // sendToOrigin sends a response to the requester's cluster, whether or not that cluster has announced interest in it.
-// The response may have a reply subject of its own, as a JetStream acknowledgement that requests confirmation does.
-// [G-26] [G-27]
+// The response may have a reply subject of its own, for example if it is a JetStream acknowledgement that requests
+// confirmation. [G-26] [G-27]
 func (m *Manager) sendToOrigin(p *core.Publisher, msg *core.Msg, cluster string) (delivered bool) {
 	for _, c := range *m.outbound.Load() {
 		if c.remote.hash == cluster {
@@ -41,8 +42,9 @@ func (m *Manager) sendToOrigin(p *core.Publisher, msg *core.Msg, cluster string)
 	return false
 }
 
-// deliverReply delivers a response under plain, the original reply subject. Such a response carries no list of queue
-// groups, so one member of every matching queue group receives it, in this cluster or in another. [G-23] [G-30]
+// deliverReply delivers a response to the subscribers of the original reply subject, which is the plain argument. Such
+// a response carries no list of queue groups, so one member of every matching queue group receives it, in this cluster
+// or in another. [G-23] [G-30]
 func (m *Manager) deliverReply(p *core.Publisher, msg *core.Msg, plain []byte) bool {
 	n := p.PushCopy(msg)
 	if n == nil {

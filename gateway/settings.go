@@ -12,20 +12,20 @@ import (
 // Settings holds the gateway configuration. It is immutable.
 type Settings struct {
 	Network        netx.Network
-	Name           string // of this cluster
+	Name           string // the name of this cluster
 	Host           string
-	Port           int // -1 or 0 selects a free port
-	Advertise      string
+	Port           int    // -1 or 0 selects a free port
+	Advertise      string // the address announced to other clusters, if it differs from Host and Port
 	Username       string // required of servers that dial in; empty for no authentication
 	Password       string
 	AuthTimeout    time.Duration
 	TLS            *tls.Config
 	TLSTimeout     time.Duration
-	KnownHostsOnly bool // a dialing server's certificate must name a host in Remotes
-	ConnectRetries int  // for clusters learned by gossip
-	ConnectBackoff bool
+	KnownHostsOnly bool                  // a dialing server's certificate must name a host in Remotes
+	ConnectRetries int                   // how often to redial a cluster that is known only from gossip
+	ConnectBackoff bool                  // double the pause after each failed connection attempt
 	FailureLog     link.FailureLogPolicy // how often failed connection attempts are logged
-	RejectUnknown  bool
+	RejectUnknown  bool                  // refuse clusters that are not in Remotes
 	Remotes        []Remote
 	PingInterval   time.Duration
 	MaxPingsOut    int
@@ -42,8 +42,8 @@ type Remote struct {
 	TLSTimeout time.Duration
 }
 
-// knownURLs returns the URLs of which a dialing server's certificate must match one, or nil if there is no such
-// restriction.
+// knownURLs returns the URLs of all configured remotes if KnownHostsOnly is set, and nil otherwise. A dialing server's
+// certificate must match one of these URLs.
 func (s *Settings) knownURLs() []*url.URL {
 	if !s.KnownHostsOnly {
 		return nil
@@ -55,7 +55,7 @@ func (s *Settings) knownURLs() []*url.URL {
 	return list
 }
 
-// maxPingInterval is the longest interval of pings on gateways. [G-37]
+// maxPingInterval is the maximum interval between pings on a gateway connection. [G-37]
 const maxPingInterval = 15 * time.Second
 
 // pingPolicy returns the ping settings for gateway connections.

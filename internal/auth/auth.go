@@ -30,7 +30,7 @@ type User struct {
 type Rules struct {
 	Users map[string]*User // by name
 	NKeys map[string]*User // by public key
-	// Token is the authentication token and SingleUser is the sole user of a configuration without a list of users. Both
+	// A configuration without a list of users may have an authentication token (Token) or one user (SingleUser). Both
 	// admit clients to the global account.
 	Token      string
 	SingleUser *User
@@ -67,7 +67,7 @@ func (a *Authenticator) Apply(r *Rules) { a.rules.Store(r) }
 // Rules returns the current rules.
 func (a *Authenticator) Rules() *Rules { return a.rules.Load() }
 
-// The reasons for refusing a connection. They appear only in the log.
+// The reasons for refusing a connection. They are logged, but not sent to the client.
 var (
 	errCredentials    = errors.New("credentials do not match")
 	errNoNonce        = errors.New("no nonce was given to sign")
@@ -128,8 +128,8 @@ func (r *Rules) identifyUser(c *core.Conn, req *protocol.Connect) (*User, error)
 	return nil, errCredentials
 }
 
-// IsAnonymous reports whether a CONNECT gives no credentials. A JWT does not count as credentials unless an
-// operator is trusted. [client.md 3]
+// IsAnonymous reports whether a CONNECT gives no credentials. It ignores a JWT, which counts as credentials only in
+// operator mode. [client.md 3]
 func IsAnonymous(req *protocol.Connect) bool {
 	return req.User == "" && req.Pass == "" && req.Token == "" && req.NKey == ""
 }

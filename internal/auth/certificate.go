@@ -16,8 +16,8 @@ func certificateNames(cert *x509.Certificate) []string {
 }
 
 // userByDN returns the user whose name is the same distinguished name as the certificate's subject, or nil if there is
-// none. User names are often copied from the output of other programs, so the attributes may be in a different order
-// or have different names.
+// none. User names are often copied from the output of other programs, so the comparison allows attributes to be in a
+// different order, or to have alternative names such as E for EMAILADDRESS.
 func (r *Rules) userByDN(cert *x509.Certificate) *User {
 	subject := subjectParts(cert)
 	if len(subject) == 0 {

@@ -45,8 +45,7 @@ type subjectAttribute struct {
 // set.
 type subjectAttributeSET []subjectAttribute
 
-// subjectParts returns the parts of a certificate's subject as "identifier=value",
-// sorted.
+// subjectParts returns the attributes of a certificate's subject as sorted strings of the form "OID=value".
 func subjectParts(cert *x509.Certificate) []string {
 	var sets []subjectAttributeSET
 	if rest, err := asn1.Unmarshal(cert.RawSubject, &sets); err != nil || len(rest) > 0 {
@@ -62,8 +61,8 @@ func subjectParts(cert *x509.Certificate) []string {
 	return parts
 }
 
-// attributeText returns an encoded value as text, or in the hexadecimal notation of RFC 4514 if it is not
-// text.
+// attributeText decodes an ASN.1 attribute value to a string. A value that is not a string is returned in the
+// hexadecimal notation of RFC 4514.
 func attributeText(encoded []byte) string {
 	var value any
 	if rest, err := asn1.Unmarshal(encoded, &value); err == nil && len(rest) == 0 {

@@ -19,8 +19,8 @@ func IsBcrypt(stored string) bool {
 
 func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
-// secretMatches compares a password or token with the stored one, in a time that
-// does not depend on where they differ.
+// secretMatches reports whether a password or token matches the stored secret, which may be a bcrypt hash. The time
+// that the comparison takes does not depend on where they differ.
 func secretMatches(stored, given string) bool {
 	if IsBcrypt(stored) {
 		return bcrypt.CompareHashAndPassword([]byte(stored), []byte(given)) == nil
@@ -32,16 +32,16 @@ func constantTimeEqual(a, b string) bool {
 	return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1
 }
 
-// verifySignature checks that sig is a signature of the nonce's text by the key public. The signature is encoded in base64,
-// either with the URL alphabet and no padding or with the standard alphabet. [P-22]
-func verifySignature(public, nonce, sig string) error {
+// verifySignature checks that sig is a signature of the nonce's text that is valid for publicKey. The signature is
+// encoded in base64, either with the URL alphabet and no padding or with the standard alphabet. [P-22]
+func verifySignature(publicKey, nonce, sig string) error {
 	raw, err := base64.RawURLEncoding.DecodeString(sig)
 	if err != nil {
 		if raw, err = base64.StdEncoding.DecodeString(sig); err != nil {
 			return errCredentials
 		}
 	}
-	key, err := nkeys.FromPublicKey(public)
+	key, err := nkeys.FromPublicKey(publicKey)
 	if err != nil {
 		return errCredentials
 	}
@@ -51,8 +51,8 @@ func verifySignature(public, nonce, sig string) error {
 	return nil
 }
 
-// CredentialsMatch reports whether the user name and password that a peer has given match the configured ones. The configured
-// password, stored, may be a bcrypt hash.
-func CredentialsMatch(user, stored, givenUser, given string) bool {
-	return constantTimeEqual(user, givenUser) && secretMatches(stored, given)
+// CredentialsMatch reports whether the user name and password that a peer has given match the configured ones. The
+// configured password may be a bcrypt hash.
+func CredentialsMatch(user, password, givenUser, givenPassword string) bool {
+	return constantTimeEqual(user, givenUser) && secretMatches(password, givenPassword)
 }

@@ -11,8 +11,8 @@ var (
 	errProxyNotTrusted = &protocol.Error{Text: protocol.ErrAuthorization.Text, Close: true, Reason: protocol.ProxyNotTrusted}
 )
 
-// ProxyAuthenticator is an authenticator that adds two checks to Next: a proxy signature in a CONNECT must be from a trusted
-// proxy, and a user with ProxyRequired must connect through a trusted proxy. [accounts.md 3]
+// ProxyAuthenticator wraps the authenticator Next and adds two checks: a proxy signature in a CONNECT must be from a
+// trusted proxy, and a user with ProxyRequired must connect through a trusted proxy. [accounts.md 3]
 type ProxyAuthenticator struct {
 	Next        core.Authenticator
 	TrustedKeys func() []string // public keys of the trusted proxies
@@ -23,8 +23,8 @@ func (p *ProxyAuthenticator) Authenticate(c *core.Conn, req *protocol.Connect) (
 	return p.AuthenticateWith(c, req, func() (*core.Grant, error) { return p.Next.Authenticate(c, req) })
 }
 
-// AuthenticateWith is like Authenticate, but calls admit instead of Next. It ignores proxy signatures if no trusted proxies are
-// configured.
+// AuthenticateWith is like Authenticate, but calls the function admit instead of p.Next. It ignores proxy signatures if
+// no trusted proxies are configured.
 func (p *ProxyAuthenticator) AuthenticateWith(c *core.Conn, req *protocol.Connect, admit func() (*core.Grant, error)) (*core.Grant, error) {
 	keys, trusted := p.TrustedKeys(), false
 	if req.ProxySig != "" && len(keys) > 0 {

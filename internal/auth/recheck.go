@@ -11,14 +11,14 @@ import (
 // ErrCloseSilently closes a connection without an error message.
 var ErrCloseSilently = &protocol.Error{Close: true, Reason: protocol.AuthenticationFailure}
 
-// Recheck checks an open connection when a reload replaces the rules before with r. It returns the error to close the
+// Recheck checks an open connection when a reload replaces oldRules with r. It returns the error to close the
 // connection with, or nil if the connection may stay open.
 //
 // If the user was removed or has moved to another account, the connection is closed without an error message. If the
 // password has changed, or the user may no longer use this type of connection, the error is an authorization
 // violation. Recheck compares the old and the new configured password, because hashing the password of every client
 // again would take minutes. [C-18]
-func (r *Rules) Recheck(before *Rules, c *core.Conn, connect *protocol.Connect) *protocol.Error {
+func (r *Rules) Recheck(oldRules *Rules, c *core.Conn, connect *protocol.Connect) *protocol.Error {
 	g := c.Grant()
 	switch {
 	case !r.RequiresAuth():
@@ -31,12 +31,12 @@ func (r *Rules) Recheck(before *Rules, c *core.Conn, connect *protocol.Connect) 
 	case !g.Authenticated:
 		return protocol.ErrAuthorization
 	case g.User == "":
-		if r.Token != before.Token || r.TokenProxyRequired && !g.ProxyRequired {
+		if r.Token != oldRules.Token || r.TokenProxyRequired && !g.ProxyRequired {
 			return protocol.ErrAuthorization
 		}
 		return nil
 	}
-	was, is := before.findUser(g.User), r.findUser(g.User)
+	was, is := oldRules.findUser(g.User), r.findUser(g.User)
 	switch {
 	case is == nil || is.Account != g.Account:
 		return ErrCloseSilently
@@ -61,8 +61,8 @@ func (r *Rules) findDefaultUser(c *core.Conn) *User {
 	return u
 }
 
-// UpdatedGrant returns the grant that replaces g, the grant of an open connection, under the rules r. It returns nil if
-// the user's permissions have not changed.
+// UpdatedGrant returns the new grant, under the rules r, for an open connection whose current grant is g. It returns
+// nil if the user's permissions have not changed.
 func (r *Rules) UpdatedGrant(g *core.Grant) *core.Grant {
 	u := r.findUser(g.User)
 	if u == nil || reflect.DeepEqual(rulesOf(u.Permissions), rulesOf(g.Permissions)) {

@@ -34,7 +34,7 @@ type Config struct {
 type Requester struct {
 	Config
 	loadSigner func() (*signer, error)
-	xkey       string
+	xkey       string // public key of CurveKey
 	inbox      string // prefix of reply subjects
 	context    context.Context
 	cancel     context.CancelFunc
@@ -75,7 +75,7 @@ func NewRequester(c Config) (*Requester, error) {
 	return k, nil
 }
 
-// Stop cancels all waiting requests.
+// Stop cancels all requests that are waiting for a response.
 func (k *Requester) Stop() {
 	k.cancel()
 	k.mu.Lock()
@@ -97,7 +97,7 @@ type Target struct {
 	MaySign func(issuer, issuerAccount string) bool
 }
 
-// requestAudience is the audience of the requests' JWTs.
+// requestAudience is the audience claim in the JWT of an authorization request.
 const requestAudience = "nats-authorization-request"
 
 // xkeyHeader is the header with the public key of the server that encrypted the request.
@@ -109,8 +109,8 @@ var errNoService = errors.New("no authorization service listens")
 // RequestUser sends an authorization request for a client to the service t, and returns the user claims from the response. It
 // blocks the client's read loop while it waits.
 //
-// The subject of the claims is a user key that was generated for this request. The caller must check who signed the
-// claims and what they allow.
+// The JWT subject of the claims is a user nkey that was generated for this request. The caller must check who signed
+// the claims and what they allow.
 func (k *Requester) RequestUser(c *core.Conn, req *protocol.Connect, t Target) (*jwt.UserClaims, error) {
 	claims, err := k.requestUser(c, req, t)
 	if err != nil {

@@ -32,7 +32,7 @@ type Static struct {
 	rules     atomic.Pointer[Rules] // nil if no client is delegated to a service
 }
 
-// NewStatic returns a Static with the rules r. The authenticator inner checks the users that are defined in the
+// NewStatic returns a Static with the rules r. The inner authenticator checks the users that are defined in the
 // configuration.
 func NewStatic(inner core.Authenticator, asker *Requester, r *Rules) *Static {
 	s := &Static{inner: inner, requester: asker, broker: asker.Broker}
@@ -44,8 +44,8 @@ func NewStatic(inner core.Authenticator, asker *Requester, r *Rules) *Static {
 func (s *Static) Apply(r *Rules) { s.rules.Store(r) }
 
 // Authenticate delegates a client to the authorization service. Two kinds of user are checked against the
-// configuration instead: those that the rules exempt, and those of an account, other than the global one, in which
-// the service may not place users.
+// configuration instead: exempt users, and users of an account that the service may not assign users to. The second
+// exception does not apply to the global account.
 func (s *Static) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
 	r := s.rules.Load()
 	g, err := s.inner.Authenticate(c, req)
@@ -84,8 +84,8 @@ func (r *Rules) allowsAccount(account string) bool {
 }
 
 // DenyAuthRequests adds a rule to the grant g that denies publishing authorization requests, if g is for the account of the
-// authorization service. This keeps the users of that account from posing as the server. If err is not nil, it
-// returns its arguments unchanged.
+// authorization service. This keeps the users of that account from posing as the server. If err is not nil,
+// DenyAuthRequests returns its arguments unchanged.
 func (s *Static) DenyAuthRequests(g *core.Grant, err error) (*core.Grant, error) {
 	r := s.rules.Load()
 	if err != nil || r == nil || g.Account != r.Account {

@@ -18,13 +18,13 @@ import (
 // account is an account that this server has loaded, compiled from the claims in its JWT.
 type account struct {
 	// Immutable: an update replaces the whole account.
-	id     string
-	token  string
+	id     string // the account's public key
+	token  string // the encoded account JWT
 	claims *jwt.AccountClaims
 	core   *core.Account
 
 	defaultRules access.Rules // permissions for users that have none of their own
-	// The exports of the claims that could be compiled, in their original order.
+	// exports lists the exports in the order of the claims, without those that failed to compile.
 	exports  []export
 	mappings *subject.Mappings
 	tracing  *core.Tracing
@@ -41,8 +41,9 @@ type export struct {
 	core  *core.Export
 }
 
-// parseAccount decodes an account JWT and checks that it is valid, that its subject is id, and that it is signed by a
-// key that the server trusts. It does not reject an expired JWT; account.expired checks for that.
+// parseAccount decodes an account JWT and checks that it is valid, that its JWT subject equals the id argument, and
+// that it is signed by a key that the server trusts. It does not reject an expired JWT; account.expired checks for
+// that.
 func (t *Trust) parseAccount(id, token string) (*jwt.AccountClaims, error) {
 	c, err := resolver.Decode(token)
 	if err != nil {
@@ -71,7 +72,7 @@ var errDataLimit = errors.New(`the limit "data" is not enforced: limit "payload"
 // errSubjectMismatch is returned for a JWT that belongs to a different account than the one it was pushed or fetched for.
 var errSubjectMismatch = errors.New("subject does not match jwt content")
 
-// validationError is the error for claims that contradict themselves.
+// validationError is the error for claims that fail the jwt package's validation.
 type validationError struct{ issues string }
 
 // Error lists the issues that the validation found.
@@ -85,7 +86,7 @@ func validate(c jwt.Claims) (vr *jwt.ValidationResults, err error) {
 }
 
 // compileAccount compiles the parts of an account's claims that do not depend on other accounts. A part that cannot
-// be compiled is skipped and reported in problems, so that the rest of the account still works.
+// be compiled is skipped and its error is returned, so that the rest of the account still works.
 func (m *Manager) compileAccount(id, token string, c *jwt.AccountClaims) (a *account, problems []error) {
 	a = &account{id: id, token: token, claims: c, defaultRules: convertPermissions(&c.DefaultPermissions)}
 	for _, e := range c.Exports {
@@ -149,7 +150,8 @@ func newExport(e *jwt.Export) *core.Export {
 		Subject: string(e.Subject), IsService: e.IsService(), ResponseThreshold: e.ResponseThreshold, AllowTrace: e.AllowTrace,
 	}
 	if l := e.Latency; l != nil && e.IsService() && subject.ValidLiteral(string(l.Results)) {
-		// Both types use a Sampling of 0 to mean that request headers decide which requests are sampled.
+		// In both the claim and core.Latency, a Sampling of 0 means that request headers decide which requests are
+		// sampled.
 		x.Latency = &core.Latency{Subject: string(l.Results), Sampling: int(l.Sampling)}
 	}
 	switch {
@@ -223,8 +225,8 @@ func claimTime(seconds int64) time.Time {
 	return time.Unix(seconds, 0)
 }
 
-// hasSigningKey reports whether the key issuer may sign on behalf of the account. It may if it is the account's own
-// key, or if it is one of the account's signing keys and issuerAccount names this account.
+// hasSigningKey reports whether issuer, a public key, may sign on behalf of the account. It may if it is the account's
+// own key, or if it is one of the account's signing keys and issuerAccount names this account.
 func (a *account) hasSigningKey(issuer, issuerAccount string) bool {
 	if issuer == a.id {
 		return true
