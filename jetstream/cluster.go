@@ -20,12 +20,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// If cluster_size is set, all servers of a system serve streams and form a meta group, which records the
-// stream assignments (jetstream/internal/cluster). The meta leader places new streams, and ensures that no two
-// streams share a name or a subject. The servers that a stream is assigned to do the rest.
+// If cluster_size is set, all JetStream servers serve streams. They also form a meta group, which records the stream
+// assignments (jetstream/internal/cluster). The meta leader places new streams, and ensures that no two streams share a
+// name or a subject. All other work on a stream is done by the servers that it is assigned to.
 
-// clusterEngine is the clustered half of the Engine. Only the cluster*.go files use it; the others call
-// Engine.clustered and the methods that those files declare.
+// clusterEngine is the part of the Engine that exists only in a cluster. Only the cluster*.go files use it directly.
+// The other files call Engine.clustered and the methods that the cluster*.go files declare.
 type clusterEngine struct {
 	engine      *Engine
 	node        *cluster.Node
@@ -35,32 +35,32 @@ type clusterEngine struct {
 	reconciler  reconcile.Loop
 	replicas    replica.Registry
 	placer      cluster.Placer
-	registrar   *cluster.Registrar
-	regrouper   *migrate.Regrouper
+	registrar   *cluster.Registrar // sends changes of assignments to the meta leader
+	regrouper   *migrate.Regrouper // reassembles the streams that were migrated from a nats-server cluster
 	orphans     orphanCache
-	dedupe      rpc.Dedupe
+	dedupe      rpc.Dedupe // keeps a repeated request from being executed twice
 
 	interruptedCreates interruptedCreates
-	returning          returningState
+	returning          returningState // progress of catching up with the meta group after a restart
 
 	heldReads      heldReads
-	repeater       *rpc.Repeater
+	repeater       *rpc.Repeater                                // republishes requests that have received no response
 	handleRequest  func(r *request)                             // request.handle; stored in a field to avoid an initialization cycle with endpoints
 	serveForwarded func(p *core.Publisher, f *forwardedRequest) // Engine.serveForwarded; stored in a field for the same reason
 
-	// lostMeta is set if the server started without the meta group's files and was not a standby before. Only then
-	// may its streams replace older assigned streams; the streams of a former standby never do.
+	// lostMeta is set if the server started without the meta group's files and was not a standby before. Only such a
+	// server may replace an older assigned stream with a stream from its own disk.
 	lostMeta bool
 
 	workers group.Group
 	stop    chan struct{}
 
-	obstacles atomic.Pointer[[]cluster.Obstacle] // why assigned replicas are missing here; sent with the next announcement
+	obstacles atomic.Pointer[[]cluster.Obstacle] // why this server lacks replicas assigned to it; sent to other servers
 
 	remoteUsage       rpc.RemoteUsage
 	recoveryPostponed atomic.Bool  // recovery of the streams on disk is postponed; see isRecoveryPostponed
 	recoveryPending   atomic.Bool  // the postponed recovery has not finished, so no new replicas are opened
-	caughtUp          atomic.Bool  // the meta group and all replicas have been current once since startup; see healthTimeout
+	caughtUp          atomic.Bool  // the meta group and all replicas have caught up since startup; see healthTimeout
 	allAssigned       atomic.Bool  // all local streams are assigned; reset when a stream or an assignment changes
 	draining          atomic.Bool  // in lame duck mode
 	numHeldRequests   atomic.Int64 // number of requests that are waiting for a leader
@@ -214,8 +214,8 @@ func decodeAndHandle[Q, A any](c *rpc.Request, handle func(q *Q) (A, *api.Error)
 	return handle(q)
 }
 
-// assign records in the meta group that a stream with configuration c is on this server. It fails if another
-// stream has the same name or an overlapping subject. On a standalone server it does nothing.
+// assign records in the meta group that stream s, with configuration c, is on this server. It fails if another stream
+// has the same name or an overlapping subject. On a standalone server it does nothing.
 func (acc *account) assign(s *stream.Stream, c *api.StreamConfig) *api.Error {
 	ce := acc.engine.cluster.Load()
 	if ce == nil {
@@ -236,8 +236,8 @@ func (acc *account) assign(s *stream.Stream, c *api.StreamConfig) *api.Error {
 	return ce.registrar.Assign(acc.name, &entry, c, offered)
 }
 
-// unassign records in the meta group that a stream is deleted. reply is the reply subject of the delete request. On a
-// standalone server unassign does nothing.
+// unassign records in the meta group that a stream is deleted. The reply argument is the reply subject of the delete
+// request. On a standalone server unassign does nothing.
 func (acc *account) unassign(s *stream.Stream, reply string) *api.Error {
 	if ce := acc.engine.cluster.Load(); ce != nil {
 		return ce.registrar.Unassign(acc.name, s.Name, streamID(s), reply)
@@ -254,7 +254,7 @@ func (e *Engine) unassignAll(account string) (int, *api.Error) {
 // maintenanceInterval is how often a server does its periodic work for the cluster.
 const maintenanceInterval = time.Second
 
-// startClusterWork starts the background work, once the streams on disk are open.
+// startClusterWork starts the cluster's background goroutines. It is called after the streams on disk have been opened.
 func (e *Engine) startClusterWork() {
 	ce := e.cluster.Load()
 	if ce == nil {
@@ -298,7 +298,7 @@ func (ce *clusterEngine) maintain() {
 			ce.retryPendingStreams()
 		}
 		wasCurrent = current
-		if current && !ce.caughtUp.Load() && !ce.isStarting() && ce.reconciler.IsCaughtUp() { // only here are all replicas known to be open
+		if current && !ce.caughtUp.Load() && !ce.isStarting() && ce.reconciler.IsCaughtUp() { // all replicas are open by now
 			ce.caughtUp.Store(!slices.ContainsFunc(ce.replicas.All(), func(rep *replica.Replica) bool { return rep.IsBehind(0) }))
 		}
 		ce.placer.SavePlaces(ce.node)
@@ -333,8 +333,8 @@ func (ce *clusterEngine) offerStream(s *stream.Stream) {
 		return
 	}
 	ce.allAssigned.Store(false)
-	// Normally only the leader offers a stream. A replica without a leader does so too, because the other replicas
-	// may have lost their disks. [JC-95]
+	// Normally only the stream's leader asks for the assignment. A replica without a leader also asks, because the
+	// other replicas may have lost their disks. [JC-95]
 	if !acc.leads(s) && (acc.assignment(s.Name) != nil || !acc.replica(s).LacksLeader(cluster.ElectionTimeout)) {
 		return
 	}
@@ -351,10 +351,10 @@ func (ce *clusterEngine) offerStream(s *stream.Stream) {
 	acc.takeOffline(s.Name, errors.Join(errStreamConflict, acc.closeStream(s)))
 }
 
-// recreateInMemory recreates a memory stream that was lost when this server stopped. The new stream is empty. Without
-// it, the old assignment would keep the name taken. A stream with interest retention is deleted instead: its
-// consumers are lost too, and without consumers every message published to it would be dropped. The caller holds
-// changeMu.
+// recreateInMemory recreates a memory stream that was lost when this server stopped. The new stream is empty. If the
+// stream were not recreated, its old assignment would keep the name taken. A stream with interest retention is deleted
+// instead: its consumers are lost too, and without consumers every message published to it would be dropped. The caller
+// holds changeMu.
 func (acc *account) recreateInMemory(a *meta.Assignment) error {
 	ce, c := acc.engine.cluster.Load(), a.StreamConfig
 	var err *api.Error
@@ -366,7 +366,8 @@ func (acc *account) recreateInMemory(a *meta.Assignment) error {
 			_, err = acc.addStream(c, nil, meta.Precondition{})
 		}
 	}
-	// The next step must see the result, or the change that has made the meta leader refuse.
+	// Wait for the assignment to change, so that the reconciler's next step sees either this change or the conflicting
+	// change that made the meta leader refuse it.
 	ce.assignments.AwaitChanged(meta.Key{Account: acc.name, Stream: c.Name}, a)
 	if err != nil && acc.assignment(c.Name) == a {
 		return err
@@ -414,16 +415,17 @@ func (acc *account) assignRecoveredStream(s *stream.Stream) error {
 	return nil
 }
 
-// isRecoveryPostponed reports whether this server has postponed opening the streams on its disk. A former standby may have
-// streams with the same names as those of the server that it stood by for. That server's streams take precedence, so
-// the former standby waits until they are assigned.
+// isRecoveryPostponed reports whether this server has postponed opening the streams on its disk. A former standby may
+// have streams with the same names as the streams of the server that was active. The active server's streams take
+// precedence, so the former standby waits until they are assigned.
 func (e *Engine) isRecoveryPostponed() bool {
 	ce := e.cluster.Load()
 	return ce != nil && ce.recoveryPostponed.Load()
 }
 
-// recoverPostponedStreams opens the streams whose recovery was postponed. It first waits until the meta group exists. If
-// this server was a standby for leader, it also waits until the streams of that server are assigned.
+// recoverPostponedStreams opens the streams whose recovery was postponed. It first waits until the meta group exists.
+// If this server was a standby, the leader argument names the server that was active, and recoverPostponedStreams also
+// waits until that server's streams are assigned.
 func (ce *clusterEngine) recoverPostponedStreams(leader string) {
 	e := ce.engine
 	if !ce.node.AwaitMeta(leader, ce.stop) {

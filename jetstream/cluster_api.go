@@ -35,8 +35,8 @@ func (r *request) streamName() string {
 }
 
 // claimResponse reports whether this server responds to the request. If it is already clear that the request fails, the
-// second result is the error to respond with. In case no server responds, the server that the client is connected to
-// arranges for the request to be repeated. [JC-23]
+// second result is the error to respond with. The server that the client is connected to also arranges for the request
+// to be repeated if no server responds. [JC-23]
 func (r *request) claimResponse() (bool, *api.Error) {
 	ce := r.engine.cluster.Load()
 	if ce == nil {
@@ -50,8 +50,9 @@ func (r *request) claimResponse() (bool, *api.Error) {
 	}
 	r.needsRepeater = false
 	scope := r.streamName()
-	// The set of online servers is the scope of a create request. If the set has changed, the chosen server may have
-	// left, so a repeated request is not treated as a duplicate and the stream is placed again.
+	// A repeated request counts as a duplicate only if its scope is unchanged. For a create request, the scope is the
+	// set of online servers. If that set has changed, the server chosen for the stream may have left, so the stream is
+	// placed again.
 	if scope == "" && r.endpoint.typ == "stream_create" && !r.MustRespond {
 		scope = strings.Join(ce.node.State().OtherServers(r.engine.opts.ServerName), ".") + "."
 	}
@@ -71,8 +72,8 @@ func electionWait(since time.Time) time.Duration {
 	return cluster.ElectionTimeout
 }
 
-// holdRequest holds a request until find returns a server for it, or until wait has passed. It reports whether it
-// held the request: a request is held only once, and the number of held requests is bounded.
+// holdRequest delays a request until the find function returns a server for it, or until the duration wait has passed.
+// It reports whether it held the request: a request is held only once, and the number of held requests is bounded.
 func (ce *clusterEngine) holdRequest(r *request, wait time.Duration, find func() (server string, known bool)) bool {
 	if r.wasHeld || wait == 0 || ce.numHeldRequests.Load() >= maxHeldRequests {
 		return false
@@ -124,7 +125,7 @@ func (r *request) isOutdated(ce *clusterEngine) bool {
 func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 	ce := r.engine.cluster.Load()
 	if ce == nil || r.MustRespond || r.StreamName != "" || c.Replicas < 0 || c.Replicas > api.MaxReplicas {
-		return r.awaitOldStreamRemoval(c.Name) // or the configuration is invalid, and is refused here
+		return r.awaitOldStreamRemoval(c.Name) // this server creates the stream, or refuses an invalid configuration
 	}
 	a, own := ce.assignments.Get(r.account.name, c.Name), r.engine.opts.ServerName
 	r.TombstoneKnown = true
@@ -152,9 +153,9 @@ func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 	return true, r.forward(r.Servers[0], forwardingInfo{MustRespond: true, Servers: r.Servers, ReplacesStreamID: r.ReplacesStreamID, TombstoneKnown: true})
 }
 
-// forwardToAssignedStream handles a create request for a name that the meta leader has assigned to another stream. If
-// that stream has the same configuration, it comes from an earlier attempt of the client that was placed elsewhere,
-// and the request is forwarded to its server.
+// forwardToAssignedStream handles a create request for a name that the meta leader has already assigned. If the
+// assigned stream has the same configuration, the client created it in an earlier attempt, on another server. The
+// request is then forwarded to that server.
 func (r *request) forwardToAssignedStream(c *api.StreamConfig) *api.Error {
 	ce, k := r.engine.cluster.Load(), meta.Key{Account: r.account.name, Stream: c.Name}
 	if a := ce.assignments.Get(k.Account, k.Stream); !a.IsLive() {
@@ -172,7 +173,7 @@ func (r *request) forwardToAssignedStream(c *api.StreamConfig) *api.Error {
 	if done, err := r.placeStream(c); done {
 		return err
 	}
-	return api.ErrClusterNotAvail // the reconciler is about to open it here
+	return api.ErrClusterNotAvail // the reconciler is about to open the stream on this server
 }
 
 // awaitOldStreamRemoval waits until this server has reconciled the deletion of the stream that the new stream replaces.
@@ -186,8 +187,8 @@ func (r *request) awaitOldStreamRemoval(name string) (bool, *api.Error) {
 	return false, nil
 }
 
-// isDeletionReconciled reports whether this server knows that the stream with the given ID is deleted, and has it neither
-// open nor offline.
+// isDeletionReconciled reports whether this server knows that the stream with the given ID is deleted, and no longer
+// has the stream, either open or offline.
 func (acc *account) isDeletionReconciled(name, id string) bool {
 	if a := acc.assignment(name); a == nil || !a.RecordsDeletionOf(id) {
 		if ce := acc.engine.cluster.Load(); a != nil && a.ID == id || ce != nil && !ce.isMetaCurrent() {
@@ -231,7 +232,8 @@ type describeRequest struct {
 	Streams []string `json:"streams"`
 }
 
-// describeStreams returns the STREAM.LIST entries of the streams that this server responds for.
+// describeStreams returns the STREAM.LIST entries of the requested streams. It omits a stream unless this server is the
+// one that responds to requests about it.
 func (ce *clusterEngine) describeStreams(q *describeRequest) (list []*api.StreamInfo) {
 	acc := ce.engine.account(q.Account)
 	if acc == nil {

@@ -19,7 +19,8 @@ import (
 // backlogMethod requests the stream.Backlog of a stream. The body is a meta.Key.
 const backlogMethod = "backlog"
 
-// routeTimeout bounds the wait for forwarded messages to reach the leader.
+// routeTimeout is how long a backlog request waits for the messages that were forwarded before it to reach the stream's
+// leader.
 const routeTimeout = time.Second
 
 // indexSubjects updates the index of subjects after a stream has changed in the meta group.

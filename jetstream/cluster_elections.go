@@ -120,7 +120,7 @@ func (acc *account) warnQuorumLost(rep *replica.Replica) {
 	slices.Sort(missing)
 	missing = slices.Compact(missing)
 
-	_, hasMetaLeader := ce.registrar.Leader() // updates and deletes need one
+	_, hasMetaLeader := ce.registrar.Leader() // updating or deleting the stream needs a meta leader
 	assigned := slices.Contains(a.Members, acc.engine.opts.ServerName)
 	cause := fmt.Sprintf("these of its servers are offline or have lost their disks: %q", missing)
 	ways := "bring its servers back with their disks, or "

@@ -16,7 +16,7 @@ type forwardedRequest struct {
 	Reply   string          `json:"reply,omitempty"`
 	Header  []byte          `json:"header,omitempty"`
 	Payload []byte          `json:"payload,omitempty"`
-	Info    json.RawMessage `json:"info,omitempty"`
+	Info    json.RawMessage `json:"info,omitempty"` // describes the client that sent the request
 	forwardingInfo
 }
 
@@ -29,17 +29,19 @@ type forwardingInfo struct {
 	Servers []string `json:"servers,omitempty"`
 	// ReplacesStreamID is the ID of a deleted stream of the same name, which the receiver may still have.
 	ReplacesStreamID string `json:"replaces,omitempty"`
-	// TombstoneKnown is set if the sender has filled in Replaces, which earlier versions do not. A tombstone with another
-	// ID then shows that the stream was deleted after it was placed.
+	// TombstoneKnown is set if the sender has filled in ReplacesStreamID, which earlier versions do not do. If it is
+	// set, a deletion record (tombstone) with any other ID shows that the new stream was deleted after it was placed.
 	TombstoneKnown bool `json:"vacant,omitempty"`
 	// StreamName is the name of the replicated stream whose leader must respond. It may be "" if the request's subject
 	// names the stream.
 	StreamName string `json:"about,omitempty"`
 	// MayBeDuplicate is set if the leader may have received the request already.
 	MayBeDuplicate bool `json:"again,omitempty"`
-	// HeldForStreamID is the ID of the stream whose election the request has waited for, or "" if the request was not held.
+	// HeldForStreamID is set if the request was held until its stream had a leader or a server. It is the ID of that
+	// stream.
 	HeldForStreamID string `json:"held_for,omitempty"`
-	// StandIn is set if the stream has no leader and the sender has only a placeholder, so the receiver must respond.
+	// StandIn is set if the receiver must respond in place of the stream's leader. The stream has no leader, and the
+	// sender's replica has not caught up yet.
 	StandIn bool `json:"stand_in,omitempty"`
 }
 

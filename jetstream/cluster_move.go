@@ -18,8 +18,8 @@ import (
 // Replicas are created, moved and removed by changing the stream's assignment. The stream's Raft group then changes
 // its membership to match, and the stream keeps serving meanwhile. [JC-32] [JC-38]
 
-// assignUpdatedStream records a stream's updated configuration in the meta group, together with the servers that should have
-// its replicas under that configuration.
+// assignUpdatedStream records a stream's updated configuration in the meta group, together with the servers that should
+// have its replicas under that configuration.
 func (acc *account) assignUpdatedStream(s *stream.Stream, next *api.StreamConfig) *api.Error {
 	a := acc.assignment(s.Name)
 	if !a.IsLive() {
@@ -49,7 +49,7 @@ func (acc *account) assignUpdatedStream(s *stream.Stream, next *api.StreamConfig
 }
 
 // shrinksToSurvivor reports whether the request scales a stream from two replicas down to one after the other replica
-// was lost. Such an update needs no leader, because in a group of two, rep has every acknowledged message.
+// was lost. Such an update needs no leader, because in a group of two, each replica has every acknowledged message.
 func (r *request) shrinksToSurvivor(rep *replica.Replica, a *meta.Assignment) bool {
 	var q api.StreamRequest
 	return r.decode(&q) == nil && q.Replicas <= 1 && a.StreamConfig.Replicas <= 2 && rep.LostPartner() != ""
@@ -69,7 +69,7 @@ func (acc *account) assignToServers(s *stream.Stream, a *meta.Assignment, c *api
 	}
 	ce := acc.engine.cluster.Load()
 	before := a
-	if entry.Group != "" && a.StreamConfig == nil { // a is a placeholder for a stream that is being created or restored
+	if entry.Group != "" && a.StreamConfig == nil { // the assignment is provisional: the stream is being created or restored
 		before = acc.assignment(s.Name)
 	}
 	err := ce.registrar.Assign(acc.name, &entry, c, false)
@@ -81,7 +81,7 @@ func (acc *account) assignToServers(s *stream.Stream, a *meta.Assignment, c *api
 	return err
 }
 
-// placeUpdatedStream returns the servers that should have replicas of a stream once its configuration is updated to next.
+// placeUpdatedStream returns the servers that should have replicas of a stream under its new configuration, next.
 // [JC-39]
 func (acc *account) placeUpdatedStream(s *stream.Stream, a *meta.Assignment, next *api.StreamConfig) ([]string, *api.Error) {
 	moved, scaled := comparePlacement(s.Config(), next)
@@ -97,7 +97,8 @@ func (acc *account) placeUpdatedStream(s *stream.Stream, a *meta.Assignment, nex
 	return ce.placer.PlaceUpdated(ce.node.State(), a, next, acc.engine.opts.ServerName)
 }
 
-// comparePlacement reports whether an update changes a stream's placement, and its number of replicas.
+// comparePlacement reports whether an update changes a stream's placement (moved), and whether it changes the number of
+// replicas (scaled).
 func comparePlacement(old, next *api.StreamConfig) (moved, scaled bool) {
 	return !reflect.DeepEqual(old.Placement, next.Placement), next.Replicas != old.Replicas
 }
@@ -105,7 +106,8 @@ func comparePlacement(old, next *api.StreamConfig) (moved, scaled bool) {
 // isMoving reports whether a stream's replicas do not match its assignment yet.
 func (acc *account) isMoving(s *stream.Stream, a *meta.Assignment) bool {
 	rep := acc.replica(s)
-	// In these cases the stream is moving only if its Raft group still has to be bootstrapped or dissolved.
+	// A stream that has no Raft group yet, or that should have only one replica, is moving only if its group still has
+	// to be bootstrapped or dissolved.
 	if rep == nil || len(a.Members) == 1 && a.StreamConfig.Replicas <= 1 {
 		return a.Group != ""
 	}
@@ -121,7 +123,7 @@ func (acc *account) isMoving(s *stream.Stream, a *meta.Assignment) bool {
 }
 
 // removePeer handles STREAM.PEER.REMOVE and STREAM.PEER.EVACUATE, which remove a stream's replica from a server.
-// Another server gets a replica first. [JC-35]
+// A replacement replica is created on another server first. [JC-35]
 func removePeer(r *request, resp *api.SuccessResponse) *api.Error {
 	ce, acc := r.engine.cluster.Load(), r.account
 	if ce == nil {

@@ -24,11 +24,11 @@ import (
 // server with the most advanced one assigns the stream again and bootstraps a new Raft group. The other servers
 // quarantine their orphans and catch up from the new group. [JC-98]
 
-// orphansMethod requests a server's orphans of some streams. The body is an orphanRequest, the response an
+// orphansMethod asks a server for its orphans of the given streams. The body is an orphanRequest, the response an
 // orphanReport.
 const orphansMethod = "orphans"
 
-// orphansPerRequest bounds the streams in one request.
+// orphansPerRequest is the maximum number of streams in one orphanRequest.
 const orphansPerRequest = 100
 
 type orphanRequest struct {
@@ -43,21 +43,21 @@ type orphanReport struct {
 	NonOrphans map[string]time.Time `json:"others,omitempty"`
 }
 
-// orphan describes an orphan and its progress.
+// orphan describes a replica that has lost its assignment and its Raft log, and how up to date the replica is.
 type orphan struct {
 	Server  string    `json:"server"`
 	Created time.Time `json:"created"`
 	LastSeq uint64    `json:"last_seq"`
-	Applied uint64    `json:"applied"`
+	Applied uint64    `json:"applied"` // index of the last Raft entry that was applied to the store
 
 	// The remaining fields are set only on the server that has the orphan.
 	config   *api.StreamConfig
 	group    string
-	identity uint64
+	identity uint64 // the identity of the replica's file store
 }
 
-// isUnassigned reports whether the orphan can still be given an assignment. a is the current assignment for the
-// stream's name, or nil.
+// isUnassigned reports whether the orphan can still be given an assignment. The argument is the current assignment for
+// the stream's name, or nil.
 func (o *orphan) isUnassigned(a *meta.Assignment) bool {
 	return a == nil || a.IsSupersededBy(o.Created)
 }
@@ -196,7 +196,8 @@ func (ce *clusterEngine) reportOrphans(q *orphanRequest) (*orphanReport, *api.Er
 	return r, nil
 }
 
-// findOrphan reads from disk how far an offline replica has progressed. The caller holds changeMu.
+// findOrphan describes the offline replica of the named stream, reading it from disk unless it is cached. The caller
+// holds changeMu.
 func (acc *account) findOrphan(name string) (*orphan, error) {
 	cache, k := &acc.engine.cluster.Load().orphans, meta.Key{Account: acc.name, Stream: name}
 	cache.mu.Lock()
@@ -232,8 +233,8 @@ func (acc *account) findOrphan(name string) (*orphan, error) {
 	return o, nil
 }
 
-// assignOrphan assigns an orphaned stream to servers, with this server as the bootstrap server. The reconciler then
-// opens the stream and bootstraps its group. If the assignment fails, recoverOrphans tries again later.
+// assignOrphan assigns an orphaned stream to the given servers, with this server as the bootstrap server. The
+// reconciler then opens the stream and bootstraps its group. If the assignment fails, recoverOrphans tries again later.
 func (acc *account) assignOrphan(o *orphan, servers []string) {
 	name, e := o.config.Name, acc.engine
 	acc.changeMu.Lock()

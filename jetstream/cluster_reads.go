@@ -33,8 +33,8 @@ const (
 	heldReadTimeout = 4 * time.Second
 	// readRetryInterval is the delay before a request is sent again to a server that has refused it.
 	readRetryInterval = 20 * time.Millisecond
-	// unassignedServerDelay is the delay before asking the servers that, according to this server's assignments, have no
-	// replica of the stream.
+	// unassignedServerDelay is how long the search for an up-to-date replica waits before it also asks the servers that
+	// are not in the stream's assignment.
 	unassignedServerDelay = 200 * time.Millisecond
 	// interestTimeout bounds the wait for the subscription to a forwarded get's reply subject.
 	interestTimeout = 500 * time.Millisecond
@@ -45,18 +45,18 @@ const (
 type heldReads struct {
 	mu     sync.Mutex // guards the fields below
 	queues map[readQueueKey][]*stream.DirectGet
-	count  int
+	count  int // number of held gets, including those that are popped but not finished
 }
 
 // readQueueKey identifies a queue in heldReads. Gets that require a request to the meta leader have a queue of their
 // own, so that the other gets for the stream do not wait for that request.
 type readQueueKey struct {
 	meta.Key
-	needsMeta bool // the get's position belongs to another stream of the same name than the local one
+	needsMeta bool // the get's position is from a stream with the same name but a different creation time
 }
 
-// push adds g to a queue. The result ok reports whether there was space for g. The result first reports whether the
-// queue is new, in which case the caller must start a goroutine for it.
+// push adds g to a queue. It returns ok = false if there is no space for g. It returns first = true if the queue is
+// new, in which case the caller must start a goroutine for the queue.
 func (h *heldReads) push(k readQueueKey, g *stream.DirectGet) (ok, first bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -72,8 +72,8 @@ func (h *heldReads) push(k readQueueKey, g *stream.DirectGet) (ok, first bool) {
 	return true, !running
 }
 
-// popAll removes and returns the gets of a queue. done is the number of gets that the caller has finished since
-// its last call. An empty queue is deleted.
+// popAll removes and returns the gets of a queue. The done argument is the number of gets that the caller has finished
+// since its last call. An empty queue is deleted.
 func (h *heldReads) popAll(k readQueueKey, done int) []*stream.DirectGet {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -119,8 +119,8 @@ func (ce *clusterEngine) releaseReads(p *core.Publisher, k readQueueKey, gets []
 	}
 	found := ce.findReplica(k, needs)
 	for _, g := range gets {
-		// In these cases the response came from a leader, whose position is the latest one, so the get needs no more
-		// than that.
+		// If this condition holds, the position that was found is a leader's. No replica is further ahead, so the get
+		// requires only that position.
 		if found != nil && (k.needsMeta || found.Position.Before(g.MinPosition)) {
 			g.MinPosition = found.Position
 		}
@@ -145,7 +145,7 @@ func (ce *clusterEngine) localReplica(k meta.Key) *stream.Stream {
 	return nil
 }
 
-// replicaAt returns this server's replica of a stream if the replica has reached the position at, and nil otherwise.
+// replicaAt returns this server's replica of a stream if the replica has reached the given position, and nil otherwise.
 func (ce *clusterEngine) replicaAt(k meta.Key, at core.Position) *stream.Stream {
 	if s := ce.localReplica(k); s != nil && s.HasReached(at) {
 		return s
@@ -248,9 +248,9 @@ func (ce *clusterEngine) requestPosition(server string, q *positionRequest, canc
 	return a, nil
 }
 
-// reportPosition handles positionReachedMethod. A leader whose leadership a majority has confirmed has every message that was
-// ever acknowledged. It therefore responds with success even for an index that it has not reached: core.Latest, or an
-// index that was lost in a rescue.
+// reportPosition handles positionReachedMethod. Once a majority has confirmed its leadership, a leader is known to have
+// every acknowledged message. Such a leader therefore responds with success even for an index that it has not reached:
+// core.Latest, or an index that was lost in a rescue.
 func (ce *clusterEngine) reportPosition(q *positionRequest) (*reachedPosition, *api.Error) {
 	s := ce.localReplica(q.Key)
 	if s == nil {
@@ -269,8 +269,8 @@ func (ce *clusterEngine) reportPosition(q *positionRequest) (*reachedPosition, *
 	return &reachedPosition{ce.engine.opts.ServerName, at}, nil
 }
 
-// requestCreationTime asks the meta leader for the creation time of the stream that currently has the name k. It returns
-// false if there is no such stream, or if canceled returns true before a response arrives.
+// requestCreationTime asks the meta leader for the creation time of the stream that k currently names. It returns false
+// if there is no such stream, or if the canceled function returns true before a response arrives.
 func (ce *clusterEngine) requestCreationTime(k meta.Key, canceled func() bool) (created int64, ok bool) {
 	for ; !canceled(); <-time.After(readRetryInterval) {
 		leader, known := ce.registrar.Leader()

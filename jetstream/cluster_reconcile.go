@@ -17,9 +17,9 @@ import (
 // This file observes the local state of a stream, and executes the steps that reconcile.Next chooses to make that
 // state match the stream's assignment.
 
-// streamsPerLock is how many streams are reconciled each time the account's changeMu is acquired. With only one
-// stream per acquisition, a burst of create requests competing for the lock would delay this server in opening the
-// replicas that the create requests on other servers are waiting for.
+// streamsPerLock is how many streams are reconciled each time the account's changeMu is acquired. If it were 1, the
+// reconciler would compete for the lock with every create request of a burst. It would then be slow to open the
+// replicas that create requests on other servers are waiting for.
 const streamsPerLock = 32
 
 // reconcilePass is one run of the reconciler over a batch of streams of one account.
@@ -203,7 +203,7 @@ func (acc *account) runReconcileAction(action reconcile.Action, k meta.Key, want
 		return acc.removeStream(s)
 	case reconcile.DropReplica:
 		return acc.dropReplica(s)
-	case reconcile.Discard: // the journal keeps its record of a former member, which the group may still have
+	case reconcile.Discard: // keep the group in the journal, because the group may still list this member
 		_ = acc.closeStream(s) // its files are removed anyway
 		return acc.discardStream(s)
 	case reconcile.ResolveUnconfirmed:
@@ -279,7 +279,7 @@ func (ce *clusterEngine) isPartnerRemoved(rep *replica.Replica) bool {
 	return partner != "" && ce.node.State().Memberships[partner].Removed
 }
 
-// isDueToReopen reports whether a replica has failed at least reopenInterval ago.
+// isDueToReopen reports whether a replica has failed, and reopenInterval has passed since the failure.
 func isDueToReopen(rep *replica.Replica) bool {
 	failed := rep.FailedAt()
 	return failed != nil && time.Since(*failed) > reopenInterval

@@ -14,8 +14,8 @@ import (
 
 // This file reports the streams that do not match their assignments, both to operators and to other servers.
 
-// reconcileProblems returns a health problem for each stream on this server that does not match its assignment. If
-// account or stream is not "", it restricts the result.
+// reconcileProblems returns a health problem for each stream on this server that does not match its assignment. A
+// non-empty account or stream argument restricts the result to that account or stream.
 //
 // Only a step that keeps failing on this server makes the server unhealthy. A stream that is waiting for a deleted
 // account or for another server yields only a notice, because restarting this server would not help.
@@ -37,8 +37,8 @@ func (e *Engine) reconcileProblems(account, stream string) (list []api.HealthPro
 	return list
 }
 
-// A server's announcement, which is sent every second, contains at most maxObstacles obstacles, each with at most
-// maxObstacleBytes of text.
+// These constants limit the obstacles (reasons why an assigned replica is not open) that a server announces to the
+// other servers every second: at most maxObstacles, each with at most maxObstacleBytes of text.
 const (
 	maxObstacles     = 32
 	maxObstacleBytes = 256

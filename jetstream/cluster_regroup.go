@@ -27,8 +27,8 @@ func (ce *clusterEngine) newRegrouper() *migrate.Regrouper {
 	})
 }
 
-// holdMigratedReplica keeps a replica that was migrated from a nats-server cluster closed until the servers have chosen
-// which replica the stream continues from. It reports whether the replica is held back.
+// holdMigratedReplica reports whether the replica in dir was migrated from a nats-server cluster and must stay closed
+// for now. Such a replica stays closed until the servers have chosen which replica the stream continues from.
 func (acc *account) holdMigratedReplica(dir string, m *layout.StreamFileMeta) bool {
 	ce := acc.engine.cluster.Load()
 	return ce != nil && ce.regrouper.HoldBack(acc.name, dir, m)
@@ -106,5 +106,5 @@ func (acc *account) assignMissingReplicas(rep *replica.Replica, a *meta.Assignme
 		acc.engine.log.Debugf("JetStream stream %s: %v", rep.Stream.Name, err)
 		return
 	}
-	ce.assignments.AwaitChanged(meta.Key{Account: acc.name, Stream: rep.Stream.Name}, a) // the next change builds on it
+	ce.assignments.AwaitChanged(meta.Key{Account: acc.name, Stream: rep.Stream.Name}, a) // the next change must start from this one
 }

@@ -11,11 +11,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// Remains are the files of a deleted stream or a purged account that belong to no open stream: quarantined
-// directories, and the directories of offline streams. [J-14] [JC-63]
+// This file removes the leftover files of deleted streams and purged accounts that belong to no open stream:
+// quarantined directories, and the directories of offline streams. [J-14] [JC-63]
 
-// findRemains returns the quarantined and offline directories whose streams have been deleted according to the
-// assignment want.
+// findRemains returns the quarantined and offline directories of streams that the given assignment records as deleted.
 func (p *reconcilePass) findRemains(k meta.Key, want *meta.Assignment) (list []layout.StoredStream) {
 	if want == nil || want.IsLive() && want.ReplacedID == "" && len(want.DeletedIDs) == 0 {
 		return nil
@@ -42,8 +41,8 @@ func (p *reconcilePass) hasRemains(k meta.Key, want *meta.Assignment) bool {
 	return len(p.findRemains(k, want)) > 0 || p.hasStaleReaders(want)
 }
 
-// hasStaleReaders reports whether a purged account still has a layout.ReadersFile, although the account has neither
-// JetStream nor streams any more.
+// hasStaleReaders reports whether a purged account still has a layout.ReadersFile (the list of consumers that its
+// mirrors and sources have created), although the account has neither JetStream nor streams any more.
 func (p *reconcilePass) hasStaleReaders(want *meta.Assignment) bool {
 	if want == nil || !want.IsPurge() || p.account != nil {
 		return false
@@ -137,8 +136,8 @@ func (e *Engine) purgeRemains(account string) (deleted int, err error) {
 	return deleted, err
 }
 
-// dropReplica removes an open replica whose Raft group was dissolved in its absence. Unlike removeStream, it does not
-// delete the stream's consumers. The caller holds changeMu.
+// dropReplica removes an open replica whose Raft group was dissolved while this server was away. Unlike
+// removeStream, it does not delete the stream's consumers. The caller holds changeMu.
 func (acc *account) dropReplica(s *stream.Stream) error {
 	acc.leaveGroup(s, true)
 	// The error does not matter, because the files are removed next.

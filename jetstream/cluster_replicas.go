@@ -18,8 +18,8 @@ import (
 )
 
 // A replicated stream is open on every server that has a replica. The replicas form a Raft group
-// (jetstream/internal/replica), whose leader serves the stream. The stream's assignment names those servers,
-// and each of them acts on it (cluster_reconcile.go).
+// (jetstream/internal/replica), whose leader serves the stream. The stream's assignment names those servers, and each
+// server makes its local state match the assignment (cluster_reconcile.go).
 
 // replica returns this server's replica of a stream, or nil if the stream is unreplicated.
 func (acc *account) replica(s *stream.Stream) *replica.Replica {
@@ -59,15 +59,16 @@ func (acc *account) addReplicas(s *stream.Stream, c *api.StreamConfig, servers [
 // createTimeout bounds the wait for the other replicas of a new stream when their servers are online but slow.
 const createTimeout = 15 * time.Second
 
-// awaitFirstLeader waits until a new replicated stream has formed and has a leader. It gives up after rpc.Timeout
-// unless a majority of its servers is online and reports no obstacle. The client may then create it again.
+// awaitFirstLeader waits until the Raft group of a new stream has formed and has a leader. It gives up after
+// rpc.Timeout, or after createTimeout if a majority of the stream's servers is online and reports no obstacle to
+// creating a replica. After an error, the client may create the stream again.
 func (acc *account) awaitFirstLeader(rep *replica.Replica) *api.Error {
 	ce, k := acc.engine.cluster.Load(), meta.Key{Account: acc.name, Stream: rep.Stream.Name}
 	for began := time.Now(); !rep.AwaitLeader(raft.TickInterval); {
 		a, st := ce.assignments.Get(k.Account, k.Stream), ce.node.State()
 		switch id := streamID(rep.Stream); {
 		case a != nil && a.RecordsDeletionOf(id):
-			return api.ErrClusterNotAvail // it was withdrawn, and the client may create it again
+			return api.ErrClusterNotAvail // the assignment was deleted; the client may create the stream again
 		case a != nil && a.ID == id && !a.Forming && rep.Leadership().Leader != "":
 			return nil
 		case !acc.engine.isStarted():
@@ -154,7 +155,7 @@ func (acc *account) closeUnstartedStream(s *stream.Stream) error {
 	return s.Messages.Close()
 }
 
-// leaveGroup closes the group of a replicated stream on this server. If forget is set, the group is
+// leaveGroup closes the group of a replicated stream on this server. If the forget argument is true, the group is
 // also removed from the journal.
 func (acc *account) leaveGroup(s *stream.Stream, forget bool) {
 	rep := acc.replica(s)
@@ -296,7 +297,7 @@ func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 	case a == nil || a.IsSupersededBy(s.Created):
 		return errNotAssigned
 	case a.ID == streamID(s) && a.IsLive() && !a.IsReplicated() && acc.engine.cluster.Load().node.HadName(a.Members[0]):
-		return errStreamConflict // its group was being dissolved; it is recovered once it is assigned to the new name
+		return errStreamConflict // the group was being dissolved; recovery waits for an assignment to this server's new name
 	// The stream was deleted, or its group was dissolved, while this replica was closed.
 	case a.RecordsDeletionOf(streamID(s)) || a.ID == streamID(s) && a.IsReplicaObsolete(s.Group, acc.engine.opts.ServerName):
 		acc.engine.forgetGroup(s.Group)
@@ -313,7 +314,7 @@ func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 	s.Replicated, s.Identity = true, a.Identity
 	c := a.StreamConfig
 	if s.Group == a.Group {
-		c = s.Config() // what the group has committed; the assignment may lag, or have an update that failed
+		c = s.Config() // use the group's committed configuration; the assignment's may be stale or from a failed update
 	}
 	if err := s.Open(c); err != nil {
 		return err
@@ -340,7 +341,8 @@ func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 var (
 	errNotClustered = errors.New("it has copies on other servers: this one needs cluster_size to share streams with them")
 	errNotAssigned  = errors.New("it is not in the list of streams: its files stay as they are, and it comes back when all servers are up: start those that are missing, or empty ones in their place")
-	// After errNoResponse the stream stays open, and begins to serve when the other servers respond.
+	// errNoResponse means that the other servers of a new Raft group have not responded in time. The stream stays open,
+	// and begins to serve when they respond.
 	errNoResponse = errors.New("the other servers that are to have it do not answer")
 )
 
@@ -357,7 +359,7 @@ func (acc *account) reopenReplica(s *stream.Stream) {
 }
 
 // reopenLater marks a replica that could not be opened as offline, and tries to open it again after reopenInterval.
-// It does nothing if why is nil or errNoResponse.
+// It does nothing if the error is nil or errNoResponse.
 func (acc *account) reopenLater(s *stream.Stream, why error) {
 	if why == nil || errors.Is(why, errNoResponse) {
 		return

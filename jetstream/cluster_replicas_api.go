@@ -104,7 +104,8 @@ func (e *Engine) countLedStreams() (n int) {
 	return n
 }
 
-// describeReplicas describes the replicas of a stream on other servers. If all is set, the local replica is included too.
+// describeReplicas describes the replicas of a stream on other servers. If the all argument is true, the local replica
+// is included too.
 func (acc *account) describeReplicas(rep *replica.Replica, all bool) []*api.Replica {
 	return acc.engine.cluster.Load().node.State().Replicas(acc.engine.opts.ServerName, rep.Progress(), rep.Leadership().Leader, all)
 }

@@ -78,9 +78,9 @@ func (e *Engine) metaProblems() []api.HealthProblem {
 	return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream has not established contact with a meta leader"}}
 }
 
-// healthTimeout returns how long a problem may last before /healthz reports it. After startup the timeout is zero
-// until the meta group and all replicas have caught up once, because a rolling upgrade relies on /healthz to wait for
-// that. [JC-96]
+// healthTimeout returns how long a problem may last before /healthz reports it. After startup the timeout is zero until
+// the meta group and all replicas have caught up once, because a rolling upgrade uses /healthz to wait until the server
+// has caught up. [JC-96]
 func (ce *clusterEngine) healthTimeout() time.Duration {
 	if !ce.caughtUp.Load() {
 		return 0

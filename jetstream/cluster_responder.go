@@ -17,9 +17,9 @@ import (
 //	an unreplicated stream    its server; while that is offline, the meta leader
 //	anything else             the meta leader; without one, the server that the client is connected to
 
-// standInDelay is the minimum time that a server waits before it responds in place of a stream's leader or only
-// server. That server may be running and merely unreachable from here, and then its response must reach the client
-// first. [JC-21]
+// standInDelay is the minimum time that a server waits before it responds in place of a stream's leader, or of the
+// server of an unreplicated stream. The missing server may be running and merely unreachable from here, and then its
+// response must reach the client first. [JC-21]
 const standInDelay = 500 * time.Millisecond
 
 // requestView is the information from which a server decides whether to respond to a request.
@@ -29,7 +29,7 @@ type requestView struct {
 	fromLocalClient bool   // the client is connected to this server
 	hasReply        bool
 
-	hasMetaLeader bool // the meta group is usable and has a leader
+	hasMetaLeader bool // the meta group is bootstrapped and has a leader
 	isMetaLeader  bool
 
 	// The fields below are zero for a request that names no stream.
@@ -38,14 +38,14 @@ type requestView struct {
 
 	// These fields are set only for a replicated stream without a leader.
 	respondsForLeader bool // this server responds in place of the leader; see cluster.State.RespondsForLeaderless
-	isPlaceholder     bool // see replica.Replica.IsPlaceholder; also set without a replica
-	shrinksToSurvivor bool // see request.shrinksToSurvivor
-	metaLeaderLost    bool // see clusterEngine.lacksMetaLeader
+	isPlaceholder     bool // the local replica is missing or has not caught up; see replica.Replica.IsPlaceholder
+	shrinksToSurvivor bool // the request scales the stream down to its only surviving replica
+	metaLeaderLost    bool // the meta group has had no leader for longer than an election takes
 
 	// These fields are set only for a stream that is not replicated.
 	ownerOnline         bool   // the server that the stream is assigned to is online
 	openID              string // the ID of the stream that is open on this server, or ""
-	starting            bool   // see clusterEngine.isStarting
+	starting            bool   // this server waits for the meta group before it serves its streams
 	mayOpenLater        bool   // the stream may still be opened here, or this server's view of its assignment may be outdated
 	offline             bool   // the stream is on this server's disk but could not be opened
 	migrationWaitReason string // why the stream's migration from a nats-server cluster is waiting, or ""
@@ -102,7 +102,7 @@ func leaderlessError(v *requestView) *api.Error {
 	case v.leadership == nil:
 		return api.ErrStreamOffline
 	case v.assignment.Forming:
-		return api.ErrClusterNotAvail // it may yet be withdrawn, so no client may see that it exists
+		return api.ErrClusterNotAvail // the create may yet be undone, so no client may see that the stream exists
 	case v.endpoint == "stream_info" && v.isPlaceholder:
 		return api.ErrStreamOffline // the stream would look empty
 	case v.endpoint == "stream_info", v.shrinksToSurvivor:
@@ -129,11 +129,11 @@ func chooseForRemote(v *requestView) (responderAction, *api.Error) {
 // chooseForLocal is chooseAction for an unreplicated stream that is assigned to this server.
 func chooseForLocal(v *requestView) (responderAction, *api.Error) {
 	switch {
-	case v.starting: // it may have been deleted, and then another server responds
+	case v.starting: // the stream may have been deleted, in which case another server responds
 		return actionHoldForStart, api.ErrStreamOffline
 	case v.openID != "", v.offline, v.endpoint == "stream_delete": // deleting a lost stream frees its name
 		return actionRespond, nil
-	case v.mayOpenLater, v.assignment.StreamConfig.Storage == api.MemoryStorage: // a memory stream is recreated
+	case v.mayOpenLater, v.assignment.StreamConfig.Storage == api.MemoryStorage: // a lost memory stream will be recreated
 		return actionRespond, api.ErrStreamOffline
 	}
 	return actionRespond, errNotOnDisk
@@ -165,9 +165,9 @@ func chooseForUnassigned(v *requestView) (responderAction, *api.Error) {
 	return actionIgnore, nil
 }
 
-// shouldRespond reports whether this server responds to the request, and with which error. Unlike claimResponse, it does not
-// check for duplicates. It holds the request if chooseAction says so. After a result of false the caller must not use
-// the request, which another goroutine may then own.
+// shouldRespond reports whether this server responds to the request, and with which error. Unlike claimResponse, it
+// does not check for duplicates. It holds the request if chooseAction says so. If it returns false, the caller must not
+// use the request any more, because another goroutine may own it.
 func (r *request) shouldRespond(ce *clusterEngine) (bool, *api.Error) {
 	if r.MustRespond {
 		return true, nil
@@ -204,7 +204,7 @@ func (r *request) buildView(ce *clusterEngine) requestView {
 	}
 	a, s := ce.assignments.Get(acc.name, name), acc.stream(name)
 	if s == nil && a.IsLive() && !a.IsReplicated() && a.Members[0] == v.server {
-		acc.changeMu.Lock() // it may be in the middle of a create, a delete or a change of replicas
+		acc.changeMu.Lock() // the stream may be in the middle of a create, a delete or a change of replicas
 		a, s = ce.assignments.Get(acc.name, name), acc.stream(name)
 		v.mayOpenLater = !st.CaughtUp || acc.unconfirmedStream(name) != nil || ce.regrouper.HasWaiting(meta.Key{Account: acc.name, Stream: name})
 		acc.changeMu.Unlock()
@@ -235,8 +235,8 @@ func (r *request) buildView(ce *clusterEngine) requestView {
 	return v
 }
 
-// holdForLeader holds a request until its stream has a leader, and reports whether it held the request. leadership is
-// nil if this server has no replica yet.
+// holdForLeader holds a request until its stream has a leader, and reports whether it held the request. The leadership
+// argument is nil if this server has no replica yet.
 func (r *request) holdForLeader(ce *clusterEngine, a *meta.Assignment, leadership *replica.Leadership) bool {
 	r.StreamName, r.HeldForStreamID = a.StreamConfig.Name, a.ID
 	since := time.Now()
@@ -244,7 +244,7 @@ func (r *request) holdForLeader(ce *clusterEngine, a *meta.Assignment, leadershi
 		since = leadership.Since
 	}
 	wait := electionWait(since)
-	if !r.StandIn { // otherwise the sender has already waited for standInDelay
+	if !r.StandIn { // with StandIn set, the sender has already waited for standInDelay
 		wait = max(wait, standInDelay)
 	}
 	return ce.holdRequest(r, wait, func() (string, bool) {
@@ -257,8 +257,8 @@ func (r *request) holdForLeader(ce *clusterEngine, a *meta.Assignment, leadershi
 	})
 }
 
-// forwardToStandIn forwards a request about a stream without a leader to the next of its servers, which may
-// have the data that this server lacks. It reports whether it forwarded the request.
+// forwardToStandIn forwards a request about a leaderless stream to the stream's next online server in name order, which
+// may have the data that this server lacks. It reports whether it forwarded the request.
 func (r *request) forwardToStandIn(ce *clusterEngine, a *meta.Assignment) bool {
 	next := ce.node.State().NextStandIn(r.engine.opts.ServerName, a.Members)
 	return next != "" && r.forward(next, forwardingInfo{StreamName: r.StreamName, MayBeDuplicate: true, HeldForStreamID: r.HeldForStreamID, StandIn: true}) == nil

@@ -10,19 +10,22 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// An unreplicated stream may be deleted while its server is offline, and what the server acknowledged afterwards
-// would be deleted with it. So a returning server withholds these streams until it has caught up with the meta
-// group. They must also work without a meta leader, so the wait is bounded, and a stream that has stored messages
-// after its deletion is quarantined rather than removed. [JC-49]
+// An unreplicated stream may be deleted while its server is offline. If the server served the stream after its restart,
+// the messages that it acknowledged would be lost when it learned of the deletion. So a restarted server does not serve
+// its unreplicated streams until it has caught up with the meta group. The wait is bounded, because these streams must
+// work even without a meta leader. If a stream does store messages after its deletion, it is quarantined rather than
+// removed. [JC-49]
 
 const (
-	// returnTimeout is how long a returning server waits for the meta group.
+	// returnTimeout is how long a restarted server waits to catch up with the meta group before it serves its
+	// unreplicated streams.
 	returnTimeout = leaderTimeout
-	// returnPollInterval is how often a returning server checks whether it has caught up.
+	// returnPollInterval is how often a restarted server checks whether it has caught up with the meta group.
 	returnPollInterval = 2 * time.Millisecond
 )
 
-// returningState is the progress of a server that has started with the assignments on its own disk.
+// returningState tracks a restarted server while it catches up with the meta group. Until it has caught up, the
+// assignments on its disk may be outdated.
 type returningState struct {
 	withholdsStreams atomic.Bool // streams that are recovered now must wait for the meta group
 	inProgress       atomic.Bool // the withheld streams have not all been served yet
@@ -33,13 +36,13 @@ func (r *returningState) begin() {
 	r.inProgress.Store(true)
 }
 
-// isStarting reports whether this server still holds streams back for the meta group.
+// isStarting reports whether this server is still waiting for the meta group before it serves the streams on its disk.
 func (ce *clusterEngine) isStarting() bool {
 	return ce.recoveryPending.Load() || ce.returning.inProgress.Load()
 }
 
-// serveRecoveredStream subscribes an unreplicated stream from disk to its subjects, unless it is or may be deleted.
-// The caller holds changeMu.
+// serveRecoveredStream subscribes a recovered, unreplicated stream to its subjects, unless the stream has been deleted.
+// While this server cannot know that yet, the stream is added to withheldStreams instead. The caller holds changeMu.
 func (acc *account) serveRecoveredStream(s *stream.Stream) error {
 	if ce := acc.engine.cluster.Load(); ce != nil && ce.returning.withholdsStreams.Load() {
 		acc.withheldStreams = append(acc.withheldStreams, s)
@@ -51,7 +54,8 @@ func (acc *account) serveRecoveredStream(s *stream.Stream) error {
 	return s.Resubscribe()
 }
 
-// serveWithheldWhenCurrent serves the withheld streams when the meta group is current, or after returnTimeout.
+// serveWithheldWhenCurrent waits until this server has caught up with the meta group, or until returnTimeout has
+// passed. It then serves the streams that were withheld since startup.
 func (ce *clusterEngine) serveWithheldWhenCurrent() {
 	for deadline := time.Now().Add(returnTimeout); !ce.isMetaCurrent() && time.Now().Before(deadline); {
 		select {
@@ -95,8 +99,8 @@ func (p *reconcilePass) outlivesDeletion(s *stream.Stream, want *meta.Assignment
 	return st.Messages > 0 && st.LastTime.After(want.DeletionTime(id))
 }
 
-// quarantineDeletedStream quarantines a stream that has outlived its deletion. It gets a new identity first, or its
-// directory would be removed as the remains of a deleted stream. The caller holds changeMu.
+// quarantineDeletedStream quarantines a stream that has stored messages after its deletion. The stream gets a new ID
+// first, or its directory would be removed along with the deleted stream's other files. The caller holds changeMu.
 func (acc *account) quarantineDeletedStream(s *stream.Stream) error {
 	acc.engine.log.Warnf("JetStream stream '%s > %s' was deleted while this server was away, and has stored messages since: its files are kept", acc.name, s.Name)
 	if err := acc.closeStream(s); err != nil {

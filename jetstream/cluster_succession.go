@@ -8,8 +8,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// If two streams have the same name, the newer stream is served and the older stream is quarantined. The older stream
-// must have been deleted, and its server missed the deletion. See meta.Record.IsSupersededBy. [JC-98]
+// If two streams have the same name, the newer stream is served and the older stream is quarantined. Such a pair can
+// exist only if the older stream was deleted and its server missed the deletion. See meta.Record.IsSupersededBy.
+// [JC-98]
 
 // supersedesAssigned reports whether an unreplicated stream on this server's disk may replace the assigned streams
 // that it conflicts with.
@@ -19,7 +20,7 @@ func (ce *clusterEngine) supersedesAssigned(account string, s *stream.Stream) bo
 }
 
 // isSuperseded reports whether the named local stream, which is open or offline, has been replaced by a newer stream.
-// want is the current assignment for the name. The caller holds changeMu.
+// The want argument is the current assignment for the name. The caller holds changeMu.
 func (acc *account) isSuperseded(name string, want *meta.Assignment) bool {
 	streams := &acc.engine.cluster.Load().assignments
 	if s := acc.stream(name); s != nil {

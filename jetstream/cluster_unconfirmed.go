@@ -18,19 +18,23 @@ import (
 
 // A create writes the stream's directory first and its assignment second, and may fail in between.
 //
-// A kill leaves a directory without an assignment. The client has meanwhile created the stream on another
-// server, so whatever this one acknowledged would be lost: it is unconfirmed, and not served until the meta
-// leader has decided. A timeout may leave an assignment without a directory: it is abandoned, and withdrawn.
-// So is a replicated stream that loses its bootstrap server or its majority while its assignment is still forming.
+// If the server is killed in between, the directory has no assignment, and the stream is called unconfirmed. The client
+// may meanwhile have created the stream on another server, and any message acknowledged here would be lost. So an
+// unconfirmed stream is not served until the meta leader has accepted it.
+//
+// If the request for the assignment times out, there may be an assignment without a directory. Such a create is called
+// abandoned, and its assignment is withdrawn (deleted). The assignment of a replicated stream is also withdrawn if the
+// stream loses its bootstrap server or its majority while its Raft group is still forming.
 
-// interruptedCreates are a server's unconfirmed and abandoned streams.
+// interruptedCreates records the streams whose creation was interrupted on this server. An unconfirmed stream has a
+// directory but no assignment. An abandoned stream has no directory but may have an assignment.
 type interruptedCreates struct {
 	unconfirmed sync.Map // maps a meta.Key to the *stream.Stream, which is not open
 	abandoned   sync.Map // maps a meta.Key to the stream's ID
 }
 
-// holdUnconfirmedStream keeps a stream that was found on disk closed if it is unconfirmed, and reports whether it is. A
-// stream is unconfirmed if it has no assignment and has never had a message or a consumer.
+// holdUnconfirmedStream reports whether a stream that was found on disk is unconfirmed, and if so, leaves the stream
+// closed for the reconciler. A stream is unconfirmed if it has no assignment and has never had a message or a consumer.
 func (acc *account) holdUnconfirmedStream(s *stream.Stream, m *layout.StreamFileMeta) bool {
 	ce, a := acc.engine.cluster.Load(), acc.assignment(s.Name)
 	if ce == nil || !ce.node.StartedWithMeta() || m.Group != "" || m.Migrated != nil || a != nil && (a.ID == streamID(s) || a.RecordsDeletionOf(streamID(s))) {
@@ -120,8 +124,9 @@ func (ce *clusterEngine) withdrawAbandonedCreate(k meta.Key, want *meta.Assignme
 	return nil
 }
 
-// isBootstrapLost reports whether a stream is forming, and cannot finish without a server that is offline or has
-// lost its disk. A replica with messages shows that the assignment is outdated, as in a restored meta group.
+// isBootstrapLost reports whether a new stream's Raft group cannot finish forming because its bootstrap server is
+// offline or has lost its disk. It returns false for a replica that has had messages: the group did form, and the
+// assignment is outdated, for example because the meta group was restored from a backup.
 func (ce *clusterEngine) isBootstrapLost(rep *replica.Replica, a *meta.Assignment) bool {
 	switch who := rep.Leadership(); {
 	case a == nil || !a.Forming || a.Group != rep.Group() || !rep.IsUnused():
@@ -134,8 +139,9 @@ func (ce *clusterEngine) isBootstrapLost(rep *replica.Replica, a *meta.Assignmen
 	return !ce.node.State().IsPresent(a.BootstrapServer)
 }
 
-// withdrawWithoutMajority deletes a forming stream if half of its servers have turned out to be offline, so that
-// the client's next attempt is placed on others. If the deletion fails, the stream forms when they return.
+// withdrawWithoutMajority deletes a stream whose Raft group is still forming if at least half of its servers are
+// offline. The client's next attempt is then placed on other servers. If the deletion fails, the group forms when the
+// offline servers return.
 func (ce *clusterEngine) withdrawWithoutMajority(k meta.Key, rep *replica.Replica, a *meta.Assignment) {
 	offline := slices.DeleteFunc(slices.Clone(a.Members), ce.node.State().IsPresent)
 	if !a.Forming || a.Group != rep.Group() || !rep.IsUnused() || 2*len(offline) < len(a.Members) {
@@ -150,7 +156,8 @@ func (ce *clusterEngine) withdrawWithoutMajority(k meta.Key, rep *replica.Replic
 	}
 }
 
-// withdrawFormingStream deletes a stream whose bootstrap server is lost, unless a leader has confirmed it meanwhile.
+// withdrawFormingStream deletes a new stream whose bootstrap server is lost, unless the stream's leader has meanwhile
+// confirmed that the Raft group has formed.
 func (acc *account) withdrawFormingStream(k meta.Key, want *meta.Assignment) error {
 	ce := acc.engine.cluster.Load()
 	if err := ce.registrar.Withdraw(k, want.ID); err != nil {

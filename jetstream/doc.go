@@ -1,6 +1,6 @@
 // Package jetstream stores and serves messages: streams, consumers and the $JS.API that manages them. Key-value and
-// object stores are client conventions on top of it. It is a part of the server, and its names may change: programs
-// embed package server.
+// object stores are client conventions on top of it. The package is a part of the server, and its API may change.
+// Programs that embed midge should use package server instead.
 //
 // The Engine is one server's JetStream. It serves the API and decides which server responds to a request. Each
 // account with JetStream enabled is represented by a value of type account, which creates, updates and deletes the
@@ -19,7 +19,7 @@
 //	reserve*, space                full disks
 //	maintenance, garbage           periodic work, and releasing memory after a burst
 //	standby*                       which server serves streams if several are not clustered
-//	cluster*                       the clustered half: assignments, replicas, and which server responds
+//	cluster*                       clustering: assignments, replicas, and which server responds
 //
 // Only the cluster*.go files use the clusterEngine directly. The other files check Engine.clustered, and call methods
 // that the cluster*.go files declare.
@@ -27,6 +27,6 @@
 // # Lock order
 //
 // account.changeMu is taken before account.mu. Engine.mu is taken before account.mu, and account.mu before a store's
-// own lock. A stream's goroutine must not need Engine.mu or account.mu while the goroutine that holds the lock is
-// waiting for the stream, so neither lock is held during a call into a stream.
+// own lock. Neither Engine.mu nor account.mu may be held during a call into a stream, because the stream's goroutine
+// may need those locks, and the call would deadlock.
 package jetstream

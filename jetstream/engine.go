@@ -43,12 +43,12 @@ type Engine struct {
 	restoreMemory backup.Pool
 	// The number of API requests and of API errors, summed over all accounts.
 	apiTotal, apiErrors atomic.Uint64
-	batches             stream.OpenBatches
-	numInfoRequests     atomic.Int64 // read-only requests that are queued or running
+	batches             stream.OpenBatches // counts the publish batches in progress
+	numInfoRequests     atomic.Int64       // read-only requests that are queued or running
 
 	files     layout.SyncTrackingFS // the file system; opts.FS points to this field
-	reserve   *reserve
-	dirOwners sync.Map // maps a lower-cased directory name to the name of the first account that used it
+	reserve   *reserve              // disk space that is set aside for when the disk is full
+	dirOwners sync.Map              // maps a lower-cased directory name to the name of the first account that used it
 
 	cluster     atomic.Pointer[clusterEngine] // nil on a standalone server; set by Start
 	standby     *Standby
@@ -116,7 +116,7 @@ func (e *Engine) newStandby() *Standby {
 func (e *Engine) Standby() *Standby { return e.standby }
 
 // Migrate imports the streams that a nats-server has stored in the store directory. Call it before Start. It returns
-// false if stop was closed during the migration.
+// false if the stop channel was closed during the migration.
 func (e *Engine) Migrate(stop <-chan struct{}) bool {
 	return e.migration.Run(stop, e.standby.Replaced())
 }
@@ -231,8 +231,8 @@ func (e *Engine) accountListLocked() []*account {
 	return slices.Collect(maps.Values(e.accounts))
 }
 
-// Enable enables JetStream for an account, or changes the limits of an account that is already enabled. If tiers is
-// not nil, it is used instead of limits.
+// Enable enables JetStream for an account, or changes the limits of an account that is already enabled. If the tiers
+// argument is not nil, the limits argument is ignored.
 func (e *Engine) Enable(ca *core.Account, limits api.AccountLimits, tiers Tiers) error {
 	e.enableMu.Lock()
 	defer e.enableMu.Unlock()
@@ -267,7 +267,8 @@ func (e *Engine) EnabledAccounts() []string {
 	return slices.Collect(maps.Keys(e.accounts))
 }
 
-// EnableAccountsOf enables JetStream, with the same limits, for every account of old, the engine that e replaces.
+// EnableAccountsOf enables JetStream for every account that is enabled in the old engine, with the same limits. It is
+// used when e replaces the old engine.
 func (e *Engine) EnableAccountsOf(old *Engine) {
 	for _, acc := range old.accountList() {
 		acc.mu.RLock()

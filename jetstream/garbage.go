@@ -13,8 +13,8 @@ type garbageCollector struct {
 	allocated         uint64 // total bytes allocated by the process, as of the last sample
 	baselineHeapBytes uint64 // smallest heap size since memory was last released, in bytes
 	peakAllocBytes    uint64 // most bytes allocated between two samples, since the last burst's memory was released
-	releasesLeft      int    // number of releases still due for the last burst
-	releasedEarly     bool   // the last burst was released while the process still allocated
+	releasesLeft      int    // how many more times memory is to be released after the last burst
+	releasedEarly     bool   // the process was still allocating when memory was last released
 }
 
 const (
@@ -27,7 +27,7 @@ const (
 	quietBytes       = 2 << 20
 	quietPeakDivisor = 4
 	// releasesPerBurst is how many times memory is released after a burst. Once is not enough, because pools, caches
-	// and streams each drop their buffers only after they have been idle for a round.
+	// and streams each drop their buffers only after they have been idle for a while.
 	releasesPerBurst = 4
 )
 
@@ -53,7 +53,8 @@ func (g *garbageCollector) isDue(allocated, held uint64) bool {
 	fresh := allocated - g.allocated
 	g.peakAllocBytes = max(g.peakAllocBytes, fresh)
 	g.allocated, g.baselineHeapBytes = allocated, min(g.baselineHeapBytes, held)
-	// What passed for the end of a burst may have been its slower part, whose memory settled then includes.
+	// Start a series of releases if the heap has grown enough. Also start one when the process becomes quiet after an
+	// early release: the burst may only have slowed down, so baselineHeapBytes may include its memory.
 	if held > g.baselineHeapBytes+max(minHeapGrowth, g.baselineHeapBytes/4) || g.releasedEarly && fresh <= quietBytes {
 		g.releasesLeft, g.releasedEarly = releasesPerBurst, false
 	}

@@ -16,7 +16,8 @@ type ImportResult = migrate.Result
 // directory meanwhile. The original files are only read.
 func Import(o ImportOptions) ([]ImportResult, error) { return migrate.Import(o) }
 
-// IsMigrated reports whether midge has migrated a stream of the nats-server whose store directory is dir.
+// IsMigrated reports whether midge has migrated the nats-server stream that ref identifies. The dir argument is the
+// nats-server's store directory.
 func IsMigrated(disk vfs.FS, dir string, ref natsstore.Ref) bool {
 	return migrate.IsMigrated(disk, dir, ref)
 }

@@ -12,8 +12,8 @@ import (
 // kept on disk.
 var errNeedsDir = api.ErrStreamUpdate.With("the stream has no folder for its copies")
 
-// retryOnDisk calls change. If change returns errNeedsDir, retryOnDisk copies the memory stream *s to disk, sets *s
-// to the copy, and calls change again. The caller holds changeMu. [JC-32]
+// retryOnDisk calls the change function. If that returns errNeedsDir, retryOnDisk copies the memory stream *s to disk,
+// sets *s to the copy, and calls the function again. The caller holds changeMu. [JC-32]
 func (acc *account) retryOnDisk(s **stream.Stream, change func() *api.Error) *api.Error {
 	if err := change(); err != errNeedsDir {
 		return err

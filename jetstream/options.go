@@ -15,7 +15,7 @@ import (
 type Options struct {
 	// FS is the file system on which streams are stored; nil means the real disk.
 	FS vfs.FS
-	// WallClock reads the time of day, in Unix nanoseconds; nil means the system clock.
+	// WallClock converts a time.Time to the time of day, in Unix nanoseconds; nil means time.Time.UnixNano.
 	WallClock func(time.Time) int64
 	// Dir is the store directory; it is created when needed.
 	Dir string
@@ -44,7 +44,7 @@ type Options struct {
 	// Cipher, Key and PreviousKey configure the encryption of stored data. [J-127]
 	Cipher           file.Cipher
 	Key, PreviousKey []byte
-	// Lifecycle enables trace events for messages after they are stored.
+	// Lifecycle enables the trace events that follow a message after it is stored, such as its delivery to a consumer.
 	Lifecycle bool
 	// ServerName is the name of this server. API responses show it as the leader of the streams served here.
 	ServerName string
@@ -58,7 +58,7 @@ type Options struct {
 	UniqueTag    string
 	// MaxPayload is the server's max_payload, in bytes.
 	MaxPayload int64
-	// FullAddresses puts the domain and account into acknowledgement subjects.
+	// FullAddresses selects the long form of acknowledgement subjects, which includes the domain and the account.
 	FullAddresses bool
 	// MaxRequests bounds the number of queued API requests, and MaxInfoRequests the number of read-only requests
 	// among them. [J-128]
@@ -72,7 +72,8 @@ type Options struct {
 	// AwaitInterest waits until the other servers of the cluster have received this server's subscriptions in an
 	// account. It may be nil.
 	AwaitInterest func(*core.Account)
-	// OnClaimChange is called when the result of Standby.Claim has changed. It must not block.
+	// OnClaimChange is called when this server's claim to serve streams has changed; see Standby.Claim. It must not
+	// block.
 	OnClaimChange func()
 	// Restart stops this engine and starts a new one. It returns without waiting for the restart.
 	Restart func()

@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 )
 
-// By the time ten thousand requests are queued, the clients that sent them have long timed out. Serving the oldest
-// request first would help nobody, and later requests would wait just as long. So all queued requests are dropped
-// together, which lets the server respond to new requests in time. [J-128]
+// By the time the queue is full (10,000 requests by default), the clients that sent the requests have long timed out.
+// Serving the oldest request first would help nobody, and later requests would wait just as long. So all queued
+// requests are dropped together, which lets the server respond to new requests in time. [J-128]
 
 // enqueueRequest queues a request for the workers. If the queue is full, it drops the request along with the requests that
 // are already queued.

@@ -12,9 +12,9 @@ import (
 
 // ServeDirect implements stream.Host.
 //
-// A mirror can also serve direct gets under the name of its origin. If it lags behind the origin, or still has
-// messages that the origin has deleted, those gets are served from the origin instead. Only a server that has both
-// streams can detect this, so on other servers the mirror does not respond under its origin's name. [J-94]
+// A mirror can also serve direct gets under the name of its origin. If it lags behind the origin, or still has messages
+// that the origin has deleted, those gets are served from the origin instead. Only a server that has both streams can
+// compare them, so on other servers the mirror does not respond under its origin's name. [J-94]
 func (acc *account) ServeDirect(s *stream.Stream, name string) (subs []*core.Subscription, err error) {
 	clustered := acc.engine.clustered()
 	if name != s.Name && clustered && acc.stream(name) == nil {
@@ -44,8 +44,8 @@ func (acc *account) ServeDirect(s *stream.Stream, name string) (subs []*core.Sub
 	return subs, nil
 }
 
-// receiveDirectGet queues a direct get for the worker goroutines. If m.Subject ends with the subject whose last message
-// is requested, offset is the index at which that subject begins.
+// receiveDirectGet queues a direct get for the worker goroutines. A get for the last message on a subject may carry
+// that subject at the end of m.Subject. The offset argument is the index at which such a suffix begins.
 func (acc *account) receiveDirectGet(s *stream.Stream, p *core.Publisher, m *core.Msg, offset int) bool {
 	if len(m.Reply) == 0 {
 		return true
@@ -92,8 +92,8 @@ func (e *Engine) serveRead(p *core.Publisher, g *stream.DirectGet) {
 // The client's later direct gets are then served only by replicas that have reached that position.
 func (r *request) attachWritePosition(s *stream.Stream) { r.writePosition = r.engine.positionOf(s) }
 
-// attachDeletionPosition attaches to the response a position that the deleted stream can never reach; only a newer stream of the
-// same name does. The client's later direct gets are thus not served from the deleted stream.
+// attachDeletionPosition attaches to the response a position that only a newer stream of the same name can reach. The
+// client's later direct gets are thus not served from the deleted stream.
 func (r *request) attachDeletionPosition(name string, created time.Time) {
 	if r.engine.clustered() {
 		r.writePosition = core.Position{Stream: core.StreamKey(r.account.name, []byte(name)), Created: created.UnixNano() + 1}

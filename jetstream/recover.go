@@ -91,8 +91,8 @@ func (acc *account) recoverDir(dir string) error {
 	return acc.recoverStream(dir)
 }
 
-// isDeletedOrMoved reports whether a stream is known to be deleted, or to be on other servers only. An empty directory with
-// its name is then left over from a removal that a crash has interrupted.
+// isDeletedOrMoved reports whether a stream is known to be deleted, or to be on other servers only. If so, an empty
+// directory with the stream's name is left over from a removal that was interrupted by a crash.
 func (acc *account) isDeletedOrMoved(name string) bool {
 	a := acc.assignment(name)
 	return a.IsDeleted() || a.IsLive() && !slices.Contains(a.Members, acc.engine.opts.ServerName)
