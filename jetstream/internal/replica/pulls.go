@@ -24,8 +24,8 @@ const (
 	// scanDelayPerPull is added to scanInterval for each pull that was last reported to the followers. This limits
 	// the traffic for long lists.
 	scanDelayPerPull = time.Millisecond
-	// pullResendInterval is how often an unchanged list of pulls is sent again, in case a follower has restarted and lost
-	// it.
+	// pullResendInterval is how often an unchanged list of pulls is sent again, in case a follower has lost the list in
+	// a restart.
 	pullResendInterval = 5 * time.Second
 	// maxPulls and maxPullBytes limit the list of pulls that is reported for one stream.
 	maxPulls     = 4096
@@ -43,8 +43,8 @@ type pullTracker struct {
 	reportedAt atomic.Pointer[time.Time] // when the pulls were last reported; nil if that list was empty
 	reported   catchup.Pulls             // the last reported list; owned by the goroutine that has set scanning
 
-	mu       sync.Mutex // guards the field below
-	received catchup.Pulls
+	mu       sync.Mutex    // guards the field below
+	received catchup.Pulls // the last list received from the leader
 }
 
 // watchPulls makes the stream's consumers report changes to their pulls.
@@ -54,8 +54,8 @@ func (rep *Replica) watchPulls() {
 	rep.machine.WatchPulls(rep.pulls.markChanged)
 }
 
-// markChanged schedules a scan of the waiting pulls. If a change is already noted, as is usual for a busy consumer, it
-// costs only an atomic load.
+// markChanged records that the waiting pulls have changed, and schedules a scan. If a change is already recorded, as is
+// usual for a busy consumer, the call costs only an atomic load.
 func (p *pullTracker) markChanged() {
 	if !p.changed.Load() {
 		p.changed.Store(true)
@@ -145,10 +145,10 @@ func (p *pullTracker) serve(q *catchup.Pulls) (replies [][]byte) {
 	return replies
 }
 
-// endPreviousLeaderPulls terminates the pull requests that were waiting on the previous leader, so that their clients pull
-// again. It sends clients nothing after an orderly leadership transfer, in which the previous leader terminates the
-// pulls itself. It also collects the lists of the other replicas, since this replica may have restarted and lost its
-// own. It runs on the stream's goroutine, once the consumers accept pulls.
+// endPreviousLeaderPulls terminates the pull requests that were waiting on the previous leader, so that their clients
+// pull again. It uses this replica's list of those pulls and the lists of the other replicas, since this replica may
+// have lost its list in a restart. After an orderly leadership transfer it sends clients nothing, because the previous
+// leader has terminated the pulls itself. It runs on the stream's goroutine, once the consumers accept pulls.
 func (rep *Replica) endPreviousLeaderPulls(term uint64) {
 	s, orderly := rep.Stream, rep.gate.isSuccessor()
 	ended := make(map[string]bool)

@@ -17,8 +17,8 @@ type Registry struct {
 	// before SaveAll is called.
 	MustCompactSoon func() bool
 
-	// unsavedBytes approximates the sum of unsaved bytes over all replicas, which would take too long to compute four
-	// times a second. SaveAll recomputes it after each round of saves.
+	// unsavedBytes approximates the sum of Replica.unsavedBytes over all replicas. SaveAll needs the sum four times a
+	// second, too often to compute it exactly, and corrects it after each round of saves.
 	unsavedBytes atomic.Int64
 
 	saveMu   sync.Mutex // held while replicas are saved; guards erasures
@@ -64,11 +64,11 @@ func (r *Registry) OfGroup(group string) *Replica {
 	return r.byGroup[group]
 }
 
-// Join returns the replica for a group that has added this server, nil if there is none. It must be called on
-// the groups' goroutine.
+// Join is called when the named group has added this server as a member. It returns the group's replica, or nil if
+// there is none. It must be called on the groups' goroutine.
 func (r *Registry) Join(group string) raft.StateMachine {
-	// A replica that has just left would come back under its old ID with an empty log, and the leader's next
-	// heartbeat would make the whole journal look rolled back.
+	// Refuse a replica that has just left its group. It would rejoin under its old member ID with an empty log, and the
+	// leader's next heartbeat would make this server conclude that its whole journal was rolled back.
 	rep := r.OfGroup(group)
 	if rep == nil || rep.hasLeft {
 		return nil // a nil interface, not a nil *Replica
@@ -101,7 +101,7 @@ func (r *Registry) CountLed() (n int) {
 	return n
 }
 
-// transferTimeout is how long a server that shuts down waits for its leadership transfers.
+// transferTimeout is how long a server waits for its leadership transfers during a shutdown.
 const transferTimeout = 2 * time.Second
 
 // TransferLeadership prepares for a shutdown: it transfers the leadership of all streams to other servers, and

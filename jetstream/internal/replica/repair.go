@@ -35,7 +35,7 @@ func (rep *Replica) otherServers() (list []string, err error) {
 	return list, err
 }
 
-// logFetchedMessages logs that messages are damaged on this server's disk.
+// logFetchedMessages logs a warning if damaged messages were fetched from other replicas since the last call.
 func (rep *Replica) logFetchedMessages() {
 	if n := rep.numFetched.Swap(0); n > 0 {
 		s := rep.Stream
@@ -47,8 +47,8 @@ func (rep *Replica) logFetchedMessages() {
 // PeerMethod is the RPC method name of requests between replicas (catchup.Request).
 const PeerMethod = "message"
 
-// NewPeerRequester returns the function for Options that sends requests through ep. A request is abandoned when
-// isPresent reports that its server is offline.
+// NewPeerRequester returns a function for Options.SendRequest that sends requests through ep. A request is abandoned
+// when isPresent reports that the destination server is offline.
 func NewPeerRequester(ep *rpc.Endpoint, isPresent func(server string) bool) func(string, *catchup.Request, *catchup.Response) error {
 	return func(server string, q *catchup.Request, a *catchup.Response) error {
 		return ep.Call(server, PeerMethod, q, a, func() bool { return !isPresent(server) })

@@ -1,5 +1,5 @@
-// Package replica connects a stream on this server, which has its own goroutine, to its Raft group
-// (jetstream/internal/raft).
+// Package replica connects a stream on this server to its Raft group (jetstream/internal/raft). The stream runs on its
+// own goroutine, while all groups of a server share one goroutine, called the groups' goroutine.
 package replica
 
 import (
@@ -18,18 +18,19 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// Groups gives access to the goroutine that runs this server's groups (jetstream/internal/cluster).
+// Groups gives access to the goroutine that runs this server's Raft groups (jetstream/internal/cluster).
 type Groups interface {
 	// Call runs f on the groups' goroutine and waits for it to finish. Enqueue does the same without waiting.
 	Call(f func()) error
 	Enqueue(f func())
 	// Host returns the raft.Host that runs the groups. Only the groups' goroutine may use it.
 	Host() *raft.Host
-	// Notify wakes a stream at the end of the groups' current turn. Only the groups' goroutine may call it.
+	// Notify wakes a stream when the groups' goroutine has finished its current round of work. Only that goroutine may
+	// call it.
 	Notify(l raft.AsyncMachine)
 }
 
-// Options configure a Replica. All are required, except HasSpace, IsFull and the confirmation of a new stream.
+// Options configure a Replica. All are required, except HasSpace, IsFull and ConfirmFormed.
 type Options struct {
 	Server string // the name of this server
 	Group  string // the name of the stream's group
@@ -38,8 +39,9 @@ type Options struct {
 	SendRequest func(server string, q *catchup.Request, a *catchup.Response) error
 	// CanCompare reports whether the other servers support comparing replicas.
 	CanCompare func() bool
-	// ConfirmFormed records in the meta group that a new stream has formed, and reports whether it has. It may wait.
-	// It is nil if the stream is known to have formed.
+	// ConfirmFormed records in the meta group that a new stream has formed, which means that a second replica has
+	// joined its group. It reports whether that succeeded, and may block. It is nil if the stream is known to have
+	// formed.
 	ConfirmFormed func() bool
 	// OnLead is called when this server begins to lead the stream, on the stream's goroutine.
 	OnLead func()
@@ -62,7 +64,7 @@ type Replica struct {
 	machine         *stream.StateMachine
 	state           atomic.Pointer[Leadership]
 	servingDeferred atomic.Bool // this replica leads its group, but the stream has not been told to serve yet
-	ended           atomic.Bool
+	ended           atomic.Bool // this server is no longer a member of the group
 	// leftOut is set along with ended if the group was rescued without this replica.
 	leftOut atomic.Bool
 	// failedAt is when the replica failed, nil if it has not.
@@ -76,15 +78,15 @@ type Replica struct {
 	registry atomic.Pointer[Registry]
 	// savedIndex is the log index up to which the replica is synced to disk.
 	savedIndex atomic.Uint64
-	// numFetched counts the damaged messages that were fetched from other replicas since that was last logged.
+	// numFetched counts the damaged messages that were fetched from other replicas. logFetchedMessages resets it.
 	numFetched atomic.Int64
 
 	lastDesired atomic.Pointer[[]string]  // the servers passed to the last call of SetDesiredServers
 	aloneSince  atomic.Pointer[time.Time] // since when the group has had no other members; see AloneFor
 
-	// mismatch describes the last mismatch between this replica and its leader, or is nil if there was none. The flag
-	// diverged is set once this replica is known to differ from the majority, and so must be replaced.
+	// mismatch describes the last mismatch between this replica and its leader, or is nil if there was none.
 	mismatch atomic.Pointer[difference]
+	// diverged is set once this replica is known to differ from the majority, and so must be replaced.
 	diverged atomic.Bool
 
 	// Owned by the goroutine of the groups.
@@ -92,15 +94,15 @@ type Replica struct {
 	term           uint64                   // the term in which this replica leads, 0 if it follows
 	desiredServers []string                 // servers that should have a replica
 	err            error                    // why the replica has failed
-	results        map[string]*streamResult // keyed by the result of requestKey
-	stall          stall
-	continuedAlone bool // the group's first rescue was by ContinueAlone, which loses nothing
-	hasLeft        bool // set once Leave has run
+	results        map[string]*streamResult // requests of runOnStreamAsync, by requestKey
+	stall          stall                    // see CloseIfStalled
+	continuedAlone bool                     // the group's first rescue was by ContinueAlone, which loses nothing
+	hasLeft        bool                     // set once Leave has run
 
 	confirming bool // the meta group is being asked to confirm that the stream has formed
 
-	// streamTerm is the term in which the stream acts as the leader, or 0 while it follows. It is updated later than term,
-	// and is owned by the stream's goroutine.
+	// streamTerm is the term in which the stream acts as the leader, or 0 while it follows. It lags behind the term
+	// field, because it is owned by the stream's goroutine.
 	streamTerm uint64
 
 	pulls pullTracker
@@ -134,7 +136,7 @@ type Leadership struct {
 	Since  time.Time // when this state began
 }
 
-// streamResult is the result of a request that the group has passed to the stream.
+// streamResult is the result of a function that runOnStreamAsync has queued for the stream's goroutine.
 type streamResult struct {
 	data []byte
 	err  error
@@ -191,7 +193,8 @@ func (rep *Replica) runOnGroups(f func() error) error {
 	return cmp.Or(ended, err)
 }
 
-// findGroup looks up the replica's group, which has just added it. It must be called on the groups' goroutine.
+// findGroup sets rep.group after the group has added this replica as a member. It must be called on the groups'
+// goroutine.
 func (rep *Replica) findGroup() {
 	if rep.group == nil {
 		rep.group = rep.opt.Groups.Host().Group(rep.opt.Group)
@@ -242,7 +245,7 @@ func (rep *Replica) applyDesiredServers() {
 // Ended reports whether this server is no longer a member of the group.
 func (rep *Replica) Ended() bool { return rep.ended.Load() }
 
-// LeftOut reports whether the group has ended on this server because it was rescued without this replica. The
+// LeftOut reports whether the group was rescued without this replica, which is therefore no longer a member. The
 // replica's data may differ from that of the other replicas, so it must be kept but not used.
 func (rep *Replica) LeftOut() bool { return rep.leftOut.Load() }
 
@@ -284,8 +287,8 @@ func (rep *Replica) Progress() (list []raft.Progress) {
 	return list
 }
 
-// Leave rolls back uncommitted changes, and closes the group on this server. Set forget if the group was deleted on
-// all servers; its log is then also removed from the journal.
+// Leave rolls back uncommitted changes, and closes the group on this server. If forget is true, Leave also removes the
+// group's log from the journal. Pass true if the group was deleted on all servers.
 func (rep *Replica) Leave(forget bool) error {
 	return rep.runOnGroups(func() error {
 		rep.opt.OnEnded, rep.hasLeft = func() {}, true
@@ -310,8 +313,8 @@ func (rep *Replica) FollowerConsumers() []string {
 	return slices.DeleteFunc(slices.Clone(rep.Stream.Messages.Consumers()), store.OfAnotherStream)
 }
 
-// Compare makes the followers compare their totals with those of this replica. It does nothing unless this replica
-// leads.
+// Compare makes the followers compare their totals (catchup.Totals) with those of this replica, to detect a replica
+// that has diverged. It does nothing unless this replica leads.
 func (rep *Replica) Compare() {
 	if rep.Leadership().Leads && rep.opt.CanCompare() {
 		rep.Stream.RunBetweenTurns(false, rep.machine.CompareTotals)
@@ -332,9 +335,9 @@ func (rep *Replica) closeFailed(err error) {
 // FailedAt returns when the replica failed, nil if it has not. A failed replica has to be reopened.
 func (rep *Replica) FailedAt() *time.Time { return rep.failedAt.Load() }
 
-// queueOnStream queues f to run between the stream's turns, and reports whether the stream's queue had space for it. If
-// quick is set, f is short enough to be run by the goroutine that runs the groups. An error from f, or a full queue,
-// fails the replica.
+// queueOnStream queues f to run between the stream's turns, and reports whether the stream's queue had space for it.
+// The quick argument says that f is short enough to run on the groups' goroutine. If f returns an error or the queue is
+// full, the replica is closed as failed.
 func (rep *Replica) queueOnStream(quick bool, f func() error) bool {
 	ok := rep.Stream.RunBetweenTurns(quick, func() {
 		if err := f(); err != nil {
@@ -355,8 +358,8 @@ var errStreamQueueFull = errors.New("the stream does not keep up with its group"
 // Applied implements raft.StateMachine.
 func (rep *Replica) Applied() uint64 { return rep.machine.Applied() }
 
-// maxInlineEntryBytes is the size up to which an entry may be applied by the goroutine that runs the groups, instead of the
-// stream's own.
+// maxInlineEntryBytes is the size of the largest entry that may be applied on the groups' goroutine instead of the
+// stream's goroutine.
 const maxInlineEntryBytes = 16 << 10
 
 // Apply implements raft.StateMachine.
@@ -366,8 +369,8 @@ func (rep *Replica) Apply(index uint64, text []byte) error {
 		// Fail immediately. Otherwise the next entry might be queued although this one was dropped.
 		return errStreamQueueFull
 	}
-	// Start serving direct gets as soon as the replica is current. By the next call of Maintain the leader may be
-	// lost, and without a leader a replica does not count as current.
+	// Start serving direct gets as soon as the replica is current. Waiting for the next call of Maintain could be too
+	// late: the leader may be lost by then, and a replica without a leader does not count as current.
 	rep.serveDirect()
 	return rep.err
 }
@@ -411,14 +414,15 @@ func (rep *Replica) Lead(term uint64) {
 	rep.serveIfReady()
 }
 
-// IsCurrentThrough reports whether this replica is current and has stored the messages at least up to the sequence number given
-// as last. It returns false for a nil Replica.
-func (rep *Replica) IsCurrentThrough(last uint64) bool {
-	return rep != nil && rep.servesDirect.Load() && rep.Stream.Messages.State().LastSeq >= last
+// IsCurrentThrough reports whether this replica is current and has stored all messages up to and including sequence
+// seq. It returns false for a nil Replica.
+func (rep *Replica) IsCurrentThrough(seq uint64) bool {
+	return rep != nil && rep.servesDirect.Load() && rep.Stream.Messages.State().LastSeq >= seq
 }
 
 // Maintain does a replica's periodic work: it starts serving as soon as that is allowed, logs damaged messages, and
-// has the replica replaced if it differs from the majority. It must always be called from the same goroutine.
+// arranges for the replica to be replaced if it differs from the majority. It must always be called from the same
+// goroutine.
 func (rep *Replica) Maintain() {
 	rep.ServeIfReady()
 	rep.logFetchedMessages()
@@ -435,10 +439,10 @@ func (rep *Replica) serveDirect() {
 	}
 }
 
-// beginServingDirect makes a follower serve direct gets if it is current, or if it has just stopped being the leader,
-// which the argument reports. It runs on the groups' goroutine. [JC-46]
-func (rep *Replica) beginServingDirect(led bool) {
-	if rep.group == nil || rep.term != 0 || !led && !rep.group.IsCurrent() {
+// beginServingDirect makes a follower serve direct gets if the follower is current or if wasLeader is true, which means
+// that it has just stopped being the leader. It runs on the groups' goroutine. [JC-46]
+func (rep *Replica) beginServingDirect(wasLeader bool) {
+	if rep.group == nil || rep.term != 0 || !wasLeader && !rep.group.IsCurrent() {
 		return
 	}
 	rep.servesDirect.Store(true)
@@ -491,7 +495,7 @@ func (rep *Replica) awaitsSecondReplica() bool {
 	return voters == 1 && bootstrapped && rep.Stream.Config().Replicas > 1 && rep.IsUnused()
 }
 
-// IsUnused reports whether the replica has never had a message.
+// IsUnused reports whether the replica has never stored a message.
 func (rep *Replica) IsUnused() bool {
 	c := rep.Stream.Config()
 	return rep.Stream.Messages.State().LastSeq < max(c.FirstSeq, 1)
@@ -503,15 +507,16 @@ func (rep *Replica) HasGroup() (yes bool) {
 	return yes
 }
 
-// IsPlaceholder reports whether the replica has yet to be added to its group or to catch up, so that its
-// contents say nothing about the stream.
+// IsPlaceholder reports whether the replica has not joined its group yet or is still catching up. The contents of such
+// a replica say nothing about the stream.
 func (rep *Replica) IsPlaceholder() (yes bool) {
 	_ = rep.opt.Groups.Call(func() { yes = rep.group == nil || !rep.group.IsVoter() })
 	return yes
 }
 
-// confirmFormed reports whether the stream is known to have formed. If not, it asks the meta group to record that, as
-// soon as the group can elect another leader. A joint configuration with the bootstrap member cannot.
+// confirmFormed reports whether the stream is known to have formed (see Options.ConfirmFormed). If not, it asks the
+// meta group to record that the stream has formed. It does not ask while the group is in a joint configuration, because
+// the group cannot yet elect a leader without its bootstrap member.
 func (rep *Replica) confirmFormed() bool {
 	confirm := rep.opt.ConfirmFormed
 	if confirm == nil || !rep.IsUnused() {
@@ -578,8 +583,8 @@ func (rep *Replica) End(err error) {
 // Snapshot implements raft.StateMachine.
 func (rep *Replica) Snapshot(index uint64, request []byte) ([]byte, error) {
 	if request != nil && len(request) == 0 && rep.results[requestKey("state", index, nil)] == nil {
-		// This is a retry, but the result was already returned for another replica's request, and the stream has
-		// changed since.
+		// The group is repeating a call to fetch its result. But that result was already returned for another replica's
+		// request, and the stream has changed since.
 		return nil, errSnapshotUnavailable
 	}
 	return rep.runOnStreamAsync("state", index, request, func() ([]byte, error) { return rep.machine.Snapshot(index, request) })
@@ -602,10 +607,9 @@ func requestKey(operation string, index uint64, input []byte) string {
 	return fmt.Sprintf("%s %d %x", operation, index, maphash.Bytes(requestSeed, input))
 }
 
-// runOnStreamAsync runs a function on the stream's goroutine without waiting for it. The first call for a request queues the
-// function and returns raft.ErrPending. When the function has finished, the group repeats the call, and runOnStreamAsync
-// returns the function's result.
-func (rep *Replica) runOnStreamAsync(operation string, index uint64, input []byte, find func() ([]byte, error)) ([]byte, error) {
+// runOnStreamAsync runs f on the stream's goroutine without waiting for it. The first call for a request queues f and
+// returns raft.ErrPending. When f has finished, the group repeats the call, and runOnStreamAsync returns f's result.
+func (rep *Replica) runOnStreamAsync(operation string, index uint64, input []byte, f func() ([]byte, error)) ([]byte, error) {
 	key := requestKey(operation, index, input)
 	if a := rep.results[key]; a != nil {
 		if !a.done {
@@ -617,7 +621,7 @@ func (rep *Replica) runOnStreamAsync(operation string, index uint64, input []byt
 	a := new(streamResult)
 	rep.results[key] = a
 	rep.queueOnStream(false, func() error {
-		data, err := find()
+		data, err := f()
 		rep.opt.Groups.Enqueue(func() {
 			a.data, a.err, a.done = data, err, true
 			if rep.group != nil {

@@ -11,12 +11,12 @@ import (
 // syncs its store, after which the log can be compacted.
 
 const (
-	// saveInterval is how often replicas are compared and saved.
+	// saveInterval is how often replicas are saved, and compared with their followers.
 	saveInterval = time.Minute
-	// saveBytes is how many bytes all groups together may add to their logs before replicas are saved ahead of
-	// saveInterval.
+	// saveBytes triggers an early save: once the logs of all groups together have grown by this many bytes, replicas
+	// are saved without waiting for saveInterval.
 	saveBytes = 64 << 20
-	// saveTimeDivisor limits the time spent on saves ahead of saveInterval to the fraction 1/saveTimeDivisor.
+	// saveTimeDivisor limits early saves to 1/saveTimeDivisor of the elapsed time.
 	saveTimeDivisor = 4
 	// urgentInterval is how often replicas are saved while a disk is full.
 	urgentInterval = 2 * time.Second

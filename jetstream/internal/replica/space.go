@@ -47,17 +47,16 @@ const (
 	// stallTimeout is how long a leader waits for followers that have no space for its entries.
 	stallTimeout = 3 * time.Second
 	// electedStallTimeout replaces stallTimeout for a newly elected leader that does not serve the stream yet. It is
-	// long enough for the previous leader, which has the waiting entries, to be reopened.
+	// long enough to reopen the replica of the previous leader, whose log has the uncommitted entries.
 	electedStallTimeout = 15 * time.Second
 )
 
 var errStalled = errors.New("most servers of the stream have no space for the messages that it has accepted as their leader")
 
-// stall records a leader's commit index, and since when the entries after that index have been waiting to be
-// committed.
+// stall records for how long a leader's commit index has not advanced although it has uncommitted entries.
 type stall struct {
-	index uint64
-	since time.Time // zero while no entries are waiting
+	index uint64    // the commit index
+	since time.Time // when the wait began; zero if all entries are committed
 }
 
 // CloseIfStalled closes this replica if it leads and cannot get its entries committed. Such entries block all later

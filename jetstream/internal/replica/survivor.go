@@ -17,8 +17,8 @@ func (rep *Replica) LostPartner() (server string) {
 	return server
 }
 
-// ContinueAlone makes this replica the only member of its group. It fails unless LostPartner reports that the other
-// of two replicas is lost.
+// ContinueAlone makes this replica the only member of its group. It fails unless the group has two replicas and the
+// other one is lost (see LostPartner).
 func (rep *Replica) ContinueAlone() error {
 	return rep.runOnGroups(func() error {
 		if rep.group == nil || rep.group.LostPartner() == "" {
@@ -37,8 +37,8 @@ func (rep *Replica) HasAllAcknowledged() (yes bool) {
 }
 
 // askIfRemoved handles a leaderless replica whose stream is no longer assigned to this server: it asks the assigned
-// servers whether the replica was removed from the group. That works even if all the members that this replica knows
-// of have left.
+// servers whether the replica was removed from the group. Asking those servers works even if every member known to this
+// replica has left the group.
 func (rep *Replica) askIfRemoved() {
 	if servers := rep.DesiredServers(); len(servers) == 0 || slices.Contains(servers, rep.opt.Server) || rep.Leadership().Leader != "" {
 		return

@@ -77,21 +77,21 @@ func (rep *Replica) CancelTransfer() {
 	})
 }
 
-// runOutgoingTransfer runs the outgoing leader's side of a leadership transfer. It sends one result on the channel begun: nil
-// once the Raft transfer has started, or the error that prevented it.
-func (rep *Replica) runOutgoingTransfer(server string, begun chan<- error) {
+// runOutgoingTransfer runs the outgoing leader's side of a leadership transfer. It sends one value on the result
+// channel: nil once the Raft transfer has started, or the error that prevented the start.
+func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 	defer rep.outgoingTransfers.Add(-1)
 	led := rep.Leadership()
 	select {
 	case rep.transferSlot <- struct{}{}:
 	case <-rep.Stream.Quit():
-		begun <- raft.ErrNotLeader
+		result <- raft.ErrNotLeader
 		return
 	}
 	// If leadership changed while this call waited for the semaphore, an earlier call has already done the transfer.
 	if led.Leads && rep.Leadership() != led {
 		<-rep.transferSlot
-		begun <- nil
+		result <- nil
 		return
 	}
 	r, successor := rep.newForwarding(rand.Uint64(), true), rep.chooseSuccessor(server)
@@ -100,16 +100,16 @@ func (rep *Replica) runOutgoingTransfer(server string, begun chan<- error) {
 		rep.awaitTurn(func() { term = rep.closeGate(r) })
 	}
 	if term == 0 || !rep.sendStep(successor, &catchup.Forwarding{Step: catchup.StepExpect, ID: r.id, Leader: rep.opt.Server, Term: term}) {
-		// Forwarding is not possible, for example because the successor runs an earlier version. Transfer leadership
-		// without it.
+		// Publishes cannot be forwarded, for example because the successor runs an earlier version. Transfer leadership
+		// without forwarding them.
 		rep.resumeStoring(r, term)
 		// Inspect acts as a barrier: the publishes that were held back are stored before the transfer begins.
 		_ = rep.Stream.Inspect(func() {})
-		begun <- rep.startRaftTransfer(server)
+		result <- rep.startRaftTransfer(server)
 		return
 	}
 	err := rep.startRaftTransfer(successor)
-	if begun <- err; err == nil {
+	if result <- err; err == nil {
 		rep.await(r.decided, nil)
 	}
 	stays := false
@@ -201,8 +201,8 @@ func (rep *Replica) keepSubscriptions() {
 	})
 }
 
-// filterStreamSubscriptions returns those of subs that are subscriptions to the stream's configured subjects, and unsubscribes the
-// others.
+// filterStreamSubscriptions returns the subscriptions in subs whose subject is one of the stream's configured subjects.
+// It unsubscribes the others.
 func (rep *Replica) filterStreamSubscriptions(subs []*core.Subscription) []*core.Subscription {
 	return slices.DeleteFunc(subs, func(sub *core.Subscription) bool {
 		other := !slices.Contains(rep.Stream.Config().Subjects, sub.Subject())

@@ -9,11 +9,12 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Dedupe remembers for a few seconds which requests this server has accepted. It keeps the server from executing a
-// request twice when the request is repeated, or is forwarded by another server that had held it.
+// Dedupe remembers for a few seconds which requests this server has accepted, so that the server does not execute a
+// request twice. A request can arrive twice if it is repeated, or if another server also received it and forwards it
+// later.
 type Dedupe struct {
 	mu                sync.Mutex // guards the fields below
-	rotatedAt         time.Time
+	rotatedAt         time.Time  // when current last became previous
 	current, previous map[requestKey]struct{}
 }
 
@@ -26,9 +27,9 @@ const dedupeWindow = 5 * time.Second
 // was already admitted in the same scope, such as the same stream.
 //
 // A client may reuse one reply subject for many requests, so a repeated reply subject counts as a duplicate in only
-// two cases: if a service import generated the subject, or if the parameter again is true, which means that another
-// server has held and then forwarded the request.
-func (d *Dedupe) Admit(reply, scope string, again bool) bool {
+// two cases: if a service import generated the subject, or if mayBeDuplicate is true. The caller passes true for a
+// request that another server has held back and then forwarded.
+func (d *Dedupe) Admit(reply, scope string, mayBeDuplicate bool) bool {
 	if reply == "" {
 		return true
 	}
@@ -37,10 +38,11 @@ func (d *Dedupe) Admit(reply, scope string, again bool) bool {
 	if now := time.Now(); now.Sub(d.rotatedAt) > dedupeWindow {
 		d.rotatedAt, d.previous, d.current = now, d.current, make(map[requestKey]struct{})
 	}
-	// The copy that a gateway has delivered may have a prefix which a forwarded one lacks.
+	// A gateway may add a prefix to the reply subject. Strip it, because the same request has no prefix when another
+	// server forwards it.
 	k := requestKey{string(core.PlainReply([]byte(reply))), scope}
 	_, now := d.current[k]
 	_, before := d.previous[k]
 	d.current[k] = struct{}{}
-	return !now && !before || !again && !strings.Contains(reply, protocol.ServiceReplyPrefix)
+	return !now && !before || !mayBeDuplicate && !strings.Contains(reply, protocol.ServiceReplyPrefix)
 }

@@ -33,9 +33,9 @@ const (
 	Timeout = 3 * time.Second
 	// cancelInterval is how often Call checks whether the response is still wanted.
 	cancelInterval = 20 * time.Millisecond
-	maxRequests    = 10_000
-	maxOutbox      = 64 << 10
-	requestWorkers = 8
+	maxRequests    = 10_000   // capacity of the inbox, in requests
+	maxOutbox      = 64 << 10 // capacity of the outbox, in messages
+	requestWorkers = 8        // number of goroutines that handle requests
 )
 
 func subjectOf(server, kind string) string { return prefix + token.ShortName(server, 16) + kind }
@@ -44,7 +44,7 @@ func subjectOf(server, kind string) string { return prefix + token.ShortName(ser
 type Options struct {
 	Server string // the name of this server
 	Broker *core.Broker
-	System *core.Account
+	System *core.Account // the system account
 	// Serve handles another server's request. Its result is sent as JSON.
 	Serve func(p *core.Publisher, c *Request) (any, *api.Error)
 }
@@ -105,9 +105,9 @@ func NewEndpoint(opt Options) *Endpoint {
 
 // RaftReceiver receives the messages of other servers' Raft groups.
 type RaftReceiver interface {
-	// Receive queues a message, and retains the slice. If later is true, the message is not processed until the
+	// Receive queues a message, and retains the slice. If deferred is true, the message is not processed until the
 	// caller calls Work.
-	Receive(message []byte, later bool) error
+	Receive(message []byte, deferred bool) error
 	core.Worker
 }
 
@@ -243,12 +243,12 @@ func (ep *Endpoint) Call(server, method string, req, resp any, canceled func() b
 	}
 }
 
-// CallAll runs call for all servers concurrently, waits, and logs the errors.
-func (ep *Endpoint) CallAll(servers []string, call func(server string) error) {
+// CallAll runs f concurrently for each server, waits for all calls to return, and logs their errors.
+func (ep *Endpoint) CallAll(servers []string, f func(server string) error) {
 	var wg sync.WaitGroup
 	for _, server := range servers {
 		wg.Go(func() {
-			if err := call(server); err != nil {
+			if err := f(server); err != nil {
 				ep.opt.Broker.Log().Debugf("JetStream: %v", err)
 			}
 		})

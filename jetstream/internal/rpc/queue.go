@@ -8,9 +8,9 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// Caller identifies a sender whose requests are kept in order. A client is identified by its connection. Requests
-// that arrive over a link, or from the server's own publishers, have many senders, which are told apart by the inbox
-// of the reply subject.
+// Caller identifies a sender whose requests are kept in order. A client is identified by its connection. A link, or a
+// publisher inside the server, carries the requests of many senders. Those senders are told apart by their inbox, which
+// is the reply subject without its last token.
 type Caller struct {
 	from  *core.Publisher
 	inbox string
@@ -40,7 +40,7 @@ type Queue[T any] struct {
 
 	mu      sync.Mutex     // guards the fields below
 	backlog map[Caller][]T // requests that wait for an earlier request from the same caller
-	count   int
+	count   int            // number of requests that are waiting or being handled
 }
 
 type queuedRequest[T any] struct {
@@ -71,7 +71,7 @@ func (q *Queue[T]) Push(who Caller, request T) bool {
 	return true
 }
 
-// Drop removes the waiting requests for which unwanted returns true, and returns their number.
+// Drop removes the waiting requests for which the function unwanted returns true, and returns how many it removed.
 func (q *Queue[T]) Drop(unwanted func(T) bool) (n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -8,14 +8,14 @@ import (
 )
 
 // Each server decides on its own whether it should respond to a request. While a server is leaving or a leader is
-// changing, the servers can disagree, so that none of them responds. The server at which a request entered the system
+// changing, the servers can disagree, so that none of them responds. The server that received a request from the client
 // therefore publishes the request again until there is a response. [JC-23]
 
 const (
 	// firstRepeatDelay is the delay before a request is first repeated. The delay doubles with each repetition.
 	firstRepeatDelay = 200 * time.Millisecond
-	// maxRepeats is how many times a request is repeated at most. The last repetition happens after three seconds,
-	// and clients give up after five.
+	// maxRepeats is the maximum number of times that a request is repeated. The last repetition is sent three seconds
+	// after the request, before clients give up at five seconds.
 	maxRepeats = 4
 	// maxRepeatingRequests is the maximum number of requests that are being repeated at the same time. It is limited because
 	// repetitions add to the load of servers that are already slow.
@@ -32,14 +32,14 @@ type Message struct {
 type Repeater struct {
 	// Immutable after construction; all are required.
 	Broker *core.Broker
-	System *core.Account
+	System *core.Account   // the system account
 	Stop   <-chan struct{} // closed to stop all repetitions
 
 	numRepeating atomic.Int32 // number of requests that are currently being repeated
 }
 
 // Watch repeats a request until it receives a response. The request must have entered the system account through a
-// service import, and must be harmless if two servers execute it. A repetition takes the same path as the original
+// service import, and must be safe for two servers to execute. A repetition takes the same path as the original
 // request, so it cannot overtake the original. Watch retains m and does not block.
 func (r *Repeater) Watch(m Message) {
 	time.AfterFunc(firstRepeatDelay, func() {

@@ -24,7 +24,7 @@ const (
 	expiryRounds = 3 * fullReportRounds
 )
 
-// StoredBytes is how many bytes an account has in memory and on disk.
+// StoredBytes is how many bytes an account has in memory (index 0) and on disk (index 1).
 type StoredBytes [2]int64
 
 // Of returns the bytes of one kind of storage.
@@ -43,10 +43,11 @@ type UsageMeter struct {
 	tiers [api.MaxReplicas + 1][2]atomic.Int64
 }
 
-// Add adds to the count the bytes that a stream has stored. A negative number means that bytes were freed.
-func (m *UsageMeter) Add(c *api.StreamConfig, by int64) {
-	m.tiers[0][storageIndex(c.Storage)].Add(by)
-	m.tiers[min(max(c.Replicas, 1), api.MaxReplicas)][storageIndex(c.Storage)].Add(by)
+// Add records that a stream with configuration c has stored delta more bytes. A negative delta means that bytes were
+// freed.
+func (m *UsageMeter) Add(c *api.StreamConfig, delta int64) {
+	m.tiers[0][storageIndex(c.Storage)].Add(delta)
+	m.tiers[min(max(c.Replicas, 1), api.MaxReplicas)][storageIndex(c.Storage)].Add(delta)
 }
 
 // InTier returns the bytes stored on this server in a tier.
@@ -55,15 +56,16 @@ func (m *UsageMeter) InTier(tier int) StoredBytes {
 	return StoredBytes{t[0].Load(), t[1].Load()}
 }
 
-// Report adds an account's usage to the map that is passed to Publish.
-func (m *UsageMeter) Report(into map[string]StoredBytes, account string, tiers bool) {
-	into[account] = m.InTier(0)
+// Report adds the account's total usage to dst, a map for RemoteUsage.Publish. If tiers is true, it also adds the usage
+// of each tier.
+func (m *UsageMeter) Report(dst map[string]StoredBytes, account string, tiers bool) {
+	dst[account] = m.InTier(0)
 	for tier := 1; tiers && tier <= api.MaxReplicas; tier++ {
-		into[account+tierSeparator+api.TierName(tier)] = m.InTier(tier)
+		dst[account+tierSeparator+api.TierName(tier)] = m.InTier(tier)
 	}
 }
 
-// tierSeparator separates the name of an account from that of a tier.
+// tierSeparator separates the name of an account from that of a tier in the keys of a usage report.
 const tierSeparator = "\n"
 
 // accountTier names a tier of an account.
@@ -78,14 +80,14 @@ type usageReport struct {
 	Usage map[string]StoredBytes `json:"use"` // by account
 	// Full is set if this report replaces all earlier ones from the server.
 	Full bool `json:"full,omitempty"`
-	// WantsFull is set if the server wants a full report from the others.
+	// WantsFull is set if the sender wants a full report from the other servers.
 	WantsFull bool `json:"ask,omitempty"`
 }
 
 // reportedUsage is the usage that another server has reported for one tier of an account.
 type reportedUsage struct {
 	stored StoredBytes
-	round  int // this server's round when the report arrived
+	round  int // the value of RemoteUsage.round when the report arrived
 }
 
 // RemoteUsage tracks how many bytes each account has stored on the other servers that are online.
@@ -94,8 +96,8 @@ type RemoteUsage struct {
 	lastReport map[string]StoredBytes // the usage that this server reported in the last round
 	online     []string               // the other servers that were online in the last round
 
-	mu                  sync.RWMutex // guards the fields below
-	round               int
+	mu                  sync.RWMutex                             // guards the fields below
+	round               int                                      // number of calls of Publish so far
 	fullReportRequested bool                                     // another server wants a full report
 	servers             map[accountTier]map[string]reportedUsage // the reported usage, by account and tier, then by server name
 }
@@ -138,7 +140,7 @@ func (x *RemoteUsage) nextReport(here map[string]StoredBytes, online []string) *
 	return m
 }
 
-// forgetLocked drops the reports for which outdated returns true.
+// forgetLocked drops the reports for which the function outdated returns true.
 func (x *RemoteUsage) forgetLocked(outdated func(server string, u reportedUsage) bool) {
 	for k, servers := range x.servers {
 		if maps.DeleteFunc(servers, outdated); len(servers) == 0 {
@@ -183,7 +185,7 @@ func (x *RemoteUsage) OfAccount(account string, tier int) (sum StoredBytes) {
 	return sum
 }
 
-// UsageMethod requests the Usage of an account from a server. The body is the account's name.
+// UsageMethod is the RPC method that returns an account's Usage on a server. The request body is the account's name.
 const UsageMethod = "usage"
 
 // Usage is an account's usage on one server.

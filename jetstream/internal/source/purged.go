@@ -25,8 +25,8 @@ import (
 // purgeCheck is the state of the check for missed purges.
 type purgeCheck struct {
 	request    originRequest // the pending STREAM.INFO request
-	seq        uint64        // last origin sequence that was stored when the check began
-	numPending uint64        // number of messages after seq that the origin had then
+	seq        uint64        // last origin sequence that the local stream had stored when the check began
+	numPending uint64        // number of messages after seq that the origin had when the check began
 }
 
 const (
@@ -152,8 +152,8 @@ func (src *Source) findLocalOnlySubjects(is *streamInfoResponse) (list []string,
 		switch {
 		// Skip a message that is not from this origin, or that was stored after the check began.
 		case at == 0, at > src.purgeCheck.seq:
-		// Skip a message that may have expired in the origin. For a source that is any message, since it does not
-		// store the origin's timestamps.
+		// Skip a message that may have expired in the origin. Only a mirror stores the origin's timestamps, so a source
+		// must assume this of every message.
 		case c.MaxAge > 0 && (!src.isMirror || rec.Time+int64(c.MaxAge) <= src.env.Clock.Now()):
 		case (c.MaxMsgs > 0 || c.MaxBytes > 0) && at < is.State.FirstSeq:
 		case protocol.HeaderValue(rec.Header, "Nats-TTL") != nil:

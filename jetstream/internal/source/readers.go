@@ -28,8 +28,8 @@ type ConsumerCleaner struct {
 	log     core.Logger
 	file    DeletionsFile
 
-	mu              sync.Mutex // guards the fields below
-	loaded          bool
+	mu              sync.Mutex        // guards the fields below
+	loaded          bool              // deletions has been read from the file
 	deletionEnabled bool              // all existing mirrors and sources have registered their consumers
 	userCounts      map[string]int    // number of mirrors and sources that use each consumer, by its key
 	deletions       []*originConsumer // consumers to delete once they are unused; saved in the file
@@ -47,7 +47,7 @@ type originConsumer struct {
 	API      string            `json:"api"` // subject prefix of the origin's API
 	Stream   string            `json:"stream"`
 	Name     string            `json:"name"`
-	Metadata map[string]string `json:"metadata"` // distinguishes the consumer from one that another client has created
+	Metadata map[string]string `json:"metadata"` // tells it from another client's consumer of the same name
 
 	nextRequestAt  time.Time // when to send the next request
 	retryDelay     time.Duration
@@ -71,11 +71,12 @@ type consumerResponse struct {
 const (
 	// maxPendingDeletions limits the number of pending deletions in the file.
 	maxPendingDeletions = 1000
-	// maxTimesBound is how often a consumer may be found with a subscriber bound to it before its deletion is given up.
+	// maxTimesBound is how many responses may show a subscriber bound to a consumer before the cleaner gives up
+	// deleting that consumer.
 	maxTimesBound = 10
 )
 
-// NewConsumerCleaner returns the tracker for the consumers of an account's mirrors and sources.
+// NewConsumerCleaner returns a ConsumerCleaner for the consumers of an account's mirrors and sources.
 func NewConsumerCleaner(account *core.Account, b *core.Broker, file DeletionsFile) *ConsumerCleaner {
 	return &ConsumerCleaner{account: account, log: b.Log(), file: file, publisher: b.NewPublisher(core.KindJetStream), userCounts: make(map[string]int)}
 }
@@ -175,8 +176,8 @@ func (r *ConsumerCleaner) giveUpLocked(i int, why string) {
 	r.removeLocked(i)
 }
 
-// EnableDeletion enables DeleteUnused. It must be called only after all existing mirrors and sources have registered their
-// consumers, which would otherwise appear to be unused.
+// EnableDeletion enables DeleteUnused. It must be called only after all existing mirrors and sources have registered
+// their consumers, because an unregistered consumer appears to be unused.
 func (r *ConsumerCleaner) EnableDeletion() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -208,8 +209,7 @@ func (r *ConsumerCleaner) DeleteUnused() {
 	r.publisher.EndBatch()
 }
 
-// handleResponseLocked handles the response to a CONSUMER.INFO or CONSUMER.DELETE request for the consumer of the
-// pending deletion with index i.
+// handleResponseLocked handles the response to a CONSUMER.INFO or CONSUMER.DELETE request for r.deletions[i].
 func (r *ConsumerCleaner) handleResponseLocked(i int, a *consumerResponse) {
 	e := r.deletions[i]
 	r.endRequest(e)
@@ -223,8 +223,8 @@ func (r *ConsumerCleaner) handleResponseLocked(i int, a *consumerResponse) {
 	case a.Error != nil:
 	case !a.Config.Sourcing || !maps.Equal(e.Metadata, commonEntries(a.Config.Metadata, e.Metadata)):
 		r.giveUpLocked(i, "another client created it")
-	// The consumer has a subscriber. That may only be the removed source, whose unsubscribe has not reached the
-	// origin yet, so check several times before giving up.
+	// The consumer has a subscriber. The subscriber may be just the removed source, whose unsubscribe has not reached
+	// the origin yet, so check several times before giving up.
 	case a.PushBound:
 		if e.timesBound++; e.timesBound >= maxTimesBound {
 			r.giveUpLocked(i, "another client uses it")
@@ -241,8 +241,8 @@ func commonEntries(m, other map[string]string) map[string]string {
 	return m
 }
 
-// requestConsumerInfo sends a CONSUMER.INFO request, to verify before the deletion that the consumer still exists and was not
-// replaced by another client's. Repeated requests back off exponentially.
+// requestConsumerInfo sends a CONSUMER.INFO request before a deletion. The response shows whether the consumer still
+// exists, and whether another client has replaced it. Repeated requests back off exponentially.
 func (r *ConsumerCleaner) requestConsumerInfo(e *originConsumer) {
 	now := time.Now()
 	if now.Before(e.nextRequestAt) {
@@ -257,9 +257,9 @@ func (r *ConsumerCleaner) requestConsumerInfo(e *originConsumer) {
 	r.sendRequest(e, "INFO")
 }
 
-// sendRequest sends the API request CONSUMER.<what> for the consumer e. If a response arrives, the next call of
+// sendRequest sends the API request CONSUMER.<verb> for the consumer e. If a response arrives, the next call of
 // DeleteUnused handles it.
-func (r *ConsumerCleaner) sendRequest(e *originConsumer, what string) {
+func (r *ConsumerCleaner) sendRequest(e *originConsumer, verb string) {
 	r.endRequest(e)
 	reply := "$JSC.R." + nuid.Next()
 	response := make(chan *consumerResponse, 1)
@@ -278,7 +278,7 @@ func (r *ConsumerCleaner) sendRequest(e *originConsumer, what string) {
 		return // cannot happen: the subject is valid
 	}
 	e.sub, e.response = sub, response
-	to := apiSubject(r.account, e.API, "CONSUMER."+what+"."+e.Stream+"."+e.Name)
+	to := apiSubject(r.account, e.API, "CONSUMER."+verb+"."+e.Stream+"."+e.Name)
 	if !r.publisher.PublishWithIntent(core.IntentSourcing, r.account, to, []byte(reply), nil, nil) {
 		r.endRequest(e)
 	}

@@ -19,8 +19,8 @@ import (
 
 // originMessage is a message that the consumer on the origin has delivered.
 type originMessage struct {
-	consumerSeq, streamSeq   uint64 // consumerSeq sequence and stream sequence in the origin
-	time                     int64
+	consumerSeq, streamSeq   uint64 // consumer sequence and stream sequence in the origin
+	time                     int64  // timestamp in the origin, in Unix nanoseconds
 	subject, header, payload []byte
 }
 
@@ -121,7 +121,7 @@ func (src *Source) handleMessage(it *Message) {
 		// reset the consumer past them. Reset it to the next expected sequence, so that no message is lost.
 		src.resetConsumer(src.seq + 1)
 		return
-	// This is the first message since the consumer was created or reset, by this stream or by another client.
+	// This is the first message since the consumer was created or reset, whether by this stream or by another client.
 	default:
 		src.awaitingFirstMessage, src.acceptFirstGap = false, false
 	}
@@ -159,6 +159,8 @@ func (src *Source) storeMessage(m *originMessage) bool {
 	return true
 }
 
+// sourceMessage stores a new message, unless it is filtered out, and advances the position in the origin. It returns
+// false if the stream currently has no space for the message.
 func (src *Source) sourceMessage(m *originMessage) bool {
 	subj, wanted := src.mapSubject(m.subject)
 	switch {
@@ -205,7 +207,8 @@ func (src *Source) mapSubject(subj []byte) ([]byte, bool) {
 	return nil, false
 }
 
-// savePosition records a source's position in the origin, in the same commit as the message.
+// savePosition records seq as a source's position in the origin. The position is committed together with the message at
+// seq. A mirror needs no saved position.
 func (src *Source) savePosition(seq uint64) {
 	if src.isMirror {
 		return
@@ -251,8 +254,8 @@ func (src *Source) sourceHeader(m *originMessage) []byte {
 	return fmt.Appendf(b, "Nats-Stream-Source: %s %d %s %s %s %s\r\n\r\n", src.config.Name, m.streamSeq, filter, dest, m.subject, src.originHash())
 }
 
-// originHash returns eight characters that distinguish origins with the same name. They are the origin's identity if
-// its server reports one, and otherwise a hash of its name and its account or API prefix.
+// originHash returns eight characters that distinguish origins with the same name. The result is the origin's identity
+// if the origin's server reports one. Otherwise it is a hash of the origin's name and of its account or API prefix.
 func (src *Source) originHash() string {
 	if src.identity != "" {
 		return src.identity
@@ -265,10 +268,10 @@ func (src *Source) originHash() string {
 	return base64.RawURLEncoding.EncodeToString(sum[:6])
 }
 
-// updateDirectGets makes a mirror start serving direct gets for its origin once two conditions hold. Its lag must be
-// below directGetLagLimit. It must also have stored all messages that existed when its consumer was created, so that it never
-// reports an old message as not found. A mirror that filters or transforms subjects never serves these direct gets.
-// [J-94]
+// updateDirectGets makes a mirror start serving direct gets for its origin once two conditions hold. First, the
+// mirror's lag is below directGetLagLimit. Second, the mirror has stored all messages that existed when its consumer
+// was created, so that it never reports an old message as not found. A mirror that filters or transforms subjects never
+// serves these direct gets. [J-94]
 func (src *Source) updateDirectGets() {
 	if src.config.FilterSubject != "" || len(src.config.SubjectTransforms) > 0 {
 		return

@@ -117,7 +117,7 @@ func (src *Source) requestOrigin(endpoint string, body []byte) {
 	src.awaitingFirstMessage, src.requestedAt, src.activeAt = true, src.env.Clock.Now(), src.env.Clock.Now()
 	src.waiting.clear()
 	id := nuid.Next()
-	// The reply subject is not below $JS., because servers accept only their own responses there.
+	// The reply subject does not start with "$JS.", because servers accept only their own responses on such subjects.
 	reply := "$JSC.R." + id
 	sub, err := src.subscribeAndForward(reply, id, true)
 	if err != nil {
@@ -145,9 +145,9 @@ func (src *Source) requestOrigin(endpoint string, body []byte) {
 	})
 }
 
-// isResetRequest reports whether endpoint resets a consumer that this Source has created itself. If such a request
-// has no responders, a create request is sent instead, which has the same effect: the origin's account may export
-// only the create endpoint.
+// isResetRequest reports whether endpoint resets a consumer that this Source has created itself. Such a request may
+// have no responders, because the origin's account may export only the create endpoint. The Source then sends a create
+// request, which has the same effect.
 func (src *Source) isResetRequest(endpoint string) bool {
 	return src.config.Consumer == nil && strings.HasPrefix(endpoint, "CONSUMER.RESET.")
 }
@@ -176,22 +176,22 @@ func (src *Source) endRequest() {
 	src.request = originRequest{}
 }
 
-// subscribeTo subscribes to the consumer's deliver subject, replacing any subscription to a different subject. If
-// deliver is "", it only unsubscribes.
-func (src *Source) subscribeTo(deliver string) {
-	if src.deliverSub != nil && deliver == src.deliverSubject {
+// subscribeTo subscribes to subj, the consumer's deliver subject, replacing any subscription to a different subject. If
+// subj is empty, it only unsubscribes.
+func (src *Source) subscribeTo(subj string) {
+	if src.deliverSub != nil && subj == src.deliverSubject {
 		return
 	}
 	if src.deliverSub != nil {
 		src.env.Account.RemoveHandler(src.deliverSub)
 	}
-	src.deliverSub, src.deliverSubID, src.deliverSubject = nil, "", deliver
+	src.deliverSub, src.deliverSubID, src.deliverSubject = nil, "", subj
 	src.waiting.clear()
-	if deliver == "" {
+	if subj == "" {
 		return
 	}
 	src.deliverSubID = nuid.Next()
-	sub, err := src.subscribeAndForward(deliver, src.deliverSubID, false)
+	sub, err := src.subscribeAndForward(subj, src.deliverSubID, false)
 	if err != nil {
 		src.env.Log.Errorf("JetStream stream '%s > %s': %v", src.env.Account.Name(), src.env.Stream, err)
 		return
@@ -199,15 +199,15 @@ func (src *Source) subscribeTo(deliver string) {
 	src.deliverSub = sub
 }
 
-// subscribeAndForward subscribes to subj and passes each message to the stream's goroutine, tagged with id. The parameter
-// response is true if subj is the reply subject of an API request.
-func (src *Source) subscribeAndForward(subj, id string, response bool) (*core.Subscription, error) {
+// subscribeAndForward subscribes to subj and passes each message to the stream's goroutine, tagged with id. Set
+// isResponse if subj is the reply subject of an API request.
+func (src *Source) subscribeAndForward(subj, id string, isResponse bool) (*core.Subscription, error) {
 	return src.env.Account.HandleWithImports(subj, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		shown := m.Subject
 		if len(m.DeliverSubject) > 0 {
 			shown = m.DeliverSubject
 		}
-		return src.stream.ReceiveFrom(src, id, response, shown, m)
+		return src.stream.ReceiveFrom(src, id, isResponse, shown, m)
 	})
 }
 
@@ -226,7 +226,7 @@ func (src *Source) checkAlive() {
 		return
 	}
 	if src.config.Consumer != nil && src.err == nil {
-		// A reset request for a consumer that does not exist gets no response, so report the silence as that error.
+		// A reset request for a consumer that does not exist gets no response, so report the silence as "not found".
 		src.err = api.ErrConsumerNotFound
 	}
 	src.RequestConsumer()
@@ -280,14 +280,14 @@ func (src *Source) handleResponse(header, body []byte) {
 	if src.durableMayExist = src.durable; src.durable && src.env.InMemory {
 		src.ScheduleConsumerDeletion()
 	}
-	// Messages may arrive before the response. Their pending count is then more recent than the response's, and is
-	// kept.
+	// Use the response's pending count only if no message has arrived yet. A message that overtook the response had a
+	// more recent count.
 	if src.awaitingFirstMessage {
 		src.numPending = r.NumPending
 	}
 	src.initialBacklog = r.NumPending - min(src.lastStored.Consumer, r.NumPending)
 	from := r.Delivered.Stream
-	// Messages that a durable consumer has delivered may never have arrived here, so use its ack floor.
+	// For a durable consumer, use the ack floor instead: messages that it has delivered may never have arrived here.
 	if src.durable {
 		from = r.AckFloor.Stream
 	}
@@ -303,8 +303,8 @@ func (src *Source) handleResponse(header, body []byte) {
 	src.updateDirectGets()
 }
 
-// findMismatch checks that sourcing can continue with the consumer and the stream that the response describes. It
-// returns the error if not, and nil otherwise.
+// findMismatch returns an error if sourcing cannot continue with the consumer and the stream that the response
+// describes.
 func (src *Source) findMismatch(identity string, r *originResponse) *api.Error {
 	if src.config.Consumer != nil && r.Config.AckPolicy != api.AckFlowControl {
 		if src.isMirror {
@@ -318,9 +318,9 @@ func (src *Source) findMismatch(identity string, r *originResponse) *api.Error {
 	return nil
 }
 
-// isOriginRecreated reports whether the origin has been deleted and recreated under the same name. For a mirror, a
-// recreated origin counts as the same stream if it has reached the mirror's last sequence, as a stream restored from
-// a backup may have.
+// isOriginRecreated reports whether the origin has been deleted and recreated under the same name. A mirror makes an
+// exception, so that it can follow an origin that was restored from a backup: an origin that has reached the mirror's
+// last sequence counts as the same stream.
 func (src *Source) isOriginRecreated(identity string, is *api.OriginInfo) bool {
 	behind := is != nil && is.LastSeq < src.seq
 	if identity == "" || src.identity == "" {
@@ -345,7 +345,8 @@ func (src *Source) handleErrorResponse(err *api.Error) {
 		}
 		err = api.ErrConsumerStreamIdentityMismatch.With("the mirror has messages of another stream of this name")
 	case errors.Is(err, api.ErrInvalidJSON), errors.Is(err, api.ErrRequiredAPILevel):
-		// The origin's server may be too old for the newer consumer options, so try the other form of the request.
+		// The origin's server may be too old for the newer consumer options, so alternate between requests with and
+		// without them.
 		src.legacyOrigin = !src.legacyOrigin
 	}
 	src.err = err
@@ -366,9 +367,9 @@ func (src *Source) restartFromBeginning() {
 	src.RequestConsumer()
 }
 
-// startMirrorAfter makes an empty mirror skip all sequences up to and including from, so that it continues where the origin's
-// consumer starts. [J-92]
-func (src *Source) startMirrorAfter(from uint64) {
-	src.stream.Skip(from)
-	src.seq = from
+// startMirrorAfter makes an empty mirror skip all sequences up to and including seq, so that the mirror begins where
+// the consumer on the origin begins. [J-92]
+func (src *Source) startMirrorAfter(seq uint64) {
+	src.stream.Skip(seq)
+	src.seq = seq
 }

@@ -37,46 +37,48 @@ type Source struct {
 	cursor    store.Consumer // persists seq; nil for a mirror, whose position is the stream's last sequence
 	identity  string         // identity of the origin stream, or "" if the origin never reported one
 	seq       uint64         // last origin sequence that was stored or filtered out
-	sourcedAt int64          // when seq last advanced, or a later time; in Unix nanoseconds
+	sourcedAt int64          // upper bound on the time when seq last advanced, in Unix nanoseconds
 
 	// The state of the communication with the consumer on the origin.
 	request              originRequest
 	deliverSub           *core.Subscription
-	deliverSubID         string // ID of the current subscription, to recognize messages from an older one
-	deliverSubject       string // deliver subject of the consumer
-	durable              bool   // the consumer is durable and expects acknowledgements
-	durableMayExist      bool   // a durable consumer may exist on the origin, possibly from an earlier attempt
-	awaitingFirstMessage bool   // a create or reset was requested, and the first message has not arrived yet
-	acceptFirstGap       bool   // a gap before the first message is accepted without another reset
-	resetHadNoResponders bool   // the last reset request had no responders
-	requestedAt          int64  // when the last request was sent, Unix nanoseconds
-	activeAt             int64  // time of the last delivered message or the last request, in Unix nanoseconds
-	lastConsumerSeq      uint64 // the consumer sequence of the last message received
-	lastStored           store.SeqPair
-	retryTimer           clock.Timer // runs checkAlive, which also retries failed requests
+	deliverSubID         string        // ID of the current subscription, to recognize messages from an older one
+	deliverSubject       string        // deliver subject of the consumer
+	durable              bool          // the consumer is durable and expects acknowledgements
+	durableMayExist      bool          // a durable consumer may exist on the origin, possibly from an earlier attempt
+	awaitingFirstMessage bool          // a create or reset was requested, and the first message has not arrived yet
+	acceptFirstGap       bool          // a gap before the first message is accepted without another reset
+	resetHadNoResponders bool          // the last reset request had no responders
+	requestedAt          int64         // when the last request was sent, Unix nanoseconds
+	activeAt             int64         // time of the last delivered message or the last request, in Unix nanoseconds
+	lastConsumerSeq      uint64        // the consumer sequence of the last message received
+	lastStored           store.SeqPair // consumer and origin sequence of the last message stored or skipped
+	retryTimer           clock.Timer   // runs checkAlive, which also retries failed requests
 	retryDelay           time.Duration
-	originAlive          bool
-	legacyOrigin         bool // omit the newer consumer options, which the origin's server does not support
+	originAlive          bool // the origin has been heard from since the last request or failure
+	legacyOrigin         bool // requests omit the newer consumer options, which the origin's server does not support
 
 	waiting    waitQueue // received messages for which the stream has no space yet
 	purgeCheck purgeCheck
 
 	// The progress and status, as reported in the stream info.
-	numPending     uint64 // number of origin messages after the last one received
-	initialBacklog uint64 // number of messages that existed when the consumer was created and are not stored yet
-	lastContact    int64  // when the origin last sent anything, in Unix nanoseconds; 0 if never
-	err            *api.Error
+	numPending     uint64               // number of origin messages after the last one received
+	initialBacklog uint64               // number of messages that existed when the consumer was created and are not stored yet
+	lastContact    int64                // when the origin last sent anything, in Unix nanoseconds; 0 if never
+	err            *api.Error           // why sourcing currently fails, or nil
 	directGetSubs  []*core.Subscription // subscriptions through which a mirror serves direct gets for its origin
 }
 
-// subjectTransform is one subject transform of a mirror or source. The first transform whose source matches a message's
-// subject applies. Without a compiled transform, it only filters and leaves the subject unchanged.
+// subjectTransform is one subject transform of a mirror or source. A message gets the first transform whose source
+// field matches its subject. If the compiled field is nil, the transform only filters, and leaves the subject
+// unchanged.
 type subjectTransform struct {
 	source, dest string
 	compiled     *subject.Transform
 }
 
 const (
+	// originHeartbeat is the heartbeat interval of the consumer on the origin.
 	originHeartbeat = time.Second
 	// If the consumer sends nothing for this long, it is presumed lost.
 	originSilenceTimeout = 3 * originHeartbeat
@@ -85,15 +87,17 @@ const (
 	// An ephemeral consumer that sends only heartbeats for this long is recreated; see handleStatus.
 	originStallTimeout = 5 * time.Minute
 	// A mirror starts to serve direct gets only when it lags by fewer messages than this.
-	directGetLagLimit  = 10
+	directGetLagLimit = 10
+
+	// The name of a cursor starts with one of these prefixes; see openCursor.
 	cursorPrefix       = "$source "
 	mirrorCursorPrefix = "$mirror "
 )
 
-// New returns a Source for the stream s. It acts as a mirror if the parameter mirror is true. lastTime is the time of
-// the last message stored in s, in Unix nanoseconds.
-func New(s Stream, env *Env, cfg *api.StreamSource, mirror bool, lastTime int64) (*Source, error) {
-	src := &Source{stream: s, env: env, config: cfg, isMirror: mirror, retryDelay: minRetryDelay, sourcedAt: lastTime}
+// New returns a Source for the stream s. The Source is a mirror if isMirror is true. lastTime is the time of the last
+// message stored in s, in Unix nanoseconds.
+func New(s Stream, env *Env, cfg *api.StreamSource, isMirror bool, lastTime int64) (*Source, error) {
+	src := &Source{stream: s, env: env, config: cfg, isMirror: isMirror, retryDelay: minRetryDelay, sourcedAt: lastTime}
 	src.retryTimer.Fire = func(int64) { src.checkAlive() }
 	for _, t := range cfg.SubjectTransforms {
 		m := subjectTransform{source: t.Source, dest: t.Destination}
@@ -110,7 +114,7 @@ func New(s Stream, env *Env, cfg *api.StreamSource, mirror bool, lastTime int64)
 		src.transforms = append(src.transforms, m)
 	}
 	kind := "JS_SRC_"
-	if mirror {
+	if isMirror {
 		kind = "JS_MIRROR_"
 	}
 	src.consumerName = kind + token.ShortName(src.env.Domain+" "+src.env.Account.Name()+" "+src.env.Stream+" "+src.key(), 8)
@@ -202,7 +206,7 @@ func (src *Source) saveIdentity(identity string) {
 	}
 }
 
-// key returns a stable name for a source, independent of its position in the configuration.
+// key returns a name for a source that does not depend on the order of the sources in the stream's configuration.
 func (src *Source) key() string {
 	h := fnv.New64a()
 	text, err := json.Marshal([]any{src.config.Name, src.config.FilterSubject, src.config.SubjectTransforms, src.config.External})
@@ -232,8 +236,8 @@ func (src *Source) Rewind() {
 	src.env.Clock.Set(&src.retryTimer, src.env.Clock.Now()+int64(minRetryDelay))
 }
 
-// Stop ends sourcing permanently. It has the durable consumer on the origin deleted, unless the user created it, so
-// that the origin stops retaining messages for this mirror or source.
+// Stop ends sourcing permanently. Unless the user created the durable consumer on the origin, Stop arranges for its
+// deletion, so that the origin stops retaining messages for this mirror or source.
 func (src *Source) Stop() {
 	src.ScheduleConsumerDeletion()
 	if src.config.Consumer == nil && src.env.ConsumerCleaner.removeUser(src.originConsumer()) && src.durable {

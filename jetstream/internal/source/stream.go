@@ -35,9 +35,9 @@ type Stream interface {
 
 	// SendFor publishes a message immediately and reports whether any subscriber received it.
 	SendFor(intent core.Intent, to, reply, header, payload []byte) bool
-	// ReceiveFrom queues a message from the origin, to be passed to src.Handle in the stream's next turn. The
-	// parameters attempt, response and subject become the corresponding fields of the Message.
-	ReceiveFrom(src *Source, attempt string, response bool, subject []byte, m *core.Msg) bool
+	// ReceiveFrom queues a message from the origin, to be passed to src.Handle in the stream's next turn. The arguments
+	// become the fields Attempt, IsResponse and Subject of the Message.
+	ReceiveFrom(src *Source, attempt string, isResponse bool, subject []byte, m *core.Msg) bool
 	// ServeDirectFor makes the stream serve the direct get requests that are addressed to the named origin stream.
 	ServeDirectFor(name string) ([]*core.Subscription, error)
 }
@@ -46,10 +46,10 @@ type Stream interface {
 type Env struct {
 	Stream          string // name of the local stream
 	Account         *core.Account
-	Messages        store.Stream
+	Messages        store.Stream // the local stream's store
 	Clock           *clock.Clock
 	Log             core.Logger
-	Domain          string
+	Domain          string           // this server's JetStream domain
 	ConsumerCleaner *ConsumerCleaner // shared by all streams of the account
 	InMemory        bool             // the stream has no directory, so it is lost when the server stops
 }

@@ -11,7 +11,7 @@ const maxWaitingBytes = 1 << 20
 // again. [J-93]
 type waitQueue struct {
 	messages         []originMessage
-	bytes            int
+	bytes            int    // total size of the messages
 	overflowed       bool   // the queue was full, and later messages were dropped
 	flowControlReply []byte // reply subject of a flow control request to respond to once the queue is empty, or nil
 }
@@ -22,7 +22,8 @@ func (q *waitQueue) hasMessages() bool { return len(q.messages) > 0 }
 // clear drops the queued messages. The origin will send them again.
 func (q *waitQueue) clear() { *q = waitQueue{} }
 
-// push appends a copy of m to the queue. Once a message has not fit, it drops that message and all later ones.
+// push appends a copy of m to the queue. If m does not fit, push drops it, and drops all later messages until the queue
+// is cleared.
 func (q *waitQueue) push(m *originMessage) {
 	size := len(m.subject) + len(m.header) + len(m.payload)
 	if q.overflowed = q.overflowed || q.hasMessages() && q.bytes+size > maxWaitingBytes; q.overflowed {
@@ -34,8 +35,8 @@ func (q *waitQueue) push(m *originMessage) {
 	q.bytes += size
 }
 
-// StoreWaiting stores as many queued messages as the stream has space for. When the queue is empty, it requests the
-// messages that were dropped, or else responds to the postponed flow control request.
+// StoreWaiting stores as many queued messages as the stream has space for. If that empties the queue, it requests any
+// dropped messages again. If none were dropped, it responds to the postponed flow control request.
 func (src *Source) StoreWaiting() {
 	q := &src.waiting
 	if !q.hasMessages() {

@@ -29,9 +29,9 @@ type atomicBatch struct {
 // batchStaging is used while an atomic batch is checked before its commit. It records the changes that the earlier
 // messages of the batch would make, so that the later messages can be checked against them.
 type batchStaging struct {
-	subjects    map[string]bool
-	ids         map[string]bool
-	counters    map[string]*big.Int
+	subjects    map[string]bool     // subjects of the earlier messages
+	ids         map[string]bool     // their message ids
+	counters    map[string]*big.Int // the counter values after them, by subject
 	numMessages uint64
 }
 
@@ -82,11 +82,11 @@ func (s *Stream) handleAtomicBatch(p *publication) {
 }
 
 // traceAtomic handles a trace-only message of an atomic batch: it records in the trace what would happen to the
-// message, without changing the batch. The parameter why is the error from the earlier checks, or nil if the message
-// passed them. [T-41]
-func (s *Stream) traceAtomic(b *atomicBatch, p *publication, why *api.Error) {
-	if why != nil {
-		s.refuse(p, &refusal{err: why})
+// message, without changing the batch. checkErr is the error from the earlier checks, or nil if the message passed
+// them. [T-41]
+func (s *Stream) traceAtomic(b *atomicBatch, p *publication, checkErr *api.Error) {
+	if checkErr != nil {
+		s.refuse(p, &refusal{err: checkErr})
 		return
 	}
 	all := atomicBatch{id: b.id, msgs: slices.Clone(b.msgs)}
@@ -142,6 +142,8 @@ func (s *Stream) openBatch(b *atomicBatch) {
 	s.Env.Batches.Atomic.Add(1)
 }
 
+// batchEOB ("end of batch") is the value of the Nats-Batch-Commit header that commits a batch without storing the
+// message that carries the header.
 var batchEOB = []byte("eob")
 
 // checkBatchAppend checks whether a message may be added to batch b. If not, the batch must be abandoned: checkBatchAppend returns
@@ -171,8 +173,8 @@ func (s *Stream) checkBatchAppend(b *atomicBatch, p *publication, seq uint64) (*
 	return nil, ""
 }
 
-// stageMessage adds a copy of a message to its batch. An end-of-batch marker is not added; it marks the previous message as
-// the commit instead.
+// stageMessage adds a copy of a message to its batch. If the message is an end-of-batch marker, stageMessage instead
+// adds the commit header to the previous message.
 func (s *Stream) stageMessage(b *atomicBatch, p *publication) {
 	if bytes.Equal(p.headers.BatchCommit, batchEOB) {
 		last := &b.msgs[len(b.msgs)-1]
@@ -295,7 +297,7 @@ func (s *Stream) adviseAbandoned(id, reason string) {
 	})
 }
 
-// reconfigureBatches drops the open batches of any kind that the new configuration c does not allow.
+// reconfigureBatches drops the open atomic batches or fast batches if the new configuration c no longer allows them.
 func (s *Stream) reconfigureBatches(c *api.StreamConfig) {
 	if !c.AllowAtomicPublish {
 		for _, b := range s.batches {

@@ -109,7 +109,8 @@ func (s *Stream) checkStorable(p *publication) *refusal {
 func (s *Stream) checkSpace(p *publication) *api.Error {
 	cfg, size := s.Config(), int64(store.FileMsgBytes(len(p.subject), len(p.header), len(p.payload)))
 	why := s.checkLimits(cfg, s.uncountedBytes+size)
-	// Update the usage and check again, unless this is an atomic batch, for which checkBatch has just updated it.
+	// The recorded usage may be stale, so update it and check again before refusing. An atomic batch skips this,
+	// because checkBatch has just updated the usage.
 	if why != nil && s.staged == nil {
 		s.appendAccepted()
 		s.updateUsage() // the append may have evicted messages
@@ -154,7 +155,8 @@ func (s *Stream) checkHeaders(p *publication, c *api.StreamConfig) *refusal {
 		}
 	}
 	if h.ExpectedLastID != nil {
-		// Append the accepted messages first: the store may refuse the last of them, which changes the last id.
+		// First append the messages that this turn has accepted so far. The store may refuse the last of them, which
+		// changes the last id.
 		s.appendAccepted()
 		if last := s.dedupe.lastID; string(h.ExpectedLastID) != last {
 			return &refusal{err: api.ErrStreamWrongLastMsgID.With(last), traceText: fmt.Sprintf("last msgid mismatch: %q vs %q", h.ExpectedLastID, last)}
@@ -226,7 +228,8 @@ func (s *Stream) lastSeqFor(subj []byte) uint64 {
 		return 0
 	}
 	last := uint64(0)
-	// The last message could not be read. Scanning the subjects is slower, but reads no messages.
+	// The last message could not be read, so take its sequence from the subject states. That is slower, but reads no
+	// messages.
 	for sub := range s.Messages.Subjects(store.NewFilter(text)) {
 		last = max(last, sub.Last)
 	}

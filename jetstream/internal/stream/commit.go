@@ -8,8 +8,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// lazyCommitDelay is the longest time for which a change stays uncommitted if no reply waits for it. Such changes are
-// deliveries, and acknowledgements without a reply subject; losing them in a crash only causes redelivery. [J-71]
+// lazyCommitDelay is the longest time for which a change stays uncommitted if no reply waits for it. This applies to
+// deliveries and to acknowledgements that have no reply subject. Losing such a change in a crash only causes a
+// redelivery. [J-71]
 const lazyCommitDelay = 100 * time.Millisecond
 
 // changeStore returns the store so that the caller can modify it, and marks the stream as changed. The modification is

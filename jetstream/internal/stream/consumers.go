@@ -70,9 +70,9 @@ func (s *Stream) UpdateConsumer(c *consumer.Consumer, next *api.ConsumerConfig) 
 	return nil
 }
 
-// RemoveConsumer closes a consumer and removes it from the stream. If the parameter deleted is true, it also removes
-// the consumer's stored state; the caller must then have called Consumer.RemoveMeta first.
-func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleted bool) {
+// RemoveConsumer closes a consumer and removes it from the stream. If deleteState is true, it also removes the
+// consumer's stored state; the caller must then have called Consumer.RemoveMeta first.
+func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleteState bool) {
 	if !c.Close() {
 		return
 	}
@@ -84,7 +84,7 @@ func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleted bool) {
 	if c.Config().Sourcing {
 		s.numSourcing--
 	}
-	if !deleted {
+	if !deleteState {
 		return
 	}
 	if !c.IsVolatile() {
@@ -199,7 +199,8 @@ func (s *Stream) messagesAppended(before store.State, recs []store.Record) {
 	s.armExpiry()
 }
 
-// messagesRemoved recounts the consumers' pending messages after a removal.
+// messagesRemoved invalidates the consumers' counts of pending messages if messages were removed. The before argument
+// is the store's state before the removal.
 func (s *Stream) messagesRemoved(before store.State) {
 	if s.Messages.State().Messages == before.Messages {
 		return
@@ -228,7 +229,8 @@ func (s *Stream) UnusedConsumerName() string {
 	}
 }
 
-// VisibleConsumers returns the consumers that are visible to users, which are all except direct consumers.
+// VisibleConsumers returns the consumers that are visible to users: all but the direct consumers, which feed other
+// streams.
 func (s *Stream) VisibleConsumers() []*consumer.Consumer {
 	return slices.DeleteFunc(s.SortedConsumers(), func(c *consumer.Consumer) bool { return c.Config().Direct })
 }

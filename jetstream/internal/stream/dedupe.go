@@ -66,8 +66,8 @@ func (s *Stream) saveDedupeLater() {
 	})
 }
 
-// loadDedupe loads the message ids that were saved on disk. It returns the last sequence that they cover, or 0 if
-// there are no usable saved ids.
+// loadDedupe loads the message ids that were saved on disk. It returns the last sequence that they cover, or 0 if the
+// file is missing, damaged or ahead of the store.
 func (s *Stream) loadDedupe() (uint64, error) {
 	if s.Dir == "" {
 		return 0, nil
@@ -75,7 +75,8 @@ func (s *Stream) loadDedupe() (uint64, error) {
 	o := s.Env
 	meta, err := metafile.Read(o.FS, s.Dir, dedupeFileName)
 	if err != nil || meta.Damaged {
-		// Only a resource shortage is an error. In all other cases the caller recovers the ids from the messages.
+		// Return an error only for a temporary resource shortage. After any other failure the caller recovers the ids
+		// from the messages.
 		return 0, vfs.Shortage(err)
 	}
 	var m savedIDs
@@ -122,15 +123,15 @@ func (s *Stream) recoverDedupe(now int64) error {
 	return nil
 }
 
-// rewindIDs resets the stream's last sequence to last after a rollback, and forgets the ids of the later messages.
-func (s *Stream) rewindIDs(last uint64) {
+// rewindIDs resets the stream's last sequence to seq after a rollback, and forgets the ids of the later messages.
+func (s *Stream) rewindIDs(seq uint64) {
 	before := s.lastSeq
-	s.lastSeq = last
+	s.lastSeq = seq
 	s.dedupe.removeAfter(s.lastSeq)
 	if s.lastSeq == before {
 		return
 	}
-	// An error is ignored, because the duplicate window may still have the last message's id.
+	// An error is ignored, because the duplicate window may still have the seq message's id.
 	s.dedupe.lastID, _ = s.lastID()
 	// Prefer the id in the duplicate window, because the message itself may have been removed.
 	if id := s.dedupe.findID(s.lastSeq); id != "" {

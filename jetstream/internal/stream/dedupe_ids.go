@@ -12,9 +12,9 @@ import (
 type msgIDs struct {
 	window      time.Duration
 	ids         map[string]seqAndTime
-	oldestFirst []idAndTime // oldest first; an entry is stale if ids has another time for its id
-	head        int
-	lastID      string // id of the message with the stream's last sequence, or "" if it has no id
+	oldestFirst []idAndTime // the expiry queue; an entry is stale if the ids map has another time for its id
+	head        int         // index of the first entry of oldestFirst that has not expired
+	lastID      string      // id of the message with the stream's last sequence, or "" if it has no id
 }
 
 type seqAndTime struct {
@@ -27,7 +27,7 @@ type idAndTime struct {
 	at int64
 }
 
-// add records the id of the message at seq. now is in Unix nanoseconds.
+// add records the id of the message at seq. The now argument is in Unix nanoseconds.
 func (d *msgIDs) add(id string, seq uint64, now int64) {
 	if d.window <= 0 || id == "" {
 		return
@@ -61,10 +61,10 @@ func (d *msgIDs) setSeq(id string, seq uint64) {
 // remove forgets an id because the store has refused its message.
 func (d *msgIDs) remove(id string) { delete(d.ids, id) }
 
-// removeAfter forgets the ids of the messages after sequence last, which were rolled back.
-func (d *msgIDs) removeAfter(last uint64) {
+// removeAfter forgets the ids of the messages after sequence seq, which were rolled back.
+func (d *msgIDs) removeAfter(seq uint64) {
 	for id, s := range d.ids {
-		if s.seq == 0 || s.seq > last {
+		if s.seq == 0 || s.seq > seq {
 			delete(d.ids, id)
 		}
 	}
@@ -104,7 +104,7 @@ type idRow struct {
 
 // rows returns all ids, the oldest first.
 func (d *msgIDs) rows() (list []idRow) {
-	// An id can be in d.order twice with the same time, if it was rolled back and added again. List it only once.
+	// An id can be in d.oldestFirst twice with the same time, if it was rolled back and added again. List it only once.
 	listed := make(map[string]bool, len(d.ids))
 	for _, a := range d.oldestFirst[d.head:] {
 		if known, ok := d.ids[a.id]; ok && known.at == a.at && !listed[a.id] {
@@ -129,6 +129,6 @@ func (d *msgIDs) findID(seq uint64) string {
 // messages to find their ids. [J-74]
 type savedIDs struct {
 	Seq  uint64  `json:"seq"`
-	Last string  `json:"last,omitempty"`
+	Last string  `json:"last,omitempty"` // id of the message at Seq
 	IDs  []idRow `json:"ids,omitempty"`
 }

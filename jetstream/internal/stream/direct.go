@@ -20,7 +20,8 @@ const maxMultiLast = 1024
 
 // DirectRequest is a direct get as a client has sent it.
 type DirectRequest struct {
-	// LastForSubject is set if the request's subject ends in a message subject. It asks for the last message on that subject.
+	// LastForSubject is the message subject that the client appended to the request's subject, if any. Such a request
+	// asks for the last message on LastForSubject.
 	LastForSubject []byte `json:"last,omitempty"`
 	Reply          []byte `json:"reply"`
 	Header         []byte `json:"header,omitempty"`
@@ -38,7 +39,7 @@ type DirectGet struct {
 	HasWaited bool // the request has already waited once for a replica to catch up
 
 	installCountAtStart uint32 // the result of Stream.SnapshotInstallCount when Serve began
-	refused             bool
+	refused             bool   // Refuse has responded to the request
 }
 
 // Serve responds to the direct get. It returns false, and sends nothing, if this replica has not reached the position
@@ -123,7 +124,7 @@ func (g *DirectGet) publish(p *core.Publisher, header, payload []byte) {
 func (g *DirectGet) sendOne(p *core.Publisher, q *api.MsgGetRequest) {
 	var rec store.Record
 	err := FindMessage(g.Stream.Messages, q, &rec)
-	// If the commit fails, the message that was just read may have been rolled back, so read again.
+	// Wait until the message is committed. If the commit fails, the message may have been rolled back, so read again.
 	if g.Stream.AwaitCommitted() != nil {
 		err = FindMessage(g.Stream.Messages, q, &rec)
 	}
@@ -138,13 +139,12 @@ func (g *DirectGet) sendOne(p *core.Publisher, q *api.MsgGetRequest) {
 	g.send(p, q, &rec, "")
 }
 
-// send sends a stored message to the client. The parameter more has extra header lines, which follow the standard
-// headers.
-func (g *DirectGet) send(p *core.Publisher, q *api.MsgGetRequest, rec *store.Record, more string) {
+// send sends a stored message to the client. The lines in extraHeaders follow the standard headers.
+func (g *DirectGet) send(p *core.Publisher, q *api.MsgGetRequest, rec *store.Record, extraHeaders string) {
 	var header []byte
 	if !q.NoHeaders {
 		header = appendStoredHeader(nil, g.Stream.Name, rec)
-		header = append(header[:len(header)-2], more+"\r\n"...)
+		header = append(header[:len(header)-2], extraHeaders+"\r\n"...)
 	}
 	g.publish(p, header, rec.Payload)
 }
@@ -157,8 +157,8 @@ func directByteBudget(q *api.MsgGetRequest) int {
 	return defaultDirectBytes
 }
 
-// defaultDirectBytes limits the response to a request without max_bytes. It equals the amount of data that may be
-// pending for a client.
+// defaultDirectBytes limits the response to a request without max_bytes. It equals the amount of data that a server
+// buffers for a slow client.
 const defaultDirectBytes = 64 << 20
 
 // sendBatch responds to a batch request with consecutive matching messages, followed by an end-of-batch status.
@@ -241,6 +241,7 @@ func (g *DirectGet) sendMultiLast(p *core.Publisher, q *api.MsgGetRequest) {
 	g.sendAll(p, q, seqs, len(seqs), upTo)
 }
 
+// sendAll sends the first n messages of seqs, as far as the byte budget allows, followed by an end-of-batch status.
 func (g *DirectGet) sendAll(p *core.Publisher, q *api.MsgGetRequest, seqs []uint64, n int, upTo uint64) {
 	s := g.Stream
 	var rec store.Record

@@ -5,9 +5,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/headers"
 )
 
-// Diverter intercepts each publish before the stream processes it, and reports whether it will handle the publish.
-// m is valid only during the call. The parameter again is true for a publish that RequeuePublishes has requeued.
-type Diverter func(m catchup.Publish, again bool) bool
+// Diverter intercepts each publish before the stream processes it. If it returns true, it has taken over the publish,
+// and the stream skips it. m is valid only during the call. The requeued argument is true for a publish that comes from
+// RequeuePublishes.
+type Diverter func(m catchup.Publish, requeued bool) bool
 
 // Divert installs a Diverter, or removes the current one if d is nil. [JC-40]
 func (sm *StateMachine) Divert(d Diverter) { sm.stream.divert = d }

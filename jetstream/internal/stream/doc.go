@@ -4,9 +4,9 @@
 // stream's inbox for that goroutine, which also runs API requests, consumers and timers. So a stream and its
 // consumers need no lock order, and no wake-up can be lost.
 //
-// There is one exception, which saves waking the goroutine. When a client publishes a few messages to an idle stream,
-// the client's goroutine runs the turn itself at the end of its batch, unless it would have to wait for the disk
-// (Stream.Work). Whichever goroutine holds Stream.busy counts as the stream's goroutine.
+// There is one exception, which avoids waking the goroutine. When a client publishes a few messages to an idle stream,
+// the client's goroutine runs the turn itself once it has processed the data that it read, unless it would have to wait
+// for the disk (Stream.Work). Whichever goroutine holds Stream.busy counts as the stream's goroutine.
 //
 // # A turn
 //

@@ -12,9 +12,9 @@ type drain struct {
 	done atomic.Pointer[chan struct{}] // nil while no drain is requested
 }
 
-// await asks the leader to start no new turns, and calls wake so that the leader sees the request. It returns when
-// all changes are committed, the stream has ended, or pauseTimeout has passed. The leader continues when the caller
-// calls resume. Only one goroutine at a time may call await.
+// await asks the leader to start no new turns, and calls wake so that the leader sees the request. It returns when all
+// changes are committed, the stream has ended, or pauseTimeout has passed. The caller must then call the returned
+// function to let the leader continue. Only one goroutine at a time may call await.
 func (d *drain) await(wake func(), ended <-chan struct{}) (resume func()) {
 	done := make(chan struct{}, 1)
 	d.done.Store(&done)

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// countDropped adds n messages that the stream has discarded to the account's drop statistics. subject is the subject
-// of one of the messages, or nil if it is not known.
+// countDropped records in the account's drop statistics that the stream has discarded n messages. The subject argument
+// is the subject of one of them, or nil if it is not known.
 func (s *Stream) countDropped(r drops.Reason, n int64, subject []byte) {
 	s.Env.Account.Drop(r, n, func() drops.Example {
 		x := drops.Example{Subject: string(subject), To: &drops.Party{Kind: "Stream", Name: s.Name}}
@@ -20,7 +20,7 @@ func (s *Stream) countDropped(r drops.Reason, n int64, subject []byte) {
 	})
 }
 
-// countRefused counts a refused publish as dropped. A nil error means that the message was a duplicate.
+// countRefused records a refused publish in the drop statistics. A nil error means that the message was a duplicate.
 func (s *Stream) countRefused(p *publication, why *api.Error) {
 	if !p.traceOnly {
 		s.countDropped(events.DropReason(why), 1, p.subject)
@@ -30,8 +30,8 @@ func (s *Stream) countRefused(p *publication, why *api.Error) {
 // countUnwanted counts a message as dropped because no consumer of an interest stream is interested in it.
 func (s *Stream) countUnwanted(p *publication) { s.countDropped(drops.StreamNoInterest, 1, p.subject) }
 
-// countStoreRefusal counts a message that the store has refused as dropped. Mirrored and sourced messages are not
-// counted, because they are retried.
+// countStoreRefusal records in the drop statistics that the store has refused a message. Mirrored and sourced messages
+// are not counted, because they are retried.
 func (s *Stream) countStoreRefusal(r *store.Record, o *pendingAck) {
 	if o.item == nil {
 		return
@@ -39,8 +39,8 @@ func (s *Stream) countStoreRefusal(r *store.Record, o *pendingAck) {
 	s.countDropped(events.StoreDropReason(r.Err), 1, r.Subject)
 }
 
-// countEvicted counts as dropped the messages that the stream's limits removed to make space for recs. A message that
-// was replaced by a newer message on the same subject is not counted.
+// countEvicted records in the drop statistics the messages that the stream's limits removed to make space for recs. A
+// message that was replaced by a newer message on the same subject is not counted.
 func (s *Stream) countEvicted(recs []store.Record) {
 	n, subject := 0, []byte(nil)
 	for i := range recs {
@@ -64,8 +64,8 @@ func (s *Stream) countUndeliverable(event string, seq uint64, consumer string) {
 	}
 }
 
-// dropExample describes the stored message at seq as an example for the drop statistics. kind and name identify the
-// stream or consumer that dropped it.
+// dropExample describes the stored message at seq as an example for the drop statistics. The kind and name
+// arguments identify the stream or consumer that dropped it.
 func (s *Stream) dropExample(seq uint64, kind, name string) drops.Example {
 	x := drops.Example{To: &drops.Party{Kind: kind, Name: name}}
 	var m store.Record

@@ -20,7 +20,7 @@ type effect struct {
 	kind  effectKind
 
 	// The fields below describe the result of a publish.
-	seq          uint64
+	seq          uint64 // the message's sequence; for effectRepublish, the previous sequence on its subject
 	counterValue string // the new value, on a counter stream
 	err          *api.Error
 	batchID      string // id of an atomic batch
@@ -57,7 +57,7 @@ type waitingTurn struct {
 	lastSeq   uint64 // the stream's last sequence after the turn
 	notes     []note
 	turnMemory
-	chunks [][]byte // the inbox chunks that the effects point to
+	chunks [][]byte // the inbox's buffers that the effects point into
 }
 
 // turnMemory is a turn's effects and the records they point to. Later turns reuse it.
@@ -68,7 +68,7 @@ type turnMemory struct {
 
 const (
 	maxSpareTurns   = 4    // maximum number of turnMemory values kept for reuse
-	maxSpareEffects = 4096 // a turnMemory with a larger capacity is not kept
+	maxSpareEffects = 4096 // a turnMemory with capacity for more effects or records is not reused
 )
 
 // finishEffects sends the turn's effects, or queues them if the turn is not committed yet.
@@ -93,8 +93,8 @@ func (s *Stream) finishEffects() {
 	s.effects = s.effects[:0]
 }
 
-// completeTurns completes the leader's turns up to a committed index. It writes their notes to disk, sends their effects,
-// and then has the store write their changes.
+// completeTurns completes the leader's turns up to a committed index. It writes their notes to disk, sends their
+// effects, and then tells the store to write their changes.
 func (s *Stream) completeTurns(index uint64) error {
 	for i := range s.waitingTurns {
 		if o := &s.waitingTurns[i]; o.index <= index {
@@ -169,8 +169,9 @@ func (s *Stream) finishEffect(e *effect, err error) {
 	case e.kind == effectEmpty:
 		if s.Config().Retention == api.LimitsRetention {
 			s.SendNow(e.reply, nil, nil, nil, nil)
-			// A consumer's acknowledgement may have removed the message, so the reply is sent as the response to a write.
 		} else {
+			// With interest or work queue retention, a consumer's acknowledgement may have removed the message. So
+			// send the reply like the response to any other write.
 			s.acknowledge(e.reply, nil)
 		}
 	default:
@@ -191,8 +192,8 @@ func (s *Stream) handleCommitFailure(err error) {
 	if !full {
 		s.makeReadOnly(err)
 	}
-	// A store that cannot read its files yet still reports the failed turn's last sequence, so do not go beyond the
-	// last committed one.
+	// A store that cannot reread its files after the failure still reports the failed turn's last sequence. So cap the
+	// value at the last committed sequence.
 	last := min(s.Messages.State().LastSeq, s.lastCommitted)
 	for i := range s.effects {
 		e := &s.effects[i]

@@ -12,11 +12,11 @@ import (
 )
 
 // note is a record in a log entry that replicates state which is kept outside the stream's store. The store has the
-// messages and the positions of consumers. Notes carry everything else: the configurations, which are files beside
-// the store, and the ids of messages that were not stored because no consumer was interested. Notes are committed
+// messages and the positions of consumers. Notes carry everything else: the configurations (kept in files beside
+// the store) and the ids of messages that were not stored because no consumer was interested. Notes are committed
 // together with the changes of their turn.
 //
-// Each turn of the leader is one entry of the stream's log, in this format:
+// Each turn of the leader is one entry of the stream's log, in this format (a 1 is a field's size in bytes):
 //
 //	version 1 | notes: n, (kind 1, ...)... | changes of the store
 //
@@ -46,8 +46,9 @@ const (
 const (
 	entryVersion = 1
 
-	flagShortLived = 1
-	flagRemoved    = 2
+	// The flags of a consumer note.
+	flagShortLived = 1 // the consumer is short-lived, so its file is not synced
+	flagRemoved    = 2 // the consumer was deleted
 )
 
 // errMalformedEntry is returned for a log entry that cannot be decoded.
@@ -144,8 +145,8 @@ func idsInNotes(notes []note) (list []idRow) {
 // noteBytesPerEntry is roughly how many bytes of notes packNotes puts into an entry.
 const noteBytesPerEntry = 256 << 10
 
-// packNotes encodes about noteBytesPerEntry of notes, starting at notes[from], as a log entry. The result next is the index
-// of the first note that was not encoded, or 0 if no notes remain.
+// packNotes encodes about noteBytesPerEntry bytes of notes, starting at notes[from], as a log entry. It also returns
+// the index of the first note that was not encoded, or 0 if no notes remain.
 func packNotes(notes []note, from int) (text []byte, next int, err error) {
 	size, to := 0, from
 	for ; to < len(notes) && size < noteBytesPerEntry; to++ {

@@ -32,13 +32,13 @@ type Host interface {
 	AddUsage(c *api.StreamConfig, by int64)
 	// CheckStorageLimits returns an error if storing another size bytes would exceed a server or account limit.
 	CheckStorageLimits(c *api.StreamConfig, size int64) *api.Error
-	// RecordRefusal records the error for which a message could not be stored.
+	// RecordRefusal records the error that prevented a message from being stored.
 	RecordRefusal(why error)
 	// MaxAckPending returns the server's or account's limit on a consumer's max_ack_pending, or 0 if there is no
 	// limit.
 	MaxAckPending(c *api.StreamConfig) int
 	// ServeDirect subscribes to the direct gets for the given stream name and serves them from s, until the returned
-	// subscriptions are ended. The name is that of s or, for a mirror, that of its origin.
+	// subscriptions are ended. The name is either s's own or, if s is a mirror, its origin's.
 	ServeDirect(s *Stream, name string) ([]*core.Subscription, error)
 }
 
@@ -47,8 +47,9 @@ type OpenBatches struct{ Atomic, Fast atomic.Int64 }
 
 // Options are the settings that all streams of a server share.
 type Options struct {
-	// FS is the file system in which file streams are stored. Wall returns the wall-clock time in Unix nanoseconds.
-	FS   vfs.FS
+	// FS is the file system in which file streams are stored.
+	FS vfs.FS
+	// Wall returns the wall-clock time in Unix nanoseconds.
 	Wall func(time.Time) int64
 	// SyncAlways syncs every commit before it is acknowledged. [J-62]
 	SyncAlways bool
@@ -75,8 +76,8 @@ type Options struct {
 // BatchLimits are the limits on atomic batches. [J-125]
 type BatchLimits struct {
 	MaxBatchInflightPerStream, MaxBatchInflightTotal int
-	MaxBatchSize                                     int // in messages
-	MaxBatchTimeout                                  time.Duration
+	MaxBatchSize                                     int           // in messages
+	MaxBatchTimeout                                  time.Duration // how long a batch may wait for its next message
 }
 
 // syncLevel returns the durability that a publish acknowledgement guarantees on a file stream with configuration c.
