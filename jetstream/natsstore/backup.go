@@ -27,10 +27,10 @@ type BackupVisitor struct {
 	// Visitor receives the messages. A message is passed to it before the index or tombstone that marks the message
 	// as deleted.
 	Visitor
-	// Index is called after all messages if the backup has an index. The function live reports whether a message is
-	// still to be kept. It consults the index for messages up to the index's last sequence and time, and returns true
-	// for newer ones.
-	Index func(live func(seq uint64, time int64) bool) error
+	// Index is called after all messages if the backup has an index. Its argument isLive reports whether a message is
+	// to be kept. isLive looks the message up in the index, and returns true for a message that is newer than the
+	// index.
+	Index func(isLive func(seq uint64, time int64) bool) error
 	// Consumer is called for each consumer.
 	Consumer func(*Consumer) error
 	// Memory is called to reserve memory before it is allocated.
@@ -105,35 +105,35 @@ type tarReader struct {
 	stream     Stream // has no directory; only used to parse blocks and collect notes
 	blockIndex *index // nats-server 2.9 block index for the next block, or nil
 
-	lastSeq    uint64
-	lastTime   int64
-	numBlocks  int
-	reserveErr error // the reservation error that ended the parsing of an index
+	lastSeq    uint64 // highest sequence read so far
+	lastTime   int64  // time of that sequence, in Unix nanoseconds
+	numBlocks  int    // blocks read so far
+	reserveErr error  // the reservation error that ended the parsing of an index
 
-	// currentConsumer is the consumer whose files are being read. state is the content of its state file, once that has been
-	// read.
+	// currentConsumer is the consumer whose files are being read. The state field holds the content of its state file,
+	// or nil until that file is read.
 	currentConsumer *Consumer
 	state           []byte
 }
 
-// readContent returns the content of the current file. It returns an error unless the file begins with the byte given as
-// first and has at most limit bytes.
-func (b *tarReader) readContent(name string, first byte, limit int64, reserve reserver) ([]byte, error) {
+// readContent returns the content of the current file. It returns an error if the file does not begin with firstByte,
+// or is larger than maxBytes.
+func (b *tarReader) readContent(name string, firstByte byte, maxBytes int64, reserve reserver) ([]byte, error) {
 	var head [1]byte
 	if _, err := io.ReadFull(b.archive, head[:]); err != nil {
 		return nil, fmt.Errorf("%w: %.300q: %w", ErrBackup, name, err)
 	}
-	if head[0] != first {
+	if head[0] != firstByte {
 		return nil, fmt.Errorf("%w: %.300q does not begin like such a file", ErrBackup, name)
 	}
-	if b.size > limit {
-		return nil, fmt.Errorf("%w: %.300q has more than %d bytes", ErrBackup, name, limit)
+	if b.size > maxBytes {
+		return nil, fmt.Errorf("%w: %.300q has more than %d bytes", ErrBackup, name, maxBytes)
 	}
 	if err := reserve(int(b.size)); err != nil {
 		return nil, err
 	}
 	data := make([]byte, b.size)
-	data[0] = first
+	data[0] = firstByte
 	if _, err := io.ReadFull(b.archive, data[1:]); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrBackup, err)
 	}
@@ -157,7 +157,7 @@ func (b *tarReader) release() error {
 func (b *tarReader) handleFile(name string) error {
 	dir, base := path.Split(name)
 	ofConsumer := strings.HasPrefix(dir, consumersDir+"/")
-	// A consumer's files are adjacent in the archive, so any other file completes the pending consumer.
+	// A consumer's files are adjacent in the archive, so any other file means that the current consumer is complete.
 	if b.currentConsumer != nil && (!ofConsumer || path.Base(dir) != b.currentConsumer.Name) {
 		if err := b.endConsumer(); err != nil {
 			return err
@@ -178,7 +178,7 @@ func (b *tarReader) handleFile(name string) error {
 	case ofConsumer && (base == metaFile || base == stateFile):
 		return b.readConsumerFile(name)
 	}
-	// Ignore the remaining files. They are checksum files, for data that has its own checksums.
+	// Ignore all other files. They only hold checksums, and the data that they cover has checksums of its own.
 	return nil
 }
 
@@ -268,10 +268,10 @@ func isCompressed(block []byte) bool {
 	return bytes.HasPrefix(block, []byte{'c', 'm', 'p', s2Algorithm})
 }
 
-// findCompleteRecordsEnd returns the offset at which the complete records in b end. The result next is the length of the
-// truncated record that follows, or 0 if that is unknown. After a damaged length field no record boundary can be
-// found, so end is len(b).
-func findCompleteRecordsEnd(b []byte) (end, next int) {
+// findCompleteRecordsEnd returns the offset at which the complete records in b end. nextLen is the full length of the
+// truncated record that follows, or 0 if that length is unknown. If a length field is damaged, no further record
+// boundary can be found, and the offset is len(b).
+func findCompleteRecordsEnd(b []byte) (end, nextLen int) {
 	for len(b)-end >= minRecordBytes {
 		n := int(binary.LittleEndian.Uint32(b[end:]) &^ headerBit)
 		if n < minRecordBytes || n > maxRecordBytes {

@@ -16,8 +16,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The headers of atomic batches, and the headers that make a message depend on or replace earlier messages of its
-// subject.
+// Names of message headers. The first three belong to atomic batches. The other two make a message add to, or replace,
+// earlier messages on its subject.
 const (
 	batchIDHeader     = "Nats-Batch-Id"
 	batchSeqHeader    = "Nats-Batch-Sequence"
@@ -27,13 +27,13 @@ const (
 )
 
 // partialBatch is the remainder of an atomic batch that nats-server had stored only in part when it crashed. The client
-// had committed the batch, so all of its messages are in a separate staging store, which is named after its
-// directory:
+// had committed the batch, so all of its messages are in a separate staging store. That store is laid out like a
+// stream, and uses its directory's name as the stream name:
 //
 //	batches/<id>/   meta.inf, msgs/1.blk, …
 type partialBatch struct {
-	staged *Stream
-	total  uint64 // number of messages in the whole batch
+	staged *Stream // the staging store
+	total  uint64  // number of messages in the whole batch
 
 	// These fields describe the last stored message of the batch: its position in the batch, its stream sequence, and
 	// its time. All messages of a batch have the same time.
@@ -92,8 +92,8 @@ func (s *Stream) findPartialBatch() error {
 	return nil
 }
 
-// findLastBatchMessage returns a partialBatch that describes the stream's newest message. If that message belongs to an atomic
-// batch and is not the batch's last, id is the batch's ID. Otherwise id is "".
+// findLastBatchMessage returns a partialBatch that describes the stream's newest message. If that message belongs to an
+// atomic batch but does not end it, the id result is the batch's ID. Otherwise id is empty.
 func (s *Stream) findLastBatchMessage() (r *partialBatch, id string, err error) {
 	r = new(partialBatch)
 	for i := len(s.blocks) - 1; i >= 0 && r.seq == 0 && err == nil; i-- {
@@ -113,18 +113,18 @@ func (s *Stream) findLastBatchMessage() (r *partialBatch, id string, err error) 
 	return r, id, err
 }
 
-// scanBlock calls message for each message record in a block, even if the message was deleted later, and calls other
-// for each tombstone and erased record.
-func (s *Stream) scanBlock(number uint64, message func(*store.Record), other func(seq uint64, time int64)) error {
+// scanBlock calls onMessage for each message record in a block, even if the message was deleted later. It calls
+// onRemoved for each tombstone and erased record.
+func (s *Stream) scanBlock(number uint64, onMessage func(*store.Record), onRemoved func(seq uint64, time int64)) error {
 	raw, err := s.readBlock(number)
 	if err != nil {
 		return err
 	}
 	plain, _ := decompressBlock(raw)
 	v := recordVisitor{
-		message:   func(m *store.Record) error { message(m); return nil },
-		tombstone: other,
-		skipped:   other,
+		message:   func(m *store.Record) error { onMessage(m); return nil },
+		tombstone: onRemoved,
+		skipped:   onRemoved,
 		damage:    func(int, int) {},
 	}
 	return v.visit(s.Name, number, plain)
@@ -152,9 +152,9 @@ func (r *partialBatch) hasBatchID(id string) bool {
 	return same && errors.Is(err, errFound)
 }
 
-// eachRemaining calls fn for each staged message that the stream has not stored, with the message's position in the batch. It
-// calls block after each staged block.
-func (r *partialBatch) eachRemaining(fn func(m *store.Record, place uint64) error, block func(done int) error) error {
+// eachRemaining calls fn for each staged message that the stream has not stored, with the message's position in the
+// batch. It calls onBlock after each block of the staging store.
+func (r *partialBatch) eachRemaining(fn func(m *store.Record, place uint64) error, onBlock func(done int) error) error {
 	return r.staged.Visit(0, &Visitor{
 		Message: func(m *store.Record) error {
 			if place := batchSeq(m.Header); place > r.storedCount {
@@ -163,7 +163,7 @@ func (r *partialBatch) eachRemaining(fn func(m *store.Record, place uint64) erro
 			return nil
 		},
 		Deleted: func(uint64) error { return nil },
-		Block:   func(done int, _ uint64, _ int64) error { return block(done) },
+		Block:   func(done int, _ uint64, _ int64) error { return onBlock(done) },
 	})
 }
 
@@ -219,9 +219,9 @@ func counterValue(payload []byte) *big.Int {
 	return new(big.Int)
 }
 
-// visit passes the remaining messages of the batch to v as if the stream had stored them. Nothing is reported for the
-// first skip staged blocks.
-func (r *partialBatch) visit(skip int, v *Visitor, block func(done int, last uint64) error) error {
+// visit passes the remaining messages of the batch to v as if the stream had stored them. skipBlocks is the number of
+// leading blocks of the staging store for which nothing is reported.
+func (r *partialBatch) visit(skipBlocks int, v *Visitor, block func(done int, last uint64) error) error {
 	before, last, done := maps.Clone(r.earlierMessages), r.seq, 0
 	return r.eachRemaining(func(m *store.Record, place uint64) error {
 		last = r.seq + place - r.storedCount
@@ -230,12 +230,12 @@ func (r *partialBatch) visit(skip int, v *Visitor, block func(done int, last uin
 			m.Header = protocol.AppendWithHeader(nil, m.Header, batchCommitHeader, "1")
 		}
 		list, ok := before[string(m.Subject)]
-		if !ok && done >= skip {
+		if !ok && done >= skipBlocks {
 			return v.Message(m)
 		}
 		if rollsUp(m) {
 			for _, e := range list {
-				if done < skip {
+				if done < skipBlocks {
 					break
 				}
 				if err := v.Deleted(e.seq); err != nil {
@@ -246,25 +246,25 @@ func (r *partialBatch) visit(skip int, v *Visitor, block func(done int, last uin
 		}
 		value := applyIncrement(m, list)
 		before[string(m.Subject)] = append(list, earlierMessage{last, value})
-		if done < skip {
+		if done < skipBlocks {
 			return nil
 		}
 		return v.Message(m)
 	}, func(n int) error {
-		if done = n; done <= skip {
+		if done = n; done <= skipBlocks {
 			return nil
 		}
 		return block(done, last)
 	})
 }
 
-// applyIncrement applies the increment in the Nats-Incr header of m, if any, to the counter value of the last message in
-// before. It replaces the payload of m by the new value, as nats-server does when it stores the message, and returns
-// that value.
-func applyIncrement(m *store.Record, before []earlierMessage) *big.Int {
+// applyIncrement adds the increment in the Nats-Incr header of m, if any, to the counter's previous value, which is in
+// the last element of history. It replaces the payload of m by the new value, as nats-server does when it stores the
+// message, and returns that value.
+func applyIncrement(m *store.Record, history []earlierMessage) *big.Int {
 	value := new(big.Int)
-	if len(before) > 0 {
-		value.Set(before[len(before)-1].value)
+	if len(history) > 0 {
+		value.Set(history[len(history)-1].value)
 	}
 	add := protocol.HeaderValue(m.Header, incrementHeader)
 	if n, ok := new(big.Int).SetString(string(add), 10); ok && len(add) <= maxCounterBytes {

@@ -44,8 +44,8 @@ func readFile(dir fs.FS, name string, limit int64) ([]byte, error) {
 	return b, err
 }
 
-// decompressBlock decompresses a decrypted block, or returns it unchanged if it is not compressed. The result damaged
-// reports whether a part of the block could not be decompressed.
+// decompressBlock decompresses a decrypted block, or returns it unchanged if it is not compressed. The second result is
+// true if a part of the block could not be decompressed.
 func decompressBlock(b []byte) (plain []byte, damaged bool) {
 	if len(b) < len(compressedMagic)+2+sumBytes || string(b[:len(compressedMagic)]) != compressedMagic {
 		return b, false
@@ -119,20 +119,21 @@ func decompressChunks(b []byte) (plain []byte, damaged bool) {
 	return plain, damaged || len(b) > 0
 }
 
-// recordVisitor receives the records of a block. An error ends the reading.
+// recordVisitor holds the callbacks that receive the records of a block. If the message callback returns an error,
+// reading stops.
 type recordVisitor struct {
 	message   func(*store.Record) error
 	tombstone func(seq uint64, time int64)
 	skipped   func(seq uint64, time int64) // called for an erased record, whose sequence has no message
-	damage    func(offset, bytes int)
+	damage    func(offset, bytes int)      // called for each range that holds no valid record
 }
 
 // searchBudget limits the number of bytes that are hashed while searching for the next intact record, as a multiple
 // of the block's size. It keeps a maliciously crafted block from costing excessive time.
 const searchBudget = 8
 
-// visit parses the records of a block and passes them to v. It skips a message whose sequence is not higher than that
-// of every earlier message in the block.
+// visit parses the records of a block and passes them to v. Sequences must increase within a block; a message that
+// breaks this order is skipped.
 func (v *recordVisitor) visit(stream string, number uint64, plain []byte) error {
 	sum := newChecksum(fmt.Sprintf("%s-%d", stream, number))
 	budget := searchBudget * (len(plain) + 1)
@@ -163,7 +164,8 @@ func (v *recordVisitor) visit(stream string, number uint64, plain []byte) error 
 			v.tombstone(seq, m.Time)
 		case seq > last:
 			last = seq
-			// Pass a copy. With &m, m would escape to the heap and be allocated for every damaged byte too.
+			// Pass a copy. Passing &m would move m to the heap, which would cost an allocation in every iteration, even
+			// for each damaged byte.
 			if err := v.message(new(m)); err != nil {
 				return err
 			}

@@ -24,8 +24,8 @@ type Cluster struct {
 	// Streams are the stream assignments.
 	Streams map[Ref]*Assignment
 
-	groups fs.FS
-	keys   Keys
+	groups fs.FS // the directory with the logs of all Raft groups
+	keys   Keys  // for decrypting the logs
 }
 
 // Assignment is a stream assignment in the meta group, with its consumers.
@@ -34,7 +34,7 @@ type Assignment struct {
 	Consumers map[string]Listed // by name
 }
 
-// Listed is the part of an assignment in the meta group that streams and consumers have in common.
+// Listed holds the fields that the meta group's assignments of streams and of consumers have in common.
 type Listed struct {
 	// Created is the creation time, which is the same on all servers. It can differ from the time in a replica's own
 	// files, because old releases store a different time with each replica.

@@ -158,14 +158,14 @@ func (s *Stream) readConsumer(name string) Consumer {
 	return c
 }
 
-// TrimState returns a copy of s without the pending messages whose sequence is below first, the first sequence that
-// the stream still has. The ack floor moves up to the last dropped message or, if no pending message remains, to the
-// last delivered message.
-func TrimState(s *store.ConsumerState, first uint64) *store.ConsumerState {
+// TrimState returns a copy of s without the pending messages below firstSeq, the first sequence that the stream still
+// has. If any are dropped, the ack floor moves up to the last of them or, if no pending message remains, to the last
+// delivered message.
+func TrimState(s *store.ConsumerState, firstSeq uint64) *store.ConsumerState {
 	floor, dropped := s.AckFloor, false
 	var rest []store.Pending
 	s.EachPending(func(p store.Pending) bool {
-		if p.StreamSeq < first {
+		if p.StreamSeq < firstSeq {
 			floor, dropped = store.SeqPair{Consumer: p.ConsumerSeq, Stream: p.StreamSeq}, true
 		} else {
 			rest = append(rest, p)
@@ -181,7 +181,7 @@ func TrimState(s *store.ConsumerState, first uint64) *store.ConsumerState {
 	}
 	again := make(map[uint64]uint64, len(s.Redelivered))
 	for seq, n := range s.Redelivered {
-		if seq >= first {
+		if seq >= firstSeq {
 			again[seq] = n - 1
 		}
 	}

@@ -57,7 +57,7 @@ func isStream(root fs.FS, dir string) bool {
 	return false
 }
 
-// blockNumbers returns the numbers of the block files in the directory msgs, in ascending order.
+// blockNumbers returns the numbers of the block files in the given subdirectory of dir, in ascending order.
 func blockNumbers(dir fs.FS, msgs string) ([]uint64, error) {
 	files, err := fs.ReadDir(dir, msgs)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -5,10 +5,11 @@
 //
 // # Live messages
 //
-// A message is live if it has not been deleted. A record in a message block does not show whether limits have removed
-// the message. Before 2.10 it does not show an explicit deletion either. Only the index files have that information.
-// An index that is stale, as after a crash, is still used for the records that are not newer than the index. A
-// message that neither an index nor a tombstone marks as deleted counts as live: in an unclear case, a message is kept.
+// A message is live if it has not been deleted. A record in a message block does not show whether the stream's limits
+// have removed the message. Before 2.10 it does not show an explicit deletion either. Only the index files have that
+// information. A stale index, such as one left by a crash, is still used for the records that are not newer than the
+// index. A message counts as live unless an index or a tombstone marks it as deleted, so a message is kept when in
+// doubt.
 //
 // # Damage
 //

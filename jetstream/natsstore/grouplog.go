@@ -31,7 +31,7 @@ const (
 type groupLog struct {
 	*Stream
 	term, index uint64 // position of the newest entry
-	snapIndex   uint64
+	snapIndex   uint64 // index of the last entry that the snapshot covers
 	snapshot    []byte // nil if there is no snapshot
 }
 

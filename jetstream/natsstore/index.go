@@ -25,21 +25,21 @@ import (
 // and an 8-byte checksum of all preceding bytes. The type is also used for the per-block indexes of nats-server 2.9,
 // which have the same information for a single block.
 type index struct {
-	messages, first, last uint64
+	messages, first, last uint64 // number of messages; first and last sequence
 	lastTime              int64
 	blocks                []seqRange
 	deleted               seqSet
-	lastBlock             uint64
-	lastSum               [sumBytes]byte
+	lastBlock             uint64         // number of the last block
+	lastSum               [sumBytes]byte // checksum of the last record
 }
 
 // seqRange is the range of live sequences of a block.
 type seqRange struct{ first, last uint64 }
 
 const (
-	indexMagic           = 11
-	setMagic             = 22
-	indexVersion         = 4 // newest version that this package can read
+	indexMagic           = 11 // first byte of index.db
+	setMagic             = 22 // first byte of a sequence set, a block index or a consumer's state file
+	indexVersion         = 4  // newest version that this package can read
 	maxIndexOrStateBytes = 1 << 30
 )
 
@@ -131,8 +131,8 @@ type indexDecoder struct {
 	err     error
 }
 
-// reserver is called before a parser allocates memory. It returns an error if the given number of additional bytes is
-// not allowed.
+// reserver is a function that a parser calls before it allocates memory. It returns an error if the parser may not
+// allocate that many more bytes.
 type reserver func(bytes int) error
 
 // limitedReserver returns a reserver that allows a total of limit bytes.
@@ -145,11 +145,11 @@ func limitedReserver(limit int) reserver {
 	}
 }
 
-// addToSet adds seq to the set into, and reserves the memory by which the set has grown.
-func (n *indexDecoder) addToSet(into *seqSet, seq uint64) {
-	before := into.bytes
-	if into.add(seq); into.bytes > before && n.err == nil {
-		n.err = n.reserve(into.bytes - before)
+// addToSet adds seq to dst, and reserves the memory by which dst has grown.
+func (n *indexDecoder) addToSet(dst *seqSet, seq uint64) {
+	before := dst.bytes
+	if dst.add(seq); dst.bytes > before && n.err == nil {
+		n.err = n.reserve(dst.bytes - before)
 	}
 }
 
@@ -236,10 +236,10 @@ func parseIndex(r *bufio.Reader, reserve reserver) (*index, error) {
 	return x, nil
 }
 
-// readSeqSet reads an encoded sequence set and adds its sequences to into. The encoding begins with a magic byte, a version
-// byte, the number of nodes (4 bytes) and the number of sequences (4 bytes). Each node consists of a base sequence (8
-// bytes), a bitmap of 32 64-bit words (64 words in version 1), and 2 bytes that are ignored.
-func (n *indexDecoder) readSeqSet(into *seqSet) {
+// readSeqSet reads an encoded sequence set and adds its sequences to dst. The encoding begins with a magic byte, a
+// version byte, the number of nodes (4 bytes) and the number of sequences (4 bytes). Each node consists of a base
+// sequence (8 bytes), a bitmap of 32 64-bit words (64 words in version 1), and 2 bytes that are ignored.
+func (n *indexDecoder) readSeqSet(dst *seqSet) {
 	var head [10]byte
 	n.readFull(head[:])
 	words := 32
@@ -260,7 +260,7 @@ func (n *indexDecoder) readSeqSet(into *seqSet) {
 			bits := binary.LittleEndian.Uint64(node[8+8*w:])
 			for b := uint64(0); bits != 0; b, bits = b+1, bits>>1 {
 				if bits&1 != 0 {
-					n.addToSet(into, base+64*uint64(w)+b)
+					n.addToSet(dst, base+64*uint64(w)+b)
 				}
 			}
 		}

@@ -30,7 +30,8 @@ type erasureState struct {
 	sweep         *file.Sweep // the sweep in progress, or nil; only RunMaintenance advances it
 }
 
-// recordErasures records the index of a committed entry for TakeErasureIndex, if the entry's changes erase a message.
+// recordErasures checks whether the changes of a committed entry erase a message. If so, it records the entry's index,
+// which TakeErasureIndex returns.
 func (s *Stream) recordErasures(index uint64, changes []byte) {
 	if format.HasErasures(changes) {
 		s.maintenance.erased.index.Store(index)
@@ -38,7 +39,7 @@ func (s *Stream) recordErasures(index uint64, changes []byte) {
 }
 
 // recordOwnErasure is called when the leader erases a message in the current turn. Once the turn is committed, it
-// records the index for TakeErasureIndex.
+// records the turn's log index, which TakeErasureIndex returns.
 func (s *Stream) recordOwnErasure() {
 	s.effects = append(s.effects, effect{fn: func(err error) {
 		if err == nil {

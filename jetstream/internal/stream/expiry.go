@@ -37,8 +37,8 @@ func (s *Stream) expire() {
 		s.clock.Stop(&s.expiryTimer)
 	}
 	for _, seq := range due {
-		// This must follow the setting of the timer above, because storing a delete marker may set the timer to an
-		// earlier time.
+		// Expire messages only after the timer has been set above. Storing a delete marker may move the timer to an
+		// earlier time, which must not be overwritten.
 		s.expireOne(seq, c)
 	}
 	if len(due) > 0 {
@@ -47,8 +47,8 @@ func (s *Stream) expire() {
 	}
 }
 
-// expireOne removes one expired message. If it was the last message on its subject, expireOne stores a delete marker
-// when the stream is configured to.
+// expireOne removes one expired message. If the stream uses delete markers and the message was the last on its subject,
+// expireOne stores a marker.
 func (s *Stream) expireOne(seq uint64, c *api.StreamConfig) {
 	marker := false
 	subj := ""
@@ -91,7 +91,8 @@ func (s *Stream) armMessageTimers(r *store.Record) {
 	}
 }
 
-// raiseTTL raises a message's TTL to the delete marker TTL if it is shorter. [jetstream-api.md 8.8]
+// raiseTTL makes sure that a message's TTL, if it has one, is at least the stream's delete marker TTL.
+// [jetstream-api.md 8.8]
 func (s *Stream) raiseTTL(p *publication) {
 	c := s.Config()
 	m := c.SubjectDeleteMarkerTTL

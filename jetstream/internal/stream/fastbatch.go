@@ -12,9 +12,9 @@ import (
 
 // Limits of fast batches.
 const (
-	maxFastPerStream = 1000
-	maxFastTotal     = 50_000
-	fastAckBudget    = 500 // divided by the number of open batches, it limits the messages per acknowledgement
+	maxFastPerStream = 1000   // open batches of one stream
+	maxFastTotal     = 50_000 // open batches of all streams together
+	fastAckBudget    = 500    // a batch's ackInterval is at most this divided by the stream's open batches
 )
 
 // fastBatch is a batch whose messages are stored as they arrive.
@@ -190,7 +190,7 @@ func (s *Stream) ackFastBatch(p *publication, seq uint64, b *fastBatch) {
 	s.respondWhenDurable(p, `{"type":"ack","seq":`+strconv.FormatUint(seq, 10)+`,"msgs":`+strconv.FormatUint(b.ackInterval, 10)+`}`)
 }
 
-// respondWhenDurable replies with body once the turn is durable.
+// respondWhenDurable sends body as the response to p once the current turn is committed.
 func (s *Stream) respondWhenDurable(p *publication, body string) {
 	s.mustCommit = true
 	reply := bytes.Clone(p.reply)

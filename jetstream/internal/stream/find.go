@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// FindMessage loads the message that request q selects into rec. A search for the next matching message skips damaged
-// messages.
+// FindMessage finds the message that request q asks for and loads it into rec. A search for the next matching message
+// skips damaged messages.
 func FindMessage(messages store.Stream, q *api.MsgGetRequest, rec *store.Record) error {
 	switch {
 	case q.LastFor != "":

@@ -43,8 +43,8 @@ func (s *Stream) FollowerConsumers() (list []*api.ConsumerInfo) {
 	return list
 }
 
-// readConsumers reads the consumers' metadata files and returns their contents by consumer name. It skips files that
-// cannot be read, because their consumers may have just been deleted.
+// readConsumers reads the consumers' metadata files and returns their contents by consumer name. An unreadable file is
+// skipped and is not an error, because its consumer may have just been deleted.
 func (s *Stream) readConsumers() map[string]*layout.ConsumerMeta {
 	stored := make(map[string]*layout.ConsumerMeta)
 	for _, dir := range []string{path.Join(s.Dir, layout.ShortLivedDir), path.Join(s.Dir, layout.ConsumersDir)} {

@@ -20,8 +20,8 @@ func (s *Stream) runGuarded(turn func()) bool {
 	return false
 }
 
-// halt shuts the stream down after a panic. It runs on the stream's goroutine, which exits afterwards, so that
-// waiting callers get ErrStreamGone.
+// halt shuts the stream down after a panic. It runs on the stream's goroutine. That goroutine exits afterwards, and
+// callers that still wait for it get ErrStreamGone.
 func (s *Stream) halt() {
 	s.inbox.close()
 	s.unsubscribe()

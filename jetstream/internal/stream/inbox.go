@@ -15,7 +15,7 @@ import (
 // until the end of the turn that takes the item.
 type item struct {
 	kind        itemKind
-	requeued    bool // the publish was diverted and has been requeued
+	requeued    bool // a Diverter intercepted this publish, and RequeuePublishes has queued it again
 	subject     []byte
 	reply       []byte
 	header      []byte
@@ -24,15 +24,15 @@ type item struct {
 	messageKind consumer.MessageKind // the kind of message, for an itemConsumer
 	call        func()
 
-	// These fields are set for a message from the origin of a mirror or source. attempt identifies the attempt to
-	// read from the origin that the message belongs to. response is set if the message is the response to the
-	// consumer create request.
+	// These fields are set for a message from the origin of a mirror or source. A source may try several times to read
+	// from its origin; the attempt field says to which try the message belongs. isResponse is set if the message is the
+	// response to the consumer create request.
 	source     *source.Source
 	attempt    string
 	isResponse bool
 
-	// These fields are set for a traced publish. trace is the recorder, which the stream holds open until it has
-	// handled the message. event is this stream's event in the trace.
+	// These fields are set for a traced publish. The stream keeps the trace open until it has handled the message, and
+	// records the outcome in event.
 	trace *trace.Recorder
 	event *trace.JetStreamEvent
 }
@@ -78,7 +78,7 @@ type inbox struct {
 	items         []item
 	chunks        [][]byte // memory that the items point to; the last chunk is being filled
 	freeChunks    [][]byte
-	bytes         int
+	bytes         int   // total size of the queued items
 	receivedBytes int64 // bytes ever enqueued
 	peakChunks    int   // most chunks used by one turn since the last call of shrink
 	woken         bool  // the stream's goroutine has been woken for the queued items
@@ -92,9 +92,9 @@ func newInbox(maxItems, maxBytes int) *inbox {
 // push copies an item into the inbox, wakes the stream's goroutine, and reports whether there was space.
 func (b *inbox) push(it item) bool { return b.enqueue(it, false) }
 
-// enqueue is like push, but can skip the wake-up. By setting the parameter later, the caller promises to call
-// Stream.Work; the stream's goroutine is then woken only if more than maxInlineItems items are queued.
-func (b *inbox) enqueue(it item, later bool) bool {
+// enqueue is like push, but can skip the wake-up. If deferWake is true, the caller must call Stream.Work soon, and the
+// stream's goroutine is woken only if more than maxInlineItems items are queued.
+func (b *inbox) enqueue(it item, deferWake bool) bool {
 	n := it.size()
 	b.mu.Lock()
 	if b.closed || len(b.items)/limitFactor[it.kind] >= b.maxItems || (b.bytes+n)/limitFactor[it.kind] > b.maxBytes {
@@ -111,7 +111,7 @@ func (b *inbox) enqueue(it item, later bool) bool {
 	b.bytes += n
 	b.receivedBytes += int64(n)
 	b.items = append(b.items, it)
-	wake := !b.woken && (!later || len(b.items) > maxInlineItems)
+	wake := !b.woken && (!deferWake || len(b.items) > maxInlineItems)
 	b.woken = b.woken || wake
 	b.mu.Unlock()
 	if wake {
@@ -169,7 +169,7 @@ type turnInput struct {
 	chunks [][]byte
 }
 
-// takeAll removes and returns all queued items. t is the input of the previous turn, whose memory is reused.
+// takeAll removes and returns all queued items. It reuses the memory of t, the input of the previous turn.
 func (b *inbox) takeAll(t turnInput) turnInput { return b.take(t, math.MaxInt) }
 
 // take is like takeAll, but takes only the oldest items that fit into maxBytes. It takes at least one item if the
@@ -230,8 +230,8 @@ func (b *inbox) recycleLocked(chunks [][]byte) {
 }
 
 // shrink frees the memory that no turn has needed since the previous call, and reports whether the stream was idle
-// during that time. A stream that used a single chunk counts as idle, because mirrors and sources receive a heartbeat
-// every second. The caller holds Stream.busy and passes the previous turn's input as t.
+// during that time. A stream that used a single chunk counts as idle, because even an idle mirror or source receives a
+// heartbeat every second. The caller holds Stream.busy and passes the previous turn's input as t.
 func (b *inbox) shrink(t turnInput) (turnInput, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

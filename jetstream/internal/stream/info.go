@@ -12,7 +12,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// Describe fills in info, after everything already in the inbox has been processed. [J-7]
+// Describe fills in the configuration and state for a stream info response. It first waits until the items that are
+// already in the inbox have been processed. [J-7]
 func (s *Stream) Describe(info *api.StreamInfo, q *api.StreamInfoRequest, page *api.Paged) *api.Error {
 	var state api.StreamState
 	if err := s.Inspect(func() { state = s.APIState(q, page) }); err != nil {
@@ -81,8 +82,8 @@ func (s *Stream) SyncInfo() *api.SyncInfo {
 	return &api.SyncInfo{Level: s.SyncLevel().String(), Last: s.Messages.State().LastSync.UTC()}
 }
 
-// HealthProblems returns the stream's problems for a health check: being read only, offline consumers and damaged
-// messages.
+// HealthProblems returns the problems that a health check reports: the stream is read only, a consumer is offline, or
+// messages are damaged.
 func (s *Stream) HealthProblems() []api.HealthProblem {
 	var list []api.HealthProblem
 	if err := s.readOnlyErr.Load(); err != nil {

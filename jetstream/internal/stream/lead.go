@@ -25,25 +25,25 @@ type leaderState struct {
 	lastTime            int64          // timestamp of the last message, in Unix nanoseconds
 	mustCommit          bool           // the turn must be committed before it ends
 	pause               pause          // stops new turns while a follower waits for a snapshot
-	lazyCommitTimer     clock.Timer    // commits changes that no reply waits for
+	lazyCommitTimer     clock.Timer    // triggers a delayed commit of changes that no response waits for
 	flushTimer          clock.Timer    // flushes a stream with asynchronous persistence
 	expiryTimer         clock.Timer    // removes messages that exceed max_age or their TTL
 	scheduleReloadTimer clock.Timer    // retries loading the schedules after a read error
 
-	notes         []note        // the notes of the current turn
-	effects       []effect      // the effects of the current turn, sent when it is committed
+	notes         []note        // the current turn's changes to state that is kept outside the store
+	effects       []effect      // responses and other output that wait for the current turn's commit
 	waitingTurns  []waitingTurn // turns that are not committed yet
 	spareMemory   []turnMemory  // memory of finished turns, for reuse
-	lastCommitted uint64        // the last sequence that is committed
+	lastCommitted uint64        // sequence of the last committed message
 
-	// A response to a read is correct only if this replica is still the leader. The commit of the next entry proves
-	// that it is, and so does a confirmed read index request.
+	// A response to a read is correct only if this replica is still the leader. Either of two events proves that: the
+	// next entry is committed, or the Raft group confirms a read index request.
 	hasRead            bool   // the current turn responds to a read
 	readIndex          uint64 // the last read index request since the last entry, or 0 if there is none
 	confirmedReadIndex uint64 // the last read index request that the Raft group has confirmed
 
 	consumers         map[string]*consumer.Consumer
-	offlineReasons    map[string]string                    // why a consumer could not be opened, by file name
+	offlineReasons    map[string]string                    // why each offline consumer failed to open, by its file name
 	consumersByFilter *sublist.Sublist[*consumer.Consumer] // consumers by filter subject
 	runnable          []*consumer.Consumer                 // consumers that may have messages to deliver
 	spareRunnable     []*consumer.Consumer                 // reusable buffer for runnable
@@ -51,8 +51,8 @@ type leaderState struct {
 	deletedConsumers  consumer.NameSet                     // deleted consumers whose state may still be on disk
 
 	sources          []*source.Source
-	batches          map[string]*atomicBatch
-	batchBytes       int // total size of the messages staged in atomic batches
+	batches          map[string]*atomicBatch // open atomic batches, by id
+	batchBytes       int                     // total size of the messages staged in atomic batches
 	fastBatches      map[string]*fastBatch
 	staged           *batchStaging        // non-nil only while an atomic batch is being checked
 	schedules        map[string]*schedule // by subject
@@ -65,10 +65,10 @@ var ErrNotLeader = api.ErrLeaderLost
 // isLeading reports whether this replica is the stream's leader. It is always true for an unreplicated stream.
 func (s *Stream) isLeading() bool { return s.consumers != nil }
 
-// RunAsLeaderThen is like RunThen, for a function that needs the leader's state. On a follower it calls neither function and
-// returns ErrNotLeader. The check is made on the stream's goroutine, because the leader may change while fn is queued
-// in the inbox.
-func (s *Stream) RunAsLeaderThen(fn, then func()) error {
+// RunAsLeaderThen is like RunThen, for an fn that needs the leader's state. On a follower it calls neither callback and
+// returns ErrNotLeader. Leadership is checked on the stream's goroutine, because the leader may change while fn is
+// queued in the inbox.
+func (s *Stream) RunAsLeaderThen(fn, onSuccess func()) error {
 	led := false
 	err := s.RunThen(func() {
 		if led = s.isLeading(); led {
@@ -76,7 +76,7 @@ func (s *Stream) RunAsLeaderThen(fn, then func()) error {
 		}
 	}, func() {
 		if led {
-			then()
+			onSuccess()
 		}
 	})
 	if err == nil && !led {
@@ -107,9 +107,10 @@ func (s *Stream) initLeaderState() {
 // Clients waiting for those changes get no reply, and retry.
 func (s *Stream) stopLeading(rollback func() error) error {
 	s.unsubscribe()
-	// Include the effects of the current turn, which remain if the turn could not be proposed.
+	// Fail the effects of the current turn too. They are still queued if the turn could not be proposed.
 	s.waitingTurns = append(s.waitingTurns, waitingTurn{turnMemory: turnMemory{effects: s.effects}})
-	// A follower applies only committed entries, so it needs no upper bound on what is committed.
+	// A follower applies only committed entries, so set committedIndex to the maximum: everything in its store counts
+	// as committed.
 	defer s.committedIndex.Store(math.MaxUint64)
 	for _, o := range s.waitingTurns {
 		for i := range o.effects {
@@ -141,19 +142,21 @@ func (s *Stream) stopLeading(rollback func() error) error {
 	return err
 }
 
-// unlessBroken calls the given function unless the replica has already failed, and marks the replica as failed if the
-// function returns an error. The Raft group is notified of the failure only later. Until then no further change may
-// be applied to the store, because it lacks an entry or has rolled back turns.
-func (s *Stream) unlessBroken(do func() error) error {
+// unlessBroken calls fn unless the replica has already failed, and marks the replica as failed if fn returns an error.
+// The store of a failed replica lacks an entry or has rolled back turns, so no further change may be applied to it. The
+// check is needed because the Raft group learns of the failure only later.
+func (s *Stream) unlessBroken(fn func() error) error {
 	if s.broken == nil {
-		s.broken = do()
+		s.broken = fn()
 	}
-	// On a failed leader, require a commit. It never succeeds, so the current turn cannot end and no new turn begins.
+	// Keep a failed leader from starting new turns: require a commit, which can never succeed, so that the current turn
+	// never ends.
 	s.mustCommit = s.mustCommit || s.broken != nil && s.isLeading()
 	return s.broken
 }
 
-// applyEntry applies one of the leader's log entries to a follower, and returns its notes.
+// applyEntry applies one of the leader's log entries to a follower. It returns the entry's notes, which are its changes
+// to state outside the store.
 func (s *Stream) applyEntry(index uint64, text []byte) ([]note, error) {
 	notes, changes, err := ParseEntry(text)
 	if err == nil {
@@ -178,8 +181,8 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]note, error) {
 	return notes, nil
 }
 
-// appendID appends the id of message m to rows. A message without an id gets a row with an empty id, which the next
-// row replaces: it is needed only to show that the last message has no id.
+// appendID appends the Nats-Msg-Id of message m to rows. A message without an id gets a row with an empty id. Such a
+// row matters only for the last message, so the next call replaces it.
 func appendID(rows []idRow, m *store.Record) []idRow {
 	if n := len(rows); n > 0 && rows[n-1].ID == "" {
 		rows = rows[:n-1]

@@ -12,17 +12,17 @@ import (
 type entryLog interface {
 	// Commit ends the current turn and records its changes, if any. On a replicated stream it also records the notes.
 	// It returns the index of the last turn that changed something, and whether that index is committed already. If
-	// it is not, the stream is notified when it is.
+	// not, StateMachine.Committed reports the commit later. The parameter named last is the previous index.
 	//
 	// If Commit returns errNotProposed, the turn stays open and is committed together with the next changes.
 	Commit(last uint64, changed bool, notes []note) (index uint64, committed bool, err error)
-	// ReadIndex asks the Raft group to confirm that this replica is still the leader, which a turn that only reads
-	// needs before it responds. It returns a request number, which the group confirms later, or 0 if no confirmation
+	// ReadIndex asks the Raft group to confirm that this replica is still the leader. A read-only turn needs that
+	// confirmation before it responds. ReadIndex returns a number that identifies the request, or 0 if no confirmation
 	// is needed.
 	ReadIndex() (request uint64)
 }
 
-// An entry holds the changes of one turn, and must fit into a record of the journal.
+// These limits keep a Raft entry, which holds the changes of one turn, small enough for one record of the journal.
 const (
 	// maxTurnBytes is the maximum number of bytes that one turn of a replicated stream takes from the inbox.
 	maxTurnBytes = 1 << 20
@@ -51,7 +51,7 @@ func (localLog) ReadIndex() uint64 { return 0 }
 
 // Proposer is the part of a stream's Raft group that the leader uses.
 type Proposer interface {
-	// Propose proposes an entry for the next index, like raft.Group.Propose.
+	// Propose calls next with the next log index and proposes the entry that it returns, like raft.Group.Propose.
 	Propose(next func(index uint64) []byte) error
 	// ReadIndex requests a confirmation of the leadership; see entryLog.ReadIndex.
 	ReadIndex() (request uint64)

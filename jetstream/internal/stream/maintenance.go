@@ -16,7 +16,7 @@ type maintenance struct {
 	pace            maintenancePace
 	scrub           scrubber
 	numLostReported int       // number of lost messages already reported
-	lossSeenAt      time.Time // when unreported losses were first seen; replicas may still repair them
+	lossSeenAt      time.Time // when damage that is not reported yet was first seen; see repairTimeout
 	erased          erasureState
 }
 
@@ -48,7 +48,7 @@ const repairTimeout = 10 * time.Second
 func (s *Stream) reportLost() {
 	lost, c := s.Messages.State().Lost, &s.maintenance
 	if s.Replicated && lost.Count > 0 {
-		// Keep maintenance running on every tick, because the store counts ticks until it retries the repair.
+		// Keep maintenance running on every tick, because the store retries the repair only after a number of ticks.
 		c.pace.markActive()
 	}
 	if int(lost.Count) <= c.numLostReported {
@@ -76,7 +76,7 @@ const maxCompactBytesPerTick = 4 << 20
 // Sync syncs all acknowledged changes to disk.
 func (s *Stream) Sync() { s.handleMaintenanceError(s.Messages.Sync()) }
 
-// Maintain frees memory and runs the store's deferred work.
+// Maintain frees unused memory and runs the store's background work, such as compaction.
 func (s *Stream) Maintain() {
 	s.shrink()
 	more, err := s.Messages.Maintain(maxCompactBytesPerTick)

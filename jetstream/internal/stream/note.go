@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// writeNotes writes committed notes to disk. If the replica stops before all are written, it writes them again after
-// the restart.
+// writeNotes writes the consumer and configuration changes of a committed entry to their files. If the replica stops
+// before all are written, it writes them again after the restart.
 func (s *Stream) writeNotes(notes []note) error {
 	for i := range notes {
 		n := &notes[i]

@@ -118,15 +118,15 @@ func (s *Stream) configure(cfg *api.StreamConfig) error {
 // Start starts the stream's goroutine.
 func (s *Stream) Start() { s.Env.Broker.Go("stream", s.loop) }
 
-// Serve subscribes to the stream's subjects and to direct gets. The arguments are existing subscriptions, which Serve
-// reuses where the subject is unchanged, so that no message on such a subject is missed or stored twice.
-func (s *Stream) Serve(before ...*core.Subscription) error {
+// Serve subscribes to the stream's subjects and to direct gets. If a subject already has a subscription in existing,
+// Serve reuses it, so that no message on that subject is missed or stored twice.
+func (s *Stream) Serve(existing ...*core.Subscription) error {
 	s.subsMu.Lock()
 	defer s.subsMu.Unlock()
 	for _, subj := range s.Config().Subjects {
-		i := slices.IndexFunc(before, func(sub *core.Subscription) bool { return sub.Subject() == subj })
+		i := slices.IndexFunc(existing, func(sub *core.Subscription) bool { return sub.Subject() == subj })
 		if i >= 0 {
-			s.subs = append(s.subs, before[i])
+			s.subs = append(s.subs, existing[i])
 			continue
 		}
 		sub, err := s.Subscribe(subj)
@@ -176,8 +176,8 @@ func (s *Stream) Stop() {
 	<-s.done
 }
 
-// IsStopped reports whether the stream has been stopped, or has halted after a panic. Call and similar methods then
-// fail with ErrStreamGone.
+// IsStopped reports whether the stream has been stopped, or has halted after a panic. On such a stream, methods like
+// Stream.Call fail with ErrStreamGone.
 func (s *Stream) IsStopped() bool {
 	_, open := s.inbox.backlog()
 	return !open

@@ -8,15 +8,16 @@ import (
 )
 
 const (
-	// pauseTimeout is the longest time for which a leader pauses. It ends the pause if the follower does not repeat
-	// its snapshot request.
+	// pauseTimeout is the longest time for which a leader pauses to send a snapshot. The timeout expires if the
+	// follower does not repeat its snapshot request.
 	pauseTimeout = time.Second
-	// pauseInterval is how long a leader runs after a pause has timed out before it may pause again.
+	// pauseInterval is the minimum time between a pause that timed out and the next pause.
 	pauseInterval = 10 * time.Second
 )
 
-// pause keeps a busy leader from starting new turns until all its changes are committed, because it can send a
-// snapshot only then. The zero value is not paused. It is owned by the goroutine that writes to the store.
+// pause keeps a busy leader from starting new turns while a follower waits for a snapshot. The leader can send a
+// snapshot only when all its changes are committed. The zero value is not paused. A pause is owned by the goroutine
+// that writes to the store.
 type pause struct{ until time.Time }
 
 // update records the result of an attempt to read a snapshot, and reports whether the leader is paused. If err is

@@ -29,11 +29,11 @@ type publication struct {
 	rollup       store.Rollup
 	counterValue string // the new value on a counter stream, for the acknowledgement
 	item         *item  // the inbox item, or nil if the stream itself produced the message
-	sourced      bool   // mirrored or sourced, so the server's own headers are kept
+	sourced      bool   // the message is mirrored or sourced, so it keeps its lifecycle tracing headers
 	traceOnly    bool   // the message is only checked and traced, not stored [T-41]
 }
 
-// pendingAck describes the publish that produced a record: it has the data needed to respond once the record is appended.
+// pendingAck holds what is needed to acknowledge a publish once its message has been appended to the store.
 type pendingAck struct {
 	reply        []byte
 	counterValue string
@@ -142,8 +142,8 @@ func (s *Stream) refuse(p *publication, why *refusal) {
 	s.queueReply(p, &e, trace.Outcome{Error: text})
 }
 
-// queueReply queues the reply to a message. If the message's trace has not been completed yet, the same effect completes
-// it with outcome o.
+// queueReply queues the effect e, which responds to the message p. If the message has an unfinished trace, e also
+// completes that trace with outcome o.
 func (s *Stream) queueReply(p *publication, e *effect, o trace.Outcome) {
 	if !s.Config().NoAck {
 		e.reply = p.reply
@@ -210,8 +210,9 @@ func (s *Stream) nextTime() int64 {
 	return s.lastTime
 }
 
-// storedHeader returns the header block to store with a message. It removes an inline status and the headers that
-// this server added, and disables tracing so that deliveries of the message are not traced again. [T-40]
+// storedHeader returns the header block to store with a message. It removes any status code from the first line, and
+// the headers that this server added. It also disables tracing, so that deliveries of the message are not traced again.
+// [T-40]
 func (s *Stream) storedHeader(p *publication) []byte {
 	hdr := p.header
 	if len(hdr) == 0 {
@@ -296,8 +297,8 @@ func storeErrorToAPI(err error) *api.Error {
 	return api.ErrStreamStoreFailed.With(err)
 }
 
-// findPreviousSeqs returns, for each record, the sequence of the previous message on the same subject, which republished
-// messages carry in a header. It returns nil if the stream does not republish. [J-91]
+// findPreviousSeqs returns, for each record, the sequence of the previous message on the same subject. Republished
+// messages carry that sequence in a header. It returns nil if the stream does not republish. [J-91]
 func (s *Stream) findPreviousSeqs(recs []store.Record) []uint64 {
 	if s.republish == nil {
 		return nil

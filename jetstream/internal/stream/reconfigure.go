@@ -105,7 +105,7 @@ func (s *Stream) Purge(p store.Purge) (purged uint64, err error) {
 // purge implements Purge. It runs on the stream's goroutine.
 func (s *Stream) purge(p store.Purge) (purged uint64, err error) {
 	purged, err = s.changeStore().Purge(p)
-	// A purge up to a sequence beyond the end makes the stream continue at that sequence, as on nats-server.
+	// If the purge's sequence is beyond the end of the stream, the next message gets that sequence, as on nats-server.
 	if p.Filter == "" && p.Seq > s.lastSeq+1 && s.Config().Mirror == nil {
 		s.skipTo(p.Seq)
 		s.lastSeq = p.Seq - 1

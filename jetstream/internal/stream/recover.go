@@ -76,10 +76,10 @@ func (s *Stream) RecoverConsumers() error {
 	for _, n := range names {
 		if err := s.recoverConsumer(dir, n); vfs.IsShortage(err) {
 			return err
-			// The consumer is lost: its file did not survive a power loss, or its state was in memory.
 		} else if err != nil {
-			// If the consumer was in memory, the messages that only it needed may be removed. If its file is merely
-			// unreadable, all messages are kept.
+			// The consumer is lost: its file did not survive a power loss, or its state was in memory.
+			// Only for an in-memory consumer may Resume remove the messages that no other consumer needs. If a file is
+			// merely unreadable, all messages are kept.
 			s.lostMemoryConsumers = s.lostMemoryConsumers || errors.Is(err, layout.ErrInMemory)
 			s.Env.Log.Debugf("JetStream consumer '%s > %s > %s' is gone: %v", s.Env.Account.Name(), s.Name, n, err)
 			if err := metafile.Remove(fs, dir, n); err != nil {

@@ -51,8 +51,8 @@ func (s *Stream) findDisplaced(recs []store.Record) (list []uint64) {
 	return list
 }
 
-// notifyReplaced notifies the consumers of the messages that were removed by appending recs, either through a rollup,
-// which counts as a purge, or through the stream's limits.
+// notifyReplaced tells the consumers which messages were removed when recs were appended. An append removes messages
+// through the stream's limits or through a rollup. A rollup is reported as a purge.
 func (s *Stream) notifyReplaced(before store.State, recs []store.Record, displaced []uint64) {
 	for i := range recs {
 		switch r := &recs[i]; {
@@ -92,7 +92,7 @@ func (s *Stream) notifyLimitsChanged() {
 	}
 }
 
-// notifyRemoved notifies the consumers of the removal of a message that they may be waiting for.
+// notifyRemoved tells the consumers that a message was removed, because they may be waiting for its acknowledgement.
 func (s *Stream) notifyRemoved(seq uint64) {
 	if !s.anyTracksRemovals() {
 		return
@@ -102,7 +102,7 @@ func (s *Stream) notifyRemoved(seq uint64) {
 	}
 }
 
-// notifyPurged notifies the consumers of a purge. The purge advances them to the first remaining message, even if it
+// notifyPurged tells the consumers about a purge. They advance to the first remaining message, even if the purge
 // removed nothing. [jetstream-api.md 6.3]
 func (s *Stream) notifyPurged(p *store.Purge) {
 	after := s.Messages.State()

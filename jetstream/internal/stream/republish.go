@@ -26,15 +26,15 @@ func newRepublishRule(r *api.RePublish) (*republishRule, error) {
 	return &republishRule{transform: t, headersOnly: r.HeadersOnly}, nil
 }
 
-// apply builds the message to republish for the stored message m. It returns a nil subj if m is not to be
-// republished. The parameter before is the sequence of the previous message on the subject of m.
-func (r *republishRule) apply(stream string, m *store.Record, before uint64) (subj, header, payload []byte) {
+// apply builds the message to republish for the stored message m. It returns a nil subj if m is not to be republished.
+// prevSeq is the sequence of the previous message on the subject of m.
+func (r *republishRule) apply(stream string, m *store.Record, prevSeq uint64) (subj, header, payload []byte) {
 	to, ok := r.transform.Apply(string(m.Subject))
 	if !ok || !subject.ValidLiteral(to) {
 		return nil, nil, nil
 	}
 	header = appendStoredHeader(nil, stream, m)
-	header = fmt.Appendf(header[:len(header)-2], "Nats-Last-Sequence: %d\r\n", before)
+	header = fmt.Appendf(header[:len(header)-2], "Nats-Last-Sequence: %d\r\n", prevSeq)
 	payload = m.Payload
 	if r.headersOnly {
 		header = fmt.Appendf(header, "Nats-Msg-Size: %d\r\n", len(payload))

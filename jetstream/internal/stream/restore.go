@@ -79,14 +79,14 @@ func (s *Stream) StoreRestored(rec store.Record) error {
 	return err
 }
 
-// startSegmentAfterGap starts a new segment at sequence next if that is far beyond the last sequence. A backup may contain
-// arbitrarily large gaps, and a gap within a segment takes memory.
-func (s *Stream) startSegmentAfterGap(next uint64) error {
+// startSegmentAfterGap starts a new segment at nextSeq if nextSeq is far beyond the stream's last sequence. A backup
+// may contain arbitrarily large gaps, and a gap within a segment takes memory.
+func (s *Stream) startSegmentAfterGap(nextSeq uint64) error {
 	f := s.FileStore()
-	if f == nil || next <= f.State().LastSeq+file.MaxGap {
+	if f == nil || nextSeq <= f.State().LastSeq+file.MaxGap {
 		return nil
 	}
-	if err := s.changeStore().Skip(next); err != nil {
+	if err := s.changeStore().Skip(nextSeq); err != nil {
 		return err
 	}
 	if err := s.commitChanges(); err != nil {
@@ -102,14 +102,14 @@ func (s *Stream) RemoveRestored(seq uint64) error {
 	return err
 }
 
-// EndRestore finishes restoring the messages: it advances the stream to last, the last sequence of the original
-// stream, and enables the limits again.
-func (s *Stream) EndRestore(last uint64) error {
-	if err := s.startSegmentAfterGap(last + 1); err != nil {
+// EndRestore finishes restoring the messages. It advances the stream to lastSeq, the last sequence of the stream that
+// was backed up, and enables the limits again.
+func (s *Stream) EndRestore(lastSeq uint64) error {
+	if err := s.startSegmentAfterGap(lastSeq + 1); err != nil {
 		return err
 	}
-	if last > s.Messages.State().LastSeq {
-		if err := s.changeStore().Skip(last + 1); err != nil {
+	if lastSeq > s.Messages.State().LastSeq {
+		if err := s.changeStore().Skip(lastSeq + 1); err != nil {
 			return err
 		}
 	}

@@ -20,8 +20,8 @@ func (s *Stream) mustKeepAllMessages() bool {
 	return len(s.offlineReasons) > 0 && s.Config().Retention == api.InterestRetention
 }
 
-// sharesMessages reports whether several consumers may need the same message: on an interest
-// stream, or on a work queue that is also mirrored or sourced. [J-27]
+// sharesMessages reports whether a message may have to be kept for several consumers. That is the case on an interest
+// stream, and on a work queue that feeds a mirror or source. [J-27]
 func (s *Stream) sharesMessages() bool {
 	return s.Config().Retention == api.InterestRetention || s.hasSourcingConsumers()
 }
@@ -48,7 +48,7 @@ func (s *Stream) Release(by *consumer.Consumer, seq uint64, subj []byte) {
 }
 
 // removeBeforeStart removes newly appended messages from an interest stream if they precede the start sequence of every
-// consumer, because they would never be acknowledged.
+// consumer. No consumer would ever acknowledge such messages.
 func (s *Stream) removeBeforeStart(recs []store.Record) {
 	if s.Config().Retention != api.InterestRetention || s.mustKeepAllMessages() {
 		return
@@ -65,9 +65,9 @@ func (s *Stream) isNeeded(seq uint64, subj []byte) bool {
 	return s.anyConsumer(func(c *consumer.Consumer) bool { return c.Needs(seq, subj) })
 }
 
-func (s *Stream) anyConsumer(is func(c *consumer.Consumer) bool) bool {
+func (s *Stream) anyConsumer(match func(c *consumer.Consumer) bool) bool {
 	for _, c := range s.consumers {
-		if is(c) {
+		if match(c) {
 			return true
 		}
 	}
@@ -95,9 +95,8 @@ func (s *Stream) removeConsumed() {
 	})
 }
 
-// removeUnneeded removes the messages that match f and for which the callback returns true. A nil f matches all
-// messages.
-func (s *Stream) removeUnneeded(f *store.Filter, useless func(seq uint64, subj []byte) bool) {
+// removeUnneeded removes each message that matches f if unneeded returns true for it. A nil f matches all messages.
+func (s *Stream) removeUnneeded(f *store.Filter, unneeded func(seq uint64, subj []byte) bool) {
 	before := s.Messages.State()
 	if s.mustKeepAllMessages() || before.Messages == 0 {
 		return
@@ -108,15 +107,15 @@ func (s *Stream) removeUnneeded(f *store.Filter, useless func(seq uint64, subj [
 		if err != nil && at == 0 { // no more messages, or a read error
 			break
 		}
-		if seq = at; err == nil && useless(seq, rec.Subject) {
+		if seq = at; err == nil && unneeded(seq, rec.Subject) {
 			s.removeMessage(seq)
 		}
 	}
 	s.messagesRemoved(before)
 }
 
-// ReleaseSourced calls Release for the messages of sourcing consumer c with sequences in [from, to). The mirror or
-// source has stored those messages but has not acknowledged them.
+// ReleaseSourced calls Release for the messages in the sequence range [from, to) on behalf of c, a consumer that feeds
+// a mirror or source. The mirror or source has stored those messages but has not acknowledged them.
 func (s *Stream) ReleaseSourced(c *consumer.Consumer, from, to uint64) {
 	var rec store.Record
 	filter := store.NewFilter(c.Config().Filters()...)

@@ -29,8 +29,8 @@ type schedule struct {
 	state   store.Consumer // persists the next firing time of a recurring schedule; otherwise nil
 }
 
-// scheduleStatePrefix is the name prefix of the consumer states in which recurring schedules store their next firing
-// time. It is followed by the sequence of the schedule's message.
+// A recurring schedule stores its next firing time as the state of an internal consumer. The name of that consumer is
+// scheduleStatePrefix followed by the sequence of the schedule's message.
 const scheduleStatePrefix = "$schedule "
 
 // minScheduleDelay is the minimum delay before a schedule fires.
@@ -76,14 +76,14 @@ func (s *Stream) checkSchedule(p *publication, c *api.StreamConfig) *api.Error {
 }
 
 // checkScheduleSubjects checks a schedule's target and source subjects: first that each is valid, then that each
-// belongs to the stream. The parameter own is the subject of the schedule itself. [J-100]
-func (s *Stream) checkScheduleSubjects(own string, h *headers.Publish) *api.Error {
+// belongs to the stream. schedSubj is the subject of the schedule itself. [J-100]
+func (s *Stream) checkScheduleSubjects(schedSubj string, h *headers.Publish) *api.Error {
 	target, source := string(h.ScheduleTarget), string(h.ScheduleSource)
 	hasSource := h.ScheduleSource != nil
 	switch {
-	case !subject.ValidLiteral(target) || target == own || len(target) > s.Env.Broker.MaxSubjectLen():
+	case !subject.ValidLiteral(target) || target == schedSubj || len(target) > s.Env.Broker.MaxSubjectLen():
 		return api.ErrMessageSchedulesTargetInvalid
-	case hasSource && (!subject.ValidLiteral(source) || source == target || source == own || len(source) > s.Env.Broker.MaxSubjectLen()):
+	case hasSource && (!subject.ValidLiteral(source) || source == target || source == schedSubj || len(source) > s.Env.Broker.MaxSubjectLen()):
 		return api.ErrMessageSchedulesSourceInvalid
 	case !s.hasSubject(target):
 		return api.ErrMessageSchedulesTargetInvalid
@@ -112,8 +112,8 @@ func (s *Stream) checkScheduleEnd(p *publication) *api.Error {
 	return nil
 }
 
-// updateSchedules updates the schedules for a newly stored message. The message replaces any schedule on its subject,
-// and may define a new schedule or end another one.
+// updateSchedules updates the schedules for a newly stored message. The message replaces any schedule on its own
+// subject. It may also define a new schedule, or end the schedule on another subject.
 func (s *Stream) updateSchedules(r *store.Record) {
 	subj := string(r.Subject)
 	s.forgetSchedule(subj)
@@ -185,10 +185,12 @@ func (s *Stream) addSchedule(subj string, seq uint64, from time.Time, h *headers
 	s.armSchedule(sc, at)
 }
 
-// findNextTime returns the next firing time of a recurring schedule. It returns the stored time if there is one;
-// schedules migrated from nats-server have none. Otherwise it uses the proposed time at, unless that has passed. In
-// that case it takes the time from the last message that the schedule produced or, failing that, computes it from the
-// current time.
+// findNextTime returns the next firing time of a recurring schedule. It uses the first of these that applies:
+//
+//   - the stored firing time (schedules migrated from nats-server have none)
+//   - the proposed time, unless it has passed
+//   - the time announced in the last message that the schedule produced
+//   - a time computed from the current time
 func (s *Stream) findNextTime(sc *schedule, at time.Time, h *headers.Publish) time.Time {
 	var err error
 	if sc.state, err = s.Messages.Consumer(scheduleStatePrefix + strconv.FormatUint(sc.seq, 10)); err != nil {
@@ -277,8 +279,8 @@ func (s *Stream) fireSchedule(sc *schedule) {
 	s.appendAccepted()
 }
 
-// retryUnreadable sets the timer retry to fire in one second if err is a temporary read failure, and reports whether
-// it did.
+// retryUnreadable reports whether err is a temporary read failure. If so, it sets the given timer to fire in one
+// second.
 func (s *Stream) retryUnreadable(retry *clock.Timer, err error) bool {
 	unreadable := errors.Is(store.ReadFailure(err), store.ErrUnreadable)
 	if unreadable {

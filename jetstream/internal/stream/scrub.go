@@ -12,7 +12,7 @@ const (
 	scrubDelay    = time.Hour          // from startup to the first pass
 )
 
-// ScrubBytes is how many bytes all streams together read per maintenance tick to check for damaged messages.
+// ScrubBytes is the number of bytes that are checked for damage per maintenance tick, in total over all streams.
 const ScrubBytes = 1 << 20
 
 // scrubber reads all messages of a store once a week, so that the store detects damaged messages. Without it, damage to
@@ -24,9 +24,9 @@ type scrubber struct {
 	scratch    store.Record
 }
 
-// advance continues the current pass, if one is due, by reading about budget bytes. It returns the number of bytes
-// read. A read error ends the pass, but a damaged message is skipped and is not an error.
-func (c *scrubber) advance(messages store.Stream, budget int) (read int, err error) {
+// advance continues the current pass over the store, if a pass is due. It reads about maxBytes bytes and returns the
+// number of bytes read. A read error ends the pass, but a damaged message is skipped and is not an error.
+func (c *scrubber) advance(messages store.Stream, maxBytes int) (read int, err error) {
 	now := time.Now()
 	if c.nextPassAt.IsZero() {
 		c.nextPassAt = now.Add(scrubDelay)
@@ -34,7 +34,7 @@ func (c *scrubber) advance(messages store.Stream, budget int) (read int, err err
 	if now.Before(c.nextPassAt) {
 		return 0, nil
 	}
-	for read < budget {
+	for read < maxBytes {
 		seq, err := messages.Next(nil, c.nextSeq, &c.scratch)
 		if err != nil && !errors.Is(err, store.ErrLost) {
 			*c = scrubber{nextPassAt: now.Add(scrubInterval)}

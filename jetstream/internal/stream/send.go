@@ -27,35 +27,36 @@ func (s *Stream) SendFor(intent core.Intent, subj, reply, header, payload []byte
 	return s.publisher.PublishWithIntent(intent, s.Env.Account, subj, reply, header, payload)
 }
 
-// SendNow publishes a message at once. deliver is the subject that subscribers see, or nil if that is subj.
-func (s *Stream) SendNow(subj, reply, deliver, header, payload []byte) bool {
-	return s.publisher.PublishOutput(s.Env.Account, subj, reply, deliver, header, payload)
+// SendNow publishes a message on subj at once. If shownSubj is not nil, subscribers see it as the message's subject.
+func (s *Stream) SendNow(subj, reply, shownSubj, header, payload []byte) bool {
+	return s.publisher.PublishOutput(s.Env.Account, subj, reply, shownSubj, header, payload)
 }
 
-// Send implements consumer.Stream. The message never overtakes queued effects.
-func (s *Stream) Send(subj, reply, deliver, header, payload []byte) bool {
+// Send implements consumer.Stream. On a replicated stream, the message is sent after any output that is still waiting
+// for a commit.
+func (s *Stream) Send(subj, reply, shownSubj, header, payload []byte) bool {
 	if !s.isReplicated() || len(s.effects)+len(s.waitingTurns) == 0 {
-		return s.SendNow(subj, reply, deliver, header, payload)
+		return s.SendNow(subj, reply, shownSubj, header, payload)
 	}
-	return s.sendLater(subj, reply, deliver, header, payload)
+	return s.sendLater(subj, reply, shownSubj, header, payload)
 }
 
-// Deliver implements consumer.Stream. A delivery that counts against max_deliver is sent only once
-// it is committed, so that a new leader cannot exceed the limit.
-func (s *Stream) Deliver(counts bool, subj, reply, deliver, header, payload []byte) bool {
-	if !counts || !s.isReplicated() {
-		return s.SendNow(subj, reply, deliver, header, payload)
+// Deliver implements consumer.Stream. If needsCommit is true, the delivery counts against max_deliver. It is then sent
+// only once it is committed, so that a new leader cannot exceed the limit.
+func (s *Stream) Deliver(needsCommit bool, subj, reply, shownSubj, header, payload []byte) bool {
+	if !needsCommit || !s.isReplicated() {
+		return s.SendNow(subj, reply, shownSubj, header, payload)
 	}
-	return s.sendLater(subj, reply, deliver, header, payload)
+	return s.sendLater(subj, reply, shownSubj, header, payload)
 }
 
 // sendLater queues a message to be published when the current turn is committed. If the subject has no interest at
 // the time of the call, it queues nothing and returns false.
-func (s *Stream) sendLater(subj, reply, deliver, header, payload []byte) bool {
+func (s *Stream) sendLater(subj, reply, shownSubj, header, payload []byte) bool {
 	if !s.Env.Account.HasInterest(subj) {
 		return false
 	}
-	m := &outgoingMessage{bytes.Clone(subj), bytes.Clone(reply), bytes.Clone(deliver), bytes.Clone(header), bytes.Clone(payload)}
+	m := &outgoingMessage{bytes.Clone(subj), bytes.Clone(reply), bytes.Clone(shownSubj), bytes.Clone(header), bytes.Clone(payload)}
 	s.effects = append(s.effects, effect{kind: effectMessage, message: m})
 	return true
 }

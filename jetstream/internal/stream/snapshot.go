@@ -8,13 +8,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// A stream's snapshot is sent in parts. Each part has one of two formats:
+// A stream's snapshot is sent in parts: first the notes, which hold the state outside the store, and then the store.
+// Each part has one of two formats:
 //
 //	'n' | index of the first note of the next part, or 0 at the end | an entry with notes only
 //	's' | a part of the store's snapshot, from package catchup
 //
-// A request for a part begins with the same letter. 'n' is followed by the index of the first note, and 's' by a
-// request of package catchup.
+// A request for a part begins with the letter of that part. In a request, 'n' is followed by the index of the first
+// note wanted, and 's' by a request of package catchup.
 const (
 	partNotes = 'n'
 	partStore = 's'
@@ -24,8 +25,8 @@ const (
 // log. request is nil for the first part.
 func (sm *StateMachine) Snapshot(index uint64, request []byte) (part []byte, err error) {
 	s, messages := sm.stream, sm.stream.FileStore()
-	// If the snapshot has to wait for uncommitted changes, pause the leader and commit at once, including the changes
-	// that would be committed lazily.
+	// If the snapshot has to wait for uncommitted changes, pause the leader and commit all changes at once, even those
+	// whose commit would normally be delayed.
 	defer func() { s.mustCommit = s.pause.update(err, s.inbox.signal) || s.mustCommit }()
 	switch {
 	case request == nil:
@@ -70,8 +71,8 @@ func (s *Stream) allNotes() ([]note, error) {
 	return append(notes, note{Kind: noteID, ID: idRow{ID: s.dedupe.lastID}}), nil
 }
 
-// InstallSnapshot installs a part of another replica's snapshot. It returns the request for the next
-// part, or nil once this replica has reached index.
+// InstallSnapshot installs a part of another replica's snapshot. It returns the request for the next part, or nil once
+// the snapshot at the given log index is fully installed.
 func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (request []byte, err error) {
 	s := sm.stream
 	if first {

@@ -57,9 +57,9 @@ func (s *Stream) syncSources() {
 	s.sourceCount.Store(int64(len(s.sources)))
 }
 
-// RecordDroppedSources schedules the deletion of the consumers of those sources that the configuration next does not
-// have. It is called before that configuration takes effect, so that the consumers are deleted even if the server is
-// killed during the update.
+// RecordDroppedSources finds the sources that are missing from the new configuration, and schedules the deletion of
+// their consumers on the origin streams. It is called before that configuration takes effect, so that the consumers are
+// deleted even if the server is killed during the update.
 func (s *Stream) RecordDroppedSources(next *api.StreamConfig) error {
 	if s.sourceCount.Load() == 0 {
 		return nil

@@ -2,11 +2,11 @@ package stream
 
 import "github.com/midge-nats/midge/jetstream/api"
 
-// spaceHost is an optional interface of a Host that can report full disks. [J-70]
+// spaceHost is an optional interface that a Host implements if it can report full disks. [J-70]
 type spaceHost interface {
 	// IsDiskFull reports whether this server refuses messages for lack of disk space.
 	IsDiskFull() bool
-	// LacksSpace reports whether a stream cannot store another size bytes because disks are full.
+	// LacksSpace reports whether full disks keep a stream from storing the given number of additional bytes.
 	LacksSpace(c *api.StreamConfig, size int64) bool
 }
 
@@ -15,8 +15,8 @@ func (s *Stream) isDiskFull() bool {
 	return ok && space.IsDiskFull()
 }
 
-// checkLimits returns an error if storing another size bytes would exceed a server or account limit, or the free disk
-// space.
+// checkLimits returns an error if storing the given number of additional bytes would exceed a server limit, an account
+// limit or the free disk space.
 func (s *Stream) checkLimits(c *api.StreamConfig, size int64) *api.Error {
 	if space, ok := s.Env.Host.(spaceHost); ok && space.LacksSpace(c, size) {
 		return api.ErrInsufficientResources

@@ -58,10 +58,10 @@ func (s *Stream) SaveGroup(group string) error {
 const maxGroupEvents = 1 << 20
 
 // RunBetweenTurns queues a function to run between the turns of a replicated stream, before any work for clients. It
-// reports whether the queue had space. If the parameter later is true, the stream's goroutine is not woken, and the
-// caller must call Work or Notify soon.
-func (s *Stream) RunBetweenTurns(later bool, do func()) bool {
-	if later {
+// reports whether the queue had space. If deferWake is true, the stream's goroutine is not woken, and the caller must
+// call Work or Notify soon.
+func (s *Stream) RunBetweenTurns(deferWake bool, do func()) bool {
+	if deferWake {
 		return s.groupEvents.PushQuietly(do)
 	}
 	defer s.inbox.signal()
@@ -74,8 +74,8 @@ func (s *Stream) Notify() { s.inbox.signal() }
 // Applied returns the index of the last entry that the replica has applied.
 func (sm *StateMachine) Applied() uint64 { return sm.stream.Messages.State().Applied }
 
-// Mark is a checkpoint of a replica: a log index and the message ids up to it. Once a mark is saved, the Raft log may
-// be truncated up to its index.
+// Mark is a checkpoint of a replica: a log index and the message ids that were in the duplicate window at that index.
+// Once a mark is saved, the Raft log may be truncated up to its index.
 type Mark struct {
 	Index uint64
 	ids   savedIDs
@@ -143,8 +143,8 @@ func (sm *StateMachine) RecoverMsgIDs(text []byte) error {
 	return err
 }
 
-// Committed is called when the entries that this leader proposed are committed up to index. Changes that could not be
-// proposed before this commit are proposed by the next turn.
+// Committed tells the leader that its entries up to the given index are committed. If the Raft group had refused to
+// accept more changes, the next turn proposes them again.
 func (sm *StateMachine) Committed(index uint64) error {
 	return sm.stream.unlessBroken(func() error { return sm.stream.completeTurns(index) })
 }
@@ -158,14 +158,14 @@ func (sm *StateMachine) CompareTotals() {
 	}
 }
 
-// Lead makes this replica the leader: the stream accepts publishes, and its consumers deliver. The arguments are
-// existing subscriptions to the stream's subjects, which the stream adopts.
-func (sm *StateMachine) Lead(before ...*core.Subscription) error {
+// Lead makes this replica the leader: the stream accepts publishes, and its consumers deliver. The stream takes over
+// the given subscriptions to its subjects instead of subscribing again.
+func (sm *StateMachine) Lead(existing ...*core.Subscription) error {
 	s := sm.stream
 	s.unsubscribe()
 	s.initLeaderState()
 	// Adopt the subscriptions even if the replica has failed, so that Follow ends them.
-	failed := errors.Join(s.adoptLimits(), s.RecoverConsumers(), s.Serve(before...))
+	failed := errors.Join(s.adoptLimits(), s.RecoverConsumers(), s.Serve(existing...))
 	if err := s.unlessBroken(func() error { return failed }); err != nil {
 		return fmt.Errorf("lead stream %s: %w", s.Name, err)
 	}
@@ -186,18 +186,18 @@ func (s *Stream) adoptLimits() error {
 	return err
 }
 
-// BeginTransfer proposes all outstanding changes, including deliveries, and then calls next, which transfers the
-// leadership. This replica delivers nothing after that, unless it remains the leader.
-func (sm *StateMachine) BeginTransfer(next func() error) {
+// BeginTransfer proposes all outstanding changes, including deliveries, and then calls transfer, which must start the
+// leadership transfer. This replica delivers nothing after that, unless it remains the leader.
+func (sm *StateMachine) BeginTransfer(transfer func() error) {
 	s := sm.stream
 	if s.mustCommit = s.mustCommit || s.isLeading(); s.mustCommit {
 		s.commitTurn()
 	}
-	// The turn could not be proposed because too many entries are uncommitted. Retry when some have been committed.
 	if s.mustCommit {
-		s.groupEvents.Push(func() { sm.BeginTransfer(next) })
-	} else if next() == nil && s.isLeading() {
-		// Require another commit. It cannot be proposed during the transfer, which keeps the next turn from starting.
+		// The turn could not be proposed: too many entries are uncommitted. Retry when some have been committed.
+		s.groupEvents.Push(func() { sm.BeginTransfer(transfer) })
+	} else if transfer() == nil && s.isLeading() {
+		// Keep the next turn from starting: require another commit, which cannot be proposed during the transfer.
 		s.changed, s.mustCommit = true, true
 	}
 }
@@ -206,8 +206,8 @@ func (sm *StateMachine) BeginTransfer(next func() error) {
 // consumer.Env.PullsChanged. Call it before the stream starts.
 func (sm *StateMachine) WatchPulls(changed func()) { sm.stream.consumerEnv.PullsChanged = changed }
 
-// EachLongPull calls f with the reply subject of each pull request, of any consumer, that was already waiting at the
-// previous call. The result reports whether there are also newer requests; see Consumer.EachLongWaitingPull.
+// EachLongPull calls f with the reply subject of each pull request that has been waiting since before the previous
+// call. It covers all consumers, and reports whether newer requests are waiting too; see Consumer.EachLongWaitingPull.
 func (sm *StateMachine) EachLongPull(f func(reply []byte)) (newer bool) {
 	for _, x := range sm.stream.consumers {
 		newer = x.EachLongWaitingPull(f) || newer
@@ -215,8 +215,8 @@ func (sm *StateMachine) EachLongPull(f func(reply []byte)) (newer bool) {
 	return newer
 }
 
-// ServeDirect lets a follower serve direct gets, even after it has lost its leader. From then on, the follower starts
-// and stops serving them whenever the allow_direct setting changes.
+// ServeDirect allows a follower to serve direct gets, and to go on serving them if it loses its leader. After this
+// call, the follower serves them whenever the stream's allow_direct setting is on.
 func (sm *StateMachine) ServeDirect() error {
 	s := sm.stream
 	if sm.servesDirect = true; !s.isLeading() && !s.Config().AllowDirect {

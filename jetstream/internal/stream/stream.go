@@ -35,8 +35,8 @@ type Stream struct {
 	inbox    *inbox
 	quit     chan struct{} // closed to stop the stream's goroutine
 	done     chan struct{} // closed when the stream's goroutine has exited
-	Messages store.Stream
-	log      entryLog // immutable once the store is open
+	Messages store.Stream  // the store, which holds the messages and the consumers' states
+	log      entryLog      // immutable once the store is open
 	// groupEvents queues callbacks from the stream's Raft group. It is nil if the stream has no group. The field is
 	// immutable once the stream's goroutine runs.
 	groupEvents *queue.Queue[func()]
@@ -50,10 +50,10 @@ type Stream struct {
 	offlineNames        atomic.Pointer[[]string]         // file names of offline consumers, for health checks; may be nil
 	positionKey         atomic.Uint64                    // the stream's key in a core.Position; 0 until first use
 	snapshotInstalls    atomic.Uint32                    // see SnapshotInstallCount
-	stopping            atomic.Bool
-	sourceCount         atomic.Int64
-	savedIDsSeq         atomic.Uint64 // last sequence covered by the message ids saved on disk
-	drain               drain         // lets maintenance briefly stop the leader's turns
+	stopping            atomic.Bool                      // set by StopServing, or after a panic
+	sourceCount         atomic.Int64                     // number of running sources; a mirror counts as one
+	savedIDsSeq         atomic.Uint64                    // last sequence covered by the message ids saved on disk
+	drain               drain                            // lets maintenance briefly stop the leader's turns
 	maintenance         maintenance
 
 	busy sync.Mutex // held by the goroutine that runs a turn; guards the fields below
@@ -64,8 +64,8 @@ type Stream struct {
 
 	publisher     *core.Publisher
 	clock         clock.Clock
-	input         turnInput // the inbox items of the current turn
-	timer         *time.Timer
+	input         turnInput    // the inbox items of the current turn
+	timer         *time.Timer  // wakes the stream's goroutine at the clock's next deadline
 	timerDeadline int64        // when timer fires, in Unix nanoseconds; 0 if it is not set
 	scratch       store.Record // reusable buffer for loading a message
 	ackBuf        []byte       // reusable buffer for publish acknowledgements
@@ -86,8 +86,8 @@ type Stream struct {
 	// committedConfig is the last committed configuration, which all replicas have or will have. Config may return a
 	// newer one on the leader.
 	committedConfig *api.StreamConfig
-	// lostMemoryConsumers is set if in-memory consumers were lost in a restart. An interest stream may still have messages that
-	// only those consumers needed.
+	// lostMemoryConsumers is set if in-memory consumers were lost in a restart. An interest stream may still have
+	// messages that only those consumers needed.
 	lostMemoryConsumers bool
 	deleting            bool         // the stream is being deleted
 	consumerEnv         consumer.Env // shared by all consumers; immutable once the store is open
@@ -166,7 +166,7 @@ func (s *Stream) reusableInput() turnInput {
 	if len(s.effects) > 0 && s.isReplicated() {
 		return turnInput{}
 	}
-	// The last turn is still waiting for its commit, so its chunks are recycled only after that.
+	// The previous turn is still waiting for its commit. Attach its chunks to it, to be recycled after the commit.
 	if n := len(s.waitingTurns); n > 0 {
 		s.waitingTurns[n-1].chunks = append(s.waitingTurns[n-1].chunks, s.input.chunks...)
 		return turnInput{items: s.input.items}
@@ -235,8 +235,9 @@ func (s *Stream) runGroupEvents() {
 	}
 }
 
-// runGroupEventsInline is the variant of runGroupEvents that Work uses: it runs the Raft group's callbacks only if they were
-// queued without waking the stream's goroutine. It reports whether Work may go on to run a turn.
+// runGroupEventsInline is like runGroupEvents, but is called by Work on a client's goroutine. It runs the Raft group's
+// callbacks only if they were queued without waking the stream's goroutine. It reports whether Work may go on to run a
+// turn.
 func (s *Stream) runGroupEventsInline() bool {
 	if s.groupEvents == nil {
 		return true
@@ -311,8 +312,8 @@ func (s *Stream) runTurn() {
 	s.commitTurn()
 }
 
-// maxCommitBytes is the approximate maximum size of one commit. If the disk is slow, the inbox can grow so large that a
-// second copy of all its messages would take too much memory.
+// maxCommitBytes is the approximate maximum size of one commit. The limit saves memory: a commit copies its messages,
+// and the inbox can grow very large if the disk is slow.
 const maxCommitBytes = 8 << 20
 
 // commitTurn commits the changes that the turn has made so far, and sends the responses that were waiting for the
@@ -352,7 +353,7 @@ func (s *Stream) handleItem(it *item) {
 	}
 }
 
-// deliver lets each runnable consumer deliver up to budget messages.
+// deliver lets each runnable consumer deliver at most the given number of messages.
 func (s *Stream) deliver(budget int) {
 	list := s.runnable
 	s.runnable = s.spareRunnable[:0]
@@ -435,7 +436,8 @@ func (s *Stream) Read(fn func()) error {
 	return err
 }
 
-// Inspect is like Call, for a function that makes no changes. It also works on a read-only stream.
+// Inspect is like Call, for a function that makes no changes. Unlike Call, it works on a follower and on a read-only
+// stream.
 func (s *Stream) Inspect(fn func()) error {
 	if err := s.RunThen(fn, nil); errors.Is(err, ErrStreamGone) {
 		return err
@@ -444,14 +446,14 @@ func (s *Stream) Inspect(fn func()) error {
 }
 
 // RunThen runs fn on the stream's goroutine, waits for the turn to finish, and returns the turn's error. If the turn
-// succeeds, the optional callback "then" is called on the same goroutine before the stream does anything else.
-func (s *Stream) RunThen(fn, then func()) error {
+// succeeds and onSuccess is not nil, onSuccess is called on the same goroutine before the stream does anything else.
+func (s *Stream) RunThen(fn, onSuccess func()) error {
 	finished := make(chan error, 1)
 	ok := s.inbox.push(item{kind: itemCall, call: func() {
 		fn()
 		s.effects = append(s.effects, effect{fn: func(err error) {
-			if err == nil && then != nil {
-				then()
+			if err == nil && onSuccess != nil {
+				onSuccess()
 			}
 			finished <- err
 		}})

@@ -94,8 +94,8 @@ func (x *SubjectIndex) Find(acc *core.Account, subject []byte) string {
 	if e := x.find(acc.Name(), subject); e != nil {
 		return e.name
 	}
-	// A pull request or acknowledgement also finds no subscriber if its consumer does not exist. So attribute it to
-	// the stream only if the stream has no leader.
+	// The subject may be that of a pull request or an acknowledgement. Such a message can lack a subscriber just
+	// because its consumer does not exist, so return the stream only if it is known to have no leader.
 	if e := x.findByName(acc.Name(), streamOfConsumerSubject(subject)); e != nil && e.lacksLeader() {
 		return e.name
 	}

@@ -10,16 +10,16 @@ import (
 
 // Backlog describes the inbox of a stream's leader. All sizes are in bytes.
 type Backlog struct {
-	Server   string `json:"server,omitempty"`
-	Received int64  `json:"received"` // total queued since the stream was opened on Server
-	Queued   int64  `json:"queued"`
-	Limit    int64  `json:"limit"` // publishes are refused when Queued would exceed this
+	Server   string `json:"server,omitempty"` // name of the leader's server
+	Received int64  `json:"received"`         // all bytes received since the stream was opened on Server
+	Queued   int64  `json:"queued"`           // bytes that are in the inbox now
+	Limit    int64  `json:"limit"`            // publishes are refused when Queued would exceed this
 }
 
 const (
-	// Publishers wait once the leader's inbox is filled to 1/queueDivisor of its limit. Beyond that, each server may
-	// send a window of 1/windowDivisor of the limit. The inbox therefore has space for 14 servers that publish at full
-	// speed at once.
+	// Throttling begins when the leader's inbox is filled to 1/queueDivisor of its limit. Each server may then send
+	// another 1/windowDivisor of the limit, its window, before its publishers wait. The inbox therefore has space for
+	// 14 servers that publish at full speed at once.
 	queueDivisor  = 8
 	windowDivisor = 16
 	// A server requests the leader's backlog when 1/pollDivisor of its window is used, so that the response usually
@@ -34,9 +34,9 @@ const (
 // IsShort reports whether the queue is so short that publishers need not wait.
 func (b *Backlog) IsShort() bool { return b.hasReached(b.Received) }
 
-// hasReached reports whether the stream has processed its input nearly up to a byte position, which is an earlier
-// value of b.Received. Waiting for a position rather than for a short queue is fair: later publishers cannot starve
-// earlier ones.
+// hasReached reports whether the stream has processed nearly all of its input up to the given byte offset, which is an
+// earlier value of b.Received. Publishers wait for an offset rather than for a short queue, so that later publishers
+// cannot starve earlier ones.
 func (b *Backlog) hasReached(received int64) bool {
 	return b.processedBytes()+b.Limit/queueDivisor >= received
 }
@@ -52,25 +52,25 @@ var ErrNoBacklog = errors.New("the stream reports no backlog")
 type Throttle struct {
 	// Immutable after construction.
 	broker       *core.Broker
-	window       int64
+	window       int64 // publishers wait when unconfirmedBytes reaches this
 	fetchBacklog func() (Backlog, error)
 
 	lastBacklog Backlog // the latest backlog fetched; owned by the polling goroutine
 
-	mu               sync.Mutex // guards the fields below
-	unconfirmedBytes int64      // bytes sent for which the stream has not confirmed space yet
-	polling          bool
+	mu               sync.Mutex    // guards the fields below
+	unconfirmedBytes int64         // bytes sent for which the stream has not confirmed space yet
+	polling          bool          // pollBacklog is running
 	stalled          bool          // the stream makes no progress, so publishers do not wait and may be refused
 	relief           chan struct{} // closed to wake waiting publishers; nil if there are none
 }
 
-// NewThrottle returns a throttle for a stream whose inbox holds up to limit bytes. The function request fetches the
+// NewThrottle returns a throttle for a stream whose inbox holds up to maxBytes bytes. The fetch function gets the
 // backlog of the stream's leader, and may block for a few seconds.
-func NewThrottle(b *core.Broker, limit int, request func() (Backlog, error)) *Throttle {
-	return &Throttle{broker: b, window: max(int64(limit)/windowDivisor, 1), fetchBacklog: request}
+func NewThrottle(b *core.Broker, maxBytes int, fetch func() (Backlog, error)) *Throttle {
+	return &Throttle{broker: b, window: max(int64(maxBytes)/windowDivisor, 1), fetchBacklog: fetch}
 }
 
-// Add counts size bytes that were sent to the stream, and reports whether their publisher has to wait.
+// Add records that a message of the given size was sent to the stream, and reports whether its publisher has to wait.
 func (t *Throttle) Add(size int) (wait bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -20,8 +20,8 @@ func (d *TotalsMismatch) Error() string {
 	return fmt.Sprintf("replica has %v, and the leader %v", d.Own, d.Leader)
 }
 
-// withTotals fills the totals of store s into the noteTotals note, if notes has one. If the totals cannot be compared
-// at the moment, it returns notes without that note.
+// withTotals looks for a note of kind noteTotals and fills in the totals of store s. If the store has no comparable
+// totals at the moment, it removes that note from the result.
 func withTotals(notes []note, s store.Stream) []note {
 	for i := range notes {
 		if notes[i].Kind == noteTotals {

@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// addLifecycleHeaders adds the headers for lifecycle tracing to the header block of a traced message that is about to be
-// stored. It adds the trace destination only if that is in the stream's account.
+// addLifecycleHeaders adds the headers for lifecycle tracing to the header block of a traced message that is about to
+// be stored. It adds the trace's destination subject only if the trace belongs to the stream's account.
 func (s *Stream) addLifecycleHeaders(p *publication, hdr []byte) []byte {
 	if !s.Env.TraceLifecycle || p.item == nil || p.item.trace == nil {
 		return hdr
@@ -21,8 +21,8 @@ func (s *Stream) addLifecycleHeaders(p *publication, hdr []byte) []byte {
 	return protocol.AppendWithHeader(nil, hdr, events.TraceHeader, r.Dest())
 }
 
-// TraceMessage reports a lifecycle event of a message, if lifecycle tracing is on. consumer and
-// deliveries are zero for events without a consumer.
+// TraceMessage reports a lifecycle event of a message, if lifecycle tracing is on. For an event that involves no
+// consumer, the consumer and deliveries arguments are zero.
 func (s *Stream) TraceMessage(what string, m *store.Record, consumer string, deliveries uint64) {
 	at := s.clock.Now() // the event keeps this time even if it is sent later
 	if s.Env.TraceLifecycle && s.hasUncommitted() {
@@ -47,7 +47,8 @@ func (s *Stream) reportLifecycle(what string, at int64, m *store.Record, consume
 	}
 }
 
-// TraceSeq is like TraceMessage, but loads the message and reports it once the turn is durable.
+// TraceSeq is like TraceMessage, but loads the message by its sequence. It reports the event once the turn is
+// committed.
 func (s *Stream) TraceSeq(typ string, seq uint64, consumer string, deliveries uint64) {
 	s.countUndeliverable(typ, seq, consumer)
 	if !s.Env.TraceLifecycle {
