@@ -3,7 +3,7 @@ package jetstream
 // Capacity is the part of Options that a reload may change.
 type Capacity struct {
 	MaxMemory, MaxStore int64    // bytes
-	Tags                []string // for placement
+	Tags                []string // the server's tags, which stream placement matches against
 }
 
 // Capacity returns the limits and tags that are in force.

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// stats returns the server's totals.
+// stats returns the server's JetStream usage totals and API request counts.
 func (e *Engine) stats() api.ServerStats {
 	st := api.ServerStats{
 		Memory: uint64(max(e.memoryBytes.Load(), 0)), Storage: uint64(max(e.diskBytes.Load(), 0)),
@@ -75,7 +75,7 @@ func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
 			o.Limit = 1024
 		}
 		from := min(max(o.Offset, 0), len(accounts))
-		accounts = accounts[from : from+min(o.Limit, len(accounts)-from)] // from+o.Limit may overflow
+		accounts = accounts[from : from+min(o.Limit, len(accounts)-from)] // avoids from+o.Limit, which may overflow
 	}
 	for _, acc := range accounts {
 		p.Details = append(p.Details, acc.detail(o))
@@ -162,8 +162,8 @@ func (e *Engine) Health(account, stream, consumer string) []api.HealthProblem {
 	return slices.Concat(e.spaceProblems(), e.findHealthProblems(account, stream, consumer), e.reconcileProblems(account, stream))
 }
 
-// findHealthProblems returns the part of Health that concerns the meta group, the standby role, and the streams that are
-// open or offline on this server.
+// findHealthProblems returns the problems that Health reports for the meta group, the standby role, and the streams
+// that are open or offline on this server.
 func (e *Engine) findHealthProblems(account, stream, consumer string) []api.HealthProblem {
 	if list := append(e.metaProblems(), e.standby.healthProblems(account)...); len(list) > 0 {
 		return list

@@ -24,19 +24,19 @@ type request struct {
 	reply           string
 	header          []byte
 	payload         []byte
-	clientInfo      json.RawMessage // the client's info
+	clientInfo      json.RawMessage // JSON description of the client, from the Nats-Request-Info header
 	publisher       *core.Publisher // publisher of the worker that handles the request
 	skipAudit       bool            // publish no audit advisory if the request succeeds
 	afterResponse   func()          // called after a successful response; may be nil
 	endpoint        *endpoint       // the matching entry of endpoints
 	responded       bool            // the response was sent, or is left to another server
 	fromLocalClient bool            // the client is connected to this server
-	needsRepeater   bool            // the request was imported on this server, and has not been passed to the repeater yet
-	wasHeld         bool            // the request has already been held once to wait for a leader
+	needsRepeater   bool            // came through a service import on this server; not yet given to rpc.Repeater
+	wasHeld         bool            // the request has already been delayed once to wait for a leader
 	forwardingInfo                  // set if another server forwarded the request
 
 	responseHeader []byte         // header of a successful response; may be nil
-	writePosition  core.Position  // position of the stream that the request has changed, or zero
+	writePosition  core.Position  // the stream's position after this request changed it; zero if no change
 	target         *stream.Stream // the stream that the handler has looked up, or nil
 }
 
@@ -47,7 +47,7 @@ type response interface{ Head() *api.Response }
 type endpoint struct {
 	pattern     string // the subject pattern after $JS.API.
 	systemOnly  bool   // available only to the system account
-	typ         string // middle part of the response's type
+	typ         string // the request type, such as "stream_create"; see api.TypeOf
 	newResponse func() response
 	run         func(r *request, resp response) *api.Error
 }
@@ -63,8 +63,8 @@ func newEndpoint[T any, P interface {
 	}
 }
 
-// endpoints lists the subjects of the API. A request to any other subject gets no response. [J-1] [jetstream-api.md
-// 2]
+// endpoints lists the subjects of the API. A request to any other subject gets no response.
+// [J-1] [jetstream-api.md 2]
 var endpoints = []endpoint{
 	newEndpoint("INFO", "account_info", accountInfo),
 	newEndpoint("STREAM.CREATE.*", "stream_create", createStream),
@@ -173,8 +173,8 @@ func (r *request) resolveAccounts() bool {
 	return true
 }
 
-// isAccountStreamRequest reports whether the request is an ACCOUNT.STREAM request, with which the system account manages a
-// stream of another account.
+// isAccountStreamRequest reports whether the request is an ACCOUNT.STREAM request, with which the system account
+// manages a stream of another account.
 func (r *request) isAccountStreamRequest() bool {
 	return r.tokens[0] == "ACCOUNT" && r.tokens[1] == "STREAM"
 }
@@ -203,8 +203,8 @@ func (e *Engine) serveRequests() {
 func (r *request) handle() {
 	err := r.publisher.Guard("JetStream API request", r.subject, r.serve)
 	if err != nil && r.endpoint != nil && !r.responded {
-		// Guard has already logged the panic. If responding panics too, the second Guard logs that, so its error can
-		// be ignored.
+		// Guard has already logged the panic. If sending the error response panics too, the Guard below logs that
+		// panic, so its result can be ignored.
 		_ = r.publisher.Guard("the response to", r.subject, func() { r.respond(nil, api.ErrStreamGeneralError.With(err)) })
 	}
 }
@@ -235,7 +235,8 @@ func (r *request) serve() {
 	}
 	if !r.responded {
 		if await := r.engine.opts.AwaitInterest; await != nil && err == nil && api.ChangesSubjects(c.typ) {
-			// Otherwise a client that uses the new subjects right after the response could get "no responders".
+			// Wait until the other servers know of the new subjects. Otherwise a client that uses them right after the
+			// response could get "no responders".
 			await(r.account.core)
 		}
 		r.respond(resp, err)
@@ -291,8 +292,8 @@ func (r *request) findEndpoint() *endpoint {
 	return nil
 }
 
-// checkEndpoint returns the error that rejects a request before it runs, or nil. A consumer create request is
-// checked for valid JSON first. [jetstream-api.md 1]
+// checkEndpoint returns the error that rejects a request before it runs, or nil. For a consumer create request, invalid
+// JSON takes precedence over the other errors. [jetstream-api.md 1]
 func (r *request) checkEndpoint(c *endpoint) *api.Error {
 	if c.typ == "consumer_create" {
 		if err := r.decode(new(api.ConsumerRequest)); err != nil {
@@ -326,6 +327,7 @@ func (r *request) decodeRequired(into any) *api.Error {
 	return r.decode(into)
 }
 
+// decodeOptional is like decode, but ignores a body that does not begin like a JSON object or array.
 func (r *request) decodeOptional(into any) *api.Error {
 	return api.DecodeOptional(r.payload, into, r.engine.opts.Strict)
 }
@@ -354,14 +356,15 @@ func (r *request) findStream(i int) (*stream.Stream, *api.Error) {
 	if why := r.account.offlineReason(name); why != "" {
 		return nil, api.ErrStreamOfflineReason.With(why)
 	}
-	// A stream that is assigned but not open is briefly closed while its Raft group is bootstrapped or dissolved.
+	// If the stream is assigned but not open, the client should retry: a stream is closed briefly while its Raft group
+	// is bootstrapped or dissolved.
 	if a := r.account.assignment(name); a.IsLive() {
 		return nil, api.ErrClusterNotAvail
 	}
 	return nil, api.ErrStreamNotFound
 }
 
-// wasInterrupted reports whether the stream was closed while the handler ran, although it still exists. An error from
+// wasInterrupted reports whether the request's stream still exists but was closed while the handler ran. An error from
 // the handler, such as "stream not found", is then no fault of the request, and the request can be retried.
 func (r *request) wasInterrupted() bool {
 	return r.target != nil && r.account.isClosedButAssigned(r.target)

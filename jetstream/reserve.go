@@ -12,7 +12,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// The reserve keeps a server working on a full disk, so that messages can still be removed. [J-70]
+// The reserve is disk space that is set aside to keep a server working on a full disk, so that messages can still be
+// removed. [J-70]
 //
 // The space is reserved by a file of zeros. When a write fails for lack of space, the file is shortened and the write
 // is retried (reserve_fs.go). The server then refuses new messages until the file has its full size again. A
@@ -29,39 +30,39 @@ const (
 // DiskFullRemedy is the advice that the log and /healthz give for a full disk.
 const DiskFullRemedy = "free space on it, or purge or delete a stream"
 
-// reserveOptions describe a reserve.
+// reserveOptions configure the disk space reserve.
 type reserveOptions struct {
 	FS  vfs.FS
 	Dir string
 	Log core.Logger
 	// Size is the size of the reserve in bytes. Zero disables the reserve.
 	Size int64
-	// These return the free bytes on the disk, and the bytes that streams occupy. Both are nil on a server
-	// without a journal, which is allowed to fill its disk completely.
+	// FreeBytes returns the free space on the disk, and UsedBytes the space that streams occupy. Both are nil on a
+	// server without a journal, because such a server may fill its disk completely.
 	FreeBytes, UsedBytes func() int64
 	// OnFullChange is called when the result of isFull has changed. It must not block, and may be nil.
 	OnFullChange func()
 }
 
-// reserve is the space that is reserved on a disk. It is safe for concurrent use.
+// reserve is disk space that is held in a file, and released when the disk is full. It is safe for concurrent use.
 type reserve struct {
 	// Immutable after construction.
 	opt      reserveOptions
 	filePath string
 
-	depleted     atomic.Bool           // a write ran out of space, and the file has not been restored yet
+	depleted     atomic.Bool           // a write ran out of space, and the file has not been refilled yet
 	fileBytes    atomic.Int64          // current size of the file, in bytes; written only while mu is held
 	writtenBytes atomic.Int64          // bytes written through the file system that wrapFS returns
 	lastRefusal  atomic.Pointer[error] // why the latest message was refused; nil if none was refused since the last update
 	space        diskSpace
 
 	mu         sync.Mutex // held while the file is changed; guards the fields below
-	size       int64      // reserveOptions.ClusterSize, or 0 if midge did not create the file
+	size       int64      // reserveOptions.Size, or 0 if the file at filePath was not created by midge
 	extraBytes int64      // bytes reserved in addition to size, for the writes in flight on a busy server
 	isOwnFile  bool       // the file has been verified to be midge's reserve file
 
 	// Owned by the caller of update.
-	refusalLogged bool  // the log says that messages are refused, and not yet that they are stored again
+	refusalLogged bool  // the last line logged was "messages are refused", not "messages are stored again"
 	lastWritten   int64 // total bytes written, as of the last update
 }
 
@@ -103,7 +104,7 @@ func (r *reserve) logRefusals() {
 
 // raiseTargetSize raises the target size of the reserve according to the bytes written in the last second, and reports
 // whether the file must grow. If another program fills the disk, a clustered server cannot abort its writes in
-// flight, so the reserve must cover them. They amount to less than the server writes in one second.
+// flight, so the reserve must cover them. Those writes amount to less than one second's worth.
 func (r *reserve) raiseTargetSize(written int64) bool {
 	if r.opt.FreeBytes == nil || written < r.fileBytes.Load()/2 || r.isFull() {
 		return false
@@ -133,7 +134,7 @@ func (r *reserve) fill() {
 	if r.size == 0 {
 		return
 	}
-	// A shortage of something other than disk space, such as file descriptors, leaves depleted unchanged.
+	// Leave r.depleted unchanged if the error is a shortage of something else, such as file descriptors.
 	if err := r.fillLocked(); vfs.IsNoSpace(err) || !vfs.IsShortage(err) {
 		r.depleted.Store(vfs.IsNoSpace(err) && r.fileBytes.Load() < r.size)
 	}

@@ -5,6 +5,7 @@ import "github.com/midge-nats/midge/jetstream/vfs"
 // wrapFS returns a file system whose operations draw on the reserve when they run out of space.
 func (r *reserve) wrapFS() vfs.FS { return &reserveFS{r.opt.FS, r} }
 
+// reserveFS is a file system that releases reserved space when an operation finds the disk full.
 type reserveFS struct {
 	vfs.FS
 	reserve *reserve
@@ -49,6 +50,7 @@ func (d *reserveFS) MkdirAll(name string) error {
 	return d.reserve.retry(func() error { return d.FS.MkdirAll(name) })
 }
 
+// reserveFile is any file that was opened through a reserveFS. Its writes draw on the reserve when the disk is full.
 type reserveFile struct {
 	vfs.File
 	reserve *reserve

@@ -10,33 +10,35 @@ import (
 // its stream's store. A clustered server therefore checks the free space before it accepts messages.
 
 const (
-	// checkIntervalBytes is how much may be written or claimed between two checks of the free space.
+	// checkIntervalBytes is how many bytes may be written, or claimed with claimSpace, between two checks of the free
+	// space.
 	checkIntervalBytes = 512 << 10
 	// The disk counts as full when the free space falls below a headroom. The headroom is 1/headroomDivisor of the
 	// space available to streams (free plus used), but at least checkIntervalBytes and at most maxHeadroom.
 	headroomDivisor = 8
 	maxHeadroom     = 256 << 20
-	// failedClaimUpdates is how long the disk counts as full after claimSpace has failed, in calls of update (one per
-	// second). It is longer than the time that a leader takes to resend refused entries.
+	// failedClaimUpdates is the number of calls of update (one per second) for which the disk counts as full after
+	// claimSpace has failed. That period is longer than a leader takes to resend refused entries.
 	failedClaimUpdates = 4
 )
 
 // diskSpace is the result of the last check of the free space.
 type diskSpace struct {
 	full       atomic.Bool
-	spareBytes atomic.Int64 // bytes available for messages: the free space, plus the reserve beyond half its configured size
-	nextCheck  atomic.Int64 // total bytes written at which the next check is due
+	spareBytes atomic.Int64 // bytes available for messages: the free space, plus the reserve's excess over Size/2
+	nextCheck  atomic.Int64 // value of reserve.writtenBytes at which the next check is due
 
 	mu                     sync.Mutex // held during a check; guards the fields below
 	claimedBytes           int64      // bytes claimed by claimSpace and not written yet
-	writtenAtLastReduction int64      // total bytes written when the claimed bytes were last reduced
+	writtenAtLastReduction int64      // value of reserve.writtenBytes when claimSpace last reduced claimedBytes
 	fullUpdatesLeft        int        // remaining calls of update during which the disk counts as full; see markFullFor
 }
 
 // isFull reports whether the server has to refuse new messages.
 func (r *reserve) isFull() bool { return r.space.full.Load() }
 
-// hasSpaceFor reports whether a stream's leader may accept messages that total size bytes and have not been written yet.
+// hasSpaceFor reports whether a stream's leader may accept more messages. The size argument is the total bytes of the
+// messages that have not been written yet.
 func (r *reserve) hasSpaceFor(size int64) bool {
 	s := &r.space
 	if r.opt.FreeBytes == nil || s.full.Load() {
@@ -70,7 +72,8 @@ func (r *reserve) claimSpace(size int) bool {
 	return true
 }
 
-// markFullFor makes the disk count as full for a number of calls of update, regardless of the free space.
+// markFullFor makes the disk count as full until update has been called the given number of times, regardless of the
+// free space.
 func (r *reserve) markFullFor(updates int) {
 	r.space.mu.Lock()
 	r.space.fullUpdatesLeft = max(r.space.fullUpdatesLeft, updates)
@@ -88,7 +91,8 @@ func (r *reserve) expireClaims() {
 	r.checkSpace()
 }
 
-// checkSpaceIfDue calls checkSpace once per checkIntervalBytes. promised is the number of bytes about to be written.
+// checkSpaceIfDue calls checkSpace once per checkIntervalBytes written. The promised argument is the number of bytes
+// about to be written.
 func (r *reserve) checkSpaceIfDue(promised int64) {
 	if at := r.writtenBytes.Load() + promised; at >= r.space.nextCheck.Load() {
 		r.checkSpace()
@@ -101,7 +105,7 @@ func (r *reserve) checkSpace() {
 	s := &r.space
 	s.mu.Lock()
 	free, full := int64(math.MaxInt64/2), s.fullUpdatesLeft > 0
-	// A write that ran out of space overrides Free, which does not take disk quotas into account.
+	// After a write has run out of space, FreeBytes is ignored, because it does not take disk quotas into account.
 	if r.depleted.Load() {
 		free, full = 0, true
 	} else if r.opt.FreeBytes != nil {

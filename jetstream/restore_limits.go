@@ -9,24 +9,25 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// When a restore exceeds a storage limit, it keeps checking again for a random time between one and three times
-// spaceTimeout. That allows the replicas of a just deleted stream to be removed. Because the time is random, restores
-// that compete for the same space give up one after another, and one of them gets the space.
+// When a restore exceeds a storage limit, it retries the check for a random period of one to three times spaceTimeout.
+// If a stream has just been deleted, this leaves time for its replicas to be removed. Because the period is random,
+// restores that compete for the same space give up one after another, and one of them gets the space.
 const (
 	spaceTimeout        = 250 * time.Millisecond
 	restorePollInterval = 20 * time.Millisecond
 )
 
-// restoreLimits applies to the contents of an archive the same limits that apply to published messages and new
-// consumers. It implements migrate.Limits.
+// restoreLimits checks the contents of a backup archive against the limits for published messages and new consumers. It
+// implements migrate.Limits.
 type restoreLimits struct {
 	account *account
 	stream  *stream.Stream
 
 	// pendingReplicaBytes is this restore's share of account.pendingReplicaBytes, in bytes.
 	pendingReplicaBytes int64
-	// remoteUsage is the account's usage on other servers, or nil if it has not been requested yet. Their periodic
-	// reports are not used, because those are up to a second old and a restore can store any amount in that time.
+	// remoteUsage is the account's usage on other servers, or nil if it has not been requested yet. The servers'
+	// periodic usage reports are not used: they are up to a second old, and a restore can store any amount in that
+	// time.
 	remoteUsage *rpc.UsageByTier
 }
 
@@ -54,7 +55,7 @@ func (l *restoreLimits) AdmitBytes(size int64) error {
 }
 
 // bytesElsewhere returns the bytes that the account has stored in a tier on other servers, plus the bytes that running
-// restores will replicate to them.
+// restores will replicate to those servers.
 func (l *restoreLimits) bytesElsewhere(tier int) int64 {
 	if l.remoteUsage == nil {
 		l.remoteUsage = new(l.account.usageElsewhere())
@@ -76,7 +77,7 @@ func (l *restoreLimits) admitTotal() error {
 	return l.AdmitBytes(0)
 }
 
-// release stops counting the bytes that the stream's other replicas were expected to take.
+// release subtracts this restore's share from account.pendingReplicaBytes.
 func (l *restoreLimits) release() {
 	l.account.pendingReplicaBytes.Add(l.stream.Config(), -l.pendingReplicaBytes)
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Mirrors and sources read their origin stream through consumers that are created with the options direct and
-// sourcing. On a stream with limits retention, such a consumer is ephemeral and has no acknowledgements. On a work
+// Mirrors and sources read their origin stream through consumers that are created with the options "direct" and
+// "sourcing". On a stream with limits retention, such a consumer is ephemeral and has no acknowledgements. On a work
 // queue or an interest stream, it is durable and its flow control responses serve as acknowledgements, so that a
 // message is removed only after the mirroring or sourcing stream has stored it. [ADR-60] [J-106]
 
@@ -31,8 +31,8 @@ func (r *request) checkStreamID(s *stream.Stream) *api.Error {
 	return nil
 }
 
-// prepareSourcingConsumer adjusts a request from a mirror or source to create a consumer. It returns the durable consumer that
-// the mirror or source already has on the stream, or nil if there is none.
+// prepareSourcingConsumer adjusts a consumer create request that comes from a mirror or source. It returns the durable
+// consumer that the mirror or source already has on the stream, or nil if there is none.
 func prepareSourcingConsumer(s *stream.Stream, q *api.ConsumerCall) *consumer.Consumer {
 	c := &q.Config
 	if !c.Direct || !c.Sourcing || q.Name == "" {
@@ -53,8 +53,8 @@ func prepareSourcingConsumer(s *stream.Stream, q *api.ConsumerCall) *consumer.Co
 	return nil
 }
 
-// resumeSourcingConsumer restarts a durable sourcing consumer at the position that its mirror or source has requested. That is
-// needed after either side has restarted, or after messages were lost between them.
+// resumeSourcingConsumer restarts a durable sourcing consumer at the position that its mirror or source has requested.
+// That is needed after either side has restarted, or after messages were lost between them.
 func resumeSourcingConsumer(s *stream.Stream, c *consumer.Consumer, asked *api.ConsumerConfig) (*api.ConsumerInfo, *api.Error) {
 	next := *c.Config()
 	next.DeliverSubject, next.Metadata = asked.DeliverSubject, asked.Metadata
@@ -71,8 +71,8 @@ func resumeSourcingConsumer(s *stream.Stream, c *consumer.Consumer, asked *api.C
 	return c.Info(), nil
 }
 
-// resetConsumerTo restarts a consumer at seq. If the consumer feeds a mirror or source, only that mirror or source may skip
-// unacknowledged messages, because no other requester can know which messages it has stored.
+// resetConsumerTo restarts a consumer at seq. If the consumer feeds a mirror or source, only a request from that mirror
+// or source may skip unacknowledged messages, because no other requester knows which of them have been stored.
 func resetConsumerTo(r *request, s *stream.Stream, c *consumer.Consumer, seq uint64) (uint64, *api.Error) {
 	if c.Config().AckPolicy != api.AckFlowControl || s.Config().Retention == api.LimitsRetention {
 		return c.Reset(seq)

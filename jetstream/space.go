@@ -26,7 +26,8 @@ func (e *Engine) newReserve() *reserve {
 	return newReserve(opt)
 }
 
-// isOnDisk reports whether a stream is stored in files. A replicated stream always is, even if it has memory storage.
+// isOnDisk reports whether a stream is stored in files. That includes every replicated stream, even one that is
+// configured with memory storage.
 func isOnDisk(c *api.StreamConfig) bool { return c.Storage != api.MemoryStorage || c.Replicas > 1 }
 
 // LacksSpace implements stream.Space.

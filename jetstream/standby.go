@@ -22,8 +22,8 @@ type Standby struct {
 }
 
 // standbyPolicy decides which servers this server stands by for. There are two policies, singleLeaderPolicy and
-// clusteredPolicy. The meta group cannot replace either, because it includes neither servers without a name nor a
-// nats-server that runs alongside midge.
+// clusteredPolicy. The decision cannot be left to the meta group, because servers without a name are not members of it,
+// and neither is a nats-server that runs alongside midge.
 type standbyPolicy interface {
 	initialRole(alone bool) Role                      // see Standby.InitialRole
 	ownClaim() *api.Claim                             // see Standby.Claim
@@ -32,7 +32,7 @@ type standbyPolicy interface {
 	explain(leader string) string                     // describes why this server stands by, and what to do about it
 }
 
-// standbyOptions configure a Standby. All are required.
+// standbyOptions configure a Standby. All fields are required.
 type standbyOptions struct {
 	Server string // the name of this server
 	FS     vfs.FS
@@ -42,7 +42,7 @@ type standbyOptions struct {
 	OnClaimChange func()
 }
 
-// standbyState is the state that both policies work on.
+// standbyState is the state that a Standby shares with its standbyPolicy.
 type standbyState struct {
 	// Immutable after construction.
 	opt      standbyOptions
@@ -51,20 +51,20 @@ type standbyState struct {
 	mu          sync.Mutex // guards the fields below; held while the record is written
 	record      standbyRecord
 	leader      string            // the server that this server stands by for, or "" if this server serves
-	leaderClaim api.Claim         // the leader's claim
+	leaderClaim api.Claim         // the claim to serve streams that the leader announced
 	rivals      map[string]*rival // other servers that also serve streams although they should stand by, by name
 }
 
 // standbyFileName is the file in the store directory that holds the standbyRecord.
 const standbyFileName = "leader"
 
-// standbyRecord is the state that survives a restart.
+// standbyRecord is the part of a Standby's state that survives a restart.
 type standbyRecord struct {
 	// Since is when the first stream was created on this server, or zero if none has been created.
 	Since time.Time `json:"since,omitzero"`
 	// Leader is the server that this server stands by for. It is recorded only once that server has streams.
 	Leader string `json:"leader,omitempty"`
-	// Claim is the leader's claim.
+	// Claim is the claim to serve streams that Leader announced.
 	Claim api.Claim `json:"claim,omitzero"`
 }
 
@@ -73,12 +73,13 @@ type Role uint8
 
 // The roles.
 const (
-	RoleUndecided Role = iota // the role depends on the other servers' claims
+	RoleUndecided Role = iota // the role depends on whether other servers claim to serve streams
 	RoleLeader                // the server serves streams: it already has some, or it is the only server
 	RoleStandby               // another server serves the streams
 )
 
-// newSingleLeaderStandby returns the Standby of a server that is not clustered. It has not claimed anything yet.
+// newSingleLeaderStandby returns the Standby of a server that is not clustered. The server makes no claim to serve
+// streams until InitialRole is called.
 func newSingleLeaderStandby(opt standbyOptions) *Standby {
 	st := &standbyState{opt: opt, replaced: make(chan struct{})}
 	return &Standby{st, &singleLeaderPolicy{standbyState: st, started: time.Now().UTC()}}
@@ -90,16 +91,16 @@ func newClusteredStandby(opt standbyOptions, hadMeta bool, isMetaUsable func() b
 	return &Standby{st, &clusteredPolicy{standbyState: st, hadMeta: hadMeta, isMetaUsable: isMetaUsable}}
 }
 
-// InitialRole returns the role in which this server starts, based on its previous run. The parameter alone reports
-// whether the server is configured without links to other servers.
+// InitialRole returns the role in which this server starts, based on its previous run. The argument is true if the
+// server is configured without links to other servers.
 func (s *Standby) InitialRole(alone bool) Role { return s.policy.initialRole(alone) }
 
 // Claim returns the claim to serve streams that this server announces to the other servers, or nil if it does not
 // serve streams.
 func (s *Standby) Claim() *api.Claim { return s.policy.ownClaim() }
 
-// NoteClaim records the claim of another server; c is nil if that server does not serve streams. It reports whether
-// this server has just become a standby, in which case the caller must stop the engine.
+// NoteClaim records another server's claim to serve streams; c is nil if that server does not serve streams. It reports
+// whether this server has just become a standby, in which case the caller must stop the engine.
 func (s *Standby) NoteClaim(server string, c *api.Claim) (standBy bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -161,7 +162,7 @@ func (s *standbyState) standsBy() bool {
 	}
 }
 
-// setLeaderLocked records server as the leader. If the leader has streams, it also saves the leader to disk.
+// setLeaderLocked records the given server as the leader. If that server has streams, the record is also saved to disk.
 func (s *standbyState) setLeaderLocked(server string, c api.Claim) {
 	s.leader, s.leaderClaim = server, c
 	if r := &s.record; c.Streams && (r.Leader != server || !r.Claim.Since.Equal(c.Since)) {
@@ -170,7 +171,7 @@ func (s *standbyState) setLeaderLocked(server string, c api.Claim) {
 	}
 }
 
-// saveLocked writes the record.
+// saveLocked writes the standbyRecord to disk, and logs any error.
 func (s *standbyState) saveLocked() {
 	text, err := json.Marshal(&s.record)
 	if err == nil {
@@ -199,7 +200,7 @@ func (s *standbyState) noteRivalLocked(server string) bool {
 	return true
 }
 
-// rival is a server that serves although it should stand by.
+// rival is another server that serves streams although it should stand by.
 type rival struct {
 	since  time.Time // when the conflict was first noticed
 	logged bool      // the conflict has been logged

@@ -7,12 +7,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// clusteredPolicy is the standbyPolicy of a clustered server. It stands by only for a nats-server, and only
-// until its meta group is usable.
+// clusteredPolicy is the standbyPolicy of a clustered server. Such a server stands by only for a nats-server, and only
+// if its own meta group has not been bootstrapped yet.
 type clusteredPolicy struct {
 	*standbyState
-	isMetaUsable func() bool
-	hadMeta      bool // the meta group was already usable in the server's previous run
+	isMetaUsable func() bool // reports whether the meta group has been bootstrapped
+	hadMeta      bool        // the meta group was already in use in an earlier run of this server
 }
 
 // clusteredSince is the Since time in the claim of every clustered server. It is earlier than that of any other
@@ -26,8 +26,8 @@ func (s *clusteredPolicy) initialRole(alone bool) Role {
 	return RoleUndecided
 }
 
-// ownClaim returns nil until the meta group is usable. Until then, a server that is not clustered may keep serving
-// its streams.
+// ownClaim returns nil until the meta group has been bootstrapped. Until then, a server that is not clustered may keep
+// serving its streams.
 func (s *clusteredPolicy) ownClaim() *api.Claim {
 	if !s.isMetaUsable() {
 		return nil

@@ -12,21 +12,21 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// singleLeaderPolicy is the standbyPolicy of servers that are not clustered: one server leads and serves all streams, and
-// the others stand by.
+// singleLeaderPolicy is the standbyPolicy of servers that are not clustered: one server leads and serves all streams,
+// and the others stand by.
 //
-// A server with streams takes precedence over a server without streams. Otherwise the server that began to serve
-// first takes precedence. All servers reach the same result from the claims that they exchange. A server that has
-// stood by for a leader with streams records that on disk. Otherwise, if it happened to start first the next time, it
-// would serve different streams under the same names.
+// A server with streams takes precedence over a server without streams. Between equals, the server that began to serve
+// first takes precedence. All servers reach the same result from the claims that they exchange. A server that has stood
+// by for a leader with streams records that on disk. Without the record, if it happened to start before the leader next
+// time, it would serve different streams under the same names.
 type singleLeaderPolicy struct {
 	*standbyState
-	started time.Time // immutable
-	serving bool      // this server serves, or is about to; guarded by mu
+	started time.Time // when the policy was created at startup; immutable
+	serving bool      // this server serves streams, or is about to; guarded by mu
 }
 
-// initialRole implements standbyPolicy. It treats an unreadable record like a missing one. A server without links to other
-// servers ignores the leader in the record.
+// initialRole implements standbyPolicy. It treats an unreadable record like a missing one. A server without links to
+// other servers ignores the leader in the record.
 func (s *singleLeaderPolicy) initialRole(alone bool) Role {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -90,7 +90,8 @@ func (s *singleLeaderPolicy) noteClaimLocked(server string, c *api.Claim) (stand
 	return true
 }
 
-// noteStreamOpened records when the first stream was created, which strengthens this server's claim.
+// noteStreamOpened records when the first stream was created, so that this server takes precedence over servers without
+// streams.
 func (s *singleLeaderPolicy) noteStreamOpened() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

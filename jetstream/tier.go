@@ -54,13 +54,14 @@ func (acc *account) limitsOf(replicas int) (l api.AccountLimits, tier int) {
 	return acc.limits, 0
 }
 
+// accounting returns the rules by which streams count against the account's limits.
 func (acc *account) accounting() api.Accounting {
 	acc.mu.RLock()
 	defer acc.mu.RUnlock()
 	return api.Accounting{Tiers: acc.tiers != nil}
 }
 
-// usageByTier returns the account's usage in total and by tier. The result tiers is nil if the account has no tiers.
+// usageByTier returns the account's usage in total and by tier. The map is nil if the account has no tiers.
 // [jetstream-api.md 4] [JC-60] [JC-65]
 func (acc *account) usageByTier() (all api.Usage, tiers map[string]api.Usage) {
 	others := acc.usageElsewhere()

@@ -5,19 +5,19 @@ import (
 	"time"
 )
 
-// AssetLimits are the server-wide limits on streams and consumers, which apply in every account. Zero means the
-// default. The fields match the limits block of the server's configuration, so that the server can convert between
-// the two types. [J-125]
+// AssetLimits are the limits on streams and consumers that the server applies in every account. Zero means the
+// default. The fields match the limits block of the server's configuration, so that the server can convert that block's
+// struct to this type. [J-125]
 type AssetLimits struct {
 	MaxAckPending             int
-	MaxHAAssets               int
-	MaxRequestBatch           int // maximum number of messages per pull request
-	Duplicates                time.Duration
-	DefaultMaxConsumers       int // for a stream without max_consumers
-	MaxBatchInflightPerStream int
-	MaxBatchInflightTotal     int
-	MaxBatchSize              int // maximum number of messages per publish batch
-	MaxBatchTimeout           time.Duration
+	MaxHAAssets               int           // maximum number of Raft groups on this server
+	MaxRequestBatch           int           // maximum number of messages per pull request
+	Duplicates                time.Duration // maximum duplicate window of a stream
+	DefaultMaxConsumers       int           // consumer limit of a stream that does not set max_consumers
+	MaxBatchInflightPerStream int           // maximum number of unfinished publish batches per stream
+	MaxBatchInflightTotal     int           // maximum number of unfinished publish batches in total
+	MaxBatchSize              int           // maximum number of messages per publish batch
+	MaxBatchTimeout           time.Duration // how long a publish batch may wait for its next message
 }
 
 // Default values for AssetLimits. [J-125]

@@ -4,13 +4,13 @@ package api
 type StepDownRequest struct {
 	Placement struct {
 		Placement
-		Preferred string `json:"preferred"`
+		Preferred string `json:"preferred"` // name of the server that should become leader
 	} `json:"placement"`
 }
 
 // PeerRequest identifies a server by its name or its peer ID.
 type PeerRequest struct {
-	Peer string `json:"peer"`
+	Peer string `json:"peer"` // the server's name
 	ID   string `json:"peer_id"`
 }
 
@@ -67,8 +67,7 @@ func (c *ConsumerConfig) Copies(stream *StreamConfig) int {
 	return stream.Replicas
 }
 
-// OfConsumer derives a consumer's ClusterInfo from c, the ClusterInfo of its stream. The parameter id is the stream's
-// ID.
+// OfConsumer derives a consumer's ClusterInfo from its stream's ClusterInfo, c. The id argument is the stream's ID.
 func (c *ClusterInfo) OfConsumer(stream *StreamConfig, consumer *ConsumerConfig, id string) *ClusterInfo {
 	replicas := consumer.Copies(stream)
 	if replicas <= 1 {

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// ConsumerEnv holds the settings of the stream, the account and the server that are needed to validate a consumer
-// configuration. For the limits, -1 and 0 mean unlimited.
+// ConsumerEnv holds the stream, account and server settings that are needed to validate a consumer configuration. For
+// the limits, -1 and 0 mean unlimited.
 type ConsumerEnv struct {
 	Stream        *StreamConfig
 	MaxAckPending int // the smaller of the server's and the account's limit
@@ -51,7 +51,8 @@ func (c *ConsumerConfig) Prepare(env *ConsumerEnv, pedantic bool) *Error {
 	return nil
 }
 
-// setConsumerDefaults sets the defaults that do not depend on the stream or the server, and corrects out-of-range values.
+// setConsumerDefaults sets the defaults that do not depend on the stream or the server, and corrects out-of-range
+// values.
 func setConsumerDefaults(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	setDefault(&c.DeliverPolicy, DeliverAll)
 	setDefault(&c.AckPolicy, AckNone)
@@ -96,8 +97,8 @@ func setConsumerDefaults(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	return setAckDefaults(c, env.pedantic)
 }
 
-// setAckDefaults sets the defaults that depend on the ack policy and the backoff, and the defaults for max_waiting and the
-// priority timeout.
+// setAckDefaults sets the defaults that depend on the ack policy and the backoff, and the defaults for max_waiting and
+// the priority timeout.
 func setAckDefaults(c *ConsumerConfig, pedantic bool) *Error {
 	if c.AckPolicy == AckFlowControl {
 		c.FlowControl = c.FlowControl || c.Push()
@@ -125,9 +126,9 @@ func setAckDefaults(c *ConsumerConfig, pedantic bool) *Error {
 	return nil
 }
 
-// setInheritedDefaults sets the defaults that a consumer inherits from the stream's consumer limits and from the server. A
-// push consumer without acks must not have max_ack_pending, so it does not inherit that limit. Otherwise watchers,
-// which use such consumers, could not be created. [J-108]
+// setInheritedDefaults sets the defaults that a consumer inherits from the stream's consumer limits and from the
+// server. A push consumer without acks must not have max_ack_pending, so it does not inherit that limit. If it did,
+// key-value watchers could not be created, because they use such consumers. [J-108]
 func setInheritedDefaults(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	l := env.Stream.ConsumerLimits
 	if c.MaxAckPending == 0 {
@@ -137,8 +138,8 @@ func setInheritedDefaults(c *ConsumerConfig, env *ConsumerEnv) *Error {
 				return ErrPedantic.With("max_ack_pending must be set if it's configured in stream limits")
 			}
 			c.MaxAckPending = l.MaxAckPending
-			// Without acks, max_ack_pending is reported but has no effect, so it is lowered to the limit instead of
-			// causing an error.
+			// Without acks, max_ack_pending is reported but has no effect, so a value above the server's or the
+			// account's limit is lowered instead of rejected.
 			if c.AckPolicy == AckNone && env.MaxAckPending > 0 {
 				c.MaxAckPending = min(c.MaxAckPending, env.MaxAckPending)
 			}
@@ -151,8 +152,8 @@ func setInheritedDefaults(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	}
 	if c.InactiveThreshold == 0 {
 		switch {
-		// A direct consumer gets no default threshold: it belongs to a mirror or source, and is removed together with
-		// its owner.
+		// A direct consumer gets no default threshold, because it is removed together with the mirror or source that
+		// owns it.
 		case c.Direct:
 		case l.InactiveThreshold > 0:
 			if env.pedantic {
@@ -256,6 +257,7 @@ func checkPush(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	return nil
 }
 
+// streamCaptures reports whether the stream would store a message that is published to subject d.
 func streamCaptures(s *StreamConfig, d string) bool {
 	for _, subj := range s.Subjects {
 		if subject.Matches(d, subj) {
@@ -301,6 +303,7 @@ func checkConsumerLimits(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	return nil
 }
 
+// checkDirect checks that a direct consumer, the kind that mirrors and sources create, is an ephemeral push consumer.
 func checkDirect(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	if c.Direct && !c.Push() {
 		return ErrConsumerDirectRequiresPush
@@ -333,8 +336,8 @@ func checkFilters(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	return nil
 }
 
-// startPolicies maps each deliver policy to its name in error messages, and to whether it requires a start sequence
-// or a start time.
+// startPolicies describes each deliver policy: its name in error messages, and whether it requires a start sequence or
+// a start time.
 var startPolicies = map[DeliverPolicy]struct {
 	name      string
 	seq, time bool
@@ -458,7 +461,8 @@ func (c *ConsumerConfig) CheckWorkQueue(others []*ConsumerConfig) *Error {
 	if c.AckPolicy != AckExplicit && c.AckPolicy != other {
 		return ErrConsumerWQRequiresExplicitAck
 	}
-	// Direct consumers are exempt, because older servers resume a mirror or source at a start sequence.
+	// Direct consumers may have any deliver policy, because older servers resume a mirror or source at a start
+	// sequence.
 	if c.DeliverPolicy != DeliverAll && !c.Direct {
 		return ErrConsumerWQConsumerNotDeliverAll
 	}

@@ -19,7 +19,7 @@ type ConsumerConfig struct {
 	ReplayPolicy       ReplayPolicy      `json:"replay_policy"`
 	RateLimit          uint64            `json:"rate_limit_bps,omitempty"`
 	SampleFrequency    string            `json:"sample_freq,omitempty"`
-	MaxWaiting         int               `json:"max_waiting,omitempty"`
+	MaxWaiting         int               `json:"max_waiting,omitempty"` // maximum number of waiting pull requests
 	MaxAckPending      int               `json:"max_ack_pending,omitempty"`
 	FlowControl        bool              `json:"flow_control,omitempty"`
 	HeadersOnly        bool              `json:"headers_only,omitempty"`
@@ -32,8 +32,8 @@ type ConsumerConfig struct {
 	InactiveThreshold  time.Duration     `json:"inactive_threshold,omitempty"`
 	Replicas           int               `json:"num_replicas"`
 	MemoryStorage      bool              `json:"mem_storage,omitempty"`
-	Direct             bool              `json:"direct,omitempty"`
-	Sourcing           bool              `json:"sourcing,omitempty"`
+	Direct             bool              `json:"direct,omitempty"`   // an ephemeral consumer of a mirror or source
+	Sourcing           bool              `json:"sourcing,omitempty"` // the consumer feeds a mirror or source
 	Metadata           map[string]string `json:"metadata,omitempty"`
 	PauseUntil         *time.Time        `json:"pause_until,omitempty"`
 	PriorityGroups     []string          `json:"priority_groups,omitempty"`
@@ -57,5 +57,5 @@ type ConsumerRequest struct {
 	Stream   string         `json:"stream_name"`
 	Config   ConsumerConfig `json:"config"`
 	Action   Action         `json:"action,omitempty"`
-	Pedantic bool           `json:"pedantic,omitempty"`
+	Pedantic bool           `json:"pedantic,omitempty"` // reject values that would otherwise be corrected
 }

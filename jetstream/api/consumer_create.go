@@ -11,8 +11,8 @@ type ConsumerCall struct {
 	Ephemeral bool
 }
 
-// ParseConsumerCall parses a consumer create request in any of its subject forms. The parameter tokens holds the
-// tokens of the subject after $JS.API. If strict is set, unknown fields in the body are an error.
+// ParseConsumerCall parses a consumer create request in any of its subject forms. The tokens argument is the request's
+// subject after "$JS.API.", split at the dots. If strict is set, unknown fields in the body are an error.
 func ParseConsumerCall(tokens []string, body []byte, strict bool) (*ConsumerCall, *Error) {
 	q := new(ConsumerCall)
 	if err := Decode(body, &q.ConsumerRequest, strict); err != nil {

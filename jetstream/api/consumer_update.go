@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// CheckConsumerUpdate returns an error if a consumer's configuration may not be changed from old to next. Both must
-// have passed Prepare. The caller must also check that a deliver subject is not changed while it is in use. [J-32]
-// [jetstream-consumers.md 4]
+// CheckConsumerUpdate returns an error if a consumer's configuration may not be changed from old to next. Both
+// configurations must have passed Prepare. The caller must also check that a deliver subject is not changed while it is
+// in use. [J-32] [jetstream-consumers.md 4]
 func CheckConsumerUpdate(old, next *ConsumerConfig) *Error {
 	refuse := func(what string) *Error { return ErrConsumerCreate.With(what) }
 	switch {

@@ -29,8 +29,8 @@ func Decode(body []byte, into any, strict bool) *Error {
 	return ErrInvalidJSON.With(err)
 }
 
-// natsServerTypeNames maps this package's request types to their names in nats-server's documentation. A JSON type error
-// includes the name of the Go type, and wrongTypeError substitutes nats-server's name.
+// natsServerTypeNames maps this package's request types to their names in nats-server's documentation. A JSON type
+// error includes the name of the Go type, and wrongTypeError substitutes nats-server's name.
 var natsServerTypeNames = map[string]string{
 	"StreamRequest": "StreamConfigRequest", "StreamInfoRequest": "JSApiStreamInfoRequest", "ListRequest": "JSApiStreamNamesRequest",
 	"PurgeRequest": "JSApiStreamPurgeRequest", "MsgGetRequest": "JSApiMsgGetRequest", "MsgDeleteRequest": "JSApiMsgDeleteRequest",
@@ -69,8 +69,8 @@ func Empty(body []byte) bool {
 	return json.Unmarshal(body, &m) == nil && m != nil && len(m) == 0
 }
 
-// CheckLevel returns an error if a request requires a higher API level than this server supports. The parameter
-// header is the value of Nats-Required-Api-Level, or nil if the request has no such header. [J-5]
+// CheckLevel returns an error if a request requires a higher API level than this server supports. The argument is the
+// value of the Nats-Required-Api-Level header, or nil if the request has no such header. [J-5]
 func CheckLevel(header []byte) *Error {
 	if header == nil {
 		return nil

@@ -51,7 +51,7 @@ type PersistMode string
 const (
 	DefaultPersist PersistMode = "" // empty, so that it is omitted from JSON
 	AsyncPersist   PersistMode = "async"
-	defaultPersist PersistMode = "default"
+	defaultPersist PersistMode = "default" // accepted in JSON as an alias of DefaultPersist
 )
 
 // DeliverPolicy determines at which message of the stream a consumer starts. [jetstream-consumers.md 6]
@@ -65,7 +65,7 @@ const (
 	DeliverByStartSequence DeliverPolicy = "by_start_sequence"
 	DeliverByStartTime     DeliverPolicy = "by_start_time"
 	DeliverLastPerSubject  DeliverPolicy = "last_per_subject"
-	deliverUndefined       DeliverPolicy = "undefined"
+	deliverUndefined       DeliverPolicy = "undefined" // accepted in JSON as an alias of DeliverAll
 )
 
 // AckPolicy determines how a consumer's messages must be acknowledged.
@@ -97,11 +97,11 @@ const (
 	PriorityOverflow    PriorityPolicy = "overflow"
 	PriorityPinned      PriorityPolicy = "pinned_client"
 	PriorityPrioritized PriorityPolicy = "prioritized"
-	priorityNone        PriorityPolicy = "none"
+	priorityNone        PriorityPolicy = "none" // accepted in JSON as an alias of PriorityNone
 )
 
-// Action specifies whether a ConsumerRequest may create a consumer, update one, or do either. [jetstream-consumers.md
-// 4]
+// Action specifies whether a ConsumerRequest may create a consumer, update one, or do either.
+// [jetstream-consumers.md 4]
 type Action string
 
 // The actions of a ConsumerRequest.

@@ -10,8 +10,8 @@ import (
 // Error is the error in an API response. Clients match on ErrCode. Description has exactly the same text as in
 // nats-server. [J-3]
 type Error struct {
-	Code        int    `json:"code"`
-	ErrCode     uint16 `json:"err_code"`
+	Code        int    `json:"code"`     // HTTP-like status, such as 404
+	ErrCode     uint16 `json:"err_code"` // identifies the specific error, such as 10059
 	Description string `json:"description"`
 }
 

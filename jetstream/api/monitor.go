@@ -25,7 +25,7 @@ type ServerStats struct {
 	ReservedMemory  uint64 `json:"reserved_memory"`
 	ReservedStorage uint64 `json:"reserved_storage"`
 	Accounts        int    `json:"accounts"`
-	HAAssets        int    `json:"ha_assets"`
+	HAAssets        int    `json:"ha_assets"` // number of Raft groups on the server
 	API             Stats  `json:"api"`
 }
 
@@ -56,15 +56,15 @@ type Varz struct {
 
 // JszOptions are the options of /jsz. [M-6]
 type JszOptions struct {
-	Account         string `json:"account"`
-	Accounts        bool   `json:"accounts"`
-	Streams         bool   `json:"streams"`
-	Consumers       bool   `json:"consumer"`
-	DirectConsumers bool   `json:"direct_consumer"`
-	Config          bool   `json:"config"`
-	Raft            bool   `json:"raft"`
-	Offset          int    `json:"offset"`
-	Limit           int    `json:"limit"`
+	Account         string `json:"account"`         // report only this account
+	Accounts        bool   `json:"accounts"`        // include details of each account
+	Streams         bool   `json:"streams"`         // include details of each stream
+	Consumers       bool   `json:"consumer"`        // include details of each consumer
+	DirectConsumers bool   `json:"direct_consumer"` // include the consumers of mirrors and sources
+	Config          bool   `json:"config"`          // include stream and consumer configurations
+	Raft            bool   `json:"raft"`            // include Raft group names and leader counts
+	Offset          int    `json:"offset"`          // index of the first account to report
+	Limit           int    `json:"limit"`           // maximum number of accounts to report
 
 	// If LeaderOnly is set, only the meta leader responds. If StreamLeaderOnly is set, a server reports only the
 	// streams that it leads. [JC-101]
@@ -92,7 +92,7 @@ type Jsz struct {
 	Bytes        uint64           `json:"bytes"`
 	Meta         *MetaGroup       `json:"meta_cluster,omitempty"`
 	Details      []*AccountDetail `json:"account_details,omitempty"`
-	Total        int              `json:"total"`
+	Total        int              `json:"total"` // number of accounts
 	// LastSync is the earliest of the last sync times of all file streams. Every message that was acknowledged before
 	// this time is on stable storage. nats-server has no such field. [J-62]
 	LastSync *time.Time `json:"last_sync,omitempty"`
@@ -109,20 +109,20 @@ type MetaGroup struct {
 	Peer     string     `json:"peer,omitempty"` // the leader's peer ID
 	Replicas []*Replica `json:"replicas,omitempty"`
 	Size     int        `json:"cluster_size"`
-	Needed   int        `json:"quorum_needed"`
-	Pending  int        `json:"pending"` // queued API requests: Requests plus Infos
-	Requests int        `json:"pending_requests"`
-	Infos    int        `json:"pending_infos"` // queued read-only requests
+	Needed   int        `json:"quorum_needed"`    // number of members that form a quorum
+	Pending  int        `json:"pending"`          // all queued API requests: Requests plus Infos
+	Requests int        `json:"pending_requests"` // queued requests that are not read-only
+	Infos    int        `json:"pending_infos"`    // queued read-only requests
 }
 
 // Replica is a member of a Raft group other than its leader. [JC-12]
 type Replica struct {
 	Name    string        `json:"name"`
-	Current bool          `json:"current"`
+	Current bool          `json:"current"` // the replica is up to date
 	Offline bool          `json:"offline,omitempty"`
 	Active  time.Duration `json:"active"` // time since the replica was last heard from
 	Lag     uint64        `json:"lag,omitempty"`
-	Peer    string        `json:"peer"`
+	Peer    string        `json:"peer"`              // the server's peer ID
 	Pending bool          `json:"pending,omitempty"` // the replica is still catching up
 }
 
@@ -177,12 +177,12 @@ type HealthProblem struct {
 type Claim struct {
 	Since   time.Time `json:"since"`            // when the server began to serve streams
 	Streams bool      `json:"streams"`          // the server has at least one stream
-	Shared  bool      `json:"shared,omitempty"` // the server forms a JetStream cluster with the others that set Shared
+	Shared  bool      `json:"shared,omitempty"` // the server is clustered, so it does not compete with others that set Shared
 	Foreign bool      `json:"-"`                // the server is a nats-server, not midge
 }
 
-// Before reports whether c, the claim of server, takes precedence over other, the claim of otherServer. A claim with
-// streams wins, then the earlier claim, then the smaller server name.
+// Before reports whether claim c takes precedence over the other claim. The strings name the servers that made the
+// claims. A claim with streams wins; ties go to the earlier claim, and then to the smaller server name.
 func (c *Claim) Before(server string, other *Claim, otherServer string) bool {
 	if c.Streams != other.Streams {
 		return c.Streams
@@ -213,7 +213,7 @@ type RaftGroup struct {
 	ID            string               `json:"id"` // this server's peer ID
 	State         string               `json:"state"`
 	Size          int                  `json:"size"`
-	Needed        int                  `json:"quorum_needed"`
+	Needed        int                  `json:"quorum_needed"` // number of members that form a quorum
 	Committed     uint64               `json:"committed"`
 	Applied       uint64               `json:"applied"`
 	CatchingUp    bool                 `json:"catching_up,omitempty"`
@@ -226,8 +226,8 @@ type RaftGroup struct {
 	Vote          string               `json:"voted_for,omitempty"`
 	LastTerm      uint64               `json:"pterm"` // term of the last entry in this server's log
 	LastIndex     uint64               `json:"pindex"`
-	SystemAccount bool                 `json:"system_account"` // the group's traffic uses the system account
-	Traffic       string               `json:"traffic_account"`
+	SystemAccount bool                 `json:"system_account"`  // the group's traffic uses the system account
+	Traffic       string               `json:"traffic_account"` // the account that carries the group's traffic
 	Log           RaftLog              `json:"wal"`
 	Peers         map[string]*RaftPeer `json:"peers"` // the other members, by peer ID
 	Stream        string               `json:"stream,omitempty"`
@@ -243,14 +243,14 @@ type RaftLog struct {
 // RaftPeer is another member of a group.
 type RaftPeer struct {
 	Name  string `json:"name"`
-	Known bool   `json:"known"`
+	Known bool   `json:"known"` // always true in midge
 	// Confirmed is the index of the last entry that the leader knows to be in this peer's log.
 	Confirmed uint64 `json:"last_replicated_index,omitempty"`
 	LastSeen  string `json:"last_seen,omitempty"` // time since the peer was last heard from
 }
 
-// RescueRequest asks a server to continue a Raft group as the group's only member. The group is identified by its
-// account and name, as in Raftz.
+// RescueRequest asks a server to become the only member of a Raft group, so that the group can continue after it has
+// lost its majority. The group is identified by its account and name, as in Raftz.
 type RescueRequest struct {
 	Account string `json:"account"`
 	Group   string `json:"group"`

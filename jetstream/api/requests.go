@@ -12,8 +12,8 @@ var Imported = []string{
 }
 
 // IsRepeatable reports whether a request of the given type can safely be executed twice, by two different servers. It
-// does not cover info and list requests, which are always safe. The parameter typ is the request type as TypeOf takes
-// it.
+// returns false for info and list requests, although they are always safe: callers check for those separately. typ is a
+// request type such as "stream_create".
 func IsRepeatable(typ string) bool {
 	return slices.Contains([]string{"stream_msg_get", "stream_create", "consumer_create"}, typ)
 }

@@ -22,8 +22,8 @@ const (
 	SubjectsPage = 100_000 // subjects in a STREAM.INFO response
 )
 
-// Cut fills in p for the page that starts at offset in a list of total items, and returns the page's index range
-// [from, to).
+// Cut selects one page of a list, given the list's length, the page's offset and the page size. It fills in p, and
+// returns the page's index range [from, to).
 func (p *Paged) Cut(total, offset, limit int) (from, to int) {
 	from = min(max(offset, 0), total)
 	*p = Paged{Total: total, Offset: from, Limit: limit}
@@ -70,7 +70,7 @@ type ClusterInfo struct {
 type Desired struct {
 	Name     string         `json:"name,omitempty"`
 	Replicas []Peer         `json:"replicas,omitempty"`
-	Origin   *DesiredOrigin `json:"origin,omitempty"`
+	Origin   *DesiredOrigin `json:"origin,omitempty"` // the state before the change
 	Status   DesiredStatus  `json:"status"`
 }
 
@@ -99,9 +99,9 @@ type DesiredStatus struct {
 type SourceInfo struct {
 	Name              string             `json:"name"`
 	External          *ExternalStream    `json:"external,omitempty"`
-	Lag               uint64             `json:"lag"`
+	Lag               uint64             `json:"lag"` // origin messages that are not stored yet
 	Seq               uint64             `json:"seq,omitempty"`
-	Active            time.Duration      `json:"active"`
+	Active            time.Duration      `json:"active"` // time since the origin was last heard from, or -1
 	Error             *Error             `json:"error,omitempty"`
 	FilterSubject     string             `json:"filter_subject,omitempty"`
 	SubjectTransforms []SubjectTransform `json:"subject_transforms,omitempty"`
@@ -136,7 +136,7 @@ type SyncInfo struct {
 	Last  time.Time `json:"last"`  // messages acknowledged before this time are on stable storage
 }
 
-// StreamInfoRequest is the body of an info request.
+// StreamInfoRequest is the body of a stream info request.
 type StreamInfoRequest struct {
 	Offset         int    `json:"offset"`
 	DeletedDetails bool   `json:"deleted_details"`
@@ -176,7 +176,7 @@ type StreamListResponse struct {
 	Paged
 	Streams []*StreamInfo     `json:"streams"`
 	Missing []string          `json:"missing,omitempty"`
-	Offline map[string]string `json:"offline,omitempty"`
+	Offline map[string]string `json:"offline,omitempty"` // why each offline stream is offline, by name
 }
 
 // SuccessResponse is the response to a request that has no result other than success, such as a delete.
@@ -187,9 +187,9 @@ type SuccessResponse struct {
 
 // PurgeRequest is the body of a stream purge request. [jetstream-api.md 6.3]
 type PurgeRequest struct {
-	Seq    uint64 `json:"seq"`
-	Filter string `json:"filter"`
-	Keep   uint64 `json:"keep"`
+	Seq    uint64 `json:"seq"`    // purge only the messages before this sequence
+	Filter string `json:"filter"` // purge only the messages on matching subjects
+	Keep   uint64 `json:"keep"`   // number of newest messages to keep
 }
 
 // PurgeResponse is the response to a PurgeRequest.
@@ -203,12 +203,12 @@ type PurgeResponse struct {
 // direct gets. [jetstream-api.md 6.5, 7]
 type MsgGetRequest struct {
 	Seq       uint64     `json:"seq"`
-	LastFor   string     `json:"last_by_subj"`
-	NextFor   string     `json:"next_by_subj"`
+	LastFor   string     `json:"last_by_subj"` // get the last message on this subject
+	NextFor   string     `json:"next_by_subj"` // get the next message on this subject
 	StartTime *time.Time `json:"start_time"`
 	Batch     int        `json:"batch"`
 	MaxBytes  int        `json:"max_bytes"`
-	MultiLast []string   `json:"multi_last"`
+	MultiLast []string   `json:"multi_last"` // get the last message on each of these subjects
 	UpToSeq   uint64     `json:"up_to_seq"`
 	UpToTime  *time.Time `json:"up_to_time"`
 	NoHeaders bool       `json:"no_hdr"`
@@ -239,7 +239,7 @@ type MsgDeleteRequest struct {
 type SequenceInfo struct {
 	Consumer uint64     `json:"consumer_seq"`
 	Stream   uint64     `json:"stream_seq"`
-	Last     *time.Time `json:"last_active,omitempty"`
+	Last     *time.Time `json:"last_active,omitempty"` // time of the last delivery or acknowledgement
 }
 
 // PriorityGroupState identifies the pinned client of a priority group.
@@ -365,9 +365,9 @@ type Usage struct {
 	Limits          AccountLimits `json:"limits"`
 }
 
-// Stats counts API requests.
+// Stats holds the counts of API requests, and the API level.
 type Stats struct {
-	Level    int    `json:"level"`
+	Level    int    `json:"level"` // the API level that the server supports
 	Total    uint64 `json:"total"`
 	Errors   uint64 `json:"errors"`
 	Inflight uint64 `json:"inflight,omitempty"`

@@ -66,9 +66,9 @@ func (s *StreamSource) hasValidConsumer() bool {
 		s.OptStartSeq == 0 && s.OptStartTime == nil && s.FilterSubject == "" && len(s.SubjectTransforms) == 0
 }
 
-// checkTransforms validates the subject transforms of a mirror or source, of which the first match is applied to a
-// message. The last three parameters are the errors to return for an invalid source, an invalid destination and
-// overlapping sources.
+// checkTransforms validates the subject transforms of a mirror or source. The last three parameters are the errors to
+// return for an invalid source subject, an invalid destination, and overlapping source subjects. (A message is
+// rewritten by the first transform that matches it.)
 func checkTransforms(list []SubjectTransform, badSource, badDest, overlap *Error) *Error {
 	for i, t := range list {
 		if t.Source != "" && !subject.Valid(t.Source) {
@@ -199,9 +199,9 @@ func checkCycles(c *StreamConfig, env *StreamEnv) *Error {
 	return nil
 }
 
-// sourcesFromAny reports whether the named stream mirrors or sources all messages of any stream in the set from, directly
-// or through other streams. A source with a filter is not followed, because it may select only other messages.
-func (e *StreamEnv) sourcesFromAny(name string, from, seen map[string]bool) bool {
+// sourcesFromAny reports whether the named stream mirrors or sources all messages of any stream in targets, directly or
+// through other streams. It skips sources that have a filter, because the filter may exclude those messages.
+func (e *StreamEnv) sourcesFromAny(name string, targets, seen map[string]bool) bool {
 	o := e.Origin(name)
 	if o == nil || seen[name] {
 		return false
@@ -211,14 +211,14 @@ func (e *StreamEnv) sourcesFromAny(name string, from, seen map[string]bool) bool
 		if next != o.Mirror && next.FilterSubject != "" {
 			continue
 		}
-		if from[next.Name] || e.sourcesFromAny(next.Name, from, seen) {
+		if targets[next.Name] || e.sourcesFromAny(next.Name, targets, seen) {
 			return true
 		}
 	}
 	return false
 }
 
-// flow stands for the messages in a stream whose subjects match a pattern.
+// flow identifies a subset of one stream's messages: those that match a subject pattern.
 type flow struct{ stream, subjects string }
 
 // hasMessageLoop reports whether a message of stream c could return to c through mirrors and sources, and so loop
@@ -257,8 +257,8 @@ func (e *StreamEnv) upstreamFlows(c *StreamConfig, of flow) map[flow]bool {
 	return found
 }
 
-// originSubjects returns the subject patterns in the origin stream whose messages can match pattern once the source's
-// filter and transforms have been applied.
+// originSubjects returns the subject patterns in the origin stream whose messages can match the given pattern once the
+// source's filter and transforms have been applied.
 func (s *StreamSource) originSubjects(pattern string) []string {
 	maps := s.SubjectTransforms
 	if len(maps) == 0 {
@@ -278,7 +278,7 @@ func (s *StreamSource) originSubjects(pattern string) []string {
 	return list
 }
 
-// origins returns the streams of the same account that this one mirrors or sources.
+// origins returns the streams of the same account that stream c mirrors or sources.
 func (c *StreamConfig) origins() []*StreamSource {
 	var list []*StreamSource
 	if c.Mirror != nil && c.Mirror.External == nil {

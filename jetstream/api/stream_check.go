@@ -19,12 +19,12 @@ const (
 	MaxReplicas    = 5
 )
 
-// StreamEnv holds the settings of the server and the account that are needed to validate a stream configuration.
+// StreamEnv holds the server and account settings that are needed to validate a stream configuration.
 type StreamEnv struct {
 	Account      AccountLimits
 	MaxDuplicate time.Duration // the server's limit on the duplicate window, or 0 for the default
 	MaxPayload   int64
-	MaxSubject   int // maximum subject length in bytes; 0 skips the check for a stored configuration
+	MaxSubject   int // maximum subject length in bytes; 0 disables the check, as for a stored configuration
 	// Origin returns the configuration of the named stream in the same account, or nil if there is no such stream.
 	Origin func(name string) *StreamConfig
 
@@ -145,6 +145,7 @@ func normalizeLimits(c *StreamConfig, env *StreamEnv) *Error {
 	return nil
 }
 
+// minAge is the smallest max_age or duplicate window that a stream may set, other than zero.
 const minAge = 100 * time.Millisecond
 
 // checkMaxAgeAndDuplicates validates max_age and the duplicate window, and sets the default duplicate window.
@@ -357,8 +358,8 @@ func checkPlacement(c *StreamConfig, _ *StreamEnv) *Error {
 	return nil
 }
 
-// reservedSubjects lists the subject patterns that a stream may capture only if it sets no_ack. Each entry also has a subset
-// of the pattern that is exempt from this rule, and the error text.
+// reservedSubjects lists the subject patterns that a stream may capture only if it sets no_ack. In each entry, "free"
+// is the part of the pattern that is exempt from this rule, and "why" is the error text.
 var reservedSubjects = []struct{ pattern, free, why string }{
 	{"$JS.>", "$JS.EVENT.>", "subjects that overlap with jetstream api require no-ack to be true"},
 	{"$JSC.>", "", "subjects that overlap with jetstream api require no-ack to be true"},

@@ -45,10 +45,10 @@ type StreamConfig struct {
 	Metadata               map[string]string    `json:"metadata,omitempty"`
 }
 
-// StreamRequest is the body of a create or update request.
+// StreamRequest is the body of a request to create or update a stream.
 type StreamRequest struct {
 	StreamConfig
-	Pedantic bool `json:"pedantic,omitempty"`
+	Pedantic bool `json:"pedantic,omitempty"` // reject values that would otherwise be corrected
 }
 
 // Placement restricts which servers may host a stream's replicas. A standalone server stores the placement but
@@ -56,7 +56,7 @@ type StreamRequest struct {
 type Placement struct {
 	Cluster   string   `json:"cluster,omitempty"`
 	Tags      []string `json:"tags,omitempty"`
-	Preferred string   `json:"preferred,omitempty"`
+	Preferred string   `json:"preferred,omitempty"` // preferred leader; not allowed in a stream configuration
 }
 
 // StreamSource is the configuration of a mirror or source: the origin stream, and which of its messages to read.
@@ -103,8 +103,8 @@ type StreamConsumerLimits struct {
 	MaxAckPending     int           `json:"max_ack_pending,omitempty"`
 }
 
-// setDefaultDuplicateWindow sets the default duplicate window: two minutes, or the server's limit or max_age if one of those is
-// shorter.
+// setDefaultDuplicateWindow sets the default duplicate window: two minutes, or the server's limit or max_age if one of
+// those is shorter.
 func setDefaultDuplicateWindow(c *StreamConfig, env *StreamEnv) *Error {
 	c.Duplicates = 2 * time.Minute
 	for _, l := range []struct {

@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// CheckUpdate returns an error if a stream's configuration may not be changed from old to next. Both must have passed
-// Prepare. [J-12] [jetstream-api.md 5.4]
+// CheckUpdate returns an error if a stream's configuration may not be changed from old to next. Both configurations
+// must have passed Prepare. [J-12] [jetstream-api.md 5.4]
 func CheckUpdate(old, next *StreamConfig) *Error {
 	const prefix = "stream configuration update can not "
 	switch {
@@ -90,7 +90,8 @@ func userMetadata(m map[string]string) map[string]string {
 	return out
 }
 
-// withRequiredLevel returns a copy of the user's metadata in m, plus the API level that the stream or consumer requires.
+// withRequiredLevel returns a copy of the user's metadata in m, plus the API level that the stream or consumer
+// requires.
 func withRequiredLevel(m map[string]string, level int) map[string]string {
 	out := userMetadata(m)
 	if out == nil {
@@ -163,7 +164,8 @@ func RequiredLevel(m map[string]string) int {
 	return n
 }
 
-// Captures reports whether the stream has a subject that overlaps the filter of a list request.
+// Captures reports whether the stream has a subject that overlaps the given subject filter. An empty filter matches
+// every stream.
 func (c *StreamConfig) Captures(filter string) bool {
 	if filter == "" {
 		return true

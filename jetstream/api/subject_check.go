@@ -3,8 +3,8 @@ package api
 import "strings"
 
 // A subject in a JSON configuration is not limited by max_control_line, but it is later sent in control lines between
-// servers, so the checks in this file limit its length. They apply only to requests: a configuration that is already
-// stored is opened without them.
+// servers, so the checks in this file limit its length. The checks apply only to requests, not to configurations that
+// are already stored.
 
 // maxListLen is the maximum number of subjects, sources, transforms or filters in one list. Validation compares each
 // entry with all others, which takes quadratic time.
@@ -16,7 +16,8 @@ type subjectChecker struct {
 	err      *Error
 }
 
-// checkSubjects checks the number of subjects and the length of each. The parameter what names the setting in the error.
+// checkSubjects checks the number of subjects and the length of each. The first argument is the setting's name, for the
+// error text.
 func (k *subjectChecker) checkSubjects(what string, subjects ...string) {
 	k.checkCount(what, len(subjects))
 	for _, s := range subjects {
@@ -26,8 +27,8 @@ func (k *subjectChecker) checkSubjects(what string, subjects ...string) {
 	}
 }
 
-// checkName checks the length of a name and that it has no whitespace. It is for names that are sent in control lines and
-// are not validated anywhere else.
+// checkName checks the length of a name and that it has no whitespace. It is for names that are sent in control lines
+// and are not validated anywhere else.
 func (k *subjectChecker) checkName(what, name string, maxBytes int) {
 	switch {
 	case k.err != nil:

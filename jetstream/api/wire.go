@@ -1,6 +1,6 @@
 package api
 
-// HeaderVersion is the first line of a header block, without a status.
+// HeaderVersion begins every header block. It is the whole first line if the message has no status.
 const HeaderVersion = "NATS/1.0"
 
 // The subject prefixes of the API and of flow control, and the names of request headers.

@@ -25,7 +25,7 @@ import (
 // The name of a message's entry is the message's subject. The other entries have sequence 0 and precede the messages:
 // first "state.json", then "consumers/<name>" for each consumer. [jetstream-api.md 11]
 //
-// Two other formats can be read as well. The archives of midge's first releases begin with the stream configuration
+// This package also reads two older formats. The archives of midge's first releases begin with the stream configuration
 // and end with the consumers. Before 2.15, nats-server wrote a tar archive of the stream's directory.
 const archiveMagic = "NATSARC1"
 
@@ -60,8 +60,8 @@ func (e *archiveEntry) append(b []byte) []byte {
 	return append(append(append(b, e.name...), e.header...), e.payload...)
 }
 
-// readEntry reads the next entry, or returns io.EOF at the end of the input. It calls reserve before allocating
-// memory for the entry.
+// readEntry reads the next entry, or returns io.EOF at the end of the input. It calls the reserve function before it
+// allocates memory for the entry.
 func readEntry(r *bufio.Reader, reserve func(bytes int) error) (*archiveEntry, error) {
 	nameLen, err := binary.ReadUvarint(r)
 	if err != nil {
@@ -90,8 +90,8 @@ func readEntry(r *bufio.Reader, reserve func(bytes int) error) (*archiveEntry, e
 	return e, nil
 }
 
-// beginsAsJSON reports whether a JSON object begins after the next skip bytes, without consuming any input. The
-// skipped bytes must fit into the buffer of r, as the entry name of any valid consumer does.
+// beginsAsJSON reports whether a JSON object begins at offset skip of the unread input. It consumes nothing, so the
+// offset must lie within r's buffer. The entry name of any valid consumer is short enough for that.
 func beginsAsJSON(r *bufio.Reader, skip int) bool {
 	b, err := r.Peek(skip + 1)
 	return err == nil && b[skip] == '{'

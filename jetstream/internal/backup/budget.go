@@ -14,24 +14,23 @@ import (
 // During a restore, an archive's messages count against the storage limits and its consumers against the consumer
 // limits. These constants limit the time and memory that the rest of an archive can cost.
 const (
-	// Decompression costs time, so its output may be at most maxCompressionRatio times the bytes that the client has sent. S2
-	// compresses a megabyte of zeros into 20 bytes, but shrinks a real index by a factor of 40 at most. Messages and
-	// consumers are exempt from the limit, but are recognized only after they have been decompressed, so decompressionAllowance
-	// adds an allowance for the largest of them.
+	// Decompression costs time, so its output may be at most maxCompressionRatio times the bytes that the client has
+	// sent. S2 compresses a megabyte of zeros into 20 bytes, but shrinks a real index by a factor of 40 at most.
+	// Messages and consumers are exempt from the limit, but they are recognized only after decompression.
+	// decompressionAllowance therefore raises the limit by enough for the largest message or consumer.
 	maxCompressionRatio    = 128
 	decompressionAllowance = 2 * store.MaxRecordBytes
 
-	// The memory, in bytes, that a restore may use for indexes, for consumer state files, and for pending entries
-	// beyond the number of messages in the stream. Each archive is allowed memoryAllowance, plus allowancePerMessage for each
-	// stored message.
+	// A restore may use memoryAllowance bytes, plus allowancePerMessage bytes for each stored message, for metadata:
+	// indexes, consumer state files, and any pending entries in excess of the stream's message count.
 	memoryAllowance     = 16 << 20
 	allowancePerMessage = 64
 
 	// decompressorBytes is the memory that the S2 reader needs for one block in both compressed and decompressed form.
 	decompressorBytes = 8 << 20
 
-	// consumerBytes is the fixed overhead of a consumer in addition to its configuration and state, both in memory
-	// and as file headers in a tar archive.
+	// consumerBytes is the fixed overhead of a consumer, in addition to its configuration and state. The same estimate
+	// serves for its memory and for its file headers in a tar archive.
 	consumerBytes = 4 << 10
 
 	// pendingTextBytes is the maximum size of the entry for one pending message in an archived consumer state.
@@ -58,11 +57,11 @@ type budget struct {
 	declaredMsgs    uint64        // message count that the archive declares, checked against the storage limits
 
 	entryMemory    memoryUsage // reserved for the file or entry being read
-	retainedMemory memoryUsage // stays in use: the memory of the S2 reader and of the consumers read so far
+	retainedMemory memoryUsage // held for the whole restore: the S2 reader and the consumers read so far
 }
 
-// memoryUsage is an amount of memory in bytes. total is taken from the server's Pool. limited is the part of total that
-// also counts against memoryAllowance.
+// memoryUsage is an amount of memory in bytes. The total field counts against the server's Pool. The limited field is
+// the part of the total that also counts against memoryAllowance.
 type memoryUsage struct{ total, limited int64 }
 
 func newBudget(packed io.Reader, share *Share, stored func() uint64) *budget {
@@ -87,9 +86,9 @@ func (b *budget) exemptMessage(m *store.Record) {
 	b.decompressedBytes -= int64(store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload)))
 }
 
-// accountForConsumer accounts for a consumer that has been read and has passed the checks of a create request. It releases
-// the memory reserved for parsing the consumer, and reserves the memory that the decoded consumer occupies. config is
-// the consumer's configuration as JSON.
+// accountForConsumer updates the budget after a consumer has been read and validated. It releases
+// the memory reserved for parsing the consumer, and reserves the memory that the decoded consumer occupies. The config
+// argument is the consumer's configuration as JSON.
 func (b *budget) accountForConsumer(config []byte, state *store.ConsumerState) error {
 	var entries int64
 	if state != nil {
@@ -109,8 +108,8 @@ func configMemory(text []byte) int {
 	return len(text) + bytes.Count(text, []byte(`",`))*natsstore.PendingBytes
 }
 
-// messageCount returns the number of messages in the stream, stored or declared by the archive. No consumer can have more
-// pending messages than that.
+// messageCount returns the number of messages stored so far or the number that the archive declares, whichever is
+// larger. No consumer can have more pending messages than that.
 func (b *budget) messageCount() int64 { return int64(max(b.countStoredMsgs(), b.declaredMsgs)) }
 
 // Reserve implements natsstore.Memory.
@@ -131,8 +130,8 @@ func (b *budget) reserveState(n, perMessage int64) error {
 // Release implements natsstore.Memory. The memory is returned to the pool only at the next reservation.
 func (b *budget) Release() { b.entryMemory = memoryUsage{} }
 
-// addUsage reserves total more bytes for the current file or entry, of which limited bytes count against
-// memoryAllowance. It returns an error if the allowance or the pool is exhausted.
+// addUsage reserves more memory for the current file or entry. The arguments mean the same as the fields of
+// memoryUsage. It returns an error if the allowance or the pool is exhausted.
 func (b *budget) addUsage(total, limited int64) error {
 	b.entryMemory.total += total
 	b.entryMemory.limited += limited

@@ -22,8 +22,8 @@ type Consumer struct {
 	State     *store.ConsumerState // nil if the archive has no state for the consumer
 }
 
-// archivedConsumer is the JSON form of a consumer in an archive. nats-server ignores the fields that it does
-// not know.
+// archivedConsumer is the JSON form of a consumer in an archive. It can hold midge's own fields, because nats-server
+// ignores unknown ones.
 type archivedConsumer struct {
 	Created time.Time           `json:"created,omitzero"`
 	Start   uint64              `json:"start,omitempty"`
@@ -41,11 +41,13 @@ type archivedState struct {
 	Redelivered map[uint64]uint64          `json:"redelivered,omitempty"`
 }
 
+// archivedPair is the JSON form of a store.SeqPair.
 type archivedPair struct {
 	Consumer uint64 `json:"consumer_seq"`
 	Stream   uint64 `json:"stream_seq"`
 }
 
+// archivedPending is the JSON form of a delivered message that has not been acknowledged yet.
 type archivedPending struct {
 	Sequence  uint64 // consumer sequence
 	Timestamp int64  // nanoseconds
@@ -108,9 +110,8 @@ func readLegacyConsumer(text []byte) (*Consumer, error) {
 	return &Consumer{Name: a.Name, Created: a.Created, StartSeq: a.Start, ResumeSeq: a.Resume, Config: a.Config, State: st}, nil
 }
 
-// readConsumer decodes a consumer entry in the current format. It calls config to decode the consumer's
-// configuration.
-func readConsumer(name string, text []byte, config ConfigDecoder) (*Consumer, error) {
+// readConsumer decodes a consumer entry in the current format. It calls decodeConfig for the consumer's configuration.
+func readConsumer(name string, text []byte, decodeConfig ConfigDecoder) (*Consumer, error) {
 	var a struct {
 		archivedConsumer
 		Config json.RawMessage `json:"config"`
@@ -118,7 +119,7 @@ func readConsumer(name string, text []byte, config ConfigDecoder) (*Consumer, er
 	if err := json.Unmarshal(text, &a); err != nil {
 		return nil, err
 	}
-	cfg, err := config(a.Config, name)
+	cfg, err := decodeConfig(a.Config, name)
 	if err != nil {
 		return nil, err
 	}

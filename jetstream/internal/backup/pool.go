@@ -22,7 +22,7 @@ type Share struct {
 	bytes int64
 }
 
-// NewShare returns an empty share, which the caller has to release.
+// NewShare returns an empty share, which the caller must release.
 func (p *Pool) NewShare() *Share { return &Share{pool: p} }
 
 // Resize sets the size of the share in bytes. If the pool would exceed PoolBytes, it returns ErrNoMemory and leaves
